@@ -223,9 +223,7 @@ static int run_locally(struct node *node, const struct node_session *caller, con
                        const char *const *args, size_t arg_count, struct base_buf *json,
                        struct base_err *err)
 {
-    int rc = admin_check_usage(command, arg_count, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(admin_check_usage(command, arg_count, err));
     const struct admini_command *entry = find_command(command);
     if (node->is_secondary && (entry->flags & (CHANGES_STATE | RUNS_READ_ONLY)) == CHANGES_STATE)
         return base_err_set(err, BASE_E_READONLY, "cannot run %s: the store is open read-only",
@@ -239,10 +237,8 @@ static int run_locally(struct node *node, const struct node_session *caller, con
         .node = node, .caller = caller, .args = args, .arg_count = arg_count, .err = err};
     /* The session holds no reference to the node. The HTTP API also runs commands while the node is
      * starting or closing, and it stops before the node does. */
-    rc = nodei_session_internal_new(node, &call.session, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = nodei_begin_request(call.session, err);
+    BASE_TRY(nodei_session_internal_new(node, &call.session, err));
+    int rc = nodei_begin_request(call.session, err);
     if (rc == BASE_OK)
         rc = run_command(&call, entry, json);
     nodei_txn_fini(call.session); /* `import` writes through the session */

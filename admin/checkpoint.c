@@ -5,10 +5,9 @@
 
 static int end_checkpoint(struct admini_call *call, const char *id, bool is_backed_up)
 {
-    const int rc = backup_checkpoint_end(call->node, id, call->err);
-    return rc == BASE_OK && is_backed_up
-               ? backup_set_last_backup_s(call->node, node_now_s(call->node), call->err)
-               : rc;
+    BASE_TRY(backup_checkpoint_end(call->node, id, call->err));
+    return is_backed_up ? backup_set_last_backup_s(call->node, node_now_s(call->node), call->err)
+                        : BASE_OK;
 }
 
 static int record_backup(struct admini_call *call, const char *seconds)
@@ -26,25 +25,22 @@ int admini_checkpoint(struct admini_call *call)
     const char *step = call->args[first], *id = call->args[first + 1];
     const char *flag = call->arg_count > 2 ? call->args[first ? 0 : 2] : NULL;
     uint64_t epoch = 0;
-    int rc;
     if (strcmp(step, "write") == 0 && !flag)
         return backup_checkpoint_write(call->node, id, &call->json, call->err);
     const bool begins = strcmp(step, "begin") == 0;
     if (begins && (!flag || strcmp(flag, "--hold") == 0))
-        rc = backup_checkpoint_begin(call->node, id, flag != NULL, &epoch, call->err);
+        BASE_TRY(backup_checkpoint_begin(call->node, id, flag != NULL, &epoch, call->err));
     else if (strcmp(step, "resume") == 0 && !flag)
-        rc = backup_checkpoint_resume(call->node, id, call->err);
+        BASE_TRY(backup_checkpoint_resume(call->node, id, call->err));
     else if (strcmp(step, "renew") == 0 && !flag)
-        rc = backup_checkpoint_renew(call->node, id, call->err);
+        BASE_TRY(backup_checkpoint_renew(call->node, id, call->err));
     else if (strcmp(step, "end") == 0 && (!flag || strcmp(flag, "--backed-up") == 0))
-        rc = end_checkpoint(call, id, flag != NULL);
+        BASE_TRY(end_checkpoint(call, id, flag != NULL));
     else if (strcmp(step, "record") == 0 && !flag)
-        rc = record_backup(call, id);
+        BASE_TRY(record_backup(call, id));
     else
-        rc = base_err_set(call->err, BASE_E_SYNTAX,
-                          "unknown step or flag; see `ringlet help checkpoint`");
-    if (rc != BASE_OK)
-        return rc;
+        return base_err_set(call->err, BASE_E_SYNTAX,
+                            "unknown step or flag; see `ringlet help checkpoint`");
     base_json_open_object(&call->json, NULL);
     admini_put_str(call, "checkpoint", id);
     if (begins)

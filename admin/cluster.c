@@ -243,13 +243,10 @@ int admini_snapshot_get_ownership(const struct admini_snapshot *snapshot,
         owns[i] = *kind == ADMINI_OWNS_UNKNOWN ? (double)NAN : snapshot->ring ? 0 : 1;
     if (!snapshot->ring || snapshot->ring->ring_count == 0 || *kind == ADMINI_OWNS_UNKNOWN)
         return BASE_OK;
-    if (replication) {
-        int rc =
-            ring_placement_new(snapshot->ring, keyspace ? keyspace->name : (struct base_slice){0},
-                               replication, snapshot->members[0].host_id, &placement, err);
-        if (rc != BASE_OK)
-            return rc;
-    }
+    if (replication)
+        BASE_TRY(ring_placement_new(snapshot->ring,
+                                    keyspace ? keyspace->name : (struct base_slice){0}, replication,
+                                    snapshot->members[0].host_id, &placement, err));
     for (size_t i = 0; i < snapshot->member_count; i++)
         owns[i] = placement ? ring_placement_get_ownership(placement, snapshot->members[i].host_id)
                             : ring_get_ownership(snapshot->ring->ring, snapshot->ring->ring_count,
@@ -611,9 +608,7 @@ int admini_describecluster(struct admini_call *call)
 {
     struct admini_snapshot snapshot;
     uint64_t live = 0, joining = 0, leaving = 0;
-    int rc = admini_snapshot_open(call->node, &snapshot, call->err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(admini_snapshot_open(call->node, &snapshot, call->err));
     for (size_t i = 0; i < snapshot.member_count; i++) {
         live += snapshot.members[i].info.alive;
         joining += snapshot.members[i].joining;
@@ -637,7 +632,7 @@ int admini_describecluster(struct admini_call *call)
     put_keyspaces(call);
     base_json_close_object(&call->json);
     admini_snapshot_close(&snapshot);
-    return rc;
+    return BASE_OK;
 }
 
 /* The gossipinfo command. */
@@ -646,9 +641,7 @@ int admini_gossipinfo(struct admini_call *call)
 {
     struct admini_snapshot snapshot;
     char text[37];
-    int rc = admini_snapshot_open(call->node, &snapshot, call->err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(admini_snapshot_open(call->node, &snapshot, call->err));
     base_json_open_array(&call->json, NULL);
     for (size_t i = 0; i < snapshot.member_count; i++) {
         const struct admini_member *m = &snapshot.members[i];
@@ -775,12 +768,9 @@ static int put_endpoints(const struct admini_snapshot *snapshot,
                          struct base_json_writer *json, struct base_err *err)
 {
     struct ring_placement *placement = NULL;
-    int rc = BASE_OK;
     if (snapshot->ring && snapshot->member_count)
-        rc = ring_placement_new(snapshot->ring, keyspace->name, &keyspace->replication,
-                                snapshot->members[0].host_id, &placement, err);
-    if (rc != BASE_OK)
-        return rc;
+        BASE_TRY(ring_placement_new(snapshot->ring, keyspace->name, &keyspace->replication,
+                                    snapshot->members[0].host_id, &placement, err));
     base_json_open_array(json, NULL);
     if (placement) {
         const struct ring_range *range = ring_placement_find(placement, token);
@@ -808,15 +798,12 @@ int admini_getendpoints(struct admini_call *call)
         return keyspace ? base_err_set(call->err, BASE_E_NOTFOUND, "table %s.%s does not exist",
                                        call->args[0], call->args[1])
                         : BASE_E_NOTFOUND;
-    int rc = compute_token_of_args(call, table, &token);
-    if (rc == BASE_OK)
-        rc = admini_snapshot_open(call->node, &snapshot, call->err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(compute_token_of_args(call, table, &token));
+    BASE_TRY(admini_snapshot_open(call->node, &snapshot, call->err));
     base_json_open_object(&call->json, NULL);
     base_json_i64(&call->json, "token", token);
     base_json_key(&call->json, "endpoints");
-    rc = put_endpoints(&snapshot, keyspace, token, &call->json, call->err);
+    int rc = put_endpoints(&snapshot, keyspace, token, &call->json, call->err);
     if (rc == BASE_OK)
         base_json_close_object(&call->json);
     admini_snapshot_close(&snapshot);
@@ -837,11 +824,9 @@ int admin_endpoints(struct node *node, const struct model_schema *schema,
         return base_err_set(
             err, BASE_E_INVALID,
             "%s: cannot list replicas over this connection; use the cluster's nodetool", node->dir);
-    int rc = admini_snapshot_open(node, &snapshot, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(admini_snapshot_open(node, &snapshot, err));
     base_json_writer_init(&writer, json);
-    rc = put_endpoints(&snapshot, keyspace, token, &writer, err);
+    int rc = put_endpoints(&snapshot, keyspace, token, &writer, err);
     if (rc == BASE_OK)
         rc = base_json_finish(&writer);
     admini_snapshot_close(&snapshot);

@@ -23,11 +23,11 @@ static void sleep_poll_interval(void)
  * in either case. */
 static int open_snapshot(struct admini_call *call, struct admini_snapshot *snapshot)
 {
-    int rc = admini_snapshot_open(call->node, snapshot, call->err);
-    if (rc == BASE_OK && (!snapshot->clustered || !snapshot->ring))
-        rc = base_err_set(call->err, BASE_E_INVALID,
-                          "this node is standalone and does not belong to a cluster");
-    return rc;
+    BASE_TRY(admini_snapshot_open(call->node, snapshot, call->err));
+    if (!snapshot->clustered || !snapshot->ring)
+        return base_err_set(call->err, BASE_E_INVALID,
+                            "this node is standalone and does not belong to a cluster");
+    return BASE_OK;
 }
 
 /* Returns the keyspace's replication factor in `dc`, or in the whole cluster for SimpleStrategy.
@@ -174,10 +174,8 @@ int admini_decommission(struct admini_call *call)
     struct admini_snapshot snapshot;
     struct base_uuid self = call->node->identity.host_id;
     bool force;
-    int rc = parse_arguments(call, NULL, &force);
-    if (rc != BASE_OK)
-        return rc;
-    rc = open_snapshot(call, &snapshot);
+    BASE_TRY(parse_arguments(call, NULL, &force));
+    int rc = open_snapshot(call, &snapshot);
     int member = rc == BASE_OK ? ring_member_find(snapshot.ring, self) : 0;
     if (rc == BASE_OK && member < 0)
         rc = base_err_set(call->err, BASE_E_INVALID, "this node is not a member of the cluster");
@@ -268,12 +266,10 @@ static int remove_member(struct admini_call *call, bool is_assassinate)
     bool force;
     struct admini_snapshot snapshot;
     struct base_uuid host_id = {{0}};
-    int rc = parse_arguments(call, &name, &force);
-    if (rc == BASE_OK && !is_assassinate && strcmp(name, "status") == 0)
-        rc = base_err_set(call->err, BASE_E_SYNTAX, "status does not accept --force");
-    if (rc != BASE_OK)
-        return rc;
-    rc = open_snapshot(call, &snapshot);
+    BASE_TRY(parse_arguments(call, &name, &force));
+    if (!is_assassinate && strcmp(name, "status") == 0)
+        return base_err_set(call->err, BASE_E_SYNTAX, "status does not accept --force");
+    int rc = open_snapshot(call, &snapshot);
     int member = rc == BASE_OK ? ring_member_find_by_name(snapshot.ring, name) : 0;
     if (rc == BASE_OK && member < 0)
         rc = base_err_set(call->err, BASE_E_NOTFOUND,

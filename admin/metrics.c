@@ -218,11 +218,8 @@ int admin_metrics(struct node *node, int (*each)(void *, const char *, const cha
     struct admini_metrics sink = {each, ctx, 0};
     struct node_session *session;
     /* The session holds no reference to the node; see admin_run(). */
-    int rc = nodei_check_usable(node, NULL);
-    if (rc == BASE_OK)
-        rc = nodei_session_internal_new(node, &session, NULL);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_check_usable(node, NULL));
+    BASE_TRY(nodei_session_internal_new(node, &session, NULL));
     put_u64(&sink, "ringlet_build_info", "version=\"" PACKAGE_VERSION "\"", 1);
     put_u64(&sink, "ringlet_uptime_seconds", "",
             (base_clock_mono(node->clock).ns - node->started.ns) / 1000000000u);
@@ -246,6 +243,7 @@ int admin_metrics(struct node *node, int (*each)(void *, const char *, const cha
     }
     pthread_rwlock_unlock(&node->owner_lock);
     nodei_session_internal_free(session);
+    int rc = BASE_OK;
     if (sink.rc == 0)
         rc = admini_metrics_emit_cluster(&sink, node);
     return sink.rc ? sink.rc : rc;

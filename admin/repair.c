@@ -82,8 +82,7 @@ static int add_dc(struct admini_call *call, struct repair_call *r, size_t at)
 
 static int parse_arguments(struct admini_call *call, struct repair_call *r)
 {
-    int rc = BASE_OK;
-    for (size_t i = 0; i < call->arg_count && rc == BASE_OK; i++) {
+    for (size_t i = 0; i < call->arg_count; i++) {
         const char *arg = call->args[i];
         if (is_option(arg, "-pr", "--partitioner-range"))
             r->repair.primary = true;
@@ -92,30 +91,32 @@ static int parse_arguments(struct admini_call *call, struct repair_call *r)
         else if (is_option(arg, "-seq", "--sequential"))
             ; /* ranges are always repaired sequentially */
         else if (is_option(arg, "-dc", "--in-dc"))
-            rc = add_dc(call, r, ++i);
+            BASE_TRY(add_dc(call, r, ++i));
         else if (is_option(arg, "-local", "--in-local-dc"))
             r->local_dc = true;
         else if (is_option(arg, "-st", "--start-token"))
-            rc = parse_number(call, ++i, &r->repair.after);
+            BASE_TRY(parse_number(call, ++i, &r->repair.after));
         else if (is_option(arg, "-et", "--end-token"))
-            rc = parse_number(call, ++i, &r->repair.upto);
+            BASE_TRY(parse_number(call, ++i, &r->repair.upto));
         else if (strcmp(arg, "--without") == 0)
             r->excluded_host = ++i < call->arg_count ? call->args[i] : "";
         else if (arg[0] == '-')
-            rc = base_err_set(call->err, BASE_E_SYNTAX,
-                              "unknown option %s; valid options: -pr, -full, -seq, -dc DC, -local, "
-                              "-st TOKEN, -et TOKEN, --without HOST",
-                              arg);
+            return base_err_set(
+                call->err, BASE_E_SYNTAX,
+                "unknown option %s; valid options: -pr, -full, -seq, -dc DC, -local, "
+                "-st TOKEN, -et TOKEN, --without HOST",
+                arg);
         else if (r->repair.keyspace.len)
-            rc = add_table(call, r, arg);
+            BASE_TRY(add_table(call, r, arg));
         else if (admini_find_keyspace(call, base_slice_str(arg)))
             r->repair.keyspace = base_slice_str(arg);
         else
-            rc = BASE_E_NOTFOUND;
+            return BASE_E_NOTFOUND;
     }
-    if (rc == BASE_OK && r->repair.after >= r->repair.upto)
-        rc = base_err_set(call->err, BASE_E_SYNTAX, "empty token range: -st must be less than -et");
-    return rc;
+    if (r->repair.after >= r->repair.upto)
+        return base_err_set(call->err, BASE_E_SYNTAX,
+                            "empty token range: -st must be less than -et");
+    return BASE_OK;
 }
 
 /* The repair command. */
@@ -149,9 +150,7 @@ static int run_job(struct admini_call *call, struct repair_call *r, const char *
     r->repair.done = repaired;
     r->repair.ctx = r;
     atomic_init(&r->is_done, false);
-    int rc = nodei_run_on_loop(call->node, start, r, call->err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_run_on_loop(call->node, start, r, call->err));
     while (!atomic_load(&r->is_done)) /* Stopping the node ends all jobs. */
         nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
     if (repair->outcome.rc != BASE_OK && repair->ranges == 0)
@@ -168,13 +167,10 @@ int admini_repair(struct admini_call *call)
 {
     struct repair_call r = {.repair = {.after = INT64_MIN, .upto = INT64_MAX},
                             .self = call->node->identity.host_id};
-    int rc = parse_arguments(call, &r);
-    if (rc == BASE_OK && r.excluded_host)
-        rc = admini_exclude_from_repair(call, r.excluded_host);
-    if (rc == BASE_OK)
-        rc = run_job(call, &r, "repair", start_repair);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(parse_arguments(call, &r));
+    if (r.excluded_host)
+        BASE_TRY(admini_exclude_from_repair(call, r.excluded_host));
+    BASE_TRY(run_job(call, &r, "repair", start_repair));
     const struct repl_repair *repair = &r.repair;
     base_json_open_object(&call->json, NULL);
     admini_put_u64(call, "ranges", repair->ranges);
@@ -220,11 +216,8 @@ static void start_rebuild(void *ctx, struct repl *repl)
 int admini_rebuild(struct admini_call *call)
 {
     struct repair_call r = {.repair = {.after = INT64_MIN, .upto = INT64_MAX, .dcs = r.dcs}};
-    int rc = parse_rebuild_arguments(call, &r);
-    if (rc == BASE_OK)
-        rc = run_job(call, &r, "rebuild", start_rebuild);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(parse_rebuild_arguments(call, &r));
+    BASE_TRY(run_job(call, &r, "rebuild", start_rebuild));
     base_json_open_object(&call->json, NULL);
     admini_put_u64(call, "ranges", r.repair.ranges);
     admini_put_u64(call, "received_bytes", r.repair.bytes_compared);
@@ -273,19 +266,17 @@ int admini_repair_admin(struct admini_call *call)
 {
     const char *what = call->arg_count ? call->args[0] : "list";
     int64_t number = 0;
-    int rc = BASE_OK;
     if (strcmp(what, "cancel") == 0) {
-        rc = parse_number(call, 1, &number);
+        BASE_TRY(parse_number(call, 1, &number));
         struct cancel c = {.number = (uint64_t)number};
-        if (rc == BASE_OK)
-            rc = nodei_run_on_loop(call->node, cancel, &c, call->err);
-        if (rc == BASE_OK && !c.found)
-            rc = base_err_set(call->err, BASE_E_NOTFOUND, "there is no repair %lld in progress",
-                              (long long)number);
+        BASE_TRY(nodei_run_on_loop(call->node, cancel, &c, call->err));
+        if (!c.found)
+            return base_err_set(call->err, BASE_E_NOTFOUND, "there is no repair %lld in progress",
+                                (long long)number);
     } else if (strcmp(what, "list") != 0) {
-        rc = base_err_set(call->err, BASE_E_SYNTAX, "usage: repair_admin [list | cancel ID]");
+        return base_err_set(call->err, BASE_E_SYNTAX, "usage: repair_admin [list | cancel ID]");
     }
-    return rc == BASE_OK ? nodei_run_on_loop(call->node, put_repairs, call, call->err) : rc;
+    return nodei_run_on_loop(call->node, put_repairs, call, call->err);
 }
 
 void admini_show_repair_admin(struct admini_renderer *l, struct base_slice json)

@@ -96,14 +96,13 @@ static int scrub_local_tables(struct admini_call *call, struct progress *progres
         {&repl_hints_table_id, "hints"},       {&repl_batches_table_id, "batches"},
         {&repl_views_table_id, "view_builds"},
     };
-    int rc = BASE_OK;
     progress->keyspace = BASE_SLICE_LIT("system");
-    for (size_t i = 0; i < BASE_COUNT(tables) && rc == BASE_OK; i++) {
+    for (size_t i = 0; i < BASE_COUNT(tables); i++) {
         progress->table = base_slice_str(tables[i].name);
-        rc = lsm_scrub(call->node->store, *tables[i].id, NULL, &progress->report, put_lost_range,
-                       progress, call->err);
+        BASE_TRY(lsm_scrub(call->node->store, *tables[i].id, NULL, &progress->report,
+                           put_lost_range, progress, call->err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Does nothing. Iterating with this callback only checks that the named tables exist. */
@@ -135,14 +134,12 @@ static int skip_options(struct admini_call *call, const char *const *accepted)
 static int process_tables(struct admini_call *call, const char *const *options, admini_table_fn fn,
                           const char *ranges_key, struct progress *progress)
 {
-    int rc = skip_options(call, options);
-    if (rc == BASE_OK) /* a misspelt name must fail before any loss is accepted */
-        rc = admini_each_table(call, skip_table, NULL);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(skip_options(call, options));
+    /* a misspelt name must fail before any loss is accepted */
+    BASE_TRY(admini_each_table(call, skip_table, NULL));
     base_json_open_object(&call->json, NULL);
     base_json_open_array(&call->json, ranges_key);
-    rc = admini_each_table(call, fn, progress);
+    int rc = admini_each_table(call, fn, progress);
     if (rc == BASE_OK && fn == scrub_table && call->arg_count == 0 &&
         !nodei_is_clustered(call->node))
         rc = scrub_local_tables(call, progress);
@@ -160,9 +157,7 @@ int admini_verify(struct admini_call *call)
 {
     static const char *const options[] = {"-e", "--extended-verify", "-f", "--force", NULL};
     struct progress progress = {.call = call};
-    int rc = process_tables(call, options, verify_table, "fenced_ranges", &progress);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(process_tables(call, options, verify_table, "fenced_ranges", &progress));
     admini_put_bool(call, "ok",
                     !progress.ranges && !progress.report.corrupt_sstables &&
                         !progress.report.corrupt_index_files);

@@ -70,19 +70,17 @@ static void set_listening(void *ctx, struct repl *repl)
 int admini_statusbinary(struct admini_call *call)
 {
     struct listener_task task = {.call = call};
-    int rc = nodei_is_clustered(call->node)
-                 ? nodei_run_on_loop(call->node, get_listening, &task, call->err)
-                 : BASE_OK;
-    return rc == BASE_OK ? put_running(call, task.listens) : rc;
+    if (nodei_is_clustered(call->node))
+        BASE_TRY(nodei_run_on_loop(call->node, get_listening, &task, call->err));
+    return put_running(call, task.listens);
 }
 
 static int switch_listener(struct admini_call *call, bool listens)
 {
     struct listener_task task = {.call = call, .listens = listens};
-    int rc = nodei_run_on_loop(call->node, set_listening, &task, call->err);
-    if (rc == BASE_OK)
-        rc = task.rc;
-    return rc == BASE_OK ? put_running(call, listens) : rc;
+    BASE_TRY(nodei_run_on_loop(call->node, set_listening, &task, call->err));
+    BASE_TRY(task.rc);
+    return put_running(call, listens);
 }
 
 int admini_disablebinary(struct admini_call *call)
@@ -119,9 +117,7 @@ static void set_probability(void *ctx, struct repl *repl)
 int admini_gettraceprobability(struct admini_call *call)
 {
     struct probability_task task = {.node = call->node};
-    int rc = nodei_run_on_loop(call->node, get_probability, &task, call->err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_run_on_loop(call->node, get_probability, &task, call->err));
     base_json_open_object(&call->json, NULL);
     admini_put_double(call, "trace_probability", task.probability);
     base_json_close_object(&call->json);
@@ -136,8 +132,8 @@ int admini_settraceprobability(struct admini_call *call)
         return base_err_set(call->err, BASE_E_SYNTAX,
                             "invalid probability \"%s\": expected a number from 0 to 1",
                             call->args[0]);
-    int rc = nodei_run_on_loop(call->node, set_probability, &task, call->err);
-    return rc == BASE_OK ? admini_gettraceprobability(call) : rc;
+    BASE_TRY(nodei_run_on_loop(call->node, set_probability, &task, call->err));
+    return admini_gettraceprobability(call);
 }
 
 void admini_show_traceprobability(struct admini_renderer *l, struct base_slice json)
@@ -233,9 +229,7 @@ int admini_getauditlog(struct admini_call *call)
 {
     struct auth_audit *audit;
     struct nodei_audit_options options;
-    const int rc = get_audit_log(call, &audit);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(get_audit_log(call, &audit));
     auth_audit_get_options(audit, &options);
     auth_audit_put_options(&call->json, &options);
     return BASE_OK;
@@ -276,20 +270,17 @@ int admini_enableauditlog(struct admini_call *call)
 {
     struct auth_audit *audit;
     struct nodei_settings settings = call->node->settings;
-    int rc = get_audit_log(call, &audit);
-    for (size_t i = 0; rc == BASE_OK && i < call->arg_count; i++)
-        rc = apply_audit_flag(call, &i, &settings);
-    if (rc == BASE_OK)
-        rc = auth_audit_enable(audit, &settings.audit, call->err);
-    return rc == BASE_OK ? admini_getauditlog(call) : rc;
+    BASE_TRY(get_audit_log(call, &audit));
+    for (size_t i = 0; i < call->arg_count; i++)
+        BASE_TRY(apply_audit_flag(call, &i, &settings));
+    BASE_TRY(auth_audit_enable(audit, &settings.audit, call->err));
+    return admini_getauditlog(call);
 }
 
 int admini_disableauditlog(struct admini_call *call)
 {
     struct auth_audit *audit;
-    const int rc = get_audit_log(call, &audit);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(get_audit_log(call, &audit));
     auth_audit_disable(audit);
     return admini_getauditlog(call);
 }

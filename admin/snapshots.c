@@ -60,19 +60,18 @@ static int parse_arguments(struct admini_call *call, const struct option *option
                            struct operands *out)
 {
     bool has_separator = false;
-    int rc = BASE_OK;
     *out = (struct operands){calloc(call->arg_count + 1, sizeof(char *)), 0};
     if (!out->words)
         return base_err_no_memory(call->err, NULL);
-    for (size_t i = 0; rc == BASE_OK && i < call->arg_count; i++) {
+    for (size_t i = 0; i < call->arg_count; i++) {
         if (has_separator || call->args[i][0] != '-')
             out->words[out->count++] = call->args[i];
         else if (strcmp(call->args[i], "--") == 0)
             has_separator = true;
         else
-            rc = parse_option(call, options, &i);
+            BASE_TRY(parse_option(call, options, &i));
     }
-    return rc;
+    return BASE_OK;
 }
 
 static int parse_duration(struct admini_call *call, const char *option, const char *text,
@@ -201,11 +200,11 @@ static int flush_tables(struct admini_call *call, const struct selection *select
 
 static int parse_ttl(struct admini_call *call, const char *text, uint64_t *ns)
 {
-    const int rc = parse_duration(call, "--ttl", text, ns);
-    if (rc == BASE_OK && *ns < TTL_MIN_NS)
+    BASE_TRY(parse_duration(call, "--ttl", text, ns));
+    if (*ns < TTL_MIN_NS)
         return base_err_set(call->err, BASE_E_SYNTAX,
                             "ttl for snapshot must be at least 60 seconds");
-    return rc;
+    return BASE_OK;
 }
 
 int admini_snapshot(struct admini_call *call)
@@ -473,9 +472,7 @@ static bool is_import_wanted(void *ctx)
 static int begin_import(struct admini_call *call, const char *const *names,
                         struct backup_import *import)
 {
-    const int rc = check_ready(call);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(check_ready(call));
     *import = (struct backup_import){
         .table = find_table(call, base_slice_str(names[0]), base_slice_str(names[1])),
         .keep_going = is_import_wanted,
@@ -539,12 +536,10 @@ int admini_refresh(struct admini_call *call)
 {
     char path[NODEI_PATH_LEN_MAX];
     struct backup_import import;
-    int rc = begin_import(call, call->args, &import);
-    if (rc == BASE_OK)
-        rc = backup_refresh_table(call->session, &import, call->err);
-    if (rc == BASE_OK)
-        put_import(call, &import, backup_table_get_path(call->node, import.table, path));
-    return rc;
+    BASE_TRY(begin_import(call, call->args, &import));
+    BASE_TRY(backup_refresh_table(call->session, &import, call->err));
+    put_import(call, &import, backup_table_get_path(call->node, import.table, path));
+    return BASE_OK;
 }
 
 void admini_show_import(struct admini_renderer *l, struct base_slice json)

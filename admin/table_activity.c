@@ -205,10 +205,11 @@ static int find_tables(struct admini_call *call, const struct top_request *r, st
     struct admini_call named = *call;
     named.args = names;
     named.arg_count = r->table ? 2 : 1;
-    int rc = r->keyspace ? admini_each_table(&named, append_table_id, ids) : BASE_OK;
-    if (rc == BASE_OK && r->keyspace && ids->len == 0)
-        rc = base_err_set(call->err, BASE_E_NOTFOUND, "keyspace %s has no tables", r->keyspace);
-    return rc;
+    if (r->keyspace)
+        BASE_TRY(admini_each_table(&named, append_table_id, ids));
+    if (r->keyspace && ids->len == 0)
+        return base_err_set(call->err, BASE_E_NOTFOUND, "keyspace %s has no tables", r->keyspace);
+    return BASE_OK;
 }
 
 /* Returns an error with the reason if the sampling must end early. The store cannot change owner
@@ -326,9 +327,7 @@ static void put_sample(struct admini_call *call, const struct lsm_sample *sample
 int admini_toppartitions(struct admini_call *call)
 {
     struct top_request r;
-    int rc = parse_top_request(call, &r);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(parse_top_request(call, &r));
     if (r.stops) {
         base_json_open_object(&call->json, NULL);
         admini_put_bool(call, "stopped", lsm_sampler_cancel(lsm_get_sampler(call->node->store)));
@@ -337,7 +336,7 @@ int admini_toppartitions(struct admini_call *call)
     }
     struct base_buf ids;
     base_buf_init(&ids, SIZE_MAX / 2);
-    rc = find_tables(call, &r, &ids);
+    int rc = find_tables(call, &r, &ids);
     struct lsm_sample sample = {.tables = (const struct base_uuid *)(const void *)ids.data,
                                 .table_count = ids.len / sizeof *sample.tables,
                                 .capacity = (size_t)r.capacity};

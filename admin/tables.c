@@ -18,13 +18,12 @@
 static int for_each_table_in(struct admini_call *call, const struct model_keyspace *keyspace,
                              admini_table_fn fn, void *ctx)
 {
-    int rc = BASE_OK;
-    for (size_t i = 0; i < keyspace->table_count && rc == BASE_OK; i++) {
+    for (size_t i = 0; i < keyspace->table_count; i++) {
         struct lsm_table *stored = lsm_table_find(call->node->store, keyspace->tables[i]->id);
         if (stored)
-            rc = fn(call, keyspace->tables[i], stored, ctx);
+            BASE_TRY(fn(call, keyspace->tables[i], stored, ctx));
     }
-    return rc;
+    return BASE_OK;
 }
 
 static int with_table(struct admini_call *call, struct base_slice keyspace, struct base_slice name,
@@ -40,11 +39,10 @@ static int with_table(struct admini_call *call, struct base_slice keyspace, stru
 
 int admini_each_table(struct admini_call *call, admini_table_fn fn, void *ctx)
 {
-    int rc = BASE_OK;
     if (call->arg_count == 0) {
-        for (size_t k = 0; k < call->schema->keyspace_count && rc == BASE_OK; k++)
-            rc = for_each_table_in(call, &call->schema->keyspaces[k], fn, ctx);
-        return rc;
+        for (size_t k = 0; k < call->schema->keyspace_count; k++)
+            BASE_TRY(for_each_table_in(call, &call->schema->keyspaces[k], fn, ctx));
+        return BASE_OK;
     }
     const char *dot = strchr(call->args[0], '.');
     if (dot && call->arg_count == 1)
@@ -56,9 +54,9 @@ int admini_each_table(struct admini_call *call, admini_table_fn fn, void *ctx)
         return BASE_E_NOTFOUND;
     if (call->arg_count == 1)
         return for_each_table_in(call, keyspace, fn, ctx);
-    for (size_t i = 1; i < call->arg_count && rc == BASE_OK; i++)
-        rc = with_table(call, keyspace->name, base_slice_str(call->args[i]), fn, ctx);
-    return rc;
+    for (size_t i = 1; i < call->arg_count; i++)
+        BASE_TRY(with_table(call, keyspace->name, base_slice_str(call->args[i]), fn, ctx));
+    return BASE_OK;
 }
 
 /* The flush, compact, cleanup, garbagecollect and upgradesstables commands. */
@@ -418,10 +416,9 @@ static int set_auto_compaction(struct admini_call *call, bool is_enabled)
 {
     struct totals totals = {0};
     /* A misspelt name must fail before anything changes. */
-    int rc = admini_each_table(call, add_to_totals, &totals);
-    if (rc == BASE_OK)
-        rc = admini_each_table(call, set_table_auto_compaction, &is_enabled);
-    return rc == BASE_OK ? report_auto_compaction(call, false) : rc;
+    BASE_TRY(admini_each_table(call, add_to_totals, &totals));
+    BASE_TRY(admini_each_table(call, set_table_auto_compaction, &is_enabled));
+    return report_auto_compaction(call, false);
 }
 
 int admini_enableautocompaction(struct admini_call *call)
@@ -453,9 +450,7 @@ int admini_getcompactionthroughput(struct admini_call *call)
 int admini_setcompactionthroughput(struct admini_call *call)
 {
     uint64_t rate;
-    int rc = admini_parse_throughput(call, take_argument(call), &rate);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(admini_parse_throughput(call, take_argument(call), &rate));
     lsm_set_compaction_rate(call->node->store, rate);
     return report_throughput(call);
 }

@@ -54,8 +54,8 @@ static int add_rows(struct backup_topology *topology, struct node_session *sessi
     struct base_buf rows;
     base_buf_init_in_arena(&rows, arena, RESPONSE_SIZE_MAX);
     snprintf(text, sizeof text, "SELECT data_center AS datacenter FROM system.%s", table);
-    const int rc = node_cql(session, base_slice_str(text), &rows, err);
-    return rc == BASE_OK ? add_members(topology, base_buf_view(&rows), arena, err) : rc;
+    BASE_TRY(node_cql(session, base_slice_str(text), &rows, err));
+    return add_members(topology, base_buf_view(&rows), arena, err);
 }
 
 int admin_get_topology(struct node_session *session, struct base_arena *arena,

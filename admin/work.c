@@ -304,9 +304,7 @@ static void put_histogram(struct admini_call *call, const char *name,
 int admini_proxyhistograms(struct admini_call *call)
 {
     struct admini_snapshot snapshot;
-    int rc = admini_snapshot_open(call->node, &snapshot, call->err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(admini_snapshot_open(call->node, &snapshot, call->err));
     base_json_open_object(&call->json, NULL);
     put_histogram(call, "read", &snapshot.stats.read_latency);
     put_histogram(call, "write", &snapshot.stats.write_latency);
@@ -330,9 +328,7 @@ int admini_statushandoff(struct admini_call *call)
 {
     struct admini_snapshot snapshot;
     uint64_t count = 0;
-    int rc = admini_snapshot_open(call->node, &snapshot, call->err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(admini_snapshot_open(call->node, &snapshot, call->err));
     for (size_t i = 0; i < snapshot.member_count; i++)
         count += snapshot.members[i].info.hint_count;
     base_json_open_object(&call->json, NULL);
@@ -349,9 +345,7 @@ int admini_listpendinghints(struct admini_call *call)
 {
     struct admini_snapshot snapshot;
     char id[37];
-    int rc = admini_snapshot_open(call->node, &snapshot, call->err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(admini_snapshot_open(call->node, &snapshot, call->err));
     base_json_open_array(&call->json, NULL);
     for (size_t i = 0; i < snapshot.member_count; i++) {
         const struct admini_member *m = &snapshot.members[i];
@@ -388,9 +382,7 @@ static void set_stream_rate(void *ctx, struct repl *repl)
 int admini_getstreamthroughput(struct admini_call *call)
 {
     uint64_t rate = 0;
-    int rc = nodei_run_on_loop(call->node, get_stream_rate, &rate, call->err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_run_on_loop(call->node, get_stream_rate, &rate, call->err));
     base_json_open_object(&call->json, NULL);
     admini_put_u64(call, "stream_bytes_per_second", rate);
     base_json_close_object(&call->json);
@@ -412,10 +404,9 @@ int admini_parse_throughput(struct admini_call *call, const char *text, uint64_t
 int admini_setstreamthroughput(struct admini_call *call)
 {
     uint64_t rate;
-    int rc = admini_parse_throughput(call, call->args[0], &rate);
-    if (rc == BASE_OK)
-        rc = nodei_run_on_loop(call->node, set_stream_rate, &rate, call->err);
-    return rc == BASE_OK ? admini_getstreamthroughput(call) : rc;
+    BASE_TRY(admini_parse_throughput(call, call->args[0], &rate));
+    BASE_TRY(nodei_run_on_loop(call->node, set_stream_rate, &rate, call->err));
+    return admini_getstreamthroughput(call);
 }
 
 /* Hinted handoff control. */
@@ -428,8 +419,8 @@ static void pause_hints(void *ctx, struct repl *repl)
 static int set_paused(struct admini_call *call, bool paused)
 {
     /* fails on a standalone node */
-    int rc = nodei_run_on_loop(call->node, pause_hints, &paused, call->err);
-    return rc == BASE_OK ? admini_statushandoff(call) : rc;
+    BASE_TRY(nodei_run_on_loop(call->node, pause_hints, &paused, call->err));
+    return admini_statushandoff(call);
 }
 
 int admini_pausehandoff(struct admini_call *call)
@@ -471,12 +462,10 @@ static void truncate_hints(void *ctx, struct repl *repl)
 int admini_truncatehints(struct admini_call *call)
 {
     struct truncation t = {.call = call};
-    int rc = nodei_run_on_loop(call->node, truncate_hints, &t, call->err);
-    if (rc == BASE_OK && t.unknown)
-        rc = base_err_set(call->err, BASE_E_NOTFOUND,
-                          "%s is not a member of the cluster; see `ringlet status`", t.unknown);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_run_on_loop(call->node, truncate_hints, &t, call->err));
+    if (t.unknown)
+        return base_err_set(call->err, BASE_E_NOTFOUND,
+                            "%s is not a member of the cluster; see `ringlet status`", t.unknown);
     base_json_open_object(&call->json, NULL);
     admini_put_u64(call, "hosts", t.hosts);
     base_json_close_object(&call->json);

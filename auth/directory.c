@@ -231,11 +231,10 @@ enum { GRANT_COLUMN_COUNT = 6 };
 /* Replaces each value that is not null by a copy in the directory's arena. */
 static int copy_values(struct authi_directory *directory, struct base_slice *values, size_t count)
 {
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < count; i++)
+    for (size_t i = 0; i < count; i++)
         if (values[i].data)
-            rc = base_arena_copy(&directory->arena, values[i], &values[i]);
-    return rc;
+            BASE_TRY(base_arena_copy(&directory->arena, values[i], &values[i]));
+    return BASE_OK;
 }
 
 static size_t count_wanted(const struct authi_directory_read *read)

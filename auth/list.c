@@ -98,15 +98,15 @@ static int put_roles(struct list *list, unsigned level_max)
 {
     const struct authi_directory *directory = &list->read.directory;
     const struct base_slice all = BASE_SLICE_LIT("ALL"), no_options = base_slice("\0\0\0\0", 4);
-    int rc = put_columns(list->admin, "roles", role_columns, BASE_COUNT(role_columns));
-    for (size_t i = 0; rc == BASE_OK && i < directory->role_count; i++) {
+    BASE_TRY(put_columns(list->admin, "roles", role_columns, BASE_COUNT(role_columns)));
+    for (size_t i = 0; i < directory->role_count; i++) {
         const struct authi_stored_role *role = &directory->roles[i];
         const struct base_slice cells[] = {role->name, boolean(role->is_superuser),
                                            boolean(role->can_login), no_options, all};
         if (!level_max || (role->level && role->level <= level_max))
-            rc = put_row(list->admin->result, cells);
+            BASE_TRY(put_row(list->admin->result, cells));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Appends the roles that can log in: all of them, or those of the client. Unlike LIST ROLES, LIST
@@ -114,7 +114,8 @@ static int put_roles(struct list *list, unsigned level_max)
 static int put_users(struct list *list, bool shows_all)
 {
     struct authi_directory *directory = &list->read.directory;
-    int rc = put_columns(list->admin, "users", user_columns, BASE_COUNT(user_columns));
+    BASE_TRY(put_columns(list->admin, "users", user_columns, BASE_COUNT(user_columns)));
+    int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < directory->role_count; i++) {
         const struct authi_stored_role *role = &directory->roles[i];
         if (!role->can_login || (!shows_all && !role->level))
@@ -213,10 +214,8 @@ static int list_permissions(struct list *list, const struct model_schema *schema
     struct base_err *err = &list->admin->err;
     struct cql_resource resource = {0};
     char text[CQL_RESOURCE_TEXT_SIZE];
-    const int rc =
-        cql_get_statement_resource(list->admin->statement, list->admin->keyspace, &resource, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(
+        cql_get_statement_resource(list->admin->statement, list->admin->keyspace, &resource, err));
     if (!cql_resource_identify(&resource, schema,
                                nodei_cql_context(list->node, "", schema).system) ||
         (resource.kind == CQL_RESOURCE_ROLE && !authi_directory_find(directory, resource.name)))

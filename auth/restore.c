@@ -23,10 +23,9 @@ static int add_columns(struct node_session *session, struct base_arena *arena,
 
 int auth_create_grant_columns(struct node_session *session, struct base_err *err)
 {
-    int rc = BASE_OK;
-    for (bool has_all = false; rc == BASE_OK && !has_all;)
-        rc = nodei_run_ddl(session, add_columns, &has_all, err);
-    return rc;
+    for (bool has_all = false; !has_all;)
+        BASE_TRY(nodei_run_ddl(session, add_columns, &has_all, err));
+    return BASE_OK;
 }
 
 /* Implements nodei_ddl_fn. Creates the model_keyspace at `ctx`, unless an earlier attempt has. */
@@ -75,11 +74,8 @@ static int identify_keyspace(struct node_session *session, struct base_arena *ar
 int auth_identify_resource(struct node_session *session, struct cql_resource *resource,
                            bool may_give_id, uint64_t *epoch, struct base_err *err)
 {
-    if (may_give_id && resource->kind != CQL_RESOURCE_TABLE) {
-        const int rc = nodei_run_ddl(session, identify_keyspace, resource, err);
-        if (rc != BASE_OK)
-            return rc;
-    }
+    if (may_give_id && resource->kind != CQL_RESOURCE_TABLE)
+        BASE_TRY(nodei_run_ddl(session, identify_keyspace, resource, err));
     struct model_schema *schema = node_schema(node_session_node(session));
     const bool exists = cql_resource_identify(resource, schema, NULL);
     *epoch = schema->epoch;

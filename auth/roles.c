@@ -318,9 +318,9 @@ static int authorize_statement(struct role_op *op)
         return base_err_set(err, BASE_E_UNAUTHORIZED,
                             "You aren't allowed to alter your own superuser status or that of a "
                             "role granted to you");
-    int rc = authi_authorize_again(principal, op->admin->statement, &no_schema, inherited, err);
-    if (rc != BASE_OK || is_superuser(op))
-        return rc;
+    BASE_TRY(authi_authorize_again(principal, op->admin->statement, &no_schema, inherited, err));
+    if (is_superuser(op))
+        return BASE_OK;
     /* Every login attempt computes bcrypt at the cost of the role's stored hash, even with a wrong
      * password. An ordinary role that stored an expensive hash could therefore delay all logins, so
      * only a superuser may exceed the default cost. */
@@ -520,9 +520,7 @@ static int parse_statement(struct role_op *op)
     memcpy(op->name, name.data, name.len);
     for (const struct cql_property *p = s->properties; p;
          p = p->next) { /* The grammar allows each option once, and only one form of password. */
-        int rc = parse_option(op, p);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(parse_option(op, p));
     }
     if (kind_of(op) == CQL_ALTER_ROLE && !s->properties && !s->role.user)
         return set_invalid_error(op, "ALTER [ROLE|USER] can't be empty");

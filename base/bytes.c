@@ -95,9 +95,7 @@ int base_buf_grow(struct base_buf *buf, size_t extra)
 
 int base_buf_put_bytes(struct base_buf *buf, struct base_slice s)
 {
-    int rc = base_buf_reserve(buf, BASE_VARINT_LEN_MAX + s.len);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_buf_reserve(buf, BASE_VARINT_LEN_MAX + s.len));
     buf->len = (size_t)(base_put_varint(buf->data + buf->len, s.len) - buf->data);
     return base_buf_put(buf, s.data, s.len);
 }
@@ -110,9 +108,7 @@ int base_buf_vprintf(struct base_buf *buf, const char *fmt, va_list ap)
     va_end(copy);
     if (need < 0)
         return BASE_E_INTERNAL;
-    int rc = base_buf_reserve(buf, (size_t)need + 1);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_buf_reserve(buf, (size_t)need + 1));
     vsnprintf((char *)buf->data + buf->len, (size_t)need + 1, fmt, ap);
     buf->len += (size_t)need;
     return BASE_OK;

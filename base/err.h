@@ -64,6 +64,16 @@ enum base_error {
 #undef X
 };
 
+/* Evaluates a call once and, if it fails, returns its code from the calling function. A function
+ * must not use it while it holds something that it has to release. It also serves for SQLite's
+ * codes, because SQLITE_OK is zero too. */
+#define BASE_TRY(...)                                                                              \
+    do {                                                                                           \
+        const int try_rc = (__VA_ARGS__);                                                          \
+        if (try_rc != BASE_OK)                                                                     \
+            return try_rc;                                                                         \
+    } while (0)
+
 enum { BASE_ERR_TEXT_SIZE = 1024 };
 
 struct base_err {

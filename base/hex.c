@@ -19,9 +19,11 @@ void base_hex_print(struct base_slice bytes, char *text)
 int base_hex_put(struct base_buf *out, const char *prefix, struct base_slice bytes)
 {
     const size_t prefix_len = strlen(prefix), len = prefix_len + 2 * bytes.len;
-    const int rc = bytes.len > SIZE_MAX / 4 ? BASE_E_LIMIT : base_buf_reserve(out, len);
-    if (rc != BASE_OK || len == 0)
-        return rc;
+    if (bytes.len > SIZE_MAX / 4)
+        return BASE_E_LIMIT;
+    BASE_TRY(base_buf_reserve(out, len));
+    if (len == 0)
+        return BASE_OK;
     memcpy(out->data + out->len, prefix, prefix_len);
     write_digits(bytes, (char *)out->data + out->len + prefix_len);
     out->len += len;

@@ -191,9 +191,7 @@ static int scan_key(struct base_json_reader *r, struct base_json_token *token, s
     if (r->p >= r->end || *r->p != '"')
         return syntax_error(r, "a quoted member name", err);
     token->kind = BASE_JSON_KEY;
-    int rc = scan_string(r, token, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(scan_string(r, token, err));
     while (r->p < r->end && strchr(" \t\r\n", *r->p) && *r->p)
         r->p++;
     if (r->p >= r->end || *r->p != ':')
@@ -260,9 +258,7 @@ int base_json_value(struct base_json_reader *r, const struct base_json_token *to
         int until = r->depth - 1;
         while (r->depth > until) {
             struct base_json_token inner;
-            int rc = base_json_next(r, &inner, err);
-            if (rc != BASE_OK)
-                return rc;
+            BASE_TRY(base_json_next(r, &inner, err));
         }
     }
     *value = base_slice(from, (size_t)(r->p - from));
@@ -311,21 +307,18 @@ int base_json_unescape(const struct base_json_token *token, struct base_buf *out
         return base_buf_put_slice(out, token->text);
     const uint8_t *p = token->text.data, *end = p + token->text.len;
     while (p < end) {
-        int rc;
         if (*p != '\\' || end - p < 2) {
-            rc = base_buf_put_u8(out, *p++);
+            BASE_TRY(base_buf_put_u8(out, *p++));
         } else if (p[1] == 'u' && end - p >= 6) {
             unsigned code;
             p = unescape_unicode(p + 2, end, &code);
-            rc = put_utf8(out, code);
+            BASE_TRY(put_utf8(out, code));
         } else {
             static const char from[] = "bfnrt", to[] = "\b\f\n\r\t";
             const char *at = strchr(from, p[1]);
-            rc = base_buf_put_u8(out, at && p[1] ? (uint8_t)to[at - from] : p[1]);
+            BASE_TRY(base_buf_put_u8(out, at && p[1] ? (uint8_t)to[at - from] : p[1]));
             p += 2;
         }
-        if (rc != BASE_OK)
-            return rc;
     }
     return BASE_OK;
 }
@@ -335,22 +328,18 @@ int base_json_get_string(struct base_slice json, const char *key, struct base_bu
     struct base_json_reader r;
     struct base_json_token token;
     base_json_begin(&r, json);
-    int rc = base_json_next(&r, &token, NULL);
-    if (rc != BASE_OK || token.kind != BASE_JSON_OBJECT)
-        return rc != BASE_OK ? rc : BASE_E_NOTFOUND;
+    BASE_TRY(base_json_next(&r, &token, NULL));
+    if (token.kind != BASE_JSON_OBJECT)
+        return BASE_E_NOTFOUND;
     for (;;) {
-        rc = base_json_next(&r, &token, NULL);
-        if (rc != BASE_OK || token.kind != BASE_JSON_KEY)
-            return rc != BASE_OK ? rc : BASE_E_NOTFOUND;
+        BASE_TRY(base_json_next(&r, &token, NULL));
+        if (token.kind != BASE_JSON_KEY)
+            return BASE_E_NOTFOUND;
         bool wanted = base_slice_equal(token.text, base_slice_str(key));
-        rc = base_json_next(&r, &token, NULL);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(base_json_next(&r, &token, NULL));
         if (wanted && token.kind == BASE_JSON_STRING)
             return base_json_unescape(&token, out);
-        rc = base_json_skip(&r, &token, NULL);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(base_json_skip(&r, &token, NULL));
     }
 }
 
@@ -364,16 +353,17 @@ int base_json_walk_next(struct base_json_walk *walk, bool *more, struct base_err
 {
     struct base_json_token token;
     *more = false;
-    int rc = base_json_next(&walk->reader, &token, err);
-    if (rc == BASE_OK && !walk->inside) {
+    BASE_TRY(base_json_next(&walk->reader, &token, err));
+    if (!walk->inside) {
         if (token.kind != BASE_JSON_OBJECT && token.kind != BASE_JSON_ARRAY)
             return base_err_set(err, BASE_E_INVALID,
                                 "the JSON value is neither an object nor an array");
         walk->inside = true;
-        rc = base_json_next(&walk->reader, &token, err);
+        BASE_TRY(base_json_next(&walk->reader, &token, err));
     }
-    if (rc != BASE_OK || token.kind == BASE_JSON_OBJECT_END || token.kind == BASE_JSON_ARRAY_END)
-        return rc;
+    if (token.kind == BASE_JSON_OBJECT_END || token.kind == BASE_JSON_ARRAY_END)
+        return BASE_OK;
+    int rc = BASE_OK;
     if (token.kind == BASE_JSON_KEY) {
         walk->key = token;
         rc = base_json_next(&walk->reader, &token, err);

@@ -57,19 +57,19 @@ static int put_escaped(struct base_buf *out, uint8_t c)
 int base_json_put_string(struct base_buf *out, struct base_slice text)
 {
     const uint8_t *p = text.len ? text.data : (const uint8_t *)"", *end = p + text.len;
-    int rc = base_buf_put_u8(out, '"');
-    while (rc == BASE_OK && p < end) {
+    BASE_TRY(base_buf_put_u8(out, '"'));
+    while (p < end) {
         const uint8_t *plain = p;
         size_t n = 1;
         while (p < end && *p >= 0x20 && *p != '"' && *p != '\\' && (n = utf8_len(p, end)) > 0)
             p += n;
-        rc = base_buf_put(out, plain, (size_t)(p - plain));
-        if (rc == BASE_OK && p < end)
-            rc = n == 0 ? base_buf_put(out, "\xef\xbf\xbd", 3) : put_escaped(out, *p);
+        BASE_TRY(base_buf_put(out, plain, (size_t)(p - plain)));
+        if (p < end)
+            BASE_TRY(n == 0 ? base_buf_put(out, "\xef\xbf\xbd", 3) : put_escaped(out, *p));
         if (p < end)
             p++;
     }
-    return rc == BASE_OK ? base_buf_put_u8(out, '"') : rc;
+    return base_buf_put_u8(out, '"');
 }
 
 /* Writer. */

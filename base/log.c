@@ -122,9 +122,7 @@ int base_log_set(struct base_log *log, struct base_slice logger_id, struct base_
                  struct base_err *err)
 {
     size_t at;
-    int rc = find_logger(logger_id, &at, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(find_logger(logger_id, &at, err));
     if (level.len == 0) {
         set_level(log, at, at ? INHERITED : BASE_LOG_INFO);
         return BASE_OK;
@@ -142,18 +140,17 @@ int base_log_set(struct base_log *log, struct base_slice logger_id, struct base_
 
 int base_log_set_all(struct base_log *log, const char *text, struct base_err *err)
 {
-    int rc = BASE_OK;
-    while (*text && rc == BASE_OK) {
+    while (*text) {
         size_t len = strcspn(text, ","), name = strcspn(text, "=,");
         if (name == len)
             return base_err_set(err, BASE_E_INVALID,
                                 "invalid log level setting \"%.*s\"; expected module=LEVEL",
                                 (int)len, text);
-        rc = base_log_set(log, base_slice(text, name), base_slice(text + name + 1, len - name - 1),
-                          err);
+        BASE_TRY(base_log_set(log, base_slice(text, name),
+                              base_slice(text + name + 1, len - name - 1), err));
         text += len + (text[len] == ',');
     }
-    return rc;
+    return BASE_OK;
 }
 
 const char *base_log_explicit_level(const struct base_log *log, size_t logger_id, char name[32])

@@ -116,9 +116,7 @@ static int classify_element(const struct row_translator *a, const struct model_c
     struct base_buf *buf = new_buffer(a);
     struct base_slice bytes;
     struct base_uuid list_position;
-    int rc = buf ? model_path_get(column->type, &a->cell, buf, &bytes, a->err) : no_memory(a);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(buf ? model_path_get(column->type, &a->cell, buf, &bytes, a->err) : no_memory(a));
     if (bytes.len != sizeof list_position.b)
         return base_err_set(a->err, BASE_E_CORRUPT, "write: malformed list");
     memcpy(list_position.b, bytes.data, sizeof list_position.b);
@@ -207,9 +205,7 @@ static int assign_list_element(struct row_translator *a, const struct model_colu
 {
     enum list_position list_position;
     int64_t ticks;
-    int rc = classify_element(a, column, &list_position, &ticks);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(classify_element(a, column, &list_position, &ticks));
     switch (list_position) {
     case POSITION_INDEXED:
         return assign_list_index(a, column, ticks);
@@ -260,10 +256,10 @@ static int note_list_element(struct row_translator *a, const struct model_column
 {
     enum list_position list_position;
     int64_t ticks;
-    int rc = classify_element(a, column, &list_position, &ticks);
-    if (rc == BASE_OK && list_position == POSITION_APPENDED && ticks / TICKS_PER_S <= a->now_s)
+    BASE_TRY(classify_element(a, column, &list_position, &ticks));
+    if (list_position == POSITION_APPENDED && ticks / TICKS_PER_S <= a->now_s)
         a->ends->appended = ticks;
-    return rc;
+    return BASE_OK;
 }
 
 /* Consumes the run of live elements that have the timestamp and TTL of `out`, and makes them its
@@ -272,8 +268,9 @@ static int collect_run(struct row_translator *a, struct cassi_assignment *out)
 {
     struct model_cell_assembler run;
     struct base_buf *value = new_buffer(a);
-    int rc =
-        value ? model_cell_assembler_begin(&run, out->column->type, value, a->err) : no_memory(a);
+    BASE_TRY(value ? model_cell_assembler_begin(&run, out->column->type, value, a->err)
+                   : no_memory(a));
+    int rc = BASE_OK;
     for (; rc == BASE_OK && continues_run(a, out); advance_cell(a)) {
         rc = model_cell_assembler_add(&run, &a->cell, a->err);
         if (rc == BASE_OK && out->column->type->kind == MODEL_TYPE_LIST)
@@ -299,20 +296,20 @@ static int replace_collection(struct row_translator *a, const struct model_colum
         advance_cell(a);
     if (has_cell_of(a, column) && a->cell.ts == replacement->ts)
         replacement->ttl = cassi_ttl_left(a->now_s, a->cell.ttl, a->cell.local_s);
-    int rc = collect_run(a, replacement);
-    while (rc == BASE_OK && has_cell_of(a, column)) {
+    BASE_TRY(collect_run(a, replacement));
+    while (has_cell_of(a, column)) {
         const bool is_dead = (a->cell.flags & MODEL_CELL_DEAD) != 0;
         if (is_dead && kind == MODEL_TYPE_LIST) {
             advance_cell(a); /* The server never had this element. */
         } else if (is_dead || kind == MODEL_TYPE_UDT) {
-            rc = assign_element(a, column);
+            BASE_TRY(assign_element(a, column));
         } else {
             struct cassi_assignment *run = add_assignment(a, column);
             run->assignment_kind = CASSI_ASSIGN_APPEND;
-            rc = collect_run(a, run);
+            BASE_TRY(collect_run(a, run));
         }
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Consumes a counter cell. The total of its counter context is the increment. */

@@ -108,12 +108,11 @@ static int relay_calls(struct node_session *session, struct nodei_log_call *call
 int cassi_call_logs(struct node_session *session, struct nodei_log_call *calls, size_t count,
                     struct base_err *err)
 {
-    int rc = BASE_OK;
-    for (size_t at = 0; rc == BASE_OK && at < count; at += NODEI_RELAY_CALLS_MAX)
-        rc = relay_calls(session, calls + at,
-                         count - at < NODEI_RELAY_CALLS_MAX ? count - at : NODEI_RELAY_CALLS_MAX,
-                         err);
-    return rc;
+    for (size_t at = 0; at < count; at += NODEI_RELAY_CALLS_MAX)
+        BASE_TRY(relay_calls(
+            session, calls + at,
+            count - at < NODEI_RELAY_CALLS_MAX ? count - at : NODEI_RELAY_CALLS_MAX, err));
+    return BASE_OK;
 }
 
 /* The schema. */

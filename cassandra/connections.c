@@ -261,9 +261,8 @@ static int read_password(struct cassi_client *f, struct base_err *err)
                             "first, or add the URL to ~/.config/ringlet/allowed_hosts",
                             f->location->url);
     FILE *in = NULL;
-    const int rc = path[0] ? net_open_credential_file(path, &in, err) : BASE_OK;
-    if (rc != BASE_OK)
-        return rc;
+    if (path[0])
+        BASE_TRY(net_open_credential_file(path, &in, err));
     bool read = in && fgets(f->password, sizeof f->password, in);
     if (in)
         fclose(in);
@@ -280,13 +279,13 @@ static int read_password(struct cassi_client *f, struct base_err *err)
 static int add_contact_points(struct cassi_client *f, struct base_err *err)
 {
     const struct node_location *a = f->location;
-    int rc = BASE_OK;
     memcpy(f->cluster.dc, a->dc, sizeof f->cluster.dc);
     f->cluster.remote_max = a->dc_failover;
     f->probes.is_tls = a->tls;
-    for (size_t i = 0; rc == BASE_OK && i < a->endpoint_count; i++)
-        rc = cass_cluster_add_host(&f->cluster, a->endpoints[i].host, a->endpoints[i].port, err);
-    return rc;
+    for (size_t i = 0; i < a->endpoint_count; i++)
+        BASE_TRY(
+            cass_cluster_add_host(&f->cluster, a->endpoints[i].host, a->endpoints[i].port, err));
+    return BASE_OK;
 }
 
 /* Discovers the other nodes, for failover. The contact point is usable without them, so a failure
@@ -309,18 +308,15 @@ int cass_backend_open(struct node *node, struct base_err *err)
     f->schema_host = CASS_NO_HOST;
     cass_cluster_init(&f->cluster);
     init_process_state(f);
-    int rc = read_password(f, err);
-    if (rc == BASE_OK)
-        rc = add_contact_points(f, err);
-    if (rc == BASE_OK && f->location->dc[0]) /* a contact point may be in another data center */
-        rc = cassi_discover(f, err);
-    if (rc == BASE_OK)
-        rc = cassi_refresh_schema(node, NULL, true, err);
-    if (rc == BASE_OK && !f->location->dc[0])
+    BASE_TRY(read_password(f, err));
+    BASE_TRY(add_contact_points(f, err));
+    if (f->location->dc[0]) /* a contact point may be in another data center */
+        BASE_TRY(cassi_discover(f, err));
+    BASE_TRY(cassi_refresh_schema(node, NULL, true, err));
+    if (!f->location->dc[0])
         try_discovery(f);
-    if (rc == BASE_OK)
-        node->backend = &cassi_backend;
-    return rc;
+    node->backend = &cassi_backend;
+    return BASE_OK;
 }
 
 void cass_backend_close(struct node *node)

@@ -207,11 +207,8 @@ static int send_on_connection(struct cassi_client *f, struct cassi_pooled *conn,
     struct cassi_prepared prepared;
     struct cql_value inline_values[32];
     struct base_slice text = base_buf_view(&s->text);
-    int rc = reprepare || !find_prepared(f, text, &prepared)
-                 ? prepare(f, conn, text, &prepared, err)
-                 : BASE_OK;
-    if (rc != BASE_OK)
-        return rc;
+    if (reprepare || !find_prepared(f, text, &prepared))
+        BASE_TRY(prepare(f, conn, text, &prepared, err));
     struct cql_value *values = convert_values(s, inline_values, BASE_COUNT(inline_values));
     if (!values)
         return base_err_no_memory(err, "statement");
@@ -229,7 +226,7 @@ static int send_on_connection(struct cassi_client *f, struct cassi_pooled *conn,
                     .serial_consistency =
                         options->local_serial ? BASE_CL_LOCAL_SERIAL : CQL_SERIAL_DEFAULT},
     };
-    rc = mark_broken_on_error(conn, cass_execute_begin(&conn->c, &execute, err));
+    int rc = mark_broken_on_error(conn, cass_execute_begin(&conn->c, &execute, err));
     conn->has_request_in_flight = rc == BASE_OK;
     if (values != inline_values)
         free(values);
@@ -372,10 +369,8 @@ static int build_batch_entries(struct cassi_client *f, struct cassi_pooled *conn
         const struct cassi_statement *s = &statements[i];
         struct base_slice text = base_buf_view(&s->text);
         struct cassi_prepared prepared;
-        int rc =
-            find_prepared(f, text, &prepared) ? BASE_OK : prepare(f, conn, text, &prepared, err);
-        if (rc != BASE_OK)
-            return rc;
+        if (!find_prepared(f, text, &prepared))
+            BASE_TRY(prepare(f, conn, text, &prepared, err));
         struct cql_value *values = base_arena_alloc(arena, (s->count + 1) * sizeof *values);
         if (!values ||
             base_arena_copy(arena, base_slice(prepared.id, prepared.id_len), &items[i].id))
@@ -425,11 +420,9 @@ static int send_batch(struct cassi_client *f, struct cassi_connection_spec *want
     struct cass_reply reply = {0};
     struct cql_batch_statement *items;
     *end = (struct batch_attempt){0};
-    int rc = cassi_connection_take(f, wanted, &conn, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cassi_connection_take(f, wanted, &conn, err));
     base_arena_init(&arena);
-    rc = build_batch_entries(f, conn, &arena, statements, count, &items, err);
+    int rc = build_batch_entries(f, conn, &arena, statements, count, &items, err);
     if (rc == BASE_OK) {
         const struct cql_batch_request batch = {
             .kind = statements->counts ? CQL_BATCH_COUNTER
@@ -530,13 +523,11 @@ int cassi_run_unprepared(struct cassi_client *f, struct cassi_connection_spec *w
     struct cassi_pooled *conn;
     wanted->without_keyspace = !keyspace[0];
     *reply = (struct cass_reply){0};
-    int rc = cassi_connection_take(f, wanted, &conn, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cassi_connection_take(f, wanted, &conn, err));
     const int usual_timeout_ms = conn->c.config.request_timeout_ms;
     if (wanted->timeout_ms)
         conn->c.config.request_timeout_ms = wanted->timeout_ms;
-    rc = use_keyspace(conn, keyspace, err);
+    int rc = use_keyspace(conn, keyspace, err);
     if (rc == BASE_OK)
         rc = mark_broken_on_error(conn, cass_query(&conn->c, arena, query, false, reply, err));
     conn->c.config.request_timeout_ms = usual_timeout_ms;
@@ -552,10 +543,8 @@ int cassi_describe(struct cassi_client *f, struct base_slice text, struct node_s
                                            .without_keyspace = !session->keyspace[0]};
     struct cassi_pooled *conn;
     *reply = (struct cass_reply){0};
-    int rc = cassi_connection_take(f, &wanted, &conn, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = use_keyspace(conn, session->keyspace, err);
+    BASE_TRY(cassi_connection_take(f, &wanted, &conn, err));
+    int rc = use_keyspace(conn, session->keyspace, err);
     if (rc == BASE_OK)
         rc = mark_broken_on_error(conn, cass_prepare(&conn->c, arena, text, reply, err));
     return end_request(f, conn, rc, reply, err);

@@ -54,9 +54,8 @@ static int fail_altered(struct base_err *err)
 static int request_page(struct nodei_pages *pages, struct base_err *err)
 {
     struct foreign_pages *p = foreign_pages_of(pages);
-    int rc = BASE_OK;
     if (p->conn)
-        return rc; /* already requested */
+        return BASE_OK; /* already requested */
     p->options.paging_state = (struct base_slice){0};
     if (p->options.page_size > (int32_t)p->limits.page_rows)
         p->options.page_size = (int32_t)p->limits.page_rows;
@@ -65,10 +64,10 @@ static int request_page(struct nodei_pages *pages, struct base_err *err)
     } else {
         cassi_statement_reset(&p->statement);
         p->latest_position = p->select_position;
-        rc = cassi_put_select(&p->statement, p->table, &p->cmd, &p->selection, &p->limits,
-                              &p->select_position, err);
+        BASE_TRY(cassi_put_select(&p->statement, p->table, &p->cmd, &p->selection, &p->limits,
+                                  &p->select_position, err));
     }
-    return rc == BASE_OK ? cassi_send(p->foreign, &p->statement, &p->options, &p->conn, err) : rc;
+    return cassi_send(p->foreign, &p->statement, &p->options, &p->conn, err);
 }
 
 /* Returns true if a multi-partition result did not fit in one page, and then rewinds to repeat the
@@ -101,11 +100,11 @@ static bool adapt_to_guardrail(struct foreign_pages *p, const struct base_err *r
 static int check_selection(struct foreign_pages *p, bool has_more, struct base_err *err)
 {
     struct node *node = p->foreign->node;
-    int rc = cassi_refresh_schema(node, p->options.session, p->paging_state.len && !has_more, err);
-    if (rc == BASE_OK && p->has_received_page)
-        rc = node_check_table_intact(node, p->table, p->cmd.epoch, err);
-    if (rc != BASE_OK || BASE_LIKELY(node_schema_epoch(node) == p->checked_epoch))
-        return rc;
+    BASE_TRY(cassi_refresh_schema(node, p->options.session, p->paging_state.len && !has_more, err));
+    if (p->has_received_page)
+        BASE_TRY(node_check_table_intact(node, p->table, p->cmd.epoch, err));
+    if (BASE_LIKELY(node_schema_epoch(node) == p->checked_epoch))
+        return BASE_OK;
     struct model_schema *schema = node_schema(node);
     const struct model_table *table = model_schema_table_by_id(schema, p->table->id);
     bool is_same = table != NULL;
@@ -202,12 +201,13 @@ static int try_direct_values(struct foreign_pages *p, bool *possible, struct bas
     struct base_slice *parts = base_arena_alloc(&p->arena, n * sizeof *parts);
     struct base_buf key;
     base_buf_init_in_arena(&key, &p->arena, MODEL_PKEY_LEN_MAX);
-    int rc = parts ? model_pkey_decode(cmd->pkey, &key, err) : base_err_no_memory(err, "read");
-    if (rc == BASE_OK)
-        rc = model_pk_split(base_buf_view(&key), parts, n, err);
-    for (size_t i = 0; rc == BASE_OK && i < n; i++)
+    if (!parts)
+        return base_err_no_memory(err, "read");
+    BASE_TRY(model_pkey_decode(cmd->pkey, &key, err));
+    BASE_TRY(model_pk_split(base_buf_view(&key), parts, n, err));
+    for (size_t i = 0; i < n; i++)
         p->values[table->columns[i].id] = parts[i];
-    return rc;
+    return BASE_OK;
 }
 
 int cassi_next(struct nodei_stream *stream, struct model_live_row *out, struct base_err *err)
@@ -324,18 +324,15 @@ static int open_pages(struct node_session *session, const struct model_table *ta
         .consistency = consistency,
         .page_size = has_small_limit ? (int32_t)cmd->row_limit : PAGE_ROWS,
         .session = session};
-    int rc = request_first_page(p, err);
-    if (rc == BASE_OK)
-        nodei_pages_begin(&p->pages, cmd->reversed);
-    return rc == BASE_OK ? try_direct_values(p, &stream->values, err) : rc;
+    BASE_TRY(request_first_page(p, err));
+    nodei_pages_begin(&p->pages, cmd->reversed);
+    return try_direct_values(p, &stream->values, err);
 }
 
 int cassi_read(struct node_session *session, const struct model_table *table,
                struct model_read *cmd, int consistency, struct nodei_stream *stream,
                struct base_err *err)
 {
-    const int rc = cassi_check_buffered_writes(session, err);
-    return rc == BASE_OK
-               ? nodei_pages_read(session, table, cmd, consistency, stream, open_pages, err)
-               : rc;
+    BASE_TRY(cassi_check_buffered_writes(session, err));
+    return nodei_pages_read(session, table, cmd, consistency, stream, open_pages, err);
 }

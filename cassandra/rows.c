@@ -63,12 +63,10 @@ static int put_ckey(struct cassi_page *rows, const struct cql_value *cells, stru
     base_buf_reset(&rows->originals);
     for (size_t i = 0; i < table->clustering_count; i++) {
         const struct model_column *column = &table->columns[table->partition_key_count + i];
-        int rc = model_ckey_put(column->type, column->descending, cells[i].bytes, &rows->ckey,
-                                &exact, err);
-        if (rc == BASE_OK && base_buf_put_bytes(&rows->originals, cells[i].bytes) != BASE_OK)
-            rc = base_err_no_memory(err, "row");
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(model_ckey_put(column->type, column->descending, cells[i].bytes, &rows->ckey,
+                                &exact, err));
+        if (base_buf_put_bytes(&rows->originals, cells[i].bytes) != BASE_OK)
+            return base_err_no_memory(err, "row");
     }
     if (exact)
         base_buf_reset(&rows->originals);
@@ -174,12 +172,12 @@ static int put_counter(struct cassi_page *rows, struct model_row_builder *row,
     if (value.len != 8)
         return BASE_E_CORRUPT;
     base_buf_reset(&rows->key);
-    int rc = model_counter_put(zero_id, 0, (int64_t)base_get_be64(value.data), &rows->key);
+    BASE_TRY(model_counter_put(zero_id, 0, (int64_t)base_get_be64(value.data), &rows->key));
     const struct model_cell cell = {.column = column->id,
                                     .ts = MODEL_TS_UNKNOWN,
                                     .flags = MODEL_CELL_COUNTER,
                                     .value = base_buf_view(&rows->key)};
-    return rc == BASE_OK ? model_row_put_cell(row, &cell) : rc;
+    return model_row_put_cell(row, &cell);
 }
 
 /* Encodes the columns of one kind into rows->row. CQL does not reveal whether a row has a row
@@ -232,19 +230,17 @@ static int append_result_row(struct cassi_page *rows, const struct cql_value *ce
     const struct cql_value *clustering = cells + selection->key_count;
     bool is_row = !selection->statics_only &&
                   (!rows->table->clustering_count || clustering->state == CQL_VALUE_SET);
-    int rc = BASE_OK;
     if (selection->key_count)
-        rc = put_pkey(rows, cells, err);
-    if (rc == BASE_OK && is_row)
-        rc = put_ckey(rows, clustering, err);
-    if (rc != BASE_OK)
-        return rc;
+        BASE_TRY(put_pkey(rows, cells, err));
+    if (is_row)
+        BASE_TRY(put_ckey(rows, clustering, err));
     if (selection->key_count &&
         base_slice_compare(base_buf_view(&rows->pkey), rows->cmd->start_pkey) < 0)
         return BASE_OK;
     /* A row outside the slices still contributes the static row. */
     is_row = is_row && model_slices_contain(&rows->cmd->slices, base_buf_view(&rows->ckey));
     struct base_slice pkey = selection->key_count ? base_buf_view(&rows->pkey) : rows->cmd->pkey;
+    int rc = BASE_OK;
     if (!base_slice_equal(pkey, base_buf_view(current_pkey))) {
         rc = encode_row(rows, cells, MODEL_COLUMN_STATIC, err);
         if (rc != BASE_OK || (!is_row && !rows->row.len))

@@ -131,15 +131,14 @@ static int apply_create_statement(const struct model_schema *before, struct mode
     struct model_schema *after;
     const struct cql_context context = {
         .schema = *schema, .new_id = derive_table_id(keyspace, name), .keyspace = keyspace};
-    int rc = cql_parse(arena, text, &statement, err);
-    if (rc == BASE_OK)
-        rc = cql_analyze_ddl(arena, statement, &context, &ddl, err);
-    if (rc == BASE_OK && !ddl.nothing && reuse_previous_ids(before, arena, &ddl.change) != BASE_OK)
-        rc = base_err_no_memory(err, "load the schema");
-    if (rc == BASE_OK && !ddl.nothing)
-        rc = model_schema_apply(*schema, &ddl.change, &after, err);
-    if (rc != BASE_OK || ddl.nothing)
-        return rc;
+    BASE_TRY(cql_parse(arena, text, &statement, err));
+    BASE_TRY(cql_analyze_ddl(arena, statement, &context, &ddl, err));
+    if (!ddl.nothing && reuse_previous_ids(before, arena, &ddl.change) != BASE_OK)
+        return base_err_no_memory(err, "load the schema");
+    if (!ddl.nothing)
+        BASE_TRY(model_schema_apply(*schema, &ddl.change, &after, err));
+    if (ddl.nothing)
+        return BASE_OK;
     model_schema_release(*schema);
     *schema = after;
     return BASE_OK;
@@ -479,11 +478,10 @@ int cassi_refresh_after_ddl(struct node *node, const struct node_session *sessio
 {
     struct cassi_client *f = node->foreign;
     bool done = count_live_hosts(f, NULL) <= 1;
-    int rc = BASE_OK;
-    for (int tries = 0; rc == BASE_OK && !done && tries < AGREE_TRIES; tries++) {
+    for (int tries = 0; !done && tries < AGREE_TRIES; tries++) {
         if (tries)
             usleep(AGREE_SLEEP_US);
-        rc = check_agreement(f, session, &done, err);
+        BASE_TRY(check_agreement(f, session, &done, err));
     }
-    return rc == BASE_OK ? cassi_refresh_schema(node, session, true, err) : rc;
+    return cassi_refresh_schema(node, session, true, err);
 }

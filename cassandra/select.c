@@ -296,7 +296,6 @@ int cassi_put_select(struct cassi_statement *s, const struct model_table *table,
 {
     size_t slices = cmd->slices.count, done = slices;
     bool filters = false;
-    int rc = BASE_OK;
     cassi_put_text(s, selection->statics_only ? "SELECT DISTINCT " : "SELECT ");
     for (size_t i = 0; i < selection->count; i++) {
         const struct cassi_selected *item = &selection->items[i];
@@ -310,17 +309,17 @@ int cassi_put_select(struct cassi_statement *s, const struct model_table *table,
     cassi_put_text(s, " FROM ");
     cassi_put_table(s, table);
     if (cmd->pkey.len) {
-        rc = cassi_put_partition(s, table, cmd->pkey, err);
-        if (rc == BASE_OK && slices && !position->fetches_static_row)
-            rc = put_slices(s, table, cmd, position->slice, limits->in_values, &done, err);
+        BASE_TRY(cassi_put_partition(s, table, cmd->pkey, err));
+        if (slices && !position->fetches_static_row)
+            BASE_TRY(put_slices(s, table, cmd, position->slice, limits->in_values, &done, err));
         done += position->slice;
     } else if (cmd->row_keys.len) {
         const struct model_range all = get_covering_range(table, cmd);
         const size_t keys_max =
             position->keys_max < limits->in_values ? position->keys_max : limits->in_values;
-        rc = cassi_put_partitions(s, table, &position->keys, keys_max, &position->key_count, err);
-        if (rc == BASE_OK)
-            rc = cassi_put_range(s, table, &all, false, err);
+        BASE_TRY(
+            cassi_put_partitions(s, table, &position->keys, keys_max, &position->key_count, err));
+        BASE_TRY(cassi_put_range(s, table, &all, false, err));
     } else {
         int64_t after = cmd->token_after;
         if (cmd->start_pkey.len >= 8 && model_token_get(cmd->start_pkey.data) > after)
@@ -332,10 +331,8 @@ int cassi_put_select(struct cassi_statement *s, const struct model_table *table,
         const struct model_range all =
             limits->forbids_filtering ? (struct model_range){0} : get_covering_range(table, cmd);
         filters = all.lo.len || all.hi.len;
-        rc = cassi_put_range(s, table, &all, false, err);
+        BASE_TRY(cassi_put_range(s, table, &all, false, err));
     }
-    if (rc != BASE_OK)
-        return rc;
     if (!limits->forbids_filtering)
         filters |= put_filters(s, table, cmd);
     else if (!cmd->pkey.len)

@@ -208,10 +208,8 @@ int cassi_discover(struct cassi_client *f, struct base_err *err)
     struct cassi_connection_spec wanted = {0};
     struct cassi_pooled *conn;
     struct cass_metadata *metadata;
-    int rc = cassi_connection_take(f, &wanted, &conn, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = read_metadata(f, conn, &metadata, err);
+    BASE_TRY(cassi_connection_take(f, &wanted, &conn, err));
+    int rc = read_metadata(f, conn, &metadata, err);
     if (rc != BASE_OK) {
         rc = base_err_wrap(err, rc, "cannot read the cluster topology from %s", conn->name);
         cassi_connection_free(f, conn);

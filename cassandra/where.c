@@ -66,10 +66,10 @@ static int decode_bound(struct cassi_statement *s, struct base_arena *arena,
             clustering_column(table, out->count < max ? out->count : 0);
         size_t at = s->bytes.len;
         bool empty;
-        int rc = model_ckey_get(column->type, column->descending, &in, &s->bytes, &empty,
-                                &out->position, err);
-        if (rc != BASE_OK || out->position)
-            return rc;
+        BASE_TRY(model_ckey_get(column->type, column->descending, &in, &s->bytes, &empty,
+                                &out->position, err));
+        if (out->position)
+            return BASE_OK;
         if (out->count == max)
             return report_key_mismatch(table, err);
         out->values[out->count++] = (struct cassi_value_ref){at, s->bytes.len - at, false};

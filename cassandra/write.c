@@ -107,10 +107,10 @@ static int add_range_delete(struct write_state *w, const struct model_table *tab
         cassi_put_text(s, " USING TIMESTAMP ");
         cassi_put_bigint(s, ts);
     }
-    int rc = cassi_put_partition(s, table, pkey, w->err);
-    if (rc == BASE_OK && range)
-        rc = cassi_put_range(s, table, range, true, w->err);
-    return rc == BASE_OK ? check_statement(w, s) : rc;
+    BASE_TRY(cassi_put_partition(s, table, pkey, w->err));
+    if (range)
+        BASE_TRY(cassi_put_range(s, table, range, true, w->err));
+    return check_statement(w, s);
 }
 
 /* Values. */
@@ -162,16 +162,16 @@ static int put_key(struct write_state *w, struct cassi_statement *s,
     const struct model_range row = {ckey, ckey};
     struct base_reader in = base_reader(originals);
     struct base_slice value;
-    int rc = cassi_put_partition(s, table, pkey, w->err);
+    BASE_TRY(cassi_put_partition(s, table, pkey, w->err));
     size_t i = s->count;
-    if (rc == BASE_OK && ckey.len)
-        rc = cassi_put_range(s, table, &row, true, w->err);
-    for (; rc == BASE_OK && base_get_bytes(&in, &value); i++) {
+    if (ckey.len)
+        BASE_TRY(cassi_put_range(s, table, &row, true, w->err));
+    for (; base_get_bytes(&in, &value); i++) {
         if (i == s->count || base_buf_put_slice(&s->bytes, value) != BASE_OK)
             return corrupt_mutation(w);
         s->value_refs[i] = (struct cassi_value_ref){s->bytes.len - value.len, value.len, false};
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Adds an INSERT for the row marker and the values that share its timestamp and TTL. put_key()
@@ -184,9 +184,7 @@ static int add_insert(struct write_state *w, const struct model_table *table,
     int32_t ttl = cassi_ttl_left(w->now_s, row->ttl, row->expires_s);
     if (!s)
         return base_err_code(w->err);
-    int rc = put_key(w, s, table, pkey, ckey, row->originals);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(put_key(w, s, table, pkey, ckey, row->originals));
     size_t keys = s->count;
     base_buf_reset(&s->text);
     cassi_put_text(s, "INSERT INTO ");
@@ -251,11 +249,8 @@ static int add_updates(struct write_state *w, const struct model_table *table,
             all[i].is_done = true;
             last = &all[i];
         }
-        int rc = put_key(w, s, table, pkey, ckey, originals);
-        if (rc == BASE_OK)
-            rc = check_statement(w, s);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(put_key(w, s, table, pkey, ckey, originals));
+        BASE_TRY(check_statement(w, s));
     }
     return BASE_OK;
 }
@@ -281,8 +276,8 @@ static int add_counter_delete(struct write_state *w, const struct model_table *t
     cassi_put_text(s, " FROM ");
     cassi_put_table(s, table);
     s->counts = true;
-    int rc = put_key(w, s, table, pkey, ckey, (struct base_slice){0});
-    return rc == BASE_OK ? check_statement(w, s) : rc;
+    BASE_TRY(put_key(w, s, table, pkey, ckey, (struct base_slice){0}));
+    return check_statement(w, s);
 }
 
 /* Adds the statements for one row. An empty `ckey` denotes the partition's static row. */
@@ -295,19 +290,17 @@ static int translate_row(struct write_state *w, const struct model_table *table,
     if (!model_row_decode(encoded, &row))
         return corrupt_mutation(w);
     base_arena_reset(&w->arena);
-    int rc = BASE_OK;
     if (!model_deletion_is_none(row.deletion)) {
         const struct model_range range = {ckey, ckey};
-        rc = add_range_delete(w, table, pkey, &range, row.deletion.ts);
+        BASE_TRY(add_range_delete(w, table, pkey, &range, row.deletion.ts));
     }
-    if (rc == BASE_OK)
-        rc = cassi_build_assignments(&w->arena, table, &row, w->now_s, &w->ends, &all, &assignments,
-                                     w->err);
-    if (rc == BASE_OK && model_table_has_counters(table))
-        rc = add_counter_delete(w, table, pkey, ckey, all, assignments);
-    else if (rc == BASE_OK && row.flags & MODEL_ROW_LIVENESS)
-        rc = add_insert(w, table, pkey, ckey, &row, all, assignments);
-    return rc == BASE_OK ? add_updates(w, table, pkey, ckey, row.originals, all, assignments) : rc;
+    BASE_TRY(cassi_build_assignments(&w->arena, table, &row, w->now_s, &w->ends, &all, &assignments,
+                                     w->err));
+    if (model_table_has_counters(table))
+        BASE_TRY(add_counter_delete(w, table, pkey, ckey, all, assignments));
+    else if (row.flags & MODEL_ROW_LIVENESS)
+        BASE_TRY(add_insert(w, table, pkey, ckey, &row, all, assignments));
+    return add_updates(w, table, pkey, ckey, row.originals, all, assignments);
 }
 
 /* Conditional writes. */
@@ -441,19 +434,17 @@ static int translate_conditional_row(struct write_state *w, const struct model_t
     }
     base_arena_reset(&w->arena);
     const bool needs_update = w->row_from < w->row_upto && !(w->if_absent && has_row_marker);
-    int rc =
-        cassi_build_assignments(&w->arena, table, &row, w->now_s, &w->ends, &all, &count, w->err);
+    BASE_TRY(
+        cassi_build_assignments(&w->arena, table, &row, w->now_s, &w->ends, &all, &count, w->err));
     /* A guarded row that has only a row marker is a renewal of one whose columns are all null. */
-    if (rc == BASE_OK && !w->if_absent &&
-        (!model_deletion_is_none(row.deletion) || (needs_update && count == 0)))
-        rc = assign_nulls(w, table, row.row_ts, &all, &count);
-    if (rc == BASE_OK && has_row_marker)
-        rc = add_insert(w, table, pkey, ckey, &row, all, needs_update ? 0 : count);
+    if (!w->if_absent && (!model_deletion_is_none(row.deletion) || (needs_update && count == 0)))
+        BASE_TRY(assign_nulls(w, table, row.row_ts, &all, &count));
+    if (has_row_marker)
+        BASE_TRY(add_insert(w, table, pkey, ckey, &row, all, needs_update ? 0 : count));
     const size_t first_update = w->count;
-    if (rc == BASE_OK)
-        rc = add_updates(w, table, pkey, ckey, row.originals, all, count);
-    if (rc != BASE_OK || !needs_update)
-        return rc;
+    BASE_TRY(add_updates(w, table, pkey, ckey, row.originals, all, count));
+    if (!needs_update)
+        return BASE_OK;
     return first_update < w->count ? put_conditions(w, table, kind, &w->statements[first_update])
                                    : refuse_condition(w);
 }
@@ -464,43 +455,42 @@ static int translate_conditional(struct write_state *w, const struct model_table
     struct base_slice ckey = {0}, row;
     if (m->range_count || !model_deletion_is_none(m->deletion))
         return refuse_condition(w);
-    int rc = m->static_row.len ? translate_conditional_row(w, table, m->pkey, ckey, m->static_row)
-                               : BASE_OK;
-    for (uint64_t i = 0; rc == BASE_OK && i < m->row_count; i++)
-        rc = model_mutation_next_row(&m->rows, &ckey, &row)
-                 ? translate_conditional_row(w, table, m->pkey, ckey, row)
-                 : corrupt_mutation(w);
-    return rc == BASE_OK && w->row_upto < w->condition_count ? refuse_condition(w) : rc;
+    if (m->static_row.len)
+        BASE_TRY(translate_conditional_row(w, table, m->pkey, ckey, m->static_row));
+    for (uint64_t i = 0; i < m->row_count; i++)
+        BASE_TRY(model_mutation_next_row(&m->rows, &ckey, &row)
+                     ? translate_conditional_row(w, table, m->pkey, ckey, row)
+                     : corrupt_mutation(w));
+    return w->row_upto < w->condition_count ? refuse_condition(w) : BASE_OK;
 }
 
 /* Adds the statements for one mutation, consuming its readers. It sends nothing. */
 static int translate_mutation(struct write_state *w, struct model_mutation *m)
 {
     const struct model_table *table = model_schema_table_by_id(w->schema, m->table_id);
-    int rc = BASE_OK;
     if (!table)
         return base_err_set(w->err, BASE_E_NOTFOUND,
                             "the table was dropped, or its primary key was changed");
     if (w->conditions)
         return translate_conditional(w, table, m);
     if (!model_deletion_is_none(m->deletion))
-        rc = add_range_delete(w, table, m->pkey, NULL, m->deletion.ts);
-    for (uint64_t i = 0; rc == BASE_OK && i < m->range_count; i++) {
+        BASE_TRY(add_range_delete(w, table, m->pkey, NULL, m->deletion.ts));
+    for (uint64_t i = 0; i < m->range_count; i++) {
         struct model_range_deletion range;
         if (!model_mutation_next_range(&m->ranges, &range))
             return corrupt_mutation(w);
         const struct model_range bounds = {range.lo, range.hi};
-        rc = add_range_delete(w, table, m->pkey, &bounds, range.deletion.ts);
+        BASE_TRY(add_range_delete(w, table, m->pkey, &bounds, range.deletion.ts));
     }
-    if (rc == BASE_OK && m->static_row.len)
-        rc = translate_row(w, table, m->pkey, (struct base_slice){0}, m->static_row);
-    for (uint64_t i = 0; rc == BASE_OK && i < m->row_count; i++) {
+    if (m->static_row.len)
+        BASE_TRY(translate_row(w, table, m->pkey, (struct base_slice){0}, m->static_row));
+    for (uint64_t i = 0; i < m->row_count; i++) {
         struct base_slice ckey, row;
         if (!model_mutation_next_row(&m->rows, &ckey, &row))
             return corrupt_mutation(w);
-        rc = translate_row(w, table, m->pkey, ckey, row);
+        BASE_TRY(translate_row(w, table, m->pkey, ckey, row));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Sending. */
@@ -692,9 +682,7 @@ int cassi_write(struct node_session *session, const struct model_table *table,
                 struct base_err *err)
 {
     /* The table may have been replaced since a transaction buffered these mutations. */
-    int rc = cassi_refresh_schema(session->node, session, false, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cassi_refresh_schema(session->node, session, false, err));
     struct base_err local_err = {0};
     struct write_state w = {.session = session,
                             .foreign = session->node->foreign,
@@ -707,6 +695,7 @@ int cassi_write(struct node_session *session, const struct model_table *table,
     struct base_reader in = base_reader(spec->mutations);
     (void)table, (void)durable, (void)current;
     base_arena_init(&w.arena);
+    int rc = BASE_OK;
     if (spec->condition.len)
         rc = decode_conditions(&w, spec->condition);
     for (size_t i = 0; rc == BASE_OK && i < spec->mutation_count; i++) {

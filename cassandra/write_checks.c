@@ -31,10 +31,9 @@ static int run_read(struct node_session *session, const struct cassi_statement *
     struct cassi_client *f = session->node->foreign;
     const struct cassi_request_options options = {.consistency = consistency, .session = session};
     struct cassi_pooled *conn;
-    int rc = s->rc;
-    if (rc == BASE_OK)
-        rc = cassi_send(f, s, &options, &conn, err);
-    return rc == BASE_OK ? cassi_receive(f, conn, s, &options, arena, reply, err) : rc;
+    BASE_TRY(s->rc);
+    BASE_TRY(cassi_send(f, s, &options, &conn, err));
+    return cassi_receive(f, conn, s, &options, arena, reply, err);
 }
 
 /* Availability. */
@@ -348,20 +347,20 @@ static int tally_new_mutations(struct node_session *session, const struct model_
     struct base_reader start = base_reader(base_buf_view(buf));
     struct base_reader in = base_reader(base_slice(buf->data + tally->len, buf->len - tally->len));
     struct model_mutation first, m;
-    int rc = model_mutation_decode(&start, &first) ? BASE_OK : BASE_E_CORRUPT;
-    for (const uint8_t *from = in.p; rc == BASE_OK && base_reader_left(&in); from = in.p) {
+    if (!model_mutation_decode(&start, &first))
+        return BASE_E_CORRUPT;
+    for (const uint8_t *from = in.p; base_reader_left(&in); from = in.p) {
         if (!model_mutation_decode(&in, &m))
             return base_err_set(err, BASE_E_CORRUPT, "write: a mutation is corrupt");
         const size_t encoded_size = (size_t)(in.p - from);
         const size_t data_size = cassi_data_size(schema, &m);
         tally->data_size += data_size > encoded_size ? data_size : encoded_size;
         tally->multi_partition |= !is_same_partition(schema, &first, &m);
-        rc = check_counter_reuse(session, schema, &m, (size_t)(in.p - buf->data), tally, err);
-        if (rc == BASE_OK)
-            rc = cassi_measure_mutation(session, &m, &tally->statement_count, &tally->message_size,
-                                        err);
+        BASE_TRY(check_counter_reuse(session, schema, &m, (size_t)(in.p - buf->data), tally, err));
+        BASE_TRY(cassi_measure_mutation(session, &m, &tally->statement_count, &tally->message_size,
+                                        err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Replaces the upper bound in tally->data_size by the size after the writes to each partition have

@@ -266,14 +266,11 @@ int cat_log_append(struct cat_catalog *cat, uint64_t epoch, struct base_slice ch
     uint64_t last;
     struct retained retained;
     struct log_write w = {0};
-    int rc = read_last_epoch(cat, &last, err);
-    if (rc == BASE_OK && epoch != last + 1)
+    BASE_TRY(read_last_epoch(cat, &last, err));
+    if (epoch != last + 1)
         return report_stale(epoch, last, err);
-    if (rc == BASE_OK)
-        rc = read_retained_range(cat, last, &retained, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = log_write_init(&w, after, ring, DELETIONS_MAX, err);
+    BASE_TRY(read_retained_range(cat, last, &retained, err));
+    int rc = log_write_init(&w, after, ring, DELETIONS_MAX, err);
     if (rc == BASE_OK) {
         uint8_t key[LOG_KEY_LEN];
         retained.bytes += change.len;
@@ -298,14 +295,11 @@ int cat_log_install(struct cat_catalog *cat, const struct model_schema *schema,
     uint64_t last;
     struct retained retained, none = {schema->epoch + 1, 0};
     struct log_write w = {0};
-    int rc = read_last_epoch(cat, &last, err);
-    if (rc == BASE_OK && schema->epoch <= last)
+    BASE_TRY(read_last_epoch(cat, &last, err));
+    if (schema->epoch <= last)
         return report_stale(schema->epoch, last, err);
-    if (rc == BASE_OK)
-        rc = read_retained_range(cat, last, &retained, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = log_write_init(&w, schema, ring, (size_t)(last + 1 - retained.first), err);
+    BASE_TRY(read_retained_range(cat, last, &retained, err));
+    int rc = log_write_init(&w, schema, ring, (size_t)(last + 1 - retained.first), err);
     if (rc == BASE_OK) {
         for (uint64_t epoch = retained.first; epoch <= last; epoch++)
             log_write_delete(&w, epoch);
@@ -414,8 +408,8 @@ int cat_local_put_i64(struct cat_catalog *cat, const char *name, int64_t value,
 
 static int export_pair(void *out, struct base_slice key, struct base_slice value)
 {
-    const int rc = base_buf_put_bytes(out, key);
-    return rc == BASE_OK ? base_buf_put_bytes(out, value) : rc;
+    BASE_TRY(base_buf_put_bytes(out, key));
+    return base_buf_put_bytes(out, value);
 }
 
 int cat_export(struct cat_catalog *cat, struct base_buf *out, struct base_err *err)

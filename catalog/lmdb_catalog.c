@@ -168,10 +168,9 @@ static int check_entry(const struct lmdb_catalog *c, const char *name, mode_t ty
 
 static int check_entries(const struct lmdb_catalog *c, struct base_err *err)
 {
-    int rc = check_entry(c, "", S_IFDIR, err);
-    if (rc == BASE_OK)
-        rc = check_entry(c, "/data.mdb", S_IFREG, err);
-    return rc == BASE_OK ? check_entry(c, "/lock.mdb", S_IFREG, err) : rc;
+    BASE_TRY(check_entry(c, "", S_IFDIR, err));
+    BASE_TRY(check_entry(c, "/data.mdb", S_IFREG, err));
+    return check_entry(c, "/lock.mdb", S_IFREG, err);
 }
 
 /* Reads the whole data file into memory and checks it with cat_file_validate(). */
@@ -203,12 +202,10 @@ static int validate_if_changed(struct lmdb_catalog *c, struct base_err *err)
         (st.st_size == 0 || (st.st_mtim.tv_sec == c->validated.st_mtim.tv_sec &&
                              st.st_mtim.tv_nsec == c->validated.st_mtim.tv_nsec)))
         return BASE_OK;
-    int rc = check_entries(c, err);
-    if (rc == BASE_OK)
-        rc = validate_file(c, path, (size_t)st.st_size, err);
-    if (rc == BASE_OK)
-        c->validated = st;
-    return rc;
+    BASE_TRY(check_entries(c, err));
+    BASE_TRY(validate_file(c, path, (size_t)st.st_size, err));
+    c->validated = st;
+    return BASE_OK;
 }
 
 /* Validates the file unless `file_lock` is taken. A reader does not wait for a writer, which has
@@ -362,15 +359,14 @@ static int lmdb_get(struct cat_catalog *cat, struct base_slice key, struct base_
 {
     struct lmdb_catalog *c = as_lmdb_catalog(cat);
     MDB_txn *txn;
-    int rc = validate_before_read(c, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(validate_before_read(c, err));
     int mdb = begin_txn(c, MDB_RDONLY, &txn);
     if (mdb)
         return fail(c, key, mdb, err);
     MDB_val k = {key.len, (void *)(uintptr_t)key.data}, v;
     struct base_slice value = {0};
     mdb = mdb_get(txn, c->dbi, &k, &v);
+    int rc = BASE_OK;
     if (mdb)
         rc = fail(c, key, mdb, err);
     else
@@ -514,13 +510,12 @@ static int lmdb_scan(struct cat_catalog *cat, struct base_slice prefix,
     struct lmdb_catalog *c = as_lmdb_catalog(cat);
     MDB_txn *txn;
     MDB_cursor *cursor;
-    int rc = validate_before_read(c, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(validate_before_read(c, err));
     int mdb = begin_txn(c, MDB_RDONLY, &txn);
     if (mdb)
         return fail(c, prefix, mdb, err);
     mdb = mdb_cursor_open(txn, c->dbi, &cursor);
+    int rc = BASE_OK;
     if (mdb == 0) {
         MDB_val k = {prefix.len, (void *)(uintptr_t)prefix.data}, v;
         mdb = mdb_cursor_get(cursor, &k, &v, prefix.len ? MDB_SET_RANGE : MDB_FIRST);
@@ -592,11 +587,8 @@ static int open_env(struct lmdb_catalog *c, bool *created, struct base_err *err)
         return fail_env(c, "create directory", errno, err);
     if (stat(c->dir, &c->opened_dir) != 0)
         return fail_env(c, "open", errno, err);
-    int rc = check_entries(c, err);
-    if (rc == BASE_OK)
-        rc = validate_if_changed(c, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(check_entries(c, err));
+    BASE_TRY(validate_if_changed(c, err));
     int mdb = mdb_env_create(&c->env);
     if (mdb == 0)
         mdb = mdb_env_set_mapsize(c->env, c->map_size);

@@ -89,22 +89,20 @@ static bool meta_decode(const uint8_t *page, uint64_t at, struct meta *out)
 static int read_meta(struct walk *w, struct meta *out)
 {
     bool found = false;
-    int rc = BASE_OK;
-    for (uint64_t at = 0; at <= PAGE_SIZE_MAX && rc == BASE_OK;
-         at = at ? at * 2 : (uint64_t)PAGE_SIZE_MIN) {
+    for (uint64_t at = 0; at <= PAGE_SIZE_MAX; at = at ? at * 2 : (uint64_t)PAGE_SIZE_MIN) {
         uint8_t page[PAGE_HEADER + META_LEN];
         struct meta meta;
         size_t got;
-        rc = read_bytes(w, at, page, sizeof page, &got);
-        if (rc == BASE_OK && got == sizeof page && meta_decode(page, at, &meta) &&
+        BASE_TRY(read_bytes(w, at, page, sizeof page, &got));
+        if (got == sizeof page && meta_decode(page, at, &meta) &&
             (!found || meta.head.transaction > out->head.transaction)) {
             *out = meta;
             found = true;
         }
     }
-    if (rc == BASE_OK && !found)
-        rc = base_err_set(w->err, BASE_E_CORRUPT, "%s: both meta pages are corrupt", w->path);
-    return rc;
+    if (!found)
+        return base_err_set(w->err, BASE_E_CORRUPT, "%s: both meta pages are corrupt", w->path);
+    return BASE_OK;
 }
 
 int cat_file_read_meta(struct base_file *file, const char *path, struct cat_file_meta *out,
@@ -136,13 +134,11 @@ static int report_corruption(struct walk *w, uint64_t offset, const char *what)
 {
     struct meta now;
     struct base_err text = {0};
-    int rc = read_meta(w, &now);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(read_meta(w, &now));
     if (now.head.transaction != w->meta.head.transaction)
         return BASE_E_STALE;
-    rc = base_err_set(&text, BASE_E_CORRUPT, "%s: offset %llu: %s", w->path,
-                      (unsigned long long)offset, what);
+    int rc = base_err_set(&text, BASE_E_CORRUPT, "%s: offset %llu: %s", w->path,
+                          (unsigned long long)offset, what);
     return w->visitor->corruption ? w->visitor->corruption(w->visitor->ctx, &text)
                                   : base_err_set(w->err, rc, "%s", text.text);
 }
@@ -210,16 +206,14 @@ static int visit_overflow_pair(struct walk *w, const struct node *node)
     if (page > w->size / w->meta.head.page_size || w->size - at < PAGE_HEADER + (uint64_t)node->len)
         return report_corruption(w, page <= w->size ? at : 0,
                                  "value extends beyond the end of the file");
-    int rc = read_bytes(w, at, header, sizeof header, &got);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(read_bytes(w, at, header, sizeof header, &got));
     if (got < sizeof header || base_get_le64(header) != page ||
         !(base_get_le16(header + 10) & PAGE_OVERFLOW))
         return report_corruption(w, at, "invalid overflow page");
     uint8_t *value = malloc(node->len + 1u);
     if (!value)
         return base_err_no_memory(w->err, w->path);
-    rc = read_bytes(w, at + PAGE_HEADER, value, node->len, &got);
+    int rc = read_bytes(w, at + PAGE_HEADER, value, node->len, &got);
     if (rc == BASE_OK)
         rc = visit_pair(w, node->key, base_slice(value, got), at);
     free(value);
@@ -251,16 +245,15 @@ static int walk_page(struct walk *w, uint64_t number, unsigned depth);
 static int walk_branch(struct walk *w, struct base_slice page, uint32_t count, uint64_t offset,
                        unsigned depth)
 {
-    int rc = BASE_OK;
-    for (uint32_t i = 0; i < count && rc == BASE_OK; i++) {
+    for (uint32_t i = 0; i < count; i++) {
         struct node node, next;
         if (!get_node(page, i, false, &node))
-            rc = report_corruption(w, offset, "entry extends beyond the end of its page");
+            BASE_TRY(report_corruption(w, offset, "entry extends beyond the end of its page"));
         else if (i + 1 == count || !get_node(page, i + 1, false, &next) ||
                  base_slice_compare(next.key, base_buf_view(&w->last)) > 0)
-            rc = walk_page(w, node.child, depth + 1);
+            BASE_TRY(walk_page(w, node.child, depth + 1));
     }
-    return rc;
+    return BASE_OK;
 }
 
 static int walk_page(struct walk *w, uint64_t number, unsigned depth)
@@ -470,15 +463,14 @@ static int validate_page(struct validation *v, uint64_t number, unsigned depth)
         return reject(v, number, "malformed page header");
     if (!are_nodes_valid(page, count, leaf))
         return reject(v, number, "malformed entry");
-    int rc = BASE_OK;
     struct node node;
-    for (uint32_t i = 0; i < count && rc == BASE_OK && get_node(page, i, leaf, &node); i++) {
+    for (uint32_t i = 0; i < count && get_node(page, i, leaf, &node); i++) {
         if ((leaf || i > 0) &&
             !advance_key(v, node.key, !leaf)) /* a branch's first key is unused */
             return reject(v, number, "keys are out of order");
-        rc = leaf ? validate_value(v, number, &node) : validate_page(v, node.child, depth + 1);
+        BASE_TRY(leaf ? validate_value(v, number, &node) : validate_page(v, node.child, depth + 1));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Validates the tree that `db` describes. Its layout is pad le32, flags le16, depth le16, three
@@ -493,10 +485,11 @@ static int validate_tree(struct validation *v, const uint8_t *db, bool is_free_l
     if (base_get_le16(db + 4) != (is_free_list ? DB_INTEGER_KEYS : 0) || v->depth >= DEPTH_MAX ||
         (root == NO_PAGE) != (v->depth == 0))
         return reject(v, meta_page, "malformed B-tree descriptor");
-    int rc = root == NO_PAGE ? BASE_OK : validate_page(v, root, 1);
-    if (rc == BASE_OK && v->entries != base_get_le64(db + 32))
+    if (root != NO_PAGE)
+        BASE_TRY(validate_page(v, root, 1));
+    if (v->entries != base_get_le64(db + 32))
         return reject(v, meta_page, "the B-tree does not have the recorded number of entries");
-    return rc;
+    return BASE_OK;
 }
 
 /* Sets v->head to the newer meta page. Commit N is in page N % 2 and the other page has the commit
@@ -525,15 +518,13 @@ static int validate_meta_pages(struct validation *v)
 int cat_file_validate(struct base_slice file, const char *path, struct base_err *err)
 {
     struct validation v = {.file = file, .path = path, .err = err};
-    int rc = validate_meta_pages(&v);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(validate_meta_pages(&v));
     const uint64_t meta_page = v.head.transaction % 2;
     const uint8_t *meta = file.data + meta_page * v.head.page_size + PAGE_HEADER;
     v.page_count = file.len / v.head.page_size;
     if (!(v.claimed = calloc(v.page_count, 1)))
         return base_err_no_memory(err, path);
-    rc = validate_tree(&v, meta + META_MAIN_DB, false);
+    int rc = validate_tree(&v, meta + META_MAIN_DB, false);
     if (rc == BASE_OK)
         rc = validate_tree(&v, meta + META_FREE_DB, true);
     if (rc == BASE_OK && (v.head.last_page < 1 || v.head.last_page >= v.page_count + v.free_beyond))

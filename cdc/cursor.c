@@ -98,18 +98,15 @@ static int put_fields(const struct cdci_cursor *c, struct base_uuid table_id, st
         base_buf_add_le64(out, c->logs[i].key);
         base_buf_add_le64(out, c->logs[i].position << 1 | c->logs[i].is_finished);
     }
-    int rc = base_buf_end(out);
-    return rc == BASE_OK ? base_buf_put_le32(out, (uint32_t)base_checksum(out->data, out->len))
-                         : rc;
+    BASE_TRY(base_buf_end(out));
+    return base_buf_put_le32(out, (uint32_t)base_checksum(out->data, out->len));
 }
 
 static int put_base64(struct base_slice bytes, struct base_buf *out)
 {
-    const int rc = base_buf_reserve(out, (bytes.len * 8 + 5) / 6);
+    BASE_TRY(base_buf_reserve(out, (bytes.len * 8 + 5) / 6));
     uint32_t bits = 0;
     unsigned count = 0;
-    if (rc != BASE_OK)
-        return rc;
     for (size_t i = 0; i < bytes.len; i++) {
         bits = (bits & 0xff) << 8 | bytes.data[i];
         for (count += 8; count >= 6; count -= 6)

@@ -62,9 +62,7 @@ static int find_table(struct node_session *session, struct base_slice name,
     *schema = NULL;
     /* Another client may have just created the table or enabled its feed. */
     for (int is_forced = 0; is_forced < 2; is_forced++) {
-        const int rc = cdc_changes_find_schema(session, is_forced, schema, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(cdc_changes_find_schema(session, is_forced, schema, err));
         *table = look_up_table(*schema, name);
         if (*table && ((*table)->options.cdc || is_forced))
             return BASE_OK;
@@ -149,19 +147,16 @@ int cdc_events_next(struct cdc_events *feed, const struct model_event **event, s
     *event = NULL;
     for (;;) {
         struct cdc_change change;
-        int rc;
         if (model_events_has_next(&feed->rest)) {
-            rc = model_events_next(&feed->rest, &feed->event, err);
+            BASE_TRY(model_events_next(&feed->rest, &feed->event, err));
         } else {
-            rc = cdc_changes_next(feed->reader, &change, err);
-            if (rc != BASE_OK || change.kind == CDC_CHANGE_END)
-                return rc;
-            rc = begin_change(feed, &change, err);
-            if (rc == BASE_OK && change.kind == CDC_CHANGE_MUTATION)
+            BASE_TRY(cdc_changes_next(feed->reader, &change, err));
+            if (change.kind == CDC_CHANGE_END)
+                return BASE_OK;
+            BASE_TRY(begin_change(feed, &change, err));
+            if (change.kind == CDC_CHANGE_MUTATION)
                 continue;
         }
-        if (rc != BASE_OK)
-            return rc;
         if (feed->event.number >= feed->skip_count && !model_event_is_hidden(&feed->event)) {
             *event = &feed->event;
             return BASE_OK;
@@ -180,11 +175,11 @@ int cdc_events_format(struct cdc_events *feed, enum model_event_form form, struc
                       struct base_err *err)
 {
     base_buf_reset(&feed->cursor);
-    const int rc =
-        form == MODEL_EVENT_ENVELOPE ? cdc_events_put_cursor(feed, &feed->cursor, err) : BASE_OK;
+    if (form == MODEL_EVENT_ENVELOPE)
+        BASE_TRY(cdc_events_put_cursor(feed, &feed->cursor, err));
     const struct model_event_view view = {&feed->event, &feed->origin, feed->table,
                                           base_buf_view(&feed->cursor)};
-    return rc == BASE_OK ? model_event_format(&view, form, out, err) : rc;
+    return model_event_format(&view, form, out, err);
 }
 
 /* Cursors and retention. */
@@ -229,12 +224,9 @@ int cdc_events_trim(struct node_session *session, struct base_slice table, struc
                             "cannot trim the changes of %.*s: the cursor is empty; pass that of "
                             "the last event that every consumer has processed",
                             BASE_SLICE_ARG(table));
-    int rc = node_prepare_write(session, err);
-    if (rc == BASE_OK)
-        rc = find_table(session, table, &schema, &found, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = cdc_changes_trim(session, schema, found, cursor, err);
+    BASE_TRY(node_prepare_write(session, err));
+    BASE_TRY(find_table(session, table, &schema, &found, err));
+    int rc = cdc_changes_trim(session, schema, found, cursor, err);
     model_schema_release(schema);
     return rc;
 }

@@ -230,12 +230,10 @@ int cdci_gaps_start(struct cdci_cursor *cursor, const struct cdci_survey *survey
     /* Earlier losses are no gap, but the writes that they affect are in fewer logs. */
     const uint64_t lost = skips_history ? 0 : clamp_difference(cursor->unlisted_count);
     cursor->lost_log_count = lost < cursor->quorum ? lost : cursor->quorum - 1;
-    int rc = cdci_gaps_check_reachable(cursor, survey, err);
-    if (rc == BASE_OK)
-        rc = add_new_logs(cursor, survey, err);
-    if (rc == BASE_OK)
-        cursor->first_read_ns = get_greater(now_ns, 1);
-    return rc;
+    BASE_TRY(cdci_gaps_check_reachable(cursor, survey, err));
+    BASE_TRY(add_new_logs(cursor, survey, err));
+    cursor->first_read_ns = get_greater(now_ns, 1);
+    return BASE_OK;
 }
 
 int cdci_gaps_reconcile(struct cdci_cursor *cursor, const struct cdci_survey *survey,
@@ -245,12 +243,10 @@ int cdci_gaps_reconcile(struct cdci_cursor *cursor, const struct cdci_survey *su
         return cdci_gaps_start(cursor, survey, false, now_ns, err);
     note_placement(cursor, survey);
     lower_quorum(cursor, survey);
-    int rc = check_floors(cursor, survey, err);
-    if (rc == BASE_OK)
-        rc = record_losses(cursor, survey, err);
-    if (rc == BASE_OK)
-        rc = add_new_logs(cursor, survey, err);
-    return rc == BASE_OK ? cdci_gaps_check_reachable(cursor, survey, err) : rc;
+    BASE_TRY(check_floors(cursor, survey, err));
+    BASE_TRY(record_losses(cursor, survey, err));
+    BASE_TRY(add_new_logs(cursor, survey, err));
+    return cdci_gaps_check_reachable(cursor, survey, err);
 }
 
 void cdci_gaps_note_progress(struct cdci_cursor *cursor, const struct cdci_survey *survey)

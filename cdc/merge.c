@@ -230,9 +230,7 @@ static int check_progress(struct cdci_merge *m, struct base_err *err)
             &m->survey, i, BASE_E_UNAVAILABLE,
             BASE_SLICE_LIT("later changes wait in memory because the disk of cdc_raw_directory is "
                            "full; read with a lower LIMIT and trim, or free space"));
-        const int rc = cdci_gaps_check_reachable(&m->cursor, &m->survey, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(cdci_gaps_check_reachable(&m->cursor, &m->survey, err));
     }
     if (is_complete)
         cdci_gaps_note_progress(&m->cursor, &m->survey);
@@ -252,9 +250,7 @@ static int skip_redundant(struct cdci_merge *m, struct base_err *err)
         }
         if (!is_page_needed)
             return check_progress(m, err);
-        const int rc = fetch_pages(m, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(fetch_pages(m, err));
     }
 }
 
@@ -295,19 +291,18 @@ static int add_recent_ids(struct cdci_merge *m, struct window_load *load, uint64
 
 static int add_skipped_ids(struct cdci_merge *m, struct window_load *load)
 {
-    int rc = BASE_OK;
     if (load->skipped_count)
         qsort(load->skipped, load->skipped_count, sizeof *load->skipped, compare_skipped_ids);
-    for (size_t i = 0, log_count = 0; rc == BASE_OK && i < load->skipped_count; i++) {
+    for (size_t i = 0, log_count = 0; i < load->skipped_count; i++) {
         const struct skipped_id *s = &load->skipped[i];
         if (i == 0 || !base_uuid_equal(s->id, s[-1].id))
             log_count = 1;
         else
             log_count += s->log_key != s[-1].log_key;
         if (log_count >= m->survey.quorum)
-            rc = cdci_id_window_add(&m->window, s->id, load->newest);
+            BASE_TRY(cdci_id_window_add(&m->window, s->id, load->newest));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Adds the recent IDs of up to ID_FETCHES_MAX further sources. A member that fails to return its
@@ -398,8 +393,8 @@ static int set_goal(struct cdci_merge *m, struct base_err *err)
     }
     if (!has_unread || m->survey.cluster.member_count == 1)
         return BASE_OK;
-    const int rc = cdci_survey_list_logs(&m->survey, err);
-    return rc == BASE_OK ? reconcile_cursor(m, err) : rc;
+    BASE_TRY(cdci_survey_list_logs(&m->survey, err));
+    return reconcile_cursor(m, err);
 }
 
 static int open_sources(struct cdci_merge *m, struct base_err *err)
@@ -569,11 +564,8 @@ int cdci_merge_skip_to_end(struct cdci_merge *m, uint64_t schema_epoch, struct b
     BASE_ASSERT(!m->is_in_pass);
     cdci_cursor_fini(cursor);
     struct cdci_feed_port *port = m->survey.port;
-    int rc = cdci_survey_take(&m->survey, err);
-    if (rc == BASE_OK)
-        rc = cdci_gaps_start(cursor, &m->survey, true, port->get_wall_ns(port), err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cdci_survey_take(&m->survey, err));
+    BASE_TRY(cdci_gaps_start(cursor, &m->survey, true, port->get_wall_ns(port), err));
     for (size_t i = 0; i < m->survey.log_count; i++) {
         struct source s = {.log = &m->survey.logs[i], .entry = get_entry(m, i)};
         const struct repl_log_info *log = &s.log->info;

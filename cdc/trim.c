@@ -65,11 +65,9 @@ int cdci_trim_logs(struct cdci_feed_port *port, struct base_uuid table_id, struc
 {
     struct cdci_cursor cursor;
     struct cdci_survey survey;
-    int rc = cdci_cursor_decode(text, table_id, &cursor, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cdci_cursor_decode(text, table_id, &cursor, err));
     cdci_survey_init(&survey, port, table_id);
-    rc = cdci_survey_take(&survey, err);
+    int rc = cdci_survey_take(&survey, err);
     if (rc == BASE_OK)
         rc = trim_listed(&survey, &cursor, err);
     if (rc == BASE_OK && has_failed_member(&survey))

@@ -20,9 +20,7 @@ static int prepare_by_kind(struct cqli_prepare *p, struct cql_prepared *out)
     case CQL_INSERT:
     case CQL_UPDATE:
     case CQL_DELETE: {
-        int rc = cqli_prepare_table(p, &p->statement->target, &p->table);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(cqli_prepare_table(p, &p->statement->target, &p->table));
         out->table = p->table;
         return p->statement->kind == CQL_SELECT ? cqli_select_prepare(p, out)
                                                 : cqli_modify_prepare(p, out);
@@ -60,9 +58,7 @@ int cql_prepare(struct base_arena *arena, const struct cql_statement *statement,
     out->statement = statement;
     out->schema = context->schema;
     out->system = context->system;
-    int rc = prepare_by_kind(&p, out);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(prepare_by_kind(&p, out));
     out->binds = p.binds;
     out->bind_count = p.bind_count;
     for (size_t i = 0; i < p.bind_count; i++) {
@@ -206,11 +202,11 @@ static int authorize(struct cql_exec *exec, const struct batch *batch)
         return BASE_OK;
     if (exec->prepared)
         return ports->ops->authorize(ports, exec->prepared, exec->keyspace, &exec->err);
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < batch->count; i++)
+    for (size_t i = 0; i < batch->count; i++)
         if (i == 0 || batch->items[i].prepared != batch->items[i - 1].prepared)
-            rc = ports->ops->authorize(ports, batch->items[i].prepared, exec->keyspace, &exec->err);
-    return rc;
+            BASE_TRY(
+                ports->ops->authorize(ports, batch->items[i].prepared, exec->keyspace, &exec->err));
+    return BASE_OK;
 }
 
 /* A denied execution that waits until the client's permissions have been read again. */

@@ -75,15 +75,13 @@ static int write_pending(struct lsm_table *table, uint64_t upto_min, enum urgenc
     struct lsmi_capture *c = &table->capture;
     struct lsmi_change_log *log = c->log;
     struct lsmi_capture_mark end;
-    int rc = log->is_load_committed ? lsmi_change_log_adopt_load(log, err) : BASE_OK;
-    if (rc == BASE_OK)
-        rc = seal_pending(table, &end, err);
-    if (rc != BASE_OK)
-        return rc;
+    if (log->is_load_committed)
+        BASE_TRY(lsmi_change_log_adopt_load(log, err));
+    BASE_TRY(seal_pending(table, &end, err));
     if (end.captured_upto < upto_min)
         end.captured_upto = upto_min;
     const size_t size = c->sealed.len;
-    rc = lsmi_capture_append(changes, c, &end, urgency == URGENT, err);
+    int rc = lsmi_capture_append(changes, c, &end, urgency == URGENT, err);
     if (c->sealed.len < size || rc == BASE_OK) {
         const int saved = lsmi_change_log_save(log, rc == BASE_OK ? err : NULL);
         rc = rc == BASE_OK ? saved : rc;
@@ -759,9 +757,7 @@ int lsmi_changes_prepare_load(struct lsm_table *table, struct lsmi_load_changes 
         if (!lsmi_changes_has_space(changes, *total_bytes, false))
             return refuse_write(table, *total_bytes, err);
     }
-    const int rc = drain_table(table, 0, URGENT, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(drain_table(table, 0, URGENT, err));
     load->is_recorded = true;
     c->log->state.load =
         (struct lsmi_change_load){.sstable_id = load->files->load_id,
@@ -879,9 +875,8 @@ int lsm_changes_export(struct lsm_store *store, const struct lsm_changes_at *at,
                        struct base_buf *piece, uint64_t *next, struct base_err *err)
 {
     struct lsmi_change_log *log;
-    int rc = lsmi_changes_lock_log(&store->changes, at, &log, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(lsmi_changes_lock_log(&store->changes, at, &log, err));
+    int rc = BASE_OK;
     if (log->table)
         rc = drain_table(log->table, 0, ROUTINE, err);
     if (rc == BASE_OK)

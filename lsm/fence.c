@@ -54,10 +54,8 @@ static void absorb_fence(struct lsmi_fences *fences, size_t i, struct lsm_fence 
 
 int lsmi_fences_add(struct lsm_store *store, struct lsmi_fences *fences, struct lsm_fence fence)
 {
-    int rc = base_array_reserve((void **)&fences->items, &fences->cap, fences->count + 1,
-                                sizeof *fences->items);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_array_reserve((void **)&fences->items, &fences->cap, fences->count + 1,
+                                sizeof *fences->items));
     size_t siblings = 0;
     for (size_t i = fences->count; i-- > 0;) {
         if (fences->items[i].sstable_id != fence.sstable_id)
@@ -496,13 +494,12 @@ int lsm_fence_add(struct lsm_store *store, struct base_uuid table_id, int64_t fi
     struct lsm_table *table;
     if (first > last)
         return base_err_set(err, BASE_E_INVALID, "raise a fence: the token range is empty");
-    int rc = lsmi_table_acquire_writable(store, table_id, "raise a fence", &table, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(lsmi_table_acquire_writable(store, table_id, "raise a fence", &table, err));
     pthread_mutex_lock(&store->manifest_lock);
     pthread_mutex_lock(&table->lock);
-    rc = lsmi_fences_add(store, &table->salvaged,
-                         lsmi_fence_make(table_id, model_key_range_from_tokens(first, last), 0));
+    int rc =
+        lsmi_fences_add(store, &table->salvaged,
+                        lsmi_fence_make(table_id, model_key_range_from_tokens(first, last), 0));
     table->fences_unsaved = true;
     publish_fences(table);
     pthread_mutex_unlock(&table->lock);
@@ -582,12 +579,10 @@ int lsm_fence_clear(struct lsm_store *store, struct base_uuid table_id, uint64_t
                     const struct model_key_range *keys, struct base_err *err)
 {
     struct lsm_table *table;
-    int rc = lsmi_table_acquire_writable(store, table_id, "clear a fence", &table, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(lsmi_table_acquire_writable(store, table_id, "clear a fence", &table, err));
     /* The fetched rows must be durable before the fence goes. Syncing the commit log would not
      * cover writes that bypass it, so flush. */
-    rc = lsm_flush(store, table, NULL, err);
+    int rc = lsm_flush(store, table, NULL, err);
     if (rc == BASE_OK) {
         pthread_mutex_lock(&store->manifest_lock);
         rc = clear_fence(table, id, keys, err);

@@ -206,9 +206,9 @@ static int remove_unreferenced_files(struct lsm_store *store, bool in_sst, struc
     char dir[LSMI_PATH_MAX];
     struct orphan_scan c = {store, in_sst, BASE_OK, err};
     lsmi_sstable_dir(store, dir);
-    int rc =
-        base_fs_list(store->options.fs, in_sst ? dir : store->dir, remove_if_unreferenced, &c, err);
-    return rc == BASE_OK ? c.rc : rc;
+    BASE_TRY(base_fs_list(store->options.fs, in_sst ? dir : store->dir, remove_if_unreferenced, &c,
+                          err));
+    return c.rc;
 }
 
 /* The cache of dead ranges may grow to this fraction of the block cache's limit. */
@@ -293,9 +293,9 @@ static int check_store_is_new(struct lsm_store *store, struct base_err *err)
     char dir[LSMI_PATH_MAX];
     bool has_entry = false;
     lsmi_sstable_dir(store, dir);
-    const int rc = base_fs_list(store->options.fs, dir, note_entry, &has_entry, err);
-    if (rc != BASE_OK || !has_entry)
-        return rc;
+    BASE_TRY(base_fs_list(store->options.fs, dir, note_entry, &has_entry, err));
+    if (!has_entry)
+        return BASE_OK;
     return base_err_set(err, BASE_E_CORRUPT,
                         "CURRENT is missing, but sst/ contains data; " LSMI_MANIFEST_REMEDY);
 }
@@ -431,9 +431,7 @@ static int replay_group(void *ctx, uint64_t position, struct base_slice group, s
             lsmi_note_dropped_table(store, m.table_id);
         if (!table || position < table->replay_from)
             continue;
-        int rc = lsmi_apply(table, &m, position, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(lsmi_apply(table, &m, position, err));
     }
     /* where a replay would resume */
     store->replay_position = position + lsmi_record_size(group.len);
@@ -493,9 +491,7 @@ int lsm_replay(struct lsm_store *store, struct base_err *err)
     if (store->replayed)
         return base_err_set(err, BASE_E_INVALID, "the commit log has already been replayed");
     struct lsmi_log_sink sink = {replay_group, store, capture_group};
-    int rc = lsmi_log_replay(store->log, &sink, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(lsmi_log_replay(store->log, &sink, err));
     if (store->options.read_only) {
         store->replayed = true;
         return lsmi_manifest_check_unchanged(&store->manifest, err);
@@ -504,7 +500,7 @@ int lsm_replay(struct lsm_store *store, struct base_err *err)
     lsmi_lock_exclusive(store);
     store->replayed = true;
     lsmi_unlock_exclusive(store);
-    rc = drop_unopened_tables(store, err);
+    int rc = drop_unopened_tables(store, err);
     if (rc == BASE_E_NOSPACE) /* nothing reads these files, and the next open tries again */
         rc = BASE_OK;
     if (rc == BASE_OK && store->has_index_files)
@@ -603,8 +599,8 @@ int lsm_catch_up(struct lsm_store *store, struct base_err *err)
 {
     BASE_ASSERT(store->options.read_only && store->replayed);
     const struct lsmi_log_sink sink = {replay_group, store, NULL};
-    int rc = lsmi_log_catch_up(store->log, &sink, err);
-    return rc == BASE_OK ? lsmi_manifest_check_unchanged(&store->manifest, err) : rc;
+    BASE_TRY(lsmi_log_catch_up(store->log, &sink, err));
+    return lsmi_manifest_check_unchanged(&store->manifest, err);
 }
 
 /* Closing. */

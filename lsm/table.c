@@ -516,12 +516,11 @@ int lsm_table_drop(struct lsm_store *store, struct lsm_table *table, struct base
 static int build_truncate_edit(struct lsm_table *table, const struct lsmi_version *version,
                                uint64_t upto, struct base_buf *edit)
 {
-    int rc = lsmi_edit_flushed(edit, table->id, upto);
-    if (rc == BASE_OK)
-        rc = lsmi_edit_unfence(edit, &table->store->manifest, table->id);
-    for (size_t i = 0; i < version->sstable_count && rc == BASE_OK; i++)
-        rc = lsmi_edit_remove(edit, lsmi_sst_info(version->sstables[i])->id);
-    return rc;
+    BASE_TRY(lsmi_edit_flushed(edit, table->id, upto));
+    BASE_TRY(lsmi_edit_unfence(edit, &table->store->manifest, table->id));
+    for (size_t i = 0; i < version->sstable_count; i++)
+        BASE_TRY(lsmi_edit_remove(edit, lsmi_sst_info(version->sstables[i])->id));
+    return BASE_OK;
 }
 
 /* Disables or enables memtable switches. They are disabled while a truncation's edit is being

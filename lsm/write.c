@@ -57,10 +57,9 @@ static int add_to_batch(struct lsm_table *table, struct lsmi_mt_batch *batch,
                         const struct model_mutation *m, struct base_err *err)
 {
     lsmi_sampler_note(&table->store->sampler, LSM_ACCESS_WRITE, &table->id, m->pkey);
-    const int rc = lsmi_mt_batch_add(batch, m, err);
-    if (rc == BASE_OK)
-        lsmi_dead_cache_note_write(table->store->dead_ranges, m);
-    return rc;
+    BASE_TRY(lsmi_mt_batch_add(batch, m, err));
+    lsmi_dead_cache_note_write(table->store->dead_ranges, m);
+    return BASE_OK;
 }
 
 /* Starts the clock for the timed flushes of the active memtable, if this was its first write. */
@@ -210,9 +209,7 @@ static int wait_for_space(struct lsm_store *store, uint64_t timeout_ns, struct b
         uint64_t used = atomic_load_explicit(&store->memtable_bytes, memory_order_relaxed);
         if (used < store->options.memtable_size_max)
             return BASE_OK;
-        int rc = lsmi_log_check_usable(store->log, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(lsmi_log_check_usable(store->log, err));
         uint64_t waited = lsmi_now_ns(store) - start;
         if (waited >= timeout_ns || lsmi_is_stopping(store))
             return fail_memtables_full(store, used, err);
@@ -398,13 +395,11 @@ static int apply_bucket(struct base_slice group, struct lsmi_group_entry **at,
 static int apply_group(struct base_slice group, size_t count, struct group_index *index,
                        uint64_t position, size_t *applied, struct base_err *err)
 {
-    int rc = BASE_OK;
     sort_index(index, count);
-    for (struct lsmi_group_entry **at = index->sorted, **end = at + count;
-         rc == BASE_OK && at < end; at++)
+    for (struct lsmi_group_entry **at = index->sorted, **end = at + count; at < end; at++)
         if ((*at)->table)
-            rc = apply_bucket(group, at, end, position, applied, err);
-    return rc;
+            BASE_TRY(apply_bucket(group, at, end, position, applied, err));
+    return BASE_OK;
 }
 
 /* Applies each mutation of a checked group again. Those that were already applied have no
@@ -414,13 +409,12 @@ static int reapply_group(struct lsm_store *store, struct base_slice group, uint6
 {
     struct base_reader in = base_reader(group);
     struct model_mutation m;
-    int rc = BASE_OK;
-    while (rc == BASE_OK && base_reader_left(&in) && model_mutation_decode(&in, &m)) {
+    while (base_reader_left(&in) && model_mutation_decode(&in, &m)) {
         struct lsm_table *table = lsmi_table_lookup(store, m.table_id); /* NULL: dropped since */
         if (table)
-            rc = lsmi_apply(table, &m, position, err);
+            BASE_TRY(lsmi_apply(table, &m, position, err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 int lsmi_apply_deferred_groups(struct lsm_store *store, struct base_err *err)
@@ -542,16 +536,14 @@ static int copy_untruncated(struct base_slice group, const struct group_index *i
                             struct base_buf *out)
 {
     struct base_reader in = base_reader(group);
-    int rc = BASE_OK;
-    for (const struct lsmi_group_entry *e = index->entries; rc == BASE_OK && base_reader_left(&in);
-         e++) {
+    for (const struct lsmi_group_entry *e = index->entries; base_reader_left(&in); e++) {
         struct model_mutation m;
         bool ok = model_mutation_decode(&in, &m);
         BASE_ASSERT(ok); /* validated by validate_group */
         if (!model_mutation_is_truncated(&m, atomic_load(&e->table->truncated_epoch)))
-            rc = base_buf_put(out, e->start, (size_t)(in.p - e->start));
+            BASE_TRY(base_buf_put(out, e->start, (size_t)(in.p - e->start)));
     }
-    return rc;
+    return BASE_OK;
 }
 
 enum write_kind {
@@ -770,11 +762,11 @@ static int open_overlay(struct base_slice earlier, struct lsm_overlay **out, str
 {
     struct base_reader in = base_reader(earlier);
     struct model_mutation m;
-    int rc = (*out = lsm_overlay_new()) ? BASE_OK : base_err_no_memory(err, "capture changes");
-    for (const uint8_t *at = in.p;
-         rc == BASE_OK && base_reader_left(&in) && model_mutation_decode(&in, &m); at = in.p)
-        rc = lsm_overlay_apply(*out, base_slice(at, (size_t)(in.p - at)), err);
-    return rc;
+    BASE_TRY((*out = lsm_overlay_new()) ? BASE_OK : base_err_no_memory(err, "capture changes"));
+    for (const uint8_t *at = in.p; base_reader_left(&in) && model_mutation_decode(&in, &m);
+         at = in.p)
+        BASE_TRY(lsm_overlay_apply(*out, base_slice(at, (size_t)(in.p - at)), err));
+    return BASE_OK;
 }
 
 int lsm_changes_order_group(struct lsm_store *store, int64_t now_us, bool keeps_timestamps,

@@ -122,9 +122,7 @@ static int on_certificate(gnutls_session_t session, const struct gnutls_cert_ret
 
 static int open_tls(struct net_stream_server *server, struct base_err *err)
 {
-    int rc = neti_tls_open(&server->config.tls, &server->tls, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(neti_tls_open(&server->config.tls, &server->tls, err));
     if (gnutls_certificate_allocate_credentials(&server->credentials) != 0 ||
         gnutls_priority_init(&server->priorities, neti_tls_priorities(&server->config.tls), NULL) !=
             0)
@@ -250,16 +248,14 @@ static void free_tls(struct net_stream *stream)
 
 static int update_watch(struct net_stream *stream, int events, struct base_err *err)
 {
-    int rc = BASE_OK;
     if (events == stream->watched)
         return BASE_OK;
     if (events)
-        rc = net_loop_watch(stream->server->loop, &stream->watch, events, err);
+        BASE_TRY(net_loop_watch(stream->server->loop, &stream->watch, events, err));
     else
         net_loop_unwatch(stream->server->loop, &stream->watch);
-    if (rc == BASE_OK)
-        stream->watched = (uint8_t)events;
-    return rc;
+    stream->watched = (uint8_t)events;
+    return BASE_OK;
 }
 
 static bool is_transient(int code)

@@ -81,9 +81,8 @@ static int read_whole_file(const char *path, gnutls_datum_t *out, struct base_er
     struct stat st;
     ssize_t len = 0;
     *out = (gnutls_datum_t){0};
-    int rc = net_open_credential_file(path, &file, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(net_open_credential_file(path, &file, err));
+    int rc = BASE_OK;
     if (fstat(fileno(file), &st) != 0 || st.st_size > FILE_SIZE_MAX)
         rc = base_err_set(err, BASE_E_CONFIG, "read %s: the file must not be larger than %d bytes",
                           path, FILE_SIZE_MAX);
@@ -195,9 +194,7 @@ static int read_chain(struct certificates *c, const char *path, struct base_err 
 {
     gnutls_datum_t pem;
     unsigned count = CHAIN_LEN_MAX;
-    int rc = read_whole_file(path, &pem, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(read_whole_file(path, &pem, err));
     int code = gnutls_pcert_list_import_x509_raw(c->chain, &count, &pem, GNUTLS_X509_FMT_PEM, 0);
     gnutls_free(pem.data);
     if (code != 0)
@@ -214,9 +211,7 @@ static int read_key(struct certificates *c, const char *path, const char *chain_
     gnutls_datum_t pem;
     uint8_t ids[2][KEY_ID_LEN_MAX] = {{0}};
     size_t lens[2] = {KEY_ID_LEN_MAX, KEY_ID_LEN_MAX};
-    int rc = read_whole_file(path, &pem, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(read_whole_file(path, &pem, err));
     int code = gnutls_privkey_init(&c->key);
     if (code == 0)
         code = gnutls_privkey_import_x509_raw(c->key, &pem, GNUTLS_X509_FMT_PEM, NULL, 0);
@@ -247,9 +242,7 @@ static int read_key(struct certificates *c, const char *path, const char *chain_
 static int read_ca(struct certificates *c, const char *path, struct base_err *err)
 {
     gnutls_datum_t pem;
-    int rc = read_whole_file(path, &pem, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(read_whole_file(path, &pem, err));
     int code = gnutls_x509_trust_list_init(&c->ca, 0);
     if (code == 0)
         code = gnutls_x509_trust_list_add_trust_mem(c->ca, &pem, NULL, GNUTLS_X509_FMT_PEM, 0, 0);

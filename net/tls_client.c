@@ -41,9 +41,7 @@ int net_tls_check_files(const struct net_tls_config *config, struct base_err *er
         FILE *file;
         if (!paths[i])
             continue;
-        const int rc = net_open_credential_file(paths[i], &file, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(net_open_credential_file(paths[i], &file, err));
         fclose(file);
     }
     return BASE_OK;

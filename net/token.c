@@ -76,9 +76,7 @@ int net_token_read(const char *path, char token[NET_TOKEN_LEN + 1], struct base_
 {
     char text[256];
     token[0] = 0;
-    int rc = read_private_file(path, text, sizeof text, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(read_private_file(path, text, sizeof text, err));
     text[strcspn(text, "\r\n")] = 0;
     if (strlen(text) != NET_TOKEN_LEN)
         return base_err_set(
@@ -230,9 +228,7 @@ static int build_record_path(const char *host, uint16_t port, bool make, char pa
 int net_token_register_path(const char *host, uint16_t port, const char *dir, struct base_err *err)
 {
     char path[PATH_LEN_MAX], real[PATH_LEN_MAX], text[PATH_LEN_MAX + 16];
-    int rc = build_record_path(host, port, true, path, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(build_record_path(host, port, true, path, err));
     if (!realpath(dir, real))
         return base_err_set(err, base_err_from_errno(errno), "%s: %s", dir, strerror(errno));
     snprintf(text, sizeof text, "%s/token", real);

@@ -68,18 +68,17 @@ static int classify_entry(void *ctx, const char *name)
 static int claim_directory(struct node *node, struct base_err *err)
 {
     struct contents c = {0};
-    int rc = base_fs_list(node->fs, node->dir, classify_entry, &c, err);
-    if (rc != BASE_OK || c.has_lock_file)
-        return rc;
+    BASE_TRY(base_fs_list(node->fs, node->dir, classify_entry, &c, err));
+    if (c.has_lock_file)
+        return BASE_OK;
     if (c.has_unknown_entry)
         return base_err_set(err, BASE_E_CONFIG,
                             "directory %s is not a data directory and contains \"%s\"; specify a "
                             "new or empty directory",
                             node->dir, c.unknown_entry);
     int fd;
-    rc = nodei_open_directory(node->dir, O_RDONLY, &fd, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_open_directory(node->dir, O_RDONLY, &fd, err));
+    int rc = BASE_OK;
     if (fchmod(fd, 0700) != 0) {
         char text[128];
         int errnum = errno;
@@ -130,17 +129,15 @@ int nodei_start_coordinator_only(struct node *node, struct base_err *err)
     nodei_schema_publish(node, schema);
     /* The members tell clients, their requests and their Paxos ballots apart by this id. */
     node->identity.host_id = nodei_uuid_v4(node->random);
-    int rc = nodei_timestamps_open(node, err);
-    if (rc == BASE_OK && node->location->protocol == NODE_PROTOCOL_NATIVE)
+    BASE_TRY(nodei_timestamps_open(node, err));
+    if (node->location->protocol == NODE_PROTOCOL_NATIVE)
         return node->features->cassandra.open(node, err);
     /* Role statements hash passwords on the executor, which starts no thread until then. */
-    if (rc == BASE_OK && !node->executor)
-        rc = node_executor_open(&node->executor, err);
-    if (rc == BASE_OK)
-        rc = nodei_cluster_open(node, NULL, err);
-    if (rc == BASE_OK)
-        node->backend = &nodei_backend_cluster;
-    return rc;
+    if (!node->executor)
+        BASE_TRY(node_executor_open(&node->executor, err));
+    BASE_TRY(nodei_cluster_open(node, NULL, err));
+    node->backend = &nodei_backend_cluster;
+    return BASE_OK;
 }
 
 static void stop_node(struct node *node);

@@ -53,11 +53,8 @@ static int check_identity(struct node *node, struct base_err *err)
     const struct cat_identity *id = &node->identity;
     struct nodei_settings defaults;
     nodei_settings_init(&defaults);
-    int rc = nodei_versions_check(node, err);
-    if (rc == BASE_OK)
-        rc = nodei_progress_check_catalog(node, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_versions_check(node, err));
+    BASE_TRY(nodei_progress_check_catalog(node, err));
     /* As in Cassandra, a node cannot move to another cluster. The default name matches any
      * cluster. */
     if (strcmp(node->settings.cluster_name, defaults.cluster_name) != 0 &&
@@ -150,13 +147,13 @@ static int open_catalog(struct node *node, struct base_err *err)
 static int check_standalone(struct node *node, struct base_err *err)
 {
     struct ring_state *ring;
-    int rc = nodei_ring_load(node, &ring, err);
-    if (rc == BASE_OK && !ring && node->settings.audit.enabled)
+    BASE_TRY(nodei_ring_load(node, &ring, err));
+    if (!ring && node->settings.audit.enabled)
         return base_err_set(err, BASE_E_CONFIG,
                             "audit_logging_options.enabled: a standalone store has no audit log; "
                             "remove the option, or serve the directory with `ringlet node`");
-    if (rc != BASE_OK || !ring)
-        return rc;
+    if (!ring)
+        return BASE_OK;
     size_t members = ring->member_count;
     ring_state_release(ring);
     if (members <= 1)
@@ -174,15 +171,14 @@ static int check_standalone(struct node *node, struct base_err *err)
 static int replay_log(struct node *node, struct base_err *err)
 {
     struct ring_state *ring = NULL;
-    int rc = node->settings.is_cluster_member ? nodei_ring_load(node, &ring, err) : BASE_OK;
-    if (rc != BASE_OK)
-        return rc;
+    if (node->settings.is_cluster_member)
+        BASE_TRY(nodei_ring_load(node, &ring, err));
     bool has_peers = ring && ring->member_count > 1;
     ring_state_release(ring);
     lsm_expect_log_end(node->store, nodei_progress_read(node).log_end);
     if (has_peers || node->settings.commitlog_salvage)
         return lsm_replay_salvaging(node->store, err);
-    rc = lsm_replay(node->store, err);
+    int rc = lsm_replay(node->store, err);
     if (rc == BASE_E_CORRUPT)
         base_err_wrap(err, rc,
                       "the commit log is corrupt (`ringlet scrub --data DIR` keeps its "
@@ -337,9 +333,7 @@ static int open_executor(struct node *node, struct base_err *err)
 {
     const struct nodei_pool_sizes sizes =
         nodei_settings_get_pool_sizes(&node->settings, nodei_count_cpus());
-    int rc = node_executor_open(&node->executor, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(node_executor_open(&node->executor, err));
     node_executor_set_threads_max(node->executor, BASE_LANE_FLUSH, sizes.flush_writers);
     node_executor_set_threads_max(node->executor, BASE_LANE_COMPACT, sizes.compactors);
     return node_executor_start_for_store(node->executor, err);
@@ -497,12 +491,10 @@ static int attach_as_reader(struct node *node, struct base_err *err)
     const uint64_t deadline = base_clock_mono(node->clock).ns + OWNER_WAIT_NS;
     for (unsigned poll_us = OWNER_POLL_US;; pause_polling(&poll_us)) {
         bool is_locked;
-        int rc = nodei_dirlock_test(node->dir, &is_locked, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(nodei_dirlock_test(node->dir, &is_locked, err));
         if (!is_locked || base_clock_mono(node->clock).ns > deadline)
             break;
-        rc = nodei_attach(node, err);
+        int rc = nodei_attach(node, err);
         if (rc == BASE_E_UNAUTHORIZED)
             break;
         if (rc != BASE_E_UNAVAILABLE && rc != BASE_E_LIMIT)

@@ -344,9 +344,7 @@ static int check_leave(const struct ring_state *state, const struct ring_change 
                        struct base_err *err)
 {
     int member;
-    int rc = find_member(state, c->host_id, &member, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(find_member(state, c->host_id, &member, err));
     if (c->kind == RING_CHANGE_LEAVE && state->members[member].state == RING_MEMBER_LEAVING)
         return base_err_set(err, BASE_E_EXISTS, "the member is already leaving");
     return check_not_last_member(state, member, err);
@@ -359,13 +357,9 @@ static int check_address_change(const struct ring_state *state, const struct rin
 {
     char text[37];
     int member;
-    int rc = find_member(state, c->host_id, &member, err);
-    if (rc == BASE_OK)
-        rc = check_cluster_version(state, c, err);
-    if (rc == BASE_OK)
-        rc = check_address_free(state, c->address, member, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(find_member(state, c->host_id, &member, err));
+    BASE_TRY(check_cluster_version(state, c, err));
+    BASE_TRY(check_address_free(state, c->address, member, err));
     const struct ring_member *m = &state->members[member];
     base_uuid_print(c->host_id, text);
     if (!base_slice_equal(m->dc, c->dc) || !base_slice_equal(m->rack, c->rack))
@@ -385,12 +379,12 @@ static int check_repair_record(const struct ring_state *state, const struct ring
                                struct base_err *err)
 {
     int member;
-    int rc = find_member(state, c->host_id, &member, err);
-    if (rc == BASE_OK && c->since > state->epoch)
+    BASE_TRY(find_member(state, c->host_id, &member, err));
+    if (c->since > state->epoch)
         return base_err_set(err, BASE_E_INVALID, "the repair's start epoch is in the future");
-    if (rc == BASE_OK && (c->since < state->placement_epoch || !ring_is_stable(state)))
+    if (c->since < state->placement_epoch || !ring_is_stable(state))
         return base_err_set(err, BASE_E_BUSY, "range ownership has changed since the repair began");
-    return rc;
+    return BASE_OK;
 }
 
 /* Checks the preconditions of EXCLUDE and REBUILD: the member is NORMAL and is not the last such
@@ -400,11 +394,8 @@ static int check_exclusion(const struct ring_state *state, const struct ring_cha
                            struct base_err *err)
 {
     int member;
-    int rc = find_member(state, c->host_id, &member, err);
-    if (rc == BASE_OK)
-        rc = check_not_last_member(state, member, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(find_member(state, c->host_id, &member, err));
+    BASE_TRY(check_not_last_member(state, member, err));
     if (state->members[member].excluded)
         return base_err_set(err, BASE_E_EXISTS, "the member is already excluded from repair");
     if (state->members[member].state != RING_MEMBER_NORMAL)
@@ -423,11 +414,8 @@ static int check_voter_change(const struct ring_state *state, const struct ring_
                               struct base_err *err)
 {
     int member, other;
-    int rc = find_member(state, c->host_id, &member, err);
-    if (rc == BASE_OK)
-        rc = find_member(state, c->other, &other, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(find_member(state, c->host_id, &member, err));
+    BASE_TRY(find_member(state, c->other, &other, err));
     if (!state->members[other].voter || state->members[member].voter ||
         state->members[member].state != RING_MEMBER_NORMAL)
         return base_err_set(err, BASE_E_INVALID,
@@ -764,9 +752,7 @@ int ring_state_apply(const struct ring_state *state, const struct ring_change *c
                      struct base_err *err)
 {
     *out = NULL;
-    int rc = check_preconditions(state, c, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(check_preconditions(state, c, err));
     if (c->kind == RING_CHANGE_RECOVER)
         return ringi_apply_recovery(state, c, schema, out, err);
     unsigned field_mask = fields_by_kind[c->kind];

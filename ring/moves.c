@@ -451,13 +451,11 @@ static int append_move(struct move_builder *m, int64_t after, int64_t upto, uint
         last->upto = upto;
         return BASE_OK;
     }
-    int rc = base_array_reserve((void **)&keyspace_moves->moves, &keyspace_moves->cap,
-                                keyspace_moves->count + 1, sizeof *keyspace_moves->moves);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_array_reserve((void **)&keyspace_moves->moves, &keyspace_moves->cap,
+                                keyspace_moves->count + 1, sizeof *keyspace_moves->moves));
     struct ring_move *move = &keyspace_moves->moves[keyspace_moves->count];
     *move = (struct ring_move){.after = after, .upto = upto, .since = since};
-    rc = copy_set(arena, &m->from.set, &move->from);
+    int rc = copy_set(arena, &m->from.set, &move->from);
     if (rc == BASE_OK)
         rc = copy_set(arena, &m->to.set, &move->to);
     if (rc == BASE_OK)
@@ -473,9 +471,8 @@ static int compute_moves(struct move_builder *m, const struct ring_placement *ol
                          size_t span_count)
 {
     int64_t after = INT64_MIN;
-    int rc = BASE_OK;
     m->per_dc = old->per_dc || new->per_dc;
-    for (size_t i = 0, k = 0, s = 0; rc == BASE_OK && i < old->range_count;) {
+    for (size_t i = 0, k = 0, s = 0; i < old->range_count;) {
         const struct ring_range *was = &old->ranges[i], *is = &new->ranges[k];
         int64_t upto = was->upto < is->upto ? was->upto : is->upto;
         while (s < span_count && spans[s].upto <= after)
@@ -489,14 +486,14 @@ static int compute_moves(struct move_builder *m, const struct ring_placement *ol
         bool changes_replicas = changes_replica_sets(m, was, &is->read, moves);
         m->keyspace_moves->changes_replicas |= changes_replicas;
         if (moves)
-            rc = append_move(m, after, upto,
-                             changes_replicas || !was->move ? m->step->next->epoch
-                                                            : was->move->since);
+            BASE_TRY(append_move(m, after, upto,
+                                 changes_replicas || !was->move ? m->step->next->epoch
+                                                                : was->move->since));
         after = upto;
         i += was->upto == upto;
         k += is->upto == upto;
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Computes one keyspace's moves from its placements before and after the change. */
@@ -524,14 +521,13 @@ static int compute_keyspace_moves(struct move_builder *m, const struct model_key
 /* Copies a keyspace's moves unchanged, except for the member indexes. */
 static int copy_moves(struct move_builder *m, const struct ring_moves *old)
 {
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && old && i < old->count; i++) {
+    for (size_t i = 0; old && i < old->count; i++) {
         set_assign_mapped(m, &m->from, &old->moves[i].from);
         set_assign_mapped(m, &m->to, &old->moves[i].to);
         set_assign_mapped(m, &m->lacking, &old->moves[i].lacking);
-        rc = append_move(m, old->moves[i].after, old->moves[i].upto, old->moves[i].since);
+        BASE_TRY(append_move(m, old->moves[i].after, old->moves[i].upto, old->moves[i].since));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Combining the moves of all keyspaces. */
@@ -607,8 +603,7 @@ static bool are_inputs_equal(const struct move_inputs *a, const struct move_inpu
 static int compute_all_moves(struct move_builder *m, struct move_inputs *inputs,
                              struct keyspace_moves *all, size_t count)
 {
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < count; i++) {
+    for (size_t i = 0; i < count; i++) {
         struct move_inputs *c = &inputs[i];
         size_t same = 0;
         *c = get_move_inputs(m->step, &m->step->schema_after->keyspaces[i]);
@@ -619,14 +614,14 @@ static int compute_all_moves(struct move_builder *m, struct move_inputs *inputs,
             continue;
         m->keyspace_moves = &all[i];
         if (c->needs_recompute)
-            rc = compute_keyspace_moves(m, c->before, c->after, c->spans, c->span_count);
+            BASE_TRY(compute_keyspace_moves(m, c->before, c->after, c->spans, c->span_count));
         else if (c->before)
-            rc = copy_moves(m, c->old);
-        for (size_t k = 0; rc == BASE_OK && k < i && all[i].same_as == i; k++)
+            BASE_TRY(copy_moves(m, c->old));
+        for (size_t k = 0; k < i && all[i].same_as == i; k++)
             if (all[k].same_as == k && same_moves(&all[k], &all[i]))
                 all[i].same_as = k;
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Copies the moves of keyspace `first`, and the names of all keyspaces that share them, into the

@@ -211,13 +211,11 @@ static int build_simple(struct ring_placement *p, const struct model_options *op
     struct base_slice text = model_options_get(options, "replication_factor");
     if (!text.data || !parse_factor(text, &rf))
         return invalid_factor_error(err, BASE_SLICE_LIT("replication_factor"), text);
-    int rc = walk_init(&w, p->state, false);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(walk_init(&w, p->state, false));
     for (size_t d = 0; d < w.dc_count; d++)
         w.dcs[d].rf = rf;
     p->rf_total = rf;
-    rc = build_ranges(p, &w);
+    int rc = build_ranges(p, &w);
     walk_fini(&w);
     return rc;
 }
@@ -281,11 +279,9 @@ static int build_network_topology(struct ring_placement *p, const struct model_o
 {
     struct walk w;
     (void)local;
-    int rc = walk_init(&w, p->state, true);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(walk_init(&w, p->state, true));
     p->per_dc = true;
-    rc = set_dc_factors(p, &w, options, err);
+    int rc = set_dc_factors(p, &w, options, err);
     if (rc == BASE_OK)
         rc = build_ranges(p, &w);
     walk_fini(&w);

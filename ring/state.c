@@ -558,10 +558,9 @@ static int get_move(struct base_reader *in, struct ring_state *state, struct rin
         return BASE_E_CORRUPT;
     out->after = (int64_t)after;
     out->upto = (int64_t)upto;
-    int rc = BASE_OK;
-    for (size_t i = 0; i < BASE_COUNT(sets) && rc == BASE_OK; i++)
-        rc = get_set(in, state, sets[i]);
-    return rc;
+    for (size_t i = 0; i < BASE_COUNT(sets); i++)
+        BASE_TRY(get_set(in, state, sets[i]));
+    return BASE_OK;
 }
 
 /* Decodes one group of moves: the pending ranges that a set of keyspaces share. */
@@ -574,17 +573,17 @@ static int get_move_group(struct base_reader *in, struct ring_state *state, stru
         return BASE_E_CORRUPT;
     struct base_slice *keyspaces =
         base_arena_alloc(&state->arena, (size_t)(names + 1) * sizeof *keyspaces);
-    int rc = keyspaces ? BASE_OK : BASE_E_NOMEM;
-    for (size_t i = 0; i < names && rc == BASE_OK; i++)
-        rc = base_get_bytes(in, &name) ? base_arena_copy(&state->arena, name, &keyspaces[i])
-                                       : BASE_E_CORRUPT;
-    if (rc != BASE_OK)
-        return rc;
+    if (!keyspaces)
+        return BASE_E_NOMEM;
+    for (size_t i = 0; i < names; i++)
+        BASE_TRY(base_get_bytes(in, &name) ? base_arena_copy(&state->arena, name, &keyspaces[i])
+                                           : BASE_E_CORRUPT);
     if (!base_get_varint(in, &count) || count > base_reader_left(in) / MOVE_SIZE_MIN)
         return BASE_E_CORRUPT;
     struct ring_move *moves = base_arena_zalloc(&state->arena, (size_t)(count + 1) * sizeof *moves);
     if (!moves)
         return BASE_E_NOMEM;
+    int rc = BASE_OK;
     for (size_t i = 0; i < count && rc == BASE_OK; i++)
         rc = get_move(in, state, &moves[i]);
     *out = (struct ring_moves){keyspaces, (size_t)names, moves, (size_t)count};

@@ -91,11 +91,9 @@ static struct vtabi_table *table_new(struct vtabi_host *host, const char *const 
 static int translate_columns(struct vtabi_table *table, const struct vtabi_definition *definition,
                              struct base_slice *out, struct base_err *err)
 {
-    int rc = node_refresh_schema(table->link->session, false, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(node_refresh_schema(table->link->session, false, err));
     struct model_schema *schema = node_schema(table->link->node);
-    rc = vtabi_definition_resolve_types(&table->arena, definition, schema, out, err);
+    int rc = vtabi_definition_resolve_types(&table->arena, definition, schema, out, err);
     model_schema_release(schema);
     return rc;
 }
@@ -134,12 +132,12 @@ static int create_or_compare(struct vtabi_table *table, const struct vtabi_defin
                                         .with = definition->with,
                                         .sql = definition->stored_text};
     bool exists;
-    int rc = node_create_table(table->link->session, &cql, &exists, err);
-    if (rc != BASE_OK || !exists)
-        return rc;
+    BASE_TRY(node_create_table(table->link->session, &cql, &exists, err));
+    if (!exists)
+        return BASE_OK;
     struct model_schema *schema;
     const struct model_table *found;
-    rc = vtabi_table_look_up(table, &schema, &found, err);
+    int rc = vtabi_table_look_up(table, &schema, &found, err);
     if (rc == BASE_OK)
         rc = vtabi_check_definition(table, definition, schema, found, err);
     model_schema_release(schema);
@@ -150,23 +148,20 @@ static int create_or_compare(struct vtabi_table *table, const struct vtabi_defin
 static int create_in_node(struct vtabi_table *table, struct vtabi_definition definition,
                           struct base_err *err)
 {
-    int rc = vtabi_link_open(table->link, NULL, 0, true, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(vtabi_link_open(table->link, NULL, 0, true, err));
     const bool owns = can_own_table(table, &definition);
     if (owns)
         table->keyspace = definition.keyspace = BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE);
     if (!definition.attach)
-        rc = translate_columns(table, &definition, &definition.columns, err);
-    if (rc == BASE_OK && owns)
+        BASE_TRY(translate_columns(table, &definition, &definition.columns, err));
+    if (owns)
         return vtabi_owned_create(table, &definition, err);
-    if (rc == BASE_OK && table->is_anonymous)
-        rc = vtabi_owned_prepare_attach(table, err);
-    if (rc == BASE_OK)
-        rc = vtabi_owned_check_alias(table, err);
-    if (rc != BASE_OK || definition.attach)
-        return rc;
-    rc = create_or_compare(table, &definition, err);
+    if (table->is_anonymous)
+        BASE_TRY(vtabi_owned_prepare_attach(table, err));
+    BASE_TRY(vtabi_owned_check_alias(table, err));
+    if (definition.attach)
+        return BASE_OK;
+    int rc = create_or_compare(table, &definition, err);
     if (rc == BASE_E_NOTFOUND && lacks_implied_keyspace(table, &definition))
         return base_err_set(
             err, rc,
@@ -186,11 +181,11 @@ static int connect_to_node(struct vtabi_table *table, const struct vtabi_definit
 {
     if (table->link->location && !table->link->node && shadow->count && !shadow->lacks_collations)
         return base_err_set(err, BASE_E_CLOSED, "%s is not connected yet", table->link->dir);
-    int rc = vtabi_link_open(table->link, NULL, 0, false, err);
-    if (rc == BASE_OK && !table->is_owned && can_own_table(table, definition))
-        rc = vtabi_owned_find_lost_record(table, err);
-    if (rc != BASE_OK || !table->is_owned)
-        return rc;
+    BASE_TRY(vtabi_link_open(table->link, NULL, 0, false, err));
+    if (!table->is_owned && can_own_table(table, definition))
+        BASE_TRY(vtabi_owned_find_lost_record(table, err));
+    if (!table->is_owned)
+        return BASE_OK;
     table->keyspace = BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE);
     struct model_schema *schema = node_schema(table->link->node);
     const struct model_table *found = vtabi_table_find_in_schema(table, schema);
@@ -249,9 +244,7 @@ static void append_spelling_suggestion(const struct vtabi_table *table,
 static int resolve_initial_link(struct vtabi_table *table, bool create, struct base_err *err)
 {
     struct vtabi_link *link;
-    int rc = vtabi_host_resolve_table_link(table, &link, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(vtabi_host_resolve_table_link(table, &link, err));
     if (create && table->node_spec.len && link->origin < VTABI_ORIGIN_CREATE)
         link->origin = VTABI_ORIGIN_CREATE;
     const enum vtabi_access access = vtabi_get_access(link, table->schema);
@@ -271,12 +264,9 @@ static int find_columns(struct vtabi_table *table, const struct vtabi_definition
 {
     struct vtabi_shadow recorded = {.columns = definition->declared,
                                     .count = definition->column_count};
-    int rc = BASE_OK;
     if (definition->attach && !create)
-        rc = vtabi_shadow_read(table, &recorded, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = resolve_initial_link(table, create, err);
+        BASE_TRY(vtabi_shadow_read(table, &recorded, err));
+    int rc = resolve_initial_link(table, create, err);
     if (rc == BASE_OK)
         rc = create ? create_in_node(table, *definition, err)
                     : connect_to_node(table, definition, &recorded, err);
@@ -322,9 +312,7 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
     struct vtabi_definition definition;
     struct vtabi_declared_column *columns = NULL;
     int count = 0;
-    int rc = vtabi_definition_parse(&table->arena, argc, argv, &definition, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(vtabi_definition_parse(&table->arena, argc, argv, &definition, err));
     if (!definition.keyspace.len)
         definition.keyspace = BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE);
     table->keyspace = definition.keyspace;
@@ -340,21 +328,18 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
         definition.omits_keyspace && !definition.names_table && !definition.attach;
     table->is_temporary = table->is_anonymous && strcmp(table->schema, "temp") == 0;
     if (!create && table->is_anonymous)
-        rc = vtabi_registry_find(table->host->db, table->schema, table->name, &table->is_owned,
-                                 &table->id, err);
-    if (rc == BASE_OK)
-        rc = find_columns(table, &definition, create, &columns, &count, err);
-    if (rc == BASE_OK)
-        rc = store_declared_columns(table, columns, count);
-    if (rc == BASE_OK)
-        rc = vtabi_declare_table(table, columns, count, err);
-    if (rc == BASE_OK && create)
-        rc = vtabi_shadow_create(table, columns, count, err);
-    if (rc == BASE_OK && create && table->definition_to_store.len)
+        BASE_TRY(vtabi_registry_find(table->host->db, table->schema, table->name, &table->is_owned,
+                                     &table->id, err));
+    BASE_TRY(find_columns(table, &definition, create, &columns, &count, err));
+    BASE_TRY(store_declared_columns(table, columns, count));
+    BASE_TRY(vtabi_declare_table(table, columns, count, err));
+    if (create)
+        BASE_TRY(vtabi_shadow_create(table, columns, count, err));
+    if (create && table->definition_to_store.len)
         vtabi_store_definition(table);
-    if (rc == BASE_OK && create)
-        rc = vtabi_txn_join(table, err); /* a created table gets no xBegin */
-    return rc;
+    if (create)
+        BASE_TRY(vtabi_txn_join(table, err)); /* a created table gets no xBegin */
+    return BASE_OK;
 }
 
 static int create_or_connect(sqlite3 *db, void *aux, int argc, const char *const *argv,
@@ -408,9 +393,7 @@ static int module_disconnect(sqlite3_vtab *vtab)
 static int change_owned_table(struct vtabi_table *table, const char *name, struct base_err *err)
 {
     struct vtabi_link *link;
-    const int rc = vtabi_host_resolve_table_link(table, &link, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(vtabi_host_resolve_table_link(table, &link, err));
     const bool is_open = !link->location &&
                          vtabi_get_access(link, table->schema) != VTABI_ACCESS_NONE &&
                          vtabi_link_open(link, NULL, 0, false, NULL) == BASE_OK;
@@ -502,8 +485,8 @@ static int check_write(struct vtabi_table *table)
 
 static int module_begin(sqlite3_vtab *vtab)
 {
-    int rc = check_write((struct vtabi_table *)vtab);
-    return rc == SQLITE_OK ? vtabi_txn_begin(vtab) : rc;
+    BASE_TRY(check_write((struct vtabi_table *)vtab));
+    return vtabi_txn_begin(vtab);
 }
 
 /* Implements xUpdate. SQLite does not call xBegin for a table that was created in the current
@@ -513,10 +496,9 @@ static int module_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sql
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     if (BASE_LIKELY(table->may_write))
         return vtabi_update(vtab, argc, argv, rowid);
-    int rc = check_write(table);
-    if (rc == SQLITE_OK)
-        rc = vtabi_txn_begin_created(vtab);
-    return rc == SQLITE_OK ? vtabi_update(vtab, argc, argv, rowid) : rc;
+    BASE_TRY(check_write(table));
+    BASE_TRY(vtabi_txn_begin_created(vtab));
+    return vtabi_update(vtab, argc, argv, rowid);
 }
 
 /* Implements xIntegrity for a table in a data directory. A cluster is not contacted. */

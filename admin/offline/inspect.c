@@ -243,17 +243,15 @@ static int inspect_file(struct admini_inspect *in, const char *path, bool in_ful
     const struct kind *kind;
     uint64_t size;
     in->path = path;
-    int rc = find_kind(in, &kind, &size);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(find_kind(in, &kind, &size));
     admini_line_begin(&in->rows.line, "file");
     admini_line_str(&in->rows.line, "path", path);
     admini_line_str(&in->rows.line, "kind", kind->name);
     admini_line_u64(&in->rows.line, "size", size);
-    rc = admini_line_end(&in->rows.line, in->err);
-    if (rc == BASE_OK && in_full)
-        rc = admini_inspect_report_if_corrupt(in, kind->print(in), "start or end of file");
-    return rc;
+    BASE_TRY(admini_line_end(&in->rows.line, in->err));
+    if (in_full)
+        BASE_TRY(admini_inspect_report_if_corrupt(in, kind->print(in), "start or end of file"));
+    return BASE_OK;
 }
 
 static int compare_names(const void *a, const void *b)
@@ -299,14 +297,12 @@ int admin_inspect(const char *argument, bool json, int (*print)(void *ctx, struc
 {
     const struct admini_printer printer = {print, ctx};
     char path[NODEI_PATH_LEN_MAX];
-    int rc = admini_resolve_argument(argument, path, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(admini_resolve_argument(argument, path, err));
     struct model_schema *schema = admini_load_enclosing_schema(path);
     struct base_err local_err = {0};
     struct admini_inspect in = {.err = err ? err : &local_err};
     admini_rows_init(&in.rows, schema, &printer, json);
-    rc =
+    int rc =
         admini_is_directory(path) ? inspect_directory(&in, path, 3) : inspect_file(&in, path, true);
     admini_rows_fini(&in.rows);
     if (schema)

@@ -32,9 +32,7 @@ static int print_identity(struct catalog_file *c)
 {
     struct admini_line *line = &c->in->rows.line;
     struct cat_identity identity;
-    int rc = cat_identity_get(c->catalog, &identity, c->in->err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cat_identity_get(c->catalog, &identity, c->in->err));
     admini_line_begin(line, "identity");
     admini_line_uuid(line, "host_id", identity.host_id);
     admini_line_str(line, "cluster_name", identity.cluster_name);
@@ -114,15 +112,13 @@ static int print_ring(struct admini_inspect *in, struct base_slice value)
                                          [RING_MEMBER_LEAVING] = "leaving"};
     struct admini_line *line = &in->rows.line;
     struct ring_state *ring;
-    int rc = ring_state_decode(value, &ring, in->err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(ring_state_decode(value, &ring, in->err));
     admini_line_begin(line, "ring");
     admini_line_u64(line, "epoch", ring->epoch);
     admini_line_uuid(line, "cluster_id", ring->cluster_id);
     admini_line_text(line, "cluster_name", ring->cluster_name);
     admini_line_u64(line, "members", ring->member_count);
-    rc = admini_line_end(line, in->err);
+    int rc = admini_line_end(line, in->err);
     for (size_t i = 0; i < ring->member_count && rc == BASE_OK; i++) {
         const struct ring_member *m = &ring->members[i];
         admini_line_begin(line, "member");
@@ -162,9 +158,7 @@ static int put_topology(struct admini_inspect *in, struct base_arena *arena,
     };
     struct admini_line *line = &in->rows.line;
     struct ring_change change;
-    int rc = ring_change_decode(arena, bytes, &change, in->err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(ring_change_decode(arena, bytes, &change, in->err));
     admini_line_str(line, "member", kinds[change.kind]);
     admini_line_uuid(line, "host_id", change.host_id);
     if (change.address.len)

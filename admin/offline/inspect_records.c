@@ -22,10 +22,9 @@ static int print_file_header(void *ctx, const struct lsm_records_head *head)
     admini_line_u64(line, "version", head->version);
     admini_line_u64(line, is_commitlog ? "segment" : "number", head->number);
     admini_line_u64(line, "salt", head->salt);
-    int rc = admini_line_end(line, r->in->err);
-    return rc == BASE_OK && head->is_corrupt
-               ? admini_inspect_report_corruption(r->in, "offset 0", "corrupt header")
-               : rc;
+    BASE_TRY(admini_line_end(line, r->in->err));
+    return head->is_corrupt ? admini_inspect_report_corruption(r->in, "offset 0", "corrupt header")
+                            : BASE_OK;
 }
 
 /* Adds a commit log position as SEGMENT:OFFSET (docs/formats/commitlog.md). */

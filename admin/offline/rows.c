@@ -305,22 +305,21 @@ static int print_row(struct admini_rows *r, struct base_slice ckey, struct base_
         admini_line_close_object(&r->line);
     }
     put_deletion(r, "deletion_info", row.deletion);
-    int rc = put_cells(r, &row, err);
-    return rc == BASE_OK ? admini_line_end(&r->line, err) : rc;
+    BASE_TRY(put_cells(r, &row, err));
+    return admini_line_end(&r->line, err);
 }
 
 int admini_rows_begin_partition(struct admini_rows *r, const struct model_partition *partition,
                                 struct base_err *err)
 {
-    int rc = BASE_OK;
     r->partition = *partition;
     if (!model_deletion_is_none(partition->deletion)) {
         begin_line(r, "partition");
-        rc = admini_line_end(&r->line, err);
+        BASE_TRY(admini_line_end(&r->line, err));
     }
-    if (rc == BASE_OK && partition->static_row.len)
-        rc = print_row(r, (struct base_slice){0}, partition->static_row, err);
-    return rc;
+    if (partition->static_row.len)
+        BASE_TRY(print_row(r, (struct base_slice){0}, partition->static_row, err));
+    return BASE_OK;
 }
 
 int admini_rows_print_item(struct admini_rows *r, const struct model_item *item,
@@ -350,8 +349,8 @@ static int print_range_tombstone(struct admini_rows *r, const struct model_range
                             .ckey = range->hi,
                             .before = range->deletion,
                             .after = MODEL_DELETION_NONE};
-    int rc = admini_rows_print_item(r, &lo, err);
-    return rc == BASE_OK ? admini_rows_print_item(r, &hi, err) : rc;
+    BASE_TRY(admini_rows_print_item(r, &lo, err));
+    return admini_rows_print_item(r, &hi, err);
 }
 
 static int print_mutation(struct admini_rows *r, struct model_mutation *m, struct base_err *err)

@@ -124,23 +124,21 @@ static int process_argument(struct tool *tool, const char *argument, file_fn fn)
     struct stat st;
     if (stat(argument, &st) != 0)
         return base_err_set(tool->err, BASE_E_NOTFOUND, "%s: no such file or directory", argument);
-    int rc = admini_resolve_argument(argument, path, tool->err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(admini_resolve_argument(argument, path, tool->err));
     tool->schema = admini_load_enclosing_schema(path);
     if (!S_ISDIR(st.st_mode))
         return process_file(tool, path, fn);
     for (size_t i = 0; i < BASE_COUNT(subdirectories); i++) {
         if (!join_path(dir, path, subdirectories[i]) || lstat(dir, &st) != 0 || S_ISREG(st.st_mode))
             continue;
-        rc = process_directory(tool, dir, fn);
-        if (rc == BASE_OK && tool->file_count == 0 &&
+        BASE_TRY(process_directory(tool, dir, fn));
+        if (tool->file_count == 0 &&
             subdirectories[i][0] == 0) /* a mistyped path must not look like success */
-            rc = base_err_set(tool->err, BASE_E_NOTFOUND,
-                              "%s contains no SSTables; specify a data directory "
-                              "(DATABASE-FILE-ringlet) or an .sst file",
-                              path);
-        return rc;
+            return base_err_set(tool->err, BASE_E_NOTFOUND,
+                                "%s contains no SSTables; specify a data directory "
+                                "(DATABASE-FILE-ringlet) or an .sst file",
+                                path);
+        return BASE_OK;
     }
     return BASE_OK;
 }
@@ -175,13 +173,12 @@ static int print_file_metadata(struct tool *tool, const char *path)
     struct base_buf out;
     struct base_json_writer json;
     struct lsm_sstable *sst;
-    int rc = lsm_sstable_open_file(node_posix_fs(), path, &sst, tool->err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(lsm_sstable_open_file(node_posix_fs(), path, &sst, tool->err));
     lsm_sstable_get_info(sst, &info);
     lsm_sstable_close(sst);
     size_t n = admini_sstable_list_statistics(&info, ids, members);
     base_buf_init(&out, OUTPUT_SIZE_MAX);
+    int rc = BASE_OK;
     if (tool->json) {
         base_json_writer_init(&json, &out);
         base_json_open_object(&json, NULL);

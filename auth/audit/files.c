@@ -87,8 +87,9 @@ static int truncate_after_last_line(struct base_file *file, struct base_err *err
 {
     uint8_t block[4096];
     uint64_t size;
-    int rc = base_file_size(file, &size, err);
+    BASE_TRY(base_file_size(file, &size, err));
     uint64_t end = size;
+    int rc = BASE_OK;
     for (const uint8_t *newline = NULL; rc == BASE_OK && end > 0 && !newline;) {
         size_t got;
         const size_t len = end < sizeof block ? (size_t)end : sizeof block;
@@ -180,19 +181,14 @@ int authi_audit_files_begin(struct authi_audit_files *files,
     close_file(files);
     files->name[0] = 0;
     files->is_dirty = false;
-    int rc = base_fs_mkdir(files->fs, files->dir, err);
-    if (rc == BASE_OK)
-        rc = make_room(files, rotation, &sequence, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_fs_mkdir(files->fs, files->dir, err));
+    BASE_TRY(make_room(files, rotation, &sequence, err));
     if (!gmtime_r(&now, &tm) || !strftime(when, sizeof when, "%Y%m%dT%H%M%SZ", &tm))
         when[0] = 0;
     snprintf(name, sizeof name, "%s%0*" PRIu64 "-%s" SUFFIX, files->prefix, SEQUENCE_DIGITS,
              sequence, when);
-    rc = open_file(files, name, BASE_OPEN_WRITE | BASE_OPEN_CREATE | BASE_OPEN_EXCLUSIVE,
-                   &files->file, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(open_file(files, name, BASE_OPEN_WRITE | BASE_OPEN_CREATE | BASE_OPEN_EXCLUSIVE,
+                       &files->file, err));
     memcpy(files->name, name, sizeof name);
     files->size = 0;
     files->created = *rotation;
@@ -248,16 +244,15 @@ int authi_audit_files_append(struct authi_audit_files *files,
 {
     BASE_ASSERT(lines.len > 0 && lines.data[lines.len - 1] == '\n');
     *len = 0;
-    int rc = files->name[0] && !files->file ? reopen(files, err) : BASE_OK;
-    if (rc == BASE_OK && measure_fitting_lines(files, rotation, lines) == 0)
-        rc = authi_audit_files_begin(files, rotation, err);
-    if (rc != BASE_OK)
-        return rc;
+    if (files->name[0] && !files->file)
+        BASE_TRY(reopen(files, err));
+    if (measure_fitting_lines(files, rotation, lines) == 0)
+        BASE_TRY(authi_audit_files_begin(files, rotation, err));
     if (files->size == 0) /* an empty file belongs to the cycle of its first line */
         files->created = *rotation;
     const size_t fitting = measure_fitting_lines(files, rotation, lines);
     BASE_ASSERT(fitting > 0);
-    rc = base_file_write(files->file, files->size, lines.data, fitting, err);
+    int rc = base_file_write(files->file, files->size, lines.data, fitting, err);
     if (rc != BASE_OK) {
         close_file(files);
         return rc;

@@ -241,6 +241,6 @@ int authi_audit_record_format(const struct authi_audit_record *record, int64_t n
         auth_audit_put_options(&w, record->options);
     }
     base_json_close_object(&w);
-    const int rc = base_json_finish(&w);
-    return rc == BASE_OK ? base_buf_put_u8(line, '\n') : rc;
+    BASE_TRY(base_json_finish(&w));
+    return base_buf_put_u8(line, '\n');
 }

@@ -133,10 +133,8 @@ static int put_value(const struct column_copy *c, struct model_cell cell)
     if (c->pair->is_list) {
         const struct base_uuid position = model_list_position(++copy->list_ticks, copy->list_node);
         base_buf_reset(&copy->scratch);
-        int rc = model_path_put(c->pair->type, base_slice(position.b, sizeof position.b),
-                                &copy->scratch, NULL, NULL);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(model_path_put(c->pair->type, base_slice(position.b, sizeof position.b),
+                                &copy->scratch, NULL, NULL));
         cell.path = base_buf_view(&copy->scratch);
         cell.path_original = (struct base_slice){0};
     }
@@ -248,9 +246,9 @@ static int skip_past_element(const struct column_copy *c, const struct model_cel
     struct base_slice bytes;
     struct base_uuid position;
     base_buf_reset(&copy->scratch);
-    int rc = model_path_get(c->pair->type, element, &copy->scratch, &bytes, NULL);
-    if (rc != BASE_OK || bytes.len != sizeof position.b)
-        return rc == BASE_OK ? BASE_E_CORRUPT : rc;
+    BASE_TRY(model_path_get(c->pair->type, element, &copy->scratch, &bytes, NULL));
+    if (bytes.len != sizeof position.b)
+        return BASE_E_CORRUPT;
     memcpy(position.b, bytes.data, sizeof position.b);
     const int64_t ticks = model_list_position_ticks(position);
     copy->list_ticks = ticks > copy->list_ticks ? ticks : copy->list_ticks;

@@ -251,9 +251,7 @@ static int enter_partition(struct comparison *c, const struct model_live_row *fr
     const struct base_slice pkey = is_at_source ? from->pkey : to->pkey, none = {0};
     if (base_slice_equal(pkey, c->pkey))
         return BASE_OK;
-    int rc = end_deletion_run(c);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(end_deletion_run(c));
     base_buf_reset(&c->w->scratch);
     if (base_buf_put_slice(&c->w->scratch, pkey) != BASE_OK)
         return base_err_no_memory(c->err, "key");
@@ -270,9 +268,9 @@ static int enter_partition(struct comparison *c, const struct model_live_row *fr
 static int compare_all(struct comparison *c)
 {
     struct model_live_row *from = &c->from.live, *to = &c->to.live;
-    int rc = node_read_next(c->from.read, from, c->err);
-    if (rc == BASE_OK)
-        rc = node_read_next(c->to.read, to, c->err);
+    BASE_TRY(node_read_next(c->from.read, from, c->err));
+    BASE_TRY(node_read_next(c->to.read, to, c->err));
+    int rc = BASE_OK;
     while (rc == BASE_OK && (from->pkey.len || to->pkey.len)) {
         const int order = compare_keys(from, to);
         rc = enter_partition(c, from, to);

@@ -98,8 +98,8 @@ static int add_row(struct backupi_copy_worker *w, struct base_slice pkey, struct
                    struct base_slice row, struct base_err *err)
 {
     bool put;
-    int rc = backupi_row_copy_put(&w->row, pkey, ckey, row, NULL, &w->mutations, &put, err);
-    return rc == BASE_OK && put ? backupi_copy_count_mutation(w, err) : rc;
+    BASE_TRY(backupi_row_copy_put(&w->row, pkey, ckey, row, NULL, &w->mutations, &put, err));
+    return put ? backupi_copy_count_mutation(w, err) : BASE_OK;
 }
 
 /* Writes every source row of a part to the target, without reading the target. */
@@ -143,16 +143,12 @@ static int copy_differences(struct backupi_copy_worker *w, unsigned part, struct
 static int open_worker(struct backupi_copy_worker *w, struct base_err *err)
 {
     const struct backup_table_copy *copy = w->copy;
-    int rc = node_session_new(copy->job->from.node, &w->from, err);
-    if (rc == BASE_OK)
-        rc = node_session_new(copy->job->to.node, &w->to, err);
-    if (rc == BASE_OK)
-        rc = backupi_row_copy_init(&w->row, copy->source, copy->target, copy->now_us, err);
-    if (rc == BASE_OK) {
-        node_session_on_interrupt(w->from, copy->job->is_interrupted, copy->job->ctx);
-        node_session_on_interrupt(w->to, copy->job->is_interrupted, copy->job->ctx);
-    }
-    return rc;
+    BASE_TRY(node_session_new(copy->job->from.node, &w->from, err));
+    BASE_TRY(node_session_new(copy->job->to.node, &w->to, err));
+    BASE_TRY(backupi_row_copy_init(&w->row, copy->source, copy->target, copy->now_us, err));
+    node_session_on_interrupt(w->from, copy->job->is_interrupted, copy->job->ctx);
+    node_session_on_interrupt(w->to, copy->job->is_interrupted, copy->job->ctx);
+    return BASE_OK;
 }
 
 static void close_worker(struct backupi_copy_worker *w)

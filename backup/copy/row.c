@@ -204,19 +204,18 @@ static int put_counter(struct backupi_row_copy *copy, const struct backupi_colum
     const bool is_new = copy->spans[pair->from].count && !copy->target_spans[pair->to].count;
     uint64_t source, target;
     uint8_t host[16];
-    int rc = read_counter(copy, row, pair->from, pair->type, &source);
-    if (rc == BASE_OK)
-        rc = read_counter(copy, overwrite->row, pair->to, pair->type, &target);
-    if (rc != BASE_OK || (source == target && !is_new))
-        return rc;
+    BASE_TRY(read_counter(copy, row, pair->from, pair->type, &source));
+    BASE_TRY(read_counter(copy, overwrite->row, pair->to, pair->type, &target));
+    if (source == target && !is_new)
+        return BASE_OK;
     node_random(host, sizeof host);
     base_buf_reset(&copy->scratch);
-    rc = model_counter_put(host, 1, (int64_t)(source - target), &copy->scratch);
+    BASE_TRY(model_counter_put(host, 1, (int64_t)(source - target), &copy->scratch));
     const struct model_cell cell = {.column = pair->to,
                                     .ts = overwrite->floor, /* counters have no write time */
                                     .flags = MODEL_CELL_COUNTER,
                                     .value = base_buf_view(&copy->scratch)};
-    return rc == BASE_OK ? model_row_put_cell(out, &cell) : rc;
+    return model_row_put_cell(out, &cell);
 }
 
 /* Mutations. */

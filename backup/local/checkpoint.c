@@ -220,11 +220,9 @@ int backup_checkpoint_begin(struct node *node, const char *id, bool holds_writes
 {
     struct nodei_backups *b = node->backups;
     char path[NODEI_PATH_LEN_MAX];
-    int rc = get_path(node, id, path, err);
-    if (rc == BASE_OK && node->cluster)
-        rc = nodei_cluster_check_ready(node, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(get_path(node, id, path, err));
+    if (node->cluster)
+        BASE_TRY(nodei_cluster_check_ready(node, err));
     if (access(path, F_OK) == 0)
         return base_err_set(err, BASE_E_EXISTS, "checkpoint %s already exists", id);
     const size_t written_count = sweep_directories(node);
@@ -240,7 +238,7 @@ int backup_checkpoint_begin(struct node *node, const char *id, bool holds_writes
     base_buf_init(&c->catalog, SIZE_MAX);
     *epoch = atomic_load(&node->schema_epoch);
     pthread_mutex_lock(&b->mutex);
-    rc = admit(node, c, holds_writes, written_count, err);
+    int rc = admit(node, c, holds_writes, written_count, err);
     if (rc == BASE_OK)
         rc = pin_state(node, c, holds_writes, err);
     if (rc == BASE_OK) {
@@ -311,11 +309,10 @@ static int describe_catalog(struct cat_catalog *catalog, struct base_json_writer
     struct model_schema *schema;
     struct ring_state *ring = NULL;
     struct base_buf bytes;
-    int rc = cat_schema_load(catalog, &schema, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cat_schema_load(catalog, &schema, err));
     base_buf_init(&bytes, SIZE_MAX);
     base_json_u64(json, "epoch", schema->epoch);
+    int rc = BASE_OK;
     if (model_schema_encode(schema, &bytes) != BASE_OK)
         rc = base_err_no_memory(err, "describe the checkpoint");
     base_json_hex(json, "schema", base_buf_view(&bytes));
@@ -340,10 +337,8 @@ static int write_catalog(const struct backup_checkpoint *c, const char *dir,
 {
     char path[NODEI_PATH_LEN_MAX];
     struct cat_catalog *catalog;
-    int rc = cat_open_lmdb(join(path, dir, "catalog"), &catalog, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = cat_import(catalog, base_buf_view(&c->catalog), err);
+    BASE_TRY(cat_open_lmdb(join(path, dir, "catalog"), &catalog, err));
+    int rc = cat_import(catalog, base_buf_view(&c->catalog), err);
     if (rc == BASE_OK)
         rc = cat_local_put_i64(catalog, NODEI_TIMESTAMP_FLOOR_KEY, c->taken_us, err);
     if (rc == BASE_OK)
@@ -405,15 +400,13 @@ int backup_checkpoint_write(struct node *node, const char *id, struct base_json_
                             struct base_err *err)
 {
     char dir[NODEI_PATH_LEN_MAX];
-    int rc = get_path(node, id, dir, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(get_path(node, id, dir, err));
     pthread_mutex_lock(&node->backups->mutex);
     struct backup_checkpoint *c = take_pending(node, find_pending(node, id));
     pthread_mutex_unlock(&node->backups->mutex);
     if (!c)
         return report_missing(id, err);
-    rc = write_directory(node, c, dir, json, err);
+    int rc = write_directory(node, c, dir, json, err);
     free_checkpoint(c);
     if (rc != BASE_OK)
         (void)!nodei_guarded_fs_remove_tree(&node->guard, dir,
@@ -455,9 +448,9 @@ int backup_checkpoint_read(struct node *node, const char *id, const char *name, 
 int backup_checkpoint_renew(struct node *node, const char *id, struct base_err *err)
 {
     char dir[NODEI_PATH_LEN_MAX];
-    const int rc = get_path(node, id, dir, err);
-    if (rc != BASE_OK || utimensat(AT_FDCWD, dir, NULL, AT_SYMLINK_NOFOLLOW) == 0)
-        return rc;
+    BASE_TRY(get_path(node, id, dir, err));
+    if (utimensat(AT_FDCWD, dir, NULL, AT_SYMLINK_NOFOLLOW) == 0)
+        return BASE_OK;
     return errno == ENOENT ? report_missing(id, err)
                            : base_err_set(err, base_err_from_errno(errno),
                                           "cannot set the modification time of %s", dir);
@@ -466,9 +459,7 @@ int backup_checkpoint_renew(struct node *node, const char *id, struct base_err *
 int backup_checkpoint_end(struct node *node, const char *id, struct base_err *err)
 {
     char dir[NODEI_PATH_LEN_MAX];
-    int rc = get_path(node, id, dir, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(get_path(node, id, dir, err));
     pthread_mutex_lock(&node->backups->mutex);
     free_checkpoint(take_pending(node, find_pending(node, id)));
     pthread_mutex_unlock(&node->backups->mutex);
@@ -477,10 +468,9 @@ int backup_checkpoint_end(struct node *node, const char *id, struct base_err *er
 
 int backup_set_last_backup_s(struct node *node, int64_t time_s, struct base_err *err)
 {
-    const int rc = cat_local_put_i64(node->catalog, BACKUPI_LAST_BACKUP_KEY, time_s, err);
-    if (rc == BASE_OK)
-        atomic_store(&node->backups->last_backup_s, time_s);
-    return rc;
+    BASE_TRY(cat_local_put_i64(node->catalog, BACKUPI_LAST_BACKUP_KEY, time_s, err));
+    atomic_store(&node->backups->last_backup_s, time_s);
+    return BASE_OK;
 }
 
 int64_t backup_get_last_backup_s(struct node *node)

@@ -51,7 +51,8 @@ static int format_path(char out[PATH_SIZE], const char *head, const char *separa
 static int resolve_future_path(const char *path, char out[PATH_SIZE], struct base_err *err)
 {
     char next[PATH_SIZE];
-    int rc = nodei_resolve_path(path[0] == '/' ? "/" : ".", true, out, err);
+    BASE_TRY(nodei_resolve_path(path[0] == '/' ? "/" : ".", true, out, err));
+    int rc = BASE_OK;
     while (rc == BASE_OK && *(path += strspn(path, "/"))) {
         const struct base_slice name = base_slice(path, strcspn(path, "/"));
         path += name.len;
@@ -102,8 +103,8 @@ static bool is_journal_name(const char *path)
 int backup_check_path(const char *path, struct base_err *err)
 {
     char prefix[PATH_SIZE];
-    const int rc = resolve_future_path(path, prefix, err);
-    for (char *slash; rc == BASE_OK && (slash = strrchr(prefix, '/')) != NULL; *slash = 0) {
+    BASE_TRY(resolve_future_path(path, prefix, err));
+    for (char *slash; (slash = strrchr(prefix, '/')) != NULL; *slash = 0) {
         if (is_data_directory(prefix) || is_change_log_directory(prefix))
             return base_err_set(err, BASE_E_INVALID,
                                 "cannot write a backup to %s, because a store manages the contents "
@@ -115,7 +116,7 @@ int backup_check_path(const char *path, struct base_err *err)
                                 "another name",
                                 prefix);
     }
-    return rc;
+    return BASE_OK;
 }
 
 int backup_check_directory_name(const char *name, const char *path, struct base_err *err)
@@ -215,27 +216,19 @@ static int check_names_are_free(const struct backup_store_copy *c, struct base_e
 static int set_paths(struct backup_store_copy *c, const char *file, const char *dir_suffix,
                      struct base_err *err)
 {
-    int rc = nodei_resolve_path(file, false, c->file, err);
-    if (rc == BASE_OK)
-        rc = format_path(c->dir, c->file, "", base_slice_str(dir_suffix), err);
-    if (rc == BASE_OK)
-        rc = format_path(c->staging, c->file, "", BASE_SLICE_LIT("-partial"), err);
-    if (rc == BASE_OK)
-        rc = format_path(c->staged_file, c->staging, "/", BASE_SLICE_LIT("copied-file"), err);
-    return rc == BASE_OK
-               ? format_path(c->staged_dir, c->staging, "/", BASE_SLICE_LIT("copied-store"), err)
-               : rc;
+    BASE_TRY(nodei_resolve_path(file, false, c->file, err));
+    BASE_TRY(format_path(c->dir, c->file, "", base_slice_str(dir_suffix), err));
+    BASE_TRY(format_path(c->staging, c->file, "", BASE_SLICE_LIT("-partial"), err));
+    BASE_TRY(format_path(c->staged_file, c->staging, "/", BASE_SLICE_LIT("copied-file"), err));
+    return format_path(c->staged_dir, c->staging, "/", BASE_SLICE_LIT("copied-store"), err);
 }
 
 static int lock_staging(struct backup_store_copy *c, struct base_err *err)
 {
     struct stat st;
     int fd;
-    int rc = base_fs_mkdir(c->fs, c->staging, err);
-    if (rc == BASE_OK)
-        rc = nodei_open_directory(c->staging, O_RDONLY, &fd, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_fs_mkdir(c->fs, c->staging, err));
+    BASE_TRY(nodei_open_directory(c->staging, O_RDONLY, &fd, err));
     if (flock(fd, LOCK_EX | LOCK_NB) == 0 && fstat(fd, &st) == 0 && st.st_nlink > 0) {
         c->staging_fd = fd;
         return BASE_OK;
@@ -307,10 +300,8 @@ static int keep_alive(struct backup_store_copy *c, struct base_err *err)
 static int read_exactly(void *file, uint64_t offset, void *buf, size_t len, struct base_err *err)
 {
     size_t got;
-    const int rc = base_file_read(file, offset, buf, len, &got, err);
-    return rc == BASE_OK && got < len
-               ? base_err_set(err, BASE_E_CORRUPT, "the file has become shorter")
-               : rc;
+    BASE_TRY(base_file_read(file, offset, buf, len, &got, err));
+    return got < len ? base_err_set(err, BASE_E_CORRUPT, "the file has become shorter") : BASE_OK;
 }
 
 /* Copies the first `size` bytes of `from`, and syncs them. An SSTable is verified on the way. */
@@ -404,12 +395,9 @@ static int publish(struct backup_store_copy *c, struct base_err *err)
     char parent[PATH_SIZE];
     const int parent_len = (int)(strrchr(c->file, '/') - c->file);
     snprintf(parent, sizeof parent, "%.*s", parent_len ? parent_len : 1, c->file);
-    int rc = check_names_are_free(c, err);
-    if (rc == BASE_OK)
-        rc = base_fs_rename(c->fs, c->staged_dir, c->dir, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = base_fs_sync_dir(c->fs, parent, err);
+    BASE_TRY(check_names_are_free(c, err));
+    BASE_TRY(base_fs_rename(c->fs, c->staged_dir, c->dir, err));
+    int rc = base_fs_sync_dir(c->fs, parent, err);
     if (rc == BASE_OK)
         rc = base_fs_rename(c->fs, c->staged_file, c->file, err);
     if (rc == BASE_OK)

@@ -270,22 +270,21 @@ static int encode_row(struct loader *l, const struct model_row *row, size_t coun
     if (count > 1)
         qsort(l->cells, count, sizeof *l->cells, compare_cells);
     base_buf_reset(&l->converted);
-    int rc = model_row_begin(&b, &l->converted,
+    BASE_TRY(model_row_begin(&b, &l->converted,
                              is_live                           ? row->row_ts
                              : count                           ? l->cells[0].ts
                              : row->flags & MODEL_ROW_DELETION ? row->deletion.ts
-                                                               : row->row_ts);
-    if (rc == BASE_OK && is_live)
-        rc = model_row_put_liveness(&b, row->ttl, row->expires_s);
-    if (rc == BASE_OK && row->flags & MODEL_ROW_DELETION)
-        rc = model_row_put_deletion(&b, row->deletion);
-    if (rc == BASE_OK && row->originals.len)
-        rc = model_row_put_originals(&b, row->originals);
-    for (size_t i = 0; rc == BASE_OK && i < count; i++)
-        rc = model_row_put_cell(&b, &l->cells[i]);
-    if (rc == BASE_OK)
-        model_row_end(&b);
-    return rc;
+                                                               : row->row_ts));
+    if (is_live)
+        BASE_TRY(model_row_put_liveness(&b, row->ttl, row->expires_s));
+    if (row->flags & MODEL_ROW_DELETION)
+        BASE_TRY(model_row_put_deletion(&b, row->deletion));
+    if (row->originals.len)
+        BASE_TRY(model_row_put_originals(&b, row->originals));
+    for (size_t i = 0; i < count; i++)
+        BASE_TRY(model_row_put_cell(&b, &l->cells[i]));
+    model_row_end(&b);
+    return BASE_OK;
 }
 
 /* Sets *out to a copy of the row in l->arena with the target's column ids, or to an empty slice if
@@ -316,14 +315,12 @@ static int convert_row(struct loader *l, struct base_slice encoded, struct base_
         cell.column = map->to_id;
         l->cells[count++] = cell;
     }
-    int rc = l->load->latest_us ? model_overwrite_renumber_lists(l->load->to, l->cells, count,
-                                                                 l->ts_max, &l->arena, &is_changed)
-                                : BASE_OK;
-    if (rc == BASE_OK && is_changed)
-        rc = encode_row(l, &head, count);
-    return rc == BASE_OK ? base_arena_copy(&l->arena,
-                                           is_changed ? base_buf_view(&l->converted) : encoded, out)
-                         : rc;
+    if (l->load->latest_us)
+        BASE_TRY(model_overwrite_renumber_lists(l->load->to, l->cells, count, l->ts_max, &l->arena,
+                                                &is_changed));
+    if (is_changed)
+        BASE_TRY(encode_row(l, &head, count));
+    return base_arena_copy(&l->arena, is_changed ? base_buf_view(&l->converted) : encoded, out);
 }
 
 /* Writing batches. */
@@ -397,12 +394,11 @@ static int commit(struct loader *l)
 static int add_to_transaction(struct loader *l, const struct batch *batch)
 {
     const struct model_write spec = describe_batch(l, batch);
-    int rc;
     if (spec.mutations.len > l->session->txn.buf.len_max / NODEI_SPILL_DIVISOR) {
-        rc = commit(l); /* a row is too large for the transaction's buffer */
-        return rc == BASE_OK ? write_and_wait(l, batch) : rc;
+        BASE_TRY(commit(l)); /* a row is too large for the transaction's buffer */
+        return write_and_wait(l, batch);
     }
-    rc = node_txn_begin(l->session, l->err);
+    int rc = node_txn_begin(l->session, l->err);
     if (rc == BASE_OK)
         rc = node_write(l->session, l->load->to, &spec, NULL, l->err);
     l->uncommitted_size += spec.mutations.len;
@@ -510,12 +506,11 @@ static int add_row(struct loader *l, const struct model_item *item)
     struct model_mutation_row_part part = {0};
     if (l->row_count && base_slice_compare(l->rows[l->row_count - 1].ckey, item->ckey) >= 0)
         return BASE_E_CORRUPT;
-    int rc = base_array_reserve((void **)&l->rows, &l->row_cap, l->row_count + 1, sizeof part);
-    if (rc == BASE_OK)
-        rc = convert_row(l, item->row, &part.row);
-    if (rc != BASE_OK || part.row.len == 0)
-        return rc;
-    rc = base_arena_copy(&l->arena, item->ckey, &part.ckey);
+    BASE_TRY(base_array_reserve((void **)&l->rows, &l->row_cap, l->row_count + 1, sizeof part));
+    BASE_TRY(convert_row(l, item->row, &part.row));
+    if (part.row.len == 0)
+        return BASE_OK;
+    int rc = base_arena_copy(&l->arena, item->ckey, &part.ckey);
     l->rows[l->row_count++] = part;
     l->size += part.ckey.len + part.row.len;
     return rc;
@@ -545,8 +540,9 @@ static int load_partition(struct loader *l, struct model_source *source)
     struct base_slice *static_row = &l->partition.static_row;
     struct model_item item;
     lower_timestamp(l, &l->partition.deletion.ts, true);
-    int rc =
-        describe_failure(l, static_row->len ? convert_row(l, *static_row, static_row) : BASE_OK);
+    BASE_TRY(
+        describe_failure(l, static_row->len ? convert_row(l, *static_row, static_row) : BASE_OK));
+    int rc = BASE_OK;
     while (rc == BASE_OK && (rc = source->ops->next(source, &item, l->err)) == BASE_OK &&
            item.kind != MODEL_ITEM_END) {
         rc = describe_failure(l, item.kind == MODEL_ITEM_ROW ? add_row(l, &item)
@@ -561,7 +557,8 @@ static int load_partition(struct loader *l, struct model_source *source)
 
 static int load_partitions(struct loader *l, struct model_source *source)
 {
-    int rc = describe_failure(l, map_columns(l));
+    BASE_TRY(describe_failure(l, map_columns(l)));
+    int rc = BASE_OK;
     while (rc == BASE_OK &&
            (rc = source->ops->partition(source, &l->partition, l->err)) == BASE_OK &&
            l->partition.pkey.len)
@@ -630,14 +627,11 @@ int backup_load_source(struct node_session *session, const struct backup_load *l
         return base_err_set(err, BASE_E_INVALID,
                             "cannot load saved rows over cassandra://, which cannot carry counter "
                             "shards or deletion times; connect with http://");
-    int rc = backup_load_check_tables(load->from, load->to, err);
-    if (rc == BASE_OK)
-        rc = node_prepare_write(session, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(backup_load_check_tables(load->from, load->to, err));
+    BASE_TRY(node_prepare_write(session, err));
     struct loader l = {.session = session, .load = load, .err = err};
     init_loader(&l);
-    rc = load_partitions(&l, source);
+    int rc = load_partitions(&l, source);
     fini_loader(&l);
     return rc == BASE_OK
                ? rc

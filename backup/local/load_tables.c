@@ -108,9 +108,7 @@ static int build_replacement(struct node_session *session, struct base_arena *ar
         if (is_replaced(r, schema, schema->tables_by_id[i]))
             parts[count++] = make_change(MODEL_CHANGE_TABLE_DROP, schema->tables_by_id[i]);
     for (const struct model_table *t = r->tables; t < r->tables + r->count; t++) {
-        const int rc = check_not_renamed(schema, t, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(check_not_renamed(schema, t, err));
         parts[count++] = make_change(MODEL_CHANGE_TABLE_ALTER, t);
     }
     *change = (struct model_change){.kind = MODEL_CHANGE_TABLES_REPLACE,

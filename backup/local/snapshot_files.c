@@ -168,8 +168,8 @@ static int encode_schema(const struct backupi_snapshot_origin *origin,
     base_buf_record(out, encode_owned_ranges(origin, keyspace, out));
     base_buf_add_bytes(out, files);
     base_buf_record(out, encode_definition(origin->schema, keyspace, table, out));
-    const int rc = base_buf_end(out);
-    return rc == BASE_OK ? base_buf_put_le64(out, base_checksum(out->data, out->len)) : rc;
+    BASE_TRY(base_buf_end(out));
+    return base_buf_put_le64(out, base_checksum(out->data, out->len));
 }
 
 static int decode_owned_ranges(struct base_reader *in, struct backupi_snapshot_schema *out)
@@ -211,15 +211,14 @@ static int decode_schema(struct base_slice bytes, struct backupi_snapshot_schema
     if (!base_get_raw(&in, sizeof id.b, &id_bytes))
         return BASE_E_CORRUPT;
     memcpy(id.b, id_bytes.data, sizeof id.b);
-    int rc = decode_owned_ranges(&in, out);
-    if (rc == BASE_OK && format == SCHEMA_FORMAT &&
+    BASE_TRY(decode_owned_ranges(&in, out));
+    if (format == SCHEMA_FORMAT &&
         (!base_get_bytes(&in, &out->files) || !is_json_array(out->files)))
-        rc = BASE_E_CORRUPT;
-    if (rc == BASE_OK)
-        rc = model_schema_decode(base_slice(in.p, base_reader_left(&in)), &out->schema, NULL);
-    if (rc == BASE_OK && !(out->table = model_schema_table_by_id(out->schema, id)))
-        rc = BASE_E_CORRUPT;
-    return rc;
+        return BASE_E_CORRUPT;
+    BASE_TRY(model_schema_decode(base_slice(in.p, base_reader_left(&in)), &out->schema, NULL));
+    if (!(out->table = model_schema_table_by_id(out->schema, id)))
+        return BASE_E_CORRUPT;
+    return BASE_OK;
 }
 
 struct schema_search {
@@ -331,10 +330,8 @@ int backupi_snapshot_read_manifest(struct base_fs *fs, const char *dir,
 {
     char path[NODEI_PATH_LEN_MAX];
     *out = (struct backupi_snapshot_manifest){0};
-    const int rc =
-        read_file(fs, backupi_join_path(path, dir, BACKUPI_SNAPSHOT_MANIFEST), &out->text, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(
+        read_file(fs, backupi_join_path(path, dir, BACKUPI_SNAPSHOT_MANIFEST), &out->text, err));
     const struct base_slice text = base_buf_view(&out->text);
     out->files = base_json_member(text, "files");
     if (!is_json_array(out->files) || !get_json_time(text, "created_at", &out->created_ms) ||
@@ -381,16 +378,14 @@ static int save_rows(const struct backupi_snapshot_origin *origin, const struct 
     base_json_writer_init(&json, text);
     base_json_open_object(&json, NULL);
     base_json_open_array(&json, "files");
-    int rc =
-        table->view ? BASE_OK : lsm_snapshot_save_table(origin->pinned, table->id, &target, err);
-    if (rc != BASE_OK)
-        return rc;
+    if (!table->view)
+        BASE_TRY(lsm_snapshot_save_table(origin->pinned, table->id, &target, err));
     base_json_close_array(&json);
     backup_put_json_time(&json, "created_at", origin->created_ms);
     backup_put_json_time(&json, "expires_at", origin->expires_ms);
     base_json_bool(&json, "ephemeral", false);
     base_json_close_object(&json);
-    rc = base_json_finish(&json);
+    int rc = base_json_finish(&json);
     return rc == BASE_OK ? rc
                          : base_err_set(err, rc, "cannot encode " BACKUPI_SNAPSHOT_MANIFEST ": %s",
                                         base_err_describe(rc));

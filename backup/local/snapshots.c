@@ -112,9 +112,7 @@ static const char *get_entry_path(const struct node *node, const char *dir,
 static int make_directory(const struct node *node, const char *path, struct base_err *err)
 {
     struct stat like;
-    const int rc = nodei_guarded_fs_check(&node->guard, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_guarded_fs_check(&node->guard, err));
     if (stat(node->dir, &like) != 0)
         return base_err_errno(err, "examine", node->dir);
     return nodei_create_directory(path, &like, 0700 | (like.st_mode & 0077), err);
@@ -130,12 +128,9 @@ static int remove_scratch(const struct node *node, struct base_err *err)
 static int make_scratch(const struct node *node, struct base_err *err)
 {
     char path[NODEI_PATH_LEN_MAX];
-    int rc = make_directory(node, backupi_join_path(path, node->dir, DATA_DIR), err);
-    if (rc == BASE_OK)
-        rc = remove_scratch(node, err);
-    return rc == BASE_OK
-               ? make_directory(node, backupi_join_path(path, node->dir, SCRATCH_DIR), err)
-               : rc;
+    BASE_TRY(make_directory(node, backupi_join_path(path, node->dir, DATA_DIR), err));
+    BASE_TRY(remove_scratch(node, err));
+    return make_directory(node, backupi_join_path(path, node->dir, SCRATCH_DIR), err);
 }
 
 /* Lists `path`. If that is no directory, it has no names. */
@@ -421,9 +416,9 @@ static int stage_snapshot(const struct backupi_snapshot_origin *origin,
                             s->names.tag, s->names.keyspace, s->names.table);
     if (!path[0])
         return base_err_set(err, BASE_E_LIMIT, "the path of the data directory is too long");
-    const int rc = make_directory(origin->node,
-                                  get_entry_path(origin->node, SCRATCH_DIR, &s->names, path), err);
-    return rc == BASE_OK ? backupi_snapshot_write_files(origin, s->table, path, err) : rc;
+    BASE_TRY(make_directory(origin->node,
+                            get_entry_path(origin->node, SCRATCH_DIR, &s->names, path), err));
+    return backupi_snapshot_write_files(origin, s->table, path, err);
 }
 
 static int write_snapshots(const struct backupi_snapshot_origin *origin,
@@ -584,18 +579,15 @@ static int remove_snapshot(const struct node *node, const struct nodei_table_sna
                            struct base_err *err)
 {
     char path[NODEI_PATH_LEN_MAX], scratch[NODEI_PATH_LEN_MAX];
-    int rc = remove_scratch(node, err);
-    if (rc == BASE_OK)
-        rc = base_fs_rename(node->fs, backup_snapshot_get_path(node, s, path),
-                            backupi_join_path(scratch, node->dir, SCRATCH_DIR), err);
-    if (rc == BASE_OK)
-        rc = base_fs_sync_dir(node->fs, get_path_prefix(node, s, PATH_LEVELS - 1, path), err);
-    if (rc == BASE_OK)
-        rc = remove_scratch(node, err);
-    for (size_t levels = PATH_LEVELS - 1; rc == BASE_OK && levels > 1; levels--)
+    BASE_TRY(remove_scratch(node, err));
+    BASE_TRY(base_fs_rename(node->fs, backup_snapshot_get_path(node, s, path),
+                            backupi_join_path(scratch, node->dir, SCRATCH_DIR), err));
+    BASE_TRY(base_fs_sync_dir(node->fs, get_path_prefix(node, s, PATH_LEVELS - 1, path), err));
+    BASE_TRY(remove_scratch(node, err));
+    for (size_t levels = PATH_LEVELS - 1; levels > 1; levels--)
         if (base_fs_rmdir(node->fs, get_path_prefix(node, s, levels, path), NULL) != BASE_OK)
             break;
-    return rc;
+    return BASE_OK;
 }
 
 int backup_snapshots_clear(struct node *node,

@@ -112,17 +112,13 @@ static int put_object(struct backup_objects *store, const char *key,
     const size_t root_len = strlen(get_root(store));
     snprintf(partial, sizeof partial, "%s/" PARTIAL_DIR "/%016" PRIx64, get_root(store),
              base_random_u64(node_real_random()));
-    int rc = get_path(store, key, path, err);
-    if (rc == BASE_OK)
-        rc = create_parents(partial, root_len, err);
-    if (rc == BASE_OK)
-        rc = create_parents(path, root_len, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(get_path(store, key, path, err));
+    BASE_TRY(create_parents(partial, root_len, err));
+    BASE_TRY(create_parents(path, root_len, err));
     const int fd = open(partial, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0)
         return base_err_errno(err, "create", path);
-    rc = write_contents(fd, path, input, err);
+    int rc = write_contents(fd, path, input, err);
     if (close(fd) != 0 && rc == BASE_OK)
         rc = base_err_errno(err, "write", path);
     if (rc == BASE_OK && rename(partial, path) != 0)
@@ -138,13 +134,12 @@ static int get_object(struct backup_objects *store, const char *key,
 {
     char path[PATH_SIZE];
     struct stat st;
-    int rc = get_path(store, key, path, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(get_path(store, key, path, err));
     const int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC); /* a FIFO must not block */
     if (fd < 0)
         return base_err_errno(err, "open", path);
     uint8_t *chunk = malloc(CHUNK_SIZE);
+    int rc = BASE_OK;
     if (!chunk)
         rc = base_err_no_memory(err, path);
     else if (fstat(fd, &st) != 0 || !S_ISREG(st.st_mode))
@@ -211,9 +206,7 @@ static int list_objects(struct backup_objects *store, const char *prefix,
 static int remove_object(struct backup_objects *store, const char *key, struct base_err *err)
 {
     char path[PATH_SIZE];
-    const int rc = get_path(store, key, path, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(get_path(store, key, path, err));
     if (unlink(path) != 0)
         return errno == ENOENT ? BASE_OK : base_err_errno(err, "remove", path);
     return sync_parent(path, err);
@@ -254,9 +247,8 @@ int backup_objects_open_directory(const char *path, bool creates, struct backup_
     if (!path[0] || strlen(path) >= NODEI_PATH_LEN_MAX - BACKUP_OBJECTS_KEY_LEN_MAX)
         return base_err_set(err, BASE_E_INVALID, "the path of the backups is empty or too long");
     snprintf(with_slash, sizeof with_slash, "%s/", path);
-    const int rc = creates && stat(path, &st) != 0 ? create_parents(with_slash, 0, err) : BASE_OK;
-    if (rc != BASE_OK)
-        return rc;
+    if (creates && stat(path, &st) != 0)
+        BASE_TRY(create_parents(with_slash, 0, err));
     if (stat(with_slash, &st) != 0)
         return base_err_errno(err, "open directory", path);
     struct directory *d = calloc(1, sizeof *d);

@@ -16,17 +16,15 @@ static struct backup_s3 *get_client(struct backup_objects *store)
 static int put_object(struct backup_objects *store, const char *key,
                       const struct backup_object_input *input, struct base_err *err)
 {
-    const int rc = backupi_objects_check_key(key, err);
-    return rc != BASE_OK ? rc
-                         : backup_s3_put(get_client(store), key, input->size_bytes, input->read,
-                                         input->ctx, err);
+    BASE_TRY(backupi_objects_check_key(key, err));
+    return backup_s3_put(get_client(store), key, input->size_bytes, input->read, input->ctx, err);
 }
 
 static int get_object(struct backup_objects *store, const char *key, backup_s3_write_fn *write,
                       void *ctx, struct base_err *err)
 {
-    const int rc = backupi_objects_check_key(key, err);
-    return rc != BASE_OK ? rc : backup_s3_get(get_client(store), key, write, ctx, err);
+    BASE_TRY(backupi_objects_check_key(key, err));
+    return backup_s3_get(get_client(store), key, write, ctx, err);
 }
 
 struct visitor {
@@ -52,8 +50,8 @@ static int list_objects(struct backup_objects *store, const char *prefix,
 
 static int remove_object(struct backup_objects *store, const char *key, struct base_err *err)
 {
-    const int rc = backupi_objects_check_key(key, err);
-    return rc != BASE_OK ? rc : backup_s3_delete(get_client(store), key, err);
+    BASE_TRY(backupi_objects_check_key(key, err));
+    return backup_s3_delete(get_client(store), key, err);
 }
 
 static int remove_partial(struct backup_objects *store, const char *prefix, struct base_err *err)

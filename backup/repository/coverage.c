@@ -15,13 +15,11 @@ int backup_get_ranges(const struct backup_set *backup, const struct backup_node 
     struct ring_placement *placement = NULL;
     *bounds = NULL;
     *count = 0;
-    int rc = backup->member_count == 1
-                 ? BASE_OK
-                 : ring_placement_new(backup->ring, keyspace->name, &keyspace->replication,
-                                      node->host_id, &placement, err);
-    if (rc != BASE_OK)
-        return rc;
+    if (backup->member_count != 1)
+        BASE_TRY(ring_placement_new(backup->ring, keyspace->name, &keyspace->replication,
+                                    node->host_id, &placement, err));
     *bounds = calloc(placement ? placement->range_count + 1 : 1, 2 * sizeof **bounds);
+    int rc = BASE_OK;
     if (!*bounds) {
         rc = base_err_no_memory(err, "compute token ranges");
     } else if (!placement) {
@@ -73,10 +71,9 @@ static int check_keyspace(const struct backup_set *backup, const struct model_ke
 {
     char names[512], text[BASE_ERR_TEXT_SIZE];
     struct ring_placement *placement;
-    int rc = ring_placement_new(backup->ring, keyspace->name, &keyspace->replication,
-                                backup->nodes[0].host_id, &placement, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(ring_placement_new(backup->ring, keyspace->name, &keyspace->replication,
+                                backup->nodes[0].host_id, &placement, err));
+    int rc = BASE_OK;
     if (find_missing_quorum(placement, is_present, NULL, names, sizeof names))
         rc = base_err_set(err, BASE_E_UNAVAILABLE,
                           "without %s, the backup could lack writes to keyspace %.*s that were "
@@ -109,11 +106,10 @@ int backup_check_coverage(const struct backup_set *backup,
         if (member >= 0)
             is_present[member] = true;
     }
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < backup->schema->keyspace_count; i++) {
+    for (size_t i = 0; i < backup->schema->keyspace_count; i++) {
         const struct model_keyspace *keyspace = &backup->schema->keyspaces[i];
         if (keyspace->table_count > 0 && !model_keyspace_is_diagnostic(keyspace->name))
-            rc = check_keyspace(backup, keyspace, is_present, warn, ctx, err);
+            BASE_TRY(check_keyspace(backup, keyspace, is_present, warn, ctx, err));
     }
-    return rc;
+    return BASE_OK;
 }

@@ -48,9 +48,7 @@ int backup_new(struct backup_objects *store, const char *source, struct backup_s
 {
     int64_t id_ms = base_clock_wall(node_real_clock()).us / 1000;
     *out = NULL;
-    const int rc = store->ops->list(store, BACKUPI_MANIFESTS_PREFIX, follow_manifest, &id_ms, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(store->ops->list(store, BACKUPI_MANIFESTS_PREFIX, follow_manifest, &id_ms, err));
     const time_t id_s = (time_t)(id_ms / 1000);
     struct tm tm;
     struct backup_set *b = calloc(1, sizeof *b);
@@ -235,11 +233,10 @@ static int read_piece(struct worker *w, void *buf, size_t len, struct base_err *
 
 static int read_source(void *worker, void *buf, size_t len, struct base_err *err)
 {
-    int rc = BASE_OK;
-    for (size_t at = 0; rc == BASE_OK && at < len; at += READ_SIZE_MAX)
-        rc = read_piece(worker, (uint8_t *)buf + at,
-                        len - at < READ_SIZE_MAX ? len - at : READ_SIZE_MAX, err);
-    return rc;
+    for (size_t at = 0; at < len; at += READ_SIZE_MAX)
+        BASE_TRY(read_piece(worker, (uint8_t *)buf + at,
+                            len - at < READ_SIZE_MAX ? len - at : READ_SIZE_MAX, err));
+    return BASE_OK;
 }
 
 static int send_file(struct worker *w, const struct transfer *t, struct base_err *err)

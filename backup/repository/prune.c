@@ -101,16 +101,13 @@ static int mark_files(struct pruner *p, const struct backup_summary *summary, st
 
 static int plan_removals(struct pruner *p, struct base_err *err)
 {
-    int rc = backupi_listing_read(&p->files, p->store, BACKUPI_FILES_PREFIX, err);
-    if (rc == BASE_OK)
-        rc = backup_list(p->store, &p->files.arena, &p->backups, &p->backup_count, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(backupi_listing_read(&p->files, p->store, BACKUPI_FILES_PREFIX, err));
+    BASE_TRY(backup_list(p->store, &p->files.arena, &p->backups, &p->backup_count, err));
     p->is_removed = base_arena_zalloc(&p->files.arena, p->backup_count + 1);
     p->is_used = base_arena_zalloc(&p->files.arena, p->files.count + 1);
     if (!p->is_removed || !p->is_used)
         return base_err_no_memory(err, "prune the backups");
-    rc = select_by_id(p, err);
+    int rc = select_by_id(p, err);
     select_by_policy(p);
     for (size_t i = 0; rc == BASE_OK && i < p->backup_count; i++) {
         if (!p->is_removed[i]) {

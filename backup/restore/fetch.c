@@ -144,10 +144,8 @@ static bool may_continue(void *fetcher, double fraction)
 static int verify_sstable(struct fetcher *f, const char *path, struct base_err *err)
 {
     struct lsm_sstable *sst;
-    int rc = lsm_sstable_open_file(node_posix_fs(), path, &sst, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = lsm_sstable_verify(sst, &(struct lsm_wait){may_continue, f}, err);
+    BASE_TRY(lsm_sstable_open_file(node_posix_fs(), path, &sst, err));
+    int rc = lsm_sstable_verify(sst, &(struct lsm_wait){may_continue, f}, err);
     lsm_sstable_close(sst);
     return rc;
 }
@@ -158,10 +156,10 @@ static int run_job(struct fetcher *f, const struct job *job, struct base_err *er
     const struct backup_node *node = &r->input.backup->nodes[job->node];
     const char *dir = r->nodes[job->node].dir;
     char path[NODEI_PATH_LEN_MAX];
-    int rc = backup_fetch(r->input.store, r->input.backup, node, job->file, dir, &f->meter, err);
-    if (rc != BASE_OK || r->target[0] || !has_prefix(job->file, SSTABLE_PREFIX))
-        return rc;
-    rc = verify_sstable(f, backupi_restore_join(path, dir, job->file->path), err);
+    BASE_TRY(backup_fetch(r->input.store, r->input.backup, node, job->file, dir, &f->meter, err));
+    if (r->target[0] || !has_prefix(job->file, SSTABLE_PREFIX))
+        return BASE_OK;
+    int rc = verify_sstable(f, backupi_restore_join(path, dir, job->file->path), err);
     return rc == BASE_OK ? rc
                          : base_err_wrap(err, rc, "backup %s: file %s of %s", r->input.backup->id,
                                          job->file->path, node->name);
@@ -244,9 +242,7 @@ int backup_restore_find_newest_write(const struct backup_restore *r, int64_t *ou
         if (!has_prefix(file, SSTABLE_PREFIX) || !strstr(file->path, ".sst"))
             continue;
         backupi_restore_join(path, r->nodes->dir, file->path);
-        const int rc = lsm_sstable_open_file(node_posix_fs(), path, &sst, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(lsm_sstable_open_file(node_posix_fs(), path, &sst, err));
         lsm_sstable_get_info(sst, &info);
         lsm_sstable_close(sst);
         if (backupi_restore_is_selected(r, info.table_id) && info.ts_max > *out)

@@ -98,8 +98,9 @@ static int open_store(const struct backup_restore *r, const char *dir, bool is_r
     options.cache_size_max = CACHE_SIZE;
     options.compaction_rate_bytes_s = 0;
     options.read_only = is_read_only;
-    const int rc = is_read_only ? BASE_OK : node_executor_start_for_store(r->executor, err);
-    return rc == BASE_OK ? lsm_open(&options, out, err) : rc;
+    if (!is_read_only)
+        BASE_TRY(node_executor_start_for_store(r->executor, err));
+    return lsm_open(&options, out, err);
 }
 
 /* Opens the store of a node. A copy has its rows already, so it reads only the internal tables. */
@@ -191,10 +192,8 @@ static int describe_ring(const struct backup_set *backup, int64_t *repaired_s,
     for (size_t k = 0; k < backup->schema->keyspace_count; k++) {
         const struct model_keyspace *keyspace = &backup->schema->keyspaces[k];
         struct ring_placement *placement;
-        const int rc = ring_placement_new(backup->ring, keyspace->name, &keyspace->replication,
-                                          backup->nodes[0].host_id, &placement, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(ring_placement_new(backup->ring, keyspace->name, &keyspace->replication,
+                                    backup->nodes[0].host_id, &placement, err));
         repaired_s[k] = placement->repaired_s;
         ring_placement_release(placement);
     }

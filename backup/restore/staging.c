@@ -84,10 +84,10 @@ bool backup_restore_can_copy_to(const char *dir)
 
 static int resolve_directory(const char *dir, char out[NODEI_PATH_LEN_MAX], struct base_err *err)
 {
-    const int rc = nodei_resolve_path(dir, true, out, err);
-    return rc == BASE_OK && strlen(out) > DIR_LEN_MAX
+    BASE_TRY(nodei_resolve_path(dir, true, out, err));
+    return strlen(out) > DIR_LEN_MAX
                ? base_err_set(err, BASE_E_LIMIT, "the path %.100s... is too long", out)
-               : rc;
+               : BASE_OK;
 }
 
 struct removal {
@@ -110,9 +110,8 @@ static int claim_staging(struct backup_restore *r, struct base_err *err)
     int fd;
     if (mkdir(r->staging, 0700) != 0 && errno != EEXIST)
         return base_err_errno(err, "create directory", r->staging);
-    int rc = nodei_open_directory(r->staging, O_RDONLY, &fd, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_open_directory(r->staging, O_RDONLY, &fd, err));
+    int rc = BASE_OK;
     if (flock(fd, LOCK_EX | LOCK_NB) != 0 || fstat(fd, &st) != 0 || st.st_nlink == 0)
         rc = base_err_set(err, BASE_E_BUSY,
                           "another restore to the same target is using %s; wait until it ends",
@@ -200,10 +199,9 @@ int backup_restore_open(const struct backup_restore_input *input, const char *wo
 
 static int remove_moved_entries(const struct backup_restore *r, struct base_err *err)
 {
-    int rc = BASE_OK;
-    for (size_t i = BASE_COUNT(moved_names); rc == BASE_OK && i-- > 0;)
-        rc = remove_entry(&(struct removal){r->target, err}, moved_names[i]);
-    return rc;
+    for (size_t i = BASE_COUNT(moved_names); i-- > 0;)
+        BASE_TRY(remove_entry(&(struct removal){r->target, err}, moved_names[i]));
+    return BASE_OK;
 }
 
 static int check_target_is_new(const struct backup_restore *r, struct base_err *err)
@@ -222,14 +220,12 @@ static int claim_target(struct backup_restore *r, struct base_err *err)
     if (stat(r->target, &r->target_stat) != 0)
         return base_err_errno(err, "examine", r->target);
     backupi_restore_join(r->staging, r->target, STAGING_NAME);
-    int rc = check_target_is_new(r, err);
-    if (rc == BASE_OK)
-        rc = claim_staging(r, err);
-    if (rc == BASE_OK) /* from now on, no node can claim the target */
-        rc = check_target_is_new(r, err);
-    if (rc == BASE_OK)
-        rc = remove_moved_entries(r, err);
-    return rc == BASE_OK ? backupi_restore_sync(r, r->target, err) : rc;
+    BASE_TRY(check_target_is_new(r, err));
+    BASE_TRY(claim_staging(r, err));
+    /* from now on, no node can claim the target */
+    BASE_TRY(check_target_is_new(r, err));
+    BASE_TRY(remove_moved_entries(r, err));
+    return backupi_restore_sync(r, r->target, err);
 }
 
 int backup_restore_open_copy(const struct backup_restore_input *input, const char *dir,
@@ -302,11 +298,10 @@ static int sync_entry(void *ctx, const char *name)
     struct stat st;
     if (lstat(backupi_restore_join(path, tree->dir, name), &st) != 0)
         return base_err_errno(tree->err, "examine", path);
-    const int rc = S_ISDIR(st.st_mode)
-                       ? base_fs_list(node_posix_fs(), path, sync_entry,
-                                      &(struct tree){tree->restore, path, tree->err}, tree->err)
-                       : BASE_OK;
-    return rc == BASE_OK ? backupi_restore_sync(tree->restore, path, tree->err) : rc;
+    if (S_ISDIR(st.st_mode))
+        BASE_TRY(base_fs_list(node_posix_fs(), path, sync_entry,
+                              &(struct tree){tree->restore, path, tree->err}, tree->err));
+    return backupi_restore_sync(tree->restore, path, tree->err);
 }
 
 /* Creates the LOCK file, which marks a data directory, and makes the target's name durable. */

@@ -97,16 +97,14 @@ static int read_credential(const char *name, char **out, struct base_err *err)
 
 static int read_credentials(struct backup_s3 *s3, struct base_err *err)
 {
-    int rc = read_credential("AWS_ACCESS_KEY_ID", &s3->access_key, err);
-    if (rc == BASE_OK)
-        rc = read_credential("AWS_SECRET_ACCESS_KEY", &s3->secret_key, err);
-    if (rc == BASE_OK)
-        rc = read_credential("AWS_SESSION_TOKEN", &s3->session_token, err);
-    if (rc == BASE_OK && (!s3->access_key || !s3->secret_key))
+    BASE_TRY(read_credential("AWS_ACCESS_KEY_ID", &s3->access_key, err));
+    BASE_TRY(read_credential("AWS_SECRET_ACCESS_KEY", &s3->secret_key, err));
+    BASE_TRY(read_credential("AWS_SESSION_TOKEN", &s3->session_token, err));
+    if (!s3->access_key || !s3->secret_key)
         return base_err_set(err, BASE_E_CONFIG,
                             "no credentials for S3: set AWS_ACCESS_KEY_ID and "
                             "AWS_SECRET_ACCESS_KEY (profiles and instance roles are not read)");
-    return rc;
+    return BASE_OK;
 }
 
 static int read_region(struct backup_s3 *s3, struct base_err *err)

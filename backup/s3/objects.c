@@ -84,9 +84,7 @@ static int visit_object(void *ctx, struct base_err *err)
     const char *key;
     uint64_t size_bytes;
     int64_t modified_s;
-    const int rc = get_record_key(l, &key, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(get_record_key(l, &key, err));
     if (!parse_size(l->size, &size_bytes) || !parse_time(l->modified, &modified_s))
         return base_err_set(err, BASE_E_IO, "invalid response: an object has no size or time");
     return l->visit(l->ctx, key, size_bytes, modified_s);
@@ -96,9 +94,7 @@ static int abort_listed_upload(void *ctx, struct base_err *err)
 {
     const struct listing *l = ctx;
     const char *key;
-    const int rc = get_record_key(l, &key, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(get_record_key(l, &key, err));
     if (!l->upload_id[0])
         return base_err_set(err, BASE_E_IO, "invalid response: an upload has no ID");
     return backupi_s3_abort_upload(l->s3, key, l->upload_id, false, err);
@@ -160,9 +156,9 @@ static int read_pages(struct listing *l, const char *prefix,
     if (snprintf(l->prefix, sizeof l->prefix, "%s%s", l->s3->prefix, prefix) >= BACKUPI_S3_KEY_SIZE)
         return base_err_set(err, BASE_E_LIMIT, "the prefix is too long");
     for (unsigned page = 0; page < PAGES_MAX; page++) {
-        const int rc = read_next(l, err);
-        if (rc != BASE_OK || strcmp(l->is_truncated, "false") == 0)
-            return rc;
+        BASE_TRY(read_next(l, err));
+        if (strcmp(l->is_truncated, "false") == 0)
+            return BASE_OK;
         if ((!l->next.token[0] && !l->next.key[0]) ||
             (strcmp(l->next.token, l->current.token) == 0 &&
              strcmp(l->next.key, l->current.key) == 0))

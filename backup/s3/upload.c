@@ -37,12 +37,11 @@ static int send_part(struct upload *u, struct backupi_s3_request request,
                      struct backupi_s3_response *response, struct base_err *err)
 {
     const size_t len = u->left_bytes < u->part_bytes ? (size_t)u->left_bytes : u->part_bytes;
-    int rc = len ? u->read(u->ctx, u->part, len, err) : BASE_OK;
-    if (rc != BASE_OK)
-        return rc;
+    if (len)
+        BASE_TRY(u->read(u->ctx, u->part, len, err));
     u->left_bytes -= len;
     request.body = base_slice(u->part, len);
-    rc = backupi_s3_send(u->s3, &request, response, err);
+    int rc = backupi_s3_send(u->s3, &request, response, err);
     base_buf_fini(&response->body);
     return rc;
 }
@@ -75,9 +74,7 @@ static int upload_part(struct upload *u, unsigned number, struct base_err *err)
     const struct backupi_s3_request request = {
         .method = "PUT", .key = u->key, .query = {{"partNumber", text}, {"uploadId", u->id}}};
     struct backupi_s3_response response;
-    const int rc = send_part(u, request, &response, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(send_part(u, request, &response, err));
     if (!response.etag[0] || strpbrk(response.etag, "<>&"))
         return base_err_set(err, BASE_E_IO, "invalid response: part %u has no valid ETag", number);
     if (base_buf_printf(&u->part_list, "<Part><PartNumber>%u</PartNumber><ETag>%s</ETag></Part>",
@@ -120,10 +117,9 @@ static int complete_multipart(struct upload *u, struct base_err *err)
 
 static int upload_multipart(struct upload *u, struct base_err *err)
 {
-    int rc = begin_multipart(u, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(begin_multipart(u, err));
     base_buf_init(&u->part_list, PART_LIST_BYTES_MAX);
+    int rc = BASE_OK;
     if (base_buf_put_str(&u->part_list, "<CompleteMultipartUpload xmlns=\""
                                         "http://s3.amazonaws.com/doc/2006-03-01/\">") != BASE_OK)
         rc = base_err_no_memory(err, "list the parts");

@@ -122,10 +122,9 @@ static int read_registry(const char *dir, struct base_arena *arena, struct backu
     struct base_buf records;
     base_buf_init_in_arena(&records, arena, RECORDS_SIZE_MAX);
     /* The path as it was given is read last, so that its records prevail. */
-    const int rc = realpath(dir, resolved) && find_database(resolved, path)
-                       ? read_database(path, &records, s, err)
-                       : BASE_OK;
-    return rc == BASE_OK && find_database(dir, path) ? read_database(path, &records, s, err) : rc;
+    if (realpath(dir, resolved) && find_database(resolved, path))
+        BASE_TRY(read_database(path, &records, s, err));
+    return find_database(dir, path) ? read_database(path, &records, s, err) : BASE_OK;
 }
 
 int backupi_read_registry(struct base_arena *arena, struct backupi_selection *s,
@@ -262,12 +261,13 @@ int backupi_identify_table(const struct backupi_selection *s, struct backup_targ
      * had. A further copy that --as makes must not be mistaken for the original. */
     t->original_id = record ? record->id : node_get_original_id(replaces_owned ? holder : t->from);
     t->has_original_id = is_owned && (record || replaces_owned || !s->has_new_name);
-    int rc = record ? check_same_name(t, target, record->id, true, err) : BASE_OK;
-    if (rc == BASE_OK && !s->has_new_name && is_owned)
-        rc = check_same_name(t, target, node_get_original_id(t->from), false, err);
-    if (rc == BASE_OK && !s->has_new_name && holder)
-        rc = check_taker(s, t, node_get_original_id(holder), err);
-    return rc;
+    if (record)
+        BASE_TRY(check_same_name(t, target, record->id, true, err));
+    if (!s->has_new_name && is_owned)
+        BASE_TRY(check_same_name(t, target, node_get_original_id(t->from), false, err));
+    if (!s->has_new_name && holder)
+        BASE_TRY(check_taker(s, t, node_get_original_id(holder), err));
+    return BASE_OK;
 }
 
 void backupi_warn_of_successors(const struct backupi_selection *s,

@@ -181,10 +181,9 @@ static int read_rows(struct auth_restore *r, const struct model_table *table,
     struct model_read cmd = MODEL_READ_INIT;
     cmd.slices = model_slices_all;
     cmd.now_s = node_now_s(node_session_node(r->session));
-    int rc = backup_restore_read(r->files, table, BACKUP_RESTORE_LIVE, &source, r->err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(backup_restore_read(r->files, table, BACKUP_RESTORE_LIVE, &source, r->err));
     model_rows_open(&rows, &cmd, table, source);
+    int rc = BASE_OK;
     while (rc == BASE_OK && (rc = model_rows_next(&rows, &live, r->err)) == BASE_OK &&
            live.pkey.len)
         if ((rc = decode_row(r, table, &live, names, count, &row)) == BASE_OK &&
@@ -412,15 +411,14 @@ static int warn_of_omission(struct auth_restore *r, const struct row *holder,
 static int warn_of_memberships(struct auth_restore *r, const struct row *member)
 {
     struct base_reader in = open_set(&member->values[MEMBER_OF_AT]);
-    int rc = BASE_OK;
-    for (struct cql_value name; rc == BASE_OK && (name = take_value(&in)).state == CQL_VALUE_SET;) {
+    for (struct cql_value name; (name = take_value(&in)).state == CQL_VALUE_SET;) {
         const struct row *role = find_role(r, name.bytes);
         const struct cql_resource resource = {.kind = CQL_RESOURCE_ROLE, .name = name.bytes};
         if (role && set_contains(&member->values[MEMBER_OF_IDS_AT], &role->values[ID_AT]) &&
             (is_displaced(r, member) || (is_written(r, member) && is_displaced(r, role))))
-            rc = warn_of_omission(r, member, NULL, &resource, true);
+            BASE_TRY(warn_of_omission(r, member, NULL, &resource, true));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Resources. */
@@ -546,9 +544,7 @@ static int warn_unless_held(struct auth_restore *r, const struct row *holder,
                             const struct row *grant, const struct cql_resource *resource)
 {
     size_t count;
-    const int rc = run_query(r, SELECT_GRANTS, grant->values, 1, GRANT_COLUMN_COUNT);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(run_query(r, SELECT_GRANTS, grant->values, 1, GRANT_COLUMN_COUNT));
     const struct row *found = get_rows(&r->found, &count);
     for (size_t i = 0; i < count; i++)
         if (compare_grants(&found[i], grant) == 0 &&
@@ -642,12 +638,12 @@ static int delete_other_grants(struct auth_restore *r, const struct row *role)
 
 static int restore_role(struct auth_restore *r, const struct row *role)
 {
-    int rc = warn_of_memberships(r, role);
-    if (rc != BASE_OK || !is_written(r, role))
-        return rc;
+    BASE_TRY(warn_of_memberships(r, role));
+    if (!is_written(r, role))
+        return BASE_OK;
     if (target_has_column(r, "id"))
-        rc = delete_other_grants(r, role);
-    return rc == BASE_OK ? write_role(r, role) : rc;
+        BASE_TRY(delete_other_grants(r, role));
+    return write_role(r, role);
 }
 
 /* Entry points. */

@@ -216,12 +216,12 @@ static int stage_definition(struct editor *e, struct model_table *table)
 {
     char text[MODEL_NAME_LEN_MAX + 1];
     struct model_index *indexes = copy_indexes(e, table);
-    int rc = indexes ? base_arena_copy(&e->arena, make_staged_name(table->name, text), &table->name)
-                     : BASE_E_NOMEM;
-    for (size_t i = 0; rc == BASE_OK && i < table->index_count; i++)
-        rc = base_arena_copy(&e->arena, make_staged_name(indexes[i].name, text), &indexes[i].name);
-    if (rc != BASE_OK)
-        return rc;
+    if (!indexes)
+        return BASE_E_NOMEM;
+    BASE_TRY(base_arena_copy(&e->arena, make_staged_name(table->name, text), &table->name));
+    for (size_t i = 0; i < table->index_count; i++)
+        BASE_TRY(
+            base_arena_copy(&e->arena, make_staged_name(indexes[i].name, text), &indexes[i].name));
     qsort(indexes, table->index_count, sizeof *indexes, compare_indexes);
     table->options.allow_auto_snapshot = false;
     return node_remove_owning_db(&e->arena, table);
@@ -357,11 +357,11 @@ static int replace_mark(struct editor *e, struct model_options *extensions, stru
 static int write_mark(struct editor *e, const struct backup_target_table *t, struct base_slice mark)
 {
     const struct model_table *table;
-    int rc = get_table(e, t, &table);
-    if (rc != BASE_OK || base_slice_equal(get_mark(table), mark))
-        return rc;
+    BASE_TRY(get_table(e, t, &table));
+    if (base_slice_equal(get_mark(table), mark))
+        return BASE_OK;
     struct model_options extensions = table->options.extensions;
-    rc = replace_mark(e, &extensions, mark);
+    int rc = replace_mark(e, &extensions, mark);
     if (rc == BASE_OK && !model_table_get_sql_definition(table).len)
         rc = node_set_extension(&e->arena, &extensions, BASE_SLICE_LIT(MODEL_SQL_DEFINITION_KEY),
                                 model_table_get_sql_definition(t->from));
@@ -387,16 +387,14 @@ int backupi_mark_loaded(struct node_session *session, const struct backupi_selec
 {
     struct editor e;
     char text[MARK_SIZE];
-    int rc = node_refresh_schema(session, true, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(node_refresh_schema(session, true, err));
     init_editor(&e, session, selection, err);
     /* A table that was replaced or truncated meanwhile lacks the rows. The last change of a killed
      * run may have taken effect only now, so the table can be marked as loaded already. */
     const struct model_table *table = find_table(&e, t);
     const bool is_same = table && base_uuid_equal(table->id, t->loaded_id) &&
                          table->truncated_us == t->loaded_truncated_us;
-    rc = name_table(
+    int rc = name_table(
         &e, t,
         is_same && (is_loading(&e, table) || is_loaded(&e, table))
             ? write_mark(&e, t, format_loaded_mark(&e, table, text))
@@ -411,13 +409,12 @@ int backupi_mark_loaded(struct node_session *session, const struct backupi_selec
 static int create_types(struct editor *e, struct base_slice keyspace, const struct model_type *type)
 {
     const bool is_udt = type->kind == MODEL_TYPE_UDT;
-    int rc = BASE_OK;
     if (is_udt && model_schema_type(e->schema, keyspace, type->name))
         return BASE_OK;
-    for (uint32_t i = 0; rc == BASE_OK && i < type->param_count; i++)
-        rc = create_types(e, keyspace, type->params[i]);
-    if (rc != BASE_OK || !is_udt)
-        return rc;
+    for (uint32_t i = 0; i < type->param_count; i++)
+        BASE_TRY(create_types(e, keyspace, type->params[i]));
+    if (!is_udt)
+        return BASE_OK;
     return run_statement(
         e, cql_describe_type(&(struct model_user_type){keyspace, type->name, type}, &e->text));
 }
@@ -574,11 +571,11 @@ static int create_index(struct editor *e, const struct backup_target_table *t,
                         const struct model_table *renamed, const struct model_index *index)
 {
     const struct model_table *table;
-    int rc = get_table(e, t, &table);
-    if (rc != BASE_OK || has_equivalent_index(table, t->from, index))
-        return rc;
-    rc = check_index_name(e, t, index->name);
-    return rc == BASE_OK ? run_statement(e, cql_describe_index(renamed, index, &e->text)) : rc;
+    BASE_TRY(get_table(e, t, &table));
+    if (has_equivalent_index(table, t->from, index))
+        return BASE_OK;
+    BASE_TRY(check_index_name(e, t, index->name));
+    return run_statement(e, cql_describe_index(renamed, index, &e->text));
 }
 
 static int create_view(struct editor *e, const struct backup_target_table *t,
@@ -610,13 +607,12 @@ static int create_view(struct editor *e, const struct backup_target_table *t,
 
 static int drop_table(struct editor *e, const struct backup_target_table *t)
 {
-    int rc = BASE_OK;
-    for (const struct model_table *table; rc == BASE_OK && (table = find_table(e, t)) != NULL;) {
+    for (const struct model_table *table; (table = find_table(e, t)) != NULL;) {
         const struct model_table *next = table->view_count ? table->views[0] : table;
-        rc = run_statement(
-            e, put_command(e, next->view ? "DROP MATERIALIZED VIEW" : "DROP TABLE", next));
+        BASE_TRY(run_statement(
+            e, put_command(e, next->view ? "DROP MATERIALIZED VIEW" : "DROP TABLE", next)));
     }
-    return rc;
+    return BASE_OK;
 }
 
 static int check_rows_fit(const struct editor *e, const struct backup_target_table *t,
@@ -642,17 +638,14 @@ static int prepare_table(struct editor *e, const struct backup_target_table *t,
              t->state == BACKUP_TARGET_EMPTY ? EMPTIED : CREATED,
              node_cluster_timestamp(node_session_node(e->session)));
     const struct base_slice mark = format_mark(e, stage, text);
-    int rc = BASE_OK;
     if (t->state == BACKUP_TARGET_EMPTY)
         return write_mark(e, t, mark);
-    for (size_t i = 0; rc == BASE_OK && !e->is_staging && i < renamed.index_count; i++)
-        rc = check_index_name(e, t, renamed.indexes[i].name);
-    for (size_t i = 0; rc == BASE_OK && i < renamed.column_count; i++)
-        rc = create_types(e, t->keyspace, renamed.columns[i].type);
-    if (rc != BASE_OK)
-        return rc;
+    for (size_t i = 0; !e->is_staging && i < renamed.index_count; i++)
+        BASE_TRY(check_index_name(e, t, renamed.indexes[i].name));
+    for (size_t i = 0; i < renamed.column_count; i++)
+        BASE_TRY(create_types(e, t->keyspace, renamed.columns[i].type));
     renamed.options.transactional = false;
-    rc = node_set_original_id(&e->arena, &renamed, t->has_original_id ? &t->original_id : NULL);
+    int rc = node_set_original_id(&e->arena, &renamed, t->has_original_id ? &t->original_id : NULL);
     return rc == BASE_OK && replace_mark(e, &renamed.options.extensions, mark) == BASE_OK
                ? add_definition(e, renamed)
                : base_err_no_memory(e->err, NULL);
@@ -740,18 +733,17 @@ static int clear_tables(struct editor *e)
 static int create_schema(struct editor *e)
 {
     const struct backupi_selection *s = e->selection;
-    int rc = e->target->get_topology(e->session, &e->arena, &e->topology, e->err);
+    BASE_TRY(e->target->get_topology(e->session, &e->arena, &e->topology, e->err));
     /* What a guardrail can refuse comes first. So do all drops, because one table's index may have
      * the name of another's. */
-    if (rc == BASE_OK && e->is_staging)
-        rc = backup_load_replace_tables(e->session, &(struct model_table){0}, 0, e->err);
-    if (rc == BASE_OK)
-        rc = clear_tables(e);
-    for (size_t i = 0; rc == BASE_OK && i < s->keyspace_count; i++)
-        rc = create_keyspace(e, &s->keyspaces[i]);
-    for (size_t i = 0; rc == BASE_OK && i < s->table_count; i++)
-        rc = name_table(e, &s->tables[i], create_table(e, &s->tables[i]));
-    return rc;
+    if (e->is_staging)
+        BASE_TRY(backup_load_replace_tables(e->session, &(struct model_table){0}, 0, e->err));
+    BASE_TRY(clear_tables(e));
+    for (size_t i = 0; i < s->keyspace_count; i++)
+        BASE_TRY(create_keyspace(e, &s->keyspaces[i]));
+    for (size_t i = 0; i < s->table_count; i++)
+        BASE_TRY(name_table(e, &s->tables[i], create_table(e, &s->tables[i])));
+    return BASE_OK;
 }
 
 int backupi_create_schema(struct node_session *session, const struct backupi_selection *selection,
@@ -792,23 +784,22 @@ static int describe_replacement(struct editor *e, const struct backup_target_tab
     const struct model_table *staged = find_table(e, t);
     if (!is_loaded(e, staged) || !base_uuid_equal(staged->id, t->loaded_id))
         return base_err_set(e->err, BASE_E_CONFLICT, "it was changed meanwhile");
-    int rc = rename_table(e, t, out);
-    if (rc == BASE_OK &&
-        node_set_original_id(&e->arena, out, t->has_original_id ? &t->original_id : NULL) !=
-            BASE_OK)
-        rc = base_err_no_memory(e->err, NULL);
-    if (rc == BASE_OK)
-        rc = make_final_definition(e, staged, out);
-    for (size_t i = 0; rc == BASE_OK && i < t->from->view_count; i++) {
+    BASE_TRY(rename_table(e, t, out));
+    if (node_set_original_id(&e->arena, out, t->has_original_id ? &t->original_id : NULL) !=
+        BASE_OK)
+        return base_err_no_memory(e->err, NULL);
+    BASE_TRY(make_final_definition(e, staged, out));
+    for (size_t i = 0; i < t->from->view_count; i++) {
         struct model_table *view = &out[1 + i];
         *view = *t->from->views[i];
         if (base_arena_copy(&e->arena, derive_name(t, view->name, text), &view->name) != BASE_OK)
             return base_err_no_memory(e->err, NULL);
         staged = find_staged(e->schema, t->keyspace, view->name);
-        rc = staged ? make_final_definition(e, staged, view)
-                    : base_err_set(e->err, BASE_E_CONFLICT, "a view was dropped meanwhile");
+        if (!staged)
+            return base_err_set(e->err, BASE_E_CONFLICT, "a view was dropped meanwhile");
+        BASE_TRY(make_final_definition(e, staged, view));
     }
-    return rc;
+    return BASE_OK;
 }
 
 static int replace_tables(struct editor *e)
@@ -817,12 +808,15 @@ static int replace_tables(struct editor *e)
     struct model_table *tables =
         base_arena_alloc(&e->arena, s->backup->schema->table_count * sizeof *tables);
     size_t count = 0;
-    int rc = tables ? e->target->check_cancelled(e->err) : base_err_no_memory(e->err, NULL);
-    for (size_t i = 0; rc == BASE_OK && i < s->table_count; i++) {
-        rc = name_table(e, &s->tables[i], describe_replacement(e, &s->tables[i], tables + count));
+    if (!tables)
+        return base_err_no_memory(e->err, NULL);
+    BASE_TRY(e->target->check_cancelled(e->err));
+    for (size_t i = 0; i < s->table_count; i++) {
+        BASE_TRY(
+            name_table(e, &s->tables[i], describe_replacement(e, &s->tables[i], tables + count)));
         count += 1 + s->tables[i].from->view_count;
     }
-    return rc == BASE_OK ? backup_load_replace_tables(e->session, tables, count, e->err) : rc;
+    return backup_load_replace_tables(e->session, tables, count, e->err);
 }
 
 int backupi_finish_tables(struct node_session *session, const struct backupi_selection *selection,

@@ -137,21 +137,21 @@ int backupi_select(const struct backup_set *backup, char *const *names, size_t n
         .has_new_name = new_name != NULL,
         .keyspaces = base_arena_alloc(arena, (schema->keyspace_count + 1) * sizeof *s->keyspaces),
         .tables = base_arena_alloc(arena, (schema->table_count + 1) * sizeof *s->tables)};
-    int rc = s->keyspaces && s->tables ? BASE_OK : base_err_no_memory(err, "select the tables");
-    for (size_t i = 0; rc == BASE_OK && name_count == 0 && i < schema->keyspace_count; i++)
+    BASE_TRY(s->keyspaces && s->tables ? BASE_OK : base_err_no_memory(err, "select the tables"));
+    for (size_t i = 0; name_count == 0 && i < schema->keyspace_count; i++)
         if (!model_keyspace_is_diagnostic(schema->keyspaces[i].name))
             add_keyspace(s, &schema->keyspaces[i], NULL);
-    for (size_t i = 0; rc == BASE_OK && i < name_count; i++)
-        rc = add_name(s, names[i], err);
-    if (rc == BASE_OK && new_name)
-        rc = apply_new_name(s, new_name, err);
-    for (size_t i = 0; rc == BASE_OK && i < s->table_count; i++) {
+    for (size_t i = 0; i < name_count; i++)
+        BASE_TRY(add_name(s, names[i], err));
+    if (new_name)
+        BASE_TRY(apply_new_name(s, new_name, err));
+    for (size_t i = 0; i < s->table_count; i++) {
         const struct backup_target_table *t = &s->tables[i];
         s->hash = base_checksum_seeded(&t->from->id, sizeof t->from->id, s->hash);
         s->hash = base_checksum_seeded(t->keyspace.data, t->keyspace.len, s->hash);
         s->hash = base_checksum_seeded(t->name.data, t->name.len, s->hash);
     }
-    return rc;
+    return BASE_OK;
 }
 
 void backupi_warn(const struct backupi_selection *s, const char *fmt, ...)

@@ -176,20 +176,21 @@ static int complete_copy(struct restore *r, struct base_err *err)
 
 static int restore_by_copy(struct restore *r, struct base_err *err)
 {
-    int rc = fetch_files(r, err);
-    if (rc == BASE_OK && !r->request.keeps_timestamps)
-        rc = check_copied_timestamps(r, err);
-    if (rc == BASE_OK && r->recovered_count > 0)
-        rc = complete_copy(r, err);
-    return rc == BASE_OK ? backup_restore_publish(r->files, err) : rc;
+    BASE_TRY(fetch_files(r, err));
+    if (!r->request.keeps_timestamps)
+        BASE_TRY(check_copied_timestamps(r, err));
+    if (r->recovered_count > 0)
+        BASE_TRY(complete_copy(r, err));
+    return backup_restore_publish(r->files, err);
 }
 
 /* Loading. */
 
 static int check_target(struct restore *r, struct base_err *err)
 {
-    const int rc = r->session ? BASE_OK : r->target->open(r->target->ctx, NULL, &r->session, err);
-    return rc == BASE_OK ? backupi_check_schema(r->session, &r->selection, err) : rc;
+    if (!r->session)
+        BASE_TRY(r->target->open(r->target->ctx, NULL, &r->session, err));
+    return backupi_check_schema(r->session, &r->selection, err);
 }
 
 static int write_roles(struct restore *r, struct base_err *err)
@@ -197,9 +198,9 @@ static int write_roles(struct restore *r, struct base_err *err)
     if (!r->selection.roles)
         return BASE_OK;
     r->is_changed = true;
-    const int rc =
-        backupi_write_roles(r->session, r->files, &r->selection, &r->role_count, &r->notes, err);
-    return rc == BASE_OK ? flush_target(r, err) : rc;
+    BASE_TRY(
+        backupi_write_roles(r->session, r->files, &r->selection, &r->role_count, &r->notes, err));
+    return flush_target(r, err);
 }
 
 static int load_tables(struct restore *r, struct base_err *err)

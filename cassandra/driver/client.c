@@ -387,8 +387,8 @@ int cass_execute_end(struct cass_connection *c, struct base_arena *arena, struct
 {
     struct cql_message message;
     memset(reply, 0, sizeof *reply);
-    int rc = receive(c, now_ms() + c->config.request_timeout_ms, &message, err);
-    return rc == BASE_OK ? decode_reply(c, arena, &message, true, reply, err) : rc;
+    BASE_TRY(receive(c, now_ms() + c->config.request_timeout_ms, &message, err));
+    return decode_reply(c, arena, &message, true, reply, err);
 }
 
 int cass_batch(struct cass_connection *c, struct base_arena *arena,
@@ -407,10 +407,10 @@ int cass_simple_query(struct cass_connection *c, struct base_arena *arena, const
     struct cql_query query = {
         .text = base_slice_str(text),
         .options = {.consistency = 1, .serial_consistency = CQL_SERIAL_DEFAULT}};
-    int rc = cass_query(c, arena, &query, false, reply, err);
-    if (rc == BASE_OK && reply->is_error)
-        rc = base_err_set(err, BASE_E_INVALID, "%.*s", BASE_SLICE_ARG(reply->error.message));
-    return rc;
+    BASE_TRY(cass_query(c, arena, &query, false, reply, err));
+    if (reply->is_error)
+        return base_err_set(err, BASE_E_INVALID, "%.*s", BASE_SLICE_ARG(reply->error.message));
+    return BASE_OK;
 }
 
 const char *cass_error_description(int32_t code)
@@ -492,12 +492,10 @@ static int decode_setup_error(struct cass_connection *c, struct base_arena *aren
                               const struct cql_message *message, struct base_err *err)
 {
     struct cql_error error;
-    int rc = cql_get_error(arena, message->version, message->body, &error, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = error.code == CQL_ERROR_CREDENTIALS ? BASE_E_UNAUTHORIZED
-         : error.code == CQL_ERROR_PROTOCOL  ? BASE_E_VERSION
-                                             : BASE_E_INVALID;
+    BASE_TRY(cql_get_error(arena, message->version, message->body, &error, err));
+    int rc = error.code == CQL_ERROR_CREDENTIALS ? BASE_E_UNAUTHORIZED
+             : error.code == CQL_ERROR_PROTOCOL  ? BASE_E_VERSION
+                                                 : BASE_E_INVALID;
     return base_err_set(err, rc, "%s:%u: %.*s", c->config.host, c->config.port,
                         BASE_SLICE_ARG(error.message));
 }
@@ -640,11 +638,10 @@ static int try_version(struct cass_connection *c, uint8_t version, struct base_e
     struct base_arena arena;
     bool lz4 = false;
     int64_t until_ms = now_ms() + c->config.connect_timeout_ms;
-    int rc = connect_any(c, until_ms, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(connect_any(c, until_ms, err));
     wire_init(c, version);
     base_arena_init(&arena);
+    int rc = BASE_OK;
     if (c->config.ssl)
         rc = start_tls(c, until_ms, err);
     if (rc == BASE_OK)

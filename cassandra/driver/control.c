@@ -95,13 +95,10 @@ static int publish_metadata(struct cass_control *control, struct cass_control_ev
                             struct base_err *err)
 {
     struct cass_metadata *metadata = control->metadata;
-    int rc = cass_ring_from_results(&metadata->ring, &metadata->arena, control->cql->config.host,
+    BASE_TRY(cass_ring_from_results(&metadata->ring, &metadata->arena, control->cql->config.host,
                                     &control->local.result, &control->peers.result,
-                                    control->has_peers_v2, err);
-    if (rc == BASE_OK)
-        rc = cass_metadata_parse_keyspaces(metadata, &control->keyspaces.result, err);
-    if (rc != BASE_OK)
-        return rc;
+                                    control->has_peers_v2, err));
+    BASE_TRY(cass_metadata_parse_keyspaces(metadata, &control->keyspaces.result, err));
     control->metadata = NULL;
     *news = (struct cass_control_event){.kind = CASS_EVENT_METADATA, .metadata = metadata};
     return BASE_OK;
@@ -143,9 +140,7 @@ static int handle_event(struct cass_control *control, const struct cql_message *
                         uint64_t now_ms, struct cass_control_event *news, struct base_err *err)
 {
     struct cql_event event;
-    int rc = cql_get_event(message->body, &event, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cql_get_event(message->body, &event, err));
     bool is_schema = event.kind == CQL_EVENT_SCHEMA_CHANGE;
     if (!is_schema || base_slice_equal(event.target, BASE_SLICE_LIT("KEYSPACE")))
         control->refresh_at_ms =
@@ -174,9 +169,7 @@ static int process_next_message(struct cass_control *control, uint64_t now_ms,
             return message.opcode == CQL_OPCODE_EVENT
                        ? handle_event(control, &message, now_ms, news, err)
                        : handle_response(control, &message, now_ms, news, err);
-        int rc = cass_read(control->cql, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(cass_read(control->cql, err));
     }
 }
 

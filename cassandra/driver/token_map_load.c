@@ -100,14 +100,13 @@ int cass_ring_from_results(struct cass_ring *ring, struct base_arena *arena, con
     if (local->row_count != 1)
         return base_err_set(err, BASE_E_INVALID, "%s: system.local has %u rows, expected 1",
                             contacted, local->row_count);
-    int rc = add_nodes(ring, arena, local, "rpc_address", "rpc_port", contacted, err);
-    if (rc == BASE_OK)
-        rc = add_nodes(ring, arena, peers, is_v2 ? "native_address" : "rpc_address", "native_port",
-                       NULL, err);
-    if (rc == BASE_OK && !is_murmur(local, arena))
+    BASE_TRY(add_nodes(ring, arena, local, "rpc_address", "rpc_port", contacted, err));
+    BASE_TRY(add_nodes(ring, arena, peers, is_v2 ? "native_address" : "rpc_address", "native_port",
+                       NULL, err));
+    if (!is_murmur(local, arena))
         for (size_t i = 0; i < ring->node_count; i++)
             ring->nodes[i].tokens = (struct base_slice){0};
-    return rc == BASE_OK ? cass_ring_build(ring, arena, err) : rc;
+    return cass_ring_build(ring, arena, err);
 }
 
 int cass_ring_load(struct cass_ring *ring, struct base_arena *arena, struct cass_connection *cql,
@@ -115,17 +114,14 @@ int cass_ring_load(struct cass_ring *ring, struct base_arena *arena, struct cass
 {
     struct cass_reply local, peers;
     struct base_err no_v2 = {0};
-    int rc = cass_simple_query(cql, arena, "SELECT * FROM system.local WHERE key = 'local'", &local,
-                               err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cass_simple_query(cql, arena, "SELECT * FROM system.local WHERE key = 'local'", &local,
+                               err));
     bool has_v2 =
         cass_simple_query(cql, arena, "SELECT * FROM system.peers_v2", &peers, &no_v2) == BASE_OK;
     if (!has_v2)
-        rc = cass_simple_query(cql, arena, "SELECT * FROM system.peers", &peers, err);
-    return rc == BASE_OK ? cass_ring_from_results(ring, arena, cql->config.host, &local.result,
-                                                  &peers.result, has_v2, err)
-                         : rc;
+        BASE_TRY(cass_simple_query(cql, arena, "SELECT * FROM system.peers", &peers, err));
+    return cass_ring_from_results(ring, arena, cql->config.host, &local.result, &peers.result,
+                                  has_v2, err);
 }
 
 int cass_replication_load(struct cass_replication *out, struct base_arena *arena,
@@ -141,11 +137,11 @@ int cass_replication_load(struct cass_replication *out, struct base_arena *arena
                     .values = &name,
                     .value_count = 1}};
     memset(out, 0, sizeof *out);
-    int rc = cass_query(cql, arena, &query, false, &reply, err);
-    if (rc == BASE_OK && reply.is_error)
-        rc = base_err_set(err, BASE_E_INVALID, "%.*s", BASE_SLICE_ARG(reply.error.message));
-    if (rc != BASE_OK || reply.result.row_count == 0 || reply.result.column_count != 1)
-        return rc;
+    BASE_TRY(cass_query(cql, arena, &query, false, &reply, err));
+    if (reply.is_error)
+        return base_err_set(err, BASE_E_INVALID, "%.*s", BASE_SLICE_ARG(reply.error.message));
+    if (reply.result.row_count == 0 || reply.result.column_count != 1)
+        return BASE_OK;
     struct base_reader rows = base_reader(reply.result.rows);
     if (!cql_next_row(&rows, &map, 1) || map.state != CQL_VALUE_SET)
         return BASE_OK;
@@ -177,9 +173,7 @@ int cass_metadata_parse_keyspaces(struct cass_metadata *metadata,
         if (!keyspace->replication)
             return base_err_set(err, BASE_E_NOMEM,
                                 "cannot allocate memory for the list of keyspaces");
-        int rc = cass_replication_parse(cells[1].bytes, keyspace->replication, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(cass_replication_parse(cells[1].bytes, keyspace->replication, err));
     }
     qsort(metadata->keyspaces, metadata->keyspace_count, sizeof *metadata->keyspaces, by_name);
     return BASE_OK;

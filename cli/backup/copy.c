@@ -50,9 +50,7 @@ static void handle_interrupt(int signal)
 static int check_directory(const char *name, bool must_exist, struct base_err *err)
 {
     char store[PATH_MAX];
-    const int rc = backup_check_directory_name(name, name, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(backup_check_directory_name(name, name, err));
     if (cli_is_database_file(name))
         return base_err_set(
             err, BASE_E_INVALID,

@@ -54,8 +54,8 @@ static int run_step(struct job *job, const char *step, const char *flag, uint32_
  * credential and the release, and cleans up after a failed attempt. */
 static int probe_members(struct job *job, struct base_err *err)
 {
-    const int rc = run_step(job, "end", NULL, PROBE_TIMEOUT_MS, err);
-    for (size_t i = 0; rc == BASE_OK && i < job->member_count; i++) {
+    BASE_TRY(run_step(job, "end", NULL, PROBE_TIMEOUT_MS, err));
+    for (size_t i = 0; i < job->member_count; i++) {
         struct cli_member *m = &job->members[i];
         if (m->is_left_out)
             continue;
@@ -70,7 +70,7 @@ static int probe_members(struct job *job, struct base_err *err)
                                  HOLD_TIMEOUT_MS, HOLD_TIMEOUTS_MAX);
         m->is_left_out = m->rc != BASE_OK;
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Leaves out the members whose step has failed permanently. Returns BUSY if another attempt is
@@ -147,14 +147,12 @@ static int take_checkpoints(struct job *job, struct base_err *err)
     /* Flushing only makes the next backup smaller, so its failures do not matter. */
     static const struct cli_source_command flush = {.name = "flush",
                                                     .timeout_ms = FLUSH_TIMEOUT_MS};
-    int rc = begin_backup(job, err);
-    if (rc == BASE_OK)
-        rc = probe_members(job, err);
-    if (rc == BASE_OK)
-        rc = cli_source_run(job->source, &flush, err);
-    if (rc == BASE_OK)
-        rc = probe_members(job, err);
+    BASE_TRY(begin_backup(job, err));
+    BASE_TRY(probe_members(job, err));
+    BASE_TRY(cli_source_run(job->source, &flush, err));
+    BASE_TRY(probe_members(job, err));
     uint64_t backoff_ms = BACKOFF_FIRST_MS;
+    int rc = BASE_OK;
     for (int attempt = 1; rc == BASE_OK; attempt++) {
         if ((rc = try_checkpoints(job, err)) != BASE_E_BUSY)
             break;
@@ -338,23 +336,18 @@ int cli_backup_create(const struct cli_backup_request *request, struct base_json
                                .drop = drop_member,
                                .ctx = &job,
                                .is_full = request->is_full};
-    int rc = cli_store_parse(request->source, &store, err);
-    if (rc == BASE_OK && !node_is_url(base_slice_str(request->dest)) &&
-        strncmp(request->dest, "s3:", 3) != 0) {
-        rc = backup_check_directory_name(request->dest, request->dest, err);
-        if (rc == BASE_OK)
-            rc = backup_check_path(request->dest, err);
+    BASE_TRY(cli_store_parse(request->source, &store, err));
+    if (!node_is_url(base_slice_str(request->dest)) && strncmp(request->dest, "s3:", 3) != 0) {
+        BASE_TRY(backup_check_directory_name(request->dest, request->dest, err));
+        BASE_TRY(backup_check_path(request->dest, err));
     }
-    if (rc == BASE_OK)
-        rc = cli_source_open(&store, request->options, &job.source, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cli_source_open(&store, request->options, &job.source, err));
     job.members = cli_source_get_members(job.source, &job.member_count);
     base_json_open_array(json, "warnings");
     if (store.is_database)
         warn(&job, "the backup has only Ringlet's tables, not the SQLite database file; name the "
                    "-ringlet directory to avoid this warning, or copy both with ringlet_backup()");
-    rc = write_backup(&job, request, &copy, err);
+    int rc = write_backup(&job, request, &copy, err);
     base_json_close_array(json);
     if (rc == BASE_OK && request->options->json)
         put_result(json, &job, &copy);

@@ -45,8 +45,9 @@ static int open_store(void *restore, const char *staged_dir, struct node_session
     const struct restore *r = restore;
     struct cli_store staged;
     const struct cli_store *store = staged_dir ? &staged : &r->target;
-    const int rc = staged_dir ? cli_store_parse(staged_dir, &staged, err) : BASE_OK;
-    return rc == BASE_OK ? cli_store_open(store, r->options, out, err) : rc;
+    if (staged_dir)
+        BASE_TRY(cli_store_parse(staged_dir, &staged, err));
+    return cli_store_open(store, r->options, out, err);
 }
 
 static int flush_store(struct node_session *session, struct base_err *err)
@@ -63,15 +64,12 @@ static int flush_store(struct node_session *session, struct base_err *err)
 static int run_restore(struct restore *r, struct base_err *err)
 {
     struct backup_target_request *q = &r->request;
-    int rc = cli_store_parse(r->target_name, &r->target, err);
-    if (rc == BASE_OK)
-        rc = backup_objects_open(r->dest_name, false, cli_backup_check_cancelled, &q->repository,
-                                 err);
-    if (rc == BASE_OK)
-        rc = cli_backup_lock_for_reading(q->repository, &r->lock, err);
-    if (rc == BASE_OK)
-        rc = r->backup_id ? backup_load(q->repository, r->backup_id, &q->backup, err)
-                          : backup_load_newest(q->repository, &q->backup, err);
+    BASE_TRY(cli_store_parse(r->target_name, &r->target, err));
+    BASE_TRY(
+        backup_objects_open(r->dest_name, false, cli_backup_check_cancelled, &q->repository, err));
+    BASE_TRY(cli_backup_lock_for_reading(q->repository, &r->lock, err));
+    BASE_TRY(r->backup_id ? backup_load(q->repository, r->backup_id, &q->backup, err)
+                          : backup_load_newest(q->repository, &q->backup, err));
     const struct backup_target target = {.name = r->target.is_cluster ? r->target.location.url
                                                                       : r->target.dir,
                                          .is_cluster = r->target.is_cluster,
@@ -83,7 +81,7 @@ static int run_restore(struct restore *r, struct base_err *err)
                                          .begin_phase = begin_phase,
                                          .warn = report_warning,
                                          .ctx = r};
-    return rc == BASE_OK ? backup_target_restore(&target, q, &r->arena, &r->result, err) : rc;
+    return backup_target_restore(&target, q, &r->arena, &r->result, err);
 }
 
 static void put_result(struct restore *r)

@@ -94,11 +94,10 @@ static void on_poll(struct net_timer *timer)
 static int start_request(const struct cli_source *s, struct http *http, struct request *r,
                          const char *token, uint32_t timeout_ms, struct base_err *err)
 {
-    int rc = http->loop ? BASE_OK : net_loop_new(&http->loop, err);
-    if (rc == BASE_OK && !http->client)
-        rc = net_http_client_new(http->loop, &http->client, err);
-    if (rc != BASE_OK)
-        return rc;
+    if (!http->loop)
+        BASE_TRY(net_loop_new(&http->loop, err));
+    if (!http->client)
+        BASE_TRY(net_http_client_new(http->loop, &http->client, err));
     if (r->call.response_body.len_max == 0)
         base_buf_init(&r->call.response_body, RESPONSE_SIZE_MAX);
     r->http = http;
@@ -111,7 +110,7 @@ static int start_request(const struct cli_source *s, struct http *http, struct r
         .body_size_max = RESPONSE_SIZE_MAX,
         .done = on_done,
         .response_body = r->call.response_body};
-    rc = net_http_client_start(http->client, &r->call, err);
+    int rc = net_http_client_start(http->client, &r->call, err);
     http->pending_count += rc == BASE_OK;
     return rc;
 }
@@ -164,10 +163,9 @@ static int get_outcome(const struct request *r, struct base_err *err)
 static int perform_request(const struct cli_source *s, struct http *http, struct request *r,
                            const char *token, uint32_t timeout_ms, struct base_err *err)
 {
-    int rc = start_request(s, http, r, token, timeout_ms, err);
-    if (rc == BASE_OK)
-        rc = wait_for_requests(http, false, err);
-    return rc == BASE_OK ? get_outcome(r, err) : rc;
+    BASE_TRY(start_request(s, http, r, token, timeout_ms, err));
+    BASE_TRY(wait_for_requests(http, false, err));
+    return get_outcome(r, err);
 }
 
 /* Opening. */
@@ -197,11 +195,10 @@ static int find_token(const struct cli_source *s, const struct node_endpoint *at
     struct net_secrets secrets;
     if (!s->options->secret_file)
         return net_token_find(at->host, at->port, token, err);
-    const int rc = net_secrets_read(s->options->secret_file, &secrets, err);
-    if (rc == BASE_OK)
-        snprintf(token, NET_SECRET_LEN_MAX + 1, "%.*s", (int)secrets.len[0],
-                 (const char *)secrets.text[0]);
-    return rc;
+    BASE_TRY(net_secrets_read(s->options->secret_file, &secrets, err));
+    snprintf(token, NET_SECRET_LEN_MAX + 1, "%.*s", (int)secrets.len[0],
+             (const char *)secrets.text[0]);
+    return BASE_OK;
 }
 
 /* Returns whether the member's entry in the result of `status` shows it as down. */
@@ -428,12 +425,11 @@ static int run_on_cluster(struct cli_source *s, const struct cli_source_command 
 int cli_source_run(struct cli_source *source, const struct cli_source_command *command,
                    struct base_err *err)
 {
-    int rc = BASE_OK;
     if (!source->session)
-        rc = run_on_cluster(source, command, err);
+        BASE_TRY(run_on_cluster(source, command, err));
     else if (is_recipient(&source->members[0], command))
         run_on_directory(source, command);
-    return rc == BASE_OK && !command->ignores_cancellation ? cli_backup_check_cancelled(err) : rc;
+    return !command->ignores_cancellation ? cli_backup_check_cancelled(err) : BASE_OK;
 }
 
 /* Files. */
@@ -449,9 +445,7 @@ static int read_from_directory(struct cli_source *s, struct reader *reader, cons
             close(reader->fd);
         reader->fd = -1;
         reader->file = NULL;
-        const int rc = admin_open_file(path, &reader->fd, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(admin_open_file(path, &reader->fd, err));
         reader->file = file;
         (void)posix_fadvise(reader->fd, 0, 0, POSIX_FADV_SEQUENTIAL);
     }

@@ -47,12 +47,12 @@ int cli_store_parse(const char *name, struct cli_store *out, struct base_err *er
     struct stat st;
     *out = (struct cli_store){.is_cluster = node_is_url(base_slice_str(name))};
     if (out->is_cluster) {
-        const int rc = node_location_parse(base_slice_str(name), &out->location, err);
-        if (rc == BASE_OK && out->location.protocol == NODE_PROTOCOL_NATIVE)
+        BASE_TRY(node_location_parse(base_slice_str(name), &out->location, err));
+        if (out->location.protocol == NODE_PROTOCOL_NATIVE)
             return base_err_set(err, BASE_E_INVALID,
                                 "backups do not work over cassandra://; use the cluster's http:// "
                                 "or https:// URL, or `ringlet copy` for Apache Cassandra");
-        return rc;
+        return BASE_OK;
     }
     out->is_database = cli_is_database_file(name);
     if (!out->is_database && stat(name, &st) == 0 && !S_ISDIR(st.st_mode))
@@ -85,10 +85,8 @@ int cli_store_open(const struct cli_store *store, const struct cli_options *opti
                                                        .certificate = options->cert,
                                                        .key = options->key};
     }
-    int rc = node_open(&config, &node, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = node_session_new(node, out, err);
+    BASE_TRY(node_open(&config, &node, err));
+    int rc = node_session_new(node, out, err);
     node_release(node);
     if (rc != BASE_OK)
         return rc;

@@ -84,11 +84,8 @@ static int open_cluster(struct job *job, struct base_err *err)
 
 static int open_session(struct job *job, struct base_err *err)
 {
-    int rc = job->dir ? open_directory(job, err) : open_cluster(job, err);
-    if (rc == BASE_OK)
-        rc = node_session_new(job->node, &job->session, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(job->dir ? open_directory(job, err) : open_cluster(job, err));
+    BASE_TRY(node_session_new(job->node, &job->session, err));
     node_session_on_interrupt(job->session, test_stopping, NULL);
     return node_wait_ready(job->session, err);
 }
@@ -118,14 +115,13 @@ static int print_event(struct job *job, struct cdc_events *feed, struct base_err
 {
     const bool is_json = job->options->json;
     base_buf_reset(&job->line);
-    int rc = cdc_events_format(feed, is_json ? MODEL_EVENT_ENVELOPE : MODEL_EVENT_SUMMARY,
-                               &job->line, err);
-    if (rc == BASE_OK && base_buf_put_u8(&job->line, '\n') != BASE_OK)
-        rc = base_err_no_memory(err, "print event");
-    if (rc == BASE_OK)
-        rc = write_output(base_buf_view(&job->line), err);
-    if (rc != BASE_OK || is_json)
-        return rc;
+    BASE_TRY(cdc_events_format(feed, is_json ? MODEL_EVENT_ENVELOPE : MODEL_EVENT_SUMMARY,
+                               &job->line, err));
+    if (base_buf_put_u8(&job->line, '\n') != BASE_OK)
+        return base_err_no_memory(err, "print event");
+    BASE_TRY(write_output(base_buf_view(&job->line), err));
+    if (is_json)
+        return BASE_OK;
     base_buf_reset(&job->resume);
     return cdc_events_put_cursor(feed, &job->resume, err);
 }

@@ -128,9 +128,7 @@ static int plan_cluster(const struct job *job)
     struct cli_cluster *cluster = job->cluster;
     const char *base = strrchr(cluster->dir, '/');
     if (job->dcs) {
-        int rc = plan_dcs(cluster, job->dcs, job->err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(plan_dcs(cluster, job->dcs, job->err));
         if (job->count && job->count != cluster->node_count)
             return base_err_set(job->err, BASE_E_SYNTAX,
                                 "-n %u conflicts with --dc %s, which specifies %zu nodes",
@@ -172,14 +170,14 @@ static int start_nodes(const struct job *job)
     int64_t begin_us = node_wall_us();
     size_t started = 0, chosen = 0;
     pid_t pid;
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < cluster->node_count; i++)
+    for (size_t i = 0; i < cluster->node_count; i++)
         if (is_selected(job, &cluster->nodes[i]) &&
             get_stable_state(job, &cluster->nodes[i], &pid) == CLI_NODE_STOPPED)
-            rc = cli_cluster_check_port(cluster, &cluster->nodes[i], job->err);
-    for (size_t i = 0; rc == BASE_OK && i < cluster->node_count; i++)
+            BASE_TRY(cli_cluster_check_port(cluster, &cluster->nodes[i], job->err));
+    for (size_t i = 0; i < cluster->node_count; i++)
         if (is_selected(job, &cluster->nodes[i]))
-            rc = cli_cluster_make_node(cluster, &cluster->nodes[i], job->err);
+            BASE_TRY(cli_cluster_make_node(cluster, &cluster->nodes[i], job->err));
+    int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < cluster->node_count; i++) {
         struct cli_cluster_node *node = &cluster->nodes[i];
         if (!is_selected(job, node))
@@ -293,13 +291,12 @@ static int check_matches_existing(const struct job *job, const struct cli_cluste
 static int build_and_check_plan(const struct job *planned)
 {
     struct cli_cluster *cluster = planned->cluster;
-    int rc = plan_cluster(planned);
-    if (rc == BASE_OK && planned->any_port && !cli_cluster_exists(cluster))
+    BASE_TRY(plan_cluster(planned));
+    if (planned->any_port && !cli_cluster_exists(cluster))
         return cli_cluster_choose_port(cluster, planned->err);
-    for (size_t i = 0; rc == BASE_OK && !cli_cluster_exists(cluster) && i < cluster->node_count;
-         i++)
-        rc = cli_cluster_check_port(cluster, &cluster->nodes[i], planned->err);
-    return rc;
+    for (size_t i = 0; !cli_cluster_exists(cluster) && i < cluster->node_count; i++)
+        BASE_TRY(cli_cluster_check_port(cluster, &cluster->nodes[i], planned->err));
+    return BASE_OK;
 }
 
 /* Creates the cluster, or checks that an existing one matches the options, and starts its nodes. */
@@ -361,17 +358,17 @@ static int stop_nodes(const struct job *job, int first)
     struct cli_cluster *cluster = job->cluster;
     bool was_signalled[CLI_CLUSTER_NODES_MAX] = {false};
     pid_t pid;
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < cluster->node_count; i++) {
+    for (size_t i = 0; i < cluster->node_count; i++) {
         const struct cli_cluster_node *node = &cluster->nodes[i];
         if (!is_selected(job, node) ||
             cli_cluster_get_node_state(cluster, node, &pid) == CLI_NODE_STOPPED)
             continue;
         was_signalled[i] = true;
-        rc = cli_cluster_signal(cluster, node, first, job->err);
-        if (rc == BASE_OK && first != SIGKILL) /* a paused node must resume to handle the signal */
-            rc = cli_cluster_signal(cluster, node, SIGCONT, job->err);
+        BASE_TRY(cli_cluster_signal(cluster, node, first, job->err));
+        if (first != SIGKILL) /* a paused node must resume to handle the signal */
+            BASE_TRY(cli_cluster_signal(cluster, node, SIGCONT, job->err));
     }
+    int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < cluster->node_count; i++) {
         const struct cli_cluster_node *node = &cluster->nodes[i];
         if (!was_signalled[i])
@@ -432,8 +429,7 @@ static int set_paused(const struct job *job, bool paused)
 {
     struct cli_cluster *cluster = job->cluster;
     pid_t pid;
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < cluster->node_count; i++) {
+    for (size_t i = 0; i < cluster->node_count; i++) {
         const struct cli_cluster_node *node = &cluster->nodes[i];
         enum cli_node_state wanted = paused ? CLI_NODE_PAUSED : CLI_NODE_RUNNING;
         if (!is_selected(job, node))
@@ -442,14 +438,13 @@ static int set_paused(const struct job *job, bool paused)
             return base_err_set(job->err, BASE_E_INVALID,
                                 "%s is not running; to start it, run: ringlet cluster start %s",
                                 node->name, node->name);
-        rc = cli_cluster_signal(cluster, node, paused ? SIGSTOP : SIGCONT, job->err);
-        if (rc == BASE_OK && !cli_cluster_wait_state(cluster, node, wanted, KILL_TIMEOUT_MS))
-            rc = base_err_set(job->err, BASE_E_TIMEOUT, "%s did not %s", node->name,
-                              paused ? "pause" : "resume");
-        if (rc == BASE_OK)
-            print_progress(job, "%s %s\n", node->name, paused ? "paused" : "resumed");
+        BASE_TRY(cli_cluster_signal(cluster, node, paused ? SIGSTOP : SIGCONT, job->err));
+        if (!cli_cluster_wait_state(cluster, node, wanted, KILL_TIMEOUT_MS))
+            return base_err_set(job->err, BASE_E_TIMEOUT, "%s did not %s", node->name,
+                                paused ? "pause" : "resume");
+        print_progress(job, "%s %s\n", node->name, paused ? "paused" : "resumed");
     }
-    return rc;
+    return BASE_OK;
 }
 
 static int run_pause(const struct job *job)
@@ -515,11 +510,11 @@ static int remove_from_ring(const struct job *job, const struct cli_cluster_node
 {
     struct cli_cluster *cluster = job->cluster;
     if (state == CLI_NODE_RUNNING) {
-        int rc = cli_cluster_run_nodetool(cluster, node, "decommission", NULL, job->err);
-        if (rc == BASE_OK && !cli_cluster_wait_state(cluster, node, CLI_NODE_STOPPED, 30000))
-            rc = base_err_set(job->err, BASE_E_TIMEOUT, "%s left the cluster but did not exit",
-                              node->name);
-        return rc;
+        BASE_TRY(cli_cluster_run_nodetool(cluster, node, "decommission", NULL, job->err));
+        if (!cli_cluster_wait_state(cluster, node, CLI_NODE_STOPPED, 30000))
+            return base_err_set(job->err, BASE_E_TIMEOUT, "%s left the cluster but did not exit",
+                                node->name);
+        return BASE_OK;
     }
     for (unsigned waited_ms = 0;; waited_ms += POLL_MS) {
         struct cli_cluster_status_report report;
@@ -547,8 +542,7 @@ static int run_remove(const struct job *job)
 {
     struct cli_cluster *cluster = job->cluster;
     pid_t pid;
-    int rc = BASE_OK;
-    for (size_t i = cluster->node_count; rc == BASE_OK && i-- > 0;) {
+    for (size_t i = cluster->node_count; i-- > 0;) {
         struct cli_cluster_node *node = &cluster->nodes[i];
         if (!is_selected(job, node))
             continue;
@@ -557,13 +551,11 @@ static int run_remove(const struct job *job)
             return base_err_set(job->err, BASE_E_BUSY, "%s is %s", node->name,
                                 cli_node_state_name(state));
         if (state == CLI_NODE_RUNNING || cli_cluster_has_data(cluster, node))
-            rc = remove_from_ring(job, node, state);
-        if (rc != BASE_OK)
-            return rc;
+            BASE_TRY(remove_from_ring(job, node, state));
         print_progress(job, "removed %s\n", node->name);
-        rc = cli_cluster_remove_node(cluster, i, job->err);
+        BASE_TRY(cli_cluster_remove_node(cluster, i, job->err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Status. */
@@ -747,22 +739,19 @@ static int parse_arguments(struct job *job, int argc, char **argv)
 /* Runs subcommands[which], after loading and locking the cluster as that entry requires. */
 static int run_subcommand(struct job *job, size_t which)
 {
-    int rc = BASE_OK;
     if (!subcommands[which].creates_cluster) {
-        rc = cli_cluster_load(job->cluster, job->err);
-        if (rc == BASE_OK && subcommands[which].modifies_cluster) {
-            rc = cli_cluster_lock(job->cluster, job->err);
-            if (rc == BASE_OK) /* reload, since the previous lock holder may have changed it */
-                rc = cli_cluster_load(job->cluster, job->err);
+        BASE_TRY(cli_cluster_load(job->cluster, job->err));
+        if (subcommands[which].modifies_cluster) {
+            BASE_TRY(cli_cluster_lock(job->cluster, job->err));
+            /* reload, since the previous lock holder may have changed it */
+            BASE_TRY(cli_cluster_load(job->cluster, job->err));
         }
-        if (rc == BASE_OK)
-            rc = check_names(job);
+        BASE_TRY(check_names(job));
     }
-    if (rc == BASE_OK)
-        rc = subcommands[which].run(job);
-    if (rc == BASE_OK && job->json && subcommands[which].modifies_cluster)
+    BASE_TRY(subcommands[which].run(job));
+    if (job->json && subcommands[which].modifies_cluster)
         print_status_json(job->cluster);
-    return rc;
+    return BASE_OK;
 }
 
 static int make_temporary_dir(char path[CLI_CLUSTER_PATH_MAX], struct base_err *err)

@@ -40,9 +40,7 @@ int cli_cluster_run_nodetool(const struct cli_cluster *cluster, const struct cli
                              const char *command, const char *argument, struct base_err *err)
 {
     char url[256], token[NET_TOKEN_LEN + 1];
-    int rc = net_token_find(node->address, cluster->port, token, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(net_token_find(node->address, cluster->port, token, err));
     snprintf(url, sizeof url, "http://%s:%u/api/v1/%s%s%s", node->address, cluster->port, command,
              argument ? "?args=" : "", argument ? argument : "");
     struct net_http_call call = {.method = "POST",
@@ -53,7 +51,7 @@ int cli_cluster_run_nodetool(const struct cli_cluster *cluster, const struct cli
     struct base_buf text;
     base_buf_init(&call.response_body, RESPONSE_SIZE_MAX);
     base_buf_init(&text, BASE_ERR_TEXT_SIZE);
-    rc = net_http_fetch(&call, err);
+    int rc = net_http_fetch(&call, err);
     if (rc == BASE_OK && call.status != 200)
         rc = base_json_get_string(base_buf_view(&call.response_body), "error", &text) == BASE_OK
                  ? base_err_set(err, BASE_E_INVALID, "%.*s", BASE_SLICE_ARG(base_buf_view(&text)))
@@ -328,9 +326,7 @@ int cli_cluster_wait_ready(struct cli_cluster *cluster, struct base_err *err)
     int64_t begin_us = node_wall_us(), spent_us = 0;
     for (;;) {
         size_t wanted = 0, count = 0;
-        int rc = check_children(cluster, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(check_children(cluster, err));
         for (size_t i = 0; i < cluster->node_count; i++) {
             pid_t pid;
             is_running[i] =

@@ -57,10 +57,8 @@ static const char *suggest_remedy(const struct net_http_call *http)
 static int call_node(struct call *call, struct base_err *err)
 {
     struct net_http_client *client = NULL;
-    int rc = net_loop_new(&call->loop, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = net_http_client_new(call->loop, &client, err);
+    BASE_TRY(net_loop_new(&call->loop, err));
+    int rc = net_http_client_new(call->loop, &client, err);
     if (rc == BASE_OK)
         rc = net_http_client_start(client, &call->http, err);
     if (rc == BASE_OK) {

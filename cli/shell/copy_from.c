@@ -345,11 +345,10 @@ static int read_next_record(struct import *im, bool *more, struct base_err *err)
 /* Formats the current record as a CSV line in `raw`, for the error file. */
 static int format_raw_record(struct import *im, struct base_buf *raw)
 {
-    int rc = BASE_OK;
     base_buf_reset(raw);
-    for (size_t i = 0; rc == BASE_OK && i < im->record.count; i++)
-        rc = cli_csv_put(&im->copy->dialect, cli_csv_field(&im->record, i), i == 0, raw);
-    return rc;
+    for (size_t i = 0; i < im->record.count; i++)
+        BASE_TRY(cli_csv_put(&im->copy->dialect, cli_csv_field(&im->record, i), i == 0, raw));
+    return BASE_OK;
 }
 
 /* Converts the field for bind marker `bind` and appends it to `f->values`. The value is null if the
@@ -517,9 +516,8 @@ static int submit_rows(struct import *im, struct base_err *err)
         bool more = true;
         if (c->rows_max >= 0 && im->read >= (uint64_t)c->rows_max)
             more = false;
-        int rc = more ? read_next_record(im, &more, err) : BASE_OK;
-        if (rc != BASE_OK)
-            return rc;
+        if (more)
+            BASE_TRY(read_next_record(im, &more, err));
         if (!more) {
             im->at_end = true;
             break;
@@ -534,15 +532,14 @@ static int submit_rows(struct import *im, struct base_err *err)
 static int resend_due_rows(struct import *im, struct base_err *err)
 {
     uint64_t now_ns = im->backoff_count ? cli_now_ns() : 0;
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && im->backoff_count && i < im->slot_count; i++) {
+    for (size_t i = 0; im->backoff_count && i < im->slot_count; i++) {
         struct row_slot *f = &im->slots[i];
         if (!f->busy || !f->retry_at_ns || f->retry_at_ns > now_ns)
             continue;
         im->backoff_count--;
-        rc = send_row(im, (int16_t)i, err);
+        BASE_TRY(send_row(im, (int16_t)i, err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Writes the queued requests, waits briefly for the socket and handles the responses that have

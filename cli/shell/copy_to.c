@@ -99,15 +99,15 @@ static int write_rows(struct cli_copy *c, const struct cql_result_info *result,
 /* Builds the SELECT statement, restricted to the range of BEGINTOKEN and ENDTOKEN. */
 static int make_query(const struct cli_copy *c, struct base_buf *text)
 {
-    int rc = base_buf_printf(text, "SELECT ");
-    for (size_t i = 0; rc == BASE_OK && i < c->column_count; i++)
-        rc = base_buf_printf(text, "%s%s", i ? ", " : "", c->columns[i].cql);
-    if (rc == BASE_OK)
-        rc = base_buf_printf(text, " FROM \"%s\".\"%s\"", c->keyspace, c->table);
-    if (rc != BASE_OK || (!c->begin_token && !c->end_token))
-        return rc;
+    BASE_TRY(base_buf_printf(text, "SELECT "));
+    for (size_t i = 0; i < c->column_count; i++)
+        BASE_TRY(base_buf_printf(text, "%s%s", i ? ", " : "", c->columns[i].cql));
+    BASE_TRY(base_buf_printf(text, " FROM \"%s\".\"%s\"", c->keyspace, c->table));
+    if (!c->begin_token && !c->end_token)
+        return BASE_OK;
     struct base_buf keys;
     base_buf_init(&keys, 65536);
+    int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < c->key_count; i++)
         if (c->keys[i].kind == CLI_COPY_PARTITION_KEY)
             rc = base_buf_printf(&keys, "%s%s", i ? ", " : "", c->keys[i].cql);

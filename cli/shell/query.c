@@ -180,15 +180,17 @@ static int fill_table(struct cli_shell *shell, struct base_arena *arena,
     struct cql_value *cells = base_arena_alloc(arena, result->column_count * sizeof *cells);
     struct base_reader rows = base_reader(result->rows),
                        kinds = query_column_kinds(shell, arena, &result->columns[0]);
-    int rc = cells ? BASE_OK : BASE_E_NOMEM;
-    for (size_t i = 0; rc == BASE_OK && i < result->column_count; i++)
-        rc = cli_table_add_name(table, result->columns[i].name,
-                                colour_of_column(kinds, result->columns[i].name), shell->colours);
-    while (rc == BASE_OK && cql_next_row(&rows, cells, result->column_count))
-        for (size_t i = 0; rc == BASE_OK && i < result->column_count; i++)
-            rc = cli_table_add_value(table, &cli_format_shell, result->columns[i].type, &cells[i],
-                                     shell->colours);
-    return rc;
+    if (!cells)
+        return BASE_E_NOMEM;
+    for (size_t i = 0; i < result->column_count; i++)
+        BASE_TRY(cli_table_add_name(table, result->columns[i].name,
+                                    colour_of_column(kinds, result->columns[i].name),
+                                    shell->colours));
+    while (cql_next_row(&rows, cells, result->column_count))
+        for (size_t i = 0; i < result->column_count; i++)
+            BASE_TRY(cli_table_add_value(table, &cli_format_shell, result->columns[i].type,
+                                         &cells[i], shell->colours));
+    return BASE_OK;
 }
 
 /* Prints one page. `rows_before` is the number of rows on earlier pages, by which EXPAND numbers

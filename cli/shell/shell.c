@@ -545,9 +545,9 @@ static int start_shell(struct cli_shell *shell, const struct cli_options *option
     }
     cli_limit_time(options, "the statements to finish",
                    "a statement that has begun may still take effect");
-    int rc = cli_shell_connect(shell, err);
-    if (rc != BASE_OK || !shell->tty || a->execute || a->file)
-        return rc;
+    BASE_TRY(cli_shell_connect(shell, err));
+    if (!shell->tty || a->execute || a->file)
+        return BASE_OK;
     cli_shell_show_host(shell);
     cli_shell_show_version(shell);
     puts("Use HELP for help.");

@@ -45,10 +45,8 @@ static int load_session(struct cli_shell *shell, struct base_arena *arena, struc
 {
     struct cass_reply reply;
     struct cql_value cells[5];
-    int rc = query_trace_table(shell, arena, "client, coordinator, duration, request, started_at",
-                               "sessions", id, &reply, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(query_trace_table(shell, arena, "client, coordinator, duration, request, started_at",
+                               "sessions", id, &reply, err));
     struct base_reader rows = base_reader(reply.result.rows);
     s->found = reply.result.column_count == 5 && cql_next_row(&rows, cells, 5);
     if (!s->found)
@@ -88,16 +86,11 @@ static int add_row(struct cli_shell *shell, struct cli_table *table, struct base
 {
     char when[48];
     format_time(us, when);
-    int rc = cli_table_add_name(table, activity, CLI_YELLOW, shell->colours);
-    if (rc == BASE_OK)
-        rc = cli_table_add_name(table, base_slice_str(when), CLI_YELLOW, shell->colours);
-    if (rc == BASE_OK)
-        rc = cli_table_add_name(table, base_slice_str(source), CLI_YELLOW, shell->colours);
-    if (rc == BASE_OK)
-        rc = cli_table_add_name(table, base_slice_str(elapsed), CLI_GREEN, shell->colours);
-    return rc == BASE_OK
-               ? cli_table_add_name(table, base_slice_str(client), CLI_YELLOW, shell->colours)
-               : rc;
+    BASE_TRY(cli_table_add_name(table, activity, CLI_YELLOW, shell->colours));
+    BASE_TRY(cli_table_add_name(table, base_slice_str(when), CLI_YELLOW, shell->colours));
+    BASE_TRY(cli_table_add_name(table, base_slice_str(source), CLI_YELLOW, shell->colours));
+    BASE_TRY(cli_table_add_name(table, base_slice_str(elapsed), CLI_GREEN, shell->colours));
+    return cli_table_add_name(table, base_slice_str(client), CLI_YELLOW, shell->colours);
 }
 
 /* Adds a table row for each event of the session, and sets `*count` to the number of events. */
@@ -107,12 +100,11 @@ static int add_events(struct cli_shell *shell, struct base_arena *arena, struct 
 {
     struct cass_reply reply;
     struct cql_value cells[5];
-    int rc = query_trace_table(shell, arena, "activity, event_id, source, source_elapsed, thread",
-                               "events", id, &reply, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(query_trace_table(shell, arena, "activity, event_id, source, source_elapsed, thread",
+                               "events", id, &reply, err));
     struct base_reader rows = base_reader(reply.result.rows);
     *count = reply.result.row_count;
+    int rc = BASE_OK;
     while (rc == BASE_OK && reply.result.column_count == 5 && cql_next_row(&rows, cells, 5)) {
         char source[64], elapsed[16] = "--";
         struct base_buf activity;

@@ -48,8 +48,8 @@ static int collect_column_names(struct result_printer *printer)
         base_arena_zalloc(&printer->arena, (size_t)printer->column_count * sizeof *printer->names);
     const char **redacted =
         base_arena_alloc(&printer->arena, (size_t)printer->column_count * sizeof *redacted);
-    int rc = printer->names && redacted ? BASE_OK : BASE_E_NOMEM;
-    for (int i = 0; i < printer->column_count && rc == BASE_OK; i++) {
+    BASE_TRY(printer->names && redacted ? BASE_OK : BASE_E_NOMEM);
+    for (int i = 0; i < printer->column_count; i++) {
         const char *name = sqlite3_column_name(printer->statement, i);
         if (!name || !(redacted[i] = base_redact_statement(&printer->arena, base_slice_str(name))))
             return BASE_E_NOMEM;
@@ -57,13 +57,12 @@ static int collect_column_names(struct result_printer *printer)
         for (int k = 0; k < i; k++)
             duplicates += strcmp(redacted[k], redacted[i]) == 0;
         base_buf_reset(&printer->text);
-        rc = duplicates ? base_buf_printf(&printer->text, "%s:%d", redacted[i], duplicates)
-                        : base_buf_put_str(&printer->text, redacted[i]);
-        if (rc == BASE_OK)
-            rc =
-                base_arena_copy(&printer->arena, base_buf_view(&printer->text), &printer->names[i]);
+        BASE_TRY(duplicates ? base_buf_printf(&printer->text, "%s:%d", redacted[i], duplicates)
+                            : base_buf_put_str(&printer->text, redacted[i]));
+        BASE_TRY(
+            base_arena_copy(&printer->arena, base_buf_view(&printer->text), &printer->names[i]));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Sets `*out` to the column's value as text. A blob becomes 0x followed by hexadecimal digits. */
@@ -123,16 +122,14 @@ static int show_page(struct result_printer *printer, bool first, bool *row, stru
 static int show_table(struct result_printer *printer, struct base_err *err)
 {
     bool row = false, first = true;
-    int rc = step_statement(printer, &row, err);
-    while (rc == BASE_OK && (first || row)) {
-        rc = show_page(printer, first, &row, err);
+    BASE_TRY(step_statement(printer, &row, err));
+    while (first || row) {
+        BASE_TRY(show_page(printer, first, &row, err));
         first = false;
     }
-    if (rc == BASE_OK)
-        printf("\n(%" PRIu64 " row%s%s)\n", printer->sql->row_count,
-               printer->sql->row_count == 1 ? "" : "s",
-               printer->more ? "; more rows not shown" : "");
-    return rc;
+    printf("\n(%" PRIu64 " row%s%s)\n", printer->sql->row_count,
+           printer->sql->row_count == 1 ? "" : "s", printer->more ? "; more rows not shown" : "");
+    return BASE_OK;
 }
 
 /* JSON output. Each row is built in `line` and then printed. */
@@ -218,11 +215,9 @@ static int show_changes(struct result_printer *printer, struct base_err *err)
 {
     bool row;
     sqlite3_int64 before = sqlite3_total_changes64(printer->sql->db);
-    int rc = step_statement(printer, &row, err);
-    if (rc == BASE_OK)
-        printf(",\"changes\":%" PRId64,
-               (int64_t)(sqlite3_total_changes64(printer->sql->db) - before));
-    return rc;
+    BASE_TRY(step_statement(printer, &row, err));
+    printf(",\"changes\":%" PRId64, (int64_t)(sqlite3_total_changes64(printer->sql->db) - before));
+    return BASE_OK;
 }
 
 static int show_json(struct result_printer *printer, struct base_err *err)

@@ -139,29 +139,24 @@ static int replace_file_systems(void)
     no_files.xAccess = refuse_access;
     no_files.xFullPathname = copy_path;
     no_files.xDlOpen = refuse_dlopen;
-    int rc = SQLITE_OK;
-    while (rc == SQLITE_OK && (vfs = sqlite3_vfs_find(NULL)))
-        rc = sqlite3_vfs_unregister(vfs);
-    if (rc == SQLITE_OK)
-        rc = sqlite3_vfs_register(&no_files, 1);
-    if (rc == SQLITE_OK && memory)
-        rc = sqlite3_vfs_register(memory, 0);
-    return rc;
+    while ((vfs = sqlite3_vfs_find(NULL)))
+        BASE_TRY(sqlite3_vfs_unregister(vfs));
+    BASE_TRY(sqlite3_vfs_register(&no_files, 1));
+    if (memory)
+        BASE_TRY(sqlite3_vfs_register(memory, 0));
+    return SQLITE_OK;
 }
 
 int cli_sql_confine_process(void)
 {
     (void)!nice(NICE_INCREMENT);
     prctl(PR_SET_PDEATHSIG, SIGKILL);
-    int rc = sqlite3_config(SQLITE_CONFIG_URI, 0);
+    BASE_TRY(sqlite3_config(SQLITE_CONFIG_URI, 0));
     /* The heap limit has no effect without memory statistics, which some builds turn off. */
-    if (rc == SQLITE_OK)
-        rc = sqlite3_config(SQLITE_CONFIG_MEMSTATUS, 1);
-    if (rc == SQLITE_OK)
-        rc = replace_file_systems();
-    if (rc == SQLITE_OK)
-        sqlite3_hard_heap_limit64(HEAP_BYTES_MAX);
-    return rc;
+    BASE_TRY(sqlite3_config(SQLITE_CONFIG_MEMSTATUS, 1));
+    BASE_TRY(replace_file_systems());
+    sqlite3_hard_heap_limit64(HEAP_BYTES_MAX);
+    return SQLITE_OK;
 }
 
 /* Functions. */
@@ -180,9 +175,8 @@ static int list_forbidden_functions(sqlite3 *db, struct base_arena *arena, struc
     static const char query[] = "SELECT name, max(narg, -1), enc, builtin FROM "
                                 "pragma_function_list WHERE name NOT GLOB 'ringlet_*'";
     sqlite3_stmt *rows = NULL;
-    int rc = sqlite3_prepare_v2(db, query, -1, &rows, NULL);
-    if (rc != SQLITE_OK)
-        return rc;
+    BASE_TRY(sqlite3_prepare_v2(db, query, -1, &rows, NULL));
+    int rc = SQLITE_OK;
     while ((rc = sqlite3_step(rows)) == SQLITE_ROW) {
         const char *name = (const char *)sqlite3_column_text(rows, 0);
         const char *encoding = (const char *)sqlite3_column_text(rows, 2);

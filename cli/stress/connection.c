@@ -43,10 +43,8 @@ static int open_connection(struct cli_stress_worker *w, struct cli_stress_connec
                            struct base_err *err)
 {
     const struct cli_stress_node *node = node_of(w, c);
-    int rc = cli_stress_open(w->run->options, node->host, node->port, &w->stopping, &c->cql, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = cli_stress_workload_prepare(w->run->workload, &c->cql, err);
+    BASE_TRY(cli_stress_open(w->run->options, node->host, node->port, &w->stopping, &c->cql, err));
+    int rc = cli_stress_workload_prepare(w->run->workload, &c->cql, err);
     if (rc != BASE_OK)
         cass_close(&c->cql);
     return rc;
@@ -63,9 +61,7 @@ static int adopt_connection(struct cli_stress_worker *w, struct cli_stress_conne
         c->free = (int16_t)i;
     }
     c->wants_write = false;
-    int rc = register_with_epoll(w, c, EPOLL_CTL_ADD);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(register_with_epoll(w, c, EPOLL_CTL_ADD));
     w->open++;
     w->targets[c->node].open++;
     w->disconnected_ns = 0;
@@ -219,9 +215,8 @@ int cli_stress_maintain_connections(struct cli_stress_worker *w)
         struct cli_stress_connection *c = &w->connections[i];
         enum cli_stress_connection_state state =
             atomic_load_explicit(&c->state, memory_order_acquire);
-        int rc = state == CLI_STRESS_READY ? adopt_connection(w, c) : BASE_OK;
-        if (rc != BASE_OK)
-            return rc;
+        if (state == CLI_STRESS_READY)
+            BASE_TRY(adopt_connection(w, c));
         any_lost = any_lost || state == CLI_STRESS_LOST;
     }
     if (w->open == 0 && !w->run->options->ignore_errors &&

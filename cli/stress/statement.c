@@ -123,9 +123,7 @@ static int load_columns(const struct cli_stress_options *o, struct cass_connecti
              "SELECT column_name, kind FROM system_schema.columns WHERE keyspace_name = '%s' AND "
              "table_name = '%s'",
              o->keyspace, o->table);
-    int rc = cass_simple_query(cql, arena, text, &reply, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cass_simple_query(cql, arena, text, &reply, err));
     if (reply.result.row_count == 0 || reply.result.column_count != 2)
         return base_err_set(err, BASE_E_NOTFOUND, "table %s.%s does not exist", o->keyspace,
                             o->table);
@@ -289,9 +287,7 @@ static int prepare_statement(struct cli_stress_workload *w, struct cli_stress_st
                              struct base_err *err)
 {
     struct cass_reply reply;
-    int rc = cass_prepare(cql, &w->arena, base_slice_str(s->text), &reply, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cass_prepare(cql, &w->arena, base_slice_str(s->text), &reply, err));
     if (reply.is_error)
         return base_err_set(err, BASE_E_INVALID, "%s: %.*s", s->name,
                             BASE_SLICE_ARG(reply.error.message));
@@ -299,7 +295,7 @@ static int prepare_statement(struct cli_stress_workload *w, struct cli_stress_st
     s->id = p->id;
     s->result_metadata_id = p->result_metadata_id;
     s->bind_count = p->bind_count;
-    rc = build_columns(w, columns, p->binds, p->bind_count, &s->binds);
+    int rc = build_columns(w, columns, p->binds, p->bind_count, &s->binds);
     set_routing_key(w, s, p);
     if (rc == BASE_OK && s->is_select && p->column_count) {
         s->column_count = p->column_count;
@@ -335,9 +331,7 @@ static int add_statements(struct cli_stress_workload *w, const struct columns *c
 {
     const struct cli_stress_options *o = w->options;
     const char *insert, *select;
-    int rc = build_default_statements(w, columns, &insert, &select, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(build_default_statements(w, columns, &insert, &select, err));
     if (strcmp(o->command, "write") == 0) {
         add_statement(w, "WRITE", insert, 1);
     } else if (strcmp(o->command, "read") == 0) {

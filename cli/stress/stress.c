@@ -346,11 +346,9 @@ static int prepare_run(const struct cli_stress_options *o, struct cli_stress_wor
                        struct base_err *err)
 {
     struct cass_connection contact;
-    int rc = cli_stress_open_contact_node(o, &contact, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cli_stress_open_contact_node(o, &contact, err));
     result->version = contact.version;
-    rc = cli_stress_workload_init(workload, o, &contact, err);
+    int rc = cli_stress_workload_init(workload, o, &contact, err);
     if (rc == BASE_OK) {
         rc = cli_stress_cluster_init(cluster, o, &contact, err);
         if (rc != BASE_OK)

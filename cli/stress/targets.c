@@ -133,10 +133,8 @@ static int choose_nodes(struct cli_stress_cluster *cluster, const struct cli_str
         if (!(listed[i] && (is_in_dc || !o->datacenter)) && (o->whitelist || !is_in_dc))
             continue;
         index[i] = (uint16_t)cluster->node_count;
-        int rc = add_node(cluster, listed[i] ? listed[i] : m->host,
-                          listed[i] || !m->port ? o->port : m->port);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(add_node(cluster, listed[i] ? listed[i] : m->host,
+                          listed[i] || !m->port ? o->port : m->port));
     }
     return BASE_OK;
 }
@@ -182,11 +180,10 @@ const uint16_t *cli_stress_find_replicas(const struct cli_stress_cluster *cluste
 /* Uses exactly the nodes of -node, without token-aware routing. */
 static int use_listed_nodes(struct cli_stress_cluster *cluster, const struct cli_stress_options *o)
 {
-    int rc = BASE_OK;
     cluster->node_count = cluster->route_len = 0;
-    for (size_t i = 0; rc == BASE_OK && i < o->node_count; i++)
-        rc = add_node(cluster, o->nodes[i], o->port);
-    return rc;
+    for (size_t i = 0; i < o->node_count; i++)
+        BASE_TRY(add_node(cluster, o->nodes[i], o->port));
+    return BASE_OK;
 }
 
 int cli_stress_cluster_init(struct cli_stress_cluster *cluster, const struct cli_stress_options *o,

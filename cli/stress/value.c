@@ -19,9 +19,7 @@ uint64_t cli_stress_mix(uint64_t x)
 /* Appends `size` bytes derived from `seed`. If `text` is true, they are the letters a to p. */
 static int put_random_bytes(uint64_t seed, size_t size, bool text, struct base_buf *out)
 {
-    int rc = base_buf_reserve(out, size + 16);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_buf_reserve(out, size + 16));
     uint8_t *p = out->data + out->len;
     if (text) { /* each 64-bit seed yields sixteen letters */
         for (size_t i = 0; i < size; i += 16, seed = cli_stress_mix(seed))
@@ -62,12 +60,11 @@ static int put_element(const struct model_type *type, uint64_t seed, size_t size
                        enum prefix prefix, struct base_buf *out)
 {
     size_t prefix_len = prefix == PREFIX_INT ? 4 : prefix == PREFIX_VINT ? 2 : 0, at = out->len;
-    int rc = base_buf_put(out, "\0\0\0", prefix_len);
-    if (rc == BASE_OK)
-        rc = cli_stress_generate_value(type, seed, size, out);
+    BASE_TRY(base_buf_put(out, "\0\0\0", prefix_len));
+    BASE_TRY(cli_stress_generate_value(type, seed, size, out));
     size_t len = out->len - at - prefix_len;
-    if (rc != BASE_OK || prefix == PREFIX_NONE)
-        return rc;
+    if (prefix == PREFIX_NONE)
+        return BASE_OK;
     if (prefix == PREFIX_INT) {
         base_put_be32(out->data + at, (uint32_t)len);
     } else if (len < 128) {
@@ -91,21 +88,19 @@ static int put_elements(const struct model_type *type, uint64_t seed, size_t siz
                      : type->kind == MODEL_TYPE_VECTOR ? type->dimension
                                                        : 1 + (uint32_t)(seed & 3);
     bool collection = model_type_is_collection(type);
-    int rc =
-        collection
-            ? put_number(type->kind == MODEL_TYPE_SET || type->kind == MODEL_TYPE_MAP ? 1 : count,
-                         4, out)
-            : BASE_OK;
+    if (collection)
+        BASE_TRY(put_number(
+            type->kind == MODEL_TYPE_SET || type->kind == MODEL_TYPE_MAP ? 1 : count, 4, out));
     if (type->kind == MODEL_TYPE_SET || type->kind == MODEL_TYPE_MAP)
         count = 1; /* Several elements would have to be sorted to match what is read back. */
-    for (uint32_t i = 0; rc == BASE_OK && i < count; i++) {
+    for (uint32_t i = 0; i < count; i++) {
         bool by_field = model_type_has_fields(type);
         seed = cli_stress_mix(seed);
-        rc = put_element(type->params[by_field ? i : 0], seed, size, prefix_of(type), out);
-        if (rc == BASE_OK && type->kind == MODEL_TYPE_MAP)
-            rc = put_element(type->params[1], cli_stress_mix(seed), size, PREFIX_INT, out);
+        BASE_TRY(put_element(type->params[by_field ? i : 0], seed, size, prefix_of(type), out));
+        if (type->kind == MODEL_TYPE_MAP)
+            BASE_TRY(put_element(type->params[1], cli_stress_mix(seed), size, PREFIX_INT, out));
     }
-    return rc;
+    return BASE_OK;
 }
 
 int cli_stress_generate_value(const struct model_type *type, uint64_t seed, size_t size,

@@ -214,10 +214,8 @@ static int put_execute(struct cli_stress_worker *w, struct cli_stress_connection
                     .value_count = s->bind_count,
                     .serial_consistency = (uint16_t)o->serial_consistency,
                     .has_serial_consistency = o->serial_consistency != CQL_SERIAL_DEFAULT}};
-    int rc = cql_wire_begin(&c->cql.out, CQL_OPCODE_EXECUTE, stream, 0);
-    if (rc != BASE_OK)
-        return rc;
-    rc = cql_put_execute(&c->cql.out.bytes, c->cql.version, &execute);
+    BASE_TRY(cql_wire_begin(&c->cql.out, CQL_OPCODE_EXECUTE, stream, 0));
+    int rc = cql_put_execute(&c->cql.out.bytes, c->cql.version, &execute);
     if (rc == BASE_OK)
         return cql_wire_end(&c->cql.out);
     cql_wire_abandon(&c->cql.out);
@@ -341,15 +339,11 @@ static int check_response(struct cli_stress_worker *w, const struct cli_stress_c
     const struct cli_stress_statement *s = &w->run->workload->statements[slot->statement];
     struct cql_prefix prefix;
     base_arena_reset(&w->arena);
-    int rc = cql_get_prefix(message, &w->arena, &prefix, &w->err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cql_get_prefix(message, &w->arena, &prefix, &w->err));
     if (message->opcode == CQL_OPCODE_ERROR) {
         struct cql_error error;
         char text[256];
-        rc = cql_get_error(&w->arena, c->cql.version, message->body, &error, &w->err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(cql_get_error(&w->arena, c->cql.version, message->body, &error, &w->err));
         snprintf(text, sizeof text, "%s: %s: %.*s", s->name, cass_error_description(error.code),
                  BASE_SLICE_ARG(error.message));
         cli_stress_count_errors(w, 1, text);
@@ -359,9 +353,7 @@ static int check_response(struct cli_stress_worker *w, const struct cli_stress_c
     if (!s->is_select)
         return BASE_OK;
     struct cql_result_info result;
-    rc = cql_get_result(&w->arena, c->cql.version, message->body, &result, &w->err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cql_get_result(&w->arena, c->cql.version, message->body, &result, &w->err));
     reply->rows = result.row_count;
     if (!w->run->options->check || s->column_count == 0 || result.column_count != s->column_count)
         return BASE_OK;
@@ -386,9 +378,7 @@ static int handle_response(struct cli_stress_worker *w, struct cli_stress_connec
                             "%s sent a response on stream %d, which has no request in flight",
                             c->cql.config.host, message->stream);
     struct cli_stress_slot *slot = &c->slots[message->stream];
-    int rc = check_response(w, c, slot, message, &reply);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(check_response(w, c, slot, message, &reply));
     if (!reply.failed) {
         bool fixed = w->run->options->fixed;
         pthread_mutex_lock(&w->lock);
@@ -465,13 +455,10 @@ static int round_robin(struct cli_stress_worker *w, uint64_t wait_ns)
         return base_err_set(&w->err, BASE_E_IO, "epoll_pwait2: %s", strerror(errno));
     for (int i = 0; i < n; i++) {
         struct cli_stress_connection *c = events[i].data.ptr;
-        int rc = cli_stress_is_open(c) && (events[i].events & ~(unsigned)EPOLLOUT)
-                     ? read_responses(w, c)
-                     : BASE_OK;
-        if (rc == BASE_OK && cli_stress_is_open(c) && (events[i].events & EPOLLOUT))
-            rc = flush_connection(w, c);
-        if (rc != BASE_OK)
-            return rc;
+        if (cli_stress_is_open(c) && (events[i].events & ~(unsigned)EPOLLOUT))
+            BASE_TRY(read_responses(w, c));
+        if (cli_stress_is_open(c) && (events[i].events & EPOLLOUT))
+            BASE_TRY(flush_connection(w, c));
     }
     return BASE_OK;
 }

@@ -128,14 +128,14 @@ int cli_csv_put(const struct cli_csv_dialect *d, struct base_slice field, bool f
     for (size_t i = 0; i < field.len && !quoted; i++)
         quoted = field.data[i] == d->delimiter || field.data[i] == '\n' || field.data[i] == '\r' ||
                  (field.data[i] == d->quote && d->escape == d->quote);
-    int rc = first ? BASE_OK : base_buf_put_u8(out, d->delimiter);
-    if (rc == BASE_OK && quoted)
-        rc = base_buf_put_u8(out, d->quote);
-    for (size_t i = 0; rc == BASE_OK && i < field.len; i++) {
+    if (!first)
+        BASE_TRY(base_buf_put_u8(out, d->delimiter));
+    if (quoted)
+        BASE_TRY(base_buf_put_u8(out, d->quote));
+    for (size_t i = 0; i < field.len; i++) {
         if (field.data[i] == d->quote || field.data[i] == d->escape)
-            rc = base_buf_put_u8(out, d->escape);
-        if (rc == BASE_OK)
-            rc = base_buf_put_u8(out, field.data[i]);
+            BASE_TRY(base_buf_put_u8(out, d->escape));
+        BASE_TRY(base_buf_put_u8(out, field.data[i]));
     }
-    return rc == BASE_OK && quoted ? base_buf_put_u8(out, d->quote) : rc;
+    return quoted ? base_buf_put_u8(out, d->quote) : BASE_OK;
 }

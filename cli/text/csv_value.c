@@ -102,9 +102,7 @@ static int parse_blob(struct base_slice text, struct base_buf *out, struct base_
         char pair[3] = {(char)text.data[i], (char)text.data[i + 1], 0};
         if (!isxdigit((unsigned char)pair[0]) || !isxdigit((unsigned char)pair[1]))
             return base_err_set(err, BASE_E_INVALID, "invalid hexadecimal digits \"%s\"", pair);
-        int rc = base_buf_put_u8(out, (uint8_t)strtoul(pair, NULL, 16));
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(base_buf_put_u8(out, (uint8_t)strtoul(pair, NULL, 16)));
     }
     return BASE_OK;
 }
@@ -176,7 +174,6 @@ static int parse_fields(const struct cli_csv_formats *f, const struct model_type
     struct base_slice item, name, rest = inside, texts[256];
     bool is_udt = type->kind == MODEL_TYPE_UDT;
     uint32_t count = 0;
-    int rc = BASE_OK;
     if (type->param_count > BASE_COUNT(texts))
         return base_err_set(err, BASE_E_LIMIT, "too many fields (limit %zu)", BASE_COUNT(texts));
     for (uint32_t i = 0; i < type->param_count; i++)
@@ -200,13 +197,13 @@ static int parse_fields(const struct cli_csv_formats *f, const struct model_type
         texts[at] = item;
         count++;
     }
-    for (uint32_t i = 0; rc == BASE_OK && i < type->param_count; i++) {
+    for (uint32_t i = 0; i < type->param_count; i++) {
         if (texts[i].len == 0 || is_null(f, texts[i]))
-            rc = base_buf_put(out, "\xff\xff\xff\xff", 4);
+            BASE_TRY(base_buf_put(out, "\xff\xff\xff\xff", 4));
         else
-            rc = put_item(f, type->params[i], texts[i], true, out, err);
+            BASE_TRY(put_item(f, type->params[i], texts[i], true, out, err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Parses a vector as a JSON array. cqlsh's COPY has no format for vectors with variable-size
@@ -271,8 +268,8 @@ int cli_csv_parse_value(const struct cli_csv_formats *f, const struct model_type
 {
     struct base_slice text = model_type_is_textual(type) ? field : trim(field);
     if (model_type_is_textual(type)) {
-        int rc = model_value_validate(type, text, err);
-        return rc == BASE_OK ? base_buf_put_slice(out, text) : rc;
+        BASE_TRY(model_value_validate(type, text, err));
+        return base_buf_put_slice(out, text);
     }
     if (type->kind == MODEL_TYPE_BLOB || type->kind == MODEL_TYPE_CUSTOM)
         return parse_blob(text, out, err);

@@ -157,16 +157,15 @@ static int put_escaped(struct cli_text *out, const char *colour, struct base_sli
 /* Appends `text` as a CQL string literal. Only single quotes are escaped. */
 static int put_quoted(struct cli_text *out, struct base_slice text)
 {
-    int rc = put_str(out, NULL, "'");
-    for (size_t i = 0, from = 0; rc == BASE_OK && i <= text.len; i++) {
+    BASE_TRY(put_str(out, NULL, "'"));
+    for (size_t i = 0, from = 0; i <= text.len; i++) {
         if (i < text.len && text.data[i] != '\'')
             continue;
-        rc = cli_format_put(out, NULL, base_slice(text.data + from, i - from));
-        if (rc == BASE_OK)
-            rc = put_str(out, NULL, i < text.len ? "''" : "'");
+        BASE_TRY(cli_format_put(out, NULL, base_slice(text.data + from, i - from)));
+        BASE_TRY(put_str(out, NULL, i < text.len ? "''" : "'"));
         from = i + 1;
     }
-    return rc;
+    return BASE_OK;
 }
 
 int cli_format_name(struct base_slice name, const char *colour, struct cli_text *out)
@@ -363,7 +362,8 @@ static int put_collection(const struct cli_format *f, const struct model_type *t
     if (!model_elements_begin(&it, type, value))
         return put_blob(value, out);
     uint32_t count = has_fields ? type->param_count : is_map ? it.left / 2 : it.left;
-    int rc = cli_format_put(out, CLI_BLUE, base_slice(brackets, 1));
+    BASE_TRY(cli_format_put(out, CLI_BLUE, base_slice(brackets, 1)));
+    int rc = BASE_OK;
     for (uint32_t i = 0; rc == BASE_OK && i < count; i++) {
         bool is_null = true; /* stays true for a field missing from the value */
         if (i)

@@ -120,19 +120,18 @@ int cli_token_unquote(const struct cli_token *token, struct base_buf *out)
         base_buf_add_slice(out, s);
     }
     base_buf_add_u8(out, 0);
-    const int rc = base_buf_end(out);
-    if (rc == BASE_OK)
-        out->len--;
-    return rc;
+    BASE_TRY(base_buf_end(out));
+    out->len--;
+    return BASE_OK;
 }
 
 int cli_token_identifier(const struct cli_token *token, struct base_buf *out)
 {
     size_t at = out->len;
-    int rc = cli_token_unquote(token, out);
-    for (size_t i = at; rc == BASE_OK && token->kind == CLI_TOKEN_WORD && i < out->len; i++)
+    BASE_TRY(cli_token_unquote(token, out));
+    for (size_t i = at; token->kind == CLI_TOKEN_WORD && i < out->len; i++)
         out->data[i] = (uint8_t)tolower(out->data[i]);
-    return rc;
+    return BASE_OK;
 }
 
 bool cli_statement_is_shell_command(struct base_slice word)

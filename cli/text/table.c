@@ -26,12 +26,10 @@ void cli_table_fini(struct cli_table *table)
 
 int cli_table_add(struct cli_table *table, struct base_slice text, size_t width)
 {
-    int rc = base_array_reserve((void **)&table->cells, &table->cell_cap, table->cell_count + 1,
-                                sizeof *table->cells);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_array_reserve((void **)&table->cells, &table->cell_cap, table->cell_count + 1,
+                                sizeof *table->cells));
     struct cli_cell *cell = &table->cells[table->cell_count];
-    rc = base_arena_copy(&table->arena, text, &cell->text);
+    int rc = base_arena_copy(&table->arena, text, &cell->text);
     cell->width = width;
     table->cell_count += rc == BASE_OK;
     return rc;
@@ -42,8 +40,8 @@ int cli_table_add_value(struct cli_table *table, const struct cli_format *format
 {
     struct cli_text text = {.out = &table->scratch, .colours = colours};
     base_buf_reset(&table->scratch);
-    int rc = cli_format_value(format, type, value, &text);
-    return rc == BASE_OK ? cli_table_add(table, base_buf_view(&table->scratch), text.width) : rc;
+    BASE_TRY(cli_format_value(format, type, value, &text));
+    return cli_table_add(table, base_buf_view(&table->scratch), text.width);
 }
 
 int cli_table_add_name(struct cli_table *table, struct base_slice name, const char *colour,
@@ -51,8 +49,8 @@ int cli_table_add_name(struct cli_table *table, struct base_slice name, const ch
 {
     struct cli_text text = {.out = &table->scratch, .colours = colours};
     base_buf_reset(&table->scratch);
-    int rc = cli_format_name(name, colour, &text);
-    return rc == BASE_OK ? cli_table_add(table, base_buf_view(&table->scratch), text.width) : rc;
+    BASE_TRY(cli_format_name(name, colour, &text));
+    return cli_table_add(table, base_buf_view(&table->scratch), text.width);
 }
 
 static void put_repeated(FILE *out, char c, size_t count)

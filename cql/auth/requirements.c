@@ -76,22 +76,22 @@ static int require_write(const struct request *r, const struct cql_prepared *p,
 {
     const struct cql_modify *m = &p->statement->modify;
     const struct model_table *table = p->table;
-    int rc = require(r, permission, cql_resource_of_table(table));
+    BASE_TRY(require(r, permission, cql_resource_of_table(table)));
     const bool reads = m->if_exists || m->if_not_exists || m->conditions || p->computes_from_row;
-    if (rc == BASE_OK && (reads || table->view_count))
-        rc = require(r, CQL_PERMISSION_SELECT, cql_resource_of_table(table));
-    for (size_t i = 0; rc == BASE_OK && i < table->view_count; i++)
-        rc = require(r, permission, cql_resource_of_table(table->views[i]));
-    return rc;
+    if (reads || table->view_count)
+        BASE_TRY(require(r, CQL_PERMISSION_SELECT, cql_resource_of_table(table)));
+    for (size_t i = 0; i < table->view_count; i++)
+        BASE_TRY(require(r, permission, cql_resource_of_table(table->views[i])));
+    return BASE_OK;
 }
 
 static int require_parts(const struct request *r, const struct cql_prepared *p,
                          enum cql_permission permission)
 {
-    int rc = require_login(r, p, permission);
-    for (const struct cql_prepared *part = p->parts; rc == BASE_OK && part; part = part->next_part)
-        rc = check_statement(r, part);
-    return rc;
+    BASE_TRY(require_login(r, p, permission));
+    for (const struct cql_prepared *part = p->parts; part; part = part->next_part)
+        BASE_TRY(check_statement(r, part));
+    return BASE_OK;
 }
 
 /* The schema. A statement without a keyspace requires only a login, because its analysis fails. */
@@ -136,8 +136,8 @@ static int require_by_name(const struct request *r, const struct cql_prepared *p
     if (!resource.keyspace.len)
         return require_login(r, p, permission);
     (void)cql_resource_identify(&resource, r->schema, r->system);
-    const int rc = cqli_check_system_schema(p->statement, resource.keyspace, r->err);
-    return rc == BASE_OK ? require(r, permission, resource) : rc;
+    BASE_TRY(cqli_check_system_schema(p->statement, resource.keyspace, r->err));
+    return require(r, permission, resource);
 }
 
 static int require_on_all_keyspaces(const struct request *r, const struct cql_prepared *p,
@@ -193,10 +193,9 @@ static int require_create_table(const struct request *r, const struct cql_prepar
         .resource.kind = CQL_RESOURCE_ALL_KEYSPACES,
         .denial = "WITH ID requires the SELECT permission on <all keyspaces>, because the ID may "
                   "be that of a dropped table; omit the ID"};
-    const int rc = p->kind == CQL_CREATE_TABLE ? require_on_all_tables(r, p, permission)
-                                               : require_on_view_source(r, p, permission);
-    return rc == BASE_OK && find_property(p->statement, "id") ? r->check(r->ctx, &with_id, r->err)
-                                                              : rc;
+    BASE_TRY(p->kind == CQL_CREATE_TABLE ? require_on_all_tables(r, p, permission)
+                                         : require_on_view_source(r, p, permission));
+    return find_property(p->statement, "id") ? r->check(r->ctx, &with_id, r->err) : BASE_OK;
 }
 
 /* The size of a view is public, so a view that compares a column with a value answers a query. */
@@ -206,8 +205,8 @@ static int require_create_view(const struct request *r, const struct cql_prepare
     const struct cql_relation *filter = p->statement->where;
     while (filter && filter->op == CQL_OP_IS_NOT_NULL)
         filter = filter->next;
-    const int rc = require_create_table(r, p, permission);
-    return rc == BASE_OK && filter ? require_on_view_source(r, p, CQL_PERMISSION_SELECT) : rc;
+    BASE_TRY(require_create_table(r, p, permission));
+    return filter ? require_on_view_source(r, p, CQL_PERMISSION_SELECT) : BASE_OK;
 }
 
 /* For an index or a view, which has no permissions of its own. If it does not exist, the statement
@@ -264,10 +263,9 @@ static int require_create_role(const struct request *r, const struct cql_prepare
                                            .permission = permission,
                                            .resource.kind = CQL_RESOURCE_ALL_ROLES,
                                            .is_about_roles = true};
-    const int rc = r->check(r->ctx, &create, r->err);
-    return rc == BASE_OK && cql_statement_makes_superuser(p->statement)
-               ? r->check(r->ctx, &as_superuser, r->err)
-               : rc;
+    BASE_TRY(r->check(r->ctx, &create, r->err));
+    return cql_statement_makes_superuser(p->statement) ? r->check(r->ctx, &as_superuser, r->err)
+                                                       : BASE_OK;
 }
 
 int cql_get_statement_resource(const struct cql_statement *statement, struct base_slice keyspace,
@@ -290,15 +288,13 @@ static int require_grant(const struct request *r, const struct cql_prepared *p,
                          enum cql_permission permission)
 {
     struct cql_resource resource;
-    int rc = cql_get_statement_resource(p->statement, r->keyspace, &resource, r->err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cql_get_statement_resource(p->statement, r->keyspace, &resource, r->err));
     (void)cql_resource_identify(&resource, r->schema, r->system);
-    rc = require(r, permission, resource);
-    for (unsigned bit = 1; rc == BASE_OK && bit <= CQL_PERMISSIONS_ALL; bit <<= 1)
+    BASE_TRY(require(r, permission, resource));
+    for (unsigned bit = 1; bit <= CQL_PERMISSIONS_ALL; bit <<= 1)
         if (p->statement->role.permissions & bit)
-            rc = require(r, (enum cql_permission)bit, resource);
-    return rc;
+            BASE_TRY(require(r, (enum cql_permission)bit, resource));
+    return BASE_OK;
 }
 
 /* The table. */

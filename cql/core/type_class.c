@@ -167,13 +167,11 @@ static int parse_parameters(struct parser *p, struct model_type *type, unsigned 
             break;
         if (n == FIELDS_MAX)
             return malformed_error(p);
-        int rc = is_udt ? read_hex(p, &names[n]) : BASE_OK;
-        if (rc == BASE_OK && is_udt && !accept_char(p, ':'))
-            rc = malformed_error(p);
-        if (rc == BASE_OK)
-            rc = parse_type(p, depth + 1, true, &params[n]);
-        if (rc != BASE_OK)
-            return rc;
+        if (is_udt)
+            BASE_TRY(read_hex(p, &names[n]));
+        if (is_udt && !accept_char(p, ':'))
+            BASE_TRY(malformed_error(p));
+        BASE_TRY(parse_type(p, depth + 1, true, &params[n]));
         type->param_count++;
         more = type->kind != MODEL_TYPE_VECTOR && accept_char(p, ',');
     }
@@ -193,17 +191,13 @@ static int parse_compound(struct parser *p, enum model_type_kind kind, unsigned 
     type->frozen = frozen || depth > 0 || kind == MODEL_TYPE_TUPLE || kind == MODEL_TYPE_VECTOR;
     if (!accept_char(p, '('))
         return malformed_error(p);
-    int rc = BASE_OK;
     if (kind == MODEL_TYPE_UDT) {
         type->keyspace = read_word(p);
-        rc = accept_char(p, ',') ? read_hex(p, &type->name) : malformed_error(p);
+        BASE_TRY(accept_char(p, ',') ? read_hex(p, &type->name) : malformed_error(p));
     }
-    if (rc == BASE_OK)
-        rc = parse_parameters(p, type, depth);
-    if (rc == BASE_OK && kind == MODEL_TYPE_VECTOR)
-        rc = parse_dimension(p, type);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(parse_parameters(p, type, depth));
+    if (kind == MODEL_TYPE_VECTOR)
+        BASE_TRY(parse_dimension(p, type));
     uint32_t expected_count = kind == MODEL_TYPE_MAP ? 2 : 1;
     if (!accept_char(p, ')') ||
         (kind != MODEL_TYPE_UDT && kind != MODEL_TYPE_TUPLE && type->param_count != expected_count))
@@ -266,9 +260,7 @@ static int parse_type(struct parser *p, unsigned depth, bool frozen, const struc
             name = base_slice(name.data + PACKAGE_LEN, name.len - PACKAGE_LEN);
         bool freezes = base_slice_equal(name, BASE_SLICE_LIT("FrozenType"));
         if (!freezes && !base_slice_equal(name, BASE_SLICE_LIT("ReversedType"))) {
-            int rc = parse_class(p, start, name, depth, frozen, out);
-            if (rc != BASE_OK)
-                return rc;
+            BASE_TRY(parse_class(p, start, name, depth, frozen, out));
             break;
         }
         frozen = frozen || freezes;

@@ -51,9 +51,7 @@ int cqli_resolve_target_keyspace(struct cqli_analysis *a, const struct model_key
                     a->statement->kind == CQL_DROP_TYPE
                 ? "typename"
                 : "tablename");
-    int rc = check_not_system(a, name);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(check_not_system(a, name));
     *out = model_schema_keyspace(a->context->schema, name);
     a->out->change.keyspace = name;
     return *out ? BASE_OK
@@ -231,9 +229,7 @@ static int create_keyspace(struct cqli_analysis *a)
     if (a->context->gives_keyspace_id)
         keyspace->id = a->context->new_id;
     /* Invalid options are an error even if the keyspace already exists. */
-    int rc = cqli_apply_keyspace_options(a, keyspace, true);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_apply_keyspace_options(a, keyspace, true));
     if (model_schema_keyspace(a->context->schema, name)) {
         a->out->nothing = a->statement->conditional;
         return a->out->nothing
@@ -267,9 +263,7 @@ static int alter_keyspace(struct cqli_analysis *a, const struct model_keyspace *
 static int analyze_keyspace(struct cqli_analysis *a)
 {
     struct base_slice name = a->statement->target.name;
-    int rc = check_not_system(a, name);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(check_not_system(a, name));
     a->out->change.keyspace = name;
     if (a->statement->kind == CQL_CREATE_KEYSPACE)
         return create_keyspace(a);
@@ -393,9 +387,8 @@ int cql_analyze_table(struct base_arena *arena, struct base_slice keyspace, stru
         return base_err_no_memory(err, NULL);
     statement->kind = CQL_CREATE_TABLE;
     statement->target = (struct cql_name){keyspace, name};
-    int rc = parse_fragment(arena, statement, CQLI_ENTRY_COLUMNS, definitions, "column definitions",
-                            err);
-    if (rc == BASE_OK)
-        rc = parse_fragment(arena, statement, CQLI_ENTRY_OPTIONS, with, "with", err);
-    return rc == BASE_OK ? cql_analyze_ddl(arena, statement, context, out, err) : rc;
+    BASE_TRY(parse_fragment(arena, statement, CQLI_ENTRY_COLUMNS, definitions, "column definitions",
+                            err));
+    BASE_TRY(parse_fragment(arena, statement, CQLI_ENTRY_OPTIONS, with, "with", err));
+    return cql_analyze_ddl(arena, statement, context, out, err);
 }

@@ -81,9 +81,7 @@ static int check_target(struct cqli_analysis *a, const struct model_table *table
     if (model_table_has_counters(table))
         return base_err_set(a->err, BASE_E_INVALID,
                             "Secondary indexes on counter tables aren't supported");
-    int rc = check_type(a, type);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(check_type(a, type));
     if (column->kind == MODEL_COLUMN_PARTITION_KEY && table->partition_key_count == 1)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot create secondary index on the only partition key column %.*s",
@@ -176,9 +174,9 @@ static int parse_options(struct cqli_analysis *a, const struct cql_term *value,
                          struct model_index *index)
 {
     struct cqli_map map;
-    int rc = cqli_map_from_term(a, "options", value, &map);
-    if (rc != BASE_OK || map.count == 0)
-        return rc;
+    BASE_TRY(cqli_map_from_term(a, "options", value, &map));
+    if (map.count == 0)
+        return BASE_OK;
     if (!index->index_class.len)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot specify options for a non-CUSTOM index; add USING 'sai'");
@@ -230,9 +228,7 @@ static int parse_properties(struct cqli_analysis *a, struct model_index *index)
         if (!base_slice_equal(p->name, LIT("options")))
             return base_err_set(a->err, BASE_E_SYNTAX, "Unknown property '%.*s'",
                                 BASE_SLICE_ARG(p->name));
-        int rc = parse_options(a, p->value, index);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(parse_options(a, p->value, index));
     }
     return BASE_OK;
 }
@@ -346,11 +342,8 @@ static int create_index(struct cqli_analysis *a, const struct model_keyspace *ke
     const struct cql_statement *s = a->statement;
     const struct cql_index_def *def = &s->index;
     struct model_index index = {.name = def->name};
-    int rc = check_class(a, &index.index_class);
-    if (rc == BASE_OK)
-        rc = parse_properties(a, &index);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(check_class(a, &index.index_class));
+    BASE_TRY(parse_properties(a, &index));
     const struct model_table *table =
         model_schema_table(a->context->schema, keyspace->name, s->target.name);
     if (!table)
@@ -374,13 +367,13 @@ static int create_index(struct cqli_analysis *a, const struct model_keyspace *ke
                             BASE_SLICE_ARG(def->column));
     index.column = column->id;
     index.target = convert_target(def->target, column->type);
-    rc = check_target(a, table, column, index.target);
+    BASE_TRY(check_target(a, table, column, index.target));
     /* Older releases created such indexes, and IF NOT EXISTS must still accept them. */
-    if (rc == BASE_OK && index.index_class.len && !find_duplicate(table, &index))
-        rc = check_storage_attached(a, column, &index);
-    if (rc == BASE_OK && !def->name.len)
-        rc = generate_index_name(a, keyspace, table, column, &index.name);
-    return rc == BASE_OK ? add_index(a, table, index) : rc;
+    if (index.index_class.len && !find_duplicate(table, &index))
+        BASE_TRY(check_storage_attached(a, column, &index));
+    if (!def->name.len)
+        BASE_TRY(generate_index_name(a, keyspace, table, column, &index.name));
+    return add_index(a, table, index);
 }
 
 /* Produces the change that removes the index. `keyspace` is NULL if it does not exist. */

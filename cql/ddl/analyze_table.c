@@ -176,11 +176,8 @@ static int set_key_columns(struct cqli_analysis *a, struct draft *draft,
                            const struct cql_name_item *item, enum model_column_kind kind)
 {
     uint32_t position = 0;
-    for (; item; item = item->next) {
-        int rc = set_key_column(a, draft, item->name, kind, position++);
-        if (rc != BASE_OK)
-            return rc;
-    }
+    for (; item; item = item->next)
+        BASE_TRY(set_key_column(a, draft, item->name, kind, position++));
     return BASE_OK;
 }
 
@@ -201,8 +198,8 @@ static int set_primary_key(struct cqli_analysis *a, struct draft *draft)
     for (const struct cql_column_def *def = s->columns; def; def = def->next)
         if (def->is_primary_key)
             return set_key_column(a, draft, def->name, MODEL_COLUMN_PARTITION_KEY, 0);
-    int rc = set_key_columns(a, draft, s->partition_key, MODEL_COLUMN_PARTITION_KEY);
-    return rc == BASE_OK ? set_key_columns(a, draft, s->clustering, MODEL_COLUMN_CLUSTERING) : rc;
+    BASE_TRY(set_key_columns(a, draft, s->partition_key, MODEL_COLUMN_PARTITION_KEY));
+    return set_key_columns(a, draft, s->clustering, MODEL_COLUMN_CLUSTERING);
 }
 
 static bool has_name(const struct cql_name_item *items, struct base_slice name)
@@ -322,11 +319,8 @@ static int create_columns(struct cqli_analysis *a, const struct model_keyspace *
             return rc;
         add_column(draft, def, type, draft->table.next_column_id++);
     }
-    int rc = set_primary_key(a, draft);
-    if (rc == BASE_OK)
-        rc = set_clustering_order(a, draft);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(set_primary_key(a, draft));
+    BASE_TRY(set_clustering_order(a, draft));
     finish_columns(draft);
     return check_static(a, &draft->table);
 }
@@ -344,9 +338,7 @@ static int create_table(struct cqli_analysis *a, const struct model_keyspace *ke
             "Table name must not be empty, more than %d characters long, or contain "
             "non-alphanumeric-underscore characters (got \"%.*s\")",
             MODEL_NAME_LEN_MAX, BASE_SLICE_ARG(name));
-    int rc = make_draft(a, NULL, &draft);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(make_draft(a, NULL, &draft));
     draft->table.id = a->context->new_id;
     draft->table.keyspace = keyspace->name;
     draft->table.name = name;
@@ -357,7 +349,7 @@ static int create_table(struct cqli_analysis *a, const struct model_keyspace *ke
     else
         model_table_options_default(&draft->table.options);
     draft->table.options.compact = a->statement->compact_storage;
-    rc = create_columns(a, keyspace, draft);
+    int rc = create_columns(a, keyspace, draft);
     if (rc == BASE_OK && a->statement->compact_storage)
         rc = check_compact(a, &draft->table);
     if (rc == BASE_OK)
@@ -447,13 +439,9 @@ static int alter_add_columns(struct cqli_analysis *a, const struct model_keyspac
             return base_err_set(a->err, BASE_E_INVALID, "Column with name '%.*s' already exists",
                                 BASE_SLICE_ARG(def->name));
         }
-        int rc = resolve_column(a, keyspace, def, &type);
-        if (rc == BASE_OK)
-            rc = check_readded_column(a, draft, def, type, &id);
-        if (rc == BASE_OK)
-            rc = check_counter_matches_table(a, old, def, type);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(resolve_column(a, keyspace, def, &type));
+        BASE_TRY(check_readded_column(a, draft, def, type, &id));
+        BASE_TRY(check_counter_matches_table(a, old, def, type));
         if (draft->table.next_column_id == UINT32_MAX ||
             draft->table.column_count >= MODEL_COLUMNS_MAX)
             return too_many_columns_error(a);
@@ -508,9 +496,7 @@ static int alter_drop_columns(struct cqli_analysis *a, struct draft *draft)
         if (column->kind == MODEL_COLUMN_PARTITION_KEY || column->kind == MODEL_COLUMN_CLUSTERING)
             return base_err_set(a->err, BASE_E_INVALID, "Cannot drop PRIMARY KEY column %.*s",
                                 BASE_SLICE_ARG(item->name));
-        int rc = check_not_indexed(a, draft, column, "drop");
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(check_not_indexed(a, draft, column, "drop"));
         if (column->type->kind == MODEL_TYPE_UDT && !column->type->frozen)
             return base_err_set(a->err, BASE_E_INVALID,
                                 "Cannot drop non-frozen column %.*s of user type %.*s",
@@ -546,9 +532,7 @@ static int alter_rename_columns(struct cqli_analysis *a, struct draft *draft)
                                 BASE_SLICE_ARG(item->name), BASE_SLICE_ARG(item->other),
                                 BASE_SLICE_ARG(draft->table.keyspace),
                                 BASE_SLICE_ARG(draft->table.name));
-        int rc = check_not_indexed(a, draft, column, "rename");
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(check_not_indexed(a, draft, column, "rename"));
         column->name = item->other;
     }
     return BASE_OK;
@@ -576,15 +560,14 @@ static int alter_table(struct cqli_analysis *a, const struct model_keyspace *key
                        const struct model_table *old)
 {
     struct draft *draft;
-    int rc = make_draft(a, old, &draft);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(make_draft(a, old, &draft));
     if (old->options.compact && a->statement->alter == CQL_ALTER_ADD)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot add new column to a COMPACT STORAGE table");
     if (old->options.compact && old->clustering_count && a->statement->alter == CQL_ALTER_DROP)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot drop the value column of a COMPACT STORAGE table");
+    int rc = BASE_OK;
     switch (a->statement->alter) {
     case CQL_ALTER_ADD:
         rc = alter_add_columns(a, keyspace, old, draft);

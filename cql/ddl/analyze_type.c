@@ -76,9 +76,7 @@ static int create_type(struct cqli_analysis *a, const struct model_keyspace *key
             return base_err_set(a->err, BASE_E_INVALID,
                                 "Duplicate field name '%.*s' in type '%.*s'",
                                 BASE_SLICE_ARG(def->name), BASE_SLICE_ARG(a->out->change.name));
-        int rc = add_field(a, keyspace, draft, def);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(add_field(a, keyspace, draft, def));
     }
     a->out->change.kind = MODEL_CHANGE_TYPE_CREATE;
     a->out->change.type_new = &draft->type;
@@ -116,18 +114,17 @@ static int alter_add_fields(struct cqli_analysis *a, const struct model_keyspace
                             struct draft *draft)
 {
     uint32_t at;
-    int rc = check_not_in_partition_key(a, keyspace);
-    for (const struct cql_column_def *def = a->statement->columns; rc == BASE_OK && def;
-         def = def->next) {
+    BASE_TRY(check_not_in_partition_key(a, keyspace));
+    for (const struct cql_column_def *def = a->statement->columns; def; def = def->next) {
         if (!find_field(draft, def->name, &at))
-            rc = add_field(a, keyspace, draft, def);
+            BASE_TRY(add_field(a, keyspace, draft, def));
         else if (!a->statement->alter_conditional)
-            rc = base_err_set(
+            return base_err_set(
                 a->err, BASE_E_INVALID,
                 "Cannot add field %.*s to type %.*s.%.*s: a field with name %.*s already exists",
                 BASE_SLICE_ARG(def->name), TYPE_ARG(a), BASE_SLICE_ARG(def->name));
     }
-    return rc;
+    return BASE_OK;
 }
 
 static int alter_rename_fields(struct cqli_analysis *a, struct draft *draft)

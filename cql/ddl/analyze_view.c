@@ -67,18 +67,16 @@ static bool is_selected(const struct cql_statement *s, struct base_slice name)
 
 static int check_select(struct cqli_analysis *a, const struct draft *draft)
 {
-    int rc = BASE_OK;
-    for (const struct cql_selector *i = a->statement->select.selectors; rc == BASE_OK && i;
-         i = i->next)
-        rc = check_selector(a, draft, i);
-    for (size_t i = 0; rc == BASE_OK && i < draft->from->column_count; i++) {
+    for (const struct cql_selector *i = a->statement->select.selectors; i; i = i->next)
+        BASE_TRY(check_selector(a, draft, i));
+    for (size_t i = 0; i < draft->from->column_count; i++) {
         const struct model_column *column = &draft->from->columns[i];
         if (column->kind == MODEL_COLUMN_STATIC && is_selected(a->statement, column->name))
-            rc = base_err_set(a->err, BASE_E_INVALID,
-                              "Cannot include static column '%.*s' in materialized view '%.*s'",
-                              BASE_SLICE_ARG(column->name), BASE_SLICE_ARG(draft->table.name));
+            return base_err_set(a->err, BASE_E_INVALID,
+                                "Cannot include static column '%.*s' in materialized view '%.*s'",
+                                BASE_SLICE_ARG(column->name), BASE_SLICE_ARG(draft->table.name));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* PRIMARY KEY. */
@@ -121,9 +119,7 @@ static int add_key_columns(struct cqli_analysis *a, struct draft *draft,
                 a->err, BASE_E_INVALID,
                 "Duplicate column '%.*s' in PRIMARY KEY clause for materialized view '%.*s'",
                 BASE_SLICE_ARG(item->name), BASE_SLICE_ARG(draft->table.name));
-        int rc = check_key_type(a, column);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(check_key_type(a, column));
         struct model_column *to = &draft->columns[draft->table.column_count++];
         *to = *column;
         to->kind = kind;
@@ -200,9 +196,7 @@ static bool is_restricted(const struct draft *draft, const struct model_column *
 static int set_conditions(struct cqli_analysis *a, struct draft *draft)
 {
     char missing[512] = "";
-    int rc = cqli_analyze_view_where(a, draft->from, &draft->view);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_analyze_view_where(a, draft->from, &draft->view));
     for (size_t i = 0; i < draft->table.partition_key_count + draft->table.clustering_count; i++)
         if (!is_restricted(draft, &draft->columns[i]))
             append_name(missing, sizeof missing, draft->columns[i].name);
@@ -248,36 +242,30 @@ static int set_options(struct cqli_analysis *a, struct draft *draft)
                 "materialized view always expire at the same time than the "
                 "corresponding data in the parent table.");
     model_table_options_default(&draft->table.options);
-    int rc = cqli_apply_table_options(a, a->statement->properties, &draft->table.options,
-                                      &draft->table.id);
-    return rc == BASE_OK ? check_options(a, &draft->table, false) : rc;
+    BASE_TRY(cqli_apply_table_options(a, a->statement->properties, &draft->table.options,
+                                      &draft->table.id));
+    return check_options(a, &draft->table, false);
 }
 
 static int build_view(struct cqli_analysis *a, struct draft *draft)
 {
     const struct cql_statement *s = a->statement;
     struct model_table *table = &draft->table;
-    int rc = check_select(a, draft);
-    if (rc == BASE_OK)
-        rc = add_key_columns(a, draft, s->partition_key, MODEL_COLUMN_PARTITION_KEY,
-                             &table->partition_key_count);
-    if (rc == BASE_OK)
-        rc = add_key_columns(a, draft, s->clustering, MODEL_COLUMN_CLUSTERING,
-                             &table->clustering_count);
-    if (rc == BASE_OK)
-        rc = set_clustering_order(a, draft);
-    if (rc == BASE_OK)
-        rc = check_keys(a, draft);
-    if (rc == BASE_OK)
-        rc = set_conditions(a, draft);
-    if (rc == BASE_OK)
-        rc = set_options(a, draft);
+    BASE_TRY(check_select(a, draft));
+    BASE_TRY(add_key_columns(a, draft, s->partition_key, MODEL_COLUMN_PARTITION_KEY,
+                             &table->partition_key_count));
+    BASE_TRY(add_key_columns(a, draft, s->clustering, MODEL_COLUMN_CLUSTERING,
+                             &table->clustering_count));
+    BASE_TRY(set_clustering_order(a, draft));
+    BASE_TRY(check_keys(a, draft));
+    BASE_TRY(set_conditions(a, draft));
+    BASE_TRY(set_options(a, draft));
     /* The other columns keep the base table's order, which is by name. */
-    for (size_t i = 0; rc == BASE_OK && i < draft->from->column_count; i++)
+    for (size_t i = 0; i < draft->from->column_count; i++)
         if (is_selected(s, draft->from->columns[i].name) &&
             !find_column(draft, draft->from->columns[i].name))
             draft->columns[table->column_count++] = draft->from->columns[i];
-    return rc;
+    return BASE_OK;
 }
 
 static int make_view_change(struct cqli_analysis *a, const struct model_keyspace *keyspace,
@@ -352,9 +340,7 @@ static int create_view(struct cqli_analysis *a, const struct model_keyspace *key
                             "Cannot create a materialized view on a table in a different keyspace");
     const struct model_table *from =
         model_schema_table(a->context->schema, keyspace->name, s->from.name);
-    int rc = check_base_and_name(a, from);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(check_base_and_name(a, from));
     if (old && !old->view)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot create materialized view '%.*s' - a table with the same name "
@@ -368,8 +354,8 @@ static int create_view(struct cqli_analysis *a, const struct model_keyspace *key
                                   "Cannot add already existing table \"%.*s\" to "
                                   "keyspace \"%.*s\"",
                                   BASE_SLICE_ARG(old->name), BASE_SLICE_ARG(old->keyspace));
-    rc = check_base_supports_views(a, from);
-    return rc == BASE_OK ? make_view_change(a, keyspace, from) : rc;
+    BASE_TRY(check_base_supports_views(a, from));
+    return make_view_change(a, keyspace, from);
 }
 
 static int alter_view(struct cqli_analysis *a, const struct model_table *old)

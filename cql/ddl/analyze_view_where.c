@@ -81,8 +81,8 @@ static int check_relations(struct cqli_prepare *p, const struct cql_relation *re
         *end = copy;
         end = &copy->next;
     }
-    int rc = cqli_restrictions_prepare_select(p, filters, true, false, &restrictions);
-    return rc == BASE_OK ? cqli_restrictions_check_filtering(p, restrictions) : rc;
+    BASE_TRY(cqli_restrictions_prepare_select(p, filters, true, false, &restrictions));
+    return cqli_restrictions_check_filtering(p, restrictions);
 }
 
 /* Operands. */
@@ -95,17 +95,13 @@ static int evaluate_operand(struct cqli_prepare *p, const struct model_column *c
     struct cqli_eval eval = {.arena = p->arena, .now_us = p->context->now_us, .err = p->err};
     struct cqli_expr *expr;
     struct cql_value value;
-    int rc = cqli_expr_prepare(p, term, column->name, type, &expr);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_expr_prepare(p, term, column->name, type, &expr));
     if (!expr->pure)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Cannot use the non-deterministic expression %.*s when defining a "
                             "materialized view: use a constant instead",
                             BASE_SLICE_ARG(term->source));
-    rc = cqli_expr_eval(expr, &eval, &value);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_expr_eval(expr, &eval, &value));
     if (value.state != CQL_VALUE_SET)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Invalid null value in condition for column %.*s",
@@ -122,9 +118,7 @@ static int append_operand(struct cqli_prepare *p, const struct cql_relation *rel
     for (const struct cql_name_item *name = relation->columns; name; name = name->next) {
         const struct model_column *column = model_table_column(p->table, name->name);
         struct base_slice value = {0};
-        int rc = evaluate_operand(p, column, column->type, item, &value);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(evaluate_operand(p, column, column->type, item, &value));
         if (base_buf_put_bytes(out, value) != BASE_OK)
             return cqli_prepare_no_memory(p);
         item = item->next;
@@ -211,12 +205,12 @@ static int add_relation(struct where *w, const struct cql_relation *relation)
     /* The equality (c, d) = (1, 2) is stored as c = 1 AND d = 2. */
     const struct cql_term *term =
         relation->left == CQL_LEFT_TUPLE ? relation->value->items : relation->value;
-    int rc = add_single_column(w, first, relation->op, term);
-    for (uint32_t i = 1; rc == BASE_OK && i < width; i++) {
+    BASE_TRY(add_single_column(w, first, relation->op, term));
+    for (uint32_t i = 1; i < width; i++) {
         term = term->next;
-        rc = add_single_column(w, first + i, relation->op, term);
+        BASE_TRY(add_single_column(w, first + i, relation->op, term));
     }
-    return rc;
+    return BASE_OK;
 }
 
 int cqli_analyze_view_where(struct cqli_analysis *a, const struct model_table *table,
@@ -233,15 +227,14 @@ int cqli_analyze_view_where(struct cqli_analysis *a, const struct model_table *t
         return base_err_set(
             a->err, BASE_E_INVALID,
             "Bind variables are not allowed in CREATE MATERIALIZED VIEW statements");
-    int rc = check_relations(&w.prepare, relations);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(check_relations(&w.prepare, relations));
     size_t capacity = 1;
     for (const struct cql_relation *relation = relations; relation; relation = relation->next)
         capacity += count_columns(relation);
     w.conditions = base_arena_alloc(a->arena, capacity * sizeof *w.conditions);
     if (!w.conditions)
         return cqli_no_memory(a);
+    int rc = BASE_OK;
     for (const struct cql_relation *i = relations; rc == BASE_OK && i; i = i->next)
         rc = add_relation(&w, i);
     view->conditions = w.conditions;

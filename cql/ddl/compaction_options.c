@@ -16,9 +16,7 @@ static int add_default(struct cqli_analysis *a, struct cqli_map *map, const char
 static int check_options(struct cqli_analysis *a, const struct model_options *options)
 {
     struct model_compaction compaction;
-    const int rc = model_compaction_parse(options, &compaction, a->err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(model_compaction_parse(options, &compaction, a->err));
     if (compaction.unsafe_aggressive_sstable_expiration)
         return base_err_set(
             a->err, BASE_E_CONFIG,

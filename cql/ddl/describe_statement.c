@@ -199,18 +199,14 @@ static int resolve_keyspace(struct describe *d, struct base_slice named,
 static int put_index(struct describe *d, const struct model_table *table,
                      const struct model_index *index)
 {
-    int rc = begin_row(d, table->keyspace, "index", index->name);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(begin_row(d, table->keyspace, "index", index->name));
     base_buf_reset(&d->text);
     return put_create_statement_cell(d, cql_describe_index(table, index, &d->text));
 }
 
 static int put_view(struct describe *d, const struct model_table *view)
 {
-    int rc = begin_row(d, view->keyspace, "materialized_view", view->name);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(begin_row(d, view->keyspace, "materialized_view", view->name));
     const struct model_table *table =
         model_schema_table_by_id(d->context->schema, view->view->table_id);
     base_buf_reset(&d->text);
@@ -221,11 +217,11 @@ static int put_view(struct describe *d, const struct model_table *view)
 /* Writes the row of a table and, unless this is a listing, the rows of its indexes and views. */
 static int put_table(struct describe *d, const struct model_table *table)
 {
-    int rc = begin_row(d, table->keyspace, "table", table->name);
-    if (rc != BASE_OK || !d->has_create_statement)
-        return rc;
+    BASE_TRY(begin_row(d, table->keyspace, "table", table->name));
+    if (!d->has_create_statement)
+        return BASE_OK;
     base_buf_reset(&d->text);
-    rc = put_create_statement_cell(
+    int rc = put_create_statement_cell(
         d, cqli_describe_table(table, cqli_keyspace_is_virtual(table->keyspace),
                                d->statement->describe.with_internals, &d->text));
     struct named *list = rc == BASE_OK ? new_list(d, table->index_count) : NULL;
@@ -243,9 +239,9 @@ static int put_table(struct describe *d, const struct model_table *table)
 
 static int put_type(struct describe *d, const struct model_user_type *type)
 {
-    int rc = begin_row(d, type->keyspace, "type", type->name);
-    if (rc != BASE_OK || !d->has_create_statement)
-        return rc;
+    BASE_TRY(begin_row(d, type->keyspace, "type", type->name));
+    if (!d->has_create_statement)
+        return BASE_OK;
     base_buf_reset(&d->text);
     return put_create_statement_cell(d, cql_describe_type(type, &d->text));
 }
@@ -265,18 +261,17 @@ static int put_type_with_dependencies(struct describe *d, struct types *types,
 static int put_type_dependencies(struct describe *d, struct types *types,
                                  const struct model_type *type)
 {
-    int rc = BASE_OK;
-    for (uint32_t i = 0; rc == BASE_OK && i < type->param_count; i++) {
+    for (uint32_t i = 0; i < type->param_count; i++) {
         const struct model_type *part = type->params[i];
         const struct model_user_type *user = NULL;
         for (size_t k = 0; part->kind == MODEL_TYPE_UDT && !user && k < types->keyspace->type_count;
              k++)
             if (base_slice_equal(types->keyspace->types[k].name, part->name))
                 user = &types->keyspace->types[k];
-        rc = user ? put_type_with_dependencies(d, types, user)
-                  : put_type_dependencies(d, types, part);
+        BASE_TRY(user ? put_type_with_dependencies(d, types, user)
+                      : put_type_dependencies(d, types, part));
     }
-    return rc;
+    return BASE_OK;
 }
 
 static int put_type_with_dependencies(struct describe *d, struct types *types,
@@ -286,47 +281,48 @@ static int put_type_with_dependencies(struct describe *d, struct types *types,
     if (types->done[at])
         return BASE_OK;
     types->done[at] = true;
-    int rc = put_type_dependencies(d, types, type->type);
-    return rc == BASE_OK ? put_type(d, type) : rc;
+    BASE_TRY(put_type_dependencies(d, types, type->type));
+    return put_type(d, type);
 }
 
 static int put_types(struct describe *d, const struct model_keyspace *keyspace)
 {
     struct types types = {.list = sorted_types(d, keyspace), .keyspace = keyspace};
-    int rc = BASE_OK;
     types.done = base_arena_zalloc(d->arena, keyspace->type_count + 1);
     if (!types.list || !types.done)
         return no_memory(d);
-    for (size_t i = 0; rc == BASE_OK && i < keyspace->type_count; i++)
-        rc = d->has_create_statement ? put_type_with_dependencies(d, &types, types.list[i].object)
-                                     : put_type(d, types.list[i].object);
-    return rc;
+    for (size_t i = 0; i < keyspace->type_count; i++)
+        BASE_TRY(d->has_create_statement
+                     ? put_type_with_dependencies(d, &types, types.list[i].object)
+                     : put_type(d, types.list[i].object));
+    return BASE_OK;
 }
 
 static int put_tables(struct describe *d, const struct model_keyspace *keyspace)
 {
     const struct named *list = sorted_tables(d, keyspace);
-    int rc = list ? BASE_OK : no_memory(d);
-    for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++)
+    if (!list)
+        BASE_TRY(no_memory(d));
+    for (size_t i = 0; i < keyspace->table_count; i++)
         /* A view is printed with its base table. */
         if (!((const struct model_table *)list[i].object)->view)
-            rc = put_table(d, list[i].object);
-    return rc;
+            BASE_TRY(put_table(d, list[i].object));
+    return BASE_OK;
 }
 
 static int put_keyspace(struct describe *d, const struct model_keyspace *keyspace)
 {
-    int rc = begin_row(d, keyspace->name, "keyspace", keyspace->name);
-    if (rc != BASE_OK || !d->has_create_statement)
-        return rc;
+    BASE_TRY(begin_row(d, keyspace->name, "keyspace", keyspace->name));
+    if (!d->has_create_statement)
+        return BASE_OK;
     base_buf_reset(&d->text);
-    rc = put_create_statement_cell(d, cqli_keyspace_is_virtual(keyspace->name)
-                                          ? cqli_describe_virtual_keyspace(keyspace, &d->text)
-                                          : cql_describe_keyspace(keyspace, &d->text));
-    if (rc != BASE_OK || d->statement->describe.only)
-        return rc;
-    rc = put_types(d, keyspace);
-    return rc == BASE_OK ? put_tables(d, keyspace) : rc;
+    BASE_TRY(put_create_statement_cell(d, cqli_keyspace_is_virtual(keyspace->name)
+                                              ? cqli_describe_virtual_keyspace(keyspace, &d->text)
+                                              : cql_describe_keyspace(keyspace, &d->text)));
+    if (d->statement->describe.only)
+        return BASE_OK;
+    BASE_TRY(put_types(d, keyspace));
+    return put_tables(d, keyspace);
 }
 
 /* Statements. */
@@ -336,11 +332,12 @@ static int describe_keyspaces(struct describe *d, bool all)
 {
     size_t count;
     const struct named *list = sorted_keyspaces(d, &count);
-    int rc = list ? BASE_OK : no_memory(d);
-    for (size_t i = 0; rc == BASE_OK && i < count; i++)
+    if (!list)
+        BASE_TRY(no_memory(d));
+    for (size_t i = 0; i < count; i++)
         if (all || !is_system(d, list[i].object))
-            rc = put_keyspace(d, list[i].object);
-    return rc;
+            BASE_TRY(put_keyspace(d, list[i].object));
+    return BASE_OK;
 }
 
 /* Calls `put` for the session's keyspace, or for every keyspace if the session has none. */
@@ -354,10 +351,11 @@ static int describe_list(struct describe *d,
     }
     size_t count;
     const struct named *list = sorted_keyspaces(d, &count);
-    int rc = list ? BASE_OK : no_memory(d);
-    for (size_t i = 0; rc == BASE_OK && i < count; i++)
-        rc = put(d, list[i].object);
-    return rc;
+    if (!list)
+        BASE_TRY(no_memory(d));
+    for (size_t i = 0; i < count; i++)
+        BASE_TRY(put(d, list[i].object));
+    return BASE_OK;
 }
 
 /* Lists nothing, because user-defined functions and aggregates are not supported yet. */
@@ -393,9 +391,7 @@ static int describe_named_object(struct describe *d)
     const struct model_keyspace *keyspace;
     const struct model_table *table;
     const struct model_index *index;
-    int rc = resolve_keyspace(d, target->keyspace, &keyspace);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(resolve_keyspace(d, target->keyspace, &keyspace));
     switch (d->statement->describe.what) {
     case CQL_DESCRIBE_TABLE:
         table = find_table(keyspace, name);
@@ -432,9 +428,7 @@ static int describe_any(struct describe *d)
         target->keyspace.data ? target->keyspace : d->context->keyspace;
     if (keyspace)
         return put_keyspace(d, keyspace);
-    int rc = find_keyspace(d, keyspace_name.len ? keyspace_name : target->name, &keyspace);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(find_keyspace(d, keyspace_name.len ? keyspace_name : target->name, &keyspace));
     const struct model_table *table = find_table(keyspace, target->name);
     if (table)
         return table->view ? put_view(d, table) : put_table(d, table);
@@ -446,8 +440,8 @@ static int describe_any(struct describe *d)
 static int describe_keyspace(struct describe *d)
 {
     const struct model_keyspace *keyspace;
-    int rc = resolve_keyspace(d, d->statement->target.name, &keyspace);
-    return rc == BASE_OK ? put_keyspace(d, keyspace) : rc;
+    BASE_TRY(resolve_keyspace(d, d->statement->target.name, &keyspace));
+    return put_keyspace(d, keyspace);
 }
 
 static int describe_cluster(struct describe *d,

@@ -45,8 +45,8 @@ static int check_simple_strategy(struct cqli_analysis *a, struct cqli_map *map)
             a->err, BASE_E_CONFIG,
             "Unrecognized strategy option {%.*s} passed to SimpleStrategy for keyspace %.*s",
             BASE_SLICE_ARG(map->items[0].key), BASE_SLICE_ARG(a->statement->target.name));
-    int rc = check_factor(a, factor);
-    return rc == BASE_OK ? cqli_map_put(a, map, "replication_factor", factor) : rc;
+    BASE_TRY(check_factor(a, factor));
+    return cqli_map_put(a, map, "replication_factor", factor);
 }
 
 static bool has_option(const struct cqli_map *map, struct base_slice key)
@@ -86,13 +86,12 @@ static int expand_factor(struct cqli_analysis *a, const struct model_options *ol
 {
     bool was_topology = base_slice_equal(model_options_get(old, "class"),
                                          BASE_SLICE_LIT("NetworkTopologyStrategy"));
-    int rc = BASE_OK;
-    for (size_t i = 0; was_topology && rc == BASE_OK && i < old->count; i++)
+    for (size_t i = 0; was_topology && i < old->count; i++)
         if (find_datacenter(a->context, old->items[i].key))
-            rc = add_datacenter_factor(a, map, old->items[i].key, old->items[i].value);
-    for (size_t i = 0; rc == BASE_OK && i < a->context->centre_count; i++)
-        rc = add_datacenter_factor(a, map, a->context->centres[i].name, factor);
-    return rc;
+            BASE_TRY(add_datacenter_factor(a, map, old->items[i].key, old->items[i].value));
+    for (size_t i = 0; i < a->context->centre_count; i++)
+        BASE_TRY(add_datacenter_factor(a, map, a->context->centres[i].name, factor));
+    return BASE_OK;
 }
 
 static void remove_zero_factors(struct cqli_map *map)
@@ -194,28 +193,26 @@ static int replication(struct cqli_analysis *a, const struct cql_term *term,
                        struct model_options *out)
 {
     struct cqli_map map;
-    int rc = cqli_map_from_term(a, "replication", term, &map);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_map_from_term(a, "replication", term, &map));
     struct base_slice class = cqli_map_take(&map, "class"), name = cqli_strip_java_package(class);
     if (!class.data)
         return base_err_set(a->err, BASE_E_CONFIG, "Missing mandatory replication strategy class");
     if (base_slice_equal(name, BASE_SLICE_LIT("SimpleStrategy")))
-        rc = check_simple_strategy(a, &map);
+        BASE_TRY(check_simple_strategy(a, &map));
     else if (base_slice_equal(name, BASE_SLICE_LIT("NetworkTopologyStrategy")))
-        rc = check_topology_strategy(a, out, &map);
+        BASE_TRY(check_topology_strategy(a, out, &map));
     else if (base_slice_equal(name, BASE_SLICE_LIT("LocalStrategy")))
-        rc = base_err_set(
+        return base_err_set(
             a->err, BASE_E_INVALID,
             "Unable to use given strategy class: LocalStrategy is reserved for internal use.");
     else
-        rc = base_err_set(a->err, BASE_E_CONFIG,
-                          "Unable to find replication strategy class '%.*s': the supported classes "
-                          "are SimpleStrategy and NetworkTopologyStrategy",
-                          BASE_SLICE_ARG(class));
-    if (rc == BASE_OK)
-        rc = cqli_map_put(a, &map, "class", name);
-    return rc == BASE_OK ? cqli_map_to_options(a, &map, out) : rc;
+        return base_err_set(
+            a->err, BASE_E_CONFIG,
+            "Unable to find replication strategy class '%.*s': the supported classes "
+            "are SimpleStrategy and NetworkTopologyStrategy",
+            BASE_SLICE_ARG(class));
+    BASE_TRY(cqli_map_put(a, &map, "class", name));
+    return cqli_map_to_options(a, &map, out);
 }
 
 int cqli_apply_keyspace_options(struct cqli_analysis *a, struct model_keyspace *keyspace,
@@ -224,9 +221,7 @@ int cqli_apply_keyspace_options(struct cqli_analysis *a, struct model_keyspace *
     bool has_replication = !create;
     for (const struct cql_property *p = a->statement->properties; p; p = p->next) {
         if (base_slice_equal(p->name, BASE_SLICE_LIT("replication"))) {
-            int rc = replication(a, p->value, &keyspace->replication);
-            if (rc != BASE_OK)
-                return rc;
+            BASE_TRY(replication(a, p->value, &keyspace->replication));
             has_replication = true;
             keyspace->grows = a->context->internal &&
                               (keyspace->grows ||

@@ -38,9 +38,7 @@ static int require_scalar(const struct option *o)
 static int get_i32(const struct option *o, int64_t min, int64_t max, int32_t *out)
 {
     int64_t v;
-    int rc = require_scalar(o);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(require_scalar(o));
     if (!cqli_slice_to_i64(o->value->text, &v) || v > INT32_MAX || v < INT32_MIN)
         return base_err_set(o->a->err, BASE_E_SYNTAX, "Invalid integer value %.*s for '%.*s'",
                             BASE_SLICE_ARG(o->value->text), BASE_SLICE_ARG(o->name));
@@ -58,9 +56,7 @@ static int get_i32(const struct option *o, int64_t min, int64_t max, int32_t *ou
 
 static int get_double(const struct option *o, double *out)
 {
-    int rc = require_scalar(o);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(require_scalar(o));
     return cqli_slice_to_double(o->value->text, out)
                ? BASE_OK
                : base_err_set(o->a->err, BASE_E_SYNTAX, "Invalid double value %.*s for '%.*s'",
@@ -69,9 +65,7 @@ static int get_double(const struct option *o, double *out)
 
 static int get_bool(const struct option *o, bool *out)
 {
-    int rc = require_scalar(o);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(require_scalar(o));
     return cqli_slice_to_bool(o->value->text, out)
                ? BASE_OK
                : base_err_set(o->a->err, BASE_E_SYNTAX,
@@ -85,24 +79,25 @@ static int get_bool(const struct option *o, bool *out)
 
 static int set_bloom_filter_fp_chance(const struct option *o, union model_table_option_ref at)
 {
-    int rc = get_double(o, at.number);
-    if (rc == BASE_OK && !(*at.number > 6.71e-05 && *at.number <= 1))
-        rc = base_err_set(o->a->err, BASE_E_CONFIG,
-                          "bloom_filter_fp_chance must be larger than 6.71E-5 and less than or "
-                          "equal to 1.0 (got %.*s)",
-                          BASE_SLICE_ARG(o->value->text));
-    return rc;
+    BASE_TRY(get_double(o, at.number));
+    if (!(*at.number > 6.71e-05 && *at.number <= 1))
+        return base_err_set(o->a->err, BASE_E_CONFIG,
+                            "bloom_filter_fp_chance must be larger than 6.71E-5 and less than or "
+                            "equal to 1.0 (got %.*s)",
+                            BASE_SLICE_ARG(o->value->text));
+    return BASE_OK;
 }
 
 static int set_crc_check_chance(const struct option *o, union model_table_option_ref at)
 {
-    int rc = get_double(o, at.number);
-    if (rc == BASE_OK && !(*at.number >= 0 && *at.number <= 1))
-        rc = base_err_set(o->a->err, BASE_E_CONFIG,
-                          "crc_check_chance must be larger than or equal to 0 and smaller than or "
-                          "equal to 1.0 (got %.*s)",
-                          BASE_SLICE_ARG(o->value->text));
-    return rc;
+    BASE_TRY(get_double(o, at.number));
+    if (!(*at.number >= 0 && *at.number <= 1))
+        return base_err_set(
+            o->a->err, BASE_E_CONFIG,
+            "crc_check_chance must be larger than or equal to 0 and smaller than or "
+            "equal to 1.0 (got %.*s)",
+            BASE_SLICE_ARG(o->value->text));
+    return BASE_OK;
 }
 
 /* Returns true if `s` ends with `suffix`, ignoring case, and is longer. Sets `*head` to the part
@@ -122,12 +117,12 @@ static bool ends_with_nocase(struct base_slice s, const char *suffix, struct bas
 static int put_policy_number(struct base_buf *out, double v)
 {
     uint64_t scaled = (uint64_t)(v * 10000 + 0.5), digits = scaled % 10000;
-    int rc = base_buf_printf(out, "%llu", (unsigned long long)(scaled / 10000));
-    if (rc == BASE_OK && digits)
-        rc = base_buf_printf(out, ".%04llu", (unsigned long long)digits);
-    while (rc == BASE_OK && digits && out->data[out->len - 1] == '0')
+    BASE_TRY(base_buf_printf(out, "%llu", (unsigned long long)(scaled / 10000)));
+    if (digits)
+        BASE_TRY(base_buf_printf(out, ".%04llu", (unsigned long long)digits));
+    while (digits && out->data[out->len - 1] == '0')
         out->len--;
-    return rc;
+    return BASE_OK;
 }
 
 /* Parses a threshold such as 99p, 99PERCENTILE or 50ms and appends its canonical form (99p,
@@ -142,8 +137,8 @@ static int put_threshold(struct base_slice s, struct base_buf *out)
         return BASE_E_INVALID;
     if (!cqli_slice_to_double(number, &v) || !(v >= 0 && v <= (percentile ? 100 : 1e12)))
         return BASE_E_INVALID;
-    int rc = put_policy_number(out, v);
-    return rc == BASE_OK ? base_buf_put_slice(out, percentile ? LIT("p") : LIT("ms")) : rc;
+    BASE_TRY(put_policy_number(out, v));
+    return base_buf_put_slice(out, percentile ? LIT("p") : LIT("ms"));
 }
 
 /* Parses a retry policy and appends it as Cassandra prints it. A policy is ALWAYS, NEVER, NONE, a
@@ -180,12 +175,10 @@ static int put_policy(struct base_slice s, struct base_buf *out)
 
 static int set_retry_policy(const struct option *o, union model_table_option_ref at)
 {
-    int rc = require_scalar(o);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(require_scalar(o));
     struct base_buf text;
     base_buf_init(&text, 256);
-    rc = put_policy(o->value->text, &text);
+    int rc = put_policy(o->value->text, &text);
     if (rc == BASE_OK)
         rc = base_arena_copy(o->a->arena, base_buf_view(&text), at.text);
     base_buf_fini(&text);
@@ -201,9 +194,7 @@ static int set_retry_policy(const struct option *o, union model_table_option_ref
 
 static int set_read_repair(const struct option *o, union model_table_option_ref at)
 {
-    int rc = require_scalar(o);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(require_scalar(o));
     if (base_slice_equal_nocase(o->value->text, LIT("BLOCKING")))
         *at.text = LIT("BLOCKING");
     else if (base_slice_equal_nocase(o->value->text, LIT("NONE")))
@@ -217,9 +208,7 @@ static int set_read_repair(const struct option *o, union model_table_option_ref 
 
 static int set_transactional_mode(const struct option *o, union model_table_option_ref at)
 {
-    int rc = require_scalar(o);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(require_scalar(o));
     *at.flag = base_slice_equal_nocase(o->value->text, LIT("full"));
     if (*at.flag || base_slice_equal_nocase(o->value->text, LIT("off")))
         return BASE_OK;
@@ -233,9 +222,9 @@ static int set_transactional_mode(const struct option *o, union model_table_opti
  * transactional_mode. */
 static int check_migration_from(const struct option *o)
 {
-    int rc = require_scalar(o);
-    if (rc != BASE_OK || base_slice_equal_nocase(o->value->text, LIT("none")))
-        return rc;
+    BASE_TRY(require_scalar(o));
+    if (base_slice_equal_nocase(o->value->text, LIT("none")))
+        return BASE_OK;
     return base_err_set(o->a->err, BASE_E_CONFIG,
                         "transactional_migration_from must be none (got %.*s): a change of "
                         "transactional_mode takes effect immediately, without migration",
@@ -244,9 +233,7 @@ static int check_migration_from(const struct option *o)
 
 static int set_memtable(const struct option *o, union model_table_option_ref at)
 {
-    int rc = require_scalar(o);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(require_scalar(o));
     if (!base_slice_equal(o->value->text, LIT("default")))
         return base_err_set(
             o->a->err, BASE_E_CONFIG,
@@ -277,9 +264,7 @@ static int set_caching(const struct option *o, union model_table_option_ref at)
 {
     struct cqli_map map;
     char digits[16];
-    int rc = cqli_map_from_term(o->a, "caching", o->value, &map);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_map_from_term(o->a, "caching", o->value, &map));
     struct base_slice keys = cqli_map_take(&map, "keys"),
                       rows_text = cqli_map_take(&map, "rows_per_partition");
     const bool caches_keys = keys.data && base_slice_equal_nocase(keys, LIT("ALL"));
@@ -299,12 +284,10 @@ static int set_caching(const struct option *o, union model_table_option_ref at)
     const char *normal = rows == 0 ? "NONE" : rows == INT32_MAX ? "ALL" : digits;
     if (base_arena_copy(o->a->arena, base_slice_str(normal), &rows_text) != BASE_OK)
         return base_err_no_memory(o->a->err, "caching");
-    rc = cqli_map_check_empty(o->a, &map, "caching");
-    if (rc == BASE_OK)
-        rc = cqli_map_put(o->a, &map, "keys", caches_keys ? LIT("ALL") : LIT("NONE"));
-    if (rc == BASE_OK)
-        rc = cqli_map_put(o->a, &map, "rows_per_partition", rows_text);
-    return rc == BASE_OK ? cqli_map_to_options(o->a, &map, at.map) : rc;
+    BASE_TRY(cqli_map_check_empty(o->a, &map, "caching"));
+    BASE_TRY(cqli_map_put(o->a, &map, "keys", caches_keys ? LIT("ALL") : LIT("NONE")));
+    BASE_TRY(cqli_map_put(o->a, &map, "rows_per_partition", rows_text));
+    return cqli_map_to_options(o->a, &map, at.map);
 }
 
 /* Validates chunk_length_in_kb, which must be a power of two. If it is absent, adds the default to
@@ -368,17 +351,16 @@ static int check_lz4_options(struct cqli_analysis *a, struct cqli_map *map)
 static int check_compression(struct cqli_analysis *a, struct base_slice name, struct cqli_map *map,
                              struct cqli_map *stored)
 {
-    int rc = check_chunk_length(a, map, stored);
-    if (rc == BASE_OK)
-        rc = check_min_compress_ratio(a, map, stored);
-    if (rc == BASE_OK && base_slice_equal(name, LIT("ZstdCompressor")))
-        rc = cqli_map_check_number(a, map, "compression_level", -131072, 22, true);
-    if (rc == BASE_OK && base_slice_equal(name, LIT("LZ4Compressor")))
-        rc = check_lz4_options(a, map);
-    if (rc == BASE_OK && map->count)
-        rc = base_err_set(a->err, BASE_E_CONFIG, "Unknown compression options %.*s",
-                          BASE_SLICE_ARG(map->items[0].key));
-    return rc;
+    BASE_TRY(check_chunk_length(a, map, stored));
+    BASE_TRY(check_min_compress_ratio(a, map, stored));
+    if (base_slice_equal(name, LIT("ZstdCompressor")))
+        BASE_TRY(cqli_map_check_number(a, map, "compression_level", -131072, 22, true));
+    if (base_slice_equal(name, LIT("LZ4Compressor")))
+        BASE_TRY(check_lz4_options(a, map));
+    if (map->count)
+        return base_err_set(a->err, BASE_E_CONFIG, "Unknown compression options %.*s",
+                            BASE_SLICE_ARG(map->items[0].key));
+    return BASE_OK;
 }
 
 /* Validates and stores the compression option. An empty map, or 'enabled' other than true, disables
@@ -386,9 +368,7 @@ static int check_compression(struct cqli_analysis *a, struct base_slice name, st
 static int compression(const struct option *o, union model_table_option_ref at)
 {
     struct cqli_map map, stored;
-    int rc = cqli_map_from_term(o->a, "compression", o->value, &map);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_map_from_term(o->a, "compression", o->value, &map));
     struct base_slice enabled = cqli_map_take(&map, "enabled"),
                       class = cqli_map_take(&map, "class"), name = cqli_strip_java_package(class);
     if (o->value->item_count == 0 ||
@@ -397,8 +377,8 @@ static int compression(const struct option *o, union model_table_option_ref at)
             return base_err_set(
                 o->a->err, BASE_E_CONFIG,
                 "If the 'enabled' option is set to false no other options must be specified");
-        rc = cqli_map_put(o->a, &map, "enabled", LIT("false"));
-        return rc == BASE_OK ? cqli_map_to_options(o->a, &map, at.map) : rc;
+        BASE_TRY(cqli_map_put(o->a, &map, "enabled", LIT("false")));
+        return cqli_map_to_options(o->a, &map, at.map);
     }
     if (!class.data)
         return base_err_set(o->a->err, BASE_E_CONFIG,
@@ -415,10 +395,9 @@ static int compression(const struct option *o, union model_table_option_ref at)
             "ZstdCompressor, SnappyCompressor, DeflateCompressor and NoopCompressor",
             BASE_SLICE_ARG(class));
     stored = map;
-    rc = check_compression(o->a, name, &map, &stored);
-    if (rc == BASE_OK)
-        rc = cqli_map_put(o->a, &stored, "class", name);
-    return rc == BASE_OK ? cqli_map_to_options(o->a, &stored, at.map) : rc;
+    BASE_TRY(check_compression(o->a, name, &map, &stored));
+    BASE_TRY(cqli_map_put(o->a, &stored, "class", name));
+    return cqli_map_to_options(o->a, &stored, at.map);
 }
 
 static int check_tombstone_gc(const struct option *o, struct base_slice mode)
@@ -437,10 +416,11 @@ static int check_tombstone_gc(const struct option *o, struct base_slice mode)
 static int extensions(const struct option *o, union model_table_option_ref at)
 {
     struct cqli_map map;
-    int rc = cqli_map_from_term(o->a, "extensions", o->value, &map);
-    for (size_t i = 0; rc == BASE_OK && i < map.count; i++)
+    BASE_TRY(cqli_map_from_term(o->a, "extensions", o->value, &map));
+    for (size_t i = 0; i < map.count; i++)
         if (base_slice_equal(map.items[i].key, LIT(MODEL_TOMBSTONE_GC_KEY)))
-            rc = check_tombstone_gc(o, map.items[i].value);
+            BASE_TRY(check_tombstone_gc(o, map.items[i].value));
+    int rc = BASE_OK;
     for (size_t i = 0, k; rc == BASE_OK && i < at.map->count; i++) {
         const struct model_option *old = &at.map->items[i];
         if (!model_is_sql_extension(old->key))
@@ -557,9 +537,7 @@ int cqli_apply_table_options(struct cqli_analysis *a, const struct cql_property 
 {
     for (const struct cql_property *p = properties; p; p = p->next) {
         struct option o = {a, p->name, p->value};
-        int rc = set_property(&o, options, id);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(set_property(&o, options, id));
     }
     /* A new table (`id` is set) with leveled compaction has a different Bloom filter default. */
     if (id && !a->context->compares_only &&

@@ -105,10 +105,10 @@ static int match_items(struct cqli_scope *scope, const struct cql_term *term,
     for (const struct cql_term *item = term->items; item; item = item->next, i++) {
         const uint32_t at = item_index(type, item, i);
         enum cqli_match match = CQLI_MATCH_NONE;
-        int rc = at < type->param_count ? cqli_term_match(scope, item, type->params[at], &match)
-                                        : BASE_OK;
-        if (rc != BASE_OK || match == CQLI_MATCH_NONE)
-            return rc;
+        if (at < type->param_count)
+            BASE_TRY(cqli_term_match(scope, item, type->params[at], &match));
+        if (match == CQLI_MATCH_NONE)
+            return BASE_OK;
         worst = match < worst ? match : worst;
     }
     *out = worst;
@@ -177,9 +177,7 @@ int cqli_term_match(struct cqli_scope *scope, const struct cql_term *term,
         return BASE_OK;
     }
     const struct cqli_expr *prepared;
-    int rc = cqli_term_prepare_typed(scope, term, &prepared);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_term_prepare_typed(scope, term, &prepared));
     *out = cqli_type_match(type, prepared->type);
     if (*out == CQLI_MATCH_NONE && cqli_term_is_assignable_number(term, type))
         *out = CQLI_MATCH_WEAK;
@@ -231,9 +229,9 @@ static int infer_tuple_type(struct cqli_scope *scope, const struct cql_term *ter
     if (term->depth > MODEL_TYPE_DEPTH_MAX)
         return BASE_OK;
     for (const struct cql_term *item = term->items; item; item = item->next, i++) {
-        int rc = cqli_term_type(scope, item, &params[i]);
-        if (rc != BASE_OK || !params[i])
-            return rc;
+        BASE_TRY(cqli_term_type(scope, item, &params[i]));
+        if (!params[i])
+            return BASE_OK;
     }
     *out = cqli_make_collection_type(scope->p->arena, MODEL_TYPE_TUPLE, params, i);
     return *out ? BASE_OK : cqli_prepare_no_memory(scope->p);
@@ -260,10 +258,10 @@ int cqli_term_type(struct cqli_scope *scope, const struct cql_term *term,
     if ((!map && term->kind != CQL_TERM_LIST && term->kind != CQL_TERM_SET) ||
         term->depth > MODEL_TYPE_DEPTH_MAX)
         return BASE_OK; /* not a collection, or nested too deeply for any type */
-    int rc = find_first_type(scope, term->items, map ? 2 : 1, &params[0]);
-    if (rc == BASE_OK && map && term->items)
-        rc = find_first_type(scope, term->items->next, 2, &params[1]);
-    return rc == BASE_OK ? make_collection_type(scope, term, params, out) : rc;
+    BASE_TRY(find_first_type(scope, term->items, map ? 2 : 1, &params[0]));
+    if (map && term->items)
+        BASE_TRY(find_first_type(scope, term->items->next, 2, &params[1]));
+    return make_collection_type(scope, term, params, out);
 }
 
 /* Ranks the preferred types of literals. A type with a higher rank holds more values. */
@@ -344,10 +342,10 @@ int cqli_term_infer_type(struct cqli_scope *scope, const struct cql_term *term,
     if ((!map && term->kind != CQL_TERM_LIST && term->kind != CQL_TERM_SET) || !term->items ||
         term->depth > MODEL_TYPE_DEPTH_MAX)
         return cqli_term_type(scope, term, out);
-    int rc = infer_common_type(scope, term->items, map ? 2 : 1, &params[0]);
-    if (rc == BASE_OK && map)
-        rc = infer_common_type(scope, term->items->next, 2, &params[1]);
-    return rc == BASE_OK ? make_collection_type(scope, term, params, out) : rc;
+    BASE_TRY(infer_common_type(scope, term->items, map ? 2 : 1, &params[0]));
+    if (map)
+        BASE_TRY(infer_common_type(scope, term->items->next, 2, &params[1]));
+    return make_collection_type(scope, term, params, out);
 }
 
 /* Preparation. */
@@ -515,15 +513,14 @@ static int prepare_constant(struct cqli_scope *scope, const struct cql_term *ter
     struct cqli_expr *expr = cqli_expr_new(p, CQLI_EXPR_CONSTANT, to->type, 0);
     if (!expr)
         return cqli_prepare_no_memory(p);
-    int rc = BASE_OK;
     if (cqli_term_is_literal(term))
-        rc = cqli_literal_prepare(p, term, to, &expr->value);
+        BASE_TRY(cqli_literal_prepare(p, term, to, &expr->value));
     else if (to->type->kind == MODEL_TYPE_COUNTER)
-        rc = base_err_set(p->err, BASE_E_INVALID,
-                          "Invalid null value for counter increment/decrement");
+        return base_err_set(p->err, BASE_E_INVALID,
+                            "Invalid null value for counter increment/decrement");
     else
         expr->value.state = CQL_VALUE_NULL;
-    return rc == BASE_OK ? cqli_expr_finish(p, expr, out) : rc;
+    return cqli_expr_finish(p, expr, out);
 }
 
 /* Reports a term that has neither an intrinsic type nor a receiver. */
@@ -546,9 +543,9 @@ static int prepare_typed(struct cqli_scope *scope, const struct cql_term *term,
     char text[CQLI_TERM_TEXT_SIZE], type[CQLI_TYPE_TEXT_SIZE];
     if (to && call)
         return scope->p->calls->prepare(scope, term, to, out);
-    int rc = cqli_term_prepare_typed(scope, term, out);
-    if (rc != BASE_OK || !to || cqli_type_match(to->type, (*out)->type) != CQLI_MATCH_NONE)
-        return rc;
+    BASE_TRY(cqli_term_prepare_typed(scope, term, out));
+    if (!to || cqli_type_match(to->type, (*out)->type) != CQLI_MATCH_NONE)
+        return BASE_OK;
     return base_err_set(scope->p->err, BASE_E_INVALID, "Cannot assign value %s to %.*s of type %s",
                         cqli_format_term(term, text), BASE_SLICE_ARG(to->name),
                         cqli_format_type(to->type, type));
@@ -565,18 +562,13 @@ int cqli_term_prepare(struct cqli_scope *scope, const struct cql_term *term,
         return cqli_term_prepare(scope, term->items, to, out);
     struct cqli_receiver inferred = {BASE_SLICE_LIT("[selection]"), NULL};
     if (!to) {
-        int rc = cqli_term_type(scope, term, &inferred.type);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(cqli_term_type(scope, term, &inferred.type));
         if (!inferred.type)
             return untyped_term_error(scope, term);
         to = &inferred;
     }
-    if (is_map_of_columns(scope, term, to->type)) {
-        int rc = rewrite_as_map_of_columns(scope, term, &term);
-        if (rc != BASE_OK)
-            return rc;
-    }
+    if (is_map_of_columns(scope, term, to->type))
+        BASE_TRY(rewrite_as_map_of_columns(scope, term, &term));
     switch (term->kind) {
     case CQL_TERM_BIND:
         return prepare_bind(scope, term, to, out);

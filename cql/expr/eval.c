@@ -71,9 +71,8 @@ static int put_item(const struct cqli_expr *expr, uint32_t i, struct cqli_eval *
 {
     const bool fields = model_type_has_fields(expr->type);
     struct cql_value value = {.state = CQL_VALUE_NULL};
-    int rc = expr->items[i] ? cqli_expr_eval(expr->items[i], eval, &value) : BASE_OK;
-    if (rc != BASE_OK)
-        return rc;
+    if (expr->items[i])
+        BASE_TRY(cqli_expr_eval(expr->items[i], eval, &value));
     if (value.state == CQL_VALUE_UNSET)
         return base_err_set(eval->err, BASE_E_INVALID,
                             fields ? "Invalid unset value for tuple field number %u"
@@ -85,8 +84,8 @@ static int put_item(const struct cqli_expr *expr, uint32_t i, struct cqli_eval *
     if (value.state == CQL_VALUE_NULL && !fields)
         return base_err_set(eval->err, BASE_E_INVALID, "null is not supported inside %s",
                             expr->type->kind == MODEL_TYPE_VECTOR ? "vectors" : "collections");
-    rc = model_element_put(expr->type, model_type_element(expr->type, i), value.bytes,
-                           value.state == CQL_VALUE_NULL, out);
+    int rc = model_element_put(expr->type, model_type_element(expr->type, i), value.bytes,
+                               value.state == CQL_VALUE_NULL, out);
     if (rc == BASE_E_INVALID)
         return base_err_set(eval->err, rc, "an empty value is not supported inside vectors");
     return rc;
@@ -169,11 +168,10 @@ static bool is_in_range(const struct range *range, struct base_slice key)
 static int scan_range(struct range *range, struct cqli_eval *eval, struct base_slice container)
 {
     struct model_elements it;
-    int rc = BASE_OK;
     range->found = null_value();
     if (!model_elements_begin(&it, range->type, container))
         return cqli_eval_corrupt(eval, range->type);
-    while (it.left && rc == BASE_OK) {
+    while (it.left) {
         struct base_slice key, value;
         bool is_null;
         const uint8_t *start = it.reader.p;
@@ -188,9 +186,9 @@ static int scan_range(struct range *range, struct cqli_eval *eval, struct base_s
         range->found = (struct cql_value){.bytes = value};
         range->count++;
         if (range->out)
-            rc = base_buf_put(range->out, start, (size_t)(it.reader.p - start));
+            BASE_TRY(base_buf_put(range->out, start, (size_t)(it.reader.p - start)));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Evaluates c[key] or c[from..to] on the serialized set or map `container`. */
@@ -199,15 +197,15 @@ static int eval_range(const struct cqli_expr *expr, struct cqli_eval *eval,
 {
     struct range range = {.type = expr->items[0]->type, .from = null_value(), .upto = null_value()};
     const bool slice = expr->kind == CQLI_EXPR_SLICE;
-    int rc = expr->items[1] ? cqli_expr_eval(expr->items[1], eval, &range.from) : BASE_OK;
-    if (rc == BASE_OK && slice && expr->items[2])
-        rc = cqli_expr_eval(expr->items[2], eval, &range.upto);
-    if (rc != BASE_OK)
-        return rc;
+    if (expr->items[1])
+        BASE_TRY(cqli_expr_eval(expr->items[1], eval, &range.from));
+    if (slice && expr->items[2])
+        BASE_TRY(cqli_expr_eval(expr->items[2], eval, &range.upto));
     if ((expr->items[1] && range.from.state == CQL_VALUE_NULL) ||
         (slice && expr->items[2] && range.upto.state == CQL_VALUE_NULL))
         return base_err_set(eval->err, BASE_E_INVALID, "Invalid null value for %s selection",
                             slice ? "slice" : "element");
+    int rc = BASE_OK;
     if (!slice) {
         if (range.from.state == CQL_VALUE_UNSET)
             return base_err_set(eval->err, BASE_E_INVALID,
@@ -242,9 +240,7 @@ static int eval_list_index(const struct cqli_expr *expr, struct cqli_eval *eval,
     struct cql_value index;
     struct base_slice element;
     bool is_null;
-    int rc = cqli_expr_eval(expr->items[1], eval, &index);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_expr_eval(expr->items[1], eval, &index));
     if (index.state != CQL_VALUE_SET || index.bytes.len != 4)
         return base_err_set(eval->err, BASE_E_INVALID, "Invalid null value for list index");
     if (!model_elements_begin(&it, type, container))
@@ -283,9 +279,7 @@ static int eval_call(const struct cqli_expr *expr, struct cqli_eval *eval, struc
         !(args = base_arena_alloc(eval->arena, expr->item_count * sizeof *args)))
         return cqli_eval_no_memory(eval);
     for (uint32_t i = 0; i < expr->item_count; i++) {
-        int rc = cqli_expr_eval(expr->items[i], eval, &args[i]);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(cqli_expr_eval(expr->items[i], eval, &args[i]));
         if (args[i].state == CQL_VALUE_UNSET)
             return base_err_set(eval->err, BASE_E_INVALID,
                                 "Invalid unset value for argument in call to function %s",
@@ -299,9 +293,9 @@ int cqli_expr_eval(const struct cqli_expr *expr, struct cqli_eval *eval, struct 
     set_null(out);
     if (eval->group && !expr->is_constant) {
         bool found;
-        int rc = eval->group->value_of(eval->group, expr, eval, &found, out);
-        if (rc != BASE_OK || found)
-            return rc;
+        BASE_TRY(eval->group->value_of(eval->group, expr, eval, &found, out));
+        if (found)
+            return BASE_OK;
     }
     switch (expr->kind) {
     case CQLI_EXPR_CONSTANT:

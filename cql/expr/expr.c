@@ -50,9 +50,7 @@ int cqli_expr_finish(struct cqli_prepare *p, struct cqli_expr *expr, const struc
     struct cqli_expr *constant = cqli_expr_new(p, CQLI_EXPR_CONSTANT, expr->type, 0);
     if (!constant)
         return cqli_prepare_no_memory(p);
-    int rc = cqli_expr_eval(expr, &eval, &constant->value);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_expr_eval(expr, &eval, &constant->value));
     set_flags(constant);
     *out = constant;
     return BASE_OK;

@@ -48,14 +48,12 @@ static int put_call(const struct cql_term *call, struct cqli_prepare *column, st
     const bool constant = call->item_count == 1 && call->items && cqli_term_is_literal(call->items);
     if (column && is_named(call, "count") && (star || constant))
         return base_buf_put_str(out, "count");
-    int rc = BASE_OK;
     if (call->name.keyspace.len)
-        rc = base_buf_printf(out, "%.*s.", BASE_SLICE_ARG(call->name.keyspace));
+        BASE_TRY(base_buf_printf(out, "%.*s.", BASE_SLICE_ARG(call->name.keyspace)));
     else if (column && !is_cell_metadata_call(call))
-        rc = base_buf_put_str(out, "system.");
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(out, call->name.name);
-    return rc == BASE_OK ? put_items(call, "(", ")", column, out) : rc;
+        BASE_TRY(base_buf_put_str(out, "system."));
+    BASE_TRY(base_buf_put_slice(out, call->name.name));
+    return put_items(call, "(", ")", column, out);
 }
 
 /* Appends `first` and, if not NULL, `second` with the given text around them, as in "m['a']". */
@@ -77,10 +75,10 @@ static int put_slice(const struct cql_term *term, struct cqli_prepare *column, s
     const struct cql_term *from = term->items->next, *upto = from ? from->next : NULL;
     const bool open_from = !from || (from->kind == CQL_TERM_NULL && !from->text.len);
     const bool open_upto = !upto || (upto->kind == CQL_TERM_NULL && !upto->text.len);
-    int rc = put_around("", term->items, "[", open_from ? NULL : from, "..", column, out);
-    if (rc == BASE_OK && !open_upto)
-        rc = cqli_term_put(upto, column, out);
-    return rc == BASE_OK ? base_buf_put_str(out, "]") : rc;
+    BASE_TRY(put_around("", term->items, "[", open_from ? NULL : from, "..", column, out));
+    if (!open_upto)
+        BASE_TRY(cqli_term_put(upto, column, out));
+    return base_buf_put_str(out, "]");
 }
 
 /* Appends a type name in Cassandra's case and spacing, such as "map<text, int>". */
@@ -120,8 +118,8 @@ static int put_cast(const struct cql_term *term, struct cqli_prepare *column, st
         int rc = put_type("(", term->text, ")", out);
         return rc == BASE_OK ? cqli_term_put(term->items, column, out) : rc;
     }
-    int rc = put_around("cast(", term->items, " as ", NULL, "", column, out);
-    return rc == BASE_OK ? put_type("", term->text, ")", out) : rc;
+    BASE_TRY(put_around("cast(", term->items, " as ", NULL, "", column, out));
+    return put_type("", term->text, ")", out);
 }
 
 int cqli_term_put(const struct cql_term *term, struct cqli_prepare *column, struct base_buf *out)
@@ -156,8 +154,8 @@ int cqli_term_put(const struct cql_term *term, struct cqli_prepare *column, stru
     case CQL_TERM_NEGATE:
         return put_around("-", term->items, "", NULL, "", column, out);
     case CQL_TERM_FIELD: {
-        int rc = put_around("", term->items, ".", NULL, "", column, out);
-        return rc == BASE_OK ? base_buf_put_slice(out, term->text) : rc;
+        BASE_TRY(put_around("", term->items, ".", NULL, "", column, out));
+        return base_buf_put_slice(out, term->text);
     }
     case CQL_TERM_ELEMENT:
         return put_around("", term->items, "[", term->items->next, "]", column, out);

@@ -100,15 +100,13 @@ static int load_partition_key(struct cqli_row *row, struct base_err *err)
         return BASE_OK;
     base_buf_reset(&row->pkey);
     base_buf_reset(&row->pk);
-    int rc = model_pkey_decode(row->live.pkey, &row->pk, err);
-    if (rc == BASE_OK)
-        rc = model_pk_split(base_buf_view(&row->pk), row->pk_values, table->partition_key_count,
-                            err);
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(&row->pkey, row->live.pkey);
-    for (size_t i = 0; rc == BASE_OK && i < table->partition_key_count; i++)
+    BASE_TRY(model_pkey_decode(row->live.pkey, &row->pk, err));
+    BASE_TRY(
+        model_pk_split(base_buf_view(&row->pk), row->pk_values, table->partition_key_count, err));
+    BASE_TRY(base_buf_put_slice(&row->pkey, row->live.pkey));
+    for (size_t i = 0; i < table->partition_key_count; i++)
         row->slots[i].value = (struct cql_value){CQL_VALUE_SET, row->pk_values[i]};
-    return rc;
+    return BASE_OK;
 }
 
 static void set_slot_null(struct cqli_row_slot *slot)
@@ -155,10 +153,8 @@ static int load_clustering(struct cqli_row *row, struct base_err *err)
             set_slot_null(slot);
             continue;
         }
-        int rc = model_ckey_get(column->type, column->descending, &in, &row->scratch, &empty,
-                                &position, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(model_ckey_get(column->type, column->descending, &in, &row->scratch, &empty,
+                                &position, err));
         if (position)
             return base_err_set(err, BASE_E_CORRUPT,
                                 "corrupt clustering key in table %.*s: found only %zu components",
@@ -178,9 +174,9 @@ static int load_cell(struct cqli_row *row, struct cqli_row_slot *slot,
     slot->value = (struct cql_value){CQL_VALUE_SET, cell->value};
     if (BASE_LIKELY(!(cell->flags & MODEL_CELL_COUNTER)))
         return BASE_OK;
-    int rc = base_buf_reserve(&row->scratch, 8);
-    if (rc != BASE_OK || !model_counter_total(cell->value, &total))
-        return rc != BASE_OK ? rc : BASE_E_CORRUPT;
+    BASE_TRY(base_buf_reserve(&row->scratch, 8));
+    if (!model_counter_total(cell->value, &total))
+        return BASE_E_CORRUPT;
     base_put_be64(row->scratch.data + at, (uint64_t)total);
     row->scratch.len += 8;
     set_slot_from_scratch(row, slot, at);
@@ -196,7 +192,8 @@ static int load_multicell_column(struct cqli_row *row, const struct model_column
     struct cqli_row_slot *slot = &row->slots[column - row->fetch->table->columns];
     struct model_cell_assembler im;
     bool is_null;
-    int rc = model_cell_assembler_begin(&im, column->type, &row->scratch, err);
+    BASE_TRY(model_cell_assembler_begin(&im, column->type, &row->scratch, err));
+    int rc = BASE_OK;
     while (rc == BASE_OK && *more > 0 && cell->column == column->id) {
         rc = model_cell_assembler_add(&im, cell, err);
         *more = model_cells_next(it, cell);
@@ -252,11 +249,10 @@ static int load_row(struct cqli_row *row, struct base_slice encoded, const uint3
         return keys ? load_clustering(row, err) : BASE_OK;
     if (!model_row_decode(encoded, &head))
         return BASE_E_CORRUPT;
-    int rc = !keys                ? BASE_OK
-             : head.originals.len ? load_original_clustering(row, head.originals)
-                                  : load_clustering(row, err);
-    return rc == BASE_OK && count ? load_columns(row, model_cells_begin(&head), columns, count, err)
-                                  : rc;
+    if (keys)
+        BASE_TRY(head.originals.len ? load_original_clustering(row, head.originals)
+                                    : load_clustering(row, err));
+    return count ? load_columns(row, model_cells_begin(&head), columns, count, err) : BASE_OK;
 }
 
 /* Converts the scratch offsets of the slots in `columns` to pointers. If `columns` is NULL,
@@ -370,9 +366,8 @@ static int put_writetime_or_ttl(const struct cqli_row *row, const struct model_c
 {
     if (ttl && !(cell->flags & MODEL_CELL_EXPIRING))
         return element ? put_be32(out, -1) : BASE_OK;
-    int rc = element ? put_be32(out, ttl ? 4 : 8) : BASE_OK;
-    if (rc != BASE_OK)
-        return rc;
+    if (element)
+        BASE_TRY(put_be32(out, ttl ? 4 : 8));
     return ttl ? put_be32(out, remaining_ttl(row, cell)) : put_be64(out, cell->ts);
 }
 
@@ -430,9 +425,10 @@ static int get_max_writetime(struct cqli_row *row, const struct model_column *co
     bool any = false;
     int more = 0;
     *out = (struct cql_value){.state = CQL_VALUE_NULL};
-    int rc = row ? cell_iterator_begin(row, column, &iter, err) : BASE_OK;
-    if (rc != BASE_OK || !row)
-        return rc;
+    if (row)
+        BASE_TRY(cell_iterator_begin(row, column, &iter, err));
+    if (!row)
+        return BASE_OK;
     for (; (more = cell_iterator_next(&iter, &cell)) > 0; any = true)
         greatest = cell.ts > greatest ? cell.ts : greatest;
     if (more < 0)

@@ -43,9 +43,7 @@ static int prepare_let_reference(struct cqli_scope *scope, const struct cql_term
     struct cqli_prepare *p = scope->p;
     const struct model_type *type = NULL;
     uint32_t number = 0;
-    int rc = p->names->find(p->names, p, term, &number, &type);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(p->names->find(p->names, p, term, &number, &type));
     struct cqli_expr *expr = cqli_expr_new(p, CQLI_EXPR_BIND, type, 0);
     if (!expr)
         return cqli_prepare_no_memory(p);
@@ -80,9 +78,7 @@ static int prepare_field(struct cqli_scope *scope, const struct cql_term *term,
     char type[CQLI_TYPE_TEXT_SIZE], text[CQLI_TERM_TEXT_SIZE];
     if (p->names && term->items->kind == CQL_TERM_COLUMN)
         return prepare_let_reference(scope, term, out);
-    int rc = cqli_term_prepare(scope, term->items, NULL, &container);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_term_prepare(scope, term->items, NULL, &container));
     if (container->type->kind != MODEL_TYPE_UDT)
         return base_err_set(
             p->err, BASE_E_INVALID, "Invalid field selection: %s of type %s is not a user type",
@@ -128,9 +124,7 @@ static int prepare_element_or_slice(struct cqli_scope *scope, const struct cql_t
     const struct cql_term *from = term->items->next, *upto = slice && from ? from->next : NULL;
     const struct cqli_expr *container;
     char type_text[CQLI_TYPE_TEXT_SIZE], text[CQLI_TERM_TEXT_SIZE];
-    int rc = cqli_term_prepare(scope, term->items, NULL, &container);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_term_prepare(scope, term->items, NULL, &container));
     const struct model_type *type = container->type;
     if (!model_type_is_collection(type))
         return base_err_set(p->err, BASE_E_INVALID,
@@ -151,13 +145,14 @@ static int prepare_element_or_slice(struct cqli_scope *scope, const struct cql_t
         return cqli_prepare_no_memory(p);
     expr->items[0] = container;
     struct cqli_receiver key = {.type = list ? model_type_scalar(MODEL_TYPE_INT) : type->params[0]};
-    rc = cqli_make_element_name(p, type->kind == MODEL_TYPE_MAP ? "key" : "value",
-                                base_slice_str(cqli_format_term(term->items, text)), &key.name);
-    if (rc == BASE_OK && (!slice || !is_bound_omitted(from)))
-        rc = cqli_term_prepare(scope, from, &key, &expr->items[1]);
-    if (rc == BASE_OK && slice && !is_bound_omitted(upto))
-        rc = cqli_term_prepare(scope, upto, &key, &expr->items[2]);
-    return rc == BASE_OK ? cqli_expr_finish(p, expr, out) : rc;
+    BASE_TRY(cqli_make_element_name(p, type->kind == MODEL_TYPE_MAP ? "key" : "value",
+                                    base_slice_str(cqli_format_term(term->items, text)),
+                                    &key.name));
+    if (!slice || !is_bound_omitted(from))
+        BASE_TRY(cqli_term_prepare(scope, from, &key, &expr->items[1]));
+    if (slice && !is_bound_omitted(upto))
+        BASE_TRY(cqli_term_prepare(scope, upto, &key, &expr->items[2]));
+    return cqli_expr_finish(p, expr, out);
 }
 
 /* Type hints. */
@@ -195,17 +190,14 @@ static int prepare_type_hint(struct cqli_scope *scope, const struct cql_term *te
     char text[CQLI_TERM_TEXT_SIZE], type[CQLI_TYPE_TEXT_SIZE];
     enum cqli_match match;
     const struct cqli_expr *inner;
-    int rc = cqli_parse_type_name(scope, term->text, &to.type);
-    if (rc == BASE_OK)
-        rc = cqli_term_match(scope, term->items, to.type, &match);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_parse_type_name(scope, term->text, &to.type));
+    BASE_TRY(cqli_term_match(scope, term->items, to.type, &match));
     if (match == CQLI_MATCH_NONE)
         return base_err_set(scope->p->err, BASE_E_INVALID, "Cannot cast value %s to type %s",
                             cqli_format_term(term->items, text), cqli_format_type(to.type, type));
     struct base_buf name;
     base_buf_init(&name, CQL_TEXT_LEN_MAX * 4u);
-    rc =
+    int rc =
         scope->selection ? base_buf_printf(&name, "[selection]") : cqli_term_put(term, NULL, &name);
     if (rc == BASE_OK)
         rc = base_arena_copy(scope->p->arena, base_buf_view(&name), &to.name);

@@ -40,11 +40,8 @@ static int collect_nodes(struct cqli_aggregation *a, const struct cqli_expr *exp
     if (!expr || expr->is_constant)
         return BASE_OK;
     if (expr->has_aggregate && expr->kind != CQLI_EXPR_AGGREGATE) {
-        for (uint32_t i = 0; i < expr->item_count; i++) {
-            int rc = collect_nodes(a, expr->items[i]);
-            if (rc != BASE_OK)
-                return rc;
-        }
+        for (uint32_t i = 0; i < expr->item_count; i++)
+            BASE_TRY(collect_nodes(a, expr->items[i]));
         return BASE_OK;
     }
     _Static_assert(_Alignof(struct node) <= 16, "the array must be aligned for the 128-bit sums");
@@ -90,11 +87,8 @@ int cqli_aggregation_new(struct base_arena *arena, const struct cqli_expr *const
         return BASE_E_NOMEM;
     *a = (struct cqli_aggregation){
         .group = {value_of}, .arena = arena, .exprs = exprs, .count = count};
-    for (size_t i = 0; i < count; i++) {
-        int rc = collect_nodes(a, exprs[i]);
-        if (rc != BASE_OK)
-            return rc;
-    }
+    for (size_t i = 0; i < count; i++)
+        BASE_TRY(collect_nodes(a, exprs[i]));
     *out = a;
     return BASE_OK;
 }
@@ -139,9 +133,8 @@ static int add_row_to_node(struct cqli_aggregation *a, struct node *node, struct
     const struct cqli_expr *expr = first_row                ? node->expr
                                    : node->expr->item_count ? node->expr->items[0]
                                                             : NULL;
-    int rc = expr ? cqli_expr_eval(expr, eval, &value) : BASE_OK;
-    if (rc != BASE_OK)
-        return rc;
+    if (expr)
+        BASE_TRY(cqli_expr_eval(expr, eval, &value));
     if (first_row)
         return retain_first_value(a, node, &value, eval);
     if (value.state == CQL_VALUE_UNSET)
@@ -155,11 +148,8 @@ static int add_row_to_node(struct cqli_aggregation *a, struct node *node, struct
 
 int cqli_aggregation_add(struct cqli_aggregation *a, struct cqli_eval *eval)
 {
-    for (size_t i = 0; i < a->node_count; i++) {
-        int rc = add_row_to_node(a, &a->nodes[i], eval);
-        if (rc != BASE_OK)
-            return rc;
-    }
+    for (size_t i = 0; i < a->node_count; i++)
+        BASE_TRY(add_row_to_node(a, &a->nodes[i], eval));
     a->row_count++;
     return BASE_OK;
 }
@@ -188,11 +178,11 @@ static int add_vector_to_node(struct node *node, struct model_vectors *v, struct
         node->accumulator.count += v->count - 1;
         return BASE_OK;
     }
-    int rc = model_vectors_get_column(v, node->expr->items[0]->column, &values, err);
-    for (uint32_t i = 1; rc == BASE_OK && i < v->count; i++)
+    BASE_TRY(model_vectors_get_column(v, node->expr->items[0]->column, &values, err));
+    for (uint32_t i = 1; i < v->count; i++)
         if (values[v->rows[i]].data)
-            rc = cqli_accumulator_add(&node->accumulator, values[v->rows[i]], err);
-    return rc;
+            BASE_TRY(cqli_accumulator_add(&node->accumulator, values[v->rows[i]], err));
+    return BASE_OK;
 }
 
 int cqli_aggregation_add_vectors(struct cqli_aggregation *a, struct model_vectors *vectors,
@@ -263,9 +253,7 @@ int cqli_aggregate_prepare(struct cqli_scope *scope, const struct cql_term *call
         (arg->kind == CQL_TERM_STAR || cqli_term_is_literal(arg))) /* count(1) also counts rows */
         return cqli_call_make(scope, function, model_type_scalar(MODEL_TYPE_BIGINT), NULL, NULL, 0,
                               out);
-    int rc = cqli_term_infer_type(scope, arg, &type);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_term_infer_type(scope, arg, &type));
     if (!type)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Cannot infer type of argument %s in call to function system.%s: use "

@@ -80,9 +80,7 @@ static int infer_token(struct cqli_scope *scope, const struct cqli_factory *fact
                             table->partition_key_count, call->item_count);
     for (uint32_t i = 0; i < call->item_count; i++, arg = arg->next) {
         enum cqli_match match;
-        int rc = cqli_term_match(scope, arg, table->columns[i].type, &match);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(cqli_term_match(scope, arg, table->columns[i].type, &match));
         if (match == CQLI_MATCH_NONE)
             return base_err_set(scope->p->err, BASE_E_INVALID,
                                 "Type error: %s cannot be passed as argument %u of function "

@@ -58,9 +58,8 @@ static int run_aggregate(const struct cqli_expr *call, const struct cql_value *a
         bool is_null;
         if (!model_elements_next(&it, &element, &is_null))
             return cqli_eval_corrupt(eval, type);
-        int rc = is_null ? BASE_OK : cqli_accumulator_add(&a, element, eval->err);
-        if (rc != BASE_OK)
-            return rc;
+        if (!is_null)
+            BASE_TRY(cqli_accumulator_add(&a, element, eval->err));
     }
     return cqli_accumulator_result(&a, eval, out);
 }

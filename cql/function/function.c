@@ -102,11 +102,8 @@ int cqli_call_make(struct cqli_scope *scope, const struct cqli_function *functio
     for (uint32_t i = 0; i < arg_count; i++, arg = arg->next) {
         struct cqli_receiver to;
         BASE_ASSERT(arg);
-        int rc = argument_receiver(p, function->name, i, arg_types[i], &to);
-        if (rc == BASE_OK)
-            rc = cqli_term_prepare(scope, arg, &to, &expr->items[i]);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(argument_receiver(p, function->name, i, arg_types[i], &to));
+        BASE_TRY(cqli_term_prepare(scope, arg, &to, &expr->items[i]));
         if (expr->kind == CQLI_EXPR_AGGREGATE && expr->items[i]->has_aggregate)
             return base_err_set(
                 p->err, BASE_E_INVALID,
@@ -120,13 +117,11 @@ int cqli_call_make(struct cqli_scope *scope, const struct cqli_function *functio
 static int put_signature(const struct cqli_function *f, bool first, struct base_buf *out)
 {
     char text[CQLI_TYPE_TEXT_SIZE];
-    int rc = base_buf_printf(out, "%ssystem.%s : (", first ? "" : ", ", f->name);
-    for (uint32_t i = 0; rc == BASE_OK && i < f->arg_count; i++)
-        rc = base_buf_printf(out, "%s%s", i ? ", " : "",
-                             cqli_format_type(model_type_scalar(f->args[i]), text));
-    return rc == BASE_OK ? base_buf_printf(out, ") -> %s",
-                                           cqli_format_type(model_type_scalar(f->result), text))
-                         : rc;
+    BASE_TRY(base_buf_printf(out, "%ssystem.%s : (", first ? "" : ", ", f->name));
+    for (uint32_t i = 0; i < f->arg_count; i++)
+        BASE_TRY(base_buf_printf(out, "%s%s", i ? ", " : "",
+                                 cqli_format_type(model_type_scalar(f->args[i]), text)));
+    return base_buf_printf(out, ") -> %s", cqli_format_type(model_type_scalar(f->result), text));
 }
 
 /* Sets *out to how well `call` matches the overload `f`, which is the weakest match of any
@@ -143,9 +138,9 @@ static int match_signature(struct cqli_scope *scope, const struct cqli_function 
     uint32_t i = 0;
     for (const struct cql_term *arg = call->items; arg; arg = arg->next, i++) {
         enum cqli_match match;
-        int rc = cqli_term_match(scope, arg, model_type_scalar(f->args[i]), &match);
-        if (rc != BASE_OK || match == CQLI_MATCH_NONE)
-            return rc;
+        BASE_TRY(cqli_term_match(scope, arg, model_type_scalar(f->args[i]), &match));
+        if (match == CQLI_MATCH_NONE)
+            return BASE_OK;
         weakest = match < weakest ? match : weakest;
     }
     *out = weakest;
@@ -165,9 +160,7 @@ static int check_single_signature(struct cqli_scope *scope, const struct cqli_fu
                             f->name, f->arg_count, call->item_count);
     for (const struct cql_term *arg = call->items; arg; arg = arg->next, i++) {
         enum cqli_match match;
-        int rc = cqli_term_match(scope, arg, model_type_scalar(f->args[i]), &match);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(cqli_term_match(scope, arg, model_type_scalar(f->args[i]), &match));
         if (match == CQLI_MATCH_NONE)
             return base_err_set(
                 scope->p->err, BASE_E_INVALID,
@@ -222,9 +215,7 @@ static int resolve_overload(struct cqli_scope *scope, const struct cql_term *cal
     table = at = 0;
     for (const struct cqli_function *f; (f = next_signature(call->name.name, &table, &at));) {
         enum cqli_match match;
-        int rc = match_signature(scope, f, call, to, &match);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(match_signature(scope, f, call, to, &match));
         if (match == CQLI_MATCH_EXACT) {
             *out = f;
             return BASE_OK;
@@ -262,10 +253,9 @@ static int prepare_factory(struct cqli_scope *scope, const struct cqli_factory *
         if (rc != BASE_OK)
             return rc;
     }
-    int rc = factory->infer(scope, factory, call, to, types, &result);
-    return rc == BASE_OK ? cqli_call_make(scope, &factory->function, result, types, call->items,
-                                          call->item_count, out)
-                         : rc;
+    BASE_TRY(factory->infer(scope, factory, call, to, types, &result));
+    return cqli_call_make(scope, &factory->function, result, types, call->items, call->item_count,
+                          out);
 }
 
 int cqli_factory_untyped_error(struct cqli_scope *scope, const struct cqli_factory *factory,
@@ -298,9 +288,8 @@ static int prepare_function_call(struct cqli_scope *scope, const struct cql_term
     const struct cqli_factory *factory = native ? find_factory(call->name.name) : NULL;
     if (factory)
         return prepare_factory(scope, factory, call, to, out);
-    int rc = native ? resolve_overload(scope, call, to, &function) : BASE_OK;
-    if (rc != BASE_OK)
-        return rc;
+    if (native)
+        BASE_TRY(resolve_overload(scope, call, to, &function));
     if (!function) {
         const char *dot = call->name.keyspace.len ? "." : "";
         return base_err_set(p->err, BASE_E_INVALID,
@@ -341,10 +330,10 @@ static int check_result(struct cqli_scope *scope, const struct cql_term *term,
 static int prepare_call(struct cqli_scope *scope, const struct cql_term *term,
                         const struct cqli_receiver *to, const struct cqli_expr **out)
 {
-    int rc = term->kind == CQL_TERM_CALL   ? prepare_function_call(scope, term, to, out)
+    BASE_TRY(term->kind == CQL_TERM_CALL   ? prepare_function_call(scope, term, to, out)
              : term->kind == CQL_TERM_CAST ? cqli_cast_prepare(scope, term, out)
-                                           : cqli_operator_prepare(scope, term, to, out);
-    return rc == BASE_OK && to ? check_result(scope, term, to, *out) : rc;
+                                           : cqli_operator_prepare(scope, term, to, out));
+    return to ? check_result(scope, term, to, *out) : BASE_OK;
 }
 
 /* Evaluation errors. */

@@ -401,9 +401,7 @@ static int infer_operand_types(struct cqli_scope *scope, const struct cql_term *
             struct operation o = {.types = {model_type_scalar(a), model_type_scalar(b)}};
             if (!o.types[0] || (binary && !o.types[1]))
                 continue;
-            int rc = operands_fit(scope, term, to, &o, &fit);
-            if (rc != BASE_OK)
-                return rc;
+            BASE_TRY(operands_fit(scope, term, to, &o, &fit));
             if (fit && count++ == 0)
                 *out = o;
         }
@@ -426,15 +424,11 @@ int cqli_operator_prepare(struct cqli_scope *scope, const struct cql_term *term,
 {
     struct operation o = {.types = {NULL, NULL}};
     const bool binary = term->kind == CQL_TERM_BINARY;
-    int rc = operand_type(scope, term->items, &o.types[0]);
-    if (rc == BASE_OK && binary)
-        rc = operand_type(scope, term->items->next, &o.types[1]);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(operand_type(scope, term->items, &o.types[0]));
+    if (binary)
+        BASE_TRY(operand_type(scope, term->items->next, &o.types[1]));
     if (!o.types[0] || (binary && !o.types[1]) || (to && cqli_term_is_temporal(term))) {
-        rc = infer_operand_types(scope, term, to, &o);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(infer_operand_types(scope, term, to, &o));
     } else if (!(o.result = operation_result(term, o.types[0], o.types[1]))) {
         return operand_type_error(scope, term, cqli_term_is_temporal(term));
     } else if (to && cqli_type_match(to->type, o.result) != CQLI_MATCH_EXACT &&

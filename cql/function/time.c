@@ -181,9 +181,7 @@ static int run_floor(const struct cqli_expr *call, const struct cql_value *args,
             start = call->item_count > 2 ? cqli_time_to_ms(call->items[2]->type, args[2].bytes) : 0;
     if (!model_duration_decode(args[1].bytes, &duration))
         return base_err_set(eval->err, BASE_E_CORRUPT, "malformed duration");
-    int rc = check_floor(type, &duration, &args[1], eval);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(check_floor(type, &duration, &args[1], eval));
     if (start > ms)
         return base_err_set(eval->err, BASE_E_INVALID,
                             "The floor function starting time is greater than the provided time");
@@ -199,9 +197,7 @@ static int run_floor_time(const struct cqli_expr *call, const struct cql_value *
     int64_t ns = (int64_t)base_get_be64(args[0].bytes.data);
     if (!model_duration_decode(args[1].bytes, &duration))
         return base_err_set(eval->err, BASE_E_CORRUPT, "malformed duration");
-    int rc = check_floor(call->items[0]->type, &duration, &args[1], eval);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(check_floor(call->items[0]->type, &duration, &args[1], eval));
     if (duration.months || duration.days || duration.ns > DAY_NS)
         return base_err_set(
             eval->err, BASE_E_INVALID,

@@ -71,14 +71,14 @@ static int check_vector_argument(struct cqli_scope *scope, const struct cqli_fac
         enum cqli_match match;
         if (!(*type = new_float_vector_type(scope->p->arena, arg->item_count)))
             return cqli_prepare_no_memory(scope->p);
-        int rc = cqli_term_match(scope, arg, *type, &match);
-        if (rc == BASE_OK && (match == CQLI_MATCH_NONE || arg->item_count == 0))
-            rc = base_err_set(
+        BASE_TRY(cqli_term_match(scope, arg, *type, &match));
+        if (match == CQLI_MATCH_NONE || arg->item_count == 0)
+            return base_err_set(
                 scope->p->err, BASE_E_INVALID,
                 "Type error: %s cannot be passed as argument %u of function system.%s of type %s",
                 cqli_format_term(arg, text), i, factory->function.name,
                 cqli_format_type(*type, name));
-        return rc;
+        return BASE_OK;
     }
     if (!*type ||
         ((*type)->kind == MODEL_TYPE_VECTOR && (*type)->params[0]->kind == MODEL_TYPE_FLOAT))
@@ -95,11 +95,8 @@ static int infer(struct cqli_scope *scope, const struct cqli_factory *factory,
 {
     const struct cql_term *arg = call->items;
     (void)to;
-    for (uint32_t i = 0; i < 2; i++, arg = arg->next) {
-        int rc = check_vector_argument(scope, factory, arg, i, &types[i]);
-        if (rc != BASE_OK)
-            return rc;
-    }
+    for (uint32_t i = 0; i < 2; i++, arg = arg->next)
+        BASE_TRY(check_vector_argument(scope, factory, arg, i, &types[i]));
     if (!types[0] && !types[1])
         return cqli_factory_untyped_error(scope, factory, call, 0);
     types[0] = types[0] ? types[0] : types[1];

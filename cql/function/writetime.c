@@ -31,11 +31,10 @@ static int narrow_range(const struct cqli_expr *part, struct base_slice value,
 {
     struct cql_value from = {.state = CQL_VALUE_NULL}, upto = {.state = CQL_VALUE_NULL};
     struct model_elements it;
-    int rc = part->items[1] ? cqli_expr_eval(part->items[1], eval, &from) : BASE_OK;
-    if (rc == BASE_OK && part->kind == CQLI_EXPR_SLICE && part->items[2])
-        rc = cqli_expr_eval(part->items[2], eval, &upto);
-    if (rc != BASE_OK)
-        return rc;
+    if (part->items[1])
+        BASE_TRY(cqli_expr_eval(part->items[1], eval, &from));
+    if (part->kind == CQLI_EXPR_SLICE && part->items[2])
+        BASE_TRY(cqli_expr_eval(part->items[2], eval, &upto));
     if (part->kind == CQLI_EXPR_ELEMENT)
         upto = from;
     if (!model_elements_begin(&it, type, value))
@@ -67,9 +66,9 @@ static int narrow_to_selection(const struct cqli_expr *part, struct base_slice v
 {
     if (part->kind == CQLI_EXPR_COLUMN)
         return BASE_OK;
-    int rc = narrow_to_selection(part->items[0], value, type, eval, cell_range);
-    if (rc != BASE_OK || cell_range->is_single_cell)
-        return rc;
+    BASE_TRY(narrow_to_selection(part->items[0], value, type, eval, cell_range));
+    if (cell_range->is_single_cell)
+        return BASE_OK;
     if (part->kind != CQLI_EXPR_FIELD)
         return narrow_range(part, value, type, eval, cell_range);
     *cell_range = (struct cell_range){part->number, part->number + 1, true};
@@ -137,14 +136,15 @@ static int run(const struct cqli_expr *call, const struct cql_value *args, struc
     struct cql_value times, value;
     bool exists = true;
     (void)args;
-    int rc = is_whole_column ? BASE_OK : selection_exists(selection, eval, &exists);
-    if (rc != BASE_OK || !exists)
-        return rc;
-    rc = call->function->op == TTL
-             ? cqli_row_ttl(eval->row, call->column, &times, eval->err)
-             : cqli_row_writetime(eval->row, call->column,
-                                  call->function->op == MAXWRITETIME && is_whole_column, &times,
-                                  eval->err);
+    if (!is_whole_column)
+        BASE_TRY(selection_exists(selection, eval, &exists));
+    if (!exists)
+        return BASE_OK;
+    int rc = call->function->op == TTL
+                 ? cqli_row_ttl(eval->row, call->column, &times, eval->err)
+                 : cqli_row_writetime(eval->row, call->column,
+                                      call->function->op == MAXWRITETIME && is_whole_column, &times,
+                                      eval->err);
     if (rc != BASE_OK || times.state != CQL_VALUE_SET || is_whole_column || !multicell) {
         *out = times;
         return rc;
@@ -209,17 +209,13 @@ int cqli_row_function_prepare(struct cqli_scope *scope, const struct cql_term *c
         return base_err_set(p->err, BASE_E_SYNTAX,
                             "%s requires one argument: a column, or a field or element of a column",
                             function->name);
-    int rc = cqli_term_prepare_typed(scope, column_term, &column);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_term_prepare_typed(scope, column_term, &column));
     if (column->column->kind == MODEL_COLUMN_PARTITION_KEY ||
         column->column->kind == MODEL_COLUMN_CLUSTERING)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Cannot use selection function %s on PRIMARY KEY part %.*s",
                             function->name, BASE_SLICE_ARG(column->column->name));
-    rc = cqli_term_prepare_typed(scope, call->items, &selection);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_term_prepare_typed(scope, call->items, &selection));
     const struct model_type *type = model_type_scalar(function->result);
     if (model_type_is_multicell(column->type) && !is_single_cell && function->op != MAXWRITETIME)
         type = cqli_make_collection_type(p->arena, MODEL_TYPE_LIST, &type, 1);

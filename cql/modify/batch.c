@@ -28,9 +28,7 @@ static int prepare_child(struct cqli_prepare *p, const struct cql_statement *sta
 {
     struct cqli_prepare child = *p;
     child.statement = statement;
-    int rc = cqli_prepare_table(&child, &statement->target, &child.table);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_prepare_table(&child, &statement->target, &child.table));
     *out = (struct cql_prepared){
         .kind = statement->kind, .statement = statement, .table = child.table};
     return cqli_modify_prepare(&child, out);
@@ -53,18 +51,13 @@ int cqli_batch_prepare(struct cqli_prepare *p, struct cql_prepared *out)
     if (parsed->ttl)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Global TTL on the BATCH statement is not supported.");
-    int rc = cqli_using_prepare(p, m);
-    for (const struct cql_statement *s = parsed->statements; rc == BASE_OK && s; s = s->next) {
-        rc = prepare_child(p, s, &children[m->child_count]);
-        if (rc == BASE_OK) {
-            items[m->child_count] = (struct cqli_item){.m = children[m->child_count].modify};
-            m->child_count++;
-        }
+    BASE_TRY(cqli_using_prepare(p, m));
+    for (const struct cql_statement *s = parsed->statements; s; s = s->next) {
+        BASE_TRY(prepare_child(p, s, &children[m->child_count]));
+        items[m->child_count] = (struct cqli_item){.m = children[m->child_count].modify};
+        m->child_count++;
     }
-    if (rc == BASE_OK)
-        rc = cqli_batch_check(m->batch, m->timestamp != NULL, items, m->child_count, p->err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_batch_check(m->batch, m->timestamp != NULL, items, m->child_count, p->err));
     for (size_t i = m->child_count; i-- > 0;)
         cqli_prepend_part(out, &children[i]);
     inherit_pk_binds(m, out);

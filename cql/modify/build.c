@@ -46,9 +46,7 @@ static int eval_timestamp(struct cqli_update *u, int64_t default_ts)
     struct cql_value value;
     u->ts = default_ts;
     if (u->m->timestamp && !u->run->conditional) {
-        int rc = cqli_expr_eval(u->m->timestamp, &u->eval, &value);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(cqli_expr_eval(u->m->timestamp, &u->eval, &value));
         if (value.state == CQL_VALUE_NULL)
             return fail(u, "Invalid null value of timestamp");
         if (value.state == CQL_VALUE_SET && value.bytes.len != 8)
@@ -72,9 +70,7 @@ static int eval_ttl(struct cqli_update *u)
         return BASE_OK;
     u->ttl = u->m->table->options.default_time_to_live_s;
     if (u->m->ttl) {
-        int rc = cqli_expr_eval(u->m->ttl, &u->eval, &value);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(cqli_expr_eval(u->m->ttl, &u->eval, &value));
         if (value.state == CQL_VALUE_SET && value.bytes.len != 4)
             return fail(u, "Invalid TTL value: expected 4 bytes");
         /* Null, like 0, means no TTL and overrides the table's default. */
@@ -108,14 +104,14 @@ static int check_key(struct cqli_update *u, size_t i, const struct cql_value *va
 
 static int eval_keys(struct cqli_update *u, struct cql_value *keys, size_t count)
 {
-    int rc = u->m->json ? cqli_json_eval(u, keys) : BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < count; i++) {
+    if (u->m->json)
+        BASE_TRY(cqli_json_eval(u, keys));
+    for (size_t i = 0; i < count; i++) {
         if (!u->m->json)
-            rc = cqli_expr_eval(u->m->keys[i], &u->eval, &keys[i]);
-        if (rc == BASE_OK)
-            rc = check_key(u, i, &keys[i]);
+            BASE_TRY(cqli_expr_eval(u->m->keys[i], &u->eval, &keys[i]));
+        BASE_TRY(check_key(u, i, &keys[i]));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Encodes the partition key values in `keys` as a pkey, that is, the token followed by the key in
@@ -132,19 +128,15 @@ static int build_pkey(struct cqli_update *u, const struct cql_value *keys, struc
         values[i] = keys[i].bytes;
         len += values[i].len + (n > 1 ? 3 : 0);
     }
-    int rc = model_key_check_length(len, u->eval.err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(model_key_check_length(len, u->eval.err));
     struct base_slice serialized_key = values[0];
     base_buf_init_in_arena(&pk, u->eval.arena, MODEL_KEY_LEN_MAX);
     if (n > 1 || len == 0) {
-        rc = model_pk_compose(values, n, &pk, u->eval.err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(model_pk_compose(values, n, &pk, u->eval.err));
         serialized_key = base_buf_view(&pk);
     }
     base_buf_init_in_arena(&pkey, u->eval.arena, MODEL_PKEY_LEN_MAX);
-    rc = model_pkey_put(serialized_key, &pkey);
+    int rc = model_pkey_put(serialized_key, &pkey);
     *out = base_buf_view(&pkey);
     return rc == BASE_OK ? rc : cqli_alloc_error(u->eval.err, rc);
 }
@@ -177,10 +169,9 @@ static int build_ckey(struct cqli_update *u, const struct base_slice *values,
     size_t len = 0;
     for (size_t i = 0; i < table->clustering_count; i++)
         len += values[i].len;
-    int rc = model_key_check_length(len, u->eval.err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(model_key_check_length(len, u->eval.err));
     base_buf_init_in_arena(&ckey, u->eval.arena, MODEL_CKEY_LEN_MAX);
+    int rc = BASE_OK;
     for (size_t i = 0; i < table->clustering_count; i++) {
         rc = model_ckey_put(columns[i].type, columns[i].descending, values[i], &ckey, &exact,
                             u->eval.err);
@@ -209,15 +200,12 @@ static int eval_insert_target(struct cqli_update *u)
     u->originals = base_arena_zalloc(u->eval.arena, sizeof *u->originals);
     if (!keys || !values || !pkey || !range || !u->originals)
         return cqli_alloc_error(u->eval.err, BASE_E_NOMEM);
-    int rc = eval_keys(u, keys, count);
-    if (rc == BASE_OK)
-        rc = build_pkey(u, keys, pkey);
-    for (size_t i = partition; rc == BASE_OK && i < count; i++)
+    BASE_TRY(eval_keys(u, keys, count));
+    BASE_TRY(build_pkey(u, keys, pkey));
+    for (size_t i = partition; i < count; i++)
         values[i - partition] = keys[i].bytes;
-    if (rc == BASE_OK && u->m->has_row)
-        rc = build_ckey(u, values, &range->lo, u->originals);
-    if (rc != BASE_OK)
-        return rc;
+    if (u->m->has_row)
+        BASE_TRY(build_ckey(u, values, &range->lo, u->originals));
     range->hi = range->lo;
     u->target = (struct cqli_target){.pkeys = pkey,
                                      .pkey_count = 1,
@@ -252,10 +240,10 @@ static int save_original_clustering(struct cqli_update *u)
     u->originals = base_arena_zalloc(u->eval.arena, rows->count * sizeof *u->originals);
     if (!values || !u->originals)
         return cqli_alloc_error(u->eval.err, BASE_E_NOMEM);
-    int rc = cqli_restrictions_clustering_values(u->m->where, &u->eval, rows, values);
-    for (size_t i = 0; rc == BASE_OK && i < rows->count; i++)
-        rc = build_ckey(u, values + i * columns, &ckey, &u->originals[i]);
-    return rc;
+    BASE_TRY(cqli_restrictions_clustering_values(u->m->where, &u->eval, rows, values));
+    for (size_t i = 0; i < rows->count; i++)
+        BASE_TRY(build_ckey(u, values + i * columns, &ckey, &u->originals[i]));
+    return BASE_OK;
 }
 
 /* Rejects IN in an LWT, which must address one partition and name each row separately. */
@@ -281,11 +269,11 @@ static int check_lwt_has_no_in(const struct cqli_update *u)
 static int eval_where_target(struct cqli_update *u)
 {
     const struct cqli_modify *m = u->m;
-    int rc = u->run->conditional ? check_lwt_has_no_in(u) : BASE_OK;
-    if (rc == BASE_OK)
-        rc = cqli_restrictions_eval(m->where, m->table, &u->eval, &u->target);
-    if (rc != BASE_OK || u->target.nothing)
-        return rc;
+    if (u->run->conditional)
+        BASE_TRY(check_lwt_has_no_in(u));
+    BASE_TRY(cqli_restrictions_eval(m->where, m->table, &u->eval, &u->target));
+    if (u->target.nothing)
+        return BASE_OK;
     if (m->table->clustering_count == 0)
         u->target.slices = (struct model_slices){&only_row_range, 1};
     else if (!m->has_row)
@@ -314,13 +302,10 @@ static int eval_operands(struct cqli_update *u)
     for (size_t i = 0; i < m->operation_count; i++) {
         const struct cqli_operation *op = &m->operations[i];
         struct cqli_operands *to = &u->operands[i];
-        int rc = BASE_OK;
         if (op->element)
-            rc = cqli_expr_eval(op->element, &u->eval, &to->element);
-        if (rc == BASE_OK && op->value)
-            rc = cqli_expr_eval(op->value, &u->eval, &to->value);
-        if (rc != BASE_OK)
-            return rc;
+            BASE_TRY(cqli_expr_eval(op->element, &u->eval, &to->element));
+        if (op->value)
+            BASE_TRY(cqli_expr_eval(op->value, &u->eval, &to->value));
     }
     return BASE_OK;
 }
@@ -335,10 +320,10 @@ static int eval_target(struct cqli_update *u)
         u->originals = saved->originals;
         return BASE_OK;
     }
-    int rc = u->m->kind == CQL_INSERT ? eval_insert_target(u) : eval_where_target(u);
-    if (saved && rc == BASE_OK)
+    BASE_TRY(u->m->kind == CQL_INSERT ? eval_insert_target(u) : eval_where_target(u));
+    if (saved)
         *saved = (struct cqli_saved_keys){u->target, u->originals};
-    return rc;
+    return BASE_OK;
 }
 
 /* Chooses the timestamps that decide between the statement and the others of its execution. These
@@ -379,16 +364,13 @@ int cqli_update_begin(struct cqli_run *run, const struct cqli_item *item, int64_
         base_arena_zalloc(exec->arena, (item->m->operation_count + 1) * sizeof *u->operands);
     if (!u->operands)
         return cqli_alloc_error(&exec->err, BASE_E_NOMEM);
-    int rc = eval_timestamp(u, ts);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(eval_timestamp(u, ts));
     order_timestamps(u);
-    rc = eval_ttl(u);
-    if (rc == BASE_OK)
-        rc = eval_target(u);
-    if (rc == BASE_OK && !run->is_first_pass)
-        rc = eval_operands(u);
-    return rc == BASE_OK && cqli_has_guardrails(exec) ? cqli_update_guard(u) : rc;
+    BASE_TRY(eval_ttl(u));
+    BASE_TRY(eval_target(u));
+    if (!run->is_first_pass)
+        BASE_TRY(eval_operands(u));
+    return cqli_has_guardrails(exec) ? cqli_update_guard(u) : BASE_OK;
 }
 
 /* Rows. */
@@ -433,11 +415,9 @@ static int build_row(struct cqli_update *u, size_t partition, struct base_slice 
         m->reads ? take_existing(u, partition, ckey) : (struct base_slice){0};
     const struct base_slice pkey = u->target.pkeys[partition];
     const bool is_in_transaction = u->run->saved_keys != NULL;
-    int rc =
-        is_in_transaction && m->reads ? cqli_sequence_apply(u, pkey, ckey, &existing) : BASE_OK;
-    if (rc != BASE_OK)
-        return rc;
-    rc = base_buf_reserve(&bytes, estimate_row_size(u, originals, from, to));
+    if (is_in_transaction && m->reads)
+        BASE_TRY(cqli_sequence_apply(u, pkey, ckey, &existing));
+    int rc = base_buf_reserve(&bytes, estimate_row_size(u, originals, from, to));
     if (rc == BASE_OK)
         rc = model_row_begin(&row, &bytes, u->ts);
     if (rc == BASE_OK && ckey.len && m->kind == CQL_INSERT &&
@@ -487,18 +467,14 @@ static int delete_slices(struct cqli_update *u, struct cqli_mutations *collector
     for (size_t i = 0; i < u->target.slices.count; i++) {
         const struct model_range *range = &u->target.slices.ranges[i];
         struct base_slice row;
-        int rc;
         if (is_single_row(range)) {
-            rc = build_row_tombstone(u, &row);
-            if (rc == BASE_OK)
-                rc = cqli_mutations_add_row(collector, to, range->lo, row);
+            BASE_TRY(build_row_tombstone(u, &row));
+            BASE_TRY(cqli_mutations_add_row(collector, to, range->lo, row));
         } else {
-            rc = cqli_mutations_add_range_tombstone(
+            BASE_TRY(cqli_mutations_add_range_tombstone(
                 collector, to, range->lo.len ? range->lo : base_slice(first, 1),
-                range->hi.len ? range->hi : base_slice(last, 1), deletion);
+                range->hi.len ? range->hi : base_slice(last, 1), deletion));
         }
-        if (rc != BASE_OK)
-            return rc;
     }
     return BASE_OK;
 }
@@ -522,51 +498,48 @@ static int build_partition(struct cqli_update *u, struct cqli_mutations *collect
     const struct base_slice none = {0};
     struct cqli_partition *to;
     struct base_slice row;
-    int rc =
-        cqli_mutations_find_or_add_partition(collector, m->table, u->target.pkeys[partition], &to);
-    if (rc == BASE_OK && m->kind == CQL_DELETE && m->operation_count == 0)
+    BASE_TRY(
+        cqli_mutations_find_or_add_partition(collector, m->table, u->target.pkeys[partition], &to));
+    if (m->kind == CQL_DELETE && m->operation_count == 0)
         return build_deletion(u, collector, to);
-    if (rc == BASE_OK && m->static_count) {
-        rc = build_row(u, partition, none, none, 0, m->static_count, &row);
-        if (rc == BASE_OK)
-            rc = cqli_mutations_add_static_row(collector, to, row);
+    if (m->static_count) {
+        BASE_TRY(build_row(u, partition, none, none, 0, m->static_count, &row));
+        BASE_TRY(cqli_mutations_add_static_row(collector, to, row));
     }
     /* An UPDATE of only static columns names a row only for the sake of its conditions. */
     bool writes_row = m->kind == CQL_INSERT ? m->has_row : m->operation_count > m->static_count;
-    if (rc == BASE_OK && writes_row && !m->has_row)
+    if (writes_row && !m->has_row)
         return fail(u, "Range deletions are not supported for specific columns");
-    for (size_t i = 0; rc == BASE_OK && writes_row && i < u->target.slices.count; i++) {
+    for (size_t i = 0; writes_row && i < u->target.slices.count; i++) {
         struct base_slice ckey = u->target.slices.ranges[i].lo;
         if (!is_single_row(&u->target.slices.ranges[i]))
             return fail(u, "Range deletions are not supported for specific columns");
-        rc = build_row(u, partition, ckey, u->originals ? u->originals[i] : none, m->static_count,
-                       m->operation_count, &row);
-        if (rc == BASE_OK)
-            rc = cqli_mutations_add_row(collector, to, ckey, row);
+        BASE_TRY(build_row(u, partition, ckey, u->originals ? u->originals[i] : none,
+                           m->static_count, m->operation_count, &row));
+        BASE_TRY(cqli_mutations_add_row(collector, to, ckey, row));
     }
-    return rc;
+    return BASE_OK;
 }
 
 int cqli_update_build(struct cqli_update *u, struct cqli_mutations *collector)
 {
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && !u->target.nothing && i < u->target.pkey_count; i++)
-        rc = build_partition(u, collector, i);
-    return rc;
+    for (size_t i = 0; !u->target.nothing && i < u->target.pkey_count; i++)
+        BASE_TRY(build_partition(u, collector, i));
+    return BASE_OK;
 }
 
 int cqli_update_build_footprint(struct cqli_update *u, struct cqli_mutations *collector)
 {
     const struct cqli_modify *m = u->m;
     const bool deletes_rows = m->kind == CQL_DELETE && m->operation_count == 0;
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && !u->target.nothing && i < u->target.pkey_count; i++) {
+    for (size_t i = 0; !u->target.nothing && i < u->target.pkey_count; i++) {
         struct cqli_partition *to;
-        rc = cqli_mutations_find_or_add_partition(collector, m->table, u->target.pkeys[i], &to);
-        if (rc == BASE_OK && deletes_rows)
-            rc = build_deletion(u, collector, to);
-        else if (rc == BASE_OK && m->has_row)
-            rc = delete_slices(u, collector, to);
+        BASE_TRY(
+            cqli_mutations_find_or_add_partition(collector, m->table, u->target.pkeys[i], &to));
+        if (deletes_rows)
+            BASE_TRY(build_deletion(u, collector, to));
+        else if (m->has_row)
+            BASE_TRY(delete_slices(u, collector, to));
     }
-    return rc;
+    return BASE_OK;
 }

@@ -86,9 +86,7 @@ static int add_element(struct cell_collector *g, struct base_slice element, bool
     struct base_buf path;
     bool exact = true;
     base_buf_init_in_arena(&path, g->u->eval.arena, MODEL_PATH_LEN_MAX);
-    int rc = model_path_put(g->column->type, element, &path, &exact, g->u->eval.err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(model_path_put(g->column->type, element, &path, &exact, g->u->eval.err));
     cell.path = base_buf_view(&path);
     cell.path_original = exact ? (struct base_slice){0} : element;
     cell.value = value;
@@ -166,10 +164,8 @@ static int add_elements(struct cell_collector *g, const struct model_type *type,
             continue;
         if (is_null || map_value_is_null)
             return invalid(g->u, "null is not supported inside collections");
-        int rc = type->kind == MODEL_TYPE_UDT ? add_field(g, field, false, element)
-                                              : add_element(g, element, dead, map_value);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(type->kind == MODEL_TYPE_UDT ? add_field(g, field, false, element)
+                                              : add_element(g, element, dead, map_value));
     }
     return BASE_OK;
 }
@@ -199,9 +195,9 @@ static int check_key(struct cell_collector *g, const struct cql_value *key)
 
 static int set_element(struct cell_collector *g, const struct cqli_operands *operands)
 {
-    int rc = check_key(g, &operands->element);
-    if (rc != BASE_OK || operands->value.state == CQL_VALUE_UNSET)
-        return rc;
+    BASE_TRY(check_key(g, &operands->element));
+    if (operands->value.state == CQL_VALUE_UNSET)
+        return BASE_OK;
     return add_element(g, operands->element.bytes, operands->value.state == CQL_VALUE_NULL,
                        operands->value.bytes);
 }
@@ -343,9 +339,8 @@ static int remove_values(struct cell_collector *g, const struct cqli_operation *
         cell.path = g->existing[i].path;
         bool found =
             bsearch(&g->existing[i].value, values, count, sizeof *values, base_compare_slices);
-        int rc = found ? add_cell(g, &cell) : BASE_OK;
-        if (rc != BASE_OK)
-            return rc;
+        if (found)
+            BASE_TRY(add_cell(g, &cell));
     }
     return BASE_OK;
 }
@@ -357,9 +352,9 @@ static int collect_operation(struct cell_collector *g, const struct cqli_operati
 {
     const struct cql_value *value = &operands->value;
     bool nothing = value->state != CQL_VALUE_SET;
-    int rc = cqli_operation_needs_read(op->kind) ? load_existing(g, existing) : BASE_OK;
-    if (rc != BASE_OK)
-        return rc;
+    if (cqli_operation_needs_read(op->kind))
+        BASE_TRY(load_existing(g, existing));
+    int rc = BASE_OK;
     switch (op->kind) {
     case CQLI_SET:
         return assign_column(g, op, value);
@@ -526,15 +521,13 @@ int cqli_cells_put(struct cqli_update *u, struct model_row_builder *row, size_t 
         const struct cql_value *value = &u->operands[first].value;
         struct cql_value sum;
         BASE_ASSERT(n == 1);
-        int rc = op->kind == CQLI_ADD ? compute_sum(u, op, value, existing, &sum) : BASE_OK;
-        return rc == BASE_OK ? put_simple(u, row, op, op->kind == CQLI_ADD ? &sum : value) : rc;
+        if (op->kind == CQLI_ADD)
+            BASE_TRY(compute_sum(u, op, value, existing, &sum));
+        return put_simple(u, row, op, op->kind == CQLI_ADD ? &sum : value);
     }
     struct cell_collector g = {.u = u, .column = op->column, .deletion = MODEL_DELETION_NONE};
     bool sorted = n == 1;
-    for (size_t i = 0; i < n; i++) {
-        int rc = collect_operation(&g, &op[i], &u->operands[first + i], existing);
-        if (rc != BASE_OK)
-            return rc;
-    }
+    for (size_t i = 0; i < n; i++)
+        BASE_TRY(collect_operation(&g, &op[i], &u->operands[first + i], existing));
     return put_collected_cells(&g, row, sorted);
 }

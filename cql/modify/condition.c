@@ -66,12 +66,9 @@ static int prepare_part(struct cqli_prepare *p, const struct cql_relation *parse
     if (type->kind == MODEL_TYPE_SET)
         return column_error(p, "Invalid element access syntax for set column", c->column->name);
     bool list = type->kind == MODEL_TYPE_LIST;
-    int rc = cqli_format_bind_name(p, list ? "idx" : "key", c->column->name, &name);
-    if (rc == BASE_OK)
-        rc = cqli_expr_prepare(p, parsed->element, name,
-                               list ? model_type_scalar(MODEL_TYPE_INT) : type->params[0], &key);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_format_bind_name(p, list ? "idx" : "key", c->column->name, &name));
+    BASE_TRY(cqli_expr_prepare(p, parsed->element, name,
+                               list ? model_type_scalar(MODEL_TYPE_INT) : type->params[0], &key));
     c->key = key;
     c->element = list ? MODEL_CONDITION_INDEX : MODEL_CONDITION_PATH;
     c->type = type->params[list ? 0 : 1];
@@ -123,11 +120,8 @@ static int prepare_bound_list(struct cqli_prepare *p, const struct cql_relation 
         return cqli_prepare_no_memory(p);
     *list = (struct model_type){
         .kind = MODEL_TYPE_LIST, .frozen = true, .param_count = 1, .params = item};
-    int rc = cqli_format_bind_name(p, "in", c->column->name, &name);
-    if (rc == BASE_OK)
-        rc = cqli_expr_prepare(p, parsed->value, name, list, &expr);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_format_bind_name(p, "in", c->column->name, &name));
+    BASE_TRY(cqli_expr_prepare(p, parsed->value, name, list, &expr));
     c->operands[0] = expr;
     c->operand_count = 1;
     c->is_list = true;
@@ -148,9 +142,7 @@ static int prepare_operands(struct cqli_prepare *p, const struct cql_relation *p
         return prepare_bound_list(p, parsed, c);
     for (size_t i = 0; i < count; i++, term = term->next) {
         struct cqli_expr *expr;
-        int rc = cqli_expr_prepare(p, term, c->column->name, c->type, &expr);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(cqli_expr_prepare(p, term, c->column->name, c->type, &expr));
         c->operands[i] = expr;
     }
     c->operand_count = count;
@@ -163,9 +155,7 @@ static int prepare_condition(struct cqli_prepare *p, const struct cql_relation *
     if (parsed->left == CQL_LEFT_TUPLE || parsed->left == CQL_LEFT_TOKEN || !parsed->columns)
         return base_err_set(p->err, BASE_E_INVALID,
                             "IF conditions can only be applied to single columns");
-    int rc = cqli_column_find(p, parsed->columns->name, &c->column);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_column_find(p, parsed->columns->name, &c->column));
     if (c->column->kind == MODEL_COLUMN_PARTITION_KEY || c->column->kind == MODEL_COLUMN_CLUSTERING)
         return base_err_set(p->err, BASE_E_INVALID,
                             "PRIMARY KEY column '%.*s' cannot have IF conditions",
@@ -174,10 +164,9 @@ static int prepare_condition(struct cqli_prepare *p, const struct cql_relation *
         return base_err_set(p->err, BASE_E_INVALID, "Conditions on counters are not supported");
     c->type = c->column->type;
     if (parsed->left != CQL_LEFT_COLUMN)
-        rc = prepare_part(p, parsed, c);
-    if (rc == BASE_OK)
-        rc = check_operator(p, parsed, c);
-    return rc == BASE_OK ? prepare_operands(p, parsed, c) : rc;
+        BASE_TRY(prepare_part(p, parsed, c));
+    BASE_TRY(check_operator(p, parsed, c));
+    return prepare_operands(p, parsed, c);
 }
 
 int cqli_conditions_prepare(struct cqli_prepare *p, struct cqli_modify *m)
@@ -196,9 +185,7 @@ int cqli_conditions_prepare(struct cqli_prepare *p, struct cqli_modify *m)
                 r->columns ? model_table_column(p->table, r->columns->name) : NULL;
             if ((column && column->kind == MODEL_COLUMN_STATIC) != (statics != 0))
                 continue;
-            int rc = prepare_condition(p, r, &c);
-            if (rc != BASE_OK)
-                return rc;
+            BASE_TRY(prepare_condition(p, r, &c));
             m->conditions[m->condition_count++] = c;
         }
     }
@@ -285,22 +272,18 @@ static int eval_operands(struct cqli_update *u, const struct cqli_condition *c,
     if (!*out)
         return cqli_alloc_error(u->eval.err, BASE_E_NOMEM);
     for (size_t i = 0; i < c->operand_count; i++) {
-        int rc = cqli_expr_eval(c->operands[i], &u->eval, &value);
-        if (rc == BASE_OK && c->is_list && value.state == CQL_VALUE_NULL)
-            rc = base_err_set(u->eval.err, BASE_E_INVALID, "Invalid null list in IN condition");
-        if (rc == BASE_OK && value.state == CQL_VALUE_SET && !c->is_list &&
-            is_null_operand(c, value.bytes)) {
-            rc = check_empty(c, u->eval.err, deferred);
+        BASE_TRY(cqli_expr_eval(c->operands[i], &u->eval, &value));
+        if (c->is_list && value.state == CQL_VALUE_NULL)
+            return base_err_set(u->eval.err, BASE_E_INVALID, "Invalid null list in IN condition");
+        if (value.state == CQL_VALUE_SET && !c->is_list && is_null_operand(c, value.bytes)) {
+            BASE_TRY(check_empty(c, u->eval.err, deferred));
             value = (struct cql_value){.state = CQL_VALUE_NULL};
         }
-        if (rc == BASE_OK && is_skipped_operand(c, &value))
+        if (is_skipped_operand(c, &value))
             continue;
-        if (rc == BASE_OK)
-            rc = check_operand(c, &value, u->eval.err, deferred);
-        if (rc == BASE_OK && c->is_list)
+        BASE_TRY(check_operand(c, &value, u->eval.err, deferred));
+        if (c->is_list)
             return split_list_operands(u, c, value.bytes, out, count);
-        if (rc != BASE_OK)
-            return rc;
         (*out)[(*count)++] =
             (struct model_condition_operand){value.state == CQL_VALUE_NULL, value.bytes};
     }
@@ -321,9 +304,7 @@ static int eval_part(struct cqli_update *u, const struct cqli_condition *c, stru
         int rc = model_path_put_field(c->field, path);
         return rc == BASE_OK ? rc : cqli_alloc_error(u->eval.err, rc);
     }
-    int rc = cqli_expr_eval(c->key, &u->eval, &key);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_expr_eval(c->key, &u->eval, &key));
     *is_absent = key.state == CQL_VALUE_UNSET && c->element == MODEL_CONDITION_PATH;
     if (*is_absent)
         return BASE_OK;
@@ -363,11 +344,9 @@ static int put_condition(struct cqli_update *u, const struct cqli_condition *c,
     uint32_t index;
     bool is_absent;
     base_buf_init_in_arena(&path, u->eval.arena, MODEL_PATH_LEN_MAX);
-    int rc = eval_operands(u, c, &operands, &count, deferred);
-    if (rc == BASE_OK)
-        rc = eval_part(u, c, &path, &index, &is_absent);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(eval_operands(u, c, &operands, &count, deferred));
+    BASE_TRY(eval_part(u, c, &path, &index, &is_absent));
+    int rc = BASE_OK;
     if (is_absent && holds_for_null(c, operands, count))
         rc = model_condition_put_row(out, MODEL_CONDITION_FETCH, ckey);
     else if (is_absent || count == 0) /* encode as IN (), which never holds */

@@ -117,14 +117,13 @@ static int guard_column(struct cql_exec *exec, const struct model_column *column
 {
     const bool is_collection =
         model_type_is_collection(column->type) && (usage->has_whole_value || usage->item_count > 1);
-    int rc = BASE_OK;
     if (is_collection)
-        rc = cqli_guard(exec, MODEL_GUARD_ITEMS_PER_COLLECTION, usage->item_count, column->name);
-    if (rc == BASE_OK)
-        rc = cqli_guard(exec, MODEL_GUARD_COLUMN_VALUE_SIZE, usage->largest_value, column->name);
-    if (rc == BASE_OK && is_collection)
-        rc = cqli_guard(exec, MODEL_GUARD_COLLECTION_SIZE, usage->size, column->name);
-    return rc;
+        BASE_TRY(
+            cqli_guard(exec, MODEL_GUARD_ITEMS_PER_COLLECTION, usage->item_count, column->name));
+    BASE_TRY(cqli_guard(exec, MODEL_GUARD_COLUMN_VALUE_SIZE, usage->largest_value, column->name));
+    if (is_collection)
+        BASE_TRY(cqli_guard(exec, MODEL_GUARD_COLLECTION_SIZE, usage->size, column->name));
+    return BASE_OK;
 }
 
 /* Checks each column, whose operations are adjacent. This measures the operands and not the cells,
@@ -132,25 +131,23 @@ static int guard_column(struct cql_exec *exec, const struct model_column *column
 static int guard_columns(struct cqli_update *u)
 {
     const struct cqli_modify *m = u->m;
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < m->operation_count;) {
+    for (size_t i = 0; i < m->operation_count;) {
         const struct model_column *column = m->operations[i].column;
         struct column_usage usage = {0};
         for (; i < m->operation_count && m->operations[i].column == column; i++)
             measure_operation(&usage, &m->operations[i], &u->operands[i]);
-        rc = guard_column(u->run->exec, column, &usage);
+        BASE_TRY(guard_column(u->run->exec, column, &usage));
     }
-    return rc;
+    return BASE_OK;
 }
 
 int cqli_update_guard(struct cqli_update *u)
 {
     struct cql_exec *exec = u->run->exec;
-    int rc = cqli_guard_consistency(exec, MODEL_GUARD_WRITE_CONSISTENCY, u->run->conditional);
-    if (rc == BASE_OK)
-        rc = cqli_target_guard_in(exec, &u->target);
+    BASE_TRY(cqli_guard_consistency(exec, MODEL_GUARD_WRITE_CONSISTENCY, u->run->conditional));
+    BASE_TRY(cqli_target_guard_in(exec, &u->target));
     /* The first pass of a transaction evaluates no values. */
-    return rc == BASE_OK && !u->run->is_first_pass ? guard_columns(u) : rc;
+    return !u->run->is_first_pass ? guard_columns(u) : BASE_OK;
 }
 
 int cqli_update_guard_sum(struct cqli_update *u, const struct model_column *column,

@@ -71,9 +71,7 @@ int cqli_json_eval(struct cqli_update *u, struct cql_value *keys)
     struct cql_value document;
     struct base_json_walk walk;
     bool more = true;
-    int rc = cqli_expr_eval(u->m->json, &u->eval, &document);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_expr_eval(u->m->json, &u->eval, &document));
     if (document.state != CQL_VALUE_SET)
         return base_err_set(u->eval.err, BASE_E_INVALID, "Got null for INSERT JSON values");
     for (size_t i = 0; i < table->partition_key_count + table->clustering_count; i++)
@@ -94,16 +92,12 @@ int cqli_json_eval(struct cqli_update *u, struct cql_value *keys)
             return not_a_map_error(u, document.bytes);
         if (!more)
             return BASE_OK;
-        rc = decode_column_name(u, &walk.key, &name);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(decode_column_name(u, &walk.key, &name));
         const struct model_column *column = model_table_column(table, name);
         if (!column)
             return base_err_set(u->eval.err, BASE_E_INVALID,
                                 "JSON values map contains unrecognized column: %.*s",
                                 BASE_SLICE_ARG(name));
-        rc = decode_value(u, column, &walk, find_value_slot(u, keys, column));
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(decode_value(u, column, &walk, find_value_slot(u, keys, column)));
     }
 }

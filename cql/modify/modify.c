@@ -26,17 +26,13 @@ int cqli_using_prepare(struct cqli_prepare *p, struct cqli_modify *m)
     const struct cql_modify *parsed = &p->statement->modify;
     struct cqli_expr *expr;
     if (parsed->timestamp) {
-        int rc = cqli_expr_prepare(p, parsed->timestamp, BASE_SLICE_LIT("[timestamp]"),
-                                   model_type_scalar(MODEL_TYPE_BIGINT), &expr);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(cqli_expr_prepare(p, parsed->timestamp, BASE_SLICE_LIT("[timestamp]"),
+                                   model_type_scalar(MODEL_TYPE_BIGINT), &expr));
         m->timestamp = expr;
     }
     if (parsed->ttl) {
-        int rc = cqli_expr_prepare(p, parsed->ttl, BASE_SLICE_LIT("[ttl]"),
-                                   model_type_scalar(MODEL_TYPE_INT), &expr);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(cqli_expr_prepare(p, parsed->ttl, BASE_SLICE_LIT("[ttl]"),
+                                   model_type_scalar(MODEL_TYPE_INT), &expr));
         m->ttl = expr;
     }
     return BASE_OK;
@@ -130,19 +126,15 @@ static int prepare_insert_value(struct cqli_prepare *p, struct cqli_modify *m,
 {
     const struct model_column *column;
     struct cqli_expr *value;
-    int rc = cqli_column_find(p, name, &column);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_column_find(p, name, &column));
     size_t at = (size_t)(column - p->table->columns);
     bool is_key = at < p->table->partition_key_count + p->table->clustering_count;
     if (is_key && p->names && term->kind == CQL_TERM_FIELD)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Value reference %.*s cannot be used to insert PRIMARY KEY column %.*s",
                             BASE_SLICE_ARG(term->source), BASE_SLICE_ARG(name));
-    rc = is_key ? prepare_key_value(p, term, column, &value)
-                : cqli_expr_prepare(p, term, column->name, column->type, &value);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(is_key ? prepare_key_value(p, term, column, &value)
+                    : cqli_expr_prepare(p, term, column->name, column->type, &value));
     bool is_duplicate = is_key && m->keys[at];
     for (size_t i = 0; i < m->operation_count; i++)
         is_duplicate = is_duplicate || m->operations[i].column == column;
@@ -171,21 +163,16 @@ static int prepare_insert_values(struct cqli_prepare *p, struct cqli_modify *m)
         return invalid(p, "The column names contains duplicates");
     value = parsed->values;
     for (const struct cql_name_item *name = parsed->columns; name;
-         name = name->next, value = value->next) {
-        int rc = prepare_insert_value(p, m, name->name, value);
-        if (rc != BASE_OK)
-            return rc;
-    }
+         name = name->next, value = value->next)
+        BASE_TRY(prepare_insert_value(p, m, name->name, value));
     return BASE_OK;
 }
 
 static int prepare_insert_json(struct cqli_prepare *p, struct cqli_modify *m)
 {
     struct cqli_expr *json;
-    int rc = cqli_expr_prepare(p, p->statement->modify.json, BASE_SLICE_LIT("[json]"),
-                               model_type_scalar(MODEL_TYPE_TEXT), &json);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_expr_prepare(p, p->statement->modify.json, BASE_SLICE_LIT("[json]"),
+                               model_type_scalar(MODEL_TYPE_TEXT), &json));
     m->json = json;
     m->json_unset = p->statement->modify.json_default_unset;
     for (size_t i = p->table->partition_key_count + p->table->clustering_count;
@@ -251,21 +238,19 @@ static int prepare_insert(struct cqli_prepare *p, struct cqli_modify *m, struct 
         base_arena_alloc(p->arena, (p->table->column_count + 1) * sizeof *m->operations);
     if (!m->keys || !m->operations)
         return cqli_prepare_no_memory(p);
-    int rc = parsed->json ? prepare_insert_json(p, m) : prepare_insert_values(p, m);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(parsed->json ? prepare_insert_json(p, m) : prepare_insert_values(p, m));
     qsort(m->operations, m->operation_count, sizeof *m->operations, by_column);
     for (size_t i = 0; i < m->operation_count; i++)
         m->static_count += m->operations[i].column->kind == MODEL_COLUMN_STATIC;
     m->if_kind = parsed->if_not_exists ? CQLI_IF_NOT_EXISTS : CQLI_IF_NONE;
-    rc = check_insert_keys(p, m);
-    if (rc == BASE_OK && m->operation_count == 0 && !model_table_writes_row_markers(p->table))
-        rc = base_err_set(
+    BASE_TRY(check_insert_keys(p, m));
+    if (m->operation_count == 0 && !model_table_writes_row_markers(p->table))
+        return base_err_set(
             p->err, BASE_E_INVALID, "Column %.*s is mandatory for this COMPACT STORAGE table",
             BASE_SLICE_ARG(
                 p->table->columns[p->table->partition_key_count + p->table->clustering_count]
                     .name));
-    return rc == BASE_OK ? set_insert_pk_binds(p, m, out) : rc;
+    return set_insert_pk_binds(p, m, out);
 }
 
 /* UPDATE and DELETE. */
@@ -342,14 +327,10 @@ int cqli_modify_prepare(struct cqli_prepare *p, struct cql_prepared *out)
     m->kind = p->statement->kind;
     m->table = p->table;
     m->epoch = p->context->schema->epoch;
-    int rc =
-        m->kind == CQL_INSERT ? prepare_insert(p, m, out) : prepare_update_or_delete(p, m, out);
-    if (rc == BASE_OK)
-        rc = cqli_using_prepare(p, m);
-    if (rc == BASE_OK)
-        rc = check_counters(p, m);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(m->kind == CQL_INSERT ? prepare_insert(p, m, out)
+                                   : prepare_update_or_delete(p, m, out));
+    BASE_TRY(cqli_using_prepare(p, m));
+    BASE_TRY(check_counters(p, m));
     if (m->if_kind != CQLI_IF_NONE && m->timestamp)
         return invalid(p, "Cannot provide custom timestamp for conditional updates");
     for (size_t i = 0; i < m->operation_count; i++) {

@@ -143,9 +143,8 @@ static int sort_rows(struct cqli_mutations *collector, struct model_mutation_row
         for (n = 1; i + n < *count && base_slice_equal(rows[i].ckey, rows[i + n].ckey);)
             n++;
         struct model_mutation_row_part merged = rows[i];
-        int rc = n > 1 ? merge_row_versions(collector, &rows[i], n, &merged.row) : BASE_OK;
-        if (rc != BASE_OK)
-            return rc;
+        if (n > 1)
+            BASE_TRY(merge_row_versions(collector, &rows[i], n, &merged.row));
         rows[kept++] = merged;
     }
     *count = kept;
@@ -173,16 +172,15 @@ static int put_partition(struct cqli_mutations *collector, struct cqli_partition
         base_arena_alloc(collector->arena, (p->range_count + 1) * sizeof *ranges);
     struct base_slice static_row = p->static_rows ? p->static_rows->row : (struct base_slice){0};
     size_t count = p->row_count, i = 0;
-    int rc = ranges ? copy_rows_to_array(collector, p->rows, count, &rows) : BASE_E_NOMEM;
-    if (rc == BASE_OK && p->unsorted)
-        rc = sort_rows(collector, rows, &count);
-    if (rc == BASE_OK && p->static_count > 1) {
-        rc = copy_rows_to_array(collector, p->static_rows, p->static_count, &statics);
-        if (rc == BASE_OK)
-            rc = merge_row_versions(collector, statics, p->static_count, &static_row);
+    if (!ranges)
+        return BASE_E_NOMEM;
+    BASE_TRY(copy_rows_to_array(collector, p->rows, count, &rows));
+    if (p->unsorted)
+        BASE_TRY(sort_rows(collector, rows, &count));
+    if (p->static_count > 1) {
+        BASE_TRY(copy_rows_to_array(collector, p->static_rows, p->static_count, &statics));
+        BASE_TRY(merge_row_versions(collector, statics, p->static_count, &static_row));
     }
-    if (rc != BASE_OK)
-        return rc;
     for (const struct cqli_range_part *range = p->ranges; range; range = range->next)
         ranges[i++] = range->range;
     return model_mutation_put(out, p->table->id, p->pkey, p->deletion, static_row, ranges,

@@ -80,12 +80,11 @@ static int prepare_element_assignment(struct cqli_prepare *p, const struct cql_a
         return invalid_assignment_error(p, parsed, "set");
     bool list = type->kind == MODEL_TYPE_LIST;
     op->kind = list ? CQLI_SET_INDEX : CQLI_SET_ELEMENT;
-    int rc = prepare_part(p, list ? "idx" : "key", op->column, parsed->element,
-                          list ? model_type_scalar(MODEL_TYPE_INT) : type->params[0], &op->element);
-    if (rc == BASE_OK)
-        rc = cqli_format_bind_name(p, "value", op->column->name, &name);
-    return rc == BASE_OK ? prepare_value(p, parsed->value, name, type->params[list ? 0 : 1], op)
-                         : rc;
+    BASE_TRY(prepare_part(p, list ? "idx" : "key", op->column, parsed->element,
+                          list ? model_type_scalar(MODEL_TYPE_INT) : type->params[0],
+                          &op->element));
+    BASE_TRY(cqli_format_bind_name(p, "value", op->column->name, &name));
+    return prepare_value(p, parsed->value, name, type->params[list ? 0 : 1], op);
 }
 
 static int prepare_field_assignment(struct cqli_prepare *p, const struct cql_assignment *parsed,
@@ -199,21 +198,19 @@ static int prepare_column_assignment(struct cqli_prepare *p, const struct cql_as
                 column_left ? value->op : '+');
     }
     op->kind = CQLI_SET;
-    int rc = prepare_value(p, value, op->column->name, op->column->type, op);
-    if (rc == BASE_OK && op->column->type->kind == MODEL_TYPE_COUNTER)
+    BASE_TRY(prepare_value(p, value, op->column->name, op->column->type, op));
+    if (op->column->type->kind == MODEL_TYPE_COUNTER)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Cannot set the value of counter column %.*s (counters can only be "
                             "incremented/decremented, not set)",
                             BASE_SLICE_ARG(op->column->name));
-    return rc;
+    return BASE_OK;
 }
 
 static int prepare_assignment(struct cqli_prepare *p, const struct cql_assignment *parsed,
                               struct cqli_operation *op)
 {
-    int rc = cqli_column_find(p, parsed->column, &op->column);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_column_find(p, parsed->column, &op->column));
     if (op->column->kind == MODEL_COLUMN_PARTITION_KEY ||
         op->column->kind == MODEL_COLUMN_CLUSTERING)
         return base_err_set(p->err, BASE_E_INVALID, "PRIMARY KEY part %.*s found in SET part",
@@ -228,9 +225,7 @@ static int prepare_assignment(struct cqli_prepare *p, const struct cql_assignmen
 static int prepare_deletion(struct cqli_prepare *p, const struct cql_deletion *parsed,
                             struct cqli_operation *op)
 {
-    int rc = cqli_column_find(p, parsed->column, &op->column);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_column_find(p, parsed->column, &op->column));
     const struct model_type *type = op->column->type;
     struct base_slice name = op->column->name;
     if (op->column->kind == MODEL_COLUMN_PARTITION_KEY ||
@@ -311,7 +306,6 @@ int cqli_operations_prepare(struct cqli_prepare *p, struct cqli_modify *m)
 {
     const struct cql_modify *parsed = &p->statement->modify;
     size_t count = 0;
-    int rc = BASE_OK;
     for (const struct cql_assignment *a = parsed->assignments; a; a = a->next)
         count++;
     for (const struct cql_deletion *d = parsed->deletions; d; d = d->next)
@@ -319,19 +313,16 @@ int cqli_operations_prepare(struct cqli_prepare *p, struct cqli_modify *m)
     m->operations = base_arena_alloc(p->arena, (count + 1) * sizeof *m->operations);
     if (!m->operations)
         return cqli_prepare_no_memory(p);
-    for (const struct cql_assignment *a = parsed->assignments; rc == BASE_OK && a; a = a->next) {
+    for (const struct cql_assignment *a = parsed->assignments; a; a = a->next) {
         struct cqli_operation op = {.kind = CQLI_SET};
-        rc = prepare_assignment(p, a, &op);
-        if (rc == BASE_OK)
-            rc = check_addition_is_first(p, m, &op);
-        if (rc == BASE_OK)
-            insert_sorted(m, &op);
+        BASE_TRY(prepare_assignment(p, a, &op));
+        BASE_TRY(check_addition_is_first(p, m, &op));
+        insert_sorted(m, &op);
     }
-    for (const struct cql_deletion *d = parsed->deletions; rc == BASE_OK && d; d = d->next) {
+    for (const struct cql_deletion *d = parsed->deletions; d; d = d->next) {
         struct cqli_operation op = {.kind = CQLI_DELETE};
-        rc = prepare_deletion(p, d, &op);
-        if (rc == BASE_OK)
-            insert_sorted(m, &op);
+        BASE_TRY(prepare_deletion(p, d, &op));
+        insert_sorted(m, &op);
     }
-    return rc;
+    return BASE_OK;
 }

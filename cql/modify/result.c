@@ -119,8 +119,8 @@ static int decode_partition_key(struct result_builder *s)
     s->key = base_arena_alloc(s->run->exec->arena, n * sizeof *s->key);
     if (!s->key)
         return no_memory(s);
-    int rc = model_pkey_decode(s->run->mutations.first->pkey, &pk, err);
-    return rc == BASE_OK ? model_pk_split(base_buf_view(&pk), s->key, n, err) : rc;
+    BASE_TRY(model_pkey_decode(s->run->mutations.first->pkey, &pk, err));
+    return model_pk_split(base_buf_view(&pk), s->key, n, err);
 }
 
 /* Decodes the clustering values of a row into `values`, indexed by position. If the key holds only
@@ -159,7 +159,6 @@ static int put_column(struct result_builder *s, const struct model_column *colum
 {
     struct base_slice value = {0};
     bool is_null = true;
-    int rc = BASE_OK;
     base_buf_reset(&s->scratch);
     switch (column->kind) {
     case MODEL_COLUMN_PARTITION_KEY:
@@ -173,9 +172,9 @@ static int put_column(struct result_builder *s, const struct model_column *colum
         break;
     }
     if (is_column_fetched(s, column))
-        rc = model_row_get_column(row, column->id, column->type, &s->scratch, &value, &is_null,
-                                  &s->run->exec->err);
-    return rc == BASE_OK ? put_bytes(s, is_null, value) : rc;
+        BASE_TRY(model_row_get_column(row, column->id, column->type, &s->scratch, &value, &is_null,
+                                      &s->run->exec->err));
+    return put_bytes(s, is_null, value);
 }
 
 /* Appends a result row with [applied] = false. If `ckey` is empty, it shows only the static row. */
@@ -220,22 +219,21 @@ static int put_current_rows(struct result_builder *s, struct base_slice current,
     struct base_reader in = base_reader(current);
     struct base_slice ckey, row;
     uint64_t count;
-    int rc = BASE_OK;
     if (current.len == 0)
         return BASE_OK;
     if (!base_get_varint(&in, &count))
         return corrupt_error(s);
-    for (uint64_t i = 0; rc == BASE_OK && i < count; i++) {
+    for (uint64_t i = 0; i < count; i++) {
         if (!base_get_bytes(&in, &ckey) || !base_get_bytes(&in, &row))
             return corrupt_error(s);
         if (ckey.len == 0) {
             s->static_row = row;
         } else if (row.len) {
             *any = true;
-            rc = put_row(s, ckey, row);
+            BASE_TRY(put_row(s, ckey, row));
         }
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Builds the result for conditions that did not hold. `first` is the partition's first row if the
@@ -245,17 +243,15 @@ static int build_not_applied_result(struct cqli_run *run, const struct model_liv
     struct result_builder s = {.run = run, .table = run->mutations.first->table};
     bool any = false;
     base_buf_init_in_arena(&s.scratch, run->exec->arena, CQLI_WRITE_LEN_MAX);
-    int rc = choose_columns(&s);
-    if (rc == BASE_OK)
-        rc = decode_partition_key(&s);
-    if (rc == BASE_OK)
-        rc = put_current_rows(&s, base_buf_view(&run->write.current), &any);
-    if (rc == BASE_OK && !any && ((first && first->ckey.len) || has_statics(&s))) {
+    BASE_TRY(choose_columns(&s));
+    BASE_TRY(decode_partition_key(&s));
+    BASE_TRY(put_current_rows(&s, base_buf_view(&run->write.current), &any));
+    if (!any && ((first && first->ckey.len) || has_statics(&s))) {
         any = true;
-        rc = put_row(&s, first ? first->ckey : (struct base_slice){0},
-                     first ? first->row : (struct base_slice){0});
+        BASE_TRY(put_row(&s, first ? first->ckey : (struct base_slice){0},
+                         first ? first->row : (struct base_slice){0}));
     }
-    return rc == BASE_OK ? set_column_metadata(&s, any ? s.count : 0) : rc;
+    return set_column_metadata(&s, any ? s.count : 0);
 }
 
 /* Builds a result that has only the [applied] column. */
@@ -264,8 +260,8 @@ static int build_applied_column(struct cqli_run *run, bool applied)
     struct result_builder s = {.run = run, .table = run->mutations.first->table};
     uint8_t value = applied;
     run->exec->result.row_count = 1;
-    int rc = put_bytes(&s, false, base_slice(&value, 1));
-    return rc == BASE_OK ? set_column_metadata(&s, 0) : rc;
+    BASE_TRY(put_bytes(&s, false, base_slice(&value, 1)));
+    return set_column_metadata(&s, 0);
 }
 
 static void finish_not_applied(struct cqli_run *run, const struct model_live_row *first)

@@ -174,9 +174,7 @@ static int collect_conditions(struct cqli_run *run)
     for (int statics = 0; statics < 2; statics++) {
         struct cqli_row_conditions *row_conditions =
             &run->row_conditions[run->row_conditions_count];
-        int rc = cqli_update_encode_conditions(&run->update, statics != 0, row_conditions);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(cqli_update_encode_conditions(&run->update, statics != 0, row_conditions));
         run->row_conditions_count += row_conditions->count > 0;
     }
     return BASE_OK;
@@ -188,10 +186,9 @@ static int collect_statement(struct cqli_run *run)
 {
     if (run->is_first_pass)
         return cqli_update_build_footprint(&run->update, &run->mutations);
-    int rc = run->update.m->if_kind == CQLI_IF_NONE ? BASE_OK : collect_conditions(run);
-    if (rc != BASE_OK)
-        return rc;
-    rc = cqli_update_build(&run->update, &run->mutations);
+    if (run->update.m->if_kind != CQLI_IF_NONE)
+        BASE_TRY(collect_conditions(run));
+    int rc = cqli_update_build(&run->update, &run->mutations);
     if (rc != BASE_E_INVALID || !run->conditional)
         return rc;
     /* An error such as a list index out of bounds is reported only if the conditions hold, so save
@@ -280,11 +277,10 @@ static int put_conditions(struct cqli_run *run, struct base_slice *out)
                             run->mutations.partitions.count
                                 ? "Batch with conditions cannot span multiple partitions"
                                 : "A conditional statement must specify a partition");
-    int rc = cqli_batch_check_conditions(run);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_batch_check_conditions(run));
     base_buf_init_in_arena(&all, run->exec->arena, CQLI_WRITE_LEN_MAX);
     base_buf_init_in_arena(&list, run->exec->arena, CQLI_WRITE_LEN_MAX);
+    int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < run->row_conditions_count; i++) {
         const struct cqli_row_conditions *row_conditions = &run->row_conditions[i];
         rc = deferred ? model_condition_put_row(&list, MODEL_CONDITION_FETCH, row_conditions->ckey)
@@ -415,11 +411,9 @@ static int choose_timestamp(struct cqli_run *run, const struct cqli_expr *timest
                              .err = &exec->err};
     struct cql_value value;
     if (timestamp) {
-        int rc = cqli_expr_eval(timestamp, &eval, &value);
-        if (rc == BASE_OK && value.state == CQL_VALUE_NULL)
-            rc = base_err_set(&exec->err, BASE_E_INVALID, "Invalid null value of timestamp");
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(cqli_expr_eval(timestamp, &eval, &value));
+        if (value.state == CQL_VALUE_NULL)
+            return base_err_set(&exec->err, BASE_E_INVALID, "Invalid null value of timestamp");
         if (value.state == CQL_VALUE_SET && value.bytes.len == 8) {
             run->ts = (int64_t)base_get_be64(value.bytes.data);
             return BASE_OK;

@@ -5,14 +5,13 @@
 
 int cqli_put_quoted(struct base_slice s, uint8_t quote, struct base_buf *out)
 {
-    int rc = base_buf_put_u8(out, quote);
-    for (size_t i = 0; rc == BASE_OK && i < s.len; i++) {
+    BASE_TRY(base_buf_put_u8(out, quote));
+    for (size_t i = 0; i < s.len; i++) {
         if (s.data[i] == quote)
-            rc = base_buf_put_u8(out, quote);
-        if (rc == BASE_OK)
-            rc = base_buf_put_u8(out, s.data[i]);
+            BASE_TRY(base_buf_put_u8(out, quote));
+        BASE_TRY(base_buf_put_u8(out, s.data[i]));
     }
-    return rc == BASE_OK ? base_buf_put_u8(out, quote) : rc;
+    return base_buf_put_u8(out, quote);
 }
 
 /* A name is left unquoted only if it matches [a-z][a-z0-9_]* and is not a reserved word. */

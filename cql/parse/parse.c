@@ -242,10 +242,9 @@ int cql_parse(struct base_arena *arena, struct base_slice text, struct cql_state
     p.statement = base_arena_zalloc(arena, sizeof *p.statement);
     if (!p.statement)
         return base_err_no_memory(err, "parse");
-    int rc = cqli_parse(&p, CQLI_ENTRY_STATEMENT);
-    if (rc == BASE_OK)
-        *out = p.statement;
-    return rc;
+    BASE_TRY(cqli_parse(&p, CQLI_ENTRY_STATEMENT));
+    *out = p.statement;
+    return BASE_OK;
 }
 
 enum cql_statement_kind cql_statement_kind(const struct cql_statement *statement)

@@ -51,9 +51,7 @@ static int split_tuple(const struct cqli_restrictions *r, uint32_t first, uint32
             value.state = CQL_VALUE_SET;
         else if (n >= 0)
             return base_err_set(eval->err, BASE_E_INVALID, "Truncated value tuple");
-        int rc = require_key_value(&r->table->columns[first + i], eval, &value, &out[i]);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(require_key_value(&r->table->columns[first + i], eval, &value, &out[i]));
     }
     if (base_reader_left(&in))
         return base_err_set(eval->err, BASE_E_INVALID,
@@ -66,19 +64,17 @@ int cqli_operand_eval(const struct cqli_restrictions *r, uint32_t first,
                       struct base_slice *out)
 {
     struct cql_value value;
-    int rc = BASE_OK;
     if (operand->whole) {
-        rc = cqli_expr_eval(operand->whole, eval, &value);
-        if (rc == BASE_OK && value.state != CQL_VALUE_SET)
-            rc = require_key_value(&r->table->columns[first], eval, &value, out);
-        return rc == BASE_OK ? split_tuple(r, first, operand->count, value.bytes, eval, out) : rc;
+        BASE_TRY(cqli_expr_eval(operand->whole, eval, &value));
+        if (value.state != CQL_VALUE_SET)
+            BASE_TRY(require_key_value(&r->table->columns[first], eval, &value, out));
+        return split_tuple(r, first, operand->count, value.bytes, eval, out);
     }
-    for (uint32_t i = 0; rc == BASE_OK && i < operand->count; i++) {
-        rc = cqli_expr_eval(operand->items[i], eval, &value);
-        if (rc == BASE_OK)
-            rc = require_key_value(&r->table->columns[first + i], eval, &value, &out[i]);
+    for (uint32_t i = 0; i < operand->count; i++) {
+        BASE_TRY(cqli_expr_eval(operand->items[i], eval, &value));
+        BASE_TRY(require_key_value(&r->table->columns[first + i], eval, &value, &out[i]));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Evaluates "IN ?", whose bound value is a list of values or tuples. */
@@ -90,9 +86,7 @@ static int eval_bound_list(const struct cqli_restrictions *r, const struct cqli_
     struct cql_value value;
     struct base_slice whole;
     struct model_elements it;
-    int rc = cqli_expr_eval(c->list, eval, &value);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_expr_eval(c->list, eval, &value));
     if (value.state != CQL_VALUE_SET)
         return require_key_value(column, eval, &value, &whole);
     if (!model_elements_begin(&it, type, value.bytes))
@@ -113,10 +107,8 @@ static int eval_bound_list(const struct cqli_restrictions *r, const struct cqli_
         struct base_slice *at = out->values + out->count * c->count;
         if (is_null)
             element.state = CQL_VALUE_NULL;
-        rc = c->multi && !is_null ? split_tuple(r, c->first, c->count, element.bytes, eval, at)
-                                  : require_key_value(column, eval, &element, at);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(c->multi && !is_null ? split_tuple(r, c->first, c->count, element.bytes, eval, at)
+                                      : require_key_value(column, eval, &element, at));
         out->count++;
     }
     return BASE_OK;
@@ -133,12 +125,9 @@ int cqli_alternatives(const struct cqli_restrictions *r, const struct cqli_restr
         base_arena_alloc(eval->arena, (c->operand_count * c->count + 1) * sizeof *out->values);
     if (!out->values)
         return cqli_target_no_memory(eval);
-    for (; out->count < c->operand_count; out->count++) {
-        int rc = cqli_operand_eval(r, c->first, &c->operands[out->count], eval,
-                                   out->values + out->count * c->count);
-        if (rc != BASE_OK)
-            return rc;
-    }
+    for (; out->count < c->operand_count; out->count++)
+        BASE_TRY(cqli_operand_eval(r, c->first, &c->operands[out->count], eval,
+                                   out->values + out->count * c->count));
     return BASE_OK;
 }
 
@@ -153,12 +142,10 @@ int cqli_ckey_decode_values(const struct model_table *table, struct base_slice c
         uint8_t position = 0;
         bool empty;
         base_buf_init_in_arena(&value, arena, MODEL_CKEY_LEN_MAX);
-        int rc = model_ckey_get(columns[i].type, columns[i].descending, &in, &value, &empty,
-                                &position, err);
-        if (rc == BASE_OK && position)
-            rc = base_err_set(err, BASE_E_CORRUPT, "truncated clustering key");
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(model_ckey_get(columns[i].type, columns[i].descending, &in, &value, &empty,
+                                &position, err));
+        if (position)
+            return base_err_set(err, BASE_E_CORRUPT, "truncated clustering key");
         values[i] = base_buf_view(&value);
     }
     return BASE_OK;
@@ -188,21 +175,20 @@ int cqli_restrictions_clustering_values(const struct cqli_restrictions *r, struc
 {
     const struct cqli_restriction *c;
     uint32_t i = 0, first = (uint32_t)r->table->partition_key_count;
-    int rc = BASE_OK;
-    for (size_t row = 0; rc == BASE_OK && rows->count > 1 && row < rows->count; row++)
-        rc = cqli_ckey_decode_values(r->table, rows->ranges[row].lo, eval->arena,
-                                     values + row * r->table->clustering_count, eval->err);
-    while (rc == BASE_OK && (c = cqli_clustering_next(r, &i))) {
+    for (size_t row = 0; rows->count > 1 && row < rows->count; row++)
+        BASE_TRY(cqli_ckey_decode_values(r->table, rows->ranges[row].lo, eval->arena,
+                                         values + row * r->table->clustering_count, eval->err));
+    while ((c = cqli_clustering_next(r, &i))) {
         struct cqli_alternatives alternatives;
         BASE_ASSERT(c->kind == CQLI_RESTRICTION_EQ || c->kind == CQLI_RESTRICTION_IN);
-        rc = cqli_alternatives(r, c, eval, &alternatives);
-        if (rc == BASE_OK && rows->count == 1 && alternatives.count > 1)
+        BASE_TRY(cqli_alternatives(r, c, eval, &alternatives));
+        if (rows->count == 1 && alternatives.count > 1)
             alternatives.count = 1; /* all are equal, so use the first */
-        for (size_t row = 0; rc == BASE_OK && row < rows->count; row++)
+        for (size_t row = 0; row < rows->count; row++)
             restore_given_values(r->table->columns + c->first, &alternatives,
                                  values + row * r->table->clustering_count + (c->first - first));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Tokens. */
@@ -210,9 +196,7 @@ int cqli_restrictions_clustering_values(const struct cqli_restrictions *r, struc
 static int eval_token(const struct cqli_operand *operand, struct cqli_eval *eval, int64_t *out)
 {
     struct cql_value value;
-    int rc = cqli_expr_eval(operand->whole, eval, &value);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_expr_eval(operand->whole, eval, &value));
     if (value.state != CQL_VALUE_SET || value.bytes.len != 8)
         return base_err_set(eval->err, BASE_E_INVALID, "Invalid %s token value",
                             value.state == CQL_VALUE_UNSET ? "unset" : "null");
@@ -244,8 +228,9 @@ static int eval_tokens(const struct cqli_restriction *c, struct cqli_eval *eval,
                                  .has_hi = c->hi.count > 0,
                                  .lo_inclusive = c->lo_inclusive,
                                  .hi_inclusive = c->hi_inclusive};
-    int rc = out->has_lo ? eval_token(&c->lo, eval, &out->lo) : BASE_OK;
-    return rc == BASE_OK && out->has_hi ? eval_token(&c->hi, eval, &out->hi) : rc;
+    if (out->has_lo)
+        BASE_TRY(eval_token(&c->lo, eval, &out->lo));
+    return out->has_hi ? eval_token(&c->hi, eval, &out->hi) : BASE_OK;
 }
 
 /* Converts token bounds to a scan range. As in Cassandra, an upper bound equal to the minimum
@@ -379,9 +364,7 @@ static int eval_partitions(const struct cqli_restrictions *r, const struct token
         size_t rest = n;
         for (size_t i = columns; i-- > 0; rest /= a[i].count)
             values[i] = a[i].values[rest % a[i].count];
-        int rc = make_pkey(values, columns, eval, &out->pkeys[out->pkey_count]);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(make_pkey(values, columns, eval, &out->pkeys[out->pkey_count]));
         out->pkey_count +=
             is_token_in_bounds(tokens, model_token_get(out->pkeys[out->pkey_count].data));
     }
@@ -395,9 +378,7 @@ static int eval_filter_value(const struct model_column *column, struct cqli_expr
                              const char *what, struct cqli_eval *eval, struct base_slice *out)
 {
     struct cql_value value;
-    int rc = cqli_expr_eval(expr, eval, &value);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_expr_eval(expr, eval, &value));
     if (value.state != CQL_VALUE_SET)
         return base_err_set(eval->err, BASE_E_INVALID, "Unsupported %s %s for column %.*s",
                             value.state == CQL_VALUE_NULL ? "null" : "unset", what,
@@ -409,19 +390,16 @@ static int eval_filter_value(const struct model_column *column, struct cqli_expr
 static int put_in_values(const struct cqli_restrictions *r, const struct cqli_restriction *c,
                          struct cqli_eval *eval, struct base_buf *list)
 {
-    int rc = BASE_OK;
-    for (uint32_t i = 0; rc == BASE_OK && i < c->operand_count; i++) {
+    for (uint32_t i = 0; i < c->operand_count; i++) {
         struct cql_value value;
         struct base_slice bytes;
-        rc = cqli_expr_eval(c->operands[i].items[0], eval, &value);
-        if (rc == BASE_OK && value.state != CQL_VALUE_SET)
+        BASE_TRY(cqli_expr_eval(c->operands[i].items[0], eval, &value));
+        if (value.state != CQL_VALUE_SET)
             continue;
-        if (rc == BASE_OK)
-            rc = require_key_value(&r->table->columns[c->first], eval, &value, &bytes);
-        if (rc == BASE_OK)
-            rc = base_buf_put_bytes(list, bytes);
+        BASE_TRY(require_key_value(&r->table->columns[c->first], eval, &value, &bytes));
+        BASE_TRY(base_buf_put_bytes(list, bytes));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Encodes the values of an IN as the operand of the filter `out`. */
@@ -461,13 +439,13 @@ static int put_eq_filters(const struct cqli_restrictions *r, const struct cqli_r
     struct base_slice *values = base_arena_alloc(eval->arena, c->count * sizeof *values);
     if (!values)
         return cqli_target_no_memory(eval);
-    int rc = cqli_operand_eval(r, c->first, &c->operands[0], eval, values);
-    for (uint32_t i = 0; rc == BASE_OK && i < c->count; i++)
+    BASE_TRY(cqli_operand_eval(r, c->first, &c->operands[0], eval, values));
+    for (uint32_t i = 0; i < c->count; i++)
         out->filters[out->filter_count++] =
             (struct model_filter){.column = r->table->columns[c->first + i].id,
                                   .op = MODEL_FILTER_EQ,
                                   .operand = values[i]};
-    return rc;
+    return BASE_OK;
 }
 
 /* Appends the filters that implement restriction `c` to out->filters. */
@@ -577,24 +555,23 @@ int cqli_restrictions_eval(const struct cqli_restrictions *r, const struct model
     BASE_ASSERT(table == r->table);
     *out = (struct cqli_target){.token_after = INT64_MIN, .token_upto = INT64_MAX};
     struct token_bounds tokens = {.is_restricted = false};
-    int rc = r->token ? eval_tokens(r->token, eval, &tokens) : BASE_OK;
-    if (rc == BASE_OK && r->pk_complete)
-        rc = eval_partitions(r, &tokens, eval, out);
-    else if (rc == BASE_OK && r->token)
+    if (r->token)
+        BASE_TRY(eval_tokens(r->token, eval, &tokens));
+    if (r->pk_complete)
+        BASE_TRY(eval_partitions(r, &tokens, eval, out));
+    else if (r->token)
         set_token_range(&tokens, out);
-    if (rc == BASE_OK)
-        rc = cqli_restrictions_eval_slices(r, eval, out);
-    if (rc == BASE_OK && (r->pk_filtered || r->ck_filtered || r->uses_index || r->non_key_count ||
-                          (r->is_range_scan && r->ck_count)))
-        rc = eval_filters(r, eval, out);
-    return rc;
+    BASE_TRY(cqli_restrictions_eval_slices(r, eval, out));
+    if (r->pk_filtered || r->ck_filtered || r->uses_index || r->non_key_count ||
+        (r->is_range_scan && r->ck_count))
+        BASE_TRY(eval_filters(r, eval, out));
+    return BASE_OK;
 }
 
 int cqli_target_guard_in(struct cql_exec *exec, const struct cqli_target *target)
 {
-    const int rc = cqli_guard(exec, MODEL_GUARD_IN_CARTESIAN_PRODUCT, target->pkey_product,
-                              BASE_SLICE_LIT("partition key"));
-    return rc == BASE_OK ? cqli_guard(exec, MODEL_GUARD_IN_CARTESIAN_PRODUCT, target->ckey_product,
-                                      BASE_SLICE_LIT("clustering key"))
-                         : rc;
+    BASE_TRY(cqli_guard(exec, MODEL_GUARD_IN_CARTESIAN_PRODUCT, target->pkey_product,
+                        BASE_SLICE_LIT("partition key")));
+    return cqli_guard(exec, MODEL_GUARD_IN_CARTESIAN_PRODUCT, target->ckey_product,
+                      BASE_SLICE_LIT("clustering key"));
 }

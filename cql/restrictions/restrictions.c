@@ -67,10 +67,9 @@ static int prepare_operand(struct cqli_prepare *p, const struct cqli_restriction
     struct base_slice name;
     *out = (struct cqli_operand){.count = r->count};
     if (r->multi && term->kind != CQL_TERM_TUPLE) {
-        int rc = column_type(p, r->first, r->count, true, &type);
-        if (rc == BASE_OK)
-            rc = format_tuple_bind_name(p, "(", r->first, r->count, ")", &name);
-        return rc == BASE_OK ? cqli_expr_prepare(p, term, name, type, &out->whole) : rc;
+        BASE_TRY(column_type(p, r->first, r->count, true, &type));
+        BASE_TRY(format_tuple_bind_name(p, "(", r->first, r->count, ")", &name));
+        return cqli_expr_prepare(p, term, name, type, &out->whole);
     }
     if (r->multi && term->item_count != r->count)
         return base_err_set(p->err, BASE_E_INVALID,
@@ -82,9 +81,7 @@ static int prepare_operand(struct cqli_prepare *p, const struct cqli_restriction
     const struct cql_term *item = r->multi ? term->items : term;
     for (uint32_t i = 0; i < r->count; i++, item = item->next) {
         const struct model_column *column = &p->table->columns[r->first + i];
-        int rc = cqli_expr_prepare(p, item, column->name, column->type, &out->items[i]);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(cqli_expr_prepare(p, item, column->name, column->type, &out->items[i]));
     }
     return BASE_OK;
 }
@@ -101,20 +98,16 @@ static int prepare_in(struct cqli_prepare *p, struct cqli_restriction *r,
         struct base_slice name;
         if (!params)
             return cqli_prepare_no_memory(p);
-        int rc = column_type(p, r->first, r->count, r->multi, &params[0]);
-        if (rc == BASE_OK)
-            rc = make_type(p, MODEL_TYPE_LIST, params, 1, &type);
-        if (rc == BASE_OK)
-            rc = format_tuple_bind_name(p, "in(", r->first, r->count, ")", &name);
-        return rc == BASE_OK ? cqli_expr_prepare(p, term, name, type, &r->list) : rc;
+        BASE_TRY(column_type(p, r->first, r->count, r->multi, &params[0]));
+        BASE_TRY(make_type(p, MODEL_TYPE_LIST, params, 1, &type));
+        BASE_TRY(format_tuple_bind_name(p, "in(", r->first, r->count, ")", &name));
+        return cqli_expr_prepare(p, term, name, type, &r->list);
     }
     r->operands = base_arena_zalloc(p->arena, (term->item_count + 1) * sizeof *r->operands);
     if (!r->operands)
         return cqli_prepare_no_memory(p);
     for (const struct cql_term *item = term->items; item; item = item->next) {
-        int rc = prepare_operand(p, r, item, &r->operands[r->operand_count]);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(prepare_operand(p, r, item, &r->operands[r->operand_count]));
         r->operand_count++;
     }
     if (r->operand_count == 1)
@@ -201,11 +194,9 @@ static int prepare_contains(struct cqli_prepare *p, const struct cql_relation *r
         return cqli_prepare_no_memory(p);
     r->kind = CQLI_RESTRICTION_CONTAINS;
     r->contains = c;
-    int rc = cqli_format_bind_name(p, "key", column->name, &key_name);
-    if (rc == BASE_OK)
-        rc = cqli_format_bind_name(p, "value", column->name, &value_name);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_format_bind_name(p, "key", column->name, &key_name));
+    BASE_TRY(cqli_format_bind_name(p, "value", column->name, &value_name));
+    int rc = BASE_OK;
     switch (relation->op) {
     case CQL_OP_CONTAINS:
         c->op = MODEL_FILTER_CONTAINS;
@@ -246,11 +237,8 @@ static int prepare_right_side(struct cqli_prepare *p, const struct cql_relation 
     case CQL_OP_GT:
     case CQL_OP_GE:
         r->kind = CQLI_RESTRICTION_SLICE;
-        for (uint32_t i = 0; i < r->count; i++) {
-            int rc = check_slice_type(p, &p->table->columns[r->first + i]);
-            if (rc != BASE_OK)
-                return rc;
-        }
+        for (uint32_t i = 0; i < r->count; i++)
+            BASE_TRY(check_slice_type(p, &p->table->columns[r->first + i]));
         r->lo_inclusive = relation->op == CQL_OP_GE;
         r->hi_inclusive = relation->op == CQL_OP_LE;
         return prepare_operand(p, r, relation->value, bound);
@@ -279,9 +267,7 @@ static int resolve_tuple_columns(struct cqli_prepare *p, const struct cql_relati
     r->multi = true;
     for (const struct cql_name_item *item = relation->columns; item; item = item->next) {
         uint32_t at;
-        int rc = find_column(p, item->name, &at);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(find_column(p, item->name, &at));
         if (table->columns[at].kind != MODEL_COLUMN_CLUSTERING)
             return base_err_set(p->err, BASE_E_INVALID,
                                 "Multi-column relations can only be applied to clustering columns "
@@ -313,9 +299,7 @@ static int check_token_columns(struct cqli_prepare *p, const struct cql_relation
     bool in_order = true;
     for (const struct cql_name_item *item = relation->columns; item; item = item->next, n++) {
         uint32_t at;
-        int rc = find_column(p, item->name, &at);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(find_column(p, item->name, &at));
         key_column_count += table->columns[at].kind == MODEL_COLUMN_PARTITION_KEY;
         in_order = in_order && at == n;
     }
@@ -343,9 +327,7 @@ static int add_token_relation(struct cqli_prepare *p, struct cqli_restrictions *
 {
     struct cqli_restriction *added = base_arena_zalloc(p->arena, sizeof *added);
     struct cqli_operand *operand;
-    int rc = added ? check_token_columns(p, relation) : cqli_prepare_no_memory(p);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(added ? check_token_columns(p, relation) : cqli_prepare_no_memory(p));
     added->count = (uint32_t)p->table->partition_key_count;
     switch (relation->op) {
     case CQL_OP_EQ:
@@ -369,10 +351,8 @@ static int add_token_relation(struct cqli_prepare *p, struct cqli_restrictions *
                             cqli_operator_text(relation->op));
     }
     operand->count = added->count;
-    rc = cqli_expr_prepare(p, relation->value, BASE_SLICE_LIT("partition key token"),
-                           model_type_scalar(MODEL_TYPE_BIGINT), &operand->whole);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_expr_prepare(p, relation->value, BASE_SLICE_LIT("partition key token"),
+                               model_type_scalar(MODEL_TYPE_BIGINT), &operand->whole));
     if (!r->token) {
         r->token = added;
         return BASE_OK;
@@ -454,10 +434,9 @@ static int prepare_relations(struct cqli_prepare *p, const struct cql_relation *
         if (rc != BASE_OK)
             return rc;
     }
-    int rc = cqli_restrictions_validate(p, r);
-    if (rc == BASE_OK)
-        *out = r;
-    return rc;
+    BASE_TRY(cqli_restrictions_validate(p, r));
+    *out = r;
+    return BASE_OK;
 }
 
 static bool is_static(const struct cqli_prepare *p, struct base_slice name)
@@ -496,9 +475,8 @@ int cqli_restrictions_prepare(struct cqli_prepare *p, const struct cql_relation 
                                               .allow_filtering = allow_filtering,
                                               .only_statics =
                                                   use != CQLI_FOR_SELECT && uses_only_statics(p)};
-    int rc = prepare_relations(p, where, &initial, out);
-    return rc == BASE_OK && use == CQLI_FOR_SELECT ? cqli_restrictions_check_filtering(p, *out)
-                                                   : rc;
+    BASE_TRY(prepare_relations(p, where, &initial, out));
+    return use == CQLI_FOR_SELECT ? cqli_restrictions_check_filtering(p, *out) : BASE_OK;
 }
 
 int cqli_restrictions_prepare_select(struct cqli_prepare *p, const struct cql_relation *where,

@@ -300,17 +300,16 @@ int cqli_restrictions_check_filtering(struct cqli_prepare *p, const struct cqli_
 static int validate_write(struct cqli_prepare *p, struct cqli_restrictions *r,
                           struct key_summary summary)
 {
-    int rc = validate_write_partition_key(p, r, summary);
-    if (rc == BASE_OK && r->only_statics && r->ck_count)
+    BASE_TRY(validate_write_partition_key(p, r, summary));
+    if (r->only_statics && r->ck_count)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Invalid restrictions on clustering columns since the %s statement "
                             "modifies only static columns",
                             cqli_restrictions_statement_name(r));
-    if (rc == BASE_OK)
-        rc = validate_clustering(p, r, false);
-    if (rc == BASE_OK && r->non_key_count)
-        rc = non_key_columns_error(p, r);
-    return rc;
+    BASE_TRY(validate_clustering(p, r, false));
+    if (r->non_key_count)
+        BASE_TRY(non_key_columns_error(p, r));
+    return BASE_OK;
 }
 
 int cqli_restrictions_validate(struct cqli_prepare *p, struct cqli_restrictions *r)

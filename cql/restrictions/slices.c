@@ -121,17 +121,17 @@ static bool has_uniform_order(const struct slice_builder *s, const struct bound 
 static int bound_ranges(struct slice_builder *s, struct base_slice prefix, const struct bound *b,
                         struct model_range *out, uint32_t *count)
 {
-    int rc = BASE_OK;
     *count = 0;
     if (b->count == 0) {
         *count = 1;
         out[0] = (struct model_range){{0}, {0}};
         if (prefix.len)
-            rc = make_key(s, prefix, 0, 0, NULL, MODEL_KEY_BEFORE, &out[0].lo);
-        if (rc == BASE_OK && prefix.len)
-            rc = make_key(s, prefix, 0, 0, NULL, MODEL_KEY_AFTER, &out[0].hi);
-        return rc;
+            BASE_TRY(make_key(s, prefix, 0, 0, NULL, MODEL_KEY_BEFORE, &out[0].lo));
+        if (prefix.len)
+            BASE_TRY(make_key(s, prefix, 0, 0, NULL, MODEL_KEY_AFTER, &out[0].hi));
+        return BASE_OK;
     }
+    int rc = BASE_OK;
     if (has_uniform_order(s, b)) {
         *count = 1;
         rc = bound_range(s, prefix, b, b->count, b->inclusive, &out[0]);
@@ -158,11 +158,9 @@ static int add_slice_ranges(struct slice_builder *s, struct base_slice prefix,
                        *b = a + lo->count + 1;
     if (!a)
         return cqli_target_no_memory(s->eval);
-    int rc = bound_ranges(s, prefix, lo, a, &lo_count);
-    if (rc == BASE_OK)
-        rc = bound_ranges(s, prefix, hi, b, &hi_count);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(bound_ranges(s, prefix, lo, a, &lo_count));
+    BASE_TRY(bound_ranges(s, prefix, hi, b, &hi_count));
+    int rc = BASE_OK;
     for (uint32_t i = 0; i < lo_count; i++) {
         for (uint32_t j = 0; j < hi_count; j++) {
             struct base_slice from = base_slice_compare(a[i].lo, b[j].lo) >= 0 ? a[i].lo : b[j].lo;
@@ -224,9 +222,7 @@ static int extend_prefixes(struct slice_builder *s, struct prefixes *prefixes,
                            const struct cqli_restriction *c)
 {
     struct cqli_alternatives alternatives;
-    int rc = cqli_alternatives(s->r, c, s->eval, &alternatives);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_alternatives(s->r, c, s->eval, &alternatives));
     if (alternatives.count && prefixes->count > RANGES_MAX / alternatives.count)
         return too_many_ranges_error(s);
     size_t n = 0;
@@ -238,9 +234,8 @@ static int extend_prefixes(struct slice_builder *s, struct prefixes *prefixes,
         for (size_t j = 0; j < alternatives.count; j++) {
             const struct base_slice *values = alternatives.values + j * alternatives.width;
             struct prefix *item = &items[n++];
-            rc = make_key(s, prefixes->items[i].key, c->first, c->count, values, 0, &item->key);
-            if (rc != BASE_OK)
-                return rc;
+            BASE_TRY(
+                make_key(s, prefixes->items[i].key, c->first, c->count, values, 0, &item->key));
             item->len = prefixes->items[i].len;
             for (uint32_t k = 0; k < c->count; k++)
                 item->len += values[k].len;
@@ -254,20 +249,17 @@ static int extend_prefixes(struct slice_builder *s, struct prefixes *prefixes,
  * and selects one row, and a write is rejected if that key is too long to store. */
 static int add_prefix_ranges(struct slice_builder *s, const struct prefixes *prefixes, bool whole)
 {
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < prefixes->count; i++) {
+    for (size_t i = 0; i < prefixes->count; i++) {
         struct base_slice lo = {0}, hi, key = prefixes->items[i].key;
         if (whole && s->r->use != CQLI_FOR_SELECT)
-            rc = model_key_check_length(prefixes->items[i].len, s->eval->err);
-        if (rc == BASE_OK)
-            rc = make_key(s, key, 0, 0, NULL, whole ? MODEL_KEY_AT : MODEL_KEY_BEFORE, &lo);
+            BASE_TRY(model_key_check_length(prefixes->items[i].len, s->eval->err));
+        BASE_TRY(make_key(s, key, 0, 0, NULL, whole ? MODEL_KEY_AT : MODEL_KEY_BEFORE, &lo));
         hi = lo;
-        if (rc == BASE_OK && !whole)
-            rc = make_key(s, key, 0, 0, NULL, MODEL_KEY_AFTER, &hi);
-        if (rc == BASE_OK)
-            rc = add_range(s, lo, hi);
+        if (!whole)
+            BASE_TRY(make_key(s, key, 0, 0, NULL, MODEL_KEY_AFTER, &hi));
+        BASE_TRY(add_range(s, lo, hi));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Sorts the ranges, drops duplicates, joins adjacent ones and stores the result in out->slices. */

@@ -34,13 +34,13 @@ static int print_term(const struct cql_term *term, struct base_buf *out)
     case CQL_TERM_BIND:
         return base_buf_printf(out, term->text.len ? ":%.*s" : "?", BASE_SLICE_ARG(term->text));
     case CQL_TERM_TUPLE: {
-        int rc = base_buf_put_u8(out, '(');
-        for (; rc == BASE_OK && item; item = item->next) {
-            rc = print_term(item, out);
-            if (rc == BASE_OK && item->next)
-                rc = base_buf_printf(out, ", ");
+        BASE_TRY(base_buf_put_u8(out, '('));
+        for (; item; item = item->next) {
+            BASE_TRY(print_term(item, out));
+            if (item->next)
+                BASE_TRY(base_buf_printf(out, ", "));
         }
-        return rc == BASE_OK ? base_buf_put_u8(out, ')') : rc;
+        return base_buf_put_u8(out, ')');
     }
     default:
         return base_buf_put_slice(out, term->text);

@@ -38,9 +38,9 @@ static int eval_limit(struct cqli_select_run *run, struct cqli_eval *eval, struc
     *out = UINT64_MAX;
     if (!expr)
         return BASE_OK;
-    int rc = cqli_expr_eval(expr, eval, &value);
-    if (rc != BASE_OK || value.state == CQL_VALUE_UNSET)
-        return rc;
+    BASE_TRY(cqli_expr_eval(expr, eval, &value));
+    if (value.state == CQL_VALUE_UNSET)
+        return BASE_OK;
     if (value.state == CQL_VALUE_NULL)
         return base_err_set(&run->exec->err, BASE_E_INVALID, "Invalid null value of limit");
     if (value.bytes.len != 4)
@@ -233,45 +233,34 @@ static int check_guardrails(struct cqli_select_run *run)
     const struct base_slice name = run->select->table->name;
     if (cql_keyspace_is_system(run->select->table->keyspace))
         return BASE_OK;
-    int rc = cqli_guard(exec, MODEL_GUARD_ALLOW_FILTERING,
-                        run->select->restrictions->allow_filtering, name);
-    if (rc == BASE_OK)
-        rc = cqli_guard_consistency(exec, MODEL_GUARD_READ_CONSISTENCY, false);
-    if (rc == BASE_OK)
-        rc = cqli_target_guard_in(exec, &run->target);
-    if (rc == BASE_OK)
-        rc = cqli_guard(exec, MODEL_GUARD_PARTITION_KEYS_IN_SELECT, run->target.pkey_count, name);
+    BASE_TRY(cqli_guard(exec, MODEL_GUARD_ALLOW_FILTERING,
+                        run->select->restrictions->allow_filtering, name));
+    BASE_TRY(cqli_guard_consistency(exec, MODEL_GUARD_READ_CONSISTENCY, false));
+    BASE_TRY(cqli_target_guard_in(exec, &run->target));
+    BASE_TRY(cqli_guard(exec, MODEL_GUARD_PARTITION_KEYS_IN_SELECT, run->target.pkey_count, name));
     /* As in Cassandra, the page size does not matter if LIMIT keeps the result within one page. */
-    if (rc == BASE_OK && exec->page_size > 0 &&
-        (run->select->aggregated || run->limit > (uint64_t)exec->page_size))
-        rc = cqli_guard(exec, MODEL_GUARD_PAGE_SIZE, (uint64_t)exec->page_size, name);
-    return rc;
+    if (exec->page_size > 0 && (run->select->aggregated || run->limit > (uint64_t)exec->page_size))
+        BASE_TRY(cqli_guard(exec, MODEL_GUARD_PAGE_SIZE, (uint64_t)exec->page_size, name));
+    return BASE_OK;
 }
 
 int cqli_select_plan(struct cqli_select_run *run)
 {
-    int rc = BASE_OK;
     struct cqli_eval eval = run->output.eval;
     eval.arena = run->exec->arena; /* the target must outlive the per-row arena */
     eval.row = NULL;
     if (run->exec->consistency == CONSISTENCY_ANY)
-        rc = base_err_set(&run->exec->err, BASE_E_INVALID,
-                          "ANY ConsistencyLevel is only supported for writes");
-    if (rc == BASE_OK)
-        rc = cqli_restrictions_eval(run->select->restrictions, run->select->table, &eval,
-                                    &run->target);
-    if (rc == BASE_OK)
-        rc = eval_limit(run, &eval, run->select->limit, "LIMIT", &run->limit);
-    if (rc == BASE_OK)
-        rc = eval_limit(run, &eval, run->select->partition_limit, "PER PARTITION LIMIT",
-                        &run->partition_limit);
-    if (rc == BASE_OK && cqli_has_guardrails(run->exec))
-        rc = check_guardrails(run);
-    if (rc == BASE_OK)
-        rc = check_sorting(run);
-    if (rc == BASE_OK)
-        rc = plan_steps(run);
-    if (rc == BASE_OK)
-        warn_about_aggregation(run);
-    return rc;
+        return base_err_set(&run->exec->err, BASE_E_INVALID,
+                            "ANY ConsistencyLevel is only supported for writes");
+    BASE_TRY(
+        cqli_restrictions_eval(run->select->restrictions, run->select->table, &eval, &run->target));
+    BASE_TRY(eval_limit(run, &eval, run->select->limit, "LIMIT", &run->limit));
+    BASE_TRY(eval_limit(run, &eval, run->select->partition_limit, "PER PARTITION LIMIT",
+                        &run->partition_limit));
+    if (cqli_has_guardrails(run->exec))
+        BASE_TRY(check_guardrails(run));
+    BASE_TRY(check_sorting(run));
+    BASE_TRY(plan_steps(run));
+    warn_about_aggregation(run);
+    return BASE_OK;
 }

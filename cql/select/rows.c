@@ -47,9 +47,7 @@ void cqli_output_fini(struct cqli_output *o)
 static int put_value(struct base_buf *out, const struct cql_value *value)
 {
     bool is_null = value->state != CQL_VALUE_SET;
-    int rc = base_buf_reserve(out, 4 + (is_null ? 0 : value->bytes.len));
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_buf_reserve(out, 4 + (is_null ? 0 : value->bytes.len)));
     base_put_be32(out->data + out->len, is_null ? UINT32_MAX : (uint32_t)value->bytes.len);
     out->len += 4;
     return is_null ? BASE_OK : base_buf_put_slice(out, value->bytes);
@@ -82,34 +80,27 @@ static int put_json_name(struct cqli_output *o, struct base_slice name)
         return base_json_put_string(&o->json, name);
     struct base_buf quoted;
     base_buf_init_in_arena(&quoted, &o->row_arena, JSON_LEN_MAX);
-    int rc = base_buf_printf(&quoted, "\"%.*s\"", BASE_SLICE_ARG(name));
-    return rc == BASE_OK ? base_json_put_string(&o->json, base_buf_view(&quoted)) : rc;
+    BASE_TRY(base_buf_printf(&quoted, "\"%.*s\"", BASE_SLICE_ARG(name)));
+    return base_json_put_string(&o->json, base_buf_view(&quoted));
 }
 
 static int put_json_row(struct cqli_output *o)
 {
     base_buf_reset(&o->json);
-    int rc = base_buf_put_u8(&o->json, '{');
-    for (size_t i = 0; rc == BASE_OK && i < o->select->selector_count; i++) {
+    BASE_TRY(base_buf_put_u8(&o->json, '{'));
+    for (size_t i = 0; i < o->select->selector_count; i++) {
         const struct cql_column_spec *spec = &o->select->columns[i];
         struct cql_value value;
         if (i)
-            rc = base_buf_printf(&o->json, ", ");
-        if (rc == BASE_OK)
-            rc = column_value(o, i, &value);
-        if (rc == BASE_OK)
-            rc = put_json_name(o, spec->name);
-        if (rc == BASE_OK)
-            rc = base_buf_printf(&o->json, ": ");
-        if (rc == BASE_OK)
-            rc = value.state == CQL_VALUE_SET
+            BASE_TRY(base_buf_printf(&o->json, ", "));
+        BASE_TRY(column_value(o, i, &value));
+        BASE_TRY(put_json_name(o, spec->name));
+        BASE_TRY(base_buf_printf(&o->json, ": "));
+        BASE_TRY(value.state == CQL_VALUE_SET
                      ? model_value_to_json(spec->type, value.bytes, &o->json, &o->exec->err)
-                     : base_buf_printf(&o->json, "null");
+                     : base_buf_printf(&o->json, "null"));
     }
-    if (rc == BASE_OK)
-        rc = base_buf_put_u8(&o->json, '}');
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_buf_put_u8(&o->json, '}'));
     struct cql_value text = {CQL_VALUE_SET, base_buf_view(&o->json)};
     return put_value(&o->exec->result.rows, &text);
 }
@@ -118,11 +109,8 @@ static int put_plain_row(struct cqli_output *o)
 {
     for (size_t i = 0; i < o->select->selector_count; i++) {
         struct cql_value value;
-        int rc = column_value(o, i, &value);
-        if (rc == BASE_OK)
-            rc = put_value(&o->exec->result.rows, &value);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(column_value(o, i, &value));
+        BASE_TRY(put_value(&o->exec->result.rows, &value));
     }
     return BASE_OK;
 }
@@ -194,9 +182,11 @@ static int print_key(struct cqli_output *o, struct base_buf *out)
     struct base_buf bytes;
     base_buf_init_in_arena(&bytes, &o->row_arena, KEY_LEN_MAX);
     struct base_slice *values = base_arena_alloc(&o->row_arena, count * sizeof *values);
-    int rc = values ? model_pkey_decode(o->row.live.pkey, &bytes, NULL) : BASE_E_NOMEM;
-    if (rc == BASE_OK)
-        rc = model_pk_split(base_buf_view(&bytes), values, pk_count, NULL);
+    if (!values)
+        return BASE_E_NOMEM;
+    BASE_TRY(model_pkey_decode(o->row.live.pkey, &bytes, NULL));
+    BASE_TRY(model_pk_split(base_buf_view(&bytes), values, pk_count, NULL));
+    int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < count; i++) {
         const struct model_column *column = &table->columns[i];
         uint8_t position;
@@ -291,10 +281,9 @@ int cqli_output_add_to_group(struct cqli_output *o)
 
 int cqli_output_append_group(struct cqli_output *o)
 {
-    int rc = cqli_output_append_row(o);
-    if (rc == BASE_OK)
-        o->in_group = false;
-    return rc;
+    BASE_TRY(cqli_output_append_row(o));
+    o->in_group = false;
+    return BASE_OK;
 }
 
 /* Sorting. */

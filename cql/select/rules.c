@@ -140,9 +140,7 @@ static int check_group_by(struct cqli_prepare *p, struct cqli_select *select)
             return base_err_set(
                 p->err, BASE_E_INVALID,
                 "Functions are only supported on the last element of the GROUP BY clause");
-        int rc = resolve_group_element(p, select, term, &column);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(resolve_group_element(p, select, term, &column));
         function = term->kind != CQL_TERM_COLUMN;
         while (at < end && at != column) {
             if (!cqli_is_restricted_by_eq(select->restrictions, (uint32_t)at++))
@@ -165,16 +163,14 @@ static int check_group_by(struct cqli_prepare *p, struct cqli_select *select)
 
 int cqli_select_validate(struct cqli_prepare *p, struct cqli_select *select)
 {
-    int rc = BASE_OK;
     if (select->distinct)
-        rc = check_distinct(p, select);
-    if (rc == BASE_OK && select->grouped)
-        rc = check_group_by(p, select);
-    if (rc == BASE_OK && select->aggregated && !select->grouped &&
-        p->statement->select.per_partition_limit)
-        rc = base_err_set(p->err, BASE_E_INVALID,
-                          "PER PARTITION LIMIT is not allowed with aggregate queries.");
-    return rc;
+        BASE_TRY(check_distinct(p, select));
+    if (select->grouped)
+        BASE_TRY(check_group_by(p, select));
+    if (select->aggregated && !select->grouped && p->statement->select.per_partition_limit)
+        return base_err_set(p->err, BASE_E_INVALID,
+                            "PER PARTITION LIMIT is not allowed with aggregate queries.");
+    return BASE_OK;
 }
 
 /* ORDER BY. */
@@ -255,11 +251,8 @@ int cqli_select_prepare_order_by(struct cqli_prepare *p, struct cqli_select *sel
     if (!select->order || !items)
         return cqli_prepare_no_memory(p);
     size_t count = collect_order_columns(parsed->order_by, items, capacity);
-    for (size_t i = 0; i < count; i++) {
-        int rc = add_order_column(p, select, &items[i], &position);
-        if (rc != BASE_OK)
-            return rc;
-    }
+    for (size_t i = 0; i < count; i++)
+        BASE_TRY(add_order_column(p, select, &items[i], &position));
     select->sorted = r->key_is_in;
     for (size_t i = 0; select->sorted && i < select->order_count; i++)
         cqli_fetch_add(&select->fetch, &p->table->columns[select->order[i].column]);

@@ -169,9 +169,7 @@ static int skip_partition(struct cqli_select_run *run)
     }
     struct base_buf start;
     base_buf_init_in_arena(&start, run->exec->arena, MODEL_PKEY_LEN_MAX);
-    int rc = model_pkey_put_after(base_buf_view(&run->last_read.pkey), &start);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(model_pkey_put_after(base_buf_view(&run->last_read.pkey), &start));
     run->start_pkey = base_buf_view(&start);
     close_slot(run, slot_of(run, run->step));
     open_step(run, run->step);
@@ -187,16 +185,16 @@ enum next_action { KEEP_READING, STOP, STOP_WITH_MORE };
 static int load_row(struct cqli_select_run *run, const struct model_live_row *row)
 {
     const struct cqli_fetch *fetch = &run->select->fetch;
-    int rc = cqli_row_load(&run->output.row, row, &run->exec->err);
-    for (size_t i = 0; run->vectors.count && rc == BASE_OK && i < fetch->regular_count; i++) {
+    BASE_TRY(cqli_row_load(&run->output.row, row, &run->exec->err));
+    for (size_t i = 0; run->vectors.count && i < fetch->regular_count; i++) {
         const struct base_slice *values;
-        rc = model_vectors_get_column(&run->vectors, &fetch->table->columns[fetch->regulars[i]],
-                                      &values, &run->exec->err);
-        if (rc == BASE_OK && values[run->batch_row].data)
+        BASE_TRY(model_vectors_get_column(&run->vectors, &fetch->table->columns[fetch->regulars[i]],
+                                          &values, &run->exec->err));
+        if (values[run->batch_row].data)
             run->output.row.slots[fetch->regulars[i]].value =
                 (struct cql_value){CQL_VALUE_SET, values[run->batch_row]};
     }
-    return rc;
+    return BASE_OK;
 }
 
 static bool page_is_full(const struct cqli_select_run *run)
@@ -287,13 +285,12 @@ static int add_row_to_group(struct cqli_select_run *run, const struct model_live
 {
     struct cqli_output *o = &run->output;
     bool same, same_partition = base_slice_equal(base_buf_view(&run->last_read.pkey), row->pkey);
-    int rc = load_row(run, row);
-    if (rc == BASE_OK)
-        rc = cqli_output_same_group(o, &same);
-    if (rc == BASE_OK && o->in_group && !same)
-        rc = end_group(run, next_action);
-    if (rc != BASE_OK || *next_action != KEEP_READING)
-        return rc;
+    BASE_TRY(load_row(run, row));
+    BASE_TRY(cqli_output_same_group(o, &same));
+    if (o->in_group && !same)
+        BASE_TRY(end_group(run, next_action));
+    if (*next_action != KEEP_READING)
+        return BASE_OK;
     if (!o->in_group) {
         if (same_partition && run->partition_rows_left == 0)
             return skip_partition(run);
@@ -304,9 +301,9 @@ static int add_row_to_group(struct cqli_select_run *run, const struct model_live
         if (!same_partition)
             run->partition_rows_left = run->partition_limit;
     }
-    if (rc == BASE_OK && o->select->grouped)
-        rc = cqli_select_position_set(&run->last_read, row->pkey, row->ckey);
-    return rc == BASE_OK ? cqli_output_add_to_group(o) : rc;
+    if (o->select->grouped)
+        BASE_TRY(cqli_select_position_set(&run->last_read, row->pkey, row->ckey));
+    return cqli_output_add_to_group(o);
 }
 
 /* Completion. */
@@ -334,9 +331,7 @@ static int finish_last_group(struct cqli_select_run *run, enum next_action *next
     if (run->select->aggregated && (run->output.in_group || !run->select->grouped)) {
         if (!run->output.in_group)
             cqli_aggregation_reset(run->output.aggregation);
-        int rc = end_group(run, next_action);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(end_group(run, next_action));
     }
     if (run->select->grouped && *next_action == KEEP_READING && page_is_full(run))
         *next_action = STOP_WITH_MORE;
@@ -392,14 +387,14 @@ static int process_row(struct cqli_select_run *run, struct cqli_select_slot *slo
 {
     size_t step = run->step;
     cqli_tombstones_count_rows(slot, 1);
-    int rc = run->select->aggregated ? add_row_to_group(run, row, next_action)
-                                     : append_plain_row(run, row, next_action);
-    if (rc == BASE_OK && run->exec->may_grow && !run->exec->may_grow(run->exec))
-        rc = stop_result_growth(run);
-    if (rc == BASE_OK && *next_action == KEEP_READING && run->step == step &&
+    BASE_TRY(run->select->aggregated ? add_row_to_group(run, row, next_action)
+                                     : append_plain_row(run, row, next_action));
+    if (run->exec->may_grow && !run->exec->may_grow(run->exec))
+        BASE_TRY(stop_result_growth(run));
+    if (*next_action == KEEP_READING && run->step == step &&
         ++run->step_rows >= run->partition_rows_max)
         next_step(run);
-    return rc;
+    return BASE_OK;
 }
 
 /* Adds the rows of the batch after its first to the group of the first. */
@@ -408,11 +403,11 @@ static int aggregate_rest_of_batch(struct cqli_select_run *run, struct cqli_sele
     struct model_vectors *v = &run->vectors;
     cqli_tombstones_count_rows(slot, v->count - 1);
     run->step_rows += v->count - 1;
-    const int rc = cqli_aggregation_add_vectors(run->output.aggregation, v, &run->exec->err);
-    return rc == BASE_OK && run->select->grouped
+    BASE_TRY(cqli_aggregation_add_vectors(run->output.aggregation, v, &run->exec->err));
+    return run->select->grouped
                ? cqli_select_position_set(&run->last_read, slot->read.row.pkey,
                                           model_vectors_get_ckey(v, v->rows[v->count - 1]))
-               : rc;
+               : BASE_OK;
 }
 
 /* Processes the rows of a batch: column by column if they all belong to one group and the
@@ -425,15 +420,14 @@ static int process_batch(struct cqli_select_run *run, struct cqli_select_slot *s
     struct model_live_row row = slot->read.row;
     const bool by_column = select->aggregated && !select->group_clustering && !select->group_expr &&
                            cqli_aggregation_takes_vectors(run->output.aggregation);
-    int rc = BASE_OK;
-    for (uint32_t i = 0; rc == BASE_OK && *next_action == KEEP_READING && i < v->count; i++) {
+    for (uint32_t i = 0; *next_action == KEEP_READING && i < v->count; i++) {
         if (by_column && i > 0)
             return aggregate_rest_of_batch(run, slot);
         run->batch_row = v->rows[i];
         row.ckey = model_vectors_get_ckey(v, run->batch_row);
-        rc = process_row(run, slot, &row, next_action);
+        BASE_TRY(process_row(run, slot, &row, next_action));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Processes the outcome of one read_next call: a row, a batch, the end of the step or an error. */

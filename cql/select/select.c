@@ -22,10 +22,9 @@ static void add_fetched_column(void *ctx, const struct model_column *column)
 static int prepare_expr(struct cqli_prepare *p, struct cqli_select *select,
                         const struct cql_term *term, struct cqli_expr **out)
 {
-    int rc = cqli_expr_prepare_selector(p, term, out);
-    if (rc == BASE_OK)
-        cqli_expr_for_each_column(*out, add_fetched_column, &select->fetch);
-    return rc;
+    BASE_TRY(cqli_expr_prepare_selector(p, term, out));
+    cqli_expr_for_each_column(*out, add_fetched_column, &select->fetch);
+    return BASE_OK;
 }
 
 static int prepare_selector(struct cqli_prepare *p, struct cqli_select *select,
@@ -33,21 +32,16 @@ static int prepare_selector(struct cqli_prepare *p, struct cqli_select *select,
                             struct cql_column_spec *spec)
 {
     struct cqli_selector *out = &select->selectors[i];
-    int rc;
     *spec = (struct cql_column_spec){.keyspace = p->table->keyspace, .table = p->table->name};
     if (selector->term->kind == CQL_TERM_COLUMN) {
-        rc = cqli_column_find(p, selector->term->text, &out->column);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(cqli_column_find(p, selector->term->text, &out->column));
         cqli_fetch_add(&select->fetch, out->column);
         spec->name = out->column->name;
         spec->type = out->column->type;
     } else {
-        rc = prepare_expr(p, select, selector->term, &out->expr);
-        if (rc == BASE_OK && !selector->alias.len)
-            rc = cqli_selector_column_name(p, selector->term, &spec->name);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(prepare_expr(p, select, selector->term, &out->expr));
+        if (!selector->alias.len)
+            BASE_TRY(cqli_selector_column_name(p, selector->term, &spec->name));
         spec->type = cqli_expr_type(out->expr);
         select->aggregated = select->aggregated || cqli_expr_has_aggregate(out->expr);
     }
@@ -86,11 +80,8 @@ static int prepare_selectors(struct cqli_prepare *p, struct cqli_select *select)
         }
         return BASE_OK;
     }
-    for (const struct cql_selector *s = p->statement->select.selectors; s; s = s->next, i++) {
-        int rc = prepare_selector(p, select, s, i, &specs[i]);
-        if (rc != BASE_OK)
-            return rc;
-    }
+    for (const struct cql_selector *s = p->statement->select.selectors; s; s = s->next, i++)
+        BASE_TRY(prepare_selector(p, select, s, i, &specs[i]));
     return BASE_OK;
 }
 
@@ -110,9 +101,7 @@ static int prepare_aggregation(struct cqli_prepare *p, struct cqli_select *selec
             *term = (struct cql_term){.kind = CQL_TERM_COLUMN,
                                       .text = selector->column->name,
                                       .source = selector->column->name};
-            int rc = prepare_expr(p, select, term, &selector->expr);
-            if (rc != BASE_OK)
-                return rc;
+            BASE_TRY(prepare_expr(p, select, term, &selector->expr));
         }
         select->exprs[i] = selector->expr;
     }
@@ -135,14 +124,14 @@ static int prepare_limits(struct cqli_prepare *p, struct cqli_select *select)
 {
     const struct cql_select *parsed = &p->statement->select;
     const struct model_type *type = model_type_scalar(MODEL_TYPE_INT);
-    int rc = BASE_OK;
     if (parsed->limit)
-        rc = cqli_expr_prepare(p, parsed->limit, BASE_SLICE_LIT("[limit]"), type, &select->limit);
-    if (rc == BASE_OK && parsed->per_partition_limit)
-        rc = cqli_expr_prepare(p, parsed->per_partition_limit,
-                               BASE_SLICE_LIT("[per_partition_limit]"), type,
-                               &select->partition_limit);
-    return rc;
+        BASE_TRY(
+            cqli_expr_prepare(p, parsed->limit, BASE_SLICE_LIT("[limit]"), type, &select->limit));
+    if (parsed->per_partition_limit)
+        BASE_TRY(cqli_expr_prepare(p, parsed->per_partition_limit,
+                                   BASE_SLICE_LIT("[per_partition_limit]"), type,
+                                   &select->partition_limit));
+    return BASE_OK;
 }
 
 /* The whole statement. */
@@ -154,9 +143,7 @@ static int prepare_groups(struct cqli_prepare *p, struct cqli_select *select)
         select->grouped = select->aggregated = true;
         if (group->kind == CQL_TERM_COLUMN)
             continue;
-        int rc = prepare_expr(p, select, group, &select->group_expr);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(prepare_expr(p, select, group, &select->group_expr));
     }
     return BASE_OK;
 }
@@ -184,28 +171,19 @@ int cqli_select_prepare(struct cqli_prepare *p, struct cql_prepared *out)
     select->distinct = parsed->distinct;
     *json = (struct cql_column_spec){p->table->keyspace, p->table->name, BASE_SLICE_LIT("[json]"),
                                      model_type_scalar(MODEL_TYPE_TEXT)};
-    int rc = prepare_selectors(p, select);
-    if (rc == BASE_OK)
-        rc = cqli_restrictions_prepare_select(p, p->statement->where, may_filter,
+    BASE_TRY(prepare_selectors(p, select));
+    BASE_TRY(cqli_restrictions_prepare_select(p, p->statement->where, may_filter,
                                               cqli_select_only_statics(p, select),
-                                              &select->restrictions);
-    if (rc == BASE_OK)
-        rc = prepare_groups(p, select);
-    if (rc == BASE_OK)
-        rc = cqli_select_validate(p, select);
-    if (rc == BASE_OK && select->aggregated)
-        rc = prepare_aggregation(p, select);
-    if (rc == BASE_OK)
-        rc = cqli_select_prepare_order_by(p, select);
-    if (rc == BASE_OK)
-        rc = cqli_restrictions_check_filtering(p, select->restrictions);
-    if (rc == BASE_OK)
-        rc = prepare_limits(p, select);
-    if (rc == BASE_OK)
-        rc = cqli_restrictions_pk_binds(p, select->restrictions, &out->pk_binds,
-                                        &out->pk_bind_count);
-    if (rc != BASE_OK)
-        return rc;
+                                              &select->restrictions));
+    BASE_TRY(prepare_groups(p, select));
+    BASE_TRY(cqli_select_validate(p, select));
+    if (select->aggregated)
+        BASE_TRY(prepare_aggregation(p, select));
+    BASE_TRY(cqli_select_prepare_order_by(p, select));
+    BASE_TRY(cqli_restrictions_check_filtering(p, select->restrictions));
+    BASE_TRY(prepare_limits(p, select));
+    BASE_TRY(
+        cqli_restrictions_pk_binds(p, select->restrictions, &out->pk_binds, &out->pk_bind_count));
     cqli_fetch_finish(&select->fetch);
     select->accepts_batches = can_use_batches(select);
     set_result_columns(select, json, out);

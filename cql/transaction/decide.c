@@ -57,10 +57,8 @@ static int evaluate_let(struct cqli_transaction_run *run, size_t i, struct base_
     struct cql_value *to = &run->values[let->first];
     struct cql_exec exec;
     struct base_slice row = {0};
-    int rc = check_limit(run, let, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = run_select(run, i, let, &exec, err);
+    BASE_TRY(check_limit(run, let, err));
+    int rc = run_select(run, i, let, &exec, err);
     if (rc == BASE_OK)
         rc = base_arena_copy(&run->arena, base_buf_view(&exec.result.rows), &row);
     run->has_row[i] = exec.result.row_count > 0;
@@ -158,16 +156,12 @@ static int evaluate_condition(struct cqli_transaction_run *run,
         *holds = run->has_row[test->row - run->statement->lets] != test->negated;
         return BASE_OK;
     }
-    int rc = cqli_expr_eval(test->left, eval, &left);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_expr_eval(test->left, eval, &left));
     if (!test->right) {
         *holds = (left.state == CQL_VALUE_SET) != test->negated;
         return BASE_OK;
     }
-    rc = cqli_expr_eval(test->right, eval, &right);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_expr_eval(test->right, eval, &right));
     const struct cqli_expr *sides[] = {test->left, test->right};
     for (size_t i = 0; i < BASE_COUNT(sides); i++) {
         int bind = cqli_expr_bind_number(sides[i]);

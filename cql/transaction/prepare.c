@@ -42,9 +42,7 @@ static int begin_inner_statement(const struct cqli_prepare *p,
 {
     *to = *p;
     to->statement = statement;
-    int rc = cqli_prepare_table(to, &statement->target, &to->table);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_prepare_table(to, &statement->target, &to->table));
     *out =
         (struct cql_prepared){.kind = statement->kind, .statement = statement, .table = to->table};
     if (model_table_has_counters(to->table))
@@ -110,9 +108,7 @@ static int prepare_let(struct cqli_prepare *p, const struct cql_statement *state
         return base_err_set(p->err, BASE_E_INVALID,
                             "The name '%.*s' has already been used by a LET assignment.",
                             BASE_SLICE_ARG(statement->let));
-    int rc = prepare_select(p, statement, let);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(prepare_select(p, statement, let));
     if (let->select.column_count > UINT32_MAX - t->value_count)
         return base_err_set(p->err, BASE_E_LIMIT, "a transaction reads too many columns");
     let->first = (uint32_t)t->value_count;
@@ -130,9 +126,7 @@ static int prepare_reference(struct cqli_prepare *p, const struct cql_selector *
     struct cqli_expr *expr = NULL;
     if (parsed->term->kind == CQL_TERM_COLUMN && cqli_let_find(t, parsed->term->text))
         return base_err_set(p->err, BASE_E_INVALID, "SELECT references must specify a column.");
-    int rc = cqli_expr_prepare_selector(p, parsed->term, &expr);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_expr_prepare_selector(p, parsed->term, &expr));
     if (cqli_expr_has_aggregate(expr))
         return base_err_set(p->err, BASE_E_INVALID,
                             "An aggregate function in a transaction requires SELECT … FROM");
@@ -200,13 +194,9 @@ static int prepare_comparison(struct cqli_prepare *p, const struct cql_term *kno
     struct cqli_expr *a, *b;
     if (other->kind == CQL_TERM_NULL)
         return null_comparison_error(p);
-    int rc = cqli_expr_prepare_selector(p, known, &a);
-    if (rc == BASE_OK) {
-        out->type = cqli_expr_type(a);
-        rc = cqli_expr_prepare(p, other, known->source, out->type, &b);
-    }
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_expr_prepare_selector(p, known, &a));
+    out->type = cqli_expr_type(a);
+    BASE_TRY(cqli_expr_prepare(p, other, known->source, out->type, &b));
     out->left = swapped ? b : a;
     out->right = swapped ? a : b;
     return BASE_OK;
@@ -237,16 +227,14 @@ static int prepare_condition(struct cqli_prepare *p, const struct cql_txn_condit
 static int prepare_conditions(struct cqli_prepare *p, struct cqli_transaction *t)
 {
     size_t count = 0;
-    int rc = BASE_OK;
     for (const struct cql_txn_condition *s = p->statement->modify.tests; s; s = s->next)
         count++;
     t->tests = base_arena_alloc(p->arena, (count + 1) * sizeof *t->tests);
     if (!t->tests)
         return cqli_prepare_no_memory(p);
-    for (const struct cql_txn_condition *s = p->statement->modify.tests; rc == BASE_OK && s;
-         s = s->next)
-        rc = prepare_condition(p, s, t, &t->tests[t->test_count++]);
-    return rc;
+    for (const struct cql_txn_condition *s = p->statement->modify.tests; s; s = s->next)
+        BASE_TRY(prepare_condition(p, s, t, &t->tests[t->test_count++]));
+    return BASE_OK;
 }
 
 /* Modifications. */
@@ -256,15 +244,16 @@ static int prepare_change(struct cqli_prepare *outer, const struct cql_statement
 {
     const struct cql_modify *parsed = &statement->modify;
     struct cqli_prepare p;
-    int rc = begin_inner_statement(outer, statement, &p, out);
-    if (rc == BASE_OK && (parsed->if_exists || parsed->if_not_exists || parsed->conditions))
-        rc =
-            statement_error(&p, "Updates within transactions may not specify their own conditions");
-    if (rc == BASE_OK && parsed->timestamp)
-        rc = statement_error(&p, "Updates within transactions may not specify custom timestamps");
-    if (rc == BASE_OK && parsed->ttl)
-        rc = statement_error(&p, "Updates within transactions may not specify custom ttls");
-    return rc == BASE_OK ? cqli_modify_prepare(&p, out) : rc;
+    BASE_TRY(begin_inner_statement(outer, statement, &p, out));
+    if (parsed->if_exists || parsed->if_not_exists || parsed->conditions)
+        BASE_TRY(statement_error(
+            &p, "Updates within transactions may not specify their own conditions"));
+    if (parsed->timestamp)
+        BASE_TRY(
+            statement_error(&p, "Updates within transactions may not specify custom timestamps"));
+    if (parsed->ttl)
+        BASE_TRY(statement_error(&p, "Updates within transactions may not specify custom ttls"));
+    return cqli_modify_prepare(&p, out);
 }
 
 /* Exposes the first statement's partition key bind markers so that drivers can route the

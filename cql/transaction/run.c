@@ -55,16 +55,14 @@ static int run_first_pass(struct cqli_transaction_run *run)
 {
     const struct cqli_transaction *statement = run->statement;
     size_t i = 0;
-    int rc = BASE_OK;
     run->inner.is_first_pass = true;
     run->inner.arena = run->exec->arena;
-    for (; rc == BASE_OK && i < statement->let_count; i++) {
+    for (; i < statement->let_count; i++) {
         run->first_reads[i] = run->inner.read_count;
-        rc = first_pass_select(run, &statement->lets[i]);
+        BASE_TRY(first_pass_select(run, &statement->lets[i]));
     }
-    if (rc != BASE_OK)
-        return rc;
     run->first_reads[i++] = run->inner.read_count;
+    int rc = BASE_OK;
     if (statement->result)
         rc = first_pass_select(run, statement->result);
     run->first_reads[i] = run->inner.read_count;
@@ -165,8 +163,8 @@ static int begin(struct cqli_transaction_run *run)
     if (!exec->now_s) /* all passes must use the same time */
         exec->now_s = exec->ports->ops->now_us(exec->ports) / 1000000;
     cqli_inner_init(&run->inner, exec);
-    int rc = run_first_pass(run);
-    return rc == BASE_OK ? gather_partitions(run) : rc;
+    BASE_TRY(run_first_pass(run));
+    return gather_partitions(run);
 }
 
 enum cql_progress cqli_transaction_start(struct cql_exec *exec)

@@ -497,10 +497,9 @@ static int begin_segment(struct cql_wire_out *out)
 {
     static const uint8_t placeholder[SEGMENT_HEADER_MAX];
     size_t at = out->bytes.len;
-    int rc = base_buf_put(&out->bytes, placeholder, segment_header_len(out->compression));
-    if (rc == BASE_OK)
-        out->segment_at = at;
-    return rc;
+    BASE_TRY(base_buf_put(&out->bytes, placeholder, segment_header_len(out->compression)));
+    out->segment_at = at;
+    return BASE_OK;
 }
 
 int cql_wire_begin(struct cql_wire_out *out, enum cql_opcode opcode, int16_t stream, uint8_t flags)
@@ -555,19 +554,17 @@ void cql_wire_abandon(struct cql_wire_out *out)
 static int compress_body(struct cql_wire_out *out, size_t body_at)
 {
     struct base_slice body = base_slice(out->bytes.data + body_at, out->bytes.len - body_at);
-    int rc;
     base_buf_reset(&out->scratch);
     if (out->compression == CQL_WIRE_LZ4) {
         uint8_t len[4];
         base_put_be32(len, (uint32_t)body.len);
-        rc = base_buf_put(&out->scratch, len, sizeof len);
-        if (rc == BASE_OK)
-            rc = base_compress(BASE_COMPRESS_LZ4, 0, body, &out->scratch);
+        BASE_TRY(base_buf_put(&out->scratch, len, sizeof len));
+        BASE_TRY(base_compress(BASE_COMPRESS_LZ4, 0, body, &out->scratch));
     } else {
-        rc = base_compress(BASE_COMPRESS_SNAPPY, 0, body, &out->scratch);
+        BASE_TRY(base_compress(BASE_COMPRESS_SNAPPY, 0, body, &out->scratch));
     }
-    if (rc != BASE_OK || out->scratch.len >= body.len)
-        return rc;
+    if (out->scratch.len >= body.len)
+        return BASE_OK;
     memcpy(out->bytes.data + body_at, out->scratch.data, out->scratch.len);
     out->bytes.len = body_at + out->scratch.len;
     out->bytes.data[out->message_at + 1] |= CQL_FLAG_COMPRESSED;
@@ -582,16 +579,12 @@ static int close_segment(struct cql_wire_out *out, bool self_contained)
     size_t len = out->bytes.len - start, stored = len;
     uint64_t word;
     BASE_ASSERT(len > 0 && len <= CQL_WIRE_SEGMENT_PAYLOAD_MAX);
-    int rc = base_buf_reserve(&out->bytes, SEGMENT_TRAILER);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_buf_reserve(&out->bytes, SEGMENT_TRAILER));
     if (out->compression == CQL_WIRE_LZ4) {
         base_buf_reset(&out->scratch);
         if (len > COMPRESS_THRESHOLD)
-            rc = base_compress(BASE_COMPRESS_LZ4, 0, base_slice(out->bytes.data + start, len),
-                               &out->scratch);
-        if (rc != BASE_OK)
-            return rc;
+            BASE_TRY(base_compress(BASE_COMPRESS_LZ4, 0, base_slice(out->bytes.data + start, len),
+                                   &out->scratch));
         bool shorter = out->scratch.len > 0 && out->scratch.len < len;
         if (shorter) {
             stored = out->scratch.len;
@@ -616,12 +609,11 @@ static int close_segment(struct cql_wire_out *out, bool self_contained)
 static int put_segment(struct cql_wire_out *out, struct base_slice payload, bool close,
                        bool self_contained)
 {
-    int rc = begin_segment(out);
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(&out->bytes, payload);
-    if (rc == BASE_OK && close)
-        rc = close_segment(out, self_contained);
-    return rc;
+    BASE_TRY(begin_segment(out));
+    BASE_TRY(base_buf_put_slice(&out->bytes, payload));
+    if (close)
+        BASE_TRY(close_segment(out, self_contained));
+    return BASE_OK;
 }
 
 /* Moves a message that does not fit in the open segment into a new segment, or into as many as it
@@ -631,17 +623,14 @@ static int spill(struct cql_wire_out *out)
     struct base_slice message =
         base_slice(out->bytes.data + out->message_at, out->bytes.len - out->message_at);
     base_buf_reset(&out->spill);
-    int rc = base_buf_put_slice(&out->spill, message);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_buf_put_slice(&out->spill, message));
     cql_wire_abandon(out);
     if (out->segment_at != NONE)
-        rc = close_segment(out, true);
-    if (rc != BASE_OK)
-        return rc;
+        BASE_TRY(close_segment(out, true));
     message = base_buf_view(&out->spill);
     size_t at = out->bytes.len;
     bool fits_one_segment = message.len <= CQL_WIRE_SEGMENT_PAYLOAD_MAX;
+    int rc = BASE_OK;
     while (rc == BASE_OK && message.len) {
         size_t len =
             message.len < CQL_WIRE_SEGMENT_PAYLOAD_MAX ? message.len : CQL_WIRE_SEGMENT_PAYLOAD_MAX;

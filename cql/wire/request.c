@@ -184,10 +184,8 @@ static int check_consistency(uint16_t code, struct base_err *err)
 static int get_optional_fields(struct base_reader *r, struct base_arena *arena, uint8_t version,
                                uint32_t flags, struct cql_query_options *o, struct base_err *err)
 {
-    int rc =
-        flags & HAS_VALUES ? get_values(r, arena, version, flags & HAS_NAMES, o, err) : BASE_OK;
-    if (rc != BASE_OK)
-        return rc;
+    if (flags & HAS_VALUES)
+        BASE_TRY(get_values(r, arena, version, flags & HAS_NAMES, o, err));
     o->skip_metadata = flags & SKIP_METADATA;
     o->has_page_size = flags & HAS_PAGE_SIZE;
     o->has_serial_consistency = flags & HAS_SERIAL;
@@ -220,9 +218,9 @@ static int get_options(struct base_reader *r, struct base_arena *arena, uint8_t 
               (version >= 5 ? cql_wire_get_int(r, &flags_int) : base_get_u8(r, &flags_byte));
     if (!ok)
         return malformed_error(err, "The request's options");
-    int rc = check_consistency(o->consistency, err);
+    BASE_TRY(check_consistency(o->consistency, err));
     uint32_t flags = version >= 5 ? (uint32_t)flags_int : flags_byte;
-    return rc == BASE_OK ? get_optional_fields(r, arena, version, flags & mask, o, err) : rc;
+    return get_optional_fields(r, arena, version, flags & mask, o, err);
 }
 
 int cql_get_query(struct base_arena *arena, uint8_t version, struct base_slice body,
@@ -298,11 +296,8 @@ int cql_get_batch(struct base_arena *arena, uint8_t version, struct base_slice b
     struct cql_batch_statement *statements = base_arena_alloc(arena, (n + 1u) * sizeof *statements);
     if (!statements)
         return base_err_no_memory(err, "batch");
-    for (size_t i = 0; i < n; i++) {
-        int rc = get_statement(&r, arena, version, &statements[i], err);
-        if (rc != BASE_OK)
-            return rc;
-    }
+    for (size_t i = 0; i < n; i++)
+        BASE_TRY(get_statement(&r, arena, version, &statements[i], err));
     out->statements = statements;
     out->statement_count = n;
     return get_options(&r, arena, version, BATCH_FLAGS, &out->options, err);

@@ -163,9 +163,7 @@ static int get_columns(struct base_reader *r, struct base_arena *arena, int32_t 
             return malformed_error(err);
         if (!cql_wire_get_string(r, &c->name))
             return malformed_error(err);
-        int rc = cql_wire_get_type(r, arena, &c->type, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(cql_wire_get_type(r, arena, &c->type, err));
     }
     *out = columns;
     return BASE_OK;
@@ -194,9 +192,7 @@ static int get_rows(struct base_reader *r, struct base_arena *arena, struct cql_
                     struct base_err *err)
 {
     int32_t rows;
-    int rc = get_metadata(r, arena, out, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(get_metadata(r, arena, out, err));
     if (!cql_wire_get_int(r, &rows) || rows < 0)
         return malformed_error(err);
     out->row_count = (uint32_t)rows;

@@ -279,13 +279,12 @@ uint8_t cql_prefix_flags(const struct cql_prefix *prefix)
 
 int cql_put_prefix(struct base_buf *buf, const struct cql_prefix *prefix)
 {
-    int rc = prefix->has_tracing_id
-                 ? base_buf_put(buf, prefix->tracing_id.b, sizeof prefix->tracing_id.b)
-                 : BASE_OK;
-    if (rc == BASE_OK && prefix->warning_count)
-        rc = cql_wire_put_string_list(buf, prefix->warnings, prefix->warning_count);
-    if (rc != BASE_OK || !prefix->payload_count)
-        return rc;
+    if (prefix->has_tracing_id)
+        BASE_TRY(base_buf_put(buf, prefix->tracing_id.b, sizeof prefix->tracing_id.b));
+    if (prefix->warning_count)
+        BASE_TRY(cql_wire_put_string_list(buf, prefix->warnings, prefix->warning_count));
+    if (!prefix->payload_count)
+        return BASE_OK;
     cql_wire_add_count(buf, prefix->payload_count);
     for (size_t i = 0; i < prefix->payload_count; i++) {
         const struct cql_wire_pair *pair = &prefix->payload[i];
@@ -353,12 +352,11 @@ static int put_class_option(struct base_buf *buf, const struct model_type *type)
     /* Append the code of a custom type (0) and a placeholder for the string's length. */
     cql_wire_add_int(buf, 0);
     base_buf_record(buf, cql_wire_put_class(buf, type));
-    int rc = base_buf_end(buf);
-    if (rc == BASE_OK && buf->len - at - 4 > UINT16_MAX)
-        rc = BASE_E_LIMIT;
-    if (rc == BASE_OK)
-        base_put_be16(buf->data + at + 2, (uint16_t)(buf->len - at - 4));
-    return rc;
+    BASE_TRY(base_buf_end(buf));
+    if (buf->len - at - 4 > UINT16_MAX)
+        return BASE_E_LIMIT;
+    base_put_be16(buf->data + at + 2, (uint16_t)(buf->len - at - 4));
+    return BASE_OK;
 }
 
 int cql_wire_put_type(struct base_buf *buf, uint8_t version, const struct model_type *type)
@@ -421,13 +419,12 @@ static int get_compound(struct base_reader *r, struct base_arena *arena, unsigne
         return base_err_no_memory(err, "types");
     type->kind = kind;
     type->frozen = depth > 0 || kind == MODEL_TYPE_TUPLE;
-    int rc = get_type_header(r, arena, type, &names, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(get_type_header(r, arena, type, &names, err));
     const struct model_type **params =
         base_arena_zalloc(arena, (type->param_count + 1) * sizeof *params);
     if (!params)
         return base_err_no_memory(err, "types");
+    int rc = BASE_OK;
     for (uint32_t i = 0; i < type->param_count && rc == BASE_OK; i++) {
         if (names && !cql_wire_get_string(r, &names[i]))
             return malformed_type_error(err);

@@ -379,7 +379,8 @@ static int continue_in_sstables(struct lsmi_row_source *s, struct model_item *ou
     BASE_ASSERT(!s->cmd->reversed); /* see can_start() */
     s->is_hit = false;
     s->phase = PHASE_SSTABLES;
-    int rc = open_sstables(s, s->cmd, &header, err);
+    BASE_TRY(open_sstables(s, s->cmd, &header, err));
+    int rc = BASE_OK;
     while (rc == BASE_OK && (rc = s->merge->ops->next(s->merge, out, err)) == BASE_OK &&
            out->kind != MODEL_ITEM_END && base_slice_compare(out->ckey, s->last_key) <= 0)
         continue;

@@ -18,9 +18,7 @@ int lsmi_changes_read(struct lsmi_changes *changes, const struct lsm_changes_at 
                       void *ctx, struct base_err *err)
 {
     struct lsmi_change_log *log;
-    int rc = lsmi_changes_lock_log(changes, at, &log, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(lsmi_changes_lock_log(changes, at, &log, err));
     if (log->state.is_optional && !changes->config.read_only) { /* it has a consumer now */
         log->state.is_optional = false;
         log->is_unsaved = true;
@@ -29,7 +27,7 @@ int lsmi_changes_read(struct lsmi_changes *changes, const struct lsm_changes_at 
         lsmi_changes_count_space(changes);
         (void)!lsmi_change_log_save(log, NULL); /* the next save repeats it */
     }
-    rc = lsmi_change_log_read(log, at->position, size_max, visit, ctx, err);
+    int rc = lsmi_change_log_read(log, at->position, size_max, visit, ctx, err);
     pthread_mutex_unlock(&changes->io_lock);
     return rc;
 }
@@ -41,10 +39,8 @@ int lsmi_changes_read_recent_ids(struct lsmi_changes *changes, const struct lsm_
 {
     struct lsmi_change_log *log;
     struct base_buf ids;
-    int rc = lsmi_changes_lock_log(changes, at, &log, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = lsmi_change_log_read_recent_ids(log, at->position, window_ns, &ids, err);
+    BASE_TRY(lsmi_changes_lock_log(changes, at, &log, err));
+    int rc = lsmi_change_log_read_recent_ids(log, at->position, window_ns, &ids, err);
     pthread_mutex_unlock(&changes->io_lock);
     for (size_t i = 0; rc == BASE_OK && i < ids.len; i += LSMI_RECENT_ID_SIZE) {
         struct base_uuid id;
@@ -61,10 +57,8 @@ int lsmi_changes_trim(struct lsmi_changes *changes, const struct lsm_changes_at 
     struct lsmi_change_log *log;
     if (changes->config.read_only)
         return base_err_set(err, BASE_E_READONLY, "cannot trim: the store is open read-only");
-    int rc = lsmi_changes_lock_log(changes, at, &log, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = lsmi_change_log_trim(log, at->position, window_ns, err);
+    BASE_TRY(lsmi_changes_lock_log(changes, at, &log, err));
+    int rc = lsmi_change_log_trim(log, at->position, window_ns, err);
     lsmi_changes_count_space(changes);
     pthread_mutex_unlock(&changes->io_lock);
     return rc;
@@ -73,11 +67,9 @@ int lsmi_changes_trim(struct lsmi_changes *changes, const struct lsm_changes_at 
 int lsmi_changes_adopt(struct lsmi_changes *changes, struct base_slice bytes, struct base_err *err)
 {
     struct lsmi_change_piece piece;
-    int rc = lsmi_change_piece_decode(bytes, &piece, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(lsmi_change_piece_decode(bytes, &piece, err));
     pthread_mutex_lock(&changes->io_lock);
-    rc = lsmi_changes_adopt_piece(changes, &piece, err);
+    int rc = lsmi_changes_adopt_piece(changes, &piece, err);
     pthread_mutex_unlock(&changes->io_lock);
     return rc;
 }

@@ -70,10 +70,9 @@ static void release_part(struct lsmi_changes *changes, struct lsmi_capture *c,
 static int append_part(struct lsmi_changes *changes, struct lsmi_capture *c,
                        const struct lsmi_capture_mark *mark, size_t size, struct base_err *err)
 {
-    const int rc = lsmi_change_log_append(c->log, base_slice(c->sealed.data, size), err);
-    if (rc == BASE_OK)
-        release_part(changes, c, mark, size);
-    return rc;
+    BASE_TRY(lsmi_change_log_append(c->log, base_slice(c->sealed.data, size), err));
+    release_part(changes, c, mark, size);
+    return BASE_OK;
 }
 
 static void discard_older_half(struct lsmi_changes *changes, struct lsmi_capture *c,

@@ -96,8 +96,8 @@ int lsmi_changes_adopt_piece(struct lsmi_changes *changes, const struct lsmi_cha
         log->state.is_adopted = true;
         log->state.is_optional = piece->is_optional;
     }
-    const int rc = lsmi_change_log_adopt(log, piece, err);
-    return rc == BASE_OK ? lsmi_changes_enforce_limit(changes, err) : rc;
+    BASE_TRY(lsmi_change_log_adopt(log, piece, err));
+    return lsmi_changes_enforce_limit(changes, err);
 }
 
 /* Space. */

@@ -154,11 +154,11 @@ static int collect_effect(struct effect *e, struct model_mutation m, struct mode
     struct model_partition partition;
     struct model_item item;
     struct base_slice ckey = {0}, own = {0};
-    int rc = merged->ops->partition(merged, &partition, err);
-    if (rc != BASE_OK || !partition.pkey.len)
-        return rc;
-    rc = make_row_effect(m.static_row, partition.static_row, !model_deletion_is_none(m.deletion),
-                         &e->arena, &e->static_row);
+    BASE_TRY(merged->ops->partition(merged, &partition, err));
+    if (!partition.pkey.len)
+        return BASE_OK;
+    int rc = make_row_effect(m.static_row, partition.static_row,
+                             !model_deletion_is_none(m.deletion), &e->arena, &e->static_row);
     e->size_bytes = e->static_row.len;
     while (rc == BASE_OK && e->size_bytes <= size_max &&
            (rc = merged->ops->next(merged, &item, err)) == BASE_OK && item.kind != MODEL_ITEM_END) {

@@ -83,10 +83,10 @@ static int add_change(struct lsmi_load_changes *load, struct base_slice mutation
 {
     if (load->rewrite) {
         base_buf_reset(&load->rewritten);
-        const int rc = load->rewrite(load->table, mutation, &load->rewritten, err);
+        BASE_TRY(load->rewrite(load->table, mutation, &load->rewritten, err));
         mutation = base_buf_view(&load->rewritten);
-        if (rc != BASE_OK || !mutation.len)
-            return rc;
+        if (!mutation.len)
+            return BASE_OK;
     }
     const struct lsm_change change = {.kind = LSM_CHANGE_MUTATION,
                                       .position = 1,
@@ -133,9 +133,9 @@ static int end_mutation(struct lsmi_load_changes *load, struct base_err *err)
 int lsmi_load_changes_add_partition(struct lsmi_load_changes *load,
                                     const struct model_partition *partition, struct base_err *err)
 {
-    const int rc = end_mutation(load, err);
-    if (rc != BASE_OK || load->is_oversized)
-        return rc;
+    BASE_TRY(end_mutation(load, err));
+    if (load->is_oversized)
+        return BASE_OK;
     base_buf_reset(&load->pkey);
     load->deletion = partition->deletion;
     return base_buf_put_slice(&load->pkey, partition->pkey) == BASE_OK &&
@@ -203,6 +203,6 @@ int lsmi_load_changes_add_item(struct lsmi_load_changes *load, const struct mode
 
 int lsmi_load_changes_finish(struct lsmi_load_changes *load, struct base_err *err)
 {
-    const int rc = end_mutation(load, err);
-    return rc != BASE_OK || load->is_oversized ? rc : write_changes(load, err);
+    BASE_TRY(end_mutation(load, err));
+    return load->is_oversized ? BASE_OK : write_changes(load, err);
 }

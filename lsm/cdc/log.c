@@ -162,10 +162,10 @@ static int compare_segments(const void *a, const void *b)
 /* Fills the empty array of segments from the directory. */
 static int find_segments(struct lsmi_change_log *log, struct base_err *err)
 {
-    const int rc = visit_files(log, add_segment, err);
-    if (rc == BASE_OK && log->segment_count)
+    BASE_TRY(visit_files(log, add_segment, err));
+    if (log->segment_count)
         qsort(log->segments, log->segment_count, sizeof *log->segments, compare_segments);
-    return rc;
+    return BASE_OK;
 }
 
 /* Returns the segment that receives appends, or NULL if the next one must start a segment. */
@@ -472,11 +472,8 @@ int lsmi_change_log_save(struct lsmi_change_log *log, struct base_err *err)
 {
     if (!log->is_unsaved)
         return BASE_OK;
-    int rc = lsmi_change_log_prepare(log, err);
-    if (rc == BASE_OK)
-        rc = write_state(log, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(lsmi_change_log_prepare(log, err));
+    BASE_TRY(write_state(log, err));
     log->saved = log->state;
     log->is_durable = true;
     log->is_unsaved = false;

@@ -85,10 +85,8 @@ static int find_block(struct lsmi_change_cursor *c, struct lsmi_change_block *bl
         struct base_slice bytes;
         if (c->offset + LSMI_CHANGE_BLOCK_HEADER > c->file.size)
             return report_corrupt(c, err);
-        const int rc =
-            lsmi_record_file_read_bytes(&c->file, c->offset, LSMI_CHANGE_BLOCK_HEADER, &bytes, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(lsmi_record_file_read_bytes(&c->file, c->offset, LSMI_CHANGE_BLOCK_HEADER, &bytes,
+                                             err));
         if (bytes.len < LSMI_CHANGE_BLOCK_HEADER ||
             !lsmi_change_block_decode(bytes.data, c->log->seed, block)) {
             c->offset++;
@@ -109,11 +107,8 @@ static int read_block(struct lsmi_change_cursor *c, struct base_err *err)
 {
     struct lsmi_change_block block = {0};
     struct base_slice bytes;
-    int rc = seek_segment(c, err);
-    if (rc == BASE_OK)
-        rc = find_block(c, &block, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(seek_segment(c, err));
+    BASE_TRY(find_block(c, &block, err));
     c->decoded = c->segment->base + block.previous;
     c->block_last = c->segment->base + block.last;
     c->offset += LSMI_CHANGE_BLOCK_HEADER;
@@ -121,9 +116,7 @@ static int read_block(struct lsmi_change_cursor *c, struct base_err *err)
         c->block_last > c->log->saved.last || block.length == 0 ||
         block.length > c->file.size - c->offset)
         return report_corrupt(c, err);
-    rc = lsmi_record_file_read_bytes(&c->file, c->offset, block.length, &bytes, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(lsmi_record_file_read_bytes(&c->file, c->offset, block.length, &bytes, err));
     if (base_checksum(bytes.data, bytes.len) != block.checksum)
         return report_corrupt(c, err);
     c->offset += block.length;
@@ -135,9 +128,8 @@ int lsmi_change_cursor_next(struct lsmi_change_cursor *c, struct lsm_change *cha
                             struct base_err *err)
 {
     while (c->position < c->log->saved.last) {
-        const int rc = base_reader_left(&c->changes) ? BASE_OK : read_block(c, err);
-        if (rc != BASE_OK)
-            return rc;
+        if (!base_reader_left(&c->changes))
+            BASE_TRY(read_block(c, err));
         if (!lsmi_change_get(&c->changes, c->decoded, change) || change->position > c->block_last)
             return report_corrupt(c, err);
         c->decoded = change->position;

@@ -98,9 +98,7 @@ int lsmi_change_log_adopt(struct lsmi_change_log *log, const struct lsmi_change_
 {
     if (piece->previous > log->state.last && piece->previous > piece->floor)
         return base_err_set(err, BASE_E_STALE, "adopt changes: an earlier piece is missing");
-    int rc = lsmi_change_log_prepare(log, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(lsmi_change_log_prepare(log, err));
     lsmi_change_log_raise_floor(log, piece->floor);
     log->is_unsaved |= log->state.schema.raised_epoch != piece->raised_epoch;
     log->state.schema.raised_epoch = piece->raised_epoch;
@@ -108,6 +106,7 @@ int lsmi_change_log_adopt(struct lsmi_change_log *log, const struct lsmi_change_
     struct lsm_change change = {.position = piece->previous};
     struct base_buf fresh;
     base_buf_init(&fresh, SIZE_MAX / 2);
+    int rc = BASE_OK;
     for (uint64_t last = log->state.last;
          rc == BASE_OK && base_reader_left(&in) && lsmi_change_get(&in, change.position, &change);)
         if (change.position > last) {

@@ -306,16 +306,13 @@ static int ensure_segment_space(struct lsmi_log *log, uint64_t size, struct base
         segment_free(log->spare);
         log->spare = NULL;
     }
-    int rc = BASE_OK;
     if (!log->spare)
-        rc = segment_create(log, log->next_id, want, free_list_take(log, want), &log->spare, err);
-    if (rc == BASE_OK && open) {
-        rc = buf_reserve(log, 0, err);
-        if (rc == BASE_OK)
-            rc = record_write(log, 0, LSM_RECORD_END, 0, err);
+        BASE_TRY(
+            segment_create(log, log->next_id, want, free_list_take(log, want), &log->spare, err));
+    if (open) {
+        BASE_TRY(buf_reserve(log, 0, err));
+        BASE_TRY(record_write(log, 0, LSM_RECORD_END, 0, err));
     }
-    if (rc != BASE_OK)
-        return rc;
     if (log->newest)
         log->newest->next = log->spare;
     else
@@ -344,14 +341,11 @@ static int append_record(struct lsmi_log *log, struct base_slice payload, uint32
     BASE_ASSERT(log->replayed);
     if (log->cause.code)
         return fail_stopped(log, err);
-    int rc = ensure_segment_space(log, lsmi_record_size(payload.len), err);
-    if (rc == BASE_OK)
-        rc = buf_reserve(log, payload.len, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(ensure_segment_space(log, lsmi_record_size(payload.len), err));
+    BASE_TRY(buf_reserve(log, payload.len, err));
     memcpy(record_buffer(log) + LSMI_RECORD_HEADER, payload.data, payload.len);
     *position = lsmi_position(log->newest->id, log->offset);
-    rc = record_write(log, (uint32_t)payload.len, kind, count, err);
+    int rc = record_write(log, (uint32_t)payload.len, kind, count, err);
     if (rc == BASE_OK) {
         log->dirty = lsmi_position(log->newest->id, log->offset);
         log->records++;
@@ -555,16 +549,11 @@ static int seal_newest_segment(struct lsmi_log *log, struct base_err *err)
         return base_err_set(err, BASE_E_IO, "%s", log->cause.text);
     if (!log->newest || !log->newest->file)
         return BASE_OK;
-    int rc = lsmi_log_sync(log, UINT64_MAX, err);
-    if (rc == BASE_OK)
-        rc = buf_reserve(log, 0, err);
-    if (rc == BASE_OK)
-        rc = record_write(log, 0, LSM_RECORD_END, 0, err);
-    if (rc == BASE_OK)
-        rc = base_file_truncate(log->newest->file, log->offset, err);
-    if (rc == BASE_OK)
-        rc = base_file_sync(log->newest->file, err);
-    return rc;
+    BASE_TRY(lsmi_log_sync(log, UINT64_MAX, err));
+    BASE_TRY(buf_reserve(log, 0, err));
+    BASE_TRY(record_write(log, 0, LSM_RECORD_END, 0, err));
+    BASE_TRY(base_file_truncate(log->newest->file, log->offset, err));
+    return base_file_sync(log->newest->file, err);
 }
 
 static void segments_free(struct lsmi_segment *segment)

@@ -73,10 +73,9 @@ static int handle_record(struct replay *r, uint64_t position, const struct lsm_r
     }
     if (record->kind != LSM_RECORD_GROUP || is_cancelled(r, position))
         return BASE_OK;
-    const int rc = r->sink->capture && !(record->count & LSM_GROUP_IS_COPY)
-                       ? r->sink->capture(r->sink->ctx, position, record->payload, err)
-                       : BASE_OK;
-    return rc == BASE_OK ? r->sink->apply(r->sink->ctx, position, record->payload, err) : rc;
+    if (r->sink->capture && !(record->count & LSM_GROUP_IS_COPY))
+        BASE_TRY(r->sink->capture(r->sink->ctx, position, record->payload, err));
+    return r->sink->apply(r->sink->ctx, position, record->payload, err);
 }
 
 /* Processes the records of a segment. Sets *ended if it found an END record, and *upto to the
@@ -225,11 +224,9 @@ static int segment_rewrite(struct replay *r, struct lsmi_segment *segment, uint6
     char path[LSMI_LOG_PATH_MAX];
     struct base_file *file;
     lsmi_segment_path(r->log, segment->id, path);
-    int rc = segment_open(r, segment, err);
-    if (rc == BASE_OK)
-        rc = base_fs_open(r->log->fs, path, BASE_OPEN_READ | BASE_OPEN_WRITE, &file, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(segment_open(r, segment, err));
+    BASE_TRY(base_fs_open(r->log->fs, path, BASE_OPEN_READ | BASE_OPEN_WRITE, &file, err));
+    int rc = BASE_OK;
     while (rc == BASE_OK && offset < segment->used) {
         struct base_slice bytes;
         uint64_t left = segment->used - offset;
@@ -316,11 +313,8 @@ static int truncate_torn_tail(struct replay *r, struct base_err *err)
             return seal_last_segment(r, err);
         char path[LSMI_LOG_PATH_MAX];
         lsmi_segment_path(log, (*last)->id, path);
-        int rc = base_fs_remove(log->fs, path, err);
-        if (rc == BASE_OK)
-            rc = base_fs_sync_dir(log->fs, log->dir, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(base_fs_remove(log->fs, path, err));
+        BASE_TRY(base_fs_sync_dir(log->fs, log->dir, err));
         bool done = *last == r->end_segment;
         free(*last);
         *last = NULL;
@@ -336,11 +330,8 @@ static int apply_all(struct replay *r, const struct lsmi_log_sink *sink, struct 
     for (struct lsmi_segment *segment = r->log->oldest; segment; segment = segment->next) {
         bool ended;
         uint64_t upto;
-        int rc = segment_open(r, segment, err);
-        if (rc == BASE_OK)
-            rc = read_segment_records(r, segment, &ended, &upto, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(segment_open(r, segment, err));
+        BASE_TRY(read_segment_records(r, segment, &ended, &upto, err));
     }
     return BASE_OK;
 }
@@ -500,9 +491,8 @@ static int remove_obsolete_segments(struct lsmi_log *log, struct base_err *err)
         struct lsmi_segment *segment = log->oldest;
         char path[LSMI_LOG_PATH_MAX];
         lsmi_segment_path(log, segment->id, path);
-        int rc = log->read_only ? BASE_OK : base_fs_remove(log->fs, path, err);
-        if (rc != BASE_OK)
-            return rc;
+        if (!log->read_only)
+            BASE_TRY(base_fs_remove(log->fs, path, err));
         log->oldest = segment->next;
         free(segment);
     }

@@ -124,10 +124,9 @@ static int finish(struct lsmi_compaction *c, struct base_err *err)
         c->writer = NULL;
         return BASE_OK;
     }
-    int rc = lsmi_sst_writer_finish(c->writer, &c->info, err);
-    if (rc == BASE_OK)
-        c->writer = NULL;
-    return rc;
+    BASE_TRY(lsmi_sst_writer_finish(c->writer, &c->info, err));
+    c->writer = NULL;
+    return BASE_OK;
 }
 
 int lsmi_compaction_step(struct lsmi_compaction *c, size_t step_bytes, bool *done,

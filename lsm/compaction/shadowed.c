@@ -179,9 +179,7 @@ int lsmi_shadow_filter_row(struct lsmi_shadow_filter *f, struct base_slice ckey,
            (order = base_slice_compare(f->ahead.ckey, ckey)) < 0) {
         if (f->ahead.kind == MODEL_ITEM_MARKER)
             f->range_deletion = f->ahead.after;
-        int rc = f->merge->ops->next(f->merge, &f->ahead, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(f->merge->ops->next(f->merge, &f->ahead, err));
     }
     const bool has_rival = f->ahead.kind == MODEL_ITEM_ROW && order == 0;
     return filter_row(f, has_rival ? f->ahead.row : (struct base_slice){0},

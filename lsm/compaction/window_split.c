@@ -93,16 +93,16 @@ static int build_piece(struct lsmi_window_split *s, struct base_slice encoded, w
     while ((more = model_cells_next(&cells, &cell)) > 0 && find_writer_set(s, cell.ts) != writer)
         continue;
     base_buf_reset(&s->piece);
-    int rc = model_row_begin(&builder, &s->piece,
+    BASE_TRY(model_row_begin(&builder, &s->piece,
                              has_liveness ? row.row_ts
                              : more > 0   ? cell.ts
-                                          : row.deletion.ts);
-    if (rc == BASE_OK && has_liveness)
-        rc = model_row_put_liveness(&builder, row.ttl, row.expires_s);
-    if (rc == BASE_OK && has_deletion)
-        rc = model_row_put_deletion(&builder, row.deletion);
-    if (rc == BASE_OK)
-        rc = model_row_put_originals(&builder, row.originals);
+                                          : row.deletion.ts));
+    if (has_liveness)
+        BASE_TRY(model_row_put_liveness(&builder, row.ttl, row.expires_s));
+    if (has_deletion)
+        BASE_TRY(model_row_put_deletion(&builder, row.deletion));
+    BASE_TRY(model_row_put_originals(&builder, row.originals));
+    int rc = BASE_OK;
     for (; rc == BASE_OK && more > 0; more = model_cells_next(&cells, &cell))
         if (find_writer_set(s, cell.ts) == writer)
             rc = model_row_put_cell(&builder, &cell);
@@ -145,9 +145,7 @@ static int write_item(struct lsmi_window_split *s, writer_set writer, const stru
 {
     if (!(s->entered & writer)) {
         const struct model_partition partition = {.pkey = s->pkey, .deletion = MODEL_DELETION_NONE};
-        int rc = enter_partition(s, writer, &partition, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(enter_partition(s, writer, &partition, err));
     }
     struct lsmi_sink *sink = s->writers[__builtin_ctz(writer)].sink;
     return sink->item(sink, item, err);
@@ -161,17 +159,15 @@ int lsmi_window_split_partition(struct lsmi_window_split *s,
     s->entered = 0;
     if (partition->static_row.len && !find_row_writers(s, partition->static_row, &row_writers))
         return fail(BASE_E_CORRUPT, err);
-    int rc = BASE_OK;
-    for (writer_set left = row_writers | deletion_writer; left && rc == BASE_OK; left &= left - 1) {
+    for (writer_set left = row_writers | deletion_writer; left; left &= left - 1) {
         const writer_set writer = get_first_writer(left);
         struct model_partition part = {.pkey = partition->pkey,
                                        .deletion = writer == deletion_writer ? partition->deletion
                                                                              : MODEL_DELETION_NONE};
-        rc = get_piece(s, partition->static_row, row_writers, writer, &part.static_row, err);
-        if (rc == BASE_OK)
-            rc = enter_partition(s, writer, &part, err);
+        BASE_TRY(get_piece(s, partition->static_row, row_writers, writer, &part.static_row, err));
+        BASE_TRY(enter_partition(s, writer, &part, err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* A marker between range tombstones of two windows ends one in its sink and begins the other. */
@@ -180,15 +176,14 @@ static int split_marker(struct lsmi_window_split *s, const struct model_item *ma
 {
     const writer_set before = find_writer_set(s, marker->before.ts),
                      after = find_writer_set(s, marker->after.ts);
-    int rc = BASE_OK;
-    for (writer_set left = before | after; left && rc == BASE_OK; left &= left - 1) {
+    for (writer_set left = before | after; left; left &= left - 1) {
         const writer_set writer = get_first_writer(left);
         struct model_item part = *marker;
         part.before = writer == before ? marker->before : MODEL_DELETION_NONE;
         part.after = writer == after ? marker->after : MODEL_DELETION_NONE;
-        rc = write_item(s, writer, &part, err);
+        BASE_TRY(write_item(s, writer, &part, err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 int lsmi_window_split_item(struct lsmi_window_split *s, const struct model_item *item,
@@ -199,14 +194,12 @@ int lsmi_window_split_item(struct lsmi_window_split *s, const struct model_item 
         return split_marker(s, item, err);
     if (!find_row_writers(s, item->row, &writers))
         return fail(BASE_E_CORRUPT, err);
-    int rc = BASE_OK;
-    for (writer_set left = writers; left && rc == BASE_OK; left &= left - 1) {
+    for (writer_set left = writers; left; left &= left - 1) {
         struct model_item part = *item;
-        rc = get_piece(s, item->row, writers, get_first_writer(left), &part.row, err);
-        if (rc == BASE_OK)
-            rc = write_item(s, get_first_writer(left), &part, err);
+        BASE_TRY(get_piece(s, item->row, writers, get_first_writer(left), &part.row, err));
+        BASE_TRY(write_item(s, get_first_writer(left), &part, err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 struct lsmi_window_split *lsmi_window_split_new(const struct lsmi_window_split_config *config)

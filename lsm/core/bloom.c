@@ -166,10 +166,8 @@ int lsmi_bloom_builder_add(struct lsmi_bloom_builder *b, int64_t token)
         b->count++;
         return BASE_OK;
     }
-    int rc =
-        base_array_reserve((void **)&b->tokens, &b->token_cap, b->count + 1, sizeof *b->tokens);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(
+        base_array_reserve((void **)&b->tokens, &b->token_cap, b->count + 1, sizeof *b->tokens));
     b->tokens[b->count++] = token;
     return BASE_OK;
 }
@@ -181,8 +179,8 @@ int lsmi_bloom_builder_finish(struct lsmi_bloom_builder *b, struct base_slice *s
         return BASE_OK;
     if (b->section)
         fold_filter(b);
-    int rc = b->section ? BASE_OK : allocate_filter(b, count_lines_needed(b, b->count, 1));
-    if (rc == BASE_OK)
-        *section = base_slice(b->section, b->section_len);
-    return rc;
+    if (!b->section)
+        BASE_TRY(allocate_filter(b, count_lines_needed(b, b->count, 1)));
+    *section = base_slice(b->section, b->section_len);
+    return BASE_OK;
 }

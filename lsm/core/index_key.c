@@ -7,15 +7,13 @@ int lsmi_index_put_term(struct base_slice term, struct base_buf *out)
 {
     size_t start = out->len;
     BASE_ASSERT(term.len <= MODEL_INDEX_TERM_LEN_MAX);
-    int rc = model_pkey_put(term, out);
+    BASE_TRY(model_pkey_put(term, out));
     /* The term is encoded like a partition key, which begins with an 8-byte token. Overwrite the
      * token with the term's first bytes, so that keys sort by term instead of by hash. */
-    if (rc == BASE_OK) {
-        memset(out->data + start, 0, 8);
-        if (term.len)
-            memcpy(out->data + start, term.data, term.len < 8 ? term.len : 8);
-    }
-    return rc;
+    memset(out->data + start, 0, 8);
+    if (term.len)
+        memcpy(out->data + start, term.data, term.len < 8 ? term.len : 8);
+    return BASE_OK;
 }
 
 /* An index file stores a row key as a clustering key. It must therefore end with the terminator
@@ -34,10 +32,8 @@ int lsmi_index_put_row_key(struct base_slice pkey, struct base_slice ckey, struc
         int rc = base_buf_put(out, pkey.data, 8);
         return rc == BASE_OK ? base_buf_put(out, token_only_suffix, sizeof token_only_suffix) : rc;
     }
-    int rc = base_buf_put_slice(out, pkey);
-    return rc != BASE_OK ? rc
-           : ckey.len    ? base_buf_put_slice(out, ckey)
-                         : base_buf_put_u8(out, terminator);
+    BASE_TRY(base_buf_put_slice(out, pkey));
+    return ckey.len ? base_buf_put_slice(out, ckey) : base_buf_put_u8(out, terminator);
 }
 
 /* The shortest row key is the token-only form of 11 bytes: the 8-byte token, 00 00 and the
@@ -65,13 +61,10 @@ int lsmi_row_key_copy(const struct lsm_row_key *key, struct base_buf *bytes,
                       struct lsm_row_key *out)
 {
     base_buf_reset(bytes);
-    int rc = base_buf_reserve(bytes, key->pkey.len + key->ckey.len + 1);
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(bytes, key->pkey);
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(bytes, key->ckey);
-    if (rc == BASE_OK)
-        *out = (struct lsm_row_key){key->token, base_slice(bytes->data, key->pkey.len),
-                                    base_slice(bytes->data + key->pkey.len, key->ckey.len)};
-    return rc;
+    BASE_TRY(base_buf_reserve(bytes, key->pkey.len + key->ckey.len + 1));
+    BASE_TRY(base_buf_put_slice(bytes, key->pkey));
+    BASE_TRY(base_buf_put_slice(bytes, key->ckey));
+    *out = (struct lsm_row_key){key->token, base_slice(bytes->data, key->pkey.len),
+                                base_slice(bytes->data + key->pkey.len, key->ckey.len)};
+    return BASE_OK;
 }

@@ -9,8 +9,8 @@ int lsmi_record_file_open(struct lsmi_record_file *f, struct base_fs *fs, const 
                           struct base_err *err)
 {
     lsmi_record_file_close(f);
-    int rc = base_fs_open(fs, path, BASE_OPEN_READ, &f->file, err);
-    return rc == BASE_OK ? base_file_size(f->file, &f->size, err) : rc;
+    BASE_TRY(base_fs_open(fs, path, BASE_OPEN_READ, &f->file, err));
+    return base_file_size(f->file, &f->size, err);
 }
 
 void lsmi_record_file_close(struct lsmi_record_file *f)
@@ -47,9 +47,7 @@ int lsmi_record_file_read_bytes(struct lsmi_record_file *f, uint64_t offset, siz
         }
         f->offset = offset;
         f->len = 0;
-        int rc = base_file_read(f->file, offset, f->data, f->cap, &f->len, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(base_file_read(f->file, offset, f->data, f->cap, &f->len, err));
         if (f->len < want)
             want = f->len; /* the file was truncated */
     }
@@ -62,16 +60,15 @@ int lsmi_record_file_read_record(struct lsmi_record_file *f, uint64_t seed, uint
 {
     struct base_slice bytes;
     *size = 0;
-    int rc = lsmi_record_file_read_bytes(f, offset, LSMI_RECORD_HEADER, &bytes, err);
-    if (rc != BASE_OK || bytes.len < LSMI_RECORD_HEADER)
-        return rc;
+    BASE_TRY(lsmi_record_file_read_bytes(f, offset, LSMI_RECORD_HEADER, &bytes, err));
+    if (bytes.len < LSMI_RECORD_HEADER)
+        return BASE_OK;
     uint64_t want = lsmi_record_probe(bytes.data, seed, offset);
     if (want == 0 || want > f->size - offset)
         return BASE_OK;
-    rc = lsmi_record_file_read_bytes(f, offset, want, &bytes, err);
-    if (rc == BASE_OK)
-        *size = lsmi_record_decode(bytes, seed, offset, record);
-    return rc;
+    BASE_TRY(lsmi_record_file_read_bytes(f, offset, want, &bytes, err));
+    *size = lsmi_record_decode(bytes, seed, offset, record);
+    return BASE_OK;
 }
 
 int lsmi_record_file_find_max_synced(struct lsmi_record_file *f, uint64_t seed, uint64_t offset,
@@ -80,9 +77,7 @@ int lsmi_record_file_find_max_synced(struct lsmi_record_file *f, uint64_t seed, 
     while (offset + LSMI_RECORD_HEADER <= f->size) {
         struct lsm_record record;
         uint64_t size;
-        int rc = lsmi_record_file_read_record(f, seed, offset, &record, &size, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(lsmi_record_file_read_record(f, seed, offset, &record, &size, err));
         if (size && record.synced > *max)
             *max = record.synced;
         offset += size ? size : LSMI_RECORD_ALIGN;
@@ -97,16 +92,15 @@ static int skip_to_next_record(struct lsmi_record_file *f, uint64_t seed, uint64
 {
     struct lsm_record record;
     uint64_t size = 0;
-    int rc = BASE_OK;
-    while (rc == BASE_OK && size == 0) {
+    while (size == 0) {
         *offset += LSMI_RECORD_ALIGN;
         if (*offset + LSMI_RECORD_HEADER > f->size) {
             *offset = f->size;
             break;
         }
-        rc = lsmi_record_file_read_record(f, seed, *offset, &record, &size, err);
+        BASE_TRY(lsmi_record_file_read_record(f, seed, *offset, &record, &size, err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 int lsmi_record_file_visit(struct lsmi_record_file *f, uint64_t seed, uint64_t offset,

@@ -78,16 +78,11 @@ static int add_key(void *ctx, size_t index, struct base_slice term)
     if (!index_state->wanted)
         return BASE_OK;
     base_buf_reset(&b->key);
-    int rc = lsmi_index_put_term(term, &b->key);
+    BASE_TRY(lsmi_index_put_term(term, &b->key));
     size_t term_len = b->key.len;
-    if (rc == BASE_OK)
-        rc = lsmi_index_put_row_key(base_buf_view(&b->pkey), a->ckey, &b->key);
-    if (rc != BASE_OK)
-        return rc;
-    rc = base_array_reserve((void **)&index_state->records, &index_state->cap,
-                            index_state->count + 1, sizeof *index_state->records);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(lsmi_index_put_row_key(base_buf_view(&b->pkey), a->ckey, &b->key));
+    BASE_TRY(base_array_reserve((void **)&index_state->records, &index_state->cap,
+                                index_state->count + 1, sizeof *index_state->records));
     struct record *record = base_arena_alloc(&b->arena, sizeof *record + b->key.len);
     if (!record)
         return BASE_E_NOMEM;
@@ -224,22 +219,20 @@ static int write_row_key(struct lsmi_sst_writer *w, struct base_slice row_key, s
 static int write_sorted(struct lsmi_sst_writer *w, const struct sort_entry *items, size_t count,
                         struct base_err *err)
 {
-    int rc = BASE_OK;
     const struct record *last = NULL;
-    for (size_t i = 0; i < count && rc == BASE_OK; i++) {
+    for (size_t i = 0; i < count; i++) {
         const struct record *r = items[i].record;
         if (last && compare_records(&items[i - 1], &items[i]) == 0)
             continue;
         if (!last || last->term_len != r->term_len || memcmp(last->key, r->key, r->term_len) != 0) {
             struct model_partition p = {.pkey = {r->key, r->term_len},
                                         .deletion = MODEL_DELETION_NONE};
-            rc = lsmi_sst_writer_partition(w, &p, err);
+            BASE_TRY(lsmi_sst_writer_partition(w, &p, err));
         }
-        if (rc == BASE_OK)
-            rc = write_row_key(w, base_slice(r->key + r->term_len, r->key_len - r->term_len), err);
+        BASE_TRY(write_row_key(w, base_slice(r->key + r->term_len, r->key_len - r->term_len), err));
         last = r;
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Sorts the buffered keys of one index, writes them to `path` and empties the buffer. */
@@ -317,13 +310,12 @@ static int merge_open(struct lsmi_index_build *b, struct index_state *index_stat
 {
     char path[PATH_MAX_];
     index_state->runs = calloc(index_state->run_count, sizeof(struct lsm_sstable *));
-    int rc = index_state->runs ? BASE_OK : base_err_no_memory(err, "index build");
-    for (unsigned i = 0; i < index_state->run_count && rc == BASE_OK; i++) {
+    if (!index_state->runs)
+        return base_err_no_memory(err, "index build");
+    for (unsigned i = 0; i < index_state->run_count; i++) {
         get_run_path(b, index_state, i, path);
-        rc = lsmi_sst_open(b->config.sst.fs, path, NULL, &index_state->runs[i], err);
+        BASE_TRY(lsmi_sst_open(b->config.sst.fs, path, NULL, &index_state->runs[i], err));
     }
-    if (rc != BASE_OK)
-        return rc;
     get_temporary_path(b, index_state, path);
     struct lsmi_compaction_config config = {
         .out = make_sstable_params(b, index_state, path, 0),
@@ -354,10 +346,10 @@ static int finish_index(struct lsmi_index_build *b, struct index_state *index_st
             return rc;
     }
     struct lsm_sstable_info info;
-    int rc = lsmi_compaction_step(index_state->merge, step_bytes, written, &info, err);
-    if (rc == BASE_OK && *written)
+    BASE_TRY(lsmi_compaction_step(index_state->merge, step_bytes, written, &info, err));
+    if (*written)
         remove_runs(b, index_state);
-    return rc;
+    return BASE_OK;
 }
 
 static int rename_to_final(struct lsmi_index_build *b, struct index_state *index_state,
@@ -458,19 +450,17 @@ int lsmi_index_build_open(const struct lsmi_index_config *config, struct lsmi_in
 int lsmi_index_build_attach(struct lsmi_index_build *b, struct lsm_sstable *sst,
                             struct lsmi_cache *cache, struct base_err *err)
 {
-    int rc = BASE_OK;
     BASE_ASSERT(b->done && lsmi_sst_info(sst)->id == b->config.sst.id);
-    for (size_t i = 0; i < b->index_count && rc == BASE_OK; i++) {
+    for (size_t i = 0; i < b->index_count; i++) {
         char path[PATH_MAX_];
         struct lsm_sstable *component;
         if (!b->indexes[i].wanted)
             continue;
         lsmi_index_path(b->dir, b->config.sst.id, b->indexes[i].id, path, sizeof path);
-        rc = lsmi_sst_open(b->config.sst.fs, path, cache, &component, err);
-        if (rc == BASE_OK)
-            rc = lsmi_component_attach(sst, b->indexes[i].id, component, err);
+        BASE_TRY(lsmi_sst_open(b->config.sst.fs, path, cache, &component, err));
+        BASE_TRY(lsmi_component_attach(sst, b->indexes[i].id, component, err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 void lsmi_index_build_keep(struct lsmi_index_build *b)

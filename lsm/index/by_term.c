@@ -104,18 +104,13 @@ static int memtable_next(struct term_lookup *c, struct input *in, struct base_er
             }
             in->page_count = 0; /* this shard has no more keys for the term */
         } else if (in->page_count == PAGE_KEYS) {
-            int rc = load_page(c, in, false, err);
-            if (rc != BASE_OK)
-                return rc;
+            BASE_TRY(load_page(c, in, false, err));
             if (in->page_count)
                 continue;
         }
         in->page_at = in->page_count = 0;
-        if (++in->shard < in->mt->shard_count) {
-            int rc = load_page(c, in, true, err);
-            if (rc != BASE_OK)
-                return rc;
-        }
+        if (++in->shard < in->mt->shard_count)
+            BASE_TRY(load_page(c, in, true, err));
     }
     return BASE_OK;
 }
@@ -124,16 +119,16 @@ static int memtable_next(struct term_lookup *c, struct input *in, struct base_er
 static int memtable_open(struct term_lookup *c, struct input *in, struct base_err *err)
 {
     in->shard = lsmi_mt_shard_number(in->mt, c->lo.data);
-    int rc = load_page(c, in, true, err);
-    return rc == BASE_OK ? memtable_next(c, in, err) : rc;
+    BASE_TRY(load_page(c, in, true, err));
+    return memtable_next(c, in, err);
 }
 
 static int scan_next(struct term_lookup *c, struct input *in, struct base_err *err)
 {
-    int rc = lsmi_index_scan_next(in->scan, &in->row_key, err);
-    if (rc == BASE_OK && in->row_key.len && is_past_range(c, in->row_key))
+    BASE_TRY(lsmi_index_scan_next(in->scan, &in->row_key, err));
+    if (in->row_key.len && is_past_range(c, in->row_key))
         in->row_key.len = 0;
-    return rc;
+    return BASE_OK;
 }
 
 /* Makes `in` a scan of a memtable or SSTable that lacks the index, positioned after the last row
@@ -149,14 +144,13 @@ static int scan_open(struct term_lookup *c, struct input *in, struct lsmi_memtab
         .lookup = &c->lookup,
         .cmd = c->config.cmd,
     };
-    int rc = lsmi_index_scan_open(&config, &in->scan, err);
-    if (rc != BASE_OK || !in->scan)
-        return rc;
+    BASE_TRY(lsmi_index_scan_open(&config, &in->scan, err));
+    if (!in->scan)
+        return BASE_OK;
     do
-        rc = scan_next(c, in, err);
-    while (rc == BASE_OK && in->row_key.len &&
-           base_slice_compare(in->row_key, base_buf_view(&c->last)) <= 0);
-    return rc;
+        BASE_TRY(scan_next(c, in, err));
+    while (in->row_key.len && base_slice_compare(in->row_key, base_buf_view(&c->last)) <= 0);
+    return BASE_OK;
 }
 
 /* Handles the error `rc` from reading a component. A corrupt one is reported, so that it is rebuilt
@@ -225,8 +219,8 @@ static int reader_open(struct term_lookup *c, struct input *in, struct base_err 
         c->estimate += count;
         return rc == BASE_OK ? rc : handle_component_error(c, in, rc, err);
     }
-    const int rc = lsmi_range_reader_open(&config, &in->reader, err);
-    return rc == BASE_OK ? reader_next(c, in, err) : rc;
+    BASE_TRY(lsmi_range_reader_open(&config, &in->reader, err));
+    return reader_next(c, in, err);
 }
 
 static int input_next(struct term_lookup *c, struct input *in, struct base_err *err)
@@ -327,12 +321,11 @@ static int add_sstable(struct term_lookup *c, struct lsm_sstable *sst, struct ba
 static int add_inputs(struct term_lookup *c, struct base_err *err)
 {
     const struct lsmi_lookup_config *config = &c->config;
-    int rc = BASE_OK;
-    for (size_t i = 0; i < config->memtable_count && rc == BASE_OK; i++)
-        rc = add_memtable(c, config->memtables[i], config->seq ? config->seq[i] : NULL, err);
-    for (size_t i = 0; i < config->sstable_count && rc == BASE_OK; i++)
-        rc = add_sstable(c, config->sstables[i], err);
-    return rc;
+    for (size_t i = 0; i < config->memtable_count; i++)
+        BASE_TRY(add_memtable(c, config->memtables[i], config->seq ? config->seq[i] : NULL, err));
+    for (size_t i = 0; i < config->sstable_count; i++)
+        BASE_TRY(add_sstable(c, config->sstables[i], err));
+    return BASE_OK;
 }
 
 /* Returns the smallest row key of all inputs, skipping duplicates. */

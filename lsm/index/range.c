@@ -124,9 +124,7 @@ static int collect_from_shard(struct lsmi_range_reader *r, unsigned shard, struc
             if (is_past_batch(r, row_key) ||
                 base_slice_compare(row_key, base_buf_view(&r->from)) < 0)
                 continue;
-            const int rc = add_key(r, row_key, err);
-            if (rc != BASE_OK)
-                return rc;
+            BASE_TRY(add_key(r, row_key, err));
         }
         if (count < PAGE_KEYS)
             return BASE_OK;
@@ -158,9 +156,8 @@ static int collect_from_component(struct lsmi_range_reader *r, struct model_rang
     cmd.start_pkey = terms.lo;
     cmd.token_upto = terms.hi.len ? model_token_get(terms.hi.data) : INT64_MAX;
     cmd.slices = (struct model_slices){&row_keys, 1};
-    int rc = lsmi_sst_source_init(&r->source, r->config.component, &cmd, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(lsmi_sst_source_init(&r->source, r->config.component, &cmd, err));
+    int rc = BASE_OK;
     while (rc == BASE_OK && (rc = source->ops->partition(source, &term, err)) == BASE_OK &&
            term.pkey.len && !is_past_terms(terms, term.pkey))
         while (rc == BASE_OK && (rc = source->ops->next(source, &item, err)) == BASE_OK &&
@@ -179,12 +176,12 @@ static int load_batch(struct lsmi_range_reader *r, struct base_err *err)
     r->is_partial = false;
     r->count = r->next = 0;
     base_buf_reset(&r->bytes);
-    int rc = r->config.memtable ? collect_from_memtable(r, err) : BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && r->config.component && i < r->config.terms.count; i++)
-        rc = collect_from_component(r, r->config.terms.ranges[i], err);
-    if (rc == BASE_OK)
-        sort_batch(r);
-    return rc;
+    if (r->config.memtable)
+        BASE_TRY(collect_from_memtable(r, err));
+    for (size_t i = 0; r->config.component && i < r->config.terms.count; i++)
+        BASE_TRY(collect_from_component(r, r->config.terms.ranges[i], err));
+    sort_batch(r);
+    return BASE_OK;
 }
 
 int lsmi_range_reader_open(const struct lsmi_range_config *config, struct lsmi_range_reader **out,

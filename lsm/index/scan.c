@@ -86,12 +86,11 @@ static int match_partition(struct lsmi_index_scan *s, const struct model_partiti
     s->in_partition = true;
     s->needs_key_terms = model_indexer_has_key_terms(s->config.indexer);
     base_buf_reset(&s->pkey);
-    int rc = base_buf_put_slice(&s->pkey, p->pkey);
-    if (rc != BASE_OK || !p->static_row.len)
-        return rc;
-    rc = match_partition_key(s);
-    return rc == BASE_OK ? model_indexer_emit_static_terms(s->config.indexer, p->static_row, &emit)
-                         : rc;
+    BASE_TRY(base_buf_put_slice(&s->pkey, p->pkey));
+    if (!p->static_row.len)
+        return BASE_OK;
+    BASE_TRY(match_partition_key(s));
+    return model_indexer_emit_static_terms(s->config.indexer, p->static_row, &emit);
 }
 
 static int match_row(struct lsmi_index_scan *s, const struct model_item *item)
@@ -154,10 +153,9 @@ static int source_open(struct lsmi_index_scan *s, struct base_err *err)
     }
     if (s->cmd.pkey.len && !lsmi_sst_may_contain(config->sst, s->cmd.pkey))
         return BASE_OK;
-    int rc = lsmi_sst_source_init(&s->sst, config->sst, &s->cmd, err);
-    if (rc == BASE_OK)
-        s->source = &s->sst.source;
-    return rc;
+    BASE_TRY(lsmi_sst_source_init(&s->sst, config->sst, &s->cmd, err));
+    s->source = &s->sst.source;
+    return BASE_OK;
 }
 
 int lsmi_index_scan_open(const struct lsmi_index_scan_config *config, struct lsmi_index_scan **out,

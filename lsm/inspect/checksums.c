@@ -82,17 +82,16 @@ static int read_index_block(const struct lsm_verifier *v, lsm_verifier_read_fn *
 static int add_children(struct lsm_verifier *v, const struct lsmi_block *block, uint64_t offset,
                         size_t first, struct base_err *err)
 {
-    int rc = BASE_OK;
-    for (uint32_t i = 0; rc == BASE_OK && i < block->keys.count; i++) {
+    for (uint32_t i = 0; i < block->keys.count; i++) {
         uint64_t child;
         uint32_t len;
         lsmi_index_child(block, i, &child, &len);
         if (len <= LSMI_FRAME_TRAILER || child > offset || len > offset - child ||
             (v->count > first && child != v->ends[v->count - 1]))
             return fail_corrupt(offset, "invalid child block offsets", err);
-        rc = add_end(v, child + len, err);
+        BASE_TRY(add_end(v, child + len, err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Adds the root and all blocks below it, one level after another. */
@@ -191,10 +190,8 @@ int lsm_verifier_feed(struct lsm_verifier *v, struct base_slice bytes, struct ba
             return fail_no_memory(err);
         if (part.len < missing)
             break;
-        const int rc =
-            verify_frame(v, offset, v->pending.len > 0 ? base_buf_view(&v->pending) : part, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(
+            verify_frame(v, offset, v->pending.len > 0 ? base_buf_view(&v->pending) : part, err));
         base_buf_reset(&v->pending);
         v->verified_count++;
     }

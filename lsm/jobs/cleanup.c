@@ -110,9 +110,9 @@ static int find_unowned_rows(struct lsm_table *table, bool *found, struct base_e
 static int schedule_cleanup(struct lsm_table *table, struct base_err *err)
 {
     bool found;
-    int rc = find_unowned_rows(table, &found, err);
-    if (rc != BASE_OK || !found)
-        return rc;
+    BASE_TRY(find_unowned_rows(table, &found, err));
+    if (!found)
+        return BASE_OK;
     struct lsm_table_stats stats;
     lsm_table_get_stats(table, &stats);
     pthread_mutex_lock(&table->lock);
@@ -146,11 +146,11 @@ int lsm_cleanup(struct lsm_store *store, struct lsm_table *table, const struct l
                 struct base_err *err)
 {
     bool found;
-    int rc = find_unowned_rows(table, &found, err);
-    if (rc != BASE_OK || !found)
-        return rc;
-    rc = lsm_flush(store, table, wait, err);
-    return rc == BASE_OK ? lsmi_run_major(table, LSM_TASK_CLEANUP, wait, err) : rc;
+    BASE_TRY(find_unowned_rows(table, &found, err));
+    if (!found)
+        return BASE_OK;
+    BASE_TRY(lsm_flush(store, table, wait, err));
+    return lsmi_run_major(table, LSM_TASK_CLEANUP, wait, err);
 }
 
 /* Discarding ranges. */
@@ -164,11 +164,10 @@ int lsm_cleanup(struct lsm_store *store, struct lsm_table *table, const struct l
 static int find_rows(struct lsm_table *table, const struct lsm_token_range *tokens, size_t count,
                      bool *found, struct base_err *err)
 {
-    int rc = BASE_OK;
     *found = false;
-    for (size_t i = 0; rc == BASE_OK && !*found && i < count; i++)
-        rc = probe_token_range(table, tokens[i].after, tokens[i].upto, found, err);
-    return rc;
+    for (size_t i = 0; !*found && i < count; i++)
+        BASE_TRY(probe_token_range(table, tokens[i].after, tokens[i].upto, found, err));
+    return BASE_OK;
 }
 
 /* Returns the set of all tokens outside the given ranges, or NULL if memory runs out. */
@@ -192,13 +191,14 @@ int lsm_table_discard(struct lsm_table *table, const struct lsm_token_range *tok
                       struct base_err *err)
 {
     bool found;
-    int rc = find_rows(table, tokens, count, &found, err);
-    if (rc != BASE_OK || !found)
-        return rc;
+    BASE_TRY(find_rows(table, tokens, count, &found, err));
+    if (!found)
+        return BASE_OK;
     struct lsmi_owned *others = new_complement(tokens, count);
     if (!others)
         return base_err_no_memory(err, "discard rows");
     struct lsmi_owned *owned = swap_owned(table, others);
+    int rc = BASE_OK;
     for (int attempt = 0; rc == BASE_OK && found && attempt < DISCARD_ATTEMPTS_MAX; attempt++) {
         /* Corrupt files may have been skipped. Quarantine them and replace them by copies of their
          * readable blocks, which precedes the next compaction. */
@@ -278,13 +278,12 @@ int lsmi_set_aside_corrupt(struct lsm_table *table, struct lsm_sstable *sst, str
 {
     if (!sst->file) /* a placeholder for a missing file */
         return BASE_OK;
-    int rc = link_sstables(table, &sst, 1, err);
-    if (rc == BASE_OK)
-        base_logf(table->store->options.log, BASE_LOG_WARN,
-                  "saved corrupt SSTable %s in store/" LSM_SET_ASIDE_DIR
-                  " in the data directory, because it may hold the only copy of some rows",
-                  sst->path);
-    return rc;
+    BASE_TRY(link_sstables(table, &sst, 1, err));
+    base_logf(table->store->options.log, BASE_LOG_WARN,
+              "saved corrupt SSTable %s in store/" LSM_SET_ASIDE_DIR
+              " in the data directory, because it may hold the only copy of some rows",
+              sst->path);
+    return BASE_OK;
 }
 
 static int count_directory_entry(void *ctx, const char *name)

@@ -541,9 +541,7 @@ static int compaction_open(struct lsm_table *table, struct base_err *err)
         if (info->commitlog_upto > output.commitlog_upto)
             output.commitlog_upto = info->commitlog_upto;
     }
-    int rc = lsmi_output_open(&output, &c->output, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(lsmi_output_open(&output, &c->output, err));
     if (c->shadowed != MODEL_OVERLAPPING_NONE && !update_neighbours(table))
         return base_err_no_memory(err, "compaction");
     struct lsmi_compaction_config config = {
@@ -564,7 +562,7 @@ static int compaction_open(struct lsm_table *table, struct base_err *err)
         .other_count = c->neighbour_count,
     };
     c->started_ns = lsmi_now_ns(store);
-    rc = lsmi_compaction_open(&config, &c->compaction, err);
+    int rc = lsmi_compaction_open(&config, &c->compaction, err);
     lsmi_version_release(c->version);
     c->version = NULL;
     return rc;
@@ -575,10 +573,9 @@ static int begin_drop(struct lsm_table *table, struct base_err *err)
 {
     struct lsmi_compact *c = &table->compact;
     const struct lsmi_output_config output = lsmi_output_config_init(table, &c->desc->desc);
-    int rc = lsmi_output_open(&output, &c->output, err);
-    if (rc == BASE_OK)
-        c->job.phase = LSMI_COMMIT;
-    return rc;
+    BASE_TRY(lsmi_output_open(&output, &c->output, err));
+    c->job.phase = LSMI_COMMIT;
+    return BASE_OK;
 }
 
 static enum base_log_level get_log_level(const struct lsmi_compact *c)
@@ -591,9 +588,7 @@ static enum base_log_level get_log_level(const struct lsmi_compact *c)
 static int compact_pick(struct lsm_table *table, struct base_err *err)
 {
     struct lsmi_compact *c = &table->compact;
-    int rc = lsmi_fences_save(table, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(lsmi_fences_save(table, err));
     /* This must be read before the version, which then has all data that precedes the request. */
     pthread_mutex_lock(&table->lock);
     const uint64_t requested = c->job.requested > c->job.done ? c->job.requested : 0;
@@ -614,7 +609,7 @@ static int compact_pick(struct lsm_table *table, struct base_err *err)
     struct lsm_sstable *corrupt = find_sstable_to_salvage(version);
     if (!corrupt)
         start_major_compaction(table, requested);
-    rc = corrupt ? open_salvage(table, corrupt, err) : pick_inputs(table, version, err);
+    int rc = corrupt ? open_salvage(table, corrupt, err) : pick_inputs(table, version, err);
     lsmi_version_release(version);
     if (rc == BASE_OK && c->input_count == 0) {
         c->space = (struct lsmi_space_limit){0};
@@ -727,17 +722,14 @@ static int build_edit(struct lsm_table *table, const struct lsmi_fences *salvage
     const struct lsmi_compact *c = &table->compact;
     size_t count;
     struct lsm_sstable *const *outputs = lsmi_output_get_sstables(c->output, &count);
-    int rc = BASE_OK;
-    for (size_t i = 0; i < c->input_count && rc == BASE_OK; i++)
-        rc = lsmi_edit_remove(edit, lsmi_sst_info(c->inputs[i])->id);
-    if (rc == BASE_OK && c->salvage)
-        rc = lsmi_fences_append_edit(table, salvaged, edit);
-    for (size_t i = 0; i < count && rc == BASE_OK; i++)
-        rc = lsmi_edit_add_file(edit, lsmi_sst_info(outputs[i]));
-    if (rc == BASE_OK)
-        rc = lsmi_repaired_prepare_merge(table->store, c->inputs, c->input_count, c->output, edit,
-                                         added);
-    return rc;
+    for (size_t i = 0; i < c->input_count; i++)
+        BASE_TRY(lsmi_edit_remove(edit, lsmi_sst_info(c->inputs[i])->id));
+    if (c->salvage)
+        BASE_TRY(lsmi_fences_append_edit(table, salvaged, edit));
+    for (size_t i = 0; i < count; i++)
+        BASE_TRY(lsmi_edit_add_file(edit, lsmi_sst_info(outputs[i])));
+    return lsmi_repaired_prepare_merge(table->store, c->inputs, c->input_count, c->output, edit,
+                                       added);
 }
 
 /* Returns whether data has arrived since the inputs were chosen that a purged tombstone may have

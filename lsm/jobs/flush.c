@@ -100,11 +100,10 @@ int lsmi_table_switch_memtable(struct lsm_table *table, bool *switched, struct b
     bool ignored, stale;
     switched = switched ? switched : &ignored;
     *switched = false;
-    int rc;
     do
-        rc = try_switch_memtable(table, false, switched, &stale, err);
-    while (rc == BASE_OK && stale);
-    return rc;
+        BASE_TRY(try_switch_memtable(table, false, switched, &stale, err));
+    while (stale);
+    return BASE_OK;
 }
 
 int lsmi_table_force_memtable_switch(struct lsm_table *table, struct base_err *err)
@@ -256,12 +255,10 @@ static int flush_pick(struct lsm_table *table, struct base_err *err)
         return base_err_no_memory(err, "flush");
     struct model_source *source = &f->source->source;
     bool any = lsmi_mt_source_init(f->source, f->memtable, &f->cmd);
-    int rc = model_merge_open(&source, any ? 1 : 0, &lsmi_flush_merge_options, &f->merge, err);
-    if (rc == BASE_OK)
-        rc = open_output(table, partitions, err);
-    if (rc == BASE_OK)
-        f->job.phase = LSMI_COPY;
-    return rc;
+    BASE_TRY(model_merge_open(&source, any ? 1 : 0, &lsmi_flush_merge_options, &f->merge, err));
+    BASE_TRY(open_output(table, partitions, err));
+    f->job.phase = LSMI_COPY;
+    return BASE_OK;
 }
 
 /* Copies about LSMI_STEP_BYTES from the memtable to the output. Sets *done at the end. */
@@ -271,32 +268,26 @@ static int copy_rows(struct lsmi_flush *f, bool *done, struct base_err *err)
     size_t bytes = 0;
     *done = false;
     while (bytes < LSMI_STEP_BYTES) {
-        int rc;
         if (!f->in_partition) {
             struct model_partition partition;
-            rc = f->merge->ops->partition(f->merge, &partition, err);
-            if (rc != BASE_OK)
-                return rc;
+            BASE_TRY(f->merge->ops->partition(f->merge, &partition, err));
             if (partition.pkey.len == 0) {
                 *done = true;
                 return BASE_OK;
             }
             f->in_partition = true;
             bytes += partition.pkey.len + partition.static_row.len;
-            rc = sink->partition(sink, &partition, err);
+            BASE_TRY(sink->partition(sink, &partition, err));
         } else {
             struct model_item item;
-            rc = f->merge->ops->next(f->merge, &item, err);
-            if (rc == BASE_OK && item.kind == MODEL_ITEM_END) {
+            BASE_TRY(f->merge->ops->next(f->merge, &item, err));
+            if (item.kind == MODEL_ITEM_END) {
                 f->in_partition = false;
                 continue;
             }
             bytes += item.ckey.len + item.row.len + 16;
-            if (rc == BASE_OK)
-                rc = sink->item(sink, &item, err);
+            BASE_TRY(sink->item(sink, &item, err));
         }
-        if (rc != BASE_OK)
-            return rc;
     }
     return BASE_OK;
 }
@@ -337,10 +328,10 @@ static int build_edit(struct lsm_table *table, uint64_t low, struct base_buf *ed
     const struct lsmi_flush *f = &table->flush;
     size_t count;
     struct lsm_sstable *const *outputs = lsmi_output_get_sstables(f->output, &count);
-    int rc = lsmi_edit_flushed(edit, table->id, f->memtable->log_upto);
-    for (size_t i = 0; i < count && rc == BASE_OK; i++)
-        rc = lsmi_edit_add_file(edit, lsmi_sst_info(outputs[i]));
-    return rc == BASE_OK ? lsmi_edit_log_low(edit, low) : rc;
+    BASE_TRY(lsmi_edit_flushed(edit, table->id, f->memtable->log_upto));
+    for (size_t i = 0; i < count; i++)
+        BASE_TRY(lsmi_edit_add_file(edit, lsmi_sst_info(outputs[i])));
+    return lsmi_edit_log_low(edit, low);
 }
 
 /* Installs the version `next` and removes the flushed memtable from the memory accounting. */
@@ -457,10 +448,10 @@ static int flush_copy(struct lsm_table *table, struct base_err *err)
     }
     if (lsmi_output_has_backlog(f->output))
         return lsmi_output_finish_next(f->output, LSMI_STEP_BYTES, err);
-    int rc = copy_rows(f, &done, err);
-    if (rc == BASE_OK && done)
+    BASE_TRY(copy_rows(f, &done, err));
+    if (done)
         f->job.phase = LSMI_INDEX;
-    return rc;
+    return BASE_OK;
 }
 
 /* Runs the LSMI_INDEX phase, which completes the SSTables and their indexes. */
@@ -473,26 +464,24 @@ static int flush_finish(struct lsm_table *table, struct base_err *err)
         flush_reset(table);
         return BASE_OK;
     }
-    int rc = sink->finish(sink, LSMI_STEP_BYTES, &done, err);
-    if (rc == BASE_OK && done)
+    BASE_TRY(sink->finish(sink, LSMI_STEP_BYTES, &done, err));
+    if (done)
         f->job.phase = LSMI_COMMIT;
-    return rc;
+    return BASE_OK;
 }
 
 static int flush_commit(struct lsm_table *table, struct base_err *err)
 {
-    int rc = commit_output(table, err);
-    if (rc == BASE_OK) {
-        flush_reset(table);
-        pthread_mutex_lock(&table->lock);
-        if (table->clean_after_flush)
-            lsmi_request_major(table, LSM_TASK_CLEANUP);
-        table->clean_after_flush = false;
-        pthread_mutex_unlock(&table->lock);
-        lsmi_compact_schedule(table);
-        lsmi_index_schedule_build(table);
-    }
-    return rc;
+    BASE_TRY(commit_output(table, err));
+    flush_reset(table);
+    pthread_mutex_lock(&table->lock);
+    if (table->clean_after_flush)
+        lsmi_request_major(table, LSM_TASK_CLEANUP);
+    table->clean_after_flush = false;
+    pthread_mutex_unlock(&table->lock);
+    lsmi_compact_schedule(table);
+    lsmi_index_schedule_build(table);
+    return BASE_OK;
 }
 
 void lsmi_flush_init(struct lsm_table *table)

@@ -261,12 +261,10 @@ static int finish_build(struct lsm_table *table, struct base_err *err)
 {
     struct lsmi_index_job *j = &table->index_job;
     bool done;
-    int rc = lsmi_index_build_finish(j->build, LSMI_STEP_BYTES, &done, err);
-    if (rc != BASE_OK || !done)
-        return rc;
-    rc = lsmi_index_build_attach(j->build, j->sst, table->store->cache, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(lsmi_index_build_finish(j->build, LSMI_STEP_BYTES, &done, err));
+    if (!done)
+        return BASE_OK;
+    BASE_TRY(lsmi_index_build_attach(j->build, j->sst, table->store->cache, err));
     lsmi_index_build_keep(j->build);
     pthread_mutex_lock(&table->store->manifest_lock);
     lsmi_index_prune(table, j->sst);
@@ -367,8 +365,8 @@ int lsmi_index_remove_orphans(struct lsm_store *store, struct base_err *err)
     char dir[LSMI_PATH_MAX];
     struct orphan_scan c = {store, BASE_OK, err};
     lsmi_sstable_dir(store, dir);
-    int rc = base_fs_list(store->options.fs, dir, remove_if_orphaned, &c, err);
-    return rc == BASE_OK ? c.rc : rc;
+    BASE_TRY(base_fs_list(store->options.fs, dir, remove_if_orphaned, &c, err));
+    return c.rc;
 }
 
 /* Statistics. */

@@ -240,8 +240,9 @@ int lsm_collect_garbage(struct lsm_table *table, enum model_overlapping granular
 {
     BASE_ASSERT(granularity != MODEL_OVERLAPPING_NONE);
     struct lsmi_rewrite request = {.kind = LSM_TASK_GARBAGE_COLLECTION, .shadowed = granularity};
-    int rc = table->store->options.read_only ? BASE_OK : lsm_flush(table->store, table, wait, err);
-    return rc == BASE_OK ? run_rewrite(table, &request, wait, err) : rc;
+    if (!table->store->options.read_only)
+        BASE_TRY(lsm_flush(table->store, table, wait, err));
+    return run_rewrite(table, &request, wait, err);
 }
 
 int lsm_upgrade_sstables(struct lsm_table *table, bool all, const struct lsm_wait *wait,

@@ -188,9 +188,9 @@ static int step_pass(struct pass *pass, bool *done, struct base_err *err)
     }
     for (uint64_t end = pass->walk.offset + STEP_BYTES; pass->walk.offset < end;) {
         struct lsmi_block *block;
-        int rc = lsmi_walk_next(&pass->walk, &block, err);
-        if (rc != BASE_OK || !block)
-            return rc == BASE_OK ? end_file(pass, err) : rc;
+        BASE_TRY(lsmi_walk_next(&pass->walk, &block, err));
+        if (!block)
+            return end_file(pass, err);
         lsmi_block_unpin(block);
     }
     return BASE_OK;
@@ -305,10 +305,8 @@ int lsm_scrub(struct lsm_store *store, struct base_uuid table_id, const struct l
               struct base_err *err)
 {
     struct lsm_table *table;
-    int rc = lsmi_table_acquire_writable(store, table_id, "scrub", &table, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = lsm_verify(store, table_id, wait, report, err);
+    BASE_TRY(lsmi_table_acquire_writable(store, table_id, "scrub", &table, err));
+    int rc = lsm_verify(store, table_id, wait, report, err);
     while (rc == BASE_OK && (rc = await_salvage(table, wait, err)) == BASE_OK) {
         struct lsm_fence fence = {0};
         pthread_mutex_lock(&table->lock);

@@ -260,17 +260,14 @@ uint64_t lsmi_manifest_flushed_upto(const struct lsmi_manifest *m, struct base_u
 /* Reserves capacity for `more` changes, so that applying an edit cannot fail halfway. */
 static int reserve_changes(struct lsmi_manifest *m, size_t more)
 {
-    int rc = base_array_reserve((void **)&m->sstables, &m->sstable_cap, m->sstable_count + more,
-                                sizeof *m->sstables);
-    if (rc == BASE_OK)
-        rc = base_array_reserve((void **)&m->tables, &m->table_cap, m->table_count + more,
-                                sizeof *m->tables);
+    BASE_TRY(base_array_reserve((void **)&m->sstables, &m->sstable_cap, m->sstable_count + more,
+                                sizeof *m->sstables));
+    BASE_TRY(base_array_reserve((void **)&m->tables, &m->table_cap, m->table_count + more,
+                                sizeof *m->tables));
     /* Callers compute `more` as the edit's size divided by 2, the size of the smallest change. A
      * fence takes over 32 bytes, so there are at most `more` / 16 of them. */
-    if (rc == BASE_OK)
-        rc = base_array_reserve((void **)&m->fences, &m->fence_cap, m->fence_count + more / 16 + 1,
-                                sizeof *m->fences);
-    return rc;
+    return base_array_reserve((void **)&m->fences, &m->fence_cap, m->fence_count + more / 16 + 1,
+                              sizeof *m->fences);
 }
 
 /* Inserts the SSTable in id order. Returns false if its id is already present. */
@@ -459,21 +456,20 @@ static int record_append(struct lsmi_manifest *m, uint32_t kind, struct base_sli
 static int encode_snapshot(const struct lsmi_manifest *m, struct base_buf *out)
 {
     put_tagged(out, LSM_EDIT_NEXT_ID, m->next_id);
-    int rc = base_buf_end(out);
-    if (rc == BASE_OK)
-        rc = lsmi_edit_log_low(out, m->log_low);
-    for (size_t i = 0; i < m->table_count && rc == BASE_OK; i++)
-        rc = lsmi_edit_flushed(out, m->tables[i].id, m->tables[i].flushed_upto);
-    for (size_t i = 0; i < m->sstable_count && rc == BASE_OK; i++) {
+    BASE_TRY(base_buf_end(out));
+    BASE_TRY(lsmi_edit_log_low(out, m->log_low));
+    for (size_t i = 0; i < m->table_count; i++)
+        BASE_TRY(lsmi_edit_flushed(out, m->tables[i].id, m->tables[i].flushed_upto));
+    for (size_t i = 0; i < m->sstable_count; i++) {
         const struct lsmi_repaired *repaired = m->sstables[i].repaired;
-        rc = lsmi_edit_add(out, &m->sstables[i]);
-        if (rc == BASE_OK && repaired)
-            rc = lsmi_edit_repaired(out, m->sstables[i].id, repaired->at_s, repaired->tokens,
-                                    repaired->count);
+        BASE_TRY(lsmi_edit_add(out, &m->sstables[i]));
+        if (repaired)
+            BASE_TRY(lsmi_edit_repaired(out, m->sstables[i].id, repaired->at_s, repaired->tokens,
+                                        repaired->count));
     }
-    for (size_t i = 0; i < m->fence_count && rc == BASE_OK; i++)
-        rc = lsmi_edit_fence(out, &m->fences[i]);
-    return rc;
+    for (size_t i = 0; i < m->fence_count; i++)
+        BASE_TRY(lsmi_edit_fence(out, &m->fences[i]));
+    return BASE_OK;
 }
 
 /* Atomically and durably points CURRENT to the manifest file with this number. */
@@ -618,10 +614,8 @@ static int read_file(struct base_fs *fs, const char *path, uint8_t **data, size_
     uint64_t size;
     *data = NULL;
     *len = 0;
-    int rc = base_fs_open(fs, path, BASE_OPEN_READ, &file, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = base_file_size(file, &size, err);
+    BASE_TRY(base_fs_open(fs, path, BASE_OPEN_READ, &file, err));
+    int rc = base_file_size(file, &size, err);
     if (rc == BASE_OK && !(*data = malloc(size + 1)))
         rc = base_err_set(err, BASE_E_NOMEM, "read %s: out of memory", path);
     if (rc == BASE_OK)
@@ -642,9 +636,7 @@ static int read_current_file(struct lsmi_manifest *m, uint64_t *number, struct b
     uint8_t *data;
     size_t len;
     snprintf(path, sizeof path, "%s/CURRENT", m->dir);
-    int rc = read_file(m->fs, path, &data, &len, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(read_file(m->fs, path, &data, &len, err));
     unsigned long long n = 0, sum = 0;
     data[len] = 0;
     static const size_t name_len = 9 + 10;
@@ -762,11 +754,9 @@ static int load_current(struct lsmi_manifest *m, struct base_err *err)
     char path[PATH_MAX_];
     uint8_t *data = NULL;
     size_t len = 0;
-    int rc = read_current_file(m, &m->number, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(read_current_file(m, &m->number, err));
     file_path(m, m->number, path);
-    rc = read_file(m->fs, path, &data, &len, err);
+    int rc = read_file(m->fs, path, &data, &len, err);
     if (rc == BASE_E_NOTFOUND)
         rc =
             base_err_set(err, BASE_E_CORRUPT,
@@ -796,12 +786,11 @@ int lsmi_manifest_open_read_only(struct base_fs *fs, const char *dir, struct lsm
 int lsmi_manifest_check_unchanged(struct lsmi_manifest *m, struct base_err *err)
 {
     uint64_t size, number;
-    int rc = base_file_size(m->file, &size, err);
-    if (rc == BASE_OK)
-        rc = read_current_file(m, &number, err);
-    if (rc == BASE_OK && (size != m->loaded_size || number != m->number))
-        rc = base_err_set(err, BASE_E_STALE, "the manifest of %s changed", m->dir);
-    return rc;
+    BASE_TRY(base_file_size(m->file, &size, err));
+    BASE_TRY(read_current_file(m, &number, err));
+    if (size != m->loaded_size || number != m->number)
+        return base_err_set(err, BASE_E_STALE, "the manifest of %s changed", m->dir);
+    return BASE_OK;
 }
 
 /* Makes the loaded edits durable by writing the file over itself and syncing it. This replaces

@@ -63,11 +63,10 @@ static int add_key(void *ctx, size_t index, struct base_slice term)
     struct lsmi_btree *tree = &indexes->trees[index];
     struct lsmi_btree_insertion_point spot;
     base_buf_reset(&indexes->key);
-    int rc = lsmi_index_put_term(term, &indexes->key);
-    if (rc == BASE_OK)
-        rc = lsmi_index_put_row_key(a->pkey, a->ckey, &indexes->key);
-    if (rc != BASE_OK || lsmi_btree_locate(tree, base_buf_view(&indexes->key), &spot))
-        return rc;
+    BASE_TRY(lsmi_index_put_term(term, &indexes->key));
+    BASE_TRY(lsmi_index_put_row_key(a->pkey, a->ckey, &indexes->key));
+    if (lsmi_btree_locate(tree, base_buf_view(&indexes->key), &spot))
+        return BASE_OK;
     struct item *item = base_arena_alloc(&a->shard->arena, sizeof *item + indexes->key.len);
     if (!item)
         return BASE_E_NOMEM;
@@ -81,19 +80,17 @@ int lsmi_mt_index_apply(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard,
 {
     struct row_context row_context = {.shard = shard, .pkey = m->pkey};
     struct model_index_emit emit = {add_key, &row_context, &shard->indexes->scratch};
-    int rc = BASE_OK;
     if (m->static_row.len || m->row_count)
-        rc = model_indexer_emit_key_terms(mt->indexer, m->pkey, &emit);
-    if (rc == BASE_OK)
-        rc = model_indexer_emit_static_terms(mt->indexer, m->static_row, &emit);
+        BASE_TRY(model_indexer_emit_key_terms(mt->indexer, m->pkey, &emit));
+    BASE_TRY(model_indexer_emit_static_terms(mt->indexer, m->static_row, &emit));
     struct base_reader rows = m->rows;
-    for (uint64_t i = 0; i < m->row_count && rc == BASE_OK; i++) {
+    for (uint64_t i = 0; i < m->row_count; i++) {
         struct base_slice row;
         if (!model_mutation_next_row(&rows, &row_context.ckey, &row))
             return BASE_E_CORRUPT;
-        rc = model_indexer_emit_row_terms(mt->indexer, row_context.ckey, row, &emit);
+        BASE_TRY(model_indexer_emit_row_terms(mt->indexer, row_context.ckey, row, &emit));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Reading. */

@@ -161,9 +161,9 @@ static int merge_row_version(struct lsmi_memtable *mt, struct lsmi_mt_shard *sha
         return version_push(mt, shard, seq, slot, row.data, row.len);
     struct base_slice versions[2] = {{(*slot)->bytes, (*slot)->len}, row};
     base_buf_reset(&shard->scratch);
-    int rc = model_row_merge(versions, 2, MODEL_DELETION_NONE, &shard->scratch);
-    if (rc != BASE_OK || shard->scratch.len == 0) /* an empty merge result needs no version */
-        return rc;
+    BASE_TRY(model_row_merge(versions, 2, MODEL_DELETION_NONE, &shard->scratch));
+    if (shard->scratch.len == 0) /* an empty merge result needs no version */
+        return BASE_OK;
     return version_push(mt, shard, seq, slot, shard->scratch.data, shard->scratch.len);
 }
 
@@ -202,7 +202,6 @@ static int apply_partition_data(struct lsmi_memtable *mt, struct lsmi_mt_shard *
             return BASE_E_NOMEM;
     }
     struct lsmi_mt_extra *extra = part->extra;
-    int rc = BASE_OK;
     if (!model_deletion_is_none(m->deletion)) {
         struct model_deletion deletion = m->deletion;
         note_times(mt, deletion.ts, deletion.local_s);
@@ -211,14 +210,14 @@ static int apply_partition_data(struct lsmi_memtable *mt, struct lsmi_mt_shard *
             memcpy(&old, extra->deletion->bytes, sizeof old);
             deletion = model_deletion_max(old, deletion);
         }
-        rc = version_push(mt, shard, seq, &extra->deletion, &deletion, sizeof deletion);
+        BASE_TRY(version_push(mt, shard, seq, &extra->deletion, &deletion, sizeof deletion));
     }
-    if (rc == BASE_OK && m->static_row.len) {
+    if (m->static_row.len) {
         note_row_times(mt, m->static_row);
-        rc = merge_row_version(mt, shard, seq, &extra->static_row, m->static_row);
+        BASE_TRY(merge_row_version(mt, shard, seq, &extra->static_row, m->static_row));
     }
-    if (rc != BASE_OK || m->range_count == 0)
-        return rc;
+    if (m->range_count == 0)
+        return BASE_OK;
     const struct lsmi_mt_run *list = NULL;
     if (extra->ranges)
         memcpy(&list, extra->ranges->bytes, sizeof list);
@@ -265,20 +264,22 @@ static void undo_partial_mutation(struct lsmi_mt_shard *shard, uint64_t seq,
 static int shard_apply(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, uint64_t seq,
                        struct lsmi_mt_partition *part, const struct model_mutation *m)
 {
-    int rc = shard->indexes ? lsmi_mt_index_apply(mt, shard, m) : BASE_OK;
-    if (rc == BASE_OK &&
-        (!model_deletion_is_none(m->deletion) || m->static_row.len || m->range_count))
-        rc = apply_partition_data(mt, shard, seq, part, m);
+    if (shard->indexes)
+        BASE_TRY(lsmi_mt_index_apply(mt, shard, m));
+    if (!model_deletion_is_none(m->deletion) || m->static_row.len || m->range_count)
+        BASE_TRY(apply_partition_data(mt, shard, seq, part, m));
     struct base_reader rows = m->rows;
-    for (uint64_t i = 0; i < m->row_count && rc == BASE_OK; i++) {
+    for (uint64_t i = 0; i < m->row_count; i++) {
         struct base_slice ckey, bytes;
         if (!model_mutation_next_row(&rows, &ckey, &bytes))
             return BASE_E_CORRUPT;
         note_row_times(mt, bytes);
         struct lsmi_mt_row *row = find_or_add_row(shard, part, ckey);
-        rc = row ? merge_row_version(mt, shard, seq, &row->head, bytes) : BASE_E_NOMEM;
+        if (!row)
+            return BASE_E_NOMEM;
+        BASE_TRY(merge_row_version(mt, shard, seq, &row->head, bytes));
     }
-    return rc;
+    return BASE_OK;
 }
 
 struct lsmi_mt_batch lsmi_mt_batch_begin(struct lsmi_memtable *mt, struct base_slice pkey)

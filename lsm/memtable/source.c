@@ -180,11 +180,8 @@ static int seek_slice_markers(struct lsmi_mt_source *src)
         return BASE_OK;
     const struct model_range *range = get_current_slice(src);
     struct base_slice lo, hi;
-    int rc = set_bound_position(src, range->lo, MODEL_KEY_BEFORE, &lo);
-    if (rc == BASE_OK)
-        rc = set_bound_position(src, range->hi, MODEL_KEY_AFTER, &hi);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(set_bound_position(src, range->lo, MODEL_KEY_BEFORE, &lo));
+    BASE_TRY(set_bound_position(src, range->hi, MODEL_KEY_AFTER, &hi));
     if (lo.len && base_slice_equal(lo, hi)) {
         src->bound_first = src->bound_last = src->slice_last = lo;
         src->marker_at = count_markers_below(src, lo, !src->cmd->reversed);
@@ -337,18 +334,13 @@ static int partition_open(struct lsmi_mt_source *src, const struct lsmi_mt_run *
 {
     const struct model_slices *slices = &src->cmd->slices;
     base_arena_reset(&src->arena);
-    if (runs) {
-        int rc = lsmi_mt_run_get_markers(runs, slices->ranges[0].lo,
+    if (runs)
+        BASE_TRY(lsmi_mt_run_get_markers(runs, slices->ranges[0].lo,
                                          slices->ranges[slices->count - 1].hi, &src->arena,
-                                         &src->markers, &src->marker_count);
-        if (rc != BASE_OK)
-            return rc;
-    }
+                                         &src->markers, &src->marker_count));
     if (slices->count) {
         src->state = LSMI_MT_SLICE_OPEN;
-        int rc = seek_slice_markers(src);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(seek_slice_markers(src));
     }
     bool head = src->head.static_row.len || src->marker_count ||
                 !model_deletion_is_none(src->head.deletion);

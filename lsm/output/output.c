@@ -100,9 +100,9 @@ static int open_file(void *ctx, bool is_mixed, struct lsmi_sink **out, struct ba
     *file = (struct file){.sink = {write_partition, write_item, NULL}, .id = params.id};
     o->files[o->count++] = file;
     *out = &file->sink;
-    int rc = lsmi_sst_writer_open(&params, &file->writer, err);
-    if (rc != BASE_OK || !config->desc->indexer)
-        return rc;
+    BASE_TRY(lsmi_sst_writer_open(&params, &file->writer, err));
+    if (!config->desc->indexer)
+        return BASE_OK;
     *strrchr(path, '/') = '\0';
     struct lsmi_index_config index = {.sst = params,
                                       .dir = path,
@@ -147,9 +147,9 @@ int lsmi_output_finish_next(struct lsmi_output *o, size_t step_bytes, struct bas
     BASE_ASSERT(lsmi_output_has_backlog(o));
     struct file *file = o->files[o->finished];
     if (!lsmi_sst_writer_is_empty(file->writer)) {
-        int rc = finish_file(o, file, step_bytes, err);
-        if (rc != BASE_OK || file->writer)
-            return rc;
+        BASE_TRY(finish_file(o, file, step_bytes, err));
+        if (file->writer)
+            return BASE_OK;
     }
     free_file(file);
     o->files[o->finished++] = NULL;

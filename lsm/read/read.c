@@ -116,12 +116,10 @@ static int read_next_partition(struct model_source *base, struct model_partition
 __attribute__((noinline)) static int next_live_item(struct lsmi_read *s, struct model_item *out,
                                                     struct base_err *err)
 {
-    int rc;
     do
-        rc = s->merge->ops->next(s->merge, out, err);
-    while (rc == BASE_OK && out->kind != MODEL_ITEM_END && out->row.len == 0 &&
-           ++s->dead_items < DEAD_ITEMS_MAX);
-    return rc;
+        BASE_TRY(s->merge->ops->next(s->merge, out, err));
+    while (out->kind != MODEL_ITEM_END && out->row.len == 0 && ++s->dead_items < DEAD_ITEMS_MAX);
+    return BASE_OK;
 }
 
 static int read_next_item(struct model_source *base, struct model_item *out, struct base_err *err)
@@ -245,9 +243,7 @@ static int add_sstable(struct lsmi_read *s, size_t *used, struct lsm_sstable *ss
                        const struct model_read *cmd, struct base_err *err)
 {
     struct lsmi_sst_source *src = s->sstables[*used];
-    int rc = lsmi_sst_source_init_lazy(src, sst, cmd, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(lsmi_sst_source_init_lazy(src, sst, cmd, err));
     ++*used;
     s->sources[s->source_count++] = &src->source;
     return BASE_OK;
@@ -285,9 +281,7 @@ static int open_matching_sources(struct lsmi_read *s, const struct model_read *c
         if (!can_sstable_match(version->sstables[i], cmd) ||
             (BASE_UNLIKELY(s->repair_state != NULL) && is_repaired(s, version->sstables[i], cmd)))
             continue;
-        int rc = add_sstable(s, &used, version->sstables[i], cmd, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(add_sstable(s, &used, version->sstables[i], cmd, err));
     }
     return BASE_OK;
 }

@@ -184,9 +184,9 @@ static int peek_row_key(struct lsmi_index_read *r, struct base_err *err)
     if (r->has_next || r->ended)
         return BASE_OK;
     struct lsm_row_key row_key;
-    int rc = r->row_keys->next(r->row_keys, &row_key, &r->ended, err);
-    if (rc != BASE_OK || r->ended)
-        return rc;
+    BASE_TRY(r->row_keys->next(r->row_keys, &row_key, &r->ended, err));
+    if (r->ended)
+        return BASE_OK;
     if (lsmi_row_key_copy(&row_key, &r->next_buf, &r->next) != BASE_OK)
         return base_err_no_memory(err, "read by index");
     r->has_next = true;
@@ -216,9 +216,7 @@ static int collect_row_batch(struct lsmi_index_read *r, struct base_err *err)
     base_buf_reset(&r->keys);
     r->range_count = 0;
     while (!r->reads_whole_partition) {
-        int rc = peek_row_key(r, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(peek_row_key(r, err));
         if (!r->has_next || !base_slice_equal(r->next.pkey, base_buf_view(&r->pkey)))
             break;
         if (r->range_count == max && !r->cmd->reversed)
@@ -242,9 +240,9 @@ static int skip_row_keys(struct lsmi_index_read *r, bool token, int64_t skipped_
                          struct base_err *err)
 {
     for (;;) {
-        int rc = peek_row_key(r, err);
-        if (rc != BASE_OK || !r->has_next)
-            return rc;
+        BASE_TRY(peek_row_key(r, err));
+        if (!r->has_next)
+            return BASE_OK;
         if (token ? r->next.token != skipped_token
                   : !base_slice_equal(r->next.pkey, base_buf_view(&r->pkey)))
             return BASE_OK;
@@ -279,9 +277,9 @@ static int reopen_sources(struct lsmi_index_read *r, struct lsmi_read *s, struct
 static int read_partition_header(struct lsmi_index_read *r, struct lsmi_read *s,
                                  struct model_partition *out, struct base_err *err)
 {
-    int rc = s->merge->ops->partition(s->merge, out, err);
-    if (rc != BASE_OK || out->pkey.len == 0 || r->reads_whole_token)
-        return rc;
+    BASE_TRY(s->merge->ops->partition(s->merge, out, err));
+    if (out->pkey.len == 0 || r->reads_whole_token)
+        return BASE_OK;
     base_buf_reset(&r->static_row);
     if (base_buf_put_slice(&r->static_row, out->static_row) != BASE_OK)
         return base_err_no_memory(err, "read by index");
@@ -310,9 +308,7 @@ static int begin_token(struct lsmi_index_read *r, struct lsmi_read *s, struct ba
 {
     int64_t token = r->next.token;
     r->has_next = false;
-    int rc = skip_row_keys(r, true, token, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(skip_row_keys(r, true, token, err));
     reset_partition_cmd(r);
     if (!r->partition_cmd.pkey.len) {
         r->partition_cmd.token_after = token - 1;
@@ -329,11 +325,9 @@ static int begin_partition(struct lsmi_index_read *r, struct lsmi_read *s, struc
     if (base_buf_put_slice(&r->pkey, r->next.pkey) != BASE_OK)
         return base_err_no_memory(err, "read by index");
     r->reads_whole_partition = r->reads_whole_token = false;
-    int rc = collect_row_batch(r, err);
-    if (rc == BASE_OK && r->reads_whole_partition)
-        rc = skip_row_keys(r, false, 0, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(collect_row_batch(r, err));
+    if (r->reads_whole_partition)
+        BASE_TRY(skip_row_keys(r, false, 0, err));
     reset_partition_cmd(r);
     r->partition_cmd.pkey = base_buf_view(&r->pkey);
     if (!r->reads_whole_partition)
@@ -384,14 +378,12 @@ int lsmi_index_read_next(struct lsmi_index_read *r, struct lsmi_read *s, struct 
 {
     *out = (struct model_item){.kind = MODEL_ITEM_END};
     while (r->in_partition) {
-        int rc = s->merge->ops->next(s->merge, out, err);
-        if (rc != BASE_OK || out->kind != MODEL_ITEM_END)
-            return rc;
+        BASE_TRY(s->merge->ops->next(s->merge, out, err));
+        if (out->kind != MODEL_ITEM_END)
+            return BASE_OK;
         if (r->reads_whole_token || r->reads_whole_partition || r->cmd->reversed)
             break;
-        rc = collect_row_batch(r, err); /* the partition's next batch of row keys */
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(collect_row_batch(r, err)); /* the partition's next batch of row keys */
         BASE_ASSERT(
             /* A row key for the whole partition sorts first, so begin_partition() would have seen
              * it. */
@@ -400,11 +392,8 @@ int lsmi_index_read_next(struct lsmi_index_read *r, struct lsmi_read *s, struct 
             break;
         struct model_partition head;
         r->partition_cmd.slices = (struct model_slices){r->ranges, r->range_count};
-        rc = reopen_sources(r, s, err);
-        if (rc == BASE_OK)
-            rc = s->merge->ops->partition(s->merge, &head, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(reopen_sources(r, s, err));
+        BASE_TRY(s->merge->ops->partition(s->merge, &head, err));
         if (head.pkey.len == 0) /* none of these rows exists any more */
             lsmi_read_close_sources(s);
     }

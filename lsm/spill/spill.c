@@ -113,17 +113,16 @@ static int create_file(struct lsm_spill *spill, unsigned level, struct lsmi_temp
                        struct base_err *err)
 {
     struct lsmi_temp_file **tail = &spill->tails[level % TAIL_COUNT];
-    int rc = BASE_OK;
     if (!*tail)
-        rc = lsmi_temp_file_create(spill->fs, spill->random, spill->dir, out, err);
+        BASE_TRY(lsmi_temp_file_create(spill->fs, spill->random, spill->dir, out, err));
     else if (!(*out = lsmi_temp_file_append(*tail)))
-        rc = base_err_no_memory(err, NULL);
-    if (rc == BASE_OK && (*tail || spill->run_count >= RUNS_MANY)) {
+        return base_err_no_memory(err, NULL);
+    if (*tail || spill->run_count >= RUNS_MANY) {
         lsmi_temp_file_release(*tail);
         *tail = *out;
         (*tail)->refs++;
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Ends the writing of the shared files. */
@@ -143,9 +142,7 @@ static int append_run(struct lsm_spill *spill, struct lsmi_temp_file *temp,
     if (base_array_reserve((void **)&spill->runs, &spill->run_cap, spill->run_count + 1,
                            sizeof *spill->runs) != BASE_OK)
         return base_err_no_memory(err, NULL);
-    int rc = lsmi_sst_open(&temp->fs, RUN_NAME, spill->cache, &run.sstable, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(lsmi_sst_open(&temp->fs, RUN_NAME, spill->cache, &run.sstable, err));
     run.table_id = lsmi_sst_info(run.sstable)->table_id;
     run.temp = temp;
     run.file = temp->file;
@@ -250,12 +247,10 @@ static int write_stage(struct lsm_spill *spill, const struct stage *stage, uint6
     struct lsmi_sst_writer *writer;
     struct lsm_sstable_info info;
     uint64_t row_count;
-    int rc = create_file(spill, 0, &temp, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(create_file(spill, 0, &temp, err));
     struct lsmi_sst_params params = make_run_params(temp, stage->table_id);
     lsmi_memtable_count(stage->memtable, &params.partition_count_hint, &row_count);
-    rc = lsmi_sst_writer_open(&params, &writer, err);
+    int rc = lsmi_sst_writer_open(&params, &writer, err);
     if (rc == BASE_OK)
         rc = copy_memtable(stage->memtable, writer, err);
     if (rc == BASE_OK && (rc = lsmi_sst_writer_finish(writer, &info, err)) == BASE_OK)
@@ -341,11 +336,9 @@ static int merge_runs(struct lsm_spill *spill, const size_t *chosen, size_t coun
         inputs[i] = run->sstable;
         merged.position = run->position < merged.position ? run->position : merged.position;
     }
-    int rc = create_file(spill, merged.level, &temp, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(create_file(spill, merged.level, &temp, err));
     const struct lsmi_sst_params params = make_run_params(temp, merged.table_id);
-    rc = merge_sstables(inputs, count, &params, NULL, wait, &is_empty, err);
+    int rc = merge_sstables(inputs, count, &params, NULL, wait, &is_empty, err);
     if (rc == BASE_OK && !is_empty)
         rc = append_run(spill, temp, merged, err);
     lsmi_temp_file_release(temp);

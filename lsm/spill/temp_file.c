@@ -100,9 +100,7 @@ int lsmi_temp_file_create(struct base_fs *fs, struct base_random *random, const 
     if (snprintf(path, sizeof path, "%s/spill-%016llx.tmp", dir,
                  (unsigned long long)base_random_u64(random)) >= (int)sizeof path)
         return base_err_set(err, BASE_E_INVALID, "create a temporary file: the path is too long");
-    int rc = base_fs_open(fs, path, flags, &file, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_fs_open(fs, path, flags, &file, err));
     /* If this fails, the file is removed when the store is next opened. */
     (void)!base_fs_remove(fs, path, NULL);
     *out = lsmi_temp_file_wrap(file);

@@ -87,9 +87,9 @@ static int collect_blocks(struct lsmi_sst_cursor *c, const struct lsm_token_rang
             return BASE_OK;
         bool moved;
         leaf->at = i - 1;
-        int rc = lsmi_cursor_move(c, 1, &moved, err);
-        if (rc != BASE_OK || *stop_reason == RUN_FULL || !moved)
-            return rc;
+        BASE_TRY(lsmi_cursor_move(c, 1, &moved, err));
+        if (*stop_reason == RUN_FULL || !moved)
+            return BASE_OK;
     }
 }
 

@@ -414,9 +414,7 @@ static int estimate_offset(struct lsmi_sst_cursor *c, struct base_slice pkey, do
     struct lsmi_block *block;
     struct lsmi_block_partition partition;
     bool equal;
-    const int rc = lsmi_cursor_fetch_by_key(c, pkey, &block, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(lsmi_cursor_fetch_by_key(c, pkey, &block, err));
     const uint32_t at = lsmi_block_find_partition(block, pkey, &equal);
     double share = 1;
     if (at < block->keys.count && block->rows.count) {

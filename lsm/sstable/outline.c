@@ -62,9 +62,7 @@ static int empty_large_values(struct encoder *e, struct base_slice *encoded)
         return BASE_OK;
     if (!model_row_decode(*encoded, &row))
         return BASE_E_CORRUPT;
-    const int rc = model_row_project(&row, choose_fate, &omitted, &e->row);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(model_row_project(&row, choose_fate, &omitted, &e->row));
     if (omitted)
         *encoded = base_buf_view(&e->row);
     e->omitted |= omitted;
@@ -144,9 +142,7 @@ int lsmi_outliner_make_from_packed(struct lsmi_outliner *o, struct base_slice pa
                                    struct base_slice *out)
 {
     struct lsmi_block *b;
-    const int rc = lsmi_block_unpack(packed, &o->spare, &b);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(lsmi_block_unpack(packed, &o->spare, &b));
     o->spare = b;
     return lsmi_outliner_make(o, b, out);
 }

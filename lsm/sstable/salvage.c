@@ -113,10 +113,10 @@ static int try_frame(struct lsmi_walk *walk, uint64_t start, uint64_t end, bool 
     if (len > SMALL_FRAME_MAX && len > *budget)
         return BASE_OK;
     *budget -= len > SMALL_FRAME_MAX ? len : 0;
-    int rc = try_read_block(walk, 0, start, len, out, NULL, err);
-    if (rc == BASE_OK && !*out && !compressed && start == walk->offset)
-        rc = try_read_block(walk, 1, start, len, out, NULL, err);
-    return rc;
+    BASE_TRY(try_read_block(walk, 0, start, len, out, NULL, err));
+    if (!*out && !compressed && start == walk->offset)
+        BASE_TRY(try_read_block(walk, 1, start, len, out, NULL, err));
+    return BASE_OK;
 }
 
 /* Finds the first frame in [walk->offset, end). A frame ends with a trailer, so every offset that
@@ -213,9 +213,7 @@ static int visit_child(struct lsmi_walk *walk, bool may_scan, struct lsmi_block 
     if (walk->level == 1 && offset > walk->offset && may_scan)
         return search_region(walk, offset, first, out, err);
     struct base_err cause = {0};
-    int rc = try_read_block(walk, walk->level - 1, offset, len, &block, &cause, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(try_read_block(walk, walk->level - 1, offset, len, &block, &cause, err));
     if (!block)
         walk->fault = cause;
     if (walk->level > 1 && block) {
@@ -238,17 +236,16 @@ int lsmi_walk_next(struct lsmi_walk *walk, struct lsmi_block **out, struct base_
     const struct lsm_sstable *sst = walk->cursor->sst;
     struct lsmi_sst_path_entry *path = walk->cursor->path;
     bool may_scan = walk->first == INT64_MIN && walk->last == INT64_MAX;
-    int rc = BASE_OK;
     *out = NULL;
-    while (rc == BASE_OK && !*out && walk->level <= sst->footer.levels) {
+    while (!*out && walk->level <= sst->footer.levels) {
         if (path[walk->level - 1].at < path[walk->level - 1].block->keys.count)
-            rc = visit_child(walk, may_scan, out, err);
+            BASE_TRY(visit_child(walk, may_scan, out, err));
         else if (++walk->level <= sst->footer.levels)
             path[walk->level - 1].at++;
     }
-    if (rc == BASE_OK && !*out && may_scan && walk->offset < sst->footer.index_offset)
-        rc = search_region(walk, sst->footer.index_offset, sst->info.token_max, out, err);
-    return rc;
+    if (!*out && may_scan && walk->offset < sst->footer.index_offset)
+        BASE_TRY(search_region(walk, sst->footer.index_offset, sst->info.token_max, out, err));
+    return BASE_OK;
 }
 
 /* The source. It reads one block ahead, in order to know whether a gap (a run of lost blocks)

@@ -637,10 +637,9 @@ static int open_deferred_partition(struct model_source *src, struct model_item *
     struct lsmi_sst_source *s = to_sst_source(src);
     struct model_partition partition;
     *out = (struct model_item){.kind = MODEL_ITEM_END};
-    int rc = init_source(s, s->sst, s->cmd, false, err);
-    if (rc == BASE_OK)
-        rc = source_partition(src, &partition, err);
-    return rc == BASE_OK ? source_next(src, out, err) : rc;
+    BASE_TRY(init_source(s, s->sst, s->cmd, false, err));
+    BASE_TRY(source_partition(src, &partition, err));
+    return source_next(src, out, err);
 }
 
 static int return_placeholder(struct model_source *src, struct model_item *out,

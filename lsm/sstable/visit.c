@@ -70,7 +70,8 @@ static int visit_data(struct visit *v, struct lsmi_block *b)
  * each block's level is checked when it is read. */
 static int visit_index(struct visit *v, const struct lsmi_block *b, struct base_err *err)
 {
-    int rc = report_block(v, b);
+    BASE_TRY(report_block(v, b));
+    int rc = BASE_OK;
     for (uint32_t i = 0; i < b->keys.count && rc == BASE_OK; i++) {
         struct base_err cause = {0};
         struct lsmi_block *child;
@@ -139,10 +140,10 @@ static int visit_sections(const struct visit *v, struct base_err *err)
         {.name = "metadata", .offset = f->metadata_offset, .len = f->metadata_len},
         {.name = "footer", .offset = end, .len = v->sst->info.file_size - end},
     };
-    int rc = visit_filter(v, &sections[2], err);
-    for (size_t i = 0; i < BASE_COUNT(sections) && rc == BASE_OK; i++)
-        rc = v->visitor->section(v->visitor->ctx, &sections[i]);
-    return rc;
+    BASE_TRY(visit_filter(v, &sections[2], err));
+    for (size_t i = 0; i < BASE_COUNT(sections); i++)
+        BASE_TRY(v->visitor->section(v->visitor->ctx, &sections[i]));
+    return BASE_OK;
 }
 
 int lsm_sstable_visit(struct base_fs *fs, const char *path,
@@ -150,10 +151,9 @@ int lsm_sstable_visit(struct base_fs *fs, const char *path,
 {
     struct visit v = {.visitor = visitor};
     struct base_err metadata = {0}, root = {0};
-    int rc = lsmi_sst_open_corrupt(fs, path, &v.sst, &metadata, &root, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(lsmi_sst_open_corrupt(fs, path, &v.sst, &metadata, &root, err));
     base_buf_init(&v.pkey, (size_t)4 << 30);
+    int rc = BASE_OK;
     if (metadata.code)
         rc = report_fault(&v, metadata.code, &metadata, err);
     else if (visitor->info)

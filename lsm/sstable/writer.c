@@ -157,13 +157,11 @@ static int append_frame(struct lsmi_sst_writer *w, struct base_slice raw, int co
 static int close_index_block(struct level *level, uint32_t level_number,
                              struct base_buf *separators)
 {
-    int rc = base_array_reserve((void **)&level->finished, &level->cap, level->count + 1,
-                                sizeof *level->finished);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_array_reserve((void **)&level->finished, &level->cap, level->count + 1,
+                                sizeof *level->finished));
     const struct lsmi_index_entry *first = &level->open.entries[0];
     struct finished_block location = {level->bytes.len, separators->len, first->key_len};
-    rc = base_buf_put(separators, level->open.keys.data + first->key_at, first->key_len);
+    int rc = base_buf_put(separators, level->open.keys.data + first->key_at, first->key_len);
     if (!rc)
         rc = lsmi_index_builder_finish(&level->open, level_number, &level->bytes);
     if (!rc)

@@ -149,18 +149,16 @@ static int end_file(struct lsmi_import *import, struct base_err *err)
 static int import_piece(struct lsmi_import *import, struct base_slice piece, struct base_err *err)
 {
     struct base_reader in = base_reader(piece);
-    int rc = BASE_OK;
-    while (rc == BASE_OK && base_reader_left(&in)) {
+    while (base_reader_left(&in)) {
         struct lsmi_run run;
-        rc = lsmi_run_decode(&in, &run, err);
-        if (rc == BASE_OK && import->writer && run.file != import->file)
-            rc = end_file(import, err);
-        if (rc == BASE_OK && !import->writer)
-            rc = begin_file(import, run.file, err);
-        if (rc == BASE_OK)
-            rc = lsmi_run_import(&import->in, &run, import->writer, err);
+        BASE_TRY(lsmi_run_decode(&in, &run, err));
+        if (import->writer && run.file != import->file)
+            BASE_TRY(end_file(import, err));
+        if (!import->writer)
+            BASE_TRY(begin_file(import, run.file, err));
+        BASE_TRY(lsmi_run_import(&import->in, &run, import->writer, err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 int lsm_import_add_piece(struct lsm_store *store, uint64_t number, struct base_slice piece,
@@ -181,10 +179,9 @@ int lsm_import_add_piece(struct lsm_store *store, uint64_t number, struct base_s
 
 static int build_edit(const struct lsmi_import *import, struct base_buf *edit)
 {
-    int rc = BASE_OK;
-    for (size_t i = 0; i < import->count && rc == BASE_OK; i++)
-        rc = lsmi_edit_add_file(edit, lsmi_sst_info(import->sstables[i]));
-    return rc;
+    for (size_t i = 0; i < import->count; i++)
+        BASE_TRY(lsmi_edit_add_file(edit, lsmi_sst_info(import->sstables[i])));
+    return BASE_OK;
 }
 
 static int compare_ids(const void *a, const void *b)
@@ -446,10 +443,9 @@ static int write_load_table(struct lsm_load *load, struct load_table *t,
 
 int lsm_load_write(struct lsm_load *load, const struct lsm_wait *wait, struct base_err *err)
 {
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < load->table_count; i++)
-        rc = write_load_table(load, &load->tables[i], wait, err);
-    return rc;
+    for (size_t i = 0; i < load->table_count; i++)
+        BASE_TRY(write_load_table(load, &load->tables[i], wait, err));
+    return BASE_OK;
 }
 
 /* Writes the changes of a table again, as the effects that its SSTable has on the stored data. */
@@ -463,12 +459,12 @@ static int capture_effects(struct load_table *t, const struct lsm_wait *wait, st
     uint64_t count = 0;
     all.slices = model_slices_all;
     lsmi_load_changes_free(t->changes);
-    int rc = lsmi_changes_open_load(t->table, lsmi_sst_info(t->sstable)->id, &t->changes, err);
-    if (rc != BASE_OK || !t->changes)
-        return rc;
+    BASE_TRY(lsmi_changes_open_load(t->table, lsmi_sst_info(t->sstable)->id, &t->changes, err));
+    if (!t->changes)
+        return BASE_OK;
     t->changes->rewrite = lsmi_changes_put_effect;
     t->changes->table = t->table;
-    rc = lsmi_sst_source_init_scan(&scan, t->sstable, &all, err);
+    int rc = lsmi_sst_source_init_scan(&scan, t->sstable, &all, err);
     const bool is_open = rc == BASE_OK;
     while (rc == BASE_OK && (rc = rows->ops->partition(rows, &partition, err)) == BASE_OK &&
            partition.pkey.len) {
@@ -490,14 +486,13 @@ static int capture_effects(struct load_table *t, const struct lsm_wait *wait, st
 int lsm_changes_order_load(struct lsm_load *load, int64_t now_us, const struct lsm_wait *wait,
                            struct base_err *err)
 {
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < load->table_count; i++) {
+    for (size_t i = 0; i < load->table_count; i++) {
         struct load_table *t = &load->tables[i];
         if (t->changes && t->sstable &&
             lsmi_changes_note_load(t->table, lsmi_sst_info(t->sstable), now_us))
-            rc = capture_effects(t, wait, err);
+            BASE_TRY(capture_effects(t, wait, err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* The state of lsm_load_check_guards. */
@@ -524,14 +519,14 @@ static int find_newest_stored(struct guard_check *c, bool keep_tombstones, int64
     struct model_partition partition;
     struct model_item item;
     *newest = MODEL_TS_NONE;
-    int rc = lsm_read(c->table, &c->cmd, keep_tombstones, NULL, 0, c->stored, &c->stored, err);
-    if (rc == BASE_OK)
-        rc = c->stored->ops->partition(c->stored, &partition, err);
-    if (rc != BASE_OK || !partition.pkey.len)
-        return rc;
+    BASE_TRY(lsm_read(c->table, &c->cmd, keep_tombstones, NULL, 0, c->stored, &c->stored, err));
+    BASE_TRY(c->stored->ops->partition(c->stored, &partition, err));
+    if (!partition.pkey.len)
+        return BASE_OK;
     raise_newest(&stats.ts_max, partition.deletion);
     bool is_valid = c->cmd.slices.count || !partition.static_row.len ||
                     model_row_stats(partition.static_row, &stats);
+    int rc = BASE_OK;
     while (is_valid && (rc = c->stored->ops->next(c->stored, &item, err)) == BASE_OK &&
            item.kind != MODEL_ITEM_END) {
         if (item.kind == MODEL_ITEM_ROW)
@@ -627,7 +622,8 @@ int lsm_load_check_guards(struct lsm_load *load, int64_t now_s, const struct lsm
 static int prepare_load_commit(struct lsm_load *load, struct base_buf *edit, struct base_err *err)
 {
     uint64_t change_bytes = 0;
-    int rc = lsmi_log_check_usable(load->store->log, err);
+    BASE_TRY(lsmi_log_check_usable(load->store->log, err));
+    int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < load->table_count; i++) {
         struct load_table *t = &load->tables[i];
         rc = t->table->dropped ? report_dropped(err)
@@ -681,14 +677,12 @@ int lsm_load_commit(struct lsm_load *load, struct base_err *err)
     struct lsm_store *store = load->store;
     struct base_buf edit;
     /* Without this sync, a power loss could keep the load but lose an earlier transaction. */
-    int rc = lsm_sync(store, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(lsm_sync(store, err));
     base_buf_init(&edit, (size_t)1 << 24);
     pthread_mutex_lock(&store->manifest_lock);
     pthread_mutex_lock(&store->changes.io_lock);
     pthread_rwlock_wrlock(&store->write_gate); /* excludes memtable switches, but not readers */
-    rc = prepare_load_commit(load, &edit, err);
+    int rc = prepare_load_commit(load, &edit, err);
     if (rc == BASE_OK && edit.len)
         rc = commit_or_revoke(load, &edit, err);
     if (rc == BASE_OK)

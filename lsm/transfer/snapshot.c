@@ -187,10 +187,8 @@ static int save_source(const struct saver *s, const struct pinned_table *p,
     if (!s->edit)
         desc.indexer = NULL;
     config.partition_count = partition_count;
-    int rc = lsmi_output_open(&config, &output, s->err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = copy_source(source, lsmi_output_get_sink(output), s->err);
+    BASE_TRY(lsmi_output_open(&config, &output, s->err));
+    int rc = copy_source(source, lsmi_output_get_sink(output), s->err);
     struct lsm_sstable *const *sstables = lsmi_output_get_sstables(output, &count);
     if (rc == BASE_OK)
         rc = link_sstables(s, p, sstables, count);
@@ -239,8 +237,8 @@ int lsm_snapshot_save_table(struct lsm_snapshot *snapshot, struct base_uuid tabl
     for (size_t i = 0; i < snapshot->count; i++) {
         if (!base_uuid_equal(snapshot->tables[i].table->id, table_id))
             continue;
-        const int rc = save_table(&s, &snapshot->tables[i]);
-        return rc == BASE_OK ? base_fs_sync_dir(s.store->options.fs, target->dir, err) : rc;
+        BASE_TRY(save_table(&s, &snapshot->tables[i]));
+        return base_fs_sync_dir(s.store->options.fs, target->dir, err);
     }
     return base_err_set(err, BASE_E_NOTFOUND, "the snapshot does not include the table");
 }
@@ -250,14 +248,12 @@ static int write_manifest(const struct saver *s)
     const struct lsm_options *options = &s->store->options;
     struct lsmi_manifest manifest;
     char name[32];
-    int rc = lsmi_manifest_create(options->fs, options->random, s->target->dir,
-                                  base_buf_view(s->edit), &manifest, s->err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(lsmi_manifest_create(options->fs, options->random, s->target->dir,
+                                  base_buf_view(s->edit), &manifest, s->err));
     snprintf(name, sizeof name, "MANIFEST-%010llu", (unsigned long long)manifest.number);
     lsmi_manifest_close(&manifest);
-    rc = report_file(s, name);
-    return rc == BASE_OK ? report_file(s, "CURRENT") : rc;
+    BASE_TRY(report_file(s, name));
+    return report_file(s, "CURRENT");
 }
 
 int lsm_snapshot_save_store(struct lsm_snapshot *snapshot, const struct lsm_snapshot_target *target,

@@ -420,11 +420,10 @@ int model_columnar_decode_column(const struct model_columnar_column *column, uin
         return BASE_OK;
     }
     const struct model_numbers *forms = column->forms;
-    const int rc = model_strings_decode(&column->values, begin, end, out, scratch);
-    if (rc != BASE_OK ||
-        (model_numbers_is_constant(forms) && forms->base != MODEL_COLUMNAR_ENCODED &&
-         model_columnar_has_value(forms->base)))
-        return rc;
+    BASE_TRY(model_strings_decode(&column->values, begin, end, out, scratch));
+    if (model_numbers_is_constant(forms) && forms->base != MODEL_COLUMNAR_ENCODED &&
+        model_columnar_has_value(forms->base))
+        return BASE_OK;
     for (uint32_t i = begin; i < end; i++) {
         const uint64_t form = model_numbers_get(forms, i);
         if (form == MODEL_COLUMNAR_ENCODED)

@@ -99,8 +99,8 @@ static int put_ckeys(struct builder *b, const struct model_item *rows)
     for (size_t i = 0; i < b->count; i++)
         b->strings[i] =
             (struct base_slice){rows[i].ckey.data + prefix.len, rows[i].ckey.len - prefix.len - 1};
-    const int rc = base_buf_put_bytes(b->out, prefix);
-    return rc == BASE_OK ? model_strings_put(b->out, b->strings, b->count, &b->numbers_count) : rc;
+    BASE_TRY(base_buf_put_bytes(b->out, prefix));
+    return model_strings_put(b->out, b->strings, b->count, &b->numbers_count);
 }
 
 /* Sets r->column for the reader's position. The summary has shown that the row decodes. The reader
@@ -228,8 +228,8 @@ static int put_column(struct builder *b, uint64_t column)
             collect_cells(b, i);
         }
     }
-    const int rc = base_buf_put_varint(b->out, column);
-    return rc == BASE_OK ? put_vectors(b) : rc;
+    BASE_TRY(base_buf_put_varint(b->out, column));
+    return put_vectors(b);
 }
 
 /* The block. */

@@ -148,9 +148,7 @@ int model_cutter_cut(struct model_cutter *c, bool has_ended, struct base_buf *bl
         const size_t chosen = choose_count(c, has_ended);
         if (chosen >= tried)
             break;
-        const int rc = build_block(c, tried = chosen, block);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(build_block(c, tried = chosen, block));
         if (block->len <= c->block_size + c->block_size / 4)
             break;
     }

@@ -93,9 +93,7 @@ int model_numbers_put(struct base_buf *out, const uint64_t *numbers, size_t coun
         steps[i] = (int64_t)difference < 0 ? -step : step;
     }
     const struct fit fit = factor > 0 ? choose_fit(steps, count) : (struct fit){0};
-    const int rc = base_buf_reserve(out, 4 * BASE_VARINT_LEN_MAX + (count + 1) * sizeof *steps);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_buf_reserve(out, 4 * BASE_VARINT_LEN_MAX + (count + 1) * sizeof *steps));
     uint8_t *p = out->data + out->len;
     p = base_put_varint(p, base_zigzag((int64_t)(numbers[0] + factor * fit.least)));
     p = base_put_varint(p, base_zigzag((int64_t)(factor * fit.slope)));

@@ -170,9 +170,7 @@ int model_strings_decode(const struct model_strings *vector, size_t begin, size_
         return BASE_OK;
     }
     base_buf_reset(scratch);
-    const int rc = base_buf_reserve(scratch, (end - begin) * v.len_max + MODEL_COLUMNAR_PADDING);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_buf_reserve(scratch, (end - begin) * v.len_max + MODEL_COLUMNAR_PADDING));
     uint8_t *p = scratch->data;
     if (v.encoding == MODEL_STRINGS_DECIMAL && v.len_max == sizeof(double) &&
         model_numbers_is_constant(&numbers[1]) && numbers[1].base == 0 &&

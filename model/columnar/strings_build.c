@@ -35,10 +35,10 @@ static int put_concatenation(struct base_buf *out, const struct base_slice *stri
     uint64_t ends[MODEL_COLUMNAR_ROWS_MAX] = {0}, end = 0;
     for (size_t i = 0; i < count; i++)
         ends[i] = end += strings[i].len;
-    int rc = end <= UINT32_MAX ? model_numbers_put(out, ends, count) : BASE_E_LIMIT;
-    for (size_t i = 0; rc == BASE_OK && i < count; i++)
-        rc = base_buf_put_slice(out, strings[i]);
-    return rc;
+    BASE_TRY(end <= UINT32_MAX ? model_numbers_put(out, ends, count) : BASE_E_LIMIT);
+    for (size_t i = 0; i < count; i++)
+        BASE_TRY(base_buf_put_slice(out, strings[i]));
+    return BASE_OK;
 }
 
 static int put_plain(struct base_buf *out, const struct input *in, size_t *numbers_count)
@@ -298,9 +298,7 @@ int model_strings_put(struct base_buf *out, const struct base_slice *strings, si
         size_t attempt_numbers_count = 0;
         if (best_len > 0 && best_len * 8 / count <= encoders[k].enough_bits)
             continue;
-        const int rc = encoders[k].put(out, &in, &attempt_numbers_count);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(encoders[k].put(out, &in, &attempt_numbers_count));
         const size_t len = out->len - start - best_len;
         if (len > 0 && (best_len == 0 || len < best_len)) {
             memmove(out->data + start, out->data + start + best_len, len);

@@ -71,7 +71,8 @@ static int decode_clustering(struct model_vectors *v, const struct model_column 
                              struct model_vector *out)
 {
     base_buf_reset(&out->scratch);
-    int rc = base_buf_reserve(&out->scratch, 1); /* an empty value must not look like null */
+    BASE_TRY(base_buf_reserve(&out->scratch, 1)); /* an empty value must not look like null */
+    int rc = BASE_OK;
     for (uint32_t i = 0; rc == BASE_OK && i < v->count; i++) {
         const size_t start = out->scratch.len;
         rc = put_clustering_value(column, model_vectors_get_ckey(v, v->rows[i]), &out->scratch);
@@ -210,12 +211,11 @@ int model_vectors_select(struct model_vectors *v, const struct model_predicate *
     const struct base_slice *values;
     if (p->column->kind == MODEL_COLUMN_REGULAR && select_by_bounds(v, p, operand))
         return BASE_OK;
-    int rc = model_vectors_get_column(v, p->column, &values, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(model_vectors_get_column(v, p->column, &values, err));
     struct base_slice tested = {0}; /* equal entries of a dictionary have the same address */
     bool tested_holds = false;
     uint16_t *kept = v->rows;
+    int rc = BASE_OK;
     for (const uint16_t *row = v->rows, *end = row + v->count; row < end; row++) {
         const struct base_slice value = values[*row];
         const int order = compare_with_operand(value, operand);
@@ -276,8 +276,7 @@ static int test_command_filter(const void *ctx, struct base_slice value, bool *h
 static int apply_command_filters(struct model_vectors *v, struct model_rows *rows,
                                  struct base_err *err)
 {
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && v->count && i < rows->cmd->filter_count; i++) {
+    for (size_t i = 0; v->count && i < rows->cmd->filter_count; i++) {
         const struct model_filter *filter = &rows->cmd->filters[i];
         const enum model_filter_op op = filter->op;
         const struct model_predicate predicate = {
@@ -290,9 +289,9 @@ static int apply_command_filters(struct model_vectors *v, struct model_rows *row
         };
         if (predicate.column->kind == MODEL_COLUMN_REGULAR ||
             predicate.column->kind == MODEL_COLUMN_CLUSTERING)
-            rc = model_vectors_select(v, &predicate, err);
+            BASE_TRY(model_vectors_select(v, &predicate, err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 bool model_vectors_supports_filters(const struct model_table *table, const struct model_read *cmd)
@@ -314,11 +313,11 @@ __attribute__((noinline)) static int read_row_or_batch(struct model_vectors *v,
     if (!model_vectors_supports_filters(rows->table, rows->cmd))
         return model_rows_next(rows, out, err);
     while (v->count == 0) {
-        int rc = model_rows_next_or_batch(rows, out, &v->batch, err);
-        if (rc != BASE_OK || v->batch.begin == v->batch.end)
-            return rc;
+        BASE_TRY(model_rows_next_or_batch(rows, out, &v->batch, err));
+        if (v->batch.begin == v->batch.end)
+            return BASE_OK;
         BASE_ASSERT(v->table == rows->table);
-        rc = begin_batch(v, rows->cmd->reversed, err);
+        int rc = begin_batch(v, rows->cmd->reversed, err);
         if (rc == BASE_OK)
             rc = apply_command_filters(v, rows, err);
         if (rc != BASE_OK) {

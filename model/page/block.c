@@ -10,15 +10,10 @@ int model_page_block_encode(const struct model_batch *batch, bool reversed, cons
     const struct model_columnar *b = batch->block;
     base_buf_reset(payload);
     base_buf_reset(last_ckey);
-    int rc = base_buf_reserve(last_ckey, model_columnar_get_ckey_capacity(b));
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(last_ckey, b->ckey_prefix);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(payload, batch->begin);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(payload, batch->end);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_buf_reserve(last_ckey, model_columnar_get_ckey_capacity(b)));
+    BASE_TRY(base_buf_put_slice(last_ckey, b->ckey_prefix));
+    BASE_TRY(base_buf_put_varint(payload, batch->begin));
+    BASE_TRY(base_buf_put_varint(payload, batch->end));
     last_ckey->len =
         model_columnar_get_ckey(b, reversed ? batch->begin : batch->end - 1, last_ckey->data).len;
     return columns ? model_columnar_project(b, columns, column_count, payload)
@@ -42,9 +37,7 @@ int model_page_block_open(struct model_page_block *b, struct base_slice payload,
     model_page_block_close(b);
     if (!base_get_varint(&in, &begin) || !base_get_varint(&in, &end) || begin >= end)
         return BASE_E_CORRUPT;
-    const int rc = model_columnar_parse(base_slice(in.p, base_reader_left(&in)), &columnar);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(model_columnar_parse(base_slice(in.p, base_reader_left(&in)), &columnar));
     const size_t ckey_capacity = model_columnar_get_ckey_capacity(columnar);
     const bool is_in_block = end <= columnar->row_count;
     uint8_t *space = is_in_block ? malloc(ckey_capacity + columnar->row_len_max) : NULL;
@@ -74,8 +67,8 @@ int model_page_block_check_keys(struct model_page_block *b, struct base_slice pr
         !base_slice_equal(model_columnar_get_ckey(b->columnar, last, b->ckey), last_ckey))
         return BASE_E_CORRUPT;
     bool ascend;
-    const int rc = model_columnar_check_order(b->columnar, b->begin, b->end, &ascend);
-    return rc == BASE_OK && !ascend ? BASE_E_CORRUPT : rc;
+    BASE_TRY(model_columnar_check_order(b->columnar, b->begin, b->end, &ascend));
+    return !ascend ? BASE_E_CORRUPT : BASE_OK;
 }
 
 bool model_page_block_take_row(struct model_page_block *b, struct base_slice *ckey,

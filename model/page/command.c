@@ -346,8 +346,9 @@ static int get_options(struct base_reader *in, struct base_arena *arena, struct 
         !(options & ~OPTION_SKIP_PAXOS_WAIT) || (out->cmd.live_only && !out->cmd.pkey.len))
         return BASE_E_CORRUPT;
     out->blocks = (enum model_page_blocks)(options >> OPTION_BLOCKS_SHIFT);
-    const int rc = out->is_projected ? get_columns(in, arena, &out->cmd) : BASE_OK;
-    return rc == BASE_OK && base_reader_left(in) ? BASE_E_CORRUPT : rc;
+    if (out->is_projected)
+        BASE_TRY(get_columns(in, arena, &out->cmd));
+    return base_reader_left(in) ? BASE_E_CORRUPT : BASE_OK;
 }
 
 int model_command_decode(struct base_slice body, struct base_arena *arena,

@@ -210,9 +210,9 @@ int model_page_validate(struct base_slice page, bool reversed, bool allows_block
                 return BASE_E_CORRUPT;
             break;
         case MODEL_PAGE_BLOCK: {
-            const int rc = allows_blocks ? check_block(&c, &record) : BASE_E_CORRUPT;
-            if (rc != BASE_OK)
-                return rc;
+            if (!allows_blocks)
+                return BASE_E_CORRUPT;
+            BASE_TRY(check_block(&c, &record));
             break;
         }
         case MODEL_PAGE_END:

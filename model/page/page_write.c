@@ -108,11 +108,8 @@ static int close_open_tombstone(struct model_page_writer *w)
         return BASE_OK;
     struct base_buf *key = &w->scratch;
     base_buf_reset(key);
-    int rc = base_buf_put_slice(key, last_ckey(w));
-    if (rc == BASE_OK)
-        rc = base_buf_reserve(w->out, key->len + 4 * BASE_VARINT_LEN_MAX);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_buf_put_slice(key, last_ckey(w)));
+    BASE_TRY(base_buf_reserve(w->out, key->len + 4 * BASE_VARINT_LEN_MAX));
     BASE_ASSERT(key->len > 0);
     struct model_deletion ending = w->open;
     /* Rewrite the last marker so that it only closes. It does close a tombstone, by invariant 2. */
@@ -166,10 +163,9 @@ static int canonicalize_row(struct model_page_writer *w, struct base_slice row,
         return BASE_OK;
     }
     base_buf_reset(&w->scratch);
-    int rc = model_row_purge(row, &w->purge, &w->scratch, NULL, live);
-    if (rc == BASE_OK)
-        *out = base_buf_view(&w->scratch);
-    return rc;
+    BASE_TRY(model_row_purge(row, &w->purge, &w->scratch, NULL, live));
+    *out = base_buf_view(&w->scratch);
+    return BASE_OK;
 }
 
 /* The state of projecting one row. */
@@ -200,9 +196,7 @@ static int project_row(struct model_page_writer *w, struct base_slice *encoded)
     const bool is_uniform = (row.flags & ~MODEL_ROW_ORIGINALS) == MODEL_ROW_LIVENESS;
     struct projection projection = {w->columns, w->columns + w->column_count,
                                     is_uniform ? MODEL_CELL_FATE_DROP : MODEL_CELL_FATE_EMPTY};
-    const int rc = model_row_project(&row, choose_fate, &projection, &w->projected);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(model_row_project(&row, choose_fate, &projection, &w->projected));
     const size_t omitted = encoded->len > w->projected.len ? encoded->len - w->projected.len : 0;
     w->omitted_bytes += omitted < OMITTED_ROW_BYTES_MAX ? omitted : OMITTED_ROW_BYTES_MAX;
     *encoded = base_buf_view(&w->projected);
@@ -213,8 +207,8 @@ static int project_row(struct model_page_writer *w, struct base_slice *encoded)
 static int prepare_row(struct model_page_writer *w, struct base_slice row, struct base_slice *out,
                        bool *live)
 {
-    const int rc = canonicalize_row(w, row, out, live);
-    return rc == BASE_OK && w->columns && out->len ? project_row(w, out) : rc;
+    BASE_TRY(canonicalize_row(w, row, out, live));
+    return w->columns && out->len ? project_row(w, out) : BASE_OK;
 }
 
 /* Returns `deletion`, or none if it is old enough to be purged. */
@@ -324,9 +318,9 @@ static int add_item(struct model_page_writer *w, struct partition *partition,
                     enum model_page_tag tag, const struct model_item *item, struct base_slice row,
                     struct base_err *err)
 {
-    int rc = reserve_or_end_page(w, partition, item->ckey.len, row.len, err);
-    if (rc != BASE_OK || w->ended)
-        return rc;
+    BASE_TRY(reserve_or_end_page(w, partition, item->ckey.len, row.len, err));
+    if (w->ended)
+        return BASE_OK;
     if (!partition->written)
         put_partition(w, partition);
     put_item(w, tag, item, row);
@@ -467,13 +461,13 @@ static int add_partition(struct model_page_writer *w, struct model_source *sourc
 {
     struct partition partition = {0};
     w->open = MODEL_DELETION_NONE;
-    int rc = begin_partition(w, from, &partition, static_row, err);
-    if (rc != BASE_OK || w->ended)
-        return rc;
+    BASE_TRY(begin_partition(w, from, &partition, static_row, err));
+    if (w->ended)
+        return BASE_OK;
     if (w->partition_rows < w->limits.partition_rows_max)
-        rc = add_items(w, source, &partition, err);
-    if (rc != BASE_OK || w->ended)
-        return rc;
+        BASE_TRY(add_items(w, source, &partition, err));
+    if (w->ended)
+        return BASE_OK;
     w->static_counted = partition.written && w->partition_rows == 0 && partition.static_live &&
                         w->limits.count_static_only;
     w->rows += w->static_counted;
@@ -512,9 +506,7 @@ int model_page_add(struct model_page_writer *w, struct model_source *source,
 static int put_keyed_record(struct base_buf *out, uint8_t tag, struct base_slice key,
                             struct base_slice row)
 {
-    int rc = base_buf_reserve(out, 1 + 2 * BASE_VARINT_LEN_MAX + key.len + row.len);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_buf_reserve(out, 1 + 2 * BASE_VARINT_LEN_MAX + key.len + row.len));
     uint8_t *p = out->data + out->len;
     *p++ = tag;
     p = base_put_bytes(p, key);
@@ -540,9 +532,7 @@ int model_page_put_row(struct base_buf *out, struct base_slice ckey, struct base
 
 int model_page_put_end(struct base_buf *out, const struct model_page_end *end)
 {
-    int rc = base_buf_reserve(out, 5 * BASE_VARINT_LEN_MAX + end->pkey.len + end->ckey.len);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_buf_reserve(out, 5 * BASE_VARINT_LEN_MAX + end->pkey.len + end->ckey.len));
     uint8_t *p = out->data + out->len;
     *p++ = end->more ? MODEL_PAGE_MORE : MODEL_PAGE_END;
     p = base_put_varint(p, end->rows);

@@ -34,9 +34,7 @@ int model_path_get(const struct model_type *type, const struct model_cell *cell,
     size_t start = scratch->len;
     bool empty;
     uint8_t position;
-    int rc = model_ckey_get(path_type(type), false, &in, scratch, &empty, &position, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(model_ckey_get(path_type(type), false, &in, scratch, &empty, &position, err));
     if (position != 0 || base_reader_left(&in) != 0) {
         scratch->len = start;
         return base_err_set(err, BASE_E_CORRUPT,

@@ -23,8 +23,8 @@
 int model_condition_put_row(struct base_buf *out, enum model_condition_kind kind,
                             struct base_slice ckey)
 {
-    int rc = base_buf_put_u8(out, (uint8_t)kind);
-    return rc == BASE_OK ? base_buf_put_bytes(out, ckey) : rc;
+    BASE_TRY(base_buf_put_u8(out, (uint8_t)kind));
+    return base_buf_put_bytes(out, ckey);
 }
 
 static void put_operand(struct base_buf *out, const struct model_condition_operand *operand)
@@ -207,9 +207,8 @@ int model_conditions_check(struct base_slice conditions, const struct model_tabl
         struct model_condition c;
         if (!model_condition_decode(&in, &c))
             return base_err_set(err, BASE_E_INVALID, "malformed conditions");
-        int rc = c.kind == MODEL_CONDITION_COLUMN ? check_column(&c, table, err) : BASE_OK;
-        if (rc != BASE_OK)
-            return rc;
+        if (c.kind == MODEL_CONDITION_COLUMN)
+            BASE_TRY(check_column(&c, table, err));
     }
     return base_reader_left(&in)
                ? base_err_set(err, BASE_E_INVALID, "unexpected bytes after the conditions")
@@ -324,10 +323,8 @@ static int find_frozen_element(struct evaluator *eval, const struct model_condit
     uint16_t field = 0;
     size_t start = eval->scratch.len;
     if (type->kind == MODEL_TYPE_MAP) {
-        int rc = model_path_get(type, &(struct model_cell){.path = c->path}, &eval->scratch, &key,
-                                eval->err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(model_path_get(type, &(struct model_cell){.path = c->path}, &eval->scratch, &key,
+                                eval->err));
     } else if (type->kind == MODEL_TYPE_UDT && !model_path_get_field(c->path, &field)) {
         return report_corrupt_row(eval);
     }
@@ -362,9 +359,9 @@ static int find_value(struct evaluator *eval, const struct model_condition *c,
     *is_null = true;
     if (is_multicell && c->element != MODEL_CONDITION_WHOLE)
         return find_cell(eval, c, row, value, is_null);
-    int rc = model_row_get_column(row, c->column, type, &eval->scratch, value, is_null, eval->err);
-    if (rc != BASE_OK || c->element == MODEL_CONDITION_WHOLE || *is_null)
-        return rc;
+    BASE_TRY(model_row_get_column(row, c->column, type, &eval->scratch, value, is_null, eval->err));
+    if (c->element == MODEL_CONDITION_WHOLE || *is_null)
+        return BASE_OK;
     struct base_slice frozen_value = *value;
     *is_null = true;
     return find_frozen_element(eval, c, type, frozen_value, value, is_null);

@@ -58,10 +58,9 @@ size_t model_counter_encode(const uint8_t host[16], int64_t clock, int64_t count
 
 int model_counter_put(const uint8_t host[16], int64_t clock, int64_t count, struct base_buf *out)
 {
-    int rc = base_buf_reserve(out, MODEL_COUNTER_SHARD_LEN_MAX);
-    if (rc == BASE_OK)
-        out->len += model_counter_encode(host, clock, count, out->data + out->len);
-    return rc;
+    BASE_TRY(base_buf_reserve(out, MODEL_COUNTER_SHARD_LEN_MAX));
+    out->len += model_counter_encode(host, clock, count, out->data + out->len);
+    return BASE_OK;
 }
 
 bool model_counter_get_shard(struct base_slice context, const uint8_t host[16], int64_t *clock,

@@ -155,7 +155,9 @@ static int add_to_rows(struct counter_update *a, struct model_mutation_row_part 
                        struct model_source *source, bool is_stored, struct base_err *err)
 {
     struct model_item item = {.kind = MODEL_ITEM_END};
-    int rc = is_stored && count ? source->ops->next(source, &item, err) : BASE_OK;
+    if (is_stored && count)
+        BASE_TRY(source->ops->next(source, &item, err));
+    int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < count; i++) {
         struct base_slice stored = {0};
         while (rc == BASE_OK && item.kind != MODEL_ITEM_END &&
@@ -195,11 +197,9 @@ int model_counters_add(const struct model_mutation *m, struct model_source *sour
     struct model_mutation_row_part *rows;
     struct model_range_deletion *ranges;
     struct base_slice static_row = {0};
-    int rc = source->ops->partition(source, &partition, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(source->ops->partition(source, &partition, err));
     const bool is_stored = partition.pkey.len != 0;
-    rc = list_rows(arena, m, &rows);
+    int rc = list_rows(arena, m, &rows);
     if (rc == BASE_OK && m->static_row.len)
         rc = add_to_row(&a, m->static_row, is_stored ? partition.static_row : static_row,
                         &static_row);

@@ -248,8 +248,8 @@ static int put_component(const struct model_type *type, struct base_slice value,
         return base_buf_put_u8(out, MODEL_KEY_NEXT_EMPTY);
     if (string && value.len > MODEL_INDEX_TERM_LEN_MAX)
         value.len = MODEL_INDEX_TERM_LEN_MAX;
-    int rc = base_buf_put_u8(out, MODEL_KEY_NEXT);
-    return rc == BASE_OK ? model_order_encode(type, value, out, NULL, NULL) : rc;
+    BASE_TRY(base_buf_put_u8(out, MODEL_KEY_NEXT));
+    return model_order_encode(type, value, out, NULL, NULL);
 }
 
 /* Like put_component(), but applies the index's analysis first. */
@@ -433,10 +433,10 @@ int model_indexer_emit_row_terms(const struct model_indexer *ix, struct base_sli
         return BASE_OK;
     if (!model_row_decode(encoded, &row))
         return BASE_E_CORRUPT;
-    int rc = emit_cells(ix, MODEL_COLUMN_REGULAR, &row, &live, emit);
-    if (rc == BASE_OK && ix->has_clustering_index && live)
-        rc = emit_clustering(ix, ckey, emit);
-    return rc;
+    BASE_TRY(emit_cells(ix, MODEL_COLUMN_REGULAR, &row, &live, emit));
+    if (ix->has_clustering_index && live)
+        BASE_TRY(emit_clustering(ix, ckey, emit));
+    return BASE_OK;
 }
 
 /* Lookup. */
@@ -510,9 +510,7 @@ static int put_lookup_term(const struct index_def *e, const struct model_filter 
         type = type->params[0];
         break;
     case MODEL_INDEX_ENTRIES: {
-        int rc = put_component(type->params[0], filter->element, term);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(put_component(type->params[0], filter->element, term));
         type = type->params[1];
         break;
     }
@@ -580,11 +578,9 @@ static int build_term_list(const struct index_def *e, const struct model_filter 
 {
     struct base_slice *values;
     size_t count;
-    int rc = model_filter_get_values(in, e->type, arena, &values, &count);
-    for (size_t i = 0; rc == BASE_OK && i < count; i++)
-        rc = make_term(e, &(struct model_filter){.operand = values[i]}, arena, &values[i]);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(model_filter_get_values(in, e->type, arena, &values, &count));
+    for (size_t i = 0; i < count; i++)
+        BASE_TRY(make_term(e, &(struct model_filter){.operand = values[i]}, arena, &values[i]));
     out->range_count = model_values_sort(model_type_scalar(MODEL_TYPE_BLOB), values, count);
     if (!(out->ranges = base_arena_alloc(arena, (count + 1) * sizeof *out->ranges)))
         return BASE_E_NOMEM;

@@ -192,9 +192,9 @@ static int resolve_row_slow(struct merge *m, const struct base_slice *versions, 
     *out = (struct base_slice){0};
     if (n > 1 || !model_deletion_is_none(covering)) {
         base_buf_reset(&scratch->merged);
-        int rc = model_row_merge(versions, n, covering, &scratch->merged);
-        if (rc != BASE_OK || scratch->merged.len == 0)
-            return rc;
+        BASE_TRY(model_row_merge(versions, n, covering, &scratch->merged));
+        if (scratch->merged.len == 0)
+            return BASE_OK;
         row = base_buf_view(&scratch->merged);
     }
     if ((row.data[0] & ROW_NEEDS_PURGE) || m->options.purge.drop_filter_count) {
@@ -208,11 +208,11 @@ static int resolve_row_slow(struct merge *m, const struct base_slice *versions, 
             m->options.dropped->depends_on_time = true;
         bool changed, live;
         base_buf_reset(&scratch->purged);
-        int rc = model_row_purge(row, &purge, &scratch->purged, &changed, &live);
-        if (rc == BASE_OK && has_too_many_tombstones(m))
-            rc = BASE_E_LIMIT;
-        if (rc != BASE_OK || (purge.live_only && !live))
-            return rc;
+        BASE_TRY(model_row_purge(row, &purge, &scratch->purged, &changed, &live));
+        if (has_too_many_tombstones(m))
+            return BASE_E_LIMIT;
+        if (purge.live_only && !live)
+            return BASE_OK;
         if (changed)
             row = base_buf_view(&scratch->purged);
     }

@@ -70,9 +70,7 @@ static int next_path(struct model_cell_splitter *it, struct base_slice key, stru
     it->path = it->previous_path;
     it->previous_path = swap;
     it->path.len = 0;
-    int rc = model_path_put(it->type, key, &it->path, &exact, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(model_path_put(it->type, key, &it->path, &exact, err));
     cell->path = base_buf_view(&it->path);
     if (it->index && base_slice_compare(base_buf_view(&it->previous_path), cell->path) >= 0)
         return base_err_set(err, BASE_E_INVALID, "the elements of a %s must be sorted and unique",
@@ -152,13 +150,10 @@ int model_cell_assembler_begin(struct model_cell_assembler *im, const struct mod
 /* Appends `value` with a 4-byte big-endian length, as in CQL's serialization of collections. */
 static int put_length_prefixed(struct base_buf *out, struct base_slice value)
 {
-    int rc = base_buf_reserve(out, 4 + value.len);
-    if (rc == BASE_OK) {
-        base_put_be32(out->data + out->len, (uint32_t)value.len);
-        out->len += 4;
-        rc = base_buf_put_slice(out, value);
-    }
-    return rc;
+    BASE_TRY(base_buf_reserve(out, 4 + value.len));
+    base_put_be32(out->data + out->len, (uint32_t)value.len);
+    out->len += 4;
+    return base_buf_put_slice(out, value);
 }
 
 /* Appends the length-prefixed element or key of the cell's path. It is decoded directly into the

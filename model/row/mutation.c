@@ -135,10 +135,8 @@ int model_mutation_put_row(struct base_buf *out, struct base_uuid table_id, stru
 {
     BASE_ASSERT(pkey.len > 0);
     BASE_ASSERT(row.len >= MODEL_ROW_HEAD_LEN);
-    int rc =
-        base_buf_reserve(out, 16 + 2 + 3 * BASE_VARINT_LEN_MAX + pkey.len + ckey.len + row.len);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(
+        base_buf_reserve(out, 16 + 2 + 3 * BASE_VARINT_LEN_MAX + pkey.len + ckey.len + row.len));
     uint8_t *p = out->data + out->len;
     memcpy(p, table_id.b, 16);
     p = base_put_bytes(p + 16, pkey);
@@ -170,10 +168,8 @@ int model_mutation_put(struct base_buf *out, struct base_uuid table_id, struct b
                        const struct model_mutation_row_part *rows, size_t row_count)
 {
     BASE_ASSERT(pkey.len > 0);
-    int rc = base_buf_reserve(
-        out, max_encoded_size(pkey, static_row, ranges, range_count, rows, row_count));
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_buf_reserve(
+        out, max_encoded_size(pkey, static_row, ranges, range_count, rows, row_count)));
     uint8_t *p = out->data + out->len;
     memcpy(p, table_id.b, 16);
     p = base_put_bytes(p + 16, pkey);
@@ -214,9 +210,7 @@ int model_mutations_put_with_epoch(struct base_buf *out, struct base_slice mutat
         struct model_mutation m;
         if (!model_mutation_decode(&in, &m))
             return BASE_E_CORRUPT;
-        int rc = base_buf_reserve(out, (size_t)(in.p - start) + BASE_VARINT_LEN_MAX);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(base_buf_reserve(out, (size_t)(in.p - start) + BASE_VARINT_LEN_MAX));
         const uint8_t *flags = m.pkey.data + m.pkey.len;
         const size_t head_len = (size_t)(flags - start), tail_len = (size_t)(in.p - flags) - 1;
         uint8_t *p = out->data + out->len;
@@ -322,14 +316,12 @@ int model_mutation_put_merged(struct base_buf *out, const struct model_mutation 
     }
     for (size_t i = 0; i < static_count; i++)
         static_rows[i].ckey = (struct base_slice){0};
-    int rc = merge_rows(static_rows, &static_count, arena);
+    BASE_TRY(merge_rows(static_rows, &static_count, arena));
     if (static_count)
         statics = static_rows[0];
-    if (rc == BASE_OK)
-        rc = merge_rows(rows, &row_count, arena);
-    return rc == BASE_OK ? model_mutation_put(out, all->table_id, all->pkey, deletion, statics.row,
-                                              ranges, range_count, rows, row_count)
-                         : rc;
+    BASE_TRY(merge_rows(rows, &row_count, arena));
+    return model_mutation_put(out, all->table_id, all->pkey, deletion, statics.row, ranges,
+                              range_count, rows, row_count);
 }
 
 /* Splitting a mutation. */
@@ -371,10 +363,10 @@ static int emit_part(struct splitter *s, struct base_slice ckey)
     const struct model_mutation *m = s->m;
     const struct base_slice row = base_buf_view(&s->row);
     base_buf_reset(&s->mutation);
-    const int rc = ckey.len ? model_mutation_put_row(&s->mutation, m->table_id, m->pkey, ckey, row)
-                            : model_mutation_put(&s->mutation, m->table_id, m->pkey,
-                                                 MODEL_DELETION_NONE, row, NULL, 0, NULL, 0);
-    return rc == BASE_OK ? emit_mutation(s) : rc;
+    BASE_TRY(ckey.len ? model_mutation_put_row(&s->mutation, m->table_id, m->pkey, ckey, row)
+                      : model_mutation_put(&s->mutation, m->table_id, m->pkey, MODEL_DELETION_NONE,
+                                           row, NULL, 0, NULL, 0));
+    return emit_mutation(s);
 }
 
 /* Begins a part of `row` in s->row. Only the first part has the liveness and the deletion. Every
@@ -383,12 +375,12 @@ static int begin_part(struct splitter *s, const struct model_row *row, bool is_f
                       const struct model_cell *first_cell, struct model_row_builder *b)
 {
     base_buf_reset(&s->row);
-    int rc = model_row_begin(b, &s->row, is_first ? row->row_ts : first_cell->ts);
-    if (rc == BASE_OK && is_first && (row->flags & MODEL_ROW_LIVENESS))
-        rc = model_row_put_liveness(b, row->ttl, row->expires_s);
-    if (rc == BASE_OK && is_first)
-        rc = model_row_put_deletion(b, row->deletion);
-    return rc == BASE_OK ? model_row_put_originals(b, row->originals) : rc;
+    BASE_TRY(model_row_begin(b, &s->row, is_first ? row->row_ts : first_cell->ts));
+    if (is_first && (row->flags & MODEL_ROW_LIVENESS))
+        BASE_TRY(model_row_put_liveness(b, row->ttl, row->expires_s));
+    if (is_first)
+        BASE_TRY(model_row_put_deletion(b, row->deletion));
+    return model_row_put_originals(b, row->originals);
 }
 
 static int emit_row(struct splitter *s, struct base_slice ckey, struct base_slice encoded)

@@ -133,10 +133,9 @@ static int prepare_filter(const struct model_rows *rows, const struct model_filt
                             "filter refers to column %u, which does not exist in table %.*s",
                             filter->column, BASE_SLICE_ARG(table->name));
     const struct model_type *type = out->column->type;
-    int rc = check_operator(filter, out->column, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(check_operator(filter, out->column, err));
     base_err_clear(err);
+    int rc = BASE_OK;
     if (filter->analysis) {
         rc = model_analyze_text(filter->analysis, filter->operand, &out->analyzed_operand);
     } else if (filter->op == MODEL_FILTER_IN) {
@@ -285,9 +284,7 @@ static int evaluate_element(struct model_rows_filter *f, const struct model_cell
         return BASE_OK;
     if (f->filter->analysis && needs_path(f->filter->op, f->column->type)) {
         base_buf_reset(&f->element);
-        const int rc = model_path_get(f->column->type, cell, &f->element, &element, NULL);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(model_path_get(f->column->type, cell, &f->element, &element, NULL));
     }
     return equals_operand(f, element, holds);
 }
@@ -313,9 +310,9 @@ static int evaluate_cells(struct model_rows_filter *f, struct base_slice encoded
             return evaluate_counter(f, cell.value, holds);
         if (!multicell)
             return evaluate_value(f, cell.value, holds);
-        const int rc = evaluate_element(f, &cell, holds);
-        if (rc != BASE_OK || *holds)
-            return rc;
+        BASE_TRY(evaluate_element(f, &cell, holds));
+        if (*holds)
+            return BASE_OK;
     }
     return more < 0 ? BASE_E_CORRUPT : BASE_OK;
 }
@@ -331,10 +328,8 @@ static int evaluate_clustering(struct model_rows *rows, struct model_rows_filter
         bool empty;
         uint8_t position;
         base_buf_reset(&rows->scratch);
-        int rc = model_ckey_get(column->type, column->descending, &in, &rows->scratch, &empty,
-                                &position, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(model_ckey_get(column->type, column->descending, &in, &rows->scratch, &empty,
+                                &position, err));
         if (position != 0)
             return base_err_set(
                 err, BASE_E_CORRUPT,
@@ -774,10 +769,11 @@ int model_filtered_init(struct model_filtered *f, const struct model_read *cmd,
     base_buf_init(&f->pkey, SCRATCH_LEN_MAX);
     base_buf_init(&f->ckey, SCRATCH_LEN_MAX);
     model_rows_open(&f->rows, cmd, table, live);
-    int rc = cmd->filter_count ? prepare_filters(&f->rows, err) : BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < cmd->filter_count; i++)
+    if (cmd->filter_count)
+        BASE_TRY(prepare_filters(&f->rows, err));
+    for (size_t i = 0; i < cmd->filter_count; i++)
         f->has_row_filter |= !is_partition_level(f->rows.filters[i].column);
-    return rc;
+    return BASE_OK;
 }
 
 void model_filtered_fini(struct model_filtered *f)
@@ -799,17 +795,17 @@ static int check_operand(const struct model_filter *filter, const struct model_c
     case MODEL_FILTER_CONTAINS_KEY:
         return model_value_validate(type->params[0], filter->operand, err);
     case MODEL_FILTER_ENTRY: {
-        int rc = model_value_validate(type->params[0], filter->element, err);
-        return rc == BASE_OK ? model_value_validate(type->params[1], filter->operand, err) : rc;
+        BASE_TRY(model_value_validate(type->params[0], filter->element, err));
+        return model_value_validate(type->params[1], filter->operand, err);
     }
     case MODEL_FILTER_IN: {
         struct base_reader in = base_reader(filter->operand);
         struct base_slice one;
-        int rc = BASE_OK;
-        while (rc == BASE_OK && base_reader_left(&in))
-            rc = base_get_bytes(&in, &one) ? model_value_validate(type, one, err)
-                                           : base_err_set(err, BASE_E_INVALID, "truncated list");
-        return rc;
+        while (base_reader_left(&in))
+            BASE_TRY(base_get_bytes(&in, &one)
+                         ? model_value_validate(type, one, err)
+                         : base_err_set(err, BASE_E_INVALID, "truncated list"));
+        return BASE_OK;
     }
     case MODEL_FILTER_EQ:
     case MODEL_FILTER_NE:
@@ -830,10 +826,8 @@ int model_filter_check(const struct model_filter *filter, const struct model_tab
         return base_err_set(err, BASE_E_NOTFOUND,
                             "filter refers to column %u, which does not exist in table %.*s",
                             filter->column, BASE_SLICE_ARG(table->name));
-    int rc = check_operator(filter, column, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = check_operand(filter, column, err);
+    BASE_TRY(check_operator(filter, column, err));
+    int rc = check_operand(filter, column, err);
     return rc == BASE_OK
                ? rc
                : base_err_wrap(err, rc, "filter on column %.*s", BASE_SLICE_ARG(column->name));

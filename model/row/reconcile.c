@@ -115,11 +115,8 @@ static int emit_header(struct emitter *e, int64_t row_ts)
 
 static int emit_cell(struct emitter *e, const struct model_cell *cell)
 {
-    if (BASE_UNLIKELY(!e->begun)) {
-        int rc = emit_header(e, cell->ts);
-        if (rc != BASE_OK)
-            return rc;
-    }
+    if (BASE_UNLIKELY(!e->begun))
+        BASE_TRY(emit_header(e, cell->ts));
     uint8_t special =
         MODEL_CELL_DEAD | MODEL_CELL_EXPIRING | MODEL_CELL_COMPLEX_DELETION | MODEL_CELL_COUNTER;
     if (!(cell->flags & special) && cell->ts == e->builder.row_ts && cell->path.len == 0)
@@ -132,9 +129,7 @@ static int emit_end(struct emitter *e)
     if (!e->begun) {
         if (e->liveness.ts == MODEL_TS_NONE && model_deletion_is_none(e->deletion))
             return BASE_OK;
-        int rc = emit_header(e, e->deletion.ts);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(emit_header(e, e->deletion.ts));
     }
     model_row_end(&e->builder);
     return BASE_OK;
@@ -219,9 +214,7 @@ static int merge_originals(struct row_merger *m)
     for (size_t i = 0; i < m->count; i++) {
         const struct model_row *row = &m->versions[i].row;
         struct model_deletion strongest;
-        int rc = find_newest_content(row, &strongest);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(find_newest_content(row, &strongest));
         if (i == 0 || deletion_supersedes(strongest, best) ||
             (model_deletion_equal(strongest, best) &&
              base_slice_compare(row->originals, m->emitter.originals) > 0)) {
@@ -250,9 +243,7 @@ static int merge_headers(struct row_merger *m, const struct base_slice *encoded,
         v->cell.flags = 0;
         v->cell.path = (struct base_slice){0};
         v->started = false;
-        int rc = version_advance(v);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(version_advance(v));
         m->is_view_row |= v->more > 0 && v->cell.column == MODEL_COLUMN_VIEW_LIVENESS;
         struct liveness liveness = liveness_of(&v->row);
         if (liveness_supersedes(&liveness, &e->liveness))
@@ -367,9 +358,7 @@ static int merge_group(struct row_merger *m, struct version *const *group, size_
         } else if (BASE_UNLIKELY(winner->flags & cell->flags & MODEL_CELL_COUNTER)) {
             if (winner != &counter)
                 counter = *winner;
-            int rc = merge_counter(m, &counter, cell);
-            if (rc != BASE_OK)
-                return rc;
+            BASE_TRY(merge_counter(m, &counter, cell));
             winner = &counter;
         } else if (cell_rank(cell, winner) > 0) {
             winner = cell;
@@ -397,11 +386,9 @@ static int merge_cells(struct row_merger *m)
             if (c <= 0)
                 group[n++] = live[i];
         }
-        int rc = merge_group(m, group, n);
-        for (size_t i = 0; i < n && rc == BASE_OK; i++)
-            rc = version_advance(group[i]);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(merge_group(m, group, n));
+        for (size_t i = 0; i < n; i++)
+            BASE_TRY(version_advance(group[i]));
         size_t left = 0;
         for (size_t i = 0; i < live_count; i++) {
             if (live[i]->more > 0)

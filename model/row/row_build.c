@@ -29,9 +29,7 @@ int model_row_begin(struct model_row_builder *b, struct base_buf *out, int64_t r
     if (row_ts == MODEL_TS_NONE)
         row_ts = 0; /* the row has no timestamp of its own, so any valid value will do */
     *b = (struct model_row_builder){.out = out, .start = out->len, .row_ts = row_ts};
-    int rc = base_buf_reserve(out, MODEL_ROW_HEAD_LEN);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_buf_reserve(out, MODEL_ROW_HEAD_LEN));
     out->data[out->len] = 0;
     base_put_le64(out->data + out->len + 1, (uint64_t)row_ts);
     out->len += MODEL_ROW_HEAD_LEN;

@@ -64,11 +64,8 @@ static int copy_options(struct build *b, const struct model_options *from, struc
         if (i && base_slice_compare(from->items[i - 1].key, from->items[i].key) >= 0)
             return base_err_set(b->err, BASE_E_INVALID, "option %.*s is duplicated or out of order",
                                 BASE_SLICE_ARG(from->items[i].key));
-        int rc = copy_slice(b, from->items[i].key, &items[i].key);
-        if (rc == BASE_OK)
-            rc = copy_slice(b, from->items[i].value, &items[i].value);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(copy_slice(b, from->items[i].key, &items[i].key));
+        BASE_TRY(copy_slice(b, from->items[i].value, &items[i].value));
     }
     *to = (struct model_options){items, from->count};
     return BASE_OK;
@@ -119,11 +116,8 @@ static int copy_params(struct build *b, const struct model_type *from, struct ty
     mode.depth--;
     for (uint32_t i = 0; i < from->param_count; i++) {
         struct type_size inner;
-        int rc = copy_type(b, from->params[i], mode, &params[i], &inner);
-        if (rc == BASE_OK)
-            rc = check_param(b, to, params[i]);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(copy_type(b, from->params[i], mode, &params[i], &inner));
+        BASE_TRY(check_param(b, to, params[i]));
         type_size->height = inner.height > type_size->height ? inner.height : type_size->height;
         type_size->nodes += inner.nodes;
         if (type_size->nodes > TYPE_NODES_MAX)
@@ -480,11 +474,8 @@ static int build_indexes(struct build *b, const struct model_table *from, struct
         return no_memory(b);
     for (size_t i = 0; i < from->index_count; i++) {
         indexes[i] = from->indexes[i];
-        int rc = copy_slice(b, from->indexes[i].name, &indexes[i].name);
-        if (rc == BASE_OK)
-            rc = copy_slice(b, from->indexes[i].index_class, &indexes[i].index_class);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(copy_slice(b, from->indexes[i].name, &indexes[i].name));
+        BASE_TRY(copy_slice(b, from->indexes[i].index_class, &indexes[i].index_class));
     }
     to->indexes = indexes;
     /* The value is 0 in tables created before indexes were supported. */
@@ -505,18 +496,17 @@ static int check_column_names(struct build *b, const struct model_table *table)
 static int build_table_options(struct build *b, const struct model_table_options *from,
                                struct model_table_options *to)
 {
-    int rc = BASE_OK;
     *to = *from;
-    for (size_t i = 0; i < model_table_option_count && rc == BASE_OK; i++) {
+    for (size_t i = 0; i < model_table_option_count; i++) {
         const struct model_table_option *option = &model_table_option_list[i];
         union model_table_option_ref old = model_table_option_get_ref(from, option),
                                      at = model_table_option_get_ref(to, option);
         if (option->kind == MODEL_OPTION_TEXT)
-            rc = copy_slice(b, *old.text, at.text);
+            BASE_TRY(copy_slice(b, *old.text, at.text));
         else if (option->kind == MODEL_OPTION_MAP)
-            rc = copy_options(b, old.map, at.map);
+            BASE_TRY(copy_options(b, old.map, at.map));
     }
-    return rc;
+    return BASE_OK;
 }
 
 static int build_table(struct build *b, const struct model_table *from,

@@ -180,11 +180,9 @@ static int apply_type(struct apply *a)
         return base_err_set(a->err, BASE_E_INVALID,
                             "schema change contains no definition of type " NAME_FMT "",
                             NAME_ARG(a));
-    int rc = drop     ? check_type_unused(a, at)
+    BASE_TRY(drop     ? check_type_unused(a, at)
              : create ? BASE_OK
-                      : check_type_altered(a, ks->types[at].type, c->type_new);
-    if (rc != BASE_OK)
-        return rc;
+                      : check_type_altered(a, ks->types[at].type, c->type_new));
     struct model_user_type *types = edit_array(a, ks->types, ks->type_count, sizeof *types, at,
                                                create ? EDIT_INSERT
                                                : drop ? EDIT_REMOVE
@@ -364,14 +362,10 @@ static int apply_table(struct apply *a)
     bool found, create = c->kind == MODEL_CHANGE_TABLE_CREATE,
                 drop = c->kind == MODEL_CHANGE_TABLE_DROP;
     size_t at = modeli_table_lower_bound(ks->tables, ks->table_count, c->name, &found);
-    int rc = !found && c->kind == MODEL_CHANGE_TABLE_ALTER && c->table_new
-                 ? move_renamed_table(a, &at, &found)
-                 : BASE_OK;
+    if (!found && c->kind == MODEL_CHANGE_TABLE_ALTER && c->table_new)
+        BASE_TRY(move_renamed_table(a, &at, &found));
     const struct model_table *old = found ? ks->tables[at] : NULL;
-    if (rc == BASE_OK)
-        rc = check_table_change(a, old);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(check_table_change(a, old));
     const struct model_table **tables =
         edit_array(a, ks->tables, ks->table_count, sizeof *tables, at,
                    create ? EDIT_INSERT
@@ -379,6 +373,7 @@ static int apply_table(struct apply *a)
                           : EDIT_NONE);
     if (!tables)
         return no_memory(a);
+    int rc = BASE_OK;
     if (create)
         tables[at] = c->table_new;
     else if (!drop)

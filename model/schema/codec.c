@@ -764,10 +764,9 @@ static int decode_change(struct base_arena *arena, struct base_slice bytes, bool
             err, d.rc,
             "change of kind %d was written by a later version of Ringlet; upgrade this node",
             (int)c.kind);
-    int rc = end_decoding(&d, "schema change", bytes, err);
-    if (rc == BASE_OK)
-        *out = c;
-    return rc;
+    BASE_TRY(end_decoding(&d, "schema change", bytes, err));
+    *out = c;
+    return BASE_OK;
 }
 
 int model_change_decode(struct base_arena *arena, struct base_slice bytes, struct model_change *out,

@@ -366,10 +366,9 @@ int model_compaction_parse(const struct model_options *map, struct model_compact
                             "classes are %s, %s, %s and %s",
                             BASE_SLICE_ARG(class), strategy_names[0], strategy_names[1],
                             strategy_names[2], strategy_names[3]);
-    int rc = BASE_OK;
-    for (size_t i = 0; i < map->count && rc == BASE_OK; i++)
-        rc = set_option(&map->items[i], false, out, err);
-    return rc == BASE_OK ? check_consistency(map, out, err) : rc;
+    for (size_t i = 0; i < map->count; i++)
+        BASE_TRY(set_option(&map->items[i], false, out, err));
+    return check_consistency(map, out, err);
 }
 
 struct model_compaction model_compaction_parse_stored(const struct model_options *map)

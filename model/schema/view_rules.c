@@ -26,13 +26,11 @@ int modeli_view_copy(struct base_arena *arena, const struct model_view *from,
     struct model_view *to = base_arena_alloc(arena, sizeof *to);
     struct model_view_condition *conditions =
         base_arena_alloc(arena, (count ? count : 1) * sizeof *conditions);
-    int rc = to && conditions ? BASE_OK : BASE_E_NOMEM;
-    for (size_t i = 0; rc == BASE_OK && i < count; i++) {
+    BASE_TRY(to && conditions ? BASE_OK : BASE_E_NOMEM);
+    for (size_t i = 0; i < count; i++) {
         conditions[i] = from->conditions[i];
-        rc = base_arena_copy(arena, from->conditions[i].value, &conditions[i].value);
+        BASE_TRY(base_arena_copy(arena, from->conditions[i].value, &conditions[i].value));
     }
-    if (rc != BASE_OK)
-        return rc;
     *to = *from;
     to->conditions = conditions;
     *out = to;

@@ -202,14 +202,13 @@ static bool fold_code_point(int32_t c, char folded[FOLDED_LEN_MAX + 1])
 
 static int put_folded(struct base_slice text, struct base_buf *out)
 {
-    int rc = BASE_OK;
-    while (rc == BASE_OK && text.len) {
+    while (text.len) {
         char folded[FOLDED_LEN_MAX + 1] = "";
         const int32_t c = take_code_point(&text);
-        rc = c >= 0x80 && fold_code_point(c, folded) ? base_buf_put(out, folded, strlen(folded))
-                                                     : put_code_point(c, out);
+        BASE_TRY(c >= 0x80 && fold_code_point(c, folded) ? base_buf_put(out, folded, strlen(folded))
+                                                         : put_code_point(c, out));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* The whole analysis. */

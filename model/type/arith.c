@@ -237,10 +237,9 @@ static int decimal_compute(enum model_arith_op op, struct number *a, struct numb
     if (op == MODEL_MODULO && mpz_sgn(b->unscaled) == 0)
         return BASE_E_INVALID;
     int64_t scale = a->scale > b->scale ? a->scale : b->scale;
-    int rc = increase_scale(a, scale);
-    if (rc == BASE_OK)
-        rc = increase_scale(b, scale);
-    return rc == BASE_OK ? compute_integer(op, a->unscaled, a->unscaled, b->unscaled) : rc;
+    BASE_TRY(increase_scale(a, scale));
+    BASE_TRY(increase_scale(b, scale));
+    return compute_integer(op, a->unscaled, a->unscaled, b->unscaled);
 }
 
 int model_decimal_arith(enum model_arith_op op, struct base_slice a, struct base_slice b,

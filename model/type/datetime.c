@@ -482,10 +482,10 @@ static int timestamp_from_cql(const struct modeli_kind *kind, struct base_slice 
     }
     if (!is_zone(text) || base_buf_put_slice(&padded, text) != BASE_OK)
         return BASE_E_INVALID;
-    const int rc = kind->from_text(kind, modeli_trim(base_buf_view(&padded)), out);
-    if (rc == BASE_OK && is_end_of_day)
+    BASE_TRY(kind->from_text(kind, modeli_trim(base_buf_view(&padded)), out));
+    if (is_end_of_day)
         base_put_be64(out->data + start, base_get_be64(out->data + start) + 86400000);
-    return rc;
+    return BASE_OK;
 }
 
 static int date_from_cql(const struct modeli_kind *kind, struct base_slice text,

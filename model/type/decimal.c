@@ -93,13 +93,12 @@ int modeli_decimal_put_number(struct base_buf *out, const struct modeli_number *
 static int to_text(const struct modeli_kind *kind, struct base_slice value, struct base_buf *out)
 {
     struct decimal d;
-    int rc = decimal_init(&d, value);
+    BASE_TRY(decimal_init(&d, value));
     (void)kind;
-    if (rc != BASE_OK)
-        return rc;
     int64_t adjusted = (int64_t)d.unscaled_len - 1 - d.scale, scale = d.scale;
     const char *sign = d.sign < 0 ? "-" : "";
     int len = (int)d.unscaled_len;
+    int rc = BASE_OK;
     if (scale == 0)
         rc = base_buf_printf(out, "%s%.*s", sign, len, d.unscaled_digits);
     else if (scale > 0 && scale < len)
@@ -164,11 +163,9 @@ static bool is_canonical(const struct decimal *d, struct base_slice value)
 static int order_encode(struct base_slice value, struct base_buf *out, bool *exact)
 {
     struct decimal d;
-    int rc = decimal_init(&d, value);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(decimal_init(&d, value));
     *exact = is_canonical(&d, value);
-    rc = base_buf_reserve(out, 1 + 6 + d.len / 2 + 2);
+    int rc = base_buf_reserve(out, 1 + 6 + d.len / 2 + 2);
     if (rc == BASE_OK) {
         uint8_t *p = out->data + out->len, flip = d.sign < 0 ? 0xFF : 0x00, exponent[8];
         *p++ = d.sign < 0 ? SIGN_NEGATIVE : d.sign ? SIGN_POSITIVE : SIGN_ZERO;

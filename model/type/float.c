@@ -231,9 +231,8 @@ static int put_java_text(const char *printed, struct base_buf *out)
     const char *first = digits + zeros;
     int len = (int)(count - zeros);
     exponent = *first == '0' ? 0 : exponent - (long)zeros;
-    int rc = *printed == '-' ? base_buf_put_u8(out, '-') : BASE_OK;
-    if (rc != BASE_OK)
-        return rc;
+    if (*printed == '-')
+        BASE_TRY(base_buf_put_u8(out, '-'));
     if (exponent >= 7 || exponent < -3)
         return base_buf_printf(out, "%c.%.*sE%ld", *first, len > 1 ? len - 1 : 1,
                                len > 1 ? first + 1 : "0", exponent);

@@ -92,10 +92,10 @@ static int to_json(struct base_slice value, struct base_buf *out)
         return to_text(NULL, value, out);
     if (memcmp(p, mapped, sizeof mapped) == 0)
         return base_buf_printf(out, "%u.%u.%u.%u", p[12], p[13], p[14], p[15]);
-    int rc = BASE_OK;
-    for (int i = 0; rc == BASE_OK && i < 8; i++)
-        rc = base_buf_printf(out, "%s%x", i ? ":" : "", base_get_be16(p + (size_t)2 * (size_t)i));
-    return rc;
+    for (int i = 0; i < 8; i++)
+        BASE_TRY(
+            base_buf_printf(out, "%s%x", i ? ":" : "", base_get_be16(p + (size_t)2 * (size_t)i)));
+    return BASE_OK;
 }
 
 /* Appends a test address in 10.0.0.0/8 derived from the random word `a`. */

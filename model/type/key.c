@@ -122,10 +122,8 @@ int model_pk_compose(const struct base_slice *values, size_t n, struct base_buf 
         len += n > 1 ? values[i].len + 3 : values[i].len;
     if (len == 0)
         return base_err_set(err, BASE_E_INVALID, "Key may not be empty");
-    int rc = model_key_check_length(len, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = base_buf_reserve(out, len);
+    BASE_TRY(model_key_check_length(len, err));
+    int rc = base_buf_reserve(out, len);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "partition key: %s", base_err_describe(rc));
     uint8_t *p = out->data + out->len;
@@ -175,9 +173,7 @@ int model_pk_split(struct base_slice pk, struct base_slice *values, size_t n, st
 
 int model_pkey_put(struct base_slice pk, struct base_buf *out)
 {
-    int rc = base_buf_reserve(out, 8 + 2 * pk.len + 2);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_buf_reserve(out, 8 + 2 * pk.len + 2));
     uint8_t *p = out->data + out->len;
     model_token_put(p, model_token(pk));
     p = modeli_escape(p + 8, pk);
@@ -187,10 +183,9 @@ int model_pkey_put(struct base_slice pk, struct base_buf *out)
 
 int model_pkey_put_after(struct base_slice pkey, struct base_buf *out)
 {
-    int rc = base_buf_put_slice(out, pkey);
-    if (rc == BASE_OK)
-        out->data[out->len - 1]++; /* increment the terminator */
-    return rc;
+    BASE_TRY(base_buf_put_slice(out, pkey));
+    out->data[out->len - 1]++; /* increment the terminator */
+    return BASE_OK;
 }
 
 size_t model_pkey_len(struct base_slice key)
@@ -312,9 +307,9 @@ int model_ckey_put_bound(const struct model_type *type, bool descending, struct 
             len++;
         value.len = len;
     }
-    int rc = model_ckey_put(type, descending, value, out, &exact, err);
-    if (rc != BASE_OK || out->len - from < MODEL_CKEY_LEN_MAX)
-        return rc;
+    BASE_TRY(model_ckey_put(type, descending, value, out, &exact, err));
+    if (out->len - from < MODEL_CKEY_LEN_MAX)
+        return BASE_OK;
     out->len = start;
     return base_err_set(err, BASE_E_LIMIT,
                         "clustering value of %zu bytes is too long to use in a lookup", value.len);

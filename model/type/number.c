@@ -155,9 +155,9 @@ int modeli_mpz_put(struct base_buf *out, mpz_t z)
     if (negative)
         mpz_com(z, z);                         /* -z - 1; the bytes are complemented below */
     size_t len = mpz_sizeinbase(z, 2) / 8 + 1; /* includes a sign bit */
-    int rc = len > MODELI_VARINT_LEN_MAX ? BASE_E_LIMIT : base_buf_reserve(out, len);
-    if (rc != BASE_OK)
-        return rc;
+    if (len > MODELI_VARINT_LEN_MAX)
+        return BASE_E_LIMIT;
+    BASE_TRY(base_buf_reserve(out, len));
     uint8_t *p = out->data + out->len;
     size_t written = 0;
     memset(p, 0, len);
@@ -258,9 +258,7 @@ static int order_encode(struct base_slice value, struct base_buf *out, bool *exa
     *exact = bytes.len == value.len;
     if (bytes.len > MODELI_VARINT_LEN_MAX)
         return BASE_E_LIMIT;
-    int rc = base_buf_reserve(out, 5 + bytes.len);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_buf_reserve(out, 5 + bytes.len));
     uint8_t *p = out->data + out->len, flip = bytes.data[0] >= 0x80 ? 0xFF : 0;
     uint8_t head[5] = {(uint8_t)(0x80 + bytes.len)};
     size_t head_len = 1;
@@ -298,9 +296,7 @@ static int order_decode(struct base_reader *in, bool inverted, struct base_buf *
         return BASE_E_CORRUPT;
     if (((bytes.data[0] ^ mask) >= 0x80) != (flip != 0))
         return BASE_E_CORRUPT;
-    int rc = base_buf_reserve(out, len);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_buf_reserve(out, len));
     for (size_t i = 0; i < len; i++)
         out->data[out->len + i] = bytes.data[i] ^ mask;
     out->len += len;
@@ -327,10 +323,10 @@ static int from_text(const struct modeli_kind *kind, struct base_slice text, str
 {
     bool exact;
     size_t start = out->len;
-    int rc = put_parsed(text, &exact, out);
+    BASE_TRY(put_parsed(text, &exact, out));
     (void)kind;
-    if (rc != BASE_OK || exact)
-        return rc;
+    if (exact)
+        return BASE_OK;
     out->len = start;
     return BASE_E_INVALID;
 }

@@ -37,10 +37,11 @@ static int report_error(const struct model_type *type, int rc, struct base_err *
 /* Appends the bytes with each 00 escaped as 00 FF, followed by the terminator 00 01. */
 static int escaped_put(struct base_slice value, struct base_buf *out)
 {
-    int rc = value.len > SIZE_MAX / 4 ? BASE_E_LIMIT : base_buf_reserve(out, 2 * value.len + 2);
-    if (rc == BASE_OK)
-        out->len = (size_t)(modeli_escape(out->data + out->len, value) - out->data);
-    return rc;
+    if (value.len > SIZE_MAX / 4)
+        return BASE_E_LIMIT;
+    BASE_TRY(base_buf_reserve(out, 2 * value.len + 2));
+    out->len = (size_t)(modeli_escape(out->data + out->len, value) - out->data);
+    return BASE_OK;
 }
 
 static int scalar_put(const struct model_type *type, struct base_slice value, struct base_buf *out,
@@ -85,9 +86,7 @@ static int scalar_get(const struct model_type *type, struct base_reader *in, boo
     }
     if (!base_get_raw(in, size, &bytes))
         return BASE_E_CORRUPT;
-    int rc = base_buf_reserve(out, size);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_buf_reserve(out, size));
     if (inverted) {
         for (size_t i = 0; i < size; i++)
             copy[i] = (uint8_t)~bytes.data[i];
@@ -149,10 +148,8 @@ static int elements_put(const struct model_type *type, struct base_slice value,
             if (rc != BASE_OK)
                 return report_error(type, rc, err);
         }
-        int rc =
-            is_null ? BASE_OK : element_put(model_type_element(type, i), element, out, exact, err);
-        if (rc != BASE_OK)
-            return rc;
+        if (!is_null)
+            BASE_TRY(element_put(model_type_element(type, i), element, out, exact, err));
     }
     if (base_reader_left(&it.reader))
         return report_corrupt(type, err);

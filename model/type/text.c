@@ -27,9 +27,7 @@ static int blob_from_text(const struct modeli_kind *kind, struct base_slice text
     (void)kind;
     if (text.len < 2 || text.len % 2 || text.data[0] != '0' || (text.data[1] | 0x20) != 'x')
         return BASE_E_INVALID;
-    int rc = base_buf_reserve(out, text.len / 2);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_buf_reserve(out, text.len / 2));
     uint8_t *p = out->data + out->len;
     for (size_t i = 2; i < text.len; i += 2) {
         int hi = base_hex_digit(text.data[i]), lo = base_hex_digit(text.data[i + 1]);

@@ -84,13 +84,13 @@ static bool is_reserved(struct base_slice name)
 
 int model_put_quoted(struct base_buf *out, struct base_slice name)
 {
-    int rc = base_buf_put_u8(out, '"');
-    for (size_t i = 0; rc == BASE_OK && i < name.len; i++) {
-        rc = base_buf_put_u8(out, name.data[i]);
-        if (rc == BASE_OK && name.data[i] == '"')
-            rc = base_buf_put_u8(out, '"');
+    BASE_TRY(base_buf_put_u8(out, '"'));
+    for (size_t i = 0; i < name.len; i++) {
+        BASE_TRY(base_buf_put_u8(out, name.data[i]));
+        if (name.data[i] == '"')
+            BASE_TRY(base_buf_put_u8(out, '"'));
     }
-    return rc == BASE_OK ? base_buf_put_u8(out, '"') : rc;
+    return base_buf_put_u8(out, '"');
 }
 
 int modeli_put_identifier(struct base_buf *out, struct base_slice name)
@@ -248,11 +248,8 @@ static int check_key(const struct model_type *type, const struct model_type *col
         return base_err_set(err, BASE_E_INVALID,
                             "%s is not frozen: a primary key column requires frozen<%s>",
                             modeli_format_type(type, text, sizeof text), text);
-    for (uint32_t i = 0; i < type->param_count; i++) {
-        int rc = check_key(type->params[i], column_type, err);
-        if (rc != BASE_OK)
-            return rc;
-    }
+    for (uint32_t i = 0; i < type->param_count; i++)
+        BASE_TRY(check_key(type->params[i], column_type, err));
     return BASE_OK;
 }
 

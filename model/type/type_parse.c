@@ -159,21 +159,18 @@ static int parse_vector(struct parser *p, const struct model_type **out)
 {
     const struct model_type *element;
     uint32_t dimension = 0;
-    int rc = parse_type(p, &element);
-    if (rc == BASE_OK && !accept_char(p, ','))
-        rc = report_syntax_error(p, "','");
-    if (rc == BASE_OK)
-        rc = parse_dimension(p, &dimension);
-    if (rc == BASE_OK && !accept_char(p, '>'))
-        rc = report_syntax_error(p, "'>'");
-    if (rc == BASE_OK && element->kind == MODEL_TYPE_COUNTER)
-        rc = base_err_set(p->err, BASE_E_INVALID, "counters are not allowed inside vectors");
-    if (rc == BASE_OK)
-        rc = make_type(p, MODEL_TYPE_VECTOR, &element, 1, out);
-    if (rc == BASE_OK)
-        /* newly created, not yet shared */
-        ((struct model_type *)(uintptr_t)*out)->dimension = dimension;
-    return rc;
+    BASE_TRY(parse_type(p, &element));
+    if (!accept_char(p, ','))
+        BASE_TRY(report_syntax_error(p, "','"));
+    BASE_TRY(parse_dimension(p, &dimension));
+    if (!accept_char(p, '>'))
+        BASE_TRY(report_syntax_error(p, "'>'"));
+    if (element->kind == MODEL_TYPE_COUNTER)
+        return base_err_set(p->err, BASE_E_INVALID, "counters are not allowed inside vectors");
+    BASE_TRY(make_type(p, MODEL_TYPE_VECTOR, &element, 1, out));
+    /* newly created, not yet shared */
+    ((struct model_type *)(uintptr_t)*out)->dimension = dimension;
+    return BASE_OK;
 }
 
 static int parse_tuple(struct parser *p, const struct model_type **out)
@@ -185,9 +182,7 @@ static int parse_tuple(struct parser *p, const struct model_type **out)
         if (base_arena_array_reserve(p->arena, (void **)&params, &cap, count + 1, sizeof *params) !=
             BASE_OK)
             return no_memory(p);
-        int rc = parse_type(p, &params[count]);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(parse_type(p, &params[count]));
         if (params[count]->kind == MODEL_TYPE_COUNTER)
             return base_err_set(p->err, BASE_E_INVALID, "counters are not allowed inside tuples");
         if (++count > PARAMS_MAX)
@@ -206,9 +201,7 @@ static int parse_collection(struct parser *p, enum model_type_kind kind,
     for (uint32_t i = 0; i < count; i++) {
         if (i && !accept_char(p, ','))
             return report_syntax_error(p, "','");
-        int rc = parse_type(p, &params[i]);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(parse_type(p, &params[i]));
     }
     if (!accept_char(p, '>'))
         return report_syntax_error(p, "'>'");
@@ -222,11 +215,8 @@ static int parse_collection(struct parser *p, enum model_type_kind kind,
  * opportunity to freeze them. */
 static int check_nesting(struct parser *p, const struct model_type *type)
 {
-    for (uint32_t i = 0; model_type_is_collection(type) && i < type->param_count; i++) {
-        int rc = check_element(p, type->params[i]);
-        if (rc != BASE_OK)
-            return rc;
-    }
+    for (uint32_t i = 0; model_type_is_collection(type) && i < type->param_count; i++)
+        BASE_TRY(check_element(p, type->params[i]));
     return BASE_OK;
 }
 
@@ -234,9 +224,7 @@ static int frozen(struct parser *p, const struct model_type **out)
 {
     const struct model_type *inner;
     char text[200];
-    int rc = parse_type(p, &inner);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(parse_type(p, &inner));
     if (!accept_char(p, '>'))
         return report_syntax_error(p, "'>'");
     if (modeli_is_scalar(inner))
@@ -267,13 +255,11 @@ static int parse_one(struct parser *p, const struct model_type **out)
     if (skip_whitespace(p), p->at < p->text.len && p->text.data[p->at] == '\'')
         return base_err_set(p->err, BASE_E_INVALID,
                             "custom types (a Java class in quotes) are not supported");
-    int rc = parse_identifier(p, &name, &quoted);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(parse_identifier(p, &name, &quoted));
     if (accept_char(p, '.')) {
         keyspace = name;
-        rc = parse_identifier(p, &name, &quoted);
-        return rc == BASE_OK ? resolve_user_type(p, keyspace, name, out) : rc;
+        BASE_TRY(parse_identifier(p, &name, &quoted));
+        return resolve_user_type(p, keyspace, name, out);
     }
     if (!quoted && accept_char(p, '<')) {
         static const struct {
@@ -319,10 +305,11 @@ static unsigned depth_of(const struct model_type *type)
 /* Checks at every level that no multi-cell type is directly inside a collection. */
 static int check_all_nesting(struct parser *p, const struct model_type *type)
 {
-    int rc = type->kind == MODEL_TYPE_UDT ? BASE_OK : check_nesting(p, type);
-    for (uint32_t i = 0; rc == BASE_OK && i < type->param_count; i++)
-        rc = check_all_nesting(p, type->params[i]);
-    return rc;
+    if (type->kind != MODEL_TYPE_UDT)
+        BASE_TRY(check_nesting(p, type));
+    for (uint32_t i = 0; i < type->param_count; i++)
+        BASE_TRY(check_all_nesting(p, type->params[i]));
+    return BASE_OK;
 }
 
 int model_type_parse(struct base_arena *arena, struct base_slice text,

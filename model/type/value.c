@@ -345,7 +345,9 @@ static int normalize(const struct model_type *type, struct base_slice value, str
         return base_buf_put_slice(out, value);
     if (!model_elements_begin(&it, type, value))
         return BASE_E_CORRUPT;
-    int rc = counted ? base_buf_put(out, value.data, 4) : BASE_OK;
+    if (counted)
+        BASE_TRY(base_buf_put(out, value.data, 4));
+    int rc = BASE_OK;
     for (uint32_t i = 0; rc == BASE_OK && it.left; i++) {
         struct base_slice element;
         bool is_null;
@@ -372,10 +374,8 @@ int model_value_normalize(const struct model_type *type, struct base_slice value
                           struct base_buf *out, struct base_err *err)
 {
     size_t start = out->len;
-    int rc = model_value_validate(type, value, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = normalize(type, value, out);
+    BASE_TRY(model_value_validate(type, value, err));
+    int rc = normalize(type, value, out);
     if (rc == BASE_OK)
         return rc;
     out->len = start;

@@ -53,9 +53,9 @@ static int read_scalar_text(struct from_json *f, const struct model_type *type,
                             struct base_slice text, struct base_buf *out)
 {
     const struct model_sql_value sql = {.kind = MODEL_SQL_JSON, .bytes = text};
-    int rc = f->check ? f->check(type, &sql, f->err) : BASE_OK;
-    if (rc != BASE_OK)
-        return rc;
+    if (f->check)
+        BASE_TRY(f->check(type, &sql, f->err));
+    int rc = BASE_OK;
     if (f->rules == MODEL_JSON_OF_CQL)
         rc = modeli_is_blob(type) && text.len > 1 && text.data[1] == 'X'
                  ? BASE_E_INVALID
@@ -177,33 +177,29 @@ static int read_member_value(struct from_json *f, const struct model_type *type,
                              struct base_buf *out)
 {
     struct base_json_token token;
-    int rc = base_json_next(&f->reader, &token, f->err);
-    return rc == BASE_OK ? read_element(f, type, type->params[1], &token, out) : rc;
+    BASE_TRY(base_json_next(&f->reader, &token, f->err));
+    return read_element(f, type, type->params[1], &token, out);
 }
 
 /* Parses [key, value] after its opening bracket. */
 static int read_pair(struct from_json *f, const struct model_type *type, struct base_buf *out)
 {
     struct base_json_token token;
-    int rc = base_json_next(&f->reader, &token, f->err);
-    if (rc == BASE_OK && token.kind == BASE_JSON_ARRAY_END)
+    BASE_TRY(base_json_next(&f->reader, &token, f->err));
+    if (token.kind == BASE_JSON_ARRAY_END)
         return base_err_set(f->err, BASE_E_INVALID,
                             "a map entry must be [key, value], not an empty array");
-    if (rc == BASE_OK)
-        rc = read_element(f, type, type->params[0], &token, out);
-    if (rc == BASE_OK)
-        rc = base_json_next(&f->reader, &token, f->err);
-    if (rc == BASE_OK && token.kind == BASE_JSON_ARRAY_END)
+    BASE_TRY(read_element(f, type, type->params[0], &token, out));
+    BASE_TRY(base_json_next(&f->reader, &token, f->err));
+    if (token.kind == BASE_JSON_ARRAY_END)
         return base_err_set(f->err, BASE_E_INVALID,
                             "a map entry must be [key, value]; the value is missing");
-    if (rc == BASE_OK)
-        rc = read_element(f, type, type->params[1], &token, out);
-    if (rc == BASE_OK)
-        rc = base_json_next(&f->reader, &token, f->err);
-    if (rc == BASE_OK && token.kind != BASE_JSON_ARRAY_END)
+    BASE_TRY(read_element(f, type, type->params[1], &token, out));
+    BASE_TRY(base_json_next(&f->reader, &token, f->err));
+    if (token.kind != BASE_JSON_ARRAY_END)
         return base_err_set(f->err, BASE_E_INVALID,
                             "a map entry must be [key, value]; found extra elements");
-    return rc;
+    return BASE_OK;
 }
 
 /* Parses the entries of a map from a JSON object or, if `object` is false, from an array of
@@ -213,10 +209,10 @@ static int read_map(struct from_json *f, const struct model_type *type, bool obj
 {
     struct base_json_token token;
     for (*count = 0;; ++*count) {
-        int rc = base_json_next(&f->reader, &token, f->err);
-        if (rc != BASE_OK || token.kind == BASE_JSON_OBJECT_END ||
-            token.kind == BASE_JSON_ARRAY_END)
-            return rc;
+        BASE_TRY(base_json_next(&f->reader, &token, f->err));
+        if (token.kind == BASE_JSON_OBJECT_END || token.kind == BASE_JSON_ARRAY_END)
+            return BASE_OK;
+        int rc = BASE_OK;
         if (object) {
             rc = read_key(f, type, &token, out);
             if (rc == BASE_OK)
@@ -289,11 +285,11 @@ static int read_fields(struct from_json *f, const struct model_type *type, struc
     struct base_json_token token;
     char name[100];
     for (;;) {
-        int rc = base_json_next(&f->reader, &token, f->err);
-        if (rc != BASE_OK || token.kind == BASE_JSON_OBJECT_END)
-            return rc;
+        BASE_TRY(base_json_next(&f->reader, &token, f->err));
+        if (token.kind == BASE_JSON_OBJECT_END)
+            return BASE_OK;
         f->text.len = 0;
-        rc = base_json_unescape(&token, &f->text);
+        int rc = base_json_unescape(&token, &f->text);
         if (rc != BASE_OK)
             return fail(f, type, rc);
         modeli_format_bytes(base_buf_view(&f->text), name, sizeof name);
@@ -447,11 +443,12 @@ static int put_scalar(const struct model_type *type, struct base_slice value,
     if (!isfinite(real) && (style == MODELI_JSON_SQL || style == MODELI_JSON_RESULT))
         return base_buf_put_str(out, isnan(real) ? "null" : real > 0 ? "9e999" : "-9e999");
     quoted = quoted || (!isfinite(real) && style == MODELI_JSON_LOSSLESS);
-    int rc = quoted ? base_buf_put_u8(out, '"') : BASE_OK;
-    if (rc == BASE_OK && value.len)
-        rc = !has_sql_spelling(style) && kind->to_json ? kind->to_json(value, out)
-                                                       : kind->to_text(kind, value, out);
-    return rc == BASE_OK && quoted ? base_buf_put_u8(out, '"') : rc;
+    if (quoted)
+        BASE_TRY(base_buf_put_u8(out, '"'));
+    if (value.len)
+        BASE_TRY(!has_sql_spelling(style) && kind->to_json ? kind->to_json(value, out)
+                                                           : kind->to_text(kind, value, out));
+    return quoted ? base_buf_put_u8(out, '"') : BASE_OK;
 }
 
 /* Appends a map key as a JSON string. If the key's JSON is not a string, it is wrapped in one. */
@@ -492,14 +489,12 @@ static int put_element(const struct model_type *type, uint32_t i, struct base_sl
 {
     const bool is_map = type->kind == MODEL_TYPE_MAP, is_key = is_map && i % 2 == 0;
     const struct model_type *inner = model_type_element(type, i);
-    int rc = i == 0 ? BASE_OK : base_buf_put_str(out, is_map && !is_key ? ": " : ", ");
-    if (rc == BASE_OK && type->kind == MODEL_TYPE_UDT) {
-        rc = put_field_name(type->field_names[i], style, out);
-        if (rc == BASE_OK)
-            rc = base_buf_put_str(out, ": ");
+    if (i != 0)
+        BASE_TRY(base_buf_put_str(out, is_map && !is_key ? ": " : ", "));
+    if (type->kind == MODEL_TYPE_UDT) {
+        BASE_TRY(put_field_name(type->field_names[i], style, out));
+        BASE_TRY(base_buf_put_str(out, ": "));
     }
-    if (rc != BASE_OK)
-        return rc;
     if (is_null)
         return modeli_result_may_be_null(type, i) ? base_buf_put_str(out, "null") : BASE_E_CORRUPT;
     return is_key ? put_key(inner, element, style, out, err)
@@ -515,19 +510,19 @@ static int put_elements(const struct model_type *type, struct base_slice value,
     uint32_t i = 0;
     if (!model_elements_begin(&it, type, value))
         return BASE_E_CORRUPT;
-    int rc = base_buf_put_str(out, object ? "{" : "[");
-    for (; rc == BASE_OK && it.left; i++) {
+    BASE_TRY(base_buf_put_str(out, object ? "{" : "["));
+    for (; it.left; i++) {
         struct base_slice element;
         bool is_null;
         if (!model_elements_next(&it, &element, &is_null))
             return BASE_E_CORRUPT;
-        rc = put_element(type, i, element, is_null, style, out, err);
+        BASE_TRY(put_element(type, i, element, is_null, style, out, err));
     }
-    for (; rc == BASE_OK && fields && i < type->param_count; i++)
-        rc = put_element(type, i, (struct base_slice){0}, true, style, out, err);
-    if (rc == BASE_OK && base_reader_left(&it.reader))
+    for (; fields && i < type->param_count; i++)
+        BASE_TRY(put_element(type, i, (struct base_slice){0}, true, style, out, err));
+    if (base_reader_left(&it.reader))
         return BASE_E_CORRUPT;
-    return rc == BASE_OK ? base_buf_put_str(out, object ? "}" : "]") : rc;
+    return base_buf_put_str(out, object ? "}" : "]");
 }
 
 int modeli_value_put_json(const struct model_type *type, struct base_slice value,

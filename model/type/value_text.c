@@ -44,14 +44,13 @@ static int read_text(const struct model_type *type, struct base_slice text, stru
 /* Appends a field's text without the backslashes that escape colons and @. */
 static int unescape_field(struct base_slice text, struct base_buf *out)
 {
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < text.len; i++) {
+    for (size_t i = 0; i < text.len; i++) {
         const bool is_escape = text.data[i] == '\\' && i + 1 < text.len &&
                                (text.data[i + 1] == ':' || text.data[i + 1] == '@');
         i += is_escape;
-        rc = base_buf_put_u8(out, text.data[i]);
+        BASE_TRY(base_buf_put_u8(out, text.data[i]));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Parses one field of `tuple`, where @ means null, and appends it with its length. */
@@ -87,10 +86,8 @@ static int read_tuple(const struct model_type *type, struct base_slice text, str
             continue;
         if (field == type->param_count)
             return BASE_E_INVALID;
-        int rc =
-            read_field(type, type->params[field++], base_slice(text.data + start, i - start), out);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(
+            read_field(type, type->params[field++], base_slice(text.data + start, i - start), out));
         start = i + 1;
     }
     return BASE_OK;
@@ -141,7 +138,8 @@ static int put_scalar(const struct model_type *type, struct base_slice value, bo
     }
     if (model_value_validate(type, value, NULL) != BASE_OK)
         return BASE_E_CORRUPT;
-    int rc = base_buf_put_str(out, "'");
+    BASE_TRY(base_buf_put_str(out, "'"));
+    int rc = BASE_OK;
     while (rc == BASE_OK && value.len) {
         const uint8_t *quote = memchr(value.data, '\'', value.len);
         size_t n = quote ? (size_t)(quote - value.data) + 1 : value.len;
@@ -162,14 +160,12 @@ static int put_element(const struct model_type *type, uint32_t i, struct base_sl
                        bool is_null, struct base_buf *out)
 {
     const bool is_map = type->kind == MODEL_TYPE_MAP;
-    int rc = i == 0 ? BASE_OK : base_buf_put_str(out, is_map && i % 2 ? ": " : ", ");
-    if (rc == BASE_OK && type->kind == MODEL_TYPE_UDT) {
-        rc = modeli_put_identifier(out, type->field_names[i]);
-        if (rc == BASE_OK)
-            rc = base_buf_put_str(out, ": ");
+    if (i != 0)
+        BASE_TRY(base_buf_put_str(out, is_map && i % 2 ? ": " : ", "));
+    if (type->kind == MODEL_TYPE_UDT) {
+        BASE_TRY(modeli_put_identifier(out, type->field_names[i]));
+        BASE_TRY(base_buf_put_str(out, ": "));
     }
-    if (rc != BASE_OK)
-        return rc;
     if (is_null)
         return modeli_result_may_be_null(type, i) ? base_buf_put_str(out, "null") : BASE_E_CORRUPT;
     return put_value(model_type_element(type, i), element, false, out);
@@ -186,19 +182,19 @@ static int put_elements(const struct model_type *type, struct base_slice value,
     uint32_t i = 0;
     if (!model_elements_begin(&it, type, value))
         return BASE_E_CORRUPT;
-    int rc = base_buf_put(out, brackets, 1);
-    for (; rc == BASE_OK && it.left; i++) {
+    BASE_TRY(base_buf_put(out, brackets, 1));
+    for (; it.left; i++) {
         struct base_slice element;
         bool is_null;
         if (!model_elements_next(&it, &element, &is_null))
             return BASE_E_CORRUPT;
-        rc = put_element(type, i, element, is_null, out);
+        BASE_TRY(put_element(type, i, element, is_null, out));
     }
-    for (; rc == BASE_OK && fields && i < type->param_count; i++)
-        rc = put_element(type, i, (struct base_slice){0}, true, out);
-    if (rc == BASE_OK && base_reader_left(&it.reader))
+    for (; fields && i < type->param_count; i++)
+        BASE_TRY(put_element(type, i, (struct base_slice){0}, true, out));
+    if (base_reader_left(&it.reader))
         return BASE_E_CORRUPT;
-    return rc == BASE_OK ? base_buf_put(out, brackets + 1, 1) : rc;
+    return base_buf_put(out, brackets + 1, 1);
 }
 
 static int put_value(const struct model_type *type, struct base_slice value, bool is_top_level,

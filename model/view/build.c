@@ -56,15 +56,15 @@ static int scan_partition(struct model_view_scan *scan, struct model_view_writer
     struct model_deletion range_deletion = MODEL_DELETION_NONE;
     struct model_item item;
     for (;;) {
-        int rc = source->ops->next(source, &item, err);
-        if (rc != BASE_OK || item.kind == MODEL_ITEM_END)
-            return rc;
+        BASE_TRY(source->ops->next(source, &item, err));
+        if (item.kind == MODEL_ITEM_END)
+            return BASE_OK;
         if (item.kind == MODEL_ITEM_MARKER) {
             range_deletion = item.after;
             continue;
         }
-        rc = model_view_put_row(w, partition->pkey, item.ckey, item.row,
-                                model_deletion_max(range_deletion, partition->deletion), err);
+        int rc = model_view_put_row(w, partition->pkey, item.ckey, item.row,
+                                    model_deletion_max(range_deletion, partition->deletion), err);
         scan->rows++;
         if (rc == BASE_OK && (w->out->len >= size_bytes || scan->rows >= rows_max))
             return copy_key(&scan->ckey, item.ckey, MODEL_CKEY_LEN_MAX);
@@ -83,17 +83,14 @@ int model_view_scan_rows(struct model_view_scan *scan, struct model_view_writer 
     base_buf_reset(&scan->ckey);
     *end = false;
     for (unsigned i = 0; i < ROWS_MAX && scan->ckey.len == 0 && w->out->len < size_bytes; i++) {
-        int rc = source->ops->partition(source, &partition, err);
-        if (rc == BASE_OK && partition.pkey.len == 0) {
+        BASE_TRY(source->ops->partition(source, &partition, err));
+        if (partition.pkey.len == 0) {
             *end = !is_single_partition;
             return BASE_OK;
         }
-        if (rc == BASE_OK && !is_single_partition) /* otherwise the key is unchanged */
-            rc = copy_key(&scan->pkey, partition.pkey, MODEL_PKEY_LEN_MAX);
-        if (rc == BASE_OK)
-            rc = scan_partition(scan, w, source, &partition, size_bytes, rows_max, err);
-        if (rc != BASE_OK)
-            return rc;
+        if (!is_single_partition) /* otherwise the key is unchanged */
+            BASE_TRY(copy_key(&scan->pkey, partition.pkey, MODEL_PKEY_LEN_MAX));
+        BASE_TRY(scan_partition(scan, w, source, &partition, size_bytes, rows_max, err));
     }
     return BASE_OK;
 }

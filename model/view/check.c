@@ -21,16 +21,14 @@ int model_view_find_base_key(const struct model_table *table, const struct model
     bool exact = true;
     if (!values)
         return base_err_no_memory(err, "check a materialized view");
-    int rc = modeli_view_decode_key(view, row, arena, &view_values, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(modeli_view_decode_key(view, row, arena, &view_values, err));
     for (size_t i = 0; i < count; i++)
         values[i] =
             view_values[model_table_column_by_id(view, table->columns[i].id) - view->columns];
     base_buf_init_in_arena(&pk, arena, MODEL_KEY_LEN_MAX);
     base_buf_init_in_arena(&pkey, arena, MODEL_PKEY_LEN_MAX);
     base_buf_init_in_arena(&ckey, arena, MODEL_CKEY_LEN_MAX);
-    rc = model_pk_compose(values, table->partition_key_count, &pk, err);
+    int rc = model_pk_compose(values, table->partition_key_count, &pk, err);
     for (size_t i = table->partition_key_count; rc == BASE_OK && i < count; i++)
         rc = model_ckey_put(table->columns[i].type, table->columns[i].descending, values[i], &ckey,
                             &exact, err);
@@ -97,14 +95,13 @@ static int compare_cells(struct comparison *c, struct model_cells cells)
 {
     struct model_cells base_cells = model_cells_begin(&c->base);
     struct model_cell cell, base_cell;
-    int rc = BASE_OK;
-    while (rc == BASE_OK && model_cells_next(&cells, &cell) > 0) {
+    while (model_cells_next(&cells, &cell) > 0) {
         if (!c->is_misplaced && find_cell(&base_cells, &cell, &base_cell))
             c->is_ahead |= base_cell.ts < cell.ts;
         else if (may_delete(c, cell.ts))
-            rc = put_tombstone(c, &cell);
+            BASE_TRY(put_tombstone(c, &cell));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Compares a row of a view with a moving column. Its first cell is the view liveness cell, which
@@ -120,16 +117,13 @@ static int compare_with_moving_column(struct comparison *c, struct base_buf *out
                               ? liveness_cell.ts > c->expected.ts
                               : base_slice_compare(liveness_cell.path, c->expected.order) > 0;
     c->is_ahead = is_newer && c->expected.pkey.len;
-    int rc = model_row_begin(&c->out, out, liveness_cell.ts);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(model_row_begin(&c->out, out, liveness_cell.ts));
     if (c->is_misplaced)
         return !is_newer || c->check->deletes_unmatched ? put_tombstone(c, &liveness_cell)
                                                         : BASE_OK;
-    rc = model_row_put_originals(&c->out, c->found.originals);
-    if (rc == BASE_OK)
-        rc = model_row_put_cell(&c->out, &liveness_cell);
-    return rc == BASE_OK ? compare_cells(c, cells) : rc;
+    BASE_TRY(model_row_put_originals(&c->out, c->found.originals));
+    BASE_TRY(model_row_put_cell(&c->out, &liveness_cell));
+    return compare_cells(c, cells);
 }
 
 /* Compares a row of a view without a moving column. Its row marker and its cells determine whether
@@ -145,14 +139,13 @@ static int compare_without_moving_column(struct comparison *c, struct base_buf *
      * the base row still has, so an expired marker is written instead. That wins against a marker
      * without a TTL, but does not remove one with a TTL. */
     const bool deletes_row = c->deletes && (c->is_misplaced || row_marker_ts <= c->deletion.ts);
-    int rc = model_row_begin(&c->out, out, c->found.row_ts);
-    if (rc == BASE_OK && deletes_row)
-        rc = model_row_put_deletion(&c->out, (struct model_deletion){row_marker_ts, now_s});
-    else if (rc == BASE_OK && c->deletes)
-        rc = model_row_put_liveness(&c->out, 1, now_s);
-    if (rc == BASE_OK)
-        rc = model_row_put_originals(&c->out, c->found.originals);
-    return rc == BASE_OK ? compare_cells(c, model_cells_begin(&c->found)) : rc;
+    BASE_TRY(model_row_begin(&c->out, out, c->found.row_ts));
+    if (deletes_row)
+        BASE_TRY(model_row_put_deletion(&c->out, (struct model_deletion){row_marker_ts, now_s}));
+    else if (c->deletes)
+        BASE_TRY(model_row_put_liveness(&c->out, 1, now_s));
+    BASE_TRY(model_row_put_originals(&c->out, c->found.originals));
+    return compare_cells(c, model_cells_begin(&c->found));
 }
 
 /* Compares the rows and appends a mutation if anything must be deleted. */

@@ -87,12 +87,10 @@ static int read_clustering(struct change *c, struct base_slice row, struct base_
         uint8_t position = 0;
         bool empty;
         base_buf_init_in_arena(&value, c->arena, MODEL_CKEY_LEN_MAX);
-        int rc = model_ckey_get(columns[i].type, columns[i].descending, &in, &value, &empty,
-                                &position, c->err);
-        if (rc == BASE_OK && position)
-            rc = report_corrupt(c);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(model_ckey_get(columns[i].type, columns[i].descending, &in, &value, &empty,
+                                &position, c->err));
+        if (position)
+            BASE_TRY(report_corrupt(c));
         values[i] = base_buf_view(&value);
     }
     return BASE_OK;
@@ -109,14 +107,13 @@ static int read_keys(struct change *c)
     if (!c->keys)
         return report_no_memory(c);
     base_buf_init_in_arena(&pk, c->arena, MODEL_PKEY_LEN_MAX);
-    int rc = model_pkey_decode(input->pkey, &pk, c->err);
-    if (rc == BASE_OK)
-        rc = model_pk_split(base_buf_view(&pk), c->keys, table->partition_key_count, c->err);
+    BASE_TRY(model_pkey_decode(input->pkey, &pk, c->err));
+    BASE_TRY(model_pk_split(base_buf_view(&pk), c->keys, table->partition_key_count, c->err));
     struct base_slice row = input->after.len       ? input->after
                             : input->before.len    ? input->before
                             : input->written_count ? input->written[0]
                                                    : (struct base_slice){0};
-    return rc == BASE_OK ? read_clustering(c, row, c->keys + table->partition_key_count) : rc;
+    return read_clustering(c, row, c->keys + table->partition_key_count);
 }
 
 /* Returns the value of the view's key column `column`. `moving` is the value of the moving
@@ -207,8 +204,8 @@ static int find_version_view_key(struct change *c, struct base_slice version,
     if (!other.keys)
         return report_no_memory(c);
     memcpy(other.keys, c->keys, count * sizeof *other.keys);
-    int rc = read_clustering(&other, version, other.keys + table->partition_key_count);
-    return rc == BASE_OK ? find_view_key(&other, moving, out) : rc;
+    BASE_TRY(read_clustering(&other, version, other.keys + table->partition_key_count));
+    return find_view_key(&other, moving, out);
 }
 
 /* Returns whether the view's partition key includes a clustering column of the base table whose
@@ -478,18 +475,17 @@ static int remove_stale_row(struct change *c, struct base_slice version,
     struct place old;
     struct model_row_builder row;
     struct base_buf out;
-    int rc = find_version_view_key(c, version, cell->value, &old);
-    if (rc != BASE_OK || !old.exists ||
-        (now->exists && base_slice_equal(old.pkey, now->pkey) &&
-         base_slice_equal(old.ckey, now->ckey)))
-        return rc;
+    BASE_TRY(find_version_view_key(c, version, cell->value, &old));
+    if (!old.exists || (now->exists && base_slice_equal(old.pkey, now->pkey) &&
+                        base_slice_equal(old.ckey, now->ckey)))
+        return BASE_OK;
     const struct model_cell place = {.column = MODEL_COLUMN_VIEW_LIVENESS,
                                      .flags = MODEL_CELL_DEAD,
                                      .ts = ts,
                                      .path = order,
                                      .local_s = get_removal_time(c)};
     base_buf_init(&out, 256 + MODEL_CKEY_LEN_MAX);
-    rc = model_row_begin(&row, &out, ts);
+    int rc = model_row_begin(&row, &out, ts);
     if (rc == BASE_OK)
         rc = model_row_put_cell(&row, &place);
     if (rc == BASE_OK) {
@@ -545,14 +541,14 @@ static int update_with_moving_column(struct change *c)
     struct place at;
     struct base_slice order;
     int64_t ts;
-    int rc = find_current_view_key(c, &now, &at, &ts, &order);
-    if (rc == BASE_OK && had_value && !input->full_row)
-        rc = remove_stale_row(c, input->before, &before, &at, ts, order);
-    for (size_t i = 0; rc == BASE_OK && i < input->written_count; i++)
+    BASE_TRY(find_current_view_key(c, &now, &at, &ts, &order));
+    if (had_value && !input->full_row)
+        BASE_TRY(remove_stale_row(c, input->before, &before, &at, ts, order));
+    for (size_t i = 0; i < input->written_count; i++)
         if (find_moving_cell(c, input->written[i], &cell) && has_value(&cell))
-            rc = remove_stale_row(c, input->written[i], &cell, &at, ts, order);
-    if (rc != BASE_OK || !at.exists)
-        return rc;
+            BASE_TRY(remove_stale_row(c, input->written[i], &cell, &at, ts, order));
+    if (!at.exists)
+        return BASE_OK;
     bool full_row =
         input->full_row || by_spelling || !had_value || model_cell_compare(&before, &now) != 0;
     if (!full_row && !input->deletes && !selects_written_column(c))
@@ -578,13 +574,11 @@ static int delete_other_spelling(struct change *c, struct base_slice version,
     struct model_row_builder row;
     struct base_buf out;
     int64_t ts;
-    int rc = find_version_view_key(c, version, (struct base_slice){0}, &old);
-    if (rc != BASE_OK || !old.exists || base_slice_equal(old.pkey, now->pkey))
-        return rc;
+    BASE_TRY(find_version_view_key(c, version, (struct base_slice){0}, &old));
+    if (!old.exists || base_slice_equal(old.pkey, now->pkey))
+        return BASE_OK;
     *moved = true;
-    rc = find_latest_timestamp(c, version, &ts);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(find_latest_timestamp(c, version, &ts));
     base_buf_init_in_arena(&out, c->arena, 256);
     if (model_row_begin(&row, &out, ts) != BASE_OK ||
         model_row_put_deletion(&row, (struct model_deletion){ts, get_removal_time(c)}) != BASE_OK)
@@ -600,14 +594,14 @@ static int update_without_moving_column(struct change *c)
     const struct modeli_view_change *input = c->input;
     struct place at;
     bool moved = false;
-    int rc = find_view_key(c, (struct base_slice){0}, &at);
-    if (rc == BASE_OK && is_partitioned_by_spelling(c)) {
+    BASE_TRY(find_view_key(c, (struct base_slice){0}, &at));
+    if (is_partitioned_by_spelling(c)) {
         if (input->before.len)
-            rc = delete_other_spelling(c, input->before, &at, &moved);
-        for (size_t i = 0; rc == BASE_OK && i < input->written_count; i++)
-            rc = delete_other_spelling(c, input->written[i], &at, &moved);
+            BASE_TRY(delete_other_spelling(c, input->before, &at, &moved));
+        for (size_t i = 0; i < input->written_count; i++)
+            BASE_TRY(delete_other_spelling(c, input->written[i], &at, &moved));
     }
-    return rc == BASE_OK && at.exists ? put_row(c, &at, NULL, input->full_row || moved) : rc;
+    return at.exists ? put_row(c, &at, NULL, input->full_row || moved) : BASE_OK;
 }
 
 /* Entry points. */

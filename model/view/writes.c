@@ -46,9 +46,8 @@ int model_view_find_partitions(const struct model_schema *schema, struct base_sl
     struct model_view_partition *slots[MODEL_VIEW_SLOTS] = {0}, **end = out;
     struct base_reader in = base_reader(group);
     struct model_mutation m;
-    int rc = BASE_OK;
     *out = NULL;
-    while (rc == BASE_OK && base_reader_left(&in)) {
+    while (base_reader_left(&in)) {
         const uint8_t *start = in.p;
         if (!model_mutation_decode(&in, &m))
             break; /* the store reports the corruption when it applies the group */
@@ -56,10 +55,10 @@ int model_view_find_partitions(const struct model_schema *schema, struct base_sl
         bool rows = m.row_count || m.range_count || !model_deletion_is_none(m.deletion);
         if (table && table->view_count && rows &&
             !model_mutation_is_truncated(&m, table->truncated_epoch))
-            rc = add_mutation(arena, slots, &end, table, m.pkey,
-                              base_slice(start, (size_t)(in.p - start)));
+            BASE_TRY(add_mutation(arena, slots, &end, table, m.pkey,
+                                  base_slice(start, (size_t)(in.p - start))));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* The decoded mutations of one partition. */
@@ -100,9 +99,7 @@ static int decode_mutations(struct base_slice mutations, struct written *out)
     struct base_reader in = base_reader(mutations);
     struct model_mutation m;
     out->deletion = MODEL_DELETION_NONE;
-    int rc = count_parts(mutations, &rows, &ranges);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(count_parts(mutations, &rows, &ranges));
     out->rows = base_arena_alloc(&out->arena, (rows + 1) * sizeof *out->rows);
     out->ranges = base_arena_alloc(&out->arena, (ranges + 1) * sizeof *out->ranges);
     if (!out->rows || !out->ranges)
@@ -239,7 +236,8 @@ static int update_views_for_row(struct walk *walk, struct base_slice ckey, struc
 /* Calls update_views_for_row() for every row that is old, written or both, in clustering order. */
 static int walk_rows(struct walk *walk)
 {
-    int rc = read_next_old_item(walk);
+    BASE_TRY(read_next_old_item(walk));
+    int rc = BASE_OK;
     while (rc == BASE_OK) {
         const struct written *w = &walk->written;
         bool old = walk->item.kind != MODEL_ITEM_END, more = walk->row_at < w->row_count;

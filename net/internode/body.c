@@ -105,9 +105,8 @@ int neti_body_seal(struct base_buf *body, struct neti_session *session, int lane
     BASE_ASSERT(body->len - NETI_BODY_HEADER <= UINT32_MAX);
     size_t raw_size = body->len - NETI_BODY_HEADER;
     bool is_compressed = false;
-    int rc = compress ? compress_payload(body, NETI_BODY_HEADER, &is_compressed) : BASE_OK;
-    if (rc != BASE_OK)
-        return rc;
+    if (compress)
+        BASE_TRY(compress_payload(body, NETI_BODY_HEADER, &is_compressed));
     uint8_t *p = body->data;
     p[0] = NETI_VERSION;
     p[1] = (uint8_t)((is_compressed ? NETI_BODY_LZ4 : 0) | (compress ? NETI_BODY_WANTS_LZ4 : 0));
@@ -180,9 +179,8 @@ int neti_chunk_seal(struct base_buf *chunk, struct neti_session *session, int la
     BASE_ASSERT((flags & NETI_CHUNK_LZ4) == 0);
     size_t raw_size = chunk->len - NETI_CHUNK_HEADER;
     bool is_compressed = false;
-    int rc = compress ? compress_payload(chunk, NETI_CHUNK_HEADER, &is_compressed) : BASE_OK;
-    if (rc != BASE_OK)
-        return rc;
+    if (compress)
+        BASE_TRY(compress_payload(chunk, NETI_CHUNK_HEADER, &is_compressed));
     uint8_t *p = chunk->data;
     base_put_le32(p, (uint32_t)(chunk->len - NETI_CHUNK_HEADER));
     base_put_le32(p + 4, (uint32_t)raw_size);

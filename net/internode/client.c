@@ -520,9 +520,7 @@ static int peer_init(struct neti_peer *peer, struct net_internode *internode,
     peer->address = strndup((const char *)address.data, address.len);
     if (!peer->address)
         return BASE_E_NOMEM;
-    int rc = net_address_parse(peer->address, peer->host, &peer->port, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(net_address_parse(peer->address, peer->host, &peer->port, err));
     if (!append_common_headers(&peer->headers) || !append_common_headers(&peer->duplex_headers) ||
         !append_header(&peer->duplex_headers, "Transfer-Encoding: chunked"))
         return BASE_E_NOMEM;
@@ -567,9 +565,7 @@ int net_internode_send(struct net_internode *internode, struct base_slice addres
     BASE_ASSERT((message->flags & BASE_MESSAGE_REPLY) == 0);
     if (message->body.len > config->frame_size_max)
         return BASE_E_LIMIT;
-    int rc = get_or_create_peer(internode, address, &peer);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(get_or_create_peer(internode, address, &peer));
     struct neti_lane *lane = &peer->lanes[lane_number];
     uint64_t now_ns = neti_now(internode);
     struct neti_outbound_request *q = outbound_request_new(message);

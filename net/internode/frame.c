@@ -68,9 +68,7 @@ int net_frame_put(const struct base_message *message, struct base_buf *out)
     size_t times = has_timestamps(message) ? 2 + TIMES_LEN : 0,
            items = times + (message->entry_hash ? 2 + ENTRY_HASH_LEN : 0),
            len = items + message->body.len;
-    int rc = base_buf_reserve(out, NETI_FRAME_HEADER + len);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_buf_reserve(out, NETI_FRAME_HEADER + len));
     uint8_t *p = out->data + out->len;
     p[0] = NET_FRAME_VERSION;
     p[1] = message->flags;

@@ -103,9 +103,7 @@ int net_internode_open(const struct net_internode_config *config, struct net_int
                        struct base_err *err)
 {
     *out = NULL;
-    int rc = check_config(config, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(check_config(config, err));
     struct net_internode *internode = calloc(1, sizeof *internode);
     if (!internode)
         return base_err_no_memory(err, "internode");
@@ -116,7 +114,7 @@ int net_internode_open(const struct net_internode_config *config, struct net_int
     internode->flush.run = on_flush;
     internode->batch_timer.fired = on_batch_timer;
     internode->reply_timer.fired = on_reply_timer;
-    rc = copy_bytes(&own->token, &internode->token);
+    int rc = copy_bytes(&own->token, &internode->token);
     const char **strings[] = {&own->cluster_name, &own->tls.certificate, &own->tls.key,
                               &own->tls.ca};
     _Static_assert(BASE_COUNT(strings) == BASE_COUNT(internode->strings),

@@ -411,9 +411,7 @@ static int check_hello(const struct net_internode_config *config, bool certified
     if (request.data[1] < NETI_KIND_SECRET || request.data[1] > NETI_KIND_CERTIFICATE)
         return base_err_set(err, BASE_E_CORRUPT, "handshake: unknown credential type %u",
                             request.data[1]);
-    int rc = find_credential(config, certified, request, credential, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(find_credential(config, certified, request, credential, err));
     struct base_slice cluster = base_slice(request.data + HELLO_HEADER_LEN, request.data[56]);
     /* A hello that names a cluster comes from a node that is or wants to become a member. If this
      * node has a cluster secret, such a node must authenticate with it. The token, a file in the

@@ -199,9 +199,7 @@ int nodei_cluster_get_credential(void *ctx, const char *host, uint16_t port,
         *len = secrets->len[0];
         return BASE_OK;
     }
-    int rc = net_token_find(host, port, token, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(net_token_find(host, port, token, err));
     memcpy(out, token, NET_TOKEN_LEN);
     *len = NET_TOKEN_LEN;
     return BASE_OK;
@@ -509,9 +507,7 @@ static int open_listener(struct nodei_cluster *cluster, struct base_err *err)
     snprintf(cluster->host, sizeof cluster->host, "%s",
              strcmp(s->listen_address, "localhost") == 0 ? "127.0.0.1" : s->listen_address);
     cluster->port = (uint16_t)s->storage_port;
-    int rc = check_listener_security(cluster, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(check_listener_security(cluster, err));
     struct net_http_server_config config = {
         .host = cluster->host,
         .port = cluster->port,
@@ -529,9 +525,7 @@ static int open_listener(struct nodei_cluster *cluster, struct base_err *err)
         .body_limit = body_limit,
         .ctx = cluster,
     };
-    rc = net_http_server_open(cluster->loop, &config, &cluster->server, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(net_http_server_open(cluster->loop, &config, &cluster->server, err));
     nodei_certificates_watch(cluster, NODEI_LISTENER_INTERNODE,
                              net_http_server_get_tls(cluster->server));
     cluster->port = net_http_server_port(cluster->server);

@@ -129,8 +129,7 @@ static int parse_seeds(const struct nodei_settings *settings, struct base_arena 
                        struct base_slice *seeds, size_t *count, struct base_err *err)
 {
     const char *text = settings->seeds;
-    int rc = BASE_OK;
-    while (rc == BASE_OK && *(text += strspn(text, ", "))) {
+    while (*(text += strspn(text, ", "))) {
         char entry[RING_ADDRESS_LEN_MAX + 1];
         struct node_endpoint seed = {
             .port = (uint16_t)(settings->storage_port ? settings->storage_port : 7000)};
@@ -146,9 +145,9 @@ static int parse_seeds(const struct nodei_settings *settings, struct base_arena 
                                                                    : entry;
         if (net_address_parse(address, seed.host, &seed.port, err) != BASE_OK)
             return base_err_wrap(err, BASE_E_CONFIG, "seeds");
-        rc = format_seed(&seed, arena, &seeds[(*count)++], err);
+        BASE_TRY(format_seed(&seed, arena, &seeds[(*count)++], err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 int nodei_seeds_list(const struct node *node, struct base_arena *arena, struct base_slice **out,

@@ -130,7 +130,6 @@ static int add_endpoint(struct node_location *out, const struct scheme *scheme,
 static int parse_authority(struct node_location *out, const struct scheme *scheme,
                            struct base_slice text, struct base_err *err)
 {
-    int rc = BASE_OK;
     if (contains(text, '@')) {
         const struct base_slice user = cut_until(&text, '@');
         if (out->protocol != NODE_PROTOCOL_NATIVE || contains(user, ':'))
@@ -142,16 +141,17 @@ static int parse_authority(struct node_location *out, const struct scheme *schem
         if (!copy_text(user, out->user, sizeof out->user))
             return reject_url(out, "the user name is empty or too long", err);
     }
-    while (rc == BASE_OK && text.len) {
+    while (text.len) {
         struct base_slice item = cut_until(&text, ',');
-        while (rc == BASE_OK && item.len) {
+        while (item.len) {
             const struct base_slice word = cut_until(&item, ' ');
-            rc = word.len ? add_endpoint(out, scheme, word, err) : BASE_OK;
+            if (word.len)
+                BASE_TRY(add_endpoint(out, scheme, word, err));
         }
     }
-    if (rc == BASE_OK && out->endpoint_count == 0)
+    if (out->endpoint_count == 0)
         return reject_url(out, "it specifies no host", err);
-    return rc;
+    return BASE_OK;
 }
 
 static bool parse_number(struct base_slice text, unsigned min, unsigned max, unsigned *out)
@@ -237,14 +237,14 @@ int node_location_parse(struct base_slice text, struct node_location *out, struc
     for (size_t i = 0; i < text.len; i++)
         if (text.data[i] < ' ' || text.data[i] == 0x7f)
             return reject_url(out, "it contains a control character", err);
-    int rc = parse_authority(out, scheme, cut_until(&text, '?'), err);
-    while (rc == BASE_OK && text.len) {
+    BASE_TRY(parse_authority(out, scheme, cut_until(&text, '?'), err));
+    while (text.len) {
         struct base_slice value = cut_until(&text, '&');
         const struct base_slice name = cut_until(&value, '=');
         if (!set_option(out, name, value))
-            rc = reject_url(out, "an option is unknown or has an invalid value", err);
+            BASE_TRY(reject_url(out, "an option is unknown or has an invalid value", err));
     }
-    return rc == BASE_OK ? format_url(out, scheme, err) : rc;
+    return format_url(out, scheme, err);
 }
 
 static bool has_endpoint(const struct node_location *location, const struct node_endpoint *wanted)

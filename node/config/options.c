@@ -172,10 +172,9 @@ static int set_word(struct nodei_settings *settings, const struct nodei_option *
                     const char *value, struct base_err *err)
 {
     uint64_t index;
-    int rc = find_word(o, base_slice_str(value), &index, err);
-    if (rc == BASE_OK)
-        put_number(settings, o, index);
-    return rc;
+    BASE_TRY(find_word(o, base_slice_str(value), &index, err));
+    put_number(settings, o, index);
+    return BASE_OK;
 }
 
 /* Accepts "a,b" and "[a, b]". An empty list is an error, unless it is the default. */
@@ -191,9 +190,7 @@ static int set_words(struct nodei_settings *settings, const struct nodei_option 
     }
     do {
         const struct base_slice word = base_slice(value, strcspn(value, separators));
-        int rc = find_word(o, word, &index, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(find_word(o, word, &index, err));
         mask |= UINT64_C(1) << index;
         value += word.len + strspn(value + word.len, separators);
     } while (*value);
@@ -329,13 +326,13 @@ int nodei_settings_set(struct nodei_settings *settings, const char *name, const 
         !value[strspn(value, "0123456789")] &&
         snprintf(with_unit, sizeof with_unit, "%sB", value) > 0)
         value = with_unit;
-    int rc = o->size                      ? set_text(settings, o, value, err)
+    BASE_TRY(o->size                      ? set_text(settings, o, value, err)
              : o->kind == NODEI_KIND_WORD ? set_word(settings, o, value, err)
              : o->kind == NODEI_KIND_SET  ? set_words(settings, o, value, err)
-                                          : set_number(settings, o, value, err);
-    if (rc == BASE_OK && strcmp(o->name, "seeds") == 0)
+                                          : set_number(settings, o, value, err));
+    if (strcmp(o->name, "seeds") == 0)
         settings->is_cluster_member = value[0] != 0;
-    return rc;
+    return BASE_OK;
 }
 
 /* Returns true if an untrusted ringlet.yaml may give the option its current value. `o` is NULL for
@@ -354,9 +351,7 @@ int nodei_settings_set_untrusted(struct nodei_settings *settings, const char *na
                                  const char *value, struct base_err *err)
 {
     struct nodei_settings changed = *settings;
-    int rc = nodei_settings_set(&changed, name, value, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_settings_set(&changed, name, value, err));
     if (is_safe(&changed, find_option(name)))
         *settings = changed;
     else if (!settings->rejected_option[0])
@@ -446,11 +441,10 @@ int nodei_settings_check_equal(const struct nodei_settings *open,
 int nodei_settings_each(const struct nodei_settings *settings,
                         int (*each)(void *, const char *, const char *), void *ctx)
 {
-    int rc = BASE_OK;
-    for (size_t i = 0; i < nodei_option_count && rc == BASE_OK; i++) {
+    for (size_t i = 0; i < nodei_option_count; i++) {
         char value[NODEI_OPTION_TEXT_SIZE];
         nodei_option_print(settings, &nodei_options[i], value, sizeof value);
-        rc = each(ctx, nodei_options[i].name, value);
+        BASE_TRY(each(ctx, nodei_options[i].name, value));
     }
-    return rc;
+    return BASE_OK;
 }

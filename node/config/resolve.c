@@ -42,15 +42,15 @@ static int resolve_client(const struct node_config *config, struct nodei_setting
         {"server_encryption_options.certificate", config->credentials.certificate},
         {"server_encryption_options.key", config->credentials.key},
     };
-    int rc = BASE_OK;
     settings->transaction_size_max = CLUSTER_TRANSACTION_MAX;
     settings->internode_encryption = config->location->tls;
-    for (size_t i = 0; i < BASE_COUNT(credentials) && rc == BASE_OK; i++)
+    for (size_t i = 0; i < BASE_COUNT(credentials); i++)
         if (credentials[i].value)
-            rc = nodei_settings_set(settings, credentials[i].name, credentials[i].value, err);
-    for (size_t i = 0; i < config->option_count && rc == BASE_OK; i++)
-        rc = nodei_settings_set(settings, config->options[i].name, config->options[i].value, err);
-    return rc;
+            BASE_TRY(nodei_settings_set(settings, credentials[i].name, credentials[i].value, err));
+    for (size_t i = 0; i < config->option_count; i++)
+        BASE_TRY(
+            nodei_settings_set(settings, config->options[i].name, config->options[i].value, err));
+    return BASE_OK;
 }
 
 /* Later sources override earlier ones: defaults, the directory's ringlet.yaml,

@@ -136,30 +136,24 @@ static int read_mapping(struct file *f, struct nodei_settings *settings, const c
 {
     for (;;) {
         char name[192];
-        int rc = next_event(f, err);
-        if (rc != BASE_OK || f->event.type == YAML_MAPPING_END_EVENT)
-            return rc;
+        BASE_TRY(next_event(f, err));
+        if (f->event.type == YAML_MAPPING_END_EVENT)
+            return BASE_OK;
         if (f->event.type != YAML_SCALAR_EVENT || !scalar(f))
             return report_error(f, err, "expected the name of an option");
         snprintf(name, sizeof name, "%s%s%s", prefix, prefix[0] ? "." : "", scalar(f));
-        rc = next_event(f, err);
-        if (rc == BASE_OK)
-            rc = read_value(f, settings, name, depth, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(next_event(f, err));
+        BASE_TRY(read_value(f, settings, name, depth, err));
     }
 }
 
 static int read_document(struct file *f, struct nodei_settings *settings, struct base_err *err)
 {
-    int rc = next_event(f, err); /* stream start */
-    if (rc == BASE_OK)
-        rc = next_event(f, err);
-    if (rc != BASE_OK || f->event.type == YAML_STREAM_END_EVENT) /* only comments */
-        return rc;
-    rc = next_event(f, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(next_event(f, err)); /* stream start */
+    BASE_TRY(next_event(f, err));
+    if (f->event.type == YAML_STREAM_END_EVENT) /* only comments */
+        return BASE_OK;
+    BASE_TRY(next_event(f, err));
     if (f->event.type == YAML_SCALAR_EVENT && f->event.data.scalar.length == 0) /* only "---" */
         return BASE_OK;
     if (f->event.type != YAML_MAPPING_START_EVENT)

@@ -364,15 +364,14 @@ static int check_spill(struct rivals *rivals, struct base_err *err)
 {
     size_t count;
     const struct lsm_spill_run *runs = lsm_spill_get_runs(rivals->commit->spill, &count);
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < count; i++) {
+    for (size_t i = 0; i < count; i++) {
         size_t first = 0;
         while (!base_uuid_equal(runs[first].table_id, runs[i].table_id))
             first++;
         if (first == i)
-            rc = check_spilled_table(rivals, runs[i].table_id, err);
+            BASE_TRY(check_spilled_table(rivals, runs[i].table_id, err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Recording. */

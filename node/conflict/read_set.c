@@ -95,14 +95,13 @@ int nodei_track_read(struct node_session *session, const struct model_table *tab
     const struct nodei_row_id partition = nodei_identify_partition(table->id, cmd->pkey);
     if (!cmd->pkey.len || !names_rows(cmd))
         return add_read(session, partition, tracking, err);
-    int rc = table->static_count
-                 ? add_read(session, nodei_identify_row(partition, (struct base_slice){0}),
-                            tracking, err)
-                 : BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < cmd->slices.count; i++)
-        rc = add_read(session, nodei_identify_row(partition, cmd->slices.ranges[i].lo), tracking,
-                      err);
-    return rc;
+    if (table->static_count)
+        BASE_TRY(add_read(session, nodei_identify_row(partition, (struct base_slice){0}), tracking,
+                          err));
+    for (size_t i = 0; i < cmd->slices.count; i++)
+        BASE_TRY(add_read(session, nodei_identify_row(partition, cmd->slices.ranges[i].lo),
+                          tracking, err));
+    return BASE_OK;
 }
 
 void node_session_begin_scans(struct node_session *session)
@@ -119,11 +118,11 @@ int node_txn_adopt_scan(struct node_session *session, const struct model_table *
     size_t at;
     if (!session->scans_began_us)
         return BASE_OK;
-    const int rc = add_read(session, id, NODE_TRACK_RECORDED, err);
+    BASE_TRY(add_read(session, id, NODE_TRACK_RECORDED, err));
     /* The history recognizes a transaction's own writes by first_us. */
-    if (rc == BASE_OK && find_entry(reads, id, &at))
+    if (find_entry(reads, id, &at))
         reads->first_us = reads->all[at].at_us = session->scans_began_us;
-    return rc;
+    return BASE_OK;
 }
 
 void nodei_track_write(struct node_session *session, struct base_slice mutations)
@@ -159,15 +158,14 @@ static int lock_guarded_rows(struct node_session *session, struct base_slice mut
     struct nodei_read_set *reads = &session->reads;
     struct nodei_written_rows rows = {.in = base_reader(mutations)};
     const bool locks_tables = nodei_is_only_session(session);
-    int rc = BASE_OK;
-    for (size_t i = 0; session->txn.spill && rc == BASE_OK && i < reads->count; i++)
-        rc = nodei_lock_rows(session, reads->all[i].id, has_released, err);
-    while (rc == BASE_OK && nodei_written_rows_next(&rows))
+    for (size_t i = 0; session->txn.spill && i < reads->count; i++)
+        BASE_TRY(nodei_lock_rows(session, reads->all[i].id, has_released, err));
+    while (nodei_written_rows_next(&rows))
         if (nodei_find_first_read(reads, rows.id) != INT64_MAX)
-            rc = nodei_lock_rows(
+            BASE_TRY(nodei_lock_rows(
                 session, locks_tables ? (struct nodei_row_id){.table = rows.id.table} : rows.id,
-                has_released, err);
-    return rc;
+                has_released, err));
+    return BASE_OK;
 }
 
 int nodei_begin_guarded_commit(struct node_session *session, struct base_slice mutations,

@@ -39,9 +39,8 @@ static int create_directory(void *ctx, const char *path, struct base_err *err)
     struct stat data;
     if (stat(node->dir, &data) != 0 || (data.st_uid == geteuid() && !(data.st_mode & 0077)))
         return base_fs_mkdir(node->fs, path, err);
-    const int rc = nodei_guarded_fs_check(&node->guard, err);
-    return rc == BASE_OK ? nodei_create_directory(path, &data, 0700 | (data.st_mode & 0077), err)
-                         : rc;
+    BASE_TRY(nodei_guarded_fs_check(&node->guard, err));
+    return nodei_create_directory(path, &data, 0700 | (data.st_mode & 0077), err);
 }
 
 static bool has_cdc_table(const struct model_schema *schema)
@@ -86,6 +85,7 @@ int nodei_change_logs_configure(struct node *node, struct base_err *err)
                                                 .create_directory = create_directory,
                                                 .ctx = node};
     choose_directory(node, path, sizeof path);
-    const int rc = node->backups ? check_flag_dir(node, err) : BASE_OK; /* only an owner has them */
-    return rc == BASE_OK ? lsm_changes_configure(node->store, &options, err) : rc;
+    if (node->backups)
+        BASE_TRY(check_flag_dir(node, err)); /* only an owner has them */
+    return lsm_changes_configure(node->store, &options, err);
 }

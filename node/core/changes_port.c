@@ -10,10 +10,9 @@
 static int put_standalone_members(struct base_buf *out)
 {
     static const uint8_t replica_set[] = {1, 0};
-    int rc = repl_log_cluster_put(out, &(struct repl_log_cluster){.member_count = 1});
-    if (rc == BASE_OK)
-        rc = repl_log_member_put(out, &(struct repl_log_member){.state = REPL_LOG_MEMBER_ACTIVE});
-    return rc == BASE_OK ? base_buf_put(out, replica_set, sizeof replica_set) : rc;
+    BASE_TRY(repl_log_cluster_put(out, &(struct repl_log_cluster){.member_count = 1}));
+    BASE_TRY(repl_log_member_put(out, &(struct repl_log_member){.state = REPL_LOG_MEMBER_ACTIVE}));
+    return base_buf_put(out, replica_set, sizeof replica_set);
 }
 
 static int put_log(void *out, const struct lsm_change_log *log)
@@ -87,12 +86,10 @@ static int export_piece(struct lsm_store *store, const struct lsm_changes_at *at
 {
     const size_t start = out->len;
     uint64_t next = 0;
-    int rc = base_buf_put_le64(out, next);
-    if (rc == BASE_OK)
-        rc = lsm_changes_export(store, at, size_max, out, &next, err);
-    if (rc == BASE_OK)
-        base_put_le64(out->data + start, next);
-    return rc;
+    BASE_TRY(base_buf_put_le64(out, next));
+    BASE_TRY(lsm_changes_export(store, at, size_max, out, &next, err));
+    base_put_le64(out->data + start, next);
+    return BASE_OK;
 }
 
 static int execute(struct lsm_store *store, const struct repl_log_request *request,

@@ -555,11 +555,10 @@ static int alter_indexed_tables(struct node *node, const struct model_schema *af
                                 struct base_slice keyspace, struct base_err *err)
 {
     const struct model_keyspace *ks = model_schema_keyspace(after, keyspace);
-    int rc = BASE_OK;
-    for (size_t i = 0; ks && i < ks->table_count && rc == BASE_OK; i++)
+    for (size_t i = 0; ks && i < ks->table_count; i++)
         if (ks->tables[i]->index_count)
-            rc = alter_in_store(node, ks->tables[i], err);
-    return rc;
+            BASE_TRY(alter_in_store(node, ks->tables[i], err));
+    return BASE_OK;
 }
 
 /* Updates the store's description of tables that gained their first view or lost their last one,
@@ -567,29 +566,27 @@ static int alter_indexed_tables(struct node *node, const struct model_schema *af
 static int alter_view_base_tables(struct node *node, const struct model_schema *before,
                                   const struct model_schema *after, struct base_err *err)
 {
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < after->table_count; i++) {
+    for (size_t i = 0; i < after->table_count; i++) {
         const struct model_table *table = after->tables_by_id[i];
         const struct model_table *old = model_schema_table_by_id(before, table->id);
         if (old && (old->view_count == 0) != (table->view_count == 0))
-            rc = alter_in_store(node, table, err);
+            BASE_TRY(alter_in_store(node, table, err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Gives the tables that a TABLES_REPLACE has altered their new names in the store. */
 static int alter_replacing_tables(struct node *node, const struct model_change *change,
                                   const struct model_schema *after, struct base_err *err)
 {
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < change->part_count; i++) {
+    for (size_t i = 0; i < change->part_count; i++) {
         const struct model_table *altered = change->parts[i].table_new;
         const struct model_table *table =
             altered ? model_schema_table_by_id(after, altered->id) : NULL;
         if (table)
-            rc = alter_in_store(node, table, err);
+            BASE_TRY(alter_in_store(node, table, err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Marks the tables from which the change to `after` removes data. The store applies a change before
@@ -777,11 +774,11 @@ static int apply_metadata_to_store(struct node *node, const struct model_schema 
 {
     announce_removals(node, before, after);
     nodei_refuse_truncated_writes(node->store, before, after);
-    int rc = truncate_listed_tables(node, truncated, err);
-    for (size_t i = 0; rc == BASE_OK && i < after->table_count; i++)
+    BASE_TRY(truncate_listed_tables(node, truncated, err));
+    for (size_t i = 0; i < after->table_count; i++)
         if (!is_missing_from(before, after->tables_by_id[i]))
-            rc = alter_in_store(node, after->tables_by_id[i], err);
-    return rc == BASE_OK ? nodei_changes_note_schema(node->store, after, err) : rc;
+            BASE_TRY(alter_in_store(node, after->tables_by_id[i], err));
+    return nodei_changes_note_schema(node->store, after, err);
 }
 
 /* Installs a metadata snapshot: replaces the catalog's log with `after` and `ring`, updates the

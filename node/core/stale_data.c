@@ -50,11 +50,10 @@ static int add_range(struct token_set *set, int64_t after, int64_t upto)
         set->ranges[set->count - 1].upto = upto;
         return BASE_OK;
     }
-    int rc = base_array_reserve((void **)&set->ranges, &set->capacity, set->count + 1,
-                                sizeof *set->ranges);
-    if (rc == BASE_OK)
-        set->ranges[set->count++] = (struct lsm_token_range){after, upto};
-    return rc;
+    BASE_TRY(base_array_reserve((void **)&set->ranges, &set->capacity, set->count + 1,
+                                sizeof *set->ranges));
+    set->ranges[set->count++] = (struct lsm_token_range){after, upto};
+    return BASE_OK;
 }
 
 /* Adds each range for which the member receives writes in the placement `now` to the matching set
@@ -65,8 +64,7 @@ static int classify_ranges(const struct ring_placement *old, const struct ring_p
     const int old_index = ring_member_find(old->state, host_id),
               self = ring_member_find(now->state, host_id);
     const bool skips_epochs = now->state->epoch > old->state->epoch + 1;
-    int rc = BASE_OK;
-    for (int64_t after = INT64_MIN, upto; rc == BASE_OK && after < INT64_MAX; after = upto) {
+    for (int64_t after = INT64_MIN, upto; after < INT64_MAX; after = upto) {
         const struct ring_range *before = ring_placement_find(old, after + 1),
                                 *range = ring_placement_find(now, after + 1);
         const struct ring_move *move = range->move;
@@ -81,17 +79,17 @@ static int classify_ranges(const struct ring_placement *old, const struct ring_p
          * range and the move changed after the old epoch. */
         const bool may_be_new = skips_epochs && must_stream && move->since > old->state->epoch;
         if (must_stream && now->state->members[self].excluded) {
-            rc = add_range(&out->excluded, after, upto);
+            BASE_TRY(add_range(&out->excluded, after, upto));
         } else if (must_stream && (is_new || may_be_new)) {
-            rc = add_range(&out->regained, after, upto);
+            BASE_TRY(add_range(&out->regained, after, upto));
         } else if (is_new) {
-            rc = add_range(&out->orphaned, after, upto);
+            BASE_TRY(add_range(&out->orphaned, after, upto));
         } else {
             out->has_valid_ranges = true;
             out->has_sole_ranges |= range->read.count == 1;
         }
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Classifies this node's ranges of one keyspace. The caller frees `out` with stale_ranges_fini(),
@@ -146,20 +144,19 @@ static int set_aside_files(const struct nodei_ring_change *change,
                            const struct model_keyspace *keyspace, const struct token_set *set,
                            const char *reason, struct base_err *err)
 {
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && set->count && i < keyspace->table_count; i++) {
+    for (size_t i = 0; set->count && i < keyspace->table_count; i++) {
         struct lsm_table *table = lsm_table_find(change->store, keyspace->tables[i]->id);
         bool linked = false;
         if (table)
-            rc = lsm_table_set_aside(table, set->ranges, set->count, &linked, err);
-        if (rc == BASE_OK && linked)
+            BASE_TRY(lsm_table_set_aside(table, set->ranges, set->count, &linked, err));
+        if (linked)
             base_logf(change->log, BASE_LOG_WARN,
                       "table %.*s.%.*s: its files are set aside in store/" LSM_SET_ASIDE_DIR
                       " of the data directory, because %s; delete them when no rows are missing",
                       BASE_SLICE_ARG(keyspace->name), BASE_SLICE_ARG(keyspace->tables[i]->name),
                       reason);
     }
-    return rc;
+    return BASE_OK;
 }
 
 static bool is_member_excluded(const struct ring_state *ring, struct base_uuid host_id)
@@ -204,20 +201,19 @@ static int discard_stale_ranges(const struct nodei_ring_change *change,
 int nodei_discard_before_change(const struct nodei_ring_change *change, struct base_err *err)
 {
     const struct ring_state *before = change->ring_before, *after = change->ring_after;
-    int rc = BASE_OK;
     if (!before || !before->member_count || ring_member_find(after, change->host_id) < 0)
         return BASE_OK; /* a node that forms a cluster has the only copy of its rows */
     const bool joins = ring_member_find(before, change->host_id) < 0;
-    for (size_t i = 0; rc == BASE_OK && i < change->schema_before->keyspace_count; i++) {
+    for (size_t i = 0; i < change->schema_before->keyspace_count; i++) {
         const struct model_keyspace *old = &change->schema_before->keyspaces[i],
                                     *keyspace =
                                         model_schema_keyspace(change->schema_after, old->name);
         if (joins)
-            rc = discard_rows(change, old, NULL, err);
+            BASE_TRY(discard_rows(change, old, NULL, err));
         else if (keyspace && after->placement_epoch > before->epoch)
-            rc = discard_stale_ranges(change, old, keyspace, err);
+            BASE_TRY(discard_stale_ranges(change, old, keyspace, err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Classifies the ranges against the new ring alone, by passing it as both the old and the new one.

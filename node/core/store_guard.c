@@ -101,10 +101,9 @@ int nodei_table_find(struct node_session *session, const struct model_table *tab
         *out = *ref;
         return BASE_OK;
     }
-    int rc = find_table_uncached(session, table, epoch, out, err);
-    if (rc == BASE_OK)
-        *ref = *out;
-    return rc;
+    BASE_TRY(find_table_uncached(session, table, epoch, out, err));
+    *ref = *out;
+    return BASE_OK;
 }
 
 /* Returns true if a session that entered before `epoch` is still inside the store. */

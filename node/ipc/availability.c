@@ -18,14 +18,13 @@ int nodei_handle_available(struct nodei_handler *handler, struct base_reader *in
         !base_get_raw(in, sizeof table_id.b, &id) || base_reader_left(in) < TOKEN_LEN)
         return base_err_set(err, BASE_E_CORRUPT, "availability check: the request is truncated");
     memcpy(table_id.b, id.data, id.len);
-    int rc =
-        consistency == BASE_CL_SERIAL ? BASE_OK : nodei_check_consistency(consistency, true, err);
-    if (rc != BASE_OK)
-        return rc;
+    if (consistency != BASE_CL_SERIAL)
+        BASE_TRY(nodei_check_consistency(consistency, true, err));
 
     struct nodei_availability found = {.all_partitions = all_partitions != 0};
     struct model_schema *schema = node_schema(handler->node);
     const struct model_table *table = model_schema_table_by_id(schema, table_id);
+    int rc = BASE_OK;
     if (table && handler->backend->check_available)
         rc = handler->backend->check_available(handler->session, table,
                                                base_slice(in->p, base_reader_left(in)), consistency,

@@ -386,10 +386,8 @@ int nodei_call_owner(struct node *node, struct node_session *session,
 int nodei_ipc_request_takeover(struct node *node, struct base_err *err)
 {
     int socket, fds[2] = {-1, -1};
-    int rc = connect_owner(node, &socket, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = do_handshake(node, socket, NODEI_ATTACH_TAKE_OVER, fds, err);
+    BASE_TRY(connect_owner(node, &socket, err));
+    int rc = do_handshake(node, socket, NODEI_ATTACH_TAKE_OVER, fds, err);
     for (int i = 0; i < 2; i++)
         if (fds[i] >= 0)
             close(fds[i]);

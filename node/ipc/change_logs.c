@@ -30,9 +30,7 @@ int nodei_handle_log_calls(struct nodei_handler *handler, struct base_reader *in
 {
     struct nodei_log_call *calls = NULL;
     size_t count;
-    int rc = get_calls(handler, in, &calls, &count, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(get_calls(handler, in, &calls, &count, err));
     struct base_buf *responses = base_arena_alloc(&handler->arena, (count + 1) * sizeof *responses);
     if (!responses)
         return base_err_no_memory(err, "change logs");
@@ -40,7 +38,7 @@ int nodei_handle_log_calls(struct nodei_handler *handler, struct base_reader *in
         base_buf_init(&responses[i], SIZE_MAX / 2);
         calls[i].response = &responses[i];
     }
-    rc = handler->backend->call_logs(handler->session, calls, count, err);
+    int rc = handler->backend->call_logs(handler->session, calls, count, err);
     for (size_t i = 0; i < count; i++) {
         if (rc == BASE_OK && (base_buf_put_u8(out, (uint8_t)calls[i].rc) != BASE_OK ||
                               base_buf_put_bytes(out, base_buf_view(&responses[i])) != BASE_OK))

@@ -96,12 +96,12 @@ int nodei_channel_open_client(struct nodei_channel *channel, int fd, struct base
     *channel = (struct nodei_channel){.socket = -1};
     if (fstat(fd, &st) != 0 || st.st_size != (off_t)AREA_SIZE)
         return base_err_set(err, BASE_E_CORRUPT, "shared memory: unexpected size");
-    int rc = map_area(channel, fd, err);
-    if (rc == BASE_OK && channel->area->magic != AREA_MAGIC) {
+    BASE_TRY(map_area(channel, fd, err));
+    if (channel->area->magic != AREA_MAGIC) {
         nodei_channel_fini(channel);
         return base_err_set(err, BASE_E_CORRUPT, "shared memory: invalid magic number");
     }
-    return rc;
+    return BASE_OK;
 }
 
 void nodei_channel_fini(struct nodei_channel *channel)
@@ -295,12 +295,10 @@ int nodei_channel_send(struct nodei_channel *channel, const struct base_slice *p
         sent += len;
         area->len = (uint32_t)len;
         area->more = sent < total_len;
-        int rc = hand_over(channel, err);
-        if (rc != BASE_OK || sent == total_len)
-            return rc;
-        rc = wait_turn(channel, policy, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(hand_over(channel, err));
+        if (sent == total_len)
+            return BASE_OK;
+        BASE_TRY(wait_turn(channel, policy, err));
     }
 }
 
@@ -309,15 +307,13 @@ int nodei_channel_receive(struct nodei_channel *channel, struct base_buf *out,
 {
     struct nodei_channel_memory *area = channel->area;
     for (;;) {
-        int rc = wait_turn(channel, policy, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(wait_turn(channel, policy, err));
         size_t len = area->len;
         bool more = area->more;
         if (len > CHUNK_LEN_MAX)
             return base_err_set(err, BASE_E_CORRUPT,
                                 "message is larger than the shared memory buffer");
-        rc = base_buf_put(out, area->bytes, len);
+        int rc = base_buf_put(out, area->bytes, len);
         if (rc != BASE_OK)
             return base_err_set(err, rc, "cannot receive a message: %s", base_err_describe(rc));
         if (!more)

@@ -111,9 +111,7 @@ int nodei_attach(struct node *node, struct base_err *err)
     if (!node->attachment)
         return base_err_no_memory(err, "attach");
     atomic_fetch_add(&node->attachment->owner_generation, 1);
-    int rc = nodei_conn_open(node, &conn, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_conn_open(node, &conn, err));
     nodei_conn_release(node->attachment, conn);
     nodei_detach_from_files(node);
     return nodei_ipc_become_client(node);
@@ -446,10 +444,9 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     if (!has_buffered_writes && !stream->raw) /* a projected page must not be merged */
         project_command(p, table);
     p->command.blocks = model_command_choose_blocks(&p->command, table);
-    int rc = request_page(&p->pages, err);
-    if (rc == BASE_OK)
-        nodei_pages_begin(&p->pages, cmd->reversed);
-    return rc;
+    BASE_TRY(request_page(&p->pages, err));
+    nodei_pages_begin(&p->pages, cmd->reversed);
+    return BASE_OK;
 }
 
 static int open_read(struct node_session *session, const struct model_table *table,

@@ -153,14 +153,13 @@ static int handle_page(struct nodei_handler *handler_state, struct base_reader *
     if (!base_get_u8(in, &consistency))
         return base_err_set(err, BASE_E_CORRUPT, "read: truncated request");
     p.consistency = consistency;
-    int rc = model_command_decode(base_slice(in->p, base_reader_left(in)), &handler_state->arena,
-                                  &p.command, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(model_command_decode(base_slice(in->p, base_reader_left(in)), &handler_state->arena,
+                                  &p.command, err));
     struct model_schema *schema = node_schema(handler_state->node);
     p.table = model_schema_table_by_id(schema, p.command.cmd.table_id);
     if (!p.table)
         p.table = model_schema_table_by_id(nodei_system_schema(), p.command.cmd.table_id);
+    int rc = BASE_OK;
     if (!p.table)
         rc = base_err_set(err, BASE_E_STALE, "the table no longer exists");
     if (rc == BASE_OK)
@@ -211,11 +210,9 @@ static int handle_write(struct nodei_handler *handler_state, bool has_shards,
     spec.local_serial = flags & NODEI_WRITE_LOCAL_SERIAL;
     spec.mutation_count = (size_t)count;
     spec.mutations = base_slice(in->p, base_reader_left(in));
-    int rc = nodei_check_consistency(spec.consistency, true, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_check_consistency(spec.consistency, true, err));
     struct model_schema *schema = node_schema(handler_state->node);
-    rc = check_mutations(schema, &spec, &table, err);
+    int rc = check_mutations(schema, &spec, &table, err);
     if (rc == BASE_OK && model_table_has_counters(table))
         spec.keeps_timestamps = has_shards;
     handler_state->session->is_committing |= (flags & NODEI_WRITE_CLOCK_TIMESTAMPS) != 0;
@@ -259,9 +256,9 @@ static int handle_schema_change(struct nodei_handler *handler_state, struct base
                                 struct base_err *err)
 {
     struct model_change change;
-    int rc = model_change_decode(&handler_state->arena, base_slice(in->p, base_reader_left(in)),
-                                 &change, err);
-    return rc == BASE_OK ? handler_state->backend->change(handler_state->node, &change, err) : rc;
+    BASE_TRY(model_change_decode(&handler_state->arena, base_slice(in->p, base_reader_left(in)),
+                                 &change, err));
+    return handler_state->backend->change(handler_state->node, &change, err);
 }
 
 /* Administration. */
@@ -311,9 +308,7 @@ static int dispatch_request(struct nodei_handler *handler_state, struct base_sli
     if (!base_get_u8(&in, &spec))
         return base_err_set(err, BASE_E_CORRUPT, "empty request");
     if (spec == NODEI_REQUEST_COMMIT) {
-        const int rc = begin_commit(handler_state, &in, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(begin_commit(handler_state, &in, err));
         if (!base_get_u8(&in, &spec))
             return base_err_set(err, BASE_E_CORRUPT, "commit: truncated request");
     }
@@ -354,10 +349,8 @@ int nodei_handle_request(struct nodei_handler *handler_state, struct base_slice 
     struct base_err err;
     base_err_clear(&err);
     base_buf_reset(out);
-    int rc = base_buf_put_u8(out, BASE_OK);
-    if (rc != BASE_OK)
-        return rc;
-    rc = dispatch_request(handler_state, request, out, &err);
+    BASE_TRY(base_buf_put_u8(out, BASE_OK));
+    int rc = dispatch_request(handler_state, request, out, &err);
     struct node_session *session = handler_state->session;
     session->reads = (struct nodei_read_set){0};
     session->is_committing = session->txn.has_given_timestamps = false;

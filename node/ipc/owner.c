@@ -123,8 +123,7 @@ static bool read_all(int fd, void *to, size_t len)
 static int check_options(const struct node *node, struct base_slice options, struct base_err *err)
 {
     struct nodei_settings wanted = node->settings;
-    int rc = BASE_OK;
-    for (size_t at = 0; rc == BASE_OK && at < options.len;) {
+    for (size_t at = 0; at < options.len;) {
         const char *name = (const char *)options.data + at;
         size_t len = strnlen(name, options.len - at);
         char copy[2048];
@@ -135,10 +134,10 @@ static int check_options(const struct node *node, struct base_slice options, str
         if (!value)
             return base_err_set(err, BASE_E_CORRUPT, "malformed options");
         *value++ = 0;
-        rc = nodei_settings_set(&wanted, copy, value, err);
+        BASE_TRY(nodei_settings_set(&wanted, copy, value, err));
         at += len + 1;
     }
-    return rc == BASE_OK ? nodei_settings_check_equal(&node->settings, &wanted, err) : rc;
+    return nodei_settings_check_equal(&node->settings, &wanted, err);
 }
 
 /* Returns OK if the directory can be released, and BUSY if this process is a cluster node or reads
@@ -483,15 +482,13 @@ static int make_listener(struct nodei_ipc_server *sharing, struct base_err *err)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     int dir;
-    int rc = nodei_guarded_fs_check(&sharing->node->guard, err);
-    if (rc == BASE_OK)
-        rc = nodei_open_directory(sharing->node->dir, O_RDONLY, &dir, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_guarded_fs_check(&sharing->node->guard, err));
+    BASE_TRY(nodei_open_directory(sharing->node->dir, O_RDONLY, &dir, err));
     /* The directory's own path may not fit into the 107 bytes of an address. */
     snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d/" NODEI_IPC_SOCKET, dir);
     (void)unlinkat(dir, NODEI_IPC_SOCKET, 0);
     sharing->listener = net_socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK);
+    int rc = BASE_OK;
     if (sharing->listener < 0 ||
         bind(sharing->listener, (const struct sockaddr *)&address, sizeof address) != 0 ||
         listen(sharing->listener, 128) != 0)
@@ -565,9 +562,7 @@ int nodei_ipc_open(struct node *node, struct base_err *err)
         nodei_ipc_close(node);
         previous = NULL;
     }
-    int rc = server_new(node, &sharing, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(server_new(node, &sharing, err));
     sharing->previous = previous;
     node->sharing = sharing;
     return BASE_OK;

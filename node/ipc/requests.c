@@ -106,8 +106,8 @@ static int open_rows(struct model_transaction_read *read, struct base_reader *in
     if (!base_get_bytes(in, &page) || !model_page_check(page, read->cmd->reversed, &end))
         return base_err_set(err, BASE_E_CORRUPT,
                             "malformed response from the process that owns the data directory");
-    int rc = model_page_open_source(page, read->cmd->reversed, NULL, &source, err);
-    return rc == BASE_OK ? model_merge_open(&source, 1, &options, &read->rows, err) : rc;
+    BASE_TRY(model_page_open_source(page, read->cmd->reversed, NULL, &source, err));
+    return model_merge_open(&source, 1, &options, &read->rows, err);
 }
 
 /* Evaluates the transaction on the pages that the owner returned, which sets its mutations. */

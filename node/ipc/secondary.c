@@ -155,19 +155,16 @@ static int open_store(struct node *node, struct base_err *err)
     char path[NODEI_PATH_LEN_MAX];
     struct lsm_options options;
     snprintf(path, sizeof path, "%s/store", node->dir);
-    int rc = node_executor_open(&node->executor, err); /* it gets no job, so it starts no thread */
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(node_executor_open(&node->executor, err)); /* it gets no job, so it starts no thread */
     nodei_store_options_init(node, path, &options);
     options.read_only = true;
     /* Read the end of the commit log that the last clean stop recorded before lsm_open() lists the
      * segments. In the other order, a concurrent writer could record a position that lies beyond
      * the listed segments, and the log would appear truncated. */
     const uint64_t log_end = nodei_progress_read(node).log_end;
-    rc = lsm_open(&options, &node->store, err);
-    if (rc == BASE_OK)
-        lsm_expect_log_end(node->store, log_end);
-    return rc;
+    BASE_TRY(lsm_open(&options, &node->store, err));
+    lsm_expect_log_end(node->store, log_end);
+    return BASE_OK;
 }
 
 static bool has_catalog_changed(const struct nodei_secondary *s)
@@ -260,9 +257,7 @@ static int load(struct nodei_secondary *s, const struct node *reader, struct bas
 /* Brings the instance up to date. The caller holds the lock exclusively. */
 static int refresh(struct nodei_secondary *s, const struct node *reader, struct base_err *err)
 {
-    int rc = check_not_replaced(s, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(check_not_replaced(s, err));
     if (s->node && (s->is_idle || lsm_catch_up(s->node->store, err) == BASE_OK) &&
         !has_catalog_changed(s))
         return BASE_OK;

@@ -102,9 +102,7 @@ static int decode_reads(struct nodei_handler *handler, const struct model_schema
             return base_err_no_memory(err, "transaction");
         if (!base_get_bytes(in, &bytes))
             return base_err_set(err, BASE_E_CORRUPT, "transaction: truncated request");
-        int rc = model_command_decode(bytes, &handler->arena, command, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(model_command_decode(bytes, &handler->arena, command, err));
         read->cmd = &command->cmd;
         read->table = model_schema_table_by_id(schema, command->cmd.table_id);
         if (!read->table || !command->cmd.pkey.len)

@@ -104,9 +104,8 @@ static int check_remote_heartbeat(int fd, const char *dir, struct base_err *err)
 /* Reports who holds the lock. Returns BUSY, or CONFIG for a live owner on another kernel. */
 static int report_busy(struct base_err *err, const char *dir, bool remote, int fd)
 {
-    int rc = remote ? check_remote_heartbeat(fd, dir, err) : BASE_OK;
-    if (rc != BASE_OK)
-        return rc;
+    if (remote)
+        BASE_TRY(check_remote_heartbeat(fd, dir, err));
     struct owner owner = read_owner(fd);
     if (is_on_other_kernel(&owner)) /* usually, the new owner has not replaced the text yet */
         return base_err_set(err, BASE_E_BUSY,

@@ -230,10 +230,9 @@ int node_executor_start(struct base_executor *e, enum base_lane lane, struct bas
 
 int node_executor_start_for_store(struct base_executor *e, struct base_err *err)
 {
-    int rc = node_executor_start(e, BASE_LANE_SYNC, err);
-    if (rc == BASE_OK)
-        rc = node_executor_start(e, BASE_LANE_FLUSH, err);
-    return rc == BASE_OK ? node_executor_start(e, BASE_LANE_COMPACT, err) : rc;
+    BASE_TRY(node_executor_start(e, BASE_LANE_SYNC, err));
+    BASE_TRY(node_executor_start(e, BASE_LANE_FLUSH, err));
+    return node_executor_start(e, BASE_LANE_COMPACT, err);
 }
 
 void node_executor_set_threads_max(struct base_executor *e, enum base_lane lane, unsigned count)

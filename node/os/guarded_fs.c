@@ -35,52 +35,52 @@ static int guarded_open(struct base_fs *fs, const char *path, int flags, struct 
                         struct base_err *err)
 {
     *out = NULL;
-    const int rc = check_directory(fs, err);
-    return rc == BASE_OK ? base_fs_open(node_posix_fs(), path, flags, out, err) : rc;
+    BASE_TRY(check_directory(fs, err));
+    return base_fs_open(node_posix_fs(), path, flags, out, err);
 }
 
 static int guarded_remove(struct base_fs *fs, const char *path, struct base_err *err)
 {
-    const int rc = check_directory(fs, err);
-    return rc == BASE_OK ? base_fs_remove(node_posix_fs(), path, err) : rc;
+    BASE_TRY(check_directory(fs, err));
+    return base_fs_remove(node_posix_fs(), path, err);
 }
 
 static int guarded_rename(struct base_fs *fs, const char *from, const char *to,
                           struct base_err *err)
 {
-    const int rc = check_directory(fs, err);
-    return rc == BASE_OK ? base_fs_rename(node_posix_fs(), from, to, err) : rc;
+    BASE_TRY(check_directory(fs, err));
+    return base_fs_rename(node_posix_fs(), from, to, err);
 }
 
 static int guarded_link(struct base_fs *fs, const char *from, const char *to, struct base_err *err)
 {
-    const int rc = check_directory(fs, err);
-    return rc == BASE_OK ? base_fs_link(node_posix_fs(), from, to, err) : rc;
+    BASE_TRY(check_directory(fs, err));
+    return base_fs_link(node_posix_fs(), from, to, err);
 }
 
 static int guarded_mkdir(struct base_fs *fs, const char *path, struct base_err *err)
 {
-    const int rc = check_directory(fs, err);
-    return rc == BASE_OK ? base_fs_mkdir(node_posix_fs(), path, err) : rc;
+    BASE_TRY(check_directory(fs, err));
+    return base_fs_mkdir(node_posix_fs(), path, err);
 }
 
 static int guarded_rmdir(struct base_fs *fs, const char *path, struct base_err *err)
 {
-    const int rc = check_directory(fs, err);
-    return rc == BASE_OK ? base_fs_rmdir(node_posix_fs(), path, err) : rc;
+    BASE_TRY(check_directory(fs, err));
+    return base_fs_rmdir(node_posix_fs(), path, err);
 }
 
 static int guarded_list(struct base_fs *fs, const char *path, int (*each)(void *, const char *),
                         void *ctx, struct base_err *err)
 {
-    const int rc = check_directory(fs, err);
-    return rc == BASE_OK ? base_fs_list(node_posix_fs(), path, each, ctx, err) : rc;
+    BASE_TRY(check_directory(fs, err));
+    return base_fs_list(node_posix_fs(), path, each, ctx, err);
 }
 
 static int guarded_sync_dir(struct base_fs *fs, const char *path, struct base_err *err)
 {
-    const int rc = check_directory(fs, err);
-    return rc == BASE_OK ? base_fs_sync_dir(node_posix_fs(), path, err) : rc;
+    BASE_TRY(check_directory(fs, err));
+    return base_fs_sync_dir(node_posix_fs(), path, err);
 }
 
 static uint64_t get_free_space(struct base_fs *fs, const char *path)
@@ -92,8 +92,8 @@ static uint64_t get_free_space(struct base_fs *fs, const char *path)
 int nodei_guarded_fs_remove_tree(const struct nodei_guarded_fs *guard, const char *path,
                                  struct base_err *err)
 {
-    const int rc = nodei_guarded_fs_check(guard, err);
-    return rc == BASE_OK ? nodei_remove_tree(path, err) : rc;
+    BASE_TRY(nodei_guarded_fs_check(guard, err));
+    return nodei_remove_tree(path, err);
 }
 
 void nodei_guarded_fs_init(struct nodei_guarded_fs *guard, const char *dir)

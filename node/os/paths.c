@@ -112,10 +112,9 @@ int nodei_open_directory(const char *path, int flags, int *fd, struct base_err *
     const char *name;
     int parent;
     *fd = -1;
-    int rc = nodei_open_parent(path, &parent, &name, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_open_parent(path, &parent, &name, err));
     *fd = open_at(parent, name, flags | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    int rc = BASE_OK;
     if (*fd < 0)
         rc = explain_directory_error(parent, name, path, strlen(path), err);
     close(parent);
@@ -127,18 +126,15 @@ static int open_file_at(int parent, const char *name, const char *path, int flag
 {
     const bool writes = (flags & O_ACCMODE) != O_RDONLY || (flags & O_CREAT);
     struct stat st;
-    int rc = BASE_OK;
     /* Check the type first, because merely opening a device can have side effects. */
     if (!(flags & O_EXCL) && fstatat(parent, name, &st, AT_SYMLINK_NOFOLLOW) == 0)
-        rc = check_file(path, &st, writes, err);
-    if (rc != BASE_OK)
-        return rc;
+        BASE_TRY(check_file(path, &st, writes, err));
     *fd = open_at(parent, name, flags | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
     if (*fd < 0)
         return base_err_errno(err, "open", path);
     /* The entry may have been replaced since the first check. */
-    rc = fstat(*fd, &st) == 0 ? check_file(path, &st, writes, err)
-                              : base_err_errno(err, "stat", path);
+    int rc = fstat(*fd, &st) == 0 ? check_file(path, &st, writes, err)
+                                  : base_err_errno(err, "stat", path);
     if (rc != BASE_OK) {
         close(*fd);
         *fd = -1;
@@ -151,10 +147,8 @@ int nodei_open_file(const char *path, int flags, int *fd, struct base_err *err)
     const char *name;
     int parent;
     *fd = -1;
-    int rc = nodei_open_parent(path, &parent, &name, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = open_file_at(parent, name, path, flags, fd, err);
+    BASE_TRY(nodei_open_parent(path, &parent, &name, err));
+    int rc = open_file_at(parent, name, path, flags, fd, err);
     close(parent);
     return rc;
 }
@@ -165,10 +159,9 @@ int nodei_open_socket(const char *path, int *fd, struct base_err *err)
     struct stat st;
     int parent;
     *fd = -1;
-    int rc = nodei_open_parent(path, &parent, &name, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_open_parent(path, &parent, &name, err));
     const int entry = openat(parent, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    int rc = BASE_OK;
     if (entry < 0 || fstat(entry, &st) != 0)
         rc = base_err_errno(err, "open", path);
     else if (!S_ISSOCK(st.st_mode) || st.st_nlink > 1)
@@ -255,9 +248,8 @@ int nodei_check_tree(const char *dir, const char *const *names, size_t count, st
 {
     char path[NODEI_PATH_LEN_MAX];
     int fd;
-    int rc = nodei_open_directory(dir, O_PATH, &fd, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_open_directory(dir, O_PATH, &fd, err));
+    int rc = BASE_OK;
     for (size_t i = 0; i < count && rc == BASE_OK; i++) {
         snprintf(path, sizeof path, "%s/%s", dir, names[i]);
         rc = check_entry(fd, names[i], DT_UNKNOWN, path, 0, err);

@@ -94,11 +94,9 @@ int nodei_create_directory(const char *path, const struct stat *like, mode_t mod
 {
     const char *name;
     int parent;
-    int rc = nodei_open_parent(path, &parent, &name, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_open_parent(path, &parent, &name, err));
     errno = create_directory_at(parent, name, like, mode);
-    rc = errno ? base_err_errno(err, "make directory", path) : BASE_OK;
+    int rc = errno ? base_err_errno(err, "make directory", path) : BASE_OK;
     close(parent);
     return rc;
 }

@@ -299,9 +299,8 @@ static int remove_entry(const char *path, int flags, const char *operation, stru
 {
     const char *name;
     int parent;
-    int rc = nodei_open_parent(path, &parent, &name, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_open_parent(path, &parent, &name, err));
+    int rc = BASE_OK;
     if (unlinkat(parent, name, flags) != 0)
         rc = base_err_errno(err, operation, path);
     close(parent);
@@ -320,10 +319,8 @@ static int link_or_rename(const char *from, const char *to, bool keep_old, struc
 {
     const char *from_name, *to_name;
     int from_dir, to_dir;
-    int rc = nodei_open_parent(from, &from_dir, &from_name, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = nodei_open_parent(to, &to_dir, &to_name, err);
+    BASE_TRY(nodei_open_parent(from, &from_dir, &from_name, err));
+    int rc = nodei_open_parent(to, &to_dir, &to_name, err);
     if (rc == BASE_OK) {
         if (keep_old && linkat(from_dir, from_name, to_dir, to_name, 0) != 0)
             rc = base_err_errno(err, "link", to);
@@ -354,9 +351,8 @@ static int posix_mkdir(struct base_fs *fs, const char *path, struct base_err *er
     (void)fs;
     const char *name;
     int parent, existing = -1;
-    int rc = nodei_open_parent(path, &parent, &name, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_open_parent(path, &parent, &name, err));
+    int rc = BASE_OK;
     if (mkdirat(parent, name, 0700) != 0)
         rc = errno == EEXIST ? nodei_open_directory(path, O_PATH, &existing, err)
                              : base_err_errno(err, "make directory", path);
@@ -377,10 +373,9 @@ static int posix_list(struct base_fs *fs, const char *path, int (*each)(void *, 
 {
     (void)fs;
     int fd;
-    int rc = nodei_open_directory(path, O_RDONLY, &fd, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_open_directory(path, O_RDONLY, &fd, err));
     DIR *dir = fdopendir(fd);
+    int rc = BASE_OK;
     if (!dir) {
         rc = base_err_errno(err, "list", path);
         close(fd);
@@ -408,9 +403,8 @@ static int posix_sync_dir(struct base_fs *fs, const char *path, struct base_err 
 {
     (void)fs;
     int fd;
-    int rc = nodei_open_directory(path, O_RDONLY, &fd, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_open_directory(path, O_RDONLY, &fd, err));
+    int rc = BASE_OK;
     do {
         rc = fsync(fd);
     } while (rc != 0 && errno == EINTR);

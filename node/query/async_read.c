@@ -128,17 +128,14 @@ static int open_page(struct nodei_loop_read *r, struct base_err *err)
     nodei_read_set_reserved(&r->client->node->cluster->read_admission, &r->ticket,
                             r->repl.page.len);
     r->read->outcome = nodei_loop_convert_outcome(r->client->node, &r->repl.outcome, false);
-    int rc = nodei_loop_copy_error(&r->repl.outcome, err);
-    if (rc == BASE_OK && r->rows.more) /* this page continues an earlier one */
-        rc = node_check_table_intact(r->client->node, r->read->table, r->cmd.epoch, err);
-    if (rc == BASE_OK)
-        rc = model_page_open_source(r->repl.page, r->cmd.reversed, NULL, &page, err);
-    if (rc == BASE_OK)
-        rc = r->merge ? model_merge_reopen(r->merge, &page, 1, &options, err)
-                      : model_merge_open(&page, 1, &options, &r->merge, err);
-    if (rc == BASE_OK)
-        model_rows_feed_page(&r->rows, r->merge, r->repl.more);
-    return rc;
+    BASE_TRY(nodei_loop_copy_error(&r->repl.outcome, err));
+    if (r->rows.more) /* this page continues an earlier one */
+        BASE_TRY(node_check_table_intact(r->client->node, r->read->table, r->cmd.epoch, err));
+    BASE_TRY(model_page_open_source(r->repl.page, r->cmd.reversed, NULL, &page, err));
+    BASE_TRY(r->merge ? model_merge_reopen(r->merge, &page, 1, &options, err)
+                      : model_merge_open(&page, 1, &options, &r->merge, err));
+    model_rows_feed_page(&r->rows, r->merge, r->repl.more);
+    return BASE_OK;
 }
 
 /* Produces the next row or batch, and requests a page whenever the current one is exhausted. */
@@ -200,10 +197,8 @@ static int open_system(struct nodei_loop_read *r, struct base_err *err)
 {
     struct model_source *source;
     struct node *node = r->client->node;
-    int rc =
-        nodei_system_read(node, node->cluster->repl, r->read->table, r->read->cmd, &source, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(
+        nodei_system_read(node, node->cluster->repl, r->read->table, r->read->cmd, &source, err));
     model_rows_open(&r->rows, r->read->cmd, r->read->table, source);
     r->rows_open = true;
     return BASE_OK;

@@ -95,9 +95,7 @@ int nodei_open_system_source(struct node *node, const struct model_table *table,
 static int open_system(struct node_session *session, struct session_read *r, struct cql_read *read)
 {
     struct model_source *source;
-    int rc = nodei_open_system_source(session->node, read->table, read->cmd, &source, &read->err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_open_system_source(session->node, read->table, read->cmd, &source, &read->err));
     model_rows_open(&r->rows, read->cmd, read->table, source);
     r->system = true;
     return BASE_OK;
@@ -234,16 +232,14 @@ static int run_role_statement(struct node_session *session, struct cql_admin *ad
             &admin->err, BASE_E_INVALID,
             "role statements cannot run in the SQL console or in a process that has only opened a "
             "data directory: send them to a node with a CQL client, such as ringlet shell");
-    int rc = nodei_cluster_wait(node, session, &admin->err);
-    if (rc == BASE_OK) /* the statement may hash a password */
-        rc = node_executor_start(node->executor, BASE_LANE_AUTH, &admin->err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_cluster_wait(node, session, &admin->err));
+    /* the statement may hash a password */
+    BASE_TRY(node_executor_start(node->executor, BASE_LANE_AUTH, &admin->err));
     struct roles_call call = {.task.run = roles_start, .admin = admin};
     void (*ready)(struct cql_admin *) = admin->ready;
     void *ctx = admin->ctx;
     nodei_client_init_on_loop(&call.client, node);
-    rc = sem_init(&call.done, 0, 0);
+    int rc = sem_init(&call.done, 0, 0);
     BASE_ASSERT(rc == 0);
     admin->ready = roles_ready;
     admin->ctx = &call;
@@ -323,16 +319,14 @@ static int prepare(struct node_query *query, struct base_slice text, struct base
 {
     struct node_session *session = query->client.session;
     struct cql_statement *statement;
-    int rc = node_wait_ready(session, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(node_wait_ready(session, err));
     if (base_arena_copy(&query->arena, text, &query->text) != BASE_OK)
         return base_err_no_memory(err, NULL);
     query->schema = node_schema(session->node);
     const struct cql_context context =
         nodei_cql_context(session->node, get_keyspace(session), query->schema);
     const struct nodei_backend *backend = session->node->backend;
-    rc = cql_parse(&query->arena, query->text, &statement, err);
+    int rc = cql_parse(&query->arena, query->text, &statement, err);
     if (rc == BASE_OK)
         rc = cql_prepare(&query->arena, statement, &context, &query->prepared, err);
     if (rc == BASE_OK || rc == BASE_E_NOMEM || !backend->prepare)
@@ -394,10 +388,9 @@ int nodei_query_check_table(const struct node_query *query, bool is_end, struct 
         query->is_foreign ? NULL : cql_prepared_table(query->prepared);
     if (!table)
         return BASE_OK;
-    const int rc =
-        node_is_foreign(session->node) ? node_refresh_schema(session, is_end, err) : BASE_OK;
-    return rc == BASE_OK ? node_check_table_intact(session->node, table, query->schema->epoch, err)
-                         : rc;
+    if (node_is_foreign(session->node))
+        BASE_TRY(node_refresh_schema(session, is_end, err));
+    return node_check_table_intact(session->node, table, query->schema->epoch, err);
 }
 
 /* Returns true if the statement is forwarded unchanged to the backend. USE runs locally, and so do
@@ -496,21 +489,17 @@ int node_query_run(struct node_query *query, const struct cql_value *values, siz
 {
     struct cql_exec *exec = &query->exec;
     *result = NULL;
-    int rc = nodei_begin_request(query->client.session, err);
-    if (rc == BASE_OK && is_write(query))
-        rc = node_prepare_write(query->client.session, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_begin_request(query->client.session, err));
+    if (is_write(query))
+        BASE_TRY(node_prepare_write(query->client.session, err));
     if (!options->paging_state.len || !query->executed)
         query->was_forwarded = query->is_foreign || should_forward(query);
     init_execution(query, values, value_count, options);
     const struct model_table *table =
         query->is_foreign ? NULL : cql_prepared_table(query->prepared);
     if (query->was_forwarded && (table || cql_prepared_kind(query->prepared) == CQL_TRANSACTION))
-        rc = nodei_reject_unvalidated_read(query->client.session, table, "CQL over cassandra://",
-                                           err);
-    if (rc != BASE_OK)
-        return rc;
+        BASE_TRY(nodei_reject_unvalidated_read(query->client.session, table,
+                                               "CQL over cassandra://", err));
     if (query->is_foreign && query->client.session->txn.open &&
         cql_prepared_kind(query->prepared) != CQL_SELECT) {
         exec->rc = base_err_set(&exec->err, BASE_E_INVALID,
@@ -575,15 +564,12 @@ int nodei_query_run_for(struct node_query *query, struct nodei_query_client *cal
     struct node *node = query->client.session->node;
     struct loop_run run = {.task.run = loop_run_start, .query = query, .caller = caller};
     *result = NULL;
-    int rc = nodei_check_usable(node, err);
-    if (rc == BASE_OK && !node->cluster)
-        rc = base_err_set(err, BASE_E_CLOSED, "this node does not belong to a cluster");
-    if (rc == BASE_OK)
-        rc = nodei_cluster_wait(node, query->client.session, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_check_usable(node, err));
+    if (!node->cluster)
+        return base_err_set(err, BASE_E_CLOSED, "this node does not belong to a cluster");
+    BASE_TRY(nodei_cluster_wait(node, query->client.session, err));
     init_execution(query, values, value_count, options);
-    rc = sem_init(&run.done, 0, 0);
+    int rc = sem_init(&run.done, 0, 0);
     BASE_ASSERT(rc == 0);
     nodei_cluster_post(node->cluster, &run.task);
     while (sem_wait(&run.done) != 0)
@@ -719,10 +705,8 @@ int node_cql(struct node_session *session, struct base_slice text, struct base_b
                                                .serial_consistency = BASE_CL_SERIAL};
     struct node_query *query;
     const struct cql_result *result;
-    int rc = node_query_prepare(session, text, &query, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = node_query_run(query, NULL, 0, &options, &result, err);
+    BASE_TRY(node_query_prepare(session, text, &query, err));
+    int rc = node_query_run(query, NULL, 0, &options, &result, err);
     if (rc == BASE_OK)
         rc = node_query_text(query, result, out, err);
     node_query_free(query);

@@ -107,9 +107,7 @@ static int compare_columns(const struct model_table *table, const struct model_t
                                      "it has no column %.*s (attach with USING ringlet(%.*s.%.*s))",
                                      BASE_SLICE_ARG(wanted->columns[i].name),
                                      BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
-        int rc = compare_column(table, existing, &wanted->columns[i], err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(compare_column(table, existing, &wanted->columns[i], err));
     }
     for (size_t i = 0; !ignores_names && i < table->column_count; i++)
         if (!model_table_column(wanted, table->columns[i].name))
@@ -322,6 +320,6 @@ int node_store_definition(struct node_session *session, const struct model_table
     if (node_is_foreign(session->node))
         return store_on_server(session, table, sql, err);
     struct node_definition definition = {.id = table->id, .sql = sql};
-    const int rc = nodei_begin_request(session, err);
-    return rc == BASE_OK ? nodei_run_ddl(session, analyze_store, &definition, err) : rc;
+    BASE_TRY(nodei_begin_request(session, err));
+    return nodei_run_ddl(session, analyze_store, &definition, err);
 }

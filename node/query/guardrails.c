@@ -84,10 +84,8 @@ static int guard_new_table(const struct change_check *c, const struct model_tabl
         return guard_on_table(c, MODEL_GUARD_VIEWS_PER_TABLE, base->view_count + 1, table->name,
                               base);
     }
-    const int rc = guard(c, MODEL_GUARD_COLUMNS_PER_TABLE, table->column_count, table->name);
-    return rc == BASE_OK
-               ? guard(c, MODEL_GUARD_TABLES, count_user_objects(c->schema, true) + 1, table->name)
-               : rc;
+    BASE_TRY(guard(c, MODEL_GUARD_COLUMNS_PER_TABLE, table->column_count, table->name));
+    return guard(c, MODEL_GUARD_TABLES, count_user_objects(c->schema, true) + 1, table->name);
 }
 
 /* Only growth is checked, so a table that is above a threshold can still be altered otherwise. */

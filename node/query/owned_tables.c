@@ -199,10 +199,9 @@ static int set_uncommitted(struct base_arena *arena, struct model_table *table, 
 int node_set_owning_db(struct base_arena *arena, struct model_table *table, const char *owning_db,
                        bool is_uncommitted)
 {
-    int rc = node_remove_owning_db(arena, table);
-    if (rc == BASE_OK)
-        rc = set_owning_db(arena, table, base_slice_str(owning_db));
-    return rc == BASE_OK ? set_uncommitted(arena, table, is_uncommitted) : rc;
+    BASE_TRY(node_remove_owning_db(arena, table));
+    BASE_TRY(set_owning_db(arena, table, base_slice_str(owning_db)));
+    return set_uncommitted(arena, table, is_uncommitted);
 }
 
 int node_set_original_id(struct base_arena *arena, struct model_table *table,
@@ -226,23 +225,19 @@ int node_assign_restored_id(struct base_arena *arena, struct model_table *table,
     table->id = id;
     if (!owning_db.len || !base_slice_equal(table->keyspace, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE)))
         return BASE_OK;
-    const int rc = set_owning_db(arena, table, owning_db);
-    return rc == BASE_OK ? node_set_extension(arena, &table->options.extensions,
-                                              BASE_SLICE_LIT(RESTORED_KEY), table->name)
-                         : rc;
+    BASE_TRY(set_owning_db(arena, table, owning_db));
+    return node_set_extension(arena, &table->options.extensions, BASE_SLICE_LIT(RESTORED_KEY),
+                              table->name);
 }
 
 int node_remove_owning_db(struct base_arena *arena, struct model_table *table)
 {
     struct model_options *extensions = &table->options.extensions;
     const struct base_slice none = {0};
-    int rc = node_set_extension(arena, extensions, BASE_SLICE_LIT(OWNING_DB_KEY), none);
-    if (rc == BASE_OK)
-        rc = node_set_original_id(arena, table, NULL);
-    if (rc == BASE_OK)
-        rc = set_uncommitted(arena, table, false);
-    return rc == BASE_OK ? node_set_extension(arena, extensions, BASE_SLICE_LIT(RESTORED_KEY), none)
-                         : rc;
+    BASE_TRY(node_set_extension(arena, extensions, BASE_SLICE_LIT(OWNING_DB_KEY), none));
+    BASE_TRY(node_set_original_id(arena, table, NULL));
+    BASE_TRY(set_uncommitted(arena, table, false));
+    return node_set_extension(arena, extensions, BASE_SLICE_LIT(RESTORED_KEY), none);
 }
 
 /* Schema changes. */
@@ -350,10 +345,9 @@ int node_drop_owned_table(struct node *node, struct base_uuid id, const char *ow
     const struct model_table *table = model_schema_table_by_id(schema, id);
     const size_t change_count = table ? table->view_count + 1 : 0;
     model_schema_release(schema);
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < change_count; i++)
-        rc = run_change(node, analyze_drop, &request, err);
-    return rc;
+    for (size_t i = 0; i < change_count; i++)
+        BASE_TRY(run_change(node, analyze_drop, &request, err));
+    return BASE_OK;
 }
 
 int node_rename_owned_table(struct node *node, struct base_uuid id, const char *owning_db,

@@ -158,11 +158,8 @@ static int scan_range(struct node_scan *scan, struct node_query *query, unsigned
         pthread_mutex_unlock(&scan->mutex);
         if (is_stopped(scan))
             return BASE_OK;
-        int rc = node_query_run(query, values, BASE_COUNT(values), &options, &result, err);
-        if (rc == BASE_OK)
-            rc = enqueue_page(scan, result, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(node_query_run(query, values, BASE_COUNT(values), &options, &result, err));
+        BASE_TRY(enqueue_page(scan, result, err));
         more = result->has_more;
         /* copy the paging state, because the next run frees the result */
         base_buf_reset(paging_state);
@@ -393,9 +390,10 @@ int node_scan_next(struct node_scan *scan, struct base_slice *row, double *done,
     if (scan->age != scan->node->age)
         return base_err_set(err, BASE_E_CLOSED,
                             "this statement began before the process was forked: run it again");
-    int rc = base_reader_left(&scan->rows) ? BASE_OK : take_page(scan, err);
-    if (rc != BASE_OK || !scan->page)
-        return rc;
+    if (!base_reader_left(&scan->rows))
+        BASE_TRY(take_page(scan, err));
+    if (!scan->page)
+        return BASE_OK;
     pthread_mutex_lock(&scan->mutex);
     *done = (double)scan->done / (double)RANGE_COUNT;
     pthread_mutex_unlock(&scan->mutex);

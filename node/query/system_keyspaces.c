@@ -362,11 +362,10 @@ static int analyze_statement(struct node_session *session, struct base_arena *ar
 
 int node_create_auth_tables(struct node_session *session, struct base_err *err)
 {
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(statements); i++)
+    for (size_t i = 0; i < BASE_COUNT(statements); i++)
         if (strstr(statements[i], "EXISTS system_auth"))
-            rc = nodei_run_ddl(session, analyze_statement, &i, err);
-    return rc;
+            BASE_TRY(nodei_run_ddl(session, analyze_statement, &i, err));
+    return BASE_OK;
 }
 
 /* The service. */

@@ -60,9 +60,7 @@ int node_refresh_schema(struct node_session *session, bool force, struct base_er
 {
     struct node *node = session->node;
     const struct nodei_backend *backend = node->backend;
-    const int rc = nodei_begin_request(session, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_begin_request(session, err));
     if (backend && backend->refresh_schema)
         return backend->refresh_schema(node, session, force, err);
     if (backend != &nodei_backend_cluster || nodei_cluster_is_on_loop(node->cluster))
@@ -106,7 +104,8 @@ int nodei_check_available_in_cluster(struct node_session *session, const struct 
                                       .token = model_token_get(pkey.data),
                                       .consistency = consistency,
                                       .check_all_ranges = out->all_partitions};
-    int rc = nodei_cluster_wait(session->node, session, err);
+    BASE_TRY(nodei_cluster_wait(session->node, session, err));
+    int rc = BASE_OK;
     for (unsigned poll_us = POLL_US_MIN; rc == BASE_OK; poll_us *= 2) {
         rc = nodei_run_on_loop(session->node, check_available_on_loop, &check, err);
         if (rc != BASE_OK || !check.liveness_pending || poll_us > POLL_US_MAX)

@@ -332,9 +332,7 @@ static int write_once(struct node_session *session, const struct model_table *ta
         return base_err_no_memory(err, "write");
     base_buf_reset(&call->current);
     call->write = (struct repl_write){.timeout_ns = timeout_ns, .done = write_done};
-    int rc = retain_write_bytes(&call->write, spec, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(retain_write_bytes(&call->write, spec, err));
     waiter_reset(&call->waiter);
     atomic_fetch_add(&call->refs, 1);
     net_loop_post_awaited(cluster->loop, &call->task);
@@ -350,7 +348,7 @@ static int write_once(struct node_session *session, const struct model_table *ta
     }
     base_shared_release(call->write.spec.bytes);
     call->write.spec.bytes = NULL;
-    rc = copy_outcome_error(&call->write.outcome, err);
+    int rc = copy_outcome_error(&call->write.outcome, err);
     if (rc == BASE_E_CONDITION && current &&
         base_buf_put_slice(current, base_buf_view(&call->current)) != BASE_OK)
         rc = base_err_set(err, BASE_E_NOMEM,
@@ -389,11 +387,9 @@ static int write_with_retry(struct node_session *session, const struct model_tab
 {
     struct node *node = session->node;
     (void)durable;
-    int rc = nodei_cluster_wait(node, session, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_cluster_wait(node, session, err));
     const uint64_t began_ns = node->coordinator_only ? base_clock_mono(node->clock).ns : 0;
-    rc = write_once(session, table, spec, 0, current, err);
+    int rc = write_once(session, table, spec, 0, current, err);
     if (rc == BASE_E_UNAVAILABLE && nodei_refresh_liveness(session))
         rc = write_once(session, table, spec, 0, current, err);
     if (rc == BASE_E_TIMEOUT && node->coordinator_only &&
@@ -447,9 +443,7 @@ int node_write_start(struct node *node, struct node_async_write *write, struct b
                    "node_async_write.space is too small for struct async");
     if (!node->cluster)
         return base_err_set(err, BASE_E_INVALID, "this node does not belong to a cluster");
-    int rc = nodei_cluster_wait(node, NULL, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_cluster_wait(node, NULL, err));
     *async = (struct async){
         .task.run = async_start,
         .cluster = node->cluster,
@@ -757,9 +751,7 @@ static int open_pages(struct node_session *session, const struct model_table *ta
                       const struct model_read *cmd, int consistency, struct nodei_stream *stream,
                       struct base_err *err)
 {
-    int rc = nodei_cluster_wait(session->node, session, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_cluster_wait(session->node, session, err));
     struct cluster_pages *p = stream->pages ? cluster_pages_of(stream->pages) : pages_new(session);
     if (!p)
         return base_err_no_memory(err, "read");
@@ -922,17 +914,16 @@ static int call_logs(struct node_session *session, struct nodei_log_call *calls,
                      struct base_err *err)
 {
     bool is_refreshed = false;
-    int rc = nodei_cluster_wait(session->node, session, err);
-    if (rc == BASE_OK)
-        rc = call_logs_once(session, calls, count, err);
-    for (size_t i = 0; rc == BASE_OK && i < count; i++) {
+    BASE_TRY(nodei_cluster_wait(session->node, session, err));
+    BASE_TRY(call_logs_once(session, calls, count, err));
+    for (size_t i = 0; i < count; i++) {
         if (calls[i].rc != BASE_E_UNAVAILABLE)
             continue;
         if (!is_refreshed && !(is_refreshed = nodei_refresh_liveness(session)))
             break;
-        rc = call_logs_once(session, &calls[i], 1, err);
+        BASE_TRY(call_logs_once(session, &calls[i], 1, err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 const struct nodei_backend nodei_backend_cluster = {

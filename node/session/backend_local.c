@@ -131,10 +131,8 @@ static int check_table(struct node_session *session, const struct model_table *t
 {
     struct nodei_table_ref ref;
     *durable = false;
-    int rc = nodei_store_enter(session, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = nodei_table_find(session, table, &ref, err);
+    BASE_TRY(nodei_store_enter(session, err));
+    int rc = nodei_table_find(session, table, &ref, err);
     nodei_leave_store(session);
     *durable = rc == BASE_OK && ref.durable;
     return rc;
@@ -154,16 +152,14 @@ static int write_group(struct node_session *session, const struct model_write *s
     enum lsm_durability durability = durable ? LSM_DURABLE_LOG : LSM_DURABLE_MEMORY;
     for (;;) {
         uint64_t slice = left < WAIT_SLICE_NS ? left : WAIT_SLICE_NS;
-        int rc = nodei_store_enter(session, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(nodei_store_enter(session, err));
         if (BASE_UNLIKELY(atomic_load_explicit(&node->view_count, memory_order_relaxed)) &&
             !has_view_updates) {
             nodei_leave_store(session);
             return nodei_write_with_views(session, spec, durable, err);
         }
-        rc = lsm_write_at(node->store, session->write_epoch, spec->mutations, spec->mutation_count,
-                          durability, slice, err);
+        int rc = lsm_write_at(node->store, session->write_epoch, spec->mutations,
+                              spec->mutation_count, durability, slice, err);
         nodei_leave_store(session);
         if (BASE_LIKELY(rc == BASE_OK))
             return BASE_OK;
@@ -192,12 +188,10 @@ static int write_in_order(struct node_session *session, struct model_write spec,
     if (!atomic_load_explicit(&node->has_feeds, memory_order_relaxed))
         return write_group(session, &spec, durable, false, err);
     const int64_t now_us = node_timestamp(node);
-    int rc = nodei_store_enter(session, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_store_enter(session, err));
     base_buf_init(&ordered, SIZE_MAX / 2);
-    rc = lsm_changes_order_group(node->store, now_us, spec.keeps_timestamps, &spec.mutations,
-                                 &spec.mutation_count, &ordered, err);
+    int rc = lsm_changes_order_group(node->store, now_us, spec.keeps_timestamps, &spec.mutations,
+                                     &spec.mutation_count, &ordered, err);
     nodei_leave_store(session);
     if (rc == BASE_OK && spec.mutation_count)
         rc = write_group(session, &spec, durable, false, err);
@@ -210,10 +204,9 @@ static int write_validated(struct node_session *session, struct model_write spec
                            struct base_err *err)
 {
     struct nodei_commit entry = {.mutations = spec.mutations};
-    int rc = nodei_history_begin(session->node, session, &entry, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_history_begin(session->node, session, &entry, err));
     spec.mutations = entry.mutations;
+    int rc = BASE_OK;
     if (BASE_UNLIKELY(entry.has_unknown_rivals))
         rc = nodei_check_not_overwritten(session, spec.mutations, err);
     if (rc == BASE_OK)
@@ -247,10 +240,9 @@ struct rows {
 
 static int add_row(struct rows *rows, struct base_slice ckey, struct base_slice row)
 {
-    int rc = base_arena_copy(&rows->arena, ckey, &ckey);
-    if (rc == BASE_OK)
-        rc = base_arena_copy(&rows->arena, row, &row);
-    return rc == BASE_OK ? model_condition_rows_append(&rows->live, &rows->arena, ckey, row) : rc;
+    BASE_TRY(base_arena_copy(&rows->arena, ckey, &ckey));
+    BASE_TRY(base_arena_copy(&rows->arena, row, &row));
+    return model_condition_rows_append(&rows->live, &rows->arena, ckey, row);
 }
 
 /* Copies the live rows that `cmd` selects into `rows`, the static row first. */
@@ -317,17 +309,16 @@ int nodei_evaluate_and_write(struct node_session *session, const struct model_ta
     if (!model_mutation_decode(&in, &m) || base_reader_left(&in))
         return base_err_set(err, BASE_E_INVALID,
                             "a conditional write must consist of one mutation of one partition");
-    int rc = model_conditions_check(spec->condition, table, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = evaluate_condition(session, table, m.pkey, spec, current, &is_met, err);
-    if (rc == BASE_OK && !is_met)
-        rc = base_err_set(err, BASE_E_CONDITION, "the condition was not met; nothing was written");
+    BASE_TRY(model_conditions_check(spec->condition, table, err));
+    BASE_TRY(evaluate_condition(session, table, m.pkey, spec, current, &is_met, err));
+    if (!is_met)
+        return base_err_set(err, BASE_E_CONDITION,
+                            "the condition was not met; nothing was written");
     /* The write must replace the data that the condition saw, so its timestamps are raised above
      * those of the stored data. */
-    if (rc == BASE_OK && !model_mutation_is_empty(&m))
-        rc = nodei_write_above_stored(session, table, spec, err);
-    return rc;
+    if (!model_mutation_is_empty(&m))
+        BASE_TRY(nodei_write_above_stored(session, table, spec, err));
+    return BASE_OK;
 }
 
 /* Counters. Updates are applied under the locks of their partitions, and all results are written as
@@ -382,17 +373,15 @@ static int apply_counter_update(struct counter_write *c, const struct model_muta
     cmd.table_id = m->table_id;
     cmd.pkey = m->pkey;
     cmd.now_s = node_now_s(node);
-    int rc = model_counters_compute_slices(&c->arena, m, &cmd.slices, c->err);
-    if (rc == BASE_OK)
-        rc = read_counters(c, table, &cmd, &source);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(model_counters_compute_slices(&c->arena, m, &cmd.slices, c->err));
+    BASE_TRY(read_counters(c, table, &cmd, &source));
     const size_t at = c->group.len;
     /* The increments go to this node's shard of each counter, which node->counter_id identifies.
      * `counts` records that the id has been used, so that a clean shutdown saves it for reuse. */
     atomic_store(&node->counter_id.counts, true);
-    rc = model_counters_add(m, source, model_counters_get_shard_id(node->counter_id.host, table),
-                            node_timestamp(node), &c->arena, &c->group, c->err);
+    int rc =
+        model_counters_add(m, source, model_counters_get_shard_id(node->counter_id.host, table),
+                           node_timestamp(node), &c->arena, &c->group, c->err);
     source->ops->close(source);
     return rc == BASE_OK && c->results
                ? lsm_overlay_apply(c->results, base_slice(c->group.data + at, c->group.len - at),
@@ -582,10 +571,8 @@ static int commit_spill(struct node_session *session, struct lsm_spill *spill, s
     struct lsm_load *load;
     if (!spill)
         return BASE_OK;
-    int rc = nodei_store_enter(session, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = lsm_load_open(node->store, spill, &load, err);
+    BASE_TRY(nodei_store_enter(session, err));
+    int rc = lsm_load_open(node->store, spill, &load, err);
     nodei_leave_store(session);
     if (rc == BASE_OK)
         rc = lsm_load_write(load, &wait, err);
@@ -608,10 +595,8 @@ static int ensure_view_built(struct node_session *session, const struct model_ta
                              struct base_err *err)
 {
     struct nodei_table_ref ref;
-    int rc = nodei_store_enter(session, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = nodei_table_find(session, view, &ref, err);
+    BASE_TRY(nodei_store_enter(session, err));
+    int rc = nodei_table_find(session, view, &ref, err);
     nodei_leave_store(session);
     if (rc != BASE_OK || ref.is_built)
         return rc;

@@ -30,10 +30,9 @@ static int create_default_keyspace(struct node_session *session, const struct mo
                                         .keyspace = keyspace.name,
                                         .keyspace_new = &keyspace};
     base_err_clear(err);
-    int rc = node_prepare_write(session, err);
-    if (rc == BASE_OK)
-        rc = node->backend->change(node, &change, err);
-    return rc == BASE_OK ? BASE_E_STALE : rc;
+    BASE_TRY(node_prepare_write(session, err));
+    BASE_TRY(node->backend->change(node, &change, err));
+    return BASE_E_STALE;
 }
 
 static bool lacks_default_keyspace(const struct node_session *session,
@@ -49,7 +48,8 @@ int nodei_run_ddl(struct node_session *session, nodei_ddl_fn *analyze, void *ctx
                   struct base_err *err)
 {
     struct node *node = session->node;
-    int rc = node->backend->wait(node, session, err);
+    BASE_TRY(node->backend->wait(node, session, err));
+    int rc = BASE_OK;
     for (int tries = 0; rc == BASE_OK; tries++) {
         struct base_arena arena;
         struct model_change change = {0};

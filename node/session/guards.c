@@ -188,9 +188,10 @@ static int guard_new_row(struct node_session *session, const struct model_table 
                          size_t *count, struct base_err *err)
 {
     struct nodei_own_write own;
-    int rc = nodei_find_own_write(session, &target->cmd, 0, &own, err);
-    if (rc != BASE_OK || (own.has_row && node_is_standalone(session->node)))
-        return rc;
+    BASE_TRY(nodei_find_own_write(session, &target->cmd, 0, &own, err));
+    if (own.has_row && node_is_standalone(session->node))
+        return BASE_OK;
+    int rc = BASE_OK;
     if (own.has_row) {
         const struct nodei_suspended_txn suspended = nodei_txn_suspend(session);
         rc = check_absent(session, table, target, consistency, true, err);
@@ -255,14 +256,13 @@ int node_insert_if_absent(struct node_session *session, const struct model_table
     decode_target(spec->mutations, node_now_s(session->node), &target);
     /* Unlogged writes need not be atomic, so the row is sent alone, after the earlier ones. */
     const bool is_alone = scope != NODE_INSERT_UNGUARDED && node_session_is_batch_unlogged(session);
-    int rc = is_alone ? node_txn_apply(session, err) : BASE_OK;
-    if (rc != BASE_OK)
-        return rc;
+    if (is_alone)
+        BASE_TRY(node_txn_apply(session, err));
     if (is_alone || (scope == NODE_INSERT_ONLY_ROW && !nodei_has_validated_reads(session) &&
                      session->txn.count == 0))
         return write_if_absent(session, table, *spec, &target, err);
     session->skips_tracking = scope != NODE_INSERT_UNGUARDED;
-    rc = check_absent(session, table, &target, spec->consistency, false, err);
+    int rc = check_absent(session, table, &target, spec->consistency, false, err);
     session->skips_tracking = false;
     if (rc != BASE_OK)
         return rc;

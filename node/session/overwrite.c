@@ -47,9 +47,8 @@ static int read_summary(struct node_session *session, const struct model_table *
 {
     struct model_read cmd;
     const struct nodei_backend *backend;
-    int rc = make_read(session, m, arena, &cmd, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(make_read(session, m, arena, &cmd, err));
+    int rc = BASE_OK;
     do {
         struct nodei_stream stream = {.raw = true};
         backend = session->node->backend;
@@ -80,8 +79,8 @@ static int raise_timestamps(struct node_session *session, const struct model_tab
     rule.table = table;
     rule.summaries = &summary;
     rule.summary_count = 1;
-    const int rc = read_summary(session, table, &m, since_us, consistency, arena, &summary, err);
-    return rc == BASE_OK ? model_overwrite_apply(*mutation, &rule, arena, mutation, err) : rc;
+    BASE_TRY(read_summary(session, table, &m, since_us, consistency, arena, &summary, err));
+    return model_overwrite_apply(*mutation, &rule, arena, mutation, err);
 }
 
 int nodei_write_above_stored(struct node_session *session, const struct model_table *table,
@@ -255,15 +254,12 @@ static int read_list_positions(struct node_session *session, const struct model_
     struct model_source *rows;
     struct base_buf page;
     bool needs_validation = false;
-    int rc = nodei_prepare_transactional_access(session, table, false, &needs_validation, err);
-    if (rc != BASE_OK || !needs_validation)
-        return rc;
-    rc = make_read(session, m, arena, &cmd, err);
-    if (rc == BASE_OK)
-        rc = nodei_open_validated_read(session, table, &cmd, &page, &rows, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = model_overwrite_summarize(table, m, rows, INT64_MAX, arena, out, err);
+    BASE_TRY(nodei_prepare_transactional_access(session, table, false, &needs_validation, err));
+    if (!needs_validation)
+        return BASE_OK;
+    BASE_TRY(make_read(session, m, arena, &cmd, err));
+    BASE_TRY(nodei_open_validated_read(session, table, &cmd, &page, &rows, err));
+    int rc = model_overwrite_summarize(table, m, rows, INT64_MAX, arena, out, err);
     rows->ops->close(rows);
     base_buf_fini(&page);
     return rc;
@@ -328,8 +324,8 @@ static int find_oldest_buffered(struct node_session *session, const struct model
     struct model_source *source;
     int64_t unused;
     *oldest = INT64_MAX;
-    const int rc = nodei_txn_open_source(session, cmd, &source, err);
-    return rc == BASE_OK && source ? find_times_and_close(source, oldest, &unused, err) : rc;
+    BASE_TRY(nodei_txn_open_source(session, cmd, &source, err));
+    return source ? find_times_and_close(source, oldest, &unused, err) : BASE_OK;
 }
 
 /* Returns how much to add to the buffered timestamps so that all of them exceed the stored ones. */
@@ -345,10 +341,10 @@ int nodei_txn_open_source_above(struct node_session *session, const struct model
     struct model_source *source;
     int64_t own_oldest, stored_newest = MODEL_TS_NONE, unused;
     *out = NULL;
-    int rc = find_oldest_buffered(session, cmd, &own_oldest, err);
-    if (rc != BASE_OK || own_oldest == INT64_MAX)
-        return rc;
-    rc = model_page_open_source(page, cmd->reversed, NULL, &source, err);
+    BASE_TRY(find_oldest_buffered(session, cmd, &own_oldest, err));
+    if (own_oldest == INT64_MAX)
+        return BASE_OK;
+    int rc = model_page_open_source(page, cmd->reversed, NULL, &source, err);
     if (rc == BASE_OK)
         rc = find_times_and_close(source, &unused, &stored_newest, err);
     session->txn.read_shift_us = compute_shift(own_oldest, stored_newest);

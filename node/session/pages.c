@@ -56,9 +56,7 @@ static int next_page(struct nodei_pages *pages, bool *end, struct base_err *err)
             *end = true;
             return BASE_OK;
         }
-        int rc = request_page(pages, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(request_page(pages, err));
     }
     return take_page(pages, err);
 }
@@ -209,15 +207,13 @@ int nodei_pages_read(struct node_session *session, const struct model_table *tab
                      nodei_pages_open_fn *request_next, struct base_err *err)
 {
     struct model_source *own;
-    int rc = nodei_txn_open_source(session, cmd, &own, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_txn_open_source(session, cmd, &own, err));
     /* The transaction's writes can make a stored row match the filters. A remote index does not
      * know those writes and would omit the row, so do not use one. */
     cmd->no_index |= own != NULL;
     cmd->live_only = cmd->pkey.len && !own && !stream->raw && !cmd->tombstones;
     cmd->takes_batches &= !own && !stream->raw;
-    rc = request_next(session, table, cmd, consistency, stream, err);
+    int rc = request_next(session, table, cmd, consistency, stream, err);
     if (rc == BASE_OK) {
         stream->pages->node = session->node;
         stream->pages->table = table;

@@ -151,13 +151,11 @@ static int open_stream(struct node_read *read, const struct model_table *table, 
     struct node_session *session = read->session;
     struct node *node = session->node;
     bool needs_validation = false;
-    int rc = node->backend->wait(node, session, err);
-    if (rc == BASE_OK && BASE_UNLIKELY(table->options.transactional))
-        rc = nodei_prepare_transactional_access(session, table, false, &needs_validation, err);
-    else if (rc == BASE_OK && BASE_UNLIKELY(table->view != NULL))
-        rc = check_view_readable(session, table, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(node->backend->wait(node, session, err));
+    if (BASE_UNLIKELY(table->options.transactional))
+        BASE_TRY(nodei_prepare_transactional_access(session, table, false, &needs_validation, err));
+    else if (BASE_UNLIKELY(table->view != NULL))
+        BASE_TRY(check_view_readable(session, table, err));
     const struct nodei_backend *backend = node->backend;
     /* A stream that was inherited across fork() belongs to the parent's store, whose threads do not
      * exist here. Abandon it without closing it. */
@@ -169,6 +167,7 @@ static int open_stream(struct node_read *read, const struct model_table *table, 
     read->age = node->age;
     read->stream.values = false;
     read->cmd.live_only = false; /* an attempt through the previous owner may have set it */
+    int rc = BASE_OK;
     if (needs_validation) {
         free_stream(read);
         rc = nodei_open_validated_read(session, table, &read->cmd, &read->page,
@@ -201,11 +200,8 @@ int node_read_open(struct node_session *session, const struct model_table *table
                    struct base_err *err)
 {
     struct node_read *read = *read_io;
-    int rc = nodei_begin_request(session, err);
-    if (rc == BASE_OK)
-        rc = nodei_check_consistency(consistency, false, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_begin_request(session, err));
+    BASE_TRY(nodei_check_consistency(consistency, false, err));
     BASE_ASSERT(!read || (read->session == session && !read->open));
     BASE_ASSERT(base_uuid_equal(cmd->table_id, table->id));
     if (!read) {
@@ -222,7 +218,7 @@ int node_read_open(struct node_session *session, const struct model_table *table
     /* A table that is copied by INSERT ... SELECT would otherwise fill the whole cache. */
     read->cmd.spares_cache = session->txn.open && !cmd->pkey.len;
     read->row_count = 0;
-    rc = nodei_note_read(session, table, cmd, err);
+    int rc = nodei_note_read(session, table, cmd, err);
     if (rc == BASE_OK) {
         do
             rc = open_stream(read, table, consistency, err);

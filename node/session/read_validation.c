@@ -115,9 +115,9 @@ int nodei_reject_unvalidated_read(struct node_session *session, const struct mod
 {
     if (table && !shows_transactional_rows(session, table))
         return BASE_OK;
-    int rc = call_access_callback(session, false, err);
-    if (rc != BASE_OK || !(is_explicit_transaction(session->read_scope) || session->txn.open))
-        return rc;
+    BASE_TRY(call_access_callback(session, false, err));
+    if (!(is_explicit_transaction(session->read_scope) || session->txn.open))
+        return BASE_OK;
     return base_err_set(err, BASE_E_INVALID,
                         "%s cannot use a transactional table inside an SQL transaction, because "
                         "its reads cannot be validated: run it as a SELECT outside BEGIN",
@@ -214,9 +214,7 @@ static int add_read(struct round *round, const struct model_schema *schema,
     const struct model_table *table = model_schema_table_by_id(schema, *table_id);
     if (!table)
         return base_err_set(err, BASE_E_NOTFOUND, "a table that was read has been dropped");
-    int rc = model_command_decode(command, &round->arena, &decoded, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(model_command_decode(command, &round->arena, &decoded, err));
     round->cmds[at] = decoded.cmd;
     round->cmds[at].now_s = node_now_s(round->session->node);
     round->spec.reads[at] =
@@ -430,13 +428,11 @@ int nodei_open_validated_read(struct node_session *session, const struct model_t
     /* In unlogged mode, writes are normally sent early and without atomicity. A transaction with a
      * validated read is atomic from that read on, so first send the writes that were buffered
      * before it. */
-    int rc = node_session_is_batch_unlogged(session) ? node_txn_apply(session, err) : BASE_OK;
-    if (rc == BASE_OK)
-        rc = ensure_read_record(session, err);
-    if (rc != BASE_OK)
-        return rc;
+    if (node_session_is_batch_unlogged(session))
+        BASE_TRY(node_txn_apply(session, err));
+    BASE_TRY(ensure_read_record(session, err));
     base_buf_init(page, cmd->pkey.len ? PARTITION_PAGE_MAX : SCAN_PAGE_MAX);
-    rc = handle_read_result(session, read_and_record(session, table, cmd, page, err), err);
+    int rc = handle_read_result(session, read_and_record(session, table, cmd, page, err), err);
     if (rc == BASE_OK)
         rc = nodei_txn_open_source_above(session, cmd, base_buf_view(page), &sources[1], err);
     if (rc == BASE_OK) {
@@ -560,8 +556,8 @@ int nodei_validate_and_write(struct node_session *session, const struct model_wr
 {
     /* A round may apply its mutations more than once, which counters do not tolerate. */
     const bool applies = !session->txn.counts;
-    int rc = validate_reads(session, write, applies, err);
-    if (rc != BASE_OK || (applies && session->checked->partitions.count))
-        return rc;
+    BASE_TRY(validate_reads(session, write, applies, err));
+    if (applies && session->checked->partitions.count)
+        return BASE_OK;
     return nodei_txn_send(session, write, err);
 }

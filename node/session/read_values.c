@@ -70,10 +70,10 @@ int nodei_find_own_write(struct node_session *session, const struct model_read *
     struct model_partition partition = {.deletion = MODEL_DELETION_NONE};
     struct model_item item = {.kind = MODEL_ITEM_END};
     *out = (struct nodei_own_write){0};
-    int rc = nodei_txn_open_source(session, cmd, &own, err);
-    if (rc != BASE_OK || !own)
-        return rc;
-    rc = own->ops->partition(own, &partition, err);
+    BASE_TRY(nodei_txn_open_source(session, cmd, &own, err));
+    if (!own)
+        return BASE_OK;
+    int rc = own->ops->partition(own, &partition, err);
     if (rc == BASE_OK && partition.pkey.len && (rc = own->ops->next(own, &item, err)) == BASE_OK) {
         const struct base_slice row = !cmd->slices.count            ? partition.static_row
                                       : item.kind == MODEL_ITEM_ROW ? item.row
@@ -216,9 +216,9 @@ static int note_column(struct node_session *session, const struct model_table *t
     cmd.table_id = table->id;
     cmd.pkey = live->pkey;
     cmd.slices = (struct model_slices){&range, is_static ? 0 : 1};
-    const int rc = nodei_find_own_write(session, &cmd, id, &own, err);
-    if (rc != BASE_OK || own.has_column)
-        return rc;
+    BASE_TRY(nodei_find_own_write(session, &cmd, id, &own, err));
+    if (own.has_column)
+        return BASE_OK;
     if (!row && !(row = add_row(all, table->id, live->pkey, ckey)))
         return base_err_no_memory(err, "read");
     if (!row->next_column_id)
@@ -242,11 +242,11 @@ int node_txn_note_values(struct node_session *session, const struct model_table 
         base_arena_init(&session->values->arena);
         session->values->rows.arena = &session->values->arena;
     }
-    int rc = note_column(session, table, row, column, err);
+    BASE_TRY(note_column(session, table, row, column, err));
     for (size_t i = table->partition_key_count + table->clustering_count;
-         !column && rc == BASE_OK && i < table->column_count; i++)
-        rc = note_column(session, table, row, &table->columns[i], err);
-    return rc;
+         !column && i < table->column_count; i++)
+        BASE_TRY(note_column(session, table, row, &table->columns[i], err));
+    return BASE_OK;
 }
 
 bool node_txn_has_read(const struct node_session *session, struct base_uuid table_id)
@@ -363,18 +363,17 @@ int nodei_put_noted_conditions(struct node_session *session, const struct model_
                                const struct model_mutation *m, struct base_buf *out, size_t *count)
 {
     struct part parts[PART_COUNT];
-    int rc = BASE_OK;
     split_mutation(session->values, m, parts);
-    for (size_t i = 0; rc == BASE_OK && i < PART_COUNT; i++) {
+    for (size_t i = 0; i < PART_COUNT; i++) {
         struct noted_row *row = parts[i].noted;
         if (!row || row->list_number == session->values->list_number)
             continue;
         if (row->next_column_id != table->next_column_id)
             return BASE_E_CONDITION;
         row->list_number = session->values->list_number;
-        rc = put_row_conditions(row, node_is_foreign(session->node), out, count);
+        BASE_TRY(put_row_conditions(row, node_is_foreign(session->node), out, count));
     }
-    return rc;
+    return BASE_OK;
 }
 
 void nodei_forget_written_values(struct node_session *session, struct base_slice mutations)

@@ -28,14 +28,11 @@
 int node_session_new(struct node *node, struct node_session **out, struct base_err *err)
 {
     *out = NULL;
-    int rc = nodei_check_usable(node, err);
-    if (rc == BASE_OK)
-        rc = nodei_session_internal_new(node, out, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_check_usable(node, err));
+    BASE_TRY(nodei_session_internal_new(node, out, err));
     (*out)->is_external = true;
     node_acquire(node);
-    return rc;
+    return BASE_OK;
 }
 
 void node_session_free(struct node_session *session)
@@ -51,10 +48,9 @@ void node_session_free(struct node_session *session)
 
 int node_wait_ready(struct node_session *session, struct base_err *err)
 {
-    int rc = nodei_begin_request(session, err);
-    if (rc == BASE_OK)
-        rc = session->node->backend->wait(session->node, session, err);
-    return rc == BASE_OK ? node_refresh_schema(session, false, err) : rc;
+    BASE_TRY(nodei_begin_request(session, err));
+    BASE_TRY(session->node->backend->wait(session->node, session, err));
+    return node_refresh_schema(session, false, err);
 }
 
 struct node *node_session_node(struct node_session *session)
@@ -101,8 +97,9 @@ void node_session_on_write(struct node_session *session,
 
 int node_prepare_write(struct node_session *session, struct base_err *err)
 {
-    int rc = session->check_write ? session->check_write(session->check_write_ctx, err) : BASE_OK;
-    return rc == BASE_OK ? node_enable_writes(session->node, err) : rc;
+    if (session->check_write)
+        BASE_TRY(session->check_write(session->check_write_ctx, err));
+    return node_enable_writes(session->node, err);
 }
 
 /* Consistency levels. */

@@ -72,10 +72,9 @@ int nodei_spill_check_tables(const struct node *node, const struct model_schema 
 {
     size_t count;
     const struct lsm_spill_run *runs = lsm_spill_get_runs(spill, &count);
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < count; i++)
-        rc = check_table(node, model_schema_table_by_id(schema, runs[i].table_id), err);
-    return rc;
+    for (size_t i = 0; i < count; i++)
+        BASE_TRY(check_table(node, model_schema_table_by_id(schema, runs[i].table_id), err));
+    return BASE_OK;
 }
 
 static int check_buffered_tables(struct node_session *session, struct base_err *err)
@@ -147,20 +146,19 @@ static int check_can_continue(const struct node_session *session, const struct m
 {
     if (!node_is_standalone(session->node))
         return nodei_describe_full_buffer(session, BASE_E_LIMIT, err);
-    const int rc = check_table(session->node, table, err);
-    return rc == BASE_OK ? check_reads(session, err) : rc;
+    BASE_TRY(check_table(session->node, table, err));
+    return check_reads(session, err);
 }
 
 /* Creates txn.spill if the transaction could be committed that way, and otherwise returns LIMIT. */
 static int begin_spill(struct node_session *session, const struct model_table *table,
                        struct base_err *err)
 {
-    int rc = commit_at_backend(session, NULL, err);
-    if (rc == BASE_OK)
-        rc = check_table(session->node, table, err);
-    if (rc == BASE_OK && !(session->txn.spill = nodei_spill_new(session->node)))
-        rc = base_err_no_memory(err, NULL);
-    return rc;
+    BASE_TRY(commit_at_backend(session, NULL, err));
+    BASE_TRY(check_table(session->node, table, err));
+    if (!(session->txn.spill = nodei_spill_new(session->node)))
+        return base_err_no_memory(err, NULL);
+    return BASE_OK;
 }
 
 /* Spilling. */

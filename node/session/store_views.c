@@ -23,12 +23,10 @@ static int open_source(struct node_session *session, const struct model_read *cm
                        struct model_source **out, struct base_err *err)
 {
     *out = NULL;
-    int rc = nodei_store_enter(session, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_store_enter(session, err));
     struct lsm_table *table = lsm_table_find(session->node->store, cmd->table_id);
-    rc = table ? lsm_read(table, cmd, true, NULL, 0, NULL, out, err)
-               : base_err_set(err, BASE_E_NOTFOUND, "the table does not exist on this node");
+    int rc = table ? lsm_read(table, cmd, true, NULL, 0, NULL, out, err)
+                   : base_err_set(err, BASE_E_NOTFOUND, "the table does not exist on this node");
     nodei_leave_store(session);
     return rc;
 }
@@ -186,13 +184,13 @@ static int build_remaining(struct node_session *session, const struct model_sche
 {
     struct model_view_scan scan = {0};
     int64_t after, upto;
-    int rc = read_progress(session, p, err);
-    if (rc != BASE_OK ||
-        !repl_view_progress_find_unbuilt(&p->found, full_token_range, 1, &after, &upto))
-        return rc;
+    BASE_TRY(read_progress(session, p, err));
+    if (!repl_view_progress_find_unbuilt(&p->found, full_token_range, 1, &after, &upto))
+        return BASE_OK;
     wait_for_earlier_writes(session->node, schema);
     p->found.done = false;
     session->write_epoch = schema->epoch;
+    int rc = BASE_OK;
     while (rc == BASE_OK && !p->found.done)
         rc = build_page(session, schema, view, &scan, p, after, upto, err);
     /* The base table was truncated during the build. No old rows remain to be copied, and every

@@ -84,10 +84,9 @@ static int copy_first_to_buffer(struct nodei_txn *txn)
 {
     if (BASE_LIKELY(!txn->first))
         return BASE_OK;
-    int rc = base_buf_put_slice(&txn->buf, txn->first_mutations);
-    if (rc == BASE_OK)
-        release_first_write(txn);
-    return rc;
+    BASE_TRY(base_buf_put_slice(&txn->buf, txn->first_mutations));
+    release_first_write(txn);
+    return BASE_OK;
 }
 
 /* Empties the buffer, and frees its memory if that exceeds `keep_bytes`. Savepoints move to its
@@ -165,14 +164,11 @@ static int report_unlogged_failure(const struct node_session *session, int rc, s
 /* Commits a transaction that has spilled. */
 static int apply_spill(struct node_session *session, struct base_err *err)
 {
-    int rc = nodei_spill_buffer(session, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_spill_buffer(session, err));
     clear_buffer(&session->txn, NODEI_KEEP_BYTES);
-    rc = nodei_spill_commit(session, err);
-    if (rc == BASE_OK)
-        discard_writes(session);
-    return rc;
+    BASE_TRY(nodei_spill_commit(session, err));
+    discard_writes(session);
+    return BASE_OK;
 }
 
 /* Writes the buffered mutations, and empties the buffer unless they may be sent again. */
@@ -202,10 +198,10 @@ static int send_buffer(struct node_session *session, struct base_slice mutations
 static int begin_commit(struct node_session *session, struct base_slice mutations,
                         struct base_err *err)
 {
-    const int rc = nodei_begin_guarded_commit(session, mutations, err);
-    return rc == BASE_OK && session->reads.is_guarded && !node_is_standalone(session->node)
+    BASE_TRY(nodei_begin_guarded_commit(session, mutations, err));
+    return session->reads.is_guarded && !node_is_standalone(session->node)
                ? nodei_report_handover(err)
-               : rc;
+               : BASE_OK;
 }
 
 /* Commits the writes of the transaction, unless they depend on rows that have changed. */
@@ -277,9 +273,7 @@ static int append_write(struct node_session *session, const struct model_table *
         txn->first = base_shared_acquire(spec->bytes);
         txn->first_mutations = spec->mutations;
     } else {
-        int rc = buffer_write(session, table, spec->mutations, consistency, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(buffer_write(session, table, spec->mutations, consistency, err));
     }
     txn->consistency = consistency;
     txn->counts = counts;
@@ -416,7 +410,8 @@ int nodei_transact(struct node_session *session, struct model_transaction *spec,
 int nodei_transact_now(struct node_session *session, struct model_transaction *spec,
                        struct base_err *err)
 {
-    int rc = nodei_begin_request(session, err);
+    BASE_TRY(nodei_begin_request(session, err));
+    int rc = BASE_OK;
     while (rc == BASE_OK) {
         const struct nodei_backend *backend = session->node->backend;
         rc = backend->wait(session->node, session, err);
@@ -438,10 +433,9 @@ int nodei_transact_now(struct node_session *session, struct model_transaction *s
 
 int node_txn_begin(struct node_session *session, struct base_err *err)
 {
-    int rc = nodei_begin_request(session, err);
-    if (rc == BASE_OK)
-        session->txn.open = true;
-    return rc;
+    BASE_TRY(nodei_begin_request(session, err));
+    session->txn.open = true;
+    return BASE_OK;
 }
 
 struct nodei_suspended_txn nodei_txn_suspend(struct node_session *session)
@@ -579,9 +573,7 @@ static int update_overlay(struct nodei_txn *txn, struct base_err *err)
         bool decoded = model_mutation_decode(&reader, &mutation);
         BASE_ASSERT(decoded); /* our own encoding */
         size_t len = (size_t)(reader.p - from);
-        int rc = lsm_overlay_apply(txn->overlay, base_slice(from, len), err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(lsm_overlay_apply(txn->overlay, base_slice(from, len), err));
         txn->overlay_upto += len;
     }
     mark_overlay(txn, &next_mark);
@@ -591,8 +583,8 @@ static int update_overlay(struct nodei_txn *txn, struct base_err *err)
 static int open_writes(struct nodei_txn *txn, const struct model_read *cmd,
                        struct model_source **out, struct base_err *err)
 {
-    const int rc = lsm_overlay_read(txn->overlay, cmd, out, err);
-    return rc == BASE_OK && txn->spill ? lsm_spill_read(txn->spill, cmd, out, err) : rc;
+    BASE_TRY(lsm_overlay_read(txn->overlay, cmd, out, err));
+    return txn->spill ? lsm_spill_read(txn->spill, cmd, out, err) : BASE_OK;
 }
 
 /* Sets *found to whether the transaction has written to a partition that the command reads. */
@@ -601,10 +593,8 @@ static int find_writes(struct nodei_txn *txn, const struct model_read *cmd, bool
 {
     struct model_source *writes;
     struct model_partition first;
-    int rc = open_writes(txn, cmd, &writes, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = writes->ops->partition(writes, &first, err);
+    BASE_TRY(open_writes(txn, cmd, &writes, err));
+    int rc = writes->ops->partition(writes, &first, err);
     *found = rc == BASE_OK && first.pkey.len > 0;
     writes->ops->close(writes);
     return rc;

@@ -183,9 +183,7 @@ static int check_available(struct node_session *session, const struct nodei_back
     if (is_current && cached->all_partitions)
         return BASE_OK;
     struct nodei_availability found = {.all_partitions = !is_current};
-    int rc = backend->check_available(session, table, pkey, consistency, &found, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(backend->check_available(session, table, pkey, consistency, &found, err));
     session->checks.cluster_size_max = found.cluster_size_max;
     if (!is_current) {
         cached->all_partitions = found.all_partitions;

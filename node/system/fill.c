@@ -185,9 +185,9 @@ static int put_pkey(struct nodei_fill *fill)
 {
     base_buf_reset(&fill->scratch);
     base_buf_reset(&fill->pkey);
-    int rc =
-        model_pk_compose(fill->values, fill->table->partition_key_count, &fill->scratch, fill->err);
-    return rc == BASE_OK ? model_pkey_put(base_buf_view(&fill->scratch), &fill->pkey) : rc;
+    BASE_TRY(model_pk_compose(fill->values, fill->table->partition_key_count, &fill->scratch,
+                              fill->err));
+    return model_pkey_put(base_buf_view(&fill->scratch), &fill->pkey);
 }
 
 static int put_ckey(struct nodei_fill *fill)
@@ -231,18 +231,16 @@ static int put_row(struct nodei_fill *fill)
     size_t keys = t->partition_key_count + t->clustering_count;
     struct model_row_builder builder;
     base_buf_reset(&fill->row);
-    int rc = model_row_begin(&builder, &fill->row, fill->ts_us);
-    if (rc == BASE_OK)
-        rc = model_row_put_liveness(&builder, 0, 0);
+    BASE_TRY(model_row_begin(&builder, &fill->row, fill->ts_us));
+    BASE_TRY(model_row_put_liveness(&builder, 0, 0));
     /* cells are ordered by column id */
-    for (size_t i = 0; rc == BASE_OK && i < t->column_count; i++) {
+    for (size_t i = 0; i < t->column_count; i++) {
         size_t at = t->columns_by_id[i];
         if (at >= keys && fill->values[at].data)
-            rc = put_cells(fill, &builder, &t->columns[at], fill->values[at]);
+            BASE_TRY(put_cells(fill, &builder, &t->columns[at], fill->values[at]));
     }
-    if (rc == BASE_OK)
-        model_row_end(&builder);
-    return rc;
+    model_row_end(&builder);
+    return BASE_OK;
 }
 
 void nodei_fill_discard_row(struct nodei_fill *fill)

@@ -51,9 +51,7 @@ static int apply_change(struct model_schema **schema, const struct model_change 
                         struct base_err *err)
 {
     struct model_schema *next;
-    int rc = model_schema_apply(*schema, change, &next, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(model_schema_apply(*schema, change, &next, err));
     model_schema_release(*schema);
     *schema = next;
     return BASE_OK;

@@ -138,8 +138,8 @@ static int put_members(const struct ring_state *ring, struct base_buf *out)
 {
     const struct repl_log_cluster cluster = {.former_member_count = ring->former_member_count,
                                              .member_count = ring->member_count};
-    int rc = repl_log_cluster_put(out, &cluster);
-    for (size_t i = 0; rc == BASE_OK && i < ring->member_count; i++) {
+    BASE_TRY(repl_log_cluster_put(out, &cluster));
+    for (size_t i = 0; i < ring->member_count; i++) {
         const struct ring_member *m = &ring->members[i];
         const struct repl_log_member member = {.host_id = m->host_id,
                                                .address = m->address,
@@ -147,9 +147,9 @@ static int put_members(const struct ring_state *ring, struct base_buf *out)
                                                         : m->state == RING_MEMBER_LEAVING
                                                             ? REPL_LOG_MEMBER_LEAVING
                                                             : REPL_LOG_MEMBER_ACTIVE};
-        rc = repl_log_member_put(out, &member);
+        BASE_TRY(repl_log_member_put(out, &member));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Appends the replicas of each range. For a pending range those are its previous replicas, which

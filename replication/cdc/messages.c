@@ -9,10 +9,10 @@ enum { FLAG_OMITTED = 0x80 };
 static int put_fields(struct base_buf *out, struct base_uuid id, const uint64_t *numbers,
                       size_t count)
 {
-    int rc = base_buf_put(out, id.b, sizeof id.b);
-    for (size_t i = 0; rc == BASE_OK && i < count; i++)
-        rc = base_buf_put_varint(out, numbers[i]);
-    return rc;
+    BASE_TRY(base_buf_put(out, id.b, sizeof id.b));
+    for (size_t i = 0; i < count; i++)
+        BASE_TRY(base_buf_put_varint(out, numbers[i]));
+    return BASE_OK;
 }
 
 bool repl_log_id_get(struct base_reader *in, struct base_uuid *id)
@@ -28,12 +28,10 @@ int repl_log_request_put(struct base_buf *out, const struct repl_log_request *re
 {
     const uint8_t head[] = {(uint8_t)request->verb, request->flags};
     const uint64_t numbers[] = {request->position, request->size_max, request->window_ns};
-    int rc = base_buf_put(out, head, sizeof head);
-    if (rc == BASE_OK)
-        rc = put_fields(out, request->table_id, NULL, 0);
-    if (rc == BASE_OK)
-        rc = put_fields(out, request->log_id, numbers, BASE_COUNT(numbers));
-    return rc == BASE_OK ? base_buf_put_bytes(out, request->piece) : rc;
+    BASE_TRY(base_buf_put(out, head, sizeof head));
+    BASE_TRY(put_fields(out, request->table_id, NULL, 0));
+    BASE_TRY(put_fields(out, request->log_id, numbers, BASE_COUNT(numbers)));
+    return base_buf_put_bytes(out, request->piece);
 }
 
 bool repl_log_request_get(struct base_slice bytes, struct repl_log_request *request)
@@ -56,8 +54,8 @@ bool repl_log_request_get(struct base_slice bytes, struct repl_log_request *requ
 
 int repl_log_cluster_put(struct base_buf *out, const struct repl_log_cluster *cluster)
 {
-    const int rc = base_buf_put_varint(out, cluster->former_member_count);
-    return rc == BASE_OK ? base_buf_put_varint(out, cluster->member_count) : rc;
+    BASE_TRY(base_buf_put_varint(out, cluster->former_member_count));
+    return base_buf_put_varint(out, cluster->member_count);
 }
 
 bool repl_log_cluster_get(struct base_reader *in, struct repl_log_cluster *cluster)
@@ -70,8 +68,8 @@ bool repl_log_cluster_get(struct base_reader *in, struct repl_log_cluster *clust
 int repl_log_member_put(struct base_buf *out, const struct repl_log_member *member)
 {
     const uint64_t state = member->state;
-    const int rc = put_fields(out, member->host_id, &state, 1);
-    return rc == BASE_OK ? base_buf_put_bytes(out, member->address) : rc;
+    BASE_TRY(put_fields(out, member->host_id, &state, 1));
+    return base_buf_put_bytes(out, member->address);
 }
 
 bool repl_log_member_get(struct base_reader *in, struct repl_log_member *member)
@@ -112,11 +110,10 @@ bool repl_log_info_get(struct base_reader *in, struct repl_log_info *info)
 int repl_log_change_put(struct base_buf *out, const struct repl_log_change *change)
 {
     const uint64_t numbers[] = {change->position, change->truncated_epoch, change->epoch};
-    int rc = base_buf_put_u8(
-        out, (uint8_t)((unsigned)change->kind | (change->is_omitted ? FLAG_OMITTED : 0u)));
-    if (rc == BASE_OK)
-        rc = put_fields(out, change->id, numbers, BASE_COUNT(numbers));
-    return rc == BASE_OK && !change->is_omitted ? base_buf_put_bytes(out, change->bytes) : rc;
+    BASE_TRY(base_buf_put_u8(
+        out, (uint8_t)((unsigned)change->kind | (change->is_omitted ? FLAG_OMITTED : 0u))));
+    BASE_TRY(put_fields(out, change->id, numbers, BASE_COUNT(numbers)));
+    return !change->is_omitted ? base_buf_put_bytes(out, change->bytes) : BASE_OK;
 }
 
 bool repl_log_change_get(struct base_reader *in, struct repl_log_change *change)

@@ -225,7 +225,6 @@ int repli_check_alive(const struct repl *repl, const struct repli_requirement *n
     if (!is_write || !range->move)
         return check_set_alive(repl, need, placement, range,
                                is_write ? &range->write : &range->read, outcome);
-    int rc = check_set_alive(repl, need, placement, range, &range->move->from, outcome);
-    return rc == BASE_OK ? check_set_alive(repl, need, placement, range, &range->move->to, outcome)
-                         : rc;
+    BASE_TRY(check_set_alive(repl, need, placement, range, &range->move->from, outcome));
+    return check_set_alive(repl, need, placement, range, &range->move->to, outcome);
 }

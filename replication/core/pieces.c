@@ -49,8 +49,8 @@ int repli_piece_encode(const struct repli_piece *piece, struct base_buf *out)
     uint8_t *end = base_put_varint(head + 1, piece->number);
     end = base_put_varint(base_put_varint(end, piece->total), piece->offset);
     base_buf_init(out, sizeof head + piece->bytes.len);
-    const int rc = base_buf_put(out, head, (size_t)(end - head));
-    return rc == BASE_OK ? base_buf_put_slice(out, piece->bytes) : rc;
+    BASE_TRY(base_buf_put(out, head, (size_t)(end - head)));
+    return base_buf_put_slice(out, piece->bytes);
 }
 
 bool repli_piece_decode(struct base_slice body, struct repli_piece *out)

@@ -175,11 +175,8 @@ int repli_counter_find_leader(struct repl *repl, struct base_slice mutation, int
     if (!placement)
         return base_err_no_memory(&outcome->err, "write");
     const struct ring_range *range = ring_placement_find(placement, model_token_get(m->pkey.data));
-    int rc = repli_get_requirement(repl, placement, consistency, true, &need, &outcome->err);
-    if (rc == BASE_OK)
-        rc = repli_check_alive(repl, &need, placement, range, true, outcome);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(repli_get_requirement(repl, placement, consistency, true, &need, &outcome->err));
+    BASE_TRY(repli_check_alive(repl, &need, placement, range, true, outcome));
     *leader = choose_leader(repl, placement, range, &need, failed);
     if (*leader >= 0)
         return BASE_OK;
@@ -504,23 +501,24 @@ static int validate_request(struct repl *repl, struct repl_write *write)
 {
     struct base_reader in = base_reader(write->spec.mutations);
     size_t n = 0;
-    int rc = repli_write_check_allowed(repl, true, &write->outcome.err);
-    if (rc == BASE_OK && write->spec.condition.len)
-        rc = set_error(&write->outcome, BASE_E_INVALID,
-                       "Conditional updates are not supported on counter tables");
-    for (; rc == BASE_OK && base_reader_left(&in) > 0; n++) {
+    BASE_TRY(repli_write_check_allowed(repl, true, &write->outcome.err));
+    if (write->spec.condition.len)
+        BASE_TRY(set_error(&write->outcome, BASE_E_INVALID,
+                           "Conditional updates are not supported on counter tables"));
+    for (; base_reader_left(&in) > 0; n++) {
         const uint8_t *start = in.p;
         struct model_mutation m;
         int leader;
         if (!model_mutation_decode(&in, &m))
             return set_error(&write->outcome, BASE_E_INVALID, "write: malformed mutations");
-        rc = repli_counter_find_leader(repl, base_slice(start, (size_t)(in.p - start)),
-                                       write->spec.consistency, NULL, &m, &leader, &write->outcome);
+        BASE_TRY(repli_counter_find_leader(repl, base_slice(start, (size_t)(in.p - start)),
+                                           write->spec.consistency, NULL, &m, &leader,
+                                           &write->outcome));
     }
-    if (rc == BASE_OK && n != write->spec.mutation_count)
-        rc = set_error(&write->outcome, BASE_E_INVALID,
-                       "write: the number of mutations does not match the declared count");
-    return rc;
+    if (n != write->spec.mutation_count)
+        BASE_TRY(set_error(&write->outcome, BASE_E_INVALID,
+                           "write: the number of mutations does not match the declared count"));
+    return BASE_OK;
 }
 
 /* Takes a reference to the mutations, or copies them. The local leader may still read them after

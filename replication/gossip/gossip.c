@@ -442,9 +442,8 @@ static int compare_digests(struct repl *repl, struct base_reader *in,
                            struct repli_gossip_cursor *ack_cursor, bool *malformed)
 {
     struct repli_gossip *gossip = repl->gossip;
-    int rc = BASE_OK;
     *malformed = false;
-    while (rc == BASE_OK && base_reader_left(in)) {
+    while (base_reader_left(in)) {
         struct repli_gossip_state remote;
         size_t at;
         *malformed = !repli_gossip_get_digest(gossip, in, cursor, &at, &remote);
@@ -456,11 +455,11 @@ static int compare_digests(struct repl *repl, struct base_reader *in,
         if (gossip->peers[at]->self)
             adopt_newer_own_state(repl, &remote);
         if (repli_gossip_is_newer(local, &remote))
-            rc = repli_gossip_put_state(gossip, ack, ack_cursor, at, &remote);
+            BASE_TRY(repli_gossip_put_state(gossip, ack, ack_cursor, at, &remote));
         else if (repli_gossip_is_newer(&remote, local))
-            rc = repli_gossip_put_request(gossip, ack, ack_cursor, at);
+            BASE_TRY(repli_gossip_put_request(gossip, ack, ack_cursor, at));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Applies the sender's own state from a syn, and replies with an ack built by compare_digests(). If

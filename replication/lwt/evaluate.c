@@ -121,21 +121,18 @@ static int add_row(struct rows *r, struct base_slice ckey, struct base_slice row
     struct base_buf live;
     struct base_slice key;
     bool is_live;
-    int rc = base_arena_copy(&r->evaluation->arena, ckey, &key);
-    if (rc == BASE_OK)
-        rc = base_arena_copy(&r->evaluation->arena, row, stored);
-    if (rc == BASE_OK && !model_row_stats(row, &r->stats))
-        rc = BASE_E_CORRUPT;
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_arena_copy(&r->evaluation->arena, ckey, &key));
+    BASE_TRY(base_arena_copy(&r->evaluation->arena, row, stored));
+    if (!model_row_stats(row, &r->stats))
+        return BASE_E_CORRUPT;
     base_buf_init_in_arena(&live, &r->evaluation->arena, SIZE_MAX / 4);
-    rc = model_row_purge(*stored, &purge, &live, NULL, &is_live);
-    if (rc == BASE_OK && is_live && live.len)
-        rc =
-            model_condition_rows_append(&r->live, &r->evaluation->arena, key, base_buf_view(&live));
-    if (rc == BASE_OK && key.len)
-        rc = model_condition_rows_append(&r->stored, &r->evaluation->arena, key, *stored);
-    return rc;
+    BASE_TRY(model_row_purge(*stored, &purge, &live, NULL, &is_live));
+    if (is_live && live.len)
+        BASE_TRY(model_condition_rows_append(&r->live, &r->evaluation->arena, key,
+                                             base_buf_view(&live)));
+    if (key.len)
+        BASE_TRY(model_condition_rows_append(&r->stored, &r->evaluation->arena, key, *stored));
+    return BASE_OK;
 }
 
 /* Reads the first partition of `source` into `r`, and records the timestamps of its partition and
@@ -145,10 +142,11 @@ static int collect_rows(struct rows *r, struct model_source *source,
 {
     struct model_item item = {.kind = MODEL_ITEM_ROW};
     struct base_slice copy;
-    int rc = source->ops->partition(source, partition, err);
-    if (rc != BASE_OK || partition->pkey.len == 0)
-        return rc;
+    BASE_TRY(source->ops->partition(source, partition, err));
+    if (partition->pkey.len == 0)
+        return BASE_OK;
     r->evaluation->newest_us = partition->deletion.ts;
+    int rc = BASE_OK;
     if (partition->static_row.len) {
         rc = add_row(r, (struct base_slice){0}, partition->static_row, &copy);
         partition->static_row = copy;

@@ -259,9 +259,9 @@ static int record_build_next(struct repl *repl, const struct repli_acceptor_requ
         to->promised = (struct repli_ballot){.round = REPLI_ROUND_NEVER};
     }
     base_buf_reset(&to->value);
-    int rc =
-        base_buf_put_slice(&to->value, base_buf_view(accepts ? &request->value : &a->now.value));
-    return rc == BASE_OK ? record_encode(to, &a->bytes) : rc;
+    BASE_TRY(
+        base_buf_put_slice(&to->value, base_buf_view(accepts ? &request->value : &a->now.value)));
+    return record_encode(to, &a->bytes);
 }
 
 /* Handles the end of the record's write. On success the new record takes effect, and the first

@@ -25,14 +25,12 @@ static int apply_topology(const struct model_schema *schema, const struct ring_s
                           struct repli_applied *out, uint64_t epoch, struct base_err *err)
 {
     struct ring_change change;
-    int rc = ring_change_decode(&out->arena, out->change.topology, &change, err);
-    if (rc == BASE_OK)
-        rc = ring_state_apply(ring, &change, epoch, schema, &out->ring, err);
+    BASE_TRY(ring_change_decode(&out->arena, out->change.topology, &change, err));
+    BASE_TRY(ring_state_apply(ring, &change, epoch, schema, &out->ring, err));
     /* A quorum recovery skips epochs, so the schema must take its epoch from the ring. It may still
      * be modified, because it is not shared yet. */
-    if (rc == BASE_OK)
-        out->schema->epoch = out->ring->epoch;
-    return rc;
+    out->schema->epoch = out->ring->epoch;
+    return BASE_OK;
 }
 
 int repli_entry_apply(const struct model_schema *schema, const struct ring_state *ring,

@@ -191,15 +191,13 @@ int repli_change_encode(struct repl *repl, const struct model_change *change,
             err, BASE_E_STALE,
             "the schema changed concurrently: expected epoch %llu, current epoch is %llu",
             (unsigned long long)change->expected_epoch, (unsigned long long)repl_epoch(repl));
-    int rc = repli_check_change_supported(repl, change, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(repli_check_change_supported(repl, change, err));
     if (base_uuid_equal(proposed.proposal, zero_id)) {
         repl->ports.random->ops->fill(repl->ports.random, proposed.proposal.b,
                                       sizeof proposed.proposal.b);
         proposed.proposal.b[0] |= 1; /* never zero */
     }
-    rc = model_change_encode(&proposed, entry);
+    int rc = model_change_encode(&proposed, entry);
     if (rc == BASE_E_LIMIT)
         return base_err_set(err, rc, "the change is larger than %zu MiB",
                             REPLI_PROPOSAL_SIZE_MAX >> 20);

@@ -84,9 +84,8 @@ static bool can_serve(const struct repl *repl, const struct repli_snapshot *snap
 int repli_snapshot_put(struct repl *repl, struct repli_snapshot *snapshot, uint64_t after,
                        uint64_t epoch, uint64_t offset, uint64_t bytes_max, struct base_buf *body)
 {
-    int rc = can_serve(repl, snapshot, after, epoch) ? BASE_OK : build_snapshot(repl, snapshot);
-    if (rc != BASE_OK)
-        return rc;
+    if (!can_serve(repl, snapshot, after, epoch))
+        BASE_TRY(build_snapshot(repl, snapshot));
     size_t total = snapshot->bytes.len, from = 0;
     if (epoch == snapshot->epoch && offset < total)
         from = (size_t)offset;

@@ -156,10 +156,8 @@ static int find_newest_timestamp(struct base_slice page, int64_t *newest, struct
 {
     struct model_source *source;
     int64_t oldest;
-    int rc = model_page_open_source(page, false, NULL, &source, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = model_overwrite_find_timestamp_range(source, &oldest, newest, err);
+    BASE_TRY(model_page_open_source(page, false, NULL, &source, err));
+    int rc = model_overwrite_find_timestamp_range(source, &oldest, newest, err);
     source->ops->close(source);
     return rc;
 }
@@ -730,11 +728,8 @@ static int decode_request(struct repl *repl, struct repli_paxos_request *request
                             "the table was truncated after the request was planned");
     if (!repli_owns(repl, keyspace, model_token_get(pkey.data)))
         return base_err_set(err, BASE_E_STALE, "this node is not a replica of the partition");
-    int rc = request->read_spec.len && !request->has_reads
-                 ? model_conditions_check(request->read_spec, table, err)
-                 : BASE_OK;
-    if (rc != BASE_OK)
-        return rc;
+    if (request->read_spec.len && !request->has_reads)
+        BASE_TRY(model_conditions_check(request->read_spec, table, err));
     if (request->needs_summary) {
         request->schema = model_schema_acquire(repl->schema);
         request->table = table;

@@ -47,9 +47,8 @@ static int read_rows(struct completion *c, size_t node)
     cmd.slices = model_slices_all;
     cmd.now_s = c->cluster->now_s;
     base_buf_init(&c->rows[node], NODE_VALUES_SIZE_MAX);
-    int rc = c->cluster->read(c->cluster->ctx, node, &cmd, &source, c->err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(c->cluster->read(c->cluster->ctx, node, &cmd, &source, c->err));
+    int rc = BASE_OK;
     while (rc == BASE_OK && (rc = source->ops->partition(source, &partition, c->err)) == BASE_OK &&
            partition.pkey.len > 0)
         rc = repli_paxos_collect_rows(source, partition.pkey, cmd.now_s, &c->rows[node], c->err);
@@ -141,10 +140,10 @@ static int classify(struct completion *c, struct accepted *a)
             return BASE_OK;
     for (size_t node = 0; node < c->cluster->node_count; node++) {
         uint64_t done = 0;
-        const int rc =
-            is_concerned(c, node, a) ? read_done_ballot(c, node, &a->value, &done) : BASE_OK;
-        if (rc != BASE_OK || done >= a->ballot)
-            return rc;
+        if (is_concerned(c, node, a))
+            BASE_TRY(read_done_ballot(c, node, &a->value, &done));
+        if (done >= a->ballot)
+            return BASE_OK;
     }
     a->is_open = true;
     return BASE_OK;

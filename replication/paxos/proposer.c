@@ -233,10 +233,9 @@ static int plan_round(struct repl *repl, struct repli_proposal *p, struct repl_o
                           : p->write->spec.consistency;
     const bool local =
         p->write ? p->write->spec.local_serial : holds_local_serial_value(repl, &p->round);
-    int rc = repli_round_plan(repl, &p->round, &p->arena, level, local, outcome);
-    return rc == BASE_OK && p->conditions.len
-               ? model_conditions_check(p->conditions, p->round.table, &outcome->err)
-               : rc;
+    BASE_TRY(repli_round_plan(repl, &p->round, &p->arena, level, local, outcome));
+    return p->conditions.len ? model_conditions_check(p->conditions, p->round.table, &outcome->err)
+                             : BASE_OK;
 }
 
 static void begin_round(struct repl *repl, struct repli_proposal *p)
@@ -344,10 +343,9 @@ static int make_value(struct repli_proposal *p, struct base_slice *out, struct b
 {
     const struct model_overwrite rule = {.time = MODEL_OVERWRITE_OWN_TIME,
                                          .floor_us = MODEL_TS_NONE};
-    int rc = repli_round_raise_timestamps(&p->round, p->mutation, rule, &p->arena, out, err);
-    if (rc == BASE_OK)
-        rc = repli_round_stamp_epoch(&p->round, &p->arena, out);
-    return rc == BASE_OK ? append_id(p, out) : rc;
+    BASE_TRY(repli_round_raise_timestamps(&p->round, p->mutation, rule, &p->arena, out, err));
+    BASE_TRY(repli_round_stamp_epoch(&p->round, &p->arena, out));
+    return append_id(p, out);
 }
 
 /* Returns a hash of the replicas' host ids, which shows whether two rounds had the same replicas.

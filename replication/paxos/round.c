@@ -77,16 +77,11 @@ int repli_round_plan(struct repl *repl, struct repli_round *r, struct base_arena
     r->placement = ring_placement_acquire(r->placement);
     r->range = ring_placement_find(r->placement, model_token_get(r->pkey.data));
     local = local && !r->table->options.transactional;
-    int rc = repli_get_requirement(
-        repl, r->placement, local ? BASE_CL_LOCAL_SERIAL : BASE_CL_SERIAL, false, &r->serial, err);
-    if (rc == BASE_OK)
-        rc = repli_get_requirement(repl, r->placement, level, true, &r->level, err);
-    if (rc == BASE_OK)
-        rc = repli_check_alive(repl, &r->level, r->placement, r->range, true, outcome);
-    if (rc == BASE_OK)
-        rc = repli_check_alive(repl, &r->serial, r->placement, r->range, true, outcome);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(repli_get_requirement(
+        repl, r->placement, local ? BASE_CL_LOCAL_SERIAL : BASE_CL_SERIAL, false, &r->serial, err));
+    BASE_TRY(repli_get_requirement(repl, r->placement, level, true, &r->level, err));
+    BASE_TRY(repli_check_alive(repl, &r->level, r->placement, r->range, true, outcome));
+    BASE_TRY(repli_check_alive(repl, &r->serial, r->placement, r->range, true, outcome));
     const struct ring_set *set = &r->range->write;
     r->votes = base_arena_zalloc(arena, set->count * sizeof *r->votes);
     if (!r->votes)
@@ -369,10 +364,9 @@ int repli_round_prepare(struct repl *repl, struct repli_round *r, struct base_ar
         base_buf_add_le64(&body, (uint64_t)r->since_us);
     base_buf_add_bytes(&body, read_spec);
     base_buf_add_slice(&body, mutation);
-    int rc = base_buf_end(&body);
-    if (rc == BASE_OK)
-        send_requests(repl, r, REPL_VERB_PAXOS_PREPARE, base_buf_view(&body), NULL);
-    return rc;
+    BASE_TRY(base_buf_end(&body));
+    send_requests(repl, r, REPL_VERB_PAXOS_PREPARE, base_buf_view(&body), NULL);
+    return BASE_OK;
 }
 
 int repli_round_accept(struct repl *repl, struct repli_round *r, struct base_slice value)

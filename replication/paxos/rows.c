@@ -67,11 +67,10 @@ static int write_reversed_page(struct base_arena *arena, struct model_source *ro
     const struct stacked_row *top = NULL;
     struct model_page_end end = {0};
     struct model_partition partition;
-    int rc = rows->ops->partition(rows, &partition, err);
-    if (rc == BASE_OK && partition.pkey.len)
-        rc = stack_rows(arena, rows, &top, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rows->ops->partition(rows, &partition, err));
+    if (partition.pkey.len)
+        BASE_TRY(stack_rows(arena, rows, &top, err));
+    int rc = BASE_OK;
     if (partition.pkey.len)
         rc = model_page_put_partition(page, partition.pkey, partition.static_row);
     for (; rc == BASE_OK && top; top = top->previous, end.rows++)

@@ -90,8 +90,8 @@ int repli_paxos_put_done_record(struct base_buf *out, const struct base_uuid *ta
 int repli_paxos_put_done(struct base_buf *out, const struct base_uuid *table_id,
                          struct base_slice pkey, uint64_t ballot, int64_t now_s)
 {
-    const int rc = repli_paxos_put_dropped(out, table_id, pkey, ballot, now_s);
-    return rc == BASE_OK ? repli_paxos_put_done_record(out, table_id, pkey, ballot) : rc;
+    BASE_TRY(repli_paxos_put_dropped(out, table_id, pkey, ballot, now_s));
+    return repli_paxos_put_done_record(out, table_id, pkey, ballot);
 }
 
 /* Table id of the reservation row, which belongs to no user table or partition. */
@@ -137,14 +137,14 @@ int repli_paxos_get_done_ballot(struct model_source *source, int64_t now_s, uint
     struct model_item item;
     struct base_slice value;
     *ballot = 0;
-    int rc = source->ops->partition(source, &partition, err);
-    if (rc != BASE_OK || partition.pkey.len == 0)
-        return rc;
-    rc = source->ops->next(source, &item, err);
-    if (rc == BASE_OK && item.kind == MODEL_ITEM_ROW &&
-        repli_internal_row_get(item.row, now_s, &value) && value.len == 8)
+    BASE_TRY(source->ops->partition(source, &partition, err));
+    if (partition.pkey.len == 0)
+        return BASE_OK;
+    BASE_TRY(source->ops->next(source, &item, err));
+    if (item.kind == MODEL_ITEM_ROW && repli_internal_row_get(item.row, now_s, &value) &&
+        value.len == 8)
         *ballot = base_get_le64(value.data);
-    return rc;
+    return BASE_OK;
 }
 
 /* Loading at startup. */
@@ -175,13 +175,11 @@ int repli_paxos_collect_rows(struct model_source *source, struct base_slice pkey
                              struct base_buf *out, struct base_err *err)
 {
     struct model_item item;
-    int rc;
     do {
-        rc = source->ops->next(source, &item, err);
-        if (rc == BASE_OK)
-            rc = append_live_row(out, &item, pkey, now_s);
-    } while (rc == BASE_OK && item.kind != MODEL_ITEM_END);
-    return rc;
+        BASE_TRY(source->ops->next(source, &item, err));
+        BASE_TRY(append_live_row(out, &item, pkey, now_s));
+    } while (item.kind != MODEL_ITEM_END);
+    return BASE_OK;
 }
 
 /* Collects all rows into load->found. The store may call it on a worker thread, so it uses only the

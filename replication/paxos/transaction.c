@@ -493,17 +493,17 @@ static struct part *find_partition_part(struct transaction *t, const struct base
 static int put_footprints(struct transaction *t, const struct model_transaction *spec)
 {
     struct base_reader in = base_reader(spec->footprint);
-    int rc = BASE_OK;
-    while (rc == BASE_OK && !spec->keeps_timestamps && base_reader_left(&in)) {
+    while (!spec->keeps_timestamps && base_reader_left(&in)) {
         struct model_mutation m;
         struct part *part =
             model_mutation_decode(&in, &m) ? find_partition_part(t, &m.table_id, m.pkey) : NULL;
-        rc = part ? model_overwrite_make_footprint(
-                        model_schema_table_by_id(t->repl->schema, m.table_id), &m,
-                        spec->footprint_lacks_cells, &t->arena, &part->footprint)
-                  : BASE_E_INVALID;
+        if (!part)
+            return BASE_E_INVALID;
+        BASE_TRY(model_overwrite_make_footprint(
+            model_schema_table_by_id(t->repl->schema, m.table_id), &m, spec->footprint_lacks_cells,
+            &t->arena, &part->footprint));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Opens the merged rows of each of the transaction's reads. */
@@ -513,19 +513,19 @@ static int open_read_rows(struct repl *repl, struct transaction *t, struct model
     const int64_t now_s = repli_now_s(repl);
     const struct model_merge_options options = {
         .purge = {.now_s = now_s, .gc_before_s = now_s, .purgeable_ts = INT64_MAX}};
-    int rc = BASE_OK;
-    for (size_t i = 0; i < spec->read_count && rc == BASE_OK; i++) {
+    for (size_t i = 0; i < spec->read_count; i++) {
         struct model_transaction_read *read = &spec->reads[i];
         const struct part *part = find_partition_part(t, &read->table->id, read->cmd->pkey);
         size_t number = 0;
         for (size_t k = 0; k < i; k++)
             number +=
                 find_partition_part(t, &spec->reads[k].table->id, spec->reads[k].cmd->pkey) == part;
-        rc = repli_round_merge_rows(&part->round, &t->arena, number, &options, &read->rows, err);
-        if (rc == BASE_OK && read->cmd->reversed)
-            rc = repli_reverse_rows(&t->arena, &read->rows, err);
+        BASE_TRY(
+            repli_round_merge_rows(&part->round, &t->arena, number, &options, &read->rows, err));
+        if (read->cmd->reversed)
+            BASE_TRY(repli_reverse_rows(&t->arena, &read->rows, err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Assigns timestamps to the partition's mutation (invariant 4). The acceptors normally return
@@ -550,7 +550,6 @@ static int build_part_values(struct transaction *t, const struct model_transacti
 {
     struct base_reader in = base_reader(spec->mutations);
     const struct repl_ports *ports = &t->repl->ports;
-    int rc = BASE_OK;
     /* Tombstones get commit_us - 1 and all other data gets commit_us, so two timestamps are
      * drawn. */
     (void)ports->timestamp(ports->ctx);
@@ -559,7 +558,7 @@ static int build_part_values(struct transaction *t, const struct model_transacti
         t->parts[i].value = t->parts[i].empty_mutation;
         t->parts[i].is_contacted = t->parts[i].holds_own_value = true;
     }
-    for (size_t i = 0; i < spec->mutation_count && rc == BASE_OK; i++) {
+    for (size_t i = 0; i < spec->mutation_count; i++) {
         const uint8_t *start = in.p;
         struct model_mutation m;
         struct part *part =
@@ -569,10 +568,9 @@ static int build_part_values(struct transaction *t, const struct model_transacti
                                 "the transaction writes to a partition that it did not declare");
         part->value = base_slice(start, (size_t)(in.p - start));
         if (!spec->keeps_timestamps)
-            rc = assign_timestamps(t, part, commit_us, err);
+            BASE_TRY(assign_timestamps(t, part, commit_us, err));
     }
-    if (rc != BASE_OK)
-        return rc;
+    int rc = BASE_OK;
     for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++) {
         struct base_buf value;
         base_buf_init_in_arena(&value, &t->arena, SIZE_MAX / 2);
@@ -871,12 +869,10 @@ static int add_part(struct transaction *t, const struct model_transaction_partit
     struct part *part = &t->parts[t->part_count];
     struct base_buf empty_mutation;
     struct base_slice pkey;
-    int rc = base_arena_copy(&t->arena, partition->pkey, &pkey);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_arena_copy(&t->arena, partition->pkey, &pkey));
     base_buf_init_in_arena(&empty_mutation, &t->arena, SIZE_MAX / 2);
-    rc = model_mutation_put(&empty_mutation, partition->table_id, pkey, MODEL_DELETION_NONE,
-                            (struct base_slice){0}, NULL, 0, NULL, 0);
+    int rc = model_mutation_put(&empty_mutation, partition->table_id, pkey, MODEL_DELETION_NONE,
+                                (struct base_slice){0}, NULL, 0, NULL, 0);
     *part = (struct part){.of = t,
                           .empty_mutation = base_buf_view(&empty_mutation),
                           .round = {.table_id = partition->table_id,

@@ -148,10 +148,9 @@ struct key_collector {
 static int add_row_key(struct key_collector *collector, struct base_slice pkey, size_t *pkey_at,
                        struct base_slice ckey)
 {
-    int rc = base_array_reserve((void **)&collector->row_keys, &collector->cap,
-                                collector->count + 1, sizeof *collector->row_keys);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_array_reserve((void **)&collector->row_keys, &collector->cap,
+                                collector->count + 1, sizeof *collector->row_keys));
+    int rc = BASE_OK;
     if (*pkey_at == SIZE_MAX) {
         *pkey_at = collector->bytes.len;
         rc = base_buf_put_slice(&collector->bytes, pkey);
@@ -173,9 +172,9 @@ static int add_unrepaired_keys(struct key_collector *collector, struct model_sou
     size_t pkey_at = SIZE_MAX;
     bool has_whole_partition = false;
     struct model_item item;
-    int rc = BASE_OK;
     if (!model_deletion_is_none(p->deletion) || p->static_row.len)
-        rc = add_row_key(collector, p->pkey, &pkey_at, base_slice(before, sizeof before));
+        BASE_TRY(add_row_key(collector, p->pkey, &pkey_at, base_slice(before, sizeof before)));
+    int rc = BASE_OK;
     while (rc == BASE_OK && (rc = source->ops->next(source, &item, NULL)) == BASE_OK &&
            item.kind != MODEL_ITEM_END) {
         if (item.kind == MODEL_ITEM_ROW)
@@ -195,10 +194,9 @@ static int add_page_keys(struct key_collector *collector, const struct repli_fet
 {
     struct model_source *source;
     struct model_partition p;
-    int rc = model_page_open_source(base_buf_view(&c->page), f->request.cmd.reversed, end, &source,
-                                    NULL);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(model_page_open_source(base_buf_view(&c->page), f->request.cmd.reversed, end, &source,
+                                    NULL));
+    int rc = BASE_OK;
     while ((rc = source->ops->partition(source, &p, NULL)) == BASE_OK && p.pkey.len) {
         struct model_item item;
         size_t pkey_at = SIZE_MAX;
@@ -235,21 +233,20 @@ static int compare_row_keys(const void *a, const void *b, void *ctx)
 /* Replaces `out` with the collected keys, sorted and without duplicates. */
 static int put_row_keys(struct key_collector *collector, struct base_buf *out)
 {
-    int rc = BASE_OK;
     if (collector->count)
         qsort_r(collector->row_keys, collector->count, sizeof *collector->row_keys,
                 compare_row_keys, collector);
     base_buf_reset(out);
-    for (size_t i = 0; i < collector->count && rc == BASE_OK; i++) {
+    for (size_t i = 0; i < collector->count; i++) {
         const struct row_key *p = &collector->row_keys[i];
         if (i && compare_row_keys(p - 1, p, collector) == 0)
             continue;
-        rc = base_buf_put_bytes(out, base_slice(collector->bytes.data + p->pkey_at, p->pkey_len));
-        if (rc == BASE_OK)
-            rc = base_buf_put_bytes(out,
-                                    base_slice(collector->bytes.data + p->ckey_at, p->ckey_len));
+        BASE_TRY(
+            base_buf_put_bytes(out, base_slice(collector->bytes.data + p->pkey_at, p->pkey_len)));
+        BASE_TRY(
+            base_buf_put_bytes(out, base_slice(collector->bytes.data + p->ckey_at, p->ckey_len)));
     }
-    return rc;
+    return BASE_OK;
 }
 
 int repli_collect_row_keys(struct repli_fetch *f)

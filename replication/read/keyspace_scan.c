@@ -226,10 +226,8 @@ static int convert_page(const struct repli_keyspace_scan *scan, struct base_buf 
     base_buf_reset(group);
     if (!model_page_check(scan->read.page, false, &end))
         return base_err_set(err, BASE_E_CORRUPT, "malformed page");
-    int rc = model_merge_open(NULL, 0, &keep, &empty_source, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = model_page_open_source(scan->read.page, false, NULL, &rows, err);
+    BASE_TRY(model_merge_open(NULL, 0, &keep, &empty_source, err));
+    int rc = model_page_open_source(scan->read.page, false, NULL, &rows, err);
     if (rc != BASE_OK) {
         empty_source->ops->close(empty_source);
         return rc;
@@ -243,9 +241,7 @@ int repli_keyspace_scan_prepare_write(const struct repli_keyspace_scan *scan,
                                       struct base_err *err)
 {
     size_t count = 0;
-    int rc = convert_page(scan, group, &count, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(convert_page(scan, group, &count, err));
     const struct model_keyspace *keyspace = model_schema_keyspace(scan->schema, scan->keyspace);
     *op = (struct repl_store_op){
         .kind = REPL_STORE_WRITE,

@@ -422,8 +422,8 @@ static int save_page_end(struct repli_range *range, struct base_slice pkey, stru
 {
     base_buf_reset(&range->end);
     range->end_pkey_len = pkey.len;
-    int rc = base_buf_put_slice(&range->end, pkey);
-    return rc == BASE_OK ? base_buf_put_slice(&range->end, ckey) : rc;
+    BASE_TRY(base_buf_put_slice(&range->end, pkey));
+    return base_buf_put_slice(&range->end, ckey);
 }
 
 /* Records the page's end position after a subrange's result. A page that ends between subranges
@@ -467,8 +467,8 @@ static int set_slot_position(struct slot *slot, const struct model_page_end *end
         /* Start the slot at the position's token, so that the position stays in the first part if
          * the slot is split later. */
         slot->after = token - 1;
-    int rc = base_buf_put_slice(&slot->position, end->pkey);
-    return rc == BASE_OK ? base_buf_put_slice(&slot->position, end->ckey) : rc;
+    BASE_TRY(base_buf_put_slice(&slot->position, end->pkey));
+    return base_buf_put_slice(&slot->position, end->ckey);
 }
 
 /* Updates the concurrency factor from the rows per subrange seen so far. */
@@ -546,18 +546,16 @@ static bool has_fetch_budget(const struct repli_range *range)
 static int start_more_fetches(struct repli_range *range)
 {
     unsigned n = 0;
-    int rc = BASE_OK;
     for (struct slot *slot = range->head;
-         rc == BASE_OK && slot && n < range->concurrency_factor && range->is_page_in_progress;
+         slot && n < range->concurrency_factor && range->is_page_in_progress;
          slot = slot->next, n++) {
         if (slot->state == SLOT_IDLE && has_fetch_budget(range))
-            rc = start_slot_fetch(slot);
+            BASE_TRY(start_slot_fetch(slot));
     }
-    while (rc == BASE_OK && range->is_page_in_progress &&
-           range->count < range->concurrency_factor && !range->is_fully_queued &&
-           has_fetch_budget(range))
-        rc = queue_next_subrange(range);
-    return rc;
+    while (range->is_page_in_progress && range->count < range->concurrency_factor &&
+           !range->is_fully_queued && has_fetch_budget(range))
+        BASE_TRY(queue_next_subrange(range));
+    return BASE_OK;
 }
 
 static void range_step(struct repli_range *range)

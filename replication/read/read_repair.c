@@ -53,9 +53,7 @@ static int put_lacking_cells(struct model_row_builder *b, const struct model_row
             more_other = model_cells_next(&on_replica, &other);
         if (more_other > 0 && compare_cell_keys(&other, &cell) == 0 && is_same_cell(&other, &cell))
             continue;
-        int rc = model_row_put_cell(b, &cell);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(model_row_put_cell(b, &cell));
         *any = true;
     }
     return more < 0 || more_other < 0 ? BASE_E_CORRUPT : BASE_OK;
@@ -185,12 +183,12 @@ static int record_missing_row(struct difference *d, struct base_slice ckey,
                               struct base_slice merged, struct base_slice replica_version)
 {
     size_t at = d->rows.len;
-    int rc = put_lacking_row(merged, replica_version, &d->rows);
-    if (rc != BASE_OK || d->rows.len == at)
-        return rc;
+    BASE_TRY(put_lacking_row(merged, replica_version, &d->rows));
+    if (d->rows.len == at)
+        return BASE_OK;
     struct missing_row missing_row = {.at = at, .len = d->rows.len - at};
-    rc = base_arena_copy(&d->arena, ckey, &missing_row.ckey);
-    return rc == BASE_OK ? base_buf_put(&d->missing_rows, &missing_row, sizeof missing_row) : rc;
+    BASE_TRY(base_arena_copy(&d->arena, ckey, &missing_row.ckey));
+    return base_buf_put(&d->missing_rows, &missing_row, sizeof missing_row);
 }
 
 /* Updates the side's open range tombstone as it moves past its current marker. */
@@ -204,11 +202,11 @@ static void pass_marker(struct difference *d, struct side *side)
 static int diff_items(struct difference *d)
 {
     struct side *m = &d->merged, *t = &d->replica_version;
-    int rc = advance(d, m);
-    if (rc == BASE_OK && d->replica_has_partition)
-        rc = advance(d, t);
-    while (rc == BASE_OK && (m->item.kind != MODEL_ITEM_END ||
-                             (d->replica_has_partition && t->item.kind != MODEL_ITEM_END))) {
+    BASE_TRY(advance(d, m));
+    if (d->replica_has_partition)
+        BASE_TRY(advance(d, t));
+    while (m->item.kind != MODEL_ITEM_END ||
+           (d->replica_has_partition && t->item.kind != MODEL_ITEM_END)) {
         bool has_m = m->item.kind != MODEL_ITEM_END,
              has_t = d->replica_has_partition && t->item.kind != MODEL_ITEM_END;
         int c = !has_t ? -1 : !has_m ? 1 : base_slice_compare(m->item.ckey, t->item.ckey);
@@ -222,17 +220,17 @@ static int diff_items(struct difference *d)
                 pass_marker(d, m);
             if (c >= 0)
                 pass_marker(d, t);
-            rc = track_missing_tombstone(d, at);
+            BASE_TRY(track_missing_tombstone(d, at));
         } else if (c <= 0) {
-            rc = record_missing_row(d, at, m->item.row,
-                                    c == 0 ? t->item.row : (struct base_slice){0});
+            BASE_TRY(record_missing_row(d, at, m->item.row,
+                                        c == 0 ? t->item.row : (struct base_slice){0}));
         }
-        if (rc == BASE_OK && c <= 0)
-            rc = advance(d, m);
-        if (rc == BASE_OK && c >= 0)
-            rc = advance(d, t);
+        if (c <= 0)
+            BASE_TRY(advance(d, m));
+        if (c >= 0)
+            BASE_TRY(advance(d, t));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Appends the recorded rows and tombstones as one mutation and increments *count, unless there are
@@ -328,11 +326,9 @@ int repli_repair_put_merged_page(struct repli_fetch *f, struct repli_contact *c,
     static const struct model_merge_options keep = {.keep_tombstones = true};
     struct model_source *merged, *nothing;
     base_buf_reset(&c->repair);
-    int rc = model_merge_open(NULL, 0, &keep, &nothing, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = model_page_open_source(base_buf_view(&f->merged), f->request.cmd.reversed, &f->end,
-                                &merged, err);
+    BASE_TRY(model_merge_open(NULL, 0, &keep, &nothing, err));
+    int rc = model_page_open_source(base_buf_view(&f->merged), f->request.cmd.reversed, &f->end,
+                                    &merged, err);
     if (rc != BASE_OK) {
         nothing->ops->close(nothing);
         return rc;
@@ -433,10 +429,9 @@ static int diff_contact_page(struct repli_fetch *f, struct repli_contact *c, str
 {
     bool reversed = f->request.cmd.reversed;
     struct model_source *merged, *replica_version;
-    int rc = model_page_open_source(base_buf_view(&f->merged), reversed, NULL, &merged, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = model_page_open_source(base_buf_view(&c->page), reversed, &f->end, &replica_version, err);
+    BASE_TRY(model_page_open_source(base_buf_view(&f->merged), reversed, NULL, &merged, err));
+    int rc =
+        model_page_open_source(base_buf_view(&c->page), reversed, &f->end, &replica_version, err);
     if (rc != BASE_OK) {
         merged->ops->close(merged);
         return rc;
@@ -452,10 +447,8 @@ int repli_repair_merge(struct repli_fetch *f, bool repair, struct base_err *err)
     struct model_page_end end = repli_find_smallest_page_end(f, &n);
     struct model_source *merged;
     BASE_ASSERT(n >= f->required);
-    int rc = repli_merge_pages(f, REPLI_PAGES_ALL, &end, &merged, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = write_merged(f, merged, &end, err);
+    BASE_TRY(repli_merge_pages(f, REPLI_PAGES_ALL, &end, &merged, err));
+    int rc = write_merged(f, merged, &end, err);
     merged->ops->close(merged);
     if (rc == BASE_OK && f->end.more && f->end.rows < f->request.limits.rows_max)
         f->repl->stats.short_reads++;

@@ -224,11 +224,9 @@ static int put_deletions(struct repli_refetch *r, struct base_slice surplus)
 static int put_difference(struct repli_fetch *f, bool self, struct base_buf *out, size_t *count)
 {
     struct model_source *merged, *part;
-    int rc = repli_merge_pages(f, self ? REPLI_PAGES_LOCAL : REPLI_PAGES_REMOTE, &f->end, &part,
-                               &f->err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = model_page_open_source(base_buf_view(&f->merged), false, NULL, &merged, &f->err);
+    BASE_TRY(repli_merge_pages(f, self ? REPLI_PAGES_LOCAL : REPLI_PAGES_REMOTE, &f->end, &part,
+                               &f->err));
+    int rc = model_page_open_source(base_buf_view(&f->merged), false, NULL, &merged, &f->err);
     if (rc == BASE_OK)
         return repli_repair_compute_difference(f->table->id, false, merged, part, out, count,
                                                &f->err);

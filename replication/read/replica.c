@@ -185,10 +185,10 @@ static int end_page(struct repli_replica_read *r, const struct model_filtered *s
         end.ckey = base_buf_view(&stopped->ckey);
     }
     r->writing = false;
-    int rc = model_page_finish(&r->writer, stopped ? &end : NULL, err);
-    if (rc == BASE_OK && r->request.digest)
+    BASE_TRY(model_page_finish(&r->writer, stopped ? &end : NULL, err));
+    if (r->request.digest)
         model_page_digest(base_buf_view(&r->page), r->digest);
-    return rc == BASE_OK && r->request.subrange_digests ? write_subrange_digests(r, err) : rc;
+    return r->request.subrange_digests ? write_subrange_digests(r, err) : BASE_OK;
 }
 
 /* Returns whether the read is cheap, because it selects rows by key or only a few rows of one
@@ -240,8 +240,9 @@ static int consume(struct repl_store_op *op, struct model_source *source, struct
     struct repli_replica_read *r = op->ctx;
     if (r->request.by_index || op->cmd->live_only)
         return consume_live_rows(op, source, err);
-    int rc = model_page_add(&r->writer, source, r->request.after_pkey, r->request.rows_before, err);
-    return rc != BASE_OK || has_range_left(r, op) ? rc : end_page(r, NULL, err);
+    BASE_TRY(
+        model_page_add(&r->writer, source, r->request.after_pkey, r->request.rows_before, err));
+    return has_range_left(r, op) ? BASE_OK : end_page(r, NULL, err);
 }
 
 static void on_store_done(struct repl_store_op *op);

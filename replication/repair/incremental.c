@@ -120,12 +120,11 @@ int repli_incremental_add_member(struct repli_incremental *session, struct base_
 
 int repli_incremental_add_table(struct repli_incremental *session, struct base_uuid id)
 {
-    int rc = base_array_reserve((void **)&session->tables, &session->table_cap,
-                                session->table_count + 1, sizeof *session->tables);
-    if (rc == BASE_OK)
-        session->tables[session->table_count++] =
-            (struct repli_incremental_table){.id = id, .unrepaired_min = UINT64_MAX};
-    return rc;
+    BASE_TRY(base_array_reserve((void **)&session->tables, &session->table_cap,
+                                session->table_count + 1, sizeof *session->tables));
+    session->tables[session->table_count++] =
+        (struct repli_incremental_table){.id = id, .unrepaired_min = UINT64_MAX};
+    return BASE_OK;
 }
 
 bool repli_incremental_needs_full_comparison(const struct repli_incremental *session,

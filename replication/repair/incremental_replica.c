@@ -73,9 +73,7 @@ static int decode_repaired_ranges(struct base_reader *in, struct base_arena *are
     if (!base_get_varint(in, &tables) || tables > base_reader_left(in))
         return BASE_E_CORRUPT;
     out->table_count = (size_t)tables;
-    int rc = decode_table_ids(in, arena, out->table_count, &out->tables);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(decode_table_ids(in, arena, out->table_count, &out->tables));
     if (!base_get_varint(in, &count) || count > base_reader_left(in) / 16)
         return BASE_E_CORRUPT;
     int64_t *bounds = base_arena_alloc(arena, 2 * ((size_t)count + 1) * sizeof *bounds);

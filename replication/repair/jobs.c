@@ -140,10 +140,8 @@ static int add_range_members(struct repli_repair_job *job, const struct ring_ran
 static int add_range(struct repli_repair_job *job, const struct ring_range *range, int64_t after,
                      int64_t upto)
 {
-    int rc = base_array_reserve((void **)&job->job_ranges, &job->job_range_cap,
-                                job->job_range_count + 1, sizeof *job->job_ranges);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_array_reserve((void **)&job->job_ranges, &job->job_range_cap,
+                                job->job_range_count + 1, sizeof *job->job_ranges));
     struct job_range *job_range = &job->job_ranges[job->job_range_count++];
     *job_range =
         (struct job_range){.job_keyspace = job->job_keyspace_count, .after = after, .upto = upto};
@@ -193,30 +191,28 @@ static int plan_keyspace(struct repli_repair_job *job, const struct model_keyspa
     const unsigned replicas_min =
         job->is_rebuild || (repair->full && has_views(job, keyspace)) ? 1 : 2;
     int64_t after = INT64_MIN;
-    int rc = BASE_OK;
-    for (size_t i = 0; i < placement->range_count && rc == BASE_OK; i++) {
+    for (size_t i = 0; i < placement->range_count; i++) {
         const struct ring_range *range = &placement->ranges[i];
         int64_t from = after > repair->after ? after : repair->after,
                 upto = range->upto < repair->upto ? range->upto : repair->upto;
         if (from < upto && is_repaired_here(job, range, replicas_min))
-            rc = add_range(job, range, from, upto);
+            BASE_TRY(add_range(job, range, from, upto));
         after = range->upto;
     }
-    return rc == BASE_OK && job->job_range_count > before ? add_keyspace(job, keyspace) : rc;
+    return job->job_range_count > before ? add_keyspace(job, keyspace) : BASE_OK;
 }
 
 static int plan_job(struct repli_repair_job *job)
 {
     const struct model_schema *schema = job->repl->schema;
     const struct repl_repair *repair = job->repair;
-    int rc = BASE_OK;
-    for (size_t i = 0; i < schema->keyspace_count && rc == BASE_OK; i++) {
+    for (size_t i = 0; i < schema->keyspace_count; i++) {
         const struct model_keyspace *keyspace = &schema->keyspaces[i];
         if (keyspace->table_count &&
             (!repair->keyspace.len || base_slice_equal(repair->keyspace, keyspace->name)))
-            rc = plan_keyspace(job, keyspace);
+            BASE_TRY(plan_keyspace(job, keyspace));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Completion. */

@@ -118,10 +118,8 @@ static int compare_row(struct repli_view_check *c, struct lookup *lookup, bool *
     struct model_source *source;
     struct model_partition partition;
     struct model_item item = {.kind = MODEL_ITEM_END};
-    int rc = model_page_open_source(lookup->read.page, false, NULL, &source, &c->err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = source->ops->partition(source, &partition, &c->err);
+    BASE_TRY(model_page_open_source(lookup->read.page, false, NULL, &source, &c->err));
+    int rc = source->ops->partition(source, &partition, &c->err);
     if (rc == BASE_OK && partition.pkey.len) {
         lookup->covering = model_deletion_max(lookup->covering, partition.deletion);
         while ((rc = source->ops->next(source, &item, &c->err)) == BASE_OK &&

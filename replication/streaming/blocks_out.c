@@ -180,8 +180,8 @@ static int finish_read_reply(struct task *task)
     }
     repl->streaming->stats.bytes_sent += len;
     repli_stream_throttle_charge(repl, len);
-    int rc = base_buf_put_slice(&task->body, base_buf_view(&task->next));
-    return rc == BASE_OK ? base_buf_put_le32(&task->body, (uint32_t)task->next.len) : rc;
+    BASE_TRY(base_buf_put_slice(&task->body, base_buf_view(&task->next)));
+    return base_buf_put_le32(&task->body, (uint32_t)task->next.len);
 }
 
 static void finish_task(struct task *task)

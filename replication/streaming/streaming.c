@@ -11,9 +11,7 @@ static int streaming_open(struct repl *repl, struct base_err *err)
     repl->streaming = calloc(1, sizeof *repl->streaming);
     if (!repl->streaming)
         return base_err_no_memory(err, "streaming");
-    int rc = repli_blocks_open(repl, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(repli_blocks_open(repl, err));
     repli_range_streamer_open(repl);
     repli_finalize_open(repl);
     repli_decommission_open(repl);

@@ -312,9 +312,7 @@ static int store_batch(struct repl *repl, struct put_op *op,
                        const uint8_t head[REPLI_BATCH_HEADER_LEN], size_t mutation_count,
                        struct base_slice mutations)
 {
-    int rc = repli_batchlog_put(repl, head, mutation_count, mutations, &op->group, &op->entry);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(repli_batchlog_put(repl, head, mutation_count, mutations, &op->group, &op->entry));
     init_store_write(repl, &op->store_op, base_buf_view(&op->group), 1, put_done);
     if (repli_store_submit(repl, &op->store_op) == REPL_DONE)
         finish_put(repl, op);

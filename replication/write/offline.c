@@ -37,16 +37,14 @@ static int replay_row(const struct repl_offline *cluster, struct base_slice row,
     if (!repli_deferred_value_get(value, &created_us, &mutations))
         return base_err_set(err, BASE_E_CORRUPT, "a batchlog entry or a hint is malformed");
     struct base_reader in = base_reader(mutations);
-    int rc = BASE_OK;
-    for (const uint8_t *start = in.p;
-         rc == BASE_OK && base_reader_left(&in) > 0 && model_mutation_decode(&in, &m);
+    for (const uint8_t *start = in.p; base_reader_left(&in) > 0 && model_mutation_decode(&in, &m);
          start = in.p) {
         const struct model_table *table = model_schema_table_by_id(cluster->schema, m.table_id);
         if (table && is_valid(cluster, table, &m, created_us))
-            rc =
-                cluster->apply(cluster->ctx, table, base_slice(start, (size_t)(in.p - start)), err);
+            BASE_TRY(cluster->apply(cluster->ctx, table, base_slice(start, (size_t)(in.p - start)),
+                                    err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 static int replay_table(const struct repl_offline *cluster, size_t node, struct base_uuid table_id,
@@ -59,9 +57,8 @@ static int replay_table(const struct repl_offline *cluster, size_t node, struct 
     cmd.table_id = table_id;
     cmd.slices = model_slices_all;
     cmd.now_s = cluster->now_s;
-    int rc = cluster->read(cluster->ctx, node, &cmd, &source, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cluster->read(cluster->ctx, node, &cmd, &source, err));
+    int rc = BASE_OK;
     while (rc == BASE_OK && (rc = source->ops->partition(source, &partition, err)) == BASE_OK &&
            partition.pkey.len > 0)
         while (rc == BASE_OK && (rc = source->ops->next(source, &item, err)) == BASE_OK &&

@@ -180,9 +180,7 @@ static int group_mutations(struct planner *p, struct base_slice mutations, size_
         struct model_mutation m;
         if (!model_mutation_decode(&in, &m) || !model_mutation_check(&m))
             return refuse(p, BASE_E_INVALID, "write: malformed mutations");
-        int rc = find_table(p, &m.table_id);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(find_table(p, &m.table_id));
         const struct ring_range *range =
             ring_placement_find(p->placement, model_token_get(m.pkey.data));
         struct base_slice bytes = {start, (size_t)(in.p - start)};
@@ -310,17 +308,15 @@ static int check_consistency_any(struct planner *p, const struct repli_write_uni
 static int add_replicas(struct planner *p, struct repli_write_unit *unit)
 {
     struct repli_requirement need;
-    int rc = repli_get_requirement(p->repl, unit->placement, p->op->consistency, true, &need,
-                                   &p->outcome->err);
-    if (rc == BASE_OK && !p->op->deliver_or_hint && !p->op->is_counter_leader)
-        rc = repli_check_alive(p->repl, &need, unit->placement, unit->range, true, p->outcome);
-    if (rc == BASE_OK)
-        rc = add_scopes(p, unit, &need);
-    if (rc == BASE_OK)
-        rc = add_slots(p, unit, &need);
-    if (rc == BASE_OK && p->op->consistency == BASE_CL_ANY && !p->op->deliver_or_hint)
-        rc = check_consistency_any(p, unit);
-    return rc;
+    BASE_TRY(repli_get_requirement(p->repl, unit->placement, p->op->consistency, true, &need,
+                                   &p->outcome->err));
+    if (!p->op->deliver_or_hint && !p->op->is_counter_leader)
+        BASE_TRY(repli_check_alive(p->repl, &need, unit->placement, unit->range, true, p->outcome));
+    BASE_TRY(add_scopes(p, unit, &need));
+    BASE_TRY(add_slots(p, unit, &need));
+    if (p->op->consistency == BASE_CL_ANY && !p->op->deliver_or_hint)
+        BASE_TRY(check_consistency_any(p, unit));
+    return BASE_OK;
 }
 
 /* Makes the unit's mutations contiguous in a reference-counted buffer, from which messages and

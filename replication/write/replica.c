@@ -193,16 +193,15 @@ static int copy_valid_mutations(struct repl *repl, struct base_slice body, bool 
                                 struct base_buf *out)
 {
     struct base_reader reader = base_reader(body);
-    int rc = BASE_OK;
-    while (rc == BASE_OK && base_reader_left(&reader) > 0) {
+    while (base_reader_left(&reader) > 0) {
         const uint8_t *start = reader.p;
         struct model_mutation m;
         if (!model_mutation_decode(&reader, &m))
             return BASE_E_CORRUPT;
         if (!is_obsolete(model_schema_table_by_id(repl->schema, m.table_id), &m, is_older_epoch))
-            rc = base_buf_put(out, start, (size_t)(reader.p - start));
+            BASE_TRY(base_buf_put(out, start, (size_t)(reader.p - start)));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Submits the mutations to the store. If `head` is not NULL, also stores a batchlog entry with that

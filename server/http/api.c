@@ -131,8 +131,8 @@ static struct command *dequeue_command(struct serveri_api *api)
 
 static int execute_command(struct command *command)
 {
-    int rc = check_access(command, &command->call.err);
-    return rc == BASE_OK ? command->route->run(&command->call) : rc;
+    BASE_TRY(check_access(command, &command->call.err));
+    return command->route->run(&command->call);
 }
 
 static void *run_worker(void *ctx)
@@ -227,9 +227,8 @@ static int resolve_command(struct command *command, struct base_err *err)
 {
     const struct serveri_route *route = command->route;
     const struct serveri_call *call = &command->call;
-    int rc = route->run ? split_args(command, net_http_param(call->request, "args"), err) : BASE_OK;
-    if (rc != BASE_OK)
-        return rc;
+    if (route->run)
+        BASE_TRY(split_args(command, net_http_param(call->request, "args"), err));
     if (route->is_command && !admin_has_command(call->name))
         return admin_check_usage(call->name, 0, err); /* lists the commands */
     command->access = route->is_command ? admin_get_access(call->name, call->args, call->arg_count)

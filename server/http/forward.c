@@ -77,14 +77,14 @@ static int build_url(struct forward *f, const struct ring_member *member, const 
     struct base_slice args = net_http_param(f->request, "args");
     char host_id[37];
     base_uuid_print(member->host_id, host_id);
-    int rc = base_buf_printf(
+    BASE_TRY(base_buf_printf(
         &f->url, "http%s://%.*s/api/v1/%s?host_id=%s%s", settings->internode_encryption ? "s" : "",
-        BASE_SLICE_ARG(member->address), command, host_id, args.len ? "&args=" : "");
-    for (size_t i = 0; i < args.len && rc == BASE_OK; i++)
-        rc = args.data[i] && strchr(unreserved, args.data[i])
-                 ? base_buf_put_u8(&f->url, args.data[i])
-                 : base_buf_printf(&f->url, "%%%02X", args.data[i]);
-    return rc == BASE_OK ? base_buf_put_u8(&f->url, 0) : rc;
+        BASE_SLICE_ARG(member->address), command, host_id, args.len ? "&args=" : ""));
+    for (size_t i = 0; i < args.len; i++)
+        BASE_TRY(args.data[i] && strchr(unreserved, args.data[i])
+                     ? base_buf_put_u8(&f->url, args.data[i])
+                     : base_buf_printf(&f->url, "%%%02X", args.data[i]));
+    return base_buf_put_u8(&f->url, 0);
 }
 
 /* Sets the call's bearer token to this node's credential for the member at `address`. */

@@ -34,21 +34,18 @@ static int put_metric(void *ctx, const char *name, const char *labels, double va
                                                      "_seconds_count"};
     struct exposition *e = ctx;
     size_t len = strlen(name), family = len;
-    int rc = BASE_OK;
     for (size_t i = 0; i < sizeof histogram_suffixes / sizeof histogram_suffixes[0]; i++)
         if (ends_with(name, len, histogram_suffixes[i]))
             family = len - strlen(histogram_suffixes[i]) + strlen("_seconds");
     if (strlen(e->family) != family || memcmp(e->family, name, family) != 0) {
         snprintf(e->family, sizeof e->family, "%.*s", (int)family, name);
         const char *help = admin_metric_help(e->family);
-        rc = base_buf_printf(&e->text, "# HELP %s %s\n# TYPE %s %s\n", e->family, help ? help : "",
-                             e->family,
-                             family != len                    ? "histogram"
-                             : ends_with(name, len, "_total") ? "counter"
-                                                              : "gauge");
+        BASE_TRY(base_buf_printf(&e->text, "# HELP %s %s\n# TYPE %s %s\n", e->family,
+                                 help ? help : "", e->family,
+                                 family != len                    ? "histogram"
+                                 : ends_with(name, len, "_total") ? "counter"
+                                                                  : "gauge"));
     }
-    if (rc != BASE_OK)
-        return rc;
     return labels && labels[0] ? base_buf_printf(&e->text, "%s{%s} %.17g\n", name, labels, value)
                                : base_buf_printf(&e->text, "%s %.17g\n", name, value);
 }
@@ -138,18 +135,15 @@ static int put_cassandra_metric(void *ctx, const char *ringlet_name, const char 
     struct exposition *e = ctx;
     const struct name *name = bsearch(ringlet_name + strlen("ringlet_"), names, BASE_COUNT(names),
                                       sizeof names[0], compare_metric_names);
-    int rc = BASE_OK;
     if (name && name->labels)
         labels = name->labels == translated ? translate_labels(labels) : name->labels;
     if (!name || !labels) /* Cassandra has no equivalent */
         return BASE_OK;
     if (strcmp(e->family, name->cassandra_name) != 0) {
         snprintf(e->family, sizeof e->family, "%s", name->cassandra_name);
-        rc = base_buf_printf(&e->text, "# HELP cassandra_%s %s\n# TYPE cassandra_%s untyped\n",
-                             name->cassandra_name, ringlet_name, name->cassandra_name);
+        BASE_TRY(base_buf_printf(&e->text, "# HELP cassandra_%s %s\n# TYPE cassandra_%s untyped\n",
+                                 name->cassandra_name, ringlet_name, name->cassandra_name));
     }
-    if (rc != BASE_OK)
-        return rc;
     return base_buf_printf(&e->text,
                            labels[0] ? "cassandra_%s{%s} %.17g\n" : "cassandra_%s%s %.17g\n",
                            name->cassandra_name, labels, name->factor * value);

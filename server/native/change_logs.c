@@ -73,8 +73,8 @@ static int put_call(const struct repl_log_call *call, uint64_t epoch, struct bas
     base_put_be32(head, (uint32_t)(sizeof head - 4 + body.len));
     head[4] = (uint8_t)call->rc;
     base_put_le64(head + 5, call->epoch > epoch ? call->epoch : epoch);
-    const int rc = base_buf_put(rows, head, sizeof head);
-    return rc == BASE_OK ? base_buf_put_slice(rows, body) : rc;
+    BASE_TRY(base_buf_put(rows, head, sizeof head));
+    return base_buf_put_slice(rows, body);
 }
 
 static void count_finished_call(struct relay *relay)

@@ -119,23 +119,20 @@ static int add_keyspace(struct object_list *g, const struct model_keyspace *ks)
 {
     uint64_t hash;
     base_buf_reset(&g->text);
-    int rc = cql_describe_keyspace(ks, &g->text);
-    if (rc == BASE_OK)
-        rc = add_object(g, 'K', ks->name, (struct base_slice){0},
-                        base_checksum(g->text.data, g->text.len));
-    for (size_t i = 0; i < ks->type_count && rc == BASE_OK; i++) {
+    BASE_TRY(cql_describe_keyspace(ks, &g->text));
+    BASE_TRY(add_object(g, 'K', ks->name, (struct base_slice){0},
+                        base_checksum(g->text.data, g->text.len)));
+    for (size_t i = 0; i < ks->type_count; i++) {
         base_buf_reset(&g->text);
-        rc = cql_describe_type(&ks->types[i], &g->text);
-        if (rc == BASE_OK)
-            rc = add_object(g, 'T', ks->name, ks->types[i].name,
-                            base_checksum(g->text.data, g->text.len));
+        BASE_TRY(cql_describe_type(&ks->types[i], &g->text));
+        BASE_TRY(add_object(g, 'T', ks->name, ks->types[i].name,
+                            base_checksum(g->text.data, g->text.len)));
     }
-    for (size_t i = 0; i < ks->table_count && rc == BASE_OK; i++) {
-        rc = hash_table_definition(ks->tables[i], &g->text, &hash);
-        if (rc == BASE_OK)
-            rc = add_object(g, 't', ks->name, ks->tables[i]->name, hash);
+    for (size_t i = 0; i < ks->table_count; i++) {
+        BASE_TRY(hash_table_definition(ks->tables[i], &g->text, &hash));
+        BASE_TRY(add_object(g, 't', ks->name, ks->tables[i]->name, hash));
     }
-    return rc;
+    return BASE_OK;
 }
 
 static int compare_objects(const void *a_, const void *b_)

@@ -368,9 +368,7 @@ static int set_listening(struct nodei_cluster *cluster, bool listens, struct bas
     if (listens == is_listening(cluster))
         return BASE_OK;
     if (listens) {
-        int rc = net_stream_server_resume(native->server, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(net_stream_server_resume(native->server, err));
         nodei_native_announce(cluster->node, cluster->repl, serveri_native_port(native));
     } else {
         serveri_native_stop(native);

@@ -244,19 +244,15 @@ static int fill_prepared(struct serveri_prepared *p, struct node *node, struct b
     const struct cql_column_spec *columns, *binds;
     if (!copy_to_heap(text, &p->text) || !copy_to_heap(keyspace, &p->keyspace))
         return base_err_no_memory(err, NULL);
-    int rc = cql_parse(&p->arena, p->text, &statement, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cql_parse(&p->arena, p->text, &statement, err));
     p->schema = node_schema(node);
     p->epoch = p->schema->epoch;
     const struct cql_context context = {
         .schema = p->schema, .system = nodei_system_schema(), .keyspace = p->keyspace};
-    rc = cql_prepare(&p->arena, statement, &context, &p->prepared, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cql_prepare(&p->arena, statement, &context, &p->prepared, err));
     size_t column_count = cql_prepared_columns(p->prepared, &columns);
     size_t bind_count = cql_prepared_binds(p->prepared, &binds);
-    rc = cql_metadata_id(columns, column_count, p->metadata_id);
+    int rc = cql_metadata_id(columns, column_count, p->metadata_id);
     if (rc == BASE_OK)
         rc = cql_metadata_id(binds, bind_count, p->binds_id);
     if (rc == BASE_OK)

@@ -189,12 +189,10 @@ static int prepare_text(struct serveri_native_request *r, struct base_slice text
     struct cql_prepared *prepared;
     if (!r->schema)
         r->schema = node_schema(node);
-    int rc = cql_parse(&r->arena, text, &statement, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cql_parse(&r->arena, text, &statement, err));
     struct cql_context context = nodei_cql_context(node, "", r->schema);
     context.keyspace = r->keyspace;
-    rc = cql_prepare(&r->arena, statement, &context, &prepared, err);
+    int rc = cql_prepare(&r->arena, statement, &context, &prepared, err);
     *out = prepared;
     return rc;
 }
@@ -299,17 +297,16 @@ static int batch_too_large_error(const struct serveri_native_request *r, size_t 
 /* Parses and prepares the statements that were sent as text. */
 static int prepare_texts(struct serveri_native_request *r, struct base_err *err)
 {
-    int rc = BASE_OK;
     if (r->opcode == CQL_OPCODE_QUERY)
         return prepare_text(r, r->text, &r->prepared, err);
-    for (size_t i = 0; i < r->batch.statement_count && rc == BASE_OK; i++) {
+    for (size_t i = 0; i < r->batch.statement_count; i++) {
         struct base_slice text = r->batch.statements[i].text;
         if (text.data)
-            rc = prepare_text(r, text, &r->batch_items[i].prepared, err);
-        if (rc == BASE_OK && r->arena.size_bytes > r->capacity)
-            rc = batch_too_large_error(r, i + 1, err);
+            BASE_TRY(prepare_text(r, text, &r->batch_items[i].prepared, err));
+        if (r->arena.size_bytes > r->capacity)
+            BASE_TRY(batch_too_large_error(r, i + 1, err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Executing. */
@@ -374,11 +371,8 @@ static int init_exec(struct serveri_native_request *r, struct base_err *err)
 static int bind_and_start(struct serveri_native_request *r, enum cql_progress *progress,
                           struct base_err *err)
 {
-    int rc = prepare_texts(r, err);
-    if (rc == BASE_OK)
-        rc = init_exec(r, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(prepare_texts(r, err));
+    BASE_TRY(init_exec(r, err));
     r->arena_at_start = r->arena.size_bytes;
     *progress = r->opcode == CQL_OPCODE_BATCH
                     ? cql_exec_start_batch(&r->exec, r->batch.kind, r->batch_items,
@@ -712,17 +706,15 @@ static int begin_trace(struct serveri_native_request *r, struct base_err *err)
     } else if (r->opcode == CQL_OPCODE_BATCH) {
         text = BASE_SLICE_LIT("BATCH");
     }
-    int rc = nodei_trace_begin(client, text, &r->tracing_id, err);
-    if (rc == BASE_OK) {
-        nodei_trace_describe(client,
-                             r->opcode == CQL_OPCODE_EXECUTE ? "Execute CQL3 prepared query"
-                             : r->opcode == CQL_OPCODE_BATCH ? "Execute batch of CQL3 queries"
-                                                             : "Execute CQL3 query",
-                             r->options.consistency, r->options.serial_consistency,
-                             r->options.has_page_size ? r->options.page_size : 0);
-        r->client = client;
-    }
-    return rc;
+    BASE_TRY(nodei_trace_begin(client, text, &r->tracing_id, err));
+    nodei_trace_describe(client,
+                         r->opcode == CQL_OPCODE_EXECUTE ? "Execute CQL3 prepared query"
+                         : r->opcode == CQL_OPCODE_BATCH ? "Execute batch of CQL3 queries"
+                                                         : "Execute CQL3 query",
+                         r->options.consistency, r->options.serial_consistency,
+                         r->options.has_page_size ? r->options.page_size : 0);
+    r->client = client;
+    return BASE_OK;
 }
 
 /* Returns true with the probability that settraceprobability has set. */

@@ -93,12 +93,9 @@ static int put_response(struct serveri_native_request *r)
     const struct cql_rows_options options = choose_rows_options(r);
     struct cql_prefix prefix;
     uint8_t flags;
-    int rc = build_prefix(r, &flags, &prefix);
-    if (rc == BASE_OK)
-        rc = cql_wire_begin(out, CQL_OPCODE_RESULT, r->stream, flags);
-    if (rc != BASE_OK)
-        return rc;
-    rc = cql_put_prefix(&out->bytes, &prefix);
+    BASE_TRY(build_prefix(r, &flags, &prefix));
+    BASE_TRY(cql_wire_begin(out, CQL_OPCODE_RESULT, r->stream, flags));
+    int rc = cql_put_prefix(&out->bytes, &prefix);
     if (rc == BASE_OK)
         rc = cql_put_result(&out->bytes, out->version, &r->exec.result, &options);
     if (rc != BASE_OK) {

@@ -61,15 +61,13 @@ static int copy_both(struct backup *b, const struct model_schema *store, struct 
 {
     uint64_t epoch = 0;
     sqlite3_stmt *reader;
-    int rc = vtabi_prepare(b->db, &reader, err,
+    BASE_TRY(vtabi_prepare(b->db, &reader, err,
                            "SELECT (SELECT count(*) FROM main.sqlite_master), page_count * "
-                           "page_size FROM pragma_page_count('main'), pragma_page_size('main')");
-    if (rc != BASE_OK)
-        return rc;
+                           "page_size FROM pragma_page_count('main'), pragma_page_size('main')"));
     if (sqlite3_step(reader) != SQLITE_ROW) /* the transaction lasts until it is finalized */
         return vtabi_finalize(b->db, reader, err);
     b->file_bytes = (uint64_t)sqlite3_column_int64(reader, 1);
-    rc = backup_store_copy_begin(b->copy, &epoch, err);
+    int rc = backup_store_copy_begin(b->copy, &epoch, err);
     if (rc == BASE_OK && epoch != store->epoch)
         rc = base_err_set(err, BASE_E_STALE, "the schema keeps changing; try again later");
     if (rc == BASE_OK)
@@ -95,9 +93,8 @@ int vtabi_backup_write(sqlite3 *db, struct node_session *session, const char *pa
 {
     struct backup b = {.db = db, .session = session};
     const int64_t deadline_us = node_wall_us() + RETRY_US;
-    int rc = backup_store_copy_open(session, path, dir_suffix, &b.copy, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(backup_store_copy_open(session, path, dir_suffix, &b.copy, err));
+    int rc = BASE_OK;
     while (((rc = try_backup(&b, err)) == BASE_E_BUSY || rc == BASE_E_STALE) &&
            node_wall_us() < deadline_us)
         sqlite3_sleep(1);
@@ -130,8 +127,8 @@ static int verify_files(struct node_session *session, const struct model_table *
 int vtabi_verify_table(struct node_session *session, const struct model_table *table,
                        struct base_err *err)
 {
-    int rc = verify_files(session, table, err);
-    for (size_t i = 0; rc == BASE_OK && i < table->view_count; i++)
-        rc = verify_files(session, table->views[i], err);
-    return rc;
+    BASE_TRY(verify_files(session, table, err));
+    for (size_t i = 0; i < table->view_count; i++)
+        BASE_TRY(verify_files(session, table->views[i], err));
+    return BASE_OK;
 }

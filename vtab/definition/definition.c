@@ -102,9 +102,7 @@ int vtabi_definition_parse(struct base_arena *arena, int argc, const char *const
 {
     struct vtabi_parser p;
     *out = (struct vtabi_definition){0};
-    const int rc = join_arguments(arena, argc, argv, &out->arguments, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(join_arguments(arena, argc, argv, &out->arguments, err));
     vtabi_parser_init(&p, arena, out->arguments, out, err);
     parse_arguments(&p);
     apply_default_names(&p, argv);
@@ -123,10 +121,10 @@ int vtabi_definition_parse_columns(struct base_arena *arena, struct base_slice t
     const char *argv[] = {"ringlet", "main", "", base_arena_strdup(arena, text)};
     if (!argv[3])
         return base_err_no_memory(err, NULL);
-    const int rc = vtabi_definition_parse(arena, BASE_COUNT(argv), argv, out, err);
-    return rc == BASE_OK && (!out->column_count || out->arguments.len != text.len)
+    BASE_TRY(vtabi_definition_parse(arena, BASE_COUNT(argv), argv, out, err));
+    return !out->column_count || out->arguments.len != text.len
                ? base_err_set(err, BASE_E_SYNTAX, "it is not a list of columns")
-               : rc;
+               : BASE_OK;
 }
 
 int vtabi_definition_resolve_types(struct base_arena *arena,

@@ -465,10 +465,8 @@ int vtabi_eponymous_register(struct vtabi_host *host)
             return SQLITE_NOMEM;
         *aux = (struct listing_aux){host, &listings[i]};
         vtabi_host_acquire(host);
-        int rc =
-            sqlite3_create_module_v2(host->db, listings[i].name, &listing_module, aux, aux_free);
-        if (rc != SQLITE_OK)
-            return rc;
+        BASE_TRY(
+            sqlite3_create_module_v2(host->db, listings[i].name, &listing_module, aux, aux_free));
     }
     return SQLITE_OK;
 }

@@ -313,9 +313,8 @@ static int set_batch_mode(struct vtabi_host *host, struct base_slice mode, struc
         return base_err_set(err, BASE_E_INVALID,
                             "ringlet_batch: the mode must be 'logged' or 'unlogged'");
     for (struct vtabi_link *link = host->links; link; link = link->next) {
-        int rc = link->session ? node_session_set_batch(link->session, unlogged, err) : BASE_OK;
-        if (rc != BASE_OK)
-            return rc;
+        if (link->session)
+            BASE_TRY(node_session_set_batch(link->session, unlogged, err));
     }
     host->unlogged = unlogged;
     return BASE_OK;
@@ -485,8 +484,8 @@ static void endpoints_function(sqlite3_context *context, int argc, sqlite3_value
 static int open_feed_link(sqlite3_context *context, sqlite3_value *table, struct vtabi_link **link,
                           struct base_err *err)
 {
-    const int rc = vtabi_host_open_default_link(vtabi_function_host(context), false, link, err);
-    return rc == BASE_OK ? vtabi_owned_check_cql(*link, vtabi_value_get_text(table), err) : rc;
+    BASE_TRY(vtabi_host_open_default_link(vtabi_function_host(context), false, link, err));
+    return vtabi_owned_check_cql(*link, vtabi_value_get_text(table), err);
 }
 
 /* Implements ringlet_changes_cursor(table), which returns a cursor for the present, and
@@ -667,11 +666,10 @@ static int drop_obsolete_tables(sqlite3 *db, const char *schema,
 /* Appends the qualified names of the keyspace's tables, as in "lab.readings, lab.stations". */
 static int put_table_names(const struct model_keyspace *keyspace, struct base_buf *out)
 {
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++)
-        rc = base_buf_printf(out, "%s%.*s.%.*s", i ? ", " : "", BASE_SLICE_ARG(keyspace->name),
-                             BASE_SLICE_ARG(keyspace->tables[i]->name));
-    return rc;
+    for (size_t i = 0; i < keyspace->table_count; i++)
+        BASE_TRY(base_buf_printf(out, "%s%.*s.%.*s", i ? ", " : "", BASE_SLICE_ARG(keyspace->name),
+                                 BASE_SLICE_ARG(keyspace->tables[i]->name)));
+    return BASE_OK;
 }
 
 /* Returns true if a table of the keyspace stores no definition, like those of release 0.3.0. */
@@ -691,17 +689,15 @@ static int import_keyspace(struct vtabi_host *host, const char *name, struct bas
                            struct base_err *err)
 {
     struct vtabi_link *link;
-    int rc = vtabi_host_open_default_link(host, true, &link, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(vtabi_host_open_default_link(host, true, &link, err));
     if (node_is_standalone(link->node) && lacks_definitions(link->node, name))
         vtabi_store_definitions(link, "main");
     struct model_schema *schema = node_schema(link->node);
     const struct model_keyspace *keyspace = model_schema_keyspace(schema, base_slice_str(name));
-    rc = keyspace
-             ? attach_memory_database(host->db, name, err)
-             : base_err_set(err, BASE_E_NOTFOUND,
-                            "ringlet_import: keyspace %s does not exist in %s", name, link->dir);
+    int rc = keyspace ? attach_memory_database(host->db, name, err)
+                      : base_err_set(err, BASE_E_NOTFOUND,
+                                     "ringlet_import: keyspace %s does not exist in %s", name,
+                                     link->dir);
     rc = vtabi_suggest_connect(link, rc, err);
     for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++)
         rc = import_table(host, name, keyspace->tables[i], err);
@@ -763,17 +759,14 @@ static int write_backup(struct vtabi_host *host, const char *path, uint64_t *siz
     if (sqlite3_txn_state(host->db, "main") == SQLITE_TXN_WRITE)
         return base_err_set(err, BASE_E_INVALID,
                             "cannot run in a transaction that writes; COMMIT first");
-    int rc = check_tables_for_backup(host, &has_tables, err);
-    if (rc == BASE_OK && host->default_link && host->default_link->location)
-        rc = base_err_set(err, BASE_E_INVALID,
-                          "the connection uses a cluster; use `ringlet backup create URL DEST`");
-    if (rc == BASE_OK)
-        rc = vtabi_host_open_default_link(host, !has_tables, &link, err);
-    if (rc == BASE_OK && vtabi_check_files_writable(link, NULL) == BASE_OK)
+    BASE_TRY(check_tables_for_backup(host, &has_tables, err));
+    if (host->default_link && host->default_link->location)
+        return base_err_set(err, BASE_E_INVALID,
+                            "the connection uses a cluster; use `ringlet backup create URL DEST`");
+    BASE_TRY(vtabi_host_open_default_link(host, !has_tables, &link, err));
+    if (vtabi_check_files_writable(link, NULL) == BASE_OK)
         (void)!node_enable_writes(link->node, NULL); /* without it, only an owner can help */
-    return rc == BASE_OK ? vtabi_backup_write(host->db, link->session, path, VTABI_STORE_SUFFIX,
-                                              size_bytes, err)
-                         : rc;
+    return vtabi_backup_write(host->db, link->session, path, VTABI_STORE_SUFFIX, size_bytes, err);
 }
 
 static void backup_function(sqlite3_context *context, int argc, sqlite3_value **argv)
@@ -855,10 +848,9 @@ static int check_caller_once(sqlite3_context *context, struct registration *regi
     const int index = AUXDATA_BASE - (int)(registration->function - functions);
     if (sqlite3_get_auxdata(context, index) == registration)
         return BASE_OK;
-    const int rc = vtabi_check_caller(registration->host->db, registration->function->name, err);
-    if (rc == BASE_OK)
-        sqlite3_set_auxdata(context, index, registration, NULL);
-    return rc;
+    BASE_TRY(vtabi_check_caller(registration->host->db, registration->function->name, err));
+    sqlite3_set_auxdata(context, index, registration, NULL);
+    return BASE_OK;
 }
 
 /* The entry point of every registered function. For a DIRECTONLY function, it first checks that the
@@ -893,21 +885,18 @@ int vtabi_functions_register(struct vtabi_host *host)
             return SQLITE_NOMEM;
         *registration = (struct registration){host, &functions[i]};
         vtabi_host_acquire(host);
-        int rc = sqlite3_create_function_v2(host->db, functions[i].name, functions[i].argc,
+        BASE_TRY(sqlite3_create_function_v2(host->db, functions[i].name, functions[i].argc,
                                             SQLITE_UTF8 | functions[i].flags, registration,
-                                            call_function, NULL, NULL, free_registration);
-        if (rc != SQLITE_OK)
-            return rc;
+                                            call_function, NULL, NULL, free_registration));
     }
     return SQLITE_OK;
 }
 
 int vtabi_functions_confine(struct vtabi_host *host)
 {
-    int rc = SQLITE_OK;
-    for (size_t i = 0; i < BASE_COUNT(functions) && rc == SQLITE_OK; i++)
+    for (size_t i = 0; i < BASE_COUNT(functions); i++)
         if (functions[i].trust_level != ANY_SQL)
-            rc = sqlite3_create_function(host->db, functions[i].name, functions[i].argc,
-                                         SQLITE_UTF8, NULL, NULL, NULL, NULL);
-    return rc;
+            BASE_TRY(sqlite3_create_function(host->db, functions[i].name, functions[i].argc,
+                                             SQLITE_UTF8, NULL, NULL, NULL, NULL));
+    return SQLITE_OK;
 }

@@ -150,15 +150,12 @@ int vtabi_run_cql(struct vtabi_host *host, struct base_slice text, int argc, sql
     struct node_query *query;
     struct vtabi_link *link;
     struct values values;
-    int rc = vtabi_host_open_default_link(host, true, &link, err);
-    if (rc == BASE_OK)
-        rc = vtabi_owned_check_cql(link, text, err);
-    if (rc == BASE_OK)
-        rc = vtabi_suggest_connect(link, node_query_prepare(link->session, text, &query, err), err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(vtabi_host_open_default_link(host, true, &link, err));
+    BASE_TRY(vtabi_owned_check_cql(link, text, err));
+    BASE_TRY(
+        vtabi_suggest_connect(link, node_query_prepare(link->session, text, &query, err), err));
     values_init(&values);
-    rc = values_serialize(&values, query, argc, argv, err);
+    int rc = values_serialize(&values, query, argc, argv, err);
     if (rc == BASE_OK)
         rc = refuse_truncate_in_transaction(host, query, err);
     if (rc == BASE_OK && writes_rows(query))
@@ -330,10 +327,9 @@ static int fetch_page(struct query_cursor *c, struct base_err *err)
                                                .paging_state = base_buf_view(&c->paging_state)};
     c->page_row = 0;
     c->at = 0;
-    int rc = node_query_run(c->query, c->values.items, c->value_count, &options, &c->result, err);
-    if (rc == BASE_OK)
-        log_warnings(c->query);
-    return rc;
+    BASE_TRY(node_query_run(c->query, c->values.items, c->value_count, &options, &c->result, err));
+    log_warnings(c->query);
+    return BASE_OK;
 }
 
 /* Formats the next row as JSON in c->row, fetching further pages as needed. */
@@ -458,13 +454,9 @@ static int acquire_feed_link(struct vtabi_host *host, struct base_slice table,
                              struct base_err *err)
 {
     struct vtabi_link *link;
-    int rc = vtabi_check_caller(host->db, "ringlet_changes", err);
-    if (rc == BASE_OK)
-        rc = vtabi_host_open_default_link(host, false, &link, err);
-    if (rc == BASE_OK)
-        rc = vtabi_owned_check_cql(link, table, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(vtabi_check_caller(host->db, "ringlet_changes", err));
+    BASE_TRY(vtabi_host_open_default_link(host, false, &link, err));
+    BASE_TRY(vtabi_owned_check_cql(link, table, err));
     link->cursor_count++;
     *out = link;
     *session = link->session;
@@ -481,9 +473,7 @@ int vtabi_query_register(struct vtabi_host *host)
 {
     const struct vtabi_changes_port port = {host, acquire_feed_link, release_feed_link,
                                             vtabi_host_acquire, vtabi_host_release};
-    const int rc = vtabi_changes_register(host->db, &port);
-    if (rc != SQLITE_OK)
-        return rc;
+    BASE_TRY(vtabi_changes_register(host->db, &port));
     vtabi_host_acquire(host);
     return sqlite3_create_module_v2(host->db, "ringlet_query", &query_module, host,
                                     query_table_release);

@@ -225,11 +225,11 @@ int vtabi_read_ownership(sqlite3 *db, const char *schema, const struct model_sch
                          struct base_err *err)
 {
     size_t unrecorded_count = 0;
-    int rc = vtabi_registry_read(db, schema, arena, out, err);
-    for (size_t i = 0; rc == BASE_OK && i < store->table_count; i++)
+    BASE_TRY(vtabi_registry_read(db, schema, arena, out, err));
+    for (size_t i = 0; i < store->table_count; i++)
         unrecorded_count += vtabi_lacks_record(store->tables_by_id[i], out, owning_db);
-    if (rc != BASE_OK || !unrecorded_count)
-        return rc;
+    if (!unrecorded_count)
+        return BASE_OK;
     struct vtabi_record *items =
         base_arena_alloc(arena, (out->count + unrecorded_count) * sizeof *items);
     if (!items)
@@ -239,7 +239,7 @@ int vtabi_read_ownership(sqlite3 *db, const char *schema, const struct model_sch
     out->items = items;
 
     sqlite3_stmt *definitions;
-    rc = list_definitions(db, schema, &definitions, err);
+    int rc = list_definitions(db, schema, &definitions, err);
     while (rc == BASE_OK && sqlite3_step(definitions) == SQLITE_ROW) {
         const char *name = (const char *)sqlite3_column_text(definitions, 0);
         if (name && !vtabi_records_find_name(out, name))

@@ -66,12 +66,10 @@ static int test_registry_exists(sqlite3 *db, const char *schema, bool *exists, s
 {
     sqlite3_stmt *statement;
     *exists = false;
-    const int rc = vtabi_prepare(db, &statement, err,
-                                 "SELECT 1 FROM \"%w\".sqlite_schema WHERE name = '" REGISTRY
-                                 "' AND sql = 'CREATE TABLE " REGISTRY_DEFINITION "'",
-                                 schema);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(vtabi_prepare(db, &statement, err,
+                           "SELECT 1 FROM \"%w\".sqlite_schema WHERE name = '" REGISTRY
+                           "' AND sql = 'CREATE TABLE " REGISTRY_DEFINITION "'",
+                           schema));
     *exists = sqlite3_step(statement) == SQLITE_ROW;
     return vtabi_finalize(db, statement, err);
 }
@@ -106,13 +104,13 @@ int vtabi_registry_read(sqlite3 *db, const char *schema, struct base_arena *aren
     sqlite3_stmt *statement;
     bool exists;
     *out = (struct vtabi_records){0};
-    int rc = test_registry_exists(db, schema, &exists, err);
-    if (rc != BASE_OK || !exists)
-        return rc;
-    rc = vtabi_prepare(db, &statement, err,
-                       "SELECT id, name, state, (SELECT count(*) FROM \"%w\"." REGISTRY
-                       ") FROM \"%w\"." REGISTRY,
-                       schema, schema);
+    BASE_TRY(test_registry_exists(db, schema, &exists, err));
+    if (!exists)
+        return BASE_OK;
+    int rc = vtabi_prepare(db, &statement, err,
+                           "SELECT id, name, state, (SELECT count(*) FROM \"%w\"." REGISTRY
+                           ") FROM \"%w\"." REGISTRY,
+                           schema, schema);
     while (rc == BASE_OK && sqlite3_step(statement) == SQLITE_ROW)
         rc = read_record(statement, schema, arena, out, err);
     if (rc == BASE_OK)
@@ -125,12 +123,12 @@ int vtabi_registry_find(sqlite3 *db, const char *schema, const char *name, bool 
                         struct base_uuid *id, struct base_err *err)
 {
     sqlite3_stmt *statement;
-    int rc = test_registry_exists(db, schema, found, err);
-    if (rc != BASE_OK || !*found)
-        return rc;
-    rc = vtabi_prepare(db, &statement, err,
-                       "SELECT id FROM \"%w\"." REGISTRY " WHERE name = %Q AND state = 'live'",
-                       schema, name);
+    BASE_TRY(test_registry_exists(db, schema, found, err));
+    if (!*found)
+        return BASE_OK;
+    int rc = vtabi_prepare(db, &statement, err,
+                           "SELECT id FROM \"%w\"." REGISTRY " WHERE name = %Q AND state = 'live'",
+                           schema, name);
     *found = rc == BASE_OK && sqlite3_step(statement) == SQLITE_ROW;
     const bool is_valid = !*found || base_uuid_parse(base_slice_str(get_text(statement, 0)), id);
     if (rc == BASE_OK)
@@ -155,9 +153,9 @@ int vtabi_registry_put(sqlite3 *db, const char *schema, struct base_uuid id, con
 int vtabi_registry_forget(sqlite3 *db, const char *schema, const char *name, struct base_err *err)
 {
     bool exists;
-    const int rc = test_registry_exists(db, schema, &exists, err);
-    if (rc != BASE_OK || !exists)
-        return rc;
+    BASE_TRY(test_registry_exists(db, schema, &exists, err));
+    if (!exists)
+        return BASE_OK;
     return vtabi_exec(db, err, "DELETE FROM \"%w\"." REGISTRY " WHERE name = %Q AND state = 'live'",
                       schema, name);
 }
@@ -182,9 +180,7 @@ int vtabi_registry_put_detached(sqlite3 *db, const char *schema, struct base_sli
                                 struct base_slice node_spec, struct base_err *err)
 {
     const struct base_uuid id = make_detached_id(name, node_spec);
-    const int rc = vtabi_registry_put(db, schema, id, "", true, BASE_SLICE_LIT(DETACHED), err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(vtabi_registry_put(db, schema, id, "", true, BASE_SLICE_LIT(DETACHED), err));
     return vtabi_exec(db, err,
                       "DELETE FROM \"%w\"." REGISTRY " WHERE id IN (SELECT id FROM \"%w\"." REGISTRY
                       " WHERE node = '" DETACHED "' AND id <> %Q LIMIT -1 OFFSET %d)",

@@ -190,11 +190,10 @@ static int check_table_intact(const struct cursor *c, struct base_err *err)
 static int cursor_bind(struct cursor *c, struct base_err *err)
 {
     struct vtabi_table *table = get_table(c);
-    int rc = vtabi_table_bind(table, err);
-    if (rc == BASE_OK && (c->has_hit || c->has_miss) && c->binding && c->binding != table->binding)
-        rc = check_table_intact(c, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(vtabi_table_bind(table, err));
+    if ((c->has_hit || c->has_miss) && c->binding && c->binding != table->binding)
+        BASE_TRY(check_table_intact(c, err));
+    int rc = BASE_OK;
     if (c->binding != table->binding) {
         cursor_unbind(c);
         rc = vtabi_row_init(&c->row, table->binding);
@@ -300,7 +299,8 @@ static int push_down_filters(struct cursor *c, struct base_err *err)
 static int read_filters(struct cursor *c, sqlite3_value **argv, size_t first, struct base_err *err)
 {
     const struct vtabi_table *table = get_table(c);
-    int rc = vtabi_filters_build(table, c->binding, &c->plan, argv, first, &c->filters, err);
+    BASE_TRY(vtabi_filters_build(table, c->binding, &c->plan, argv, first, &c->filters, err));
+    int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < c->plan.filter_count; i++) {
         const struct model_column *column =
             c->binding->columns[c->filters[i].column - table->first_user_column];
@@ -329,21 +329,21 @@ static int parse_filter_arguments(struct cursor *c, int argc, sqlite3_value **ar
     c->expected_rows = read_limit(&c->plan, argv + limit_at);
     if (may_expect_one_row(c) && get_history(c)->has_stopped_at_first_row)
         c->expected_rows = 1;
-    int rc = c->plan.consistency ? read_consistency(c, argv[limit_at - 1], err) : BASE_OK;
-    if (rc == BASE_OK)
-        rc = vtabi_request_build(&c->request, table, c->binding, &c->plan, argv, &at, err);
-    if (rc == BASE_OK && c->plan.has_allow_filtering) {
+    if (c->plan.consistency)
+        BASE_TRY(read_consistency(c, argv[limit_at - 1], err));
+    BASE_TRY(vtabi_request_build(&c->request, table, c->binding, &c->plan, argv, &at, err));
+    if (c->plan.has_allow_filtering) {
         bool allowed = sqlite3_value_int(argv[at++]) != 0;
         if (!allowed && c->plan.kind == VTABI_PLAN_SCAN)
-            rc = fail_missing_key(c, err);
+            BASE_TRY(fail_missing_key(c, err));
     }
-    if (rc == BASE_OK && c->plan.filter_count)
-        rc = read_filters(c, argv, (size_t)at, err);
-    for (int i = 0; rc == BASE_OK && i < c->plan.ttl_bound_count + c->plan.writetime_bound_count;
-         i++)
-        rc = vtabi_check_time_unit(table, i < c->plan.ttl_bound_count ? VTABI_TTL : VTABI_WRITETIME,
-                                   argv[at + (int)c->plan.filter_count + i], err);
-    return rc;
+    if (c->plan.filter_count)
+        BASE_TRY(read_filters(c, argv, (size_t)at, err));
+    for (int i = 0; i < c->plan.ttl_bound_count + c->plan.writetime_bound_count; i++)
+        BASE_TRY(vtabi_check_time_unit(table,
+                                       i < c->plan.ttl_bound_count ? VTABI_TTL : VTABI_WRITETIME,
+                                       argv[at + (int)c->plan.filter_count + i], err));
+    return BASE_OK;
 }
 
 /* Reading. */
@@ -534,16 +534,14 @@ static bool is_requested_row(const struct cursor *c, const struct part_read *par
  * Their rows count as this cursor's if the table is the same. */
 static int check_other_cursors(struct cursor *c, struct base_err *err)
 {
-    int rc = BASE_OK;
-    for (const struct cursor *o = get_table(c)->host->cursors; rc == BASE_OK && o;
-         o = o->next_open) {
+    for (const struct cursor *o = get_table(c)->host->cursors; o; o = o->next_open) {
         if (o == c || !(o->has_hit || o->has_miss) || !o->binding || o->link != c->link ||
             o->plan.statement_number != c->plan.statement_number)
             continue;
         c->has_hit |= o->has_hit && o->binding->table == c->binding->table;
-        rc = check_table_intact(o, err);
+        BASE_TRY(check_table_intact(o, err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Records whether a part has any row, and checks that it fits the statement's earlier reads. */
@@ -569,8 +567,8 @@ static int confirm_misses(struct cursor *c, struct base_err *err)
     if (!c->is_miss_unconfirmed || !c->has_hit || !node_is_foreign(c->link->node))
         return BASE_OK;
     c->is_miss_unconfirmed = false;
-    const int rc = node_refresh_schema(c->link->session, true, err);
-    return rc == BASE_OK ? check_table_intact(c, err) : rc;
+    BASE_TRY(node_refresh_schema(c->link->session, true, err));
+    return check_table_intact(c, err);
 }
 
 /* Reads the next row, moving to the next part as needed. live->pkey is empty at the end. */

@@ -247,9 +247,7 @@ static int set_single_operand(const struct vtabi_table *table, struct vtabi_filt
         filter->op == '<' || filter->op == 'g'   ? VTABI_CUT_BEFORE
         : filter->op == 'l' || filter->op == '>' ? VTABI_CUT_AFTER
                                                  : VTABI_EQUALITY;
-    int rc = vtabi_convert_operand(table, column, in, comparison, &operand, &filter->values, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(vtabi_convert_operand(table, column, in, comparison, &operand, &filter->values, err));
     if (filter->op == '!')
         filter->ignored = operand != MODEL_OPERAND_EXACT ||
                           sqlite3_value_type(in) != vtabi_alternative_storage_class(table, column);
@@ -347,17 +345,15 @@ int vtabi_filters_push_down(const struct vtabi_table *table, const struct vtabi_
                             struct vtabi_filter *filters, size_t count, struct model_filter *out,
                             size_t *out_count)
 {
-    int rc = BASE_OK;
     *out_count = 0;
-    for (struct vtabi_filter *filter = filters; rc == BASE_OK && filter < filters + count;
-         filter++) {
+    for (struct vtabi_filter *filter = filters; filter < filters + count; filter++) {
         const struct model_column *column =
             binding->columns[filter->column - table->first_user_column];
         if (column && !filter->ignored && !filter->always && !filter->never &&
             vtabi_find_index(table, binding, column, filter->op))
-            rc = push_down_filter(filter, column, out, out_count);
+            BASE_TRY(push_down_filter(filter, column, out, out_count));
     }
-    return rc;
+    return BASE_OK;
 }
 
 const struct vtabi_filter *vtabi_filters_find_indexed_list(const struct vtabi_table *table,
@@ -439,9 +435,7 @@ int vtabi_filters_match(const struct vtabi_table *table, const struct vtabi_filt
         bool present;
         if (filters[i].ignored)
             continue;
-        int rc = vtabi_row_get_value(row, column, &value, &present, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(vtabi_row_get_value(row, column, &value, &present, err));
         *match = present && value_passes_filter(&filters[i], column->type, value);
     }
     return BASE_OK;

@@ -15,15 +15,14 @@ bool vtabi_cursor_looks_up_rows(const struct cursor *c)
 static int note_nulls(struct cursor *c, const struct model_live_row *row,
                       enum model_column_kind kind, struct base_err *err)
 {
-    int rc = BASE_OK;
-    for (int i = 0; rc == BASE_OK && i < c->binding->cell_count; i++) {
+    for (int i = 0; i < c->binding->cell_count; i++) {
         const int column = c->binding->cells[i];
         const struct model_column *stored =
             c->binding->columns[column - get_table(c)->first_user_column];
         if (stored->kind == kind && c->plan.columns_used >> (column < 63 ? column : 63) & 1)
-            rc = node_txn_note_values(c->link->session, c->binding->table, row, stored, err);
+            BASE_TRY(node_txn_note_values(c->link->session, c->binding->table, row, stored, err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 int vtabi_cursor_note_absences(struct cursor *c, struct part_read *part,
@@ -42,17 +41,15 @@ int vtabi_cursor_note_absences(struct cursor *c, struct part_read *part,
                                                               : MODEL_COLUMN_STATIC,
                                 err)
                    : BASE_OK;
-    int rc = BASE_OK;
     /* A read that reaches its limit is repeated without one, so an end is a real one. */
-    while (rc == BASE_OK && vtabi_cursor_looks_up_rows(c) &&
-           part->passed_count < cmd->slices.count) {
+    while (vtabi_cursor_looks_up_rows(c) && part->passed_count < cmd->slices.count) {
         const size_t i = part->passed_count++;
         row.ckey = cmd->slices.ranges[cmd->reversed ? cmd->slices.count - 1 - i : i].lo;
         if (!is_end && base_slice_equal(row.ckey, live->ckey))
             break;
-        rc = note_nulls(c, &row, MODEL_COLUMN_REGULAR, err);
+        BASE_TRY(note_nulls(c, &row, MODEL_COLUMN_REGULAR, err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Sets the keys of *row, a row of `table`, from its `values`. They are allocated in `arena`. */
@@ -96,23 +93,21 @@ static int note_in_base_row(struct cursor *c, const struct model_column *read,
         base_arena_alloc(arena, (key_count + 1) * sizeof *columns);
     struct base_slice *values = base_arena_zalloc(arena, table->next_column_id * sizeof *values);
     struct model_live_row row = {.values = values};
-    int rc = columns && values ? BASE_OK : base_err_no_memory(err, "read");
-    for (size_t i = 0; rc == BASE_OK && i <= key_count; i++) {
+    BASE_TRY(columns && values ? BASE_OK : base_err_no_memory(err, "read"));
+    for (size_t i = 0; i <= key_count; i++) {
         const struct model_column *column = i < key_count ? &view->columns[i] : read;
         struct base_slice value;
         bool is_present;
         if (!(columns[i] = model_table_column(table, column->name)))
             return base_err_set(err, BASE_E_STALE, "a column was changed concurrently");
-        rc = vtabi_row_get_value(&c->row, column, &value, &is_present, err);
-        if (rc == BASE_OK && is_present &&
-            base_arena_copy(arena, value, &values[columns[i]->id]) != BASE_OK)
-            rc = base_err_no_memory(err, "read");
+        BASE_TRY(vtabi_row_get_value(&c->row, column, &value, &is_present, err));
+        if (is_present && base_arena_copy(arena, value, &values[columns[i]->id]) != BASE_OK)
+            return base_err_no_memory(err, "read");
     }
-    if (rc == BASE_OK)
-        rc = encode_keys(table, &row, arena, err);
-    for (size_t i = 0; rc == BASE_OK && i <= key_count; i++)
-        rc = node_txn_note_values(c->link->session, table, &row, columns[i], err);
-    return rc;
+    BASE_TRY(encode_keys(table, &row, arena, err));
+    for (size_t i = 0; i <= key_count; i++)
+        BASE_TRY(node_txn_note_values(c->link->session, table, &row, columns[i], err));
+    return BASE_OK;
 }
 
 int vtabi_cursor_note_value(struct cursor *c, int column, struct base_err *err)

@@ -60,12 +60,11 @@ void vtabi_request_fini(struct vtabi_request *request)
 /* Adds the key that occupies request->keys from offset `at` to the end to the keys to read. */
 static int add_part(struct vtabi_request *request, size_t at, size_t pkey_len)
 {
-    int rc = base_array_reserve((void **)&request->parts, &request->part_cap,
-                                request->part_count + 1, sizeof *request->parts);
-    if (rc == BASE_OK)
-        request->parts[request->part_count++] =
-            (struct vtabi_key_span){at, request->keys.len - at, pkey_len};
-    return rc;
+    BASE_TRY(base_array_reserve((void **)&request->parts, &request->part_cap,
+                                request->part_count + 1, sizeof *request->parts));
+    request->parts[request->part_count++] =
+        (struct vtabi_key_span){at, request->keys.len - at, pkey_len};
+    return BASE_OK;
 }
 
 /* Row lookups by ringlet_key. */
@@ -88,8 +87,8 @@ static int add_row_key(struct vtabi_request *request, bool is_hex, sqlite3_value
     if (pkey_len == 0 || (pkey_len < key.len && key.data[key.len - 1] != MODEL_KEY_AT))
         return BASE_OK;
     size_t at = request->keys.len;
-    int rc = base_buf_put_slice(&request->keys, key);
-    return rc == BASE_OK ? add_part(request, at, pkey_len) : rc;
+    BASE_TRY(base_buf_put_slice(&request->keys, key));
+    return add_part(request, at, pkey_len);
 }
 
 static int build_row_keys(struct vtabi_request *request, const struct vtabi_plan *plan,
@@ -130,16 +129,15 @@ static int add_operand(struct vtabi_request *request, struct lists *lists, struc
 {
     bool none = true;
     size_t at = request->values.len;
-    int rc = vtabi_check_text_operand(request->table, column, in, is_literal, err);
-    if (rc == BASE_OK)
-        rc = vtabi_convert_equality_operand(request->table, column, in, &request->values, &none,
-                                            err);
-    if (rc == BASE_OK && !none)
-        rc = add_span(request, lists, list, at, err);
+    BASE_TRY(vtabi_check_text_operand(request->table, column, in, is_literal, err));
+    BASE_TRY(
+        vtabi_convert_equality_operand(request->table, column, in, &request->values, &none, err));
+    if (!none)
+        BASE_TRY(add_span(request, lists, list, at, err));
     size_t len = request->values.len - at;
-    if (rc != BASE_OK || none || !vtabi_has_signed_zeros(column->type) ||
+    if (none || !vtabi_has_signed_zeros(column->type) ||
         !vtabi_is_zero(column->type, base_slice(request->values.data + at, len)))
-        return rc;
+        return BASE_OK;
     vtabi_set_zero_sign(&request->values, at, false);
     static const uint8_t zeros[8];
     size_t other = request->values.len;
@@ -197,9 +195,9 @@ int vtabi_request_check_collation(const struct vtabi_request *request,
 static int check_assumed_row_value(const struct vtabi_request *request, struct base_err *err)
 {
     bool has_row_value;
-    const int rc = find_constructs(request, VTABI_ROW_VALUE_IN, false, &has_row_value, err);
-    if (rc != BASE_OK || has_row_value)
-        return rc;
+    BASE_TRY(find_constructs(request, VTABI_ROW_VALUE_IN, false, &has_row_value, err));
+    if (has_row_value)
+        return BASE_OK;
     return base_err_set(
         err, BASE_E_INVALID,
         "%s: SQLite does not report to a virtual table why a column is compared using another "
@@ -342,18 +340,16 @@ int vtabi_request_list_partitions(struct vtabi_request *request, size_t first, s
     struct base_buf *lists = &request->key_lists;
     const size_t at = lists->len;
     /* The first call reserves room for all keys, so that no list moves while it is being read. */
-    int rc =
-        at ? BASE_OK
-           : base_buf_reserve(lists, request->keys.len + ENTRY_OVERHEAD_MAX * request->part_count);
-    for (size_t i = first; rc == BASE_OK && i < first + count; i++) {
+    if (!at)
+        BASE_TRY(
+            base_buf_reserve(lists, request->keys.len + ENTRY_OVERHEAD_MAX * request->part_count));
+    for (size_t i = first; i < first + count; i++) {
         const struct vtabi_key_span *span = &request->parts[i];
-        rc = base_buf_put_bytes(lists, base_slice(request->keys.data + span->at, span->len));
-        if (rc == BASE_OK)
-            rc = base_buf_put_u8(lists, 0);
+        BASE_TRY(base_buf_put_bytes(lists, base_slice(request->keys.data + span->at, span->len)));
+        BASE_TRY(base_buf_put_u8(lists, 0));
     }
-    if (rc == BASE_OK)
-        *out = base_slice(lists->data + at, lists->len - at);
-    return rc;
+    *out = base_slice(lists->data + at, lists->len - at);
+    return BASE_OK;
 }
 
 /* Slices. */
@@ -407,14 +403,14 @@ static int convert_bound(const struct vtabi_request *request, struct bound *boun
 static int put_position(struct base_buf *out, size_t prefix_at, size_t prefix_len,
                         const struct bound *bound, enum model_key_byte position)
 {
-    int rc = base_buf_reserve(out, prefix_len);
-    if (rc == BASE_OK && prefix_len) {
+    BASE_TRY(base_buf_reserve(out, prefix_len));
+    if (prefix_len) {
         memcpy(out->data + out->len, out->data + prefix_at, prefix_len);
         out->len += prefix_len;
     }
-    if (rc == BASE_OK && bound)
-        rc = base_buf_put_slice(out, base_buf_view(&bound->bytes));
-    return rc == BASE_OK ? model_ckey_end(position, out) : rc;
+    if (bound)
+        BASE_TRY(base_buf_put_slice(out, base_buf_view(&bound->bytes)));
+    return model_ckey_end(position, out);
 }
 
 /* The slice for one clustering prefix, as offsets and lengths in request->bounds, which may be
@@ -480,11 +476,10 @@ static int put_prefix(struct vtabi_request *request, const struct model_table *s
 {
     const struct model_column *columns = schema->columns + schema->partition_key_count;
     size_t from = request->bounds.len;
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < n; i++)
-        rc = model_ckey_put_bound(columns[i].type, columns[i].descending, values[i], from,
-                                  &request->bounds, err);
-    return rc;
+    for (size_t i = 0; i < n; i++)
+        BASE_TRY(model_ckey_put_bound(columns[i].type, columns[i].descending, values[i], from,
+                                      &request->bounds, err));
+    return BASE_OK;
 }
 
 /* Builds one slice between the bounds for each combination of the clustering prefix's values. */
@@ -534,27 +529,26 @@ static int convert_bounds(const struct vtabi_request *request, const struct vtab
                           struct bound *lower, struct bound *upper, bool *matches_nothing,
                           struct base_err *err)
 {
-    int rc = BASE_OK;
     if (!plan->lower && !plan->upper)
-        return rc;
+        return BASE_OK;
     const struct model_column *column =
         &schema->columns[schema->partition_key_count + plan->prefix_count];
     if (plan->lower)
-        rc = convert_bound(request, lower, true, plan->lower == VTABI_BOUND_STRICT, column, argv,
-                           (size_t)(*used)++, matches_nothing, err);
-    if (rc == BASE_OK && plan->upper)
-        rc = convert_bound(request, upper, false, plan->upper == VTABI_BOUND_STRICT, column, argv,
-                           (size_t)(*used)++, matches_nothing, err);
+        BASE_TRY(convert_bound(request, lower, true, plan->lower == VTABI_BOUND_STRICT, column,
+                               argv, (size_t)(*used)++, matches_nothing, err));
+    if (plan->upper)
+        BASE_TRY(convert_bound(request, upper, false, plan->upper == VTABI_BOUND_STRICT, column,
+                               argv, (size_t)(*used)++, matches_nothing, err));
     /* NaN is stored after infinity, but is in no range. */
-    if (rc == BASE_OK && !upper->is_bounded && vtabi_has_signed_zeros(column->type)) {
+    if (!upper->is_bounded && vtabi_has_signed_zeros(column->type)) {
         upper->is_bounded = true;
-        rc = model_ckey_put_bound(column->type, column->descending,
-                                  column->type->kind == MODEL_TYPE_FLOAT
-                                      ? BASE_SLICE_LIT("\x7f\x80\0\0")
-                                      : BASE_SLICE_LIT("\x7f\xf0\0\0\0\0\0\0"),
-                                  0, &upper->bytes, err);
+        BASE_TRY(model_ckey_put_bound(column->type, column->descending,
+                                      column->type->kind == MODEL_TYPE_FLOAT
+                                          ? BASE_SLICE_LIT("\x7f\x80\0\0")
+                                          : BASE_SLICE_LIT("\x7f\xf0\0\0\0\0\0\0"),
+                                      0, &upper->bytes, err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Builds the partition keys and slices of a PARTITION plan. */

@@ -73,14 +73,10 @@ static int get_partition_key_value(struct vtabi_row *row, uint32_t position,
         row->is_pk_decoded = false;
         base_buf_reset(&row->pkey);
         base_buf_reset(&row->pk);
-        int rc = base_buf_put_slice(&row->pkey, row->live.pkey);
-        if (rc == BASE_OK)
-            rc = model_pkey_decode(row->live.pkey, &row->pk, err);
-        if (rc == BASE_OK)
-            rc = model_pk_split(base_buf_view(&row->pk), row->pk_values,
-                                schema->partition_key_count, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(base_buf_put_slice(&row->pkey, row->live.pkey));
+        BASE_TRY(model_pkey_decode(row->live.pkey, &row->pk, err));
+        BASE_TRY(model_pk_split(base_buf_view(&row->pk), row->pk_values,
+                                schema->partition_key_count, err));
         row->is_pk_decoded = true;
     }
     *value = row->pk_values[position];
@@ -95,23 +91,21 @@ static int decode_next_clustering_value(struct vtabi_row *row, struct base_err *
     const struct model_table *schema = row->binding->table;
     const struct model_column *column =
         &schema->columns[schema->partition_key_count + row->ck_decoded_count];
-    int rc;
     if (row->ck_reads_originals) {
         struct base_slice bytes;
-        rc = base_get_bytes(&row->ck_reader, &bytes)
-                 ? base_buf_put_slice(&row->ck, bytes)
-                 : fail_corrupt(row, "original clustering values", err);
+        BASE_TRY(base_get_bytes(&row->ck_reader, &bytes)
+                     ? base_buf_put_slice(&row->ck, bytes)
+                     : fail_corrupt(row, "original clustering values", err));
     } else {
         uint8_t position;
         bool empty;
-        rc = model_ckey_get(column->type, column->descending, &row->ck_reader, &row->ck, &empty,
-                            &position, err);
-        if (rc == BASE_OK && position)
-            rc = fail_corrupt(row, "clustering key", err);
+        BASE_TRY(model_ckey_get(column->type, column->descending, &row->ck_reader, &row->ck, &empty,
+                                &position, err));
+        if (position)
+            BASE_TRY(fail_corrupt(row, "clustering key", err));
     }
-    if (rc == BASE_OK)
-        row->ck_ends[++row->ck_decoded_count] = row->ck.len;
-    return rc;
+    row->ck_ends[++row->ck_decoded_count] = row->ck.len;
+    return BASE_OK;
 }
 
 /* Starts decoding the clustering values of the current row. */
@@ -135,16 +129,10 @@ static int begin_clustering_decode(struct vtabi_row *row, struct base_err *err)
 static int get_clustering_value(struct vtabi_row *row, uint32_t position, struct base_slice *value,
                                 struct base_err *err)
 {
-    if (row->ck_number != row->number) {
-        int rc = begin_clustering_decode(row, err);
-        if (rc != BASE_OK)
-            return rc;
-    }
-    while (row->ck_decoded_count <= position) {
-        int rc = decode_next_clustering_value(row, err);
-        if (rc != BASE_OK)
-            return rc;
-    }
+    if (row->ck_number != row->number)
+        BASE_TRY(begin_clustering_decode(row, err));
+    while (row->ck_decoded_count <= position)
+        BASE_TRY(decode_next_clustering_value(row, err));
     size_t from = row->ck_ends[position];
     *value = base_slice(row->ck.data + from, row->ck_ends[position + 1] - from);
     return BASE_OK;
@@ -251,9 +239,9 @@ static int get_cell_value(struct vtabi_row *row, const struct model_column *colu
                           struct base_slice *value, bool *present, struct base_err *err)
 {
     struct vtabi_cell_slot *slot;
-    int rc = find_cell_slot(row, column->kind == MODEL_COLUMN_STATIC, column->id, &slot, err);
-    if (rc != BASE_OK || !slot)
-        return rc;
+    BASE_TRY(find_cell_slot(row, column->kind == MODEL_COLUMN_STATIC, column->id, &slot, err));
+    if (!slot)
+        return BASE_OK;
     if (BASE_UNLIKELY(model_type_is_multicell(column->type)))
         return assemble_multicell_value(row, slot, column, value, present, err);
     *present = true;
@@ -396,13 +384,13 @@ static int get_standard_value(struct vtabi_row *row, const struct model_column *
     struct base_slice value;
     bool present;
     out->kind = MODEL_SQL_NULL;
-    int rc = vtabi_row_get_value(row, column, &value, &present, err);
-    if (rc != BASE_OK || !present)
-        return rc;
+    BASE_TRY(vtabi_row_get_value(row, column, &value, &present, err));
+    if (!present)
+        return BASE_OK;
     if (BASE_LIKELY(model_value_to_sql_quick(column->type, value, out)))
         return BASE_OK;
     base_buf_reset(&row->scratch);
-    rc = model_value_to_sql(column->type, value, out, &row->scratch, err);
+    int rc = model_value_to_sql(column->type, value, out, &row->scratch, err);
     /* As NULL, a NaN in the key would be out of order and could not identify its row. */
     if (rc == BASE_OK && out->kind == MODEL_SQL_NULL && value.len &&
         (column->kind == MODEL_COLUMN_PARTITION_KEY || column->kind == MODEL_COLUMN_CLUSTERING))
@@ -423,24 +411,22 @@ static int convert_to_number(struct vtabi_row *row, struct model_sql_value *valu
     const struct model_type *type = model_type_scalar(MODEL_TYPE_BIGINT);
     enum model_operand operand;
     base_buf_reset(&row->value);
-    int rc = model_operand_from_sql(type, value, &operand, &row->value, err);
-    if (rc == BASE_OK && operand != MODEL_OPERAND_EXACT) {
+    BASE_TRY(model_operand_from_sql(type, value, &operand, &row->value, err));
+    if (operand != MODEL_OPERAND_EXACT) {
         type = model_type_scalar(MODEL_TYPE_DOUBLE);
         base_buf_reset(&row->value);
-        rc = model_value_from_sql(type, value, &row->value, err);
+        BASE_TRY(model_value_from_sql(type, value, &row->value, err));
     }
-    return rc == BASE_OK
-               ? model_value_to_sql(type, base_buf_view(&row->value), value, &row->scratch, err)
-               : rc;
+    return model_value_to_sql(type, base_buf_view(&row->value), value, &row->scratch, err);
 }
 
 int vtabi_row_get_sql_value(struct vtabi_row *row, const struct model_column *column,
                             enum vtabi_format format, struct model_sql_value *out,
                             struct base_err *err)
 {
-    const int rc = get_standard_value(row, column, out, err);
-    if (rc != BASE_OK || out->kind == MODEL_SQL_NULL || format == VTABI_FORMAT_STANDARD)
-        return rc;
+    BASE_TRY(get_standard_value(row, column, out, err));
+    if (out->kind == MODEL_SQL_NULL || format == VTABI_FORMAT_STANDARD)
+        return BASE_OK;
     if (format == VTABI_FORMAT_NUMBER)
         return convert_to_number(row, out, err);
     BASE_ASSERT(column->type->kind == MODEL_TYPE_TIMESTAMP && out->bytes.data == row->scratch.data);
@@ -515,16 +501,14 @@ int vtabi_row_put_key(struct vtabi_row *row, struct base_buf *out, struct base_e
     const struct model_table *table = row->binding->table;
     const struct base_slice ckey =
         row->vectors.count ? model_vectors_get_ckey(&row->vectors, row->batch_row) : row->live.ckey;
-    int rc = base_buf_put_slice(out, row->live.pkey);
-    for (size_t i = 0; rc == BASE_OK && row->live.values && i < table->clustering_count; i++) {
+    BASE_TRY(base_buf_put_slice(out, row->live.pkey));
+    for (size_t i = 0; row->live.values && i < table->clustering_count; i++) {
         const struct model_column *column = &table->columns[table->partition_key_count + i];
         bool exact;
-        rc = model_ckey_put(column->type, column->descending, row->live.values[column->id], out,
-                            &exact, err);
+        BASE_TRY(model_ckey_put(column->type, column->descending, row->live.values[column->id], out,
+                                &exact, err));
     }
-    if (rc == BASE_OK)
-        rc = row->live.values ? model_ckey_end(MODEL_KEY_AT, out) : base_buf_put_slice(out, ckey);
-    return rc;
+    return row->live.values ? model_ckey_end(MODEL_KEY_AT, out) : base_buf_put_slice(out, ckey);
 }
 
 int vtabi_row_check_past_key(struct vtabi_row *row, struct base_slice key, bool reversed,
@@ -552,9 +536,7 @@ int vtabi_row_result_key(struct vtabi_row *row, sqlite3_context *context, bool a
         key = base_slice(live->pkey.data, live->pkey.len + live->ckey.len); /* already contiguous */
     } else {
         base_buf_reset(&row->scratch);
-        const int rc = vtabi_row_put_key(row, &row->scratch, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(vtabi_row_put_key(row, &row->scratch, err));
         key = base_buf_view(&row->scratch);
     }
     if (as_hex)
@@ -601,17 +583,15 @@ static int put_counter_values(struct vtabi_row *row, const struct vtabi_table *t
 {
     static const uint8_t zero[sizeof(int64_t)];
     const struct vtabi_binding *binding = row->binding;
-    int rc = BASE_OK;
-    for (int i = 0; rc == BASE_OK && i < binding->cell_count; i++) {
+    for (int i = 0; i < binding->cell_count; i++) {
         struct base_slice value;
         bool present;
-        rc =
-            vtabi_row_get_value(row, binding->columns[binding->cells[i] - table->first_user_column],
-                                &value, &present, err);
-        if (rc == BASE_OK)
-            rc = base_buf_put(out, value.len == sizeof zero ? value.data : zero, sizeof zero);
+        BASE_TRY(vtabi_row_get_value(row,
+                                     binding->columns[binding->cells[i] - table->first_user_column],
+                                     &value, &present, err));
+        BASE_TRY(base_buf_put(out, value.len == sizeof zero ? value.data : zero, sizeof zero));
     }
-    return rc;
+    return BASE_OK;
 }
 
 int vtabi_row_put_state(struct vtabi_row *row, const struct vtabi_table *table,

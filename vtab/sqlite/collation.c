@@ -215,9 +215,9 @@ static int locate(const struct model_type *type, const struct model_sql_value *i
     *is_valid = true;
     if (get_text_ordered_range(type))
         return locate_time(type, in, is_valid, operand, out, err);
-    const int rc = model_operand_from_sql(type, in, operand, out, err);
-    if (rc != BASE_OK || *operand != MODEL_OPERAND_ABOVE_ALL)
-        return rc;
+    BASE_TRY(model_operand_from_sql(type, in, operand, out, err));
+    if (*operand != MODEL_OPERAND_ABOVE_ALL)
+        return BASE_OK;
     if (type->kind == MODEL_TYPE_TIMEUUID)
         return locate_among_timeuuids(in, is_after, is_valid, operand, out, err);
     *is_valid = (in->kind == MODEL_SQL_INTEGER || in->kind == MODEL_SQL_REAL) &&
@@ -233,15 +233,13 @@ int vtabi_locate_operand(const struct model_type *type, bool is_datetime,
     bool is_valid;
     if (sql.kind == MODEL_SQL_JSON) /* the collation sees no subtype */
         sql.kind = MODEL_SQL_TEXT;
-    int rc = locate(type, &sql, comparison == VTABI_CUT_AFTER, &is_valid, operand, out, err);
+    BASE_TRY(locate(type, &sql, comparison == VTABI_CUT_AFTER, &is_valid, operand, out, err));
     const bool is_time_for_uuid = type->kind == MODEL_TYPE_TIMEUUID && is_valid &&
                                   *operand != MODEL_OPERAND_EXACT && *operand != MODEL_OPERAND_NONE;
     /* A year alone is a prefix, except for a DATETIME, whose affinity makes it a number. */
-    if (rc == BASE_OK && (is_datetime || !is_time_prefix(type, &sql)))
-        rc = model_sql_check_value(
-            is_time_for_uuid ? model_type_scalar(MODEL_TYPE_TIMESTAMP) : type, &sql, err);
-    if (rc != BASE_OK)
-        return rc;
+    if (is_datetime || !is_time_prefix(type, &sql))
+        BASE_TRY(model_sql_check_value(
+            is_time_for_uuid ? model_type_scalar(MODEL_TYPE_TIMESTAMP) : type, &sql, err));
     if (comparison == VTABI_EQUALITY && is_time_for_uuid)
         return base_err_set(err, BASE_E_INVALID,
                             "many time UUIDs have the same time: use a range, or compare "
@@ -249,7 +247,7 @@ int vtabi_locate_operand(const struct model_type *type, bool is_datetime,
     if (comparison == VTABI_EQUALITY || is_valid)
         return BASE_OK;
     /* The conversion fails too, with a message that names the valid forms. */
-    rc = model_value_from_sql(type, &sql, out, err);
+    int rc = model_value_from_sql(type, &sql, out, err);
     return rc == BASE_OK ? rc
                          : base_err_wrap(err, rc, "the bound of a range must be %s",
                                          type->kind == MODEL_TYPE_TIMEUUID
@@ -320,12 +318,12 @@ static int register_collation(sqlite3 *db, const char *name, const struct model_
 
 int vtabi_collations_register(sqlite3 *db)
 {
-    int rc =
-        register_collation(db, VTABI_DATETIME_COLLATION, model_type_scalar(MODEL_TYPE_TIMESTAMP));
-    for (enum model_type_kind kind = 0; rc == SQLITE_OK && kind < MODEL_TYPE_LIST; kind++) {
+    BASE_TRY(
+        register_collation(db, VTABI_DATETIME_COLLATION, model_type_scalar(MODEL_TYPE_TIMESTAMP)));
+    for (enum model_type_kind kind = 0; kind < MODEL_TYPE_LIST; kind++) {
         const struct model_type *type = model_type_scalar(kind);
         if (type && vtabi_has_collation(type))
-            rc = register_collation(db, collation_names[kind], type);
+            BASE_TRY(register_collation(db, collation_names[kind], type));
     }
-    return rc;
+    return SQLITE_OK;
 }

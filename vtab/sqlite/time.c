@@ -32,8 +32,8 @@ static int serialize(enum model_type_kind kind, const struct model_sql_value *in
                      size_t size, struct base_err *err)
 {
     struct base_buf out = {.data = bytes, .cap = size, .len_max = size};
-    const int rc = model_sql_to_column(model_type_scalar(kind), in, &out, err);
-    return rc != BASE_OK || out.len ? rc : base_err_set(err, BASE_E_INVALID, "the value is empty");
+    BASE_TRY(model_sql_to_column(model_type_scalar(kind), in, &out, err));
+    return out.len ? BASE_OK : base_err_set(err, BASE_E_INVALID, "the value is empty");
 }
 
 static int get_uuid_time(const struct model_sql_value *in, int64_t *ms, struct base_err *err)
@@ -115,10 +115,10 @@ int vtabi_get_timeuuid_time(sqlite3_value *in, int64_t *ms, struct base_err *err
 {
     struct model_sql_value sql;
     vtabi_value_get(in, &sql);
-    const int rc = get_time(&sql, ms, err);
-    if (rc == BASE_OK && (*ms < VTABI_TIMEUUID_MS_MIN || *ms > VTABI_TIMEUUID_MS_MAX))
+    BASE_TRY(get_time(&sql, ms, err));
+    if (*ms < VTABI_TIMEUUID_MS_MIN || *ms > VTABI_TIMEUUID_MS_MAX)
         return base_err_set(err, BASE_E_INVALID, "a time UUID holds only times from 1582 to 5236");
-    return rc;
+    return BASE_OK;
 }
 
 void vtabi_set_uuid_result(sqlite3_context *context, struct base_uuid id)
@@ -307,14 +307,11 @@ static int bucket_time(sqlite3_context *context, int argc, sqlite3_value **argv,
     int64_t ms, start;
     for (int i = 0; i < argc; i++)
         vtabi_value_get(argv[i], &args[i]);
-    int rc = parse_width(&args[0], &width, err);
+    BASE_TRY(parse_width(&args[0], &width, err));
     int64_t origin = width.months != 0 ? JANUARY_2000_MS : FIRST_MONDAY_OF_2000_MS;
-    if (rc == BASE_OK && argc > 2)
-        rc = get_time(&args[2], &origin, err);
-    if (rc == BASE_OK)
-        rc = get_time(&args[1], &ms, err);
-    if (rc != BASE_OK)
-        return rc;
+    if (argc > 2)
+        BASE_TRY(get_time(&args[2], &origin, err));
+    BASE_TRY(get_time(&args[1], &ms, err));
     if (!find_bucket(width, ms, origin, &start))
         return base_err_set(err, BASE_E_INVALID, "the bucket is out of range");
     set_time_result(context, start,
@@ -351,11 +348,10 @@ int vtabi_time_functions_register(sqlite3 *db)
         {"ringlet_min_timeuuid", 1, min_timeuuid_function},
         {"ringlet_max_timeuuid", 1, max_timeuuid_function},
     };
-    int rc = SQLITE_OK;
-    for (size_t i = 0; i < BASE_COUNT(functions) && rc == SQLITE_OK; i++)
-        rc = sqlite3_create_function(db, functions[i].name, functions[i].argc,
-                                     SQLITE_UTF8 | SQLITE_DETERMINISTIC | SQLITE_INNOCUOUS,
-                                     (void *)(uintptr_t)functions[i].name, functions[i].function,
-                                     NULL, NULL);
-    return rc;
+    for (size_t i = 0; i < BASE_COUNT(functions); i++)
+        BASE_TRY(sqlite3_create_function(db, functions[i].name, functions[i].argc,
+                                         SQLITE_UTF8 | SQLITE_DETERMINISTIC | SQLITE_INNOCUOUS,
+                                         (void *)(uintptr_t)functions[i].name,
+                                         functions[i].function, NULL, NULL));
+    return SQLITE_OK;
 }

@@ -155,9 +155,11 @@ int vtabi_value_decode_hex(sqlite3_value *in, struct base_buf *out)
         return BASE_E_INVALID;
     const uint8_t *text = sqlite3_value_text(in);
     const size_t len = (size_t)sqlite3_value_bytes(in);
-    const int rc = !text ? BASE_E_NOMEM : len % 2 ? BASE_E_INVALID : base_buf_reserve(out, len / 2);
-    if (rc != BASE_OK)
-        return rc;
+    if (!text)
+        return BASE_E_NOMEM;
+    if (len % 2)
+        return BASE_E_INVALID;
+    BASE_TRY(base_buf_reserve(out, len / 2));
     uint8_t *restrict bytes = out->data + out->len;
     unsigned all_digits = HEX_DIGIT;
     for (size_t i = 0; i < len / 2; i++) {

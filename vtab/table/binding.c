@@ -131,9 +131,7 @@ static int binding_fill(struct vtabi_binding *b, const struct vtabi_table *table
         b->columns[i] = c;
         if (!c)
             continue;
-        int rc = check_declaration(table, b->table, &table->declared[i], c, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(check_declaration(table, b->table, &table->declared[i], c, err));
         BASE_ASSERT(c->id < b->id_count);
         b->declared_by_id[c->id] = column;
         b->has_static |= c->kind == MODEL_COLUMN_STATIC;
@@ -188,9 +186,7 @@ int vtabi_table_look_up(const struct vtabi_table *table, struct model_schema **s
     *found = vtabi_table_find_in_schema(table, *schema);
     if (*found)
         return BASE_OK;
-    int rc = node_refresh_schema(table->link->session, true, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(node_refresh_schema(table->link->session, true, err));
     model_schema_release(*schema);
     *schema = node_schema(table->link->node);
     *found = vtabi_table_find_in_schema(table, *schema);
@@ -206,11 +202,8 @@ static int resolve_link(struct vtabi_table *table, struct base_err *err)
 {
     struct vtabi_link *link;
     int trusted = 0;
-    int rc = vtabi_host_resolve_table_link(table, &link, err);
-    if (rc == BASE_OK)
-        rc = vtabi_check_access(table, link, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(vtabi_host_resolve_table_link(table, &link, err));
+    BASE_TRY(vtabi_check_access(table, link, err));
     sqlite3_db_config(table->host->db, SQLITE_DBCONFIG_TRUSTED_SCHEMA, -1, &trusted);
     if (!trusted && table->innocuous_link && table->innocuous_link != link)
         return base_err_set(err, BASE_E_STALE,
@@ -279,15 +272,13 @@ static int bind_table(struct vtabi_table *table, bool is_planning, struct base_e
         if (rc != BASE_OK)
             return rc;
     }
-    int rc = open_link_once(table->link, is_planning, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(open_link_once(table->link, is_planning, err));
     struct vtabi_binding *old = table->binding;
     if (BASE_LIKELY(old && old->schema->epoch == node_schema_epoch(table->link->node)))
         return BASE_OK;
     struct model_schema *schema;
     const struct model_table *found;
-    rc = vtabi_table_look_up(table, &schema, &found, err);
+    int rc = vtabi_table_look_up(table, &schema, &found, err);
     struct vtabi_binding *binding = found ? binding_alloc(table->column_count, found) : NULL;
     if (!binding) {
         model_schema_release(schema);

@@ -349,14 +349,12 @@ static int find_occupant(const struct vtabi_table *table, const char *name, enum
     sqlite3 *db = table->host->db;
     sqlite3_stmt *statement;
     *out = OCCUPANT_NONE;
-    int rc = vtabi_prepare(db, &statement, err,
+    BASE_TRY(vtabi_prepare(db, &statement, err,
                            "SELECT type = 'table' AND sql = 'CREATE TABLE \"' || replace(name, "
                            "'\"', '\"\"') || '\"" SHADOW_DEFINITION
                            "' FROM \"%w\".sqlite_schema WHERE type <> 'trigger' AND name = "
                            "'%q_columns' COLLATE NOCASE",
-                           table->schema, name);
-    if (rc != BASE_OK)
-        return rc;
+                           table->schema, name));
     if (sqlite3_step(statement) == SQLITE_ROW)
         *out = sqlite3_column_int(statement, 0) ? OCCUPANT_SHADOW : OCCUPANT_USER;
     return vtabi_finalize(db, statement, err);
@@ -449,13 +447,12 @@ static int read_shadow_columns(struct vtabi_table *table, struct vtabi_shadow *o
 {
     sqlite3 *db = table->host->db;
     sqlite3_stmt *statement;
-    int rc = vtabi_prepare(db, &statement, err,
+    BASE_TRY(vtabi_prepare(db, &statement, err,
                            "SELECT name, type, (SELECT count(*) FROM \"%w\".\"%w_columns\") FROM "
                            "\"%w\".\"%w_columns\" ORDER BY position",
-                           table->schema, table->name, table->schema, table->name);
-    if (rc != BASE_OK)
-        return rc;
+                           table->schema, table->name, table->schema, table->name));
     sqlite3_int64 total = 0;
+    int rc = BASE_OK;
     while (rc == BASE_OK && sqlite3_step(statement) == SQLITE_ROW) {
         const char *name = (const char *)sqlite3_column_text(statement, 0);
         const char *type = (const char *)sqlite3_column_text(statement, 1);
@@ -500,11 +497,8 @@ int vtabi_shadow_rename(const struct vtabi_table *table, const char *name, struc
     enum occupant before, after;
     if (!needs_shadow_table(table))
         return BASE_OK;
-    int rc = find_occupant(table, table->name, &before, err);
-    if (rc == BASE_OK)
-        rc = find_occupant(table, name, &after, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(find_occupant(table, table->name, &before, err));
+    BASE_TRY(find_occupant(table, name, &after, err));
     if (before == OCCUPANT_USER || after != OCCUPANT_NONE)
         return fail_collision("rename", table, before == OCCUPANT_USER ? table->name : name, err);
     if (before == OCCUPANT_NONE)
@@ -517,10 +511,10 @@ int vtabi_shadow_rename(const struct vtabi_table *table, const char *name, struc
 int vtabi_shadow_drop(const struct vtabi_table *table, struct base_err *err)
 {
     enum occupant occupant = OCCUPANT_NONE;
-    int rc =
-        needs_shadow_table(table) ? find_occupant(table, table->name, &occupant, err) : BASE_OK;
-    if (rc != BASE_OK || occupant == OCCUPANT_NONE)
-        return rc;
+    if (needs_shadow_table(table))
+        BASE_TRY(find_occupant(table, table->name, &occupant, err));
+    if (occupant == OCCUPANT_NONE)
+        return BASE_OK;
     if (occupant == OCCUPANT_USER)
         return fail_collision("drop", table, table->name, err);
     return vtabi_exec(table->host->db, err, "DROP TABLE \"%w\".\"%w_columns\"", table->schema,

@@ -398,10 +398,8 @@ int vtabi_check_writable(const struct vtabi_link *link, struct base_err *err)
     sqlite3 *db = link->host->db;
     sqlite3_stmt *statement;
     bool query_only = false;
-    int rc = vtabi_check_files_writable(link, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = vtabi_prepare(db, &statement, err, "PRAGMA query_only");
+    BASE_TRY(vtabi_check_files_writable(link, err));
+    int rc = vtabi_prepare(db, &statement, err, "PRAGMA query_only");
     if (rc == BASE_OK) {
         query_only = sqlite3_step(statement) == SQLITE_ROW && sqlite3_column_int(statement, 0);
         rc = vtabi_finalize(db, statement, err);
@@ -459,10 +457,8 @@ static int open_session(struct vtabi_link *link, const struct node_config *confi
 {
     struct node *node;
     struct node_session *session;
-    int rc = node_open(config, &node, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = node_session_new(node, &session, err);
+    BASE_TRY(node_open(config, &node, err));
+    int rc = node_session_new(node, &session, err);
     if (rc == BASE_OK) {
         rc = node_session_set_batch(session, link->host->unlogged, err);
         if (rc != BASE_OK)
@@ -545,12 +541,10 @@ static int check_idle(struct vtabi_link *link, struct base_err *err)
 /* Returns BUSY unless the tables without node= can move to another link. */
 static int check_default_idle(const struct vtabi_host *host, struct base_err *err)
 {
-    int rc = BASE_OK;
-    for (const struct vtabi_table *table = host->tables; table && rc == BASE_OK;
-         table = table->next)
+    for (const struct vtabi_table *table = host->tables; table; table = table->next)
         if (table->link && !table->node_spec.len)
-            rc = check_idle(table->link, err);
-    return rc;
+            BASE_TRY(check_idle(table->link, err));
+    return BASE_OK;
 }
 
 /* Changes the default link, which may be NULL. Tables find their link again at their next use. */
@@ -566,11 +560,8 @@ static void set_default_link(struct vtabi_host *host, struct vtabi_link *link)
 
 int vtabi_host_close(struct vtabi_host *host, struct base_err *err)
 {
-    for (struct vtabi_link *link = host->links; link; link = link->next) {
-        const int rc = check_idle(link, err);
-        if (rc != BASE_OK)
-            return rc;
-    }
+    for (struct vtabi_link *link = host->links; link; link = link->next)
+        BASE_TRY(check_idle(link, err));
     for (struct vtabi_link *link = host->links; link; link = link->next)
         if (!link->temporary) /* Closing would delete the rows of the in-memory databases. */
             link_close(link);
@@ -591,27 +582,21 @@ static int open_as_default(struct vtabi_link *link, const struct node_option *op
 {
     if (link == link->host->default_link)
         return vtabi_link_open(link, options, option_count, true, err);
-    int rc = check_idle(link, err);
-    if (rc == BASE_OK)
-        rc = check_default_idle(link->host, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(check_idle(link, err));
+    BASE_TRY(check_default_idle(link->host, err));
     if (!link->temporary)
         link_close(link);
     link->origin = VTABI_ORIGIN_FUNCTION;
-    rc = vtabi_link_open(link, options, option_count, true, err);
-    if (rc == BASE_OK)
-        set_default_link(link->host, link);
-    return rc;
+    BASE_TRY(vtabi_link_open(link, options, option_count, true, err));
+    set_default_link(link->host, link);
+    return BASE_OK;
 }
 
 int vtabi_host_open(struct vtabi_host *host, const char *path, const struct node_option *options,
                     size_t option_count, struct base_err *err)
 {
     struct vtabi_link *link;
-    const int rc = find_directory_link(host, path, &link, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(find_directory_link(host, path, &link, err));
     if (host->default_link && host->default_link != link)
         return refuse_second_default(host, err);
     return open_as_default(link, options, option_count, err);
@@ -623,11 +608,10 @@ int vtabi_host_connect(struct vtabi_host *host, const struct node_location *loca
     struct vtabi_link *link;
     if (host->default_link)
         return refuse_second_default(host, err);
-    int rc = find_cluster_link(host, location, &link, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(find_cluster_link(host, location, &link, err));
     const bool was_granted = link->origin == VTABI_ORIGIN_FUNCTION;
     char *previous_options[VTABI_CONNECT_OPTIONS];
+    int rc = BASE_OK;
     for (int i = 0; i < VTABI_CONNECT_OPTIONS; i++) {
         previous_options[i] = link->options[i];
         link->options[i] = options[i] ? sqlite3_mprintf("%s", options[i]) : NULL;
@@ -676,13 +660,11 @@ int vtabi_suggest_connect(const struct vtabi_link *link, int rc, struct base_err
 int vtabi_host_open_default_link(struct vtabi_host *host, bool create, struct vtabi_link **out,
                                  struct base_err *err)
 {
-    int rc = vtabi_host_resolve_link(host, "main", (struct base_slice){0}, out, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(vtabi_host_resolve_link(host, "main", (struct base_slice){0}, out, err));
     if (vtabi_get_access(*out, "main") != VTABI_ACCESS_FULL)
         return vtabi_refuse_access(*out, err);
-    rc = vtabi_link_open(*out, NULL, 0, create, err);
-    if (rc == BASE_OK && !(*out)->is_recovered)
+    BASE_TRY(vtabi_link_open(*out, NULL, 0, create, err));
+    if (!(*out)->is_recovered)
         vtabi_owned_recover(*out, "main");
-    return rc;
+    return BASE_OK;
 }

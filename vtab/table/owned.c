@@ -311,10 +311,8 @@ static bool may_take_over(const struct vtabi_table *table, const struct vtabi_li
 static int record_name(const struct vtabi_table *table, const char *name, struct base_err *err)
 {
     sqlite3 *db = table->host->db;
-    const int rc = vtabi_registry_forget(db, table->schema, name, err);
-    return rc == BASE_OK ? vtabi_registry_put(db, table->schema, table->id, name, false,
-                                              table->node_spec, err)
-                         : rc;
+    BASE_TRY(vtabi_registry_forget(db, table->schema, name, err));
+    return vtabi_registry_put(db, table->schema, table->id, name, false, table->node_spec, err);
 }
 
 /* Makes a new definition use `holder`, a table of its name that was restored or copied, or whose
@@ -419,11 +417,12 @@ int vtabi_owned_create(struct vtabi_table *table, const struct vtabi_definition 
     struct vtabi_owned_changes *changes = get_changes(link, table->schema);
     enum claim claim = CLAIM_FREE;
     table->id = make_table_id();
-    int rc = changes ? node_prepare_write(link->session, err) : base_err_no_memory(err, NULL);
-    if (rc == BASE_OK)
-        rc = claim_name(table, link, table->name, definition, &claim, err);
-    if (rc != BASE_OK || claim == CLAIM_ADOPTED)
-        return rc;
+    if (!changes)
+        return base_err_no_memory(err, NULL);
+    BASE_TRY(node_prepare_write(link->session, err));
+    BASE_TRY(claim_name(table, link, table->name, definition, &claim, err));
+    if (claim == CLAIM_ADOPTED)
+        return BASE_OK;
     if (base_buf_put(&changes->created, &table->id, sizeof table->id) != BASE_OK)
         return base_err_no_memory(err, NULL);
     const struct node_cql_name name = claim == CLAIM_FREE
@@ -441,22 +440,22 @@ int vtabi_owned_create(struct vtabi_table *table, const struct vtabi_definition 
                                         .is_uncommitted = !sqlite3_get_autocommit(table->host->db)};
     bool exists;
     table->is_owned = true;
-    rc = node_create_table(link->session, &cql, &exists, err);
-    return rc == BASE_OK && exists
+    BASE_TRY(node_create_table(link->session, &cql, &exists, err));
+    return exists
                ? base_err_set(err, BASE_E_EXISTS,
                               "table " NODE_DEFAULT_KEYSPACE ".%s was created meanwhile; try again",
                               name.text)
-               : rc;
+               : BASE_OK;
 }
 
 int vtabi_owned_detach(const struct vtabi_table *table, struct base_err *err)
 {
     sqlite3 *db = table->host->db;
-    const int rc = vtabi_registry_forget(db, table->schema, table->name, err);
-    return rc == BASE_OK && base_slice_equal(table->keyspace, KEYSPACE)
+    BASE_TRY(vtabi_registry_forget(db, table->schema, table->name, err));
+    return base_slice_equal(table->keyspace, KEYSPACE)
                ? vtabi_registry_put_detached(db, table->schema, table->cql_name, table->node_spec,
                                              err)
-               : rc;
+               : BASE_OK;
 }
 
 int vtabi_owned_prepare_attach(const struct vtabi_table *table, struct base_err *err)
@@ -562,15 +561,14 @@ static int record_change(struct vtabi_table *table, struct vtabi_link *link, con
     struct vtabi_owned_changes *changes = link ? get_changes(link, table->schema) : NULL;
     struct base_uuid id = table->id;
     enum claim claim;
-    int rc = link && !changes ? base_err_no_memory(err, NULL) : BASE_OK;
-    if (rc == BASE_OK && link)
-        rc = choose_record_id(table, link, changes->owning_db, !name, &id, err);
-    if (rc == BASE_OK && !base_uuid_equal(id, table->id))
-        rc = vtabi_registry_forget(table->host->db, table->schema, table->name, err);
-    if (rc == BASE_OK && link)
-        rc = vtabi_txn_enlist(link, err); /* `table` itself will get no xSync */
-    if (rc != BASE_OK)
-        return rc;
+    if (link && !changes)
+        return base_err_no_memory(err, NULL);
+    if (link)
+        BASE_TRY(choose_record_id(table, link, changes->owning_db, !name, &id, err));
+    if (!base_uuid_equal(id, table->id))
+        BASE_TRY(vtabi_registry_forget(table->host->db, table->schema, table->name, err));
+    if (link)
+        BASE_TRY(vtabi_txn_enlist(link, err)); /* `table` itself will get no xSync */
     if (!name)
         return vtabi_registry_put(table->host->db, table->schema, id, table->name, true,
                                   table->node_spec, err);

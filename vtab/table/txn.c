@@ -109,11 +109,10 @@ int vtabi_txn_check_cluster_alias(const struct vtabi_table *table, struct base_e
 
 static int adopt_scans(struct vtabi_link *link, struct base_err *err)
 {
-    int rc = BASE_OK;
-    for (struct vtabi_table *t = link->host->tables; t && rc == BASE_OK; t = t->next)
+    for (struct vtabi_table *t = link->host->tables; t; t = t->next)
         if (t->scan_count && t->link == link && t->binding)
-            rc = node_txn_adopt_scan(link->session, t->binding->table, err);
-    return rc;
+            BASE_TRY(node_txn_adopt_scan(link->session, t->binding->table, err));
+    return BASE_OK;
 }
 
 int vtabi_txn_join(struct vtabi_table *table, struct base_err *err)
@@ -122,14 +121,10 @@ int vtabi_txn_join(struct vtabi_table *table, struct base_err *err)
     if (table->joined)
         return BASE_OK;
     vtabi_txn_end_statement(link);
-    int rc = check_single_store(link, vtabi_txn_has_reads(link), err);
-    if (rc == BASE_OK && BASE_UNLIKELY(link->scan_count) && !link->joined_count &&
-        node_is_standalone(link->node))
-        rc = adopt_scans(link, err);
-    if (rc == BASE_OK)
-        rc = node_txn_begin(link->session, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(check_single_store(link, vtabi_txn_has_reads(link), err));
+    if (BASE_UNLIKELY(link->scan_count) && !link->joined_count && node_is_standalone(link->node))
+        BASE_TRY(adopt_scans(link, err));
+    BASE_TRY(node_txn_begin(link->session, err));
     if (link->joined_count++ == 0) {
         link->synced_count = 0;
         link->sync_round = 1;
@@ -259,11 +254,9 @@ int vtabi_txn_prepare_access(void *arg, bool writes, struct base_err *err)
     if (link->joined_count && link->has_guarded_insert)
         return refuse_guards_with_transactional(err);
     vtabi_txn_end_statement(link);
-    int rc = check_single_store(link, true, err);
-    if (rc == BASE_OK && !link->joined_count && writes)
-        rc = vtabi_txn_enlist(link, err); /* a write by ringlet_cql must wait for COMMIT */
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(check_single_store(link, true, err));
+    if (!link->joined_count && writes)
+        BASE_TRY(vtabi_txn_enlist(link, err)); /* a write by ringlet_cql must wait for COMMIT */
     if (!link->joined_count)
         watch_for_end(link);
     link->recorded_scope = link->joined_count || host->sentinel.is_exact ? NODE_READS_TRANSACTION

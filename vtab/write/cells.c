@@ -73,12 +73,10 @@ static int put_elements(const struct vtabi_write *w, struct model_row_builder *r
             ticks = node_timestamp(w->table->link->node) * TICKS_PER_US;
         if (is_list)
             position = model_list_position(ticks, node);
-        int rc = model_cell_splitter_next(it, is_list ? &position : NULL, &cell, &end, w->err);
-        if (rc != BASE_OK || end)
-            return rc;
-        rc = model_row_put_cell(row, &cell);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(model_cell_splitter_next(it, is_list ? &position : NULL, &cell, &end, w->err));
+        if (end)
+            return BASE_OK;
+        BASE_TRY(model_row_put_cell(row, &cell));
     }
 }
 
@@ -367,11 +365,10 @@ static int put_column(struct vtabi_write *w, struct model_row_builder *row, int 
 static int put_columns(struct vtabi_write *w, struct model_row_builder *row,
                        enum model_column_kind kind, bool *wrote)
 {
-    int rc = BASE_OK;
-    for (int i = 0; rc == BASE_OK && i < w->binding->cell_count; i++)
+    for (int i = 0; i < w->binding->cell_count; i++)
         if (vtabi_write_get_column(w, w->binding->cells[i])->kind == kind)
-            rc = put_column(w, row, w->binding->cells[i], wrote);
-    return rc;
+            BASE_TRY(put_column(w, row, w->binding->cells[i], wrote));
+    return BASE_OK;
 }
 
 /* Writes all columns of one kind. Those that the statement does not assign are copied from w->old,
@@ -379,16 +376,15 @@ static int put_columns(struct vtabi_write *w, struct model_row_builder *row,
 static int put_all_columns(struct vtabi_write *w, struct model_row_builder *row,
                            enum model_column_kind kind, bool *wrote)
 {
-    int rc = BASE_OK;
-    for (uint32_t id = 0; rc == BASE_OK && id < w->binding->id_count; id++) {
+    for (uint32_t id = 0; id < w->binding->id_count; id++) {
         const struct model_column *c = model_table_column_by_id(w->schema, id);
         const int column = w->binding->declared_by_id[id];
         if (!c || c->kind != kind)
             continue;
-        rc = column >= 0 && vtabi_is_assigned(w, column) ? put_column(w, row, column, wrote)
-                                                         : copy_cells(w, row, c, wrote);
+        BASE_TRY(column >= 0 && vtabi_is_assigned(w, column) ? put_column(w, row, column, wrote)
+                                                             : copy_cells(w, row, c, wrote));
     }
-    return rc;
+    return BASE_OK;
 }
 
 static int put_row_marker(struct vtabi_write *w, struct model_row_builder *row)
@@ -458,12 +454,11 @@ int vtabi_build_row_deletion(struct vtabi_write *w)
     struct model_row_builder row;
     base_buf_reset(&w->w->row);
     base_buf_reset(&w->w->static_row);
-    int rc = model_row_begin(&row, &w->w->row, w->ts);
-    if (rc == BASE_OK)
-        rc = model_row_put_deletion(&row, (struct model_deletion){w->ts, vtabi_write_get_now_s(w)});
-    if (rc == BASE_OK)
-        model_row_end(&row);
-    return rc;
+    BASE_TRY(model_row_begin(&row, &w->w->row, w->ts));
+    BASE_TRY(
+        model_row_put_deletion(&row, (struct model_deletion){w->ts, vtabi_write_get_now_s(w)}));
+    model_row_end(&row);
+    return BASE_OK;
 }
 
 int vtabi_build_static_deletion(struct vtabi_write *w)
@@ -471,13 +466,12 @@ int vtabi_build_static_deletion(struct vtabi_write *w)
     struct model_row_builder row;
     base_buf_reset(&w->w->row);
     base_buf_reset(&w->w->static_row);
-    int rc = model_row_begin(&row, &w->w->static_row, w->ts);
-    for (size_t i = 0; rc == BASE_OK && i < w->schema->column_count; i++) {
+    BASE_TRY(model_row_begin(&row, &w->w->static_row, w->ts));
+    for (size_t i = 0; i < w->schema->column_count; i++) {
         const struct model_column *c = &w->schema->columns[w->schema->columns_by_id[i]];
         if (c->kind == MODEL_COLUMN_STATIC)
-            rc = put_null(w, &row, c);
+            BASE_TRY(put_null(w, &row, c));
     }
-    if (rc == BASE_OK)
-        model_row_end(&row);
-    return rc;
+    model_row_end(&row);
+    return BASE_OK;
 }

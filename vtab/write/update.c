@@ -310,11 +310,9 @@ static int submit_if_absent(struct vtabi_write *w)
                                      .consistency = w->consistency,
                                      .local_serial = w->local_serial};
     enum node_insert_scope scope;
-    int rc = vtabi_txn_prepare_conditional_insert(table, &scope, w->err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(vtabi_txn_prepare_conditional_insert(table, &scope, w->err));
     table->wrote = true;
-    rc = node_insert_if_absent(table->link->session, w->schema, &spec, scope, w->err);
+    int rc = node_insert_if_absent(table->link->session, w->schema, &spec, scope, w->err);
     return rc == BASE_E_CONDITION ? fail_unique_constraint(w) : rc;
 }
 
@@ -486,10 +484,9 @@ static int encode_sql_key(struct vtabi_write *w, sqlite3_value *key_argument)
     struct model_sql_value sql;
     vtabi_value_get(key_argument, &sql);
     base_buf_reset(&b->value);
-    int rc = model_value_from_sql(w->schema->columns[0].type, &sql, &b->value, w->err);
-    if (rc == BASE_OK)
-        rc = model_pkey_put(base_buf_view(&b->value), &b->old_key);
-    return rc == BASE_OK ? model_ckey_end(MODEL_KEY_AT, &b->old_key) : rc;
+    BASE_TRY(model_value_from_sql(w->schema->columns[0].type, &sql, &b->value, w->err));
+    BASE_TRY(model_pkey_put(base_buf_view(&b->value), &b->old_key));
+    return model_ckey_end(MODEL_KEY_AT, &b->old_key);
 }
 
 /* Returns the ringlet_key of the row that xUpdate's first argument identifies. */
@@ -509,9 +506,7 @@ static int split_key(struct vtabi_write *w, sqlite3_value *key_argument, struct 
                      struct base_slice *ckey)
 {
     struct base_slice key;
-    const int rc = get_old_key(w, key_argument, &key);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(get_old_key(w, key_argument, &key));
     size_t len = key.len ? model_pkey_len(key) : 0;
     if (len == 0)
         return fail_invalid_key(w);
@@ -529,16 +524,12 @@ static int delete_row(struct vtabi_write *w, sqlite3_value *key_argument)
                             "totals: set them to 0, or use ringlet_cql('DELETE …') for keys that "
                             "will never be used again",
                             w->table->name);
-    int rc = split_key(w, key_argument, &pkey, &ckey);
-    if (rc == BASE_OK)
-        rc = set_consistency(w);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(split_key(w, key_argument, &pkey, &ckey));
+    BASE_TRY(set_consistency(w));
     w->ts = node_timestamp(w->table->link->node);
-    rc = ckey.len ? vtabi_build_row_deletion(w) : vtabi_build_static_deletion(w);
-    if (rc == BASE_OK)
-        rc = put_mutation(w, pkey, ckey);
-    return rc == BASE_OK ? submit_mutations(w, 1) : rc;
+    BASE_TRY(ckey.len ? vtabi_build_row_deletion(w) : vtabi_build_static_deletion(w));
+    BASE_TRY(put_mutation(w, pkey, ckey));
+    return submit_mutations(w, 1);
 }
 
 /* UPDATE. */
@@ -588,11 +579,9 @@ static int remember_replaced(struct vtabi_write *w)
     struct base_buf *key = &w->w->value;
     bool is_new;
     base_buf_reset(key);
-    int rc = base_buf_put_slice(key, base_buf_view(&w->w->pkey));
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(key, base_buf_view(&w->w->ckey));
-    return rc == BASE_OK ? vtabi_key_set_add(&w->table->replaced_keys, base_buf_view(key), &is_new)
-                         : rc;
+    BASE_TRY(base_buf_put_slice(key, base_buf_view(&w->w->pkey)));
+    BASE_TRY(base_buf_put_slice(key, base_buf_view(&w->w->ckey)));
+    return vtabi_key_set_add(&w->table->replaced_keys, base_buf_view(key), &is_new);
 }
 
 /* Returns INVALID if this UPDATE OR REPLACE has already moved another row to `key`, replacing the
@@ -658,26 +647,24 @@ static int update_in_place(struct vtabi_write *w, struct base_slice pkey, struct
     bool wrote_static = false, wrote = false;
     if (!ckey.len)
         w->expires_s = w->static_expires_s;
-    int rc = w->has_ttl || extent == VTABI_WHOLE_ROW ? depend_on_old_row(w) : BASE_OK;
-    if (rc == BASE_OK)
-        rc = vtabi_build_static_row(w, &wrote_static);
-    if (rc == BASE_OK)
-        rc = vtabi_build_row(w, extent, &wrote);
-    if (rc == BASE_OK && wrote && !ckey.len)
-        rc = base_err_set(w->err, BASE_E_INVALID,
-                          "%s: cannot set regular columns of a row that has only static values",
-                          w->table->name);
-    if (rc == BASE_OK && w->has_writetime && (w->has_ttl || !(wrote || wrote_static)))
-        rc = base_err_set(w->err, BASE_E_INVALID,
-                          "%s: an UPDATE can set writetime only for the values that it changes, "
-                          "and not together with ttl; use INSERT",
-                          w->table->name);
-    if (rc == BASE_OK && (wrote || wrote_static)) {
-        rc = put_mutation(w, pkey, ckey);
-        if (rc == BASE_OK)
-            rc = submit_mutations(w, 1);
+    if (w->has_ttl || extent == VTABI_WHOLE_ROW)
+        BASE_TRY(depend_on_old_row(w));
+    BASE_TRY(vtabi_build_static_row(w, &wrote_static));
+    BASE_TRY(vtabi_build_row(w, extent, &wrote));
+    if (wrote && !ckey.len)
+        return base_err_set(w->err, BASE_E_INVALID,
+                            "%s: cannot set regular columns of a row that has only static values",
+                            w->table->name);
+    if (w->has_writetime && (w->has_ttl || !(wrote || wrote_static)))
+        return base_err_set(w->err, BASE_E_INVALID,
+                            "%s: an UPDATE can set writetime only for the values that it changes, "
+                            "and not together with ttl; use INSERT",
+                            w->table->name);
+    if (wrote || wrote_static) {
+        BASE_TRY(put_mutation(w, pkey, ckey));
+        BASE_TRY(submit_mutations(w, 1));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Returns INVALID if the statement changes the key of a row that has only static values. */
@@ -700,17 +687,13 @@ static int update_old_row(struct vtabi_write *w, struct base_slice pkey, struct 
 {
     struct vtabi_writer *b = w->w;
     struct model_row head;
-    int rc = vtabi_set_write_times(w);
-    if (rc == BASE_OK && !ckey.len) {
-        rc = check_static_row_keeps_key(w, pkey);
-        return rc == BASE_OK ? update_in_place(w, pkey, ckey, VTABI_ASSIGNED_COLUMNS) : rc;
+    BASE_TRY(vtabi_set_write_times(w));
+    if (!ckey.len) {
+        BASE_TRY(check_static_row_keeps_key(w, pkey));
+        return update_in_place(w, pkey, ckey, VTABI_ASSIGNED_COLUMNS);
     }
-    if (rc == BASE_OK)
-        rc = build_pkey(w);
-    if (rc == BASE_OK)
-        rc = build_ckey(w);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(build_pkey(w));
+    BASE_TRY(build_ckey(w));
     if (!base_slice_equal(base_buf_view(&b->pkey), pkey) ||
         !base_slice_equal(base_buf_view(&b->ckey), ckey))
         return move_row(w, pkey, ckey);
@@ -745,10 +728,8 @@ static int update_after_read(struct vtabi_write *w, struct base_slice pkey, stru
 {
     struct vtabi_row old;
     bool found;
-    int rc = vtabi_row_init(&old, w->binding);
-    if (rc != BASE_OK)
-        return rc;
-    rc = probe(w, pkey, ckey, get_last_live_s(w, ckey), &old.live, &found);
+    BASE_TRY(vtabi_row_init(&old, w->binding));
+    int rc = probe(w, pkey, ckey, get_last_live_s(w, ckey), &old.live, &found);
     w->old = &old;
     if (rc == BASE_OK && found)
         rc = update_old_row(w, pkey, ckey);

@@ -84,20 +84,17 @@ static int set_writetime(struct vtabi_write *w)
     if (!get_integer(value, &w->ts) || w->ts <= MODEL_TS_UNKNOWN)
         return base_err_set(w->err, BASE_E_INVALID, "%s.writetime: must be microseconds since 1970",
                             w->table->name);
-    const int rc = vtabi_check_time_unit(w->table, VTABI_WRITETIME, value, w->err);
-    return rc == BASE_OK
-               ? node_timestamp_check(w->table->link->node, w->binding->table, w->ts, w->err)
-               : rc;
+    BASE_TRY(vtabi_check_time_unit(w->table, VTABI_WRITETIME, value, w->err));
+    return node_timestamp_check(w->table->link->node, w->binding->table, w->ts, w->err);
 }
 
 int vtabi_set_write_times(struct vtabi_write *w)
 {
-    int rc = set_writetime(w);
-    if (rc == BASE_OK)
-        rc = set_expiry(w);
-    if (rc == BASE_OK && (w->has_writetime || w->expires_s != VTABI_EXPIRY_NEVER) &&
+    BASE_TRY(set_writetime(w));
+    BASE_TRY(set_expiry(w));
+    if ((w->has_writetime || w->expires_s != VTABI_EXPIRY_NEVER) &&
         model_table_has_counters(w->schema))
-        rc = base_err_set(w->err, BASE_E_INVALID,
-                          "%s: cannot set ttl or writetime on a counter table", w->table->name);
-    return rc;
+        return base_err_set(w->err, BASE_E_INVALID,
+                            "%s: cannot set ttl or writetime on a counter table", w->table->name);
+    return BASE_OK;
 }

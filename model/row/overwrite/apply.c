@@ -238,17 +238,17 @@ static int raise_mutation(struct raiser *r, const struct model_mutation *m, stru
     const int64_t partition_us = max_time(deletion.ts, r->stored.deletion.ts);
     struct base_slice static_row = m->static_row;
     size_t row_count = 0;
-    int rc = ranges && rows ? BASE_OK : BASE_E_NOMEM;
-    if (rc == BASE_OK && static_row.len)
-        rc = raise_row(r, &static_row, r->stored.static_row, m->deletion, partition_us);
-    for (size_t i = 0; rc == BASE_OK && i < m->range_count; i++) {
+    BASE_TRY(ranges && rows ? BASE_OK : BASE_E_NOMEM);
+    if (static_row.len)
+        BASE_TRY(raise_row(r, &static_row, r->stored.static_row, m->deletion, partition_us));
+    for (size_t i = 0; i < m->range_count; i++) {
         struct model_range_deletion *range = &ranges[i];
         if (!model_mutation_next_range(&in_ranges, range))
             return BASE_E_CORRUPT;
         range->deletion =
             raise_deletion(r, range->deletion, find_deletion(&r->stored, range->lo, range->hi).ts);
     }
-    for (size_t i = 0; rc == BASE_OK && i < m->row_count; i++) {
+    for (size_t i = 0; i < m->row_count; i++) {
         struct model_mutation_row_part *row = &rows[row_count];
         if (!model_mutation_next_row(&in_rows, &row->ckey, &row->row))
             return BASE_E_CORRUPT;
@@ -258,13 +258,12 @@ static int raise_mutation(struct raiser *r, const struct model_mutation *m, stru
             if (base_slice_compare(ranges[k].lo, row->ckey) < 0 &&
                 base_slice_compare(row->ckey, ranges[k].hi) < 0)
                 floor_us = max_time(floor_us, ranges[k].deletion.ts);
-        rc = raise_row(r, &row->row, find_stored_row(r, row->ckey),
-                       find_deletion(m, row->ckey, row->ckey), floor_us);
+        BASE_TRY(raise_row(r, &row->row, find_stored_row(r, row->ckey),
+                           find_deletion(m, row->ckey, row->ckey), floor_us));
         row_count += row->row.len > 0;
     }
-    return rc == BASE_OK ? model_mutation_put(out, m->table_id, m->pkey, deletion, static_row,
-                                              ranges, m->range_count, rows, row_count)
-                         : rc;
+    return model_mutation_put(out, m->table_id, m->pkey, deletion, static_row, ranges,
+                              m->range_count, rows, row_count);
 }
 
 static bool decode_mutation(struct base_slice encoded, struct model_mutation *out)
@@ -288,9 +287,8 @@ static int merge_summaries(struct raiser *r)
     if (count == 0)
         return BASE_OK;
     base_buf_init_in_arena(&merged, r->arena, SIZE_MAX / 2);
-    const int rc = model_mutation_put_merged(&merged, all, count, r->arena);
-    return rc != BASE_OK || decode_mutation(base_buf_view(&merged), &r->stored) ? rc
-                                                                                : BASE_E_CORRUPT;
+    BASE_TRY(model_mutation_put_merged(&merged, all, count, r->arena));
+    return decode_mutation(base_buf_view(&merged), &r->stored) ? BASE_OK : BASE_E_CORRUPT;
 }
 
 int model_overwrite_apply(struct base_slice mutation, const struct model_overwrite *rule,

@@ -186,8 +186,9 @@ static int move_past_stored(const struct model_type *list, struct cells written,
                             struct cells stored, int step, struct base_arena *arena)
 {
     struct base_uuid position;
-    int rc = get_position(list, &stored.at[step > 0 ? stored.count - 1 : 0], arena, &position);
-    int64_t end_ticks = rc == BASE_OK ? model_list_position_ticks(position) : 0;
+    BASE_TRY(get_position(list, &stored.at[step > 0 ? stored.count - 1 : 0], arena, &position));
+    int64_t end_ticks = model_list_position_ticks(position);
+    int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < written.count; i++) {
         struct model_cell *cell = &written.at[step > 0 ? i : written.count - 1 - i];
         if (bsearch(cell, stored.at, stored.count, sizeof *cell, compare_paths))
@@ -235,9 +236,9 @@ int modeli_reposition_list_elements(const struct model_table *table, struct base
     struct cells cells, stored_cells;
     if (!stored.len || !extends_any_list(table, *row))
         return BASE_OK;
-    int rc = decode_cells(*row, arena, &head, &cells);
-    if (rc == BASE_OK)
-        rc = decode_cells(stored, arena, &stored_head, &stored_cells);
+    BASE_TRY(decode_cells(*row, arena, &head, &cells));
+    BASE_TRY(decode_cells(stored, arena, &stored_head, &stored_cells));
+    int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < table->column_count; i++) {
         const struct model_column *column = &table->columns[i];
         if (!modeli_extends_list(table, *row, column->id))

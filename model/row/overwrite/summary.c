@@ -222,10 +222,9 @@ static int add_row(struct summary *s, const struct model_item *item, int64_t new
             record_newest(s, newest_us, &s->deleted_ranges[i].deletion);
     if (!is_written(s, item->ckey))
         return BASE_OK;
-    int rc = strip_row_values(s, item->row, s->written_row, &part.row);
-    if (rc == BASE_OK)
-        rc = copy_key(s, item->ckey, &part.ckey);
-    return rc == BASE_OK && part.row.len ? base_buf_put(&s->rows, &part, sizeof part) : rc;
+    BASE_TRY(strip_row_values(s, item->row, s->written_row, &part.row));
+    BASE_TRY(copy_key(s, item->ckey, &part.ckey));
+    return part.row.len ? base_buf_put(&s->rows, &part, sizeof part) : BASE_OK;
 }
 
 /* Adds the range tombstone that ends at the marker. */
@@ -234,12 +233,11 @@ static int add_range(struct summary *s, const struct model_item *marker)
     struct model_range_deletion range = {.deletion = marker->before};
     if (s->last_marker.len == 0)
         return BASE_E_CORRUPT;
-    int rc = copy_key(s, base_buf_view(&s->last_marker), &range.lo);
-    if (rc == BASE_OK)
-        rc = copy_key(s, marker->ckey, &range.hi);
-    return rc == BASE_OK && base_slice_compare(range.lo, range.hi) < 0
+    BASE_TRY(copy_key(s, base_buf_view(&s->last_marker), &range.lo));
+    BASE_TRY(copy_key(s, marker->ckey, &range.hi));
+    return base_slice_compare(range.lo, range.hi) < 0
                ? base_buf_put(&s->ranges, &range, sizeof range)
-               : rc;
+               : BASE_OK;
 }
 
 /* Adds a stored row or range tombstone marker to the summary. The static row is passed as a row
@@ -247,20 +245,21 @@ static int add_range(struct summary *s, const struct model_item *marker)
 static int add_item(struct summary *s, const struct model_item *item)
 {
     struct model_row_stats stats = MODEL_ROW_STATS_INIT;
-    int rc = add_timestamps(item, &stats) ? BASE_OK : BASE_E_CORRUPT;
+    if (!add_timestamps(item, &stats))
+        return BASE_E_CORRUPT;
     const bool has_positions = s->extends_list && item->kind == MODEL_ITEM_ROW;
-    if (rc == BASE_OK && (stats.ts_max >= s->since_us || has_positions)) {
+    if (stats.ts_max >= s->since_us || has_positions) {
         if (s->deletes_partition)
             record_newest(s, stats.ts_max, &s->deletion);
         else if (item->kind == MODEL_ITEM_MARKER)
-            rc = add_range(s, item);
+            BASE_TRY(add_range(s, item));
         else if (item->ckey.len)
-            rc = add_row(s, item, stats.ts_max);
+            BASE_TRY(add_row(s, item, stats.ts_max));
         else
-            rc = strip_row_values(s, item->row, s->written.static_row, &s->static_row);
+            BASE_TRY(strip_row_values(s, item->row, s->written.static_row, &s->static_row));
     }
-    if (rc != BASE_OK || item->kind != MODEL_ITEM_MARKER)
-        return rc;
+    if (item->kind != MODEL_ITEM_MARKER)
+        return BASE_OK;
     base_buf_reset(&s->last_marker);
     return base_buf_put_slice(&s->last_marker, item->ckey);
 }
@@ -277,13 +276,14 @@ static int describe_failure(int rc, struct base_err *err)
 static int scan_partition(struct summary *s, struct model_source *stored, struct base_err *err)
 {
     struct model_partition partition;
-    int rc = stored->ops->partition(stored, &partition, err);
-    if (rc != BASE_OK || partition.pkey.len == 0)
-        return rc;
+    BASE_TRY(stored->ops->partition(stored, &partition, err));
+    if (partition.pkey.len == 0)
+        return BASE_OK;
     record_newest(s, partition.deletion.ts, &s->deletion);
     struct model_item item = {.kind = MODEL_ITEM_ROW, .row = partition.static_row};
     if (item.row.len)
-        rc = describe_failure(add_item(s, &item), err);
+        BASE_TRY(describe_failure(add_item(s, &item), err));
+    int rc = BASE_OK;
     while (rc == BASE_OK && (rc = stored->ops->next(stored, &item, err)) == BASE_OK &&
            item.kind != MODEL_ITEM_END)
         rc = describe_failure(add_item(s, &item), err);
@@ -309,19 +309,17 @@ static int list_deleted_ranges(struct summary *s)
 static int encode_summary(struct summary *s, struct base_slice *out)
 {
     struct base_buf bytes;
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < s->deleted_count; i++)
+    for (size_t i = 0; i < s->deleted_count; i++)
         if (!model_deletion_is_none(s->deleted_ranges[i].deletion))
-            rc = base_buf_put(&s->ranges, &s->deleted_ranges[i], sizeof s->deleted_ranges[i]);
-    if (rc != BASE_OK || (model_deletion_is_none(s->deletion) && !s->static_row.len &&
-                          !s->ranges.len && !s->rows.len))
-        return rc;
+            BASE_TRY(base_buf_put(&s->ranges, &s->deleted_ranges[i], sizeof s->deleted_ranges[i]));
+    if (model_deletion_is_none(s->deletion) && !s->static_row.len && !s->ranges.len && !s->rows.len)
+        return BASE_OK;
     const struct model_range_deletion *ranges = (const void *)s->ranges.data;
     const struct model_mutation_row_part *rows = (const void *)s->rows.data;
     base_buf_init_in_arena(&bytes, s->arena, SIZE_MAX / 2);
-    rc = model_mutation_put(&bytes, s->written.table_id, s->written.pkey, s->deletion,
-                            s->static_row, ranges, s->ranges.len / sizeof *ranges, rows,
-                            s->rows.len / sizeof *rows);
+    int rc = model_mutation_put(&bytes, s->written.table_id, s->written.pkey, s->deletion,
+                                s->static_row, ranges, s->ranges.len / sizeof *ranges, rows,
+                                s->rows.len / sizeof *rows);
     *out = base_buf_view(&bytes);
     return rc;
 }
