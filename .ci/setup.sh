@@ -57,5 +57,6 @@ build() {
     if [ ! -f "$dir/Makefile" ]; then
         (cd "$dir" && ../configure "$@") >"$log" 2>&1 || { tail -20 "$log" >&2; build_failed "configure failed; see $log"; return 1; }
     fi
-    make -C "$dir" -j"$(nproc)" >"$log" 2>&1 || { grep -n -m20 -E 'error|Error|undefined|warning:' "$log" >&2; build_failed "the build failed; see $log"; return 1; }
+    # GCC is faster with huge pages.
+    GLIBC_TUNABLES=glibc.malloc.hugetlb=1 make -C "$dir" -j"$(nproc)" >"$log" 2>&1 || { grep -n -m20 -E 'error|Error|undefined|warning:' "$log" >&2; build_failed "the build failed; see $log"; return 1; }
 }

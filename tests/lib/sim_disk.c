@@ -51,8 +51,13 @@ static void bytes_copy_sector(struct disk_bytes *to, const struct disk_bytes *fr
 {
     size_t at = s * SIM_SECTOR, end = at + SIM_SECTOR;
     end = end < to->size ? end : to->size;
-    for (; at < end; at++)
-        to->data[at] = at < from->size ? from->data[at] : 0;
+    const size_t copy_end = end < from->size ? end : from->size;
+    if (at < copy_end) {
+        memcpy(to->data + at, from->data + at, copy_end - at);
+        at = copy_end;
+    }
+    if (at < end)
+        memset(to->data + at, 0, end - at);
 }
 
 /* Nodes. */

@@ -16,10 +16,10 @@ caught no_repair 1 20
 caught tombstone 1 40
 caught hints_dropped 1 400
 caught batchlog 1 600
-caught no_promise 1 600
+caught no_promise 100 600
 caught index 1 20
 caught index 1 10 indexes
-caught silence 3240 600
+caught silence 3640 600
 caught one_partition 1 40
 caught repaired_early 1 20
 caught no_promise 490 600 recover

@@ -8,6 +8,7 @@
 #include "ring/members.h"
 #include "ring/ring.h"
 #include "tests/lib/ck.h"
+#include "tests/lib/scale.h"
 
 static struct ring_state *state;
 static struct base_err err;
@@ -64,7 +65,7 @@ TEST_GROUP(.setup = setup, .teardown = teardown, .timeout_s = 120);
  * for random tokens (1.2 to 1.4). */
 TEST(balance_from_1_to_100)
 {
-    for (size_t n = 1; n <= 100; n++) {
+    for (size_t n = 1; n <= scale_rounds(100); n++) {
         add_allocated(&state, n, "dc1", "r1", RING_TOKENS_DEFAULT, 3);
         double three = max_to_mean("3"), one = max_to_mean("1");
         ck_assert_msg(three <= 1.04, "%zu nodes: %f", n, three);
@@ -77,7 +78,7 @@ TEST(balance_from_1_to_100)
 TEST(balance_over_racks)
 {
     static const char *const racks[] = {"r1", "r2", "r3"};
-    for (size_t n = 1; n <= 60; n++) {
+    for (size_t n = 1; n <= scale_rounds(60); n++) {
         add_allocated(&state, n, "dc1", racks[n % 3], RING_TOKENS_DEFAULT, 3);
         if (n % 3 == 0)
             ck_assert_msg(max_to_mean("3") <= 1.06, "%zu nodes: %f", n, max_to_mean("3"));
@@ -267,7 +268,7 @@ TEST(odd_rings)
 TEST(random_clusters)
 {
     static const char *const dcs[] = {"dc1", "dc2"}, *const racks[] = {"r1", "r2", "r3", "r4"};
-    for (uint64_t seed = 1; seed <= 40; seed++) {
+    for (uint64_t seed = 1; seed <= scale_rounds(40); seed++) {
         struct rng rng = rng_seeded(seed);
         size_t members = 1 + rng_below(&rng, 20);
         for (size_t n = 1; n <= members; n++)

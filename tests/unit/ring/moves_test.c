@@ -5,6 +5,7 @@
  * For each of a few tokens, the model records the version that each member holds, if any. Writes,
  * streaming and reads use only the placements and ring_move_find_source(). */
 #include "tests/lib/ck.h"
+#include "tests/lib/scale.h"
 #include "tests/unit/ring/cluster_lib.h"
 
 enum { HOSTS = 24, TOKENS = 24, KEYSPACES = 3 };
@@ -414,7 +415,7 @@ TEST_GROUP(.timeout_s = 300);
 TEST(what_was_written_at_quorum_is_read_at_quorum)
 {
     unsigned excluded = 0;
-    for (uint64_t seed = 0; seed < 150; seed++)
+    for (uint64_t seed = 0; seed < scale_rounds(150); seed++)
         excluded += run(seed);
-    ck_assert_uint_gt(excluded, 30);
+    ck_assert_uint_gt(excluded, scale_rounds(30));
 }
