@@ -34,8 +34,7 @@ static bool are_all_ranges_available(const struct repl *repl, const struct repli
 /* Returns UNAVAILABLE if too few replicas of the token are alive, and sets `check->all_ranges`. */
 static int check_replicas(struct repl *repl, struct repl_availability *check)
 {
-    const struct model_keyspace *keyspace = model_schema_keyspace(repl->schema, check->keyspace);
-    const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
+    const struct ring_placement *placement = repli_placement(repl, check->keyspace);
     const bool is_plain = check->consistency != BASE_CL_SERIAL;
     struct repli_requirement need;
     if (!placement || repli_get_requirement(repl, placement, check->consistency, is_plain, &need,
@@ -51,17 +50,12 @@ static int check_replicas(struct repl *repl, struct repl_availability *check)
 /* Returns true while a coordinator-only node is fetching the members' liveness again. Such a node
  * does not gossip, and relies on reports from a member, so replicas that it regards as down may be
  * back. Sets *since_ns to the current time if it is 0. */
-static bool await_liveness(struct repl *repl, uint64_t *since_ns)
-{
-    if (*since_ns == 0)
-        *since_ns = repli_now(repl);
-    return repli_coordinator_only_await_liveness(repl, *since_ns);
-}
-
 bool repl_await_liveness(struct repl *repl, uint64_t *since_ns)
 {
     repli_event_begin(repl);
-    const bool pending = await_liveness(repl, since_ns);
+    if (*since_ns == 0)
+        *since_ns = repli_now(repl);
+    const bool pending = repli_coordinator_only_await_liveness(repl, *since_ns);
     repli_event_end(repl);
     return pending;
 }
@@ -88,6 +82,6 @@ void repl_check_available(struct repl *repl, struct repl_availability *check)
         rc = repli_coordinator_only_check_contacts(repl, &is_outdated, &check->outcome.err);
     check->outcome.rc = rc == BASE_OK ? check_replicas(repl, check) : rc;
     check->liveness_pending = (is_outdated || check->outcome.rc == BASE_E_UNAVAILABLE) &&
-                              await_liveness(repl, &check->since_ns);
+                              repl_await_liveness(repl, &check->since_ns);
     repli_event_end(repl);
 }

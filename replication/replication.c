@@ -147,20 +147,16 @@ static void dispatch(struct repl *repl, struct repl_inbound *in)
         return;
     }
     note_epoch(repl, in->message.sender, in->message.epoch);
-    if (in->message.unknown)
+    if (in->message.unknown) {
         snprintf(text, sizeof text, unsupported_item_format, in->message.unknown);
-    else
+    } else if (verb >= BASE_COUNT(verbs) || !verbs[verb].subsystem) {
         snprintf(text, sizeof text, "this node does not support message type %u; upgrade this node",
                  verb);
-    if (verb < BASE_COUNT(verbs) && verbs[verb].subsystem && !in->message.unknown)
+    } else {
         verbs[verb].subsystem->handle(repl, in);
-    else
-        repli_reply_failure(repl, in, BASE_E_VERSION, (struct base_slice){0}, text);
-}
-
-static bool waits_for_epoch(uint8_t verb)
-{
-    return verb >= BASE_COUNT(verbs) || verbs[verb].waits;
+        return;
+    }
+    repli_refuse(repl, in, BASE_E_VERSION, text);
 }
 
 /* Returns whether a peer's request must be deferred. There are four cases:
@@ -176,7 +172,7 @@ static bool must_wait(struct repl *repl, const struct repl_inbound *in)
 {
     const uint8_t verb = in->message.verb;
     if (in->message.epoch > repl_epoch(repl))
-        return waits_for_epoch(verb);
+        return verb >= BASE_COUNT(verbs) || verbs[verb].waits;
     if (verb == REPL_VERB_LIVENESS && !repli_is_coordinator_only(repl)) {
         uint64_t ignored_ns; /* a member grants a lease only while it holds one itself */
         return repli_freshness_await_schema(repl, repli_now(repl), false, &ignored_ns);
@@ -218,8 +214,7 @@ static void process_deferred(struct repl *repl)
         next = list->next;
         list->next = NULL;
         if (repli_is_expired(repl, list)) {
-            repl->stats.messages_expired++;
-            repli_drop(repl, list);
+            repli_drop_expired(repl, list);
         } else if (!must_wait(repl, list)) {
             dispatch(repl, list);
         } else {
@@ -246,7 +241,6 @@ static size_t count_deferred(const struct repl *repl)
 
 void repl_on_request(struct repl *repl, struct repl_inbound *in)
 {
-    static const struct base_slice none;
     repli_event_begin(repl);
     repl->stats.messages_received++;
     in->next = NULL;
@@ -259,18 +253,15 @@ void repl_on_request(struct repl *repl, struct repl_inbound *in)
     if (repl->closing || repli_is_coordinator_only(repl)) {
         repli_drop(repl, in);
     } else if (repli_is_expired(repl, in)) {
-        repl->stats.messages_expired++;
-        repli_drop(repl, in);
+        repli_drop_expired(repl, in);
     } else if (must_defer && count_deferred(repl) >= DEFERRED_MAX) {
-        repli_reply_failure(repl, in, BASE_E_OVERLOADED, none,
-                            "too many requests are waiting for the metadata log");
+        repli_refuse(repl, in, BASE_E_OVERLOADED,
+                     "too many requests are waiting for the metadata log");
     } else if (must_defer) {
-        struct base_uuid sender = in->message.sender;
-        uint64_t epoch = in->message.epoch;
         *repl->deferred_tail = in;
         repl->deferred_tail = &in->next;
         arm_deferred_timer(repl);
-        note_epoch(repl, sender, epoch);
+        note_epoch(repl, in->message.sender, in->message.epoch);
     } else {
         dispatch(repl, in);
     }
@@ -371,18 +362,6 @@ static const struct repli_subsystem *const subsystems[] = {
     NULL,
 };
 
-static int open_subsystems(struct repl *repl, const struct repl_initial *initial,
-                           struct base_err *err)
-{
-    int rc = BASE_OK;
-    repl->initial = initial;
-    REPLI_EACH_SUBSYSTEM (repl, subsystem, open)
-        if (rc == BASE_OK)
-            rc = subsystem->open(repl, err);
-    repl->initial = NULL;
-    return rc;
-}
-
 int repl_open(const struct repl_config *config, const struct repl_ports *ports,
               const struct repl_initial *initial, struct repl **out, struct base_err *err)
 {
@@ -411,8 +390,11 @@ int repl_open(const struct repl_config *config, const struct repl_ports *ports,
         rc = base_err_set(err, rc, "cluster: %s", base_err_describe(rc));
     if (rc == BASE_OK)
         rc = repli_check_cluster_version(repl, err);
-    if (rc == BASE_OK)
-        rc = open_subsystems(repl, initial, err);
+    repl->initial = initial;
+    REPLI_EACH_SUBSYSTEM (repl, subsystem, open)
+        if (rc == BASE_OK)
+            rc = subsystem->open(repl, err);
+    repl->initial = NULL;
     repli_event_end(repl);
     if (rc == BASE_OK)
         *out = repl;
@@ -450,12 +432,13 @@ void repl_close(struct repl *repl)
     }
     repli_timer_disarm(repl, &repl->deferred_timer);
     repli_pieces_close(repl);
-    repli_fences_close(repl);
+    repli_timer_disarm(repl, &repl->fences_timer);
     BASE_ASSERT(repl->calls.count == 0 && repl->store_ops == 0 && repl->meta_ops == 0);
     BASE_ASSERT(!repl->timers.first);
     repli_event_end(repl);
     repli_placements_clear(repl);
     base_hash_fini(&repl->calls);
+    free(repl->fences);
     free(repl->routes);
     free(repl->resolved_seeds);
     model_schema_release(repl->schema);

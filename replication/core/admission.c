@@ -39,6 +39,17 @@ void repli_release_admission(struct repl *repl, size_t bytes)
     repl->stats.requests_in_flight_bytes -= get_cost(bytes);
 }
 
+void repli_count_write_result(struct repl *repl, int rc, struct base_histogram *latency,
+                              uint64_t started_ns)
+{
+    repl->stats.write_timeouts += rc == BASE_E_TIMEOUT;
+    repl->stats.write_failures += rc == BASE_E_UNKNOWN;
+    repl->stats.write_unavailables += rc == BASE_E_UNAVAILABLE;
+    base_histogram_add(latency, (repl->now_ns - started_ns) / 1000);
+    BASE_ASSERT(repl->client_requests > 0);
+    repl->client_requests--;
+}
+
 static const char *get_trace_name(const struct repl_store_op *op)
 {
     return op->kind == REPL_STORE_WRITE ? "WRITE" : op->kind == REPL_STORE_READ ? "READ" : "STORE";
@@ -121,4 +132,36 @@ enum repl_progress repli_store_submit(struct repl *repl, struct repl_store_op *o
     if (progress == REPL_DONE)
         finish_store_op(repl, op);
     return progress;
+}
+
+void repli_store_run(struct repl *repl, struct repl_store_op *op)
+{
+    op->repl = repl;
+    if (op->rc != BASE_OK || repli_store_submit(repl, op) == REPL_DONE)
+        op->done(op);
+}
+
+void repli_store_read(struct repl *repl, struct repl_store_op *op, const struct model_read *cmd,
+                      int (*consume)(struct repl_store_op *, struct model_source *,
+                                     struct base_err *),
+                      void (*done)(struct repl_store_op *op))
+{
+    op->kind = REPL_STORE_READ;
+    op->cmd = cmd;
+    op->consume = consume;
+    op->done = done;
+    repli_store_run(repl, op);
+}
+
+void repli_store_write(struct repl *repl, struct repl_store_op *op, const struct base_buf *group,
+                       size_t count, enum repl_durability durability,
+                       void (*done)(struct repl_store_op *op))
+{
+    op->kind = REPL_STORE_WRITE;
+    op->group = base_buf_view(group);
+    op->mutation_count = count;
+    op->durability = durability;
+    op->timeout_ns = repl->config.write_timeout_ns;
+    op->done = done;
+    repli_store_run(repl, op);
 }

@@ -5,12 +5,14 @@
  * a timer, a request or a completed port operation. Ports are the injected interfaces in ports.h.
  * These rules apply to every file:
  *  1. The callback of a caller, a port or an RPC never runs from inside the function that starts
- *     the operation. The exception is `done` of client requests.
+ *     the operation. The exceptions are `done` of client requests and of repli_store_run().
  *  2. An object is not accessed after its `done` has been called, because that may free it.
  *  3. Bytes from a peer are validated before use, and copied if they are needed after the event.
  *  4. Every wait has a deadline, enforced by a timer or an RPC. */
 #ifndef REPLICATION_PRIVATE_H
 #define REPLICATION_PRIVATE_H
+
+#include <sys/queue.h>
 
 #include "base/container/hash_table.h"
 #include "base/container/timer_heap.h"
@@ -19,34 +21,6 @@
 #include "replication/core/verbs.h"
 
 struct repl;
-struct repli_batchlog;
-struct repli_call_pieces;
-struct repli_cdc;
-struct repli_counter_leader;
-struct repli_counters;
-struct repli_fence;
-struct repli_divergence;
-struct repli_gossip;
-struct repli_coordinator_only;
-struct repli_heal;
-struct repli_hints;
-struct repli_join;
-struct repli_locator;
-struct repli_lwt;
-struct repli_metadata;
-struct repli_old_copy;
-struct repli_paxos;
-struct repli_reachability;
-struct repli_reads;
-struct repli_repairs;
-struct repli_route;
-struct repli_snitch;
-struct repli_streaming;
-struct repli_transfer;
-struct repli_view_build;
-struct repli_view_writes;
-struct repli_writes;
-struct ring_moves;
 struct ring_placement;
 struct ring_range;
 struct ring_set;
@@ -73,6 +47,10 @@ int64_t repli_take_sequence(struct repl *repl);
 /* Arms the timer to fire at monotonic time `due_ns`. An armed timer is rescheduled. */
 void repli_timer_arm(struct repl *repl, struct repli_timer *timer, uint64_t due_ns);
 void repli_timer_arm_after(struct repl *repl, struct repli_timer *timer, uint64_t after_ns);
+/* Sets the timer's callback, and arms it to fire in `after_ns`. */
+void repli_timer_start(struct repl *repl, struct repli_timer *timer,
+                       void (*fired)(struct repl *repl, struct repli_timer *timer),
+                       uint64_t after_ns);
 void repli_timer_disarm(struct repl *repl, struct repli_timer *timer);
 static inline bool repli_timer_is_armed(const struct repli_timer *timer)
 {
@@ -152,8 +130,15 @@ void repli_reply_as(struct repl *repl, struct repl_inbound *in, enum repl_verb v
  * empty. */
 void repli_reply_failure(struct repl *repl, struct repl_inbound *in, int code,
                          struct base_slice detail, const char *text);
+/* Sends a FAILED reply without detail and releases `in`. */
+void repli_refuse(struct repl *repl, struct repl_inbound *in, int code, const char *text);
+/* Replies with `body` if `rc` is OK, and otherwise with that error and `text`. Releases `in`. */
+void repli_respond(struct repl *repl, struct repl_inbound *in, int rc, struct base_slice body,
+                   const char *text);
 /* Releases `in` without replying. */
 void repli_drop(struct repl *repl, struct repl_inbound *in);
+/* Releases a request whose sender has stopped waiting, and counts it. */
+void repli_drop_expired(struct repl *repl, struct repl_inbound *in);
 /* Decodes a FAILED reply and returns its error code, or CORRUPT if it is malformed. `detail` and
  * `text` point into the reply. */
 int repli_failure_get(const struct base_message *reply, struct base_slice *detail,
@@ -183,6 +168,9 @@ bool repli_admit(struct repl *repl, size_t bytes);
 void repli_admit_unconditionally(struct repl *repl, size_t bytes);
 /* Releases what repli_admit() or repli_admit_unconditionally() accounted for. */
 void repli_release_admission(struct repl *repl, size_t bytes);
+/* Accounts for the end of a client's write that began at `started_ns` and has the result `rc`. */
+void repli_count_write_result(struct repl *repl, int rc, struct base_histogram *latency,
+                              uint64_t started_ns);
 
 /* Rows of the internal tables (internal_tables.c). */
 
@@ -194,6 +182,27 @@ BASE_MUST int repli_internal_row_put(struct base_buf *out, struct base_uuid tabl
 /* Extracts the cell's value from such a row. Returns false if the cell is not live at `now_s` or
  * the row is corrupt. */
 bool repli_internal_row_get(struct base_slice row, int64_t now_s, struct base_slice *value);
+/* Encodes the partition key for an ID of at most 16 bytes. The result points into `storage`. */
+#define REPLI_INTERNAL_PKEY_MAX (8 + 2 * 16 + 2)
+struct base_slice repli_internal_pkey(uint8_t storage[REPLI_INTERNAL_PKEY_MAX], const void *id,
+                                      size_t len);
+/* Decodes such a key. Returns false unless it holds an ID of 16 bytes. */
+bool repli_internal_pkey_get(struct base_slice pkey, struct base_uuid *id);
+/* Returns a command that reads all of an internal table at the current epoch and time. */
+struct model_read repli_internal_read(const struct repl *repl, struct base_uuid table_id);
+
+/* A cursor over the live rows of an internal table. It may block, and any thread may use it. */
+struct repli_rows {
+    struct model_source *source; /* the caller sets the first three members and zeroes the rest */
+    int64_t now_s;
+    struct base_err *err;
+    int rc; /* an error of the source, or one that the caller stores here to stop the iteration */
+    struct base_slice pkey, ckey, row, value; /* the current position; borrowed from `source` */
+};
+/* These move to the next partition, or to the next live row of the current one. They return false
+ * at the end and whenever `rc` is set. */
+bool repli_rows_next_partition(struct repli_rows *rows);
+bool repli_rows_next(struct repli_rows *rows);
 
 /* Hooks through which reads and writes call into Paxos (replication/paxos/, a higher layer). */
 
@@ -232,7 +241,8 @@ struct repli_paxos_hooks {
      * belong to the keyspace, and sets *count to their number. Returns CORRUPT, NOMEM or LIMIT. */
     int (*decode_records)(const struct repl *repl, struct base_slice keyspace,
                           struct base_slice records, struct base_buf *group, size_t *count);
-    /* Starts a client's lightweight transaction (LWT) that several replicas must decide. */
+    /* Starts a client's lightweight transaction (LWT) that several replicas must decide. The caller
+     * has passed repli_write_check_allowed() and set the outcome's write type. */
     void (*start)(struct repl *repl, struct repl_write *write, uint64_t deadline_ns);
 };
 
@@ -406,6 +416,8 @@ struct base_slice repli_member_address(const struct repl *repl, struct base_uuid
  * replication/metadata/metadata.c and replication/metadata/coordinator_only.c call it. */
 void repli_publish_snapshots(struct repl *repl, struct model_schema *schema,
                              struct ring_state *ring);
+/* Works like repl_placement(), but takes the keyspace's name. */
+const struct ring_placement *repli_placement(struct repl *repl, struct base_slice keyspace);
 /* Clears the placement cache. */
 void repli_placements_clear(struct repl *repl);
 /* Notifies the subsystems that the node `peer_id` has reached `epoch`. */
@@ -428,6 +440,28 @@ BASE_MUST int repli_check_oldest_member(const struct repl *repl, struct base_err
  * the module must not be closed meanwhile. Wraps the operation's `done` so that it runs inside an
  * event. */
 enum repl_progress repli_store_submit(struct repl *repl, struct repl_store_op *op);
+/* Prepares an operation for use. This is cheaper than zeroing it, because `err` is large. */
+static inline void repli_store_op_init(struct repl_store_op *op, enum repl_store_kind kind,
+                                       void (*done)(struct repl_store_op *op))
+{
+    memset(op, 0, offsetof(struct repl_store_op, err));
+    base_err_clear(&op->err);
+    op->next = NULL;
+    op->kind = kind;
+    op->done = done;
+}
+/* Submits an operation and calls its `done` once, possibly before returning. If `op->rc` already
+ * holds an error from preparing the operation, it only calls `done`, which may use `op->repl`. */
+void repli_store_run(struct repl *repl, struct repl_store_op *op);
+/* These set the given members of a zeroed operation and pass it to repli_store_run(). A write of
+ * the `count` mutations in `group` waits for memory for at most the write timeout. */
+void repli_store_read(struct repl *repl, struct repl_store_op *op, const struct model_read *cmd,
+                      int (*consume)(struct repl_store_op *, struct model_source *,
+                                     struct base_err *),
+                      void (*done)(struct repl_store_op *op));
+void repli_store_write(struct repl *repl, struct repl_store_op *op, const struct base_buf *group,
+                       size_t count, enum repl_durability durability,
+                       void (*done)(struct repl_store_op *op));
 /* Begin and end an event. Events may nest, and the outermost one reads the clock and sets the
  * alarm. A port's `done` callback must enclose its work in these calls. */
 void repli_event_begin(struct repl *repl);
@@ -441,9 +475,6 @@ struct repli_liveness {
     bool alive;
     uint64_t latency_us; /* the contact's estimate; 0 if unknown */
 };
-
-/* Returns whether BATCH_DONE messages to batchlog endpoints are outstanding. */
-bool repli_batchlog_has_pending_removals(const struct repl *repl);
 
 /* Returns the time, in seconds since 1970, before which the table's tombstones may be purged:
  * gc_grace_seconds have elapsed and, if there are several replicas, all of them have the tombstones

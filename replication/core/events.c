@@ -72,6 +72,14 @@ void repli_timer_arm_after(struct repl *repl, struct repli_timer *timer, uint64_
     repli_timer_arm(repl, timer, due < after_ns ? UINT64_MAX - 1 : due);
 }
 
+void repli_timer_start(struct repl *repl, struct repli_timer *timer,
+                       void (*fired)(struct repl *repl, struct repli_timer *timer),
+                       uint64_t after_ns)
+{
+    timer->fired = fired;
+    repli_timer_arm_after(repl, timer, after_ns);
+}
+
 void repl_tick(struct repl *repl)
 {
     repli_event_begin(repl);

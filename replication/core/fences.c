@@ -48,8 +48,7 @@ static void reload_timer_fired(struct repl *repl, struct repli_timer *timer)
 
 void repli_fences_notify_later(struct repl *repl)
 {
-    repl->fences_timer.fired = reload_timer_fired;
-    repli_timer_arm_after(repl, &repl->fences_timer, RETRY_NS);
+    repli_timer_start(repl, &repl->fences_timer, reload_timer_fired, RETRY_NS);
 }
 
 /* Reloads the store's list of fences and returns whether it has changed. A known fence keeps its
@@ -128,12 +127,4 @@ bool repli_can_move_inherit_fences(const struct ring_move *move)
 {
     return move && move->from.count == 1 && move->lacking.count > 0 &&
            ring_set_has(&move->to, move->from.members[0]);
-}
-
-void repli_fences_close(struct repl *repl)
-{
-    repli_timer_disarm(repl, &repl->fences_timer);
-    free(repl->fences);
-    repl->fences = NULL;
-    repl->fence_count = 0;
 }

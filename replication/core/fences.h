@@ -46,6 +46,5 @@ bool repli_fences_are_healing(struct repl *repl, struct base_uuid table_id);
  * function checks only the replica sets: there must be a single source, and it must remain a
  * replica. */
 bool repli_can_move_inherit_fences(const struct ring_move *move);
-void repli_fences_close(struct repl *repl);
 
 #endif

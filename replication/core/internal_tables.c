@@ -4,6 +4,8 @@
 #include "replication/replication.h"
 
 #include "model/row/mutation.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 
 const struct base_uuid repl_hints_table_id = {
     {0x72, 0x69, 0x6e, 0x67, 0x6c, 0x65, 0x40, 0x01, 0x80, 0, 0, 0, 0, 0, 0, 1}};
@@ -55,5 +57,59 @@ bool repli_internal_row_get(struct base_slice row, int64_t now_s, struct base_sl
         ((cell.flags & MODEL_CELL_EXPIRING) && cell.local_s <= now_s))
         return false;
     *value = cell.value;
+    return true;
+}
+
+struct base_slice repli_internal_pkey(uint8_t storage[REPLI_INTERNAL_PKEY_MAX], const void *id,
+                                      size_t len)
+{
+    struct base_buf pkey = {
+        .data = storage, .cap = REPLI_INTERNAL_PKEY_MAX, .len_max = REPLI_INTERNAL_PKEY_MAX};
+    const int rc = model_pkey_put(base_slice(id, len), &pkey);
+    BASE_ASSERT(rc == BASE_OK);
+    return base_buf_view(&pkey);
+}
+
+bool repli_internal_pkey_get(struct base_slice pkey, struct base_uuid *id)
+{
+    uint8_t storage[REPLI_INTERNAL_PKEY_MAX];
+    struct base_buf decoded = {.data = storage, .cap = sizeof storage, .len_max = sizeof storage};
+    if (model_pkey_decode(pkey, &decoded, NULL) != BASE_OK || decoded.len != sizeof id->b)
+        return false;
+    memcpy(id->b, storage, sizeof id->b);
+    return true;
+}
+
+struct model_read repli_internal_read(const struct repl *repl, struct base_uuid table_id)
+{
+    struct model_read cmd = MODEL_READ_INIT;
+    cmd.table_id = table_id;
+    cmd.slices = model_slices_all;
+    cmd.epoch = repl_epoch(repl);
+    cmd.now_s = repli_now_s(repl);
+    return cmd;
+}
+
+bool repli_rows_next_partition(struct repli_rows *rows)
+{
+    struct model_partition partition = {0};
+    if (rows->rc == BASE_OK)
+        rows->rc = rows->source->ops->partition(rows->source, &partition, rows->err);
+    rows->pkey = partition.pkey;
+    return rows->rc == BASE_OK && rows->pkey.len > 0;
+}
+
+bool repli_rows_next(struct repli_rows *rows)
+{
+    struct model_item item;
+    do {
+        if (rows->rc == BASE_OK)
+            rows->rc = rows->source->ops->next(rows->source, &item, rows->err);
+        if (rows->rc != BASE_OK || item.kind == MODEL_ITEM_END)
+            return false;
+    } while (item.kind != MODEL_ITEM_ROW ||
+             !repli_internal_row_get(item.row, rows->now_s, &rows->value));
+    rows->ckey = item.ckey;
+    rows->row = item.row;
     return true;
 }

@@ -131,11 +131,6 @@ void repli_pieces_close(struct repl *repl)
     }
 }
 
-static void refuse(struct repl *repl, struct repl_inbound *in, int rc, const char *text)
-{
-    repli_reply_failure(repl, in, rc, (struct base_slice){0}, text);
-}
-
 static const char no_room_text[] = "too many large messages are in flight on this node";
 
 /* Replies. */
@@ -158,7 +153,7 @@ static void reply_with_piece(struct repl *repl, struct repl_inbound *in, struct 
     if (rc == BASE_OK)
         repli_reply_as(repl, in, REPL_VERB_PIECE, 0, base_buf_view(&body));
     else
-        refuse(repl, in, BASE_E_TIMEOUT, no_room_text);
+        repli_refuse(repl, in, BASE_E_TIMEOUT, no_room_text);
     base_buf_fini(&body);
 }
 
@@ -172,7 +167,7 @@ void repli_pieces_reply(struct repl *repl, struct repl_inbound *in, struct base_
     }
     if (t)
         transfer_free(repl, t);
-    refuse(repl, in, BASE_E_TIMEOUT, no_room_text);
+    repli_refuse(repl, in, BASE_E_TIMEOUT, no_room_text);
 }
 
 /* Requests. */
@@ -183,7 +178,7 @@ static bool add_piece(struct repl *repl, struct repl_inbound *in, struct repli_t
 {
     if (base_buf_put_slice(&t->body, bytes) != BASE_OK) {
         transfer_free(repl, t);
-        refuse(repl, in, BASE_E_TIMEOUT, no_room_text);
+        repli_refuse(repl, in, BASE_E_TIMEOUT, no_room_text);
         return false;
     }
     if (t->body.len < t->body.len_max) {
@@ -204,7 +199,7 @@ bool repli_pieces_handle(struct repl *repl, struct repl_inbound *in)
 {
     struct repli_piece piece;
     if (!repli_piece_decode(in->message.body, &piece) || !piece.verb != !piece.bytes.len) {
-        refuse(repl, in, BASE_E_CORRUPT, "the PIECE request is malformed");
+        repli_refuse(repl, in, BASE_E_CORRUPT, "the PIECE request is malformed");
         return false;
     }
     struct repli_transfer *t = find_transfer(repl, in, &piece);
@@ -212,9 +207,9 @@ bool repli_pieces_handle(struct repl *repl, struct repl_inbound *in)
     if (is_first)
         t = transfer_new(repl, in, &piece);
     if (!t && is_first)
-        refuse(repl, in, BASE_E_OVERLOADED, no_room_text);
+        repli_refuse(repl, in, BASE_E_OVERLOADED, no_room_text);
     else if (!t)
-        refuse(repl, in, BASE_E_TIMEOUT, "the transfer of a large message has expired");
+        repli_refuse(repl, in, BASE_E_TIMEOUT, "the transfer of a large message has expired");
     else if (!piece.verb)
         reply_with_piece(repl, in, t, (size_t)piece.offset);
     else if (piece.offset != t->body.len)

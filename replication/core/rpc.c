@@ -298,6 +298,12 @@ void repli_drop(struct repl *repl, struct repl_inbound *in)
     base_buf_fini(&request);
 }
 
+void repli_drop_expired(struct repl *repl, struct repl_inbound *in)
+{
+    repl->stats.messages_expired++;
+    repli_drop(repl, in);
+}
+
 /* Adds timestamps for clock skew measurement to a reply. GOSSIP and ECHO replies carry the local
  * wall clock. LIVENESS replies, which go to coordinator-only nodes, carry the cluster time (the
  * median of the members' clocks), or no time while this node has measured too few clocks to know
@@ -359,12 +365,25 @@ void repli_reply_failure(struct repl *repl, struct repl_inbound *in, int code,
     base_buf_fini(&body);
 }
 
+void repli_refuse(struct repl *repl, struct repl_inbound *in, int code, const char *text)
+{
+    repli_reply_failure(repl, in, code, (struct base_slice){0}, text);
+}
+
+void repli_respond(struct repl *repl, struct repl_inbound *in, int rc, struct base_slice body,
+                   const char *text)
+{
+    if (rc == BASE_OK)
+        repli_reply(repl, in, body);
+    else
+        repli_refuse(repl, in, rc, text);
+}
+
 int repli_failure_get(const struct base_message *message, struct base_slice *detail,
                       struct base_slice *text)
 {
     struct base_reader in = base_reader(message->body);
     uint8_t code;
-    *detail = *text = (struct base_slice){0};
     if (!base_get_u8(&in, &code) || !base_get_bytes(&in, detail) || !base_get_bytes(&in, text) ||
         code == 0 || base_reader_left(&in)) {
         *detail = *text = (struct base_slice){0};

@@ -102,56 +102,25 @@ static void entry_free(struct repl *repl, struct repli_batchlog_entry *entry)
 /* The write of one entry, for a peer or for a batch that this node coordinates. */
 struct put_op {
     struct repl_store_op store_op;
-    struct repl *repl;
     struct base_buf group;
     struct repli_batchlog_entry *entry;
     struct repl_inbound *in;               /* the peer's request, or NULL */
-    size_t admitted;                       /* admission cost to release; 0 for a local batch */
     struct repli_batch_endpoint *endpoint; /* the local batch's endpoint, or NULL */
 };
-
-static struct put_op *put_op_new(struct repl *repl)
-{
-    struct put_op *op = calloc(1, sizeof *op);
-    if (!op)
-        return NULL;
-    base_buf_init(&op->group, SIZE_MAX);
-    op->repl = repl;
-    return op;
-}
-
-static void put_op_free(struct put_op *op)
-{
-    base_buf_fini(&op->group);
-    free(op);
-}
-
-/* Initializes `store_op` as a commit log write of `count` mutations. Does not submit it. */
-static void init_store_write(const struct repl *repl, struct repl_store_op *store_op,
-                             struct base_slice group, size_t count,
-                             void (*done)(struct repl_store_op *op))
-{
-    memset(store_op, 0, sizeof *store_op);
-    store_op->kind = REPL_STORE_WRITE;
-    store_op->done = done;
-    store_op->group = group;
-    store_op->mutation_count = count;
-    store_op->durability = REPL_DURABLE_LOG;
-    store_op->timeout_ns = repl->config.write_timeout_ns;
-}
 
 /* Deletion of several entries in one commit log group. */
 
 struct delete_op {
     struct repl_store_op store_op;
-    struct repl *repl;
     struct repli_batchlog_entry *list;
     size_t count;
     struct base_buf group;
 };
 
-static void finish_delete(struct repl *repl, struct delete_op *f)
+static void finish_delete(struct repl_store_op *store_op)
 {
+    struct delete_op *f = BASE_CONTAINER(store_op, struct delete_op, store_op);
+    struct repl *repl = store_op->repl;
     for (struct repli_batchlog_entry *entry = f->list, *next; entry; entry = next) {
         next = entry->next_deleted;
         entry->busy = false;
@@ -164,67 +133,50 @@ static void finish_delete(struct repl *repl, struct delete_op *f)
     free(f);
 }
 
-static void delete_done(struct repl_store_op *store_op)
-{
-    struct delete_op *f = BASE_CONTAINER(store_op, struct delete_op, store_op);
-    finish_delete(f->repl, f);
-}
-
-/* Adds the entry to the group of deletions. Returns false if out of memory, in which case the
- * deletion is retried after the batch's replay. */
-static bool delete_add(struct repl *repl, struct delete_op *f, struct repli_batchlog_entry *entry)
+/* Adds the entry to the group of deletions. If memory runs out, the deletion is retried after the
+ * batch's replay. */
+static void delete_add(struct repl *repl, struct delete_op *f, struct repli_batchlog_entry *entry)
 {
     struct model_deletion deletion = {repli_take_sequence(repl), repli_now_s(repl)};
-    struct base_buf pkey;
+    uint8_t storage[REPLI_INTERNAL_PKEY_MAX];
+    const struct base_slice pkey = repli_internal_pkey(storage, entry->id, ID_LEN);
     BASE_ASSERT(!entry->busy && entry->stored);
-    base_buf_init(&pkey, REPLI_BATCHLOG_PKEY_MAX);
-    int rc = model_pkey_put(base_slice(entry->id, ID_LEN), &pkey);
-    if (rc == BASE_OK)
-        rc = model_mutation_put(&f->group, repl_batches_table_id, base_buf_view(&pkey), deletion,
-                                (struct base_slice){0}, NULL, 0, NULL, 0);
-    base_buf_fini(&pkey);
-    if (rc != BASE_OK) {
+    if (model_mutation_put(&f->group, repl_batches_table_id, pkey, deletion, (struct base_slice){0},
+                           NULL, 0, NULL, 0) != BASE_OK) {
         repli_batchlog_schedule_replay(repl, entry);
-        return false;
+        return;
     }
     repli_batchlog_cancel_replay(repl->batchlog, entry);
     entry->busy = true;
     entry->next_deleted = f->list;
     f->list = entry;
     f->count++;
-    return true;
 }
 
-static struct delete_op *delete_op_new(struct repl *repl)
+static struct delete_op *delete_op_new(void)
 {
     struct delete_op *f = calloc(1, sizeof *f);
-    if (!f)
-        return NULL;
-    f->repl = repl;
-    base_buf_init(&f->group, SIZE_MAX);
+    if (f)
+        base_buf_init(&f->group, SIZE_MAX);
     return f;
 }
 
 static void delete_submit(struct repl *repl, struct delete_op *f)
 {
-    if (f->count == 0) {
-        base_buf_fini(&f->group);
-        free(f);
-        return;
-    }
-    init_store_write(repl, &f->store_op, base_buf_view(&f->group), f->count, delete_done);
-    if (repli_store_submit(repl, &f->store_op) == REPL_DONE)
-        finish_delete(repl, f);
+    if (f->count == 0)
+        finish_delete(&f->store_op);
+    else
+        repli_store_write(repl, &f->store_op, &f->group, f->count, REPL_DURABLE_LOG, finish_delete);
 }
 
 void repli_batchlog_delete_entry(struct repl *repl, struct repli_batchlog_entry *entry)
 {
-    struct delete_op *f = delete_op_new(repl);
+    struct delete_op *f = delete_op_new();
     if (!f) {
         repli_batchlog_schedule_replay(repl, entry);
         return;
     }
-    (void)delete_add(repl, f, entry);
+    delete_add(repl, f, entry);
     delete_submit(repl, f);
 }
 
@@ -234,29 +186,25 @@ int repli_batchlog_put(struct repl *repl, const uint8_t head[REPLI_BATCH_HEADER_
                        size_t mutation_count, struct base_slice mutations, struct base_buf *out,
                        struct repli_batchlog_entry **entry)
 {
-    struct base_buf value, pkey;
-    base_buf_init(&value, SIZE_MAX);
-    base_buf_init(&pkey, REPLI_BATCHLOG_PKEY_MAX);
+    uint8_t pkey[REPLI_INTERNAL_PKEY_MAX];
+    struct base_buf value;
     *entry = NULL;
-    int rc = repl->batchlog->entries.count < ENTRIES_MAX ? BASE_OK : BASE_E_OVERLOADED;
-    if (rc == BASE_OK)
-        rc = repli_deferred_value_put(&value, (int64_t)base_get_le64(head + ID_LEN), mutation_count,
+    if (repl->batchlog->entries.count >= ENTRIES_MAX)
+        return BASE_E_OVERLOADED;
+    base_buf_init(&value, SIZE_MAX);
+    int rc = repli_deferred_value_put(&value, (int64_t)base_get_le64(head + ID_LEN), mutation_count,
                                       mutations);
-    if (rc == BASE_OK)
-        rc = model_pkey_put(base_slice(head, ID_LEN), &pkey);
     if (rc == BASE_OK) /* use local time, so that a later local deletion supersedes the row */
-        rc = repli_internal_row_put(out, repl_batches_table_id, base_buf_view(&pkey),
+        rc = repli_internal_row_put(out, repl_batches_table_id,
+                                    repli_internal_pkey(pkey, head, ID_LEN),
                                     base_slice(repli_batchlog_ckey, 1), repli_take_sequence(repl),
                                     0, base_buf_view(&value));
     base_buf_fini(&value);
-    base_buf_fini(&pkey);
-    if (rc == BASE_OK) {
-        *entry = entry_new(repl, head);
-        rc = *entry ? BASE_OK : BASE_E_NOMEM;
-    }
-    if (rc == BASE_OK)
-        (*entry)->busy = true;
-    return rc;
+    BASE_TRY(rc);
+    if (!(*entry = entry_new(repl, head)))
+        return BASE_E_NOMEM;
+    (*entry)->busy = true;
+    return BASE_OK;
 }
 
 /* Returns whether a store write that failed with `rc` may have taken effect nevertheless. */
@@ -286,36 +234,42 @@ void repli_batchlog_mark_applied(struct repl *repl, struct repli_batchlog_entry 
     entry->applied_epoch = repl_epoch(repl);
 }
 
-static void finish_put(struct repl *repl, struct put_op *op)
-{
-    int rc = op->store_op.rc;
-    repli_batchlog_on_written(repl, op->entry, rc);
-    if (op->in && rc == BASE_OK)
-        repli_reply(repl, op->in, (struct base_slice){0});
-    else if (op->in)
-        repli_reply_failure(repl, op->in, rc, (struct base_slice){0}, op->store_op.err.text);
-    if (op->admitted)
-        repli_release_admission(repl, op->admitted);
-    if (op->endpoint)
-        repli_batch_endpoint_ended(repl, op->endpoint, rc, !may_be_stored(rc));
-    put_op_free(op);
-}
-
-static void put_done(struct repl_store_op *store_op)
+static void finish_put(struct repl_store_op *store_op)
 {
     struct put_op *op = BASE_CONTAINER(store_op, struct put_op, store_op);
-    finish_put(op->repl, op);
+    struct repl *repl = store_op->repl;
+    const int rc = store_op->rc;
+    repli_batchlog_on_written(repl, op->entry, rc);
+    if (op->in) {
+        repli_release_admission(repl, op->in->message.body.len + OP_COST);
+        repli_respond(repl, op->in, rc, (struct base_slice){0}, store_op->err.text);
+    } else {
+        repli_batch_endpoint_ended(repl, op->endpoint, rc, !may_be_stored(rc));
+    }
+    base_buf_fini(&op->group);
+    free(op);
 }
-/* Starts writing an entry for the requester named in `op`. Takes ownership of `op` on success. On
- * failure nothing is stored and the caller still owns it. */
-static int store_batch(struct repl *repl, struct put_op *op,
-                       const uint8_t head[REPLI_BATCH_HEADER_LEN], size_t mutation_count,
-                       struct base_slice mutations)
+
+/* Starts writing an entry for either the peer `in` or the local `endpoint`. `body` is that of a
+ * BATCH message. On failure nothing is stored or reported. */
+static int store_batch(struct repl *repl, struct base_slice body, size_t mutation_count,
+                       struct repl_inbound *in, struct repli_batch_endpoint *endpoint)
 {
-    BASE_TRY(repli_batchlog_put(repl, head, mutation_count, mutations, &op->group, &op->entry));
-    init_store_write(repl, &op->store_op, base_buf_view(&op->group), 1, put_done);
-    if (repli_store_submit(repl, &op->store_op) == REPL_DONE)
-        finish_put(repl, op);
+    const size_t head = REPLI_BATCH_HEADER_LEN;
+    struct put_op *op = malloc(sizeof *op);
+    if (!op)
+        return BASE_E_NOMEM;
+    *op = (struct put_op){.in = in, .endpoint = endpoint};
+    base_buf_init(&op->group, SIZE_MAX);
+    const int rc =
+        repli_batchlog_put(repl, body.data, mutation_count,
+                           base_slice(body.data + head, body.len - head), &op->group, &op->entry);
+    if (rc != BASE_OK) {
+        base_buf_fini(&op->group);
+        free(op);
+        return rc;
+    }
+    repli_store_write(repl, &op->store_op, &op->group, 1, REPL_DURABLE_LOG, finish_put);
     return BASE_OK;
 }
 
@@ -360,43 +314,24 @@ int repli_batchlog_record(struct repl *repl, const uint8_t head[REPLI_BATCH_HEAD
 
 static void handle_batch(struct repl *repl, struct repl_inbound *in)
 {
-    struct base_slice body = in->message.body, mutations = {0};
-    size_t count, cost = body.len + OP_COST;
-    struct put_op *op = NULL;
-    bool admitted = false;
-    const char *text = "malformed batch";
-    if (body.len > REPLI_BATCH_HEADER_LEN)
-        mutations =
-            base_slice(body.data + REPLI_BATCH_HEADER_LEN, body.len - REPLI_BATCH_HEADER_LEN);
-    int rc = repli_mutations_check(mutations, &count) ? BASE_OK : BASE_E_CORRUPT;
-    if (rc == BASE_OK) {
-        admitted = repli_admit(repl, cost);
-        rc = admitted ? BASE_OK : BASE_E_OVERLOADED;
-        text = "too many requests are in flight on this node";
+    const struct base_slice body = in->message.body;
+    const size_t head = REPLI_BATCH_HEADER_LEN;
+    size_t count;
+    int rc;
+    if (body.len <= head ||
+        !repli_mutations_check(base_slice(body.data + head, body.len - head), &count)) {
+        repli_refuse(repl, in, BASE_E_CORRUPT, "malformed batch");
+    } else if (!repli_admit(repl, body.len + OP_COST)) {
+        repli_refuse(repl, in, BASE_E_OVERLOADED, "too many requests are in flight on this node");
+    } else if ((rc = store_batch(repl, body, count, in, NULL)) != BASE_OK) {
+        repli_release_admission(repl, body.len + OP_COST);
+        repli_refuse(repl, in, rc, "cannot store the batchlog entry");
     }
-    if (rc == BASE_OK) {
-        op = put_op_new(repl);
-        rc = op ? BASE_OK : BASE_E_NOMEM;
-        text = "out of memory";
-    }
-    if (rc == BASE_OK) {
-        op->in = in;
-        op->admitted = cost;
-        rc = store_batch(repl, op, body.data, count, mutations);
-        text = "cannot store the batchlog entry";
-    }
-    if (rc == BASE_OK)
-        return;
-    if (op)
-        put_op_free(op);
-    if (admitted)
-        repli_release_admission(repl, cost);
-    repli_reply_failure(repl, in, rc, (struct base_slice){0}, text);
 }
 
 bool repli_batchlog_delete_completed(struct repl *repl, struct base_slice ids)
 {
-    struct delete_op *f = delete_op_new(repl);
+    struct delete_op *f = delete_op_new();
     if (!f || ids.len == 0 || ids.len % ID_LEN != 0) {
         free(f);
         return !f; /* if out of memory, the batches will be replayed instead */
@@ -407,26 +342,20 @@ bool repli_batchlog_delete_completed(struct repl *repl, struct base_slice ids)
             continue;
         entry->done = true;
         if (!entry->busy)
-            (void)delete_add(repl, f, entry);
+            delete_add(repl, f, entry);
     }
     delete_submit(repl, f);
     return true;
-}
-
-static void handle_done(struct repl *repl, struct repl_inbound *in)
-{
-    if (repli_batchlog_delete_completed(repl, in->message.body))
-        repli_reply(repl, in, (struct base_slice){0});
-    else
-        repli_reply_failure(repl, in, BASE_E_CORRUPT, (struct base_slice){0},
-                            "malformed list of batch ids");
 }
 
 static void batchlog_handle(struct repl *repl, struct repl_inbound *in)
 {
     struct base_err err = {0};
     if (in->message.verb == REPL_VERB_BATCH_DONE) {
-        handle_done(repl, in);
+        if (repli_batchlog_delete_completed(repl, in->message.body))
+            repli_reply(repl, in, (struct base_slice){0});
+        else
+            repli_refuse(repl, in, BASE_E_CORRUPT, "malformed list of batch ids");
         return;
     }
     int rc = repli_write_check_allowed(repl, false, &err);
@@ -434,7 +363,7 @@ static void batchlog_handle(struct repl *repl, struct repl_inbound *in)
         in->message.body.len < ID_LEN ? REPLI_BATCHLOG_ABSENT
                                       : repli_batchlog_get_state(repl, in->message.body.data);
     if (rc != BASE_OK)
-        repli_reply_failure(repl, in, rc, (struct base_slice){0}, err.text);
+        repli_refuse(repl, in, rc, err.text);
     else if (state == REPLI_BATCHLOG_STORED) /* duplicate request */
         repli_reply(repl, in, (struct base_slice){0});
     else if (state == REPLI_BATCHLOG_WRITING)
@@ -446,23 +375,13 @@ static void batchlog_handle(struct repl *repl, struct repl_inbound *in)
 int repli_batchlog_store_local(struct repl *repl, struct repli_batch_endpoint *endpoint)
 {
     struct repli_logged_batch *batch = endpoint->batch;
-    struct put_op *op = put_op_new(repl);
-    const size_t head = sizeof batch->head;
-    if (!op)
-        return BASE_E_NOMEM;
-    op->endpoint = endpoint;
-    int rc = store_batch(repl, op, batch->head, batch->mutation_count,
-                         base_slice(batch->body.data + head, batch->body.len - head));
-    if (rc != BASE_OK)
-        put_op_free(op);
-    return rc;
+    return store_batch(repl, base_buf_view(&batch->body), batch->mutation_count, NULL, endpoint);
 }
 
 /* The table scan, at startup and after corruption. */
 
 struct scan_op {
     struct repl_store_op store_op;
-    struct repl *repl;
     struct model_read cmd;
     struct base_buf ids;
 };
@@ -472,31 +391,20 @@ static int collect_ids(struct repl_store_op *store_op, struct model_source *sour
                        struct base_err *err)
 {
     struct scan_op *scan = BASE_CONTAINER(store_op, struct scan_op, store_op);
-    struct base_buf id;
-    int rc = BASE_OK;
-    base_buf_init(&id, 256);
-    while (rc == BASE_OK) {
-        struct model_partition partition;
-        struct model_item item;
-        struct base_slice value;
-        rc = source->ops->partition(source, &partition, err);
-        if (rc != BASE_OK || partition.pkey.len == 0)
-            break;
-        rc = source->ops->next(source, &item, err);
-        base_buf_reset(&id);
-        if (rc == BASE_OK && item.kind == MODEL_ITEM_ROW &&
-            repli_internal_row_get(item.row, scan->cmd.now_s, &value) &&
-            model_pkey_decode(partition.pkey, &id, NULL) == BASE_OK && id.len == ID_LEN)
-            rc = base_buf_put(&scan->ids, id.data, ID_LEN);
-    }
-    base_buf_fini(&id);
-    return rc;
+    struct repli_rows rows = {source, scan->cmd.now_s, .err = err};
+    struct base_uuid id;
+    while (repli_rows_next_partition(&rows))
+        if (repli_rows_next(&rows) && repli_internal_pkey_get(rows.pkey, &id))
+            rows.rc = base_buf_put(&scan->ids, id.b, ID_LEN);
+    return rows.rc;
 }
 
 /* Adds the ids that the scan found to the index and schedules their replay, or retries the scan
  * later. Frees `scan`. */
-static void scanned(struct repl *repl, struct scan_op *scan)
+static void finish_scan(struct repl_store_op *store_op)
 {
+    struct scan_op *scan = BASE_CONTAINER(store_op, struct scan_op, store_op);
+    struct repl *repl = store_op->repl;
     struct repli_batchlog *subsystem = repl->batchlog;
     int rc = scan->store_op.rc;
     for (size_t at = 0; rc == BASE_OK && at < scan->ids.len; at += ID_LEN) {
@@ -510,7 +418,6 @@ static void scanned(struct repl *repl, struct scan_op *scan)
             rc = BASE_E_NOMEM;
         }
     }
-    subsystem->scanned = rc == BASE_OK;
     if (rc != BASE_OK && !repl->closing) {
         base_logf(repl->ports.log, BASE_LOG_WARN, "batchlog: cannot read the entries: %s",
                   rc == BASE_E_NOMEM ? "out of memory" : scan->store_op.err.text);
@@ -520,12 +427,6 @@ static void scanned(struct repl *repl, struct scan_op *scan)
     free(scan);
 }
 
-static void scan_done(struct repl_store_op *store_op)
-{
-    struct scan_op *scan = BASE_CONTAINER(store_op, struct scan_op, store_op);
-    scanned(scan->repl, scan);
-}
-
 static void scan(struct repl *repl, struct repli_timer *timer)
 {
     struct scan_op *op = calloc(1, sizeof *op);
@@ -533,19 +434,9 @@ static void scan(struct repl *repl, struct repli_timer *timer)
         repli_timer_arm_after(repl, timer, SCAN_RETRY_NS);
         return;
     }
-    op->repl = repl;
     base_buf_init(&op->ids, SIZE_MAX);
-    op->cmd = MODEL_READ_INIT;
-    op->cmd.table_id = repl_batches_table_id;
-    op->cmd.slices = model_slices_all;
-    op->cmd.epoch = repl_epoch(repl);
-    op->cmd.now_s = repli_now_s(repl);
-    op->store_op.kind = REPL_STORE_READ;
-    op->store_op.cmd = &op->cmd;
-    op->store_op.consume = collect_ids;
-    op->store_op.done = scan_done;
-    if (repli_store_submit(repl, &op->store_op) == REPL_DONE)
-        scanned(repl, op);
+    op->cmd = repli_internal_read(repl, repl_batches_table_id);
+    repli_store_read(repl, &op->store_op, &op->cmd, collect_ids, finish_scan);
 }
 
 /* Rescans the table while it has a fence, that is, a range in which corruption has lost data. The

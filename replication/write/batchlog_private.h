@@ -7,8 +7,6 @@
 
 #include "replication/write/write_private.h"
 
-#define REPLI_BATCHLOG_PKEY_MAX (8 + 2 * REPLI_BATCH_ID_LEN + 2)
-
 /* A batchlog entry that is in the local store or is being written to it. */
 struct repli_batchlog_entry {
     struct base_hash_entry by_id;
@@ -27,7 +25,6 @@ struct repli_batchlog {
     struct base_hash_table entries;                 /* all entries, by id */
     TAILQ_HEAD(, repli_batchlog_entry) replay_list; /* ascending by due_ns */
     unsigned replays;                               /* replays in progress */
-    bool scanned;                                   /* the last scan of the table succeeded */
     /* These start the next replay and the next scan, respectively. */
     struct repli_timer timer, scan_timer;
 };

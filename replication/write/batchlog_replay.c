@@ -10,7 +10,6 @@
 #include "base/log.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
-#include "model/type/key.h"
 #include "replication/replication.h"
 #include "replication/write/write.h"
 
@@ -18,43 +17,14 @@
 
 struct replay_op {
     struct repl_store_op store_op;
-    struct repl *repl;
     struct repli_batchlog_entry *entry;
-    uint8_t pkey[REPLI_BATCHLOG_PKEY_MAX];
+    uint8_t pkey[REPLI_INTERNAL_PKEY_MAX];
     struct model_read cmd;
     struct model_range range;
     struct base_buf value, mutations; /* the entry's value; the mutations to replay */
     int64_t created_us;
     struct repl_write write;
 };
-
-static struct replay_op *replay_op_new(struct repl *repl, struct repli_batchlog_entry *entry)
-{
-    struct replay_op *op = calloc(1, sizeof *op);
-    struct base_buf pkey;
-    if (!op)
-        return NULL;
-    base_buf_init(&pkey, REPLI_BATCHLOG_PKEY_MAX);
-    base_buf_init(&op->value, SIZE_MAX);
-    base_buf_init(&op->mutations, SIZE_MAX);
-    op->repl = repl;
-    op->entry = entry;
-    if (model_pkey_put(base_slice(entry->id, REPLI_BATCH_ID_LEN), &pkey) != BASE_OK) {
-        base_buf_fini(&pkey);
-        free(op);
-        return NULL;
-    }
-    memcpy(op->pkey, pkey.data, pkey.len);
-    op->range = (struct model_range){{repli_batchlog_ckey, 1}, {repli_batchlog_ckey, 1}};
-    op->cmd = MODEL_READ_INIT;
-    op->cmd.table_id = repl_batches_table_id;
-    op->cmd.epoch = repl_epoch(repl);
-    op->cmd.now_s = repli_now_s(repl);
-    op->cmd.pkey = base_slice(op->pkey, pkey.len);
-    op->cmd.slices = (struct model_slices){&op->range, 1};
-    base_buf_fini(&pkey);
-    return op;
-}
 
 static void replay_op_free(struct replay_op *op)
 {
@@ -68,19 +38,10 @@ static int read_row(struct repl_store_op *store_op, struct model_source *source,
                     struct base_err *err)
 {
     struct replay_op *op = BASE_CONTAINER(store_op, struct replay_op, store_op);
-    struct model_partition partition;
-    int rc = source->ops->partition(source, &partition, err);
-    while (rc == BASE_OK && partition.pkey.len > 0) {
-        struct model_item item;
-        struct base_slice value;
-        rc = source->ops->next(source, &item, err);
-        if (rc != BASE_OK || item.kind == MODEL_ITEM_END)
-            break;
-        if (item.kind == MODEL_ITEM_ROW && op->value.len == 0 &&
-            repli_internal_row_get(item.row, op->cmd.now_s, &value))
-            rc = base_buf_put_slice(&op->value, value);
-    }
-    return rc;
+    struct repli_rows rows = {source, op->cmd.now_s, .err = err};
+    if (repli_rows_next_partition(&rows) && repli_rows_next(&rows))
+        return base_buf_put_slice(&op->value, rows.value);
+    return rows.rc;
 }
 
 /* Frees the replay. Deletes the entry if it was delivered or BATCH_DONE has arrived, and otherwise
@@ -105,7 +66,7 @@ static void finish_replay(struct repl *repl, struct replay_op *op, bool delivere
 static void replay_written(struct repl_write *write)
 {
     struct replay_op *op = BASE_CONTAINER(write, struct replay_op, write);
-    struct repl *repl = op->repl;
+    struct repl *repl = op->store_op.repl;
     if (repl->closing) {
         repl->batchlog->replays--;
         op->entry->busy = false;
@@ -140,8 +101,10 @@ static int filter_mutations(struct repl *repl, struct replay_op *op, size_t *cou
 
 /* Writes the entry's valid mutations to their replicas, or ends the replay if there is nothing to
  * write. */
-static void replay_mutations(struct repl *repl, struct replay_op *op)
+static void replay_mutations(struct repl_store_op *store_op)
 {
+    struct replay_op *op = BASE_CONTAINER(store_op, struct replay_op, store_op);
+    struct repl *repl = store_op->repl;
     size_t count = 0;
     int rc = op->store_op.rc;
     if (rc != BASE_OK)
@@ -160,21 +123,12 @@ static void replay_mutations(struct repl *repl, struct replay_op *op)
     repli_write_replay(repl, &op->write, op->created_us);
 }
 
-static void read_done(struct repl_store_op *store_op)
-{
-    struct replay_op *op = BASE_CONTAINER(store_op, struct replay_op, store_op);
-    replay_mutations(op->repl, op);
-}
-
 /* Starts reading the entry in order to replay it. Postpones the replay if memory runs out, the node
  * is closing, or it has started from an outdated data directory (`is_too_old`). */
 static void start_replay(struct repl *repl, struct repli_batchlog_entry *entry)
 {
-    struct replay_op *op = replay_op_new(repl, entry);
-    struct base_err err = {0};
-    if (!op || repl->is_too_old || repli_write_check_allowed(repl, false, &err) != BASE_OK) {
-        if (op)
-            replay_op_free(op);
+    struct replay_op *op = repl->closing || repl->is_too_old ? NULL : calloc(1, sizeof *op);
+    if (!op) {
         repli_batchlog_schedule_replay(repl, entry);
         return;
     }
@@ -182,12 +136,14 @@ static void start_replay(struct repl *repl, struct repli_batchlog_entry *entry)
     repli_batchlog_cancel_replay(repl->batchlog, entry);
     repl->batchlog->replays++;
     entry->busy = true;
-    op->store_op.kind = REPL_STORE_READ;
-    op->store_op.cmd = &op->cmd;
-    op->store_op.consume = read_row;
-    op->store_op.done = read_done;
-    if (repli_store_submit(repl, &op->store_op) == REPL_DONE)
-        replay_mutations(repl, op);
+    op->entry = entry;
+    base_buf_init(&op->value, SIZE_MAX);
+    base_buf_init(&op->mutations, SIZE_MAX);
+    op->range = (struct model_range){{repli_batchlog_ckey, 1}, {repli_batchlog_ckey, 1}};
+    op->cmd = repli_internal_read(repl, repl_batches_table_id);
+    op->cmd.pkey = repli_internal_pkey(op->pkey, entry->id, REPLI_BATCH_ID_LEN);
+    op->cmd.slices = (struct model_slices){&op->range, 1};
+    repli_store_read(repl, &op->store_op, &op->cmd, read_row, replay_mutations);
 }
 
 void repli_batchlog_arm_replay_timer(struct repl *repl)

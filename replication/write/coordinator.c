@@ -49,7 +49,7 @@ static struct repli_write_op *op_new(struct repl *repl, struct repl_write *write
     struct repli_write_op *op = write_state->free_ops;
     struct base_arena arena;
     if (op) {
-        write_state->free_ops = op->next;
+        write_state->free_ops = op->next_free;
         write_state->free_op_count--;
         arena = op->arena;
     } else {
@@ -60,7 +60,6 @@ static struct repli_write_op *op_new(struct repl *repl, struct repl_write *write
     }
     memset(op, 0, offsetof(struct repli_write_op, first_store_op));
     op->arena = arena;
-    op->repl = repl;
     op->write = write;
     op->units_end = &op->units;
     op->timer.fired = op_timed_out;
@@ -69,11 +68,7 @@ static struct repli_write_op *op_new(struct repl *repl, struct repl_write *write
     op->deadline_ns =
         op->started_ns + (write->timeout_ns ? write->timeout_ns : repl->config.write_timeout_ns);
     op->consistency = write->spec.consistency;
-    op->next = write_state->ops;
-    if (op->next)
-        op->next->prev = &op->next;
-    op->prev = &write_state->ops;
-    write_state->ops = op;
+    LIST_INSERT_HEAD(&write_state->ops, op, link);
     return op;
 }
 
@@ -86,14 +81,12 @@ static void op_free(struct repl *repl, struct repli_write_op *op)
     if (op->batch)
         repli_batch_cancel(repl, op->batch);
     repli_release_admission(repl, op->admitted);
-    *op->prev = op->next;
-    if (op->next)
-        op->next->prev = op->prev;
+    LIST_REMOVE(op, link);
     for (struct repli_write_unit *unit = op->units; unit; unit = unit->next)
         base_shared_release(unit->bytes);
     base_arena_reset(&op->arena);
     if (write_state->free_op_count < FREE_OPS_MAX) {
-        op->next = write_state->free_ops;
+        op->next_free = write_state->free_ops;
         write_state->free_ops = op;
         write_state->free_op_count++;
     } else {
@@ -246,10 +239,11 @@ static void store_slot_hint(struct repl *repl, struct repli_slot *slot)
         return;
     bool any = op->consistency == BASE_CL_ANY,
          hold = op->write && repli_is_coordinator_only(repl) && !op->deliver_or_hint;
+    struct repli_hint hint = {slot->host_id, unit->body, unit->mutation_count, op->deferred_us,
+                              .ctx = slot};
     if (!hold && !op->deliver_or_hint && op->log == REPLI_LOG_NONE && !(any && op->write)) {
         slot->hint = REPLI_HINT_STORED; /* nothing waits for the result */
-        repli_hint_put_dated(repl, slot->host_id, op->epoch, op->deferred_us, unit->body,
-                             unit->mutation_count, NULL, NULL);
+        repli_hint_put(repl, hint, op->epoch, true);
         return;
     }
     slot->hint = REPLI_HINT_PENDING;
@@ -261,8 +255,8 @@ static void store_slot_hint(struct repl *repl, struct repli_slot *slot)
         unit->scopes[i].open++;
     if (op->write && !op->deliver_or_hint) /* the client's deadline also applies to its hints */
         repli_timer_arm(repl, &op->timer, op->deadline_ns);
-    repli_hint_put_dated(repl, slot->host_id, op->epoch, op->deferred_us, unit->body,
-                         unit->mutation_count, hint_done, slot);
+    hint.done = hint_done;
+    repli_hint_put(repl, hint, op->epoch, true);
 }
 
 /* Sending. */
@@ -383,8 +377,9 @@ static void slot_send(struct repl *repl, struct repli_slot *slot)
                      unit->message, get_replica_timeout_ns(repl, unit->op));
 }
 
-static void finish_local_write(struct repl *repl, struct repl_store_op *store_op)
+static void finish_local_write(struct repl_store_op *store_op)
 {
+    struct repl *repl = store_op->repl;
     struct repli_slot *slot = store_op->ctx;
     if (slot->unit->kept)
         repli_batchlog_on_written(repl, slot->unit->kept, store_op->rc);
@@ -394,11 +389,6 @@ static void finish_local_write(struct repl *repl, struct repl_store_op *store_op
     if (store_op->rc == BASE_E_STALE && slot->unit->op->write)
         op_mark_outdated(repl, slot->unit->op);
     finish_slot(repl, slot, store_op->rc == BASE_OK ? REPLI_SLOT_ACKED : REPLI_SLOT_FAILED);
-}
-
-static void local_write_done(struct repl_store_op *store_op)
-{
-    finish_local_write(((struct repli_slot *)store_op->ctx)->unit->op->repl, store_op);
 }
 
 /* Applies the unit to the local replica. */
@@ -425,18 +415,14 @@ static void apply_locally(struct repl *repl, struct repli_slot *slot)
         finish_slot(repl, slot, REPLI_SLOT_FAILED);
         return;
     }
-    memset(store_op, 0, offsetof(struct repl_store_op, err));
-    base_err_clear(&store_op->err);
-    store_op->next = NULL;
-    store_op->kind = REPL_STORE_WRITE;
-    store_op->done = local_write_done;
+    repli_store_op_init(store_op, REPL_STORE_WRITE, finish_local_write);
     store_op->group = unit->kept ? base_buf_view(&group) : unit->body;
     store_op->mutation_count = unit->mutation_count + (unit->kept != NULL);
     store_op->durability = unit->durable || unit->kept ? REPL_DURABLE_LOG : REPL_DURABLE_MEMORY;
     store_op->timeout_ns = get_replica_timeout_ns(repl, op);
     store_op->ctx = slot;
     if (repli_store_submit(repl, store_op) == REPL_DONE)
-        finish_local_write(repl, store_op);
+        finish_local_write(store_op);
     else
         op->needs_timer = true;
 }
@@ -524,10 +510,11 @@ static void op_release(struct repl *repl, struct repli_write_op *op)
 /* Logged batches. */
 
 /* Continues a logged batch after the write to its batchlog endpoints has ended: sends the
- * mutations, waits for replanning, or fails. */
-static void finish_batchlog_write(struct repl *repl, struct repli_write_op *op)
+ * mutations, waits for replanning, or fails. Releases that write's reference to the op. */
+static void on_batchlog_done(struct repl *repl, struct repli_logged_batch *batch)
 {
-    int rc = op->batch->rc;
+    struct repli_write_op *op = batch->ctx;
+    int rc = batch->rc;
     BASE_ASSERT(op->pending > 0);
     if (rc == BASE_OK && repli_is_outdated(repl, op->epoch)) {
         /* If the write is not replanned, its batchlog endpoints replay it. */
@@ -549,12 +536,6 @@ static void finish_batchlog_write(struct repl *repl, struct repli_write_op *op)
         repl->stats.write_unavailables += rc == BASE_E_UNAVAILABLE;
         complete_write(repl, op, rc, op->units);
     }
-}
-
-static void on_batchlog_done(struct repl *repl, struct repli_logged_batch *batch)
-{
-    struct repli_write_op *op = batch->ctx;
-    finish_batchlog_write(repl, op);
     op_release(repl, op);
 }
 
@@ -570,12 +551,10 @@ static void start_batchlog_write(struct repl *repl, struct repli_write_op *op)
     op->batch->ctx = op;
     op->pending++;
     if (repli_batch_store(repl, op->batch, write->spec.mutations, write->spec.mutation_count,
-                          op->deadline_ns) == REPL_PENDING) {
+                          op->deadline_ns) == REPL_PENDING)
         repli_timer_arm(repl, &op->timer, op->deadline_ns);
-        return;
-    }
-    finish_batchlog_write(repl, op);
-    op_release(repl, op);
+    else
+        on_batchlog_done(repl, op->batch);
 }
 
 /* Starting a write. */
@@ -632,9 +611,7 @@ static void start_write(struct repl *repl, struct repl_write *write, enum origin
     if (rc == BASE_OK && origin == ORIGIN_COUNTER_LEADER)
         repli_admit_unconditionally(repl, cost); /* already admitted before the local write */
     else if (rc == BASE_OK && !repli_admit(repl, cost))
-        rc = base_err_set(err, BASE_E_OVERLOADED,
-                          "write: too many requests are in flight on this node; nothing was "
-                          "written; retry later");
+        rc = base_err_set(err, BASE_E_OVERLOADED, REPLI_WRITE_OVERLOADED);
     if (rc == BASE_OK) {
         op = op_new(repl, write, cost);
         if (!op)
@@ -734,30 +711,28 @@ static void op_replan(struct repl *repl, struct repli_write_op *op)
 static void replan_outdated_ops(struct repl *repl, struct repli_timer *timer)
 {
     const bool allows_writes = repli_gossip_allows_writes(repl);
-    for (struct repli_write_op *op = repl->writes->ops; op;) {
+    for (struct repli_write_op *op = LIST_FIRST(&repl->writes->ops); op;) {
         if (op->is_delayed && !allows_writes)
             repli_timer_arm_after(repl, timer, REPLI_CATCH_UP_POLL_NS);
         const bool is_due = op->is_delayed ? allows_writes : repl_epoch(repl) > op->epoch;
         if (op->write && op->outdated && !is_due && repli_is_coordinator_only(repl)) {
+            /* Poll a member; its reply carries the cluster's current epoch. */
             REPLI_EACH_SUBSYSTEM (repl, subsystem, await_liveness)
-                (void)subsystem->await_liveness(repl,
-                                                /* Poll a member; its reply carries the cluster's
-                                                 * current epoch. */
-                                                repli_now(repl));
+                (void)subsystem->await_liveness(repl, repli_now(repl));
             repli_timer_arm_after(repl, timer, EPOCH_POLL_NS);
         }
         if (!op->write || !op->outdated || !is_due) {
-            op = op->next;
+            op = LIST_NEXT(op, link);
             continue;
         }
         op_replan(repl, op);
-        op = repl->writes->ops; /* the `done` callback may have freed any op */
+        op = LIST_FIRST(&repl->writes->ops); /* the `done` callback may have freed any op */
     }
 }
 
 static void writes_on_epoch(struct repl *repl)
 {
-    if (repl->writes && repl->writes->ops)
+    if (repl->writes && !LIST_EMPTY(&repl->writes->ops))
         repli_timer_arm_after(repl, &repl->writes->replan, 0);
 }
 
@@ -785,8 +760,8 @@ static void on_drain_timer(struct repl *repl, struct repli_timer *timer)
 {
     bool all = repli_now(repl) - repl->writes->drain_started_ns >= REPL_DRAIN_NS;
     (void)timer;
-    for (struct repli_write_op *op = repl->writes->ops, *next; op; op = next) {
-        next = op->next;
+    for (struct repli_write_op *op = LIST_FIRST(&repl->writes->ops), *next; op; op = next) {
+        next = LIST_NEXT(op, link);
         if (!op->write || all)
             op_stop_waiting(repl, op);
     }
@@ -796,9 +771,9 @@ static void on_drain_timer(struct repl *repl, struct repli_timer *timer)
 static void arm_drain_timer(struct repl *repl)
 {
     struct repli_writes *write_state = repl->writes;
-    write_state->drain.fired = on_drain_timer;
-    if (repl->draining && write_state->ops && !repli_timer_is_armed(&write_state->drain))
-        repli_timer_arm_after(repl, &write_state->drain, DRAIN_POLL_NS);
+    if (repl->draining && !LIST_EMPTY(&write_state->ops) &&
+        !repli_timer_is_armed(&write_state->drain))
+        repli_timer_start(repl, &write_state->drain, on_drain_timer, DRAIN_POLL_NS);
 }
 
 static void writes_drain(struct repl *repl)
@@ -843,12 +818,12 @@ static void writes_close(struct repl *repl)
         return;
     repli_timer_disarm(repl, &write_state->drain);
     repli_timer_disarm(repl, &write_state->replan);
-    while (write_state->ops)
-        op_close(repl, write_state->ops);
+    while (!LIST_EMPTY(&write_state->ops))
+        op_close(repl, LIST_FIRST(&write_state->ops));
     repli_batch_notify_close(repl);
     repli_replica_write_close(repl);
     for (struct repli_write_op *op; (op = write_state->free_ops) != NULL;) {
-        write_state->free_ops = op->next;
+        write_state->free_ops = op->next_free;
         base_arena_fini(&op->arena);
         free(op);
     }
@@ -856,15 +831,10 @@ static void writes_close(struct repl *repl)
     repl->writes = NULL;
 }
 
-static bool writes_idle(const struct repl *repl)
-{
-    return !repli_batchlog_has_pending_removals(repl);
-}
-
 const struct repli_subsystem repli_writes_subsystem = {
     .open = writes_open,
     .drain = writes_drain,
-    .is_idle = writes_idle,
+    .is_idle = repli_batch_notify_is_idle,
     .close = writes_close,
     .handle = repli_writes_handle,
     .on_epoch = writes_on_epoch,

@@ -1,6 +1,5 @@
 /* Deferred mutations, the payload of hints and batchlog entries: their stored format, and the
  * checks for whether they may still be written. */
-#include "model/row/merge.h"
 #include "model/row/mutation.h"
 #include "model/schema/tombstone_gc.h"
 #include "replication/gossip/gossip.h"
@@ -22,6 +21,18 @@ bool repli_mutations_check(struct base_slice bytes, size_t *count)
         ++*count;
     }
     return *count > 0;
+}
+
+struct base_shared *repli_retain_bytes(struct base_shared *shared, struct base_slice *bytes)
+{
+    struct base_buf copy;
+    if (shared)
+        return base_shared_acquire(shared);
+    base_buf_init_shared(&copy, SIZE_MAX / 2);
+    if (base_buf_put_slice(&copy, *bytes) != BASE_OK)
+        return NULL;
+    *bytes = base_buf_view(&copy);
+    return base_buf_share(&copy);
 }
 
 int repli_stamp_epoch(struct base_buf *mutations, uint64_t epoch)
@@ -65,14 +76,6 @@ bool repli_deferred_is_valid(const struct model_table *table, const struct model
     return !repli_is_truncated(table, m);
 }
 
-static bool may_be_written(struct repl *repl, const struct model_mutation *m, int64_t created_us,
-                           int64_t now_s)
-{
-    const struct model_table *table = model_schema_table_by_id(repl->schema, m->table_id);
-    return table && repli_deferred_is_valid(table, m, created_us, now_s,
-                                            repli_gc_before(repl, table, now_s));
-}
-
 bool repli_deferred_next(struct repl *repl, struct base_reader *in, int64_t created_us,
                          int64_t now_s, struct model_mutation *m, struct base_slice *out)
 {
@@ -81,7 +84,9 @@ bool repli_deferred_next(struct repl *repl, struct base_reader *in, int64_t crea
         if (!model_mutation_decode(in, m))
             return false;
         *out = base_slice(start, (size_t)(in->p - start));
-        if (may_be_written(repl, m, created_us, now_s))
+        const struct model_table *table = model_schema_table_by_id(repl->schema, m->table_id);
+        if (table && repli_deferred_is_valid(table, m, created_us, now_s,
+                                             repli_gc_before(repl, table, now_s)))
             return true;
     }
     return false;

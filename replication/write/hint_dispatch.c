@@ -37,7 +37,6 @@
 #define RETRY_MAX_NS (UINT64_C(60) * 1000000000u)
 
 struct repli_hint_pass {
-    struct repl *repl;
     struct repli_hint_host *host;
     struct repl_store_op store_op;
     struct model_read cmd;
@@ -83,16 +82,17 @@ static void pass_read(struct repl *repl, struct repli_hint_pass *pass);
 static bool may_dispatch(const struct repl *repl, const struct repli_hint_host *host)
 {
     const struct repli_hints *hints = repl->hints;
-    struct base_err err = {0};
-    if (repl->closing || !hints->scanned || hints->paused || host->count == 0 || host->counting ||
-        repli_write_check_allowed(repl, false, &err) != BASE_OK)
+    if (repl->closing || !hints->scanned || hints->paused || host->count == 0 || host->counting)
         return false;
     int member = ring_member_find(repl->ring, host->host_id);
     return member < 0 || repl_is_alive(repl, host->host_id) || repli_is_leaving(repl);
 }
 
-static void pass_free(struct repl *repl, struct repli_hint_pass *pass)
+void repli_hint_pass_close(struct repl *repl, struct repli_hint_host *host)
 {
+    struct repli_hint_pass *pass = host->pass;
+    if (!pass)
+        return;
     repli_timer_disarm(repl, &pass->timer);
     repli_call_cancel(repl, &pass->call);
     base_buf_fini(&pass->page);
@@ -104,16 +104,9 @@ static void pass_free(struct repl *repl, struct repli_hint_pass *pass)
     free(pass);
 }
 
-void repli_hint_pass_close(struct repl *repl, struct repli_hint_host *host)
-{
-    if (host->pass)
-        pass_free(repl, host->pass);
-}
-
 void repli_hint_dispatch_soon(struct repl *repl, struct repli_hint_host *host, uint64_t after_ns)
 {
-    if (!host->pass && !repl->closing && !repli_timer_is_armed(&host->timer) &&
-        may_dispatch(repl, host))
+    if (!host->pass && !repli_timer_is_armed(&host->timer) && may_dispatch(repl, host))
         repli_timer_arm_after(repl, &host->timer, after_ns);
 }
 
@@ -121,13 +114,6 @@ void repli_hint_dispatch_all(struct repl *repl)
 {
     for (struct repli_hint_host *host = repl->hints->hosts; host; host = host->next)
         if (!repli_timer_is_armed(&host->timer))
-            repli_hint_dispatch(repl, host);
-}
-
-static void dispatch_waiting(struct repl *repl)
-{
-    for (struct repli_hint_host *host = repl->hints->hosts; host; host = host->next)
-        if (host->waiting && repl->hints->passes < REPLI_HINT_PASSES_MAX)
             repli_hint_dispatch(repl, host);
 }
 
@@ -145,13 +131,15 @@ static void pass_end(struct repl *repl, struct repli_hint_pass *pass)
                BASE_SLICE_ARG(repli_member_address(repl, host->host_id)),
                (unsigned long long)host->count);
     bool failed = pass->failed;
-    pass_free(repl, pass);
+    repli_hint_pass_close(repl, host);
     uint64_t after = RETRY_MIN_NS << (host->fails < 6 ? host->fails : 6);
     if (failed)
         repli_hint_dispatch_soon(repl, host, after < RETRY_MAX_NS ? after : RETRY_MAX_NS);
     else if (host->count > 0)
         repli_hint_dispatch_soon(repl, host, RETRY_MIN_NS);
-    dispatch_waiting(repl);
+    for (struct repli_hint_host *other = repl->hints->hosts; other; other = other->next)
+        if (other->waiting && repl->hints->passes < REPLI_HINT_PASSES_MAX)
+            repli_hint_dispatch(repl, other);
 }
 
 /* Deleting delivered hints. */
@@ -169,12 +157,14 @@ static int put_deletion(struct repl *repl, struct repli_hint_host *host, int64_t
         .deletion = {repli_take_sequence(repl), repli_now_s(repl)},
     };
     base_buf_reset(out);
-    return model_mutation_put(out, repl_hints_table_id, base_slice(host->pkey, host->pkey_len),
-                              MODEL_DELETION_NONE, (struct base_slice){0}, &range, 1, NULL, 0);
+    return model_mutation_put(out, repl_hints_table_id, host->pkey, MODEL_DELETION_NONE,
+                              (struct base_slice){0}, &range, 1, NULL, 0);
 }
 
-static void finish_deletion(struct repl *repl, struct repli_hint_pass *pass)
+static void finish_deletion(struct repl_store_op *op)
 {
+    struct repli_hint_pass *pass = BASE_CONTAINER(op, struct repli_hint_pass, store_op);
+    struct repl *repl = op->repl;
     if (pass->store_op.rc == BASE_OK) {
         pass->deleted_upto_us = pass->done_upto_us;
         repli_hint_subtract(repl, pass->host, pass->done_hints, pass->done_bytes);
@@ -191,40 +181,16 @@ static void finish_deletion(struct repl *repl, struct repli_hint_pass *pass)
     repli_timer_arm_after(repl, &pass->timer, 0);
 }
 
-static void deletion_done(struct repl_store_op *op)
-{
-    struct repli_hint_pass *pass = BASE_CONTAINER(op, struct repli_hint_pass, store_op);
-    finish_deletion(pass->repl, pass);
-}
-
-static void init_store_op(struct repli_hint_pass *pass, enum repl_store_kind kind,
-                          void (*done)(struct repl_store_op *op))
-{
-    memset(&pass->store_op, 0, offsetof(struct repl_store_op, err));
-    base_err_clear(&pass->store_op.err);
-    pass->store_op.next = NULL;
-    pass->store_op.kind = kind;
-    pass->store_op.done = done;
-}
-
 /* Deletes the hints completed so far. Called at the end of a page and when the pass fails. */
 static void pass_delete(struct repl *repl, struct repli_hint_pass *pass)
 {
-    init_store_op(pass, REPL_STORE_WRITE, deletion_done);
+    pass->store_op = (struct repl_store_op){.repl = repl};
     if (pass->done_upto_us == pass->deleted_upto_us) {
-        finish_deletion(repl, pass);
+        finish_deletion(&pass->store_op);
         return;
     }
     pass->store_op.rc = put_deletion(repl, pass->host, pass->done_upto_us, &pass->deletion);
-    if (pass->store_op.rc == BASE_OK) {
-        pass->store_op.group = base_buf_view(&pass->deletion);
-        pass->store_op.mutation_count = 1;
-        pass->store_op.durability = REPL_DURABLE_LOG;
-        pass->store_op.timeout_ns = repl->config.write_timeout_ns;
-        if (repli_store_submit(repl, &pass->store_op) == REPL_PENDING)
-            return;
-    }
-    finish_deletion(repl, pass);
+    repli_store_write(repl, &pass->store_op, &pass->deletion, 1, REPL_DURABLE_LOG, finish_deletion);
 }
 
 static void pass_fail(struct repl *repl, struct repli_hint_pass *pass)
@@ -241,8 +207,8 @@ static bool can_send_to_host(struct repl *repl, const struct repli_hint_host *ho
                              const struct model_mutation *m)
 {
     const struct model_table *table = model_schema_table_by_id(repl->schema, m->table_id);
-    const struct model_keyspace *keyspace = model_schema_keyspace(repl->schema, table->keyspace);
-    const struct ring_placement *placement = member < 0 ? NULL : repl_placement(repl, keyspace);
+    const struct ring_placement *placement =
+        member < 0 ? NULL : repli_placement(repl, table->keyspace);
     if (!placement || base_uuid_equal(host->host_id, repl->config.host_id))
         return false;
     const struct ring_range *range = ring_placement_find(placement, model_token_get(m->pkey.data));
@@ -343,22 +309,12 @@ static void step_ended(struct repl *repl, struct repli_hint_pass *pass, int rc)
 static void written(struct repl_write *write)
 {
     struct repli_hint_pass *pass = BASE_CONTAINER(write, struct repli_hint_pass, write);
-    if (pass->repl->closing)
+    if (pass->store_op.repl->closing)
         return;
     int rc = write->outcome.rc;
     if (rc == BASE_E_STALE) /* a table was just dropped; the next attempt skips it */
         rc = BASE_E_BUSY;
-    step_ended(pass->repl, pass, rc);
-}
-
-static void write_to_current_replicas(struct repl *repl, struct repli_hint_pass *pass,
-                                      struct base_slice mutations, size_t count)
-{
-    pass->write.spec.mutations = mutations;
-    pass->write.spec.mutation_count = count;
-    pass->write.spec.consistency = BASE_CL_ONE;
-    pass->write.done = written;
-    repli_write_replay(repl, &pass->write, pass->rewrite_deferred_us);
+    step_ended(pass->store_op.repl, pass, rc);
 }
 
 static void hinted_call_done(struct repl *repl, struct repli_call *call, int rc,
@@ -419,8 +375,13 @@ static void pass_step(struct repl *repl, struct repli_hint_pass *pass)
                          REPL_VERB_HINTED, base_buf_view(&pass->send),
                          repl->config.write_timeout_ns);
     }
-    if (rewrite)
-        write_to_current_replicas(repl, pass, base_buf_view(&pass->rewrite), pass->rewrite_count);
+    if (rewrite) {
+        pass->write.spec.mutations = base_buf_view(&pass->rewrite);
+        pass->write.spec.mutation_count = pass->rewrite_count;
+        pass->write.spec.consistency = BASE_CL_ONE;
+        pass->write.done = written;
+        repli_write_replay(repl, &pass->write, pass->rewrite_deferred_us);
+    }
 }
 
 static void pass_resume(struct repl *repl, struct repli_timer *timer)
@@ -438,32 +399,26 @@ static void pass_resume(struct repl *repl, struct repli_timer *timer)
 static int read_hints(struct repl_store_op *op, struct model_source *source, struct base_err *err)
 {
     struct repli_hint_pass *pass = BASE_CONTAINER(op, struct repli_hint_pass, store_op);
-    struct model_partition partition;
-    int rc = source->ops->partition(source, &partition, err);
-    while (rc == BASE_OK && partition.pkey.len > 0) {
-        struct model_item item;
-        struct base_slice value;
-        int64_t created_us;
-        rc = source->ops->next(source, &item, err);
-        if (rc != BASE_OK || item.kind == MODEL_ITEM_END)
-            break;
-        if (item.kind != MODEL_ITEM_ROW ||
-            !repli_internal_row_get(item.row, pass->cmd.now_s, &value) ||
-            !repli_hint_ckey_get(item.ckey, &created_us))
+    struct repli_rows rows = {source, pass->cmd.now_s, .err = err};
+    int64_t created_us;
+    if (!repli_rows_next_partition(&rows))
+        return rows.rc;
+    while (repli_rows_next(&rows)) {
+        if (!repli_hint_ckey_get(rows.ckey, &created_us))
             continue;
-        if (pass->page.len >= PAGE_BYTES) {
-            pass->more = true;
+        pass->more = pass->page.len >= PAGE_BYTES;
+        if (pass->more)
             break;
-        }
-        rc = base_buf_put_bytes(&pass->page, item.ckey);
-        if (rc == BASE_OK)
-            rc = base_buf_put_bytes(&pass->page, value);
+        BASE_TRY(base_buf_put_bytes(&pass->page, rows.ckey));
+        BASE_TRY(base_buf_put_bytes(&pass->page, rows.value));
     }
-    return rc;
+    return rows.rc;
 }
 
-static void start_page_delivery(struct repl *repl, struct repli_hint_pass *pass)
+static void start_page_delivery(struct repl_store_op *op)
 {
+    struct repli_hint_pass *pass = BASE_CONTAINER(op, struct repli_hint_pass, store_op);
+    struct repl *repl = op->repl;
     if (pass->store_op.rc != BASE_OK) {
         base_logf(repl->ports.log, BASE_LOG_WARN, "hints: cannot read stored hints: %s",
                   pass->store_op.err.text);
@@ -475,12 +430,6 @@ static void start_page_delivery(struct repl *repl, struct repli_hint_pass *pass)
     pass_step(repl, pass);
 }
 
-static void page_done(struct repl_store_op *op)
-{
-    struct repli_hint_pass *pass = BASE_CONTAINER(op, struct repli_hint_pass, store_op);
-    start_page_delivery(pass->repl, pass);
-}
-
 static void pass_read(struct repl *repl, struct repli_hint_pass *pass)
 {
     base_buf_reset(&pass->page);
@@ -490,11 +439,8 @@ static void pass_read(struct repl *repl, struct repli_hint_pass *pass)
         pass->range.lo = base_slice(pass->lo, sizeof pass->lo);
     }
     pass->cmd.now_s = repli_now_s(repl);
-    init_store_op(pass, REPL_STORE_READ, page_done);
-    pass->store_op.cmd = &pass->cmd;
-    pass->store_op.consume = read_hints;
-    if (repli_store_submit(repl, &pass->store_op) == REPL_DONE)
-        start_page_delivery(repl, pass);
+    pass->store_op = (struct repl_store_op){0};
+    repli_store_read(repl, &pass->store_op, &pass->cmd, read_hints, start_page_delivery);
 }
 
 void repli_hint_dispatch(struct repl *repl, struct repli_hint_host *host)
@@ -518,7 +464,6 @@ void repli_hint_dispatch(struct repl *repl, struct repli_hint_host *host)
                BASE_SLICE_ARG(repli_member_address(repl, host->host_id)));
     hints->passes++;
     host->pass = pass;
-    pass->repl = repl;
     pass->host = host;
     pass->arrivals = host->arrivals;
     pass->done_upto_us = pass->deleted_upto_us = INT64_MIN;
@@ -529,10 +474,8 @@ void repli_hint_dispatch(struct repl *repl, struct repli_hint_host *host)
     base_buf_init(&pass->deletion, SIZE_MAX);
     repli_hint_ckey(pass->hi, repli_hint_watermark(repl, host, &pass->all), MODEL_KEY_BEFORE);
     pass->range.hi = base_slice(pass->hi, sizeof pass->hi);
-    pass->cmd = MODEL_READ_INIT;
-    pass->cmd.table_id = repl_hints_table_id;
-    pass->cmd.epoch = repl_epoch(repl);
-    pass->cmd.pkey = base_slice(host->pkey, host->pkey_len);
+    pass->cmd = repli_internal_read(repl, repl_hints_table_id);
+    pass->cmd.pkey = host->pkey;
     pass->cmd.slices = (struct model_slices){&pass->range, 1};
     pass_read(repl, pass);
 }
@@ -582,28 +525,21 @@ bool repl_hints_paused(const struct repl *repl)
 
 struct truncation {
     struct repl_store_op store_op;
-    struct repl *repl;
-    struct base_uuid host_id;
+    struct repli_hint_host *host;
     uint64_t count, bytes;
     struct base_buf group;
 };
 
-static void finish_truncation(struct repl *repl, struct truncation *t)
-{
-    struct repli_hint_host *host = repli_hint_host_find(repl, t->host_id);
-    if (t->store_op.rc == BASE_OK && host)
-        repli_hint_subtract(repl, host, t->count, t->bytes);
-    else if (t->store_op.rc != BASE_OK)
-        base_logf(repl->ports.log, BASE_LOG_WARN, "hints: cannot truncate stored hints: %s",
-                  t->store_op.err.text);
-    base_buf_fini(&t->group);
-    free(t);
-}
-
-static void truncation_done(struct repl_store_op *op)
+static void finish_truncation(struct repl_store_op *op)
 {
     struct truncation *t = BASE_CONTAINER(op, struct truncation, store_op);
-    finish_truncation(t->repl, t);
+    if (op->rc == BASE_OK)
+        repli_hint_subtract(op->repl, t->host, t->count, t->bytes);
+    else
+        base_logf(op->repl->ports.log, BASE_LOG_WARN, "hints: cannot truncate stored hints: %s",
+                  op->err.text);
+    base_buf_fini(&t->group);
+    free(t);
 }
 
 static void truncate_host(struct repl *repl, struct repli_hint_host *host)
@@ -615,21 +551,11 @@ static void truncate_host(struct repl *repl, struct repli_hint_host *host)
                   "hints: cannot truncate stored hints: out of memory");
         return;
     }
+    *t = (struct truncation){.host = host, .count = host->count, .bytes = host->bytes};
     base_buf_init(&t->group, SIZE_MAX);
-    t->repl = repl;
-    t->host_id = host->host_id;
-    t->count = host->count;
-    t->bytes = host->bytes;
     t->store_op.rc =
         put_deletion(repl, host, repli_hint_watermark(repl, host, &all) - 1, &t->group);
-    t->store_op.kind = REPL_STORE_WRITE;
-    t->store_op.done = truncation_done;
-    t->store_op.group = base_buf_view(&t->group);
-    t->store_op.mutation_count = 1;
-    t->store_op.durability = REPL_DURABLE_LOG;
-    t->store_op.timeout_ns = repl->config.write_timeout_ns;
-    if (t->store_op.rc != BASE_OK || repli_store_submit(repl, &t->store_op) == REPL_DONE)
-        finish_truncation(repl, t);
+    repli_store_write(repl, &t->store_op, &t->group, 1, REPL_DURABLE_LOG, finish_truncation);
 }
 
 void repl_hints_truncate(struct repl *repl, struct base_uuid host_id)

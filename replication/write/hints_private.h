@@ -8,39 +8,31 @@
 #ifndef REPLICATION_WRITE_HINTS_PRIVATE_H
 #define REPLICATION_WRITE_HINTS_PRIVATE_H
 
-#include <stdio.h>
 #include <sys/queue.h>
 
 #include "model/type/key.h"
 #include "replication/core/core.h"
 
-struct repli_forwarded_hint;
-
-#define REPLI_HINT_CKEY_LEN 10 /* MODEL_KEY_NEXT, 8 bytes of time, position byte */
-#define REPLI_HINT_PKEY_MAX (8 + 2 * 16 + 2)
+#define REPLI_HINT_CKEY_LEN 10   /* MODEL_KEY_NEXT, 8 bytes of time, position byte */
 #define REPLI_HINT_PASSES_MAX 4u /* hosts that hints are delivered to concurrently */
-
-struct repli_hint_put;
-struct repli_hint_pass;
 
 /* The hints for one target host. A pass is one run of delivery over all of them. */
 struct repli_hint_host {
     struct base_hash_entry by_id;
     struct repli_hint_host *next; /* in repli_hints.hosts */
-    struct repl *repl;
     struct base_uuid host_id;
-    uint8_t pkey[REPLI_HINT_PKEY_MAX];
-    size_t pkey_len;
-    uint64_t bytes, count;                   /* stored hints; may include some that have expired */
-    uint64_t arrivals;                       /* incremented for each hint stored */
-    int64_t expiry_s;                        /* lower bound of its hints' expiry times */
-    struct repli_hint_put *puts, **puts_end; /* writes in flight, ascending by key */
-    struct repli_hint_pass *pass;            /* the delivery pass in progress, or NULL */
-    bool waiting;                            /* waiting for one of the other passes to end */
-    bool counting;                           /* a recount is in progress */
-    bool needs_count;                        /* a corrupt SSTable has made `count` unreliable */
-    unsigned fails;                          /* consecutive failed passes */
-    struct repli_timer timer;                /* next delivery attempt */
+    uint8_t pkey_storage[REPLI_INTERNAL_PKEY_MAX];
+    struct base_slice pkey;
+    uint64_t bytes, count;              /* stored hints; may include some that have expired */
+    uint64_t arrivals;                  /* incremented for each hint stored */
+    int64_t expiry_s;                   /* lower bound of its hints' expiry times */
+    STAILQ_HEAD(, repli_hint_put) puts; /* writes in flight, ascending by key */
+    struct repli_hint_pass *pass;       /* the delivery pass in progress, or NULL */
+    bool waiting;                       /* waiting for one of the other passes to end */
+    bool counting;                      /* a recount is in progress */
+    bool needs_count;                   /* a corrupt SSTable has made `count` unreliable */
+    unsigned fails;                     /* consecutive failed passes */
+    struct repli_timer timer;           /* next delivery attempt */
 };
 struct repli_hints {
     /* Hosts stay until the subsystem closes. Loops use the list, because the work for one host can

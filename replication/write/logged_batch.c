@@ -93,8 +93,7 @@ static void endpoint_call_done(struct repl *repl, struct repli_call *call, int r
 static void add_endpoint(struct repl *repl, struct repli_logged_batch *batch)
 {
     const uint64_t now = repli_now(repl);
-    const bool self = !repli_is_coordinator_only(repl) && repli_self_index(repl) >= 0 &&
-                      !was_tried(batch, repl->config.host_id);
+    const bool self = repli_self_index(repl) >= 0 && !was_tried(batch, repl->config.host_id);
     if (batch->tried_count == REPLI_BATCH_TRIES_MAX ||
         (!batch->is_starting && now >= batch->deadline_ns))
         return;
@@ -195,13 +194,11 @@ enum repl_progress repli_batch_store(struct repl *repl, struct repli_logged_batc
     repli_batch_put_header(repl, batch->head);
     batch->mutation_count = mutation_count;
     batch->deadline_ns = deadline_ns;
-    int rc = base_buf_put(&batch->body, batch->head, sizeof batch->head);
-    if (rc == BASE_OK)
-        rc = model_mutations_put_with_epoch(&batch->body, mutations, repl_epoch(repl));
-    if (rc != BASE_OK) {
-        batch->rc = rc;
+    batch->rc = base_buf_put(&batch->body, batch->head, sizeof batch->head);
+    if (batch->rc == BASE_OK)
+        batch->rc = model_mutations_put_with_epoch(&batch->body, mutations, repl_epoch(repl));
+    if (batch->rc != BASE_OK)
         return REPL_DONE;
-    }
     batch->speculation.fired = on_speculation_timer;
     batch->is_starting = true;
     for (size_t i = 0; i < REPLI_BATCH_ENDPOINTS; i++)
@@ -307,12 +304,12 @@ void repli_batch_notify_done(struct repl *repl, struct base_uuid host_id,
         schedule_notifications(repl);
 }
 
-bool repli_batchlog_has_pending_removals(const struct repl *repl)
+bool repli_batch_notify_is_idle(const struct repl *repl)
 {
     const struct repli_notification *notifications = repl->writes->notifications;
     while (notifications && notifications->ids.len == 0 && !notifications->call.pending)
         notifications = notifications->next;
-    return notifications != NULL;
+    return notifications == NULL;
 }
 
 void repli_batch_notify_close(struct repl *repl)

@@ -26,14 +26,12 @@ static bool is_valid(const struct repl_offline *cluster, const struct model_tabl
                        model_gc_get_grace_s(&table->options), now_s));
 }
 
-static int replay_row(const struct repl_offline *cluster, struct base_slice row,
+static int replay_row(const struct repl_offline *cluster, struct base_slice value,
                       struct base_err *err)
 {
-    struct base_slice value, mutations;
+    struct base_slice mutations;
     struct model_mutation m;
     int64_t created_us;
-    if (!repli_internal_row_get(row, cluster->now_s, &value))
-        return BASE_OK;
     if (!repli_deferred_value_get(value, &created_us, &mutations))
         return base_err_set(err, BASE_E_CORRUPT, "a batchlog entry or a hint is malformed");
     struct base_reader in = base_reader(mutations);
@@ -51,21 +49,17 @@ static int replay_table(const struct repl_offline *cluster, size_t node, struct 
                         struct base_err *err)
 {
     struct model_source *source;
-    struct model_partition partition;
-    struct model_item item;
     struct model_read cmd = MODEL_READ_INIT;
     cmd.table_id = table_id;
     cmd.slices = model_slices_all;
     cmd.now_s = cluster->now_s;
     BASE_TRY(cluster->read(cluster->ctx, node, &cmd, &source, err));
-    int rc = BASE_OK;
-    while (rc == BASE_OK && (rc = source->ops->partition(source, &partition, err)) == BASE_OK &&
-           partition.pkey.len > 0)
-        while (rc == BASE_OK && (rc = source->ops->next(source, &item, err)) == BASE_OK &&
-               item.kind != MODEL_ITEM_END)
-            rc = item.kind == MODEL_ITEM_ROW ? replay_row(cluster, item.row, err) : BASE_OK;
+    struct repli_rows rows = {source, cmd.now_s, .err = err};
+    while (repli_rows_next_partition(&rows))
+        while (repli_rows_next(&rows))
+            rows.rc = replay_row(cluster, rows.value, err);
     source->ops->close(source);
-    return rc;
+    return rows.rc;
 }
 
 int repl_offline_replay_deferred(const struct repl_offline *cluster, struct base_err *err)

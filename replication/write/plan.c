@@ -25,7 +25,6 @@ struct planner {
     struct repli_write_unit *unit; /* unit of the previous mutation */
     bool logged;
     /* The previous mutation's table, cached because most requests write only one. */
-    struct base_uuid table_id;
     const struct model_table *table;
     const struct ring_placement *placement;
     bool durable;
@@ -43,9 +42,8 @@ static int refuse(struct planner *p, int rc, const char *text)
  * STALE, INVALID or NOMEM. */
 static int find_table(struct planner *p, const struct base_uuid *id)
 {
-    if (p->table && base_uuid_equal(p->table_id, *id))
+    if (p->table && base_uuid_equal(p->table->id, *id))
         return BASE_OK;
-    p->table_id = *id;
     p->table = model_schema_table_by_id(p->repl->schema, *id);
     if (!p->table)
         return refuse(

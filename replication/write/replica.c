@@ -24,7 +24,6 @@
 
 struct repli_replica_op {
     struct repl_store_op store_op;
-    struct repl *repl;
     struct repl_inbound *in;
     /* The group to write if it differs from the message body: either the mutations that are not
      * obsolete, or a batch together with its batchlog entry. */
@@ -47,13 +46,8 @@ static struct repli_replica_op *op_new(struct repl *repl)
         if (!op)
             return NULL;
     }
-    memset(&op->store_op, 0, offsetof(struct repl_store_op, err));
-    base_err_clear(&op->store_op.err);
-    op->store_op.next = NULL;
     base_buf_init(&op->group_copy, SIZE_MAX);
     op->batchlog_entry = NULL;
-    op->repl = repl;
-    op->next = NULL;
     return op;
 }
 
@@ -86,8 +80,10 @@ static bool is_hint_or_repair(const struct repl_inbound *in)
     return in->message.verb != REPL_VERB_WRITE && in->message.verb != REPL_VERB_WRITE_BATCH;
 }
 
-static void finish_write(struct repl *repl, struct repli_replica_op *op)
+static void finish_write(struct repl_store_op *store_op)
 {
+    struct repli_replica_op *op = BASE_CONTAINER(store_op, struct repli_replica_op, store_op);
+    struct repl *repl = store_op->repl;
     struct repl_inbound *in = op->in;
     int rc = op->store_op.rc;
     if (op->batchlog_entry)
@@ -97,15 +93,9 @@ static void finish_write(struct repl *repl, struct repli_replica_op *op)
     if (rc == BASE_OK || (rc == BASE_E_NOTFOUND && is_hint_or_repair(in) && !op->spans_tables))
         repli_reply(repl, in, (struct base_slice){0});
     else
-        repli_reply_failure(repl, in, rc, (struct base_slice){0}, op->store_op.err.text);
+        repli_refuse(repl, in, rc, op->store_op.err.text);
     repli_release_admission(repl, op->admitted);
     op_free(repl, op);
-}
-
-static void on_store_done(struct repl_store_op *store_op)
-{
-    struct repli_replica_op *op = BASE_CONTAINER(store_op, struct repli_replica_op, store_op);
-    finish_write(op->repl, op);
 }
 
 bool repli_owns(struct repl *repl, const struct model_keyspace *keyspace, int64_t token)
@@ -126,16 +116,7 @@ struct validation {
     bool skipped;      /* some mutations are obsolete and will be skipped */
     bool spans_tables; /* the mutations span several tables */
     bool durable;      /* some keyspace has durable_writes */
-    int rc;
-    const char *text;
 };
-
-static bool refuse(struct validation *out, int rc, const char *text)
-{
-    out->rc = rc;
-    out->text = text;
-    return false;
-}
 
 /* Returns whether a mutation from a hint or repair must be skipped, because its table was dropped
  * (`table` is NULL) or was truncated after the mutation was accepted. `is_older_epoch` means that
@@ -150,42 +131,46 @@ static bool is_obsolete(const struct model_table *table, const struct model_muta
     return !table || (is_older_epoch && !table->truncated_epoch && repli_is_truncated(table, m));
 }
 
-/* Validates all mutations of a message and summarizes them in *out. Returns false, with out->rc and
- * out->text set, if the message must be rejected. */
-static bool validate_mutations(struct repl *repl, const struct repl_inbound *in,
-                               struct base_slice body, struct validation *out)
+/* Validates all mutations of a message and summarizes them in *out. Returns an error if the message
+ * must be rejected. */
+static int validate_mutations(struct repl *repl, const struct repl_inbound *in,
+                              struct base_slice body, struct validation *out, struct base_err *err)
 {
     struct base_reader reader = base_reader(body);
     bool is_older_epoch = in->message.epoch < repl_epoch(repl),
          is_hint_or_repair_message = is_hint_or_repair(in);
     *out = (struct validation){0};
+    BASE_TRY(repli_write_check_allowed(repl, false, err));
+    BASE_TRY(repli_check_purge_horizon(repl, in->message.epoch, err));
     if (in->message.epoch < repl->ring->placement_epoch)
-        return refuse(out, BASE_E_STALE, "range ownership changed after the request was planned");
+        return base_err_set(err, BASE_E_STALE,
+                            "range ownership changed after the request was planned");
     const struct model_table *table = NULL;
     const struct model_keyspace *keyspace = NULL;
     if (body.len == 0)
-        return refuse(out, BASE_E_CORRUPT, "the message has no mutations");
+        return base_err_set(err, BASE_E_CORRUPT, "the message has no mutations");
     while (base_reader_left(&reader) > 0) {
         struct model_mutation m;
         if (!model_mutation_decode(&reader, &m) || !model_mutation_check(&m))
-            return refuse(out, BASE_E_CORRUPT, "the message contains malformed mutations");
+            return base_err_set(err, BASE_E_CORRUPT, "the message contains malformed mutations");
         if (!table || !base_uuid_equal(table->id, m.table_id)) {
             out->spans_tables |= out->count > 0;
             table = model_schema_table_by_id(repl->schema, m.table_id);
             keyspace = table ? model_schema_keyspace(repl->schema, table->keyspace) : NULL;
         }
         if (!table && !is_hint_or_repair_message)
-            return refuse(out, BASE_E_NOTFOUND, "the table was dropped");
+            return base_err_set(err, BASE_E_NOTFOUND, "the table was dropped");
         if (is_hint_or_repair_message && is_obsolete(table, &m, is_older_epoch)) {
             out->skipped = true;
             continue;
         }
         if (is_older_epoch && !repli_owns(repl, keyspace, model_token_get(m.pkey.data)))
-            return refuse(out, BASE_E_STALE, "this node is no longer a replica of the partition");
+            return base_err_set(err, BASE_E_STALE,
+                                "this node is no longer a replica of the partition");
         out->durable |= keyspace->durable_writes;
         out->count++;
     }
-    return true;
+    return BASE_OK;
 }
 
 /* Copies the mutations of `body` that are not obsolete to `out`. */
@@ -211,8 +196,7 @@ static void submit_write(struct repl *repl, struct repl_inbound *in, struct base
 {
     size_t cost = (head ? 2 : 1) * body.len + OP_COST;
     if (!repli_admit(repl, cost)) {
-        repli_reply_failure(repl, in, BASE_E_OVERLOADED, (struct base_slice){0},
-                            "too many requests are in flight on this node");
+        repli_refuse(repl, in, BASE_E_OVERLOADED, "too many requests are in flight on this node");
         return;
     }
     struct repli_replica_op *op = op_new(repl);
@@ -229,14 +213,13 @@ static void submit_write(struct repl *repl, struct repl_inbound *in, struct base
         if (op)
             op_free(repl, op);
         repli_release_admission(repl, cost);
-        repli_reply_failure(repl, in, rc, (struct base_slice){0}, base_err_describe(rc));
+        repli_refuse(repl, in, rc, base_err_describe(rc));
         return;
     }
     op->in = in;
     op->admitted = cost;
     op->spans_tables = validation->spans_tables;
-    op->store_op.kind = REPL_STORE_WRITE;
-    op->store_op.done = on_store_done;
+    repli_store_op_init(&op->store_op, REPL_STORE_WRITE, finish_write);
     op->store_op.group = body;
     op->store_op.is_repair = in->message.verb == REPL_VERB_REPAIR;
     op->store_op.accepted_epoch = in->message.epoch;
@@ -245,33 +228,20 @@ static void submit_write(struct repl *repl, struct repl_inbound *in, struct base
         validation->durable || op->batchlog_entry ? REPL_DURABLE_LOG : REPL_DURABLE_MEMORY;
     op->store_op.timeout_ns = in->deadline_ns - repli_now(repl);
     if (repli_store_submit(repl, &op->store_op) == REPL_DONE)
-        finish_write(repl, op);
+        finish_write(&op->store_op);
 }
 
-/* Validates and applies the mutations in `body`, and replies. `head` is the header of the batchlog
- * entry to store with them, or NULL. */
-static void handle_write(struct repl *repl, struct repl_inbound *in, struct base_slice body,
+void repli_replica_write(struct repl *repl, struct repl_inbound *in, struct base_slice body,
                          const uint8_t *head)
 {
     struct base_err err;
     base_err_clear(&err);
     struct validation validation;
-    int rc = repli_write_check_allowed(repl, false, &err);
-    if (rc == BASE_OK)
-        rc = repli_check_purge_horizon(repl, in->message.epoch, &err);
-    if (rc != BASE_OK)
-        repli_reply_failure(repl, in, rc, (struct base_slice){0}, err.text);
-    else if (!validate_mutations(repl, in, body, &validation))
-        repli_reply_failure(repl, in, validation.rc, (struct base_slice){0}, validation.text);
-    else if (validation.count == 0)
-        repli_reply(repl, in, (struct base_slice){0});
+    const int rc = validate_mutations(repl, in, body, &validation, &err);
+    if (rc != BASE_OK || validation.count == 0)
+        repli_respond(repl, in, rc, (struct base_slice){0}, err.text);
     else
         submit_write(repl, in, body, &validation, head);
-}
-
-void repli_replica_write(struct repl *repl, struct repl_inbound *in, struct base_slice body)
-{
-    handle_write(repl, in, body, NULL);
 }
 
 /* Handles WRITE_BATCH. A duplicate applies its mutations again, which is harmless, but creates no
@@ -282,7 +252,8 @@ static void handle_batch(struct repl *repl, struct repl_inbound *in)
     struct base_slice body = in->message.body;
     const uint8_t *head = body.data;
     if (body.len < REPLI_BATCH_HEADER_LEN) {
-        handle_write(repl, in, (struct base_slice){0}, NULL); /* rejected like any empty message */
+        repli_replica_write(repl, in, (struct base_slice){0},
+                            NULL); /* rejected like any empty message */
         return;
     }
     enum repli_batchlog_entry_state state = repli_batchlog_get_state(repl, head);
@@ -290,7 +261,7 @@ static void handle_batch(struct repl *repl, struct repl_inbound *in)
     if (state == REPLI_BATCHLOG_WRITING)
         repli_drop(repl, in);
     else
-        handle_write(repl, in, body, state == REPLI_BATCHLOG_ABSENT ? head : NULL);
+        repli_replica_write(repl, in, body, state == REPLI_BATCHLOG_ABSENT ? head : NULL);
 }
 
 void repli_writes_handle(struct repl *repl, struct repl_inbound *in)
@@ -298,5 +269,5 @@ void repli_writes_handle(struct repl *repl, struct repl_inbound *in)
     if (in->message.verb == REPL_VERB_WRITE_BATCH)
         handle_batch(repl, in);
     else
-        repli_replica_write(repl, in, in->message.body);
+        repli_replica_write(repl, in, in->message.body, NULL);
 }

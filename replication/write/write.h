@@ -4,10 +4,12 @@
 
 #include "replication/core/subsystem.h"
 
-struct base_err;
 struct model_keyspace;
-struct repl;
 struct repl_write;
+
+/* The error message for a client's write that admission control has rejected. */
+#define REPLI_WRITE_OVERLOADED                                                                     \
+    "write: too many requests are in flight on this node; nothing was written; retry later"
 
 /* Resets write->outcome and write->state before a write of any kind starts. */
 void repli_write_reset_outcome(struct repl_write *write);
@@ -58,12 +60,6 @@ void repli_hints_on_alive(struct repl *repl, struct base_uuid host_id);
 /* Returns true if a hint may be stored for this member now: hinted handoff is enabled, the member
  * is within the hint window, and hints_size_max has not been reached. */
 bool repli_hints_allowed(const struct repl *repl, size_t member);
-/* Stores a copy of `mutations`, which were accepted under `epoch`, as a hint for `host_id`. Calls
- * `done` (may be NULL) with OK once the hint is in the commit log, or with an error, possibly
- * before this function returns. A coordinator-only node forwards the hint to a live member. */
-void repli_hint_put(struct repl *repl, struct base_uuid host_id, uint64_t epoch,
-                    struct base_slice mutations, size_t mutation_count,
-                    void (*done)(struct repl *repl, void *ctx, int rc), void *ctx);
 /* Returns the size and number of the hints stored for a host in *bytes and *count. */
 void repli_hints_get(const struct repl *repl, struct base_uuid host_id, uint64_t *bytes,
                      uint64_t *count);
@@ -74,6 +70,9 @@ extern const struct repli_subsystem repli_batchlog_subsystem;
 
 extern const struct repli_subsystem repli_writes_subsystem;
 
+/* Returns a reference that keeps the non-empty *bytes alive. That is one to `shared`, which holds
+ * them, or if it is NULL one to a copy, to which *bytes then points. Returns NULL for NOMEM. */
+struct base_shared *repli_retain_bytes(struct base_shared *shared, struct base_slice *bytes);
 /* Stamps `mutations` with `epoch`, the metadata epoch under which they were accepted. Every writer
  * that stores mutations for later or retries them must call this or
  * model_mutations_put_with_epoch(): if the table is truncated in between, the stamp tells the store

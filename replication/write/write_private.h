@@ -11,20 +11,9 @@
 #ifndef REPLICATION_WRITE_WRITE_PRIVATE_H
 #define REPLICATION_WRITE_WRITE_PRIVATE_H
 
-#include <math.h>
-
 #include "replication/core/core.h"
 #include "replication/write/batchlog.h"
 #include "replication/write/write.h"
-
-struct model_mutation;
-struct model_source;
-struct repli_logged_batch;
-struct repli_notification;
-struct repli_write_unit;
-struct repli_write_op;
-struct ring_placement;
-struct ring_range;
 
 /* Maximum bytes in a unit. A logged batch or a single mutation may exceed it. */
 #define REPLI_WRITE_MESSAGE_MAX (256u * 1024u)
@@ -133,9 +122,9 @@ enum repli_batchlog_location {
 };
 
 struct repli_write_op {
-    struct repl *repl;
     struct repl_write *write; /* NULL once the write has been answered */
-    struct repli_write_op *next, **prev;
+    LIST_ENTRY(repli_write_op) link;
+    struct repli_write_op *next_free;
     struct base_arena arena;
     struct repli_timer timer;
     uint64_t started_ns, deadline_ns, epoch;
@@ -150,10 +139,9 @@ struct repli_write_op {
     size_t mutation_count;
     int consistency;
     enum repl_write_type type;
-    bool
-        /* The write completes when every replica has acknowledged or has a hint, instead of at a
+    /* The write completes when every replica has acknowledged or has a hint, instead of at a
          * consistency level. */
-        deliver_or_hint;
+    bool deliver_or_hint;
     bool is_counter_leader; /* counter write that the local replica has already applied */
     bool is_local;          /* this node is the only replica of all mutations */
     bool needs_timer;       /* an operation in flight has no timer of its own */
@@ -167,10 +155,8 @@ struct repli_write_op {
     bool logged;
     char failure[512];                /* error text of the first replica that failed */
     struct repli_logged_batch *batch; /* the write to the batchlog endpoints, or NULL */
-    struct repl_store_op
-        /* The local write of the first unit. Embedding it saves an allocation in the common
-         * case. */
-        first_store_op;
+    /* The local write of the first unit. Embedding it saves an allocation in the common case. */
+    struct repl_store_op first_store_op;
 };
 
 /* Validates the mutations of op->write, groups them into units and creates a slot for each replica,
@@ -207,10 +193,21 @@ bool repli_deferred_is_valid(const struct model_table *table, const struct model
  * tombstones that shadow them may have been purged. Returns false if there are no more. */
 bool repli_deferred_next(struct repl *repl, struct base_reader *in, int64_t created_us,
                          int64_t now_s, struct model_mutation *m, struct base_slice *out);
-/* Stores a hint as repli_hint_put does, but its age counts from `deferred_us` unless that is 0. */
-void repli_hint_put_dated(struct repl *repl, struct base_uuid host_id, uint64_t epoch,
-                          int64_t deferred_us, struct base_slice mutations, size_t mutation_count,
-                          void (*done)(struct repl *repl, void *ctx, int rc), void *ctx);
+/* A hint that is to be stored. */
+struct repli_hint {
+    struct base_uuid host_id; /* the target */
+    struct base_slice mutations;
+    size_t mutation_count;
+    int64_t deferred_us; /* the time from which its age counts, or 0 for now */
+    void (*done)(struct repl *repl, void *ctx, int rc); /* may be NULL */
+    void *ctx;
+};
+/* Stores a copy of the hint, whose mutations were accepted under `epoch`. Calls `done` with OK once
+ * the hint is in the commit log, or with an error, possibly before this function returns. A
+ * coordinator-only node forwards the hint to a live member. So does a node whose store rejects it,
+ * if `forwards_on_refusal` is set. */
+void repli_hint_put(struct repl *repl, struct repli_hint hint, uint64_t epoch,
+                    bool forwards_on_refusal);
 /* Returns the smallest gc_grace_seconds of the mutations' tables, ignoring dropped tables. Returns
  * -1 if a mutation is malformed or none of the tables exists. */
 int32_t repli_min_gc_grace(const struct repl *repl, struct base_slice mutations,
@@ -229,8 +226,10 @@ bool repli_deferred_value_get(struct base_slice value, int64_t *created_us,
 
 /* The replica side (replica.c). */
 
-/* Applies the mutations in `body`, which is part of in->message, and replies. */
-void repli_replica_write(struct repl *repl, struct repl_inbound *in, struct base_slice body);
+/* Validates and applies the mutations in `body`, which is part of in->message, and replies. `head`
+ * is the header of the batchlog entry to store with them, or NULL. */
+void repli_replica_write(struct repl *repl, struct repl_inbound *in, struct base_slice body,
+                         const uint8_t *head);
 /* Frees the cached replica operations. */
 void repli_replica_write_close(struct repl *repl);
 /* Handles a WRITE, WRITE_BATCH, REPAIR or HINTED request. */
@@ -238,20 +237,18 @@ void repli_writes_handle(struct repl *repl, struct repl_inbound *in);
 
 /* The state of the write subsystem (coordinator.c). */
 
-struct repli_replica_op;
 struct repli_writes {
-    struct repli_write_op *ops, *free_ops; /* ops in progress; cached ops for reuse */
-    struct repli_timer drain;              /* armed while the node drains with writes in flight */
-    struct repli_timer replan; /* armed when an outdated op may be ready for replanning */
-    uint64_t drain_started_ns; /* when the drain began */
+    LIST_HEAD(, repli_write_op) ops; /* ops in progress */
+    struct repli_write_op *free_ops; /* cached ops for reuse */
+    struct repli_timer drain;        /* armed while the node drains with writes in flight */
+    struct repli_timer replan;       /* armed when an outdated op may be ready for replanning */
+    uint64_t drain_started_ns;       /* when the drain began */
     /* Caches the result of the check that a majority of the members are up and none of those has a
      * newer epoch than this node. Until this time, repli_get_view_updates_time() does not repeat
      * that check (deferred_mutations.c). */
     uint64_t confirmed_until_ns;
-    struct repli_notification
-        /* The queued BATCH_DONE notifications, one list element for each endpoint
-         * (logged_batch.c). */
-        *notifications;
+    /* The queued BATCH_DONE notifications, one list element for each endpoint (logged_batch.c). */
+    struct repli_notification *notifications;
     struct repli_timer notify_done; /* sends the queued notifications */
     size_t free_op_count;
     struct repli_replica_op *free_replica_ops; /* cached replica operations for reuse (replica.c) */
@@ -270,6 +267,8 @@ void repli_batch_notify_endpoints(struct repl *repl, struct repli_logged_batch *
 /* Cancels the batch's RPCs and frees its contents, but not the struct. */
 void repli_batch_cancel(struct repl *repl, struct repli_logged_batch *batch);
 void repli_batch_notify_all(struct repl *repl); /* sends the queued notifications now */
+/* Returns true if no BATCH_DONE messages to batchlog endpoints are outstanding. */
+bool repli_batch_notify_is_idle(const struct repl *repl);
 void repli_batch_notify_close(struct repl *repl);
 /* Stores the endpoint's batch in the local batchlog. If this returns OK, the result is reported
  * through repli_batch_endpoint_ended(), possibly before the return. Otherwise nothing is stored or

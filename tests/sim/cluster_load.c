@@ -509,7 +509,7 @@ static enum cm_outcome outcome_of(struct cl_client *c, const struct repl_outcome
 
 static bool is_write_delayed(const struct cl_client *c, const struct repl *repl)
 {
-    const struct repli_write_op *newest = repl->writes->ops;
+    const struct repli_write_op *newest = LIST_FIRST(&repl->writes->ops);
     return newest && newest->write == &c->write && newest->is_delayed;
 }
 
