@@ -7,9 +7,6 @@
 #include "replication/cdc/messages.h"
 #include "replication/core/core.h"
 
-struct repli_cdc_call;
-struct repli_cdc_request;
-
 struct repli_cdc {
     LIST_HEAD(, repli_cdc_call) calls;      /* to other members, on behalf of clients */
     LIST_HEAD(, repli_cdc_call) probes;     /* one for each member that has stopped responding */

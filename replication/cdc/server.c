@@ -19,7 +19,6 @@ struct paxos_waiter {
 };
 
 struct repli_cdc_request {
-    struct repl *repl;
     struct repl_inbound *in;    /* the peer's request, or NULL */
     struct repl_log_call *call; /* the local client's request, or NULL */
     struct repl_log_request decoded;
@@ -40,17 +39,15 @@ static void respond(struct repl *repl, struct repl_inbound *in, struct repl_log_
         call->rc = rc == BASE_OK ? rc : base_err_set(&call->err, rc, "%s", text);
         call->epoch = repl_epoch(repl);
         call->done(call);
-    } else if (rc == BASE_OK) {
-        repli_reply(repl, in, response);
     } else {
-        repli_reply_failure(repl, in, rc, (struct base_slice){0}, text);
+        repli_respond(repl, in, rc, response, text);
     }
 }
 
 static void finish_request(struct repl_store_op *op)
 {
     struct repli_cdc_request *r = BASE_CONTAINER(op, struct repli_cdc_request, op);
-    struct repl *repl = r->repl;
+    struct repl *repl = op->repl;
     repl->cdc->adoption_count -= r->decoded.verb == REPL_LOG_ADOPT;
     repli_release_admission(repl, r->admitted);
     respond(repl, r->in, r->call, op->rc, op->err.text, base_buf_view(&r->response));
@@ -62,16 +59,14 @@ static void submit_request(struct repl *repl, struct repli_cdc_request *r)
 {
     if (repl->closing)
         r->op.rc = base_err_set(&r->op.err, BASE_E_CLOSED, "the node is shutting down");
-    if (r->op.rc != BASE_OK || repli_store_submit(repl, &r->op) == REPL_DONE)
-        finish_request(&r->op);
+    repli_store_run(repl, &r->op);
 }
 
 /* Waiting for Paxos (invariant 1). */
 
 static void stop_waiting(struct repl *repl, struct repli_cdc_request *r)
 {
-    if (r->waiter)
-        r->waiter->request = NULL;
+    r->waiter->request = NULL;
     LIST_REMOVE(r, link);
     repli_timer_disarm(repl, &r->timer);
     submit_request(repl, r);
@@ -118,8 +113,7 @@ static bool start_waiting(struct repl *repl, struct repli_cdc_request *r)
     }
     cdc->paxos_waiter_count++;
     r->waiter = waiter;
-    r->timer.fired = on_wait_expired;
-    repli_timer_arm_after(repl, &r->timer, PAXOS_WAIT_NS);
+    repli_timer_start(repl, &r->timer, on_wait_expired, PAXOS_WAIT_NS);
     LIST_INSERT_HEAD(&cdc->waiting, r, link);
     return true;
 }
@@ -150,7 +144,6 @@ static void serve(struct repl *repl, struct base_slice bytes, struct repl_inboun
         respond(repl, in, call, BASE_E_NOMEM, "out of memory", none);
         return;
     }
-    r->repl = repl;
     r->in = in;
     r->call = call;
     r->decoded = decoded;

@@ -16,7 +16,6 @@
 
 #include "base/consistency.h"
 #include "base/log.h"
-#include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "model/type/key.h"
 #include "model/view/view.h"
@@ -66,13 +65,12 @@ static void schedule_step(struct repl *repl, uint64_t after_ns)
         repli_timer_arm_after(repl, &repl->view_build->timer, after_ns);
 }
 
-static struct view_state *find_view_state(struct repli_view_build *b, struct base_uuid id,
-                                          bool create)
+static struct view_state *find_or_add_view_state(struct repli_view_build *b, struct base_uuid id)
 {
     struct view_state *state = b->states;
     while (state && !base_uuid_equal(state->id, id))
         state = state->next;
-    if (state || !create)
+    if (state)
         return state;
     state = calloc(1, sizeof *state);
     if (state) {
@@ -90,13 +88,13 @@ static void drop_range(struct repli_view_build *b)
     b->current = NULL;
 }
 
-static void op_init(struct repli_view_build *b, enum repl_store_kind kind,
-                    void (*done)(struct repl_store_op *op))
+/* Marks the builder as busy and returns its zeroed store operation. */
+static struct repl_store_op *begin_op(struct repli_view_build *b)
 {
-    memset(&b->store_op, 0, sizeof b->store_op);
-    b->store_op.kind = kind;
-    b->store_op.done = done;
+    BASE_ASSERT(!b->busy);
     b->busy = true;
+    b->store_op = (struct repl_store_op){0};
+    return &b->store_op;
 }
 
 /* Loading saved progress. */
@@ -104,7 +102,7 @@ static void op_init(struct repli_view_build *b, enum repl_store_kind kind,
 /* Moves one view's saved progress into its state, leaving *progress empty. */
 static int adopt_progress(void *ctx, struct base_uuid view_id, struct repl_view_progress *progress)
 {
-    struct view_state *state = find_view_state(ctx, view_id, true);
+    struct view_state *state = find_or_add_view_state(ctx, view_id);
     if (!state)
         return BASE_E_NOMEM;
     repl_view_progress_fini(&state->progress);
@@ -123,49 +121,24 @@ static int read_progress(struct repl_store_op *op, struct model_source *source,
     return repl_view_progress_read(source, b->cmd.now_s, adopt_progress, b, err);
 }
 
-static void finish_load(struct repl *repl)
+static void finish_load(struct repl_store_op *op)
 {
-    struct repli_view_build *b = repl->view_build;
+    struct repli_view_build *b = op->repl->view_build;
     b->busy = false;
-    b->loaded = b->store_op.rc == BASE_OK;
-    schedule_step(repl, b->loaded ? 0 : RETRY_NS);
-}
-
-static void load_done(struct repl_store_op *op)
-{
-    finish_load(BASE_CONTAINER(op, struct repli_view_build, store_op)->repl);
-}
-
-static void load_progress(struct repl *repl)
-{
-    struct repli_view_build *b = repl->view_build;
-    op_init(b, REPL_STORE_READ, load_done);
-    b->cmd = MODEL_READ_INIT;
-    b->cmd.table_id = repl_views_table_id;
-    b->cmd.slices = model_slices_all;
-    b->cmd.epoch = repl_epoch(repl);
-    b->cmd.now_s = repli_now_s(repl);
-    b->store_op.cmd = &b->cmd;
-    b->store_op.consume = read_progress;
-    if (repli_store_submit(repl, &b->store_op) == REPL_DONE)
-        finish_load(repl);
+    b->loaded = op->rc == BASE_OK;
+    schedule_step(op->repl, b->loaded ? 0 : RETRY_NS);
 }
 
 /* Saving progress. */
 
-static void finish_save(struct repl *repl)
+static void finish_save(struct repl_store_op *op)
 {
-    struct repli_view_build *b = repl->view_build;
-    b->busy = false;
-    if (b->store_op.rc != BASE_OK) /* the rows will be built again after a crash */
+    struct repl *repl = op->repl;
+    repl->view_build->busy = false;
+    if (op->rc != BASE_OK) /* the rows will be built again after a crash */
         base_logf(repl->ports.log, BASE_LOG_WARN,
-                  "materialized views: cannot save the build progress: %s", b->store_op.err.text);
+                  "materialized views: cannot save the build progress: %s", op->err.text);
     schedule_step(repl, 0);
-}
-
-static void save_done(struct repl_store_op *op)
-{
-    finish_save(BASE_CONTAINER(op, struct repli_view_build, store_op)->repl);
 }
 
 /* Saves the view's progress, or deletes it if the view was dropped. */
@@ -178,17 +151,10 @@ static void save_progress(struct repl *repl, struct view_state *state, bool is_d
                         : repl_view_progress_put(&b->out, state->id, &state->progress, ts_us);
     b->saved_ns = repli_now(repl);
     state->saved = true;
-    if (rc != BASE_OK) {
+    if (rc == BASE_OK)
+        repli_store_write(repl, begin_op(b), &b->out, 1, REPL_DURABLE_LOG, finish_save);
+    else
         schedule_step(repl, RETRY_NS);
-        return;
-    }
-    op_init(b, REPL_STORE_WRITE, save_done);
-    b->store_op.group = base_buf_view(&b->out);
-    b->store_op.mutation_count = 1;
-    b->store_op.durability = REPL_DURABLE_LOG;
-    b->store_op.timeout_ns = repl->config.write_timeout_ns;
-    if (repli_store_submit(repl, &b->store_op) == REPL_DONE)
-        finish_save(repl);
 }
 
 /* Building one page. */
@@ -226,8 +192,9 @@ static void page_written(struct repl_write *write)
 }
 
 /* Sends the view rows that were generated from a page to the view's replicas. */
-static void send_view_rows(struct repl *repl)
+static void send_view_rows(struct repl_store_op *op)
 {
+    struct repl *repl = op->repl;
     struct repli_view_build *b = repl->view_build;
     /* During the read, the node found that it was started from an outdated data directory, so its
      * rows must not reach the view. */
@@ -245,11 +212,6 @@ static void send_view_rows(struct repl *repl)
     b->write.spec.consistency = BASE_CL_ONE;
     b->write.done = page_written;
     repli_write_replay(repl, &b->write, repli_get_view_updates_time(repl, b->write.spec.mutations));
-}
-
-static void read_done(struct repl_store_op *op)
-{
-    send_view_rows(BASE_CONTAINER(op, struct repli_view_build, store_op)->repl);
 }
 
 /* Generates the view updates for one page of base rows. May block; uses only the operation's own
@@ -271,7 +233,6 @@ static void begin_page(struct repl *repl, const struct model_table *view)
         schedule_step(repl, RETRY_NS);
         return;
     }
-    op_init(b, REPL_STORE_READ, read_done);
     b->schema = model_schema_acquire(repl->schema);
     base_buf_reset(&b->out);
     b->writer = (struct model_view_writer){
@@ -279,10 +240,7 @@ static void begin_page(struct repl *repl, const struct model_table *view)
         .only = view,
         .now_s = repli_now_s(repl),
         .out = &b->out};
-    b->store_op.cmd = &b->cmd;
-    b->store_op.consume = generate_view_rows;
-    if (repli_store_submit(repl, &b->store_op) == REPL_DONE)
-        send_view_rows(repl);
+    repli_store_read(repl, begin_op(b), &b->cmd, generate_view_rows, send_view_rows);
 }
 
 /* Scheduling. */
@@ -293,8 +251,7 @@ static bool find_unbuilt_range(struct repl *repl, const struct model_table *view
                                struct view_state *state)
 {
     struct repli_view_build *b = repl->view_build;
-    const struct ring_placement *placement =
-        repl_placement(repl, model_schema_keyspace(repl->schema, view->keyspace));
+    const struct ring_placement *placement = repli_placement(repl, view->keyspace);
     int64_t *bounds = placement ? malloc((2 * placement->range_count + 2) * sizeof *bounds) : NULL;
     if (!bounds)
         return false;
@@ -330,7 +287,8 @@ static void run_next_step(struct repl *repl, struct repli_timer *timer)
     if (b->busy || repl->closing || repl->draining || repli_self_index(repl) < 0)
         return;
     if (!b->loaded) {
-        load_progress(repl);
+        b->cmd = repli_internal_read(repl, repl_views_table_id);
+        repli_store_read(repl, begin_op(b), &b->cmd, read_progress, finish_load);
         return;
     }
     for (struct view_state **at = &b->states, *state; (state = *at) != NULL;) {
@@ -354,7 +312,7 @@ static void run_next_step(struct repl *repl, struct repli_timer *timer)
     }
     for (size_t i = 0; !view && repl->schema->view_count && i < repl->schema->table_count; i++) {
         const struct model_table *table = repl->schema->tables_by_id[i];
-        struct view_state *state = table->view ? find_view_state(b, table->id, true) : NULL;
+        struct view_state *state = table->view ? find_or_add_view_state(b, table->id) : NULL;
         if (state && find_unbuilt_range(repl, table, state))
             view = table;
         if (state && !view && !state->saved) {
@@ -425,8 +383,7 @@ static void build_close(struct repl *repl)
         repl_view_progress_fini(&state->progress);
         free(state);
     }
-    if (b->schema)
-        model_schema_release(b->schema);
+    model_schema_release(b->schema);
     base_buf_fini(&b->out);
     free(b);
     repl->view_build = NULL;

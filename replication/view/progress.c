@@ -77,49 +77,32 @@ bool repl_view_progress_find_unbuilt(const struct repl_view_progress *p, const i
     return false;
 }
 
-static int put_value(const struct repl_view_progress *p, struct base_buf *out)
-{
-    base_buf_add_u8(out, p->done);
-    base_buf_add_varint(out, p->rows);
-    for (size_t i = 0; i < 2 * p->count; i++)
-        base_buf_add_le64(out, (uint64_t)p->bounds[i]);
-    return base_buf_end(out);
-}
-
-static int put_pkey(struct base_uuid view_id, struct base_buf *out)
-{
-    return model_pkey_put(base_slice(view_id.b, sizeof view_id.b), out);
-}
-
 int repl_view_progress_put(struct base_buf *out, struct base_uuid view_id,
                            const struct repl_view_progress *p, int64_t ts_us)
 {
-    struct base_buf value, pkey;
+    uint8_t storage[REPLI_INTERNAL_PKEY_MAX];
+    const struct base_slice pkey = repli_internal_pkey(storage, view_id.b, sizeof view_id.b);
+    struct base_buf value;
     base_buf_init(&value, SIZE_MAX);
-    base_buf_init(&pkey, 64);
-    int rc = put_value(p, &value);
+    base_buf_add_u8(&value, p->done);
+    base_buf_add_varint(&value, p->rows);
+    for (size_t i = 0; i < 2 * p->count; i++)
+        base_buf_add_le64(&value, (uint64_t)p->bounds[i]);
+    int rc = base_buf_end(&value);
     if (rc == BASE_OK)
-        rc = put_pkey(view_id, &pkey);
-    if (rc == BASE_OK)
-        rc = repli_internal_row_put(out, repl_views_table_id, base_buf_view(&pkey),
-                                    base_slice(ckey, 1), ts_us, 0, base_buf_view(&value));
+        rc = repli_internal_row_put(out, repl_views_table_id, pkey, base_slice(ckey, 1), ts_us, 0,
+                                    base_buf_view(&value));
     base_buf_fini(&value);
-    base_buf_fini(&pkey);
     return rc;
 }
 
 int repl_view_progress_delete(struct base_buf *out, struct base_uuid view_id, int64_t ts_us,
                               int64_t now_s)
 {
-    struct base_buf pkey;
-    base_buf_init(&pkey, 64);
-    int rc = put_pkey(view_id, &pkey);
-    if (rc == BASE_OK)
-        rc = model_mutation_put(out, repl_views_table_id, base_buf_view(&pkey),
-                                (struct model_deletion){ts_us, now_s}, (struct base_slice){0}, NULL,
-                                0, NULL, 0);
-    base_buf_fini(&pkey);
-    return rc;
+    uint8_t storage[REPLI_INTERNAL_PKEY_MAX];
+    const struct base_slice pkey = repli_internal_pkey(storage, view_id.b, sizeof view_id.b);
+    return model_mutation_put(out, repl_views_table_id, pkey, (struct model_deletion){ts_us, now_s},
+                              (struct base_slice){0}, NULL, 0, NULL, 0);
 }
 
 /* Decodes a row's value. Returns false if it is malformed or memory runs out. */
@@ -143,30 +126,14 @@ int repl_view_progress_read(struct model_source *source, int64_t now_s,
                                         struct repl_view_progress *progress),
                             void *ctx, struct base_err *err)
 {
-    struct model_partition partition;
-    struct base_buf id;
-    base_buf_init(&id, 256);
-    int rc;
-    while ((rc = source->ops->partition(source, &partition, err)) == BASE_OK &&
-           partition.pkey.len) {
-        struct model_item item;
-        struct base_slice value;
+    struct repli_rows rows = {source, now_s, .err = err};
+    while (repli_rows_next_partition(&rows)) {
         struct base_uuid view_id;
         struct repl_view_progress progress = {0};
-        rc = source->ops->next(source, &item, err);
-        if (rc != BASE_OK)
-            break;
-        base_buf_reset(&id);
-        if (item.kind != MODEL_ITEM_ROW || !repli_internal_row_get(item.row, now_s, &value) ||
-            model_pkey_decode(partition.pkey, &id, NULL) != BASE_OK || id.len != sizeof view_id.b)
-            continue;
-        memcpy(view_id.b, id.data, sizeof view_id.b);
-        if (decode_value(value, &progress))
-            rc = each(ctx, view_id, &progress);
+        if (repli_rows_next(&rows) && repli_internal_pkey_get(rows.pkey, &view_id) &&
+            decode_value(rows.value, &progress))
+            rows.rc = each(ctx, view_id, &progress);
         repl_view_progress_fini(&progress);
-        if (rc != BASE_OK)
-            break;
     }
-    base_buf_fini(&id);
-    return rc;
+    return rows.rc;
 }

@@ -50,8 +50,7 @@ struct write_queue {
 struct view_write {
     struct repl_store_op store_op;  /* used for the reads, then for the write */
     struct repl_store_op *original; /* the original write */
-    struct repl *repl;
-    struct view_write *next_ready;
+    STAILQ_ENTRY(view_write) ready_link;
     struct base_arena arena;
     struct model_schema *schema; /* keeps the table definitions alive */
     /* the base partitions that it changes, and the one being read */
@@ -73,7 +72,7 @@ struct view_write {
 struct delivery {
     struct repl_write write;
     struct repl *repl;
-    struct delivery *next;
+    STAILQ_ENTRY(delivery) link;
     struct base_buf mutations;
     uint8_t id[REPLI_BATCH_ID_LEN];
     struct base_uuid table_id; /* base table; with `token`, selects the replicas with the entry */
@@ -82,20 +81,19 @@ struct delivery {
 };
 struct repli_view_writes {
     struct write_queue queues[SLOTS];
-    struct view_write *ready, **ready_end;         /* queued writes that may now run */
-    size_t count;                                  /* writes that are queued or running */
-    struct delivery *deliveries, **deliveries_end; /* not yet started */
+    STAILQ_HEAD(, view_write) ready;    /* queued writes that may now run */
+    size_t count;                       /* writes that are queued or running */
+    STAILQ_HEAD(, delivery) deliveries; /* not yet started */
     struct repli_timer timer;
 };
 
 /* Sending view updates. */
 
-static const struct ring_range *find_range(struct repl *repl, const struct model_table *table,
+static const struct ring_range *find_range(struct repl *repl, struct base_uuid table_id,
                                            int64_t token)
 {
-    const struct model_keyspace *keyspace =
-        table ? model_schema_keyspace(repl->schema, table->keyspace) : NULL;
-    const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
+    const struct model_table *table = model_schema_table_by_id(repl->schema, table_id);
+    const struct ring_placement *placement = table ? repli_placement(repl, table->keyspace) : NULL;
     return placement ? ring_placement_find(placement, token) : NULL;
 }
 
@@ -103,8 +101,7 @@ static const struct ring_range *find_range(struct repl *repl, const struct model
 static bool is_first_live_replica(struct repl *repl, const struct model_view_partition *partition)
 {
     const struct ring_range *range =
-        find_range(repl, model_schema_table_by_id(repl->schema, partition->table->id),
-                   model_token_get(partition->pkey.data));
+        find_range(repl, partition->table->id, model_token_get(partition->pkey.data));
     for (uint16_t i = 0; range && i < range->write.count; i++) {
         struct base_uuid host_id = repl->ring->members[range->write.members[i]].host_id;
         if (repli_is_self(repl, host_id) || repl_is_alive(repl, host_id))
@@ -116,8 +113,7 @@ static bool is_first_live_replica(struct repl *repl, const struct model_view_par
 /* Sends BATCH_DONE to all base replicas, including this node. */
 static void notify_base_replicas(struct repl *repl, const struct delivery *d)
 {
-    const struct ring_range *range =
-        find_range(repl, model_schema_table_by_id(repl->schema, d->table_id), d->token);
+    const struct ring_range *range = find_range(repl, d->table_id, d->token);
     for (uint16_t i = 0; range && i < range->write.count; i++) {
         struct base_uuid host_id = repl->ring->members[range->write.members[i]].host_id;
         if (!repli_is_self(repl, host_id))
@@ -145,13 +141,11 @@ static void delivery_done(struct repl_write *write)
 static void deliver_next(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_view_writes *views = repl->view_writes;
-    struct delivery *d = views->deliveries;
+    struct delivery *d = STAILQ_FIRST(&views->deliveries);
     if (!d)
         return;
-    views->deliveries = d->next;
-    if (!d->next)
-        views->deliveries_end = &views->deliveries;
-    else
+    STAILQ_REMOVE_HEAD(&views->deliveries, link);
+    if (!STAILQ_EMPTY(&views->deliveries))
         repli_timer_arm_after(repl, timer, 0);
     if (d->deferred_us && !repli_may_replay(repl, &d->write, d->deferred_us))
         delivery_free(d); /* batchlog replay sends the updates that are still valid */
@@ -178,8 +172,7 @@ static void queue_delivery(struct repl *repl, struct view_write *w)
     d->write.spec.mutation_count = w->updates.count;
     d->write.spec.consistency = BASE_CL_ONE;
     d->write.done = delivery_done;
-    *views->deliveries_end = d;
-    views->deliveries_end = &d->next;
+    STAILQ_INSERT_TAIL(&views->deliveries, d, link);
     if (!repli_timer_is_armed(&views->timer))
         repli_timer_arm_after(repl, &views->timer, 0);
 }
@@ -187,15 +180,6 @@ static void queue_delivery(struct repl *repl, struct view_write *w)
 /* The stages of a write. */
 
 static void store_op_done(struct repl_store_op *op);
-
-static void store_op_init(struct view_write *w, enum repl_store_kind kind)
-{
-    memset(&w->store_op, 0, offsetof(struct repl_store_op, err));
-    base_err_clear(&w->store_op.err);
-    w->store_op.next = NULL;
-    w->store_op.kind = kind;
-    w->store_op.done = store_op_done;
-}
 
 /* Computes the view updates for one partition. May block; uses only the operation's own memory. */
 static int compute_updates(struct repl_store_op *op, struct model_source *source,
@@ -210,7 +194,7 @@ static int compute_updates(struct repl_store_op *op, struct model_source *source
 static enum repl_progress read_partition(struct repl *repl, struct view_write *w)
 {
     struct model_view_partition *partition = w->at;
-    store_op_init(w, REPL_STORE_READ);
+    repli_store_op_init(&w->store_op, REPL_STORE_READ, store_op_done);
     w->cmd = MODEL_READ_INIT;
     w->store_op.rc = model_view_prepare_read(&w->arena, partition, &w->cmd);
     if (w->store_op.rc != BASE_OK)
@@ -270,7 +254,7 @@ static enum repl_progress submit_group(struct repl *repl, struct view_write *w,
                                        struct base_slice group)
 {
     const struct repl_store_op *original = w->original;
-    store_op_init(w, REPL_STORE_WRITE);
+    repli_store_op_init(&w->store_op, REPL_STORE_WRITE, store_op_done);
     w->store_op.includes_view_updates = true;
     w->store_op.group = group;
     w->store_op.is_repair = original->is_repair || original->is_streamed;
@@ -372,10 +356,8 @@ static void leave_queues(struct repli_view_writes *views, struct view_write *w)
         struct queue_entry *next = w->queue_entries[i].next;
         BASE_ASSERT(views->queues[w->queue_entries[i].slot].first == &w->queue_entries[i]);
         views->queues[w->queue_entries[i].slot].first = next;
-        if (!next || --next->write->blocked_queue_count > 0)
-            continue;
-        *views->ready_end = next->write;
-        views->ready_end = &next->write->next_ready;
+        if (next && --next->write->blocked_queue_count == 0)
+            STAILQ_INSERT_TAIL(&views->ready, next->write, ready_link);
     }
     views->count--;
 }
@@ -409,11 +391,10 @@ static void finish_write(struct repl *repl, struct view_write *w)
 static void run_ready(struct repl *repl)
 {
     struct repli_view_writes *views = repl->view_writes;
-    for (struct view_write *w; (w = views->ready) != NULL;) {
+    for (struct view_write *w; (w = STAILQ_FIRST(&views->ready)) != NULL;) {
         struct repl_store_op *original = w->original;
-        views->ready = w->next_ready;
-        if (!views->ready)
-            views->ready_end = &views->ready;
+        BASE_ASSERT(w->blocked_queue_count == 0);
+        STAILQ_REMOVE_HEAD(&views->ready, ready_link);
         if (advance_write(repl, w) == REPL_PENDING)
             continue;
         finish_write(repl, w);
@@ -424,7 +405,7 @@ static void run_ready(struct repl *repl)
 static void store_op_done(struct repl_store_op *op)
 {
     struct view_write *w = BASE_CONTAINER(op, struct view_write, store_op);
-    struct repl *repl = w->repl;
+    struct repl *repl = op->repl;
     struct repl_store_op *original = w->original;
     if (advance_write(repl, w) == REPL_PENDING)
         return;
@@ -440,7 +421,6 @@ static struct view_write *view_write_new(struct repl *repl, struct repl_store_op
     struct view_write *w = calloc(1, sizeof *w);
     if (!w)
         return NULL;
-    w->repl = repl;
     w->original = original;
     w->schema = model_schema_acquire(repl->schema);
     base_arena_init(&w->arena);
@@ -450,24 +430,6 @@ static struct view_write *view_write_new(struct repl *repl, struct repl_store_op
     /* A copy of stored rows must not be refused, and the size of its page bounds it. */
     w->updates.size_max = original->is_repair || original->is_streamed ? 0 : UPDATES_MAX;
     return w;
-}
-
-/* Sets *out to a new, queued view_write for the group's mutations of tables with views, or to NULL
- * if there are none. */
-static int enqueue_group(struct repl *repl, struct repl_store_op *op, struct view_write **out)
-{
-    struct view_write *w = view_write_new(repl, op);
-    *out = w;
-    if (!w)
-        return BASE_E_NOMEM;
-    int rc = model_view_find_partitions(repl->schema, op->group, &w->arena, &w->partitions);
-    if (rc == BASE_OK && w->partitions)
-        rc = join_queues(repl->view_writes, w);
-    if (rc == BASE_OK && w->partitions)
-        return BASE_OK;
-    view_write_free(w);
-    *out = NULL;
-    return rc;
 }
 
 /* Returns true if the group consists of view updates from another replica that this node has
@@ -489,17 +451,23 @@ static bool is_already_applied(const struct repl *repl, struct base_slice group)
 /* Submits a write like the store port's submit(), and also maintains the affected views. */
 static enum repl_progress submit_with_views(struct repl *repl, struct repl_store_op *op)
 {
-    struct view_write *w;
     if (is_already_applied(repl, op->group)) {
         op->rc = BASE_OK;
         return REPL_DONE;
     }
-    int rc = enqueue_group(repl, op, &w);
+    struct view_write *w = view_write_new(repl, op);
+    int rc = w ? model_view_find_partitions(repl->schema, op->group, &w->arena, &w->partitions)
+               : BASE_E_NOMEM;
+    const bool has_views = rc == BASE_OK && w->partitions;
+    if (has_views)
+        rc = join_queues(repl->view_writes, w);
+    if (w && (rc != BASE_OK || !has_views))
+        view_write_free(w);
     if (rc != BASE_OK) {
         op->rc = base_err_set(&op->err, rc, "materialized views: %s", base_err_describe(rc));
         return REPL_DONE;
     }
-    if (!w)
+    if (!has_views)
         return repl->ports.store->ops->submit(repl->ports.store, op);
     if (w->blocked_queue_count || advance_write(repl, w) == REPL_PENDING)
         return REPL_PENDING;
@@ -515,8 +483,8 @@ static int updates_open(struct repl *repl, struct base_err *err)
     struct repli_view_writes *views = calloc(1, sizeof *views);
     if (!views)
         return base_err_no_memory(err, "cluster: materialized views");
-    views->ready_end = &views->ready;
-    views->deliveries_end = &views->deliveries;
+    STAILQ_INIT(&views->ready);
+    STAILQ_INIT(&views->deliveries);
     views->timer.fired = deliver_next;
     repl->view_writes = views;
     repl->views_submit = submit_with_views;
@@ -526,7 +494,7 @@ static int updates_open(struct repl *repl, struct base_err *err)
 static bool updates_are_idle(const struct repl *repl)
 {
     const struct repli_view_writes *views = repl->view_writes;
-    return views->count == 0 && !views->deliveries;
+    return views->count == 0 && STAILQ_EMPTY(&views->deliveries);
 }
 
 /* No store operation is pending at this point, so no write is queued or running. */
@@ -537,8 +505,8 @@ static void updates_close(struct repl *repl)
         return;
     BASE_ASSERT(views->count == 0);
     repli_timer_disarm(repl, &views->timer);
-    for (struct delivery *d; (d = views->deliveries) != NULL;) { /* their batchlog entries remain */
-        views->deliveries = d->next;
+    for (struct delivery *d; (d = STAILQ_FIRST(&views->deliveries)) != NULL;) {
+        STAILQ_REMOVE_HEAD(&views->deliveries, link); /* its batchlog entry remains */
         delivery_free(d);
     }
     free(views);
