@@ -48,9 +48,8 @@ struct repli_counter_task {
 
 /* A client's request. */
 struct counter_request {
-    struct repl *repl;
     struct repl_write *write;
-    struct counter_request *next, **prev;
+    LIST_ENTRY(counter_request) link;
     struct base_shared *bytes;    /* keeps the mutations alive */
     struct base_reader remaining; /* mutations not yet started */
     size_t remaining_count, in_flight, applied_count;
@@ -72,7 +71,7 @@ struct peer_generation {
 };
 
 struct repli_counters {
-    struct counter_request *requests;
+    LIST_HEAD(, counter_request) requests;
     struct peer_generation known[PEERS_MAX]; /* a cache, indexed by a hash of the host ID */
 };
 
@@ -170,8 +169,7 @@ int repli_counter_find_leader(struct repl *repl, struct base_slice mutation, int
         return base_err_set(&outcome->err, BASE_E_INVALID,
                             "Consistency level ANY is not yet supported for counter table %.*s",
                             BASE_SLICE_ARG(table->name));
-    const struct ring_placement *placement =
-        repl_placement(repl, model_schema_keyspace(repl->schema, table->keyspace));
+    const struct ring_placement *placement = repli_placement(repl, table->keyspace);
     if (!placement)
         return base_err_no_memory(&outcome->err, "write");
     const struct ring_range *range = ring_placement_find(placement, model_token_get(m->pkey.data));
@@ -189,30 +187,15 @@ int repli_counter_find_leader(struct repl *repl, struct base_slice mutation, int
 
 /* Request completion. */
 
-static void free_request(struct repl *repl, struct counter_request *c)
-{
-    BASE_ASSERT(!c->write && c->in_flight == 0);
-    *c->prev = c->next;
-    if (c->next)
-        c->next->prev = c->prev;
-    base_shared_release(c->bytes);
-    repli_release_admission(repl, c->admitted);
-    free(c);
-}
-
 static void complete_request(struct repl *repl, struct counter_request *c)
 {
     struct repl_write *write = c->write;
-    struct repl_outcome *outcome = &write->outcome;
-    const int rc = outcome->rc;
-    c->write = NULL;
-    repl->stats.write_timeouts += rc == BASE_E_TIMEOUT;
-    repl->stats.write_failures += rc == BASE_E_UNKNOWN;
-    repl->stats.write_unavailables += rc == BASE_E_UNAVAILABLE;
-    base_histogram_add(&repl->stats.write_latency, (repli_now(repl) - c->started_ns) / 1000);
-    BASE_ASSERT(repl->client_requests > 0);
-    repl->client_requests--;
-    free_request(repl, c);
+    BASE_ASSERT(c->in_flight == 0);
+    repli_count_write_result(repl, write->outcome.rc, &repl->stats.write_latency, c->started_ns);
+    LIST_REMOVE(c, link);
+    base_shared_release(c->bytes);
+    repli_release_admission(repl, c->admitted);
+    free(c);
     write->done(write);
 }
 
@@ -300,6 +283,7 @@ void repli_counter_end_task(struct repl *repl, struct repli_counter_task *task,
         repli_timer_arm_after(repl, &task->timer, RETRY_NS);
         return;
     }
+    BASE_ASSERT(task->busy && c->in_flight > 0);
     task->busy = false;
     c->in_flight--;
     c->applied_count += result->rc == BASE_OK;
@@ -372,9 +356,7 @@ static void send_to_leader(struct repl *repl, struct repli_counter_task *task, i
                          REPL_LANE_POINT, REPL_VERB_COUNTER, base_buf_view(&body),
                          task->deadline_ns - repli_now(repl));
     } else {
-        const struct repli_counter_result result = {
-            .rc = BASE_E_NOMEM, .required = 1, .text = BASE_SLICE_LIT("out of memory")};
-        repli_counter_end_task(repl, task, &result);
+        repli_counter_end_task(repl, task, &repli_counter_no_memory);
     }
     base_buf_fini(&body);
 }
@@ -383,9 +365,7 @@ static void lead_locally(struct repl *repl, struct repli_counter_task *task)
 {
     struct repli_counter_update *update = calloc(1, sizeof *update);
     if (!update) {
-        const struct repli_counter_result result = {
-            .rc = BASE_E_NOMEM, .required = 1, .text = BASE_SLICE_LIT("out of memory")};
-        repli_counter_end_task(repl, task, &result);
+        repli_counter_end_task(repl, task, &repli_counter_no_memory);
         return;
     }
     update->task = task;
@@ -503,8 +483,8 @@ static int validate_request(struct repl *repl, struct repl_write *write)
     size_t n = 0;
     BASE_TRY(repli_write_check_allowed(repl, true, &write->outcome.err));
     if (write->spec.condition.len)
-        BASE_TRY(set_error(&write->outcome, BASE_E_INVALID,
-                           "Conditional updates are not supported on counter tables"));
+        return set_error(&write->outcome, BASE_E_INVALID,
+                         "Conditional updates are not supported on counter tables");
     for (; base_reader_left(&in) > 0; n++) {
         const uint8_t *start = in.p;
         struct model_mutation m;
@@ -516,25 +496,8 @@ static int validate_request(struct repl *repl, struct repl_write *write)
                                            &write->outcome));
     }
     if (n != write->spec.mutation_count)
-        BASE_TRY(set_error(&write->outcome, BASE_E_INVALID,
-                           "write: the number of mutations does not match the declared count"));
-    return BASE_OK;
-}
-
-/* Takes a reference to the mutations, or copies them. The local leader may still read them after
- * the client has received a timeout. */
-static int retain_mutations(struct counter_request *c, const struct model_write *spec)
-{
-    struct base_buf copy;
-    c->remaining = base_reader(spec->mutations);
-    c->bytes = base_shared_acquire(spec->bytes);
-    if (c->bytes)
-        return BASE_OK;
-    base_buf_init_shared(&copy, SIZE_MAX / 2);
-    if (base_buf_put_slice(&copy, spec->mutations) != BASE_OK)
-        return BASE_E_NOMEM;
-    c->remaining = base_reader(base_buf_view(&copy));
-    c->bytes = base_buf_share(&copy);
+        return set_error(&write->outcome, BASE_E_INVALID,
+                         "write: the number of mutations does not match the declared count");
     return BASE_OK;
 }
 
@@ -544,46 +507,39 @@ static struct counter_request *new_request(struct repl *repl, struct repl_write 
     const size_t tasks =
         write->spec.mutation_count < TASKS_MAX ? write->spec.mutation_count : TASKS_MAX;
     struct counter_request *c = calloc(1, sizeof *c + tasks * sizeof c->tasks[0]);
-    if (!c || retain_mutations(c, &write->spec) != BASE_OK) {
+    struct base_slice mutations = write->spec.mutations;
+    /* The local leader may still read the mutations after the client has received a timeout. */
+    if (!c || !(c->bytes = repli_retain_bytes(write->spec.bytes, &mutations))) {
         free(c);
         return NULL;
     }
-    c->repl = repl;
+    c->remaining = base_reader(mutations);
     c->write = write;
     c->remaining_count = write->spec.mutation_count;
     c->started_ns = repli_now(repl);
     c->timeout_ns = write->timeout_ns ? write->timeout_ns : repl->config.counter_timeout_ns;
     c->consistency = write->spec.consistency;
     c->task_count = tasks;
-    c->next = counters->requests;
-    if (c->next)
-        c->next->prev = &c->next;
-    c->prev = &counters->requests;
-    counters->requests = c;
+    LIST_INSERT_HEAD(&counters->requests, c, link);
     return c;
 }
 
 void repli_counter_start(struct repl *repl, struct repl_write *write)
 {
     const size_t cost = write->spec.mutations.len + REQUEST_OVERHEAD_BYTES;
-    struct counter_request *c = NULL;
     repli_write_reset_outcome(write);
     write->outcome.write_type = REPL_WRITE_COUNTER;
     int rc = validate_request(repl, write);
-    bool admitted = rc == BASE_OK && repli_admit(repl, cost);
-    if (rc == BASE_OK && !admitted)
+    if (rc == BASE_OK && !repli_admit(repl, cost))
         rc = set_error(
             &write->outcome, BASE_E_OVERLOADED,
             "write: too many requests are in flight on this node; no counter was updated; "
             "retry later");
-    if (rc == BASE_OK) {
-        c = new_request(repl, write);
-        rc = c ? BASE_OK : BASE_E_NOMEM;
-    }
-    if (rc != BASE_OK) {
-        if (admitted)
+    struct counter_request *c = rc == BASE_OK ? new_request(repl, write) : NULL;
+    if (!c) {
+        if (rc == BASE_OK)
             repli_release_admission(repl, cost);
-        repli_write_refuse(repl, write, rc);
+        repli_write_refuse(repl, write, rc == BASE_OK ? BASE_E_NOMEM : rc);
         return;
     }
     c->admitted = cost;
@@ -606,8 +562,7 @@ static void coordinator_close(struct repl *repl)
     struct repli_counters *counters = repl->counters;
     if (!counters)
         return;
-    while (counters->requests) {
-        struct counter_request *c = counters->requests;
+    for (struct counter_request *c; (c = LIST_FIRST(&counters->requests)) != NULL;) {
         for (size_t i = 0; i < c->task_count; i++) {
             repli_call_cancel(repl, &c->tasks[i].call);
             repli_timer_disarm(repl, &c->tasks[i].timer);

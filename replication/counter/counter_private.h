@@ -21,6 +21,8 @@ struct repli_counter_result {
     struct base_slice text; /* error message */
 };
 
+extern const struct repli_counter_result repli_counter_no_memory; /* the result for NOMEM */
+
 /* One counter mutation that is queued or being applied at its leader. */
 struct repli_counter_update {
     struct repli_counter_update *next;

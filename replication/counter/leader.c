@@ -54,7 +54,6 @@ struct round {
     struct repl_store_op store_op;
     struct repl *repl;
     struct queue *queue;
-    struct round *next, **prev;
     enum stage stage;
     struct repli_counter_update *updates;
     struct model_mutation mutation;   /* the merged updates; points into them or into the arena */
@@ -66,9 +65,8 @@ struct round {
     bool durable;                     /* the keyspace's durable_writes */
     struct model_read cmd;
     struct base_uuid shard_id;
-    int64_t now;            /* write timestamp in microseconds */
-    struct base_buf shards; /* the resulting mutation, with this node's shards */
-    struct base_shared *bytes;
+    int64_t now;             /* write timestamp in microseconds */
+    struct base_buf shards;  /* the resulting mutation, with this node's shards */
     struct repl_write write; /* replicates `shards` */
 };
 
@@ -82,8 +80,7 @@ struct seen {
 struct repli_counter_leader {
     struct seen seen[SEEN_MAX]; /* recent messages, hashed by sender and message id */
     struct queue queues[QUEUE_COUNT];
-    struct round *rounds; /* all rounds, including those being replicated */
-    size_t count;         /* updates queued or in progress */
+    size_t count; /* updates queued or in progress */
     struct base_uuid counter_id;
     uint64_t started_ns;
     bool has_counter_id;      /* `counter_id` is valid; otherwise a new id is generated on demand */
@@ -93,13 +90,10 @@ struct repli_counter_leader {
 
 /* Completing updates. */
 
-static void free_update(struct repl *repl, struct repli_counter_update *update)
-{
-    base_shared_release(update->bytes);
-    if (update->admitted)
-        repli_release_admission(repl, update->admitted);
-    free(update);
-}
+const struct repli_counter_result repli_counter_no_memory = {
+    .rc = BASE_E_NOMEM,
+    .required = 1,
+    .text = {(const uint8_t *)"out of memory", sizeof "out of memory" - 1}};
 
 /* Replies to a COUNTER request. The detail of a failure is the u8 `maybe_applied`, followed by the
  * varints `required`, `received`, `alive`, `failures` and `uptime_us`. */
@@ -107,7 +101,6 @@ static void reply(struct repl *repl, struct repl_inbound *in,
                   const struct repli_counter_result *result)
 {
     uint8_t detail[1 + 5 * BASE_VARINT_LEN_MAX], *p = detail;
-    char text[BASE_ERR_TEXT_SIZE];
     if (result->rc == BASE_OK) {
         repli_reply(repl, in, (struct base_slice){0});
         return;
@@ -118,10 +111,9 @@ static void reply(struct repl *repl, struct repl_inbound *in,
     p = base_put_varint(p, result->alive);
     p = base_put_varint(p, result->failures);
     p = base_put_varint(p, result->uptime_us);
-    size_t len = result->text.len < sizeof text ? result->text.len : sizeof text - 1;
-    if (len)
-        memcpy(text, result->text.data, len);
-    text[len] = 0;
+    char text[BASE_ERR_TEXT_SIZE] = "";
+    if (result->text.len)
+        snprintf(text, sizeof text, "%.*s", BASE_SLICE_ARG(result->text));
     repli_reply_failure(repl, in, result->rc, base_slice(detail, (size_t)(p - detail)), text);
 }
 
@@ -131,7 +123,10 @@ static void end_update(struct repl *repl, struct repli_counter_update *update,
 {
     struct repli_counter_task *task = update->task;
     struct repl_inbound *in = update->in;
-    free_update(repl, update);
+    base_shared_release(update->bytes);
+    if (update->admitted)
+        repli_release_admission(repl, update->admitted);
+    free(update);
     if (in && repl->closing)
         repli_drop(repl, in);
     else if (in)
@@ -140,24 +135,11 @@ static void end_update(struct repl *repl, struct repli_counter_update *update,
         repli_counter_end_task(repl, task, result);
 }
 
-static void free_round(struct round *r)
-{
-    *r->prev = r->next;
-    if (r->next)
-        r->next->prev = r->prev;
-    if (r->schema)
-        model_schema_release(r->schema);
-    base_shared_release(r->bytes);
-    base_buf_fini(&r->shards);
-    base_arena_fini(&r->scratch);
-    base_arena_fini(&r->arena);
-    free(r);
-}
-
 /* Completes all updates of the round with the same result, and frees the round. */
 static void end_round(struct repl *repl, struct round *r, const struct repli_counter_result *result)
 {
     struct repli_counter_update *update = r->updates;
+    BASE_ASSERT(r->count > 0 && repl->counter_leader->count >= r->count);
     repl->counter_leader->count -= r->count;
     if (r->queue->round == r)
         r->queue->round = NULL;
@@ -166,16 +148,19 @@ static void end_round(struct repl *repl, struct round *r, const struct repli_cou
         next = update->next;
         end_update(repl, update, result);
     }
-    free_round(r);
+    model_schema_release(r->schema);
+    base_shared_release(r->write.spec.bytes);
+    base_buf_fini(&r->shards);
+    base_arena_fini(&r->scratch);
+    base_arena_fini(&r->arena);
+    free(r);
 }
 
 static void fail_round(struct repl *repl, struct round *r, int rc, bool maybe_applied,
-                       const struct base_err *err)
+                       const char *text)
 {
-    const struct repli_counter_result result = {.rc = rc,
-                                                .maybe_applied = maybe_applied,
-                                                .required = 1,
-                                                .text = base_slice_str(base_err_text(err))};
+    const struct repli_counter_result result = {
+        .rc = rc, .maybe_applied = maybe_applied, .required = 1, .text = base_slice_str(text)};
     end_round(repl, r, &result);
 }
 
@@ -192,9 +177,7 @@ static void replication_done(struct repl_write *write)
          * with that epoch, so every replica discards it. The client may nevertheless have sent the
          * update after the TRUNCATE, if this node learnt of the TRUNCATE late, and then it must not
          * be lost. STALE makes the coordinator repeat it. */
-        struct base_err err = {0};
-        int rc = base_err_set(&err, BASE_E_STALE, "the table was truncated; try again");
-        fail_round(r->repl, r, rc, false, &err);
+        fail_round(r->repl, r, BASE_E_STALE, false, "the table was truncated; try again");
         return;
     }
     /* The local store has the update, so it is part of the counter even if replication failed, and
@@ -222,6 +205,7 @@ static uint64_t get_time_left_ns(const struct repl *repl, const struct round *r)
  * for the next round. */
 static void replicate(struct repl *repl, struct round *r)
 {
+    BASE_ASSERT(r->queue->round == r);
     r->queue->round = NULL; /* the next round may start */
     r->write = (struct repl_write){
         .spec = {.mutations = base_buf_view(&r->shards),
@@ -230,8 +214,7 @@ static void replicate(struct repl *repl, struct round *r)
         .timeout_ns = get_time_left_ns(repl, r),
         .done = replication_done,
     };
-    r->bytes = base_buf_share(&r->shards);
-    r->write.spec.bytes = r->bytes;
+    r->write.spec.bytes = base_buf_share(&r->shards);
     repli_write_replicate_counter(repl, &r->write);
 }
 
@@ -251,15 +234,6 @@ static int add_to_shards(struct repl_store_op *op, struct model_source *source,
 
 static void store_op_done(struct repl_store_op *op);
 
-static void store_op_init(struct round *r, enum repl_store_kind kind)
-{
-    memset(&r->store_op, 0, offsetof(struct repl_store_op, err));
-    base_err_clear(&r->store_op.err);
-    r->store_op.next = NULL;
-    r->store_op.kind = kind;
-    r->store_op.done = store_op_done;
-}
-
 /* Returns this node's counter id, generating a new one if necessary. */
 static struct base_uuid get_counter_id(struct repl *repl)
 {
@@ -273,7 +247,7 @@ static struct base_uuid get_counter_id(struct repl *repl)
 
 static enum repl_progress submit_read(struct repl *repl, struct round *r)
 {
-    store_op_init(r, REPL_STORE_READ);
+    repli_store_op_init(&r->store_op, REPL_STORE_READ, store_op_done);
     r->stage = STAGE_READING;
     r->now = repl->ports.timestamp(repl->ports.ctx);
     r->shard_id = model_counters_get_shard_id(get_counter_id(repl),
@@ -288,7 +262,7 @@ static enum repl_progress submit_read(struct repl *repl, struct round *r)
 
 static enum repl_progress submit_write(struct repl *repl, struct round *r)
 {
-    store_op_init(r, REPL_STORE_WRITE);
+    repli_store_op_init(&r->store_op, REPL_STORE_WRITE, store_op_done);
     r->stage = STAGE_WRITING;
     r->store_op.rc = repli_stamp_epoch(&r->shards, r->epoch);
     if (r->store_op.rc != BASE_OK) {
@@ -308,17 +282,14 @@ static enum repl_progress submit_write(struct repl *repl, struct round *r)
 static int check_round(struct repl *repl, struct round *r, struct repl_outcome *outcome)
 {
     struct model_mutation m;
-    int leader, rc = repli_write_check_allowed(repl, false, &outcome->err);
-    if (rc == BASE_OK)
-        rc = repli_counter_find_leader(repl, r->updates->mutation, r->updates->consistency, NULL,
-                                       &m, &leader, outcome);
-    if (rc != BASE_OK)
-        return rc;
+    int leader;
+    BASE_TRY(repli_write_check_allowed(repl, false, &outcome->err));
+    BASE_TRY(repli_counter_find_leader(repl, r->updates->mutation, r->updates->consistency, NULL,
+                                       &m, &leader, outcome));
     if (!repli_is_self(repl, repl->ring->members[leader].host_id))
         return base_err_set(&outcome->err, BASE_E_STALE,
                             "this node is not (yet) a replica of the partition");
-    if (r->schema)
-        model_schema_release(r->schema);
+    model_schema_release(r->schema);
     r->schema = model_schema_acquire(repl->schema);
     const struct model_table *table = model_schema_table_by_id(r->schema, m.table_id);
     r->durable = model_schema_keyspace(r->schema, table->keyspace)->durable_writes;
@@ -346,13 +317,13 @@ static enum repl_progress advance_round(struct repl *repl, struct round *r)
         rc = check_round(repl, r, &outcome);
         if (rc == BASE_OK)
             return submit_read(repl, r);
-        fail_round(repl, r, rc, false, &outcome.err);
+        fail_round(repl, r, rc, false, outcome.err.text);
         return REPL_DONE;
     case STAGE_READING:
         /* CORRUPT means that the row may be lost here; the coordinator picks another leader. */
         if (rc != BASE_OK) {
             fail_round(repl, r, rc == BASE_E_CORRUPT ? BASE_E_UNAVAILABLE : rc, false,
-                       &r->store_op.err);
+                       r->store_op.err.text);
             return REPL_DONE;
         }
         if (!is_outdated(repl, r))
@@ -365,7 +336,7 @@ static enum repl_progress advance_round(struct repl *repl, struct round *r)
     if (rc == BASE_OK)
         replicate(repl, r);
     else /* only IO and INTERNAL may leave the write applied (lsm/lsm.h) */
-        fail_round(repl, r, rc, rc == BASE_E_IO || rc == BASE_E_INTERNAL, &r->store_op.err);
+        fail_round(repl, r, rc, rc == BASE_E_IO || rc == BASE_E_INTERNAL, r->store_op.err.text);
     return REPL_DONE;
 }
 
@@ -447,19 +418,12 @@ static struct round *next_round(struct repl *repl, struct queue *queue)
     struct repli_counter_leader *leader = repl->counter_leader;
     struct round *r = calloc(1, sizeof *r);
     if (!r) {
-        const struct repli_counter_result result = {
-            .rc = BASE_E_NOMEM, .required = 1, .text = BASE_SLICE_LIT("out of memory")};
         leader->count--;
-        end_update(repl, dequeue_update(queue, &queue->head), &result);
+        end_update(repl, dequeue_update(queue, &queue->head), &repli_counter_no_memory);
         return NULL;
     }
     r->repl = repl;
     r->queue = queue;
-    r->next = leader->rounds;
-    if (r->next)
-        r->next->prev = &r->next;
-    r->prev = &leader->rounds;
-    leader->rounds = r;
     base_arena_init(&r->arena);
     base_arena_init(&r->scratch);
     base_buf_init_shared(&r->shards, SIZE_MAX / 4);
@@ -492,7 +456,7 @@ static void run_queue(struct repl *repl, struct queue *queue)
             struct round *r = queue->round = next_round(repl, queue);
             int rc = r ? prepare_round_read(r, &err) : BASE_OK;
             if (rc != BASE_OK)
-                fail_round(repl, r, rc, false, &err);
+                fail_round(repl, r, rc, false, err.text);
         } else if (advance_round(repl, queue->round) == REPL_PENDING) {
             break;
         }
@@ -521,13 +485,12 @@ void repli_counter_lead(struct repl *repl, struct repli_counter_update *update)
     } else if (leader->count >= UPDATES_MAX || !repli_admit(repl, cost)) {
         result.rc = BASE_E_OVERLOADED;
         result.text = BASE_SLICE_LIT("too many requests are in flight on this node");
-    } else {
-        update->admitted = cost;
     }
     if (result.rc != BASE_OK) {
         end_update(repl, update, &result);
         return;
     }
+    update->admitted = cost;
     update->table_id = m.table_id;
     update->pkey = m.pkey;
     update->has_only_increments = model_counters_has_only_increments(&m);
@@ -641,8 +604,7 @@ static void leader_on_epoch(struct repl *repl)
     leader->placement_epoch = repl->ring->placement_epoch;
     if (leader->has_counter_id && is_acquiring_new_range(repl, leader->ring))
         leader->has_counter_id = false;
-    if (leader->ring)
-        ring_state_release(leader->ring);
+    ring_state_release(leader->ring);
     leader->ring = repl->ring->moves_count ? ring_state_acquire(repl->ring) : NULL;
 }
 
@@ -682,9 +644,8 @@ static void leader_close(struct repl *repl)
     struct repli_counter_leader *leader = repl->counter_leader;
     if (!leader)
         return;
-    BASE_ASSERT(leader->count == 0 && !leader->rounds);
-    if (leader->ring)
-        ring_state_release(leader->ring);
+    BASE_ASSERT(leader->count == 0);
+    ring_state_release(leader->ring);
     free(leader);
     repl->counter_leader = NULL;
 }

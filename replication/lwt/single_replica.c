@@ -50,14 +50,13 @@ enum stage { STAGE_WAITING, STAGE_READING, STAGE_RAISING_TIMESTAMPS, STAGE_WRITI
 /* A conditional write at its replica: the conditions, and the mutation to apply if they hold. */
 struct request {
     struct repl_store_op store_op;
-    struct repl *repl;
-    struct request *next;
+    STAILQ_ENTRY(request) link;
     struct queue *queue;
     enum stage stage;
     struct repl_inbound *in;      /* a peer's request, or NULL */
     struct client *client;        /* a local client's request, or NULL */
     struct base_hash_entry by_id; /* in repli_lwt.peer_requests, if `in` is set */
-    struct base_slice conditions, mutation;
+    struct base_slice mutation;
     /* `epoch` is the metadata epoch on arrival. If range ownership changes after it, the partition
      * may need Paxos, so the request fails with STALE. */
     uint64_t deadline_ns, epoch;
@@ -73,21 +72,19 @@ struct request {
     size_t admitted;               /* bytes charged to admission control */
 };
 struct queue {
-    struct request *head, **end;
+    STAILQ_HEAD(, request) requests;
     bool running;
 };
 /* A client's conditional write at its coordinator. */
 struct client {
-    struct repl *repl;
     struct repl_write *write; /* NULL once the write has been answered */
-    struct client *next, **prev;
+    LIST_ENTRY(client) link;
     struct repli_call call;
     struct repli_timer timer; /* the deadline at a local replica, or the delay before a retry */
     struct base_uuid replica; /* host id of the partition's only replica */
     uint64_t started_ns, deadline_ns;
     bool local;      /* a local `struct request` points to this client */
     size_t admitted; /* bytes charged to admission control */
-    size_t conditions_len;
     /* Copy of the conditions and the mutation. A local replica may use them after the caller has
      * freed its own. */
     uint8_t bytes[];
@@ -105,7 +102,7 @@ struct repli_lwt {
     struct queue queues[QUEUE_COUNT];
     struct base_hash_table peer_requests; /* the queued requests of peers, by message id */
     size_t count;                         /* requests in all queues */
-    struct client *clients;
+    LIST_HEAD(, client) clients;
 };
 
 /* The result of a conditional write. `current` holds the rows found if the conditions were
@@ -202,10 +199,7 @@ static int check_stored_by_other_request(struct repl *repl, struct request *requ
 
 static void free_request(struct request *request)
 {
-    if (!request)
-        return;
-    if (request->schema)
-        model_schema_release(request->schema);
+    model_schema_release(request->schema);
     base_buf_fini(&request->evaluation.current);
     base_arena_fini(&request->evaluation.arena);
     base_arena_fini(&request->arena);
@@ -240,10 +234,8 @@ static void finish_request(struct repl *repl, struct request *request, int rc, b
                                           .maybe_written = maybe_written,
                                           .current = base_buf_view(&request->evaluation.current),
                                           .text = base_slice_str(request->store_op.err.text)};
-    BASE_ASSERT(request->queue->head == request);
-    request->queue->head = request->next;
-    if (!request->next)
-        request->queue->end = &request->queue->head;
+    BASE_ASSERT(STAILQ_FIRST(&request->queue->requests) == request);
+    STAILQ_REMOVE_HEAD(&request->queue->requests, link);
     repl->lwt->count--;
     if (request->in) {
         base_hash_remove(&repl->lwt->peer_requests, &request->by_id);
@@ -256,8 +248,7 @@ static void finish_request(struct repl *repl, struct request *request, int rc, b
     } else if (rc == BASE_OK) {
         reply(repl, request, applied);
     } else if (rc == BASE_E_TIMEOUT) {
-        repl->stats.messages_expired++;
-        repli_drop(repl, request->in);
+        repli_drop_expired(repl, request->in);
     } else {
         uint8_t detail = maybe_written;
         repli_reply_failure(repl, request->in, rc, base_slice(&detail, 1),
@@ -268,16 +259,11 @@ static void finish_request(struct repl *repl, struct request *request, int rc, b
     free_request(request);
 }
 
-static void store_op_done(struct repl_store_op *op);
 static void run_queue(struct repl *repl, struct queue *queue);
 
-static void store_op_init(struct request *request, enum repl_store_kind kind)
+static void store_op_done(struct repl_store_op *op)
 {
-    memset(&request->store_op, 0, offsetof(struct repl_store_op, err));
-    base_err_clear(&request->store_op.err);
-    request->store_op.next = NULL;
-    request->store_op.kind = kind;
-    request->store_op.done = store_op_done;
+    run_queue(op->repl, BASE_CONTAINER(op, struct request, store_op)->queue);
 }
 
 /* Raises the mutation's timestamps (invariant 7). May block; uses only the operation's own
@@ -289,16 +275,15 @@ static int raise_timestamps(struct repl_store_op *op, struct model_source *sourc
     struct base_slice summary;
     const struct model_overwrite rule = {
         .table = request->evaluation.table, .summaries = &summary, .summary_count = 1};
-    const int rc = model_overwrite_summarize(rule.table, &request->decoded, source,
-                                             request->since_us, &request->arena, &summary, err);
-    return rc == BASE_OK ? model_overwrite_apply(request->evaluation.mutation, &rule,
-                                                 &request->arena, &request->mutation, err)
-                         : rc;
+    BASE_TRY(model_overwrite_summarize(rule.table, &request->decoded, source, request->since_us,
+                                       &request->arena, &summary, err));
+    return model_overwrite_apply(request->evaluation.mutation, &rule, &request->arena,
+                                 &request->mutation, err);
 }
 
 static enum repl_progress submit_read(struct repl *repl, struct request *request, enum stage stage)
 {
-    store_op_init(request, REPL_STORE_READ);
+    repli_store_op_init(&request->store_op, REPL_STORE_READ, store_op_done);
     request->stage = stage;
     request->cmd.now_s = request->evaluation.now_s = repli_now_s(repl);
     /* The write is submitted under the epoch at which its conditions were read, so that the store
@@ -313,7 +298,7 @@ static enum repl_progress submit_read(struct repl *repl, struct request *request
 static enum repl_progress submit_write(struct repl *repl, struct request *request)
 {
     uint64_t now = repli_now(repl);
-    store_op_init(request, REPL_STORE_WRITE);
+    repli_store_op_init(&request->store_op, REPL_STORE_WRITE, store_op_done);
     request->stage = STAGE_WRITING;
     request->store_op.group = request->mutation;
     request->store_op.accepted_epoch =
@@ -406,53 +391,37 @@ static void run_queue(struct repl *repl, struct queue *queue)
     /* A completion callback may enqueue a new request. The flag prevents it from being run
      * recursively. */
     queue->running = true;
-    while (queue->head && advance_request(repl, queue->head) == REPL_DONE)
+    while (!STAILQ_EMPTY(&queue->requests) &&
+           advance_request(repl, STAILQ_FIRST(&queue->requests)) == REPL_DONE)
         continue;
     queue->running = false;
 }
 
-static void store_op_done(struct repl_store_op *op)
-{
-    struct request *request = BASE_CONTAINER(op, struct request, store_op);
-    run_queue(request->repl, request->queue);
-}
-
-/* Validates the request and determines its table, partition, slices and queue. Returns false and
- * sets *rc if this node cannot execute it. */
-static bool prepare_request(struct repl *repl, struct request *request, int *rc,
-                            struct base_err *err)
+/* Validates the request and determines its table, partition, slices and queue. Returns an error
+ * if this node cannot execute it. */
+static int prepare_request(struct repl *repl, struct request *request, struct base_err *err)
 {
     struct base_reader reader = base_reader(request->mutation);
     struct model_mutation m;
     if (!model_mutation_decode(&reader, &m) || base_reader_left(&reader) > 0 ||
-        !model_mutation_check(&m)) {
-        *rc = base_err_set(err, BASE_E_CORRUPT,
-                           "a conditional write must consist of exactly one valid mutation");
-        return false;
-    }
+        !model_mutation_check(&m))
+        return base_err_set(err, BASE_E_CORRUPT,
+                            "a conditional write must consist of exactly one valid mutation");
     const struct model_table *table = model_schema_table_by_id(repl->schema, m.table_id);
-    if (!table) {
-        *rc = base_err_set(err, BASE_E_NOTFOUND, "the table was dropped");
-        return false;
-    }
+    if (!table)
+        return base_err_set(err, BASE_E_NOTFOUND, "the table was dropped");
     const struct model_keyspace *keyspace = model_schema_keyspace(repl->schema, table->keyspace);
-    if (request->in && request->in->message.epoch < repl->ring->placement_epoch) {
-        *rc = base_err_set(err, BASE_E_STALE,
-                           "range ownership changed after the request was planned");
-        return false;
-    }
+    if (request->in && request->in->message.epoch < repl->ring->placement_epoch)
+        return base_err_set(err, BASE_E_STALE,
+                            "range ownership changed after the request was planned");
     if (request->in && request->in->message.epoch < repl_epoch(repl) &&
-        !repli_owns(repl, keyspace, model_token_get(m.pkey.data))) {
-        *rc = base_err_set(err, BASE_E_STALE, "this node is no longer a replica of the partition");
-        return false;
-    }
-    *rc = model_conditions_check(request->conditions, table, err);
+        !repli_owns(repl, keyspace, model_token_get(m.pkey.data)))
+        return base_err_set(err, BASE_E_STALE, "this node is no longer a replica of the partition");
+    const struct base_slice conditions = request->evaluation.conditions;
+    BASE_TRY(model_conditions_check(conditions, table, err));
     request->cmd = MODEL_READ_INIT;
-    if (*rc == BASE_OK)
-        *rc = model_conditions_compute_slices(&request->arena, request->conditions,
-                                              request->mutation, &request->cmd.slices, err);
-    if (*rc != BASE_OK)
-        return false;
+    BASE_TRY(model_conditions_compute_slices(&request->arena, conditions, request->mutation,
+                                             &request->cmd.slices, err));
     request->durable = keyspace->durable_writes;
     request->is_read_only = model_mutation_is_empty(&m);
     request->decoded = m;
@@ -460,58 +429,43 @@ static bool prepare_request(struct repl *repl, struct request *request, int *rc,
     request->schema = model_schema_acquire(repl->schema);
     request->cmd.table_id = m.table_id;
     request->cmd.pkey = m.pkey;
-    request->evaluation.conditions = request->conditions;
     request->evaluation.mutation = request->mutation;
     request->evaluation.table = table;
     request->queue = &repl->lwt->queues[base_checksum(m.pkey.data, m.pkey.len) % QUEUE_COUNT];
-    return true;
+    return BASE_OK;
+}
+
+/* Sets *out to a validated request of the peer `in`, or of a local client if that is NULL. */
+static int new_request(struct repl *repl, struct repl_inbound *in, struct base_slice conditions,
+                       struct base_slice mutation, struct request **out, struct base_err *err)
+{
+    struct request *request = *out = calloc(1, sizeof *request);
+    if (!request)
+        return base_err_no_memory(err, NULL);
+    request->in = in;
+    request->evaluation.conditions = conditions;
+    request->mutation = mutation;
+    base_arena_init(&request->arena);
+    base_arena_init(&request->evaluation.arena);
+    base_buf_init(&request->evaluation.current, SIZE_MAX / 2);
+    const int rc = prepare_request(repl, request, err);
+    if (rc != BASE_OK)
+        free_request(request);
+    return rc;
 }
 
 /* Appends `request` to its queue and runs the queue if it is idle. Takes ownership of `request`. */
 static void enqueue(struct repl *repl, struct request *request)
 {
     struct queue *queue = request->queue;
-    bool idle = !queue->head && !queue->running;
-    *queue->end = request;
-    queue->end = &request->next;
+    bool idle = STAILQ_EMPTY(&queue->requests) && !queue->running;
+    BASE_ASSERT(!request->in != !request->client);
+    STAILQ_INSERT_TAIL(&queue->requests, request, link);
     repl->lwt->count++;
     if (request->in)
         base_hash_insert(&repl->lwt->peer_requests, &request->by_id, request->in->message.id);
     if (idle)
         run_queue(repl, queue);
-}
-
-static struct request *new_request(struct repl *repl, struct base_slice conditions,
-                                   struct base_slice mutation, uint64_t deadline_ns)
-{
-    struct request *request = calloc(1, sizeof *request);
-    if (!request)
-        return NULL;
-    request->repl = repl;
-    request->conditions = conditions;
-    request->mutation = mutation;
-    request->deadline_ns = deadline_ns;
-    base_arena_init(&request->arena);
-    base_arena_init(&request->evaluation.arena);
-    base_buf_init(&request->evaluation.current, SIZE_MAX / 2);
-    return request;
-}
-
-/* Decodes a WRITE_IF message: the length-prefixed conditions, then the mutation up to the end. */
-static struct request *decode_request(struct repl *repl, struct repl_inbound *in, int *rc,
-                                      struct base_err *err)
-{
-    struct base_reader reader = base_reader(in->message.body);
-    struct base_slice conditions;
-    if (!base_get_bytes(&reader, &conditions)) {
-        *rc = base_err_set(err, BASE_E_CORRUPT, "truncated conditions");
-        return NULL;
-    }
-    struct request *request = new_request(
-        repl, conditions, base_slice(reader.p, base_reader_left(&reader)), in->deadline_ns);
-    if (!request)
-        *rc = base_err_no_memory(err, NULL);
-    return request;
 }
 
 /* Answers or drops `in` and returns true if it is a duplicate (invariant 4). */
@@ -528,35 +482,39 @@ static bool handle_duplicate(struct repl *repl, struct repl_inbound *in)
     return true;
 }
 
+/* Admits and queues a WRITE_IF message: the length-prefixed conditions, then the mutation up to the
+ * end. */
+static int accept_write_if(struct repl *repl, struct repl_inbound *in, struct base_err *err)
+{
+    const size_t cost = in->message.body.len + REQUEST_OVERHEAD_BYTES;
+    struct base_reader reader = base_reader(in->message.body);
+    struct base_slice conditions;
+    struct request *request = NULL;
+    BASE_TRY(repli_write_check_allowed(repl, false, err));
+    if (repl->lwt->count >= REQUESTS_MAX || !repli_admit(repl, cost))
+        return base_err_set(err, BASE_E_OVERLOADED,
+                            "too many conditional writes are queued on this node");
+    const int rc = base_get_bytes(&reader, &conditions)
+                       ? new_request(repl, in, conditions,
+                                     base_slice(reader.p, base_reader_left(&reader)), &request, err)
+                       : base_err_set(err, BASE_E_CORRUPT, "truncated conditions");
+    if (rc != BASE_OK) {
+        repli_release_admission(repl, cost);
+        return rc;
+    }
+    request->admitted = cost;
+    request->deadline_ns = in->deadline_ns;
+    enqueue(repl, request);
+    return BASE_OK;
+}
+
 static void handle_write_if(struct repl *repl, struct repl_inbound *in)
 {
     static const uint8_t nothing_written;
     struct base_err err = {0};
-    size_t cost = in->message.body.len + REQUEST_OVERHEAD_BYTES;
-    struct request *request = NULL;
-    bool admitted = false;
-    if (handle_duplicate(repl, in))
-        return;
-    int rc = repli_write_check_allowed(repl, false, &err);
-    if (rc == BASE_OK) {
-        admitted = repl->lwt->count < REQUESTS_MAX && repli_admit(repl, cost);
-        if (!admitted)
-            rc = base_err_set(&err, BASE_E_OVERLOADED,
-                              "too many conditional writes are queued on this node");
-    }
+    const int rc = handle_duplicate(repl, in) ? BASE_OK : accept_write_if(repl, in, &err);
     if (rc == BASE_OK)
-        request = decode_request(repl, in, &rc, &err);
-    if (request) {
-        request->in = in;
-        request->admitted = cost;
-        if (prepare_request(repl, request, &rc, &err)) {
-            enqueue(repl, request);
-            return;
-        }
-    }
-    free_request(request);
-    if (admitted)
-        repli_release_admission(repl, cost);
+        return;
     record_peer_result(repl, &in->message, false, (struct base_slice){0});
     repli_reply_failure(repl, in, rc, base_slice(&nothing_written, 1), err.text);
 }
@@ -568,17 +526,9 @@ static void client_free(struct repl *repl, struct client *client)
     BASE_ASSERT(!client->write && !client->local);
     repli_timer_disarm(repl, &client->timer);
     repli_call_cancel(repl, &client->call);
-    *client->prev = client->next;
-    if (client->next)
-        client->next->prev = client->prev;
+    LIST_REMOVE(client, link);
     repli_release_admission(repl, client->admitted);
     free(client);
-}
-
-/* Returns true if the client's error code reports a failure of the replica. */
-static bool is_replica_failure(int code)
-{
-    return code == BASE_E_UNKNOWN || code == BASE_E_NOSPACE || code == BASE_E_STOPPED;
 }
 
 static void complete_client(struct repl *repl, struct client *client, int rc)
@@ -591,13 +541,8 @@ static void complete_client(struct repl *repl, struct client *client, int rc)
     write->outcome.write_type = REPL_WRITE_CAS;
     write->outcome.required = 1;
     write->outcome.received = rc == BASE_OK || rc == BASE_E_CONDITION;
-    repl->stats.write_timeouts += rc == BASE_E_TIMEOUT;
-    repl->stats.write_failures += is_replica_failure(rc);
-    repl->stats.write_unavailables += rc == BASE_E_UNAVAILABLE;
-    base_histogram_add(&repl->stats.conditional_latency,
-                       (repli_now(repl) - client->started_ns) / 1000);
-    BASE_ASSERT(repl->client_requests > 0);
-    repl->client_requests--;
+    repl->stats.write_failures += rc == BASE_E_NOSPACE || rc == BASE_E_STOPPED;
+    repli_count_write_result(repl, rc, &repl->stats.conditional_latency, client->started_ns);
     write->done(write);
 }
 
@@ -657,8 +602,7 @@ static void handle_replica_result(struct repl *repl, struct client *client,
     client->local = false;
     if (client->write && lwt_result->rc == BASE_E_STALE && !lwt_result->maybe_written &&
         repli_now(repl) + RETRY_NS < client->deadline_ns) {
-        client->timer.fired = replan_client;
-        repli_timer_arm_after(repl, &client->timer, RETRY_NS);
+        repli_timer_start(repl, &client->timer, replan_client, RETRY_NS);
         return;
     }
     if (client->write) {
@@ -666,7 +610,8 @@ static void handle_replica_result(struct repl *repl, struct client *client,
         int rc = lwt_result->rc;
         int code = rc == BASE_OK ? lwt_result->applied ? BASE_OK : BASE_E_CONDITION
                                  : map_replica_error(rc, lwt_result->maybe_written);
-        outcome->failures = is_replica_failure(code);
+        outcome->failures =
+            code == BASE_E_UNKNOWN || code == BASE_E_NOSPACE || code == BASE_E_STOPPED;
         outcome->failed[0] = (struct repl_replica_failure){.host_id = client->replica, .rc = rc};
         outcome->alive = 1;
         if (code == BASE_E_CONDITION) {
@@ -730,54 +675,43 @@ static void client_timed_out(struct repl *repl, struct repli_timer *timer)
     complete_client(repl, client, BASE_E_TIMEOUT);
 }
 
-/* Returns the member index of the partition's only replica. Otherwise returns -1, and either sets
- * *needs_paxos because the write needs Paxos, or sets *rc and the write's outcome to an error. */
-static int find_replica(struct repl *repl, struct repl_write *write, int *rc, bool *needs_paxos)
+/* Sets *replica to the member index of the partition's only replica, and leaves it unchanged if the
+ * write needs Paxos. An error is described in the write's outcome. */
+static int find_replica(struct repl *repl, struct repl_write *write, int *replica)
 {
     struct base_reader reader = base_reader(write->spec.mutations);
     struct model_mutation m;
     struct base_err *err = &write->outcome.err;
     struct repli_requirement need;
     if (write->spec.mutation_count != 1 || !model_mutation_decode(&reader, &m) ||
-        base_reader_left(&reader) > 0 || !model_mutation_check(&m)) {
-        *rc = base_err_set(
+        base_reader_left(&reader) > 0 || !model_mutation_check(&m))
+        return base_err_set(
             err, BASE_E_INVALID,
             "a conditional write must consist of one valid mutation of a single partition");
-        return -1;
-    }
     const struct model_table *table = model_schema_table_by_id(repl->schema, m.table_id);
-    if (!table) {
-        *rc = base_err_set(
+    if (!table)
+        return base_err_set(
             err, BASE_E_STALE,
             "the target table is no longer in the schema; prepare the statement again");
-        return -1;
-    }
-    const struct ring_placement *placement =
-        repl_placement(repl, model_schema_keyspace(repl->schema, table->keyspace));
-    if (!placement) {
-        *rc = base_err_no_memory(err, "write");
-        return -1;
-    }
+    const struct ring_placement *placement = repli_placement(repl, table->keyspace);
+    if (!placement)
+        return base_err_no_memory(err, "write");
     const struct ring_range *range = ring_placement_find(placement, model_token_get(m.pkey.data));
-    *needs_paxos = placement->rf_total > 1 || range->move || table->options.transactional;
-    if (*needs_paxos)
-        return -1;
-    *rc = model_conditions_check(write->spec.condition, table, err);
-    if (*rc != BASE_OK)
-        return -1;
+    if (placement->rf_total > 1 || range->move || table->options.transactional)
+        return BASE_OK;
+    BASE_TRY(model_conditions_check(write->spec.condition, table, err));
     /* A hint cannot evaluate a condition, so ANY is treated as ONE. */
     int level = write->spec.consistency == BASE_CL_ANY ? BASE_CL_ONE : write->spec.consistency;
-    *rc = repli_get_requirement(repl, placement, level, true, &need, err);
-    if (*rc == BASE_OK)
-        *rc = repli_check_alive(repl, &need, placement, range, true, &write->outcome);
-    if (*rc == BASE_OK &&
-        (range->write.count != 1 ||
-         !repl_is_alive(repl, repl->ring->members[range->write.members[0]].host_id))) {
+    BASE_TRY(repli_get_requirement(repl, placement, level, true, &need, err));
+    BASE_TRY(repli_check_alive(repl, &need, placement, range, true, &write->outcome));
+    if (range->write.count != 1 ||
+        !repl_is_alive(repl, repl->ring->members[range->write.members[0]].host_id)) {
         write->outcome.required = 1;
-        *rc = base_err_set(err, BASE_E_UNAVAILABLE,
-                           "the partition's only replica is down; nothing was written");
+        return base_err_set(err, BASE_E_UNAVAILABLE,
+                            "the partition's only replica is down; nothing was written");
     }
-    return *rc == BASE_OK ? range->write.members[0] : -1;
+    *replica = range->write.members[0];
+    return BASE_OK;
 }
 
 static struct client *new_client(struct repl *repl, struct repl_write *write)
@@ -788,42 +722,34 @@ static struct client *new_client(struct repl *repl, struct repl_write *write)
     if (!client)
         return NULL;
     memset(client, 0, sizeof *client);
-    client->conditions_len = write->spec.condition.len;
     memcpy(client->bytes, write->spec.condition.data, write->spec.condition.len);
     memcpy(client->bytes + write->spec.condition.len, write->spec.mutations.data,
            write->spec.mutations.len);
-    client->repl = repl;
     client->write = write;
     client->started_ns = repli_now(repl);
     client->timer.fired = client_timed_out;
-    client->next = lwt->clients;
-    if (client->next)
-        client->next->prev = &client->next;
-    client->prev = &lwt->clients;
-    lwt->clients = client;
+    LIST_INSERT_HEAD(&lwt->clients, client, link);
     return client;
 }
 
 static void start_local(struct repl *repl, struct client *client, uint64_t timeout_ns)
 {
+    const struct model_write *spec = &client->write->spec;
     struct base_err err = {0};
-    struct lwt_result lwt_result = {.rc = BASE_E_NOMEM, .text = BASE_SLICE_LIT("out of memory")};
-    struct request *request = new_request(
-        repl, base_slice(client->bytes, client->conditions_len),
-        base_slice(client->bytes + client->conditions_len, client->write->spec.mutations.len),
-        repli_now(repl) + timeout_ns);
-    client->local = true;
-    if (request) {
-        request->client = client;
-        if (prepare_request(repl, request, &lwt_result.rc, &err)) {
-            repli_timer_arm_after(repl, &client->timer, timeout_ns);
-            enqueue(repl, request);
-            return;
-        }
-        lwt_result.text = base_slice_str(err.text);
+    struct request *request;
+    const int rc = new_request(repl, NULL, base_slice(client->bytes, spec->condition.len),
+                               base_slice(client->bytes + spec->condition.len, spec->mutations.len),
+                               &request, &err);
+    if (rc != BASE_OK) {
+        handle_replica_result(repl, client,
+                              &(struct lwt_result){.rc = rc, .text = base_slice_str(err.text)});
+        return;
     }
-    free_request(request);
-    handle_replica_result(repl, client, &lwt_result);
+    client->local = true;
+    request->client = client;
+    request->deadline_ns = client->deadline_ns;
+    repli_timer_arm_after(repl, &client->timer, timeout_ns);
+    enqueue(repl, request);
 }
 
 /* Sends WRITE_IF with the conditions followed by the mutation. */
@@ -848,31 +774,21 @@ static void route_write(struct repl *repl, struct repl_write *write, uint64_t de
     struct base_err *err = &write->outcome.err;
     size_t cost = write->spec.condition.len + write->spec.mutations.len + REQUEST_OVERHEAD_BYTES;
     const uint64_t timeout_ns = deadline_ns - repli_now(repl);
-    struct client *client = NULL;
-    bool admitted = false, needs_paxos = false;
     int replica = -1, rc = repli_write_check_allowed(repl, true, err);
     write->outcome.write_type = REPL_WRITE_CAS;
     if (rc == BASE_OK)
-        replica = find_replica(repl, write, &rc, &needs_paxos);
-    if (rc == BASE_OK && needs_paxos) {
+        rc = find_replica(repl, write, &replica);
+    if (rc == BASE_OK && replica < 0) {
         repl->paxos_hooks->start(repl, write, deadline_ns);
         return;
     }
-    if (rc == BASE_OK) {
-        admitted = repl->lwt->count < REQUESTS_MAX && repli_admit(repl, cost);
-        if (!admitted)
-            rc = base_err_set(err, BASE_E_OVERLOADED,
-                              "write: too many requests are in flight on this node; nothing was "
-                              "written; retry later");
-    }
-    if (rc == BASE_OK) {
-        client = new_client(repl, write);
-        rc = client ? BASE_OK : BASE_E_NOMEM;
-    }
-    if (rc != BASE_OK) {
-        if (admitted)
+    if (rc == BASE_OK && (repl->lwt->count >= REQUESTS_MAX || !repli_admit(repl, cost)))
+        rc = base_err_set(err, BASE_E_OVERLOADED, REPLI_WRITE_OVERLOADED);
+    struct client *client = rc == BASE_OK ? new_client(repl, write) : NULL;
+    if (!client) {
+        if (rc == BASE_OK)
             repli_release_admission(repl, cost);
-        repli_write_refuse(repl, write, rc);
+        repli_write_refuse(repl, write, rc == BASE_OK ? BASE_E_NOMEM : rc);
         return;
     }
     client->admitted = cost;
@@ -905,7 +821,7 @@ static int lwt_open(struct repl *repl, struct base_err *err)
     if (!lwt)
         return base_err_no_memory(err, "cluster: conditional writes");
     for (size_t i = 0; i < QUEUE_COUNT; i++)
-        lwt->queues[i].end = &lwt->queues[i].head;
+        STAILQ_INIT(&lwt->queues[i].requests);
     return BASE_OK;
 }
 
@@ -916,8 +832,7 @@ static void lwt_close(struct repl *repl)
     if (!lwt)
         return;
     BASE_ASSERT(lwt->count == 0);
-    while (lwt->clients) {
-        struct client *client = lwt->clients;
+    for (struct client *client; (client = LIST_FIRST(&lwt->clients)) != NULL;) {
         if (client->write) {
             (void)base_err_set(
                 &client->write->outcome.err, BASE_E_CLOSED,
