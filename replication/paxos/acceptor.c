@@ -20,8 +20,6 @@
  *     may have accepted it, in which case the client has been notified of success. */
 #include <stdlib.h>
 
-#include "base/clock.h"
-#include "base/log.h"
 #include "model/page/command.h"
 #include "model/page/page.h"
 #include "model/row/condition.h"
@@ -50,17 +48,14 @@
  * describes the existing data that the proposer's mutation would overwrite. */
 struct repli_paxos_request {
     struct repl_store_op store_op;
-    struct repl *repl;
     struct repli_paxos_request *next;
     struct repli_instance *instance; /* stays allocated during the request */
-    struct repl_inbound *in;         /* a peer's request; a local one uses `done` */
-    void (*done)(struct repl *repl, void *ctx, int rc, struct base_slice response);
-    void *ctx;
-    struct repli_paxos_request **handle; /* the local caller's handle, cleared at the end */
+    struct repl_inbound *in;         /* a peer's request; a local one uses `vote` */
+    struct repli_vote *vote;         /* receives a local request's response; NULL once cancelled */
     struct base_shared *shared;
     struct base_slice body;
     /* `previous_ballot` is the proposer's previous ballot, and `epoch` is that of its plan. */
-    uint64_t ballot, previous_ballot, deadline_ns, epoch;
+    uint64_t ballot, previous_ballot, epoch;
     size_t admitted_bytes; /* bytes charged by repli_admit() */
     /* `accept` distinguishes ACCEPT from PREPARE. The next five mirror the flags
      * REPLI_PREPARE_DEEP, REPLI_PREPARE_WAITS, REPLI_PREPARE_READS, REPLI_PREPARE_CONFIRM and
@@ -91,8 +86,8 @@ struct repli_paxos_request {
 static void request_free(struct repl *repl, struct repli_paxos_request *request)
 {
     struct repli_instance *i = request->instance;
-    if (request->handle)
-        *request->handle = NULL;
+    if (request->vote)
+        request->vote->own = NULL;
     if (request->admitted_bytes)
         repli_release_admission(repl, request->admitted_bytes);
     base_shared_release(request->shared);
@@ -114,24 +109,23 @@ static void request_free(struct repl *repl, struct repli_paxos_request *request)
 static void send_response(struct repl *repl, struct repli_paxos_request *request, int rc,
                           struct base_slice body, const char *text)
 {
+    struct repli_vote *vote = request->vote;
     if (request->in && repli_is_expired(repl, request->in)) {
-        repl->stats.messages_expired++;
-        repli_drop(repl, request->in);
-    } else if (request->in && rc == BASE_OK) {
-        repli_reply(repl, request->in, body);
+        repli_drop_expired(repl, request->in);
     } else if (request->in) {
-        repli_reply_failure(repl, request->in, rc, (struct base_slice){0}, text);
-    }
-    request->in = NULL;
-    if (request->done) {
-        void (*done)(struct repl *, void *, int, struct base_slice) = request->done;
-        request->done = NULL;
-        if (request->handle)
-            *request->handle = NULL;
-        request->handle = NULL;
-        done(repl, request->ctx, rc, body);
+        repli_respond(repl, request->in, rc, body, text);
+    } else if (vote) {
+        request->vote = NULL;
+        vote->own = NULL;
+        repli_vote_record(repl, vote, rc, body);
     }
     request_free(repl, request);
+}
+
+static void fail_request(struct repl *repl, struct repli_paxos_request *request, int rc,
+                         const char *text)
+{
+    send_response(repl, request, rc, (struct base_slice){0}, text);
 }
 
 static void send_promise(struct repl *repl, struct repli_paxos_request *request)
@@ -200,38 +194,19 @@ static int consume(struct repl_store_op *op, struct model_source *source, struct
     return rc;
 }
 
-static void continue_request(struct repl *repl, struct repli_paxos_request *request);
+static void continue_request(struct repl_store_op *op);
 
-static void on_store_done(struct repl_store_op *op)
+/* Submits the read in `cmd` to the store. */
+static enum repl_progress submit_read(struct repl *repl, struct repli_paxos_request *request)
 {
-    struct repli_paxos_request *request = BASE_CONTAINER(op, struct repli_paxos_request, store_op);
-    continue_request(request->repl, request);
-}
-
-static bool has_range_or_partition_deletion(const struct model_mutation *m)
-{
-    return m->range_count || !model_deletion_is_none(m->deletion);
-}
-
-/* Submits the read in `cmd` or the synced write in `group` to the store. */
-static enum repl_progress submit_store_op(struct repl *repl, struct repli_paxos_request *request,
-                                          enum repl_store_kind kind)
-{
-    memset(&request->store_op, 0, offsetof(struct repl_store_op, err));
-    base_err_clear(&request->store_op.err);
-    request->store_op.next = NULL;
-    request->store_op.kind = kind;
-    request->store_op.done = on_store_done;
+    const struct model_mutation *m = &request->footprint;
+    repli_store_op_init(&request->store_op, REPL_STORE_READ, continue_request);
     request->store_op.cmd = &request->cmd;
     request->store_op.consume = consume;
     request->store_op.is_short =
-        !(request->reading_summary && has_range_or_partition_deletion(&request->footprint));
+        !(request->reading_summary && (m->range_count || !model_deletion_is_none(m->deletion)));
     request->store_op.accepted_epoch = request->epoch;
-    request->store_op.salvage =
-        kind == REPL_STORE_READ && request->reading_done_ballot && repl->is_abstaining;
-    request->store_op.group = base_buf_view(&request->group);
-    request->store_op.mutation_count = 1;
-    request->store_op.durability = REPL_DURABLE_SYNCED;
+    request->store_op.salvage = request->reading_done_ballot && repl->is_abstaining;
     request->store_op.timeout_ns = repl->config.write_timeout_ns;
     return repli_store_submit(repl, &request->store_op);
 }
@@ -306,13 +281,13 @@ static void continue_prepare(struct repl *repl, struct repli_paxos_request *requ
         rc = build_next_read(repl, request, &any, &err);
         if (rc != BASE_OK || !any)
             break;
-        if (submit_store_op(repl, request, REPL_STORE_READ) == REPL_PENDING)
+        if (submit_read(repl, request) == REPL_PENDING)
             return;
         rc = request->store_op.rc;
         err = request->store_op.err;
     }
     if (rc != BASE_OK) {
-        send_response(repl, request, rc, (struct base_slice){0}, err.text);
+        fail_request(repl, request, rc, err.text);
         return;
     }
     request->promise.page = base_buf_view(&request->page);
@@ -334,6 +309,8 @@ static void respond_with_rows(struct repl *repl, struct repli_paxos_request *req
         request->promise = (struct repli_promise){
             .rows_only = true, .ballot = i->promised, .newest_us = MODEL_TS_NONE};
     } else {
+        BASE_ASSERT(request->ballot > i->promised);            /* invariant 1 */
+        BASE_ASSERT(request->ballot <= repl->paxos->reserved); /* invariant 2 */
         i->promised = request->ballot;
         i->lease_until_ns = repli_now(repl) + REPLI_PAXOS_LEASE_NS;
         repli_instance_arm_timer(repl, i);
@@ -350,7 +327,7 @@ static void respond_with_rows(struct repl *repl, struct repli_paxos_request *req
     if (rc == BASE_OK)
         continue_prepare(repl, request);
     else
-        send_response(repl, request, rc, (struct base_slice){0}, "out of memory");
+        fail_request(repl, request, rc, "out of memory");
 }
 
 static bool is_abandoned(const struct repli_instance *i, uint64_t ballot)
@@ -383,7 +360,6 @@ void repli_instance_abandon_ballot(struct repl *repl, struct repli_instance *i, 
  * I/O. */
 struct reserving {
     struct repl_store_op store_op;
-    struct repl *repl;
     uint64_t upto;
     struct base_buf group;
 };
@@ -394,11 +370,14 @@ static void try_promise(struct repl *repl, struct repli_paxos_request *request);
 
 /* Completes the write of a reservation and frees it. The PREPAREs that waited for it are tried
  * again, or failed if the write failed. */
-static void finish_reservation(struct repl *repl, struct reserving *r)
+static void finish_reservation(struct repl_store_op *op)
 {
+    struct reserving *r = BASE_CONTAINER(op, struct reserving, store_op);
+    struct repl *repl = op->repl;
     struct repli_paxos *subsystem = repl->paxos;
     struct repli_paxos_request *waiting_prepares = subsystem->awaiting_reservation;
     const int rc = r->store_op.rc;
+    BASE_ASSERT(subsystem->reserving);
     subsystem->reserving = false;
     subsystem->awaiting_reservation = NULL;
     subsystem->awaiting_reservation_end = &subsystem->awaiting_reservation;
@@ -407,21 +386,13 @@ static void finish_reservation(struct repl *repl, struct reserving *r)
     for (struct repli_paxos_request *next; waiting_prepares; waiting_prepares = next) {
         next = waiting_prepares->next;
         waiting_prepares->next = NULL;
-        if (rc == BASE_OK && !repl->closing) {
+        if (rc == BASE_OK && !repl->closing)
             try_promise(repl, waiting_prepares);
-        } else {
-            send_response(repl, waiting_prepares, rc == BASE_OK ? BASE_E_CLOSED : rc,
-                          (struct base_slice){0}, r->store_op.err.text);
-        }
+        else
+            fail_request(repl, waiting_prepares, rc == BASE_OK ? BASE_E_CLOSED : rc, op->err.text);
     }
     base_buf_fini(&r->group);
     free(r);
-}
-
-static void on_reservation_written(struct repl_store_op *op)
-{
-    struct reserving *r = BASE_CONTAINER(op, struct reserving, store_op);
-    finish_reservation(r->repl, r);
 }
 
 /* Starts a write that raises the reservation beyond `ballot`, unless one is in flight. */
@@ -433,21 +404,13 @@ static void reserve_ballots(struct repl *repl, uint64_t ballot)
     struct reserving *r = calloc(1, sizeof *r);
     if (!r)
         return; /* The requests wait for the next reservation or time out. */
-    r->repl = repl;
     r->upto = (uint64_t)repli_now_us(repl) + RESERVE_US;
     if (r->upto < ballot + RESERVE_STEP_US)
         r->upto = ballot + RESERVE_STEP_US;
     base_buf_init(&r->group, SIZE_MAX);
     r->store_op.rc = repli_paxos_put_reserved(&r->group, r->upto);
-    r->store_op.kind = REPL_STORE_WRITE;
-    r->store_op.done = on_reservation_written;
-    r->store_op.group = base_buf_view(&r->group);
-    r->store_op.mutation_count = 1;
-    r->store_op.durability = REPL_DURABLE_SYNCED;
-    r->store_op.timeout_ns = repl->config.write_timeout_ns;
     subsystem->reserving = true;
-    if (r->store_op.rc != BASE_OK || repli_store_submit(repl, &r->store_op) == REPL_DONE)
-        finish_reservation(repl, r);
+    repli_store_write(repl, &r->store_op, &r->group, 1, REPL_DURABLE_SYNCED, finish_reservation);
 }
 
 /* Returns whether the local rows are inconclusive, because a value that may have been chosen is not
@@ -501,12 +464,11 @@ static void try_promise(struct repl *repl, struct repli_paxos_request *request)
     struct repli_instance *i = request->instance;
     const uint64_t promised_ballot =
         i->promised > subsystem->floor ? i->promised : subsystem->floor;
-    if (!(request->in ? !repli_is_expired(repl, request->in) : request->done != NULL)) {
-        send_response(repl, request, BASE_E_TIMEOUT, (struct base_slice){0},
-                      "");                                     /* expired or cancelled */
+    if (request->in ? repli_is_expired(repl, request->in) : !request->vote) {
+        fail_request(repl, request, BASE_E_TIMEOUT, "");       /* expired or cancelled */
     } else if (request->epoch < repl->ring->placement_epoch) { /* replicas changed meanwhile */
-        send_response(repl, request, BASE_E_STALE, (struct base_slice){0},
-                      "range ownership changed after the request was planned");
+        fail_request(repl, request, BASE_E_STALE,
+                     "range ownership changed after the request was planned");
     } else if (request->ballot <= promised_ballot || is_abandoned(i, request->ballot)) {
         reject_ballot(repl, request, promised_ballot);
     } else if (is_blocked_by_undecided(repl, i, request) ||
@@ -636,20 +598,19 @@ static void handle_accept(struct repl *repl, struct repli_paxos_request *request
     if (rc == BASE_OK && !repli_instance_accept(repl, i, request->ballot, request->shared,
                                                 request->value_bytes, &request->value))
         rc = BASE_E_NOMEM;
-    if (rc != BASE_OK) {
-        request->store_op.rc = rc;
-        continue_request(repl, request);
-    } else if (submit_store_op(repl, request, REPL_STORE_WRITE) == REPL_DONE) {
-        continue_request(repl, request);
-    }
+    request->store_op.rc = rc;
+    request->store_op.accepted_epoch = request->epoch;
+    repli_store_write(repl, &request->store_op, &request->group, 1, REPL_DURABLE_SYNCED,
+                      continue_request);
 }
 
 /* Continues a request after its store operation has completed. */
-static void continue_request(struct repl *repl, struct repli_paxos_request *request)
+static void continue_request(struct repl_store_op *op)
 {
-    if (request->store_op.rc != BASE_OK) {
-        send_response(repl, request, request->store_op.rc, (struct base_slice){0},
-                      request->store_op.err.text);
+    struct repli_paxos_request *request = BASE_CONTAINER(op, struct repli_paxos_request, store_op);
+    struct repl *repl = op->repl;
+    if (op->rc != BASE_OK) {
+        fail_request(repl, request, op->rc, op->err.text);
     } else if (request->accept) {
         request->promise = (struct repli_promise){.agreed = true, .newest_us = MODEL_TS_NONE};
         send_promise(repl, request);
@@ -661,10 +622,8 @@ static void continue_request(struct repl *repl, struct repli_paxos_request *requ
 /* Entry points. */
 
 /* Decodes the rest of a PREPARE after the ballot. Returns false if it is malformed. */
-static bool decode_prepare(struct repli_paxos_request *request, struct base_reader *in,
-                           struct base_uuid *table_id, struct base_slice *pkey)
+static bool decode_prepare(struct repli_paxos_request *request, struct base_reader *in)
 {
-    struct model_mutation m;
     uint64_t since_us = 0;
     uint8_t flags;
     if (!base_get_u64le(in, &request->previous_ballot) || !base_get_u8(in, &flags) ||
@@ -679,23 +638,8 @@ static bool decode_prepare(struct repli_paxos_request *request, struct base_read
     request->is_confirmation = flags & REPLI_PREPARE_CONFIRM;
     request->is_own_transaction = flags & REPLI_PREPARE_OWN_TRANSACTION;
     request->mutation = base_slice(in->p, base_reader_left(in));
-    if (!model_mutation_decode(in, &m) || base_reader_left(in) > 0 || !model_mutation_check(&m))
-        return false;
-    request->footprint = m;
-    *table_id = m.table_id;
-    *pkey = m.pkey;
-    return true;
-}
-
-static bool decode_accept(struct repli_paxos_request *request, const struct base_reader *in,
-                          struct base_uuid *table_id, struct base_slice *pkey)
-{
-    request->value_bytes = base_slice(in->p, base_reader_left(in));
-    if (!repli_value_get(request->value_bytes, &request->value))
-        return false;
-    *table_id = request->value.table_id;
-    *pkey = request->value.pkey;
-    return true;
+    return model_mutation_decode(in, &request->footprint) && base_reader_left(in) == 0 &&
+           model_mutation_check(&request->footprint);
 }
 
 /* Decodes and validates request->body, which outlives the request, and attaches the instance. */
@@ -703,13 +647,15 @@ static int decode_request(struct repl *repl, struct repli_paxos_request *request
                           struct base_err *err)
 {
     struct base_reader in = base_reader(request->body);
-    struct base_uuid table_id;
-    struct base_slice pkey;
-    if (!base_get_u64le(&in, &request->ballot) || request->ballot == 0 ||
-        request->ballot >= INT64_MAX ||
-        !(request->accept ? decode_accept(request, &in, &table_id, &pkey)
-                          : decode_prepare(request, &in, &table_id, &pkey)))
+    const bool has_ballot = base_get_u64le(&in, &request->ballot);
+    request->value_bytes = base_slice(in.p, base_reader_left(&in));
+    if (!has_ballot || request->ballot == 0 || request->ballot >= INT64_MAX ||
+        !(request->accept ? repli_value_get(request->value_bytes, &request->value)
+                          : decode_prepare(request, &in)))
         return base_err_set(err, BASE_E_CORRUPT, "malformed message");
+    const struct base_uuid table_id =
+        request->accept ? request->value.table_id : request->footprint.table_id;
+    const struct base_slice pkey = request->accept ? request->value.pkey : request->footprint.pkey;
     if (request->ballot / 1000000 > (uint64_t)repli_now_s(repl) + BALLOT_AHEAD_US_MAX / 1000000)
         return base_err_set(err, BASE_E_INVALID,
                             "the ballot is more than a day in the future: a node's clock is wrong");
@@ -783,20 +729,19 @@ static void start_request(struct repl *repl, struct repli_paxos_request *request
         rc =
             base_err_set(&err, BASE_E_BUSY, "this node has lost Paxos state and does not vote yet");
     if (rc != BASE_OK)
-        send_response(repl, request, rc, (struct base_slice){0}, err.text);
+        fail_request(repl, request, rc, err.text);
     else if (request->accept)
         handle_accept(repl, request);
     else
         handle_prepare(repl, request);
 }
 
-static struct repli_paxos_request *request_new(struct repl *repl, bool accepts)
+static struct repli_paxos_request *request_new(unsigned verb)
 {
     struct repli_paxos_request *request = calloc(1, sizeof *request);
     if (!request)
         return NULL;
-    request->repl = repl;
-    request->accept = accepts;
+    request->accept = verb == REPL_VERB_PAXOS_ACCEPT;
     base_buf_init(&request->page, SIZE_MAX / 2);
     base_buf_init(&request->group, SIZE_MAX);
     base_arena_init(&request->arena);
@@ -805,52 +750,37 @@ static struct repli_paxos_request *request_new(struct repl *repl, bool accepts)
 
 void repli_paxos_handle_request(struct repl *repl, struct repl_inbound *in)
 {
-    struct repli_paxos_request *request =
-        request_new(repl, in->message.verb == REPL_VERB_PAXOS_ACCEPT);
+    struct repli_paxos_request *request = request_new(in->message.verb);
     if (!request) {
-        repli_reply_failure(repl, in, BASE_E_NOMEM, (struct base_slice){0}, "out of memory");
+        repli_refuse(repl, in, BASE_E_NOMEM, "out of memory");
         return;
     }
     request->in = in;
     request->body = in->message.body;
-    request->deadline_ns = in->deadline_ns;
     start_request(repl, request);
 }
 
 void repli_paxos_submit_local(struct repl *repl, enum repl_verb verb, struct base_slice body,
-                              struct base_shared *shared, uint64_t timeout_ns,
-                              void (*done)(struct repl *repl, void *ctx, int rc,
-                                           struct base_slice response),
-                              void *ctx, struct repli_paxos_request **out)
+                              struct base_shared *shared, struct repli_vote *vote)
 {
-    struct repli_paxos_request *request = request_new(repl, verb == REPL_VERB_PAXOS_ACCEPT);
-    *out = NULL;
-    int rc = request ? BASE_OK : BASE_E_NOMEM;
-    if (request && shared)
-        request->body = body;
-    else if (request)
-        rc = base_arena_copy(&request->arena, body, &request->body);
-    if (rc != BASE_OK) {
-        if (request)
-            request_free(repl, request);
-        done(repl, ctx, rc, (struct base_slice){0});
+    struct repli_paxos_request *request = vote->own = request_new(verb);
+    if (!request) {
+        repli_vote_record(repl, vote, BASE_E_NOMEM, (struct base_slice){0});
         return;
     }
+    request->vote = vote;
+    request->body = body;
     request->shared = base_shared_acquire(shared);
-    request->deadline_ns = repli_now(repl) + timeout_ns;
-    request->done = done;
-    request->ctx = ctx;
-    request->handle = out;
-    *out = request;
-    start_request(repl, request);
+    if (shared || base_arena_copy(&request->arena, body, &request->body) == BASE_OK)
+        start_request(repl, request);
+    else
+        fail_request(repl, request, BASE_E_NOMEM, "out of memory");
 }
 
 void repli_paxos_request_cancel(struct repli_paxos_request *request)
 {
-    if (!request)
-        return;
-    request->done = NULL;
-    request->handle = NULL;
+    if (request)
+        request->vote = NULL;
 }
 
 /* Local writes and shutdown. */
@@ -893,8 +823,8 @@ void repli_paxos_free_instances(struct repl *repl)
             request_free(repl, request);
         }
         BASE_ASSERT(!i->busy);
-        repli_instance_resume_reads(repl,
-                                    i); /* may free other instances, so `at` advances afterwards */
+        /* This may free other instances, so `at` advances afterwards. */
+        repli_paxos_resume_reads(repl, &i->reads);
         at = base_hash_next(&subsystem->instances, at);
         repli_instance_free(repl, i);
     }

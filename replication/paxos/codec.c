@@ -1,7 +1,6 @@
 /* Encoding of the acceptor's responses to PREPARE and ACCEPT (docs/formats/messages.md). The first
  * byte holds the flags below, which mirror the members of struct repli_promise. */
 #include "model/page/page.h"
-#include "model/row/mutation.h"
 #include "replication/paxos/paxos_private.h"
 
 enum {

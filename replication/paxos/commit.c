@@ -11,9 +11,8 @@
 struct commit_write {
     struct repl_write write;
     struct repl *repl;
-    struct base_shared *bytes;
     struct base_uuid table_id;
-    struct base_slice pkey; /* points into `bytes` */
+    struct base_slice pkey; /* points into the write's bytes */
     uint64_t ballot;
     size_t host_count;
     struct base_uuid hosts[];
@@ -26,34 +25,34 @@ static void on_commit_written(struct repl_write *write)
     if (write->outcome.rc == BASE_OK && write->outcome.received >= write->outcome.required)
         for (size_t i = 0; i < c->host_count; i++)
             repli_paxos_notify_done(c->repl, c->hosts[i], c->ballot, &c->table_id, c->pkey, true);
-    base_shared_release(c->bytes);
+    base_shared_release(write->spec.bytes);
     free(c);
 }
 
-void repli_paxos_commit(struct repl *repl, uint64_t ballot, struct base_shared *bytes,
-                        struct base_slice mutation, bool local, const struct base_uuid *hosts,
-                        size_t host_count)
+void repli_paxos_commit(struct repl *repl, const struct repli_round *r)
 {
-    struct commit_write *c = calloc(1, sizeof *c + host_count * sizeof c->hosts[0]);
-    struct base_reader in = base_reader(mutation);
-    struct model_mutation m;
-    bool is_decoded = model_mutation_decode(&in, &m);
-    BASE_ASSERT(is_decoded);               /* validated before it was proposed */
-    mutation.len -= base_reader_left(&in); /* strip the proposal id */
+    struct repli_value value;
+    const bool is_decoded = repli_value_get(r->value_bytes, &value);
+    BASE_ASSERT(is_decoded); /* validated before it was proposed */
+    if (!value.has_changes) {
+        repli_round_notify_acceptors(repl, r, r->ballot, true);
+        return;
+    }
+    struct commit_write *c = calloc(1, sizeof *c + r->vote_count * sizeof c->hosts[0]);
     if (!c)
         return; /* The acceptors will recover the round. */
     c->repl = repl;
-    c->bytes = base_shared_acquire(bytes);
-    c->table_id = m.table_id;
-    c->pkey = m.pkey;
-    c->ballot = ballot;
-    c->host_count = host_count;
-    memcpy(c->hosts, hosts, host_count * sizeof c->hosts[0]);
-    c->write.spec =
-        (struct model_write){.mutations = mutation,
-                             .mutation_count = 1,
-                             .bytes = bytes,
-                             .consistency = local ? BASE_CL_LOCAL_QUORUM : BASE_CL_QUORUM};
+    c->table_id = value.table_id;
+    c->pkey = value.pkey;
+    c->ballot = r->ballot;
+    for (size_t i = 0; i < r->vote_count; i++)
+        if (r->votes[i].state != REPLI_VOTE_NOT_REQUESTED)
+            c->hosts[c->host_count++] = r->votes[i].host_id;
+    c->write.spec = (struct model_write){.mutations = value.mutation,
+                                         .mutation_count = 1,
+                                         .bytes = base_shared_acquire(r->value),
+                                         .consistency = r->serial.local_only ? BASE_CL_LOCAL_QUORUM
+                                                                             : BASE_CL_QUORUM};
     c->write.done = on_commit_written;
     repli_write_deliver_or_hint(repl, &c->write);
 }

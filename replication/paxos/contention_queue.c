@@ -20,10 +20,9 @@ void repli_contention_queue_enter(struct repl *repl, struct repli_round *r,
     struct repli_contention_queue *queue = find_queue(repl, r);
     if (r->call)
         return;
-    if (!queue->first)
+    if (TAILQ_EMPTY(&queue->rounds))
         queue->advanced_ns = repli_now(repl);
-    *(queue->first ? &queue->last->next_in_queue : &queue->first) = r;
-    queue->last = r;
+    TAILQ_INSERT_TAIL(&queue->rounds, r, queue_link);
     r->call = call;
 }
 
@@ -31,7 +30,8 @@ uint64_t repli_contention_queue_wait_ns(struct repl *repl, const struct repli_ro
 {
     const struct repli_contention_queue *queue = find_queue(repl, r);
     const uint64_t until_ns = queue->advanced_ns + STALL_NS, now_ns = repli_now(repl);
-    return r->call && queue->first->call != r->call && until_ns > now_ns ? until_ns - now_ns : 0;
+    const bool is_behind = r->call && TAILQ_FIRST(&queue->rounds)->call != r->call;
+    return is_behind && until_ns > now_ns ? until_ns - now_ns : 0;
 }
 
 void repli_contention_queue_leave(struct repl *repl, struct repli_round *r)
@@ -39,15 +39,10 @@ void repli_contention_queue_leave(struct repl *repl, struct repli_round *r)
     if (!r->call)
         return;
     struct repli_contention_queue *queue = find_queue(repl, r);
-    struct repli_round **at = &queue->first, *before = NULL;
-    for (; *at != r; at = &before->next_in_queue)
-        before = *at;
-    *at = r->next_in_queue;
-    if (queue->last == r)
-        queue->last = before;
+    const struct repli_round *next = TAILQ_NEXT(r, queue_link);
+    if (r == TAILQ_FIRST(&queue->rounds) && next && next->call != r->call && !repl->closing)
+        repli_timer_arm_after(repl, next->call, 0);
+    TAILQ_REMOVE(&queue->rounds, r, queue_link);
     queue->advanced_ns = repli_now(repl);
-    if (at == &queue->first && queue->first && queue->first->call != r->call && !repl->closing)
-        repli_timer_arm_after(repl, queue->first->call, 0);
-    r->next_in_queue = NULL;
     r->call = NULL;
 }

@@ -20,7 +20,6 @@
 /* The read that serves one page of records to a peer. */
 struct page_read {
     struct repl_store_op store_op;
-    struct repl *repl;
     struct repl_inbound *in;
     struct model_read cmd;
     struct base_buf reply;
@@ -31,32 +30,26 @@ struct page_read {
 static int collect_page(struct repl_store_op *op, struct model_source *source, struct base_err *err)
 {
     struct page_read *read = BASE_CONTAINER(op, struct page_read, store_op);
-    struct model_partition partition;
+    struct repli_rows rows = {source, read->cmd.now_s, .err = err};
     int64_t last = read->cmd.token_after;
-    int rc = base_buf_put_le64(&read->reply, (uint64_t)read->cmd.token_upto);
-    for (size_t n = 0; rc == BASE_OK; n++) {
-        rc = source->ops->partition(source, &partition, err);
-        if (rc != BASE_OK || partition.pkey.len == 0)
-            break;
-        const int64_t token = model_token_get(partition.pkey.data);
+    BASE_TRY(base_buf_put_le64(&read->reply, (uint64_t)read->cmd.token_upto));
+    for (size_t n = 0; repli_rows_next_partition(&rows); n++) {
+        const int64_t token = model_token_get(rows.pkey.data);
         if (token != last && (n >= PAGE_PARTITIONS || read->reply.len >= PAGE_BYTES)) {
             base_put_le64(read->reply.data, (uint64_t)last);
             break;
         }
         last = token;
-        rc = repli_paxos_collect_rows(source, partition.pkey, read->cmd.now_s, &read->reply, err);
+        repli_paxos_collect_rows(&rows, &read->reply);
     }
-    return rc;
+    return rows.rc;
 }
 
 static void send_page(struct repl_store_op *op)
 {
     struct page_read *read = BASE_CONTAINER(op, struct page_read, store_op);
-    if (op->rc == BASE_OK)
-        repli_reply(read->repl, read->in, base_buf_view(&read->reply));
-    else
-        repli_reply_failure(read->repl, read->in, op->rc, (struct base_slice){0}, op->err.text);
-    repli_release_admission(read->repl, PAGE_BYTES);
+    repli_respond(op->repl, read->in, op->rc, base_buf_view(&read->reply), op->err.text);
+    repli_release_admission(op->repl, PAGE_BYTES);
     base_buf_fini(&read->reply);
     free(read);
 }
@@ -84,41 +77,31 @@ static bool has_unrecorded_round(const struct repl *repl, int64_t after, int64_t
  * damaged range, so the read sets `salvage` and returns the records that are left. */
 void repli_paxos_handle_records(struct repl *repl, struct repl_inbound *in)
 {
-    const struct base_slice body = in->message.body, none = {0};
+    const struct base_slice body = in->message.body;
     const int64_t after = body.len == 16 ? (int64_t)base_get_le64(body.data) : 0,
                   upto = body.len == 16 ? (int64_t)base_get_le64(body.data + 8) : 0;
     if (after >= upto) {
-        repli_reply_failure(repl, in, BASE_E_CORRUPT, none, "invalid token range");
+        repli_refuse(repl, in, BASE_E_CORRUPT, "invalid token range");
         return;
     }
     if (has_unrecorded_round(repl, after, upto)) {
-        repli_reply_failure(repl, in, BASE_E_BUSY, none, "an earlier Paxos round is still open");
+        repli_refuse(repl, in, BASE_E_BUSY, "an earlier Paxos round is still open");
         return;
     }
     struct page_read *read = calloc(1, sizeof *read);
     if (!read || !repli_admit(repl, PAGE_BYTES)) {
         free(read);
-        repli_reply_failure(repl, in, BASE_E_OVERLOADED, none, "too many requests are in progress");
+        repli_refuse(repl, in, BASE_E_OVERLOADED, "too many requests are in progress");
         return;
     }
-    read->repl = repl;
     read->in = in;
     base_buf_init(&read->reply, SIZE_MAX / 2);
-    read->cmd = MODEL_READ_INIT;
-    read->cmd.table_id = repl_paxos_done_table_id;
+    read->cmd = repli_internal_read(repl, repl_paxos_done_table_id);
     read->cmd.token_after = after;
     read->cmd.token_upto = upto;
-    read->cmd.slices = model_slices_all;
-    read->cmd.epoch = repl_epoch(repl);
-    read->cmd.now_s = repli_now_s(repl);
-    read->store_op = (struct repl_store_op){.kind = REPL_STORE_READ,
-                                            .done = send_page,
-                                            .cmd = &read->cmd,
-                                            .consume = collect_page,
-                                            .salvage = repl->is_abstaining,
-                                            .timeout_ns = repl->config.range_timeout_ns};
-    if (repli_store_submit(repl, &read->store_op) == REPL_DONE)
-        send_page(&read->store_op);
+    read->store_op.salvage = repl->is_abstaining;
+    read->store_op.timeout_ns = repl->config.range_timeout_ns;
+    repli_store_read(repl, &read->store_op, &read->cmd, collect_page, send_page);
 }
 
 /* Runs on the new replica. Converts the received records into mutations that store them, appends
@@ -128,21 +111,17 @@ int repli_paxos_decode_records(const struct repl *repl, struct base_slice keyspa
                                struct base_slice records, struct base_buf *group, size_t *count)
 {
     struct base_reader in = base_reader(records);
-    int rc = BASE_OK;
     *count = 0;
-    while (rc == BASE_OK && base_reader_left(&in) > 0) {
-        struct base_slice id, pkey, ballot;
-        struct base_uuid table_id;
-        if (!base_get_raw(&in, sizeof table_id.b, &id) || !base_get_bytes(&in, &pkey) ||
-            pkey.len < PKEY_LEN_MIN || !base_get_bytes(&in, &ballot) ||
-            ballot.len != REPLI_BALLOT_LEN || base_get_le64(ballot.data) >= INT64_MAX)
+    while (base_reader_left(&in) > 0) {
+        struct repli_paxos_row row;
+        if (!repli_paxos_row_get(&in, &row) || row.pkey.len < PKEY_LEN_MIN || row.value.len > 0 ||
+            row.ballot >= INT64_MAX)
             return BASE_E_CORRUPT;
-        memcpy(table_id.b, id.data, id.len);
-        const struct model_table *table = model_schema_table_by_id(repl->schema, table_id);
+        const struct model_table *table = model_schema_table_by_id(repl->schema, row.table_id);
         if (!table || !base_slice_equal(table->keyspace, keyspace))
             continue;
-        rc = repli_paxos_put_done_record(group, &table_id, pkey, base_get_le64(ballot.data));
+        BASE_TRY(repli_paxos_put_done_record(group, &row.table_id, row.pkey, row.ballot));
         ++*count;
     }
-    return rc;
+    return BASE_OK;
 }

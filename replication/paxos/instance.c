@@ -4,7 +4,6 @@
  * accepted but not yet written to the table here (invariant 6). */
 #include <stdlib.h>
 
-#include "model/row/mutation.h"
 #include "model/type/key.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
@@ -65,6 +64,7 @@ static void unlist_undecided(struct repl *repl, struct repli_instance *i)
         return;
     LIST_REMOVE(i, undecided_link);
     i->is_in_undecided_list = false;
+    BASE_ASSERT(repl->undecided > 0);
     repl->undecided--;
 }
 
@@ -100,10 +100,10 @@ bool repli_instance_predates_ring_change(const struct repl *repl, const struct r
     return i->accepted && (i->epoch < repl->ring->placement_epoch || i->first_accepted_ns == 0);
 }
 
-void repli_instance_resume_reads(struct repl *repl, struct repli_instance *i)
+void repli_paxos_resume_reads(struct repl *repl, struct repli_paxos_waiter **list)
 {
-    struct repli_paxos_waiter *reads = i->reads;
-    i->reads = NULL;
+    struct repli_paxos_waiter *reads = *list;
+    *list = NULL;
     for (struct repli_paxos_waiter *next; reads; reads = next) {
         next = reads->next;
         reads->resume(repl, reads);
@@ -148,17 +148,9 @@ bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t
                            const struct repli_value *value)
 {
     struct repli_paxos *subsystem = repl->paxos;
-    struct base_shared *value_buffer = base_shared_acquire(shared);
-    if (!value_buffer) {
-        struct base_buf copy;
-        base_buf_init_shared(&copy, SIZE_MAX / 2);
-        if (base_buf_put_slice(&copy, bytes) != BASE_OK) {
-            base_buf_fini(&copy);
-            return false;
-        }
-        bytes = base_buf_view(&copy);
-        value_buffer = base_buf_share(&copy);
-    }
+    struct base_shared *value_buffer = repli_retain_bytes(shared, &bytes);
+    if (!value_buffer)
+        return false;
     if (!i->accepted || !base_slice_equal(i->value_bytes, bytes)) {
         i->first_accepted_ns = repli_now(repl);
         i->epoch = repl_epoch(repl);
@@ -188,5 +180,5 @@ bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t
 void repli_instance_mark_decided(struct repl *repl, struct repli_instance *i)
 {
     unlist_undecided(repl, i);
-    repli_instance_resume_reads(repl, i);
+    repli_paxos_resume_reads(repl, &i->reads);
 }

@@ -41,43 +41,35 @@ struct completion {
 static int read_rows(struct completion *c, size_t node)
 {
     struct model_source *source;
-    struct model_partition partition;
     struct model_read cmd = MODEL_READ_INIT;
     cmd.table_id = repl_paxos_table_id;
     cmd.slices = model_slices_all;
     cmd.now_s = c->cluster->now_s;
     base_buf_init(&c->rows[node], NODE_VALUES_SIZE_MAX);
     BASE_TRY(c->cluster->read(c->cluster->ctx, node, &cmd, &source, c->err));
-    int rc = BASE_OK;
-    while (rc == BASE_OK && (rc = source->ops->partition(source, &partition, c->err)) == BASE_OK &&
-           partition.pkey.len > 0)
-        rc = repli_paxos_collect_rows(source, partition.pkey, cmd.now_s, &c->rows[node], c->err);
+    struct repli_rows rows = {source, cmd.now_s, .err = c->err};
+    while (repli_rows_next_partition(&rows))
+        repli_paxos_collect_rows(&rows, &c->rows[node]);
     source->ops->close(source);
-    return rc == BASE_E_LIMIT || rc == BASE_E_NOMEM
-               ? base_err_set(c->err, rc, "the accepted Paxos values do not fit in memory")
-               : rc;
+    return rows.rc == BASE_E_LIMIT || rows.rc == BASE_E_NOMEM
+               ? base_err_set(c->err, rows.rc, "the accepted Paxos values do not fit in memory")
+               : rows.rc;
 }
 
 /* Adds the node's values to c->all. It leaves out those of dropped tables, and those of partitions
  * that the node no longer replicates, because it receives no news of them. */
 static int decode_rows(struct completion *c, size_t node)
 {
-    for (struct base_reader in = base_reader(base_buf_view(&c->rows[node]));
-         base_reader_left(&in) > 0;) {
-        struct base_slice id, pkey, bytes;
-        struct base_uuid table_id;
-        struct accepted a = {.node = node};
-        const bool is_framed = base_get_raw(&in, sizeof table_id.b, &id) &&
-                               base_get_bytes(&in, &pkey) && base_get_bytes(&in, &bytes);
-        BASE_ASSERT(is_framed && bytes.len >= REPLI_BALLOT_LEN);
-        memcpy(table_id.b, id.data, id.len);
-        if (!(a.table = model_schema_table_by_id(c->cluster->schema, table_id)))
+    struct base_reader in = base_reader(base_buf_view(&c->rows[node]));
+    while (base_reader_left(&in) > 0) {
+        struct repli_paxos_row row;
+        const bool is_framed = repli_paxos_row_get(&in, &row);
+        BASE_ASSERT(is_framed);
+        struct accepted a = {.ballot = row.ballot, .node = node};
+        if (!(a.table = model_schema_table_by_id(c->cluster->schema, row.table_id)))
             continue;
-        a.ballot = base_get_le64(bytes.data);
-        if (!repli_value_get(
-                base_slice(bytes.data + REPLI_BALLOT_LEN, bytes.len - REPLI_BALLOT_LEN),
-                &a.value) ||
-            !base_uuid_equal(a.value.table_id, table_id))
+        if (!repli_value_get(row.value, &a.value) ||
+            !base_uuid_equal(a.value.table_id, row.table_id))
             return base_err_set(c->err, BASE_E_CORRUPT, "an accepted Paxos value is malformed");
         if (!c->cluster->is_replica(c->cluster->ctx, node, a.table,
                                     model_token_get(a.value.pkey.data)))

@@ -21,35 +21,11 @@ static bool reads(const struct model_read *cmd, const struct repli_instance *i)
     return token > cmd->token_after && token <= cmd->token_upto;
 }
 
-/* Queues `wait` and returns true if the acceptor's state is not loaded yet, or if the read covers a
- * value that is accepted but not yet written here. */
-static bool defer_read(struct repl *repl, const struct model_read *cmd,
-                       struct repli_paxos_waiter *wait)
+/* Queues `wait` until the acceptor's state is loaded or, after that, until `i` is decided. Returns
+ * false if the state is loaded and `i` is NULL. */
+static bool queue_waiter(struct repli_paxos *subsystem, struct repli_instance *i,
+                         struct repli_paxos_waiter *wait)
 {
-    struct repli_paxos *subsystem = repl->paxos;
-    if (!subsystem->loaded) {
-        wait->next = subsystem->reads_awaiting_load;
-        subsystem->reads_awaiting_load = wait;
-        return true;
-    }
-    struct repli_instance *i = cmd->pkey.len ? repli_instance_find(repl, &cmd->table_id, cmd->pkey)
-                                             : LIST_FIRST(&subsystem->undecided);
-    while (i && !(i->is_in_undecided_list && reads(cmd, i)))
-        i = cmd->pkey.len ? NULL : LIST_NEXT(i, undecided_link);
-    if (!i)
-        return false;
-    wait->next = i->reads;
-    i->reads = wait;
-    return true;
-}
-
-static bool await_accepted(struct repl *repl, struct base_uuid table_id, uint64_t since_ns,
-                           struct repli_paxos_waiter *wait)
-{
-    struct repli_paxos *subsystem = repl->paxos;
-    struct repli_instance *i = LIST_FIRST(&subsystem->undecided);
-    while (i && !(base_uuid_equal(i->table_id, table_id) && i->first_accepted_ns <= since_ns))
-        i = LIST_NEXT(i, undecided_link);
     if (subsystem->loaded && !i)
         return false;
     struct repli_paxos_waiter **queue =
@@ -59,8 +35,31 @@ static bool await_accepted(struct repl *repl, struct base_uuid table_id, uint64_
     return true;
 }
 
+/* Queues `wait` and returns true if the acceptor's state is not loaded yet, or if the read covers a
+ * value that is accepted but not yet written here. */
+static bool defer_read(struct repl *repl, const struct model_read *cmd,
+                       struct repli_paxos_waiter *wait)
+{
+    struct repli_paxos *subsystem = repl->paxos;
+    struct repli_instance *i = cmd->pkey.len ? repli_instance_find(repl, &cmd->table_id, cmd->pkey)
+                                             : LIST_FIRST(&subsystem->undecided);
+    while (i && !(i->is_in_undecided_list && reads(cmd, i)))
+        i = cmd->pkey.len ? NULL : LIST_NEXT(i, undecided_link);
+    return queue_waiter(subsystem, i, wait);
+}
+
+static bool await_accepted(struct repl *repl, struct base_uuid table_id, uint64_t since_ns,
+                           struct repli_paxos_waiter *wait)
+{
+    struct repli_paxos *subsystem = repl->paxos;
+    struct repli_instance *i = LIST_FIRST(&subsystem->undecided);
+    while (i && !(base_uuid_equal(i->table_id, table_id) && i->first_accepted_ns <= since_ns))
+        i = LIST_NEXT(i, undecided_link);
+    return queue_waiter(subsystem, i, wait);
+}
+
 /* Returns whether a value accepted before the last change of range ownership (the ring's placement
- * epoch epoch) may still be unresolved. */
+ * epoch) may still be unresolved. */
 static bool has_unresolved_before_move(const struct repl *repl)
 {
     const struct repli_paxos *subsystem = repl->paxos;
@@ -99,19 +98,15 @@ static void handle(struct repl *repl, struct repl_inbound *in)
 {
     if (in->message.verb == REPL_VERB_PAXOS_STATUS) {
         repli_paxos_handle_status(repl, in);
-        return;
-    }
-    if (in->message.verb == REPL_VERB_PAXOS_RECORDS) {
+    } else if (in->message.verb == REPL_VERB_PAXOS_RECORDS) {
         repli_paxos_handle_records(repl, in);
-        return;
-    }
-    if (in->message.verb != REPL_VERB_PAXOS_DONE) {
+    } else if (in->message.verb == REPL_VERB_PAXOS_DONE) {
+        if (repl->paxos->loaded)
+            repli_paxos_end_rounds(repl, in->message.body, false);
+        repli_drop(repl, in);
+    } else {
         repli_paxos_handle_request(repl, in);
-        return;
     }
-    if (repl->paxos->loaded)
-        (void)repli_paxos_end_rounds(repl, in->message.body);
-    repli_drop(repl, in);
 }
 
 static void on_load_retry(struct repl *repl, struct repli_timer *timer)
@@ -128,6 +123,8 @@ static int paxos_open(struct repl *repl, struct base_err *err)
     if (!subsystem || (!repli_is_coordinator_only(repl) && !subsystem->promises))
         return base_err_no_memory(err, "cluster: conditional writes");
     subsystem->awaiting_reservation_end = &subsystem->awaiting_reservation;
+    for (size_t i = 0; i < REPLI_PAXOS_QUEUES; i++)
+        TAILQ_INIT(&subsystem->queues[i].rounds);
     subsystem->load_retry_timer.fired = on_load_retry;
     repl->paxos_hooks = &paxos_hooks;
     return BASE_OK;
@@ -145,7 +142,7 @@ static void paxos_start(struct repl *repl)
 
 static bool paxos_idle(const struct repl *repl)
 {
-    return !repl->paxos->batches && !repl->paxos->proposals && !repl->paxos->transactions;
+    return !repl->paxos->batches && !repl->paxos->proposal_count && !repl->paxos->transaction_count;
 }
 
 static void paxos_report_degraded(const struct repl *repl, struct base_degraded *report)
@@ -165,12 +162,7 @@ static void paxos_close(struct repl *repl)
     repli_paxos_notify_close(repl);
     repli_paxos_recovery_close(repl);
     repli_timer_disarm(repl, &subsystem->load_retry_timer);
-    struct repli_paxos_waiter *waits = subsystem->reads_awaiting_load;
-    subsystem->reads_awaiting_load = NULL;
-    for (struct repli_paxos_waiter *next; waits; waits = next) {
-        next = waits->next;
-        waits->resume(repl, waits);
-    }
+    repli_paxos_resume_reads(repl, &subsystem->reads_awaiting_load);
     repli_paxos_free_instances(repl);
     repl->paxos_hooks = NULL;
     repl->undecided = 0;

@@ -31,9 +31,7 @@
 struct model_mutation;
 struct model_overwrite;
 struct model_transaction_partition;
-struct repli_paxos_request;
-struct repli_paxos_recovery;
-struct transaction;
+struct repli_vote;
 
 #define REPLI_PAXOS_PROMISE_SLOTS 65536u
 #define REPLI_PAXOS_QUEUES 1024u
@@ -139,14 +137,14 @@ struct repli_paxos {
     struct repli_timer load_retry_timer;
     struct repli_paxos_recovery *recovery; /* while repl->is_abstaining, memory permitting */
     /* The lightweight transactions and recovery rounds in progress (proposer.c). */
-    struct repli_proposal *proposals;
+    LIST_HEAD(, repli_proposal) proposals;
     size_t proposal_count;
-    struct
-        repli_contention_queue { /* contention_queue.c; shared by partitions that hash together */
-        struct repli_round *first, *last;
+    /* contention_queue.c; shared by partitions that hash together */
+    struct repli_contention_queue {
+        TAILQ_HEAD(, repli_round) rounds;
         uint64_t advanced_ns; /* when a round last left the queue */
     } queues[REPLI_PAXOS_QUEUES];
-    struct transaction *transactions; /* in progress (transaction.c) */
+    LIST_HEAD(, transaction) transactions; /* in progress (transaction.c) */
     size_t transaction_count;
     uint64_t last_ballot; /* the highest ballot that this node has picked as a proposer */
     /* Unsent DONE notifications, one batch per member, and the timer that sends them (prune.c). */
@@ -206,21 +204,20 @@ struct repli_promise {
 bool repli_promise_get(struct base_slice response, struct repli_promise *out);
 BASE_MUST int repli_promise_put(struct base_buf *out, const struct repli_promise *promise);
 
-/* Submits a PREPARE or ACCEPT to the local acceptor. Calls `done` once, possibly before returning,
- * with the response that a peer would get. Copies `body` unless `shared` holds it. *out is a handle
- * for repli_paxos_request_cancel() and is set to NULL when the request ends. */
+/* Submits a PREPARE or ACCEPT to the local acceptor. Calls repli_vote_record() once, possibly
+ * before returning, with the response that a peer would get. Copies `body` unless `shared` holds
+ * it. `vote->own` is a handle for repli_paxos_request_cancel() and is set to NULL when the request
+ * ends. */
 void repli_paxos_submit_local(struct repl *repl, enum repl_verb verb, struct base_slice body,
-                              struct base_shared *shared, uint64_t timeout_ns,
-                              void (*done)(struct repl *repl, void *ctx, int rc,
-                                           struct base_slice response),
-                              void *ctx, struct repli_paxos_request **out);
+                              struct base_shared *shared, struct repli_vote *vote);
 /* Cancels the callback of a local request, which may itself still complete. `request` may be
  * NULL. */
 void repli_paxos_request_cancel(struct repli_paxos_request *request);
 /* Handles a PREPARE or ACCEPT from a peer. */
 void repli_paxos_handle_request(struct repl *repl, struct repl_inbound *in);
-/* Ends the rounds listed in `entries` (format in prune.c). Returns false if they are malformed. */
-bool repli_paxos_end_rounds(struct repl *repl, struct base_slice entries);
+/* Ends the rounds listed in `entries` (format in prune.c). Stops at a malformed entry.
+ * `have_written` means that the values which this node lacked are now in its store. */
+void repli_paxos_end_rounds(struct repl *repl, struct base_slice entries, bool have_written);
 /* Reports that the local store has applied the mutations in `group`. Marks matching accepted values
  * as written, and resumes the reads and PREPAREs that wait for them. */
 void repli_paxos_on_written(struct repl *repl, struct base_slice group);
@@ -266,8 +263,8 @@ void repli_instance_on_timer(struct repl *repl, struct repli_timer *timer); /* t
  * `after_ns` is capped at REPLI_PAXOS_RECOVER_MAX_NS. Does not arm the timer. */
 void repli_instance_schedule_recovery(struct repl *repl, struct repli_instance *instance,
                                       uint64_t after_ns);
-/* Resumes the reads that wait for the instance's undecided value. */
-void repli_instance_resume_reads(struct repl *repl, struct repli_instance *instance);
+/* Empties a list of waiting reads, such as an instance's `reads`, and resumes each. */
+void repli_paxos_resume_reads(struct repl *repl, struct repli_paxos_waiter **list);
 /* Records that the proposer has abandoned `ballot`. Ends its lease, rejects its waiting PREPARE, or
  * arranges to reject a PREPARE that is still in flight (acceptor.c). */
 void repli_instance_abandon_ballot(struct repl *repl, struct repli_instance *instance,
@@ -290,13 +287,10 @@ void repli_instance_on_recovery_done(struct repl *repl, const struct base_uuid *
 
 /* State on disk (state_table.c). */
 
-/* These append mutations of the Paxos tables to `out`. The first stores an accepted value. The
- * second appends two mutations, which delete that value and record its round as done. */
+/* Appends one mutation that stores an accepted value. */
 BASE_MUST int repli_paxos_put_accepted(struct base_buf *out, const struct base_uuid *table_id,
                                        struct base_slice pkey, uint64_t ballot,
                                        struct base_slice mutation);
-BASE_MUST int repli_paxos_put_done(struct base_buf *out, const struct base_uuid *table_id,
-                                   struct base_slice pkey, uint64_t ballot, int64_t now_s);
 /* Appends one mutation that records the round as done and leaves the accepted value alone. */
 BASE_MUST int repli_paxos_put_done_record(struct base_buf *out, const struct base_uuid *table_id,
                                           struct base_slice pkey, uint64_t ballot);
@@ -312,10 +306,18 @@ BASE_MUST int repli_paxos_build_done_read(struct base_arena *arena,
                                           int64_t now_s, struct model_read *cmd);
 BASE_MUST int repli_paxos_get_done_ballot(struct model_source *source, int64_t now_s,
                                           uint64_t *ballot, struct base_err *err);
-/* Appends the live rows of the source's current partition, `pkey`, of either Paxos table. Each is
- * the user's table id, `pkey` as bytes, and the row's value as bytes. */
-BASE_MUST int repli_paxos_collect_rows(struct model_source *source, struct base_slice pkey,
-                                       int64_t now_s, struct base_buf *out, struct base_err *err);
+/* Appends the live rows of the cursor's current partition of either Paxos table. Each is the user's
+ * table id, the partition key as bytes, and the row's value as bytes. Errors go to `rows->rc`. */
+void repli_paxos_collect_rows(struct repli_rows *rows, struct base_buf *out);
+/* One of those rows, decoded. Its slices borrow from the input. */
+struct repli_paxos_row {
+    struct base_uuid table_id;
+    struct base_slice pkey;
+    uint64_t ballot;
+    struct base_slice value; /* what follows the ballot; empty in the record of a done round */
+};
+/* Decodes the next row. Returns false if it is malformed. */
+BASE_MUST bool repli_paxos_row_get(struct base_reader *in, struct repli_paxos_row *out);
 /* Starts loading the accepted values and the ballot reservation. Retries until it succeeds. */
 void repli_paxos_load(struct repl *repl);
 
@@ -396,8 +398,8 @@ struct repli_round {
     struct base_slice value_bytes; /* the value within that body */
     struct repli_vote *votes;
     size_t vote_count;
-    struct repli_round *next_in_queue; /* next in the contention queue */
-    struct repli_timer *call;          /* wakes the initiator; NULL if not queued */
+    TAILQ_ENTRY(repli_round) queue_link; /* in the contention queue */
+    struct repli_timer *call;            /* wakes the initiator; NULL if not queued */
 };
 #define REPLI_BALLOT_LEN 8u
 /* Selects the replicas from the current schema and ring. `level` is the client's consistency level,
@@ -418,12 +420,6 @@ void repli_round_stop(struct repl *repl, struct repli_round *round);
  * (`is_done`), or else that its promise is released. */
 void repli_round_notify_acceptors(struct repl *repl, const struct repli_round *round,
                                   uint64_t ballot, bool is_done);
-/* Replaces *mutation with a copy in `arena` that is stamped with the round's epoch. A proposer does
- * this to its own mutation. If the table is truncated and a recovery round completes the value
- * afterwards, the stamp shows that the mutation predates the TRUNCATE, so its rows do not come
- * back. */
-BASE_MUST int repli_round_stamp_epoch(const struct repli_round *round, struct base_arena *arena,
-                                      struct base_slice *mutation);
 /* Picks a ballot above all that this node has used and that the round has seen rejected with. */
 void repli_round_next_ballot(struct repl *repl, struct repli_round *round);
 /* These send PREPARE or ACCEPT to the live replicas. `flags` are REPLI_PREPARE_ flags, and
@@ -434,6 +430,9 @@ BASE_MUST int repli_round_prepare(struct repl *repl, struct repli_round *round,
                                   struct base_slice read_spec, struct base_slice mutation);
 BASE_MUST int repli_round_accept(struct repl *repl, struct repli_round *round,
                                  struct base_slice value);
+/* Stores a replica's response or failure in its vote, and notifies the initiator of the round
+ * unless requests are still being sent. */
+void repli_vote_record(struct repl *repl, struct repli_vote *vote, int rc, struct base_slice body);
 unsigned repli_round_count_votes(const struct repli_round *round, enum repli_vote_state state);
 /* A test that selects the votes to count. repli_vote_agreed() selects the replicas that have
  * promised or accepted, repli_vote_has_rows() those that returned rows with or without a promise,
@@ -506,11 +505,10 @@ void repli_proposals_close(struct repl *repl);
 void repli_transaction_resolve(struct repl *repl, const struct repli_value *value);
 void repli_transactions_close(struct repl *repl);
 
-/* Writes a chosen mutation, which `bytes` holds, at QUORUM (LOCAL_QUORUM if `local`). On success,
- * notifies the acceptors in `hosts` that the round is done. */
-void repli_paxos_commit(struct repl *repl, uint64_t ballot, struct base_shared *bytes,
-                        struct base_slice mutation, bool local, const struct base_uuid *hosts,
-                        size_t host_count);
+/* Writes the round's chosen value at QUORUM (LOCAL_QUORUM at LOCAL_SERIAL). On success, notifies
+ * the acceptors that were contacted that the round is done. An empty value needs no write, so its
+ * round is done at once. The round may be closed as soon as this returns. */
+void repli_paxos_commit(struct repl *repl, const struct repli_round *round);
 /* Queues a DONE notification for a member; notifications are batched briefly. `written` means that
  * a majority has written the value. Otherwise only the promise is released. */
 void repli_paxos_notify_done(struct repl *repl, struct base_uuid host_id, uint64_t ballot,

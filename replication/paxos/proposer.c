@@ -26,7 +26,6 @@
 
 #include "base/checksum.h"
 #include "base/consistency.h"
-#include "model/page/page.h"
 #include "model/row/condition.h"
 #include "model/row/mutation.h"
 #include "model/row/overwrite/overwrite.h"
@@ -51,7 +50,7 @@ enum phase { PHASE_PREPARE, PHASE_ACCEPT, PHASE_WAITING };
 struct repli_proposal {
     struct repli_round round;
     struct repl *repl;
-    struct repli_proposal *next, **prev;
+    LIST_ENTRY(repli_proposal) link;
     struct repl_write *write; /* NULL after the response, and in a recovery round */
     bool is_recovery;         /* a recovery round for the local acceptor */
     struct base_arena arena;
@@ -82,13 +81,6 @@ struct level_write {
 
 /* Sends PREPARE with a new ballot, planning again first if the plan is outdated. */
 static void begin_round(struct repl *repl, struct repli_proposal *p);
-/* Counts the votes and advances the proposal if its phase has succeeded or failed. */
-static void check_votes(struct repl *repl, struct repli_proposal *p);
-
-static void on_response(struct repl *repl, struct repli_round *round)
-{
-    check_votes(repl, BASE_CONTAINER(round, struct repli_proposal, round));
-}
 
 /* Completion. */
 
@@ -100,9 +92,7 @@ static void proposal_free(struct repl *repl, struct repli_proposal *p)
     if (p->level_write)
         p->level_write->proposal = NULL;
     repli_round_close(repl, &p->round);
-    *p->prev = p->next;
-    if (p->next)
-        p->next->prev = p->prev;
+    LIST_REMOVE(p, link);
     repl->paxos->proposal_count--;
     if (p->admitted)
         repli_release_admission(repl, p->admitted);
@@ -125,12 +115,7 @@ static void respond_to_client(struct repl *repl, struct repli_proposal *p, int r
     write->outcome.rc = rc;
     write->outcome.write_type = REPL_WRITE_CAS;
     write->outcome.consistency = p->round.serial.consistency;
-    repl->stats.write_timeouts += rc == BASE_E_TIMEOUT;
-    repl->stats.write_failures += rc == BASE_E_UNKNOWN;
-    repl->stats.write_unavailables += rc == BASE_E_UNAVAILABLE;
-    base_histogram_add(&repl->stats.conditional_latency, (repli_now(repl) - p->started_ns) / 1000);
-    BASE_ASSERT(repl->client_requests > 0);
-    repl->client_requests--;
+    repli_count_write_result(repl, rc, &repl->stats.conditional_latency, p->started_ns);
     write->done(write);
 }
 
@@ -208,8 +193,7 @@ static bool holds_local_serial_value(struct repl *repl, const struct repli_round
     struct repli_value value;
     if (!table || !i || !i->accepted || !repli_value_get(i->value_bytes, &value) || !value.is_local)
         return false;
-    const struct ring_placement *placement =
-        repl_placement(repl, model_schema_keyspace(repl->schema, table->keyspace));
+    const struct ring_placement *placement = repli_placement(repl, table->keyspace);
     const struct ring_move *move =
         placement ? ring_placement_find(placement, model_token_get(i->pkey))->move : NULL;
     return !move || has_local_replica(repl, &move->to);
@@ -273,25 +257,6 @@ static void schedule_retry(struct repl *repl, struct repli_proposal *p, uint64_t
     repli_timer_arm_after(repl, &p->retry_timer, after_ns);
 }
 
-/* Starts the commit of the chosen value. An empty value needs no write, so its round is done at
- * once. */
-static void commit_chosen_value(struct repl *repl, struct repli_proposal *p)
-{
-    const struct repli_round *r = &p->round;
-    struct repli_value value;
-    if (repli_value_get(r->value_bytes, &value) && !value.has_changes) {
-        repli_round_notify_acceptors(repl, r, r->ballot, true);
-        return;
-    }
-    struct base_uuid *hosts = base_arena_alloc(&p->arena, r->vote_count * sizeof *hosts);
-    size_t count = 0;
-    for (size_t i = 0; hosts && i < r->vote_count; i++)
-        if (r->votes[i].state != REPLI_VOTE_NOT_REQUESTED)
-            hosts[count++] = r->votes[i].host_id;
-    repli_paxos_commit(repl, r->ballot, r->value, r->value_bytes, r->serial.local_only, hosts,
-                       count);
-}
-
 static void propose(struct repl *repl, struct repli_proposal *p, struct base_slice mutation)
 {
     p->phase = PHASE_ACCEPT;
@@ -328,13 +293,11 @@ static int append_id(struct repli_proposal *p, struct base_slice *value)
     const uint64_t scope = p->round.serial.local_only ? REPLI_PROPOSAL_ID_LOCAL : 0;
     struct base_buf copy;
     base_buf_init_in_arena(&copy, &p->arena, SIZE_MAX / 2);
-    int rc = base_buf_reserve(&copy, value->len + REPLI_PROPOSAL_ID_LEN);
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(&copy, *value);
-    if (rc == BASE_OK)
-        rc = base_buf_put_le64(&copy, p->round.ballot | scope);
+    BASE_TRY(base_buf_reserve(&copy, value->len + REPLI_PROPOSAL_ID_LEN));
+    base_buf_add_slice(&copy, *value);
+    base_buf_add_le64(&copy, p->round.ballot | scope);
     *value = base_buf_view(&copy);
-    return rc;
+    return base_buf_end(&copy);
 }
 
 /* Sets *out to the value to propose: the mutation with its timestamps raised (invariant 3),
@@ -344,7 +307,13 @@ static int make_value(struct repli_proposal *p, struct base_slice *out, struct b
     const struct model_overwrite rule = {.time = MODEL_OVERWRITE_OWN_TIME,
                                          .floor_us = MODEL_TS_NONE};
     BASE_TRY(repli_round_raise_timestamps(&p->round, p->mutation, rule, &p->arena, out, err));
-    BASE_TRY(repli_round_stamp_epoch(&p->round, &p->arena, out));
+    /* A proposer stamps its own mutation with the round's epoch. If the table is truncated and a
+ * recovery round completes the value afterwards, the stamp shows that the mutation predates the
+ * TRUNCATE, so its rows do not come back. */
+    struct base_buf stamped;
+    base_buf_init_in_arena(&stamped, &p->arena, SIZE_MAX / 2);
+    BASE_TRY(model_mutations_put_with_epoch(&stamped, *out, p->round.epoch));
+    *out = base_buf_view(&stamped);
     return append_id(p, out);
 }
 
@@ -586,7 +555,7 @@ static void write_at_level(struct repl *repl, struct repli_proposal *p)
  * acceptances also satisfy the client's consistency level. */
 static void finish_accept(struct repl *repl, struct repli_proposal *p, bool level_met)
 {
-    commit_chosen_value(repl, p);
+    repli_paxos_commit(repl, &p->round);
     if (p->write && p->own && level_met && !repli_round_level_needs_all(repl, &p->round)) {
         p->write->outcome.required = p->round.serial.required;
         p->write->outcome.received = repli_round_count_votes(&p->round, REPLI_VOTE_AGREED);
@@ -596,10 +565,9 @@ static void finish_accept(struct repl *repl, struct repli_proposal *p, bool leve
         write_at_level(repl, p);
     } else if (p->is_finalizing) {
         fail_as_superseded(repl, p);
-        /* We have completed another proposer's value, so start again with ours. The replicas
-         * respond
-     * once they have written that value. */
     } else if (p->write) {
+        /* We have completed another proposer's value, so start again with ours. The replicas
+ * respond once they have written that value. */
         p->deep = false;
         begin_round(repl, p);
     } else {
@@ -657,9 +625,10 @@ static void check_local_promise(struct repl *repl, struct repli_proposal *p)
     }
 }
 
-static void check_votes(struct repl *repl, struct repli_proposal *p)
+/* Counts the votes and advances the proposal if its phase has succeeded or failed. */
+static void check_votes(struct repl *repl, struct repli_round *r)
 {
-    const struct repli_round *r = &p->round;
+    struct repli_proposal *p = BASE_CONTAINER(r, struct repli_proposal, round);
     if (p->phase == PHASE_WAITING)
         return;
     const bool met = repli_round_is_met(repl, r, &r->serial, repli_vote_agreed);
@@ -690,50 +659,37 @@ static struct repli_proposal *proposal_new(struct repl *repl, size_t max)
     if (!p)
         return NULL;
     p->repl = repl;
-    p->round.on_response = on_response;
+    p->round.on_response = check_votes;
     base_arena_init(&p->arena);
     p->started_ns = repli_now(repl);
     p->deadline.fired = on_deadline;
     p->retry_timer.fired = on_retry;
-    p->next = subsystem->proposals;
-    if (p->next)
-        p->next->prev = &p->next;
-    p->prev = &subsystem->proposals;
-    subsystem->proposals = p;
+    LIST_INSERT_HEAD(&subsystem->proposals, p, link);
     subsystem->proposal_count++;
     return p;
 }
 
 void repli_proposal_start(struct repl *repl, struct repl_write *write, uint64_t deadline_ns)
 {
-    struct base_err *err = &write->outcome.err;
     const size_t cost =
         write->spec.condition.len + write->spec.mutations.len + REQUEST_OVERHEAD_BYTES;
-    struct repli_proposal *p = NULL;
-    write->outcome.write_type = REPL_WRITE_CAS;
-    int rc = repli_write_check_allowed(repl, true, err);
-    if (rc == BASE_OK) {
-        bool admitted = repli_admit(repl, cost);
-        p = admitted ? proposal_new(repl, PROPOSALS_MAX) : NULL;
-        if (admitted && !p)
+    const bool admitted = repli_admit(repl, cost);
+    struct repli_proposal *p = admitted ? proposal_new(repl, PROPOSALS_MAX) : NULL;
+    if (!p) {
+        if (admitted)
             repli_release_admission(repl, cost);
-        if (!p)
-            rc = base_err_set(err, BASE_E_OVERLOADED,
-                              "write: too many requests are in flight on this node; nothing was "
-                              "written; retry later");
+        base_err_set(&write->outcome.err, BASE_E_OVERLOADED, REPLI_WRITE_OVERLOADED);
+        repli_write_refuse(repl, write, BASE_E_OVERLOADED);
+        return;
     }
-    if (rc == BASE_OK) {
-        p->admitted = cost;
-        p->write = write;
-        p->conditions = write->spec.condition;
-        p->mutation = write->spec.mutations;
-        rc = plan_round(repl, p, &write->outcome);
-    }
+    p->admitted = cost;
+    p->write = write;
+    p->conditions = write->spec.condition;
+    p->mutation = write->spec.mutations;
+    const int rc = plan_round(repl, p, &write->outcome);
     if (rc != BASE_OK) {
-        if (p) {
-            p->write = NULL;
-            proposal_free(repl, p);
-        }
+        p->write = NULL;
+        proposal_free(repl, p);
         repli_write_refuse(repl, write, rc);
         return;
     }
@@ -768,8 +724,7 @@ bool repli_paxos_recover_partition(struct repl *repl, const struct base_uuid *ta
 
 void repli_proposals_close(struct repl *repl)
 {
-    while (repl->paxos->proposals) {
-        struct repli_proposal *p = repl->paxos->proposals;
+    for (struct repli_proposal *p; (p = LIST_FIRST(&repl->paxos->proposals)) != NULL;) {
         p->is_recovery = false;
         fail_proposal(repl, p, BASE_E_CLOSED, "this node is shutting down");
     }

@@ -35,8 +35,7 @@ static void notify_done(struct repl *repl, struct repli_paxos_done_batch *batche
 {
     int member = ring_member_find(repl->ring, batches->host_id);
     if (repli_is_self(repl, batches->host_id))
-        /* encoded here, so well-formed */
-        (void)repli_paxos_end_rounds(repl, base_buf_view(&batches->entries));
+        repli_paxos_end_rounds(repl, base_buf_view(&batches->entries), false);
     else if (member >= 0)
         repli_send_one_way(repl, repli_member_peer(repl, (size_t)member), REPL_LANE_POINT,
                            REPL_VERB_PAXOS_DONE, base_buf_view(&batches->entries));
@@ -119,7 +118,6 @@ void repli_paxos_notify_close(struct repl *repl)
 /* One store write that ends a batch of rounds. */
 struct prune_write {
     struct repl_store_op store_op;
-    struct repl *repl;
     struct base_buf group,
         /* The entries whose accepted value `group` writes to the table first. They are processed
          * again once that write has completed. */
@@ -129,29 +127,22 @@ struct prune_write {
     bool predates_ring_change;
 };
 
-static void prune_write_free(struct prune_write *prune_write)
+static void prune_write_free(struct repl *repl, struct prune_write *prune_write)
 {
-    prune_write->repl->paxos->older_prune_writes -= prune_write->predates_ring_change;
+    repl->paxos->older_prune_writes -= prune_write->predates_ring_change;
     base_buf_fini(&prune_write->group);
     base_buf_fini(&prune_write->deferred_entries);
     free(prune_write);
 }
 
-static bool end_rounds(struct repl *repl, struct base_slice entries, bool have_written);
-
 /* Completes the write. If it failed, the accepted values are loaded again after a restart and their
  * rounds are ended then. */
-static void finish_prune_write(struct prune_write *prune_write)
+static void finish_prune_write(struct repl_store_op *op)
 {
-    if (prune_write->store_op.rc == BASE_OK && prune_write->deferred_entries.len &&
-        !prune_write->repl->closing)
-        (void)end_rounds(prune_write->repl, base_buf_view(&prune_write->deferred_entries), true);
-    prune_write_free(prune_write);
-}
-
-static void on_prune_write_done(struct repl_store_op *op)
-{
-    finish_prune_write(BASE_CONTAINER(op, struct prune_write, store_op));
+    struct prune_write *prune_write = BASE_CONTAINER(op, struct prune_write, store_op);
+    if (op->rc == BASE_OK && prune_write->deferred_entries.len && !op->repl->closing)
+        repli_paxos_end_rounds(op->repl, base_buf_view(&prune_write->deferred_entries), true);
+    prune_write_free(op->repl, prune_write);
 }
 
 /* Returns whether this node has accepted `ballot`, which is now done, but has not written its value
@@ -169,12 +160,10 @@ static bool is_unwritten_here(struct repl *repl, const struct repli_instance *i,
 static int add_missing_write(struct prune_write *prune_write, const struct repli_instance *i,
                              struct base_slice entry)
 {
-    int rc =
-        base_buf_put_slice(&prune_write->group, base_slice(i->value_bytes.data, i->mutation_len));
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(&prune_write->deferred_entries, entry);
-    prune_write->store_op.mutation_count += rc == BASE_OK;
-    return rc;
+    BASE_TRY(base_buf_put(&prune_write->group, i->value_bytes.data, i->mutation_len));
+    BASE_TRY(base_buf_put_slice(&prune_write->deferred_entries, entry));
+    prune_write->store_op.mutation_count++;
+    return BASE_OK;
 }
 
 /* Applies one entry: adds the changes of the Paxos tables to the write, updates the instance, and
@@ -186,17 +175,15 @@ static int end_round(struct repl *repl, struct prune_write *prune_write,
     const bool written = end == END_WRITTEN;
     struct repli_instance *i = written ? repli_instance_find_or_create(repl, table_id, pkey)
                                        : repli_instance_find(repl, table_id, pkey);
-    int rc = BASE_OK;
-    if (written) {
-        rc = repli_paxos_put_done(&prune_write->group, table_id, pkey, ballot, repli_now_s(repl));
-        prune_write->store_op.mutation_count += rc == BASE_OK ? 2 : 0;
-    } else if (end == END_DROPPED) {
-        rc =
-            repli_paxos_put_dropped(&prune_write->group, table_id, pkey, ballot, repli_now_s(repl));
-        prune_write->store_op.mutation_count += rc == BASE_OK;
+    if (end != END_RELEASED) {
+        struct base_buf *group = &prune_write->group;
+        BASE_TRY(repli_paxos_put_dropped(group, table_id, pkey, ballot, repli_now_s(repl)));
+        if (written)
+            BASE_TRY(repli_paxos_put_done_record(group, table_id, pkey, ballot));
+        prune_write->store_op.mutation_count += written ? 2 : 1;
     }
-    if (!i || rc != BASE_OK)
-        return rc;
+    if (!i)
+        return BASE_OK;
     i->busy++;
     repli_instance_abandon_ballot(repl, i, ballot);
     if (written && i->done < ballot) {
@@ -222,27 +209,24 @@ static int end_round(struct repl *repl, struct prune_write *prune_write,
     return BASE_OK;
 }
 
-/* Ends the rounds in `entries`. `have_written` means that the values which this node lacked are now
- * in its store. Returns false if the entries are malformed. */
-static bool end_rounds(struct repl *repl, struct base_slice entries, bool have_written)
+void repli_paxos_end_rounds(struct repl *repl, struct base_slice entries, bool have_written)
 {
     struct base_reader in = base_reader(entries);
     struct prune_write *prune_write = calloc(1, sizeof *prune_write);
-    bool is_valid = true;
     if (!prune_write)
-        return true;
-    prune_write->repl = repl;
+        return;
     base_buf_init(&prune_write->group, SIZE_MAX);
     base_buf_init(&prune_write->deferred_entries, SIZE_MAX);
-    while (is_valid && base_reader_left(&in) > 0) {
+    while (base_reader_left(&in) > 0) {
         const uint8_t *start = in.p;
         struct base_slice id, pkey;
         struct base_uuid table_id;
         uint64_t ballot;
         uint8_t end = END_RELEASED;
-        is_valid = base_get_u64le(&in, &ballot) && base_get_u8(&in, &end) && end <= END_DROPPED &&
-                   base_get_raw(&in, 16, &id) && base_get_bytes(&in, &pkey) && pkey.len > 0 &&
-                   model_pkey_len(pkey) == pkey.len && ballot < INT64_MAX;
+        const bool is_valid = base_get_u64le(&in, &ballot) && base_get_u8(&in, &end) &&
+                              end <= END_DROPPED && base_get_raw(&in, 16, &id) &&
+                              base_get_bytes(&in, &pkey) && pkey.len > 0 &&
+                              model_pkey_len(pkey) == pkey.len && ballot < INT64_MAX;
         if (!is_valid)
             break;
         memcpy(table_id.b, id.data, 16);
@@ -253,21 +237,10 @@ static bool end_rounds(struct repl *repl, struct base_slice entries, bool have_w
         if (rc != BASE_OK)
             break;
     }
-    if (prune_write->store_op.mutation_count == 0) {
-        prune_write_free(prune_write);
-        return is_valid;
-    }
-    prune_write->store_op.kind = REPL_STORE_WRITE;
-    prune_write->store_op.done = on_prune_write_done;
-    prune_write->store_op.group = base_buf_view(&prune_write->group);
-    prune_write->store_op.durability = REPL_DURABLE_LOG;
-    prune_write->store_op.timeout_ns = repl->config.write_timeout_ns;
-    if (repli_store_submit(repl, &prune_write->store_op) == REPL_DONE)
-        finish_prune_write(prune_write);
-    return is_valid;
-}
-
-bool repli_paxos_end_rounds(struct repl *repl, struct base_slice entries)
-{
-    return end_rounds(repl, entries, false);
+    struct repl_store_op *op = &prune_write->store_op;
+    if (op->mutation_count == 0)
+        prune_write_free(repl, prune_write);
+    else
+        repli_store_write(repl, op, &prune_write->group, op->mutation_count, REPL_DURABLE_LOG,
+                          finish_prune_write);
 }

@@ -20,7 +20,6 @@
  * exists. The loss then becomes a fence on the partition's own table, which only `scrub` lifts. */
 #include <stdlib.h>
 
-#include "base/clock.h"
 #include "base/log.h"
 #include "model/type/key.h"
 #include "replication/core/fences.h"
@@ -123,8 +122,7 @@ void repli_paxos_handle_status(struct repl *repl, struct repl_inbound *in)
 {
     const struct repli_paxos *subsystem = repl->paxos;
     if (!subsystem->loaded) {
-        repli_reply_failure(repl, in, BASE_E_OVERLOADED, (struct base_slice){0},
-                            "the Paxos state has not been loaded yet");
+        repli_refuse(repl, in, BASE_E_OVERLOADED, "the Paxos state has not been loaded yet");
         return;
     }
     const uint64_t oldest = oldest_open_ns(subsystem);
@@ -191,7 +189,7 @@ static bool poll_member(struct repl *repl, struct repli_paxos_recovery *r, size_
  * recovery. */
 static void end_recovery(struct repl_store_op *op)
 {
-    struct repl *repl = op->ctx;
+    struct repl *repl = op->repl;
     struct repli_paxos_recovery *r = repl->paxos->recovery;
     r->is_writing = false;
     repli_fences_refresh(repl);
@@ -216,15 +214,8 @@ static void rewrite_reservation(struct repl *repl, struct repli_paxos_recovery *
         return;
     r->is_writing = true;
     r->written_quiet_ns = r->quiet_ns;
-    r->write = (struct repl_store_op){.kind = REPL_STORE_WRITE,
-                                      .done = end_recovery,
-                                      .group = base_buf_view(&r->group),
-                                      .mutation_count = 1,
-                                      .durability = REPL_DURABLE_SYNCED,
-                                      .timeout_ns = repl->config.write_timeout_ns,
-                                      .ctx = repl};
-    if (repli_store_submit(repl, &r->write) == REPL_DONE)
-        end_recovery(&r->write);
+    r->write = (struct repl_store_op){0};
+    repli_store_write(repl, &r->write, &r->group, 1, REPL_DURABLE_SYNCED, end_recovery);
 }
 
 /* Polls all other members, and writes the floor once they and this node have passed step 3. */
@@ -286,8 +277,7 @@ void repli_paxos_on_fences(struct repl *repl)
 static bool is_only_replica(struct repl *repl, const struct model_table *table, int64_t first,
                             int64_t last)
 {
-    const struct ring_placement *placement =
-        repl_placement(repl, model_schema_keyspace(repl->schema, table->keyspace));
+    const struct ring_placement *placement = repli_placement(repl, table->keyspace);
     if (!placement)
         return true; /* Memory is exhausted, and a needless fence is the safe mistake. */
     for (const struct ring_range *range = ring_placement_find(placement, first);; range++) {
@@ -393,9 +383,7 @@ static const struct ring_placement *get_table_placement(struct repl *repl,
                                                         struct base_uuid table_id)
 {
     const struct model_table *table = model_schema_table_by_id(repl->schema, table_id);
-    return table && repl->paxos->recovery
-               ? repl_placement(repl, model_schema_keyspace(repl->schema, table->keyspace))
-               : NULL;
+    return table && repl->paxos->recovery ? repli_placement(repl, table->keyspace) : NULL;
 }
 
 /* An abstaining acceptor votes on a partition in three cases:

@@ -3,9 +3,7 @@
  *
  * Invariant: a majority is a majority of all replicas, or at LOCAL_SERIAL of those in the local
  * data centre. A pending range needs a majority of both the old and the new replicas. */
-#include "base/clock.h"
 #include "base/consistency.h"
-#include "model/row/mutation.h"
 #include "model/type/key.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
@@ -35,8 +33,7 @@ void repli_round_unplan(struct repl *repl, struct repli_round *r)
     r->vote_count = 0;
     ring_placement_release(r->placement);
     r->placement = NULL;
-    if (r->schema)
-        model_schema_release(r->schema);
+    model_schema_release(r->schema);
     r->schema = NULL;
 }
 
@@ -70,8 +67,7 @@ int repli_round_plan(struct repl *repl, struct repli_round *r, struct base_arena
         return base_err_set(
             err, BASE_E_STALE,
             "the target table is no longer in the schema; prepare the statement again");
-    r->placement = (struct ring_placement *)repl_placement(
-        repl, model_schema_keyspace(repl->schema, r->table->keyspace));
+    r->placement = (struct ring_placement *)repli_placement(repl, r->table->keyspace);
     if (!r->placement)
         return base_err_no_memory(err, "write");
     r->placement = ring_placement_acquire(r->placement);
@@ -95,16 +91,6 @@ int repli_round_plan(struct repl *repl, struct repli_round *r, struct base_arena
         base_buf_init(&vote->response, SIZE_MAX / 2);
     }
     return BASE_OK;
-}
-
-int repli_round_stamp_epoch(const struct repli_round *r, struct base_arena *arena,
-                            struct base_slice *mutation)
-{
-    struct base_buf stamped;
-    base_buf_init_in_arena(&stamped, arena, SIZE_MAX / 2);
-    int rc = model_mutations_put_with_epoch(&stamped, *mutation, r->epoch);
-    *mutation = base_buf_view(&stamped);
-    return rc;
 }
 
 /* Returns the number that this node's ballots equal modulo BALLOT_NODE_SLOTS. A promise is released
@@ -278,9 +264,7 @@ static bool should_contact(const struct repl *repl, const struct repli_round *r,
            (!r->serial.local_only || base_slice_equal(member->dc, repl->config.dc));
 }
 
-/* Stores a replica's response or failure in its vote, and notifies the initiator of the round
- * unless requests are still being sent. */
-static void record_vote(struct repl *repl, struct repli_vote *vote, int rc, struct base_slice body)
+void repli_vote_record(struct repl *repl, struct repli_vote *vote, int rc, struct base_slice body)
 {
     struct repli_round *r = vote->of;
     vote->promise = (struct repli_promise){0};
@@ -300,16 +284,11 @@ static void record_vote(struct repl *repl, struct repli_vote *vote, int rc, stru
         r->on_response(repl, r);
 }
 
-static void on_local_response(struct repl *repl, void *ctx, int rc, struct base_slice body)
-{
-    record_vote(repl, ctx, rc, body);
-}
-
 static void on_peer_response(struct repl *repl, struct repli_call *call, int rc,
                              const struct base_message *reply)
 {
-    record_vote(repl, BASE_CONTAINER(call, struct repli_vote, call), rc,
-                rc == BASE_OK ? reply->body : (struct base_slice){0});
+    repli_vote_record(repl, BASE_CONTAINER(call, struct repli_vote, call), rc,
+                      rc == BASE_OK ? reply->body : (struct base_slice){0});
 }
 
 static void on_call_extended(struct repl *repl, struct repli_call *call, uint64_t deadline_ns)
@@ -345,8 +324,7 @@ static void send_requests(struct repl *repl, struct repli_round *r, enum repl_ve
         }
     }
     if (self) /* last, because the local disk may be slower than the network */
-        repli_paxos_submit_local(repl, verb, body, shared, left, on_local_response, self,
-                                 &self->own);
+        repli_paxos_submit_local(repl, verb, body, shared, self);
     r->busy--;
     r->on_response(repl, r);
 }
@@ -373,15 +351,10 @@ int repli_round_accept(struct repl *repl, struct repli_round *r, struct base_sli
 {
     struct base_buf body;
     base_buf_init_shared(&body, SIZE_MAX / 2);
-    int rc = base_buf_reserve(&body, REPLI_BALLOT_LEN + value.len);
-    if (rc == BASE_OK)
-        rc = base_buf_put_le64(&body, r->ballot);
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(&body, value);
-    if (rc != BASE_OK) {
-        base_buf_fini(&body);
-        return rc;
-    }
+    BASE_TRY(base_buf_reserve(&body, REPLI_BALLOT_LEN + value.len));
+    base_put_le64(body.data, r->ballot);
+    memcpy(body.data + REPLI_BALLOT_LEN, value.data, value.len);
+    body.len = REPLI_BALLOT_LEN + value.len;
     struct base_slice bytes = base_buf_view(&body);
     base_shared_release(r->value);
     r->value = base_buf_share(&body);

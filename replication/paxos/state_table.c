@@ -39,11 +39,10 @@ int repli_paxos_put_accepted(struct base_buf *out, const struct base_uuid *table
     struct base_buf value;
     put_ckey(ckey, table_id);
     base_buf_init(&value, SIZE_MAX);
-    int rc = base_buf_reserve(&value, 8 + mutation.len);
-    if (rc == BASE_OK)
-        rc = base_buf_put_le64(&value, ballot);
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(&value, mutation);
+    BASE_TRY(base_buf_reserve(&value, 8 + mutation.len));
+    base_buf_add_le64(&value, ballot);
+    base_buf_add_slice(&value, mutation);
+    int rc = base_buf_end(&value);
     if (rc == BASE_OK)
         rc = repli_internal_row_put(out, repl_paxos_table_id, pkey, base_slice(ckey, sizeof ckey),
                                     (int64_t)ballot, 0, base_buf_view(&value));
@@ -51,29 +50,24 @@ int repli_paxos_put_accepted(struct base_buf *out, const struct base_uuid *table
     return rc;
 }
 
-static int put_deletion(struct base_buf *out, struct base_slice pkey, struct base_slice ckey,
-                        uint64_t ballot, int64_t now_s)
+int repli_paxos_put_dropped(struct base_buf *out, const struct base_uuid *table_id,
+                            struct base_slice pkey, uint64_t ballot, int64_t now_s)
 {
     struct model_row_builder builder;
     struct base_buf row;
+    uint8_t ckey[CKEY_LEN];
+    put_ckey(ckey, table_id);
     base_buf_init(&row, 64);
     int rc = model_row_begin(&builder, &row, (int64_t)ballot);
     if (rc == BASE_OK)
         rc = model_row_put_deletion(&builder, (struct model_deletion){(int64_t)ballot, now_s});
     if (rc == BASE_OK) {
         model_row_end(&builder);
-        rc = model_mutation_put_row(out, repl_paxos_table_id, pkey, ckey, base_buf_view(&row));
+        rc = model_mutation_put_row(out, repl_paxos_table_id, pkey, base_slice(ckey, sizeof ckey),
+                                    base_buf_view(&row));
     }
     base_buf_fini(&row);
     return rc;
-}
-
-int repli_paxos_put_dropped(struct base_buf *out, const struct base_uuid *table_id,
-                            struct base_slice pkey, uint64_t ballot, int64_t now_s)
-{
-    uint8_t ckey[CKEY_LEN];
-    put_ckey(ckey, table_id);
-    return put_deletion(out, pkey, base_slice(ckey, sizeof ckey), ballot, now_s);
 }
 
 int repli_paxos_put_done_record(struct base_buf *out, const struct base_uuid *table_id,
@@ -87,26 +81,15 @@ int repli_paxos_put_done_record(struct base_buf *out, const struct base_uuid *ta
                                   base_slice(value, sizeof value));
 }
 
-int repli_paxos_put_done(struct base_buf *out, const struct base_uuid *table_id,
-                         struct base_slice pkey, uint64_t ballot, int64_t now_s)
-{
-    BASE_TRY(repli_paxos_put_dropped(out, table_id, pkey, ballot, now_s));
-    return repli_paxos_put_done_record(out, table_id, pkey, ballot);
-}
-
 /* Table id of the reservation row, which belongs to no user table or partition. */
 static const struct base_uuid reservation_table_id;
 
 int repli_paxos_put_reserved(struct base_buf *out, uint64_t reserved)
 {
-    struct base_buf pkey;
-    base_buf_init(&pkey, 64);
-    int rc = model_pkey_put(BASE_SLICE_LIT("reserved"), &pkey);
-    if (rc == BASE_OK)
-        rc = repli_paxos_put_accepted(out, &reservation_table_id, base_buf_view(&pkey), reserved,
-                                      (struct base_slice){0});
-    base_buf_fini(&pkey);
-    return rc;
+    uint8_t storage[REPLI_INTERNAL_PKEY_MAX];
+    const struct base_slice pkey = repli_internal_pkey(storage, "reserved", strlen("reserved"));
+    return repli_paxos_put_accepted(out, &reservation_table_id, pkey, reserved,
+                                    (struct base_slice){0});
 }
 
 /* Reading a partition's last done ballot. */
@@ -133,53 +116,44 @@ int repli_paxos_build_done_read(struct base_arena *arena, const struct base_uuid
 int repli_paxos_get_done_ballot(struct model_source *source, int64_t now_s, uint64_t *ballot,
                                 struct base_err *err)
 {
-    struct model_partition partition;
-    struct model_item item;
-    struct base_slice value;
+    struct repli_rows rows = {source, now_s, .err = err};
     *ballot = 0;
-    BASE_TRY(source->ops->partition(source, &partition, err));
-    if (partition.pkey.len == 0)
-        return BASE_OK;
-    BASE_TRY(source->ops->next(source, &item, err));
-    if (item.kind == MODEL_ITEM_ROW && repli_internal_row_get(item.row, now_s, &value) &&
-        value.len == 8)
-        *ballot = base_get_le64(value.data);
-    return BASE_OK;
+    if (repli_rows_next_partition(&rows) && repli_rows_next(&rows) && rows.value.len == 8)
+        *ballot = base_get_le64(rows.value.data);
+    return rows.rc;
 }
 
 /* Loading at startup. */
 
 struct load {
     struct repl_store_op store_op;
-    struct repl *repl;
     struct model_read cmd;
     struct base_buf found;  /* rows in the format of repli_paxos_collect_rows() */
     struct repl_fence loss; /* the fence that is being raised */
 };
 
-/* Appends a live row in the format of repli_paxos_collect_rows(). Skips any other item. */
-static int append_live_row(struct base_buf *found, const struct model_item *item,
-                           struct base_slice pkey, int64_t now_s)
+void repli_paxos_collect_rows(struct repli_rows *rows, struct base_buf *out)
 {
-    struct base_slice value;
-    if (item->kind != MODEL_ITEM_ROW || item->ckey.len != CKEY_LEN ||
-        !repli_internal_row_get(item->row, now_s, &value) || value.len < 8)
-        return BASE_OK;
-    base_buf_add(found, item->ckey.data + 1, 16);
-    base_buf_add_bytes(found, pkey);
-    base_buf_add_bytes(found, value);
-    return base_buf_end(found);
+    while (repli_rows_next(rows)) {
+        if (rows->ckey.len != CKEY_LEN || rows->value.len < REPLI_BALLOT_LEN)
+            continue;
+        base_buf_add(out, rows->ckey.data + 1, 16);
+        base_buf_add_bytes(out, rows->pkey);
+        base_buf_add_bytes(out, rows->value);
+        rows->rc = base_buf_end(out);
+    }
 }
 
-int repli_paxos_collect_rows(struct model_source *source, struct base_slice pkey, int64_t now_s,
-                             struct base_buf *out, struct base_err *err)
+bool repli_paxos_row_get(struct base_reader *in, struct repli_paxos_row *out)
 {
-    struct model_item item;
-    do {
-        BASE_TRY(source->ops->next(source, &item, err));
-        BASE_TRY(append_live_row(out, &item, pkey, now_s));
-    } while (item.kind != MODEL_ITEM_END);
-    return BASE_OK;
+    struct base_slice id, value;
+    if (!base_get_raw(in, sizeof out->table_id.b, &id) || !base_get_bytes(in, &out->pkey) ||
+        !base_get_bytes(in, &value) || value.len < REPLI_BALLOT_LEN)
+        return false;
+    memcpy(out->table_id.b, id.data, id.len);
+    out->ballot = base_get_le64(value.data);
+    out->value = base_slice(value.data + REPLI_BALLOT_LEN, value.len - REPLI_BALLOT_LEN);
+    return true;
 }
 
 /* Collects all rows into load->found. The store may call it on a worker thread, so it uses only the
@@ -188,15 +162,10 @@ static int collect_all_rows(struct repl_store_op *store_op, struct model_source 
                             struct base_err *err)
 {
     struct load *load = BASE_CONTAINER(store_op, struct load, store_op);
-    struct model_partition partition;
-    for (;;) {
-        int rc = source->ops->partition(source, &partition, err);
-        if (rc != BASE_OK || partition.pkey.len == 0)
-            return rc;
-        rc = repli_paxos_collect_rows(source, partition.pkey, load->cmd.now_s, &load->found, err);
-        if (rc != BASE_OK)
-            return rc;
-    }
+    struct repli_rows rows = {source, load->cmd.now_s, .err = err};
+    while (repli_rows_next_partition(&rows))
+        repli_paxos_collect_rows(&rows, &load->found);
+    return rows.rc;
 }
 
 /* Restores the instances and the reservation from the collected rows. This node wrote them, so a
@@ -207,34 +176,30 @@ static int restore_state(struct repl *repl, struct base_slice found)
     struct base_reader in = base_reader(found);
     struct repli_value accepted;
     while (base_reader_left(&in) > 0) {
-        struct base_slice id, pkey, value;
-        struct base_uuid table_id;
-        if (!base_get_raw(&in, 16, &id) || !base_get_bytes(&in, &pkey) ||
-            !base_get_bytes(&in, &value))
+        struct repli_paxos_row row;
+        if (!repli_paxos_row_get(&in, &row))
             return BASE_E_CORRUPT;
-        memcpy(table_id.b, id.data, 16);
-        const uint64_t ballot = base_get_le64(value.data);
-        if (base_uuid_equal(table_id, reservation_table_id)) {
-            subsystem->floor = subsystem->reserved = ballot;
+        if (base_uuid_equal(row.table_id, reservation_table_id)) {
+            subsystem->floor = subsystem->reserved = row.ballot;
             continue;
         }
-        struct repli_instance *instance = repli_instance_find_or_create(repl, &table_id, pkey);
+        struct repli_instance *instance =
+            repli_instance_find_or_create(repl, &row.table_id, row.pkey);
         if (!instance)
             return BASE_E_NOMEM;
-        const struct base_slice bytes = base_slice(value.data + 8, value.len - 8);
-        if (!repli_value_get(bytes, &accepted))
+        if (!repli_value_get(row.value, &accepted))
             return BASE_E_CORRUPT;
-        if (!repli_instance_accept(repl, instance, ballot, NULL, bytes, &accepted))
+        if (!repli_instance_accept(repl, instance, row.ballot, NULL, row.value, &accepted))
             return BASE_E_NOMEM;
         instance->first_accepted_ns = 0;
     }
     return BASE_OK;
 }
 
-static void on_load_op_done(struct repl_store_op *store_op);
+static void finish_load(struct repl_store_op *store_op);
 
 /* Fences the range load->loss, that is, marks it in the store as possibly lost. Returns true if
- * that completed at once; otherwise on_load_op_done() is called later. */
+ * that completed at once; otherwise finish_load() is called later. */
 static bool raise_fence(struct repl *repl, struct load *load)
 {
     const struct model_table *table = model_schema_table_by_id(repl->schema, load->loss.table_id);
@@ -245,15 +210,17 @@ static bool raise_fence(struct repl *repl, struct load *load)
               BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name), load->loss.first,
               load->loss.last);
     load->store_op = (struct repl_store_op){
-        .kind = REPL_STORE_RAISE_FENCE, .done = on_load_op_done, .fence = &load->loss};
+        .kind = REPL_STORE_RAISE_FENCE, .done = finish_load, .fence = &load->loss};
     return repli_store_submit(repl, &load->store_op) == REPL_DONE;
 }
 
 /* Continues after the read or after a fence was stored. Fences the user's ranges whose only
  * accepted value may be lost, restores the acceptor's state and resumes the waiting reads. On
  * failure it schedules another load. */
-static void finish_load(struct repl *repl, struct load *load)
+static void finish_load(struct repl_store_op *store_op)
 {
+    struct load *load = BASE_CONTAINER(store_op, struct load, store_op);
+    struct repl *repl = store_op->repl;
     struct repli_paxos *subsystem = repl->paxos;
     repli_fences_refresh(repl); /* The acceptor must not vote before it knows of a loss. */
     while (load->store_op.rc == BASE_OK && repli_paxos_find_unfenced_loss(repl, &load->loss)) {
@@ -269,12 +236,7 @@ static void finish_load(struct repl *repl, struct load *load)
     if (rc == BASE_OK) {
         subsystem->loaded = true;
         repl->undecided--;
-        struct repli_paxos_waiter *waits = subsystem->reads_awaiting_load;
-        subsystem->reads_awaiting_load = NULL;
-        for (struct repli_paxos_waiter *next; waits; waits = next) {
-            next = waits->next;
-            waits->resume(repl, waits);
-        }
+        repli_paxos_resume_reads(repl, &subsystem->reads_awaiting_load);
     } else if (!repl->closing) {
         base_logf(repl->ports.log, BASE_LOG_WARN, "Paxos: cannot read the accepted proposals: %s",
                   rc == load->store_op.rc ? load->store_op.err.text : base_err_describe(rc));
@@ -284,12 +246,6 @@ static void finish_load(struct repl *repl, struct load *load)
     free(load);
 }
 
-static void on_load_op_done(struct repl_store_op *store_op)
-{
-    struct load *load = BASE_CONTAINER(store_op, struct load, store_op);
-    finish_load(load->repl, load);
-}
-
 void repli_paxos_load(struct repl *repl)
 {
     struct load *load = calloc(1, sizeof *load);
@@ -297,18 +253,8 @@ void repli_paxos_load(struct repl *repl)
         repli_timer_arm_after(repl, &repl->paxos->load_retry_timer, LOAD_RETRY_NS);
         return;
     }
-    load->repl = repl;
     base_buf_init(&load->found, SIZE_MAX);
-    load->cmd = MODEL_READ_INIT;
-    load->cmd.table_id = repl_paxos_table_id;
-    load->cmd.slices = model_slices_all;
-    load->cmd.epoch = repl_epoch(repl);
-    load->cmd.now_s = repli_now_s(repl);
-    load->store_op.kind = REPL_STORE_READ;
-    load->store_op.cmd = &load->cmd;
-    load->store_op.consume = collect_all_rows;
+    load->cmd = repli_internal_read(repl, repl_paxos_table_id);
     load->store_op.salvage = repl->is_abstaining;
-    load->store_op.done = on_load_op_done;
-    if (repli_store_submit(repl, &load->store_op) == REPL_DONE)
-        finish_load(repl, load);
+    repli_store_read(repl, &load->store_op, &load->cmd, collect_all_rows, finish_load);
 }

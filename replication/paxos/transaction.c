@@ -76,7 +76,8 @@ struct part {
 };
 struct transaction {
     struct repl *repl;
-    struct transaction *next, **prev;
+    LIST_ENTRY(transaction) link; /* in repli_paxos.transactions while `is_listed` is set */
+    bool is_listed;
     struct repl_transaction *client; /* NULL after the response, or if there is no client */
     struct base_arena arena;
     struct base_uuid id;
@@ -116,12 +117,10 @@ static void unlist_transaction(struct repl *repl, struct transaction *t)
 {
     repli_timer_disarm(repl, &t->deadline);
     repli_timer_disarm(repl, &t->retry_timer);
-    if (!t->prev)
+    if (!t->is_listed)
         return;
-    *t->prev = t->next;
-    if (t->next)
-        t->next->prev = t->prev;
-    t->prev = NULL;
+    LIST_REMOVE(t, link);
+    t->is_listed = false;
     repl->paxos->transaction_count--;
 }
 
@@ -158,12 +157,7 @@ static void respond_to_client(struct repl *repl, struct transaction *t, int rc)
     client->outcome.write_type = REPL_WRITE_CAS;
     if (t->part_count && t->parts[0].round.placement)
         client->outcome.consistency = t->parts[0].round.serial.consistency;
-    repl->stats.write_timeouts += rc == BASE_E_TIMEOUT;
-    repl->stats.write_failures += rc == BASE_E_UNKNOWN;
-    repl->stats.write_unavailables += rc == BASE_E_UNAVAILABLE;
-    base_histogram_add(&repl->stats.conditional_latency, (repli_now(repl) - t->started_ns) / 1000);
-    BASE_ASSERT(repl->client_requests > 0);
-    repl->client_requests--;
+    repli_count_write_result(repl, rc, &repl->stats.conditional_latency, t->started_ns);
     client->done(client);
 }
 
@@ -272,13 +266,11 @@ static bool plan_rounds(struct repl *repl, struct transaction *t)
 /* Picks one ballot for all partitions. */
 static void next_ballot(struct repl *repl, struct transaction *t)
 {
-    uint64_t highest_rejected = 0;
-    for (size_t i = 0; i < t->part_count; i++)
-        highest_rejected = t->parts[i].round.highest_rejected > highest_rejected
-                               ? t->parts[i].round.highest_rejected
-                               : highest_rejected;
-    t->parts[0].round.highest_rejected = highest_rejected;
-    repli_round_next_ballot(repl, &t->parts[0].round);
+    struct repli_round *first = &t->parts[0].round;
+    for (size_t i = 1; i < t->part_count; i++)
+        if (t->parts[i].round.highest_rejected > first->highest_rejected)
+            first->highest_rejected = t->parts[i].round.highest_rejected;
+    repli_round_next_ballot(repl, first);
     for (size_t i = 1; i < t->part_count; i++) {
         t->parts[i].round.previous_ballot = t->parts[i].round.ballot;
         t->parts[i].round.ballot = t->parts[0].round.ballot;
@@ -349,6 +341,7 @@ struct commit_write {
 
 static void release_transaction(struct repl *repl, struct transaction *t)
 {
+    BASE_ASSERT(t->busy > 0 && !t->is_listed);
     if (--t->busy == 0)
         transaction_free(repl, t);
 }
@@ -570,16 +563,14 @@ static int build_part_values(struct transaction *t, const struct model_transacti
         if (!spec->keeps_timestamps)
             BASE_TRY(assign_timestamps(t, part, commit_us, err));
     }
-    int rc = BASE_OK;
-    for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++) {
+    for (struct part *part = t->parts; part < t->parts + t->part_count; part++) {
         struct base_buf value;
         base_buf_init_in_arena(&value, &t->arena, SIZE_MAX / 2);
-        rc = model_mutations_put_with_epoch(&value, t->parts[i].value, t->parts[i].round.epoch);
-        if (rc == BASE_OK)
-            rc = repli_value_put_transaction(&value, t->id, false, t->partitions, t->part_count);
-        t->parts[i].value = base_buf_view(&value);
+        BASE_TRY(model_mutations_put_with_epoch(&value, part->value, part->round.epoch));
+        BASE_TRY(repli_value_put_transaction(&value, t->id, false, t->partitions, t->part_count));
+        part->value = base_buf_view(&value);
     }
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "%s", base_err_describe(rc));
+    return BASE_OK;
 }
 
 /* Returns whether the partition has another proposer's unfinished value, and if so starts a
@@ -620,7 +611,7 @@ static void on_all_promised(struct repl *repl, struct transaction *t)
     if (rc == BASE_OK && spec->mutation_count)
         rc = build_part_values(t, spec, &err);
     if (rc != BASE_OK) {
-        fail_transaction(repl, t, rc, err.text[0] ? err.text : base_err_describe(rc));
+        fail_transaction(repl, t, rc, base_err_message(&err, rc));
     } else if (spec->mutation_count) {
         t->proposed_ns = repli_now(repl);
         t->proposed_ballot = t->parts[0].round.ballot;
@@ -855,11 +846,8 @@ static struct transaction *transaction_new(struct repl *repl, size_t part_count)
     t->started_ns = repli_now(repl);
     t->deadline.fired = on_deadline;
     t->retry_timer.fired = on_retry;
-    t->next = part->transactions;
-    if (t->next)
-        t->next->prev = &t->next;
-    t->prev = &part->transactions;
-    part->transactions = t;
+    LIST_INSERT_HEAD(&part->transactions, t, link);
+    t->is_listed = true;
     part->transaction_count++;
     return t;
 }
@@ -890,29 +878,26 @@ static int admit_client_transaction(struct repl *repl, struct repl_transaction *
 {
     struct base_err *err = &client->outcome.err;
     const struct model_transaction *spec = client->spec;
-    struct transaction *t = NULL;
-    int rc = repli_write_check_allowed(repl, true, err);
-    if (rc == BASE_OK &&
-        (spec->partition_count == 0 || spec->partition_count > MODEL_TRANSACTION_PARTITIONS_MAX))
+    BASE_TRY(repli_write_check_allowed(repl, true, err));
+    if (spec->partition_count == 0 || spec->partition_count > MODEL_TRANSACTION_PARTITIONS_MAX)
         return base_err_set(
             err, BASE_E_LIMIT,
             "a transaction must involve 1 to %d partitions, but this one involves %zu",
             MODEL_TRANSACTION_PARTITIONS_MAX, spec->partition_count);
     const size_t cost = REQUEST_OVERHEAD_BYTES * (1 + spec->partition_count);
-    bool admitted = rc == BASE_OK && repli_admit(repl, cost);
-    if (admitted)
-        t = transaction_new(repl, spec->partition_count);
+    const bool admitted = repli_admit(repl, cost);
+    struct transaction *t = admitted ? transaction_new(repl, spec->partition_count) : NULL;
     if (admitted && !t)
         repli_release_admission(repl, cost);
-    if (rc != BASE_OK || !t)
-        return rc != BASE_OK ? rc
-                             : base_err_set(err, BASE_E_OVERLOADED,
-                                            "transaction: too many requests are in flight on this "
-                                            "node; nothing was written; retry later");
+    if (!t)
+        return base_err_set(err, BASE_E_OVERLOADED,
+                            "transaction: too many requests are in flight on this "
+                            "node; nothing was written; retry later");
     t->admitted = cost;
     t->level = spec->consistency == BASE_CL_ANY ? BASE_CL_ONE : spec->consistency;
     t->deadline_ns = t->started_ns + (client->timeout_ns ? client->timeout_ns
                                                          : repl->config.conditional_timeout_ns);
+    int rc = BASE_OK;
     for (size_t i = 0; i < spec->partition_count && rc == BASE_OK; i++)
         rc = add_part(t, &spec->partitions[i]);
     for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++)
@@ -955,9 +940,9 @@ void repli_transaction_resolve(struct repl *repl, const struct repli_value *valu
 {
     struct base_reader in = value->partitions;
     struct model_transaction_partition partition;
-    const struct transaction *same = repl->paxos->transactions;
+    const struct transaction *same = LIST_FIRST(&repl->paxos->transactions);
     while (same && !base_uuid_equal(same->id, value->id))
-        same = same->next;
+        same = LIST_NEXT(same, link);
     struct transaction *t = same ? NULL : transaction_new(repl, value->partition_count);
     if (!t)
         return; /* in progress already, or retried later */
@@ -977,7 +962,6 @@ void repli_transaction_resolve(struct repl *repl, const struct repli_value *valu
 
 void repli_transactions_close(struct repl *repl)
 {
-    while (repl->paxos->transactions)
-        fail_transaction(repl, repl->paxos->transactions, BASE_E_CLOSED,
-                         "this node is shutting down");
+    for (struct transaction *t; (t = LIST_FIRST(&repl->paxos->transactions)) != NULL;)
+        fail_transaction(repl, t, BASE_E_CLOSED, "this node is shutting down");
 }
