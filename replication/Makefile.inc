@@ -110,13 +110,11 @@ libreplication_la_SOURCES = \
 	replication/repair/jobs.c \
 	replication/repair/old_copy.c \
 	replication/repair/range_fetch.c \
-	replication/repair/range_fetch.h \
 	replication/repair/rebuild.h \
 	replication/repair/repair.c \
 	replication/repair/repair.h \
 	replication/repair/repair_private.h \
 	replication/repair/view_check.c \
-	replication/repair/view_check.h \
 	replication/replication.c \
 	replication/replication.h \
 	replication/streaming/blocks_format.c \

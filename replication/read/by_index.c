@@ -150,40 +150,41 @@ static int add_row_key(struct key_collector *collector, struct base_slice pkey, 
 {
     BASE_TRY(base_array_reserve((void **)&collector->row_keys, &collector->cap,
                                 collector->count + 1, sizeof *collector->row_keys));
-    int rc = BASE_OK;
     if (*pkey_at == SIZE_MAX) {
         *pkey_at = collector->bytes.len;
-        rc = base_buf_put_slice(&collector->bytes, pkey);
+        BASE_TRY(base_buf_put_slice(&collector->bytes, pkey));
     }
     collector->row_keys[collector->count++] =
         (struct row_key){*pkey_at, pkey.len, collector->bytes.len, ckey.len};
-    return rc == BASE_OK ? base_buf_put_slice(&collector->bytes, ckey) : rc;
+    return base_buf_put_slice(&collector->bytes, ckey);
 }
 
-/* Adds the keys of one partition for a read of unrepaired data, as in incremental repair. Such a
+/* Adds the keys of one partition's rows.
+ *
+ * `is_unrepaired` is set for a read of unrepaired data, as in incremental repair. Such a
  * read is filtered like an index read: a row that one replica returns as unrepaired may be missing
  * from another's page only because it counts as repaired there. All these keys are therefore read
  * again without the filter. The partition's deletion and static row are returned with any of its
  * keys, so a key before all rows is added to request them. */
-static int add_unrepaired_keys(struct key_collector *collector, struct model_source *source,
-                               const struct model_partition *p)
+static int add_partition_keys(struct key_collector *collector, struct model_source *source,
+                              const struct model_partition *p, bool is_unrepaired)
 {
     static const uint8_t before[] = {MODEL_KEY_BEFORE};
     size_t pkey_at = SIZE_MAX;
     bool has_whole_partition = false;
     struct model_item item;
-    if (!model_deletion_is_none(p->deletion) || p->static_row.len)
+    if (is_unrepaired && (!model_deletion_is_none(p->deletion) || p->static_row.len))
         BASE_TRY(add_row_key(collector, p->pkey, &pkey_at, base_slice(before, sizeof before)));
-    int rc = BASE_OK;
-    while (rc == BASE_OK && (rc = source->ops->next(source, &item, NULL)) == BASE_OK &&
-           item.kind != MODEL_ITEM_END) {
+    for (;;) {
+        BASE_TRY(source->ops->next(source, &item, NULL));
+        if (item.kind == MODEL_ITEM_END)
+            return BASE_OK;
         if (item.kind == MODEL_ITEM_ROW)
-            rc = add_row_key(collector, p->pkey, &pkey_at, item.ckey);
-        else if (!has_whole_partition) /* a range tombstone may cover any row */
-            rc = add_row_key(collector, p->pkey, &pkey_at, (struct base_slice){0});
+            BASE_TRY(add_row_key(collector, p->pkey, &pkey_at, item.ckey));
+        else if (is_unrepaired && !has_whole_partition) /* a range tombstone may cover any row */
+            BASE_TRY(add_row_key(collector, p->pkey, &pkey_at, (struct base_slice){0}));
         has_whole_partition |= item.kind == MODEL_ITEM_MARKER;
     }
-    return rc;
 }
 
 /* Adds the keys in the contact's page up to `end`: those of its rows if `by_row` is set, and
@@ -197,23 +198,13 @@ static int add_page_keys(struct key_collector *collector, const struct repli_fet
     BASE_TRY(model_page_open_source(base_buf_view(&c->page), f->request.cmd.reversed, end, &source,
                                     NULL));
     int rc = BASE_OK;
-    while ((rc = source->ops->partition(source, &p, NULL)) == BASE_OK && p.pkey.len) {
-        struct model_item item;
+    while (rc == BASE_OK && (rc = source->ops->partition(source, &p, NULL)) == BASE_OK &&
+           p.pkey.len) {
         size_t pkey_at = SIZE_MAX;
-        if (f->request.cmd.unrepaired_s) {
-            if ((rc = add_unrepaired_keys(collector, source, &p)) != BASE_OK)
-                break;
-            continue;
-        }
-        if (!by_row)
+        if (by_row || f->request.cmd.unrepaired_s)
+            rc = add_partition_keys(collector, source, &p, f->request.cmd.unrepaired_s != 0);
+        else
             rc = add_row_key(collector, p.pkey, &pkey_at, (struct base_slice){0});
-        while (rc == BASE_OK && by_row &&
-               (rc = source->ops->next(source, &item, NULL)) == BASE_OK &&
-               item.kind != MODEL_ITEM_END)
-            rc = item.kind == MODEL_ITEM_ROW ? add_row_key(collector, p.pkey, &pkey_at, item.ckey)
-                                             : BASE_OK;
-        if (rc != BASE_OK)
-            break;
     }
     source->ops->close(source);
     return rc;
@@ -241,12 +232,10 @@ static int put_row_keys(struct key_collector *collector, struct base_buf *out)
         const struct row_key *p = &collector->row_keys[i];
         if (i && compare_row_keys(p - 1, p, collector) == 0)
             continue;
-        BASE_TRY(
-            base_buf_put_bytes(out, base_slice(collector->bytes.data + p->pkey_at, p->pkey_len)));
-        BASE_TRY(
-            base_buf_put_bytes(out, base_slice(collector->bytes.data + p->ckey_at, p->ckey_len)));
+        base_buf_add_bytes(out, base_slice(collector->bytes.data + p->pkey_at, p->pkey_len));
+        base_buf_add_bytes(out, base_slice(collector->bytes.data + p->ckey_at, p->ckey_len));
     }
-    return BASE_OK;
+    return base_buf_end(out);
 }
 
 int repli_collect_row_keys(struct repli_fetch *f)
@@ -268,13 +257,9 @@ int repli_collect_row_keys(struct repli_fetch *f)
             rc = add_page_keys(&collector, f, c, &end, by_row);
     if (rc == BASE_OK)
         rc = put_row_keys(&collector, &f->row_keys);
-    base_buf_reset(&f->row_keys_end);
     f->row_keys_more = end.more;
-    f->row_keys_end_pkey_len = end.pkey.len;
     if (rc == BASE_OK)
-        rc = base_buf_put_slice(&f->row_keys_end, end.pkey);
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(&f->row_keys_end, end.ckey);
+        rc = repli_position_set(&f->row_keys_end, end.pkey, end.ckey);
     free(collector.row_keys);
     base_buf_fini(&collector.bytes);
     return rc;

@@ -10,11 +10,6 @@
  * them, and would otherwise skip live replicas. */
 #define DEPARTING_DOWN_NS UINT64_C(5000000000)
 
-static bool is_local_dc(const struct repl *repl, uint16_t member)
-{
-    return base_slice_equal(repl->ring->members[member].dc, repl->config.dc);
-}
-
 bool repli_fetch_reserve_members(struct repli_fetch *f, size_t count)
 {
     return base_array_reserve((void **)&f->members, &f->member_cap, count, sizeof *f->members) ==
@@ -55,7 +50,8 @@ int repli_fetch_select_candidates(struct repli_fetch *f, const struct repli_requ
     for (size_t i = 0; i < set->count; i++) {
         uint16_t member = set->members[i];
         if (repl_is_alive(repl, repl->ring->members[member].host_id) &&
-            (!need->local_only || is_local_dc(repl, member)))
+            (!need->local_only ||
+             base_slice_equal(repl->ring->members[member].dc, repl->config.dc)))
             f->members[f->member_count++] = member;
     }
     repli_snitch_sort(repl, f->members, f->member_count);

@@ -41,23 +41,21 @@
 struct read_state {
     struct repl *repl;
     struct repl_read *read;
-    struct read_state *next, **prev;
+    LIST_ENTRY(read_state) link;
     struct repli_fetch *fetch; /* for a single-partition read */
     struct repli_range *range; /* for a range read */
     uint64_t began_ns, deadline_ns;
-    bool is_page_in_progress; /* a page is in progress (invariant 1) */
-    bool has_position;
-    struct base_buf position;     /* pkey and ckey of the last position returned */
-    size_t pkey_len;              /* length of the pkey within `position` */
-    uint64_t rows_before;         /* live rows of the position's partition so far */
-    uint64_t rows;                /* live rows returned so far */
-    uint64_t rows_min;            /* the smallest row limit of `fetch` (repli_grow_row_limit()) */
-    uint64_t epoch;               /* the epoch of the current round */
-    size_t index_choice;          /* the filter whose index is used; passed from fetch to fetch */
-    struct repli_timer timer;     /* delays the retry of a round */
-    bool waiting;                 /* the retry also starts as soon as the epoch advances */
-    uint64_t unavailable_ns;      /* when this page first found too few replicas; 0: it has not */
-    bool is_stepping, needs_step; /* round_begin() is running; it must start another round. */
+    bool is_page_in_progress;       /* a page is in progress (invariant 1) */
+    struct repli_position position; /* the last position returned */
+    uint64_t rows_before;           /* live rows of the position's partition so far */
+    uint64_t rows;                  /* live rows returned so far */
+    uint64_t rows_min;              /* the smallest row limit of `fetch` (repli_grow_row_limit()) */
+    uint64_t epoch;                 /* the epoch of the current round */
+    size_t index_choice;            /* the filter whose index is used; passed from fetch to fetch */
+    struct repli_timer timer;       /* delays the retry of a round */
+    bool waiting;                   /* the retry also starts as soon as the epoch advances */
+    uint64_t unavailable_ns;        /* when this page first found too few replicas; 0: it has not */
+    bool is_stepping, needs_step;   /* round_begin() is running; it must start another round. */
     bool has_merged; /* SERIAL: the last round's page was merged, and `merged` is its digest */
     uint8_t merged[MODEL_PAGE_DIGEST_LEN];
 };
@@ -114,12 +112,6 @@ static void page_end(struct read_state *s, int rc)
     read->done(read); /* may close the read or request the next page */
 }
 
-static void page_fail(struct read_state *s, int rc, const char *text)
-{
-    base_err_set(&s->read->outcome.err, rc, "%s", text);
-    page_end(s, rc);
-}
-
 /* Limits. */
 
 static bool is_filtered(const struct read_state *s)
@@ -133,9 +125,7 @@ static bool is_filtered_by_replicas(const struct read_state *s)
     const struct repl_read *read = s->read;
     const struct ring_placement *placement;
     struct repli_requirement need;
-    struct base_err err;
-    base_err_clear(&err);
-    int rc = repli_read_plan(s->repl, read->table, read->consistency, &placement, &need, &err);
+    int rc = repli_read_plan(s->repl, read->table, read->consistency, &placement, &need, NULL);
     return rc == BASE_OK && repli_can_push_all_filters(read->table, read->cmd, need.required);
 }
 
@@ -169,7 +159,7 @@ static bool has_reached_limits(const struct read_state *s)
     if (is_filtered(s))
         return false;
     return s->rows >= cmd->row_limit ||
-           (cmd->pkey.len && s->has_position && s->rows_before >= cmd->partition_row_limit);
+           (cmd->pkey.len && s->position.pkey.len && s->rows_before >= cmd->partition_row_limit);
 }
 
 /* Single-partition reads. */
@@ -219,31 +209,6 @@ void repli_limit_repair_need(const struct repl *repl, const struct repl_read *re
         need->required = replicas;
 }
 
-static bool save_position(struct read_state *s, struct base_slice pkey, struct base_slice ckey,
-                          uint64_t partition_rows)
-{
-    base_buf_reset(&s->position);
-    if (base_buf_put_slice(&s->position, pkey) != BASE_OK ||
-        base_buf_put_slice(&s->position, ckey) != BASE_OK)
-        return false;
-    s->pkey_len = pkey.len;
-    s->rows_before = partition_rows;
-    s->has_position = true;
-    return true;
-}
-
-static struct base_slice position_pkey(const struct read_state *s)
-{
-    return s->has_position ? base_slice(s->position.data, s->pkey_len) : (struct base_slice){0};
-}
-
-static struct base_slice position_ckey(const struct read_state *s)
-{
-    return s->has_position
-               ? base_slice(s->position.data + s->pkey_len, s->position.len - s->pkey_len)
-               : (struct base_slice){0};
-}
-
 /* Selects the candidate replicas and the required number of responses for a single-partition
  * fetch. */
 static int plan_partition_fetch(struct read_state *s)
@@ -253,25 +218,21 @@ static int plan_partition_fetch(struct read_state *s)
     struct repli_fetch *f = s->fetch;
     const struct ring_placement *placement;
     struct repli_requirement need;
-    int rc = repli_read_plan(repl, read->table, read->consistency, &placement, &need,
-                             &read->outcome.err);
-    if (rc != BASE_OK)
-        return rc;
+    struct base_err *err = &read->outcome.err;
+    BASE_TRY(repli_read_plan(repl, read->table, read->consistency, &placement, &need, err));
     const struct ring_range *range =
         ring_placement_find(placement, model_token_get(read->cmd->pkey.data));
     repli_limit_repair_need(repl, read, placement, range, &need);
-    rc = repli_check_alive(repl, &need, placement, range, false, &read->outcome);
-    if (rc != BASE_OK)
-        return rc;
-    if ((rc = repli_fetch_select_candidates(f, &need, placement, range)) != BASE_OK)
-        return base_err_set(&read->outcome.err, rc, "read: out of memory");
+    BASE_TRY(repli_check_alive(repl, &need, placement, range, false, &read->outcome));
+    if (repli_fetch_select_candidates(f, &need, placement, range) != BASE_OK)
+        return base_err_no_memory(err, "read");
     need.required = repli_count_required_for_read(repl, &need, placement, range);
     if (f->member_count < need.required)
-        rc = base_err_set(&read->outcome.err, BASE_E_UNAVAILABLE,
-                          "Cannot achieve consistency level %s: %u required, %zu alive",
-                          base_consistency_name(read->consistency), need.required, f->member_count);
+        return base_err_set(
+            err, BASE_E_UNAVAILABLE, "Cannot achieve consistency level %s: %u required, %zu alive",
+            base_consistency_name(read->consistency), need.required, f->member_count);
     f->required = need.required;
-    return rc;
+    return BASE_OK;
 }
 
 static void on_partition_fetched(struct repli_fetch *f);
@@ -295,9 +256,9 @@ static void start_partition_fetch(struct read_state *s)
                    model_page_counts_static_only(cmd)},
         .skip_paxos_wait =
             read->consistency == BASE_CL_ONE || read->consistency == BASE_CL_LOCAL_ONE,
-        .after_pkey = position_pkey(s),
-        .after_ckey = position_ckey(s),
-        .rows_before = s->has_position ? s->rows_before : 0,
+        .after_pkey = s->position.pkey,
+        .after_ckey = s->position.ckey,
+        .rows_before = s->rows_before,
     };
     /* Pages of several replicas are merged, so they need their tombstones. */
     f->request.cmd.live_only &= f->required == 1;
@@ -471,8 +432,10 @@ static void on_partition_fetched(struct repli_fetch *f)
     s->has_merged = false;
     s->rows += f->end.rows;
     s->rows_min = repli_grow_row_limit(f, s->rows_min);
-    if (f->end.more && !save_position(s, f->end.pkey, f->end.ckey, f->end.partition_rows)) {
-        page_fail(s, BASE_E_NOMEM, "read: out of memory");
+    if (f->end.more)
+        s->rows_before = f->end.partition_rows;
+    if (f->end.more && repli_position_set(&s->position, f->end.pkey, f->end.ckey) != BASE_OK) {
+        page_end(s, base_err_no_memory(&read->outcome.err, "read"));
         return;
     }
     /* An empty ckey marks the end of the partition, and thus of the read. */
@@ -488,11 +451,10 @@ static void on_partition_fetched(struct repli_fetch *f)
     page_end(s, BASE_OK);
 }
 
-static void on_range_page(struct repli_range *range, void *ctx)
+static void on_range_page(void *ctx, const struct repli_range_page *page)
 {
     struct read_state *s = ctx;
     struct repl_read *read = s->read;
-    const struct repli_range_page *page = repli_range_result(range);
     read->outcome = page->outcome;
     read->outcome.consistency = read->consistency;
     if (page->rc != BASE_OK) {
@@ -506,7 +468,7 @@ static void on_range_page(struct repli_range *range, void *ctx)
         round_begin(s);
         return;
     }
-    read->page = repli_range_get_page_bytes(range);
+    read->page = page->bytes;
     read->block_rows = page->block_rows;
     read->end_pkey = read->more ? page->end_pkey : (struct base_slice){0};
     read->end_ckey = read->more ? page->end_ckey : (struct base_slice){0};
@@ -539,14 +501,12 @@ static void round_begin(struct read_state *s)
 
 static void state_free(struct read_state *s)
 {
-    *s->prev = s->next;
-    if (s->next)
-        s->next->prev = s->prev;
+    LIST_REMOVE(s, link);
     if (s->fetch)
         repli_fetch_release(s->fetch);
     repli_range_free(s->range);
     repli_timer_disarm(s->repl, &s->timer);
-    base_buf_fini(&s->position);
+    base_buf_fini(&s->position.keys);
     if (s->is_page_in_progress) {
         s->repl->client_requests--;
         repli_release_admission(s->repl, ADMIT_BYTES);
@@ -568,12 +528,8 @@ static struct read_state *state_new(struct repl *repl, struct repl_read *read)
                              .rows_min = 1,
                              .timer = {.fired = retry_timer_fired},
                              .index_choice = SIZE_MAX};
-    base_buf_init(&s->position, MODEL_PKEY_LEN_MAX + MODEL_CKEY_LEN_MAX);
-    s->prev = &repl->reads->states;
-    s->next = *s->prev;
-    if (s->next)
-        s->next->prev = &s->next;
-    *s->prev = s;
+    base_buf_init(&s->position.keys, MODEL_PKEY_LEN_MAX + MODEL_CKEY_LEN_MAX);
+    LIST_INSERT_HEAD(&repl->reads->states, s, link);
     read->state = s;
     if (is_range(s))
         s->range = repli_range_new(repl, read, on_range_page, s);
@@ -585,7 +541,7 @@ static struct read_state *state_new(struct repl *repl, struct repl_read *read)
     return NULL;
 }
 
-/* Fails a page that has not been admitted. */
+/* Fails a page that has not been admitted, or whose state has been freed. */
 static void reject_page(struct repl_read *read, int rc, const char *text)
 {
     read->outcome.rc = base_err_set(&read->outcome.err, rc, "%s", text);
@@ -668,16 +624,16 @@ static int reads_open(struct repl *repl, struct base_err *err)
 
 static void reads_on_epoch(struct repl *repl)
 {
-    struct read_state *s = repl->reads ? repl->reads->states : NULL;
+    struct read_state *s = repl->reads ? LIST_FIRST(&repl->reads->states) : NULL;
     while (s) {
         if (!s->waiting || repl_epoch(repl) <= s->epoch || await_liveness(s)) {
-            s = s->next;
+            s = LIST_NEXT(s, link);
             continue;
         }
         s->waiting = false;
         repli_timer_disarm(repl, &s->timer);
         round_begin(s);
-        s = repl->reads->states; /* restart: the callback may have closed any read */
+        s = LIST_FIRST(&repl->reads->states); /* restart: the callback may have closed any read */
     }
 }
 
@@ -686,23 +642,15 @@ static void reads_close(struct repl *repl)
     struct repli_reads *reads = repl->reads;
     if (!reads)
         return;
-    while (reads->states) {
-        struct read_state *s = reads->states;
+    for (struct read_state *s; (s = LIST_FIRST(&reads->states)) != NULL;) {
         struct repl_read *read = s->read;
         bool is_page_in_progress = s->is_page_in_progress;
         state_free(s);
-        if (is_page_in_progress) {
-            read->outcome.rc =
-                base_err_set(&read->outcome.err, BASE_E_CLOSED, "this node is shutting down");
-            read->page = read->end_pkey = read->end_ckey = (struct base_slice){0};
-            read->more = false;
-            read->done(read);
-        }
+        if (is_page_in_progress)
+            reject_page(read, BASE_E_CLOSED, "this node is shutting down");
     }
-    repli_replica_drop_deferred_copies(repl);
+    repli_replica_reads_close(repl);
     repli_fetches_free(repl);
-    repli_replica_reads_free(repl);
-    repli_local_writes_free(repl);
     free(reads);
     repl->reads = NULL;
 }

@@ -42,9 +42,8 @@ static void fetch_step(struct repli_fetch *f);
 static void on_speculation_timer(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_fetch *f = BASE_CONTAINER(timer, struct repli_fetch, speculation);
-    (void)repl;
     f->is_speculation_due = true; /* in CHOOSE, this ends the wait for the counts */
-    base_trace(f->repl->ports.log, "read: a replica is slow, sending a speculative retry");
+    base_trace(repl->ports.log, "read: a replica is slow, sending a speculative retry");
     fetch_step(f);
 }
 
@@ -96,14 +95,10 @@ static void mark_contact_failed(struct repli_contact *c, int rc, const char *tex
 /* Copies the error text of a peer's reply to `out`, truncated to fit, and returns `out`. */
 static const char *copy_error_text(const struct base_message *reply, int rc, char *out, size_t size)
 {
-    struct base_slice detail = {0}, text = {0};
+    struct base_slice detail, text;
     out[0] = 0;
-    if (!reply || repli_failure_get(reply, &detail, &text) != rc)
-        return out;
-    size_t len = text.len < size ? text.len : size - 1;
-    if (len)
-        memcpy(out, text.data, len);
-    out[len] = 0;
+    if (reply && repli_failure_get(reply, &detail, &text) == rc && text.len)
+        snprintf(out, size, "%.*s", BASE_SLICE_ARG(text));
     return out;
 }
 
@@ -279,13 +274,6 @@ static struct repli_contact *contact_new(struct repli_fetch *f, size_t at)
     return c;
 }
 
-/* Creates a contact for the next candidate. Returns NULL if there is none or memory is
- * exhausted. */
-static struct repli_contact *next_contact(struct repli_fetch *f)
-{
-    return f->next_member < f->member_count ? contact_new(f, f->next_member++) : NULL;
-}
-
 static bool send_to_member(struct repli_fetch *f, size_t at, bool digest)
 {
     struct repli_contact *c = contact_new(f, at);
@@ -323,8 +311,7 @@ static struct tally count_contacts(const struct repli_fetch *f)
 
 static void finish(struct repli_fetch *f, int rc)
 {
-    struct tally t = count_contacts(f);
-    f->received = t.responded;
+    f->received = count_contacts(f).responded;
     f->rc = rc;
     repli_fetch_stop(f);
     f->done(f); /* may release or restart the fetch */
@@ -451,16 +438,17 @@ static void begin_full_read(struct repli_fetch *f)
     request_pages(f, is_incomplete, false);
 }
 
-/* Completes a fetch whose pages differ only in where they end, and are all empty up to the smallest
- * end. */
-static void finish_with_empty_page(struct repli_fetch *f)
+/* Completes the fetch with the merge of its pages, without read repair. If `compares` is set, first
+ * passes them to the `compare` callback, which replaces read repair. */
+static void finish_with_merge(struct repli_fetch *f, bool compares)
 {
     int rc = repli_repair_merge(f, false, &f->err);
-    if (rc != BASE_OK) {
+    if (rc == BASE_OK && compares)
+        rc = f->compare(f);
+    if (rc == BASE_OK)
+        finish_with_page(f, &f->merged, f->end);
+    else
         finish(f, rc);
-        return;
-    }
-    finish_with_page(f, &f->merged, f->end);
 }
 
 /* Ends phase ROW_KEYS by reading the union of the pages' keys, unfiltered, from all replicas. */
@@ -470,7 +458,8 @@ static void begin_read_by_keys(struct repli_fetch *f)
     if (rc != BASE_OK) { /* too many keys */
         begin_unfiltered(f);
     } else if (f->row_keys.len == 0) {
-        finish_with_empty_page(f);
+        /* The pages differ only in where they end, and are all empty up to the smallest end. */
+        finish_with_merge(f, false);
     } else {
         f->phase = REPLI_FETCH_FULL;
         f->request.by_index = false;
@@ -502,13 +491,16 @@ static void on_peer_repair_done(struct repl *repl, struct repli_call *call, int 
     fetch_step(c->fetch);
 }
 
-static void on_local_repair_done(struct repl *repl, struct repli_contact *c, int rc,
-                                 const char *text)
+static void on_local_repair_done(struct repl_store_op *op)
 {
-    (void)repl;
-    c->local_write = NULL;
-    on_repair_response(c, rc, text);
-    fetch_step(c->fetch);
+    struct repli_local_write *w = BASE_CONTAINER(op, struct repli_local_write, op);
+    if (w->contact) {
+        w->contact->local_write = NULL;
+        on_repair_response(w->contact, op->rc, op->err.text);
+        fetch_step(w->contact->fetch);
+    }
+    base_buf_fini(&w->group);
+    free(w);
 }
 
 /* Sends the contact's `repair` mutations to its replica, or writes them locally. */
@@ -530,23 +522,17 @@ static void send_repair(struct repli_fetch *f, struct repli_contact *c)
                          f->deadline_ns > now ? f->deadline_ns - now : 0);
         return;
     }
-    struct base_err err = {0};
-    int written;
-    if (repli_local_write_start(repl, f->table, &c->repair, c->repair_count, on_local_repair_done,
-                                c, &c->local_write, &written, &err) == REPL_DONE)
-        on_repair_response(c, written, err.text);
-}
-
-/* Merges the pages and passes them to the `compare` callback, which replaces read repair. */
-static void compare_pages(struct repli_fetch *f)
-{
-    int rc = repli_repair_merge(f, false, &f->err);
-    if (rc == BASE_OK)
-        rc = f->compare(f);
-    if (rc == BASE_OK)
-        finish_with_page(f, &f->merged, f->end);
-    else
-        finish(f, rc);
+    BASE_ASSERT(f->is_stepping); /* a write that completes at once causes no recursion */
+    const bool is_durable = model_schema_keyspace(repl->schema, table->keyspace)->durable_writes;
+    struct repli_local_write *w = c->local_write = malloc(sizeof *w);
+    if (!w) {
+        on_repair_response(c, BASE_E_NOMEM, "read repair: out of memory");
+        return;
+    }
+    *w = (struct repli_local_write){.op.is_repair = true, .group = c->repair, .contact = c};
+    base_buf_init(&c->repair, c->repair.len_max);
+    repli_store_write(repl, &w->op, &w->group, c->repair_count,
+                      is_durable ? REPL_DURABLE_LOG : REPL_DURABLE_MEMORY, on_local_repair_done);
 }
 
 /* Merges the pages and enters phase REPAIR. Unless read repair is disabled, sends each replica what
@@ -580,7 +566,7 @@ static void begin_repair(struct repli_fetch *f)
 static struct repli_contact *take_spare_contact(struct repli_fetch *f)
 {
     if (f->next_member < f->member_count)
-        return next_contact(f);
+        return contact_new(f, f->next_member++);
     for (struct repli_contact *c = f->contacts; c; c = c->next) {
         if (c->is_repair_target || (c->state == REPLI_CONTACT_FAILED && c->rc != BASE_E_TIMEOUT))
             continue;
@@ -606,7 +592,10 @@ static bool send_repairs_to_substitutes(struct repli_fetch *f)
         c->repair_failed = false;
         other->is_repair_target = true;
         other->state = REPLI_CONTACT_RESPONDED;
-        if (repli_repair_put_merged_page(f, other, &f->err) != BASE_OK)
+        base_buf_reset(&other->repair);
+        if (repli_diff_page(f->table->id, f->request.cmd.reversed, base_buf_view(&f->merged),
+                            &f->end, NULL, &other->repair, &other->repair_count,
+                            &f->err) != BASE_OK)
             return false;
         if (other->repair_count)
             send_repair(f, other);
@@ -682,11 +671,9 @@ static void step_compare(struct repli_fetch *f)
     struct tally t = count_contacts(f);
     if (t.pending)
         return;
-    if (t.responded < f->required) {
+    if (t.responded < f->required)
         finish_with_failure(f);
-        return;
-    }
-    if (repli_compare_next(f))
+    else if (repli_compare_next(f))
         request_subrange_digests(f);
     else
         begin_full_read(f);
@@ -706,7 +693,7 @@ static void step_requests(struct repli_fetch *f)
         if (f->phase == REPLI_FETCH_ROW_KEYS)
             begin_read_by_keys(f);
         else if (f->compare)
-            compare_pages(f);
+            finish_with_merge(f, true);
         else
             begin_repair(f);
         return;

@@ -13,6 +13,19 @@ static void reset_idle_buf(struct base_buf *buf)
         base_buf_fini(buf);
 }
 
+int repli_position_set(struct repli_position *position, struct base_slice pkey,
+                       struct base_slice ckey)
+{
+    struct base_buf *keys = &position->keys;
+    position->pkey = position->ckey = (struct base_slice){0};
+    base_buf_reset(keys);
+    BASE_TRY(base_buf_put_slice(keys, pkey));
+    BASE_TRY(base_buf_put_slice(keys, ckey));
+    position->pkey = base_slice(keys->data, pkey.len);
+    position->ckey = base_slice(keys->data ? keys->data + pkey.len : NULL, ckey.len);
+    return BASE_OK;
+}
+
 struct repli_contact *repli_contact_acquire(struct repl *repl)
 {
     struct repli_contact *c = repl->reads->contacts;
@@ -38,7 +51,7 @@ void repli_contact_cancel(struct repl *repl, struct repli_contact *c)
         repli_replica_read_cancel(c->local);
     c->local = NULL;
     if (c->local_write)
-        repli_local_write_detach(c->local_write);
+        c->local_write->contact = NULL;
     c->local_write = NULL;
 }
 
@@ -72,7 +85,7 @@ struct repli_fetch *repli_fetch_acquire(struct repl *repl)
     base_buf_init(&f->merged, REPLI_BODY_SIZE_MAX);
     base_buf_init(&f->body, REPLI_FRAME_SIZE_MAX);
     base_buf_init(&f->row_keys, REPLI_FRAME_SIZE_MAX / 2);
-    base_buf_init(&f->row_keys_end, REPLI_FRAME_SIZE_MAX);
+    base_buf_init(&f->row_keys_end.keys, REPLI_FRAME_SIZE_MAX);
     return f;
 }
 
@@ -81,8 +94,7 @@ void repli_fetch_stop(struct repli_fetch *f)
     repli_fetch_release_contacts(f);
     repli_timer_disarm(f->repl, &f->timer);
     repli_timer_disarm(f->repl, &f->speculation);
-    if (f->ring)
-        ring_state_release(f->ring);
+    ring_state_release(f->ring);
     f->ring = NULL;
     base_buf_reset(&f->body);
     f->phase = REPLI_FETCH_FINISHED;
@@ -116,7 +128,7 @@ void repli_fetches_free(struct repl *repl)
         base_buf_fini(&f->merged);
         base_buf_fini(&f->body);
         base_buf_fini(&f->row_keys);
-        base_buf_fini(&f->row_keys_end);
+        base_buf_fini(&f->row_keys_end.keys);
         free(f->members);
         free(f->filters);
         free(f->columns);

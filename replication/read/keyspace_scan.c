@@ -15,7 +15,7 @@
 #include "model/page/page.h"
 #include "model/row/merge.h"
 #include "model/type/key.h"
-#include "replication/read/read.h"
+#include "replication/read/read_private.h"
 #include "replication/replication.h"
 
 #define RETRY_NS UINT64_C(200000000)
@@ -23,15 +23,12 @@
 #define TIMEOUT_DOUBLINGS_MAX 3u
 #define WARN_AFTER_TRIES 6u /* failures before a warning is logged (a few seconds) */
 
-static void start_next_read(struct repli_keyspace_scan *scan);
-
 static void end_read(struct repli_keyspace_scan *scan)
 {
     if (scan->is_open)
         repl_read_close(scan->repl, &scan->read);
     scan->is_open = false;
-    if (scan->schema)
-        model_schema_release(scan->schema);
+    model_schema_release(scan->schema);
     scan->schema = NULL;
     scan->table = NULL;
 }
@@ -50,12 +47,7 @@ static void on_retry_timer(struct repl *repl, struct repli_timer *timer)
     if (scan->paused)
         scan->paused(scan, scan->failure);
     else
-        start_next_read(scan);
-}
-
-void repli_keyspace_scan_resume(struct repli_keyspace_scan *scan)
-{
-    start_next_read(scan);
+        repli_keyspace_scan_run(scan);
 }
 
 /* Records that the current table is finished up to the token `upto`. */
@@ -70,21 +62,20 @@ static void advance(struct repli_keyspace_scan *scan, int64_t upto)
 void repli_keyspace_scan_skip(struct repli_keyspace_scan *scan, int64_t upto)
 {
     advance(scan, upto);
-    start_next_read(scan);
+    repli_keyspace_scan_run(scan);
 }
 
 static void on_step_timer(struct repl *repl, struct repli_timer *timer)
 {
     (void)repl;
-    start_next_read(BASE_CONTAINER(timer, struct repli_keyspace_scan, timer));
+    repli_keyspace_scan_run(BASE_CONTAINER(timer, struct repli_keyspace_scan, timer));
 }
 
 /* Starts the next read from a timer, so that reads that complete at once cause no recursion. */
 static void schedule_read(struct repli_keyspace_scan *scan)
 {
     end_read(scan);
-    scan->timer.fired = on_step_timer;
-    repli_timer_arm_after(scan->repl, &scan->timer, 0);
+    repli_timer_start(scan->repl, &scan->timer, on_step_timer, 0);
 }
 
 static void skip_tokens(struct repli_keyspace_scan *scan, int64_t upto, int rc, const char *text)
@@ -132,8 +123,7 @@ void repli_keyspace_scan_retry(struct repli_keyspace_scan *scan, int rc, const c
         return;
     }
     uint64_t wait = scan->retry_ns ? scan->retry_ns : RETRY_NS;
-    scan->timer.fired = on_retry_timer;
-    repli_timer_arm_after(scan->repl, &scan->timer, wait);
+    repli_timer_start(scan->repl, &scan->timer, on_retry_timer, wait);
     scan->retry_ns = wait * 2 < RETRY_MAX_NS ? wait * 2 : RETRY_MAX_NS;
 }
 
@@ -171,7 +161,7 @@ static const struct model_table *next_table(const struct repli_keyspace_scan *sc
 
 /* Starts a read of the rest of the current table, or of the next table. Ends the scan if none is
  * left. */
-static void start_next_read(struct repli_keyspace_scan *scan)
+void repli_keyspace_scan_run(struct repli_keyspace_scan *scan)
 {
     struct repl *repl = scan->repl;
     const struct model_table *table =
@@ -208,40 +198,18 @@ static void start_next_read(struct repli_keyspace_scan *scan)
     repl_read_start(repl, &scan->read);
 }
 
-void repli_keyspace_scan_start(struct repli_keyspace_scan *scan)
-{
-    scan->table_id = (struct base_uuid){{0}};
-    scan->in_table = false;
-    start_next_read(scan);
-}
-
-/* Converts the current page to mutations, by computing what read repair would send to a replica
- * that has no rows. */
-static int convert_page(const struct repli_keyspace_scan *scan, struct base_buf *group,
-                        size_t *count, struct base_err *err)
-{
-    static const struct model_merge_options keep = {.keep_tombstones = true};
-    struct model_source *rows, *empty_source;
-    struct model_page_end end;
-    base_buf_reset(group);
-    if (!model_page_check(scan->read.page, false, &end))
-        return base_err_set(err, BASE_E_CORRUPT, "malformed page");
-    BASE_TRY(model_merge_open(NULL, 0, &keep, &empty_source, err));
-    int rc = model_page_open_source(scan->read.page, false, NULL, &rows, err);
-    if (rc != BASE_OK) {
-        empty_source->ops->close(empty_source);
-        return rc;
-    }
-    return repli_repair_compute_difference(scan->table->id, false, rows, empty_source, group, count,
-                                           err);
-}
-
 int repli_keyspace_scan_prepare_write(const struct repli_keyspace_scan *scan,
                                       struct base_buf *group, struct repl_store_op *op,
                                       struct base_err *err)
 {
     size_t count = 0;
-    BASE_TRY(convert_page(scan, group, &count, err));
+    struct model_page_end end;
+    base_buf_reset(group);
+    if (!model_page_check(scan->read.page, false, &end))
+        return base_err_set(err, BASE_E_CORRUPT, "malformed page");
+    /* The mutations are what read repair would send to a replica that has no rows. */
+    BASE_TRY(
+        repli_diff_page(scan->table->id, false, scan->read.page, NULL, NULL, group, &count, err));
     const struct model_keyspace *keyspace = model_schema_keyspace(scan->schema, scan->keyspace);
     *op = (struct repl_store_op){
         .kind = REPL_STORE_WRITE,
@@ -272,6 +240,6 @@ void repli_keyspace_scan_next(struct repli_keyspace_scan *scan)
         schedule_read(scan);
     } else {
         end_read(scan);
-        start_next_read(scan);
+        repli_keyspace_scan_run(scan);
     }
 }

@@ -26,7 +26,7 @@ struct repli_keyspace_scan {
      * `read.outcome` then has the cause. The callback may close the scan. */
     void (*ended)(struct repli_keyspace_scan *scan, int rc);
     /* Optional. Called with the error when a retry is due, instead of that retry. The scan then
-     * waits for repli_keyspace_scan_resume() or repli_keyspace_scan_skip(). */
+     * waits for repli_keyspace_scan_run() or repli_keyspace_scan_skip(). */
     void (*paused)(struct repli_keyspace_scan *scan, int rc);
     /* Optional. If set, a failure does not end the scan unless it is UNAVAILABLE. The scan reports
      * the tokens (after, upto] of `table` that it leaves out, with the error, and continues. */
@@ -51,8 +51,9 @@ struct repli_keyspace_scan {
     unsigned tries;    /* failures since `table_after` last advanced */
     int failure;       /* the error of the last attempt */
 };
-/* Starts the scan at the first table. Callbacks may run before this returns. */
-void repli_keyspace_scan_start(struct repli_keyspace_scan *scan);
+/* Starts a new scan at the first table, or resumes a paused one where it failed. Callbacks may run
+ * before this returns. */
+void repli_keyspace_scan_run(struct repli_keyspace_scan *scan);
 /* Prepares `op` to apply the current page, with its tombstones, to the local store as streamed
  * data. The mutations replace the contents of `group`, and op->mutation_count may be 0. The caller
  * sets op->done and op->ctx. Returns CORRUPT if the page is malformed. */
@@ -64,8 +65,6 @@ void repli_keyspace_scan_next(struct repli_keyspace_scan *scan);
 /* Reports that the current page could not be processed, or that reading the next one failed. The
  * scan repeats from that point after a backoff, unless `tries_max` is reached. */
 void repli_keyspace_scan_retry(struct repli_keyspace_scan *scan, int rc, const char *text);
-/* Resumes a paused scan where it failed, or starts one that never began. */
-void repli_keyspace_scan_resume(struct repli_keyspace_scan *scan);
 /* Resumes a paused scan after the token `upto` of the table in which it failed. */
 void repli_keyspace_scan_skip(struct repli_keyspace_scan *scan, int64_t upto);
 /* Cancels the scan and releases its resources. May be called at any time, even if it never

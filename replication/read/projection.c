@@ -7,11 +7,12 @@
  * This file also decides whether a page may contain columnar blocks (docs/decisions/0068). Replicas
  * with equal data have different blocks, so that is possible only if one response is enough. */
 #include "replication/read/read_private.h"
-#include "replication/replication.h"
 
-static void project_request(struct repli_fetch *f, uint64_t rows_min)
+void repli_choose_page_form(struct repli_fetch *f, uint64_t rows_min)
 {
     struct model_read *cmd = &f->request.cmd;
+    if (f->required == 1)
+        f->request.blocks = model_command_choose_blocks(&f->request, f->table);
     /* After a mismatch, the rest of the read is not projected. A complete page may cover far fewer
      * rows than a projected one, so the same difference would be found again for each of them. */
     const bool has_differed = rows_min > 1;
@@ -20,11 +21,4 @@ static void project_request(struct repli_fetch *f, uint64_t rows_min)
                                                  cmd->column_count + cmd->filter_count + 1,
                                                  sizeof *f->columns) == BASE_OK &&
                               model_read_project(cmd, f->table, f->columns);
-}
-
-void repli_choose_page_form(struct repli_fetch *f, uint64_t rows_min)
-{
-    if (f->required == 1)
-        f->request.blocks = model_command_choose_blocks(&f->request, f->table);
-    project_request(f, rows_min);
 }

@@ -34,10 +34,9 @@ struct slot {
     enum slot_state state;
     bool is_uncombined; /* `avoids_combining` was set when it was planned */
     struct repli_fetch *fetch;
-    struct base_buf position; /* pkey and ckey to resume after; empty at first */
-    size_t pkey_len;
-    uint64_t rows_before; /* live rows of the position's partition so far */
-    uint64_t rows, bytes; /* returned by this subrange so far */
+    struct repli_position position; /* the keys to resume after; empty at first */
+    uint64_t rows_before;           /* live rows of the position's partition so far */
+    uint64_t rows, bytes;           /* returned by this subrange so far */
 };
 
 struct repli_range {
@@ -46,7 +45,7 @@ struct repli_range {
     const struct model_read *cmd;
     const struct model_table *table;
     int consistency;
-    void (*done)(struct repli_range *range, void *ctx);
+    void (*done)(void *, const struct repli_range_page *);
     void *ctx;
     struct slot *head;
     unsigned count, in_flight; /* slots in the queue, and those being fetched */
@@ -61,8 +60,8 @@ struct repli_range {
      * another iteration; it must free the range when it returns. */
     bool is_page_in_progress, is_stepping, needs_step, is_free_deferred;
     uint64_t rows_wanted, partition_row_limit, began_ns, deadline_ns;
-    struct base_buf out, end; /* the page, and its last position */
-    size_t end_pkey_len;
+    struct base_buf out;       /* the page */
+    struct repli_position end; /* its last position */
     struct repli_range_page result;
 };
 
@@ -73,7 +72,8 @@ static void range_step(struct repli_range *range);
 /* Lifecycle. */
 
 struct repli_range *repli_range_new(struct repl *repl, const struct repl_read *read,
-                                    void (*done)(struct repli_range *range, void *ctx), void *ctx)
+                                    void (*done)(void *, const struct repli_range_page *),
+                                    void *ctx)
 {
     const struct model_read *cmd = read->cmd;
     BASE_ASSERT(cmd->pkey.len == 0);
@@ -95,15 +95,32 @@ struct repli_range *repli_range_new(struct repl *repl, const struct repl_read *r
         .rows_min = 1,
     };
     base_buf_init(&range->out, REPLI_BODY_SIZE_MAX);
-    base_buf_init(&range->end, MODEL_PKEY_LEN_MAX + MODEL_CKEY_LEN_MAX);
+    base_buf_init(&range->end.keys, MODEL_PKEY_LEN_MAX + MODEL_CKEY_LEN_MAX);
     return range;
+}
+
+/* Inserts an idle slot for the tokens (after, upto] into the queue at the link `at`. Returns false
+ * if memory is exhausted. */
+static bool insert_slot(struct repli_range *range, struct slot **at, int64_t after, int64_t upto)
+{
+    struct slot *slot = malloc(sizeof *slot);
+    struct repli_fetch *f = slot ? repli_fetch_acquire(range->repl) : NULL;
+    if (!f) {
+        free(slot);
+        return false;
+    }
+    *slot = (struct slot){.range = range, .next = *at, .after = after, .upto = upto, .fetch = f};
+    base_buf_init(&slot->position.keys, MODEL_PKEY_LEN_MAX + MODEL_CKEY_LEN_MAX);
+    *at = slot;
+    range->count++;
+    return true;
 }
 
 static void slot_free(struct slot *slot)
 {
     if (slot->fetch)
         repli_fetch_release(slot->fetch);
-    base_buf_fini(&slot->position);
+    base_buf_fini(&slot->position.keys);
     free(slot);
 }
 
@@ -121,18 +138,8 @@ void repli_range_free(struct repli_range *range)
         slot_free(slot);
     }
     base_buf_fini(&range->out);
-    base_buf_fini(&range->end);
+    base_buf_fini(&range->end.keys);
     free(range);
-}
-
-struct base_slice repli_range_get_page_bytes(const struct repli_range *range)
-{
-    return base_buf_view(&range->out);
-}
-
-const struct repli_range_page *repli_range_result(const struct repli_range *range)
-{
-    return &range->result;
 }
 
 /* Planning. */
@@ -204,24 +211,20 @@ static int plan_slot(struct slot *slot)
     struct repl_outcome *outcome = &range->result.outcome;
     const struct ring_placement *placement;
     struct repli_requirement need;
-    int rc =
-        repli_read_plan(repl, range->table, range->consistency, &placement, &need, &outcome->err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(
+        repli_read_plan(repl, range->table, range->consistency, &placement, &need, &outcome->err));
     const struct ring_range *at = ring_placement_find(placement, slot->after + 1),
                             *end = placement->ranges + placement->range_count;
     repli_limit_repair_need(repl, range->read, placement, at, &need);
-    if (!range->read->dc_count &&
-        (rc = repli_check_alive(repl, &need, placement, at, false, outcome)) != BASE_OK)
-        return rc;
-    if ((rc = repli_fetch_select_candidates(slot->fetch, &need, placement, at)) != BASE_OK)
-        return base_err_set(&outcome->err, rc, "read: out of memory");
+    if (!range->read->dc_count)
+        BASE_TRY(repli_check_alive(repl, &need, placement, at, false, outcome));
+    if (repli_fetch_select_candidates(slot->fetch, &need, placement, at) != BASE_OK)
+        return base_err_no_memory(&outcome->err, "read");
     need.required = repli_count_required_for_read(repl, &need, placement, at);
     /* A streaming read of a moving range at EACH_QUORUM requires every live replica, because a
      * write at a low consistency level may have been acknowledged by any single one of them. */
     if (range->read->copies && need.consistency == BASE_CL_EACH_QUORUM && at->move) {
-        if ((rc = repli_check_departing(repl, placement, at->move, &outcome->err)) != BASE_OK)
-            return rc;
+        BASE_TRY(repli_check_departing(repl, placement, at->move, &outcome->err));
         if (need.required < slot->fetch->member_count)
             need.required = (unsigned)slot->fetch->member_count;
     }
@@ -257,7 +260,8 @@ static void page_end(struct repli_range *range, int rc, bool more)
     range->is_page_in_progress = false;
     range->result.rc = rc;
     range->result.more = more;
-    range->done(range, range->ctx); /* may free the range or request the next page */
+    range->result.bytes = base_buf_view(&range->out);
+    range->done(range->ctx, &range->result); /* may free the range or request the next page */
 }
 
 /* Completes the page. If `more` is set, its end position is range->end. */
@@ -265,9 +269,8 @@ static void page_finish(struct repli_range *range, bool more, uint64_t partition
 {
     struct model_page_end all = {.more = more, .rows = range->result.rows};
     if (more) {
-        all.pkey = range->result.end_pkey = base_slice(range->end.data, range->end_pkey_len);
-        all.ckey = range->result.end_ckey =
-            base_slice(range->end.data + range->end_pkey_len, range->end.len - range->end_pkey_len);
+        all.pkey = range->result.end_pkey = range->end.pkey;
+        all.ckey = range->result.end_ckey = range->end.ckey;
         all.partition_rows = partition_rows;
     }
     int rc = model_page_put_end(&range->out, &all);
@@ -283,7 +286,7 @@ static void page_finish(struct repli_range *range, bool more, uint64_t partition
 static void page_fail(struct repli_range *range, int rc)
 {
     const bool is_final = rc == BASE_E_TIMEOUT && repli_now(range->repl) >= range->deadline_ns;
-    if (range->end.len && !is_final)
+    if (range->end.keys.len && !is_final)
         page_finish(range, true, 0);
     else
         page_end(range, rc, false);
@@ -329,19 +332,7 @@ static bool queue_remainder(struct slot *slot, int64_t upto)
         range->is_fully_queued = false;
         return true;
     }
-    struct slot *rest = calloc(1, sizeof *rest);
-    if (!rest)
-        return false;
-    *rest = (struct slot){.range = range, .next = slot->next, .after = slot->upto, .upto = upto};
-    base_buf_init(&rest->position, MODEL_PKEY_LEN_MAX + MODEL_CKEY_LEN_MAX);
-    rest->fetch = repli_fetch_acquire(range->repl);
-    if (!rest->fetch) {
-        free(rest);
-        return false;
-    }
-    slot->next = rest;
-    range->count++;
-    return true;
+    return insert_slot(range, &slot->next, slot->upto, upto);
 }
 
 /* Plans the slot, splits it if its replicas are not the same throughout, and starts to fetch it
@@ -374,12 +365,9 @@ static int start_slot_fetch(struct slot *slot)
     f->request.cmd.token_upto = slot->upto;
     repli_choose_page_form(f, range->rows_min);
     f->index_choice = range->index_choice;
-    if (slot->position.len) {
-        f->request.after_pkey = base_slice(slot->position.data, slot->pkey_len);
-        f->request.after_ckey =
-            base_slice(slot->position.data + slot->pkey_len, slot->position.len - slot->pkey_len);
-        f->request.rows_before = slot->rows_before;
-    }
+    f->request.after_pkey = slot->position.pkey;
+    f->request.after_ckey = slot->position.ckey;
+    f->request.rows_before = slot->rows_before;
     f->deadline_ns = range->deadline_ns;
     f->lane = REPL_LANE_BULK;
     f->copies = range->read->copies;
@@ -396,35 +384,17 @@ static int start_slot_fetch(struct slot *slot)
 /* Appends the next subrange to the queue, as large as possible, and starts to fetch it. */
 static int queue_next_subrange(struct repli_range *range)
 {
-    struct slot *slot = calloc(1, sizeof *slot), **tail = &range->head;
-    if (slot)
-        slot->fetch = repli_fetch_acquire(range->repl);
-    if (!slot || !slot->fetch) {
-        free(slot);
-        return base_err_no_memory(&range->result.err, "read");
-    }
-    slot->range = range;
-    slot->after = range->next_after;
-    slot->upto = range->cmd->token_upto;
-    base_buf_init(&slot->position, MODEL_PKEY_LEN_MAX + MODEL_CKEY_LEN_MAX);
+    struct slot **tail = &range->head;
     while (*tail)
         tail = &(*tail)->next;
-    *tail = slot;
-    range->count++;
-    range->next_after = slot->upto;
+    if (!insert_slot(range, tail, range->next_after, range->cmd->token_upto))
+        return base_err_no_memory(&range->result.err, "read");
+    range->next_after = range->cmd->token_upto;
     range->is_fully_queued = true;
-    return start_slot_fetch(slot); /* may lower `next_after` again */
+    return start_slot_fetch(*tail); /* may lower `next_after` again */
 }
 
 /* Returning results. */
-
-static int save_page_end(struct repli_range *range, struct base_slice pkey, struct base_slice ckey)
-{
-    base_buf_reset(&range->end);
-    range->end_pkey_len = pkey.len;
-    BASE_TRY(base_buf_put_slice(&range->end, pkey));
-    return base_buf_put_slice(&range->end, ckey);
-}
 
 /* Records the page's end position after a subrange's result. A page that ends between subranges
  * ends at its last partition or, if it has none, at the smallest key of the subrange's last
@@ -434,13 +404,13 @@ static int save_page_end_after_slot(struct repli_range *range, const struct slot
 {
     uint8_t key[10] = {[9] = 0x01};
     if (end->more)
-        return save_page_end(range, end->pkey, end->ckey);
+        return repli_position_set(&range->end, end->pkey, end->ckey);
     if (end->last_pkey.len)
-        return save_page_end(range, end->last_pkey, (struct base_slice){0});
-    if (range->end.len && range->out.len)
+        return repli_position_set(&range->end, end->last_pkey, (struct base_slice){0});
+    if (range->end.keys.len && range->out.len)
         return BASE_OK;
     model_token_put(key, slot->upto);
-    return save_page_end(range, base_slice(key, sizeof key), (struct base_slice){0});
+    return repli_position_set(&range->end, base_slice(key, sizeof key), (struct base_slice){0});
 }
 
 /* Appends the fetch's page, without its end record, to the output page. */
@@ -458,8 +428,6 @@ static int append_fetched_page(struct repli_range *range, struct repli_fetch *f)
 /* Makes the slot idle again, to be resumed after `end`. */
 static int set_slot_position(struct slot *slot, const struct model_page_end *end)
 {
-    base_buf_reset(&slot->position);
-    slot->pkey_len = end->pkey.len;
     slot->rows_before = end->partition_rows;
     slot->state = SLOT_IDLE;
     int64_t token = model_token_get(end->pkey.data);
@@ -467,8 +435,7 @@ static int set_slot_position(struct slot *slot, const struct model_page_end *end
         /* Start the slot at the position's token, so that the position stays in the first part if
          * the slot is split later. */
         slot->after = token - 1;
-    BASE_TRY(base_buf_put_slice(&slot->position, end->pkey));
-    return base_buf_put_slice(&slot->position, end->ckey);
+    return repli_position_set(&slot->position, end->pkey, end->ckey);
 }
 
 /* Updates the concurrency factor from the rows per subrange seen so far. */
@@ -481,11 +448,7 @@ static void update_concurrency(struct repli_range *range, const struct slot *slo
         range->rows_wanted > range->result.rows ? range->rows_wanted - range->result.rows : 1;
     double per_subrange = (double)range->rows_seen / (double)range->subranges_done,
            need = per_subrange > 0 ? (double)left / per_subrange : SUBRANGES_MAX;
-    range->concurrency_factor = need >= SUBRANGES_MAX ? SUBRANGES_MAX
-                                : need < 1            ? 1
-                                                      : (unsigned)need + 1;
-    if (range->concurrency_factor > SUBRANGES_MAX)
-        range->concurrency_factor = SUBRANGES_MAX;
+    range->concurrency_factor = need >= SUBRANGES_MAX ? SUBRANGES_MAX : (unsigned)need + 1;
 }
 
 /* Appends the first slot's result to the page, and completes the page if it has to end there. */
@@ -570,12 +533,9 @@ static void range_step(struct repli_range *range)
             emit_head_slot(range);
         if (range->needs_step || !range->is_page_in_progress)
             continue;
-        if (!range->head && range
-                                /* The range is exhausted or was empty, so this is the last page. */
-                                ->is_fully_queued) {
-            struct model_page_end end = {.rows = range->result.rows};
-            int rc = model_page_put_end(&range->out, &end);
-            page_end(range, rc, false);
+        if (!range->head && range->is_fully_queued) {
+            /* The range is exhausted or was empty, so this is the last page. */
+            page_finish(range, false, 0);
             continue;
         }
         int rc = start_more_fetches(range);
@@ -598,6 +558,6 @@ void repli_range_page(struct repli_range *range, uint64_t rows_wanted, uint64_t 
     range->deadline_ns = deadline_ns;
     range->result = (struct repli_range_page){0};
     base_buf_reset(&range->out);
-    base_buf_reset(&range->end);
+    base_buf_reset(&range->end.keys);
     range_step(range);
 }

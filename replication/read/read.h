@@ -5,6 +5,8 @@
 #include "model/row/merge.h"
 #include "replication/core/subsystem.h"
 
+struct ring_placement;
+
 /* Computes a read repair. Appends to `out` the mutations that `replica_version` lacks relative to
  * `merged`, and stores their number in *count. Both sources must come from the same command and
  * keep tombstones. Closes both. */
@@ -13,6 +15,11 @@ BASE_MUST int repli_repair_compute_difference(struct base_uuid table_id, bool re
                                               struct model_source *replica_version,
                                               struct base_buf *out, size_t *count,
                                               struct base_err *err);
+
+/* Returns whether `member`, which may be -1, is in the read set of all the tokens (after, upto], or
+ * with `for_writes` in their write set. */
+bool repli_is_replica_of(const struct ring_placement *placement, int member, int64_t after,
+                         int64_t upto, bool for_writes);
 
 /* Returns the monotonic time before which the streaming throttle allows no more data to be sent.
  * All streams to nodes that take over ranges share this throttle. */

@@ -25,7 +25,6 @@
 #include "replication/core/core.h"
 #include "replication/read/read.h"
 
-struct read_state;
 struct repli_fetch;
 struct ring_move;
 struct ring_placement;
@@ -36,6 +35,15 @@ struct ring_state;
 #define REPLI_READ_BYTES_MAX ((uint64_t)8 << 20) /* largest page that a peer may request */
 
 #define REPLI_FILTERED_PAGE_ROWS 1000 /* minimum row limit of a page that the consumer filters */
+
+/* A copy of the keys at which a page has ended. The owner initializes and frees `keys`. */
+struct repli_position {
+    struct base_buf keys;         /* the pkey followed by the ckey; empty if there is no position */
+    struct base_slice pkey, ckey; /* point into `keys` */
+};
+/* Replaces the position. Returns NOMEM or LIMIT, after which `pkey` and `ckey` are empty. */
+BASE_MUST int repli_position_set(struct repli_position *position, struct base_slice pkey,
+                                 struct base_slice ckey);
 
 /* The replica side of a read (replica.c). */
 
@@ -80,8 +88,8 @@ void repli_replica_read_release(struct repl *repl, struct repli_replica_read *r)
 void repli_replica_read_cancel(struct repli_replica_read *r);
 /* Handles a READ, COPY or SALVAGE request from a peer. */
 void repli_replica_read_handle(struct repl *repl, struct repl_inbound *in);
-void repli_replica_reads_free(struct repl *repl);           /* frees the free list */
-void repli_replica_drop_deferred_copies(struct repl *repl); /* drops the deferred COPY requests */
+/* Drops the deferred COPY requests and frees the free list. */
+void repli_replica_reads_close(struct repl *repl);
 
 /* A fetch reads one page from one set of replicas (fetch.c). A contact is its state for one
  * replica. */
@@ -181,9 +189,8 @@ struct repli_fetch {
     size_t filter_cap;
     uint32_t *columns; /* storage for request.cmd.columns */
     size_t column_cap;
-    struct base_buf row_keys;     /* the union of the keys found in phase ROW_KEYS, read in FULL */
-    struct base_buf row_keys_end; /* the position up to which they were collected: pkey, ckey */
-    size_t row_keys_end_pkey_len;
+    struct base_buf row_keys; /* the union of the keys found in phase ROW_KEYS, read in FULL */
+    struct repli_position row_keys_end; /* the position up to which they were collected */
     /* `by_row_keys` is set while phase FULL reads the keys in `row_keys`. `row_keys_more` is set if
      * more data follows `row_keys_end`. */
     bool by_row_keys, row_keys_more;
@@ -211,10 +218,9 @@ struct repli_contact *repli_contact_acquire(struct repl *repl);
 void repli_contact_cancel(struct repl *repl, struct repli_contact *c);
 /* Cancels all contacts of the fetch and returns them to the free list. */
 void repli_fetch_release_contacts(struct repli_fetch *fetch);
-void repli_fetch_stop(
-    struct repli_fetch *fetch); /* Copies the replica failures of a completed fetch to `outcome`. */
+void repli_fetch_stop(struct repli_fetch *fetch); /* ends the fetch; cancels calls and timers */
+/* Copies the replica failures of a completed fetch to `outcome`. */
 void repli_outcome_set_failures(struct repl_outcome *outcome, const struct repli_fetch *f);
-/* ends the fetch; cancels calls and timers */
 /* Returns the fetch to the free list. If it is in progress, it is cancelled and `done` is not
  * called. */
 void repli_fetch_release(struct repli_fetch *fetch);
@@ -307,22 +313,18 @@ uint64_t repli_grow_row_limit(const struct repli_fetch *fetch, uint64_t rows_min
 /* Merges the contacts' pages into fetch->merged, up to the smallest page end. If `repair` is set,
  * also stores in each contact's `repair` buffer the mutations that its replica lacks. */
 BASE_MUST int repli_repair_merge(struct repli_fetch *fetch, bool repair, struct base_err *err);
-/* Stores all of fetch->merged in the contact's `repair` buffer, for a replica whose page was not
- * merged. */
-BASE_MUST int repli_repair_put_merged_page(struct repli_fetch *fetch, struct repli_contact *contact,
-                                           struct base_err *err);
-/* A read repair of the local replica. */
-struct repli_local_write;
-/* Writes the `count` mutations in `group` to the local store, taking ownership of the bytes. If it
- * returns REPL_DONE, the result is in *rc and `err`. If it returns REPL_PENDING, `done` receives
- * the result unless *out is passed to repli_local_write_detach() first. */
-enum repl_progress repli_local_write_start(
-    struct repl *repl, const struct model_table *table, struct base_buf *group, size_t count,
-    void (*done)(struct repl *repl, struct repli_contact *contact, int rc, const char *text),
-    struct repli_contact *contact, struct repli_local_write **out, int *rc, struct base_err *err);
-/* Cancels the callback of a pending write. The write itself still completes. */
-void repli_local_write_detach(struct repli_local_write *write);
-void repli_local_writes_free(struct repl *repl);
+/* Works like repli_repair_compute_difference(), but takes the merged data from `page`, up to `end`
+ * unless that is NULL. `replica_version` is NULL for a replica that has no rows. */
+BASE_MUST int repli_diff_page(struct base_uuid table_id, bool reversed, struct base_slice page,
+                              const struct model_page_end *end,
+                              struct model_source *replica_version, struct base_buf *out,
+                              size_t *count, struct base_err *err);
+/* A read repair of the local replica. It frees itself when the store has completed it. */
+struct repli_local_write {
+    struct repl_store_op op;
+    struct base_buf group;
+    struct repli_contact *contact; /* NULL if the callback was cancelled */
+};
 
 /* Handles a FENCES request (refetch.c). */
 void repli_fences_handle(struct repl *repl, struct repl_inbound *in);
@@ -337,29 +339,26 @@ struct repli_range_page {
     struct repl_outcome outcome; /* only required, received, alive, failures and data_present */
     uint64_t rows, block_rows;
     bool more;
-    struct base_slice end_pkey, end_ckey; /* borrowed from the range until the next page */
+    struct base_slice bytes, end_pkey, end_ckey; /* borrowed from the range until the next page */
 };
 /* Creates a range read, or returns NULL if memory is exhausted. `read` must stay valid until
  * repli_range_free(). repli_range_page() requests the next page, once the previous request has
- * completed. `done` is called when the page is available from repli_range_get_page_bytes() or has
- * failed, possibly before repli_range_page() returns. */
+ * completed. `done` is called with the encoded page or its failure, possibly before
+ * repli_range_page() returns. */
 struct repli_range *repli_range_new(struct repl *repl, const struct repl_read *read,
-                                    void (*done)(struct repli_range *range, void *ctx), void *ctx);
+                                    void (*done)(void *, const struct repli_range_page *),
+                                    void *ctx);
 void repli_range_free(struct repli_range *range);
 void repli_range_page(struct repli_range *range, uint64_t rows_wanted, uint64_t partition_row_limit,
                       uint64_t deadline_ns);
-/* Returns the encoded page, which is valid until the next one is requested. */
-struct base_slice repli_range_get_page_bytes(const struct repli_range *range);
-const struct repli_range_page *repli_range_result(const struct repli_range *range);
 
 /* The state of the read subsystem (coordinator.c). */
 
 struct repli_reads {
-    struct read_state *states;   /* open reads */
-    struct repli_fetch *fetches; /* free lists */
+    LIST_HEAD(, read_state) states; /* open reads */
+    struct repli_fetch *fetches;    /* free lists */
     struct repli_contact *contacts;
     struct repli_replica_read *replica_reads;
-    struct repli_local_write *local_writes;
     /* COPY requests waiting for older writes or for the throttle. */
     struct repl_inbound *deferred_copies;
     uint64_t throttle_until_ns; /* throttle: no COPY is served before this time */

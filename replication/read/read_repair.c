@@ -89,26 +89,24 @@ static int put_lacking_row(struct base_slice merged, struct base_slice replica_v
         return base_buf_put_slice(out, merged);
     struct model_row_builder b;
     bool any = false;
-    int rc = model_row_begin(&b, out, row.row_ts);
-    if (rc == BASE_OK && (row.flags & MODEL_ROW_LIVENESS) && !is_same_liveness(&row, &on_replica)) {
+    BASE_TRY(model_row_begin(&b, out, row.row_ts));
+    if ((row.flags & MODEL_ROW_LIVENESS) && !is_same_liveness(&row, &on_replica)) {
         any = true;
-        rc = model_row_put_liveness(&b, row.ttl, row.expires_s);
+        BASE_TRY(model_row_put_liveness(&b, row.ttl, row.expires_s));
     }
-    if (rc == BASE_OK && !model_deletion_is_none(row.deletion) &&
+    if (!model_deletion_is_none(row.deletion) &&
         !model_deletion_equal(row.deletion, on_replica.deletion)) {
         any = true;
-        rc = model_row_put_deletion(&b, row.deletion);
+        BASE_TRY(model_row_put_deletion(&b, row.deletion));
     }
-    if (rc == BASE_OK)
-        rc = model_row_put_originals(&b, row.originals);
-    if (rc == BASE_OK)
-        rc = put_lacking_cells(&b, &row, &on_replica, &any);
-    if (rc == BASE_OK && any && !has_view_liveness_cell(&row)) {
+    BASE_TRY(model_row_put_originals(&b, row.originals));
+    BASE_TRY(put_lacking_cells(&b, &row, &on_replica, &any));
+    if (any && !has_view_liveness_cell(&row)) {
         model_row_end(&b);
         return BASE_OK;
     }
     out->len = start;
-    return rc == BASE_OK && any ? base_buf_put_slice(out, merged) : rc;
+    return any ? base_buf_put_slice(out, merged) : BASE_OK;
 }
 
 /* Partitions. */
@@ -262,25 +260,20 @@ static int put_partition(struct difference *d, struct model_deletion deletion,
 static int diff_partition(struct difference *d, struct base_buf *out, size_t *count)
 {
     const struct model_partition none = {.deletion = MODEL_DELETION_NONE};
-    const struct model_partition *m = &d->merged.partition, *t = d->replica_has_partition
-                                                                     ? &d->replica_version.partition
-                                                                     : &none;
-    struct base_buf static_row;
-    base_buf_init(&static_row, REPLI_BODY_SIZE_MAX);
+    const struct model_partition *m = &d->merged.partition;
+    const struct model_partition *t =
+        d->replica_has_partition ? &d->replica_version.partition : &none;
     base_arena_reset(&d->arena);
     base_buf_reset(&d->ranges);
     base_buf_reset(&d->missing_rows);
     base_buf_reset(&d->rows);
     d->missing_tombstone = d->merged.open = d->replica_version.open = MODEL_DELETION_NONE;
-    int rc = put_lacking_row(m->static_row, t->static_row, &static_row);
-    if (rc == BASE_OK)
-        rc = diff_items(d);
-    if (rc == BASE_OK)
-        rc = put_partition(d,
-                           supersedes(m->deletion, t->deletion) ? m->deletion : MODEL_DELETION_NONE,
-                           base_buf_view(&static_row), out, count);
-    base_buf_fini(&static_row);
-    return rc;
+    BASE_TRY(put_lacking_row(m->static_row, t->static_row, &d->rows));
+    const size_t static_len = d->rows.len;
+    BASE_TRY(diff_items(d));
+    return put_partition(d,
+                         supersedes(m->deletion, t->deletion) ? m->deletion : MODEL_DELETION_NONE,
+                         base_slice(d->rows.data, static_len), out, count);
 }
 
 int repli_repair_compute_difference(struct base_uuid table_id, bool reversed,
@@ -320,21 +313,20 @@ int repli_repair_compute_difference(struct base_uuid table_id, bool reversed,
     return rc == BASE_OK ? rc : base_err_set(err, rc, "read repair: %s", base_err_describe(rc));
 }
 
-int repli_repair_put_merged_page(struct repli_fetch *f, struct repli_contact *c,
-                                 struct base_err *err)
+int repli_diff_page(struct base_uuid table_id, bool reversed, struct base_slice page,
+                    const struct model_page_end *end, struct model_source *replica_version,
+                    struct base_buf *out, size_t *count, struct base_err *err)
 {
     static const struct model_merge_options keep = {.keep_tombstones = true};
-    struct model_source *merged, *nothing;
-    base_buf_reset(&c->repair);
-    BASE_TRY(model_merge_open(NULL, 0, &keep, &nothing, err));
-    int rc = model_page_open_source(base_buf_view(&f->merged), f->request.cmd.reversed, &f->end,
-                                    &merged, err);
-    if (rc != BASE_OK) {
-        nothing->ops->close(nothing);
-        return rc;
-    }
-    return repli_repair_compute_difference(f->table->id, f->request.cmd.reversed, merged, nothing,
-                                           &c->repair, &c->repair_count, err);
+    struct model_source *merged;
+    if (!replica_version)
+        BASE_TRY(model_merge_open(NULL, 0, &keep, &replica_version, err));
+    const int rc = model_page_open_source(page, reversed, end, &merged, err);
+    if (rc == BASE_OK)
+        return repli_repair_compute_difference(table_id, reversed, merged, replica_version, out,
+                                               count, err);
+    replica_version->ops->close(replica_version);
+    return rc;
 }
 
 /* Merging the pages of a fetch. */
@@ -358,10 +350,7 @@ struct model_page_end repli_find_smallest_page_end(const struct repli_fetch *f, 
     }
     if (f->by_row_keys && f->row_keys_more) { /* no keys after this position were requested */
         struct model_page_end end = {
-            .more = true,
-            .pkey = base_slice(f->row_keys_end.data, f->row_keys_end_pkey_len),
-            .ckey = base_slice(f->row_keys_end.data + f->row_keys_end_pkey_len,
-                               f->row_keys_end.len - f->row_keys_end_pkey_len)};
+            .more = true, .pkey = f->row_keys_end.pkey, .ckey = f->row_keys_end.ckey};
         if (model_page_end_compare(&end, &least, f->request.cmd.reversed) < 0)
             least = end;
     }
@@ -428,17 +417,11 @@ static int write_merged(struct repli_fetch *f, struct model_source *source,
 static int diff_contact_page(struct repli_fetch *f, struct repli_contact *c, struct base_err *err)
 {
     bool reversed = f->request.cmd.reversed;
-    struct model_source *merged, *replica_version;
-    BASE_TRY(model_page_open_source(base_buf_view(&f->merged), reversed, NULL, &merged, err));
-    int rc =
-        model_page_open_source(base_buf_view(&c->page), reversed, &f->end, &replica_version, err);
-    if (rc != BASE_OK) {
-        merged->ops->close(merged);
-        return rc;
-    }
+    struct model_source *own;
+    BASE_TRY(model_page_open_source(base_buf_view(&c->page), reversed, &f->end, &own, err));
     base_buf_reset(&c->repair);
-    return repli_repair_compute_difference(f->table->id, reversed, merged, replica_version,
-                                           &c->repair, &c->repair_count, err);
+    return repli_diff_page(f->table->id, reversed, base_buf_view(&f->merged), NULL, own, &c->repair,
+                           &c->repair_count, err);
 }
 
 int repli_repair_merge(struct repli_fetch *f, bool repair, struct base_err *err)
@@ -463,92 +446,6 @@ int repli_repair_merge(struct repli_fetch *f, bool repair, struct base_err *err)
 uint64_t repli_grow_row_limit(const struct repli_fetch *f, uint64_t rows_min)
 {
     return f->differed && rows_min < GROWN_ROWS_MAX ? 2 * rows_min : rows_min;
-}
-
-/* Repairing the local replica. */
-
-struct repli_local_write {
-    struct repl *repl;
-    struct repl_store_op op;
-    struct base_buf group;
-    struct repli_contact *contact; /* NULL if the callback was cancelled */
-    void (*done)(struct repl *repl, struct repli_contact *contact, int rc, const char *text);
-    struct repli_local_write *next;
-};
-
-static void local_write_release(struct repli_local_write *w)
-{
-    base_buf_fini(&w->group);
-    w->contact = NULL;
-    w->next = w->repl->reads->local_writes;
-    w->repl->reads->local_writes = w;
-}
-
-void repli_local_write_detach(struct repli_local_write *w)
-{
-    w->contact = NULL;
-}
-
-void repli_local_writes_free(struct repl *repl)
-{
-    while (repl->reads->local_writes) {
-        struct repli_local_write *w = repl->reads->local_writes;
-        repl->reads->local_writes = w->next;
-        free(w);
-    }
-}
-
-static void on_local_write_done(struct repl_store_op *op)
-{
-    struct repli_local_write *w = op->ctx;
-    struct repl *repl = w->repl;
-    struct repli_contact *contact = w->contact;
-    struct base_err err = op->err;
-    int rc = op->rc;
-    void (*done)(struct repl *, struct repli_contact *, int, const char *) = w->done;
-    local_write_release(w);
-    if (contact)
-        done(repl, contact, rc, err.text);
-}
-
-enum repl_progress repli_local_write_start(
-    struct repl *repl, const struct model_table *table, struct base_buf *group, size_t count,
-    void (*done)(struct repl *repl, struct repli_contact *contact, int rc, const char *text),
-    struct repli_contact *contact, struct repli_local_write **out, int *rc, struct base_err *err)
-{
-    const struct model_keyspace *keyspace = model_schema_keyspace(repl->schema, table->keyspace);
-    struct repli_local_write *w = repl->reads->local_writes;
-    *out = NULL;
-    if (w)
-        repl->reads->local_writes = w->next;
-    else
-        w = calloc(1, sizeof *w);
-    if (!w) {
-        *rc = base_err_no_memory(err, "read repair");
-        return REPL_DONE;
-    }
-    *w =
-        (struct repli_local_write){.repl = repl, .group = *group, .contact = contact, .done = done};
-    base_buf_init(group, group->len_max);
-    w->op = (struct repl_store_op){
-        .kind = REPL_STORE_WRITE,
-        .done = on_local_write_done,
-        .group = base_buf_view(&w->group),
-        .mutation_count = count,
-        .durability =
-            keyspace && !keyspace->durable_writes ? REPL_DURABLE_MEMORY : REPL_DURABLE_LOG,
-        .is_repair = true,
-        .timeout_ns = repl->config.write_timeout_ns,
-        .ctx = w,
-    };
-    if (repli_store_submit(repl, &w->op) == REPL_PENDING) {
-        *out = w;
-        return REPL_PENDING;
-    }
-    *rc = w->op.rc;
-    base_err_copy(err, &w->op.err);
-    local_write_release(w);
-    return REPL_DONE;
 }
 
 bool repli_pages_equal(struct repli_fetch *f, struct repli_contact *page)

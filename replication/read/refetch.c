@@ -54,6 +54,8 @@ struct repli_refetch {
     struct base_uuid table_id;
     struct model_key_range keys; /* the segment's keys */
     int64_t after, upto;         /* the segment's tokens that are yet to be fetched */
+    /* Every step starts from the timer, so that store and network operations that complete
+ * synchronously cause no recursion. */
     struct repli_timer timer;
 
     struct model_schema *schema;
@@ -67,8 +69,7 @@ struct repli_refetch {
     bool is_fetched; /* step 4 has begun */
 
     struct repli_fetch *fetch;
-    struct base_buf position; /* pkey and ckey of the previous page's end; empty at first */
-    size_t pkey_len;
+    struct repli_position position; /* the previous page's end; empty at first */
     /* The mutations for this page: what this node lacks, followed by the deletions of invariant 3.
      */
     struct base_buf group;
@@ -89,22 +90,12 @@ void repli_refetch_close(struct repli_refetch *r)
         repli_call_cancel(r->repl, &r->sources[i].call);
     if (r->fetch)
         repli_fetch_release(r->fetch);
-    if (r->schema)
-        model_schema_release(r->schema);
+    model_schema_release(r->schema);
     ring_placement_release(r->placement);
-    base_buf_fini(&r->position);
+    base_buf_fini(&r->position.keys);
     base_buf_fini(&r->group);
     free(r->sources);
     free(r);
-}
-
-/* Schedules the next step. Every step starts from the timer, so that store and network operations
- * that complete synchronously cause no recursion. */
-static void schedule_step(struct repli_refetch *r, uint64_t after_ns,
-                          void (*step)(struct repl *repl, struct repli_timer *timer))
-{
-    r->timer.fired = step;
-    repli_timer_arm_after(r->repl, &r->timer, after_ns);
 }
 
 static void report_result(struct repl *repl, struct repli_timer *timer)
@@ -118,7 +109,7 @@ static void finish(struct repli_refetch *r, int rc)
 {
     r->result.rc = rc;
     r->result.segment_last = r->keys.last;
-    schedule_step(r, 0, report_result);
+    repli_timer_start(r->repl, &r->timer, report_result, 0);
 }
 
 /* Records that the keys up to `last`, but none beyond the segment, are finished. */
@@ -223,15 +214,11 @@ static int put_deletions(struct repli_refetch *r, struct base_slice surplus)
 /* Appends what the pages of the contacts selected by `self` lack of the merged page. */
 static int put_difference(struct repli_fetch *f, bool self, struct base_buf *out, size_t *count)
 {
-    struct model_source *merged, *part;
+    struct model_source *part;
     BASE_TRY(repli_merge_pages(f, self ? REPLI_PAGES_LOCAL : REPLI_PAGES_REMOTE, &f->end, &part,
                                &f->err));
-    int rc = model_page_open_source(base_buf_view(&f->merged), false, NULL, &merged, &f->err);
-    if (rc == BASE_OK)
-        return repli_repair_compute_difference(f->table->id, false, merged, part, out, count,
-                                               &f->err);
-    part->ops->close(part);
-    return rc;
+    return repli_diff_page(f->table->id, false, base_buf_view(&f->merged), NULL, part, out, count,
+                           &f->err);
 }
 
 /* Serves as the fetch's `compare` function. Puts into `group` the mutations that this node lacks.
@@ -286,15 +273,12 @@ static void on_page_written(struct repl_store_op *op)
     r->after = model_token_get(end->pkey.data) - 1;
     if (has_unfenced && r->after >= model_key_bound_get_token(&r->keys.first))
         record_progress(r, model_key_bound_end_token(r->after));
-    base_buf_reset(&r->position);
-    r->pkey_len = end->pkey.len;
-    if (base_buf_put_slice(&r->position, end->pkey) != BASE_OK ||
-        base_buf_put_slice(&r->position, end->ckey) != BASE_OK)
+    if (repli_position_set(&r->position, end->pkey, end->ckey) != BASE_OK)
         finish(r, base_err_no_memory(&r->result.err, "refetch"));
     else
-        schedule_step(r,
-                      rate ? r->fetch->page.len * r->source_count * UINT64_C(1000000000) / rate : 0,
-                      fetch_page);
+        repli_timer_start(r->repl, &r->timer, fetch_page,
+                          rate ? r->fetch->page.len * r->source_count * UINT64_C(1000000000) / rate
+                               : 0);
 }
 
 /* Returns whether the page's deletions were the same in the previous fetch (invariant 3). */
@@ -320,7 +304,7 @@ static void write_page(struct repli_fetch *f)
         return;
     }
     if (r->deletion_count && !confirm_deletions(r)) {
-        schedule_step(r, repl->config.write_timeout_ns, fetch_page);
+        repli_timer_start(r->repl, &r->timer, fetch_page, repl->config.write_timeout_ns);
         return;
     }
     r->write = (struct repl_store_op){
@@ -378,11 +362,8 @@ static void fetch_page(struct repl *repl, struct repli_timer *timer)
     f->request.cmd.now_s = repli_now_s(repl);
     f->request.limits.bytes_max =
         repl->config.page_size_bytes < PAGE_BYTES ? repl->config.page_size_bytes : PAGE_BYTES;
-    if (r->position.len) {
-        f->request.after_pkey = base_slice(r->position.data, r->pkey_len);
-        f->request.after_ckey =
-            base_slice(r->position.data + r->pkey_len, r->position.len - r->pkey_len);
-    }
+    f->request.after_pkey = r->position.pkey;
+    f->request.after_ckey = r->position.ckey;
     f->repaired_s = r->placement->repaired_s;
     f->deadline_ns = repli_now(repl) + repl->config.range_timeout_ns;
     f->lane = REPL_LANE_BULK;
@@ -406,7 +387,7 @@ static bool is_in_scope(const struct repli_refetch *r, uint16_t member, bool loc
  * centre's. It also returns true if they are all the replicas other than this node. That matters
  * when a quorum is impossible without this node, as with two replicas: every quorum write then
  * reached all the others too. */
-static bool has_quorum(const struct repli_refetch *r, bool local)
+static bool has_quorum(const struct repli_refetch *r, bool is_replica, bool local)
 {
     const struct ring_set *replicas = &r->range->read;
     unsigned count = 0, unfenced = 0;
@@ -414,8 +395,6 @@ static bool has_quorum(const struct repli_refetch *r, bool local)
         count += is_in_scope(r, replicas->members[i], local);
     for (size_t i = 0; i < r->source_count; i++)
         unfenced += !r->sources[i].is_fenced && is_in_scope(r, r->sources[i].member, local);
-    const bool is_replica =
-        ring_set_has(replicas, ring_member_find(r->placement->state, r->repl->config.host_id));
     return unfenced > count / 2 || unfenced == count - is_replica;
 }
 
@@ -426,12 +405,12 @@ static void check_sources(struct repli_refetch *r)
     const bool is_replica =
         ring_set_has(replicas, ring_member_find(r->placement->state, r->repl->config.host_id));
     const size_t others = replicas->count - is_replica;
-    r->has_quorum = has_quorum(r, false) && has_quorum(r, true);
+    r->has_quorum = has_quorum(r, is_replica, false) && has_quorum(r, is_replica, true);
     r->result.needs_scrub = others == 0;
     if (others == 0)
         finish(r, base_err_set(&r->result.err, BASE_E_CORRUPT, "there is no other replica"));
     else if (r->source_count == others || (is_replica && r->has_quorum))
-        schedule_step(r, 0, fetch_page);
+        repli_timer_start(r->repl, &r->timer, fetch_page, 0);
     else
         finish(r, base_err_set(&r->result.err, BASE_E_UNAVAILABLE,
                                "only %zu of the %zu other replicas are alive and intact",
@@ -545,8 +524,7 @@ static void plan_segment(struct repl *repl, struct repli_refetch *r)
         finish(r, base_err_set(&r->result.err, BASE_E_STALE, "the table is not in the schema"));
         return;
     }
-    const struct ring_placement *placement =
-        repl_placement(repl, model_schema_keyspace(r->schema, r->table->keyspace));
+    const struct ring_placement *placement = repli_placement(repl, r->table->keyspace);
     if (placement) {
         r->placement = ring_placement_acquire((struct ring_placement *)placement);
         r->range = ring_placement_find(placement, r->after + 1);
@@ -575,7 +553,7 @@ struct repli_refetch *repli_refetch_start(struct repl *repl, struct base_uuid ta
     r->keys = *keys;
     r->after = model_key_bound_get_token(&keys->first) - 1;
     r->upto = model_key_bound_get_token(&keys->last);
-    base_buf_init(&r->position, MODEL_PKEY_LEN_MAX + MODEL_CKEY_LEN_MAX);
+    base_buf_init(&r->position.keys, MODEL_PKEY_LEN_MAX + MODEL_CKEY_LEN_MAX);
     base_buf_init(&r->group, REPLI_BODY_SIZE_MAX);
     plan_segment(repl, r);
     return r;
@@ -613,8 +591,7 @@ void repli_fences_handle(struct repl *repl, struct repl_inbound *in)
     struct model_key_bound key, upto;
     uint8_t reply[FENCES_REPLY_LEN];
     if (body.len != FENCES_REQUEST_LEN) {
-        repli_reply_failure(repl, in, BASE_E_CORRUPT, (struct base_slice){0},
-                            "the FENCES request is malformed");
+        repli_refuse(repl, in, BASE_E_CORRUPT, "the FENCES request is malformed");
         return;
     }
     memcpy(table_id.b, body.data, 16);

@@ -55,8 +55,7 @@ void repli_replica_read_release(struct repl *repl, struct repli_replica_read *r)
     r->writing = false;
     r->in = NULL;
     r->done = NULL;
-    if (r->schema)
-        model_schema_release(r->schema);
+    model_schema_release(r->schema);
     r->schema = NULL;
     base_arena_reset(&r->arena);
     base_buf_reset(&r->page);
@@ -73,8 +72,13 @@ void repli_replica_read_cancel(struct repli_replica_read *r)
     atomic_store_explicit(&r->op.unwanted, true, memory_order_relaxed);
 }
 
-void repli_replica_reads_free(struct repl *repl)
+void repli_replica_reads_close(struct repl *repl)
 {
+    repli_timer_disarm(repl, &repl->reads->copies_timer);
+    for (struct repl_inbound *in; (in = repl->reads->deferred_copies) != NULL;) {
+        repl->reads->deferred_copies = in->next;
+        repli_drop(repl, in);
+    }
     while (repl->reads->replica_reads) {
         struct repli_replica_read *r = repl->reads->replica_reads;
         repl->reads->replica_reads = r->next;
@@ -86,6 +90,16 @@ void repli_replica_reads_free(struct repl *repl)
 
 /* Admission. */
 
+bool repli_is_replica_of(const struct ring_placement *placement, int member, int64_t after,
+                         int64_t upto, bool for_writes)
+{
+    for (const struct ring_range *range = ring_placement_find(placement, after + 1);
+         ring_set_has(for_writes ? &range->write : &range->read, member); range++)
+        if (range->upto >= upto)
+            return true;
+    return false;
+}
+
 /* Returns whether this node is a read replica for everything that the command covers. A salvage
  * read returns what is left of a range with lost data, so that a replica can heal, that is, restore
  * the range. For a salvage read of a token range it is enough to be a write replica, because a
@@ -94,20 +108,10 @@ static bool is_replica_for(const struct repl *repl, const struct ring_placement 
                            const struct model_read *cmd, bool salvage)
 {
     int self = repli_self_index(repl);
-    if (self < 0)
-        return false;
     if (cmd->pkey.len)
         return ring_set_has(&ring_placement_find(placement, model_token_get(cmd->pkey.data))->read,
                             self);
-    const struct ring_range *range = ring_placement_find(placement, cmd->token_after + 1),
-                            *end = placement->ranges + placement->range_count;
-    for (; range < end; range++) {
-        if (!ring_set_has(salvage ? &range->write : &range->read, self))
-            return false;
-        if (range->upto >= cmd->token_upto)
-            break;
-    }
-    return true;
+    return repli_is_replica_of(placement, self, cmd->token_after, cmd->token_upto, salvage);
 }
 
 /* Validates the filters of an index read, and retains the schema because they are evaluated on the
@@ -140,8 +144,7 @@ static int admit_command(struct repl *repl, struct repli_replica_read *r)
         return BASE_E_STALE;
     if (!table)
         return base_err_set(&r->err, BASE_E_STALE, "the table no longer exists");
-    const struct model_keyspace *keyspace = model_schema_keyspace(repl->schema, table->keyspace);
-    const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
+    const struct ring_placement *placement = repli_placement(repl, table->keyspace);
     if (!placement)
         return base_err_set(&r->err, BASE_E_NOMEM,
                             "compute the placement of keyspace %.*s: out of memory",
@@ -332,10 +335,9 @@ static void reply_to_peer(struct repl *repl, struct repli_replica_read *r)
     if (r->rc == BASE_OK && r->placement_epoch < repl->ring->placement_epoch)
         r->rc = base_err_set(&r->err, BASE_E_STALE, "range ownership changed during the request");
     if (repli_is_expired(repl, in)) {
-        repl->stats.messages_expired++;
-        repli_drop(repl, in);
+        repli_drop_expired(repl, in);
     } else if (r->rc != BASE_OK) {
-        repli_reply_failure(repl, in, r->rc, (struct base_slice){0}, r->err.text);
+        repli_refuse(repl, in, r->rc, r->err.text);
     } else {
         if (in->message.verb == REPL_VERB_COPY)
             repli_stream_throttle_charge(repl, r->page.len);
@@ -410,13 +412,10 @@ static int prepare_read(struct repl *repl, struct repli_replica_read *r, struct 
     base_err_clear(&r->err);
     r->op = (struct repl_store_op){0};
     r->counts = NULL;
-    int rc = base_arena_copy(&r->arena, body, &body_copy);
-    if (rc == BASE_OK)
-        rc = model_command_decode(body_copy, &r->arena, &r->request, &r->err);
-    else
-        base_err_set(&r->err, rc, "read: %s", base_err_describe(rc));
-    if (rc != BASE_OK || (rc = admit_command(repl, r)) != BASE_OK)
-        return rc;
+    if (base_arena_copy(&r->arena, body, &body_copy) != BASE_OK)
+        return base_err_no_memory(&r->err, "read");
+    BASE_TRY(model_command_decode(body_copy, &r->arena, &r->request, &r->err));
+    BASE_TRY(admit_command(repl, r));
     const struct model_command *request = &r->request;
     if (request->count) {
         r->counts = base_arena_zalloc(&r->arena, request->index_count * sizeof *r->counts);
@@ -425,6 +424,7 @@ static int prepare_read(struct repl *repl, struct repli_replica_read *r, struct 
     r->has_partition = false;
     r->has_range = true;
     r->range = request->cmd;
+    int rc = BASE_OK;
     if (request->after_pkey.len)
         rc = model_page_continue(&request->cmd, request->after_pkey, request->after_ckey, &r->arena,
                                  &r->partition, &r->has_partition, &r->range, &r->has_range);
@@ -505,26 +505,14 @@ static void defer_copy(struct repl *repl, struct repl_inbound *in)
     struct repli_timer *timer = &repl->reads->copies_timer;
     in->next = repl->reads->deferred_copies;
     repl->reads->deferred_copies = in;
-    timer->fired = poll_deferred_copies;
     if (!repli_timer_is_armed(timer))
-        repli_timer_arm_after(repl, timer, COPIES_POLL_NS);
-}
-
-void repli_replica_drop_deferred_copies(struct repl *repl)
-{
-    repli_timer_disarm(repl, &repl->reads->copies_timer);
-    for (struct repl_inbound *in; (in = repl->reads->deferred_copies) != NULL;) {
-        repl->reads->deferred_copies = in->next;
-        repli_drop(repl, in);
-    }
+        repli_timer_start(repl, timer, poll_deferred_copies, COPIES_POLL_NS);
 }
 
 void repli_replica_read_handle(struct repl *repl, struct repl_inbound *in)
 {
-    static const struct base_slice none;
     if (repli_is_expired(repl, in)) {
-        repl->stats.messages_expired++;
-        repli_drop(repl, in);
+        repli_drop_expired(repl, in);
         return;
     }
     if (in->message.verb == REPL_VERB_COPY &&
@@ -534,13 +522,13 @@ void repli_replica_read_handle(struct repl *repl, struct repl_inbound *in)
         return;
     }
     if (!repli_admit(repl, ADMIT_BYTES)) {
-        repli_reply_failure(repl, in, BASE_E_OVERLOADED, none, "too many requests are in flight");
+        repli_refuse(repl, in, BASE_E_OVERLOADED, "too many requests are in flight");
         return;
     }
     struct repli_replica_read *r = read_new(repl);
     if (!r) {
         repli_release_admission(repl, ADMIT_BYTES);
-        repli_reply_failure(repl, in, BASE_E_NOMEM, none, "read: out of memory");
+        repli_refuse(repl, in, BASE_E_NOMEM, "read: out of memory");
         return;
     }
     r->in = in;

@@ -34,8 +34,7 @@ static void report_repair(struct repl *repl)
 {
     struct repli_repairs *subsystem = repl->repairs;
     if (!repli_old_copy_record_repair(repl, subsystem->began_s + LATE_DELETION_S)) {
-        subsystem->auto_repair_timer.fired = retry_report;
-        repli_timer_arm_after(repl, &subsystem->auto_repair_timer, REPORT_RETRY_NS);
+        repli_timer_start(repl, &subsystem->auto_repair_timer, retry_report, REPORT_RETRY_NS);
         return;
     }
     repli_topology_propose(repl, &subsystem->repaired_proposal,
@@ -68,9 +67,8 @@ static void on_report_decided(struct repl *repl, struct repli_topology_proposal 
         return;
     }
     uint64_t wait = no_majority ? MAJORITY_RETRY_NS : REPORT_RETRY_NS;
-    subsystem->auto_repair_timer.fired = retry_report;
-    repli_timer_arm_after(repl, &subsystem->auto_repair_timer,
-                          wait + base_random_u64(repl->ports.random) % wait);
+    repli_timer_start(repl, &subsystem->auto_repair_timer, retry_report,
+                      wait + base_random_u64(repl->ports.random) % wait);
 }
 
 /* Formats, for the log, the addresses of the members that block the repair by being down. */
@@ -121,6 +119,7 @@ static void start_run(struct repl *repl, struct repli_timer *timer)
     struct repli_repairs *subsystem = repl->repairs;
     (void)timer;
     subsystem->auto_repair_running = true;
+    subsystem->repaired_proposal.done = on_report_decided;
     subsystem->since = repl_epoch(repl);
     subsystem->began_s = repli_now_s(repl) - LATE_DELETION_S;
     subsystem->auto_repair = (struct repl_repair){
@@ -152,9 +151,8 @@ static void schedule_run(struct repl *repl)
     int64_t age_s = repli_now_s(repl) - LATE_DELETION_S - repl->ring->members[self].repaired_s;
     uint64_t age = age_s > 0 ? (uint64_t)age_s * NS_PER_S : 0,
              left = age < interval ? interval - age : 0;
-    subsystem->auto_repair_timer.fired = start_run;
-    repli_timer_arm_after(repl, &subsystem->auto_repair_timer,
-                          left + 1 + base_random_u64(repl->ports.random) % (jitter + 1));
+    repli_timer_start(repl, &subsystem->auto_repair_timer, start_run,
+                      left + 1 + base_random_u64(repl->ports.random) % (jitter + 1));
 }
 
 /* Stops the run because replicas are changing. Its result would no longer count, and streaming
@@ -172,26 +170,16 @@ static void interrupt_run(struct repl *repl, struct repli_timer *timer)
 
 /* Lifecycle. */
 
-void repli_auto_repair_open(struct repl *repl)
-{
-    repl->repairs->repaired_proposal.done = on_report_decided;
-}
-
 void repli_auto_repair_on_epoch(struct repl *repl)
 {
     struct repli_repairs *subsystem = repl->repairs;
+    if (!subsystem)
+        return;
     if (subsystem->auto_repair.state && !ring_is_stable(repl->ring)) {
-        subsystem->auto_repair_timer.fired =
-            interrupt_run; /* deferred, because the job may be on the call stack */
-        repli_timer_arm_after(repl, &subsystem->auto_repair_timer, 0);
+        /* This is deferred, because the job may be on the call stack. */
+        repli_timer_start(repl, &subsystem->auto_repair_timer, interrupt_run, 0);
     } else if (!repli_timer_is_armed(&subsystem->auto_repair_timer) ||
                !ring_is_stable(repl->ring)) {
         schedule_run(repl);
     }
-}
-
-void repli_auto_repair_close(struct repl *repl)
-{
-    repli_topology_close(repl, &repl->repairs->repaired_proposal);
-    repli_timer_disarm(repl, &repl->repairs->auto_repair_timer);
 }

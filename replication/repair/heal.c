@@ -135,8 +135,7 @@ static void add_availability(struct repl *repl, const struct ring_placement *pla
  * together. */
 static struct availability get_availability(struct repl *repl, const struct model_table *table)
 {
-    const struct ring_placement *placement =
-        repl_placement(repl, model_schema_keyspace(repl->schema, table->keyspace));
+    const struct ring_placement *placement = repli_placement(repl, table->keyspace);
     struct availability availability = {.has_down_replicas = !placement};
     for (size_t i = 0; placement && i < repl->fence_count; i++) {
         const struct repl_fence *fence = &repl->fences[i].range;
@@ -250,7 +249,7 @@ static void start_refetch(struct repl *repl, struct repli_fence *fence)
 /* Logs the result of clearing a fence, and retries later if the fence still exists. */
 static void end_clear(struct repl_store_op *op)
 {
-    struct repl *repl = op->ctx;
+    struct repl *repl = op->repl;
     struct repli_heal *heal = repl->heal;
     const struct repl_fence *range = &heal->current;
     const struct model_table *table = model_schema_table_by_id(repl->schema, range->table_id);
@@ -283,9 +282,8 @@ static void start_clear(struct repl *repl, const struct repli_fence *fence)
     heal->current.keys = fence->keys_to_clear;
     heal->is_busy = true;
     heal->clear = (struct repl_store_op){
-        .kind = REPL_STORE_CLEAR_FENCE, .done = end_clear, .fence = &heal->current, .ctx = repl};
-    if (repli_store_submit(repl, &heal->clear) == REPL_DONE)
-        end_clear(&heal->clear);
+        .kind = REPL_STORE_CLEAR_FENCE, .done = end_clear, .fence = &heal->current};
+    repli_store_run(repl, &heal->clear);
 }
 
 /* Choosing the next step. */

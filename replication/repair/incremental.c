@@ -31,10 +31,9 @@ static void step_end(struct repl *repl, struct repli_timer *timer)
 /* Counts one response, and schedules `done` after the last one of the step. */
 static void count_response(struct repli_incremental *session)
 {
-    if (--session->pending == 0) {
-        session->timer.fired = step_end;
-        repli_timer_arm_after(session->repl, &session->timer, 0);
-    }
+    BASE_ASSERT(session->pending > 0);
+    if (--session->pending == 0)
+        repli_timer_start(session->repl, &session->timer, step_end, 0);
 }
 
 /* Decodes a response to BEGIN. Returns false if it is malformed. */
@@ -146,18 +145,18 @@ bool repli_incremental_needs_full_comparison(const struct repli_incremental *ses
            (t->unrepaired_max - t->unrepaired_min) > t->total / 8 + ((uint64_t)1 << 16);
 }
 
-/* The steps. */
+/* The steps. Their requests are specified in docs/formats/messages.md. */
 
 void repli_incremental_begin(struct repli_incremental *session)
 {
     struct base_buf body;
-    static const struct model_repair_watermark none;
     base_buf_init(&body, BODY_MAX);
     step_begin(session, REPLI_INCREMENTAL_BEGIN);
-    int rc =
-        repli_incremental_put_header(&body, REPLI_INCREMENTAL_BEGIN, 0, session->since_s, none);
-    for (size_t i = 0; i < session->table_count && rc == BASE_OK; i++)
-        rc = base_buf_put(&body, session->tables[i].id.b, sizeof session->tables[i].id.b);
+    base_buf_add_u8(&body, REPLI_INCREMENTAL_BEGIN);
+    base_buf_add_varint(&body, base_zigzag(session->since_s));
+    for (size_t i = 0; i < session->table_count; i++)
+        base_buf_add(&body, session->tables[i].id.b, sizeof session->tables[i].id.b);
+    const int rc = base_buf_end(&body);
     for (size_t i = 0; i < session->member_count && rc == BASE_OK; i++)
         send_step(session, session->members[i], base_buf_view(&body));
     base_buf_fini(&body);
@@ -185,9 +184,12 @@ void repli_incremental_end(struct repli_incremental *session, repli_incremental_
     for (size_t i = 0; i < session->member_count; i++) {
         struct repli_incremental_member *m = session->members[i];
         base_buf_reset(&body);
-        if (!m->is_durable ||
-            repli_incremental_put_header(&body, REPLI_INCREMENTAL_END, session->at_s,
-                                         session->since_s, m->mark) != BASE_OK)
+        base_buf_add_u8(&body, REPLI_INCREMENTAL_END);
+        base_buf_add_varint(&body, base_zigzag(session->since_s));
+        base_buf_add_varint(&body, base_zigzag(session->at_s));
+        base_buf_add_le64(&body, m->mark.store);
+        base_buf_add_varint(&body, m->mark.place);
+        if (base_buf_end(&body) != BASE_OK || !m->is_durable)
             continue;
         size_t head = body.len;
         if (put(ctx, i, &body) == BASE_OK && body.len > head)
@@ -206,11 +208,7 @@ void repli_incremental_close(struct repli_incremental *session)
             repli_incremental_replica_detach(m->local);
         free(m);
     }
-    if (session->repl)
-        repli_timer_disarm(session->repl, &session->timer);
+    repli_timer_disarm(session->repl, &session->timer);
     free(session->members);
     free(session->tables);
-    session->members = NULL;
-    session->tables = NULL;
-    session->member_count = session->table_count = 0;
 }

@@ -5,7 +5,7 @@
  * agree exchange only digests. A mismatch is narrowed down (replication/read/range_digest.c), and
  * each replica receives the rows that it lacks. Where mismatches are dense, whole pages are
  * repaired at once, so that traffic and round trips are proportional to the differences. Finally,
- * the range's materialized views are checked against their base tables (view_check.h).
+ * the range's materialized views are checked against their base tables (view_check.c).
  *
  * A rebuild (rebuild.h) is a job that copies each range from another replica instead.
  *
@@ -17,16 +17,12 @@
  *     failed, although all other data in it has been repaired. */
 #include <inttypes.h>
 
-#include "base/clock.h"
 #include "base/log.h"
 #include "replication/repair/repair_private.h"
 
 #include "base/consistency.h"
 #include "replication/read/keyspace_scan.h"
-#include "replication/repair/range_fetch.h"
 #include "replication/repair/rebuild.h"
-#include "replication/repair/repair.h"
-#include "replication/repair/view_check.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 
@@ -63,7 +59,6 @@ struct repli_repair_job {
     struct repl *repl;
     struct repl_repair *repair;
     struct repli_repair_job *next;
-    uint64_t number;
     bool is_rebuild;
     struct repli_range_fetch *fetch; /* a rebuild's copy of the current range, or NULL */
     struct base_arena arena;
@@ -160,20 +155,19 @@ static int add_keyspace(struct repli_repair_job *job, const struct model_keyspac
                                         .is_durable = keyspace->durable_writes};
     struct base_uuid *tables =
         base_arena_alloc(&job->arena, (job_keyspace.table_count + 1) * sizeof *tables);
-    int rc =
-        tables ? base_arena_copy(&job->arena, keyspace->name, &job_keyspace.name) : BASE_E_NOMEM;
-    for (size_t i = 0; i < job_keyspace.table_count && rc == BASE_OK; i++) {
+    if (!tables)
+        return BASE_E_NOMEM;
+    BASE_TRY(base_arena_copy(&job->arena, keyspace->name, &job_keyspace.name));
+    for (size_t i = 0; i < job_keyspace.table_count; i++) {
         tables[i] = repair->table_count ? repair->tables[i] : keyspace->tables[i]->id;
         if (job_keyspace.is_durable)
-            rc = repli_incremental_add_table(&job->session, tables[i]);
+            BASE_TRY(repli_incremental_add_table(&job->session, tables[i]));
     }
     job_keyspace.tables = tables;
-    if (rc == BASE_OK)
-        rc = base_array_reserve((void **)&job->job_keyspaces, &job->job_keyspace_cap,
-                                job->job_keyspace_count + 1, sizeof *job->job_keyspaces);
-    if (rc == BASE_OK)
-        job->job_keyspaces[job->job_keyspace_count++] = job_keyspace;
-    return rc;
+    BASE_TRY(base_array_reserve((void **)&job->job_keyspaces, &job->job_keyspace_cap,
+                                job->job_keyspace_count + 1, sizeof *job->job_keyspaces));
+    job->job_keyspaces[job->job_keyspace_count++] = job_keyspace;
+    return BASE_OK;
 }
 
 /* Adds the keyspace's ranges that this node repairs, clipped to the requested tokens. */
@@ -236,13 +230,14 @@ static void job_free(struct repli_repair_job *job)
 
 /* Passes each keyspace's result to the `repaired` port for the repair history. The job is not
  * reported if memory runs out. */
-static void report_history(const struct repli_repair_job *job)
+static void report_history(struct repli_repair_job *job)
 {
     const struct repl_ports *ports = &job->repl->ports;
     size_t members = job->session.member_count, at = 0;
-    int64_t *bounds = malloc(2 * (job->job_range_count + 1) * sizeof *bounds);
-    bool *done = malloc((job->job_range_count + 1) * sizeof *done);
-    struct base_uuid *ids = malloc((members + 1) * sizeof *ids);
+    int64_t *bounds =
+        base_arena_alloc(&job->arena, 2 * (job->job_range_count + 1) * sizeof *bounds);
+    bool *done = base_arena_alloc(&job->arena, (job->job_range_count + 1) * sizeof *done);
+    struct base_uuid *ids = base_arena_alloc(&job->arena, (members + 1) * sizeof *ids);
     for (size_t i = 0; ids && i < members; i++)
         ids[i] = job->session.members[i]->host_id;
     for (size_t job_keyspace = 0; bounds && done && ids && job_keyspace < job->job_keyspace_count;
@@ -264,9 +259,6 @@ static void report_history(const struct repli_repair_job *job)
         }
         ports->repaired(ports->ctx, &r);
     }
-    free(bounds);
-    free(done);
-    free(ids);
 }
 
 static void job_end(struct repli_repair_job *job)
@@ -285,13 +277,6 @@ static void note_failure(struct repl_repair *repair, int rc, const char *text)
 {
     if (repair->outcome.rc == BASE_OK)
         repair->outcome.rc = base_err_set(&repair->outcome.err, rc, "%s", text);
-}
-
-static void schedule_callback(struct repli_repair_job *job, uint64_t ns,
-                              void (*fired)(struct repl *repl, struct repli_timer *timer))
-{
-    job->timer.fired = fired;
-    repli_timer_arm_after(job->repl, &job->timer, ns);
 }
 
 /* Marks completed ranges as repaired if that is due. Otherwise starts the next range, or ends the
@@ -358,7 +343,7 @@ static void on_session_step_done(struct repli_incremental *session)
     for (size_t i = 0; i < job->at; i++)
         job->job_ranges[i].is_reported = true;
     job->reported_ns = repli_now(repl);
-    schedule_callback(job, 0, start_next_range);
+    repli_timer_start(job->repl, &job->timer, start_next_range, 0);
 }
 
 /* Returns whether completed ranges are waiting to be marked as repaired and it is time to do so. */
@@ -379,6 +364,7 @@ static bool is_marking_due(const struct repli_repair_job *job)
 static void finish_range(void *ctx, int rc, const char *text)
 {
     struct repli_repair_job *job = ctx;
+    BASE_ASSERT(job->at < job->job_range_count);
     if (rc == BASE_OK && !job->job_ranges[job->at].has_skipped) {
         job->job_ranges[job->at].done = true;
         job->repair->ranges_done++;
@@ -389,8 +375,8 @@ static void finish_range(void *ctx, int rc, const char *text)
         note_failure(job->repair, rc, text);
     }
     job->at++;
-    schedule_callback(job, 0,
-                      start_next_range); /* deferred, because the scan is on the call stack */
+    /* This is deferred, because the scan is on the call stack. */
+    repli_timer_start(job->repl, &job->timer, start_next_range, 0);
 }
 
 /* Reports data that the scan leaves out. */
@@ -434,7 +420,7 @@ static void on_page_compared(struct repli_keyspace_scan *scan)
     *page = repaired ? 2 * equal + 4 * *repair_size : 2 * *page;
     *page = *page < PAGE_BYTES ? *page : PAGE_BYTES;
     if (repair->bytes_s)
-        schedule_callback(job, bytes * 1000000000 / repair->bytes_s, next_page);
+        repli_timer_start(job->repl, &job->timer, next_page, bytes * 1000000000 / repair->bytes_s);
     else
         repli_keyspace_scan_next(scan);
 }
@@ -477,45 +463,35 @@ static unsigned get_max_tries(const struct repli_repair_job *job, const struct j
     return TRIES_MAX;
 }
 
-/* Ends the current range after its scan, or first checks its materialized views. */
-static void on_scan_ended(struct repli_keyspace_scan *scan, int rc)
+/* Starts the fetch of the current range for a rebuild, or else the check of its views. */
+static void start_range_step(struct repli_repair_job *job)
 {
-    struct repli_repair_job *job = BASE_CONTAINER(scan, struct repli_repair_job, scan);
     const struct job_range *job_range = &job->job_ranges[job->at];
-    if (rc != BASE_OK ||
-        !has_views(job, model_schema_keyspace(job->repl->schema, scan->keyspace))) {
-        finish_range(job, rc, scan->read.outcome.err.text);
-        return;
-    }
-    const struct repli_view_check_request request = {
+    const struct repli_range_request request = {
         .repair = job->repair,
-        .keyspace = scan->keyspace,
+        .keyspace = job->job_keyspaces[job_range->job_keyspace].name,
         .after = job_range->after,
         .upto = job_range->upto,
         .unrepaired_s =
             !job->repair->full && has_all_watermarks(job, job_range) ? job->session.since_s : 0,
-        .tries_max = scan->tries_max,
+        .tries_max = job->scan.tries_max,
         .done = finish_range,
         .ctx = job,
     };
-    job->view_check = repli_view_check_start(job->repl, &request);
-    if (!job->view_check)
+    if (job->is_rebuild && !(job->fetch = repli_range_fetch_start(job->repl, &request)))
+        finish_range(job, BASE_E_NOMEM, "rebuild: out of memory");
+    if (!job->is_rebuild && !(job->view_check = repli_view_check_start(job->repl, &request)))
         finish_range(job, BASE_E_NOMEM, "check materialized views: out of memory");
 }
 
-static void start_fetch(struct repli_repair_job *job, const struct job_range *job_range)
+/* Ends the current range after its scan, or first checks its materialized views. */
+static void on_scan_ended(struct repli_keyspace_scan *scan, int rc)
 {
-    const struct repli_range_fetch_request request = {
-        .rebuild = job->repair,
-        .keyspace = job->job_keyspaces[job_range->job_keyspace].name,
-        .after = job_range->after,
-        .upto = job_range->upto,
-        .done = finish_range,
-        .ctx = job,
-    };
-    job->fetch = repli_range_fetch_start(job->repl, &request);
-    if (!job->fetch)
-        finish_range(job, BASE_E_NOMEM, "rebuild: out of memory");
+    struct repli_repair_job *job = BASE_CONTAINER(scan, struct repli_repair_job, scan);
+    if (rc == BASE_OK && has_views(job, model_schema_keyspace(job->repl->schema, scan->keyspace)))
+        start_range_step(job);
+    else
+        finish_range(job, rc, scan->read.outcome.err.text);
 }
 
 static void start_next_range(struct repl *repl, struct repli_timer *timer)
@@ -536,7 +512,7 @@ static void start_next_range(struct repl *repl, struct repli_timer *timer)
     }
     const struct job_range *job_range = &job->job_ranges[job->at];
     if (job->is_rebuild) {
-        start_fetch(job, job_range);
+        start_range_step(job);
         return;
     }
     job->scan = (struct repli_keyspace_scan){
@@ -552,7 +528,7 @@ static void start_next_range(struct repl *repl, struct repli_timer *timer)
         .ended = on_scan_ended,
         .skipped = on_tokens_skipped,
     };
-    repli_keyspace_scan_start(&job->scan);
+    repli_keyspace_scan_run(&job->scan);
 }
 
 /* Entry points. */
@@ -605,7 +581,6 @@ static void start_job(struct repl *repl, struct repl_repair *repair, bool is_reb
             .repl = repl,
             .repair = repair,
             .next = repairs->jobs,
-            .number = ++repairs->next_number,
             .is_rebuild = is_rebuild,
             .placement_epoch = repl->ring->placement_epoch,
             .session = {.repl = repl,
@@ -617,7 +592,7 @@ static void start_job(struct repl *repl, struct repl_repair *repair, bool is_reb
         base_arena_init(&job->arena);
         repairs->jobs = job;
         repair->state = job;
-        repair->number = job->number;
+        repair->number = ++repairs->next_number;
         int rc = plan_job(job);
         if (rc != BASE_OK) {
             note_failure(repair, rc, "repair: out of memory");
@@ -627,7 +602,7 @@ static void start_job(struct repl *repl, struct repl_repair *repair, bool is_reb
         if (job->job_range_count && !is_rebuild)
             repli_incremental_begin(&job->session);
         else
-            schedule_callback(job, 0, start_next_range);
+            repli_timer_start(job->repl, &job->timer, start_next_range, 0);
     }
     repli_event_end(repl);
 }
@@ -653,7 +628,7 @@ const struct repl_repair *repl_repair_next(const struct repl *repl, const struct
 bool repl_repair_stop(struct repl *repl, uint64_t number)
 {
     struct repli_repair_job *job = repl->repairs ? repl->repairs->jobs : NULL;
-    while (job && job->number != number)
+    while (job && job->repair->number != number)
         job = job->next;
     if (!job)
         return false;
@@ -666,7 +641,7 @@ bool repl_repair_stop(struct repl *repl, uint64_t number)
 
 void repli_jobs_close(struct repl *repl)
 {
-    while (repl->repairs->jobs) {
+    while (repl->repairs && repl->repairs->jobs) {
         note_failure(repl->repairs->jobs->repair, BASE_E_CLOSED, "this node is shutting down");
         job_end(repl->repairs->jobs);
     }

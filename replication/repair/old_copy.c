@@ -46,22 +46,17 @@ struct repli_old_copy {
 
 /* Recording current_s. */
 
-static void finish_put(struct repl *repl)
+static void on_put_done(struct repl_meta_op *op)
 {
+    struct repl *repl = op->ctx;
     struct repli_old_copy *subsystem = repl->old_copy;
+    repli_event_begin(repl);
     subsystem->is_putting = false;
     repl->meta_ops--;
     if (subsystem->put.rc == BASE_OK)
         subsystem->durable_s = (int64_t)base_get_le64(subsystem->put_value);
     if (subsystem->durable_s != repl->current_s)
         repli_timer_arm_after(repl, &subsystem->step, RETRY_NS);
-}
-
-static void on_put_done(struct repl_meta_op *op)
-{
-    struct repl *repl = op->ctx;
-    repli_event_begin(repl);
-    finish_put(repl);
     repli_event_end(repl);
 }
 
@@ -82,7 +77,7 @@ static void save_current_time(struct repl *repl)
     subsystem->is_putting = true;
     repl->meta_ops++;
     if (repl->ports.meta->ops->submit(repl->ports.meta, &subsystem->put) == REPL_DONE)
-        finish_put(repl);
+        on_put_done(&subsystem->put);
 }
 
 /* Raises repl->current_s to at least `current_s` and starts saving it. */

@@ -1,12 +1,13 @@
-/* Copying one range from another replica (range_fetch.h). The pages are streaming reads from a
+/* Copying one range from another replica for a rebuild. The pages are streaming reads from a
  * single source, and are merged with the local rows like any other write. After a failure the fetch
  * continues with the next source.
  *
  * Invariant: a fetch that is closed during a store operation is freed when that completes. */
-#include "replication/repair/range_fetch.h"
+#include "replication/repair/repair_private.h"
 
 #include "base/consistency.h"
 #include "replication/read/keyspace_scan.h"
+#include "replication/read/read.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 
@@ -14,7 +15,7 @@
 enum { SOURCES_MAX = 5 }; /* also the number of attempts for each page */
 
 struct repli_range_fetch {
-    struct repli_range_fetch_request request;
+    struct repli_range_request request;
     struct repli_timer timer;              /* defers the start */
     struct base_uuid sources[SOURCES_MAX]; /* the live replicas, most preferred first */
     size_t source_count;
@@ -50,16 +51,10 @@ static void finish(struct repli_range_fetch *fetch, int rc, const char *text)
 static bool check_ownership(struct repli_range_fetch *fetch)
 {
     const struct repli_keyspace_scan *scan = &fetch->scan;
-    const struct model_keyspace *keyspace =
-        model_schema_keyspace(scan->repl->schema, scan->keyspace);
-    const struct ring_placement *placement = keyspace ? repl_placement(scan->repl, keyspace) : NULL;
+    const struct ring_placement *placement = repli_placement(scan->repl, scan->keyspace);
     const int self = repli_self_index(scan->repl);
-    if (!placement)
+    if (!placement || repli_is_replica_of(placement, self, scan->after, scan->upto, true))
         return true;
-    for (const struct ring_range *range = ring_placement_find(placement, scan->after + 1);
-         self >= 0 && ring_set_has(&range->write, self); range++)
-        if (range->upto >= scan->upto)
-            return true;
     finish(fetch, BASE_E_STALE, "a token range has moved to another node; run the command again");
     return false;
 }
@@ -80,9 +75,9 @@ static void submit_op(struct repli_range_fetch *fetch)
 {
     fetch->op.done = on_stored;
     fetch->op.ctx = fetch;
+    BASE_ASSERT(!fetch->is_storing);
     fetch->is_storing = true;
-    if (repli_store_submit(fetch->scan.repl, &fetch->op) == REPL_DONE)
-        on_stored(&fetch->op);
+    repli_store_run(fetch->scan.repl, &fetch->op);
 }
 
 static void prepare_read(struct repli_keyspace_scan *scan)
@@ -107,7 +102,7 @@ static void write_page(struct repli_keyspace_scan *scan)
     } else if (fetch->op.mutation_count == 0) {
         repli_keyspace_scan_next(scan);
     } else {
-        fetch->request.rebuild->bytes_compared += fetch->group.len;
+        fetch->request.repair->bytes_compared += fetch->group.len;
         fetch->has_written = true;
         submit_op(fetch);
     }
@@ -146,7 +141,7 @@ static size_t add_sources(struct repli_range_fetch *fetch, const struct ring_set
 static int choose_sources(struct repli_range_fetch *fetch, struct base_err *err)
 {
     struct repl *repl = fetch->scan.repl;
-    const struct repl_repair *rebuild = fetch->request.rebuild;
+    const struct repl_repair *rebuild = fetch->request.repair;
     const struct model_keyspace *keyspace =
         model_schema_keyspace(repl->schema, fetch->scan.keyspace);
     if (!keyspace) /* it has been dropped */
@@ -184,13 +179,13 @@ static void start_scan(struct repl *repl, struct repli_timer *timer)
         return;
     int rc = choose_sources(fetch, &err);
     if (fetch->source_count)
-        repli_keyspace_scan_start(&fetch->scan);
+        repli_keyspace_scan_run(&fetch->scan);
     else
         finish(fetch, rc, err.text);
 }
 
 struct repli_range_fetch *repli_range_fetch_start(struct repl *repl,
-                                                  const struct repli_range_fetch_request *request)
+                                                  const struct repli_range_request *request)
 {
     struct repli_range_fetch *fetch = calloc(1, sizeof *fetch);
     if (!fetch)
@@ -201,15 +196,14 @@ struct repli_range_fetch *repli_range_fetch_start(struct repl *repl,
         .keyspace = request->keyspace,
         .after = request->after,
         .upto = request->upto,
-        .tables = request->rebuild->table_count ? request->rebuild->tables : NULL,
-        .table_count = request->rebuild->table_count,
+        .tables = request->repair->table_count ? request->repair->tables : NULL,
+        .table_count = request->repair->table_count,
         .tries_max = SOURCES_MAX,
         .prepare = prepare_read,
         .page = write_page,
         .ended = on_scan_ended,
     };
     base_buf_init(&fetch->group, REPLI_BODY_SIZE_MAX);
-    fetch->timer.fired = start_scan;
-    repli_timer_arm_after(repl, &fetch->timer, 0);
+    repli_timer_start(repl, &fetch->timer, start_scan, 0);
     return fetch;
 }

@@ -7,10 +7,6 @@
 #include "replication/core/core.h"
 #include "replication/metadata/metadata.h"
 
-struct replica_step;
-struct repli_incremental;
-struct repli_repair_job;
-
 /* The steps of an incremental repair session. BEGIN collects each replica's watermark (the current
  * position of its store), SYNC makes the replicas' data durable, and END marks the compared ranges
  * as repaired up to the watermark. */
@@ -88,12 +84,38 @@ void repli_incremental_replica_run_local(struct repl *repl, struct repli_increme
 void repli_incremental_replica_detach(struct replica_step *m);
 /* Runs the step that a peer's request describes, and replies. */
 void repli_incremental_replica_handle(struct repl *repl, struct repl_inbound *in);
-/* Appends the header of a step's request (docs/formats/messages.md). */
-BASE_MUST int repli_incremental_put_header(struct base_buf *out, enum repli_incremental_step step,
-                                           int64_t at_s, int64_t since_s,
-                                           struct model_repair_watermark mark);
 /* Appends a set of tables and their repaired token ranges to an END request. */
 BASE_MUST int repli_incremental_put_repaired(struct base_buf *out, const struct model_repaired *r);
+
+/* The steps that a job runs on one range. All their functions run on the event loop. */
+
+struct repli_range_request {
+    struct repl_repair *repair; /* selects the tables, and the mode or the sources */
+    struct base_slice keyspace;
+    int64_t after, upto;  /* the tokens (after, upto], within one range of the placement */
+    int64_t unrepaired_s; /* check only: if not 0, reads only the data not repaired since then */
+    unsigned tries_max;   /* check only: maximum attempts for each page */
+    /* Called once, from a later event. `text` describes a failure. It may close a check, but must
+     * not close a fetch. */
+    void (*done)(void *ctx, int rc, const char *text);
+    void *ctx;
+};
+/* These start a step, or return NULL if memory runs out. The request is copied, and what it points
+ * to must stay valid until the step is closed.
+ *  - A fetch is the step of a rebuild (rebuild.h) that copies the range from another replica into
+ *    the local store. It increases `bytes_compared`, and on success the rows are durable.
+ *  - A check compares the range of the materialized views with their base tables (decision 52). It
+ *    increases `repaired`. */
+struct repli_range_fetch *repli_range_fetch_start(struct repl *repl,
+                                                  const struct repli_range_request *request);
+struct repli_view_check *repli_view_check_start(struct repl *repl,
+                                                const struct repli_range_request *request);
+/* These free a step, which may be NULL, and cancel it if it is still running. */
+void repli_range_fetch_close(struct repli_range_fetch *fetch);
+void repli_view_check_close(struct repli_view_check *check);
+/* Returns whether the check applies to `table`: it is a view, and the repair includes it or its
+ * base table. */
+bool repli_view_check_includes(const struct repl_repair *repair, const struct model_table *table);
 
 /* The state of the repair subsystem. */
 
@@ -121,10 +143,8 @@ void repli_jobs_close(struct repl *repl); /* ends every job with CLOSED and call
  * was started from an old backup (old_copy.c). */
 bool repli_old_copy_record_repair(struct repl *repl, int64_t began_s);
 
-void repli_auto_repair_open(struct repl *repl);
 /* Schedules the next auto repair, or interrupts the running one if ranges are moving. Call it at
  * startup and after each epoch change. */
 void repli_auto_repair_on_epoch(struct repl *repl);
-void repli_auto_repair_close(struct repl *repl);
 
 #endif

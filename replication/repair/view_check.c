@@ -1,5 +1,5 @@
 /* The repair step that checks materialized views against their base tables and deletes the view
- * rows that are outdated (view_check.h).
+ * rows that are outdated (decision 52).
  *
  * The views are read page by page. For a batch of live rows the base rows are read from all
  * replicas at the same time, and the resulting deletions are written before the next batch starts.
@@ -7,7 +7,7 @@
  *
  * Invariant: a base row is read after its view row. A replica stores a base row before it publishes
  * the view row, so the read finds that version or a newer one unless the version was lost. */
-#include "replication/repair/view_check.h"
+#include "replication/repair/repair_private.h"
 
 #include <inttypes.h>
 
@@ -34,9 +34,9 @@ struct lookup {
 
 struct repli_view_check {
     struct repl *repl;
-    struct repli_view_check_request request;
-    struct base_uuid *views; /* IDs of the views to check; owned */
+    struct repli_range_request request;
     struct repli_keyspace_scan scan;
+    /* Every step starts from the timer, so that ports that complete at once cause no recursion. */
     struct repli_timer timer;
 
     /* The current page. */
@@ -54,21 +54,13 @@ struct repli_view_check {
     struct base_buf deletions;
     struct repl_write write;
     bool is_writing;
-    bool is_closed; /* a write cannot be cancelled, so its end frees the check */
+    bool is_closed;           /* a write cannot be cancelled, so its end frees the check */
+    struct base_uuid views[]; /* IDs of the views to check */
 };
 
 /* Does the first of these that applies: pause for the rate limit, retry the page after an error,
  * write the batch's deletions, start the next batch, or end the page. */
 static void take_step(struct repl *repl, struct repli_timer *timer);
-
-/* Schedules `step`. Every step starts from the timer, so that ports that complete at once cause no
- * recursion. */
-static void schedule(struct repli_view_check *c, uint64_t after_ns,
-                     void (*step)(struct repl *repl, struct repli_timer *timer))
-{
-    c->timer.fired = step;
-    repli_timer_arm_after(c->repl, &c->timer, after_ns);
-}
 
 static int get_consistency(const struct repli_view_check *c)
 {
@@ -80,7 +72,6 @@ static void close_lookups(struct repli_view_check *c)
     while (c->lookup_count)
         repl_read_close(c->repl, &c->lookups[--c->lookup_count].read);
     base_arena_fini(&c->arena);
-    base_arena_init(&c->arena);
 }
 
 static void close_page(struct repli_view_check *c)
@@ -103,9 +94,7 @@ void repli_view_check_close(struct repli_view_check *c)
     c->is_closed = true;
     if (c->is_writing)
         return;
-    base_arena_fini(&c->arena);
     base_buf_fini(&c->deletions);
-    free(c->views);
     free(c);
 }
 
@@ -154,7 +143,7 @@ static void end_lookup(struct repl_read *read)
     if (needs_more)
         repl_read_next(c->repl, read);
     else if (--c->unanswered == 0)
-        schedule(c, 0, take_step);
+        repli_timer_start(c->repl, &c->timer, take_step, 0);
 }
 
 /* Starts the lookup for a row of the view, unless the row is not live. */
@@ -177,10 +166,8 @@ static int start_lookup(struct repli_view_check *c, const struct model_item *ite
     if (rc != BASE_OK)
         return base_err_set(&c->err, rc, "read a row of the view: %s", base_err_describe(rc));
     lookup->view_row.row = base_buf_view(&live);
-    rc = model_view_find_base_key(w->table, w->only, &lookup->view_row, &c->arena, &lookup->base,
-                                  &c->err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(model_view_find_base_key(w->table, w->only, &lookup->view_row, &c->arena,
+                                      &lookup->base, &c->err));
     lookup->slice = (struct model_range){lookup->base.ckey, lookup->base.ckey};
     lookup->cmd.table_id = w->table->id;
     lookup->cmd.pkey = lookup->base.pkey;
@@ -215,7 +202,7 @@ static void start_batch(struct repli_view_check *c)
             close_page(c);
     }
     if (--c->unanswered == 0)
-        schedule(c, 0, take_step);
+        repli_timer_start(c->repl, &c->timer, take_step, 0);
 }
 
 /* Writing deletions. */
@@ -234,7 +221,7 @@ static void end_write(struct repl_write *write)
         c->rc = base_err_set(&c->err, write->outcome.rc, "%s", write->outcome.err.text);
     c->rows.writer.count = 0;
     base_buf_reset(&c->deletions);
-    schedule(c, 0, take_step);
+    repli_timer_start(c->repl, &c->timer, take_step, 0);
 }
 
 static void write_deletions(struct repli_view_check *c)
@@ -243,7 +230,7 @@ static void write_deletions(struct repli_view_check *c)
      * since, the replicas then discard them instead of applying them to newer rows. */
     if (repli_stamp_epoch(&c->deletions, c->scan.schema->epoch) != BASE_OK) {
         c->rc = base_err_no_memory(&c->err, "delete outdated rows");
-        schedule(c, 0, take_step);
+        repli_timer_start(c->repl, &c->timer, take_step, 0);
         return;
     }
     c->write = (struct repl_write){.spec = {.mutations = base_buf_view(&c->deletions),
@@ -280,7 +267,7 @@ static void take_step(struct repl *repl, struct repli_timer *timer)
     close_lookups(c);
     c->bytes_read = 0;
     if (rate && bytes) {
-        schedule(c, bytes * UINT64_C(1000000000) / rate, take_step);
+        repli_timer_start(c->repl, &c->timer, take_step, bytes * UINT64_C(1000000000) / rate);
     } else if (c->rc != BASE_OK) {
         const struct model_table *view = c->scan.table;
         close_page(c);
@@ -309,7 +296,7 @@ static void start_page(struct repli_keyspace_scan *scan)
     c->partition = (struct model_partition){0};
     c->bytes_read = scan->read.page.len;
     c->rc = model_page_open_source(scan->read.page, false, NULL, &c->page, &c->err);
-    schedule(c, 0, take_step);
+    repli_timer_start(c->repl, &c->timer, take_step, 0);
 }
 
 /* Configures the read of a view. It uses consistency level ONE, because the repair has just made
@@ -332,7 +319,7 @@ static void on_scan_ended(struct repli_keyspace_scan *scan, int rc)
 static void start_scan(struct repl *repl, struct repli_timer *timer)
 {
     (void)repl;
-    repli_keyspace_scan_start(&BASE_CONTAINER(timer, struct repli_view_check, timer)->scan);
+    repli_keyspace_scan_run(&BASE_CONTAINER(timer, struct repli_view_check, timer)->scan);
 }
 
 bool repli_view_check_includes(const struct repl_repair *repair, const struct model_table *table)
@@ -345,28 +332,23 @@ bool repli_view_check_includes(const struct repl_repair *repair, const struct mo
 }
 
 struct repli_view_check *repli_view_check_start(struct repl *repl,
-                                                const struct repli_view_check_request *request)
+                                                const struct repli_range_request *request)
 {
     const struct model_schema *schema = repl->schema;
-    struct repli_view_check *c = calloc(1, sizeof *c);
-    struct base_uuid *views = calloc(schema->table_count + 1, sizeof *views);
+    struct repli_view_check *c = calloc(1, sizeof *c + schema->table_count * sizeof c->views[0]);
     size_t view_count = 0;
-    if (!c || !views) {
-        free(c);
-        free(views);
+    if (!c)
         return NULL;
-    }
     for (size_t i = 0; i < schema->table_count; i++)
         if (repli_view_check_includes(request->repair, schema->tables_by_id[i]))
-            views[view_count++] = schema->tables_by_id[i]->id;
+            c->views[view_count++] = schema->tables_by_id[i]->id;
     c->repl = repl;
     c->request = *request;
-    c->views = views;
     c->scan = (struct repli_keyspace_scan){.repl = repl,
                                            .keyspace = request->keyspace,
                                            .after = request->after,
                                            .upto = request->upto,
-                                           .tables = views,
+                                           .tables = c->views,
                                            .table_count = view_count,
                                            .tries_max = request->tries_max,
                                            .prepare = prepare_read,
@@ -374,6 +356,6 @@ struct repli_view_check *repli_view_check_start(struct repl *repl,
                                            .ended = on_scan_ended};
     base_arena_init(&c->arena);
     base_buf_init(&c->deletions, REPLI_BODY_SIZE_MAX);
-    schedule(c, 0, start_scan);
+    repli_timer_start(c->repl, &c->timer, start_scan, 0);
     return c;
 }

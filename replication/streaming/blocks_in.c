@@ -35,7 +35,7 @@
 enum state { OPENING, TRANSFERRING, CLEANING_UP };
 
 struct repli_stream_session {
-    struct repli_stream_session *next;
+    LIST_ENTRY(repli_stream_session) link;
     struct repl *repl;
     void (*ended)(struct repl *repl, struct repli_stream_session *session, int rc);
     struct base_uuid source;
@@ -82,32 +82,15 @@ static void session_free(struct repli_stream_session *d)
     free(d);
 }
 
-static void unlink_session(struct repli_stream_session *d)
-{
-    struct repli_stream_session **at = &d->repl->streaming->sessions;
-    while (*at != d)
-        at = &(*at)->next;
-    *at = d->next;
-}
-
-static bool find_source(const struct repli_stream_session *d, struct repli_peer *out)
-{
-    int member = ring_member_find(d->repl->ring, d->source);
-    if (member >= 0)
-        *out = repli_member_peer(d->repl, (size_t)member);
-    return member >= 0;
-}
-
 /* Closes the export, so that the source can release its files. */
 static void close_export(struct repli_stream_session *d)
 {
     struct repli_blocks_request request = {.kind = REPLI_BLOCKS_CLOSE, .number = d->export};
-    struct repli_peer source;
+    const int source = ring_member_find(d->repl->ring, d->source);
     base_buf_reset(&d->body);
-    if (d->is_open && find_source(d, &source) &&
-        repli_blocks_request_put(&request, &d->body) == BASE_OK)
-        repli_send_one_way(d->repl, source, REPL_LANE_BULK, REPL_VERB_BLOCKS,
-                           base_buf_view(&d->body));
+    if (d->is_open && source >= 0 && repli_blocks_request_put(&request, &d->body) == BASE_OK)
+        repli_send_one_way(d->repl, repli_member_peer(d->repl, (size_t)source), REPL_LANE_BULK,
+                           REPL_VERB_BLOCKS, base_buf_view(&d->body));
     d->is_open = false;
 }
 
@@ -115,12 +98,7 @@ static void close_export(struct repli_stream_session *d)
 
 /* Continues the session after a store operation: with the cleanup, with the next table after a
  * commit, or with the next piece. */
-static void finish_store_op(struct repli_stream_session *d);
-
-static void store_done(struct repl_store_op *op)
-{
-    finish_store_op(op->ctx);
-}
+static void finish_store_op(struct repl_store_op *op);
 
 static void submit_store_op(struct repli_stream_session *d, enum repl_blocks_step step)
 {
@@ -134,15 +112,14 @@ static void submit_store_op(struct repli_stream_session *d, enum repl_blocks_ste
                                      .epoch = d->epoch,
                                      .piece = &d->piece};
     d->op = (struct repl_store_op){
-        .kind = REPL_STORE_BLOCKS, .done = store_done, .blocks = &d->blocks, .ctx = d};
-    if (repli_store_submit(d->repl, &d->op) == REPL_DONE)
-        finish_store_op(d);
+        .kind = REPL_STORE_BLOCKS, .done = finish_store_op, .blocks = &d->blocks, .ctx = d};
+    repli_store_run(d->repl, &d->op);
 }
 
 /* Reports `rc` to the `ended` callback and frees the session. */
 static void end_session(struct repli_stream_session *d, int rc)
 {
-    unlink_session(d);
+    LIST_REMOVE(d, link);
     d->ended(d->repl, d, rc);
     session_free(d);
 }
@@ -166,9 +143,8 @@ static void finish_cleanup(struct repli_stream_session *d)
         session_free(d);
         return;
     }
-    d->timer.fired = timer_fired;
     unsigned doubled = d->restarts < BACKOFF_DOUBLINGS_MAX ? d->restarts : BACKOFF_DOUBLINGS_MAX;
-    repli_timer_arm_after(d->repl, &d->timer, d->rc == BASE_OK ? RETRY_NS << doubled : 0);
+    repli_timer_start(d->repl, &d->timer, timer_fired, d->rc == BASE_OK ? RETRY_NS << doubled : 0);
 }
 
 /* Discards the partial import, if there is one, and then calls finish_cleanup(). */
@@ -199,8 +175,9 @@ static void fail_attempt(struct repli_stream_session *d, int rc, const char *tex
     start_cleanup(d);
 }
 
-static void finish_store_op(struct repli_stream_session *d)
+static void finish_store_op(struct repl_store_op *op)
 {
+    struct repli_stream_session *d = op->ctx;
     enum repl_blocks_step step = d->blocks.step;
     int rc = d->op.rc;
     d->storing = false;
@@ -233,10 +210,10 @@ static void call_done(struct repl *repl, struct repli_call *call, int rc,
 static void send_request(struct repli_stream_session *d, const struct repli_blocks_request *request)
 {
     struct repl *repl = d->repl;
-    struct repli_peer source;
+    const int source = ring_member_find(d->repl->ring, d->source);
     bool opens = request->kind == REPLI_BLOCKS_OPEN;
     base_buf_reset(&d->body);
-    if (!find_source(d, &source) || !repl_is_alive(repl, d->source)) {
+    if (source < 0 || !repl_is_alive(repl, d->source)) {
         d->tries = TRIES_MAX; /* do not retry */
         fail_attempt(d, BASE_E_UNAVAILABLE, "the source node is down or no longer a member");
         return;
@@ -246,8 +223,8 @@ static void send_request(struct repli_stream_session *d, const struct repli_bloc
         return;
     }
     d->call.done = call_done;
-    repli_call_start(repl, &d->call, source, REPL_LANE_BULK, REPL_VERB_BLOCKS,
-                     base_buf_view(&d->body),
+    repli_call_start(repl, &d->call, repli_member_peer(d->repl, (size_t)source), REPL_LANE_BULK,
+                     REPL_VERB_BLOCKS, base_buf_view(&d->body),
                      repl->config.range_timeout_ns * (opens ? OPEN_TIMEOUT_FACTOR : 1));
 }
 
@@ -347,12 +324,10 @@ static void call_done(struct repl *repl, struct repli_call *call, int rc,
     } else if (rc == BASE_OK) {
         handle_read_reply(d, reply->body);
     } else if (d->state == TRANSFERRING && lost && ++d->tries < TRIES_MAX) {
-        d->timer.fired = retry_piece;
-        repli_timer_arm_after(repl, &d->timer, RETRY_NS);
-        /* NOSPACE is retried indefinitely, which is meant for the local disk. If the source's disk
-         * is
-     * full, use another code, so that the session ends and the caller can copy by rows. */
+        repli_timer_start(repl, &d->timer, retry_piece, RETRY_NS);
     } else {
+        /* NOSPACE is retried indefinitely, which is meant for the local disk. If the source's disk
+ * is full, use another code, so that the session ends and the caller can copy by rows. */
         fail_attempt(d, rc == BASE_E_NOSPACE ? BASE_E_UNAVAILABLE : rc,
                      "the source node did not provide the data");
     }
@@ -425,10 +400,8 @@ struct repli_stream_session *repli_stream_session_start(
     struct base_buf *bufs[] = {&d->place, &d->piece, &d->arrived, &d->body, &d->skipped};
     for (size_t i = 0; i < BASE_COUNT(bufs); i++)
         base_buf_init(bufs[i], REPLI_BODY_SIZE_MAX);
-    d->next = repl->streaming->sessions;
-    repl->streaming->sessions = d;
-    d->timer.fired = timer_fired;
-    repli_timer_arm_after(repl, &d->timer, 0);
+    LIST_INSERT_HEAD(&repl->streaming->sessions, d, link);
+    repli_timer_start(repl, &d->timer, timer_fired, 0);
     return d;
 }
 
@@ -439,7 +412,7 @@ struct base_slice repli_stream_session_get_skipped(const struct repli_stream_ses
 
 void repli_stream_session_close(struct repli_stream_session *d)
 {
-    unlink_session(d);
+    LIST_REMOVE(d, link);
     repli_call_cancel(d->repl, &d->call);
     repli_timer_disarm(d->repl, &d->timer);
     if (!d->repl->closing)
@@ -451,8 +424,8 @@ void repli_stream_session_close(struct repli_stream_session *d)
 size_t repli_blocks_list_incoming(const struct repl *repl, struct repl_stream *out, size_t max)
 {
     size_t count = 0;
-    for (const struct repli_stream_session *d = repl->streaming->sessions; d && count < max;
-         d = d->next)
+    for (const struct repli_stream_session *d = LIST_FIRST(&repl->streaming->sessions);
+         d && count < max; d = LIST_NEXT(d, link))
         if (d->state == TRANSFERRING)
             out[count++] = d->stream;
     return count;

@@ -8,7 +8,6 @@
  *  2. Only the files are retained for a receiver. Each piece is read on request, and is requested
  *     after the previous one has arrived. An export that is idle for IDLE_NS is closed.
  *  3. Pieces and the pages of row-by-row streaming share the limit `stream_bytes_s`. */
-#include "base/clock.h"
 #include "model/row/read.h"
 #include "replication/read/read.h"
 #include "replication/replication.h"
@@ -31,7 +30,6 @@ struct open_export {
 };
 /* One request and its store operation. */
 struct task {
-    struct repl *repl;
     struct repl_inbound *in; /* NULL if no reply is due */
     struct repl_store_op op;
     struct repl_blocks blocks;
@@ -46,48 +44,25 @@ struct repli_blocks_out {
     struct repli_timer poll_timer, idle_timer;
 };
 
-static void task_free(struct task *task)
-{
-    base_buf_fini(&task->body);
-    base_buf_fini(&task->next);
-    free(task);
-}
+/* Sends the reply, if one is due, and frees the task. */
+static void finish_task(struct repl_store_op *op);
 
 static struct task *task_new(struct repl *repl, struct repl_inbound *in)
 {
     struct task *task = calloc(1, sizeof *task);
     if (!task)
         return NULL;
-    task->repl = repl;
     task->in = in;
     base_buf_init(&task->body, repli_get_body_size_max(repl));
     base_buf_init(&task->next, 1 << 20);
     task->blocks =
         (struct repl_blocks){.spans = task->spans, .piece = &task->body, .next = &task->next};
+    task->op = (struct repl_store_op){
+        .kind = REPL_STORE_BLOCKS, .done = finish_task, .blocks = &task->blocks, .ctx = task};
     return task;
 }
 
-static void refuse(struct repl *repl, struct repl_inbound *in, int rc, const char *text)
-{
-    repli_reply_failure(repl, in, rc, (struct base_slice){0}, text);
-}
-
 /* Store operations. */
-
-static void finish_task(struct task *task);
-
-static void task_done(struct repl_store_op *op)
-{
-    finish_task(op->ctx);
-}
-
-static void task_submit(struct task *task)
-{
-    task->op = (struct repl_store_op){
-        .kind = REPL_STORE_BLOCKS, .done = task_done, .blocks = &task->blocks, .ctx = task};
-    if (repli_store_submit(task->repl, &task->op) == REPL_DONE)
-        finish_task(task);
-}
 
 /* Returns the list link that points to the export with this ID, or the final NULL link. */
 static struct open_export **find_export(struct repl *repl, uint64_t number)
@@ -110,7 +85,7 @@ static void close_export(struct repl *repl, uint64_t number)
         return;
     task->blocks.step = REPL_BLOCKS_EXPORT_CLOSE;
     task->blocks.number = number;
-    task_submit(task);
+    repli_store_run(repl, &task->op);
 }
 
 static void close_idle_exports(struct repl *repl, struct repli_timer *timer)
@@ -131,7 +106,7 @@ static void close_idle_exports(struct repl *repl, struct repli_timer *timer)
 
 static int register_export(struct task *task)
 {
-    struct repl *repl = task->repl;
+    struct repl *repl = task->op.repl;
     struct repli_blocks_out *out = repl->streaming->out;
     const struct repl_blocks *blocks = &task->blocks;
     struct open_export *open_export = calloc(1, sizeof *open_export);
@@ -143,7 +118,7 @@ static int register_export(struct task *task)
         .next = out->exports,
         .number = blocks->number,
         .used_ns = repli_now(repl),
-        .stream = {.peer = task->in ? task->in->message.sender : (struct base_uuid){{0}},
+        .stream = {.peer = task->in->message.sender,
                    .table_id = blocks->table_id,
                    .sends = true,
                    .files = blocks->files,
@@ -152,7 +127,7 @@ static int register_export(struct task *task)
     out->exports = open_export;
     if (!repli_timer_is_armed(&out->idle_timer))
         repli_timer_arm_after(repl, &out->idle_timer, IDLE_NS / 4);
-    if (!task->in || task->placement_epoch < repl->ring->placement_epoch) { /* invariant 1 */
+    if (task->placement_epoch < repl->ring->placement_epoch) { /* invariant 1 */
         close_export(repl, blocks->number);
         return base_err_set(&task->op.err, BASE_E_STALE,
                             "range ownership changed during the request");
@@ -167,7 +142,7 @@ static int register_export(struct task *task)
  * and that position's length. */
 static int finish_read_reply(struct task *task)
 {
-    struct repl *repl = task->repl;
+    struct repl *repl = task->op.repl;
     struct open_export *open_export = *find_export(repl, task->blocks.number);
     size_t len = task->body.len;
     if (open_export) {
@@ -184,51 +159,26 @@ static int finish_read_reply(struct task *task)
     return base_buf_put_le32(&task->body, (uint32_t)task->next.len);
 }
 
-static void finish_task(struct task *task)
+static void finish_task(struct repl_store_op *op)
 {
-    struct repl *repl = task->repl;
+    struct task *task = op->ctx;
+    struct repl *repl = task->op.repl;
     struct repl_inbound *in = task->in;
     int rc = task->op.rc;
     if (rc == BASE_OK && task->blocks.step == REPL_BLOCKS_EXPORT)
         rc = register_export(task);
     else if (rc == BASE_OK && task->blocks.step == REPL_BLOCKS_READ)
         rc = finish_read_reply(task);
-    if (in && repli_is_expired(repl, in)) {
-        repl->stats.messages_expired++;
-        repli_drop(repl, in);
-    } else if (in && rc == BASE_OK) {
-        repli_reply(repl, in, base_buf_view(&task->body));
-    } else if (in) {
-        refuse(repl, in, rc, task->op.err.text);
-    }
-    task_free(task);
+    if (in && repli_is_expired(repl, in))
+        repli_drop_expired(repl, in);
+    else if (in)
+        repli_respond(repl, in, rc, base_buf_view(&task->body), op->err.text);
+    base_buf_fini(&task->body);
+    base_buf_fini(&task->next);
+    free(task);
 }
 
 /* Requests. */
-
-static bool is_read_replica(const struct ring_range *range, int self)
-{
-    uint16_t i = 0;
-    while (i < range->read.count && range->read.members[i] != self)
-        i++;
-    return i < range->read.count;
-}
-
-/* Returns whether this node is a read replica for the whole span. Otherwise it may no longer have
- * the rows. */
-static bool is_read_replica_of_span(const struct repl *repl, const struct ring_placement *placement,
-                                    const struct repl_span *span)
-{
-    const struct ring_range *range = ring_placement_find(placement, span->after + 1),
-                            *end = placement->ranges + placement->range_count;
-    int self = repli_self_index(repl);
-    while (range < end && is_read_replica(range, self)) {
-        if (range->upto >= span->upto)
-            return true;
-        range++;
-    }
-    return false;
-}
 
 /* Returns true if this node must not send the span yet because it has lost Paxos state. It may have
  * accepted a lightweight transaction that was chosen but is not in its rows, and the receiver would
@@ -246,21 +196,21 @@ static int check_open_request(struct repl *repl, struct task *task,
                               const struct repli_blocks_request *request, struct base_err *err)
 {
     const struct model_table *table = model_schema_table_by_id(repl->schema, request->table_id);
-    const struct model_keyspace *keyspace =
-        table ? model_schema_keyspace(repl->schema, table->keyspace) : NULL;
     if (task->in->message.epoch < repl->ring->placement_epoch)
         return base_err_set(err, BASE_E_STALE,
                             "range ownership changed after the request was planned");
-    if (!keyspace || table->truncated_us != request->truncated_us)
+    if (!table || table->truncated_us != request->truncated_us)
         return base_err_set(err, BASE_E_STALE, "the table was dropped or truncated");
-    const struct ring_placement *placement = repl_placement(repl, keyspace);
+    const struct ring_placement *placement = repli_placement(repl, table->keyspace);
     if (!placement)
         return base_err_no_memory(err, "placement");
     for (size_t i = 0; i < request->span_count; i++) {
-        if (!is_read_replica_of_span(repl, placement, &request->spans[i]))
+        /* Unless this node is a read replica for the whole span, it may no longer have the rows. */
+        const struct repl_span *span = &request->spans[i];
+        if (!repli_is_replica_of(placement, repli_self_index(repl), span->after, span->upto, false))
             return base_err_set(err, BASE_E_STALE,
                                 "this node is not a read replica for all requested ranges");
-        if (has_lost_paxos_state(repl, table->id, &request->spans[i]))
+        if (has_lost_paxos_state(repl, table->id, span))
             return base_err_set(err, BASE_E_BUSY,
                                 "this node has lost Paxos state and hands over the range only when "
                                 "its other replicas are up and have completed all earlier rounds");
@@ -287,20 +237,14 @@ static size_t piece_size(const struct repl *repl, uint64_t wanted)
 static void execute_request(struct repl *repl, struct repl_inbound *in,
                             const struct repli_blocks_request *request)
 {
-    struct base_err err = {0};
     struct task *task = task_new(repl, in);
     if (!task) {
-        refuse(repl, in, BASE_E_NOMEM, "export SSTable blocks: out of memory");
+        repli_refuse(repl, in, BASE_E_NOMEM, "export SSTable blocks: out of memory");
         return;
     }
     struct repl_blocks *blocks = &task->blocks;
-    int rc = request->kind == REPLI_BLOCKS_OPEN ? check_open_request(repl, task, request, &err)
-                                                : BASE_OK;
-    if (rc != BASE_OK) {
-        refuse(repl, in, rc, err.text);
-        task_free(task);
-        return;
-    }
+    if (request->kind == REPLI_BLOCKS_OPEN)
+        task->op.rc = check_open_request(repl, task, request, &task->op.err);
     task->placement_epoch = repl->ring->placement_epoch;
     blocks->number = request->number;
     blocks->table_id = request->table_id;
@@ -309,7 +253,7 @@ static void execute_request(struct repl *repl, struct repl_inbound *in,
     blocks->place = request->place; /* points into the message, which outlives the task */
     blocks->size_max = piece_size(repl, request->size_max);
     blocks->step = request->kind == REPLI_BLOCKS_OPEN ? REPL_BLOCKS_EXPORT : REPL_BLOCKS_READ;
-    task_submit(task);
+    repli_store_run(repl, &task->op);
 }
 
 /* Returns whether the request must wait: OPEN for the writes and Paxos rounds from before the last
@@ -352,16 +296,15 @@ void repli_blocks_handle(struct repl *repl, struct repl_inbound *in)
 {
     struct repli_blocks_request request;
     if (repli_is_expired(repl, in)) {
-        repl->stats.messages_expired++;
-        repli_drop(repl, in);
+        repli_drop_expired(repl, in);
     } else if (!repli_blocks_request_get(in->message.body, &request)) {
-        refuse(repl, in, BASE_E_CORRUPT, "malformed streaming request");
+        repli_refuse(repl, in, BASE_E_CORRUPT, "malformed streaming request");
     } else if (request.kind == REPLI_BLOCKS_CLOSE) {
         repli_drop(repl, in);
         if (*find_export(repl, request.number))
             close_export(repl, request.number);
     } else if (request.kind == REPLI_BLOCKS_READ && !*find_export(repl, request.number)) {
-        refuse(repl, in, BASE_E_NOTFOUND, "the stream session no longer exists; restart it");
+        repli_refuse(repl, in, BASE_E_NOTFOUND, "the stream session no longer exists; restart it");
     } else if (must_wait(repl, &request)) {
         queue_request(repl, in);
     } else {

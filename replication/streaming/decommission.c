@@ -1,7 +1,6 @@
 /* Final step of decommission. Waits until this node's ranges have been streamed, its hints
  * delivered (or, for dead hosts, forwarded to a live member), its batchlog drained and its local
  * writes completed. Then hands over its change logs and proposes RING_CHANGE_REMOVE. */
-#include "replication/replication.h"
 #include "replication/streaming/streaming_private.h"
 #include "ring/members.h"
 
@@ -43,16 +42,11 @@ static void on_removal_decided(struct repl *repl, struct repli_topology_proposal
         repli_timer_arm_after(repl, &repl->streaming->decommission_timer, POLL_NS);
 }
 
-void repli_decommission_open(struct repl *repl)
-{
-    repl->streaming->decommission_timer.fired = try_leave_ring;
-    repl->streaming->removal.done = on_removal_decided;
-}
-
 void repli_decommission_on_epoch(struct repl *repl)
 {
+    repl->streaming->removal.done = on_removal_decided;
     if (repli_is_leaving(repl) && !repl->closing && repl->started)
-        repli_timer_arm_after(repl, &repl->streaming->decommission_timer, 0);
+        repli_timer_start(repl, &repl->streaming->decommission_timer, try_leave_ring, 0);
 }
 
 void repli_decommission_close(struct repl *repl)

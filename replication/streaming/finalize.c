@@ -91,23 +91,22 @@ static void on_echo_reply(struct repl *repl, struct repli_call *call, int rc,
 /* Sends an ECHO to a live member, at most once per ECHO_TIMEOUT_NS. */
 static void send_echo(struct repl *repl, uint16_t member)
 {
-    struct repli_echo *echoes = repl->streaming->echoes, *free_slot = NULL;
+    struct repli_call *echoes = repl->streaming->echoes, *free_slot = NULL;
     struct base_uuid host_id = repl->ring->members[member].host_id;
     uint64_t now = repli_now(repl);
     if (!repl_is_alive(repl, host_id))
         return;
     for (size_t i = 0; i < REPLI_ECHOES_MAX; i++) {
-        if (base_uuid_equal(echoes[i].call.to, host_id) &&
-            now - echoes[i].sent_ns < ECHO_TIMEOUT_NS && echoes[i].sent_ns)
+        if (base_uuid_equal(echoes[i].to, host_id) && now - echoes[i].sent_ns < ECHO_TIMEOUT_NS &&
+            echoes[i].sent_ns)
             return;
-        if (!echoes[i].call.pending)
+        if (!echoes[i].pending)
             free_slot = &echoes[i];
     }
     if (!free_slot)
         return; /* retried at the next check */
-    free_slot->call.done = on_echo_reply;
-    free_slot->sent_ns = now;
-    repli_call_start(repl, &free_slot->call, repli_member_peer(repl, member), REPL_LANE_GOSSIP,
+    free_slot->done = on_echo_reply;
+    repli_call_start(repl, free_slot, repli_member_peer(repl, member), REPL_LANE_GOSSIP,
                      REPL_VERB_ECHO, (struct base_slice){0}, ECHO_TIMEOUT_NS);
 }
 
@@ -187,17 +186,12 @@ static void finalized(struct repl *repl, struct repli_topology_proposal *topolog
                               POLL_NS + base_random_u64(repl->ports.random) % POLL_NS);
 }
 
-void repli_finalize_open(struct repl *repl)
-{
-    repl->streaming->finalize_timer.fired = finalize_ranges;
-    repl->streaming->finalized.done = finalized;
-}
-
 void repli_finalize_on_epoch(struct repl *repl)
 {
+    repl->streaming->finalized.done = finalized;
     repl->streaming->waited_ns = 0;
     if (repl->ring->moves_count && !repl->closing && repl->started)
-        repli_timer_arm_after(repl, &repl->streaming->finalize_timer, 0);
+        repli_timer_start(repl, &repl->streaming->finalize_timer, finalize_ranges, 0);
 }
 
 void repli_finalize_close(struct repl *repl)
@@ -206,5 +200,5 @@ void repli_finalize_close(struct repl *repl)
     repli_topology_close(repl, &subsystem->finalized);
     repli_timer_disarm(repl, &subsystem->finalize_timer);
     for (size_t i = 0; i < REPLI_ECHOES_MAX; i++)
-        repli_call_cancel(repl, &subsystem->echoes[i].call);
+        repli_call_cancel(repl, &subsystem->echoes[i]);
 }

@@ -32,7 +32,6 @@
 #include "base/consistency.h"
 #include "replication/core/fences.h"
 #include "replication/read/keyspace_scan.h"
-#include "replication/read/read.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 
@@ -174,23 +173,50 @@ static void finish_rows(struct repl *repl, struct repli_copy *copy)
         set_ready(repl, copy);
 }
 
-static void finish_sync(struct repli_copy *copy)
+/* Returns the move that contains the scan's range in the snapshot `ring`, or NULL if there is none
+ * or this node does not lack its rows. */
+static const struct ring_move *find_move(const struct ring_state *ring,
+                                         const struct repli_keyspace_scan *scan)
 {
+    const struct ring_moves *moves = ring_find_keyspace_moves(ring, scan->keyspace);
+    const int self = ring_member_find(ring, scan->repl->config.host_id);
+    for (size_t i = 0; moves && i < moves->count; i++) {
+        const struct ring_move *move = &moves->moves[i];
+        if (move->after <= scan->after && move->upto >= scan->upto)
+            return ring_set_has(&move->lacking, self) ? move : NULL;
+    }
+    return NULL;
+}
+
+/* Copying by rows. */
+
+/* Continues after a page has been written, after the tokens that fence_remaining_tokens() has
+ * fenced, or after the final sync. */
+static void on_stored(struct repl_store_op *op)
+{
+    struct repli_copy *copy = BASE_CONTAINER(op, struct repli_copy, op);
     struct repl *repl = copy->scan.repl;
+    BASE_ASSERT(copy->state == WRITING || copy->state == SYNCING);
     if (copy->closed) {
         copy_free(copy);
-    } else if (copy->op.rc != BASE_OK) {
-        copy_retry(copy, copy->op.rc, copy->op.err.text);
-    } else {
+    } else if (op->rc != BASE_OK) {
+        copy_retry(copy, op->rc, op->err.text);
+    } else if (copy->state == SYNCING) {
         repl->streaming->active--;
         finish_rows(repl, copy);
         schedule_queued_copies(repl);
+    } else {
+        copy->state = READING_ROWS;
+        /* Continue only if the range is still pending. This function can run after a new ring
+         * snapshot has been installed but before repli_range_streamer_on_epoch() has seen it. If
+         * that snapshot no longer has the move, that function is about to close the copy. */
+        if (!find_move(repl->ring, &copy->scan))
+            return;
+        if (op->kind == REPL_STORE_RAISE_FENCE)
+            repli_keyspace_scan_skip(&copy->scan, copy->fence.last);
+        else
+            repli_keyspace_scan_next(&copy->scan);
     }
-}
-
-static void sync_done(struct repl_store_op *op)
-{
-    finish_sync(op->ctx);
 }
 
 /* Syncs the store after all tables have been copied. */
@@ -199,59 +225,15 @@ static void on_scan_ended(struct repli_keyspace_scan *scan, int rc)
     struct repli_copy *copy = BASE_CONTAINER(scan, struct repli_copy, scan);
     BASE_ASSERT(rc == BASE_OK); /* this scan retries until it succeeds */
     copy->state = SYNCING;
-    copy->op = (struct repl_store_op){.kind = REPL_STORE_SYNC, .done = sync_done, .ctx = copy};
-    if (repli_store_submit(scan->repl, &copy->op) == REPL_DONE)
-        finish_sync(copy);
-}
-
-/* Returns the move that contains (after, upto], or NULL if there is none or `member` does not lack
- * its rows. */
-static const struct ring_move *find_move(const struct ring_state *ring, struct base_slice keyspace,
-                                         int64_t after, int64_t upto, uint16_t member)
-{
-    const struct ring_moves *moves = ring_find_keyspace_moves(ring, keyspace);
-    for (size_t i = 0; moves && i < moves->count; i++) {
-        const struct ring_move *move = &moves->moves[i];
-        if (move->after > after || move->upto < upto)
-            continue;
-        return ring_set_has(&move->lacking, member) ? move : NULL;
-    }
-    return NULL;
-}
-
-/* Copying by rows. */
-
-static void finish_page_write(struct repli_copy *copy)
-{
-    if (copy->closed) {
-        copy_free(copy);
-        return;
-    }
-    if (copy->op.rc != BASE_OK) {
-        copy_retry(copy, copy->op.rc, copy->op.err.text);
-        return;
-    }
-    copy->state = READING_ROWS;
-    /* Continue only if the range is still pending. This function can run after a new ring snapshot
-     * has been installed but before repli_range_streamer_on_epoch() has seen it. If that snapshot
-     * no longer has the move, that function is about to close the copy. */
-    const struct repl *repl = copy->scan.repl;
-    if (find_move(repl->ring, copy->scan.keyspace, copy->scan.after, copy->scan.upto,
-                  (uint16_t)repli_self_index(repl)))
-        repli_keyspace_scan_next(&copy->scan);
-}
-
-static void write_done(struct repl_store_op *op)
-{
-    finish_page_write(op->ctx);
+    copy->op = (struct repl_store_op){.kind = REPL_STORE_SYNC, .done = on_stored};
+    repli_store_run(scan->repl, &copy->op);
 }
 
 /* Logs, once for the keyspace, that the copy goes on without departing replicas that are down. */
 static void warn_of_lost_writes(struct repl *repl, const struct repli_copy *copy)
 {
     const struct repli_keyspace_scan *scan = &copy->scan;
-    const struct ring_move *move = find_move(repl->ring, scan->keyspace, scan->after, scan->upto,
-                                             (uint16_t)repli_self_index(repl));
+    const struct ring_move *move = find_move(repl->ring, scan);
     bool warned = false;
     if (!move || copy->warned || model_keyspace_is_diagnostic(scan->keyspace))
         return;
@@ -284,10 +266,9 @@ static void write_page(struct repli_keyspace_scan *scan)
     warn_of_lost_writes(repl, copy);
     repl->streaming->stats.bytes_received += copy->group.len;
     copy->state = WRITING;
-    copy->op.done = write_done;
-    copy->op.ctx = copy;
+    copy->op.done = on_stored;
     if (copy->op.mutation_count == 0 || repli_store_submit(repl, &copy->op) == REPL_DONE)
-        finish_page_write(copy);
+        on_stored(&copy->op);
 }
 
 static void set_single_source(struct repli_copy *copy, struct base_uuid source)
@@ -303,9 +284,7 @@ static void set_single_source(struct repli_copy *copy, struct base_uuid source)
 static bool has_same_target(const struct repl *repl, const struct ring_state *before,
                             const struct repli_copy *copy, const struct ring_move *move)
 {
-    const struct ring_move *old =
-        find_move(before, copy->scan.keyspace, copy->scan.after, copy->scan.upto,
-                  (uint16_t)ring_member_find(before, repl->config.host_id));
+    const struct ring_move *old = find_move(before, &copy->scan);
     if (!old || old->to.count != move->to.count)
         return false;
     for (uint16_t i = 0; i < old->to.count; i++) {
@@ -323,8 +302,7 @@ static bool has_same_target(const struct repl *repl, const struct ring_state *be
 static bool can_continue(const struct repl *repl, const struct ring_state *before,
                          const struct repli_copy *copy, uint16_t self)
 {
-    const struct ring_move *move =
-        find_move(repl->ring, copy->scan.keyspace, copy->scan.after, copy->scan.upto, self);
+    const struct ring_move *move = find_move(repl->ring, &copy->scan);
     if (!move || !has_same_target(repl, before, copy, move))
         return false;
     if (!copy->is_single_source)
@@ -339,8 +317,7 @@ static void prepare(struct repli_keyspace_scan *scan)
 {
     struct repl *repl = scan->repl;
     uint16_t self = (uint16_t)repli_self_index(repl);
-    const struct ring_move *move =
-        find_move(repl->ring, scan->keyspace, scan->after, scan->upto, self);
+    const struct ring_move *move = find_move(repl->ring, scan);
     BASE_ASSERT(move); /* otherwise the copy would have been closed */
     int source = ring_move_find_source(repl->ring, move, self);
     bool is_single_source = source >= 0 && repl_is_alive(repl, repl->ring->members[source].host_id);
@@ -356,23 +333,6 @@ static void prepare(struct repli_keyspace_scan *scan)
 
 /* Failures. */
 
-/* Resumes the scan after the tokens that fence_remaining_tokens() has fenced. */
-static void end_fencing(struct repl_store_op *op)
-{
-    struct repli_copy *copy = op->ctx;
-    struct repli_keyspace_scan *scan = &copy->scan;
-    if (copy->closed) {
-        copy_free(copy);
-    } else if (op->rc != BASE_OK) {
-        copy_retry(copy, op->rc, op->err.text);
-    } else {
-        copy->state = READING_ROWS;
-        if (find_move(scan->repl->ring, scan->keyspace, scan->after, scan->upto,
-                      (uint16_t)repli_self_index(scan->repl))) /* as in finish_page_write */
-            repli_keyspace_scan_skip(scan, copy->fence.last);
-    }
-}
-
 /* Handles a source that reports corruption which it cannot repair. If it is the range's only
  * previous replica and remains a replica, waiting would block the move forever. This function then
  * fences the uncopied rest of the range in the local store, so that the scan can skip it and the
@@ -382,8 +342,7 @@ static bool fence_remaining_tokens(struct repli_copy *copy)
 {
     const struct repli_keyspace_scan *scan = &copy->scan;
     struct repl *repl = scan->repl;
-    const struct model_keyspace *keyspace = model_schema_keyspace(repl->schema, scan->keyspace);
-    const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
+    const struct ring_placement *placement = repli_placement(repl, scan->keyspace);
     if (!placement || !scan->in_table)
         return false;
     const struct ring_range *range = ring_placement_find(placement, scan->table_after + 1);
@@ -394,9 +353,8 @@ static bool fence_remaining_tokens(struct repli_copy *copy)
                                       .last = range->upto < scan->upto ? range->upto : scan->upto};
     copy->state = WRITING;
     copy->op = (struct repl_store_op){
-        .kind = REPL_STORE_RAISE_FENCE, .done = end_fencing, .fence = &copy->fence, .ctx = copy};
-    if (repli_store_submit(repl, &copy->op) == REPL_DONE)
-        end_fencing(&copy->op);
+        .kind = REPL_STORE_RAISE_FENCE, .done = on_stored, .fence = &copy->fence};
+    repli_store_run(repl, &copy->op);
     return true;
 }
 
@@ -404,6 +362,7 @@ static bool fence_remaining_tokens(struct repli_copy *copy)
 static void requeue(struct repli_copy *copy)
 {
     struct repl *repl = copy->scan.repl;
+    BASE_ASSERT(is_active(copy) && repl->streaming->active > 0);
     copy->state = QUEUED;
     copy->paused_ns = repli_now(repl);
     repl->streaming->active--;
@@ -460,8 +419,7 @@ static void stream_session_ended(struct repl *repl, struct repli_stream_session 
 static int find_block_source(struct repl *repl, const struct repli_copy *copy)
 {
     uint16_t self = (uint16_t)repli_self_index(repl);
-    const struct ring_move *move =
-        find_move(repl->ring, copy->scan.keyspace, copy->scan.after, copy->scan.upto, self);
+    const struct ring_move *move = find_move(repl->ring, &copy->scan);
     int source = move && !copy->by_rows && !copy->has_rows
                      ? ring_move_find_source(repl->ring, move, self)
                      : -1;
@@ -527,9 +485,7 @@ static bool has_enough_records(struct repl *repl, const struct repli_copy *copy,
     const int source = ring_move_find_source(repl->ring, move, (uint16_t)repli_self_index(repl));
     if (source >= 0 && has_records_of(repl, copy, (uint16_t)source))
         return true;
-    const struct model_keyspace *keyspace =
-        model_schema_keyspace(repl->schema, copy->scan.keyspace);
-    const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
+    const struct ring_placement *placement = repli_placement(repl, copy->scan.keyspace);
     for (uint16_t i = 0; placement && i < move->from.count; i++) {
         const uint16_t absent = move->from.members[i];
         unsigned all = 0, read = 0;
@@ -553,8 +509,7 @@ static bool has_enough_records(struct repl *repl, const struct repli_copy *copy,
 static void request_records(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_copy *copy = BASE_CONTAINER(timer, struct repli_copy, records.next);
-    const struct ring_move *move = find_move(repl->ring, copy->scan.keyspace, copy->scan.after,
-                                             copy->scan.upto, (uint16_t)repli_self_index(repl));
+    const struct ring_move *move = find_move(repl->ring, &copy->scan);
     if (!move || repl->closing || repl->draining)
         return;
     for (uint16_t i = 0; i < move->from.count; i++) {
@@ -659,7 +614,7 @@ static void start_queued_copies(struct repl *repl, struct repli_timer *timer)
             repli_timer_arm_after(repl, &copy->records.next,
                                   copy->paused_ns ? RECORDS_RETRY_NS : 0);
         else
-            repli_keyspace_scan_resume(&copy->scan);
+            repli_keyspace_scan_run(&copy->scan);
     }
 }
 
@@ -726,7 +681,6 @@ static void add_missing_copies(struct repl *repl, struct base_slice keyspace, in
                 return;
             copy->next = next;
             *at = copy;
-            at = &copy->next;
         }
         after = same && next->scan.after < upto ? next->scan.upto : upto;
     }
@@ -752,9 +706,8 @@ void repli_range_streamer_on_epoch(struct repl *repl)
     for (size_t g = 0; self >= 0 && g < repl->ring->moves_count; g++) {
         const struct ring_moves *moves = &repl->ring->moves[g];
         for (size_t i = 0; i < moves->count; i++)
-            for (uint16_t k = 0; k < moves->moves[i].lacking.count; k++)
-                for (size_t n = 0;
-                     moves->moves[i].lacking.members[k] == self && n < moves->keyspace_count; n++)
+            if (ring_set_has(&moves->moves[i].lacking, self))
+                for (size_t n = 0; n < moves->keyspace_count; n++)
                     add_missing_copies(repl, moves->keyspaces[n], moves->moves[i].after,
                                        moves->moves[i].upto);
     }
@@ -791,8 +744,7 @@ static bool needs_complete_join(const struct repl *repl, const struct repli_copy
 {
     const int self = repli_self_index(repl);
     const struct ring_member *members = repl->ring->members;
-    const struct ring_move *move = find_move(repl->ring, copy->scan.keyspace, copy->scan.after,
-                                             copy->scan.upto, (uint16_t)self);
+    const struct ring_move *move = find_move(repl->ring, &copy->scan);
     unsigned local = 0;
     if (!move || members[self].state != RING_MEMBER_JOINING)
         return false;
@@ -812,8 +764,7 @@ static bool must_heal_first(const struct repl *repl, const struct repli_copy *co
         if (!table || !base_slice_equal(table->keyspace, copy->scan.keyspace) ||
             fence->last <= copy->scan.after || fence->first > copy->scan.upto)
             continue;
-        const struct ring_move *move = find_move(repl->ring, copy->scan.keyspace, copy->scan.after,
-                                                 copy->scan.upto, (uint16_t)repli_self_index(repl));
+        const struct ring_move *move = find_move(repl->ring, &copy->scan);
         return move && move->to.count == 1;
     }
     return false;

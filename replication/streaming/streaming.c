@@ -11,11 +11,8 @@ static int streaming_open(struct repl *repl, struct base_err *err)
     repl->streaming = calloc(1, sizeof *repl->streaming);
     if (!repl->streaming)
         return base_err_no_memory(err, "streaming");
-    BASE_TRY(repli_blocks_open(repl, err));
     repli_range_streamer_open(repl);
-    repli_finalize_open(repl);
-    repli_decommission_open(repl);
-    return BASE_OK;
+    return repli_blocks_open(repl, err);
 }
 
 static void streaming_on_epoch(struct repl *repl)

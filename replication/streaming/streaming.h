@@ -4,8 +4,6 @@
 
 #include "replication/core/subsystem.h"
 
-struct repl;
-
 extern const struct repli_subsystem repli_streaming_subsystem;
 
 #endif

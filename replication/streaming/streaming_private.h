@@ -5,31 +5,18 @@
 #ifndef REPLICATION_STREAMING_STREAMING_PRIVATE_H
 #define REPLICATION_STREAMING_STREAMING_PRIVATE_H
 
-#include <math.h>
-
 #include "replication/core/core.h"
 #include "replication/metadata/metadata.h"
 
-struct repli_blocks_out;
-struct repli_copy;
-struct repli_log_handover;
-struct repli_stream_session;
-
 #define REPLI_ECHOES_MAX 32
-/* An ECHO request, which checks that a previous replica of a range has reached this node's
- * epoch. */
-struct repli_echo {
-    struct repli_call call;
-    uint64_t sent_ns;
-};
 /* The state of the streaming subsystem. A copy is the transfer of one token range of one keyspace
  * to this node. */
 struct repli_streaming {
-    struct repli_copy *copies;             /* sorted by keyspace and token; disjoint */
-    size_t active;                         /* running copies and stream sessions */
-    struct ring_state *ring;               /* the snapshot that the copies are based on */
-    struct repli_stream_session *sessions; /* incoming stream sessions */
-    struct repli_blocks_out *out;          /* the sending side */
+    struct repli_copy *copies;                  /* sorted by keyspace and token; disjoint */
+    size_t active;                              /* running copies and stream sessions */
+    struct ring_state *ring;                    /* the snapshot that the copies are based on */
+    LIST_HEAD(, repli_stream_session) sessions; /* incoming stream sessions */
+    struct repli_blocks_out *out;               /* the sending side */
     /* `start_timer` starts queued copies. `announce_timer` proposes RING_CHANGE_READY, the metadata
      * log entry that says that this node has the data of some ranges. */
     struct repli_timer start_timer, announce_timer;
@@ -39,7 +26,9 @@ struct repli_streaming {
     /* The RING_CHANGE_FINALIZED proposal, which stops writes to the previous replicas of streamed
      * ranges. */
     struct repli_topology_proposal finalized;
-    struct repli_echo echoes[REPLI_ECHOES_MAX];
+    /* ECHO requests, each of which checks that a previous replica of a range has reached this
+     * node's epoch. */
+    struct repli_call echoes[REPLI_ECHOES_MAX];
     struct repli_timer decommission_timer;
     struct repli_log_handover *log_handover; /* NULL until a decommission needs it */
     struct repli_topology_proposal removal;  /* the proposal that removes this node from the ring */
@@ -79,12 +68,10 @@ size_t repli_blocks_list_incoming(const struct repl *repl, struct repl_stream *o
 size_t repli_blocks_list_outgoing(const struct repl *repl, struct repl_stream *out, size_t max);
 
 /* Finalizing the ranges that have been streamed completely (finalize.c). */
-void repli_finalize_open(struct repl *repl);
 void repli_finalize_on_epoch(struct repl *repl);
 void repli_finalize_close(struct repl *repl);
 
 /* The final step of decommission (decommission.c). */
-void repli_decommission_open(struct repl *repl);
 void repli_decommission_on_epoch(struct repl *repl);
 void repli_decommission_close(struct repl *repl);
 
