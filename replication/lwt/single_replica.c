@@ -512,7 +512,9 @@ static void handle_write_if(struct repl *repl, struct repl_inbound *in)
 {
     static const uint8_t nothing_written;
     struct base_err err = {0};
-    const int rc = handle_duplicate(repl, in) ? BASE_OK : accept_write_if(repl, in, &err);
+    if (handle_duplicate(repl, in))
+        return;
+    const int rc = accept_write_if(repl, in, &err);
     if (rc == BASE_OK)
         return;
     record_peer_result(repl, &in->message, false, (struct base_slice){0});

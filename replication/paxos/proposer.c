@@ -308,8 +308,8 @@ static int make_value(struct repli_proposal *p, struct base_slice *out, struct b
                                          .floor_us = MODEL_TS_NONE};
     BASE_TRY(repli_round_raise_timestamps(&p->round, p->mutation, rule, &p->arena, out, err));
     /* A proposer stamps its own mutation with the round's epoch. If the table is truncated and a
- * recovery round completes the value afterwards, the stamp shows that the mutation predates the
- * TRUNCATE, so its rows do not come back. */
+     * recovery round completes the value afterwards, the stamp shows that the mutation predates the
+     * TRUNCATE, so its rows do not come back. */
     struct base_buf stamped;
     base_buf_init_in_arena(&stamped, &p->arena, SIZE_MAX / 2);
     BASE_TRY(model_mutations_put_with_epoch(&stamped, *out, p->round.epoch));
@@ -567,7 +567,7 @@ static void finish_accept(struct repl *repl, struct repli_proposal *p, bool leve
         fail_as_superseded(repl, p);
     } else if (p->write) {
         /* We have completed another proposer's value, so start again with ours. The replicas
- * respond once they have written that value. */
+         * respond once they have written that value. */
         p->deep = false;
         begin_round(repl, p);
     } else {

@@ -132,7 +132,8 @@ struct difference {
     struct side merged, replica_version;
     bool replica_has_partition; /* `replica_version` has the current partition */
     struct base_arena arena;    /* holds copies of keys */
-    /* Arrays of struct model_range_deletion and of struct missing_row, and the encoded rows. */
+    /* Arrays of struct model_range_deletion and of struct missing_row, and the encoded rows, which
+     * begin with the static row. */
     struct base_buf ranges, missing_rows, rows;
     /* The range tombstone that `replica_version` lacks at the current position, and the key where
      * that began. */

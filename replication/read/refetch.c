@@ -55,7 +55,7 @@ struct repli_refetch {
     struct model_key_range keys; /* the segment's keys */
     int64_t after, upto;         /* the segment's tokens that are yet to be fetched */
     /* Every step starts from the timer, so that store and network operations that complete
- * synchronously cause no recursion. */
+     * synchronously cause no recursion. */
     struct repli_timer timer;
 
     struct model_schema *schema;

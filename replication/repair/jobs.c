@@ -478,10 +478,12 @@ static void start_range_step(struct repli_repair_job *job)
         .done = finish_range,
         .ctx = job,
     };
-    if (job->is_rebuild && !(job->fetch = repli_range_fetch_start(job->repl, &request)))
-        finish_range(job, BASE_E_NOMEM, "rebuild: out of memory");
-    if (!job->is_rebuild && !(job->view_check = repli_view_check_start(job->repl, &request)))
+    if (job->is_rebuild) {
+        if (!(job->fetch = repli_range_fetch_start(job->repl, &request)))
+            finish_range(job, BASE_E_NOMEM, "rebuild: out of memory");
+    } else if (!(job->view_check = repli_view_check_start(job->repl, &request))) {
         finish_range(job, BASE_E_NOMEM, "check materialized views: out of memory");
+    }
 }
 
 /* Ends the current range after its scan, or first checks its materialized views. */

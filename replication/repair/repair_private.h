@@ -1,6 +1,6 @@
 /* Internal declarations of anti-entropy repair: jobs.c (repair jobs), incremental.c and
- * incremental_replica.c (coordinator and replica of an incremental repair session), and
- * auto_repair.c (periodic repair). */
+ * incremental_replica.c (coordinator and replica of an incremental repair session), range_fetch.c
+ * and view_check.c (the steps of a job on one range), and auto_repair.c (periodic repair). */
 #ifndef REPLICATION_REPAIR_REPAIR_PRIVATE_H
 #define REPLICATION_REPAIR_REPAIR_PRIVATE_H
 

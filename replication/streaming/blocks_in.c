@@ -327,7 +327,7 @@ static void call_done(struct repl *repl, struct repli_call *call, int rc,
         repli_timer_start(repl, &d->timer, retry_piece, RETRY_NS);
     } else {
         /* NOSPACE is retried indefinitely, which is meant for the local disk. If the source's disk
- * is full, use another code, so that the session ends and the caller can copy by rows. */
+         * is full, use another code, so that the session ends and the caller can copy by rows. */
         fail_attempt(d, rc == BASE_E_NOSPACE ? BASE_E_UNAVAILABLE : rc,
                      "the source node did not provide the data");
     }

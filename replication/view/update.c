@@ -432,6 +432,24 @@ static struct view_write *view_write_new(struct repl *repl, struct repl_store_op
     return w;
 }
 
+/* Sets *out to a new, queued view_write for the group's mutations of tables with views, or to NULL
+ * if there are none. */
+static int enqueue_group(struct repl *repl, struct repl_store_op *op, struct view_write **out)
+{
+    struct view_write *w = view_write_new(repl, op);
+    *out = w;
+    if (!w)
+        return BASE_E_NOMEM;
+    int rc = model_view_find_partitions(repl->schema, op->group, &w->arena, &w->partitions);
+    if (rc == BASE_OK && w->partitions)
+        rc = join_queues(repl->view_writes, w);
+    if (rc == BASE_OK && w->partitions)
+        return BASE_OK;
+    view_write_free(w);
+    *out = NULL;
+    return rc;
+}
+
 /* Returns true if the group consists of view updates from another replica that this node has
  * already computed and applied itself (invariant 4). */
 static bool is_already_applied(const struct repl *repl, struct base_slice group)
@@ -451,23 +469,17 @@ static bool is_already_applied(const struct repl *repl, struct base_slice group)
 /* Submits a write like the store port's submit(), and also maintains the affected views. */
 static enum repl_progress submit_with_views(struct repl *repl, struct repl_store_op *op)
 {
+    struct view_write *w;
     if (is_already_applied(repl, op->group)) {
         op->rc = BASE_OK;
         return REPL_DONE;
     }
-    struct view_write *w = view_write_new(repl, op);
-    int rc = w ? model_view_find_partitions(repl->schema, op->group, &w->arena, &w->partitions)
-               : BASE_E_NOMEM;
-    const bool has_views = rc == BASE_OK && w->partitions;
-    if (has_views)
-        rc = join_queues(repl->view_writes, w);
-    if (w && (rc != BASE_OK || !has_views))
-        view_write_free(w);
+    int rc = enqueue_group(repl, op, &w);
     if (rc != BASE_OK) {
         op->rc = base_err_set(&op->err, rc, "materialized views: %s", base_err_describe(rc));
         return REPL_DONE;
     }
-    if (!has_views)
+    if (!w)
         return repl->ports.store->ops->submit(repl->ports.store, op);
     if (w->blocked_queue_count || advance_write(repl, w) == REPL_PENDING)
         return REPL_PENDING;

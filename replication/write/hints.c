@@ -533,7 +533,7 @@ static void count_end(struct repl_store_op *op)
             rc = BASE_E_NOMEM;
         } else if (repl->hints->scanned && !repl->closing) {
             /* This is a rescan after corruption. Hints may have been stored or delivered while it
- * ran, so its totals are not used. The host is recounted separately once it is idle. */
+             * ran, so its totals are not used. The host is recounted separately once it is idle. */
             found->needs_count = true;
             repli_timer_arm_after(repl, &repl->hints->expiry_timer, 0);
         } else if (c->hosts[i].count) {

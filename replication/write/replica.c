@@ -252,8 +252,8 @@ static void handle_batch(struct repl *repl, struct repl_inbound *in)
     struct base_slice body = in->message.body;
     const uint8_t *head = body.data;
     if (body.len < REPLI_BATCH_HEADER_LEN) {
-        repli_replica_write(repl, in, (struct base_slice){0},
-                            NULL); /* rejected like any empty message */
+        /* It is rejected like any empty message. */
+        repli_replica_write(repl, in, (struct base_slice){0}, NULL);
         return;
     }
     enum repli_batchlog_entry_state state = repli_batchlog_get_state(repl, head);

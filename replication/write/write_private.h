@@ -140,7 +140,7 @@ struct repli_write_op {
     int consistency;
     enum repl_write_type type;
     /* The write completes when every replica has acknowledged or has a hint, instead of at a
-         * consistency level. */
+     * consistency level. */
     bool deliver_or_hint;
     bool is_counter_leader; /* counter write that the local replica has already applied */
     bool is_local;          /* this node is the only replica of all mutations */
@@ -204,8 +204,8 @@ struct repli_hint {
 };
 /* Stores a copy of the hint, whose mutations were accepted under `epoch`. Calls `done` with OK once
  * the hint is in the commit log, or with an error, possibly before this function returns. A
- * coordinator-only node forwards the hint to a live member. So does a node whose store rejects it,
- * if `forwards_on_refusal` is set. */
+ * coordinator-only or leaving node forwards the hint to a live member. So does a node whose store
+ * rejects it, if `forwards_on_refusal` is set. */
 void repli_hint_put(struct repl *repl, struct repli_hint hint, uint64_t epoch,
                     bool forwards_on_refusal);
 /* Returns the smallest gc_grace_seconds of the mutations' tables, ignoring dropped tables. Returns
