@@ -353,23 +353,22 @@ int lsmi_fences_load(struct lsm_table *table, struct base_err *err)
     return rc;
 }
 
-int lsmi_fences_append_edit(struct lsm_table *table, const struct lsmi_fences *salvaged,
-                            struct base_buf *edit)
+void lsmi_fences_append_edit(struct lsm_table *table, const struct lsmi_fences *salvaged,
+                             struct base_buf *edit)
 {
-    int rc = lsmi_edit_unfence(edit, &table->store->manifest, table->id);
-    for (size_t i = 0; i < salvaged->count && rc == BASE_OK; i++)
-        rc = lsmi_edit_fence(edit, &salvaged->items[i]);
+    lsmi_edit_unfence(edit, &table->store->manifest, table->id);
+    for (size_t i = 0; i < salvaged->count; i++)
+        lsmi_edit_fence(edit, &salvaged->items[i]);
     pthread_mutex_lock(&table->lock);
-    for (size_t i = 0; i < table->pending.count && rc == BASE_OK; i++) {
+    for (size_t i = 0; i < table->pending.count; i++) {
         const struct lsm_fence *fence = &table->pending.items[i];
         /* An SSTable that could not be opened is represented by a placeholder without blocks. Its
          * fence need not be recorded, because the next attempt to open the file finds the same
          * fault. */
         if (find_sstable(table->version, fence->sstable_id)->info.block_count)
-            rc = lsmi_edit_fence(edit, fence);
+            lsmi_edit_fence(edit, fence);
     }
     pthread_mutex_unlock(&table->lock);
-    return rc;
 }
 
 /* Commits `salvaged` as the table's fences, and marks the tokens of `cleared` (may be NULL) as
@@ -377,18 +376,12 @@ int lsmi_fences_append_edit(struct lsm_table *table, const struct lsmi_fences *s
 static int commit_fences(struct lsm_table *table, const struct lsmi_fences *salvaged,
                          const struct model_key_range *cleared, struct base_err *err)
 {
-    struct base_buf edit;
-    base_buf_init(&edit, (size_t)1 << 28);
-    int rc = lsmi_fences_append_edit(table, salvaged, &edit);
-    if (rc == BASE_OK && cleared)
-        rc = lsmi_repaired_remove_range(table, model_key_bound_get_token(&cleared->first),
-                                        model_key_bound_get_token(&cleared->last), &edit);
-    if (rc != BASE_OK)
-        base_err_no_memory(err, "fence");
-    else if (edit.len)
-        rc = lsmi_manifest_commit(&table->store->manifest, base_buf_view(&edit), err);
-    base_buf_fini(&edit);
-    return rc;
+    struct base_buf edit = LSMI_EDIT_INIT;
+    lsmi_fences_append_edit(table, salvaged, &edit);
+    if (cleared)
+        lsmi_repaired_remove_range(table, model_key_bound_get_token(&cleared->first),
+                                   model_key_bound_get_token(&cleared->last), &edit);
+    return lsmi_edit_commit(&edit, &table->store->manifest, "fence", err);
 }
 
 int lsmi_fences_save(struct lsm_table *table, struct base_err *err)

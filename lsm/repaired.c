@@ -15,6 +15,7 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
+#include "base/container/compare.h"
 #include "base/log.h"
 #include "lsm/memtable/memtable.h"
 #include "lsm/store_private.h"
@@ -147,17 +148,11 @@ void lsmi_repair_state_publish(struct lsm_table *table)
 static const struct mark *find_sstable_state(const struct lsmi_repair_state *repair_state,
                                              uint64_t id)
 {
-    size_t lo = 0, hi = repair_state ? repair_state->count : 0;
-    while (lo < hi) {
-        size_t mid = lo + (hi - lo) / 2;
-        if (repair_state->repair_state[mid].id == id)
-            return &repair_state->repair_state[mid];
-        if (repair_state->repair_state[mid].id < id)
-            lo = mid + 1;
-        else
-            hi = mid;
-    }
-    return NULL;
+    _Static_assert(offsetof(struct mark, id) == 0, "the comparator reads the first member");
+    if (!repair_state)
+        return NULL;
+    return bsearch(&id, repair_state->repair_state, repair_state->count, sizeof(struct mark),
+                   base_compare_u64);
 }
 
 bool lsmi_is_repaired(const struct lsmi_repair_state *repair_state, const struct lsm_sstable *sst,
@@ -227,21 +222,17 @@ void lsmi_get_repair_groups(struct lsm_table *table, const struct lsmi_version *
 
 /* Compaction. The output is repaired only where all inputs are. */
 
-static struct lsmi_manifest_sstable *find_entry(struct lsm_store *store, uint64_t id)
-{
-    return (struct lsmi_manifest_sstable *)lsmi_manifest_find(&store->manifest, id);
-}
-
-int lsmi_repaired_prepare_merge(struct lsm_store *store, struct lsm_sstable *const *inputs,
-                                size_t count, const struct lsmi_output *output,
-                                struct base_buf *edit, uint64_t *added)
+uint64_t lsmi_repaired_prepare_merge(struct lsm_store *store, struct lsm_sstable *const *inputs,
+                                     size_t count, const struct lsmi_output *output,
+                                     struct base_buf *edit)
 {
     struct lsmi_repaired *all = NULL;
-    *added = 0;
+    uint64_t added = 0;
     for (size_t i = 0; i < count; i++) {
-        const struct lsmi_manifest_sstable *s = find_entry(store, lsmi_sst_info(inputs[i])->id);
-        if (s->added > *added)
-            *added = s->added;
+        const struct lsmi_manifest_sstable *s =
+            lsmi_manifest_find(&store->manifest, lsmi_sst_info(inputs[i])->id);
+        if (s->added > added)
+            added = s->added;
         if (i == 0) {
             all = lsmi_repaired_acquire(s->repaired);
         } else if (all && s->repaired) {
@@ -259,14 +250,12 @@ int lsmi_repaired_prepare_merge(struct lsm_store *store, struct lsm_sstable *con
             all = NULL;
         }
     }
-    int rc = BASE_OK;
     size_t output_count;
     struct lsm_sstable *const *outputs = lsmi_output_get_sstables(output, &output_count);
-    for (size_t i = 0; all && i < output_count && rc == BASE_OK; i++)
-        rc = lsmi_edit_repaired(edit, lsmi_sst_info(outputs[i])->id, all->at_s, all->tokens,
-                                all->count);
+    for (size_t i = 0; all && i < output_count; i++)
+        lsmi_edit_repaired(edit, lsmi_sst_info(outputs[i])->id, all->at_s, all->tokens, all->count);
     lsmi_repaired_release(all);
-    return rc;
+    return added;
 }
 
 void lsmi_repaired_finish_merge(struct lsm_table *table, const struct lsmi_output *output,
@@ -275,7 +264,7 @@ void lsmi_repaired_finish_merge(struct lsm_table *table, const struct lsmi_outpu
     size_t count;
     struct lsm_sstable *const *outputs = lsmi_output_get_sstables(output, &count);
     for (size_t i = 0; i < count; i++)
-        find_entry(table->store, lsmi_sst_info(outputs[i])->id)->added = added;
+        lsmi_manifest_find(&table->store->manifest, lsmi_sst_info(outputs[i])->id)->added = added;
     if (table->repair_state || table->repair_watermark)
         lsmi_repair_state_publish(table);
 }
@@ -367,9 +356,9 @@ static int mark_sstable(const struct lsmi_manifest_sstable *s, const struct lsm_
     if (before && before->at_s < at_s)
         at_s = before->at_s;
     n = union_ranges(before ? before->tokens : NULL, n, tokens, count, both);
-    int rc = lsmi_edit_repaired(edit, s->id, at_s, both, n);
+    lsmi_edit_repaired(edit, s->id, at_s, both, n);
     free(both);
-    return rc;
+    return BASE_OK;
 }
 
 /* Appends changes that mark the ranges in `what` as repaired in the table's SSTables that existed
@@ -401,9 +390,8 @@ int lsm_repair_end(struct lsm_store *store, struct model_repair_watermark mark, 
                    int64_t since_s, const struct model_repaired *repaired, size_t count,
                    struct base_err *err)
 {
-    struct base_buf edit;
+    struct base_buf edit = LSMI_EDIT_INIT;
     int rc = BASE_OK;
-    base_buf_init(&edit, (size_t)1 << 28);
     pthread_mutex_lock(&store->manifest_lock);
     if (!store->repair_instance_id || mark.store != store->repair_instance_id)
         count = 0;
@@ -413,18 +401,16 @@ int lsm_repair_end(struct lsm_store *store, struct model_repair_watermark mark, 
             if (table)
                 rc = mark_table(table, &repaired[i], mark.place, at_s, since_s, &edit);
         }
-    if (rc != BASE_OK)
-        base_err_no_memory(err, "repair");
-    if (rc == BASE_OK && edit.len)
-        rc = lsmi_manifest_commit(&store->manifest, base_buf_view(&edit), err);
-    for (size_t i = 0; rc == BASE_OK && edit.len && i < count; i++)
+    const bool has_changes = edit.len > 0;
+    base_buf_record(&edit, rc);
+    rc = lsmi_edit_commit(&edit, &store->manifest, "repair", err);
+    for (size_t i = 0; rc == BASE_OK && has_changes && i < count; i++)
         for (size_t k = 0; k < repaired[i].table_count; k++) {
             struct lsm_table *table = lsm_table_find(store, repaired[i].tables[k]);
             if (table)
                 lsmi_repair_state_publish(table);
         }
     pthread_mutex_unlock(&store->manifest_lock);
-    base_buf_fini(&edit);
     return rc;
 }
 
@@ -447,32 +433,30 @@ static int restrict_repaired_ranges(struct lsm_table *table, const struct lsm_to
         if (!both)
             return BASE_E_NOMEM;
         size_t n = intersect_ranges(before->tokens, before->count, tokens, count, both);
-        int rc = lsmi_edit_repaired(edit, m->sstables[i].id, before->at_s, both, n);
+        lsmi_edit_repaired(edit, m->sstables[i].id, before->at_s, both, n);
         free(both);
-        if (rc != BASE_OK)
-            return rc;
     }
     return BASE_OK;
 }
 
-int lsmi_repaired_remove_range(struct lsm_table *table, int64_t first, int64_t last,
-                               struct base_buf *edit)
+void lsmi_repaired_remove_range(struct lsm_table *table, int64_t first, int64_t last,
+                                struct base_buf *edit)
 {
     const struct lsm_token_range outside[] = {{INT64_MIN, first - 1}, {last, INT64_MAX}};
-    return restrict_repaired_ranges(table, outside, BASE_COUNT(outside), edit);
+    base_buf_record(edit, restrict_repaired_ranges(table, outside, BASE_COUNT(outside), edit));
 }
 
 void lsm_table_restrict_repaired(struct lsm_table *table, const struct lsm_token_range *tokens,
                                  size_t count)
 {
     struct lsm_store *store = table->store;
-    struct base_buf edit;
-    base_buf_init(&edit, (size_t)1 << 28);
+    struct base_buf edit = LSMI_EDIT_INIT;
     pthread_mutex_lock(&store->manifest_lock);
     int rc = count == LSM_TOKENS_ALL ? BASE_E_NOMEM
                                      : restrict_repaired_ranges(table, tokens, count, &edit);
-    if (rc == BASE_OK && edit.len)
-        rc = lsmi_manifest_commit(&store->manifest, base_buf_view(&edit), NULL);
+    const bool has_changes = edit.len > 0;
+    base_buf_record(&edit, rc);
+    rc = lsmi_edit_commit(&edit, &store->manifest, NULL, NULL);
     /* The manifest may still mark ranges that this node no longer serves, which violates invariant
      * 2. After a failure, the whole table therefore counts as unrepaired until a later call
      * succeeds. */
@@ -480,8 +464,7 @@ void lsm_table_restrict_repaired(struct lsm_table *table, const struct lsm_token
     table->repair_state_invalid = rc != BASE_OK;
     lsmi_owned_release(table->kept);
     table->kept = lsmi_owned_new(tokens, rc == BASE_OK ? count : 0);
-    if (edit.len || was_invalid != table->repair_state_invalid)
+    if (has_changes || was_invalid != table->repair_state_invalid)
         lsmi_repair_state_publish(table);
     pthread_mutex_unlock(&store->manifest_lock);
-    base_buf_fini(&edit);
 }

@@ -454,27 +454,22 @@ static int capture_group(void *ctx, uint64_t position, struct base_slice group,
  * while the store was closed. */
 static int drop_unopened_tables(struct lsm_store *store, struct base_err *err)
 {
-    struct base_buf edit;
-    base_buf_init(&edit, (size_t)1 << 24);
-    int rc = BASE_OK;
+    struct base_buf edit = LSMI_EDIT_INIT;
     const struct lsmi_manifest *m = &store->manifest;
     uint64_t *files = malloc((m->sstable_count + 1) * sizeof *files);
     size_t file_count = 0;
     if (!files)
-        rc = BASE_E_NOMEM;
-    for (size_t i = 0; i < m->sstable_count + m->table_count && rc == BASE_OK; i++) {
+        return base_err_no_memory(err, NULL);
+    for (size_t i = 0; i < m->sstable_count + m->table_count; i++) {
         bool file = i < m->sstable_count;
         struct base_uuid id = file ? m->sstables[i].table_id : m->tables[i - m->sstable_count].id;
         if (lsmi_table_lookup(store, id))
             continue;
-        rc = lsmi_edit_drop(&edit, id);
+        lsmi_edit_drop(&edit, id);
         if (file)
             files[file_count++] = m->sstables[i].id;
     }
-    if (rc != BASE_OK)
-        base_err_set(err, rc, "out of memory");
-    if (rc == BASE_OK && edit.len)
-        rc = lsmi_manifest_commit(&store->manifest, base_buf_view(&edit), err);
+    const int rc = lsmi_edit_commit(&edit, &store->manifest, NULL, err);
     for (size_t i = 0; i < file_count && rc == BASE_OK; i++) {
         char path[LSMI_PATH_MAX];
         lsmi_sstable_path(store, files[i], path);
@@ -482,7 +477,6 @@ static int drop_unopened_tables(struct lsm_store *store, struct base_err *err)
         (void)!base_fs_remove(store->options.fs, path, NULL);
     }
     free(files);
-    base_buf_fini(&edit);
     return rc;
 }
 
@@ -531,17 +525,6 @@ void lsm_expect_log_end(struct lsm_store *store, uint64_t position)
     lsmi_log_expect_end(store->log, position);
 }
 
-/* Fences all tokens of every table, that is, records that any of their data may be lost
- * (lsm/fence.h). */
-static int fence_all_tables(struct lsm_store *store, struct base_err *err)
-{
-    int rc = BASE_OK;
-    BASE_HASH_FOREACH (struct lsm_table, table, &store->tables, in_store)
-        if (rc == BASE_OK)
-            rc = lsm_fence_add(store, table->id, INT64_MIN, INT64_MAX, err);
-    return rc;
-}
-
 /* Replaces a corrupt commit log by an empty one: fences all tables, applies and flushes the
  * readable records, and then discards the log. Because of this order, a crash cannot hide the loss.
  * Either the fences are durable already, or the next start finds the same corrupt log. */
@@ -552,24 +535,18 @@ static int salvage_log(struct lsm_store *store, struct base_err *err)
     for (size_t i = 0; i < store->manifest.table_count; i++)
         if (store->manifest.tables[i].flushed_upto > flushed_upto)
             flushed_upto = store->manifest.tables[i].flushed_upto;
-    int rc = fence_all_tables(store, err);
-    if (rc == BASE_OK)
-        rc = lsmi_changes_note_salvage(store, err);
-    if (rc == BASE_OK)
-        rc = lsmi_log_salvage(store->log, &sink, flushed_upto, &end, err);
+    /* Fence all tokens of every table, that is, record that any of their data may be lost. */
     BASE_HASH_FOREACH (struct lsm_table, table, &store->tables, in_store)
-        if (rc == BASE_OK && (rc = lsmi_table_switch_memtable(table, NULL, err)) == BASE_OK)
-            rc = lsmi_table_job_wait(&table->flush.job, NULL, err);
-    if (rc != BASE_OK)
-        return rc;
-    struct base_buf edit;
-    base_buf_init(&edit, 64);
+        BASE_TRY(lsm_fence_add(store, table->id, INT64_MIN, INT64_MAX, err));
+    BASE_TRY(lsmi_changes_note_salvage(store, err));
+    BASE_TRY(lsmi_log_salvage(store->log, &sink, flushed_upto, &end, err));
+    BASE_HASH_FOREACH (struct lsm_table, table, &store->tables, in_store)
+        BASE_TRY(lsm_flush(store, table, NULL, err));
+    struct base_buf edit = LSMI_EDIT_INIT;
     pthread_mutex_lock(&store->manifest_lock);
-    rc = lsmi_edit_log_low(&edit, end) == BASE_OK
-             ? lsmi_manifest_commit(&store->manifest, base_buf_view(&edit), err)
-             : base_err_no_memory(err, NULL);
+    lsmi_edit_log_low(&edit, end);
+    const int rc = lsmi_edit_commit(&edit, &store->manifest, NULL, err);
     pthread_mutex_unlock(&store->manifest_lock);
-    base_buf_fini(&edit);
     store->replay_position = end;
     return rc == BASE_OK ? lsmi_log_remove_segments(store->log, end, err) : rc;
 }

@@ -407,19 +407,18 @@ enum lsmi_group {
 void lsmi_get_repair_groups(struct lsm_table *table, const struct lsmi_version *version,
                             uint8_t *groups);
 /* Appends to a compaction's edit that its outputs are repaired in the ranges in which all inputs
- * are, and sets *added to the inputs' highest `added`. After the commit, pass that value to
+ * are, and returns the inputs' highest `added`. After the commit, pass that value to
  * lsmi_repaired_finish_merge. The caller holds manifest_lock for both calls. */
-BASE_MUST int lsmi_repaired_prepare_merge(struct lsm_store *store,
-                                          struct lsm_sstable *const *inputs, size_t count,
-                                          const struct lsmi_output *output, struct base_buf *edit,
-                                          uint64_t *added);
+uint64_t lsmi_repaired_prepare_merge(struct lsm_store *store, struct lsm_sstable *const *inputs,
+                                     size_t count, const struct lsmi_output *output,
+                                     struct base_buf *edit);
 void lsmi_repaired_finish_merge(struct lsm_table *table, const struct lsmi_output *output,
                                 uint64_t added);
 
 /* Appends to `edit` that the tokens [first, last] of the table are unrepaired. Under manifest_lock;
  * call lsmi_repair_state_publish after the commit. */
-BASE_MUST int lsmi_repaired_remove_range(struct lsm_table *table, int64_t first, int64_t last,
-                                         struct base_buf *edit);
+void lsmi_repaired_remove_range(struct lsm_table *table, int64_t first, int64_t last,
+                                struct base_buf *edit);
 
 /* fence.c. */
 
@@ -462,8 +461,8 @@ BASE_MUST int lsmi_fences_union(struct lsm_table *table, const struct lsmi_fence
                                 struct lsmi_fences *next);
 /* Appends changes to `edit` that replace the table's recorded fences by `salvaged` and its pending
  * fences. Under manifest_lock. */
-BASE_MUST int lsmi_fences_append_edit(struct lsm_table *table, const struct lsmi_fences *salvaged,
-                                      struct base_buf *edit);
+void lsmi_fences_append_edit(struct lsm_table *table, const struct lsmi_fences *salvaged,
+                             struct base_buf *edit);
 /* Takes `next` as the table's salvaged fences (NULL: none). Under manifest_lock and table->lock. */
 void lsmi_fences_replace(struct lsm_table *table, struct lsmi_fences *next);
 /* Removes the pending fences of SSTables that have left the table. Under table->lock. */
@@ -476,10 +475,22 @@ void lsmi_fences_prune(struct lsm_table *table);
 BASE_MUST int lsmi_table_check_suspended(struct lsm_table *table, struct base_err *err);
 struct lsmi_version *lsmi_version_acquire(struct lsm_table *table);
 void lsmi_version_release(struct lsmi_version *version);
-/* Returns a new version that holds references to these memtables and SSTables, or NULL if memory
- * runs out. */
-struct lsmi_version *lsmi_version_new(struct lsmi_memtable *const *memtables, size_t memtable_count,
-                                      struct lsm_sstable *const *sstables, size_t sstable_count);
+/* The differences between a version and the next one. Any member may be zero. */
+struct lsmi_version_change {
+    struct lsmi_memtable *active;        /* a new memtable that receives the writes */
+    const struct lsmi_memtable *retired; /* a memtable to leave out */
+    struct lsm_sstable *const *added;    /* SSTables to append */
+    struct lsm_sstable *const *removed;  /* SSTables to leave out, sorted by id */
+    size_t added_count, removed_count;
+};
+/* Returns a changed copy of `from`, with its own references, or NULL if memory runs out. If `from`
+ * is NULL, the version has only what the change adds. */
+struct lsmi_version *lsmi_version_new(const struct lsmi_version *from,
+                                      struct lsmi_version_change change);
+/* Returns the least id, at least 1, that is above those of all SSTables of the version. */
+uint64_t lsmi_version_get_id_limit(const struct lsmi_version *version);
+/* Orders pointers to SSTables by id, for qsort() and bsearch(). */
+int lsmi_compare_sstable_ids(const void *a, const void *b);
 /* Installs `version` as the table's version and returns the previous one, which the caller must
  * release. The caller holds table->lock. */
 struct lsmi_version *lsmi_version_swap(struct lsm_table *table, struct lsmi_version *version);

@@ -9,6 +9,7 @@
  * removed, and are deleted when their last reader finishes. A crash in between leaves unreferenced
  * files, which the next open removes. */
 #include "base/checksum.h"
+#include "base/container/compare.h"
 #include "base/log.h"
 #include "lsm/commitlog/commitlog.h"
 #include "lsm/dead_ranges/cache.h"
@@ -21,24 +22,47 @@
 
 /* Versions. */
 
-struct lsmi_version *lsmi_version_new(struct lsmi_memtable *const *memtables, size_t memtable_count,
-                                      struct lsm_sstable *const *sstables, size_t sstable_count)
+int lsmi_compare_sstable_ids(const void *a, const void *b)
 {
-    BASE_ASSERT(memtable_count >= 1);
-    struct lsmi_version *version =
-        malloc(sizeof *version + (memtable_count + sstable_count) * sizeof(void *));
-    if (!version)
+    const struct lsm_sstable *const *x = a, *const *y = b;
+    return base_compare_u64(&(*x)->info.id, &(*y)->info.id);
+}
+
+struct lsmi_version *lsmi_version_new(const struct lsmi_version *from,
+                                      struct lsmi_version_change change)
+{
+    static const struct lsmi_version empty;
+    from = from ? from : &empty;
+    const size_t slots = 1 + from->memtable_count + from->sstable_count + change.added_count;
+    struct lsmi_version *next = malloc(sizeof *next + slots * sizeof(void *));
+    if (!next)
         return NULL;
-    *version =
-        (struct lsmi_version){.memtable_count = memtable_count, .sstable_count = sstable_count};
-    atomic_init(&version->refs, 1);
-    version->memtables = (struct lsmi_memtable **)(void *)(version + 1);
-    version->sstables = (struct lsm_sstable **)(void *)(version->memtables + memtable_count);
-    for (size_t i = 0; i < memtable_count; i++)
-        version->memtables[i] = lsmi_memtable_acquire(memtables[i]);
-    for (size_t i = 0; i < sstable_count; i++)
-        version->sstables[i] = lsmi_sst_acquire(sstables[i]);
-    return version;
+    *next = (struct lsmi_version){.refs = 1, .memtables = (void *)(next + 1)};
+    if (change.active)
+        next->memtables[next->memtable_count++] = lsmi_memtable_acquire(change.active);
+    for (size_t i = 0; i < from->memtable_count; i++)
+        if (from->memtables[i] != change.retired)
+            next->memtables[next->memtable_count++] = lsmi_memtable_acquire(from->memtables[i]);
+    BASE_ASSERT(next->memtable_count >= 1);
+
+    next->sstables = (void *)(next->memtables + next->memtable_count);
+    for (size_t i = 0; i < from->sstable_count; i++)
+        if (!change.removed || !bsearch(&from->sstables[i], change.removed, change.removed_count,
+                                        sizeof *change.removed, lsmi_compare_sstable_ids))
+            next->sstables[next->sstable_count++] = lsmi_sst_acquire(from->sstables[i]);
+    BASE_ASSERT(next->sstable_count + change.removed_count == from->sstable_count);
+    for (size_t i = 0; i < change.added_count; i++)
+        next->sstables[next->sstable_count++] = lsmi_sst_acquire(change.added[i]);
+    return next;
+}
+
+uint64_t lsmi_version_get_id_limit(const struct lsmi_version *version)
+{
+    uint64_t limit = 1;
+    for (size_t i = 0; i < version->sstable_count; i++)
+        if (version->sstables[i]->info.id >= limit)
+            limit = version->sstables[i]->info.id + 1;
+    return limit;
 }
 
 struct lsmi_version *lsmi_version_acquire(struct lsm_table *table)
@@ -308,8 +332,10 @@ static struct lsm_table *table_new(struct lsm_store *store, const struct lsm_tab
     table->desc = desc_new(desc);
     table->memtable =
         lsmi_memtable_new_indexed(LSMI_SHARDS_MAX, &store->memtable_bytes, desc->indexer);
+    const struct lsmi_version_change contents = {
+        .active = table->memtable, .added = sstables, .added_count = sstable_count};
     if (table->desc && table->memtable)
-        table->version = lsmi_version_new(&table->memtable, 1, sstables, sstable_count);
+        table->version = lsmi_version_new(NULL, contents);
     lsmi_memtable_release(table->memtable); /* the version holds a reference */
     if (!table->version) {
         lsmi_table_release(table);
@@ -344,19 +370,14 @@ static int skip_records_of_dropped_table(struct lsm_store *store, struct base_uu
     _Atomic uint64_t *word = find_dropped_bit(store, id, &bit);
     if (!store->replayed || store->options.read_only || !(atomic_load(word) & bit))
         return BASE_OK;
-    struct base_buf edit;
-    base_buf_init(&edit, 1 << 16);
+    struct base_buf edit = LSMI_EDIT_INIT;
     lsmi_lock_exclusive(store);
     const uint64_t upto = lsmi_store_position(store);
     lsmi_unlock_exclusive(store);
-    int rc = lsmi_edit_flushed(&edit, id, upto) == BASE_OK ? lsmi_log_check_usable(store->log, err)
-                                                           : base_err_no_memory(err, NULL);
-    if (rc == BASE_OK)
-        rc = lsmi_log_sync(store->log, upto, err);
-    if (rc == BASE_OK)
-        rc = lsmi_manifest_commit(&store->manifest, base_buf_view(&edit), err);
-    base_buf_fini(&edit);
-    return rc;
+    BASE_TRY(lsmi_log_check_usable(store->log, err));
+    BASE_TRY(lsmi_log_sync(store->log, upto, err));
+    lsmi_edit_flushed(&edit, id, upto);
+    return lsmi_edit_commit(&edit, &store->manifest, NULL, err);
 }
 
 int lsm_table_open(struct lsm_store *store, const struct lsm_table_desc *desc,
@@ -475,18 +496,15 @@ static void unaccount_memtables(struct lsm_store *store, const struct lsmi_versi
 
 int lsm_table_drop(struct lsm_store *store, struct lsm_table *table, struct base_err *err)
 {
-    struct base_buf edit;
-    base_buf_init(&edit, 1 << 16);
+    struct base_buf edit = LSMI_EDIT_INIT;
     pthread_mutex_lock(&store->manifest_lock);
     lsmi_lock_exclusive(store);
     uint64_t low = lsmi_find_oldest_needed_position(store, NULL, table);
     lsmi_unlock_exclusive(store);
-    int rc = lsmi_edit_drop(&edit, table->id);
-    if (rc == BASE_OK && store->replayed)
-        rc = lsmi_edit_log_low(&edit, low);
-    if (rc == BASE_OK)
-        rc = lsmi_manifest_commit(&store->manifest, base_buf_view(&edit), err);
-    base_buf_fini(&edit);
+    lsmi_edit_drop(&edit, table->id);
+    if (store->replayed)
+        lsmi_edit_log_low(&edit, low);
+    const int rc = lsmi_edit_commit(&edit, &store->manifest, NULL, err);
     if (rc == BASE_OK) {
         lsmi_lock_exclusive(store);
         pthread_mutex_lock(&table->lock);
@@ -511,16 +529,29 @@ int lsm_table_drop(struct lsm_store *store, struct lsm_table *table, struct base
     return BASE_OK;
 }
 
-/* Builds the edit that removes the table's SSTables and fences and makes a replay skip its log
+/* Commits the edit that removes the table's SSTables and fences and makes a replay skip its log
  * records before `upto`. */
-static int build_truncate_edit(struct lsm_table *table, const struct lsmi_version *version,
-                               uint64_t upto, struct base_buf *edit)
+static int commit_truncation(struct lsm_table *table, const struct lsmi_version *version,
+                             uint64_t upto, struct base_err *err)
 {
-    BASE_TRY(lsmi_edit_flushed(edit, table->id, upto));
-    BASE_TRY(lsmi_edit_unfence(edit, &table->store->manifest, table->id));
+    struct lsm_store *store = table->store;
+    struct base_buf edit = LSMI_EDIT_INIT;
+    /* Refuse to truncate if the commit log has stopped after a failed write. That write's record
+     * may have reached the disk at or after `upto`. A replay would then apply it, although it
+     * precedes the truncation. */
+    if (store->replayed)
+        BASE_TRY(lsmi_log_check_usable(store->log, err));
+    /* The edit makes every later replay skip the table's records before `upto`, so the log must be
+     * durable up to there. Otherwise a power loss could shorten the log, new writes would reuse
+     * positions below `upto`, and a replay would skip them. */
+    if (store->replayed)
+        BASE_TRY(lsmi_log_sync(store->log, upto, err));
+    BASE_TRY(lsmi_changes_save_upto(table, upto, err));
+    lsmi_edit_flushed(&edit, table->id, upto);
+    lsmi_edit_unfence(&edit, &store->manifest, table->id);
     for (size_t i = 0; i < version->sstable_count; i++)
-        BASE_TRY(lsmi_edit_remove(edit, lsmi_sst_info(version->sstables[i])->id));
-    return BASE_OK;
+        lsmi_edit_remove(&edit, version->sstables[i]->info.id);
+    return lsmi_edit_commit(&edit, &store->manifest, NULL, err);
 }
 
 /* Disables or enables memtable switches. They are disabled while a truncation's edit is being
@@ -535,7 +566,7 @@ static void set_truncating(struct lsm_table *table, bool truncating)
 /* Discards the table's SSTables and all memtables but the active one. The caller holds
  * manifest_lock and has switched the memtable, so these contain everything written before the
  * switch. */
-static int truncate_locked(struct lsm_table *table, struct base_buf *edit, struct base_err *err)
+static int truncate_locked(struct lsm_table *table, struct base_err *err)
 {
     struct lsm_store *store = table->store;
     set_truncating(table, true);
@@ -546,25 +577,11 @@ static int truncate_locked(struct lsm_table *table, struct base_buf *edit, struc
         upto = version->memtables[1]->log_upto;
     else if (from < upto) /* Keep the writes that arrived after the truncation began. */
         upto = from;
-    int rc = build_truncate_edit(table, version, upto, edit);
-    struct lsmi_version *next = lsmi_version_new(version->memtables, 1, NULL, 0);
+    struct lsmi_version *next =
+        lsmi_version_new(NULL, (struct lsmi_version_change){.active = table->memtable});
     lsmi_unlock_exclusive(store);
-    if (rc != BASE_OK || !next)
-        rc = base_err_set(err, rc != BASE_OK ? rc : BASE_E_NOMEM, "out of memory");
-    /* Refuse to truncate if the commit log has stopped after a failed write. That write's record
-     * may have reached the disk at or after `upto`. A replay would then apply it, although it
-     * precedes the truncation. */
-    if (rc == BASE_OK && store->replayed)
-        rc = lsmi_log_check_usable(store->log, err);
-    /* The edit makes every later replay skip the table's records before `upto`, so the log must be
-     * durable up to there. Otherwise a power loss could shorten the log, new writes would reuse
-     * positions below `upto`, and a replay would skip them. */
-    if (rc == BASE_OK && store->replayed)
-        rc = lsmi_log_sync(store->log, upto, err);
-    if (rc == BASE_OK)
-        rc = lsmi_changes_save_upto(table, upto, err);
-    if (rc == BASE_OK)
-        rc = lsmi_manifest_commit(&store->manifest, base_buf_view(edit), err);
+    const int rc =
+        next ? commit_truncation(table, version, upto, err) : base_err_no_memory(err, NULL);
     if (rc == BASE_OK) {
         lsmi_lock_exclusive(store);
         BASE_ASSERT(version == table->version);
@@ -589,7 +606,8 @@ static int truncate_in_memory(struct lsm_table *table, struct base_err *err)
     struct lsm_store *store = table->store;
     struct lsmi_memtable *empty = lsmi_memtable_new_indexed(LSMI_SHARDS_MAX, &store->memtable_bytes,
                                                             table->desc->desc.indexer);
-    struct lsmi_version *version = empty ? lsmi_version_new(&empty, 1, NULL, 0) : NULL;
+    struct lsmi_version *version =
+        empty ? lsmi_version_new(NULL, (struct lsmi_version_change){.active = empty}) : NULL;
     lsmi_memtable_release(empty); /* the version holds a reference */
     if (!version)
         return base_err_no_memory(err, "truncate");
@@ -675,21 +693,18 @@ int lsmi_table_check_suspended(struct lsm_table *table, struct base_err *err)
 int lsm_table_truncate(struct lsm_table *table, struct base_err *err)
 {
     struct lsm_store *store = table->store;
-    struct base_buf edit;
     if (store->options.read_only)
         return truncate_in_memory(table, err);
-    base_buf_init(&edit, (size_t)1 << 24);
     pthread_mutex_lock(&store->manifest_lock);
     int rc = lsmi_table_switch_memtable(table, NULL, err);
     if (rc == BASE_OK)
-        rc = truncate_locked(table, &edit, err);
+        rc = truncate_locked(table, err);
     /* Under manifest_lock, no load can commit between the truncation and its change. */
     const struct lsm_changes_schema schema = {.truncated_epoch =
                                                   atomic_load(&table->truncated_epoch)};
     if (rc == BASE_OK)
         rc = lsm_changes_note_schema(table, &schema, err);
     pthread_mutex_unlock(&store->manifest_lock);
-    base_buf_fini(&edit);
     lsmi_table_evict_rows(table);
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "truncate");
 }

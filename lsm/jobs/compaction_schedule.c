@@ -81,16 +81,10 @@ static int64_t memtable_ts_min(struct lsmi_memtable *mt, struct base_slice pkey)
     return ts_min;
 }
 
-static int compare_ids(const void *a, const void *b)
-{
-    const uint64_t x = lsmi_sst_info(*(struct lsm_sstable *const *)a)->id,
-                   y = lsmi_sst_info(*(struct lsm_sstable *const *)b)->id;
-    return (x > y) - (x < y);
-}
-
 static bool is_input(const struct lsmi_compact *c, const struct lsm_sstable *sst)
 {
-    return bsearch(&sst, c->inputs, c->input_count, sizeof *c->inputs, compare_ids) != NULL;
+    return bsearch(&sst, c->inputs, c->input_count, sizeof *c->inputs, lsmi_compare_sstable_ids) !=
+           NULL;
 }
 
 /* Makes c->version and c->neighbours current. Returns false if memory runs out. */
@@ -399,7 +393,7 @@ static void adopt_plan(struct lsmi_compact *c, const struct lsmi_plan *plan)
     for (size_t i = 0; i < plan->count; i++)
         if (plan->files[i].is_input)
             c->inputs[c->input_count++] = lsmi_sst_acquire(plan->files[i].sstable);
-    qsort(c->inputs, c->input_count, sizeof *c->inputs, compare_ids);
+    qsort(c->inputs, c->input_count, sizeof *c->inputs, lsmi_compare_sstable_ids);
     c->input_bytes = plan->input_bytes;
     c->layout = plan->layout;
 }
@@ -461,7 +455,7 @@ static void adopt_expired(struct lsmi_compact *c, size_t count)
 {
     for (; c->input_count < count; c->input_count++)
         c->input_bytes += lsmi_sst_info(lsmi_sst_acquire(c->inputs[c->input_count]))->file_size;
-    qsort(c->inputs, count, sizeof *c->inputs, compare_ids);
+    qsort(c->inputs, count, sizeof *c->inputs, lsmi_compare_sstable_ids);
     c->drops_unread = true;
 }
 
@@ -602,10 +596,7 @@ static int compact_pick(struct lsm_table *table, struct base_err *err)
      * written, so the set then covers every owned row of the inputs (cleanup.c). */
     c->owned = lsmi_owned_acquire(table);
     c->free_bytes = get_free_space(table->store);
-    c->id_limit = 1;
-    for (size_t i = 0; i < sstable_count; i++)
-        if (version->sstables[i]->info.id >= c->id_limit)
-            c->id_limit = version->sstables[i]->info.id + 1;
+    c->id_limit = lsmi_version_get_id_limit(version);
     struct lsm_sstable *corrupt = find_sstable_to_salvage(version);
     if (!corrupt)
         start_major_compaction(table, requested);
@@ -692,44 +683,25 @@ static int compact_copy(struct lsm_table *table, struct base_err *err)
 
 /* Committing. */
 
-/* Returns a copy of the version with the outputs in place of the inputs, or NULL if memory runs
- * out. */
-static struct lsmi_version *build_next_version(const struct lsmi_version *version,
-                                               const struct lsmi_compact *c)
-{
-    size_t added;
-    struct lsm_sstable *const *outputs = lsmi_output_get_sstables(c->output, &added);
-    struct lsm_sstable **sstables = malloc((version->sstable_count + added) * sizeof *sstables);
-    if (!sstables)
-        return NULL;
-    size_t n = 0;
-    for (size_t i = 0; i < version->sstable_count; i++)
-        if (!is_input(c, version->sstables[i]))
-            sstables[n++] = version->sstables[i];
-    for (size_t i = 0; i < added; i++)
-        sstables[n++] = outputs[i];
-    struct lsmi_version *next =
-        lsmi_version_new(version->memtables, version->memtable_count, sstables, n);
-    free(sstables);
-    return next;
-}
-
-/* Builds the manifest edit that replaces the inputs by the outputs. Sets *added as
- * lsmi_repaired_prepare_merge does. */
-static int build_edit(struct lsm_table *table, const struct lsmi_fences *salvaged,
-                      struct base_buf *edit, uint64_t *added)
+/* Commits the manifest edit that replaces the inputs by the outputs. */
+static int commit_edit(struct lsm_table *table, const struct lsmi_fences *salvaged,
+                       struct base_err *err)
 {
     const struct lsmi_compact *c = &table->compact;
+    struct base_buf edit = LSMI_EDIT_INIT;
     size_t count;
     struct lsm_sstable *const *outputs = lsmi_output_get_sstables(c->output, &count);
     for (size_t i = 0; i < c->input_count; i++)
-        BASE_TRY(lsmi_edit_remove(edit, lsmi_sst_info(c->inputs[i])->id));
+        lsmi_edit_remove(&edit, c->inputs[i]->info.id);
     if (c->salvage)
-        BASE_TRY(lsmi_fences_append_edit(table, salvaged, edit));
+        lsmi_fences_append_edit(table, salvaged, &edit);
     for (size_t i = 0; i < count; i++)
-        BASE_TRY(lsmi_edit_add_file(edit, lsmi_sst_info(outputs[i])));
-    return lsmi_repaired_prepare_merge(table->store, c->inputs, c->input_count, c->output, edit,
-                                       added);
+        lsmi_edit_add_file(&edit, &outputs[i]->info);
+    const uint64_t added =
+        lsmi_repaired_prepare_merge(table->store, c->inputs, c->input_count, c->output, &edit);
+    BASE_TRY(lsmi_edit_commit(&edit, &table->store->manifest, "compaction", err));
+    lsmi_repaired_finish_merge(table, c->output, added);
+    return BASE_OK;
 }
 
 /* Returns whether data has arrived since the inputs were chosen that a purged tombstone may have
@@ -759,24 +731,13 @@ static int commit_locked(struct lsm_table *table, struct lsmi_fences *salvaged,
 {
     struct lsm_store *store = table->store;
     struct lsmi_compact *c = &table->compact;
-    struct base_buf edit;
-    base_buf_init(&edit, (size_t)1 << 28);
-    int rc = BASE_OK;
-    if (lsmi_manifest_find(&store->manifest,
-                           /* absent if an earlier attempt committed the edit */
-                           lsmi_sst_info(c->inputs[0])->id)) {
-        uint64_t added = 0;
-        rc = build_edit(table, salvaged, &edit, &added);
-        rc = rc == BASE_OK ? lsmi_manifest_commit(&store->manifest, base_buf_view(&edit), err)
-                           : base_err_set(err, rc, "compaction: out of memory");
-        if (rc == BASE_OK)
-            lsmi_repaired_finish_merge(table, c->output, added);
-    }
-    base_buf_fini(&edit);
-    if (rc != BASE_OK)
-        return rc;
+    struct lsmi_version_change change = {.removed = c->inputs, .removed_count = c->input_count};
+    change.added = lsmi_output_get_sstables(c->output, &change.added_count);
+    /* An input is absent if an earlier attempt committed the edit. */
+    if (lsmi_manifest_find(&store->manifest, c->inputs[0]->info.id))
+        BASE_TRY(commit_edit(table, salvaged, err));
     lsmi_lock_exclusive(store);
-    struct lsmi_version *next = build_next_version(table->version, c);
+    struct lsmi_version *next = lsmi_version_new(table->version, change);
     if (next) {
         for (size_t i = 0; i < c->input_count; i++)
             lsmi_sst_mark_removed(c->inputs[i]);

@@ -30,11 +30,6 @@ const struct model_merge_options lsmi_flush_merge_options = {
 
 /* Switching. */
 
-static bool memtable_is_empty(struct lsmi_memtable *mt)
-{
-    return lsmi_memtable_size(mt) == 0;
-}
-
 /* Installs a new active memtable for the table's current indexes. An empty memtable is replaced
  * only if `force` is set. If the indexes changed concurrently, does nothing and sets *stale. */
 static int try_switch_memtable(struct lsm_table *table, bool force, bool *switched, bool *stale,
@@ -45,32 +40,22 @@ static int try_switch_memtable(struct lsm_table *table, bool force, bool *switch
     struct lsmi_memtable *fresh =
         lsmi_memtable_new_indexed(LSMI_SHARDS_MAX, &store->memtable_bytes, desc->desc.indexer);
     struct lsmi_version *old = NULL;
-    int rc = fresh ? BASE_OK : base_err_no_memory(err, "flush");
     bool post = false;
     *stale = false;
-    if (rc != BASE_OK) {
+    if (!fresh) {
         lsmi_desc_release(desc);
-        return rc;
+        return base_err_no_memory(err, "flush");
     }
     lsmi_lock_exclusive(store);
-    rc = lsmi_apply_deferred_groups(store, err);
+    int rc = lsmi_apply_deferred_groups(store, err);
     pthread_mutex_lock(&table->lock);
-    struct lsmi_version *version = table->version;
-    bool empty = memtable_is_empty(table->memtable);
+    bool empty = lsmi_memtable_size(table->memtable) == 0;
     *stale = table->desc->desc.indexer != desc->desc.indexer;
     if (rc == BASE_OK && !*stale && !table->dropped && !table->truncating && (!empty || force)) {
-        size_t kept = empty ? 1 : 0; /* an empty memtable is dropped */
-        struct lsmi_memtable **memtables =
-            malloc((version->memtable_count + 1) * sizeof *memtables);
-        struct lsmi_version *next = NULL;
-        if (memtables) {
-            memtables[0] = fresh;
-            memcpy(memtables + 1, version->memtables + kept,
-                   (version->memtable_count - kept) * sizeof *memtables);
-            next = lsmi_version_new(memtables, version->memtable_count + 1 - kept,
-                                    version->sstables, version->sstable_count);
-            free(memtables);
-        }
+        /* An empty memtable is dropped. */
+        const struct lsmi_version_change change = {.active = fresh,
+                                                   .retired = empty ? table->memtable : NULL};
+        struct lsmi_version *next = lsmi_version_new(table->version, change);
         if (next) {
             if (!empty) {
                 table->memtable->log_upto = lsmi_store_position(store);
@@ -294,46 +279,6 @@ static int copy_rows(struct lsmi_flush *f, bool *done, struct base_err *err)
 
 /* Committing. */
 
-/* Returns a copy of the version with the new SSTables in place of the flushed memtable, or NULL if
- * memory runs out. */
-static struct lsmi_version *build_next_version(const struct lsmi_version *version,
-                                               const struct lsmi_flush *f)
-{
-    size_t n = version->memtable_count, m = version->sstable_count, added;
-    struct lsm_sstable *const *outputs = lsmi_output_get_sstables(f->output, &added);
-    struct lsmi_memtable **memtables = malloc(n * sizeof *memtables);
-    struct lsm_sstable **sstables = malloc((m + added + 1) * sizeof *sstables);
-    struct lsmi_version *next = NULL;
-    if (memtables && sstables) {
-        size_t kept = 0;
-        for (size_t i = 0; i < n; i++)
-            if (version->memtables[i] != f->memtable)
-                memtables[kept++] = version->memtables[i];
-        BASE_ASSERT(kept == n - 1);
-        if (m)
-            memcpy(sstables, version->sstables, m * sizeof *sstables);
-        for (size_t i = 0; i < added; i++)
-            sstables[m++] = outputs[i];
-        next = lsmi_version_new(memtables, kept, sstables, m);
-    }
-    free(memtables);
-    free(sstables);
-    return next;
-}
-
-/* Builds the manifest edit that adds the SSTables, advances the table's replay position, and
- * records that the commit log is needed from position `low` on. */
-static int build_edit(struct lsm_table *table, uint64_t low, struct base_buf *edit)
-{
-    const struct lsmi_flush *f = &table->flush;
-    size_t count;
-    struct lsm_sstable *const *outputs = lsmi_output_get_sstables(f->output, &count);
-    BASE_TRY(lsmi_edit_flushed(edit, table->id, f->memtable->log_upto));
-    for (size_t i = 0; i < count; i++)
-        BASE_TRY(lsmi_edit_add_file(edit, lsmi_sst_info(outputs[i])));
-    return lsmi_edit_log_low(edit, low);
-}
-
 /* Installs the version `next` and removes the flushed memtable from the memory accounting. */
 static void install_version(struct lsm_table *table, struct lsmi_version *next)
 {
@@ -342,6 +287,7 @@ static void install_version(struct lsm_table *table, struct lsmi_version *next)
     uint64_t size = lsmi_memtable_size(f->memtable);
     pthread_mutex_lock(&table->lock);
     struct lsmi_version *old = lsmi_version_swap(table, next);
+    BASE_ASSERT(next->memtable_count + 1 == old->memtable_count);
     table->flush.job.done++;
     pthread_mutex_unlock(&table->lock);
     lsmi_version_release(old);
@@ -364,18 +310,48 @@ static bool is_memtable_live(struct lsm_table *table, const struct lsmi_memtable
     return found;
 }
 
+/* Commits the manifest edit that adds the SSTables, advances the table's replay position, and
+ * records that the commit log is needed from position *low on. Then installs the new version. The
+ * caller holds manifest_lock. */
+static int commit_locked(struct lsm_table *table, uint64_t *low, struct base_err *err)
+{
+    struct lsm_store *store = table->store;
+    struct lsmi_flush *f = &table->flush;
+    struct lsmi_version_change change = {.retired = f->memtable};
+    change.added = lsmi_output_get_sstables(f->output, &change.added_count);
+    lsmi_lock_exclusive(store);
+    *low = lsmi_find_oldest_needed_position(store, f->memtable, NULL);
+    lsmi_unlock_exclusive(store);
+    /* If the new version cannot be allocated, the step is retried with an edit that is durable. */
+    if (!change.added_count ||
+        !lsmi_manifest_find(&store->manifest, lsmi_sst_info(change.added[0])->id)) {
+        struct base_buf edit = LSMI_EDIT_INIT;
+        lsmi_edit_flushed(&edit, table->id, f->memtable->log_upto);
+        for (size_t i = 0; i < change.added_count; i++)
+            lsmi_edit_add_file(&edit, lsmi_sst_info(change.added[i]));
+        lsmi_edit_log_low(&edit, *low);
+        BASE_TRY(lsmi_edit_commit(&edit, &store->manifest, "flush", err));
+    }
+    /* The new version is built only after the commit, just before it is installed. manifest_lock
+     * keeps the table's SSTables from changing, but a memtable switch may add a memtable while the
+     * edit is being written. */
+    lsmi_lock_exclusive(store);
+    struct lsmi_version *next = lsmi_version_new(table->version, change);
+    if (next)
+        install_version(table, next);
+    lsmi_unlock_exclusive(store);
+    for (size_t i = 0; next && i < change.added_count; i++)
+        lsmi_index_prune(table, change.added[i]);
+    return next ? BASE_OK : base_err_no_memory(err, "flush");
+}
+
 /* Syncs the log, commits the manifest edit, installs the new version and releases the log space. */
 static int commit_output(struct lsm_table *table, struct base_err *err)
 {
     struct lsm_store *store = table->store;
     struct lsmi_flush *f = &table->flush;
-    struct base_buf edit;
-    base_buf_init(&edit, 1 << 24);
-    size_t count;
-    struct lsm_sstable *const *outputs = lsmi_output_get_sstables(f->output, &count);
-    int rc = BASE_OK;
     uint64_t low = 0;
-    struct lsmi_version *next = NULL;
+    size_t count;
     /* One commit log record (a group) may hold mutations of several tables, and this flush makes
      * only one table's part durable. The log is therefore synced first. Otherwise a power loss
      * could leave a partial group, or a later group without an earlier one. */
@@ -383,57 +359,26 @@ static int commit_output(struct lsm_table *table, struct base_err *err)
     bool replayed = store->replayed; /* records being replayed are already durable */
     pthread_rwlock_unlock(&store->switch_lock);
     if (replayed && f->memtable->log_upto)
-        rc = lsmi_log_sync(store->log, f->memtable->log_upto, err);
-    if (rc == BASE_OK)
-        rc = lsmi_changes_save_upto(table, f->memtable->log_upto, err);
-    if (rc != BASE_OK) {
-        base_buf_fini(&edit);
-        return rc;
-    }
+        BASE_TRY(lsmi_log_sync(store->log, f->memtable->log_upto, err));
+    BASE_TRY(lsmi_changes_save_upto(table, f->memtable->log_upto, err));
     pthread_mutex_lock(&store->manifest_lock);
-    if (!is_memtable_live(table, f->memtable)) { /* truncated or dropped meanwhile */
-        lsmi_output_discard(f->output);
-    } else {
-        lsmi_lock_exclusive(store);
-        low = lsmi_find_oldest_needed_position(store, f->memtable, NULL);
-        lsmi_unlock_exclusive(store);
-        /* The new version is built only after the commit, just before it is installed.
-         * manifest_lock keeps the table's SSTables from changing, but a memtable switch may add a
-         * memtable while the edit is being written. */
-        rc = build_edit(table, low, &edit);
-        if (rc != BASE_OK)
-            base_err_set(err, rc, "flush: out of memory");
-        bool committed =
-            count && lsmi_manifest_find(&store->manifest, lsmi_sst_info(outputs[0])->id);
-        if (rc == BASE_OK && !committed)
-            rc = lsmi_manifest_commit(&store->manifest, base_buf_view(&edit), err);
-        if (rc == BASE_OK) {
-            /* The edit is durable. If the new version cannot be allocated, the step is retried, and
-             * `committed` then skips the commit. */
-            lsmi_lock_exclusive(store);
-            next = build_next_version(table->version, f);
-            if (next)
-                install_version(table, next);
-            lsmi_unlock_exclusive(store);
-            for (size_t i = 0; next && i < count; i++)
-                lsmi_index_prune(table, outputs[i]);
-            if (!next)
-                rc = base_err_no_memory(err, "flush");
-        }
-    }
+    const bool is_live = is_memtable_live(table, f->memtable);
+    const int rc = is_live ? commit_locked(table, &low, err) : BASE_OK;
     pthread_mutex_unlock(&store->manifest_lock);
-    base_buf_fini(&edit);
-    if (rc == BASE_OK && next) {
-        if (replayed)
-            lsmi_log_discard(store->log, low);
-        atomic_fetch_add(&store->flushed_bytes, lsmi_output_get_size(f->output));
-        atomic_fetch_add(&store->flushes, 1);
-        base_trace(store->options.log,
-                   "flushed %zu SSTables, %llu bytes; the commit log is needed from %llu:%llu",
-                   count, (unsigned long long)lsmi_output_get_size(f->output),
-                   (unsigned long long)(low >> 32), (unsigned long long)(uint32_t)low);
-    }
-    return rc;
+    if (!is_live) /* truncated or dropped meanwhile */
+        lsmi_output_discard(f->output);
+    if (!is_live || rc != BASE_OK)
+        return rc;
+    if (replayed)
+        lsmi_log_discard(store->log, low);
+    lsmi_output_get_sstables(f->output, &count);
+    atomic_fetch_add(&store->flushed_bytes, lsmi_output_get_size(f->output));
+    atomic_fetch_add(&store->flushes, 1);
+    base_trace(store->options.log,
+               "flushed %zu SSTables, %llu bytes; the commit log is needed from %llu:%llu", count,
+               (unsigned long long)lsmi_output_get_size(f->output), (unsigned long long)(low >> 32),
+               (unsigned long long)(uint32_t)low);
+    return BASE_OK;
 }
 
 /* The job. */

@@ -116,9 +116,7 @@ int lsm_index_rebuild(struct lsm_table *table, const uint32_t *index_ids, size_t
         return base_err_set(err, BASE_E_READONLY, "the store is open read-only");
     pthread_mutex_lock(&table->lock);
     /* Later SSTables need no rebuild, because their indexes are computed from their rows. */
-    for (size_t i = 0; i < table->version->sstable_count; i++)
-        if (table->version->sstables[i]->info.id >= request.end_id)
-            request.end_id = table->version->sstables[i]->info.id + 1;
+    request.end_id = lsmi_version_get_id_limit(table->version);
     const uint64_t failures = j->job.failures;
     const bool is_busy = j->rebuild != NULL;
     if (!is_busy)

@@ -131,13 +131,9 @@ struct lsm_sstable *lsmi_pick_rewrite(struct lsm_table *table, const struct lsmi
     struct lsm_sstable *next = NULL;
     pthread_mutex_lock(&table->lock);
     struct lsmi_rewrite *request = table->maintenance.rewrite;
-    if (request && !request->end_id) {
+    if (request && !request->end_id)
         /* The request may be newer than `version`, and then includes the SSTables since added. */
-        request->end_id = 1;
-        for (size_t i = 0; i < table->version->sstable_count; i++)
-            if (table->version->sstables[i]->info.id >= request->end_id)
-                request->end_id = table->version->sstables[i]->info.id + 1;
-    }
+        request->end_id = lsmi_version_get_id_limit(table->version);
     for (size_t i = 0; request && i < version->sstable_count; i++) {
         struct lsm_sstable *sst = version->sstables[i];
         if (sst->info.id < request->end_id && lsmi_sstable_health(sst) == LSMI_INTACT &&

@@ -58,20 +58,19 @@ static void put_tokens(struct base_buf *edit, int64_t first, int64_t last)
     base_buf_add_le64(edit, (uint64_t)last);
 }
 
-int lsmi_edit_add(struct base_buf *edit, const struct lsmi_manifest_sstable *sstable)
+void lsmi_edit_add(struct base_buf *edit, const struct lsmi_manifest_sstable *sstable)
 {
     put_tagged(edit, LSM_EDIT_ADD, sstable->id);
     put_uuid(edit, sstable->table_id);
     base_buf_add_varint(edit, sstable->file_size);
     if (!sstable->has_bounds)
-        return base_buf_end(edit);
+        return;
     put_tagged(edit, LSM_EDIT_BOUNDS, sstable->id);
     base_buf_add_varint(edit, 2 * sizeof(int64_t));
     put_tokens(edit, sstable->token_min, sstable->token_max);
-    return base_buf_end(edit);
 }
 
-int lsmi_edit_add_file(struct base_buf *edit, const struct lsm_sstable_info *info)
+void lsmi_edit_add_file(struct base_buf *edit, const struct lsm_sstable_info *info)
 {
     struct lsmi_manifest_sstable entry = {.id = info->id,
                                           .table_id = info->table_id,
@@ -79,7 +78,7 @@ int lsmi_edit_add_file(struct base_buf *edit, const struct lsm_sstable_info *inf
                                           .has_bounds = info->token_min <= info->token_max,
                                           .token_min = info->token_min,
                                           .token_max = info->token_max};
-    return lsmi_edit_add(edit, &entry);
+    lsmi_edit_add(edit, &entry);
 }
 
 /* Appends the bytes of a bound that follow its token, without the `padding` at their end. */
@@ -91,57 +90,51 @@ static void put_bound(struct base_buf *edit, const struct model_key_bound *bound
     base_buf_add_bytes(edit, base_slice(bound->bytes + sizeof(int64_t), end - sizeof(int64_t)));
 }
 
-int lsmi_edit_fence(struct base_buf *edit, const struct lsm_fence *fence)
+void lsmi_edit_fence(struct base_buf *edit, const struct lsm_fence *fence)
 {
     put_tagged(edit, LSM_EDIT_FENCE, fence->sstable_id);
     put_uuid(edit, fence->table_id);
     put_tokens(edit, fence->first, fence->last);
     put_bound(edit, &fence->keys.first, 0);
     put_bound(edit, &fence->keys.last, UINT8_MAX);
-    return base_buf_end(edit);
 }
 
-int lsmi_edit_unfence(struct base_buf *edit, const struct lsmi_manifest *m, struct base_uuid table)
+void lsmi_edit_unfence(struct base_buf *edit, const struct lsmi_manifest *m, struct base_uuid table)
 {
     for (size_t i = 0; i < m->fence_count; i++) {
         if (!base_uuid_equal(m->fences[i].table_id, table))
             continue;
         put_tagged(edit, LSM_EDIT_UNFENCE, 0);
         put_uuid(edit, table);
-        return base_buf_end(edit);
+        return;
     }
-    return BASE_OK;
 }
 
-int lsmi_edit_remove(struct base_buf *edit, uint64_t id)
+void lsmi_edit_remove(struct base_buf *edit, uint64_t id)
 {
     put_tagged(edit, LSM_EDIT_REMOVE, id);
-    return base_buf_end(edit);
 }
 
-int lsmi_edit_flushed(struct base_buf *edit, struct base_uuid table, uint64_t upto)
+void lsmi_edit_flushed(struct base_buf *edit, struct base_uuid table, uint64_t upto)
 {
     put_tagged(edit, LSM_EDIT_FLUSHED, upto);
     put_uuid(edit, table);
-    return base_buf_end(edit);
 }
 
-int lsmi_edit_drop(struct base_buf *edit, struct base_uuid table)
+void lsmi_edit_drop(struct base_buf *edit, struct base_uuid table)
 {
     base_buf_add_u8(edit, LSM_EDIT_DROP);
     put_uuid(edit, table);
-    return base_buf_end(edit);
 }
 
 /* Appends a change that raises `log_low`, the lowest commit log position that is still needed. */
-int lsmi_edit_log_low(struct base_buf *edit, uint64_t low)
+void lsmi_edit_log_low(struct base_buf *edit, uint64_t low)
 {
     put_tagged(edit, LSM_EDIT_LOG_LOW, low);
-    return base_buf_end(edit);
 }
 
-int lsmi_edit_repaired(struct base_buf *edit, uint64_t id, int64_t at_s,
-                       const struct lsm_token_range *tokens, size_t count)
+void lsmi_edit_repaired(struct base_buf *edit, uint64_t id, int64_t at_s,
+                        const struct lsm_token_range *tokens, size_t count)
 {
     struct base_buf more;
     base_buf_init(&more, edit->len_max);
@@ -152,7 +145,6 @@ int lsmi_edit_repaired(struct base_buf *edit, uint64_t id, int64_t at_s,
     put_tagged(edit, LSM_EDIT_REPAIRED, id);
     base_buf_add_bytes(edit, base_buf_view(&more));
     base_buf_fini(&more);
-    return base_buf_end(edit);
 }
 
 static bool get_uuid(struct base_reader *in, struct base_uuid *id)
@@ -236,7 +228,7 @@ bool lsm_edit_next(struct base_reader *edit, struct lsm_edit *out)
     return false;
 }
 
-const struct lsmi_manifest_sstable *lsmi_manifest_find(const struct lsmi_manifest *m, uint64_t id)
+struct lsmi_manifest_sstable *lsmi_manifest_find(const struct lsmi_manifest *m, uint64_t id)
 {
     size_t lo = 0, hi = m->sstable_count;
     while (lo < hi) {
@@ -291,15 +283,13 @@ static bool apply_add(struct lsmi_manifest *m, const struct lsm_edit *edit)
 
 static bool apply_remove(struct lsmi_manifest *m, uint64_t id)
 {
-    for (size_t i = 0; i < m->sstable_count; i++) {
-        if (m->sstables[i].id != id)
-            continue;
-        m->sstable_count--;
-        lsmi_repaired_release(m->sstables[i].repaired);
-        memmove(m->sstables + i, m->sstables + i + 1, (m->sstable_count - i) * sizeof *m->sstables);
-        return true;
-    }
-    return false;
+    struct lsmi_manifest_sstable *s = lsmi_manifest_find(m, id);
+    if (!s)
+        return false;
+    m->sstable_count--;
+    lsmi_repaired_release(s->repaired);
+    memmove(s, s + 1, (size_t)(m->sstables + m->sstable_count - s) * sizeof *s);
+    return true;
 }
 
 static void apply_flushed(struct lsmi_manifest *m, struct base_uuid id, uint64_t upto)
@@ -315,15 +305,13 @@ static void apply_flushed(struct lsmi_manifest *m, struct base_uuid id, uint64_t
 
 static bool apply_bounds(struct lsmi_manifest *m, const struct lsm_edit *edit)
 {
-    for (size_t i = m->sstable_count; i-- > 0;) {
-        if (m->sstables[i].id != edit->number)
-            continue;
-        m->sstables[i].has_bounds = true;
-        m->sstables[i].token_min = edit->first;
-        m->sstables[i].token_max = edit->last;
-        return true;
-    }
-    return false;
+    struct lsmi_manifest_sstable *s = lsmi_manifest_find(m, edit->number);
+    if (!s)
+        return false;
+    s->has_bounds = true;
+    s->token_min = edit->first;
+    s->token_max = edit->last;
+    return true;
 }
 
 static void apply_unfence(struct lsmi_manifest *m, struct base_uuid table)
@@ -356,17 +344,52 @@ static void apply_drop(struct lsmi_manifest *m, struct base_uuid id)
 static bool apply_repaired(struct lsmi_manifest *m, const struct lsm_edit *edit)
 {
     struct lsmi_repaired *repaired;
-    if (!lsmi_repaired_decode(edit->more, &repaired))
+    struct lsmi_manifest_sstable *s = lsmi_manifest_find(m, edit->number);
+    if (!s || !lsmi_repaired_decode(edit->more, &repaired))
         return false;
-    for (size_t i = 0; i < m->sstable_count; i++) {
-        if (m->sstables[i].id != edit->number)
-            continue;
-        lsmi_repaired_release(m->sstables[i].repaired);
-        m->sstables[i].repaired = repaired;
-        return true;
+    lsmi_repaired_release(s->repaired);
+    s->repaired = repaired;
+    return true;
+}
+
+/* Returns false if the change contradicts the current state. */
+static bool apply_change(struct lsmi_manifest *m, const struct lsm_edit *edit)
+{
+    switch (edit->kind) {
+    case LSM_EDIT_ADD:
+        return apply_add(m, edit);
+    case LSM_EDIT_REMOVE:
+        return apply_remove(m, edit->number);
+    case LSM_EDIT_REPAIRED:
+        return apply_repaired(m, edit);
+    case LSM_EDIT_BOUNDS:
+        return apply_bounds(m, edit);
+    case LSM_EDIT_FLUSHED:
+        apply_flushed(m, edit->table, edit->number);
+        break;
+    case LSM_EDIT_DROP:
+        apply_drop(m, edit->table);
+        break;
+    case LSM_EDIT_LOG_LOW:
+        m->log_low = edit->number > m->log_low ? edit->number : m->log_low;
+        break;
+    case LSM_EDIT_NEXT_ID:
+        m->next_id = edit->number > m->next_id ? edit->number : m->next_id;
+        break;
+    case LSM_EDIT_FENCE:
+        m->fences[m->fence_count++] = (struct lsm_fence){.table_id = edit->table,
+                                                         .first = edit->first,
+                                                         .last = edit->last,
+                                                         .sstable_id = edit->number,
+                                                         .keys = edit->keys};
+        break;
+    case LSM_EDIT_UNFENCE:
+        apply_unfence(m, edit->table);
+        break;
+    case LSM_EDIT_UNKNOWN:
+        break;
     }
-    lsmi_repaired_release(repaired);
-    return false;
+    return true;
 }
 
 /* Applies an encoded edit to `m`. Returns false if this format version cannot decode it or it
@@ -375,52 +398,9 @@ static bool apply_edit(struct lsmi_manifest *m, struct base_slice bytes)
 {
     struct base_reader in = base_reader(bytes);
     struct lsm_edit edit;
-    while (base_reader_left(&in)) {
-        if (!lsm_edit_next(&in, &edit))
+    while (base_reader_left(&in))
+        if (!lsm_edit_next(&in, &edit) || !apply_change(m, &edit))
             return false;
-        switch (edit.kind) {
-        case LSM_EDIT_ADD:
-            if (!apply_add(m, &edit))
-                return false;
-            break;
-        case LSM_EDIT_REMOVE:
-            if (!apply_remove(m, edit.number))
-                return false;
-            break;
-        case LSM_EDIT_FLUSHED:
-            apply_flushed(m, edit.table, edit.number);
-            break;
-        case LSM_EDIT_DROP:
-            apply_drop(m, edit.table);
-            break;
-        case LSM_EDIT_LOG_LOW:
-            m->log_low = edit.number > m->log_low ? edit.number : m->log_low;
-            break;
-        case LSM_EDIT_NEXT_ID:
-            m->next_id = edit.number > m->next_id ? edit.number : m->next_id;
-            break;
-        case LSM_EDIT_REPAIRED:
-            if (!apply_repaired(m, &edit))
-                return false;
-            break;
-        case LSM_EDIT_BOUNDS:
-            if (!apply_bounds(m, &edit))
-                return false;
-            break;
-        case LSM_EDIT_FENCE:
-            m->fences[m->fence_count++] = (struct lsm_fence){.table_id = edit.table,
-                                                             .first = edit.first,
-                                                             .last = edit.last,
-                                                             .sstable_id = edit.number,
-                                                             .keys = edit.keys};
-            break;
-        case LSM_EDIT_UNFENCE:
-            apply_unfence(m, edit.table);
-            break;
-        case LSM_EDIT_UNKNOWN:
-            break;
-        }
-    }
     return true;
 }
 
@@ -456,20 +436,19 @@ static int record_append(struct lsmi_manifest *m, uint32_t kind, struct base_sli
 static int encode_snapshot(const struct lsmi_manifest *m, struct base_buf *out)
 {
     put_tagged(out, LSM_EDIT_NEXT_ID, m->next_id);
-    BASE_TRY(base_buf_end(out));
-    BASE_TRY(lsmi_edit_log_low(out, m->log_low));
+    lsmi_edit_log_low(out, m->log_low);
     for (size_t i = 0; i < m->table_count; i++)
-        BASE_TRY(lsmi_edit_flushed(out, m->tables[i].id, m->tables[i].flushed_upto));
+        lsmi_edit_flushed(out, m->tables[i].id, m->tables[i].flushed_upto);
     for (size_t i = 0; i < m->sstable_count; i++) {
         const struct lsmi_repaired *repaired = m->sstables[i].repaired;
-        BASE_TRY(lsmi_edit_add(out, &m->sstables[i]));
+        lsmi_edit_add(out, &m->sstables[i]);
         if (repaired)
-            BASE_TRY(lsmi_edit_repaired(out, m->sstables[i].id, repaired->at_s, repaired->tokens,
-                                        repaired->count));
+            lsmi_edit_repaired(out, m->sstables[i].id, repaired->at_s, repaired->tokens,
+                               repaired->count);
     }
     for (size_t i = 0; i < m->fence_count; i++)
-        BASE_TRY(lsmi_edit_fence(out, &m->fences[i]));
-    return BASE_OK;
+        lsmi_edit_fence(out, &m->fences[i]);
+    return base_buf_end(out);
 }
 
 /* Atomically and durably points CURRENT to the manifest file with this number. */
@@ -482,9 +461,8 @@ static int write_current_file(struct lsmi_manifest *m, uint64_t number, struct b
     uint64_t sum = base_checksum(text, (size_t)len);
     len += snprintf(text + len, sizeof text - (size_t)len, " %016llx\n", (unsigned long long)sum);
     struct base_file *file;
-    int rc = base_fs_open(m->fs, temporary, BASE_OPEN_WRITE | BASE_OPEN_CREATE, &file, err);
-    if (rc == BASE_OK)
-        rc = base_file_truncate(file, 0, err);
+    BASE_TRY(base_fs_open(m->fs, temporary, BASE_OPEN_WRITE | BASE_OPEN_CREATE, &file, err));
+    int rc = base_file_truncate(file, 0, err);
     if (rc == BASE_OK)
         rc = base_file_write(file, 0, text, (size_t)len, err);
     if (rc == BASE_OK)
@@ -492,9 +470,7 @@ static int write_current_file(struct lsmi_manifest *m, uint64_t number, struct b
     base_file_close(file);
     if (rc == BASE_OK)
         rc = base_fs_rename(m->fs, temporary, path, err);
-    if (rc == BASE_OK)
-        rc = base_fs_sync_dir(m->fs, m->dir, err);
-    return rc;
+    return rc == BASE_OK ? base_fs_sync_dir(m->fs, m->dir, err) : rc;
 }
 
 /* Writes the state to a new file and points CURRENT to it.
@@ -561,14 +537,12 @@ static int rewrite(struct lsmi_manifest *m, struct base_err *err)
 int lsmi_manifest_commit(struct lsmi_manifest *m, struct base_slice edit, struct base_err *err)
 {
     BASE_ASSERT(edit.len > 0);
-    struct base_err own = {0};
-    err = err ? err : &own;
     int rc = reserve_changes(m, edit.len / 2);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "manifest: out of memory");
     bool large = m->offset > REWRITE_SIZE_MIN && m->offset > 4 * m->live_size;
-    if ((m->rewrite || m->has_cleared_fences || large) && (rc = rewrite(m, err)) != BASE_OK)
-        return rc;
+    if (m->rewrite || m->has_cleared_fences || large)
+        BASE_TRY(rewrite(m, err));
     rc = record_append(m, LSM_RECORD_EDIT, edit, true, err);
     if (rc != BASE_OK) {
         m->rewrite = true;
@@ -581,6 +555,16 @@ int lsmi_manifest_commit(struct lsmi_manifest *m, struct base_slice edit, struct
     if (record_append(m, LSM_RECORD_MARK, (struct base_slice){0}, false, NULL) != BASE_OK)
         m->rewrite = true;
     return BASE_OK;
+}
+
+int lsmi_edit_commit(struct base_buf *edit, struct lsmi_manifest *m, const char *operation,
+                     struct base_err *err)
+{
+    int rc = base_buf_end(edit) == BASE_OK ? BASE_OK : base_err_no_memory(err, operation);
+    if (rc == BASE_OK && edit->len)
+        rc = lsmi_manifest_commit(m, base_buf_view(edit), err);
+    base_buf_fini(edit);
+    return rc;
 }
 
 int lsmi_manifest_consolidate(struct lsmi_manifest *m, struct base_err *err)
@@ -799,9 +783,8 @@ static int rewrite_in_place(struct lsmi_manifest *m, const char *path, struct ba
 {
     uint8_t *data;
     size_t len;
-    int rc = read_file(m->fs, path, &data, &len, err);
-    if (rc == BASE_OK)
-        rc = base_file_write(m->file, 0, data, len, err);
+    BASE_TRY(read_file(m->fs, path, &data, &len, err));
+    const int rc = base_file_write(m->file, 0, data, len, err);
     free(data);
     return rc == BASE_OK ? base_file_sync(m->file, err) : rc;
 }
@@ -810,8 +793,6 @@ int lsmi_manifest_open(struct base_fs *fs, struct base_random *random, const cha
                        struct lsmi_manifest *m, struct base_err *err)
 {
     *m = (struct lsmi_manifest){.fs = fs, .random = random, .next_id = 1};
-    struct base_err own = {0};
-    err = err ? err : &own;
     char path[PATH_MAX_];
     if (!(m->dir = strdup(dir)))
         return base_err_no_memory(err, "manifest");

@@ -97,30 +97,35 @@ BASE_MUST int lsmi_manifest_consolidate(struct lsmi_manifest *m, struct base_err
 void lsmi_manifest_close(struct lsmi_manifest *m);
 
 /* The lsmi_edit_* functions each append a change to `edit`, a buffer that the caller owns. All
- * changes of an edit become durable together. */
-BASE_MUST int lsmi_edit_add(struct base_buf *edit, const struct lsmi_manifest_sstable *sstable);
+ * changes of an edit become durable together. The buffer remembers a failure (base_buf_add). */
+#define LSMI_EDIT_INIT ((struct base_buf){.len_max = (size_t)1 << 28})
+void lsmi_edit_add(struct base_buf *edit, const struct lsmi_manifest_sstable *sstable);
 /* Like lsmi_edit_add, for the SSTable with this metadata. */
-BASE_MUST int lsmi_edit_add_file(struct base_buf *edit, const struct lsm_sstable_info *info);
+void lsmi_edit_add_file(struct base_buf *edit, const struct lsm_sstable_info *info);
 /* Records a fence, that is, a key range of a table in which data may have been lost. */
-BASE_MUST int lsmi_edit_fence(struct base_buf *edit, const struct lsm_fence *fence);
+void lsmi_edit_fence(struct base_buf *edit, const struct lsm_fence *fence);
 /* Removes all fences of the table. Appends nothing if `m` has none, so that older versions can read
  * the manifest of a store that was never corrupt. */
-BASE_MUST int lsmi_edit_unfence(struct base_buf *edit, const struct lsmi_manifest *m,
-                                struct base_uuid table);
-BASE_MUST int lsmi_edit_remove(struct base_buf *edit, uint64_t id);
+void lsmi_edit_unfence(struct base_buf *edit, const struct lsmi_manifest *m,
+                       struct base_uuid table);
+void lsmi_edit_remove(struct base_buf *edit, uint64_t id);
 /* Records that the table needs no commit log record before position `upto`. */
-BASE_MUST int lsmi_edit_flushed(struct base_buf *edit, struct base_uuid table, uint64_t upto);
-BASE_MUST int lsmi_edit_drop(struct base_buf *edit, struct base_uuid table); /* and its SSTables */
+void lsmi_edit_flushed(struct base_buf *edit, struct base_uuid table, uint64_t upto);
+void lsmi_edit_drop(struct base_buf *edit, struct base_uuid table); /* and its SSTables */
 /* Records that the store needs no commit log record before position `low`. */
-BASE_MUST int lsmi_edit_log_low(struct base_buf *edit, uint64_t low);
+void lsmi_edit_log_low(struct base_buf *edit, uint64_t low);
 /* Replaces the SSTable's repaired ranges. An empty list marks it as entirely unrepaired. */
-BASE_MUST int lsmi_edit_repaired(struct base_buf *edit, uint64_t id, int64_t at_s,
-                                 const struct lsm_token_range *tokens, size_t count);
+void lsmi_edit_repaired(struct base_buf *edit, uint64_t id, int64_t at_s,
+                        const struct lsm_token_range *tokens, size_t count);
 /* Makes `edit` durable and then applies it to `m`. On failure the state in `m` is unchanged, but
  * the edit may have reached the disk. The caller must then keep the files that the edit references,
  * and commit it again or commit an edit that supersedes it. */
 BASE_MUST int lsmi_manifest_commit(struct lsmi_manifest *m, struct base_slice edit,
                                    struct base_err *err);
+/* Commits the changes in `edit`, if there are any, and frees the buffer in every case. If a change
+ * could not be appended, commits nothing and returns NOMEM, naming `operation` (may be NULL). */
+BASE_MUST int lsmi_edit_commit(struct base_buf *edit, struct lsmi_manifest *m,
+                               const char *operation, struct base_err *err);
 
 /* Decodes the 32-byte header of a manifest file (lsm/inspect/inspect.h). `number` is the number in
  * the file's name, or 0 if the name has none. */
@@ -128,7 +133,7 @@ void lsmi_manifest_decode_header(struct base_slice bytes, uint64_t number,
                                  struct lsm_records_head *out);
 
 /* Returns the entry of the SSTable with this id, or NULL. */
-const struct lsmi_manifest_sstable *lsmi_manifest_find(const struct lsmi_manifest *m, uint64_t id);
+struct lsmi_manifest_sstable *lsmi_manifest_find(const struct lsmi_manifest *m, uint64_t id);
 /* Returns a new set of repaired ranges, or NULL if `count` is 0 or memory runs out. In
  * the latter case the next repair simply compares the ranges again. */
 struct lsmi_repaired *lsmi_repaired_new(int64_t at_s, const struct lsm_token_range *tokens,

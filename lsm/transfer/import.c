@@ -177,37 +177,16 @@ int lsm_import_add_piece(struct lsm_store *store, uint64_t number, struct base_s
 
 /* Committing. */
 
-static int build_edit(const struct lsmi_import *import, struct base_buf *edit)
-{
-    for (size_t i = 0; i < import->count; i++)
-        BASE_TRY(lsmi_edit_add_file(edit, lsmi_sst_info(import->sstables[i])));
-    return BASE_OK;
-}
-
-static int compare_ids(const void *a, const void *b)
-{
-    uint64_t x = lsmi_sst_info(*(struct lsm_sstable *const *)a)->id,
-             y = lsmi_sst_info(*(struct lsm_sstable *const *)b)->id;
-    return (x > y) - (x < y);
-}
-
 /* Returns a copy of the version with `count` SSTables added, or NULL if memory runs out. The
  * caller keeps the table's version from changing. */
 static struct lsmi_version *build_next_version(const struct lsmi_version *version,
                                                struct lsm_sstable *const *added, size_t count)
 {
-    size_t n = version->sstable_count;
-    struct lsm_sstable **sstables = malloc((n + count + 1) * sizeof *sstables);
-    if (!sstables)
-        return NULL;
-    if (n)
-        memcpy(sstables, version->sstables, n * sizeof *sstables);
-    memcpy(sstables + n, added, count * sizeof *sstables);
-    n += count;
-    qsort(sstables, n, sizeof *sstables, compare_ids);
-    struct lsmi_version *next =
-        lsmi_version_new(version->memtables, version->memtable_count, sstables, n);
-    free(sstables);
+    struct lsmi_version *next = lsmi_version_new(
+        version, (struct lsmi_version_change){.added = added, .added_count = count});
+    if (next)
+        qsort(next->sstables, next->sstable_count, sizeof *next->sstables,
+              lsmi_compare_sstable_ids);
     return next;
 }
 
@@ -218,20 +197,15 @@ static int commit_locked(struct lsmi_import *import, struct lsmi_version **old,
 {
     struct lsm_table *table = import->table;
     struct lsm_store *store = table->store;
-    struct base_buf edit;
+    struct base_buf edit = LSMI_EDIT_INIT;
     if (table->dropped)
         return base_err_set(err, BASE_E_NOTFOUND, "the table was dropped");
-    base_buf_init(&edit, (size_t)1 << 24);
-    int rc = BASE_OK;
     if (!lsmi_manifest_find(&store->manifest, lsmi_sst_info(import->sstables[0])->id)) {
-        rc = build_edit(import, &edit);
-        import->may_be_committed |= rc == BASE_OK;
-        rc = rc == BASE_OK ? lsmi_manifest_commit(&store->manifest, base_buf_view(&edit), err)
-                           : base_err_no_memory(err, "import");
+        for (size_t i = 0; i < import->count; i++)
+            lsmi_edit_add_file(&edit, &import->sstables[i]->info);
+        import->may_be_committed |= edit.failure == BASE_OK;
+        BASE_TRY(lsmi_edit_commit(&edit, &store->manifest, "import", err));
     } /* else an earlier attempt committed the edit but could not allocate the version */
-    base_buf_fini(&edit);
-    if (rc != BASE_OK)
-        return rc;
     lsmi_lock_exclusive(store);
     struct lsmi_version *next = build_next_version(table->version, import->sstables, import->count);
     if (next) {
@@ -623,22 +597,21 @@ static int prepare_load_commit(struct lsm_load *load, struct base_buf *edit, str
 {
     uint64_t change_bytes = 0;
     BASE_TRY(lsmi_log_check_usable(load->store->log, err));
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < load->table_count; i++) {
+    for (size_t i = 0; i < load->table_count; i++) {
         struct load_table *t = &load->tables[i];
-        rc = t->table->dropped ? report_dropped(err)
-                               : lsm_table_check_epoch(t->table, UINT64_MAX, err);
-        if (rc == BASE_OK)
-            rc = lsmi_table_check_suspended(t->table, err);
-        if (rc != BASE_OK || !t->sstable)
+        if (t->table->dropped)
+            return report_dropped(err);
+        BASE_TRY(lsm_table_check_epoch(t->table, UINT64_MAX, err));
+        BASE_TRY(lsmi_table_check_suspended(t->table, err));
+        if (!t->sstable)
             continue;
         t->version = build_next_version(t->table->version, &t->sstable, 1);
-        if (!t->version || lsmi_edit_add_file(edit, lsmi_sst_info(t->sstable)) != BASE_OK)
-            rc = base_err_no_memory(err, "load");
-        else
-            rc = lsmi_changes_prepare_load(t->table, t->changes, &change_bytes, err);
+        lsmi_edit_add_file(edit, &t->sstable->info);
+        if (base_buf_end(edit) != BASE_OK || !t->version)
+            return base_err_no_memory(err, "load");
+        BASE_TRY(lsmi_changes_prepare_load(t->table, t->changes, &change_bytes, err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Commits the edit. Unlike a background job, the caller gives up after a failure, so the edit must
@@ -649,9 +622,9 @@ static int commit_or_revoke(struct lsm_load *load, struct base_buf *edit, struct
     struct lsmi_manifest *manifest = &load->store->manifest;
     const int rc = lsmi_manifest_commit(manifest, base_buf_view(edit), err);
     base_buf_reset(edit);
-    load->may_be_committed = rc == BASE_OK ||
-                             lsmi_edit_log_low(edit, manifest->log_low) != BASE_OK ||
-                             lsmi_manifest_commit(manifest, base_buf_view(edit), NULL) != BASE_OK;
+    lsmi_edit_log_low(edit, manifest->log_low);
+    load->may_be_committed =
+        rc == BASE_OK || lsmi_edit_commit(edit, manifest, NULL, NULL) != BASE_OK;
     return rc == BASE_OK || !load->may_be_committed
                ? rc
                : base_err_wrap(err, rc, "the whole transaction may appear after a restart");
@@ -675,10 +648,9 @@ static void install_load_versions(struct lsm_load *load)
 int lsm_load_commit(struct lsm_load *load, struct base_err *err)
 {
     struct lsm_store *store = load->store;
-    struct base_buf edit;
+    struct base_buf edit = LSMI_EDIT_INIT;
     /* Without this sync, a power loss could keep the load but lose an earlier transaction. */
     BASE_TRY(lsm_sync(store, err));
-    base_buf_init(&edit, (size_t)1 << 24);
     pthread_mutex_lock(&store->manifest_lock);
     pthread_mutex_lock(&store->changes.io_lock);
     pthread_rwlock_wrlock(&store->write_gate); /* excludes memtable switches, but not readers */

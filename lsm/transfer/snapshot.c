@@ -144,7 +144,9 @@ static int link_sstables(const struct saver *s, const struct pinned_table *p,
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < count; i++) {
         rc = link_file(s, sstables[i], false);
-        if (rc == BASE_OK && s->edit && lsmi_edit_add_file(s->edit, &sstables[i]->info) != BASE_OK)
+        if (s->edit)
+            lsmi_edit_add_file(s->edit, &sstables[i]->info);
+        if (rc == BASE_OK && s->edit && base_buf_end(s->edit) != BASE_OK)
             rc = base_err_no_memory(s->err, "save a snapshot");
         for (size_t k = 0; rc == BASE_OK && indexer && k < model_indexer_count(indexer); k++) {
             struct lsm_sstable *index =

@@ -12,7 +12,7 @@ static void edit_and_reopen(struct lsmi_manifest *m, struct base_fs *fs, struct 
     size_t count = m->sstable_count;
     struct base_buf edit;
     base_buf_init(&edit, 4096);
-    require(lsmi_edit_add(&edit, &sstable) == BASE_OK);
+    lsmi_edit_add(&edit, &sstable);
     require(lsmi_manifest_commit(m, base_buf_view(&edit), NULL) == BASE_OK);
     base_buf_fini(&edit);
     require(m->sstable_count == count + 1);

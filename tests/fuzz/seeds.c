@@ -259,14 +259,14 @@ static void manifest(const char *folder, struct base_random *random)
             .id = n, .file_size = 100u * n, .table_id = {{n % 3}}};
         struct base_buf edit;
         base_buf_init(&edit, 4096);
-        int rc = lsmi_edit_add(&edit, &sstable) |
-                 lsmi_edit_flushed(&edit, sstable.table_id, 50u * n) |
-                 lsmi_edit_log_low(&edit, 20u * n);
+        lsmi_edit_add(&edit, &sstable);
+        lsmi_edit_flushed(&edit, sstable.table_id, 50u * n);
+        lsmi_edit_log_low(&edit, 20u * n);
         if (n == 4)
-            rc |= lsmi_edit_remove(&edit, 2);
+            lsmi_edit_remove(&edit, 2);
         if (n == 6)
-            rc |= lsmi_edit_drop(&edit, (struct base_uuid){{1}});
-        ck_assert_int_eq(rc, BASE_OK);
+            lsmi_edit_drop(&edit, (struct base_uuid){{1}});
+        ck_assert_int_eq(base_buf_end(&edit), BASE_OK);
         ck_ok(lsmi_manifest_commit(&m, base_buf_view(&edit), &err), err);
         base_buf_fini(&edit);
     }

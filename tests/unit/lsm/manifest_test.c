@@ -32,11 +32,11 @@ static void edit_of(uint64_t n, struct base_buf *edit)
 {
     struct lsmi_manifest_sstable sstable = {
         .id = n + 1, .file_size = n * 10, .table_id = {{(uint8_t)(n % 3 + 1)}}};
-    ck_assert_int_eq(lsmi_edit_add(edit, &sstable), BASE_OK);
+    lsmi_edit_add(edit, &sstable);
     if (n >= 5)
-        ck_assert_int_eq(lsmi_edit_remove(edit, n - 4), BASE_OK);
-    ck_assert_int_eq(lsmi_edit_flushed(edit, sstable.table_id, n * 100), BASE_OK);
-    ck_assert_int_eq(lsmi_edit_log_low(edit, n * 50), BASE_OK);
+        lsmi_edit_remove(edit, n - 4);
+    lsmi_edit_flushed(edit, sstable.table_id, n * 100);
+    lsmi_edit_log_low(edit, n * 50);
 }
 
 static int commit(struct lsmi_manifest *m, uint64_t n, struct base_err *err)
@@ -91,7 +91,7 @@ TEST(test_edits)
     ck_assert_uint_lt(m.offset, 1 << 18);
     struct base_buf edit;
     base_buf_init(&edit, 4096);
-    ck_assert_int_eq(lsmi_edit_drop(&edit, (struct base_uuid){{1}}), BASE_OK);
+    lsmi_edit_drop(&edit, (struct base_uuid){{1}});
     ck_ok(lsmi_manifest_commit(&m, base_buf_view(&edit), &err), err);
     base_buf_fini(&edit);
     for (size_t i = 0; i < m.sstable_count; i++)
@@ -275,7 +275,7 @@ TEST(test_versions)
     ck_ok(open_manifest(fs, &m, &err), err);
     ck_assert_uint_eq(edits_in(&m), 3);
     base_buf_init(&edit, 4096);
-    ck_assert_int_eq(lsmi_edit_repaired(&edit, 2, 1000, tokens, 2), BASE_OK);
+    lsmi_edit_repaired(&edit, 2, 1000, tokens, 2);
     ck_assert_int_eq(base_buf_put(&edit, "\x63\x07\x03new", 6), BASE_OK); /* tag 99 */
     ck_ok(lsmi_manifest_commit(&m, base_buf_view(&edit), &err), err);
     base_buf_fini(&edit);
