@@ -91,7 +91,6 @@ liblsm_la_SOURCES = \
 	lsm/inspect/checksums.h \
 	lsm/inspect/inspect.c \
 	lsm/inspect/inspect.h \
-	lsm/inspect/read.c \
 	lsm/jobs/cleanup.c \
 	lsm/jobs/compaction_schedule.c \
 	lsm/jobs/expiry.c \
@@ -133,6 +132,8 @@ liblsm_la_SOURCES = \
 	lsm/sstable/cursor.h \
 	lsm/sstable/format.c \
 	lsm/sstable/format.h \
+	lsm/sstable/merge.c \
+	lsm/sstable/merge.h \
 	lsm/sstable/outline.c \
 	lsm/sstable/outline.h \
 	lsm/sstable/reader.c \

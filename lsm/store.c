@@ -105,8 +105,6 @@ int lsmi_sstable_open(struct lsm_store *store, uint64_t id, struct lsmi_index_bu
         lsmi_sstable_watch(store, *out);
     if (rc == BASE_OK && index)
         rc = lsmi_index_build_attach(index, *out, store->cache, err);
-    if (rc == BASE_OK && index)
-        lsmi_index_build_keep(index);
     if (rc != BASE_OK)
         (void)!base_fs_remove(store->options.fs, path, NULL);
     return rc;

@@ -32,6 +32,7 @@
 #include "lsm/fence.h"
 #include "lsm/manifest/manifest.h"
 #include "lsm/output/output.h"
+#include "lsm/sstable/sink.h"
 #include "model/row/read.h"
 
 struct model_mutation;
@@ -132,7 +133,7 @@ struct lsmi_flush {
     struct model_read cmd; /* selects all of the memtable's data */
     struct lsmi_mt_source *source;
     struct model_source *merge;
-    bool in_partition; /* the output is in the middle of a partition */
+    struct lsmi_copy copy;
     struct lsmi_output *output;
 };
 
@@ -193,7 +194,7 @@ struct lsmi_index_job {
     struct lsmi_index_build *build;
     struct model_read cmd; /* selects all of the SSTable's data */
     struct lsmi_sst_source source;
-    bool source_open, in_partition;
+    struct lsmi_copy copy;
     /* Protected by table->lock: */
     struct lsmi_index_rebuild *rebuild; /* owned by the waiting thread; NULL if there is none */
     bool serves_rebuild;                /* `sst` was chosen for `rebuild` */
@@ -652,9 +653,6 @@ BASE_MUST int lsmi_changes_put_effect(struct lsm_table *table, struct base_slice
                                       struct base_buf *out, struct base_err *err);
 
 /* lsm/jobs/flush.c. */
-
-/* The merge of a single memtable, which drops only the data that its own tombstones shadow. */
-extern const struct model_merge_options lsmi_flush_merge_options;
 
 /* Switches to a new memtable and schedules a flush of the current one, unless that is empty.
  * `switched` may be NULL. Returns NOMEM if memory runs out. */

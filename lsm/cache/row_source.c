@@ -11,6 +11,7 @@
 
 #include "lsm/cache/row_cache.h"
 #include "lsm/sstable/format.h"
+#include "lsm/sstable/merge.h"
 #include "model/row/read.h"
 #include "model/type/key.h"
 
@@ -20,7 +21,7 @@ enum phase {
     PHASE_START,       /* before the partition */
     PHASE_ENTER_SLICE, /* before the first item of slice number `slices_done` */
     PHASE_ITEMS,       /* inside that slice */
-    PHASE_SSTABLES,    /* past the cached items; `merge` supplies the rest */
+    PHASE_SSTABLES,    /* past the cached items; `sstables` supplies the rest */
     PHASE_END,
 };
 
@@ -38,10 +39,7 @@ struct lsmi_row_source {
     struct base_slice last_key; /* of the last item that was returned from the entry */
     struct base_buf bound;      /* the key of a marker that was generated at a slice bound */
     /* The merge of the SSTables, for a fill or for PHASE_SSTABLES. */
-    struct model_source *merge;
-    struct lsmi_sst_source *sstables;
-    struct model_source **inputs;
-    size_t sstable_cap;
+    struct lsmi_sst_merge sstables;
     struct base_buf files; /* the file numbers (uint64_t) of the merged SSTables */
     /* The parts of the entry that a fill is building. */
     struct base_buf items, bytes;
@@ -148,67 +146,24 @@ static struct lsmi_row_entry *find_current_entry(const struct lsmi_row_table *ta
 
 /* Merging the SSTables. */
 
-static const struct model_merge_options keep_everything = {
-    .keep_tombstones = true,
-    .purge = {.now_s = INT64_MIN, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MIN},
-};
-
-static void close_sstables(struct lsmi_row_source *s)
-{
-    if (s->merge)
-        (void)!model_merge_reopen(s->merge, NULL, 0, &keep_everything, NULL);
-}
-
-static void free_sstable_sources(struct lsmi_row_source *s)
-{
-    for (size_t i = 0; i < s->sstable_cap; i++)
-        lsmi_sst_source_fini(&s->sstables[i]);
-    free(s->sstables);
-    free(s->inputs);
-    s->sstable_cap = 0;
-}
-
-/* Allocates storage for a source over each SSTable of the table. The merge must be empty. */
-static bool reserve_sstable_sources(struct lsmi_row_source *s)
-{
-    const size_t count = s->table.sstable_count;
-    if (count <= s->sstable_cap)
-        return true;
-    free_sstable_sources(s);
-    s->sstables = calloc(count, sizeof *s->sstables);
-    s->inputs = calloc(count, sizeof *s->inputs);
-    s->sstable_cap = s->sstables && s->inputs ? count : 0;
-    return s->sstable_cap > 0;
-}
-
 /* Merges the SSTables that may hold the partition of the forward read `cmd`, lists them in
- * s->files, and reads the partition's header. The caller must call close_sstables(). */
+ * s->files, and reads the partition's header. The caller must reset s->sstables. */
 static int open_sstables(struct lsmi_row_source *s, const struct model_read *cmd,
                          struct model_partition *partition, struct base_err *err)
 {
-    size_t count = 0;
-    int rc = BASE_OK;
     base_buf_reset(&s->files);
-    if (!reserve_sstable_sources(s))
+    if (!lsmi_sst_merge_reserve(&s->sstables, s->table.sstable_count))
         return base_err_no_memory(err, "read");
-    for (size_t i = 0; i < s->table.sstable_count && rc == BASE_OK; i++) {
+    for (size_t i = 0; i < s->table.sstable_count; i++) {
         struct lsm_sstable *sst = s->table.sstables[i];
         if (!lsmi_sst_may_contain(sst, cmd->pkey))
             continue;
-        rc = base_buf_put(&s->files, &sst->file_no, sizeof sst->file_no) == BASE_OK
-                 ? lsmi_sst_source_init(&s->sstables[count], sst, cmd, err)
-                 : base_err_no_memory(err, "read");
-        s->inputs[count] = &s->sstables[count].source;
-        count += rc == BASE_OK;
+        if (base_buf_put(&s->files, &sst->file_no, sizeof sst->file_no) != BASE_OK)
+            return base_err_no_memory(err, "read");
+        BASE_TRY(lsmi_sst_merge_add(&s->sstables, sst, cmd, false, err));
     }
-    if (rc != BASE_OK) {
-        while (count-- > 0)
-            s->inputs[count]->ops->close(s->inputs[count]);
-        return rc;
-    }
-    rc = s->merge ? model_merge_reopen(s->merge, s->inputs, count, &keep_everything, err)
-                  : model_merge_open(s->inputs, count, &keep_everything, &s->merge, err);
-    return rc == BASE_OK ? s->merge->ops->partition(s->merge, partition, err) : rc;
+    BASE_TRY(lsmi_sst_merge_start(&s->sstables, false, err));
+    return s->sstables.merge->ops->partition(s->sstables.merge, partition, err);
 }
 
 /* Filling. */
@@ -237,7 +192,7 @@ static int collect_items(struct lsmi_row_source *s, const struct model_partition
     struct lsmi_row_item stored = {0};
     for (uint32_t count = 1, rows = 0; rows <= s->table.rows_per_partition; count++) {
         struct model_item item;
-        int rc = s->merge->ops->next(s->merge, &item, NULL);
+        int rc = s->sstables.merge->ops->next(s->sstables.merge, &item, NULL);
         *is_complete = item.kind == MODEL_ITEM_END;
         if (rc != BASE_OK || *is_complete)
             return rc;
@@ -322,7 +277,7 @@ static struct lsmi_row_entry *fill_entry(struct lsmi_row_source *s, struct base_
     if (rc == BASE_OK && !*is_absent && get_entry_size(s, &header) <= size_max &&
         collect_items(s, &header, size_max, &is_complete) == BASE_OK)
         entry = build_entry(s, &header, is_complete);
-    close_sstables(s);
+    lsmi_sst_merge_reset(&s->sstables);
     reset_scratch(&s->items);
     reset_scratch(&s->bytes);
     if (entry)
@@ -380,11 +335,10 @@ static int continue_in_sstables(struct lsmi_row_source *s, struct model_item *ou
     s->is_hit = false;
     s->phase = PHASE_SSTABLES;
     BASE_TRY(open_sstables(s, s->cmd, &header, err));
-    int rc = BASE_OK;
-    while (rc == BASE_OK && (rc = s->merge->ops->next(s->merge, out, err)) == BASE_OK &&
-           out->kind != MODEL_ITEM_END && base_slice_compare(out->ckey, s->last_key) <= 0)
-        continue;
-    return rc;
+    do
+        BASE_TRY(s->sstables.merge->ops->next(s->sstables.merge, out, err));
+    while (out->kind != MODEL_ITEM_END && base_slice_compare(out->ckey, s->last_key) <= 0);
+    return BASE_OK;
 }
 
 /* Selects the items of the current slice, and sets *out to a marker if a range tombstone is open at
@@ -433,7 +387,7 @@ static int source_next(struct model_source *base, struct model_item *out, struct
     if (s->failed)
         return base_err_set(err, s->failed, "cannot continue reading after an earlier error");
     if (s->phase == PHASE_SSTABLES)
-        return s->merge->ops->next(s->merge, out, err);
+        return s->sstables.merge->ops->next(s->sstables.merge, out, err);
     while (!s->failed && out->kind == MODEL_ITEM_END &&
            (s->phase == PHASE_ITEMS || s->phase == PHASE_ENTER_SLICE))
         s->failed = s->phase == PHASE_ITEMS ? read_slice(s, out, err) : enter_slice(s, out, err);
@@ -459,7 +413,7 @@ static void source_close(struct model_source *base)
     struct lsmi_row_source *s = BASE_CONTAINER(base, struct lsmi_row_source, source);
     lsmi_row_cache_count_request(s->table.cache, s->entry->partition.pkey, s->is_hit);
     if (!s->is_hit)
-        close_sstables(s);
+        lsmi_sst_merge_reset(&s->sstables);
     lsmi_row_entry_release(s->entry);
     s->entry = NULL;
 }
@@ -525,9 +479,7 @@ void lsmi_row_source_free(struct lsmi_row_source *s)
     if (!s)
         return;
     BASE_ASSERT(!s->entry);
-    if (s->merge)
-        s->merge->ops->close(s->merge);
-    free_sstable_sources(s);
+    lsmi_sst_merge_fini(&s->sstables);
     base_buf_fini(&s->bound);
     base_buf_fini(&s->files);
     base_buf_fini(&s->items);

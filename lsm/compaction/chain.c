@@ -28,13 +28,6 @@ struct lsmi_chains {
     uint64_t finished_bytes; /* of the files that have been read to their end */
 };
 
-static void close_file(struct chain *chain)
-{
-    if (chain->is_open)
-        chain->file.source.ops->close(&chain->file.source);
-    chain->is_open = false;
-}
-
 static int read_partition(struct model_source *source, struct model_partition *out,
                           struct base_err *err)
 {
@@ -42,15 +35,14 @@ static int read_partition(struct model_source *source, struct model_partition *o
     *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
     for (; chain->current; chain->current = chain->current->next) {
         struct lsm_sstable *sst = chain->current->sst;
-        int rc = chain->is_open
-                     ? BASE_OK
-                     : lsmi_sst_source_init_scan(&chain->file, sst, &chain->parent->all, err);
-        chain->is_open = rc == BASE_OK;
-        if (rc == BASE_OK)
-            rc = chain->file.source.ops->partition(&chain->file.source, out, err);
-        if (rc != BASE_OK || out->pkey.len > 0)
-            return rc;
-        close_file(chain);
+        if (!chain->is_open)
+            BASE_TRY(lsmi_sst_source_init_scan(&chain->file, sst, &chain->parent->all, err));
+        chain->is_open = true;
+        BASE_TRY(chain->file.source.ops->partition(&chain->file.source, out, err));
+        if (out->pkey.len > 0)
+            return BASE_OK;
+        chain->file.source.ops->close(&chain->file.source);
+        chain->is_open = false;
         chain->parent->finished_bytes += sst->footer.index_offset;
     }
     return BASE_OK;
@@ -128,10 +120,9 @@ void lsmi_chains_free(struct lsmi_chains *c)
 {
     if (!c)
         return;
-    for (size_t i = 0; i < c->chain_count; i++) {
-        close_file(&c->chains[i]);
+    for (size_t i = 0; i < c->chain_count; i++)
         lsmi_sst_source_fini(&c->chains[i].file);
-    }
+
     for (size_t i = 0; i < c->link_count; i++)
         lsmi_sst_release(c->links[i].sst);
     free(c->links);

@@ -7,6 +7,7 @@
 #include "lsm/compaction/shadowed.h"
 
 #include "lsm/sstable/format.h"
+#include "lsm/sstable/merge.h"
 #include "model/row/read.h"
 
 enum { ROW_SIZE_MAX = 1 << 30 };
@@ -15,12 +16,11 @@ struct lsmi_shadow_filter {
     enum model_overlapping granularity;
     size_t count;
     struct lsm_sstable **others;
-    struct lsmi_sst_source *sources; /* one for each of `others` */
-    struct model_source **opened;    /* scratch for the sources of one partition */
-    struct model_read cmd;           /* selects the current partition */
+    struct model_read cmd; /* selects the current partition */
     struct base_buf pkey;
-    struct model_source *merge; /* the current partition in the others; NULL if they lack it */
-    struct model_item ahead;    /* its next item */
+    struct lsmi_sst_merge rivals; /* the current partition in the others */
+    bool has_rivals;              /* they have that partition */
+    struct model_item ahead;      /* its next item */
     struct model_deletion partition_deletion, range_deletion; /* in effect before `ahead` */
     struct base_buf undeleted, remaining;
 };
@@ -32,13 +32,13 @@ struct lsmi_shadow_filter *lsmi_shadow_filter_new(struct lsm_sstable *const *oth
     if (!f)
         return NULL;
     f->granularity = granularity;
+    f->cmd = MODEL_READ_INIT;
+    f->cmd.slices = model_slices_all;
     base_buf_init(&f->pkey, ROW_SIZE_MAX);
     base_buf_init(&f->undeleted, ROW_SIZE_MAX);
     base_buf_init(&f->remaining, ROW_SIZE_MAX);
     f->others = calloc(count + 1, sizeof *f->others);
-    f->sources = calloc(count + 1, sizeof *f->sources);
-    f->opened = calloc(count + 1, sizeof *f->opened);
-    if (!f->others || !f->sources || !f->opened) {
+    if (!f->others || !lsmi_sst_merge_reserve(&f->rivals, count)) {
         lsmi_shadow_filter_free(f);
         return NULL;
     }
@@ -48,28 +48,17 @@ struct lsmi_shadow_filter *lsmi_shadow_filter_new(struct lsm_sstable *const *oth
     return f;
 }
 
-static void close_partition(struct lsmi_shadow_filter *f)
-{
-    if (f->merge)
-        f->merge->ops->close(f->merge);
-    f->merge = NULL;
-}
-
 void lsmi_shadow_filter_free(struct lsmi_shadow_filter *f)
 {
     if (!f)
         return;
-    close_partition(f);
-    for (size_t i = 0; i < f->count; i++) {
-        lsmi_sst_source_fini(&f->sources[i]);
+    lsmi_sst_merge_fini(&f->rivals);
+    for (size_t i = 0; i < f->count; i++)
         lsmi_sst_release(f->others[i]);
-    }
     base_buf_fini(&f->pkey);
     base_buf_fini(&f->undeleted);
     base_buf_fini(&f->remaining);
     free(f->others);
-    free(f->sources);
-    free(f->opened);
     free(f);
 }
 
@@ -121,23 +110,20 @@ static int put_unsuperseded(const struct model_row *row, const struct model_row 
     struct model_cells cells = model_cells_begin(row);
     struct model_cell cell;
     struct model_row_builder builder;
-    int more, rc = model_row_begin(&builder, out, row->row_ts);
+    int more;
+    BASE_TRY(model_row_begin(&builder, out, row->row_ts));
     rival.more = model_cells_next(&rival.cells, &rival.cell);
-    if (rc == BASE_OK && (row->flags & MODEL_ROW_LIVENESS) &&
-        row->row_ts >= model_row_liveness_ts(other))
-        rc = model_row_put_liveness(&builder, row->ttl, row->expires_s);
-    if (rc == BASE_OK)
-        rc = model_row_put_deletion(&builder, row->deletion);
-    if (rc == BASE_OK)
-        rc = model_row_put_originals(&builder, row->originals);
-    while (rc == BASE_OK && (more = model_cells_next(&cells, &cell)) != 0)
-        if (more < 0)
-            rc = BASE_E_CORRUPT;
-        else if (!is_superseded(&rival, &cell))
-            rc = model_row_put_cell(&builder, &cell);
-    if (rc == BASE_OK)
-        model_row_end(&builder);
-    return rc;
+    if ((row->flags & MODEL_ROW_LIVENESS) && row->row_ts >= model_row_liveness_ts(other))
+        BASE_TRY(model_row_put_liveness(&builder, row->ttl, row->expires_s));
+    BASE_TRY(model_row_put_deletion(&builder, row->deletion));
+    BASE_TRY(model_row_put_originals(&builder, row->originals));
+    while ((more = model_cells_next(&cells, &cell)) > 0)
+        if (!is_superseded(&rival, &cell))
+            BASE_TRY(model_row_put_cell(&builder, &cell));
+    if (more < 0)
+        return BASE_E_CORRUPT;
+    model_row_end(&builder);
+    return BASE_OK;
 }
 
 /* Filters `*row` against `covering` and the others' version of the row, which may be empty. */
@@ -173,13 +159,13 @@ int lsmi_shadow_filter_row(struct lsmi_shadow_filter *f, struct base_slice ckey,
                            struct base_slice *row, struct base_err *err)
 {
     int order = 1;
-    if (!f->merge)
+    if (!f->has_rivals)
         return BASE_OK;
     while (f->ahead.kind != MODEL_ITEM_END &&
            (order = base_slice_compare(f->ahead.ckey, ckey)) < 0) {
         if (f->ahead.kind == MODEL_ITEM_MARKER)
             f->range_deletion = f->ahead.after;
-        BASE_TRY(f->merge->ops->next(f->merge, &f->ahead, err));
+        BASE_TRY(f->rivals.merge->ops->next(f->rivals.merge, &f->ahead, err));
     }
     const bool has_rival = f->ahead.kind == MODEL_ITEM_ROW && order == 0;
     return filter_row(f, has_rival ? f->ahead.row : (struct base_slice){0},
@@ -188,50 +174,29 @@ int lsmi_shadow_filter_row(struct lsmi_shadow_filter *f, struct base_slice ckey,
 
 /* Partitions. */
 
-/* Opens f->merge on the partition, unless no other SSTable may contain it. */
-static int open_partition(struct lsmi_shadow_filter *f, struct base_slice pkey,
-                          struct base_err *err)
-{
-    static const struct model_merge_options keep_all = {
-        .keep_tombstones = true,
-        .purge = {.now_s = INT64_MIN, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MIN},
-    };
-    size_t n = 0;
-    base_buf_reset(&f->pkey);
-    if (base_buf_put_slice(&f->pkey, pkey) != BASE_OK)
-        return base_err_no_memory(err, "remove shadowed data");
-    f->cmd = MODEL_READ_INIT;
-    f->cmd.pkey = base_buf_view(&f->pkey);
-    f->cmd.slices = model_slices_all;
-    for (size_t i = 0; i < f->count; i++) {
-        if (atomic_load(&f->others[i]->health) || !lsmi_sst_may_contain(f->others[i], pkey))
-            continue;
-        int rc = lsmi_sst_source_init(&f->sources[i], f->others[i], &f->cmd, err);
-        if (rc != BASE_OK) {
-            while (n-- > 0)
-                f->opened[n]->ops->close(f->opened[n]);
-            return rc;
-        }
-        f->opened[n++] = &f->sources[i].source;
-    }
-    return n ? model_merge_open(f->opened, n, &keep_all, &f->merge, err) : BASE_OK;
-}
-
 int lsmi_shadow_filter_partition(struct lsmi_shadow_filter *f, struct model_partition *partition,
                                  struct base_err *err)
 {
-    struct model_partition other = {0};
-    close_partition(f);
-    int rc = open_partition(f, partition->pkey, err);
-    if (rc == BASE_OK && f->merge)
-        rc = f->merge->ops->partition(f->merge, &other, err);
-    if (rc != BASE_OK || !other.pkey.len) {
-        close_partition(f);
-        return rc;
-    }
+    struct model_partition other;
+    lsmi_sst_merge_reset(&f->rivals);
+    f->has_rivals = false;
+    base_buf_reset(&f->pkey);
+    if (base_buf_put_slice(&f->pkey, partition->pkey) != BASE_OK)
+        return base_err_no_memory(err, "remove shadowed data");
+    f->cmd.pkey = base_buf_view(&f->pkey);
+    for (size_t i = 0; i < f->count; i++)
+        if (!atomic_load(&f->others[i]->health) && lsmi_sst_may_contain(f->others[i], f->cmd.pkey))
+            BASE_TRY(lsmi_sst_merge_add(&f->rivals, f->others[i], &f->cmd, false, err));
+    if (f->rivals.count == 0)
+        return BASE_OK;
+    BASE_TRY(lsmi_sst_merge_start(&f->rivals, false, err));
+    BASE_TRY(f->rivals.merge->ops->partition(f->rivals.merge, &other, err));
+    if (!other.pkey.len)
+        return BASE_OK;
+    f->has_rivals = true;
     f->partition_deletion = other.deletion;
     f->range_deletion = MODEL_DELETION_NONE;
     if (partition->static_row.len)
-        rc = filter_row(f, other.static_row, other.deletion, &partition->static_row, err);
-    return rc == BASE_OK ? f->merge->ops->next(f->merge, &f->ahead, err) : rc;
+        BASE_TRY(filter_row(f, other.static_row, other.deletion, &partition->static_row, err));
+    return f->rivals.merge->ops->next(f->rivals.merge, &f->ahead, err);
 }

@@ -9,7 +9,7 @@
  * Invariants:
  *  1. A file receives a component's name only when it is complete and synced. Runs and unfinished
  *     files have other names, and are deleted when the store is next opened. Closing a build
- *     deletes its files unless lsmi_index_build_keep() was called.
+ *     deletes its files unless they have been attached.
  *  2. A component's contents depend only on the rows, so it can be rebuilt at any time. */
 #include "lsm/index/index.h"
 
@@ -119,9 +119,10 @@ static int add_key_terms(struct lsmi_index_build *b, const struct model_index_em
     return model_indexer_emit_key_terms(b->config.indexer, base_buf_view(&b->pkey), emit);
 }
 
-int lsmi_index_build_partition(struct lsmi_index_build *b, const struct model_partition *p,
-                               struct base_err *err)
+static int sink_partition(struct lsmi_sink *sink, const struct model_partition *p,
+                          struct base_err *err)
 {
+    struct lsmi_index_build *b = BASE_CONTAINER(sink, struct lsmi_index_build, sink);
     struct row_context row_context = {.build = b};
     struct model_index_emit emit = {add_key, &row_context, &b->scratch};
     BASE_ASSERT(!b->finishing);
@@ -138,9 +139,9 @@ int lsmi_index_build_partition(struct lsmi_index_build *b, const struct model_pa
     return wrap_error(rc, err);
 }
 
-int lsmi_index_build_item(struct lsmi_index_build *b, const struct model_item *item,
-                          struct base_err *err)
+static int sink_item(struct lsmi_sink *sink, const struct model_item *item, struct base_err *err)
 {
+    struct lsmi_index_build *b = BASE_CONTAINER(sink, struct lsmi_index_build, sink);
     struct row_context row_context = {.build = b};
     struct model_index_emit emit = {add_key, &row_context, &b->scratch};
     if (item->kind != MODEL_ITEM_ROW)
@@ -245,20 +246,18 @@ static int write_buffered_keys(struct lsmi_index_build *b, struct index_state *i
     for (size_t i = 0; i < index_state->count; i++)
         items[i] = (struct sort_entry){base_get_be64(index_state->records[i]->key),
                                        index_state->records[i]};
-    if (index_state->count)
-        qsort(items, index_state->count, sizeof *items, compare_records);
+    qsort(items, index_state->count, sizeof *items, compare_records);
     struct lsmi_sst_params params = make_sstable_params(b, index_state, path, index_state->count);
     struct lsmi_sst_writer *w;
     struct lsm_sstable_info info;
     remove_leftover(b, path);
     int rc = lsmi_sst_writer_open(&params, &w, err);
-    if (rc == BASE_OK) {
+    if (rc == BASE_OK)
         rc = write_sorted(w, items, index_state->count, err);
-        if (rc == BASE_OK)
-            rc = lsmi_sst_writer_finish(w, &info, err);
-        if (rc != BASE_OK)
-            lsmi_sst_writer_abort(w);
-    }
+    if (rc == BASE_OK)
+        rc = lsmi_sst_writer_finish(w, &info, err);
+    if (rc != BASE_OK)
+        lsmi_sst_writer_abort(w);
     free(items);
     index_state->count = 0;
     return rc;
@@ -289,8 +288,7 @@ static int spill_runs(struct lsmi_index_build *b, struct base_err *err)
 static void remove_runs(struct lsmi_index_build *b, struct index_state *index_state)
 {
     char path[PATH_MAX_];
-    if (index_state->merge)
-        lsmi_compaction_close(index_state->merge);
+    lsmi_compaction_close(index_state->merge);
     index_state->merge = NULL;
     for (unsigned i = 0; i < index_state->run_count; i++) {
         if (index_state->runs)
@@ -363,53 +361,34 @@ static int rename_to_final(struct lsmi_index_build *b, struct index_state *index
     return rc;
 }
 
-int lsmi_index_build_finish(struct lsmi_index_build *b, size_t step_bytes, bool *done,
-                            struct base_err *err)
+static int sink_finish(struct lsmi_sink *sink, size_t step_bytes, bool *done, struct base_err *err)
 {
-    int rc = BASE_OK;
+    struct lsmi_index_build *b = BASE_CONTAINER(sink, struct lsmi_index_build, sink);
     *done = false;
     if (!b->finishing) {
         bool runs = false;
         for (size_t i = 0; i < b->index_count; i++)
             runs |= b->indexes[i].run_count > 0;
-        if (runs && (rc = spill_runs(b, err)) != BASE_OK)
-            return rc;
+        if (runs)
+            BASE_TRY(spill_runs(b, err));
         b->finishing = true;
     }
     while (b->at < b->index_count && !b->indexes[b->at].wanted)
         b->at++;
     if (b->at < b->index_count) {
         bool written;
-        rc = finish_index(b, &b->indexes[b->at], step_bytes, &written, err);
+        int rc = finish_index(b, &b->indexes[b->at], step_bytes, &written, err);
         if (rc == BASE_OK && written)
             rc = rename_to_final(b, &b->indexes[b->at], err);
         b->at += rc == BASE_OK && written;
         return rc;
     }
-    rc = base_fs_sync_dir(b->config.sst.fs, b->dir, err);
+    const int rc = base_fs_sync_dir(b->config.sst.fs, b->dir, err);
     *done = b->done = rc == BASE_OK;
     return rc;
 }
 
 /* Opening and closing. */
-
-static int sink_partition(struct lsmi_sink *sink, const struct model_partition *partition,
-                          struct base_err *err)
-{
-    return lsmi_index_build_partition(BASE_CONTAINER(sink, struct lsmi_index_build, sink),
-                                      partition, err);
-}
-
-static int sink_item(struct lsmi_sink *sink, const struct model_item *item, struct base_err *err)
-{
-    return lsmi_index_build_item(BASE_CONTAINER(sink, struct lsmi_index_build, sink), item, err);
-}
-
-static int sink_finish(struct lsmi_sink *sink, size_t step_bytes, bool *done, struct base_err *err)
-{
-    return lsmi_index_build_finish(BASE_CONTAINER(sink, struct lsmi_index_build, sink), step_bytes,
-                                   done, err);
-}
 
 struct lsmi_sink *lsmi_index_build_sink(struct lsmi_index_build *b)
 {
@@ -460,13 +439,8 @@ int lsmi_index_build_attach(struct lsmi_index_build *b, struct lsm_sstable *sst,
         BASE_TRY(lsmi_sst_open(b->config.sst.fs, path, cache, &component, err));
         BASE_TRY(lsmi_component_attach(sst, b->indexes[i].id, component, err));
     }
-    return BASE_OK;
-}
-
-void lsmi_index_build_keep(struct lsmi_index_build *b)
-{
-    BASE_ASSERT(b->done);
     b->keep = true;
+    return BASE_OK;
 }
 
 /* Deletes the index's runs and, unless the build is kept, its component file. */

@@ -32,7 +32,6 @@ struct input {
     /* Used if the input is a component. */
     struct lsm_sstable *sst, *component;
     struct lsmi_sst_source source;
-    bool source_open;
     struct lsmi_range_reader *reader; /* set if the lookup is not for a single term */
     struct lsmi_index_scan *scan;     /* set if the input is scanned without an index */
 };
@@ -184,10 +183,8 @@ static int component_open(struct term_lookup *c, struct input *in, struct base_e
     if (!lsmi_sst_may_contain(in->component, c->cmd.pkey))
         return BASE_OK;
     int rc = lsmi_sst_source_init(&in->source, in->component, &c->cmd, err);
-    if (rc != BASE_OK)
-        return handle_component_error(c, in, rc, err);
-    in->source_open = true;
-    rc = in->source.source.ops->partition(&in->source.source, &partition, err);
+    if (rc == BASE_OK)
+        rc = in->source.source.ops->partition(&in->source.source, &partition, err);
     if (rc != BASE_OK)
         return handle_component_error(c, in, rc, err);
     return partition.pkey.len ? component_next(c, in, err) : BASE_OK;
@@ -368,8 +365,6 @@ static void close_row_keys(struct lsmi_row_keys *row_keys)
     struct term_lookup *c = BASE_CONTAINER(row_keys, struct term_lookup, row_keys);
     for (size_t i = 0; i < c->count; i++) {
         struct input *in = &c->inputs[i];
-        if (in->source_open)
-            in->source.source.ops->close(&in->source.source);
         lsmi_sst_source_fini(&in->source);
         lsmi_range_reader_close(in->reader);
         lsmi_sst_release(in->component);

@@ -93,24 +93,11 @@ BASE_MUST int lsmi_index_build_open(const struct lsmi_index_config *config,
  * that it writes to the SSTable. When the sink has finished, the component files and their
  * directory entries are durable. Its operations fail with NOMEM, IO or NOSPACE. */
 struct lsmi_sink *lsmi_index_build_sink(struct lsmi_index_build *b);
-/* These add a partition or an item directly, as the sink's operations do. */
-BASE_MUST int lsmi_index_build_partition(struct lsmi_index_build *b,
-                                         const struct model_partition *partition,
-                                         struct base_err *err);
-BASE_MUST int lsmi_index_build_item(struct lsmi_index_build *b, const struct model_item *item,
-                                    struct base_err *err);
-/* Performs about `step_bytes` of the work that remains after the last item. Call it until it sets
- * *done, which means that the component files and their directory entries are durable. */
-BASE_MUST int lsmi_index_build_finish(struct lsmi_index_build *b, size_t step_bytes, bool *done,
-                                      struct base_err *err);
-/* Opens the new components and attaches them to `sst`. The build must be done. */
+/* Opens the new components and attaches them to `sst`. The sink must have finished. On success the
+ * files belong to the SSTable, so that lsmi_index_build_close() does not delete them. */
 BASE_MUST int lsmi_index_build_attach(struct lsmi_index_build *b, struct lsm_sstable *sst,
                                       struct lsmi_cache *cache, struct base_err *err);
-/* Transfers ownership of the files to the SSTable, so that lsmi_index_build_close() does not delete
- * them. The build must be done. */
-void lsmi_index_build_keep(struct lsmi_index_build *b);
-/* Frees the build and deletes its files, unless lsmi_index_build_keep() was called. Accepts
- * NULL. */
+/* Frees the build and deletes its files, unless they have been attached. Accepts NULL. */
 void lsmi_index_build_close(struct lsmi_index_build *b);
 
 /* Reading. */

@@ -192,8 +192,6 @@ void lsmi_index_scan_close(struct lsmi_index_scan *s)
 {
     if (!s)
         return;
-    if (s->source)
-        s->source->ops->close(s->source);
     lsmi_sst_source_fini(&s->sst);
     lsmi_mt_source_fini(&s->mt);
     base_buf_fini(&s->scratch);

@@ -14,7 +14,7 @@
 #include "base/log.h"
 #include "lsm/commitlog/commitlog.h"
 #include "lsm/memtable/memtable.h"
-#include "lsm/sstable/sink.h"
+#include "lsm/sstable/merge.h"
 #include "lsm/store_private.h"
 
 #include <math.h>
@@ -22,11 +22,6 @@
 /* A flush separates time windows only while the table has fewer SSTables than this. Otherwise
  * scattered timestamps would multiply the number of files when compaction falls behind. */
 enum { WINDOW_SPLIT_SSTABLES_MAX = 512 };
-
-const struct model_merge_options lsmi_flush_merge_options = {
-    .keep_tombstones = true,
-    .purge = {.now_s = INT64_MIN, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MIN},
-};
 
 /* Switching. */
 
@@ -194,7 +189,7 @@ static void flush_reset(struct lsm_table *table)
     lsmi_desc_release(f->desc);
     f->desc = NULL;
     f->memtable = NULL;
-    f->in_partition = false;
+    f->copy = (struct lsmi_copy){0};
     lsmi_version_release(f->version);
     f->version = NULL;
     f->job.phase = LSMI_PICK;
@@ -231,6 +226,7 @@ static int flush_pick(struct lsm_table *table, struct base_err *err)
         return BASE_OK;
     }
     f->memtable = f->version->memtables[f->version->memtable_count - 1];
+    BASE_ASSERT(!f->source && !f->output);
     uint64_t partitions, rows;
     lsmi_memtable_count(f->memtable, &partitions, &rows);
     f->cmd = MODEL_READ_INIT;
@@ -240,40 +236,9 @@ static int flush_pick(struct lsm_table *table, struct base_err *err)
         return base_err_no_memory(err, "flush");
     struct model_source *source = &f->source->source;
     bool any = lsmi_mt_source_init(f->source, f->memtable, &f->cmd);
-    BASE_TRY(model_merge_open(&source, any ? 1 : 0, &lsmi_flush_merge_options, &f->merge, err));
+    BASE_TRY(model_merge_open(&source, any ? 1 : 0, &lsmi_keep_everything, &f->merge, err));
     BASE_TRY(open_output(table, partitions, err));
     f->job.phase = LSMI_COPY;
-    return BASE_OK;
-}
-
-/* Copies about LSMI_STEP_BYTES from the memtable to the output. Sets *done at the end. */
-static int copy_rows(struct lsmi_flush *f, bool *done, struct base_err *err)
-{
-    struct lsmi_sink *sink = lsmi_output_get_sink(f->output);
-    size_t bytes = 0;
-    *done = false;
-    while (bytes < LSMI_STEP_BYTES) {
-        if (!f->in_partition) {
-            struct model_partition partition;
-            BASE_TRY(f->merge->ops->partition(f->merge, &partition, err));
-            if (partition.pkey.len == 0) {
-                *done = true;
-                return BASE_OK;
-            }
-            f->in_partition = true;
-            bytes += partition.pkey.len + partition.static_row.len;
-            BASE_TRY(sink->partition(sink, &partition, err));
-        } else {
-            struct model_item item;
-            BASE_TRY(f->merge->ops->next(f->merge, &item, err));
-            if (item.kind == MODEL_ITEM_END) {
-                f->in_partition = false;
-                continue;
-            }
-            bytes += item.ckey.len + item.row.len + 16;
-            BASE_TRY(sink->item(sink, &item, err));
-        }
-    }
     return BASE_OK;
 }
 
@@ -383,24 +348,8 @@ static int commit_output(struct lsm_table *table, struct base_err *err)
 
 /* The job. */
 
+/* Runs the LSMI_COPY phase, which writes the rows and then completes the SSTables and indexes. */
 static int flush_copy(struct lsm_table *table, struct base_err *err)
-{
-    struct lsmi_flush *f = &table->flush;
-    bool done = false;
-    if (!is_memtable_live(table, f->memtable)) {
-        flush_reset(table);
-        return BASE_OK;
-    }
-    if (lsmi_output_has_backlog(f->output))
-        return lsmi_output_finish_next(f->output, LSMI_STEP_BYTES, err);
-    BASE_TRY(copy_rows(f, &done, err));
-    if (done)
-        f->job.phase = LSMI_INDEX;
-    return BASE_OK;
-}
-
-/* Runs the LSMI_INDEX phase, which completes the SSTables and their indexes. */
-static int flush_finish(struct lsm_table *table, struct base_err *err)
 {
     struct lsmi_flush *f = &table->flush;
     struct lsmi_sink *sink = lsmi_output_get_sink(f->output);
@@ -409,6 +358,10 @@ static int flush_finish(struct lsm_table *table, struct base_err *err)
         flush_reset(table);
         return BASE_OK;
     }
+    if (!f->copy.is_done && lsmi_output_has_backlog(f->output))
+        return lsmi_output_finish_next(f->output, LSMI_STEP_BYTES, err);
+    if (!f->copy.is_done)
+        return lsmi_sink_copy(sink, f->merge, LSMI_STEP_BYTES, &f->copy, err);
     BASE_TRY(sink->finish(sink, LSMI_STEP_BYTES, &done, err));
     if (done)
         f->job.phase = LSMI_COMMIT;
@@ -434,7 +387,7 @@ void lsmi_flush_init(struct lsm_table *table)
     static const struct lsmi_table_job_ops ops = {
         .name = "flush",
         .lane = BASE_LANE_FLUSH,
-        .steps = {flush_pick, flush_copy, flush_finish, flush_commit},
+        .steps = {[LSMI_PICK] = flush_pick, [LSMI_COPY] = flush_copy, [LSMI_COMMIT] = flush_commit},
         .reset = flush_reset,
     };
     lsmi_table_job_init(&table->flush.job, table, &ops);

@@ -150,9 +150,7 @@ static bool is_index_wanted(void *ctx, uint32_t index_id)
 static void job_reset(struct lsm_table *table)
 {
     struct lsmi_index_job *j = &table->index_job;
-    if (j->source_open)
-        j->source.source.ops->close(&j->source.source);
-    j->source_open = j->in_partition = false;
+    j->copy = (struct lsmi_copy){0};
     lsmi_sst_source_fini(&j->source);
     j->source = (struct lsmi_sst_source){0};
     lsmi_index_build_close(j->build);
@@ -208,7 +206,6 @@ static int pick_sstable(struct lsm_table *table, struct base_err *err)
     j->cmd.slices = model_slices_all;
     if (rc == BASE_OK)
         rc = lsmi_sst_source_init_scan(&j->source, j->sst, &j->cmd, err);
-    j->source_open = rc == BASE_OK;
     if (rc == BASE_OK)
         j->job.phase = LSMI_COPY;
     pthread_mutex_lock(&table->lock);
@@ -222,31 +219,10 @@ static int pick_sstable(struct lsm_table *table, struct base_err *err)
 static int scan_rows(struct lsm_table *table, struct base_err *err)
 {
     struct lsmi_index_job *j = &table->index_job;
-    struct model_source *source = &j->source.source;
-    size_t bytes = 0;
-    int rc = BASE_OK;
-    while (rc == BASE_OK && bytes < LSMI_STEP_BYTES) {
-        if (!j->in_partition) {
-            struct model_partition partition;
-            rc = source->ops->partition(source, &partition, err);
-            if (rc == BASE_OK && partition.pkey.len == 0) {
-                j->job.phase = LSMI_INDEX;
-                break;
-            }
-            bytes += partition.pkey.len + partition.static_row.len;
-            j->in_partition = true;
-            if (rc == BASE_OK)
-                rc = lsmi_index_build_partition(j->build, &partition, err);
-        } else {
-            struct model_item item;
-            rc = source->ops->next(source, &item, err);
-            bytes += item.ckey.len + item.row.len + 16;
-            if (rc == BASE_OK && item.kind == MODEL_ITEM_END)
-                j->in_partition = false;
-            else if (rc == BASE_OK)
-                rc = lsmi_index_build_item(j->build, &item, err);
-        }
-    }
+    const int rc = lsmi_sink_copy(lsmi_index_build_sink(j->build), &j->source.source,
+                                  LSMI_STEP_BYTES, &j->copy, err);
+    if (j->copy.is_done)
+        j->job.phase = LSMI_INDEX;
     uint64_t size = j->sst->footer.index_offset, at = lsmi_sst_source_position(&j->source);
     pthread_mutex_lock(&table->lock);
     j->job.fraction = size ? (double)at / (double)size : 1;
@@ -258,12 +234,12 @@ static int scan_rows(struct lsm_table *table, struct base_err *err)
 static int finish_build(struct lsm_table *table, struct base_err *err)
 {
     struct lsmi_index_job *j = &table->index_job;
+    struct lsmi_sink *sink = lsmi_index_build_sink(j->build);
     bool done;
-    BASE_TRY(lsmi_index_build_finish(j->build, LSMI_STEP_BYTES, &done, err));
+    BASE_TRY(sink->finish(sink, LSMI_STEP_BYTES, &done, err));
     if (!done)
         return BASE_OK;
     BASE_TRY(lsmi_index_build_attach(j->build, j->sst, table->store->cache, err));
-    lsmi_index_build_keep(j->build);
     pthread_mutex_lock(&table->store->manifest_lock);
     lsmi_index_prune(table, j->sst);
     pthread_mutex_unlock(&table->store->manifest_lock);

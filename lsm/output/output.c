@@ -25,6 +25,7 @@ struct file {
     uint64_t id;
     struct lsmi_sst_writer *writer;
     struct lsmi_index_build *index; /* NULL if the table has no indexes */
+    struct lsmi_sink *terms;        /* the sink of `index` */
 };
 
 struct lsmi_output {
@@ -45,16 +46,15 @@ static int write_partition(struct lsmi_sink *sink, const struct model_partition 
                            struct base_err *err)
 {
     struct file *file = BASE_CONTAINER(sink, struct file, sink);
-    int rc = lsmi_sst_writer_partition(file->writer, partition, err);
-    return rc == BASE_OK && file->index ? lsmi_index_build_partition(file->index, partition, err)
-                                        : rc;
+    BASE_TRY(lsmi_sst_writer_partition(file->writer, partition, err));
+    return file->terms ? file->terms->partition(file->terms, partition, err) : BASE_OK;
 }
 
 static int write_item(struct lsmi_sink *sink, const struct model_item *item, struct base_err *err)
 {
     struct file *file = BASE_CONTAINER(sink, struct file, sink);
-    int rc = lsmi_sst_writer_item(file->writer, item, err);
-    return rc == BASE_OK && file->index ? lsmi_index_build_item(file->index, item, err) : rc;
+    BASE_TRY(lsmi_sst_writer_item(file->writer, item, err));
+    return file->terms ? file->terms->item(file->terms, item, err) : BASE_OK;
 }
 
 static void free_file(struct file *file)
@@ -110,7 +110,9 @@ static int open_file(void *ctx, bool is_mixed, struct lsmi_sink **out, struct ba
                                       .memory_max = config->index_memory_max};
     if (o->split && o->count > 1 && !is_mixed)
         index.memory_max /= WINDOW_INDEX_MEMORY_DIVISOR;
-    return lsmi_index_build_open(&index, &file->index, err);
+    BASE_TRY(lsmi_index_build_open(&index, &file->index, err));
+    file->terms = lsmi_index_build_sink(file->index);
+    return BASE_OK;
 }
 
 bool lsmi_output_has_backlog(const struct lsmi_output *o)
@@ -125,19 +127,20 @@ static int finish_file(struct lsmi_output *o, struct file *file, size_t step_byt
     struct lsm_sstable_info info;
     struct lsm_sstable *sst = NULL;
     bool is_indexed = true;
-    int rc =
-        file->index ? lsmi_index_build_finish(file->index, step_bytes, &is_indexed, err) : BASE_OK;
-    if (rc != BASE_OK || !is_indexed ||
-        (rc = lsmi_sst_writer_finish(file->writer, &info, err)) != BASE_OK)
-        return rc;
+    if (file->terms)
+        BASE_TRY(file->terms->finish(file->terms, step_bytes, &is_indexed, err));
+    if (!is_indexed)
+        return BASE_OK;
+    BASE_TRY(lsmi_sst_writer_finish(file->writer, &info, err));
     file->writer = NULL;
-    rc = o->config.open_sstable(o->config.store, file->id, file->index, &sst, err);
+    const int rc = o->config.open_sstable(o->config.store, file->id, file->index, &sst, err);
     if (rc != BASE_OK) {
         lsmi_sst_release(sst);
         /* CORRUPT would stop a compaction until a restart, which is meant for corrupt inputs. Here
          * only the new file is unreadable, so report IO and let the job be retried. */
         return rc == BASE_E_CORRUPT ? base_err_wrap(err, BASE_E_IO, "open a new SSTable") : rc;
     }
+    BASE_ASSERT(o->sstable_count <= o->finished);
     o->sstables[o->sstable_count++] = sst;
     return BASE_OK;
 }

@@ -15,6 +15,7 @@
 #include "lsm/compaction/compaction.h"
 #include "lsm/memtable/memtable.h"
 #include "lsm/spill/temp_file.h"
+#include "lsm/sstable/merge.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
 
@@ -45,11 +46,6 @@ struct lsm_spill {
     struct lsmi_temp_file *tails[TAIL_COUNT]; /* by level: the last run of a shared file, or NULL */
     bool was_read;                            /* since the last lsm_spill_compact */
     char dir[];                               /* where files are created */
-};
-
-static const struct model_merge_options keep_everything = {
-    .keep_tombstones = true,
-    .purge = {.now_s = INT64_MIN, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MIN},
 };
 
 struct lsm_spill *lsm_spill_new(const struct lsm_spill_options *options)
@@ -212,12 +208,11 @@ static int copy_source(struct model_source *source, struct lsmi_sst_writer *writ
     int rc;
     while ((rc = source->ops->partition(source, &partition, err)) == BASE_OK &&
            partition.pkey.len) {
-        rc = lsmi_sst_writer_partition(writer, &partition, err);
-        while (rc == BASE_OK && (rc = source->ops->next(source, &item, err)) == BASE_OK &&
+        BASE_TRY(lsmi_sst_writer_partition(writer, &partition, err));
+        while ((rc = source->ops->next(source, &item, err)) == BASE_OK &&
                item.kind != MODEL_ITEM_END)
-            rc = lsmi_sst_writer_item(writer, &item, err);
-        if (rc != BASE_OK)
-            break;
+            BASE_TRY(lsmi_sst_writer_item(writer, &item, err));
+        BASE_TRY(rc);
     }
     return rc;
 }
@@ -231,7 +226,7 @@ static int copy_memtable(struct lsmi_memtable *memtable, struct lsmi_sst_writer 
     struct model_source *source = &rows.source, *merge;
     cmd.slices = model_slices_all;
     const bool has_data = lsmi_mt_source_init(&rows, memtable, &cmd);
-    int rc = model_merge_open(&source, has_data ? 1 : 0, &keep_everything, &merge, err);
+    int rc = model_merge_open(&source, has_data ? 1 : 0, &lsmi_keep_everything, &merge, err);
     if (rc == BASE_OK) {
         rc = copy_source(merge, writer, err);
         merge->ops->close(merge);
@@ -395,33 +390,14 @@ int lsm_spill_compact(struct lsm_spill *spill, const uint64_t *savepoints, size_
 /* Reading. */
 
 struct spill_source {
-    struct model_source source;
+    struct lsmi_sst_merge runs;
     struct lsm_spill *spill;
-    struct model_source *merge;
-    size_t run_count;
-    struct lsmi_sst_source runs[];
 };
-
-static int read_partition(struct model_source *base, struct model_partition *out,
-                          struct base_err *err)
-{
-    struct model_source *merge = BASE_CONTAINER(base, struct spill_source, source)->merge;
-    return merge->ops->partition(merge, out, err);
-}
-
-static int read_item(struct model_source *base, struct model_item *out, struct base_err *err)
-{
-    struct model_source *merge = BASE_CONTAINER(base, struct spill_source, source)->merge;
-    return merge->ops->next(merge, out, err);
-}
 
 static void close_source(struct model_source *base)
 {
-    struct spill_source *s = BASE_CONTAINER(base, struct spill_source, source);
-    if (s->merge)
-        s->merge->ops->close(s->merge);
-    for (size_t i = 0; i < s->run_count; i++)
-        lsmi_sst_source_fini(&s->runs[i]);
+    struct spill_source *s = BASE_CONTAINER(base, struct spill_source, runs.source);
+    lsmi_sst_merge_fini(&s->runs);
     drop_reference(s->spill);
     free(s);
 }
@@ -432,43 +408,11 @@ static bool may_have_data(const struct lsm_spill_run *run, const struct model_re
            (!cmd->pkey.len || lsmi_sst_may_contain(run->sstable, cmd->pkey));
 }
 
-/* Opens s->merge over `other` and the runs from index `first` on. Takes ownership of `other`. */
-static int open_merge(struct spill_source *s, size_t first, const struct model_read *cmd,
-                      struct model_source *other, struct base_err *err)
-{
-    const struct lsm_spill *spill = s->spill;
-    struct model_source **sources = malloc((spill->run_count + 1) * sizeof *sources);
-    struct model_merge_options options = keep_everything;
-    size_t count = 0;
-    int rc = BASE_OK;
-    if (!sources) {
-        other->ops->close(other);
-        return base_err_no_memory(err, NULL);
-    }
-    options.reversed = cmd->reversed;
-    sources[count++] = other;
-    for (size_t i = first; rc == BASE_OK && i < spill->run_count; i++) {
-        if (!may_have_data(&spill->runs[i], cmd))
-            continue;
-        struct lsmi_sst_source *run = &s->runs[s->run_count++];
-        rc = lsmi_sst_source_init(run, spill->runs[i].sstable, cmd, err);
-        if (rc == BASE_OK)
-            sources[count++] = &run->source;
-    }
-    if (rc == BASE_OK)
-        rc = model_merge_open(sources, count, &options, &s->merge, err);
-    else
-        for (size_t i = 0; i < count; i++)
-            sources[i]->ops->close(sources[i]);
-    free(sources);
-    return rc;
-}
-
 int lsm_spill_read(struct lsm_spill *spill, const struct model_read *cmd,
                    struct model_source **source, struct base_err *err)
 {
     static const struct model_source_ops ops = {
-        .partition = read_partition, .next = read_item, .close = close_source};
+        .partition = lsmi_sst_merge_partition, .next = lsmi_sst_merge_next, .close = close_source};
     struct model_source *other = *source;
     size_t first = 0;
     while (first < spill->run_count && !may_have_data(&spill->runs[first], cmd))
@@ -477,18 +421,23 @@ int lsm_spill_read(struct lsm_spill *spill, const struct model_read *cmd,
         return BASE_OK;
     spill->was_read = true;
     *source = NULL;
-    struct spill_source *s = calloc(1, sizeof *s + (spill->run_count - first) * sizeof *s->runs);
-    if (!s) {
+    struct spill_source *s = calloc(1, sizeof *s);
+    if (!s || !lsmi_sst_merge_reserve(&s->runs, 1 + spill->run_count - first)) {
+        free(s);
         other->ops->close(other);
         return base_err_no_memory(err, NULL);
     }
-    s->source.ops = &ops;
+    s->runs.source.ops = &ops;
     s->spill = spill;
     spill->refs++;
-    const int rc = open_merge(s, first, cmd, other, err);
-    if (rc == BASE_OK)
-        *source = &s->source;
+    s->runs.inputs[s->runs.count++] = other;
+    int rc = BASE_OK;
+    for (size_t i = first; rc == BASE_OK && i < spill->run_count; i++)
+        if (may_have_data(&spill->runs[i], cmd))
+            rc = lsmi_sst_merge_add(&s->runs, spill->runs[i].sstable, cmd, false, err);
+    if (rc == BASE_OK && (rc = lsmi_sst_merge_start(&s->runs, cmd->reversed, err)) == BASE_OK)
+        *source = &s->runs.source;
     else
-        close_source(&s->source);
+        close_source(&s->runs.source);
     return rc;
 }

@@ -195,8 +195,6 @@ int lsmi_runs_export(struct lsm_sstable *sst, uint64_t file, const struct lsm_to
             lsmi_cursor_attach(c, sst, false);
         rc = export_run(c, file, tokens, count, size_max - out->len, position, out, err);
     }
-    if (c)
-        lsmi_cursor_detach(c);
     lsmi_cursor_free(c);
     return rc;
 }

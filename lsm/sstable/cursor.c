@@ -49,7 +49,7 @@ void lsmi_cursor_free(struct lsmi_sst_cursor *c)
 {
     if (!c)
         return;
-    BASE_ASSERT(!c->sst);
+    lsmi_cursor_detach(c);
     base_buf_fini(&c->target);
     base_buf_fini(&c->pkey);
     base_buf_fini(&c->bound);
@@ -443,7 +443,6 @@ int lsmi_sst_estimate_rows(struct lsm_sstable *sst, struct model_range pkeys, do
         rc = estimate_offset(c, pkeys.hi, &upto, err);
     if (rc == BASE_OK && upto > from)
         *rows = (upto - from) / size * (double)sst->info.row_count;
-    lsmi_cursor_detach(c);
     lsmi_cursor_free(c);
     return rc;
 }

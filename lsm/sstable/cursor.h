@@ -79,7 +79,7 @@ BASE_MUST static inline int lsmi_cursor_reserve_key(struct lsmi_sst_cursor *c)
 }
 
 BASE_MUST int lsmi_cursor_new(struct lsmi_sst_cursor **out);
-void lsmi_cursor_free(struct lsmi_sst_cursor *c);
+void lsmi_cursor_free(struct lsmi_sst_cursor *c); /* detaches it first; accepts NULL */
 /* Takes a reference to `sst` and leaves the cursor unpositioned. */
 void lsmi_cursor_attach(struct lsmi_sst_cursor *c, struct lsm_sstable *sst, bool scan);
 /* Releases the cursor's pins and its SSTable reference. Keeps its buffers for reuse, but frees

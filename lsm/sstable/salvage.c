@@ -40,7 +40,6 @@ void lsmi_walk_fini(struct lsmi_walk *walk)
 {
     if (!walk->cursor)
         return;
-    lsmi_cursor_detach(walk->cursor);
     lsmi_cursor_free(walk->cursor);
     base_buf_fini(&walk->pkey);
     free(walk->chunk);

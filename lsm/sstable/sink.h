@@ -4,12 +4,7 @@
 #ifndef LSM_SSTABLE_SINK_H
 #define LSM_SSTABLE_SINK_H
 
-#include <stdbool.h>
-#include <stddef.h>
-
-struct base_err;
-struct model_item;
-struct model_partition;
+#include "model/row/merge.h"
 
 struct lsmi_sink {
     int (*partition)(struct lsmi_sink *sink, const struct model_partition *partition,
@@ -19,5 +14,14 @@ struct lsmi_sink {
      * *done when it is complete. */
     int (*finish)(struct lsmi_sink *sink, size_t step_bytes, bool *done, struct base_err *err);
 };
+
+/* The progress of lsmi_sink_copy(). A zeroed struct stands for the start of the source. */
+struct lsmi_copy {
+    bool in_partition, is_done;
+};
+/* Passes about `step_bytes` of the source's data to the sink, and sets copy->is_done at the end of
+ * the source. It does not finish the sink. */
+BASE_MUST int lsmi_sink_copy(struct lsmi_sink *sink, struct model_source *source, size_t step_bytes,
+                             struct lsmi_copy *copy, struct base_err *err);
 
 #endif

@@ -180,7 +180,7 @@ BASE_MUST int lsmi_sst_source_init_lazy(struct lsmi_sst_source *src, struct lsm_
                                         const struct model_read *cmd, struct base_err *err);
 /* Returns whether such a source has not yet had to search its SSTable. */
 bool lsmi_sst_source_is_deferred(const struct lsmi_sst_source *src);
-/* Frees the memory kept for reuse. `src` must be closed or zeroed. */
+/* Closes the source if it is open, and frees the memory kept for reuse. `src` may be zeroed. */
 void lsmi_sst_source_fini(struct lsmi_sst_source *src);
 
 #endif

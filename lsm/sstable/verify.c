@@ -367,8 +367,6 @@ int lsm_sstable_verify(struct lsm_sstable *sst, const struct lsm_wait *wait, str
         lsmi_collector_finish(&v.count);
         rc = compare_statistics(&v, err);
     }
-    if (v.cursor)
-        lsmi_cursor_detach(v.cursor);
     lsmi_cursor_free(v.cursor);
     lsmi_filter_free(v.filter);
     lsmi_sst_release(v.sst);

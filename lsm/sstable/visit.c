@@ -165,7 +165,6 @@ int lsm_sstable_visit(struct base_fs *fs, const char *path,
     if (rc == BASE_OK && v.sst->root && (rc = lsmi_cursor_new(&v.cursor)) == BASE_OK) {
         lsmi_cursor_attach(v.cursor, v.sst, true);
         rc = visit_index(&v, v.sst->root, err);
-        lsmi_cursor_detach(v.cursor);
     }
     if (rc == BASE_E_NOMEM)
         base_err_no_memory(err, path);

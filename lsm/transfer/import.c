@@ -439,7 +439,6 @@ static int capture_effects(struct load_table *t, const struct lsm_wait *wait, st
     t->changes->rewrite = lsmi_changes_put_effect;
     t->changes->table = t->table;
     int rc = lsmi_sst_source_init_scan(&scan, t->sstable, &all, err);
-    const bool is_open = rc == BASE_OK;
     while (rc == BASE_OK && (rc = rows->ops->partition(rows, &partition, err)) == BASE_OK &&
            partition.pkey.len) {
         rc = lsmi_load_changes_add_partition(t->changes, &partition, err);
@@ -451,8 +450,6 @@ static int capture_effects(struct load_table *t, const struct lsm_wait *wait, st
         } while (rc == BASE_OK && item.kind != MODEL_ITEM_END &&
                  (rc = lsmi_load_changes_add_item(t->changes, &item, err)) == BASE_OK);
     }
-    if (is_open)
-        rows->ops->close(rows);
     lsmi_sst_source_fini(&scan);
     return rc == BASE_OK ? lsmi_load_changes_finish(t->changes, err) : rc;
 }
@@ -553,7 +550,6 @@ static int check_run_guards(struct guard_check *c, const struct lsm_spill_run *r
     struct model_item item;
     all.slices = model_slices_all;
     int rc = lsmi_sst_source_init_scan(&scan, run->sstable, &all, err);
-    const bool is_open = rc == BASE_OK;
     while (rc == BASE_OK && (rc = rows->ops->partition(rows, &partition, err)) == BASE_OK &&
            partition.pkey.len) {
         c->cmd.pkey = partition.pkey;
@@ -564,8 +560,6 @@ static int check_run_guards(struct guard_check *c, const struct lsm_spill_run *r
             if (item.kind == MODEL_ITEM_ROW)
                 rc = check_guard(c, item.ckey, item.row, err);
     }
-    if (is_open)
-        rows->ops->close(rows);
     lsmi_sst_source_fini(&scan);
     return rc;
 }

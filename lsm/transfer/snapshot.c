@@ -10,7 +10,7 @@
 #include "lsm/index/index.h"
 #include "lsm/memtable/memtable.h"
 #include "lsm/sstable/format.h"
-#include "lsm/sstable/sink.h"
+#include "lsm/sstable/merge.h"
 #include "lsm/store_private.h"
 #include "model/row/index_terms.h"
 
@@ -52,17 +52,16 @@ static int pin_tables(struct lsm_snapshot *s, const struct base_uuid *ids, size_
                       struct base_err *err)
 {
     struct lsm_store *store = s->store;
-    int rc = lsmi_apply_deferred_groups(store, err);
+    BASE_TRY(lsmi_apply_deferred_groups(store, err));
     if (!ids)
         BASE_HASH_FOREACH (struct lsm_table, table, &store->tables, in_store)
-            if (rc == BASE_OK)
-                rc = pin_table(s, table, err);
-    for (size_t i = 0; ids && rc == BASE_OK && i < count; i++) {
+            BASE_TRY(pin_table(s, table, err));
+    for (size_t i = 0; ids && i < count; i++) {
         struct lsm_table *table = lsmi_table_lookup(store, ids[i]);
-        rc = table ? pin_table(s, table, err)
-                   : base_err_set(err, BASE_E_NOTFOUND, "the table has been dropped");
+        BASE_TRY(table ? pin_table(s, table, err)
+                       : base_err_set(err, BASE_E_NOTFOUND, "the table has been dropped"));
     }
-    return rc;
+    return BASE_OK;
 }
 
 int lsm_snapshot_open(struct lsm_store *store, const struct base_uuid *table_ids, size_t count,
@@ -158,26 +157,6 @@ static int link_sstables(const struct saver *s, const struct pinned_table *p,
     return rc;
 }
 
-/* Passes all data of `source` to `sink`, and finishes the sink. */
-static int copy_source(struct model_source *source, struct lsmi_sink *sink, struct base_err *err)
-{
-    struct model_partition partition;
-    struct model_item item;
-    int rc;
-    while ((rc = source->ops->partition(source, &partition, err)) == BASE_OK &&
-           partition.pkey.len) {
-        rc = sink->partition(sink, &partition, err);
-        while (rc == BASE_OK && (rc = source->ops->next(source, &item, err)) == BASE_OK &&
-               item.kind != MODEL_ITEM_END)
-            rc = sink->item(sink, &item, err);
-        if (rc != BASE_OK)
-            return rc;
-    }
-    for (bool done = false; rc == BASE_OK && !done;)
-        rc = sink->finish(sink, LSMI_STEP_BYTES, &done, err);
-    return rc;
-}
-
 /* Writes `source` to an SSTable and links that into the target. */
 static int save_source(const struct saver *s, const struct pinned_table *p,
                        struct model_source *source, uint64_t partition_count)
@@ -190,7 +169,10 @@ static int save_source(const struct saver *s, const struct pinned_table *p,
         desc.indexer = NULL;
     config.partition_count = partition_count;
     BASE_TRY(lsmi_output_open(&config, &output, s->err));
-    int rc = copy_source(source, lsmi_output_get_sink(output), s->err);
+    struct lsmi_sink *sink = lsmi_output_get_sink(output);
+    int rc = lsmi_sink_copy(sink, source, SIZE_MAX, &(struct lsmi_copy){0}, s->err);
+    for (bool done = false; rc == BASE_OK && !done;)
+        rc = sink->finish(sink, LSMI_STEP_BYTES, &done, s->err);
     struct lsm_sstable *const *sstables = lsmi_output_get_sstables(output, &count);
     if (rc == BASE_OK)
         rc = link_sstables(s, p, sstables, count);
@@ -203,22 +185,19 @@ static int save_memtable(const struct saver *s, const struct pinned_table *p, si
 {
     struct lsmi_memtable *memtable = p->version->memtables[at];
     struct model_read cmd = MODEL_READ_INIT;
-    struct lsmi_mt_source *rows = calloc(1, sizeof *rows);
-    if (!rows)
-        return base_err_no_memory(s->err, "save a snapshot");
-    struct model_source *source = &rows->source, *merge = NULL;
+    struct lsmi_mt_source rows = {0};
+    struct model_source *source = &rows.source, *merge = NULL;
     uint64_t partition_count, row_count;
     int rc = BASE_OK;
     cmd.slices = model_slices_all;
     lsmi_memtable_count(memtable, &partition_count, &row_count);
-    if (lsmi_mt_source_init_at(rows, memtable, &cmd, at == 0 ? p->seq : NULL))
-        rc = model_merge_open(&source, 1, &lsmi_flush_merge_options, &merge, s->err);
+    if (lsmi_mt_source_init_at(&rows, memtable, &cmd, at == 0 ? p->seq : NULL))
+        rc = model_merge_open(&source, 1, &lsmi_keep_everything, &merge, s->err);
     if (merge) {
         rc = save_source(s, p, merge, partition_count);
         merge->ops->close(merge);
     }
-    lsmi_mt_source_fini(rows);
-    free(rows);
+    lsmi_mt_source_fini(&rows);
     return rc;
 }
 
