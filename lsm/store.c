@@ -17,6 +17,7 @@
 #include "lsm/core/record.h"
 #include "lsm/dead_ranges/cache.h"
 #include "lsm/index/index.h"
+#include "lsm/sstable/format.h"
 #include "model/row/mutation.h"
 #include "model/schema/schema.h"
 
@@ -724,10 +725,8 @@ void lsm_table_get_stats(struct lsm_table *table, struct lsm_table_stats *stats)
         if (info->partition_size_max > stats->partition_size_max)
             stats->partition_size_max = info->partition_size_max;
         partition_bytes += info->data_bytes_uncompressed;
-        uint64_t checks, false_positives;
-        lsmi_sst_bloom_counts(version->sstables[i], &checks, &false_positives);
-        stats->bloom_checks += checks;
-        stats->bloom_false_positives += false_positives;
+        stats->bloom_checks += atomic_load(&version->sstables[i]->bloom_checks);
+        stats->bloom_false_positives += atomic_load(&version->sstables[i]->bloom_false_positives);
     }
     stats->sstable_count = version->sstable_count;
     if (stats->partition_estimate)
@@ -762,8 +761,11 @@ void lsm_table_get_histograms(struct lsm_table *table, struct lsm_latencies *lat
 {
     struct lsmi_version *version = lsmi_version_acquire(table);
     *partition_sizes = *cell_counts = (struct base_histogram){0};
-    for (size_t i = 0; i < version->sstable_count; i++)
-        lsmi_sst_add_histograms(version->sstables[i], partition_sizes, cell_counts);
+    for (size_t i = 0; i < version->sstable_count;
+         i++) { /* a file without valid histograms adds nothing */
+        (void)!base_histogram_add_encoded(partition_sizes, version->sstables[i]->partition_sizes);
+        (void)!base_histogram_add_encoded(cell_counts, version->sstables[i]->cell_counts);
+    }
     lsmi_version_release(version);
     lsmi_timings_get(&table->timings, latencies);
 }

@@ -269,9 +269,7 @@ static int open_sstable(struct lsm_store *store, const struct lsmi_manifest_ssta
      * that no blocks are recovered from it. It might, for example, be one of this SSTable's index
      * files. Their blocks would pass the checksums, and the index entries would become rows of the
      * table. */
-    rc = lsmi_sst_open_placeholder(store->options.fs, path, &known, !is_intact, out, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(lsmi_sst_open_placeholder(store->options.fs, path, &known, !is_intact, out, err));
     atomic_store(&(*out)->health, LSMI_SUSPECT);
     atomic_fetch_add(&store->corrupt_files, 1);
     /* A read-only store logs this only at debug level. The writing process may have compacted the

@@ -309,10 +309,8 @@ static int create_directory(const struct lsmi_change_config *config, char *path,
     /* A parent that cannot be created or read may exist nevertheless. */
     if (rc != BASE_OK && rc != BASE_E_UNAUTHORIZED)
         return base_err_set(err, rc, "create the parent of %s: %s", path, base_err_describe(rc));
-    rc = config->create_directory ? config->create_directory(config->ctx, path, err)
-                                  : base_fs_mkdir(fs, path, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(config->create_directory ? config->create_directory(config->ctx, path, err)
+                                      : base_fs_mkdir(fs, path, err));
     if (!has_parent)
         return base_fs_sync_dir(fs, slash ? "/" : ".", err);
     *slash = 0;
@@ -388,9 +386,7 @@ static int fill_segment(struct lsmi_change_log *log, struct base_reader *in, str
     struct base_file *file;
     struct lsmi_change_segment *tail = get_tail(log);
     if (!tail || tail->size_bytes >= log->config->segment_size) {
-        const int rc = push_segment(log, log->state.last, log->state.last, 0, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(push_segment(log, log->state.last, log->state.last, 0, err));
         tail = &log->segments[log->segment_count - 1];
     }
     lsmi_change_segment_get_path(log, tail, path);

@@ -62,12 +62,11 @@ static bool is_in_kept_range(struct lsmi_compaction *c, struct base_slice pkey)
 static int write_header(struct lsmi_compaction *c, struct base_err *err)
 {
     struct model_partition *p = &c->partition;
-    int rc;
     c->is_header_written = true;
-    if (c->filter && (rc = lsmi_shadow_filter_partition(c->filter, p, err)))
-        return rc;
-    if (c->sink && (rc = c->sink->partition(c->sink, p, err)))
-        return rc;
+    if (c->filter)
+        BASE_TRY(lsmi_shadow_filter_partition(c->filter, p, err));
+    if (c->sink)
+        BASE_TRY(c->sink->partition(c->sink, p, err));
     return c->writer ? lsmi_sst_writer_partition(c->writer, p, err) : BASE_OK;
 }
 
@@ -76,9 +75,7 @@ static int copy_partition_header(struct lsmi_compaction *c, size_t *copied_bytes
                                  struct base_err *err)
 {
     struct model_partition *p = &c->partition;
-    int rc = c->merge->ops->partition(c->merge, p, err);
-    if (rc)
-        return rc;
+    BASE_TRY(c->merge->ops->partition(c->merge, p, err));
     *end = p->pkey.len == 0;
     *copied_bytes += p->pkey.len + p->static_row.len;
     if (*end || !is_in_kept_range(c, p->pkey))
@@ -106,13 +103,13 @@ static int copy_item(struct lsmi_compaction *c, size_t *copied_bytes, struct bas
         *copied_bytes += PURGED_ROW_BYTES;
         return BASE_OK;
     }
-    if (!c->is_header_written && (rc = write_header(c, err)))
-        return rc;
+    if (!c->is_header_written)
+        BASE_TRY(write_header(c, err));
     if (c->filter && item.kind == MODEL_ITEM_ROW &&
         ((rc = lsmi_shadow_filter_row(c->filter, item.ckey, &item.row, err)) || !item.row.len))
         return rc;
-    if (c->sink && (rc = c->sink->item(c->sink, &item, err)))
-        return rc;
+    if (c->sink)
+        BASE_TRY(c->sink->item(c->sink, &item, err));
     return c->writer ? lsmi_sst_writer_item(c->writer, &item, err) : BASE_OK;
 }
 
@@ -147,8 +144,8 @@ int lsmi_compaction_step(struct lsmi_compaction *c, size_t step_bytes, bool *don
         if ((rc = c->sink->finish(c->sink, step_bytes, &finished, err)) || !finished)
             return rc;
     }
-    if (c->writer && (rc = finish(c, err)))
-        return rc;
+    if (c->writer)
+        BASE_TRY(finish(c, err));
     *done = c->done = true;
     *info = c->info;
     return BASE_OK;

@@ -157,9 +157,7 @@ int lsmi_bloom_builder_add(struct lsmi_bloom_builder *b, int64_t token)
         return BASE_OK;
     if (!b->section && b->count == TOKENS_MAX) {
         uint64_t count = b->hint > 2 * TOKENS_MAX ? b->hint : 2 * TOKENS_MAX;
-        int rc = allocate_filter(b, count_lines_needed(b, count, FOLD_MULTIPLE));
-        if (rc)
-            return rc;
+        BASE_TRY(allocate_filter(b, count_lines_needed(b, count, FOLD_MULTIPLE)));
     }
     if (b->section) {
         add_token(b->section, count_lines(b), token);

@@ -338,11 +338,8 @@ static int finish_index(struct lsmi_index_build *b, struct index_state *index_st
         *written = true;
         return write_buffered_keys(b, index_state, path, err);
     }
-    if (!index_state->merge) {
-        int rc = merge_open(b, index_state, err);
-        if (rc != BASE_OK)
-            return rc;
-    }
+    if (!index_state->merge)
+        BASE_TRY(merge_open(b, index_state, err));
     struct lsm_sstable_info info;
     BASE_TRY(lsmi_compaction_step(index_state->merge, step_bytes, written, &info, err));
     if (*written)

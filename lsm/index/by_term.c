@@ -348,9 +348,7 @@ static int next(struct lsmi_row_keys *row_keys, struct lsm_row_key *out, bool *e
         int rc = base_buf_put_slice(&c->last, least->row_key);
         if (rc != BASE_OK)
             return base_err_no_memory(err, "read by index");
-        rc = input_next(c, least, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(input_next(c, least, err));
         if (is_duplicate)
             continue;
         if (!lsm_index_get_row_key(base_buf_view(&c->last), out))

@@ -111,7 +111,7 @@ int lsmi_index_scan_next(struct lsmi_index_scan *s, struct base_slice *row_key,
     *row_key = (struct base_slice){0};
     for (;;) {
         struct model_item item = {.kind = MODEL_ITEM_END};
-        int rc;
+        int rc = BASE_OK;
         s->hit = false;
         if (!s->in_partition) {
             struct model_partition p;
@@ -121,9 +121,7 @@ int lsmi_index_scan_next(struct lsmi_index_scan *s, struct base_slice *row_key,
             rc = match_partition(s, &p);
             s->misses++;
         } else {
-            rc = s->source->ops->next(s->source, &item, err);
-            if (rc != BASE_OK)
-                return rc;
+            BASE_TRY(s->source->ops->next(s->source, &item, err));
             s->in_partition = item.kind != MODEL_ITEM_END;
             if (item.kind == MODEL_ITEM_ROW)
                 rc = match_row(s, &item);

@@ -776,9 +776,8 @@ static int compact_commit(struct lsm_table *table, struct base_err *err)
     size_t count;
     struct lsm_sstable *const *outputs = lsmi_output_get_sstables(c->output, &count);
     int rc = BASE_OK;
-    if (c->salvage && atomic_load(&c->inputs[0]->keep) &&
-        (rc = lsmi_set_aside_corrupt(table, c->inputs[0], err)) != BASE_OK)
-        return rc;
+    if (c->salvage && atomic_load(&c->inputs[0]->keep))
+        BASE_TRY(lsmi_set_aside_corrupt(table, c->inputs[0], err));
     pthread_mutex_lock(&store->manifest_lock);
     if (!has_live_inputs(table) || is_drop_overtaken(table)) {
         lsmi_output_discard(c->output);

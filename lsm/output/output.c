@@ -188,9 +188,7 @@ static int add_partition(struct lsmi_sink *sink, const struct model_partition *p
     const int64_t token = model_token_get(partition->pkey.data);
     if (begins_file(o, token)) {
         o->ended = o->count;
-        int rc = open_file(o, false, &sink, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(open_file(o, false, &sink, err));
     }
     o->last_token = token;
     return write_partition(&o->files[o->count - 1]->sink, partition, err);

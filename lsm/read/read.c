@@ -16,6 +16,7 @@
  * their storage is reused. */
 #include "lsm/cache/row_source.h"
 #include "lsm/read/read_private.h"
+#include "lsm/sstable/format.h"
 #include "lsm/store_private.h"
 #include "model/type/key.h"
 
@@ -228,14 +229,14 @@ static bool is_repaired(const struct lsmi_read *s, const struct lsm_sstable *sst
 /* Returns whether the SSTable may hold data for the command. */
 static bool can_sstable_match(struct lsm_sstable *sst, const struct model_read *cmd)
 {
-    if (!lsmi_sst_may_match(sst, cmd->slices))
+    if (!lsmi_bounds_may_match(&sst->bounds, cmd->slices))
         return false;
     if (cmd->pkey.len)
         return lsmi_sst_may_contain(sst, cmd->pkey);
     const struct lsm_sstable_info *info = lsmi_sst_info(sst);
     if (info->token_max <= cmd->token_after || info->token_min > cmd->token_upto)
         return false;
-    return !cmd->start_pkey.len || base_slice_compare(lsmi_sst_pkey_max(sst), cmd->start_pkey) >= 0;
+    return !cmd->start_pkey.len || base_slice_compare(sst->pkey_max, cmd->start_pkey) >= 0;
 }
 
 /* Opens a source over `sst` in slot *used of s->sstables, and appends it to s->sources. */

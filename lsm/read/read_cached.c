@@ -219,7 +219,7 @@ bool lsm_read_may_wait(struct lsm_table *table, const struct model_read *cmd)
         !cached_rows || !is_row_cached(table->store, version, cached_rows, cmd);
     bool waits = false;
     for (size_t i = 0; needs_blocks && i < version->sstable_count && !waits; i++)
-        waits = lsmi_sst_may_match(version->sstables[i], cmd->slices) &&
+        waits = lsmi_bounds_may_match(&version->sstables[i]->bounds, cmd->slices) &&
                 sstable_may_wait(version->sstables[i], cmd->pkey,
                                  base_slice(key, cmd->pkey.len + row->lo.len));
     lsmi_version_release(version);

@@ -30,8 +30,12 @@ struct lsmi_block *lsmi_block_new(uint32_t size)
     return b;
 }
 
-struct lsmi_block *lsmi_block_reuse(struct lsmi_block *spare, uint32_t size)
+struct lsmi_block *lsmi_block_reuse(struct lsmi_block **slot, uint32_t size)
 {
+    if (!slot)
+        return lsmi_block_new(size);
+    struct lsmi_block *spare = *slot;
+    *slot = NULL;
     if (!spare || spare->capacity < size) {
         lsmi_block_unpin(spare);
         return lsmi_block_new(size);
@@ -220,9 +224,7 @@ int lsmi_block_copy_pkey(const struct lsmi_block *b, uint32_t i, struct base_buf
     if (b->columnar)
         return base_buf_put_slice(buf, b->prefix);
     struct record r = get_record(b, &b->keys, i);
-    int rc = base_buf_reserve(buf, b->prefix.len + LSMI_HEAD_LEN + r.suffix_len);
-    if (rc)
-        return rc;
+    BASE_TRY(base_buf_reserve(buf, b->prefix.len + LSMI_HEAD_LEN + r.suffix_len));
     memcpy(buf->data, b->prefix.data, b->prefix.len);
     memcpy(buf->data + b->prefix.len, b->keys.heads + (size_t)i * LSMI_HEAD_LEN, LSMI_HEAD_LEN);
     memcpy(buf->data + b->prefix.len + LSMI_HEAD_LEN, r.rest, rest_len(r.suffix_len));
@@ -365,13 +367,14 @@ bool lsmi_marker_decode(struct base_slice body, struct model_deletion *before,
     return base_reader_left(&in) == 0;
 }
 
-void lsmi_block_get_marker(const struct lsmi_block *b, uint32_t row, struct model_deletion *before,
-                           struct model_deletion *after)
+struct model_deletion lsmi_block_get_deletion_after(const struct lsmi_block *b, uint32_t row)
 {
+    struct model_deletion before, after;
     struct record r = get_record(b, &b->rows, row);
     BASE_ASSERT(r.flag_bit);
-    bool ok = lsmi_marker_decode(body_of(&r), before, after);
+    bool ok = lsmi_marker_decode(body_of(&r), &before, &after);
     BASE_ASSERT(ok);
+    return after;
 }
 
 void lsmi_block_get_item(const struct lsmi_block *b, uint32_t row, uint8_t *ckey, size_t prefix_len,
@@ -401,6 +404,31 @@ void lsmi_block_get_item(const struct lsmi_block *b, uint32_t row, uint8_t *ckey
         bool ok = lsmi_marker_decode(body_of(&r), &out->before, &out->after);
         BASE_ASSERT(ok);
     }
+}
+
+int lsmi_block_begin_items(const struct lsmi_block *b, const struct lsmi_block_partition *p,
+                           struct base_buf *buf)
+{
+    base_buf_reset(buf);
+    BASE_TRY(base_buf_reserve(buf, lsmi_block_item_capacity(b)));
+    return base_buf_put_slice(buf, p->ckey_prefix);
+}
+
+int lsmi_block_copy_first_key(const struct lsmi_block *b, struct base_buf *key)
+{
+    struct lsmi_block_partition head;
+    struct model_item item;
+    BASE_TRY(lsmi_block_copy_pkey(b, 0, key));
+    lsmi_block_get_partition(b, 0, &head);
+    if (!head.continued || head.row_begin == head.row_end)
+        return BASE_OK;
+    BASE_TRY(base_buf_reserve(key, lsmi_block_item_capacity(b)));
+    uint8_t *ckey = key->data + key->len;
+    lsmi_put_raw(ckey, head.ckey_prefix.data, head.ckey_prefix.len);
+    lsmi_block_get_item(b, head.row_begin, ckey, head.ckey_prefix.len, &item);
+    BASE_ASSERT(item.ckey.data == ckey);
+    key->len += item.ckey.len;
+    return BASE_OK;
 }
 
 /* Index blocks. */

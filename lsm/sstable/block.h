@@ -62,9 +62,9 @@ struct lsmi_block {
 
 /* Allocates a block with one reference and uninitialized bytes. Returns NULL if out of memory. */
 struct lsmi_block *lsmi_block_new(uint32_t size);
-/* Like lsmi_block_new(), but reuses `spare` if it is large enough and releases it otherwise.
- * `spare` may be NULL. */
-struct lsmi_block *lsmi_block_reuse(struct lsmi_block *spare, uint32_t size);
+/* Like lsmi_block_new(), but takes *spare, which it reuses if it is large enough and releases
+ * otherwise. Both `spare` and *spare may be NULL. */
+struct lsmi_block *lsmi_block_reuse(struct lsmi_block **spare, uint32_t size);
 /* Returns true if the caller holds the only reference, so the block may be reused as a spare. */
 static inline bool lsmi_block_is_unshared(struct lsmi_block *b)
 {
@@ -126,9 +126,8 @@ BASE_MUST int lsmi_block_copy_pkey(const struct lsmi_block *b, uint32_t i, struc
 uint32_t lsmi_block_find_row(const struct lsmi_block *b, const struct lsmi_block_partition *p,
                              struct base_slice ckey, bool past);
 bool lsmi_block_is_marker(const struct lsmi_block *b, uint32_t row);
-/* Returns the deletions in effect before and after the range tombstone marker at `row`. */
-void lsmi_block_get_marker(const struct lsmi_block *b, uint32_t row, struct model_deletion *before,
-                           struct model_deletion *after);
+/* Returns the deletion in effect after the range tombstone marker at `row`. */
+struct model_deletion lsmi_block_get_deletion_after(const struct lsmi_block *b, uint32_t row);
 /* Returns the size of the buffer that lsmi_block_get_item() needs. */
 static inline size_t lsmi_block_item_capacity(const struct lsmi_block *b)
 {
@@ -143,6 +142,13 @@ static inline size_t lsmi_block_item_capacity(const struct lsmi_block *b)
  * rebuilt in the same buffer, so the next call overwrites it. */
 void lsmi_block_get_item(const struct lsmi_block *b, uint32_t row, uint8_t *ckey, size_t prefix_len,
                          struct model_item *out);
+
+/* Prepares `buf` as the `ckey` of lsmi_block_get_item() for the items of the partition `p`. */
+BASE_MUST int lsmi_block_begin_items(const struct lsmi_block *b,
+                                     const struct lsmi_block_partition *p, struct base_buf *buf);
+/* Replaces the contents of `key` with a data block's first pkey and, if that partition began in an
+ * earlier block, its first ckey. A seek to that key leads to the block. */
+BASE_MUST int lsmi_block_copy_first_key(const struct lsmi_block *b, struct base_buf *key);
 
 /* Returns the last child whose separator is <= key, or 0 if all separators are greater. */
 uint32_t lsmi_index_find(const struct lsmi_block *b, struct base_slice key);
@@ -188,7 +194,6 @@ struct lsmi_block_builder {
 };
 void lsmi_builder_init(struct lsmi_block_builder *b);
 void lsmi_builder_fini(struct lsmi_block_builder *b);
-void lsmi_builder_reset(struct lsmi_block_builder *b);
 /* Returns the approximate size that the block will have in memory. */
 size_t lsmi_builder_size(const struct lsmi_block_builder *b);
 static inline bool lsmi_builder_is_empty(const struct lsmi_block_builder *b)

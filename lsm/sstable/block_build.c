@@ -38,13 +38,6 @@ void lsmi_builder_fini(struct lsmi_block_builder *b)
     lsmi_builder_init(b);
 }
 
-void lsmi_builder_reset(struct lsmi_block_builder *b)
-{
-    base_buf_reset(&b->bytes);
-    b->row_count = b->partition_count = 0;
-    b->payload_bytes = b->key_bytes = 0;
-}
-
 size_t lsmi_builder_size(const struct lsmi_block_builder *b)
 {
     return b->payload_bytes + b->key_bytes + b->row_count * ENTRY_OVERHEAD;
@@ -52,22 +45,17 @@ size_t lsmi_builder_size(const struct lsmi_block_builder *b)
 
 int lsmi_builder_add_partition(struct lsmi_block_builder *b, const struct lsmi_block_partition *p)
 {
-    int rc = base_array_reserve((void **)&b->partitions, &b->partition_cap, b->partition_count + 1,
-                                sizeof *b->partitions);
-    if (rc)
-        return rc;
-    if ((rc = base_buf_reserve(&b->bytes, p->pkey.len + p->static_row.len)))
-        return rc;
+    BASE_TRY(base_array_reserve((void **)&b->partitions, &b->partition_cap, b->partition_count + 1,
+                                sizeof *b->partitions));
+    BASE_TRY(base_buf_reserve(&b->bytes, p->pkey.len + p->static_row.len));
     struct lsmi_builder_partition *buffered = &b->partitions[b->partition_count];
     *buffered = (struct lsmi_builder_partition){.head = *p, .row_begin = (uint32_t)b->row_count};
     buffered->key_at = (uint32_t)b->bytes.len;
     buffered->key_len = (uint32_t)p->pkey.len;
     buffered->static_at = buffered->key_at + buffered->key_len;
     buffered->static_len = (uint32_t)p->static_row.len;
-    rc = base_buf_put_slice(&b->bytes, p->pkey);
-    if (!rc)
-        rc = base_buf_put_slice(&b->bytes, p->static_row);
-    BASE_ASSERT(rc == BASE_OK); /* reserved above */
+    BASE_TRY(base_buf_put_slice(&b->bytes, p->pkey));
+    BASE_TRY(base_buf_put_slice(&b->bytes, p->static_row));
     b->payload_bytes += p->pkey.len + p->static_row.len + PARTITION_OVERHEAD;
     b->partition_count++;
     return BASE_OK;
@@ -101,9 +89,7 @@ int lsmi_builder_add(struct lsmi_block_builder *b, const struct model_item *item
 {
     BASE_ASSERT(b->partition_count > 0);
     BASE_ASSERT(item->kind == MODEL_ITEM_ROW || item->kind == MODEL_ITEM_MARKER);
-    int rc = base_array_reserve((void **)&b->rows, &b->row_cap, b->row_count + 1, sizeof *b->rows);
-    if (rc)
-        return rc;
+    BASE_TRY(base_array_reserve((void **)&b->rows, &b->row_cap, b->row_count + 1, sizeof *b->rows));
     bool marker = item->kind == MODEL_ITEM_MARKER;
     uint8_t body[1 + 2 * DELETION_LEN_MAX], *end = body;
     struct base_slice payload = item->row;
@@ -119,8 +105,7 @@ int lsmi_builder_add(struct lsmi_block_builder *b, const struct model_item *item
     } else if (payload.len < LSMI_ROW_HEADER_LEN) {
         return BASE_E_CORRUPT;
     }
-    if ((rc = base_buf_reserve(&b->bytes, item->ckey.len + payload.len)))
-        return rc;
+    BASE_TRY(base_buf_reserve(&b->bytes, item->ckey.len + payload.len));
     account_row_key(b, item->ckey);
     struct lsmi_builder_row *row = &b->rows[b->row_count++];
     *row = (struct lsmi_builder_row){(uint32_t)b->bytes.len, (uint32_t)item->ckey.len, 0,
@@ -263,10 +248,8 @@ static void plan_rows(const struct lsmi_block_builder *b, size_t begin, size_t e
 static int plan_block(struct lsmi_block_builder *b, struct plan *plan)
 {
     size_t np = b->partition_count, nr = b->row_count;
-    int rc =
-        base_array_reserve((void **)&b->numbers, &b->number_cap, 4 * (np + nr), sizeof *b->numbers);
-    if (rc)
-        return rc;
+    BASE_TRY(base_array_reserve((void **)&b->numbers, &b->number_cap, 4 * (np + nr),
+                                sizeof *b->numbers));
     *plan = (struct plan){.shortest = LSMI_SHARED_ROW_PREFIX_MAX, .at = true};
     for (size_t i = 0; i < 4; i++) {
         plan->columns[i] = b->numbers + i * np;
@@ -290,13 +273,13 @@ static int plan_block(struct lsmi_block_builder *b, struct plan *plan)
         lsmi_common_prefix(first.data, last.data, shorter < UINT16_MAX ? shorter : UINT16_MAX);
     plan->unpacked_size = (np + nr) * LSMI_HEAD_LEN + plan->pkey_prefix;
     base_buf_reset(&b->extras);
-    for (size_t i = 0; i < np && !rc; i++) {
+    for (size_t i = 0; i < np; i++) {
         const struct lsmi_builder_partition *p = &b->partitions[i];
         size_t end = i + 1 < np ? b->partitions[i + 1].row_begin : nr;
         uint64_t *extra = &plan->columns[LSMI_COLUMN_EXTRA_LEN][i];
         const size_t extras_before = b->extras.len;
-        rc = put_extras(&b->extras, &p->head,
-                        base_slice(b->bytes.data + p->static_at, p->static_len));
+        BASE_TRY(put_extras(&b->extras, &p->head,
+                            base_slice(b->bytes.data + p->static_at, p->static_len)));
         *extra = b->extras.len - extras_before;
         plan->columns[LSMI_COLUMN_KEY_LEN][i] =
             plan->key_format == LSMI_KEYS_WHOLE ? p->key_len : p->key_len - 10;
@@ -313,7 +296,7 @@ static int plan_block(struct lsmi_block_builder *b, struct plan *plan)
         plan->unpacked_size += offsets * 2;
     size_t same = plan->mismatch ? (size_t)__builtin_ctzll(plan->mismatch) / 8 : 8;
     plan->common_len = first_row_index == nr ? 0 : same < plan->shortest ? same : plan->shortest;
-    return rc ? rc : plan->unpacked_size > BLOCK_LEN_MAX ? BASE_E_LIMIT : BASE_OK;
+    return plan->unpacked_size > BLOCK_LEN_MAX ? BASE_E_LIMIT : BASE_OK;
 }
 
 /* Writes a column of `n` numbers: the entry width, the minimum, and each number's difference from
@@ -334,13 +317,6 @@ static uint8_t *put_column(uint8_t *at, const uint64_t *numbers, size_t n)
          * the next write overwrites them. */
         base_put_le64(at, numbers[i] - least);
     return at;
-}
-
-static uint8_t *put_raw(uint8_t *at, const uint8_t *data, size_t len)
-{
-    if (len)
-        memcpy(at, data, len);
-    return at + len;
 }
 
 /* Writes all columns. First makes the timestamps relative to the minimum, and subtracts the header
@@ -367,26 +343,27 @@ static uint8_t *put_byte_sections(const struct lsmi_block_builder *b, const stru
 {
     size_t np = b->partition_count, cut = plan->key_format == LSMI_KEYS_WHOLE ? 0 : 8;
     for (size_t i = 0; i < np; i++)
-        at = put_raw(at, partition_key_at(b, i).data + cut, plan->columns[LSMI_COLUMN_KEY_LEN][i]);
+        at = lsmi_put_raw(at, partition_key_at(b, i).data + cut,
+                          plan->columns[LSMI_COLUMN_KEY_LEN][i]);
     for (size_t i = 0; i < np; i++)
         if (b->partitions[i].prefix_len)
-            at = put_raw(at, b->bytes.data + b->rows[b->partitions[i].row_begin].key_at,
-                         b->partitions[i].prefix_len);
-    at = put_raw(at, b->extras.data, b->extras.len);
+            at = lsmi_put_raw(at, b->bytes.data + b->rows[b->partitions[i].row_begin].key_at,
+                              b->partitions[i].prefix_len);
+    at = lsmi_put_raw(at, b->extras.data, b->extras.len);
     for (size_t i = 0; i < np; i++) {
         size_t end = i + 1 < np ? b->partitions[i + 1].row_begin : b->row_count,
                prefix = b->partitions[i].prefix_len;
         for (size_t row = b->partitions[i].row_begin; row < end; row++) {
             const struct lsmi_builder_row *r = &b->rows[row];
             size_t len = r->key_len - prefix;
-            at = put_raw(at, b->bytes.data + r->key_at + prefix,
-                         len - (plan->at && !r->marker && len));
+            at = lsmi_put_raw(at, b->bytes.data + r->key_at + prefix,
+                              len - (plan->at && !r->marker && len));
         }
     }
     for (size_t row = 0; row < b->row_count; row++) {
         const struct lsmi_builder_row *r = &b->rows[row];
         size_t len = plan->columns[LSMI_COLUMN_BODY_LEN][row];
-        at = put_raw(at, b->bytes.data + r->payload_at + r->payload_len - len, len);
+        at = lsmi_put_raw(at, b->bytes.data + r->payload_at + r->payload_len - len, len);
     }
     return at;
 }
@@ -395,14 +372,11 @@ int lsmi_builder_finish(struct lsmi_block_builder *b, bool continues, struct bas
 {
     BASE_ASSERT(b->partition_count > 0);
     struct plan plan;
-    int rc = plan_block(b, &plan);
+    BASE_TRY(plan_block(b, &plan));
     size_t bound = HEADER_LEN_MAX + 8 * (1 + BASE_VARINT_LEN_MAX) +
                    4 * sizeof *b->numbers * (b->partition_count + b->row_count) + b->bytes.len +
                    b->extras.len + LSMI_WRITE_SLACK;
-    if (!rc)
-        rc = base_buf_reserve(out, bound);
-    if (rc)
-        return rc;
+    BASE_TRY(base_buf_reserve(out, bound));
     uint8_t *start = out->data + out->len, *at = start, common[8];
     *at++ = LSMI_BLOCK_DATA;
     *at++ = (uint8_t)((continues ? LSMI_BLOCK_CONTINUES : 0) |
@@ -413,13 +387,15 @@ int lsmi_builder_finish(struct lsmi_block_builder *b, bool continues, struct bas
     at = base_put_varint(at, base_zigzag(plan.ts_min));
     *at++ = (uint8_t)plan.common_len;
     base_put_le64(common, plan.first_bytes);
-    at = put_raw(at, common, plan.common_len);
+    at = lsmi_put_raw(at, common, plan.common_len);
     at = put_columns(b, &plan, at);
     at = put_byte_sections(b, &plan, at);
     size_t len = (size_t)(at - start);
     BASE_ASSERT(len + LSMI_WRITE_SLACK <= bound);
     out->len += len;
-    lsmi_builder_reset(b);
+    base_buf_reset(&b->bytes);
+    b->row_count = b->partition_count = 0;
+    b->payload_bytes = b->key_bytes = 0;
     b->unpacked_len = plan.unpacked_size;
     return BASE_OK;
 }
@@ -467,8 +443,8 @@ static void put_separator(struct index_layout *l, uint8_t *heads, size_t i,
     base_put_be32(heads + i * LSMI_HEAD_LEN, lsmi_key_head(suffix));
     l->at = base_put_varint(l->at, (uint64_t)suffix.len << 1 | (outline.len > 0));
     if (suffix.len > LSMI_HEAD_LEN)
-        l->at = put_raw(l->at, suffix.data + LSMI_HEAD_LEN, suffix.len - LSMI_HEAD_LEN);
-    l->at = put_raw(l->at, outline.data, outline.len);
+        l->at = lsmi_put_raw(l->at, suffix.data + LSMI_HEAD_LEN, suffix.len - LSMI_HEAD_LEN);
+    l->at = lsmi_put_raw(l->at, outline.data, outline.len);
 }
 
 void lsmi_index_builder_init(struct lsmi_index_builder *b)
@@ -512,14 +488,10 @@ int lsmi_index_builder_add(struct lsmi_index_builder *b, struct base_slice separ
 {
     BASE_ASSERT(lsmi_index_builder_fits(b, child_len));
     BASE_ASSERT(b->count == 0 || child_offset == b->child_end);
-    int rc = base_array_reserve((void **)&b->entries, &b->cap, b->count + 1, sizeof *b->entries);
+    BASE_TRY(base_array_reserve((void **)&b->entries, &b->cap, b->count + 1, sizeof *b->entries));
     uint32_t at = (uint32_t)b->keys.len;
-    if (!rc)
-        rc = base_buf_put_slice(&b->keys, separator);
-    if (!rc && outline.len)
-        rc = base_buf_put_slice(&b->keys, outline);
-    if (rc)
-        return rc;
+    BASE_TRY(base_buf_put_slice(&b->keys, separator));
+    BASE_TRY(base_buf_put_slice(&b->keys, outline));
     if (b->count == 0)
         b->child_base = child_offset;
     b->child_end = child_offset + child_len;
@@ -536,9 +508,7 @@ int lsmi_index_builder_finish(struct lsmi_index_builder *b, uint32_t level, stru
     size_t fixed = LSMI_INDEX_HEADER_LEN + n * (LSMI_HEAD_LEN + 4 + 5) + b->keys.len + prefix;
     struct index_layout l = {.wide = fixed + (n + 1) * 2 > UINT16_MAX};
     size_t width = l.wide ? 4 : 2, bound = fixed + (n + 1) * width;
-    int rc = base_buf_reserve(out, bound);
-    if (rc)
-        return rc;
+    BASE_TRY(base_buf_reserve(out, bound));
     l.block = out->data + out->len;
     l.block[0] = LSMI_BLOCK_INDEX;
     l.block[1] = l.wide ? LSMI_BLOCK_WIDE : 0;
@@ -548,10 +518,7 @@ int lsmi_index_builder_finish(struct lsmi_index_builder *b, uint32_t level, stru
     base_put_le64(l.block + 12, b->child_base);
     uint8_t *heads = l.block + LSMI_INDEX_HEADER_LEN, *ends = heads + n * LSMI_HEAD_LEN,
             *offsets = ends + n * 4;
-    l.at = offsets + (n + 1) * width;
-    if (prefix)
-        memcpy(l.at, b->keys.data + b->entries[0].key_at, prefix);
-    l.at += prefix;
+    l.at = lsmi_put_raw(offsets + (n + 1) * width, b->keys.data, prefix);
     for (size_t i = 0; i < n; i++) {
         const struct lsmi_index_entry *e = &b->entries[i];
         put_offset(&l, offsets, i);

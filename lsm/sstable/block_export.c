@@ -17,25 +17,6 @@ struct block_run {
  * file. */
 enum stop_reason { RUN_FULL, RANGE_ENDS, FILE_ENDS };
 
-/* Stores the first key of the cursor's current block in `key`. Seeking to it returns to that
- * block. */
-static int put_first_key(struct lsmi_sst_cursor *c, struct base_buf *key)
-{
-    struct lsmi_block_partition head;
-    struct model_item item;
-    int rc = lsmi_block_copy_pkey(c->data, 0, key);
-    lsmi_block_get_partition(c->data, 0, &head);
-    if (rc != BASE_OK || !head.continued || head.row_begin == head.row_end)
-        return rc;
-    rc = lsmi_cursor_reserve_key(c);
-    if (rc != BASE_OK)
-        return rc;
-    if (head.ckey_prefix.len)
-        memcpy(c->ckey, head.ckey_prefix.data, head.ckey_prefix.len);
-    lsmi_block_get_item(c->data, head.row_begin, c->ckey, head.ckey_prefix.len, &item);
-    return base_buf_put_slice(key, item.ckey);
-}
-
 /* Moves the cursor to the block at `position`. */
 static int seek_to_position(struct lsmi_sst_cursor *c, const struct lsmi_run_position *position,
                             const struct lsm_token_range *span, struct base_err *err)
@@ -112,17 +93,15 @@ static int put_run(struct lsm_sstable *sst, uint64_t file, const struct block_ru
     if (rc != BASE_OK)
         return base_err_set(err, rc, "sstable %s: %llu bytes of data blocks: %s", sst->path,
                             (unsigned long long)run->len, base_err_describe(rc));
-    rc = lsmi_sst_read(sst, "data blocks", run->offset, out->data + out->len, run->len, err);
+    BASE_TRY(lsmi_sst_read(sst, "data blocks", run->offset, out->data + out->len, run->len, err));
     struct base_reader lens = base_reader(base_buf_view(&run->lens));
-    for (uint64_t at = 0, len; rc == BASE_OK && base_get_varint(&lens, &len); at += len) {
+    for (uint64_t at = 0, len; base_get_varint(&lens, &len); at += len) {
         struct lsmi_frame frame;
         const char *problem = lsmi_frame_open(base_slice(out->data + out->len + at, len),
                                               sst->footer.salt, run->offset + at, &frame);
         if (problem)
-            rc = lsmi_sst_fail_corrupt(sst, "data block", run->offset + at, problem, err);
+            return lsmi_sst_fail_corrupt(sst, "data block", run->offset + at, problem, err);
     }
-    if (rc != BASE_OK)
-        return rc;
     out->len += run->len;
     return BASE_OK;
 }
@@ -163,7 +142,8 @@ static int export_run(struct lsmi_sst_cursor *c, uint64_t file,
             report_corrupt_block(c, &tokens[position->span], &run, err);
         position->upto = run.offset + run.len;
     }
-    if (rc == BASE_OK && stop_reason == RUN_FULL && put_first_key(c, position->key) != BASE_OK)
+    if (rc == BASE_OK && stop_reason == RUN_FULL &&
+        lsmi_block_copy_first_key(c->data, position->key) != BASE_OK)
         rc = base_err_no_memory(err, "export");
     if (stop_reason != RUN_FULL)
         position->span = stop_reason == RANGE_ENDS ? position->span + 1 : count;

@@ -18,6 +18,7 @@ void lsmi_run_importer_init(struct lsmi_run_importer *in, const struct lsm_token
 {
     *in = (struct lsmi_run_importer){.tokens = tokens, .count = count};
     base_buf_init(&in->pkey, MODEL_PKEY_LEN_MAX + 64);
+    base_buf_init(&in->key, UINT32_MAX);
 }
 
 void lsmi_run_importer_fini(struct lsmi_run_importer *in)
@@ -25,8 +26,7 @@ void lsmi_run_importer_fini(struct lsmi_run_importer *in)
     lsmi_block_unpin(in->spare);
     in->spare = NULL;
     base_buf_fini(&in->pkey);
-    free(in->ckey);
-    in->ckey = NULL;
+    base_buf_fini(&in->key);
 }
 
 static int fail_corrupt(const struct lsmi_run *run, uint64_t offset, const char *what,
@@ -66,60 +66,43 @@ static bool is_wanted(struct lsmi_run_importer *in, int64_t token)
 /* Sets *all to whether all partitions of the block lie in one imported range. */
 static int check_all_wanted(struct lsmi_run_importer *in, const struct lsmi_block *b, bool *all)
 {
-    struct base_buf pkey;
-    base_buf_init(&pkey, MODEL_PKEY_LEN_MAX + 64);
     *all = false;
-    int rc = lsmi_block_copy_pkey(b, 0, &pkey);
-    bool long_enough = rc == BASE_OK && pkey.len >= 8;
-    if (long_enough && is_wanted(in, model_token_get(pkey.data))) {
-        rc = lsmi_block_copy_pkey(b, b->keys.count - 1, &pkey);
-        *all = rc == BASE_OK && pkey.len >= 8 && model_token_get(pkey.data) <= in->tokens->upto;
-    }
-    base_buf_fini(&pkey);
-    return rc;
-}
-
-static int reserve_ckey(struct lsmi_run_importer *in, const struct lsmi_block *b)
-{
-    size_t required_size = lsmi_block_item_capacity(b);
-    if (required_size <= in->ckey_cap)
+    BASE_TRY(lsmi_block_copy_pkey(b, 0, &in->key));
+    if (in->key.len < 8 || !is_wanted(in, model_token_get(in->key.data)))
         return BASE_OK;
-    free(in->ckey);
-    in->ckey = malloc(required_size);
-    in->ckey_cap = in->ckey ? required_size : 0;
-    return in->ckey ? BASE_OK : BASE_E_NOMEM;
+    BASE_TRY(lsmi_block_copy_pkey(b, b->keys.count - 1, &in->key));
+    *all = in->key.len >= 8 && model_token_get(in->key.data) <= in->tokens->upto;
+    return BASE_OK;
 }
 
 /* Writes the block's rows that are in the imported ranges, one at a time. */
 static int import_rows(struct lsmi_run_importer *in, const struct lsmi_block *b,
                        struct lsmi_sst_writer *writer, struct base_err *err)
 {
-    int rc = reserve_ckey(in, b);
-    for (uint32_t i = 0; i < b->keys.count && rc == BASE_OK; i++) {
+    for (uint32_t i = 0; i < b->keys.count; i++) {
         struct lsmi_block_partition head;
         lsmi_block_get_partition(b, i, &head);
         if (!head.continued) {
-            if ((rc = lsmi_block_copy_pkey(b, i, &in->pkey)) != BASE_OK)
-                break;
+            if (lsmi_block_copy_pkey(b, i, &in->pkey) != BASE_OK)
+                return base_err_no_memory(err, "import");
             if (in->pkey.len < 8)
                 return base_err_set(err, BASE_E_CORRUPT, "streamed partition has no token");
             in->skips = !is_wanted(in, model_token_get(in->pkey.data));
             struct model_partition p = {base_buf_view(&in->pkey), head.deletion, head.static_row};
-            if (!in->skips && (rc = lsmi_sst_writer_partition(writer, &p, err)) != BASE_OK)
-                return rc;
+            if (!in->skips)
+                BASE_TRY(lsmi_sst_writer_partition(writer, &p, err));
         }
         if (in->skips)
             continue;
-        if (head.ckey_prefix.len)
-            memcpy(in->ckey, head.ckey_prefix.data, head.ckey_prefix.len);
+        if (lsmi_block_begin_items(b, &head, &in->key) != BASE_OK)
+            return base_err_no_memory(err, "import");
         for (uint32_t row = head.row_begin; row < head.row_end; row++) {
             struct model_item item;
-            lsmi_block_get_item(b, row, in->ckey, head.ckey_prefix.len, &item);
-            if ((rc = lsmi_sst_writer_item(writer, &item, err)) != BASE_OK)
-                return rc;
+            lsmi_block_get_item(b, row, in->key.data, head.ckey_prefix.len, &item);
+            BASE_TRY(lsmi_sst_writer_item(writer, &item, err));
         }
     }
-    return rc == BASE_OK ? rc : base_err_no_memory(err, "import");
+    return BASE_OK;
 }
 
 /* Checks a block that begins inside a partition. If that is the partition that the previous block
@@ -130,21 +113,16 @@ static int import_rows(struct lsmi_run_importer *in, const struct lsmi_block *b,
 static int check_continuation(struct lsmi_run_importer *in, const struct lsmi_block *b)
 {
     struct lsmi_block_partition head;
-    struct base_buf pkey;
     lsmi_block_get_partition(b, 0, &head);
     if (!head.continued)
         return BASE_OK;
-    base_buf_init(&pkey, MODEL_PKEY_LEN_MAX + 64);
-    int rc = lsmi_block_copy_pkey(b, 0, &pkey);
-    if (rc == BASE_OK && !base_slice_equal(base_buf_view(&pkey), base_buf_view(&in->pkey))) {
-        in->skips = true;
-        base_buf_reset(&in->pkey);
-        rc = base_buf_put_slice(&in->pkey, base_buf_view(&pkey));
-        if (rc == BASE_OK && (pkey.len < 8 || is_wanted(in, model_token_get(pkey.data))))
-            rc = BASE_E_CORRUPT;
-    }
-    base_buf_fini(&pkey);
-    return rc;
+    BASE_TRY(lsmi_block_copy_pkey(b, 0, &in->key));
+    if (base_slice_equal(base_buf_view(&in->key), base_buf_view(&in->pkey)))
+        return BASE_OK;
+    in->skips = true;
+    BASE_TRY(lsmi_block_copy_pkey(b, 0, &in->pkey));
+    return in->key.len < 8 || is_wanted(in, model_token_get(in->key.data)) ? BASE_E_CORRUPT
+                                                                           : BASE_OK;
 }
 
 /* Writes one verified block, either unchanged or row by row (invariant 2). */
@@ -190,9 +168,7 @@ int lsmi_run_import(struct lsmi_run_importer *in, const struct lsmi_run *run,
         if (rc != BASE_OK)
             return fail_corrupt(run, offset, problem, err);
         in->spare = b; /* reused for the next block */
-        rc = import_block(in, b, &frame, writer, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(import_block(in, b, &frame, writer, err));
         offset += len;
     }
     return base_reader_left(&lens) || base_reader_left(&frames)

@@ -84,6 +84,14 @@ enum { LSMI_KEY_DERIVED_MAX = 256 };
 BASE_MUST bool lsmi_key_derive(enum lsmi_key_format form, struct base_slice escaped,
                                uint8_t out[8]);
 
+/* Copies `len` bytes, which may be 0, and returns the position after them. */
+static inline uint8_t *lsmi_put_raw(uint8_t *at, const uint8_t *data, size_t len)
+{
+    if (len)
+        memcpy(at, data, len);
+    return at + len;
+}
+
 /* Returns the length of the common prefix of `a` and `b`, at most `n`. */
 size_t lsmi_common_prefix(const uint8_t *a, const uint8_t *b, size_t n);
 

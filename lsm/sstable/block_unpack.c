@@ -203,19 +203,12 @@ static inline void put_offset(const struct unpack *u, uint8_t *offsets, uint64_t
         base_put_le16(offsets + i * 2, (uint16_t)offset);
 }
 
-static inline uint8_t *put_raw(uint8_t *at, const uint8_t *data, size_t len)
-{
-    if (len)
-        memcpy(at, data, len);
-    return at + len;
-}
-
 /* Copies a typically short string eight bytes at a time. May read and write up to seven bytes too
  * many. */
 static inline uint8_t *copy_by_words(uint8_t *at, const uint8_t *data, size_t len)
 {
     if (BASE_UNLIKELY(len > 64))
-        return put_raw(at, data, len);
+        return lsmi_put_raw(at, data, len);
     for (size_t i = 0; i < len; i += 8)
         memcpy(at + i, data + i, 8);
     return at + len;
@@ -240,7 +233,7 @@ static bool lay_out_arrays(struct unpack *u, struct base_slice *prefix)
     u->row_offsets = u->offsets + (u->partitions + 1) * width;
     u->at = u->row_offsets + (u->rows + 1) * width;
     *prefix = base_slice(u->at, same);
-    u->at = put_raw(u->at, first.data, same);
+    u->at = lsmi_put_raw(u->at, first.data, same);
     return true;
 }
 
@@ -255,7 +248,7 @@ static uint8_t *put_key(uint8_t *at, uint8_t *head, struct base_slice key, size_
     base_put_be32(head, lsmi_key_head(suffix));
     at = base_put_varint(at, (uint64_t)suffix.len << 1 | extra);
     return suffix.len > LSMI_HEAD_LEN
-               ? put_raw(at, suffix.data + LSMI_HEAD_LEN, suffix.len - LSMI_HEAD_LEN)
+               ? lsmi_put_raw(at, suffix.data + LSMI_HEAD_LEN, suffix.len - LSMI_HEAD_LEN)
                : at;
 }
 
@@ -311,7 +304,7 @@ static bool put_partitions(struct unpack *u, size_t prefix_len)
         at = copy_by_words(at, prefixes, ckey_len);
         if (BASE_UNLIKELY(extra_len)) {
             struct lsmi_block_partition p;
-            at = put_raw(at, extras, extra_len);
+            at = lsmi_put_raw(at, extras, extra_len);
             if (!lsmi_partition_decode(base_slice(body, (size_t)(at - body)), true, &p) ||
                 (p.continued && i > 0))
                 return false;
@@ -435,16 +428,6 @@ static bool put_all_rows(struct unpack *u)
     return u->suffixes == u->bodies_begin && u->at == u->memory + u->size;
 }
 
-/* Returns a block of `size` bytes, in the memory of *spare if possible, or NULL. */
-static struct lsmi_block *allocate_block(struct lsmi_block **spare, size_t size)
-{
-    if (!spare)
-        return lsmi_block_new((uint32_t)size);
-    struct lsmi_block *b = lsmi_block_reuse(*spare, (uint32_t)size);
-    *spare = NULL;
-    return b;
-}
-
 /* Parses the columnar data block in b->bytes. Fails with CORRUPT or NOMEM. */
 static int parse_columnar(struct lsmi_block *b)
 {
@@ -457,9 +440,7 @@ static int parse_columnar(struct lsmi_block *b)
         b->prefix.len > MODEL_PKEY_LEN_MAX || !base_get_bytes(&in, &b->extras) ||
         !lsmi_extras_decode(b->extras, &p) || p.has_markers)
         return BASE_E_CORRUPT;
-    const int rc = model_columnar_parse(base_slice(in.p, base_reader_left(&in)), &b->columnar);
-    if (rc)
-        return rc;
+    BASE_TRY(model_columnar_parse(base_slice(in.p, base_reader_left(&in)), &b->columnar));
     b->expanded_size = (uint32_t)expanded_size;
     b->keys.count = 1;
     b->rows.count = b->columnar->row_count;
@@ -471,7 +452,7 @@ static int unpack_columnar(struct base_slice packed, struct lsmi_block **spare,
 {
     if (packed.len > INT32_MAX)
         return BASE_E_CORRUPT;
-    struct lsmi_block *b = allocate_block(spare, packed.len);
+    struct lsmi_block *b = lsmi_block_reuse(spare, (uint32_t)packed.len);
     if (!b)
         return BASE_E_NOMEM;
     memcpy(b->bytes, packed.data, packed.len);
@@ -492,7 +473,7 @@ int lsmi_block_unpack(struct base_slice packed, struct lsmi_block **spare, struc
         return unpack_columnar(packed, spare, out);
     if (!parse_header(packed, &u))
         return BASE_E_CORRUPT;
-    struct lsmi_block *b = allocate_block(spare, u.size);
+    struct lsmi_block *b = lsmi_block_reuse(spare, (uint32_t)u.size);
     if (!b)
         return BASE_E_NOMEM;
     u.memory = b->bytes;

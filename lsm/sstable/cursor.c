@@ -18,21 +18,7 @@ enum {
     BLOCKS_BEFORE_READ_AHEAD = 2,      /* consecutive blocks after which WINDOW_MIN is read ahead */
     BLOCKS_BEFORE_MAX_READ_AHEAD = 32, /* consecutive blocks after which WINDOW_MAX is read ahead */
     SPARE_MAX = 64 * 1024,             /* largest block that is kept for reuse */
-    KEY_CAPACITY_MIN = 8192
 };
-
-int lsmi_cursor_grow_key(struct lsmi_sst_cursor *c)
-{
-    size_t required_size = lsmi_block_item_capacity(c->data),
-           cap = required_size < KEY_CAPACITY_MIN ? KEY_CAPACITY_MIN : required_size;
-    uint8_t *ckey = malloc(cap);
-    if (!ckey)
-        return BASE_E_NOMEM;
-    free(c->ckey);
-    c->ckey = ckey;
-    c->ckey_cap = cap;
-    return BASE_OK;
-}
 
 int lsmi_cursor_new(struct lsmi_sst_cursor **out)
 {
@@ -116,9 +102,7 @@ static int fill_window(struct lsmi_sst_cursor *c, const char *section, uint64_t 
         c->window = window;
         c->window_cap = cap;
     }
-    int rc = lsmi_sst_read(c->sst, section, offset, c->window, len, err);
-    if (rc)
-        return rc;
+    BASE_TRY(lsmi_sst_read(c->sst, section, offset, c->window, len, err));
     c->window_at = offset;
     c->window_len = len;
     return BASE_OK;
@@ -188,27 +172,26 @@ static int fetch_block(struct lsmi_sst_cursor *c, uint32_t level, uint64_t offse
         return lsmi_sst_fail_corrupt(c->sst, "index", offset,
                                      "entry points to a block at the wrong level", err);
     }
-    int rc = BASE_OK;
     c->has_read_index |= level > 0;
     if (!is_in_window(c, offset, len)) {
         uint64_t from = offset, upto = offset + len;
         if (direction)
             extend_for_read_ahead(c, direction, &from, &upto);
         const char *section = level ? "index block" : "data block";
-        rc = fill_window(c, section, from, (size_t)(upto - from), err);
+        int rc = fill_window(c, section, from, (size_t)(upto - from), err);
         /* The unreadable bytes may belong to a neighbouring block that was only read ahead, so
          * retry with this block alone. */
         if (rc == BASE_E_CORRUPT && upto - from > len)
             rc = fill_window(c, section, offset, len, err);
+        BASE_TRY(rc);
     }
-    if (!rc)
-        rc = lsmi_sst_decode_block(c->sst, level, offset,
+    BASE_TRY(lsmi_sst_decode_block(c->sst, level, offset,
                                    base_slice(c->window + (offset - c->window_at), len), &c->spare,
-                                   out, err);
+                                   out, err));
     const bool is_spared = c->spares_cache && level == 0 && c->run >= BLOCKS_BEFORE_MAX_READ_AHEAD;
-    if (!rc && cache && !is_spared)
+    if (cache && !is_spared)
         lsmi_cache_offer(cache, part, *out, level == 0 && c->run >= BLOCKS_BEFORE_READ_AHEAD);
-    return rc;
+    return BASE_OK;
 }
 
 /* Returns child i of an index block, pinned, or its outline if that suffices. `direction` is as for
@@ -336,16 +319,9 @@ int lsmi_cursor_set_target(struct lsmi_sst_cursor *c, struct base_slice pkey,
                            struct base_slice ckey, bool past)
 {
     base_buf_reset(&c->target);
-    int rc = base_buf_reserve(&c->target, pkey.len + ckey.len + 1);
-    if (rc)
-        return rc;
-    uint8_t *at = c->target.data;
-    if (pkey.len)
-        memcpy(at, pkey.data, pkey.len);
-    at += pkey.len;
-    if (ckey.len)
-        memcpy(at, ckey.data, ckey.len);
-    at += ckey.len;
+    BASE_TRY(base_buf_reserve(&c->target, pkey.len + ckey.len + 1));
+    uint8_t *at = lsmi_put_raw(c->target.data, pkey.data, pkey.len);
+    at = lsmi_put_raw(at, ckey.data, ckey.len);
     if (past)
         *at++ = 0xff;
     c->target.len = (size_t)(at - c->target.data);
@@ -361,9 +337,7 @@ int lsmi_cursor_seek(struct lsmi_sst_cursor *c, struct base_err *err)
     for (uint32_t level = c->sst->footer.levels; level >= 1; level--) {
         struct lsmi_sst_path_entry *step = &c->path[level - 1];
         step->at = lsmi_index_find(step->block, target);
-        int rc = level > 1 ? fetch_index(c, level, err) : fetch_data(c, 1, err);
-        if (rc)
-            return rc;
+        BASE_TRY(level > 1 ? fetch_index(c, level, err) : fetch_data(c, 1, err));
     }
     if (!c->scan && lsmi_sst_get_cache(c->sst, 1))
         lsmi_cache_count_search(c->sst->cache, c->data, !c->has_read_index);
@@ -384,16 +358,13 @@ int lsmi_cursor_move(struct lsmi_sst_cursor *c, int direction, bool *moved, stru
         return BASE_OK;
     c->path[level - 1].at += (uint32_t)direction;
     c->run++;
-    int rc = BASE_OK;
-    for (; level > 1 && !rc; level--) {
-        rc = fetch_index(c, level, err);
-        if (!rc)
-            c->path[level - 2].at = direction > 0 ? 0 : c->path[level - 2].block->keys.count - 1;
+    for (; level > 1; level--) {
+        BASE_TRY(fetch_index(c, level, err));
+        c->path[level - 2].at = direction > 0 ? 0 : c->path[level - 2].block->keys.count - 1;
     }
-    if (!rc)
-        rc = fetch_data(c, direction, err);
-    *moved = rc == BASE_OK;
-    return rc;
+    BASE_TRY(fetch_data(c, direction, err));
+    *moved = true;
+    return BASE_OK;
 }
 
 bool lsmi_cursor_neighbour_may_hold(const struct lsmi_sst_cursor *c, int direction)

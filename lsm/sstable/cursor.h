@@ -60,23 +60,12 @@ struct lsmi_sst_cursor {
      * reversed read, one past the next row, and the last row to return. */
     uint32_t row, stop;
     struct model_deletion open; /* range tombstone in effect at `row` */
-    size_t prefix_len;          /* length of the prefix already in `ckey` */
     /* The buffer of lsmi_block_get_item(), which begins with the current row's clustering key. It
      * is large enough for every block visited. */
     uint8_t *ckey;
     size_t ckey_cap;
     struct base_buf bound; /* ckey of a marker generated at a slice bound */
 };
-
-/* Reallocates c->ckey so that it can hold any item of c->data. Its contents are lost. Fails with
- * NOMEM. */
-BASE_MUST int lsmi_cursor_grow_key(struct lsmi_sst_cursor *c);
-/* Calls lsmi_cursor_grow_key() if c->ckey is too small for c->data. */
-BASE_MUST static inline int lsmi_cursor_reserve_key(struct lsmi_sst_cursor *c)
-{
-    return BASE_LIKELY(lsmi_block_item_capacity(c->data) <= c->ckey_cap) ? BASE_OK
-                                                                         : lsmi_cursor_grow_key(c);
-}
 
 BASE_MUST int lsmi_cursor_new(struct lsmi_sst_cursor **out);
 void lsmi_cursor_free(struct lsmi_sst_cursor *c); /* detaches it first; accepts NULL */

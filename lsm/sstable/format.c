@@ -23,9 +23,7 @@
 int lsmi_frame_append_trailer(struct base_buf *buf, size_t start, int compressor, uint32_t size,
                               uint64_t salt, uint64_t offset)
 {
-    int rc = base_buf_reserve(buf, LSMI_FRAME_TRAILER);
-    if (rc)
-        return rc;
+    BASE_TRY(base_buf_reserve(buf, LSMI_FRAME_TRAILER));
     uint8_t *at = buf->data + buf->len;
     at[0] = (uint8_t)compressor;
     base_put_le32(at + 1, size);
@@ -464,12 +462,9 @@ const char *lsmi_metadata_difference(const struct lsm_sstable_info *a,
 
 /* Statistics. */
 
-static const struct model_row_stats no_rows = {
-    .ts_min = INT64_MAX, .ts_max = INT64_MIN, .local_s_min = INT64_MAX, .local_s_max = INT64_MIN};
-
 void lsmi_collector_begin(struct lsmi_stats_collector *c, struct lsm_sstable_info *info)
 {
-    *c = (struct lsmi_stats_collector){.info = info, .rows = no_rows};
+    *c = (struct lsmi_stats_collector){.info = info, .rows = MODEL_ROW_STATS_INIT};
     info->token_min = info->ts_min = info->local_s_min = INT64_MAX;
     info->token_max = info->ts_max = info->local_s_max = INT64_MIN;
     info->expiry.is_known = true;
@@ -488,7 +483,7 @@ static void fold_row_stats(struct lsmi_stats_collector *c)
     info->ttl_max = c->rows.ttl_max > info->ttl_max ? c->rows.ttl_max : info->ttl_max;
     info->cell_count += c->rows.cell_count;
     info->tombstone_count += c->rows.tombstone_count;
-    c->rows = no_rows;
+    c->rows = MODEL_ROW_STATS_INIT;
 }
 
 static void count_deletion(struct lsmi_stats_collector *c, struct model_deletion d)

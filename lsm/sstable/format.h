@@ -295,11 +295,6 @@ BASE_MUST int lsmi_sst_read(struct lsm_sstable *sst, const char *section, uint64
 /* Returns CORRUPT with the message "sstable <path>: <section> at offset <offset>: <what>". */
 int lsmi_sst_fail_corrupt(const struct lsm_sstable *sst, const char *section, uint64_t offset,
                           const char *what, struct base_err *err);
-/* Reads, verifies and decompresses the frame at [offset, offset + len). The caller frees *out with
- * free(). */
-BASE_MUST int lsmi_sst_read_section(struct lsm_sstable *sst, const char *section, uint64_t offset,
-                                    uint64_t len, uint8_t **out, size_t *out_len,
-                                    struct base_err *err);
 /* Verifies and decodes a block from a frame that has already been read, and returns it with one
  * reference. Level 0 is a data block. `spare` is handled as in lsmi_frame_decode_block(). */
 BASE_MUST int lsmi_sst_decode_block(struct lsm_sstable *sst, uint32_t level, uint64_t offset,

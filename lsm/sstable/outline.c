@@ -74,23 +74,19 @@ static int add_partition(struct encoder *e, const struct lsmi_block *b, uint32_t
 {
     struct lsmi_block_partition p;
     lsmi_block_get_partition(b, i, &p);
-    int rc = lsmi_block_copy_pkey(b, i, &e->pkey);
+    BASE_TRY(lsmi_block_copy_pkey(b, i, &e->pkey));
     p.pkey = base_buf_view(&e->pkey);
-    if (rc == BASE_OK)
-        rc = empty_large_values(e, &p.static_row);
-    if (rc == BASE_OK)
-        rc = lsmi_builder_add_partition(&e->builder, &p);
-    if (p.ckey_prefix.len)
-        memcpy(e->ckey.data, p.ckey_prefix.data, p.ckey_prefix.len);
-    for (uint32_t row = p.row_begin; row < p.row_end && rc == BASE_OK; row++) {
+    BASE_TRY(empty_large_values(e, &p.static_row));
+    BASE_TRY(lsmi_builder_add_partition(&e->builder, &p));
+    BASE_TRY(lsmi_block_begin_items(b, &p, &e->ckey));
+    for (uint32_t row = p.row_begin; row < p.row_end; row++) {
         struct model_item item;
         lsmi_block_get_item(b, row, e->ckey.data, p.ckey_prefix.len, &item);
         if (item.kind == MODEL_ITEM_ROW)
-            rc = empty_large_values(e, &item.row);
-        if (rc == BASE_OK)
-            rc = lsmi_builder_add(&e->builder, &item);
+            BASE_TRY(empty_large_values(e, &item.row));
+        BASE_TRY(lsmi_builder_add(&e->builder, &item));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Replaces the contents of `out` with the outline of `b`, or with nothing if it has no large
@@ -103,7 +99,7 @@ static int encode_outline(const struct lsmi_block *b, struct base_buf *out)
     base_buf_init(&e.ckey, INT32_MAX);
     base_buf_init(&e.row, INT32_MAX);
     base_buf_reset(out);
-    int rc = base_buf_reserve(&e.ckey, lsmi_block_item_capacity(b));
+    int rc = BASE_OK;
     for (uint32_t i = 0; i < b->keys.count && rc == BASE_OK; i++)
         rc = add_partition(&e, b, i);
     if (rc == BASE_OK && e.omitted && (rc = base_buf_put_le64(out, e.omitted)) == BASE_OK)

@@ -54,11 +54,6 @@ int lsmi_sst_read(struct lsm_sstable *sst, const char *section, uint64_t offset,
                       : lsmi_sst_fail_corrupt(sst, section, offset, "unexpected end of file", err);
 }
 
-static const char *section_of_level(uint32_t level)
-{
-    return level ? "index block" : "data block";
-}
-
 /* Decompresses and unpacks the data block in an opened frame. */
 static int unpack_data(const struct lsmi_frame *frame, struct lsmi_block **spare,
                        struct lsmi_block **out, const char **problem)
@@ -84,10 +79,7 @@ static int unpack_data(const struct lsmi_frame *frame, struct lsmi_block **spare
 static int unpack_index(const struct lsmi_frame *frame, uint32_t level, struct lsmi_block **spare,
                         struct lsmi_block **out, const char **problem)
 {
-    struct lsmi_block *b =
-        spare ? lsmi_block_reuse(*spare, frame->size) : lsmi_block_new(frame->size);
-    if (spare)
-        *spare = NULL;
+    struct lsmi_block *b = lsmi_block_reuse(spare, frame->size);
     if (!b)
         return BASE_E_NOMEM;
     *problem = lsmi_frame_decompress(frame, b->bytes);
@@ -118,7 +110,7 @@ int lsmi_sst_decode_block(struct lsm_sstable *sst, uint32_t level, uint64_t offs
 {
     struct lsmi_frame frame;
     struct lsmi_block *b;
-    const char *section = section_of_level(level),
+    const char *section = level ? "index block" : "data block",
                *problem = lsmi_frame_open(bytes, sst->footer.salt, offset, &frame);
     *out = NULL;
     int rc = problem ? BASE_E_CORRUPT : lsmi_frame_decode_block(&frame, level, spare, &b, &problem);
@@ -148,37 +140,30 @@ int lsmi_sst_decode_block(struct lsm_sstable *sst, uint32_t level, uint64_t offs
     return BASE_OK;
 }
 
-int lsmi_sst_read_section(struct lsm_sstable *sst, const char *section, uint64_t offset,
-                          uint64_t len, uint8_t **out, size_t *out_len, struct base_err *err)
+static int fail_no_memory(const struct lsm_sstable *sst, const char *section, struct base_err *err)
 {
-    *out = NULL;
-    *out_len = 0;
-    uint8_t *bytes = malloc(len), *unpacked = NULL;
-    struct lsmi_frame frame;
-    int rc = bytes ? lsmi_sst_read(sst, section, offset, bytes, len, err)
-                   : base_err_set(err, BASE_E_NOMEM, "sstable %s: %s: out of memory", sst->path,
-                                  section);
+    return base_err_set(err, BASE_E_NOMEM, "sstable %s: %s: out of memory", sst->path, section);
+}
+
+/* Reads, verifies and decompresses the frame at [offset, offset + len). *out is NULL on entry, and
+ * the caller frees it with free() even after a failure. */
+static int read_section(struct lsm_sstable *sst, const char *section, uint64_t offset, uint64_t len,
+                        uint8_t **out, size_t *out_len, struct base_err *err)
+{
+    uint8_t *bytes = malloc(len);
+    struct lsmi_frame frame = {0};
     const char *problem = NULL;
+    int rc = bytes ? lsmi_sst_read(sst, section, offset, bytes, len, err)
+                   : fail_no_memory(sst, section, err);
     if (!rc)
         problem = lsmi_frame_open(base_slice(bytes, len), sst->footer.salt, offset, &frame);
-    if (!rc && !problem) {
-        unpacked = malloc(frame.size + 1u);
-        if (unpacked)
-            problem = lsmi_frame_decompress(&frame, unpacked);
-        else
-            rc = base_err_set(err, BASE_E_NOMEM, "sstable %s: %s: out of memory", sst->path,
-                              section);
-    }
+    if (!rc && !problem && !(*out = malloc((size_t)frame.size + 1)))
+        rc = fail_no_memory(sst, section, err);
+    if (*out)
+        problem = lsmi_frame_decompress(&frame, *out);
     free(bytes);
-    if (!rc && problem)
-        rc = lsmi_sst_fail_corrupt(sst, section, offset, problem, err);
-    if (rc) {
-        free(unpacked);
-        return rc;
-    }
-    *out = unpacked;
     *out_len = frame.size;
-    return BASE_OK;
+    return problem ? lsmi_sst_fail_corrupt(sst, section, offset, problem, err) : rc;
 }
 
 /* Open. */
@@ -191,9 +176,7 @@ static int read_footer(struct lsm_sstable *sst, struct base_err *err)
     if (rc)
         return base_err_wrap(err, rc, "sstable %s", sst->path);
     size_t len = size < sizeof tail ? (size_t)size : sizeof tail;
-    rc = lsmi_sst_read(sst, "footer", size - len, tail, len, err);
-    if (rc)
-        return rc;
+    BASE_TRY(lsmi_sst_read(sst, "footer", size - len, tail, len, err));
     rc = lsmi_footer_decode(base_slice(tail, len), size, &sst->footer, err);
     sst->info.file_size = size;
     return rc ? base_err_wrap(err, rc, "sstable %s", sst->path) : BASE_OK;
@@ -203,10 +186,8 @@ static int read_metadata(struct lsm_sstable *sst, struct base_err *err)
 {
     const struct lsmi_footer *f = &sst->footer;
     size_t len;
-    int rc = lsmi_sst_read_section(sst, "metadata", f->metadata_offset, f->metadata_len,
-                                   &sst->metadata_bytes, &len, err);
-    if (rc)
-        return rc;
+    BASE_TRY(read_section(sst, "metadata", f->metadata_offset, f->metadata_len,
+                          &sst->metadata_bytes, &len, err));
     struct lsmi_metadata m;
     if (!lsmi_metadata_decode(base_slice(sst->metadata_bytes, len), &m))
         return lsmi_sst_fail_corrupt(sst, "metadata", f->metadata_offset, "malformed section", err);
@@ -234,7 +215,7 @@ static int read_root(struct lsm_sstable *sst, struct base_err *err)
         return lsmi_sst_fail_corrupt(sst, "index root", f->root_offset, "invalid length", err);
     uint8_t *bytes = malloc(f->root_len);
     if (!bytes)
-        return base_err_set(err, BASE_E_NOMEM, "sstable %s: index root: out of memory", sst->path);
+        return fail_no_memory(sst, "index root", err);
     int rc = lsmi_sst_read(sst, "index root", f->root_offset, bytes, f->root_len, err);
     if (!rc)
         rc = lsmi_sst_decode_block(sst, f->levels, f->root_offset, base_slice(bytes, f->root_len),
@@ -303,10 +284,8 @@ int lsmi_sst_open(struct base_fs *fs, const char *path, struct lsmi_cache *cache
 {
     struct lsm_sstable *sst;
     *out = NULL;
-    int rc = open_footer(fs, path, &sst, err);
-    if (rc)
-        return rc;
-    rc = read_metadata(sst, err);
+    BASE_TRY(open_footer(fs, path, &sst, err));
+    int rc = read_metadata(sst, err);
     if (!rc)
         rc = read_root(sst, err);
     if (rc) {
@@ -325,14 +304,14 @@ int lsmi_sst_open(struct base_fs *fs, const char *path, struct lsmi_cache *cache
 int lsmi_sst_open_corrupt(struct base_fs *fs, const char *path, struct lsm_sstable **out,
                           struct base_err *metadata, struct base_err *root, struct base_err *err)
 {
-    int rc = open_footer(fs, path, out, err);
-    if (!rc && read_metadata(*out, metadata)) {
+    BASE_TRY(open_footer(fs, path, out, err));
+    if (read_metadata(*out, metadata)) {
         free((*out)->metadata_bytes);
         (*out)->metadata_bytes = NULL;
     }
-    if (!rc)
-        (void)!read_root(*out, root);
-    return rc;
+
+    (void)!read_root(*out, root);
+    return BASE_OK;
 }
 
 int lsmi_sst_open_placeholder(struct base_fs *fs, const char *path,
@@ -395,28 +374,6 @@ const struct lsm_sstable_info *lsmi_sst_info(const struct lsm_sstable *sst)
     return &sst->info;
 }
 
-void lsmi_sst_add_histograms(const struct lsm_sstable *sst, struct base_histogram *partition_sizes,
-                             struct base_histogram *cell_counts)
-{
-    (void)!base_histogram_add_encoded(partition_sizes, sst->partition_sizes);
-    (void)!base_histogram_add_encoded(cell_counts, sst->cell_counts);
-}
-
-struct base_slice lsmi_sst_pkey_min(const struct lsm_sstable *sst)
-{
-    return sst->pkey_min;
-}
-
-struct base_slice lsmi_sst_pkey_max(const struct lsm_sstable *sst)
-{
-    return sst->pkey_max;
-}
-
-bool lsmi_sst_may_match(const struct lsm_sstable *sst, struct model_slices slices)
-{
-    return lsmi_bounds_may_match(&sst->bounds, slices);
-}
-
 /* Caching. */
 
 void lsmi_sst_set_caching(struct lsm_sstable *sst, const struct lsm_table_caching *caching)
@@ -459,12 +416,12 @@ int lsmi_sst_read_filter(struct lsm_sstable *sst, struct lsmi_filter **out, stru
     const struct lsmi_footer *f = &sst->footer;
     struct lsmi_filter *filter = calloc(1, sizeof *filter);
     if (!filter)
-        return base_err_set(err, BASE_E_NOMEM, "sstable %s: filter: out of memory", sst->path);
+        return fail_no_memory(sst, "filter", err);
     size_t len;
     int rc = BASE_OK;
     if (f->filter_len)
-        rc = lsmi_sst_read_section(sst, "filter", f->filter_offset, f->filter_len, &filter->bytes,
-                                   &len, err);
+        rc =
+            read_section(sst, "filter", f->filter_offset, f->filter_len, &filter->bytes, &len, err);
     if (!rc && f->filter_len && !lsmi_bloom_parse(base_slice(filter->bytes, len), &filter->bloom))
         rc = lsmi_sst_fail_corrupt(sst, "filter", f->filter_offset, "malformed section", err);
     if (rc)
@@ -521,12 +478,6 @@ bool lsmi_sst_may_contain(struct lsm_sstable *sst, struct base_slice pkey)
         return true;
     atomic_fetch_add_explicit(&sst->bloom_checks, 1, memory_order_relaxed);
     return lsmi_bloom_may_contain(&filter->bloom, token);
-}
-
-void lsmi_sst_bloom_counts(struct lsm_sstable *sst, uint64_t *checks, uint64_t *false_positives)
-{
-    *checks = atomic_load_explicit(&sst->bloom_checks, memory_order_relaxed);
-    *false_positives = atomic_load_explicit(&sst->bloom_false_positives, memory_order_relaxed);
 }
 
 /* Offline tools. */

@@ -44,8 +44,7 @@ struct lsmi_run_importer {
     struct lsmi_block *spare; /* block kept for reuse, or NULL */
     struct base_buf pkey;     /* the most recent partition */
     bool skips;               /* that partition is outside the ranges */
-    uint8_t *ckey;            /* scratch for one clustering key */
-    size_t ckey_cap;
+    struct base_buf key;      /* scratch for a partition key or for lsmi_block_get_item() */
 };
 void lsmi_run_importer_init(struct lsmi_run_importer *in, const struct lsm_token_range *tokens,
                             size_t count);

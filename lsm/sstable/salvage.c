@@ -286,9 +286,7 @@ static int enter_partition(struct salvage *s, uint32_t part, struct base_err *er
     s->part = part;
     lsmi_block_get_partition(s->block, part, &s->head);
     s->row = s->head.row_begin;
-    base_buf_reset(&s->ckey);
-    if (base_buf_reserve(&s->ckey, lsmi_block_item_capacity(s->block)) != BASE_OK ||
-        base_buf_put_slice(&s->ckey, s->head.ckey_prefix) != BASE_OK)
+    if (lsmi_block_begin_items(s->block, &s->head, &s->ckey) != BASE_OK)
         return base_err_no_memory(err, "salvage");
     return BASE_OK;
 }
@@ -323,8 +321,7 @@ static int read_item(struct salvage *s, bool gap_follows, struct model_item *out
     int rc = BASE_OK;
     /* Restore the common prefix. make_marker() overwrites the last byte of s->ckey, which is part
      * of the prefix if the key has no suffix. */
-    if (s->head.ckey_prefix.len)
-        memcpy(s->ckey.data, s->head.ckey_prefix.data, s->head.ckey_prefix.len);
+    lsmi_put_raw(s->ckey.data, s->head.ckey_prefix.data, s->head.ckey_prefix.len);
     lsmi_block_get_item(s->block, s->row, s->ckey.data, s->head.ckey_prefix.len, out);
     s->ckey.len = out->ckey.len;
     bool follows_gap = s->gap_before && s->row == 0 && s->head.continued;

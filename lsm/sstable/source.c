@@ -19,6 +19,8 @@
 #include "lsm/sstable/outline.h"
 #include "model/row/read.h"
 
+enum { KEY_CAPACITY_MIN = 4096 }; /* base_array_grow() doubles it */
+
 static struct lsmi_sst_source *to_sst_source(struct model_source *src)
 {
     return BASE_CONTAINER(src, struct lsmi_sst_source, source);
@@ -53,13 +55,14 @@ static int fail_corrupt(const struct lsmi_sst_cursor *c, const char *what, struc
 /* Makes partition `part` of the current block the current partition. */
 static int select_partition(struct lsmi_sst_cursor *c, uint32_t part, struct base_err *err)
 {
-    int rc = lsmi_cursor_reserve_key(c);
-    if (rc)
-        return fail_no_memory(c, rc, err);
+    const size_t size = lsmi_block_item_capacity(c->data);
+    if (BASE_UNLIKELY(size > c->ckey_cap) &&
+        base_array_grow((void **)&c->ckey, &c->ckey_cap,
+                        size < KEY_CAPACITY_MIN ? KEY_CAPACITY_MIN : size, 1) != BASE_OK)
+        return fail_no_memory(c, BASE_E_NOMEM, err);
     c->part = part;
     lsmi_block_get_partition(c->data, part, &c->head);
-    c->prefix_len = c->head.ckey_prefix.len;
-    memcpy(c->ckey, c->head.ckey_prefix.data, c->prefix_len);
+    memcpy(c->ckey, c->head.ckey_prefix.data, c->head.ckey_prefix.len);
     return BASE_OK;
 }
 
@@ -68,26 +71,18 @@ static bool continues_in_next_block(const struct lsmi_sst_cursor *c)
     return c->part + 1 == c->data->keys.count && lsmi_block_continues(c->data);
 }
 
-static bool continues_from_previous_block(const struct lsmi_sst_cursor *c)
-{
-    return c->head.continued;
-}
-
 /* Moves to the adjacent block of the same partition. */
 static int move_within_partition(struct lsmi_sst_cursor *c, int direction, struct base_err *err)
 {
     bool moved, equal;
-    int rc = lsmi_cursor_move(c, direction, &moved, err);
-    if (rc)
-        return rc;
+    BASE_TRY(lsmi_cursor_move(c, direction, &moved, err));
     if (!moved)
         return fail_corrupt(c, "missing continuation block for partition", err);
     uint32_t at = lsmi_block_find_partition(c->data, base_buf_view(&c->pkey), &equal);
     if (!equal || (direction > 0 && at != 0))
         return fail_corrupt(c, "partition does not continue in the adjacent block", err);
-    if ((rc = select_partition(c, at, err)))
-        return rc;
-    if (direction > 0 ? !continues_from_previous_block(c) : !continues_in_next_block(c))
+    BASE_TRY(select_partition(c, at, err));
+    if (direction > 0 ? !c->head.continued : !continues_in_next_block(c))
         return fail_corrupt(c, "inconsistent partition continuation flags", err);
     return BASE_OK;
 }
@@ -101,8 +96,7 @@ static int seek_within_partition(struct lsmi_sst_cursor *c, struct base_slice ck
     int rc = lsmi_cursor_set_target(c, base_buf_view(&c->pkey), ckey, past);
     if (rc)
         return fail_no_memory(c, rc, err);
-    if ((rc = lsmi_cursor_seek(c, err)))
-        return rc;
+    BASE_TRY(lsmi_cursor_seek(c, err));
     uint32_t at = lsmi_block_find_partition(c->data, base_buf_view(&c->pkey), &equal);
     if (!equal)
         return fail_corrupt(c, "the index points to a block that does not contain the partition",
@@ -113,15 +107,9 @@ static int seek_within_partition(struct lsmi_sst_cursor *c, struct base_slice ck
 /* Returns the range tombstone in effect just before `row`. */
 static struct model_deletion tombstone_open_before(const struct lsmi_sst_cursor *c, uint32_t row)
 {
-    if (c->head.has_markers) {
-        while (row-- > c->head.row_begin) {
-            if (lsmi_block_is_marker(c->data, row)) {
-                struct model_deletion before, after;
-                lsmi_block_get_marker(c->data, row, &before, &after);
-                return after;
-            }
-        }
-    }
+    while (c->head.has_markers && row-- > c->head.row_begin)
+        if (lsmi_block_is_marker(c->data, row))
+            return lsmi_block_get_deletion_after(c->data, row);
     return c->head.open;
 }
 
@@ -146,8 +134,8 @@ static void next_slice(struct lsmi_sst_cursor *c)
 /* Generates a marker at a slice bound. If the bound is a row's key, the marker is placed before the
  * row for a lower bound (`lo`) and after it for an upper bound. */
 static int make_bound_marker(struct lsmi_sst_cursor *c, struct base_slice bound, bool lo,
-                             struct model_deletion before, struct model_deletion after,
-                             struct model_item *out, struct base_err *err)
+                             struct model_deletion open, struct model_item *out,
+                             struct base_err *err)
 {
     BASE_ASSERT(bound.len > 0);
     base_buf_reset(&c->bound);
@@ -157,7 +145,8 @@ static int make_bound_marker(struct lsmi_sst_cursor *c, struct base_slice bound,
     uint8_t *position = &c->bound.data[c->bound.len - 1];
     if (*position == MODEL_KEY_AT)
         *position = lo ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER;
-    *out = (struct model_item){MODEL_ITEM_MARKER, base_buf_view(&c->bound), {0}, before, after};
+    *out = (struct model_item){MODEL_ITEM_MARKER, base_buf_view(&c->bound), {0}, open, open};
+    *(lo ? &out->before : &out->after) = MODEL_DELETION_NONE;
     return BASE_OK;
 }
 
@@ -181,7 +170,7 @@ static int cross_block_boundary(struct lsmi_sst_cursor *c, bool *crossed, struct
     int direction = reversed ? -1 : 1;
     struct base_slice far = reversed ? current_slice(c)->lo : current_slice(c)->hi;
     *crossed = false;
-    if (reversed ? !continues_from_previous_block(c) : !continues_in_next_block(c))
+    if (reversed ? !c->head.continued : !continues_in_next_block(c))
         return BASE_OK;
     if (far.len) {
         int rc = lsmi_cursor_set_target(c, base_buf_view(&c->pkey), far, false);
@@ -190,9 +179,7 @@ static int cross_block_boundary(struct lsmi_sst_cursor *c, bool *crossed, struct
         if (!lsmi_cursor_neighbour_may_hold(c, direction))
             return BASE_OK;
     }
-    int rc = move_within_partition(c, direction, err);
-    if (rc)
-        return rc;
+    BASE_TRY(move_within_partition(c, direction, err));
     c->row = reversed ? c->head.row_end : c->head.row_begin;
     set_stop(c);
     *crossed = true;
@@ -211,27 +198,21 @@ static int seek_slice_start(struct lsmi_sst_cursor *c, struct base_err *err)
             c->row = reversed ? c->head.row_end : c->head.row_begin;
         bool is_in_other_block;
         if (near.len)
-            is_in_other_block =
-                (c->row == c->head.row_end && continues_in_next_block(c)) ||
-                (reversed && c->row == c->head.row_begin && continues_from_previous_block(c));
+            is_in_other_block = (c->row == c->head.row_end && continues_in_next_block(c)) ||
+                                (reversed && c->row == c->head.row_begin && c->head.continued);
         else
-            is_in_other_block =
-                reversed ? continues_in_next_block(c) : continues_from_previous_block(c);
+            is_in_other_block = reversed ? continues_in_next_block(c) : c->head.continued;
         if (!is_in_other_block || c->is_at_start_block)
             break;
         c->is_at_start_block = true;
-        int rc = seek_within_partition(c, near, reversed && near.len == 0, err);
-        if (rc)
-            return rc;
+        BASE_TRY(seek_within_partition(c, near, reversed && near.len == 0, err));
     }
     set_stop(c);
     c->open = tombstone_open_before(c, c->row);
     /* The first entry may be in an adjacent block. Move there so that a marker exactly at the bound
      * is not missed. */
     while (c->row == (reversed ? c->head.row_begin : c->head.row_end)) {
-        int rc = cross_block_boundary(c, &crossed, err);
-        if (rc)
-            return rc;
+        BASE_TRY(cross_block_boundary(c, &crossed, err));
         if (!crossed)
             break;
     }
@@ -252,16 +233,14 @@ static int enter_slice(struct lsmi_sst_cursor *c, struct model_item *out, bool *
         next_slice(c); /* the slice is empty */
         return BASE_OK;
     }
-    int rc = seek_slice_start(c, err);
-    if (rc)
-        return rc;
+    BASE_TRY(seek_slice_start(c, err));
     c->phase = LSMI_SLICE_ROWS;
     if (near.len == 0)
         return BASE_OK;
     uint32_t first = reversed ? c->row - 1 : c->row;
     bool any = reversed ? c->row > c->head.row_begin : c->row < c->head.row_end;
     if (any && lsmi_block_is_marker(c->data, first)) {
-        lsmi_block_get_item(c->data, first, c->ckey, c->prefix_len, out);
+        lsmi_block_get_item(c->data, first, c->ckey, c->head.ckey_prefix.len, out);
         /* A stored marker lies exactly at the bound. Skip it, and keep only its deletion on the
          * side that faces into the slice, which the generated marker then opens. */
         if (base_slice_equal(out->ckey, near)) {
@@ -272,8 +251,7 @@ static int enter_slice(struct lsmi_sst_cursor *c, struct model_item *out, bool *
     if (model_deletion_is_none(c->open))
         return BASE_OK;
     *emitted = true;
-    return reversed ? make_bound_marker(c, near, false, c->open, MODEL_DELETION_NONE, out, err)
-                    : make_bound_marker(c, near, true, MODEL_DELETION_NONE, c->open, out, err);
+    return make_bound_marker(c, near, !reversed, c->open, out, err);
 }
 
 /* Ends a slice, emitting a marker that closes any range tombstone open at the far bound. */
@@ -290,8 +268,7 @@ static int leave_slice(struct lsmi_sst_cursor *c, struct model_item *out, bool *
         return BASE_OK;
     if (far.len == 0)
         return fail_corrupt(c, "unterminated range tombstone", err);
-    return reversed ? make_bound_marker(c, far, true, MODEL_DELETION_NONE, open, out, err)
-                    : make_bound_marker(c, far, false, open, MODEL_DELETION_NONE, out, err);
+    return make_bound_marker(c, far, reversed, open, out, err);
 }
 
 /* Updates the open range tombstone for a marker inside the slice. If the marker lies exactly at the
@@ -326,7 +303,7 @@ static int source_next(struct model_source *src, struct model_item *out, struct 
         if (BASE_LIKELY(c->phase == LSMI_SLICE_ROWS)) {
             if (BASE_LIKELY(has_row_in_block(c))) {
                 uint32_t row = c->cmd->reversed ? --c->row : c->row++;
-                lsmi_block_get_item(c->data, row, c->ckey, c->prefix_len, out);
+                lsmi_block_get_item(c->data, row, c->ckey, c->head.ckey_prefix.len, out);
                 if (BASE_LIKELY(out->kind == MODEL_ITEM_ROW) || track_marker(c, out))
                     return BASE_OK;
                 continue;
@@ -394,9 +371,7 @@ static int load_static_row(struct lsmi_sst_cursor *c, struct base_slice *out, st
     }
     if (!c->head.static_elsewhere)
         return BASE_OK;
-    int rc = lsmi_cursor_fetch_by_key(c, base_buf_view(&c->pkey), &c->static_block, err);
-    if (rc)
-        return rc;
+    BASE_TRY(lsmi_cursor_fetch_by_key(c, base_buf_view(&c->pkey), &c->static_block, err));
     bool equal;
     uint32_t at = lsmi_block_find_partition(c->static_block, base_buf_view(&c->pkey), &equal);
     if (equal) {
@@ -411,17 +386,13 @@ static int load_static_row(struct lsmi_sst_cursor *c, struct base_slice *out, st
 static int open_partition(struct lsmi_sst_cursor *c, uint32_t part, struct model_partition *out,
                           struct base_err *err)
 {
-    int rc = select_partition(c, part, err);
-    if (rc)
-        return rc;
+    BASE_TRY(select_partition(c, part, err));
     c->state = LSMI_SST_PARTITION;
     c->open = MODEL_DELETION_NONE;
     c->phase = c->cmd->slices.count ? LSMI_SLICE_ENTER : LSMI_SLICE_NONE;
     c->slice = c->cmd->reversed && c->cmd->slices.count ? c->cmd->slices.count - 1 : 0;
     struct base_slice static_row;
-    rc = load_static_row(c, &static_row, err);
-    if (rc)
-        return rc;
+    BASE_TRY(load_static_row(c, &static_row, err));
     *out = (struct model_partition){base_buf_view(&c->pkey), c->head.deletion, static_row};
     return BASE_OK;
 }
@@ -442,8 +413,7 @@ static int open_single_partition(struct lsmi_sst_cursor *c, struct model_partiti
         rc = lsmi_cursor_set_target(c, cmd->pkey, near, cmd->reversed && near.len == 0);
     if (rc)
         return fail_no_memory(c, rc, err);
-    if ((rc = lsmi_cursor_seek(c, err)))
-        return rc;
+    BASE_TRY(lsmi_cursor_seek(c, err));
     bool equal;
     uint32_t at = lsmi_block_find_partition(c->data, cmd->pkey, &equal);
     if (!equal) {
@@ -472,8 +442,7 @@ static int seek_range(struct lsmi_sst_cursor *c, uint32_t *part, struct base_err
     int rc = lsmi_cursor_set_target(c, start, (struct base_slice){0}, false);
     if (rc)
         return fail_no_memory(c, rc, err);
-    if ((rc = lsmi_cursor_seek(c, err)))
-        return rc;
+    BASE_TRY(lsmi_cursor_seek(c, err));
     *part = lsmi_block_find_partition(c->data, start, &equal);
     return BASE_OK;
 }
@@ -497,43 +466,36 @@ static int open_next_in_range(struct lsmi_sst_cursor *c, struct model_partition 
                               struct base_err *err)
 {
     uint32_t part = 0;
-    int rc = BASE_OK;
-    if (c->state == LSMI_SST_START) {
-        if (c->cmd->token_after == INT64_MAX) {
-            c->state = LSMI_SST_END;
+    const bool is_first = c->state == LSMI_SST_START;
+    c->state = LSMI_SST_END; /* until open_partition() */
+    if (is_first) {
+        if (c->cmd->token_after == INT64_MAX)
             return BASE_OK;
-        }
-        rc = seek_range(c, &part, err);
+        BASE_TRY(seek_range(c, &part, err));
     } else {
         if (continues_in_next_block(c))
-            rc = seek_within_partition(c, (struct base_slice){0}, true, err);
+            BASE_TRY(seek_within_partition(c, (struct base_slice){0}, true, err));
         part = c->part + 1;
     }
-    if (rc)
-        return rc;
     if (part == c->data->keys.count) {
         bool moved = false;
         if (lsmi_block_continues(c->data))
             return fail_corrupt(c, "the index points past the end of a partition", err);
-        if (range_continues(c) && (rc = lsmi_cursor_move(c, 1, &moved, err)))
-            return rc;
-        if (!moved) {
-            c->state = LSMI_SST_END;
+        if (range_continues(c))
+            BASE_TRY(lsmi_cursor_move(c, 1, &moved, err));
+        if (!moved)
             return BASE_OK;
-        }
         part = 0;
     }
-    if ((rc = lsmi_block_copy_pkey(c->data, part, &c->pkey)))
+    const int rc = lsmi_block_copy_pkey(c->data, part, &c->pkey);
+    if (rc)
         return fail_no_memory(c, rc, err);
-    if (model_token_get(c->pkey.data) > c->cmd->token_upto) {
-        c->state = LSMI_SST_END;
+    if (model_token_get(c->pkey.data) > c->cmd->token_upto)
         return BASE_OK;
-    }
     c->is_at_start_block = false;
-    rc = open_partition(c, part, out, err);
-    if (!rc && continues_from_previous_block(c))
-        rc = fail_corrupt(c, "the start of a partition is missing", err);
-    return rc;
+    BASE_TRY(open_partition(c, part, out, err));
+    return c->head.continued ? fail_corrupt(c, "the start of a partition is missing", err)
+                             : BASE_OK;
 }
 
 /* Opens the next partition. At the end, out->pkey is empty. */
@@ -576,11 +538,8 @@ static const struct model_source_ops source_ops = {.partition = source_partition
 static int init_source(struct lsmi_sst_source *src, struct lsm_sstable *sst,
                        const struct model_read *cmd, bool scan, struct base_err *err)
 {
-    if (!src->cursor) {
-        int rc = lsmi_cursor_new(&src->cursor);
-        if (rc)
-            return base_err_set(err, rc, "sstable %s: read: out of memory", sst->path);
-    }
+    if (!src->cursor && lsmi_cursor_new(&src->cursor) != BASE_OK)
+        return base_err_set(err, BASE_E_NOMEM, "sstable %s: read: out of memory", sst->path);
     struct lsmi_sst_cursor *c = src->cursor;
     lsmi_cursor_attach(c, sst, scan);
     c->cmd = cmd;

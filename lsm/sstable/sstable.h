@@ -135,15 +135,6 @@ void lsmi_sst_release(struct lsm_sstable *sst);
 /* Marks the file for removal when the last reference is released. */
 void lsmi_sst_mark_removed(struct lsm_sstable *sst);
 const struct lsm_sstable_info *lsmi_sst_info(const struct lsm_sstable *sst);
-/* Adds the histograms of the SSTable's partitions, if it has valid ones. See
- * lsm_table_get_histograms(). */
-struct base_histogram;
-void lsmi_sst_add_histograms(const struct lsm_sstable *sst, struct base_histogram *partition_sizes,
-                             struct base_histogram *cell_counts);
-struct base_slice lsmi_sst_pkey_min(const struct lsm_sstable *sst);
-struct base_slice lsmi_sst_pkey_max(const struct lsm_sstable *sst);
-/* Checks the clustering bounds. Returns false if no partition has data for these slices. */
-bool lsmi_sst_may_match(const struct lsm_sstable *sst, struct model_slices slices);
 /* Estimates the number of rows in the partitions [pkeys.lo, pkeys.hi) from their positions in the
  * file. An empty bound is none. Reads up to two data blocks, and fails as a read does. */
 BASE_MUST int lsmi_sst_estimate_rows(struct lsm_sstable *sst, struct model_range pkeys,
@@ -154,9 +145,6 @@ bool lsmi_sst_may_contain(struct lsm_sstable *sst, struct base_slice pkey);
 /* Prefetches the filter line that lsmi_sst_may_contain() will read, so that the CPU cache misses of
  * several SSTables overlap. */
 void lsmi_sst_prefetch_filter(const struct lsm_sstable *sst, struct base_slice pkey);
-/* Returns the number of filter checks and of false positives, which are single-partition reads that
- * did not find their partition. */
-void lsmi_sst_bloom_counts(struct lsm_sstable *sst, uint64_t *checks, uint64_t *false_positives);
 
 /* A source (partition iterator) over one SSTable. The caller provides the storage, so that a read
  * need not allocate its sources. It holds a reference to the SSTable and pins its current blocks.

@@ -25,9 +25,8 @@ struct verify {
     struct base_buf pkey, ckey, key;
     bool continues; /* the previous block's last partition continues */
     struct model_deletion deletion,
-        open;                     /* the partition tombstone, and the open range tombstone */
-    struct base_slice static_row; /* points into static_buf */
-    struct base_buf static_buf;
+        open; /* the partition tombstone, and the open range tombstone */
+    bool has_static_row;
 };
 
 static int fail_corrupt_block(const struct verify *v, const char *what, struct base_err *err)
@@ -104,13 +103,10 @@ static int check_index_extent(const struct verify *v, struct base_err *err)
 
 /* Checks that the block's separator is greater than all earlier keys and not greater than the
  * block's first key. */
-static int check_separator(struct verify *v, const struct lsmi_block_partition *first,
-                           struct base_err *err)
+static int check_separator(struct verify *v, struct base_err *err)
 {
     const struct lsmi_sst_path_entry *leaf = &v->cursor->path[0];
     struct lsmi_sst_cursor *c = v->cursor;
-    struct base_slice ckey = {0};
-    struct model_item item;
     int rc;
     if (v->recomputed.block_count > 1) {
         if ((rc = lsmi_cursor_set_target(c, base_buf_view(&v->pkey), base_buf_view(&v->ckey),
@@ -119,17 +115,9 @@ static int check_separator(struct verify *v, const struct lsmi_block_partition *
         if (lsmi_index_compare(leaf->block, leaf->at, base_buf_view(&c->target)) <= 0)
             return fail_corrupt_block(v, "separator does not sort after the previous block", err);
     }
-    if (first->continued) {
-        memcpy(c->ckey, first->ckey_prefix.data, first->ckey_prefix.len);
-        lsmi_block_get_item(c->data, 0, c->ckey, first->ckey_prefix.len, &item);
-        ckey = item.ckey;
-    }
-    rc = lsmi_block_copy_pkey(c->data, 0, &v->key);
-    if (!rc)
-        rc = lsmi_cursor_set_target(c, base_buf_view(&v->key), ckey, false);
-    if (rc)
+    if ((rc = lsmi_block_copy_first_key(c->data, &v->key)))
         return fail_no_memory(v, rc, err);
-    if (lsmi_index_compare(leaf->block, leaf->at, base_buf_view(&c->target)) > 0)
+    if (lsmi_index_compare(leaf->block, leaf->at, base_buf_view(&v->key)) > 0)
         return fail_corrupt_block(v, "separator sorts after the first key of the block", err);
     return BASE_OK;
 }
@@ -154,7 +142,7 @@ static int check_continued(struct verify *v, const struct lsmi_block_partition *
     if (!model_deletion_equal(head->deletion, v->deletion) ||
         !model_deletion_equal(head->open, v->open))
         return fail_corrupt_block(v, "continued partition has different tombstones", err);
-    if (head->static_elsewhere != (v->static_row.len > 0))
+    if (head->static_elsewhere != v->has_static_row)
         return fail_corrupt_block(v, "continued partition has an inconsistent static row flag",
                                   err);
     return head->row_end > head->row_begin
@@ -167,9 +155,7 @@ static int check_new_partition(struct verify *v, const struct lsmi_block_partiti
                                struct base_err *err)
 {
     struct base_slice pkey = base_buf_view(&v->key);
-    int rc = end_partition(v, err);
-    if (rc)
-        return rc;
+    BASE_TRY(end_partition(v, err));
     if (base_slice_compare(pkey, base_buf_view(&v->pkey)) <= 0)
         return fail_corrupt_block(v, "partitions out of order", err);
     if (model_pkey_len(pkey) != pkey.len)
@@ -177,22 +163,19 @@ static int check_new_partition(struct verify *v, const struct lsmi_block_partiti
     if (v->filter->bytes && !lsmi_bloom_may_contain(&v->filter->bloom, model_token_get(pkey.data)))
         return lsmi_sst_fail_corrupt(v->sst, "filter", v->sst->footer.filter_offset,
                                      "a partition is missing from the Bloom filter", err);
-    if ((rc = set_buffer(v, &v->pkey, pkey, err)) ||
-        (rc = set_buffer(v, &v->static_buf, head->static_row, err)))
-        return rc;
-    v->static_row = base_buf_view(&v->static_buf);
+    BASE_TRY(set_buffer(v, &v->pkey, pkey, err));
+    v->has_static_row = head->static_row.len > 0;
     v->deletion = head->deletion;
     v->open = MODEL_DELETION_NONE;
     base_buf_reset(&v->ckey);
     if (v->recomputed.partition_count == 0 && !base_slice_equal(pkey, v->sst->pkey_min))
         return lsmi_sst_fail_corrupt(v->sst, "metadata", v->sst->footer.metadata_offset,
                                      "pkey_min is not the first partition", err);
-    struct model_partition p = {pkey, head->deletion, v->static_row};
-    if (p.static_row.len && !model_row_check(p.static_row))
+    struct model_partition p = {pkey, head->deletion, head->static_row};
+    if ((p.static_row.len && !model_row_check(p.static_row)) ||
+        !lsmi_collector_add_partition(&v->count, &p))
         return fail_corrupt_block(v, "malformed static row", err);
-    return lsmi_collector_add_partition(&v->count, &p)
-               ? BASE_OK
-               : fail_corrupt_block(v, "malformed static row", err);
+    return BASE_OK;
 }
 
 static int check_item(struct verify *v, const struct model_item *item, struct base_err *err)
@@ -231,39 +214,32 @@ static int check_columnar_block(struct verify *v, const struct model_columnar *b
 
 static int check_data_block(struct verify *v, struct base_err *err)
 {
-    struct lsmi_sst_cursor *c = v->cursor;
-    const struct lsmi_block *b = c->data;
+    const struct lsmi_block *b = v->cursor->data;
     if (b->offset != v->data_end)
         return fail_corrupt_block(v, "unexpected gap before the block", err);
-    int reserve_rc = lsmi_cursor_reserve_key(c);
-    if (reserve_rc)
-        return fail_no_memory(v, reserve_rc, err);
     v->data_end = b->offset + b->frame_len;
     lsmi_collector_add_block(&v->count, b->expanded_size, b->columnar != NULL);
-    int columnar_rc = b->columnar ? check_columnar_block(v, b->columnar, err) : BASE_OK;
-    if (columnar_rc)
-        return columnar_rc;
+    if (b->columnar)
+        BASE_TRY(check_columnar_block(v, b->columnar, err));
+    BASE_TRY(check_separator(v, err));
     for (uint32_t i = 0; i < b->keys.count; i++) {
         struct lsmi_block_partition head;
         struct model_item item;
         bool any_marker = false;
         int rc;
         lsmi_block_get_partition(b, i, &head);
-        if (i == 0 && (rc = check_separator(v, &head, err)))
-            return rc;
         if ((rc = lsmi_block_copy_pkey(b, i, &v->key)))
             return fail_no_memory(v, rc, err);
         if (head.continued != (i == 0 && v->continues))
             return fail_corrupt_block(v, "inconsistent partition continuation flags", err);
-        if ((rc = head.continued ? check_continued(v, &head, err)
-                                 : check_new_partition(v, &head, err)))
-            return rc;
-        memcpy(c->ckey, head.ckey_prefix.data, head.ckey_prefix.len);
+        BASE_TRY(head.continued ? check_continued(v, &head, err)
+                                : check_new_partition(v, &head, err));
+        if ((rc = lsmi_block_begin_items(b, &head, &v->key)))
+            return fail_no_memory(v, rc, err);
         for (uint32_t row = head.row_begin; row < head.row_end; row++) {
-            lsmi_block_get_item(b, row, c->ckey, head.ckey_prefix.len, &item);
+            lsmi_block_get_item(b, row, v->key.data, head.ckey_prefix.len, &item);
             any_marker |= item.kind == MODEL_ITEM_MARKER;
-            if ((rc = check_item(v, &item, err)))
-                return rc;
+            BASE_TRY(check_item(v, &item, err));
         }
         if (any_marker != head.has_markers)
             return fail_corrupt_block(v, "invalid partition flags", err);
@@ -294,33 +270,30 @@ static int check_all_blocks(struct verify *v, struct base_err *err)
 {
     struct lsmi_sst_cursor *c = v->cursor;
     const struct lsmi_footer *f = &v->sst->footer;
-    int rc = lsmi_cursor_set_target(c, (struct base_slice){0}, (struct base_slice){0}, false);
-    if (rc)
-        return fail_no_memory(v, rc, err);
+    BASE_ASSERT(c->target.len == 0); /* so the seek leads to the first block */
     bool moved = v->sst->root->keys.count > 0;
-    if (moved && (rc = lsmi_cursor_seek(c, err)))
-        return rc;
+    if (moved)
+        BASE_TRY(lsmi_cursor_seek(c, err));
     while (moved) {
         for (uint32_t level = f->levels; level >= 1; level--) {
             const struct lsmi_block *b = c->path[level - 1].block;
             bool entered =
                 !v->index_seen[level - 1] || b->offset + b->frame_len != v->index_end[level - 1];
-            if (entered && (rc = check_index_block(v, level, err)))
-                return rc;
+            if (entered)
+                BASE_TRY(check_index_block(v, level, err));
         }
-        if ((rc = check_data_block(v, err)) || (rc = check_outline(v, err)))
-            return rc;
+        BASE_TRY(check_data_block(v, err));
+        BASE_TRY(check_outline(v, err));
         double fraction = (double)v->data_end / (double)f->index_offset;
         if (v->wait && v->wait->keep_going && !v->wait->keep_going(v->wait->ctx, fraction))
             return base_err_set(err, BASE_E_INTERRUPTED, "sstable %s: verify: interrupted",
                                 v->sst->path);
-        if ((rc = lsmi_cursor_move(c, 1, &moved, err)))
-            return rc;
+        BASE_TRY(lsmi_cursor_move(c, 1, &moved, err));
     }
     if (v->continues)
         return fail_corrupt_block(v, "the last partition is incomplete", err);
-    if (c->data && (rc = end_partition(v, err)))
-        return rc;
+    if (c->data)
+        BASE_TRY(end_partition(v, err));
     return check_index_extent(v, err);
 }
 
@@ -350,7 +323,7 @@ static int compare_statistics(const struct verify *v, struct base_err *err)
 int lsm_sstable_verify(struct lsm_sstable *sst, const struct lsm_wait *wait, struct base_err *err)
 {
     struct verify v = {.wait = wait, .deletion = MODEL_DELETION_NONE, .open = MODEL_DELETION_NONE};
-    struct base_buf *bufs[] = {&v.pkey, &v.ckey, &v.key, &v.static_buf};
+    struct base_buf *bufs[] = {&v.pkey, &v.ckey, &v.key};
     for (size_t i = 0; i < BASE_COUNT(bufs); i++)
         base_buf_init(bufs[i], (size_t)4 << 30);
     lsmi_collector_begin(&v.count, &v.recomputed);

@@ -12,8 +12,8 @@
 struct visit {
     const struct lsm_sstable_visitor *visitor;
     struct lsm_sstable *sst;
-    struct lsmi_sst_cursor *cursor; /* reads blocks and provides the key buffer */
-    struct base_buf pkey;
+    struct lsmi_sst_cursor *cursor; /* reads blocks */
+    struct base_buf pkey, item;     /* `item` is the buffer of lsmi_block_get_item() */
 };
 
 /* Passes a CORRUPT or VERSION error to the visitor's fault callback, which decides whether to
@@ -42,28 +42,21 @@ static int report_block(const struct visit *v, const struct lsmi_block *b)
 
 static int visit_data(struct visit *v, struct lsmi_block *b)
 {
-    struct lsmi_sst_cursor *c = v->cursor;
-    int rc = report_block(v, b);
-    c->data = b;
-    if (rc == BASE_OK)
-        rc = lsmi_cursor_reserve_key(c);
-    c->data = NULL;
-    for (uint32_t i = 0; i < b->keys.count && rc == BASE_OK; i++) {
+    BASE_TRY(report_block(v, b));
+    for (uint32_t i = 0; i < b->keys.count; i++) {
         struct lsmi_block_partition head;
         struct model_item item;
         lsmi_block_get_partition(b, i, &head);
-        rc = lsmi_block_copy_pkey(b, i, &v->pkey);
+        BASE_TRY(lsmi_block_begin_items(b, &head, &v->item));
+        BASE_TRY(lsmi_block_copy_pkey(b, i, &v->pkey));
         struct model_partition p = {base_buf_view(&v->pkey), head.deletion, head.static_row};
-        if (rc == BASE_OK)
-            rc = v->visitor->partition(v->visitor->ctx, &p, head.continued);
-        if (rc == BASE_OK && head.ckey_prefix.len)
-            memcpy(c->ckey, head.ckey_prefix.data, head.ckey_prefix.len);
-        for (uint32_t row = head.row_begin; row < head.row_end && rc == BASE_OK; row++) {
-            lsmi_block_get_item(b, row, c->ckey, head.ckey_prefix.len, &item);
-            rc = v->visitor->item(v->visitor->ctx, &item);
+        BASE_TRY(v->visitor->partition(v->visitor->ctx, &p, head.continued));
+        for (uint32_t row = head.row_begin; row < head.row_end; row++) {
+            lsmi_block_get_item(b, row, v->item.data, head.ckey_prefix.len, &item);
+            BASE_TRY(v->visitor->item(v->visitor->ctx, &item));
         }
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Visits an index block and its descendants. The recursion is at most LSMI_LEVELS_MAX deep, because
@@ -153,6 +146,7 @@ int lsm_sstable_visit(struct base_fs *fs, const char *path,
     struct base_err metadata = {0}, root = {0};
     BASE_TRY(lsmi_sst_open_corrupt(fs, path, &v.sst, &metadata, &root, err));
     base_buf_init(&v.pkey, (size_t)4 << 30);
+    base_buf_init(&v.item, (size_t)4 << 30);
     int rc = BASE_OK;
     if (metadata.code)
         rc = report_fault(&v, metadata.code, &metadata, err);
@@ -171,5 +165,6 @@ int lsm_sstable_visit(struct base_fs *fs, const char *path,
     lsmi_cursor_free(v.cursor);
     lsmi_sst_release(v.sst);
     base_buf_fini(&v.pkey);
+    base_buf_fini(&v.item);
     return rc;
 }

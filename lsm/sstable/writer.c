@@ -86,15 +86,14 @@ struct lsmi_sst_writer {
     bool expects_continuation;
     struct base_buf row_keys[2]; /* current and previous ckey of a copied block */
 
-    struct level *levels;       /* LSMI_LEVELS_MAX entries */
+    struct level levels[LSMI_LEVELS_MAX];
     struct base_buf separators; /* first separators of the finished index blocks */
 };
 
 static int fail_write(struct lsmi_sst_writer *w, int rc, const char *what, struct base_err *err)
 {
-    char text[160];
-    snprintf(text, sizeof text, "%s at offset %llu", what, (unsigned long long)w->offset);
-    return base_err_set(err, rc, "write sstable %s: %s: %s", w->path, text, base_err_describe(rc));
+    return base_err_set(err, rc, "write sstable %s: %s at offset %llu: %s", w->path, what,
+                        (unsigned long long)w->offset, base_err_describe(rc));
 }
 
 /* File output. */
@@ -116,11 +115,8 @@ static int append(struct lsmi_sst_writer *w, struct base_slice bytes, struct bas
         w->chunk_len += n;
         w->offset += n;
         bytes = base_slice(bytes.data + n, bytes.len - n);
-        if (w->chunk_len == CHUNK_SIZE) {
-            int rc = write_chunk(w, err);
-            if (rc)
-                return rc;
-        }
+        if (w->chunk_len == CHUNK_SIZE)
+            BASE_TRY(write_chunk(w, err));
     }
     return BASE_OK;
 }
@@ -161,12 +157,10 @@ static int close_index_block(struct level *level, uint32_t level_number,
                                 sizeof *level->finished));
     const struct lsmi_index_entry *first = &level->open.entries[0];
     struct finished_block location = {level->bytes.len, separators->len, first->key_len};
-    int rc = base_buf_put(separators, level->open.keys.data + first->key_at, first->key_len);
-    if (!rc)
-        rc = lsmi_index_builder_finish(&level->open, level_number, &level->bytes);
-    if (!rc)
-        level->finished[level->count++] = location;
-    return rc;
+    BASE_TRY(base_buf_put(separators, level->open.keys.data + first->key_at, first->key_len));
+    BASE_TRY(lsmi_index_builder_finish(&level->open, level_number, &level->bytes));
+    level->finished[level->count++] = location;
+    return BASE_OK;
 }
 
 static int add_index_entry(struct lsmi_sst_writer *w, uint32_t level_number,
@@ -201,17 +195,15 @@ static int write_level(struct lsmi_sst_writer *w, uint32_t level_number, struct 
         size_t end = i + 1 < level->count ? level->finished[i + 1].at : level->bytes.len;
         uint64_t offset = w->offset;
         uint32_t len;
-        int rc = append_frame(w, base_slice(level->bytes.data + location->at, end - location->at),
-                              BASE_COMPRESS_NONE, &len, err);
-        if (rc)
-            return rc;
+        BASE_TRY(append_frame(w, base_slice(level->bytes.data + location->at, end - location->at),
+                              BASE_COMPRESS_NONE, &len, err));
         base_buf_reset(&w->key);
-        if ((rc = base_buf_put(&w->key, w->separators.data + location->separator_at,
-                               location->separator_len)))
+        const int rc = base_buf_put(&w->key, w->separators.data + location->separator_at,
+                                    location->separator_len);
+        if (rc)
             return fail_write(w, rc, "index entry", err);
-        if ((rc = add_index_entry(w, level_number + 1, base_buf_view(&w->key),
-                                  (struct base_slice){0}, offset, len, err)))
-            return rc;
+        BASE_TRY(add_index_entry(w, level_number + 1, base_buf_view(&w->key),
+                                 (struct base_slice){0}, offset, len, err));
     }
     return BASE_OK;
 }
@@ -238,8 +230,7 @@ static int write_index(struct lsmi_sst_writer *w, struct base_err *err)
             w->footer.root_len = len;
             return rc;
         }
-        if ((rc = write_level(w, level_number, err)))
-            return rc;
+        BASE_TRY(write_level(w, level_number, err));
     }
 }
 
@@ -267,10 +258,8 @@ static int set_buffered_key(struct base_buf *key, const struct lsmi_block_builde
 /* Truncates w->key to its shortest prefix that is greater than the previous block's last key. */
 static void shorten_separator(struct lsmi_sst_writer *w)
 {
-    size_t same = 0;
-    while (same < w->last_key.len && same < w->key.len &&
-           w->last_key.data[same] == w->key.data[same])
-        same++;
+    const size_t shorter = w->last_key.len < w->key.len ? w->last_key.len : w->key.len;
+    const size_t same = lsmi_common_prefix(w->last_key.data, w->key.data, shorter);
     BASE_ASSERT(same < w->key.len);
     /* The first block has no predecessor, so its separator would shrink to one byte. That would
      * also shrink the common prefix of the index block's separators, so it keeps its full key. */
@@ -359,25 +348,24 @@ static struct lsmi_block_partition get_head(const struct lsmi_sst_writer *w)
 static int make_room(struct lsmi_sst_writer *w, size_t item_size, struct base_err *err)
 {
     const size_t head_size = w->partition_placed ? 0 : w->pkey.len + w->static_row.len + 32;
-    int rc = is_block_full(w, head_size + item_size) ? write_block(w, w->partition_placed, err)
-                                                     : BASE_OK;
-    if (rc || (w->partition_placed && !lsmi_builder_is_empty(&w->block)))
-        return rc;
+    if (is_block_full(w, head_size + item_size))
+        BASE_TRY(write_block(w, w->partition_placed, err));
+    if (w->partition_placed && !lsmi_builder_is_empty(&w->block))
+        return BASE_OK;
     const struct lsmi_block_partition head = get_head(w);
     w->partition_placed = true;
     w->has_large_row |= head.static_row.len >= LSMI_LARGE_VALUE_MIN;
-    rc = lsmi_builder_add_partition(&w->block, &head);
+    const int rc = lsmi_builder_add_partition(&w->block, &head);
     return rc ? fail_write(w, rc, "partition", err) : BASE_OK;
 }
 
 static int add_to_row_block(struct lsmi_sst_writer *w, const struct model_item *item,
                             struct base_err *err)
 {
-    int rc = make_room(w, item->ckey.len + item->row.len + 8, err);
+    BASE_TRY(make_room(w, item->ckey.len + item->row.len + 8, err));
     w->has_large_row |= item->row.len >= LSMI_LARGE_VALUE_MIN;
-    if (!rc && (rc = lsmi_builder_add(&w->block, item)))
-        return fail_write(w, rc, "row", err);
-    return rc;
+    const int rc = lsmi_builder_add(&w->block, item);
+    return rc ? fail_write(w, rc, "row", err) : BASE_OK;
 }
 
 /* Writes the block in w->columnar, which holds the first `count` rows of the cutter. */
@@ -387,10 +375,8 @@ static int write_columnar_block(struct lsmi_sst_writer *w, size_t count, bool co
     const struct lsmi_block_partition head = get_head(w);
     const struct model_item *rows = w->cutter.rows;
     const size_t expanded_size = model_cutter_get_input_size(&w->cutter, count);
-    int rc = write_block(w, head.continued, err);
-    if (rc)
-        return rc;
-    rc = set_key(&w->key, head.pkey, head.continued ? rows[0].ckey : (struct base_slice){0});
+    BASE_TRY(write_block(w, head.continued, err));
+    int rc = set_key(&w->key, head.pkey, head.continued ? rows[0].ckey : (struct base_slice){0});
     if (!rc) {
         shorten_separator(w);
         rc = set_key(&w->last_key, head.pkey, rows[count - 1].ckey);
@@ -424,10 +410,9 @@ static int cut_block(struct lsmi_sst_writer *w, bool has_ended, bool continues,
 /* Empties the cutter. `continues` specifies that the partition has further items. */
 static int end_run(struct lsmi_sst_writer *w, bool continues, struct base_err *err)
 {
-    int rc = BASE_OK;
-    while (w->cutter.count && !rc)
-        rc = cut_block(w, true, continues, err);
-    return rc;
+    while (w->cutter.count)
+        BASE_TRY(cut_block(w, true, continues, err));
+    return BASE_OK;
 }
 
 static int place_item(struct lsmi_sst_writer *w, const struct model_item *item,
@@ -436,8 +421,8 @@ static int place_item(struct lsmi_sst_writer *w, const struct model_item *item,
     int rc;
     if (!model_cutter_accepts(&w->cutter, item))
         return (rc = end_run(w, true, err)) ? rc : add_to_row_block(w, item, err);
-    if (model_cutter_is_full(&w->cutter) && (rc = cut_block(w, false, true, err)))
-        return rc;
+    if (model_cutter_is_full(&w->cutter))
+        BASE_TRY(cut_block(w, false, true, err));
     rc = model_cutter_add(&w->cutter, item);
     return rc ? fail_write(w, rc, "row", err) : BASE_OK;
 }
@@ -490,9 +475,7 @@ static int end_partition(struct lsmi_sst_writer *w, struct base_err *err)
 int lsmi_sst_writer_partition(struct lsmi_sst_writer *w, const struct model_partition *partition,
                               struct base_err *err)
 {
-    int rc = end_partition(w, err);
-    if (rc)
-        return rc;
+    BASE_TRY(end_partition(w, err));
     struct base_slice pkey = partition->pkey;
     if (pkey.len < LSMI_PKEY_LEN_MIN || pkey.len > MODEL_PKEY_LEN_MAX ||
         base_slice_compare(pkey, base_buf_view(&w->pkey)) <= 0)
@@ -500,7 +483,7 @@ int lsmi_sst_writer_partition(struct lsmi_sst_writer *w, const struct model_part
     base_buf_reset(&w->pkey);
     base_buf_reset(&w->static_row);
     base_buf_reset(&w->ckey);
-    rc = base_buf_put_slice(&w->pkey, pkey);
+    int rc = base_buf_put_slice(&w->pkey, pkey);
     if (!rc)
         rc = base_buf_put_slice(&w->static_row, partition->static_row);
     if (rc)
@@ -515,11 +498,12 @@ int lsmi_sst_writer_partition(struct lsmi_sst_writer *w, const struct model_part
 
 /* Checks the item's order, its lengths and the normal form of markers. Returns NULL, or a
  * description of the error. */
-static const char *check_item(const struct lsmi_sst_writer *w, const struct model_item *item)
+static const char *check_item(const struct lsmi_sst_writer *w, const struct model_item *item,
+                              struct base_slice previous_ckey)
 {
     if (item->ckey.len == 0 || item->ckey.len > MODEL_CKEY_LEN_MAX)
         return "invalid clustering key length";
-    if (base_slice_compare(item->ckey, base_buf_view(&w->ckey)) <= 0)
+    if (base_slice_compare(item->ckey, previous_ckey) <= 0)
         return "row or range tombstone marker out of order";
     if (item->kind == MODEL_ITEM_ROW)
         return item->row.len ? NULL : "empty row";
@@ -535,7 +519,7 @@ int lsmi_sst_writer_item(struct lsmi_sst_writer *w, const struct model_item *ite
                          struct base_err *err)
 {
     BASE_ASSERT(w->in_partition);
-    const char *problem = check_item(w, item);
+    const char *problem = check_item(w, item, base_buf_view(&w->ckey));
     if (problem)
         return fail_write(w, BASE_E_CORRUPT, problem, err);
     int rc = w->partition_begun ? BASE_OK : begin_partition(w, err);
@@ -561,24 +545,18 @@ int lsmi_sst_writer_item(struct lsmi_sst_writer *w, const struct model_item *ite
 static int check_and_count_rows(struct lsmi_sst_writer *w, const struct lsmi_block *b,
                                 const struct lsmi_block_partition *head, struct base_err *err)
 {
+    struct base_slice previous = base_buf_view(&w->ckey);
+    if (head->row_begin == head->row_end)
+        return BASE_OK;
     for (uint32_t row = head->row_begin; row < head->row_end; row++) {
-        struct base_buf *key = &w->row_keys[row & 1];
+        struct base_buf *key = &w->row_keys[row & 1]; /* the other buffer holds `previous` */
         struct model_item item;
-        base_buf_reset(key);
-        if (base_buf_reserve(key, lsmi_block_item_capacity(b)))
+        if (row - head->row_begin < 2 && lsmi_block_begin_items(b, head, key))
             return fail_write(w, BASE_E_NOMEM, "row", err);
-        if (head->ckey_prefix.len)
-            memcpy(key->data, head->ckey_prefix.data, head->ckey_prefix.len);
         lsmi_block_get_item(b, row, key->data, head->ckey_prefix.len, &item);
-        key->len = item.ckey.len;
         w->has_large_row |= item.row.len >= LSMI_LARGE_VALUE_MIN;
-        struct base_buf last = w->ckey;
-        if (row > head->row_begin)
-            /* check_item() compares with w->ckey. Point that at the previous row's buffer for the
-             * duration of the call, instead of copying each key. */
-            w->ckey = w->row_keys[~row & 1];
-        const char *problem = check_item(w, &item);
-        w->ckey = last;
+        const char *problem = check_item(w, &item, previous);
+        previous = item.ckey;
         if (problem || !lsmi_collector_add_item(&w->count, &item))
             return fail_write(w, BASE_E_CORRUPT, problem ? problem : "a row", err);
         if (item.kind == MODEL_ITEM_MARKER)
@@ -586,10 +564,8 @@ static int check_and_count_rows(struct lsmi_sst_writer *w, const struct lsmi_blo
         else
             watch_row(w, item.row);
     }
-    if (head->row_begin == head->row_end)
-        return BASE_OK;
     base_buf_reset(&w->ckey);
-    int rc = base_buf_put_slice(&w->ckey, base_buf_view(&w->row_keys[(head->row_end - 1) & 1]));
+    int rc = base_buf_put_slice(&w->ckey, previous);
     return rc ? fail_write(w, rc, "row", err) : BASE_OK;
 }
 
@@ -632,14 +608,11 @@ static int check_and_count_copied_block(struct lsmi_sst_writer *w, const struct 
         if (rc)
             return fail_write(w, rc, "partition", err);
         if (!head.continued)
-            rc = enter_copied_partition(w, &head, base_buf_view(&w->raw), err);
+            BASE_TRY(enter_copied_partition(w, &head, base_buf_view(&w->raw), err));
         else if (i || !is_valid_continuation(w, &head, base_buf_view(&w->raw)))
             return fail_write(w, BASE_E_CORRUPT, "invalid partition continuation", err);
         w->expects_continuation = false;
-        if (!rc)
-            rc = check_and_count_rows(w, b, &head, err);
-        if (rc)
-            return rc;
+        BASE_TRY(check_and_count_rows(w, b, &head, err));
     }
     return BASE_OK;
 }
@@ -649,20 +622,7 @@ static int check_and_count_copied_block(struct lsmi_sst_writer *w, const struct 
 static int set_copied_block_separator(struct lsmi_sst_writer *w, const struct lsmi_block *b,
                                       struct base_err *err)
 {
-    struct lsmi_block_partition head;
-    lsmi_block_get_partition(b, 0, &head);
-    int rc = lsmi_block_copy_pkey(b, 0, &w->key);
-    if (!rc && head.continued && head.row_begin < head.row_end) {
-        struct model_item item;
-        struct base_buf *key = &w->row_keys[0];
-        base_buf_reset(key);
-        if (!(rc = base_buf_reserve(key, lsmi_block_item_capacity(b)))) {
-            if (head.ckey_prefix.len)
-                memcpy(key->data, head.ckey_prefix.data, head.ckey_prefix.len);
-            lsmi_block_get_item(b, head.row_begin, key->data, head.ckey_prefix.len, &item);
-            rc = base_buf_put_slice(&w->key, item.ckey);
-        }
-    }
+    const int rc = lsmi_block_copy_first_key(b, &w->key);
     if (rc)
         return fail_write(w, rc, "data block", err);
     if (base_slice_compare(base_buf_view(&w->key), base_buf_view(&w->last_key)) <= 0)
@@ -676,18 +636,12 @@ int lsmi_sst_writer_copy_block(struct lsmi_sst_writer *w, const struct lsmi_bloc
 {
     struct lsmi_block_partition head;
     lsmi_block_get_partition(b, 0, &head);
-    int rc = head.continued ? end_run(w, true, err) : end_partition(w, err);
-    if (!rc) /* first write any rows that were added individually */
-        rc = write_block(w, head.continued, err);
-    if (!rc)
-        rc = set_copied_block_separator(w, b, err);
-    if (!rc)
-        rc = check_and_count_copied_block(w, b, err);
-    if (rc)
-        return rc;
-    bool continues = lsmi_block_continues(b);
+    BASE_TRY(head.continued ? end_run(w, true, err) : end_partition(w, err));
+    BASE_TRY(write_block(w, head.continued, err)); /* any rows that were added individually */
+    BASE_TRY(set_copied_block_separator(w, b, err));
+    BASE_TRY(check_and_count_copied_block(w, b, err));
     base_buf_reset(&w->packed);
-    rc = set_key(&w->last_key, base_buf_view(&w->pkey), base_buf_view(&w->ckey));
+    int rc = set_key(&w->last_key, base_buf_view(&w->pkey), base_buf_view(&w->ckey));
     if (!rc)
         rc = base_buf_put_slice(&w->packed, frame->payload);
     uint64_t offset = w->offset;
@@ -697,16 +651,13 @@ int lsmi_sst_writer_copy_block(struct lsmi_sst_writer *w, const struct lsmi_bloc
     if (rc)
         return fail_write(w, rc, "data block", err);
     uint32_t len = (uint32_t)w->packed.len;
-    rc = append(w, base_buf_view(&w->packed), err);
-    if (!rc)
-        rc = index_data_block(w, b, offset, len, err);
+    BASE_TRY(append(w, base_buf_view(&w->packed), err));
+    BASE_TRY(index_data_block(w, b, offset, len, err));
     lsmi_collector_add_block(&w->count, b->expanded_size, b->columnar != NULL);
     if (!b->columnar) /* the sender may not have tried */
         w->info.is_columnar_checked = 0;
-    if (rc || !continues)
-        return rc ? rc : end_partition(w, err);
-    w->expects_continuation = true;
-    return BASE_OK;
+    w->expects_continuation = lsmi_block_continues(b);
+    return w->expects_continuation ? BASE_OK : end_partition(w, err);
 }
 
 /* Open, finish, abort. */
@@ -723,12 +674,11 @@ static void free_writer(struct lsmi_sst_writer *w)
                                &w->separators, &w->row_keys[0], &w->row_keys[1], &w->columnar};
     for (size_t i = 0; i < BASE_COUNT(bufs); i++)
         base_buf_fini(bufs[i]);
-    for (uint32_t i = 0; w->levels && i < LSMI_LEVELS_MAX; i++) {
+    for (uint32_t i = 0; i < LSMI_LEVELS_MAX; i++) {
         lsmi_index_builder_fini(&w->levels[i].open);
         base_buf_fini(&w->levels[i].bytes);
         free(w->levels[i].finished);
     }
-    free(w->levels);
     free(w->chunk);
     free(w->path);
     free(w);
@@ -791,20 +741,18 @@ int lsmi_sst_writer_open(const struct lsmi_sst_params *params, struct lsmi_sst_w
     w->deletion = w->open = MODEL_DELETION_NONE;
     w->path = strdup(params->path);
     w->chunk = aligned_alloc(CHUNK_ALIGN, CHUNK_SIZE);
-    w->levels = calloc(LSMI_LEVELS_MAX, sizeof *w->levels);
-    int rc = w->path && w->chunk && w->levels ? BASE_OK : BASE_E_NOMEM;
-    if (rc) {
-        base_err_set(err, rc, "write sstable %s: out of memory", params->path);
-    } else {
-        for (uint32_t i = 0; i < LSMI_LEVELS_MAX; i++) {
-            lsmi_index_builder_init(&w->levels[i].open);
-            base_buf_init(&w->levels[i].bytes, (size_t)4 << 30);
-        }
-        set_info(w, params);
-        int flags = BASE_OPEN_READ | BASE_OPEN_WRITE | BASE_OPEN_CREATE | BASE_OPEN_EXCLUSIVE;
-        flags |= (params->direct ? BASE_OPEN_DIRECT : 0) | (params->streams ? BASE_OPEN_STREAM : 0);
-        rc = base_fs_open(w->fs, w->path, flags, &w->file, err);
+
+    for (uint32_t i = 0; i < LSMI_LEVELS_MAX; i++) {
+        lsmi_index_builder_init(&w->levels[i].open);
+        base_buf_init(&w->levels[i].bytes, (size_t)4 << 30);
     }
+    set_info(w, params);
+    int flags = BASE_OPEN_READ | BASE_OPEN_WRITE | BASE_OPEN_CREATE | BASE_OPEN_EXCLUSIVE;
+    flags |= (params->direct ? BASE_OPEN_DIRECT : 0) | (params->streams ? BASE_OPEN_STREAM : 0);
+    const int rc =
+        w->path && w->chunk
+            ? base_fs_open(w->fs, w->path, flags, &w->file, err)
+            : base_err_set(err, BASE_E_NOMEM, "write sstable %s: out of memory", params->path);
     if (rc) {
         free_writer(w);
         return rc;
@@ -831,10 +779,9 @@ static int encode_histograms(const struct lsmi_stats_collector *count, struct ba
                              struct lsmi_metadata *m)
 {
     base_buf_reset(out);
-    int rc = base_histogram_encode(&count->partition_sizes, out);
+    BASE_TRY(base_histogram_encode(&count->partition_sizes, out));
     const size_t first_len = out->len;
-    if (rc || (rc = base_histogram_encode(&count->cell_counts, out)))
-        return rc;
+    BASE_TRY(base_histogram_encode(&count->cell_counts, out));
     m->partition_sizes = base_slice(out->data, first_len);
     m->cell_counts = base_slice(out->data + first_len, out->len - first_len);
     return BASE_OK;
@@ -849,8 +796,7 @@ static int write_filter_and_metadata(struct lsmi_sst_writer *w, struct base_err 
         return fail_write(w, rc, "Bloom filter", err);
     w->footer.filter_offset = w->offset;
     if (filter.len) {
-        if ((rc = append_frame(w, filter, BASE_COMPRESS_NONE, &len, err)))
-            return rc;
+        BASE_TRY(append_frame(w, filter, BASE_COMPRESS_NONE, &len, err));
         w->footer.filter_len = len;
     }
     struct lsmi_metadata m = {.info = w->info, .pkey_min = base_buf_view(&w->pkey_min)};
@@ -874,25 +820,20 @@ int lsmi_sst_writer_finish(struct lsmi_sst_writer *w, struct lsm_sstable_info *i
                            struct base_err *err)
 {
     *info = (struct lsm_sstable_info){0};
-    int rc = end_partition(w, err);
-    if (!rc)
-        rc = write_block(w, false, err);
+    BASE_TRY(end_partition(w, err));
+    BASE_TRY(write_block(w, false, err));
+    BASE_ASSERT(w->cutter.count == 0 && lsmi_builder_is_empty(&w->block));
     lsmi_collector_finish(&w->count);
-    if (!rc)
-        rc = write_index(w, err);
-    if (!rc)
-        rc = write_filter_and_metadata(w, err);
-    if (rc)
-        return rc;
+    BASE_TRY(write_index(w, err));
+    BASE_TRY(write_filter_and_metadata(w, err));
     uint8_t footer[LSMI_FOOTER_LEN];
     lsmi_footer_encode(&w->footer, w->offset, footer);
-    rc = append(w, base_slice(footer, sizeof footer), err);
-    if (!rc && w->chunk_len)
-        rc = write_chunk(w, err);
-    if (!rc && (rc = base_file_sync(w->file, err)))
-        base_err_wrap(err, rc, "write sstable %s", w->path);
+    BASE_TRY(append(w, base_slice(footer, sizeof footer), err));
+    if (w->chunk_len)
+        BASE_TRY(write_chunk(w, err));
+    const int rc = base_file_sync(w->file, err);
     if (rc)
-        return rc;
+        return base_err_wrap(err, rc, "write sstable %s", w->path);
     w->info.file_size = w->offset;
     w->info.filter_bytes = w->footer.filter_len;
     w->info.index_bytes = w->footer.filter_offset - w->footer.index_offset;

@@ -128,6 +128,7 @@ static bool decode_cursor(const struct lsmi_export *export, struct base_slice by
     bool ok = base_get_varint(&in, file) && base_get_varint(&in, &span) &&
               base_get_varint(&in, &place->upto) && *file < export->file_count &&
               span < export->token_count &&
+              base_reader_left(&in) <= MODEL_PKEY_LEN_MAX + MODEL_CKEY_LEN_MAX + 64 &&
               base_buf_put(place->key, in.p, base_reader_left(&in)) == BASE_OK;
     place->span = span;
     return ok;
@@ -152,7 +153,7 @@ int lsm_export_read(struct lsm_store *store, uint64_t number, struct base_slice 
     struct base_buf key;
     struct lsmi_run_position place = {.key = &key};
     uint64_t file = 0;
-    base_buf_init(&key, MODEL_PKEY_LEN_MAX + MODEL_CKEY_LEN_MAX + 64);
+    base_buf_init(&key, UINT32_MAX); /* lsmi_block_copy_first_key() needs room for a row */
     base_buf_reset(next);
     int rc = decode_cursor(export, at, &file, &place)
                  ? BASE_OK

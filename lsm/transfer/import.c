@@ -135,9 +135,7 @@ static int end_file(struct lsmi_import *import, struct base_err *err)
                                 sizeof(struct lsm_sstable *));
     if (rc != BASE_OK)
         return base_err_no_memory(err, "import");
-    rc = lsmi_sst_writer_finish(import->writer, &info, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(lsmi_sst_writer_finish(import->writer, &info, err));
     import->writer = NULL;
     rc = lsmi_sstable_open(store, import->id, NULL, &import->sstables[import->count], err);
     import->count += rc == BASE_OK;

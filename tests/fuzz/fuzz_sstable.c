@@ -3,7 +3,7 @@
  * partition, with and without large values. Any other file may return errors but must not cause a
  * crash. */
 #include "lsm/lsm.h"
-#include "lsm/sstable/sstable.h"
+#include "lsm/sstable/format.h"
 #include "model/row/read.h"
 #include "model/row/row.h"
 #include "tests/fuzz/checksum_off.h"
@@ -45,9 +45,7 @@ static void read_in_every_way(struct lsm_sstable *sst, bool sound)
         const int way = i / 2;
         cmd.omits_values = i % 2;
         cmd.reversed = way % 2;
-        cmd.pkey = way < 2   ? (struct base_slice){0}
-                   : way < 4 ? lsmi_sst_pkey_min(sst)
-                             : lsmi_sst_pkey_max(sst);
+        cmd.pkey = way < 2 ? (struct base_slice){0} : way < 4 ? sst->pkey_min : sst->pkey_max;
         if (way < 2 || (cmd.pkey.len && lsmi_sst_may_contain(sst, cmd.pkey)))
             walk(sst, &cmd, sound);
     }

@@ -90,7 +90,7 @@ static int read_all(const char *path, uint64_t *count, struct base_err *err)
         struct model_partition p;
         struct model_item item;
         cmd.reversed = i;
-        (void)lsmi_sst_may_contain(sst, lsmi_sst_pkey_min(sst));
+        (void)lsmi_sst_may_contain(sst, sst->pkey_min);
         rc = lsmi_sst_source_init(&src, sst, &cmd, err);
         if (rc)
             break;
