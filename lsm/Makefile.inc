@@ -2,6 +2,7 @@
 noinst_LTLIBRARIES += liblsm.la
 liblsm_la_LIBADD = -lm
 liblsm_la_SOURCES = \
+	lsm/change_readers.c \
 	lsm/changes.c \
 	lsm/disk_full.c \
 	lsm/fence.c \
@@ -23,7 +24,6 @@ liblsm_la_SOURCES = \
 	lsm/cache/row_source.h \
 	lsm/cache/saved_keys.c \
 	lsm/cache/saved_keys.h \
-	lsm/cdc/access.c \
 	lsm/cdc/buffer.c \
 	lsm/cdc/capture.c \
 	lsm/cdc/capture.h \

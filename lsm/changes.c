@@ -171,19 +171,19 @@ static uint64_t choose_drain_delay(struct lsmi_changes *changes)
 
 static enum base_step drain_step(struct base_job *job)
 {
-    struct lsm_store *store = BASE_CONTAINER(job, struct lsm_store, changes.job);
+    struct lsm_store *store = BASE_CONTAINER(job, struct lsm_store, drain_job.base);
     struct lsmi_changes *changes = &store->changes;
     if (!atomic_load(&store->closing)) {
         pthread_mutex_lock(&changes->io_lock);
         (void)!drain_all(store, ROUTINE, NULL);
         pthread_mutex_unlock(&changes->io_lock);
     }
-    atomic_store(&changes->is_job_posted, false);
+    atomic_store(&store->drain_job.is_posted, false);
     /* After the commit log has stopped, no retry can succeed. */
     if (!atomic_load(&store->closing) &&
         (atomic_load(&changes->buffered_bytes) || atomic_load(&changes->is_failing)) &&
         lsmi_log_check_usable(store->log, NULL) == BASE_OK &&
-        !atomic_exchange(&changes->is_job_posted, true)) {
+        !atomic_exchange(&store->drain_job.is_posted, true)) {
         job->delay_ns = choose_drain_delay(changes);
         return BASE_STEP_WAIT;
     }
@@ -191,21 +191,14 @@ static enum base_step drain_step(struct base_job *job)
     return BASE_STEP_DONE;
 }
 
-static void cancel_drain(struct base_job *job)
-{
-    struct lsm_store *store = BASE_CONTAINER(job, struct lsm_store, changes.job);
-    atomic_store(&store->changes.is_job_posted, false);
-    lsmi_job_done(store);
-}
-
 static void schedule_drain(struct lsm_store *store)
 {
     struct lsmi_changes *changes = &store->changes;
-    if (atomic_load(&changes->is_job_posted) || !store->replayed || atomic_load(&store->closing) ||
-        atomic_exchange(&changes->is_job_posted, true))
+    if (atomic_load(&store->drain_job.is_posted) || !store->replayed ||
+        atomic_load(&store->closing) || atomic_exchange(&store->drain_job.is_posted, true))
         return;
-    changes->job.delay_ns = choose_drain_delay(changes);
-    lsmi_job_post(store, &changes->job);
+    store->drain_job.base.delay_ns = choose_drain_delay(changes);
+    lsmi_job_post(store, &store->drain_job.base);
 }
 
 int lsmi_changes_make_room(struct lsm_store *store, struct base_err *err)
@@ -353,9 +346,9 @@ int lsmi_changes_begin_write(struct lsm_store *store, const struct lsmi_write_gr
     const uint64_t before = atomic_fetch_add(&changes->buffered_bytes, size);
     pthread_mutex_unlock(&changes->capture_lock);
     if (BASE_UNLIKELY(before < threshold && before + size >= threshold) &&
-        base_executor_withdraw(store->options.executor, &changes->job)) {
-        changes->job.delay_ns = 0;
-        base_executor_post(store->options.executor, &changes->job);
+        base_executor_withdraw(store->options.executor, &store->drain_job.base)) {
+        store->drain_job.base.delay_ns = 0;
+        base_executor_post(store->options.executor, &store->drain_job.base);
     }
     schedule_drain(store);
     return rc;
@@ -597,6 +590,7 @@ int lsmi_changes_start(struct lsm_table *table, struct base_err *err)
 static void stop_capture(struct lsm_table *table)
 {
     struct lsmi_capture *c = &table->capture;
+    BASE_ASSERT(c->log->table == table);
     lsmi_lock_exclusive(table->store);
     c->log->table = NULL;
     c->log->capture = NULL;
@@ -671,11 +665,8 @@ void lsmi_changes_init(struct lsm_store *store)
     pthread_mutex_init(&store->changes.capture_lock, NULL);
     pthread_mutex_init(&store->changes.status_lock, NULL);
     store->changes.buffer_size_max = LSMI_CHANGE_BUFFER_MAX;
-    store->changes.job = (struct base_job){.step = drain_step,
-                                           .cancelled = cancel_drain,
-                                           .name = "change logs",
-                                           .lane = BASE_LANE_FLUSH,
-                                           .is_timer = true};
+    lsmi_store_job_init(&store->drain_job, store, "change logs", BASE_LANE_FLUSH, drain_step);
+    store->drain_job.base.is_timer = true;
 }
 
 int lsm_changes_configure(struct lsm_store *store, const struct lsm_changes_options *options,
@@ -683,13 +674,6 @@ int lsm_changes_configure(struct lsm_store *store, const struct lsm_changes_opti
 {
     BASE_ASSERT(!store->changes.is_configured && store->tables.count == 0);
     return lsmi_changes_open(&store->changes, &store->options, options, err);
-}
-
-void lsmi_changes_cancel_job(struct lsm_store *store)
-{
-    if (atomic_load(&store->changes.is_job_posted) &&
-        base_executor_withdraw(store->options.executor, &store->changes.job))
-        cancel_drain(&store->changes.job);
 }
 
 void lsmi_changes_close(struct lsm_store *store)
@@ -850,44 +834,16 @@ int lsm_changes_list_logs(struct lsm_store *store, struct base_uuid table_id,
     return rc;
 }
 
-int lsm_changes_read(struct lsm_store *store, const struct lsm_changes_at *at, size_t size_max,
-                     int (*visit)(void *ctx, const struct lsm_change *change), void *ctx,
-                     struct base_err *err)
-{
-    return lsmi_changes_read(&store->changes, at, size_max, visit, ctx, err);
-}
-
-int lsm_changes_read_recent_ids(struct lsm_store *store, const struct lsm_changes_at *at,
-                                uint64_t window_ns,
-                                int (*visit)(void *ctx, uint64_t position, struct base_uuid id),
-                                void *ctx, struct base_err *err)
-{
-    return lsmi_changes_read_recent_ids(&store->changes, at, window_ns, visit, ctx, err);
-}
-
-int lsm_changes_trim(struct lsm_store *store, const struct lsm_changes_at *at, uint64_t window_ns,
-                     struct base_err *err)
-{
-    return lsmi_changes_trim(&store->changes, at, window_ns, err);
-}
-
 int lsm_changes_export(struct lsm_store *store, const struct lsm_changes_at *at, size_t size_max,
                        struct base_buf *piece, uint64_t *next, struct base_err *err)
 {
     struct lsmi_change_log *log;
     BASE_TRY(lsmi_changes_lock_log(&store->changes, at, &log, err));
-    int rc = BASE_OK;
-    if (log->table)
-        rc = drain_table(log->table, 0, ROUTINE, err);
+    int rc = log->table ? drain_table(log->table, 0, ROUTINE, err) : BASE_OK;
     if (rc == BASE_OK)
         rc = lsmi_change_log_export(log, at->position, size_max, piece, next, err);
     pthread_mutex_unlock(&store->changes.io_lock);
     return rc;
-}
-
-int lsm_changes_adopt(struct lsm_store *store, struct base_slice piece, struct base_err *err)
-{
-    return lsmi_changes_adopt(&store->changes, piece, err);
 }
 
 void lsm_changes_get_stats(struct lsm_store *store, struct lsm_changes_stats *stats)

@@ -18,21 +18,6 @@ static bool has_recent_rejection(struct lsm_store *store)
     return at && lsmi_now_ns(store) - (at - 1) < REJECTION_EXPIRY_NS;
 }
 
-/* Returns true if a background job of any table last failed with `code` (BASE_OK: with any code),
- * and copies its error to `err`, which may be NULL. */
-static bool find_failing_job(struct lsm_store *store, int code, struct base_err *err)
-{
-    size_t count;
-    struct lsm_table **tables = lsmi_tables_snapshot(store, &count);
-    bool found = false;
-    for (size_t i = 0; i < count; i++) {
-        found |= lsmi_table_is_failing(tables[i], code, err);
-        lsmi_table_release(tables[i]);
-    }
-    free(tables);
-    return found;
-}
-
 void lsmi_space_note_job_error(struct lsm_store *store, int rc, const struct base_err *err)
 {
     if (rc == BASE_E_NOSPACE && !atomic_exchange(&store->disk_full_logged, true))
@@ -54,7 +39,7 @@ void lsmi_space_note_success(struct lsm_store *store, bool by_write)
     if (by_write)
         atomic_store(&store->last_rejection_ns, 0);
     if (atomic_load(&store->disk_full_logged) && !has_recent_rejection(store) &&
-        !find_failing_job(store, BASE_E_NOSPACE, NULL) &&
+        !lsmi_find_failing_job(store, BASE_E_NOSPACE, NULL) &&
         atomic_exchange(&store->disk_full_logged, false))
         base_logf(store->options.log, BASE_LOG_INFO, "disk space is available again");
 }
@@ -63,7 +48,7 @@ void lsmi_space_get_stats(struct lsm_store *store, struct lsm_stats *stats)
 {
     stats->writes_refused_full = atomic_load(&store->refused);
     stats->refuses_writes = has_recent_rejection(store);
-    stats->disk_full = stats->refuses_writes || find_failing_job(store, BASE_E_NOSPACE, NULL);
+    stats->disk_full = stats->refuses_writes || lsmi_find_failing_job(store, BASE_E_NOSPACE, NULL);
 }
 
 void lsm_report_degraded(struct lsm_store *store, struct base_degraded *report)
@@ -79,7 +64,7 @@ void lsm_report_degraded(struct lsm_store *store, struct base_degraded *report)
         base_degraded_add(
             report, BASE_DEGRADED_DISK_FULL,
             "the disk is full: writes are rejected until space is freed, reads continue");
-    if (find_failing_job(store, BASE_OK, &err))
+    if (lsmi_find_failing_job(store, BASE_OK, &err))
         base_degraded_add(report, BASE_DEGRADED_MAINTENANCE_FAILING, "%s", err.text);
     lsmi_changes_report_degraded(&store->changes, report);
     size_t fence_count = lsm_fences_list(store, NULL, 0);

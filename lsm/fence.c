@@ -114,7 +114,6 @@ static void publish_fences(struct lsm_table *table)
     if (!was_fenced && !table->is_fenced)
         return;
     atomic_fetch_add(&store->fenced_tables, table->is_fenced - was_fenced);
-    atomic_fetch_add(&store->fences_generation, 1);
     pthread_mutex_lock(&store->fence_lock);
     if (store->fences_changed)
         store->fences_changed(store->fences_ctx);
@@ -435,11 +434,6 @@ bool lsm_is_fenced(struct lsm_store *store, struct base_uuid table_id, int64_t f
     }
     pthread_rwlock_unlock(&store->switch_lock);
     return found;
-}
-
-uint64_t lsm_fences_generation(struct lsm_store *store)
-{
-    return atomic_load(&store->fences_generation);
 }
 
 void lsm_fences_watch(struct lsm_store *store, void (*changed)(void *ctx), void *ctx)

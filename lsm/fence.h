@@ -39,11 +39,9 @@ size_t lsm_fences_list(struct lsm_store *store, struct lsm_fence *out, size_t ma
 /* Returns whether a fence of the table overlaps the tokens [first, last]. Costs one atomic load
  * when the store has no fences. [loop] */
 bool lsm_is_fenced(struct lsm_store *store, struct base_uuid table_id, int64_t first, int64_t last);
-/* Returns a counter that grows whenever the list of fences changes. [loop] */
-uint64_t lsm_fences_generation(struct lsm_store *store);
-/* Sets the function that is called after each such change, or removes it (NULL). It runs on any
- * thread, possibly under the store's locks, and must neither block nor call the store. The previous
- * function is not running and will not be called once this returns. [loop] */
+/* Sets the function that is called whenever the list of fences has changed, or removes it (NULL).
+ * It runs on any thread, possibly under the store's locks, and must neither block nor call the
+ * store. The previous function is not running and will not be called once this returns. [loop] */
 void lsm_fences_watch(struct lsm_store *store, void (*changed)(void *ctx), void *ctx);
 
 /* Permits the store to discard the unreadable blocks behind the table's present pending fences, and

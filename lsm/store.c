@@ -10,7 +10,7 @@
 
 #include "base/clock.h"
 #include "base/compress.h"
-#include "base/fs.h"
+#include "base/container/listing.h"
 #include "base/log.h"
 #include "lsm/commitlog/commitlog.h"
 #include "lsm/compaction/window_split.h"
@@ -56,11 +56,6 @@ struct lsm_table_desc lsm_table_desc(struct base_uuid id, const char *name)
 
 /* Helpers shared by the store's files. */
 
-void lsmi_sstable_dir(const struct lsm_store *store, char path[LSMI_PATH_MAX])
-{
-    snprintf(path, LSMI_PATH_MAX, "%s/sst", store->dir);
-}
-
 void lsmi_sstable_path(const struct lsm_store *store, uint64_t id, char path[LSMI_PATH_MAX])
 {
     snprintf(path, LSMI_PATH_MAX, "%s/sst/%010llu.sst", store->dir, (unsigned long long)id);
@@ -96,10 +91,9 @@ struct lsmi_sst_params lsmi_sstable_params(struct lsm_table *table,
 int lsmi_sstable_open(struct lsm_store *store, uint64_t id, struct lsmi_index_build *index,
                       struct lsm_sstable **out, struct base_err *err)
 {
-    char path[LSMI_PATH_MAX], dir[LSMI_PATH_MAX];
+    char path[LSMI_PATH_MAX];
     lsmi_sstable_path(store, id, path);
-    lsmi_sstable_dir(store, dir);
-    int rc = base_fs_sync_dir(store->options.fs, dir, err);
+    int rc = base_fs_sync_dir(store->options.fs, store->sstable_dir, err);
     if (rc == BASE_OK)
         rc = lsmi_sst_open(store->options.fs, path, store->cache, out, err);
     if (rc == BASE_OK)
@@ -137,6 +131,21 @@ void lsmi_job_done(struct lsm_store *store)
     BASE_ASSERT(before > 0);
 }
 
+void lsmi_store_job_init(struct lsmi_store_job *job, struct lsm_store *store, const char *name,
+                         int lane, enum base_step (*step)(struct base_job *base))
+{
+    job->base = (struct base_job){step, lsmi_store_job_end, .name = name, .lane = lane};
+    job->store = store;
+}
+
+void lsmi_store_job_end(struct base_job *base)
+{
+    struct lsmi_store_job *job = BASE_CONTAINER(base, struct lsmi_store_job, base);
+    struct lsm_store *store = job->store;
+    atomic_store(&job->is_posted, false);
+    lsmi_job_done(store);
+}
+
 bool lsmi_is_stopping(struct lsm_store *store)
 {
     return atomic_load(&store->closing) || base_executor_stopping(store->options.executor);
@@ -154,60 +163,53 @@ uint64_t lsmi_store_position(struct lsm_store *store)
 
 /* Opening. */
 
-struct orphan_scan {
-    struct lsm_store *store;
-    bool in_sst; /* cleaning sst/ rather than the store's own directory */
-    int rc;
-    struct base_err *err;
-};
-
-/* Removes the file `name` if it is unreferenced: an old manifest, or an SSTable left by a crash
- * between its writing and its commit. */
-static int remove_if_unreferenced(void *ctx, const char *name)
+/* Returns whether the file `name` in sst/ is to be removed, like an SSTable left by a crash between
+ * its writing and its commit. */
+static bool classify_sstable_file(struct lsm_store *store, const char *name)
 {
-    struct orphan_scan *c = ctx;
-    struct lsm_store *store = c->store;
-    char path[LSMI_PATH_MAX], expected[64];
-    if (c->in_sst) {
-        unsigned long long id = strtoull(name, NULL, 10);
-        snprintf(expected, sizeof expected, "%010llu.sst", id);
-        if (strcmp(name, expected) == 0 && lsmi_manifest_find(&store->manifest, id))
-            return 0;
-        uint64_t sstable_id;
-        uint32_t index_id;
-        if (lsmi_index_name_parse(name, &sstable_id, &index_id) &&
-            lsmi_manifest_find(&store->manifest, sstable_id)) {
-            store->has_index_files = true;
-            return 0;
-        }
-        snprintf(path, sizeof path, "%s/sst/%s", store->dir, name);
-    } else {
-        lsmi_caches_note_file(&store->caches, name);
-        snprintf(expected, sizeof expected, "MANIFEST-%010llu",
-                 (unsigned long long)store->manifest.number);
-        bool ours = strncmp(name, "MANIFEST-", 9) == 0 || strcmp(name, "CURRENT.new") == 0;
-        if (!ours || strcmp(name, expected) == 0)
-            return 0;
-        snprintf(path, sizeof path, "%s/%s", store->dir, name);
-    }
-    c->rc = base_fs_remove(store->options.fs, path, c->err);
-    if (c->rc == BASE_E_NOTFOUND)
-        c->rc = BASE_OK;
-    if (c->rc == BASE_OK)
-        base_logf(store->options.log, BASE_LOG_INFO,
-                  "removed %s, which is not referenced by the manifest", path);
-    return c->rc != BASE_OK;
+    char expected[64];
+    uint64_t id = strtoull(name, NULL, 10);
+    uint32_t index_id;
+    if (!lsmi_manifest_find(&store->manifest, id))
+        return true;
+    snprintf(expected, sizeof expected, "%010llu.sst", (unsigned long long)id);
+    const bool is_index = lsmi_index_name_parse(name, &id, &index_id);
+    store->has_index_files |= is_index;
+    return !is_index && strcmp(name, expected) != 0;
 }
 
-/* Removes the unreferenced files in sst/ or, without `in_sst`, in the store's own directory. */
-static int remove_unreferenced_files(struct lsm_store *store, bool in_sst, struct base_err *err)
+/* Returns whether the file `name` in the store's directory is to be removed, as an old manifest. */
+static bool classify_store_file(struct lsm_store *store, const char *name)
 {
-    char dir[LSMI_PATH_MAX];
-    struct orphan_scan c = {store, in_sst, BASE_OK, err};
-    lsmi_sstable_dir(store, dir);
-    BASE_TRY(base_fs_list(store->options.fs, in_sst ? dir : store->dir, remove_if_unreferenced, &c,
-                          err));
-    return c.rc;
+    char current[64];
+    lsmi_caches_note_file(&store->caches, name);
+    snprintf(current, sizeof current, "MANIFEST-%010llu",
+             (unsigned long long)store->manifest.number);
+    return strcmp(name, "CURRENT.new") == 0 ||
+           (strncmp(name, "MANIFEST-", 9) == 0 && strcmp(name, current) != 0);
+}
+
+/* Removes the files in `dir` that `classify` finds to be unreferenced. */
+static int remove_unreferenced_files(struct lsm_store *store, const char *dir,
+                                     bool (*classify)(struct lsm_store *store, const char *name),
+                                     struct base_err *err)
+{
+    char path[2 * LSMI_PATH_MAX];
+    struct base_listing files;
+    int rc = base_listing_read(store->options.fs, dir, &files, err);
+    for (const char *name; rc == BASE_OK && (name = base_listing_next(&files));) {
+        if (!classify(store, name))
+            continue;
+        snprintf(path, sizeof path, "%s/%s", dir, name);
+        rc = base_fs_remove(store->options.fs, path, err);
+        if (rc == BASE_E_NOTFOUND)
+            rc = BASE_OK;
+        if (rc == BASE_OK)
+            base_logf(store->options.log, BASE_LOG_INFO,
+                      "removed %s, which is not referenced by the manifest", path);
+    }
+    base_listing_fini(&files);
+    return rc;
 }
 
 /* The cache of dead ranges may grow to this fraction of the block cache's limit. */
@@ -218,8 +220,7 @@ static void store_free(struct lsm_store *store)
     lsmi_manifest_close(&store->manifest);
     lsmi_caches_fini(&store->caches);
     lsmi_changes_fini(store);
-    if (store->cache)
-        lsmi_cache_free(store->cache);
+    lsmi_cache_free(store->cache);
     lsmi_dead_cache_free(store->dead_ranges);
     pthread_mutex_destroy(&store->transfers_lock);
     pthread_mutex_destroy(&store->fence_lock);
@@ -233,6 +234,8 @@ static void store_free(struct lsm_store *store)
     pthread_rwlock_destroy(&store->write_gate);
     pthread_rwlock_destroy(&store->switch_lock);
     base_hash_fini(&store->tables);
+    base_hash_fini(&store->exports);
+    base_hash_fini(&store->imports);
     free(store->dir);
     free(store);
 }
@@ -263,6 +266,7 @@ static struct lsm_store *store_new(const struct lsm_options *options)
     pthread_mutex_init(&store->throttle.lock, NULL);
     store->throttle.rate_bytes_s = options->compaction_rate_bytes_s;
     store->dir = strdup(options->dir);
+    snprintf(store->sstable_dir, sizeof store->sstable_dir, "%s/sst", options->dir);
     store->cache = lsmi_cache_new(options->cache_size_max);
     store->dead_ranges = lsmi_dead_cache_new(options->cache_size_max / DEAD_RANGES_DIVISOR);
     store->caches = (struct lsmi_caches){
@@ -278,22 +282,15 @@ static struct lsm_store *store_new(const struct lsm_options *options)
     return store;
 }
 
-static int note_entry(void *has_entry, const char *name)
-{
-    (void)name;
-    *(bool *)has_entry = true;
-    return 0;
-}
-
 /* Returns CORRUPT if a store without CURRENT has SSTables. The first SSTable is written after
  * CURRENT, so CURRENT was lost, and a new manifest would have all SSTables removed. */
 static int check_store_is_new(struct lsm_store *store, struct base_err *err)
 {
-    char dir[LSMI_PATH_MAX];
-    bool has_entry = false;
-    lsmi_sstable_dir(store, dir);
-    BASE_TRY(base_fs_list(store->options.fs, dir, note_entry, &has_entry, err));
-    if (!has_entry)
+    struct base_listing files;
+    BASE_TRY(base_listing_read(store->options.fs, store->sstable_dir, &files, err));
+    const bool is_empty = files.count == 0;
+    base_listing_fini(&files);
+    if (is_empty)
         return BASE_OK;
     return base_err_set(err, BASE_E_CORRUPT,
                         "CURRENT is missing, but sst/ contains data; " LSMI_MANIFEST_REMEDY);
@@ -313,19 +310,12 @@ static int create_directories(struct lsm_store *store, struct base_err *err)
     if (rc != BASE_E_NOTFOUND)
         return rc;
     base_err_clear(err);
-    rc = base_fs_mkdir(fs, store->dir, err);
-    lsmi_sstable_dir(store, path);
-    if (rc == BASE_OK)
-        rc = base_fs_mkdir(fs, path, err);
-    if (rc == BASE_OK)
-        rc = check_store_is_new(store, err);
+    BASE_TRY(base_fs_mkdir(fs, store->dir, err));
+    BASE_TRY(base_fs_mkdir(fs, store->sstable_dir, err));
+    BASE_TRY(check_store_is_new(store, err));
     snprintf(path, sizeof path, "%s/commitlog", store->dir);
-    if (rc == BASE_OK)
-        rc = base_fs_mkdir(fs, path, err);
-    if (rc == BASE_OK)
-        rc = base_fs_sync_dir(fs, store->dir, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_fs_mkdir(fs, path, err));
+    BASE_TRY(base_fs_sync_dir(fs, store->dir, err));
     size_t len = strlen(store->dir);
     while (len > 1 && store->dir[len - 1] == '/')
         len--;
@@ -375,9 +365,9 @@ int lsm_open(const struct lsm_options *options, struct lsm_store **out, struct b
         rc = lsmi_log_open(&config, &store->log, err);
     }
     if (rc == BASE_OK && !options->read_only)
-        rc = remove_unreferenced_files(store, true, err);
+        rc = remove_unreferenced_files(store, store->sstable_dir, classify_sstable_file, err);
     if (rc == BASE_OK && !options->read_only)
-        rc = remove_unreferenced_files(store, false, err);
+        rc = remove_unreferenced_files(store, store->dir, classify_store_file, err);
     if (rc != BASE_OK) {
         (void)!lsmi_log_close(store->log, NULL);
         store_free(store);
@@ -394,19 +384,21 @@ static int wait_for_memtable_space(struct lsm_store *store, struct base_err *err
 {
     lsmi_flush_for_space(store);
     while (atomic_load(&store->memtable_bytes) >= store->options.memtable_size_max) {
-        struct lsm_table *stuck = NULL;
+        bool is_stuck = false;
         struct base_err cause = {0};
         BASE_HASH_FOREACH (struct lsm_table, table, &store->tables, in_store) {
             pthread_mutex_lock(&table->lock);
-            if (table->flush.job.posted && table->flush.job.failures > 3)
-                stuck = table, cause = table->flush.job.err;
+            if (table->flush.job.posted && table->flush.job.failures > 3) {
+                is_stuck = true;
+                cause = table->flush.job.err;
+            }
             pthread_mutex_unlock(&table->lock);
         }
         if (cause.code == BASE_E_NOSPACE)
             /* The disk is full, so no flush can succeed. Let the replay exceed the memtable limit,
              * so that the store can open and serve reads. The size of the log bounds the excess. */
             return BASE_OK;
-        if (stuck)
+        if (is_stuck)
             return base_err_set(err, cause.code, "flush while replaying: %s", cause.text);
         if (lsmi_is_stopping(store))
             return base_err_set(err, BASE_E_CLOSED, "background work has stopped");
@@ -502,14 +494,12 @@ int lsm_replay(struct lsm_store *store, struct base_err *err)
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "replay");
     lsmi_changes_finish_replay(store);
-    size_t count;
-    struct lsm_table **tables = lsmi_tables_snapshot(store, &count);
-    for (size_t i = 0; i < count; i++) {
-        lsmi_compact_schedule(tables[i]);
-        lsmi_index_schedule_build(tables[i]);
-        lsmi_table_release(tables[i]);
+    const struct lsmi_tables tables = lsmi_tables_acquire(store);
+    for (size_t i = 0; i < tables.count; i++) {
+        lsmi_compact_schedule(tables.items[i]);
+        lsmi_index_schedule_build(tables.items[i]);
     }
-    free(tables);
+    lsmi_tables_release(tables);
     lsmi_cache_job_schedule(store);
     return BASE_OK;
 }
@@ -607,39 +597,30 @@ static bool has_unlogged(struct lsm_table *table)
 /* Flushes the tables that have unlogged writes, or all tables if a replay would exceed
  * `flush_over_bytes`. A failed flush is an error only for a table with unlogged writes, because the
  * others can be recovered from the log. */
-static int flush_for_close(struct lsm_store *store, uint64_t flush_over_bytes, struct base_err *err)
+int lsm_flush_before_close(struct lsm_store *store, uint64_t flush_over_bytes, struct base_err *err)
 {
+    if (!store->replayed || store->options.read_only)
+        return BASE_OK;
     bool all = estimate_replay_size(store) > flush_over_bytes;
-    size_t count;
-    struct lsm_table **tables = lsmi_tables_snapshot(store, &count);
-    if (!tables)
+    const struct lsmi_tables tables = lsmi_tables_acquire(store);
+    if (!tables.items)
         return base_err_no_memory(err, "flush");
     struct base_err cause = {0};
     int first = BASE_OK;
-    for (size_t i = 0; i < count; i++) {
-        bool unlogged = has_unlogged(tables[i]);
-        if (lsmi_fences_save(tables[i], &cause) != BASE_OK)
+    for (size_t i = 0; i < tables.count; i++) {
+        bool unlogged = has_unlogged(tables.items[i]);
+        if (lsmi_fences_save(tables.items[i], &cause) != BASE_OK)
             base_logf(store->options.log, BASE_LOG_WARN, "close: %s", cause.text);
         if (all || unlogged) {
-            int rc = lsmi_table_switch_memtable(tables[i], NULL, &cause);
-            if (rc == BASE_OK)
-                rc = lsmi_table_job_wait(&tables[i]->flush.job, NULL, &cause);
+            const int rc = lsm_flush(store, tables.items[i], NULL, &cause);
             if (rc != BASE_OK)
                 base_logf(store->options.log, BASE_LOG_WARN, "close: %s", cause.text);
             if (rc != BASE_OK && unlogged && first == BASE_OK)
                 first = base_err_set(err, rc, "unlogged writes were lost: %s", cause.text);
         }
-        lsmi_table_release(tables[i]);
     }
-    free(tables);
+    lsmi_tables_release(tables);
     return first;
-}
-
-int lsm_flush_before_close(struct lsm_store *store, uint64_t flush_over_bytes, struct base_err *err)
-{
-    return store->replayed && !store->options.read_only
-               ? flush_for_close(store, flush_over_bytes, err)
-               : BASE_OK;
 }
 
 int lsm_close(struct lsm_store *store, uint64_t flush_over_bytes, struct base_err *err)
@@ -655,7 +636,9 @@ int lsm_close(struct lsm_store *store, uint64_t flush_over_bytes, struct base_er
     int rc = lsm_flush_before_close(store, flush_over_bytes, err);
     atomic_store(&store->closing, true);
     lsmi_timer_stop(store);
-    lsmi_changes_cancel_job(store);
+    if (atomic_load(&store->drain_job.is_posted) &&
+        base_executor_withdraw(store->options.executor, &store->drain_job.base))
+        lsmi_store_job_end(&store->drain_job.base);
     while (atomic_load(&store->jobs) > 0)
         base_executor_wait(store->options.executor, LSMI_WAIT_NS);
     lsmi_changes_close(store);
@@ -675,15 +658,9 @@ int lsm_close(struct lsm_store *store, uint64_t flush_over_bytes, struct base_er
 int lsm_quiesce(struct lsm_store *store, struct base_err *err)
 {
     while (atomic_load(&store->jobs) > 0) {
-        size_t count;
-        struct lsm_table **tables = lsmi_tables_snapshot(store, &count);
         struct base_err failed = {0};
-        for (size_t i = 0; i < count; i++) {
-            lsmi_table_is_failing(tables[i], BASE_OK, &failed);
-            lsmi_table_release(tables[i]);
-        }
-        free(tables);
-        if (failed.code || lsmi_changes_get_failure(&store->changes, &failed))
+        if (lsmi_find_failing_job(store, BASE_OK, &failed) ||
+            lsmi_changes_get_failure(&store->changes, &failed))
             return base_err_set(err, failed.code, "%s", failed.text);
         if (base_executor_stopping(store->options.executor))
             return base_err_set(err, BASE_E_CLOSED, "background work has stopped");
@@ -714,7 +691,6 @@ void lsm_table_get_stats(struct lsm_table *table, struct lsm_table_stats *stats)
 {
     *stats = (struct lsm_table_stats){0};
     struct lsmi_version *version = lsmi_version_acquire(table);
-    uint64_t partition_bytes = 0;
     for (size_t i = 0; i < version->sstable_count; i++) {
         const struct lsm_sstable_info *info = lsmi_sst_info(version->sstables[i]);
         stats->disk_bytes += info->file_size;
@@ -724,13 +700,12 @@ void lsm_table_get_stats(struct lsm_table *table, struct lsm_table_stats *stats)
         stats->tombstone_count += info->tombstone_count;
         if (info->partition_size_max > stats->partition_size_max)
             stats->partition_size_max = info->partition_size_max;
-        partition_bytes += info->data_bytes_uncompressed;
         stats->bloom_checks += atomic_load(&version->sstables[i]->bloom_checks);
         stats->bloom_false_positives += atomic_load(&version->sstables[i]->bloom_false_positives);
     }
     stats->sstable_count = version->sstable_count;
     if (stats->partition_estimate)
-        stats->partition_size_mean = partition_bytes / stats->partition_estimate;
+        stats->partition_size_mean = stats->data_bytes_uncompressed / stats->partition_estimate;
     for (size_t i = 0; i < version->memtable_count; i++) {
         uint64_t partitions, rows;
         lsmi_memtable_count(version->memtables[i], &partitions, &rows);
@@ -802,16 +777,14 @@ void lsm_get_stats(struct lsm_store *store, struct lsm_stats *stats)
     stats->expired_bytes = atomic_load(&store->expired_bytes);
     stats->compacted_bytes_read = atomic_load(&store->compacted_read);
     stats->compacted_bytes_written = atomic_load(&store->compacted_written);
-    size_t count;
-    struct lsm_table **tables = lsmi_tables_snapshot(store, &count);
-    for (size_t i = 0; i < count; i++) {
-        struct lsmi_version *version = lsmi_version_acquire(tables[i]);
+    const struct lsmi_tables tables = lsmi_tables_acquire(store);
+    for (size_t i = 0; i < tables.count; i++) {
+        struct lsmi_version *version = lsmi_version_acquire(tables.items[i]);
         stats->sstable_count += version->sstable_count;
         for (size_t k = 0; k < version->sstable_count; k++)
             stats->disk_bytes += lsmi_sst_info(version->sstables[k])->file_size;
         lsmi_version_release(version);
-        lsmi_table_release(tables[i]);
     }
-    free(tables);
-    stats->table_count = count;
+    lsmi_tables_release(tables);
+    stats->table_count = tables.count;
 }

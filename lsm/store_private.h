@@ -90,6 +90,22 @@ enum lsmi_health {
     LSMI_SALVAGE_PERMITTED, /* a rewrite is due, and may lose data (lsm_fences_salvage) */
 };
 
+/* An operator's request to process each SSTable by itself: to rewrite it, or to rebuild its indexes
+ * (lsm_index_rebuild). A rebuild handles the SSTables in ascending order of id. */
+struct lsmi_request {
+    enum lsm_task_kind kind; /* garbage collection, upgrade or index build */
+    /* The SSTables with ids in [next_id, end_id) remain. For a rewrite, `end_id` is 0 until the job
+     * has started. */
+    uint64_t next_id, end_id;
+    bool is_done;
+    /* For a rewrite: */
+    enum model_overlapping shadowed;
+    bool only_outdated;
+    /* For a rebuild: */
+    const uint32_t *index_ids;
+    size_t index_count;
+};
+
 /* The phases of a table's background job (flush, compaction or index build). A job handles one work
  * item at a time: it picks the item, copies its data, builds its indexes and commits it. The job
  * ends when there is nothing to pick. Each step performs part of a phase and sets the next phase
@@ -119,9 +135,10 @@ struct lsmi_table_job {
     bool stopped;             /* an input is corrupt */
     bool is_abandoned;        /* the current item is to be given up, unless it is being committed */
     uint64_t requested, done; /* flushes or major compactions that were requested, and completed */
-    double fraction;          /* progress of the current item */
-    uint64_t failures;        /* number of failed steps since the table was opened */
-    struct base_err err;      /* the last failure */
+    struct lsmi_request *request; /* owned by the waiting thread; NULL if there is none */
+    double fraction;              /* progress of the current item */
+    uint64_t failures;            /* number of failed steps since the table was opened */
+    struct base_err err;          /* the last failure */
 };
 
 /* The job that writes a table's immutable memtables to SSTables (lsm/jobs/flush.c). */
@@ -176,14 +193,6 @@ struct lsmi_compact {
     struct lsmi_fences lost;   /* what the salvage has skipped */
 };
 
-/* A request of lsm_index_rebuild. The SSTables are handled in ascending order of id. */
-struct lsmi_index_rebuild {
-    const uint32_t *index_ids;
-    size_t index_count;
-    uint64_t next_id, end_id; /* the SSTables with ids in [next_id, end_id) remain */
-    bool is_done;
-};
-
 /* The job that builds and rebuilds the index files of the table's SSTables
  * (lsm/jobs/index_job.c). */
 struct lsmi_index_job {
@@ -196,8 +205,7 @@ struct lsmi_index_job {
     struct lsmi_sst_source source;
     struct lsmi_copy copy;
     /* Protected by table->lock: */
-    struct lsmi_index_rebuild *rebuild; /* owned by the waiting thread; NULL if there is none */
-    bool serves_rebuild;                /* `sst` was chosen for `rebuild` */
+    bool serves_rebuild; /* `sst` was chosen for job.request */
 };
 
 /* An immutable, reference-counted set of token ranges (sorted, disjoint), usually those that this
@@ -208,15 +216,6 @@ struct lsmi_owned {
     struct lsm_token_range tokens[];
 };
 
-/* A request to rewrite each SSTable by itself. */
-struct lsmi_rewrite {
-    enum lsm_task_kind kind; /* garbage collection or upgrade */
-    enum model_overlapping shadowed;
-    bool only_outdated;
-    uint64_t end_id; /* SSTables from this id on are left alone; 0 until the job has started */
-    bool is_done;
-};
-
 /* What operators and the timer have asked of a table (lsm/jobs/maintenance.c). Protected by
  * table->lock, except for `wake_ns`. */
 struct lsmi_maintenance {
@@ -225,7 +224,6 @@ struct lsmi_maintenance {
     uint64_t paused_until_ns;   /* no automatic compaction starts before this monotonic time */
     enum lsm_task_kind running; /* valid while table->compact_inputs is not 0 */
     unsigned major_kinds;       /* the kinds, as bits, that the requested major compaction serves */
-    struct lsmi_rewrite *rewrite;        /* owned by the waiting thread; NULL if there is none */
     uint32_t stops[LSM_TASK_KIND_COUNT]; /* calls of lsm_stop_tasks */
 };
 
@@ -235,6 +233,13 @@ struct lsmi_throttle {
     uint64_t rate_bytes_s;
     double debt_bytes; /* bytes read beyond the limit as of `updated_ns`; negative for a credit */
     uint64_t updated_ns;
+};
+
+/* A job of the whole store, which is posted at most once at a time. */
+struct lsmi_store_job {
+    struct base_job base;
+    struct lsm_store *store;
+    atomic_bool is_posted; /* the thread that sets it posts the job */
 };
 
 /* The store's only timer (lsm/jobs/expiry.c). */
@@ -268,13 +273,11 @@ struct lsm_table {
     /* The manifest's `adds` when the last repair began. This and the next two fields are protected
      * by manifest_lock. */
     uint64_t repair_watermark;
-    bool
-        /* lsm_table_restrict_repaired failed, so no data counts as repaired */
-        repair_state_invalid;
-    struct lsmi_owned
-        /* The ranges for which this node serves reads; only they may be marked as repaired
-         * (lsm_table_restrict_repaired). NULL means all. */
-        *kept;
+    /* lsm_table_restrict_repaired failed, so no data counts as repaired */
+    bool repair_state_invalid;
+    /* The ranges for which this node serves reads; only they may be marked as repaired
+     * (lsm_table_restrict_repaired). NULL means all. */
+    struct lsmi_owned *kept;
     /* Fences over data that is lost: their corrupt file has been replaced, or the caller reported
      * the loss (lsm_fence_add). They change under manifest_lock and `lock` together. */
     struct lsmi_fences salvaged;
@@ -302,12 +305,12 @@ struct lsm_table {
 struct lsm_store {
     struct lsm_options options;
     char *dir;
+    char sstable_dir[LSMI_PATH_MAX];
     struct lsm_sampler sampler;
     struct lsmi_log *log;
     struct lsmi_cache *cache; /* the block cache */
     struct lsmi_caches caches;
-    struct base_job cache_job; /* loads and saves the keys of `caches` */
-    atomic_bool cache_job_posted;
+    struct lsmi_store_job cache_job; /* loads and saves the keys of `caches` */
     struct lsmi_dead_cache *dead_ranges;
     pthread_mutex_t manifest_lock;
     struct lsmi_manifest manifest;
@@ -328,12 +331,12 @@ struct lsm_store {
     _Atomic uint64_t batch_rows; /* for lsm_stats */
     atomic_int open_reads;       /* number of reads that pin a version */
     /* The periodic sync of the commit log, and the preallocation of its next segment (write.c). */
-    struct base_job sync_job, spare_job;
-    atomic_bool sync_posted, spare_posted;
+    struct lsmi_store_job sync_job, spare_job;
     uint64_t sync_due_ns; /* monotonic time of the next periodic sync */
     struct lsmi_timer timer;
     struct lsmi_throttle throttle;
     struct lsmi_changes changes;
+    struct lsmi_store_job drain_job; /* drains the buffers of `changes` in the background */
     _Atomic uint64_t expired_sstables, expired_bytes;
     pthread_mutex_t choose_lock; /* lets one thread at a time choose memtables to flush */
     _Atomic uint64_t
@@ -356,13 +359,12 @@ struct lsm_store {
     size_t unapplied_reserved; /* bytes of its capacity that large writes in progress may need */
     atomic_bool has_unapplied; /* `unapplied` is not empty; read without the lock */
     /* Block streaming to and from other stores: */
-    pthread_mutex_t transfers_lock; /* protects the lists; never held with another lock */
-    struct lsmi_export *exports;
-    struct lsmi_import *imports;
-    uint64_t last_transfer_number; /* the last export or import number assigned */
+    pthread_mutex_t transfers_lock;          /* protects both sets; never held with another lock */
+    struct base_hash_table exports, imports; /* the hash of each is its number */
+    uint64_t last_transfer_number;           /* the last export or import number assigned */
     /* fence.c, lsm/jobs/scrub.c: */
     atomic_int fenced_tables; /* number of tables that have a fence */
-    _Atomic uint64_t last_fence_id, fences_generation, corrupt_files;
+    _Atomic uint64_t last_fence_id, corrupt_files;
     pthread_mutex_t fence_lock;        /* protects the watcher and `scrubber`; a leaf lock */
     void (*fences_changed)(void *ctx); /* set by lsm_fences_watch */
     void *fences_ctx;
@@ -518,14 +520,17 @@ static inline void lsmi_unlock_exclusive(struct lsm_store *store)
 struct lsm_table *lsmi_table_lookup(struct lsm_store *store, struct base_uuid id);
 /* Returns a reference to the table, or NULL if it does not exist. */
 struct lsm_table *lsmi_table_acquire(struct lsm_store *store, struct base_uuid id);
-/* Returns an array of references to all tables. The caller releases them and frees the array.
- * Returns NULL with *count 0 only if memory runs out. */
-struct lsm_table **lsmi_tables_snapshot(struct lsm_store *store, size_t *count);
+/* References to the tables that a store had at one moment. */
+struct lsmi_tables {
+    struct lsm_table **items; /* NULL, with a count of 0, only if memory ran out */
+    size_t count;
+};
+struct lsmi_tables lsmi_tables_acquire(struct lsm_store *store);
+void lsmi_tables_release(struct lsmi_tables tables);
 
 /* store.c. */
 
 void lsmi_sstable_path(const struct lsm_store *store, uint64_t id, char path[LSMI_PATH_MAX]);
-void lsmi_sstable_dir(const struct lsm_store *store, char path[LSMI_PATH_MAX]);
 /* Allocates an id for a new SSTable of the table and returns the parameters for writing it. The
  * result points into `desc` and `path`. */
 struct lsmi_sst_params lsmi_sstable_params(struct lsm_table *table,
@@ -544,6 +549,11 @@ struct lsmi_output_config lsmi_output_config_init(struct lsm_table *table,
  * be freed. */
 void lsmi_job_post(struct lsm_store *store, struct base_job *job);
 void lsmi_job_done(struct lsm_store *store);
+/* Sets the constant members of a job that is not with the executor. */
+void lsmi_store_job_init(struct lsmi_store_job *job, struct lsm_store *store, const char *name,
+                         int lane, enum base_step (*step)(struct base_job *base));
+/* Ends a struct lsmi_store_job after its last step or its cancellation, as lsmi_job_done does. */
+void lsmi_store_job_end(struct base_job *base);
 /* Returns whether the store is closing or its executor is stopping. */
 bool lsmi_is_stopping(struct lsm_store *store);
 /* Returns the commit log position for the next record, which lies beyond all earlier records. */
@@ -555,10 +565,6 @@ uint64_t lsmi_now_ns(struct lsm_store *store);
 enum { LSMI_READS_PER_SAVE_CHECK = 1024 }; /* reads of a table between lsmi_cache_job_schedule() */
 /* Starts the job that loads and saves the keys of the caches, if either is due. */
 void lsmi_cache_job_schedule(struct lsm_store *store);
-/* Applies the table's caching options to the SSTables of its version. Under table->lock. */
-void lsmi_table_apply_caching(struct lsm_table *table);
-/* Frees the table's entries in the row cache, which no read can use any more. */
-void lsmi_table_evict_rows(struct lsm_table *table);
 
 /* lsm/jobs/table_job.c. */
 
@@ -574,9 +580,10 @@ void lsmi_table_job_schedule(struct lsmi_table_job *job);
 /* Waits until the work requested so far has completed or failed. */
 BASE_MUST int lsmi_table_job_wait(struct lsmi_table_job *job, const struct lsm_wait *wait,
                                   struct base_err *err);
-/* Returns whether a job of the table is waiting for a retry after failing with `code` (BASE_OK
+
+/* Returns whether a job of any table is waiting for a retry after failing with `code` (BASE_OK
  * matches any error). If so, copies the error to `err`, which may be NULL. */
-bool lsmi_table_is_failing(struct lsm_table *table, int code, struct base_err *err);
+bool lsmi_find_failing_job(struct lsm_store *store, int code, struct base_err *err);
 
 /* lsm/transfer/snapshot.c. */
 
@@ -599,8 +606,7 @@ struct lsmi_write_group {
 };
 
 void lsmi_changes_init(struct lsm_store *store);
-void lsmi_changes_cancel_job(struct lsm_store *store); /* store->closing must be set */
-void lsmi_changes_close(struct lsm_store *store);      /* drains the tables and ends capture */
+void lsmi_changes_close(struct lsm_store *store); /* drains the tables and ends capture */
 void lsmi_changes_fini(struct lsm_store *store);
 /* These start and end capturing the table's changes, if necessary. The caller holds no lock. */
 BASE_MUST int lsmi_changes_start(struct lsm_table *table, struct base_err *err);
@@ -643,6 +649,11 @@ BASE_MUST int lsmi_changes_prepare_load(struct lsm_table *table, struct lsmi_loa
 void lsmi_changes_end_load(struct lsm_table *table, struct lsmi_load_changes *load,
                            enum lsmi_load_outcome outcome);
 
+/* Takes io_lock and finds a log that readers may see (change_readers.c). The caller holds no lock.
+ * On failure the lock is released. */
+BASE_MUST int lsmi_changes_lock_log(struct lsmi_changes *changes, const struct lsm_changes_at *at,
+                                    struct lsmi_change_log **log, struct base_err *err);
+
 /* write.c: the order of changes (lsm/cdc/effect.h). */
 
 /* Records the timestamps of a load's SSTable. Returns whether the table may have newer data. */
@@ -655,12 +666,10 @@ BASE_MUST int lsmi_changes_put_effect(struct lsm_table *table, struct base_slice
 /* lsm/jobs/flush.c. */
 
 /* Switches to a new memtable and schedules a flush of the current one, unless that is empty.
- * `switched` may be NULL. Returns NOMEM if memory runs out. */
-BASE_MUST int lsmi_table_switch_memtable(struct lsm_table *table, bool *switched,
+ * With `force` an empty one is replaced too, so that later writes maintain the table's current
+ * indexes. `switched` may be NULL. Returns NOMEM if memory runs out. */
+BASE_MUST int lsmi_table_switch_memtable(struct lsm_table *table, bool force, bool *switched,
                                          struct base_err *err);
-/* Switches to a new memtable even if the current one is empty, so that later writes maintain the
- * table's current indexes. Called under manifest_lock after the indexes have changed. */
-BASE_MUST int lsmi_table_force_memtable_switch(struct lsm_table *table, struct base_err *err);
 void lsmi_flush_init(struct lsm_table *table);
 /* Starts flushes if the memtables or the commit log exceed their thresholds. */
 void lsmi_flush_for_space(struct lsm_store *store);
@@ -692,22 +701,20 @@ void lsmi_request_major(struct lsm_table *table, enum lsm_task_kind kind);
 /* Requests a major compaction and waits for it, as lsm_compact does. */
 BASE_MUST int lsmi_run_major(struct lsm_table *table, enum lsm_task_kind kind,
                              const struct lsm_wait *wait, struct base_err *err);
-/* Waits for a request to `job` until `poll` sets *is_done, the job fails, or `wait` (may be NULL)
- * gives up. `poll` runs under table->lock and returns false if the request was withdrawn.
- * `failures` is job->failures at the time of the request. */
-typedef bool lsmi_poll_fn(struct lsm_table *table, const void *request, bool *is_done);
-BASE_MUST int lsmi_await_request(const struct lsmi_table_job *job, lsmi_poll_fn *poll,
-                                 const void *request, uint64_t failures,
-                                 const struct lsm_wait *wait, struct base_err *err);
-/* Returns CORRUPT if the table has a corrupt SSTable, which rewrites and rebuilds leave out. */
-BASE_MUST int lsmi_check_nothing_skipped(struct lsm_table *table, struct base_err *err);
+/* Makes `request` the job's request and waits until it is done, it is withdrawn, the job fails, or
+ * `wait` (may be NULL) gives up. If it is then still the job's, calls `withdraw` under table->lock.
+ * Returns BUSY with `busy_text` if the job has another request, and CORRUPT if the table has a
+ * corrupt SSTable, which rewrites and rebuilds leave out. */
+BASE_MUST int lsmi_run_request(struct lsmi_table_job *job, struct lsmi_request *request,
+                               void (*withdraw)(struct lsm_table *table), const char *busy_text,
+                               const struct lsm_wait *wait, struct base_err *err);
 /* Returns the kind under which the requested major compaction runs. */
 enum lsm_task_kind lsmi_get_major_kind(struct lsm_table *table);
 /* Returns the next SSTable of the requested rewrite and copies the request to *out. Returns NULL if
  * there is no request, or if it is complete, which it then reports to the waiting thread. Only the
  * compaction job calls this. */
 struct lsm_sstable *lsmi_pick_rewrite(struct lsm_table *table, const struct lsmi_version *version,
-                                      const struct lsm_table_desc *desc, struct lsmi_rewrite *out);
+                                      const struct lsm_table_desc *desc, struct lsmi_request *out);
 
 /* Adds a table to store->dropped_ids (table.c). */
 void lsmi_note_dropped_table(struct lsm_store *store, struct base_uuid id);
@@ -743,10 +750,10 @@ void lsmi_expiry_note_first_write(struct lsm_table *table);
 /* lsm/jobs/index_job.c. */
 
 void lsmi_index_job_init(struct lsm_table *table);
-void lsmi_index_schedule_build(
-    struct lsm_table *table); /* starts the job if an SSTable lacks an index */
-/* Withdraws the table's rebuild, and returns whether one was unfinished. Under table->lock. */
-bool lsmi_index_stop_rebuild(struct lsm_table *table);
+/* Starts the job if an SSTable lacks an index. */
+void lsmi_index_schedule_build(struct lsm_table *table);
+/* Withdraws the table's rebuild, if it has one. Under table->lock. */
+void lsmi_index_stop_rebuild(struct lsm_table *table);
 /* Drops an unreadable index file and schedules its rebuild. */
 void lsmi_index_report_corrupt(struct lsm_table *table, struct lsm_sstable *sst,
                                const struct lsm_sstable *component);

@@ -11,6 +11,7 @@
 #include "base/checksum.h"
 #include "base/container/compare.h"
 #include "base/log.h"
+#include "lsm/cache/row_cache.h"
 #include "lsm/commitlog/commitlog.h"
 #include "lsm/dead_ranges/cache.h"
 #include "lsm/index/index.h"
@@ -85,6 +86,19 @@ void lsmi_version_release(struct lsmi_version *version)
     free(version);
 }
 
+/* Applies the table's caching options to the blocks that are read from now on from the SSTables of
+ * its version. Under table->lock. */
+static void apply_caching(struct lsm_table *table)
+{
+    const struct lsm_table_caching *caching = &table->desc->desc.caching;
+    for (size_t i = 0; i < table->version->sstable_count; i++) {
+        struct lsm_sstable *sst = table->version->sstables[i];
+        atomic_store_explicit(&sst->skips_key_cache, caching->skips_key_cache,
+                              memory_order_relaxed);
+        atomic_store_explicit(&sst->has_counters, caching->has_counters, memory_order_relaxed);
+    }
+}
+
 struct lsmi_version *lsmi_version_swap(struct lsm_table *table, struct lsmi_version *version)
 {
     BASE_ASSERT(version->memtables[0] == table->memtable);
@@ -92,7 +106,7 @@ struct lsmi_version *lsmi_version_swap(struct lsm_table *table, struct lsmi_vers
     table->version = version;
     table->generation++;
     lsmi_fences_prune(table);
-    lsmi_table_apply_caching(table);
+    apply_caching(table);
     return old;
 }
 
@@ -182,19 +196,26 @@ struct lsm_table *lsmi_table_acquire(struct lsm_store *store, struct base_uuid i
     return table;
 }
 
-struct lsm_table **lsmi_tables_snapshot(struct lsm_store *store, size_t *count)
+struct lsmi_tables lsmi_tables_acquire(struct lsm_store *store)
 {
-    *count = 0;
+    size_t count = 0;
     pthread_rwlock_rdlock(&store->switch_lock);
     /* The extra element keeps the result non-NULL for a store without tables. */
     struct lsm_table **tables = malloc((store->tables.count + 1) * sizeof(struct lsm_table *));
     if (tables)
         BASE_HASH_FOREACH (struct lsm_table, table, &store->tables, in_store) {
             atomic_fetch_add(&table->refs, 1);
-            tables[(*count)++] = table;
+            tables[count++] = table;
         }
     pthread_rwlock_unlock(&store->switch_lock);
-    return tables;
+    return (struct lsmi_tables){tables, count};
+}
+
+void lsmi_tables_release(struct lsmi_tables tables)
+{
+    for (size_t i = 0; i < tables.count; i++)
+        lsmi_table_release(tables.items[i]);
+    free(tables.items);
 }
 
 void lsm_table_keep_deletions(struct lsm_table *table, int64_t from_s)
@@ -280,33 +301,23 @@ static int open_sstable(struct lsm_store *store, const struct lsmi_manifest_ssta
 }
 
 /* Opens the SSTables that the manifest lists for the table, and their indexes. The caller holds
- * manifest_lock. */
+ * manifest_lock. Even after a failure, it releases the *count SSTables and frees *out. */
 static int open_sstables(struct lsm_store *store, const struct lsm_table_desc *desc,
-                         struct lsm_sstable ***out, size_t *out_count, struct base_err *err)
+                         struct lsm_sstable ***out, size_t *count, struct base_err *err)
 {
-    struct base_uuid id = desc->id;
-    char dir[LSMI_PATH_MAX];
-    lsmi_sstable_dir(store, dir);
     const struct lsmi_manifest *m = &store->manifest;
-    struct lsm_sstable **sstables = calloc(m->sstable_count + 1, sizeof *sstables);
-    size_t n = 0;
-    int rc = sstables ? BASE_OK : base_err_no_memory(err, NULL);
-    for (size_t i = 0; i < m->sstable_count && rc == BASE_OK; i++) {
-        if (!base_uuid_equal(m->sstables[i].table_id, id))
+    if (!(*out = calloc(m->sstable_count + 1, sizeof **out)))
+        return base_err_no_memory(err, NULL);
+    for (size_t i = 0; i < m->sstable_count; i++) {
+        struct lsm_sstable *sst;
+        if (!base_uuid_equal(m->sstables[i].table_id, desc->id))
             continue;
-        rc = open_sstable(store, &m->sstables[i], &sstables[n], err);
-        if (rc == BASE_OK && lsmi_sstable_health(sstables[n++]) == LSMI_INTACT)
-            rc = lsmi_components_open(store->options.fs, dir, store->options.log, store->cache,
-                                      sstables[n - 1], desc->indexer, err);
+        BASE_TRY(open_sstable(store, &m->sstables[i], &sst, err));
+        (*out)[(*count)++] = sst;
+        if (lsmi_sstable_health(sst) == LSMI_INTACT)
+            BASE_TRY(lsmi_components_open(store->options.fs, store->sstable_dir, store->options.log,
+                                          store->cache, sst, desc->indexer, err));
     }
-    if (rc != BASE_OK) {
-        while (n > 0)
-            lsmi_sst_release(sstables[--n]);
-        free(sstables);
-        return rc;
-    }
-    *out = sstables;
-    *out_count = n;
     return BASE_OK;
 }
 
@@ -339,7 +350,7 @@ static struct lsm_table *table_new(struct lsm_store *store, const struct lsm_tab
         lsmi_table_release(table);
         return NULL;
     }
-    lsmi_table_apply_caching(table);
+    apply_caching(table);
     return table;
 }
 
@@ -393,12 +404,12 @@ int lsm_table_open(struct lsm_store *store, const struct lsm_table_desc *desc,
         rc = open_sstables(store, desc, &sstables, &n, err);
     uint64_t replay_from = lsmi_manifest_flushed_upto(&store->manifest, desc->id);
     pthread_mutex_unlock(&store->manifest_lock);
-    if (rc != BASE_OK)
-        return base_err_wrap(err, rc, "open table %s", desc->name);
-    struct lsm_table *table = table_new(store, desc, sstables, n);
+    struct lsm_table *table = rc == BASE_OK ? table_new(store, desc, sstables, n) : NULL;
     while (n > 0)
         lsmi_sst_release(sstables[--n]);
     free(sstables);
+    if (rc != BASE_OK)
+        return base_err_wrap(err, rc, "open table %s", desc->name);
     if (!table)
         return base_err_set(err, BASE_E_NOMEM, "open table %s: out of memory", desc->name);
     table->replay_from = replay_from;
@@ -437,7 +448,7 @@ static int alter_indexes(struct lsm_table *table, struct model_indexer *before,
     for (size_t i = 0; i < version->sstable_count; i++)
         lsmi_components_prune(version->sstables[i], now);
     lsmi_version_release(version);
-    return lsmi_table_force_memtable_switch(table, err);
+    return lsmi_table_switch_memtable(table, true, NULL, err);
 }
 
 int lsm_table_alter(struct lsm_table *table, const struct lsm_table_desc *desc,
@@ -454,7 +465,7 @@ int lsm_table_alter(struct lsm_table *table, const struct lsm_table_desc *desc,
     pthread_mutex_lock(&table->lock);
     struct lsmi_desc *old = table->desc;
     table->desc = next;
-    lsmi_table_apply_caching(table);
+    apply_caching(table);
     if (old->desc.drop_filter_count) /* cells of a dropped column can become visible again */
         lsmi_table_forget_dead_ranges(table);
     if (old->desc.compaction.enabled != desc->compaction.enabled)
@@ -462,7 +473,7 @@ int lsm_table_alter(struct lsm_table *table, const struct lsm_table_desc *desc,
     pthread_mutex_unlock(&table->lock);
     lsmi_unlock_exclusive(store);
     if (old->desc.caching.rows_per_partition != desc->caching.rows_per_partition)
-        lsmi_table_evict_rows(table);
+        lsmi_row_cache_evict(store->caches.rows, &table->id);
     int rc = alter_indexes(table, old->desc.indexer, desc->indexer, err);
     pthread_mutex_unlock(&store->manifest_lock);
     lsmi_desc_release(old);
@@ -522,7 +533,7 @@ int lsm_table_drop(struct lsm_store *store, struct lsm_table *table, struct base
     if (store->replayed)
         lsmi_log_discard(store->log, low);
     lsmi_changes_stop(table);
-    lsmi_table_evict_rows(table);
+    lsmi_row_cache_evict(store->caches.rows, &table->id);
     lsmi_table_release(table);
     return BASE_OK;
 }
@@ -694,7 +705,7 @@ int lsm_table_truncate(struct lsm_table *table, struct base_err *err)
     if (store->options.read_only)
         return truncate_in_memory(table, err);
     pthread_mutex_lock(&store->manifest_lock);
-    int rc = lsmi_table_switch_memtable(table, NULL, err);
+    int rc = lsmi_table_switch_memtable(table, false, NULL, err);
     if (rc == BASE_OK)
         rc = truncate_locked(table, err);
     /* Under manifest_lock, no load can commit between the truncation and its change. */
@@ -703,6 +714,6 @@ int lsm_table_truncate(struct lsm_table *table, struct base_err *err)
     if (rc == BASE_OK)
         rc = lsm_changes_note_schema(table, &schema, err);
     pthread_mutex_unlock(&store->manifest_lock);
-    lsmi_table_evict_rows(table);
+    lsmi_row_cache_evict(store->caches.rows, &table->id);
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "truncate");
 }

@@ -91,7 +91,7 @@ int lsmi_apply(struct lsm_table *table, const struct model_mutation *m, uint64_t
  * records. */
 static enum base_step sync_step(struct base_job *job)
 {
-    struct lsm_store *store = BASE_CONTAINER(job, struct lsm_store, sync_job);
+    struct lsm_store *store = BASE_CONTAINER(job, struct lsm_store, sync_job.base);
     uint64_t now = lsmi_now_ns(store);
     if (now < store->sync_due_ns && !atomic_load(&store->closing)) {
         job->delay_ns =
@@ -102,10 +102,9 @@ static enum base_step sync_step(struct base_job *job)
     if (lsmi_log_sync(store->log, UINT64_MAX, &err) != BASE_OK)
         base_logf(store->options.log, BASE_LOG_ERROR,
                   "commit log: sync failed, writes are stopped: %s", err.text);
-    atomic_store(&store->sync_posted, false);
-    bool expected = false;
+    atomic_store(&store->sync_job.is_posted, false);
     if (!atomic_load(&store->closing) && lsmi_log_is_dirty(store->log) &&
-        atomic_compare_exchange_strong(&store->sync_posted, &expected, true)) {
+        !atomic_exchange(&store->sync_job.is_posted, true)) {
         store->sync_due_ns = lsmi_now_ns(store) + store->options.sync_period_ns;
         job->delay_ns = store->options.sync_period_ns < LSMI_POLL_NS ? store->options.sync_period_ns
                                                                      : LSMI_POLL_NS;
@@ -115,63 +114,33 @@ static enum base_step sync_step(struct base_job *job)
     return BASE_STEP_DONE;
 }
 
-static void sync_cancelled(struct base_job *job)
-{
-    struct lsm_store *store = BASE_CONTAINER(job, struct lsm_store, sync_job);
-    atomic_store(&store->sync_posted, false);
-    lsmi_job_done(store);
-}
-
 /* Preallocates the next commit log segment. */
 static enum base_step spare_step(struct base_job *job)
 {
-    struct lsm_store *store = BASE_CONTAINER(job, struct lsm_store, spare_job);
+    struct lsm_store *store = BASE_CONTAINER(job, struct lsm_store, spare_job.base);
     if (!atomic_load(&store->closing))
         lsmi_log_prepare_spare(store->log);
-    atomic_store(&store->spare_posted, false);
-    lsmi_job_done(store);
+    lsmi_store_job_end(job);
     return BASE_STEP_DONE;
-}
-
-static void spare_cancelled(struct base_job *job)
-{
-    struct lsm_store *store = BASE_CONTAINER(job, struct lsm_store, spare_job);
-    atomic_store(&store->spare_posted, false);
-    lsmi_job_done(store);
 }
 
 void lsmi_sync_job_init(struct lsm_store *store)
 {
-    store->sync_job = (struct base_job){.step = sync_step,
-                                        .cancelled = sync_cancelled,
-                                        .name = "commit log sync",
-                                        .lane = BASE_LANE_SYNC};
-    store->spare_job = (struct base_job){.step = spare_step,
-                                         .cancelled = spare_cancelled,
-                                         .name = "commit log segment",
-                                         .lane = BASE_LANE_FLUSH};
+    lsmi_store_job_init(&store->sync_job, store, "commit log sync", BASE_LANE_SYNC, sync_step);
+    lsmi_store_job_init(&store->spare_job, store, "commit log segment", BASE_LANE_FLUSH,
+                        spare_step);
 }
 
 /* Posts the periodic sync job, unless it is already posted. */
 static void schedule_sync(struct lsm_store *store)
 {
-    bool expected = false;
-    if (atomic_load_explicit(&store->sync_posted, memory_order_relaxed) ||
-        atomic_load(&store->closing) ||
-        !atomic_compare_exchange_strong(&store->sync_posted, &expected, true))
+    if (atomic_load_explicit(&store->sync_job.is_posted, memory_order_relaxed) ||
+        atomic_load(&store->closing) || atomic_exchange(&store->sync_job.is_posted, true))
         return;
     uint64_t period = store->options.sync_period_ns;
     store->sync_due_ns = lsmi_now_ns(store) + period;
-    store->sync_job.delay_ns = period < LSMI_POLL_NS ? period : LSMI_POLL_NS;
-    lsmi_job_post(store, &store->sync_job);
-}
-
-static void schedule_spare_segment(struct lsm_store *store)
-{
-    bool expected = false;
-    if (!atomic_load(&store->closing) &&
-        atomic_compare_exchange_strong(&store->spare_posted, &expected, true))
-        lsmi_job_post(store, &store->spare_job);
+    store->sync_job.base.delay_ns = period < LSMI_POLL_NS ? period : LSMI_POLL_NS;
+    lsmi_job_post(store, &store->sync_job.base);
 }
 
 /* Writing a mutation group. */
@@ -181,16 +150,14 @@ static void schedule_spare_segment(struct lsm_store *store)
 static int fail_memtables_full(struct lsm_store *store, uint64_t used, struct base_err *err)
 {
     struct base_err cause = {0};
-    size_t count;
-    struct lsm_table **tables = lsmi_tables_snapshot(store, &count);
-    for (size_t i = 0; i < count; i++) {
-        pthread_mutex_lock(&tables[i]->lock);
-        if (tables[i]->flush.job.failing)
-            cause = tables[i]->flush.job.err;
-        pthread_mutex_unlock(&tables[i]->lock);
-        lsmi_table_release(tables[i]);
+    const struct lsmi_tables tables = lsmi_tables_acquire(store);
+    for (size_t i = 0; i < tables.count; i++) {
+        pthread_mutex_lock(&tables.items[i]->lock);
+        if (tables.items[i]->flush.job.failing)
+            cause = tables.items[i]->flush.job.err;
+        pthread_mutex_unlock(&tables.items[i]->lock);
     }
-    free(tables);
+    lsmi_tables_release(tables);
     if (cause.code == BASE_OK)
         return base_err_set(
             err, BASE_E_OVERLOADED,
@@ -315,9 +282,7 @@ static int validate_group(struct lsm_store *store, uint64_t epoch, struct base_s
         if (BASE_UNLIKELY(epoch < truncated ||
                           atomic_load_explicit(&table->write_error, memory_order_relaxed)))
             return lsm_table_check_epoch(table, epoch, err);
-        int rc = lsmi_table_check_suspended(table, err);
-        if (BASE_UNLIKELY(rc != BASE_OK))
-            return rc;
+        BASE_TRY(lsmi_table_check_suspended(table, err));
         index->truncated_count += model_mutation_is_truncated(&m, truncated);
         if (BASE_UNLIKELY(table->capture.log != NULL)) {
             index->has_cdc_table = true;
@@ -468,6 +433,7 @@ static void release_deferral_space(struct lsm_store *store, size_t group_len)
     if (BASE_LIKELY(group_len <= SMALL_GROUP_SIZE))
         return;
     pthread_mutex_lock(&store->unapplied_lock);
+    BASE_ASSERT(store->unapplied_reserved >= 16 + group_len);
     store->unapplied_reserved -= 16 + group_len;
     base_buf_init(&smaller, all->len_max);
     if (!store->unapplied_reserved && !all->len && all->cap > 2 * LSMI_UNAPPLIED_RESERVE &&
@@ -660,8 +626,9 @@ static int write_group(struct lsm_store *store, enum write_kind kind, uint64_t e
         rc = lsmi_log_sync(store->log, position + 1, err);
     else if (position && !syncs_first)
         schedule_sync(store);
-    if (BASE_UNLIKELY(lsmi_log_wants_spare(store->log)))
-        schedule_spare_segment(store);
+    if (BASE_UNLIKELY(lsmi_log_wants_spare(store->log)) && !atomic_load(&store->closing) &&
+        !atomic_exchange(&store->spare_job.is_posted, true))
+        lsmi_job_post(store, &store->spare_job.base);
     used = atomic_load_explicit(&store->memtable_bytes, memory_order_relaxed) -
            atomic_load_explicit(&store->flushing_bytes, memory_order_relaxed);
     if (BASE_UNLIKELY(used > atomic_load_explicit(&store->flush_threshold, memory_order_relaxed) ||
@@ -810,8 +777,7 @@ int lsm_changes_order_group(struct lsm_store *store, int64_t now_us, bool keeps_
             rc = base_err_no_memory(err, "capture changes");
         *mutation_count -= storage->len == len;
     }
-    if (table)
-        lsmi_table_release(table);
+    lsmi_table_release(table);
     if (overlay) {
         lsm_overlay_release(overlay);
         *group = base_buf_view(storage);

@@ -40,24 +40,6 @@ void lsmi_caches_set_capacity(struct lsmi_caches *caches, enum lsm_cache which, 
         lsmi_cache_set_part_capacity(caches->blocks, lsmi_cache_get_part(which), bytes);
 }
 
-void lsmi_caches_invalidate(struct lsmi_caches *caches, enum lsm_cache which)
-{
-    atomic_store(&caches->states[which].needs_load, false);
-    if (which == LSM_CACHE_ROW)
-        lsmi_row_cache_evict(caches->rows, NULL);
-    else
-        lsmi_cache_evict_part(caches->blocks, lsmi_cache_get_part(which));
-}
-
-void lsmi_caches_get_stats(struct lsmi_caches *caches, enum lsm_cache which,
-                           struct lsm_cache_stats *stats)
-{
-    if (which == LSM_CACHE_ROW)
-        lsmi_row_cache_get_stats(caches->rows, stats);
-    else
-        lsmi_cache_get_part_stats(caches->blocks, lsmi_cache_get_part(which), stats);
-}
-
 static void format_path(const struct lsmi_caches *caches, enum lsm_cache which,
                         char path[PATH_LEN_MAX])
 {

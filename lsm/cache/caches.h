@@ -1,4 +1,4 @@
-/* The key, row and counter caches of one store: their capacities and statistics, and the saving and
+/* The key, row and counter caches of one store: their capacities, and the saving and
  * loading of their keys. This directory does not know the store, which supplies its SSTables and
  * runs the background steps. Unless stated otherwise, the functions are thread-safe. */
 #ifndef LSM_CACHE_CACHES_H
@@ -47,10 +47,6 @@ bool lsmi_caches_init(struct lsmi_caches *caches,
 void lsmi_caches_fini(struct lsmi_caches *caches); /* also accepts a zeroed struct */
 
 void lsmi_caches_set_capacity(struct lsmi_caches *caches, enum lsm_cache which, uint64_t bytes);
-/* Empties a cache, and cancels the loading of its saved keys. */
-void lsmi_caches_invalidate(struct lsmi_caches *caches, enum lsm_cache which);
-void lsmi_caches_get_stats(struct lsmi_caches *caches, enum lsm_cache which,
-                           struct lsm_cache_stats *stats);
 
 /* Notes that the store's directory has a file with this name, which may hold saved keys. */
 void lsmi_caches_note_file(struct lsmi_caches *caches, const char *name);

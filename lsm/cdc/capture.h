@@ -68,8 +68,6 @@ struct lsmi_changes {
      * next successful drain. It changes under io_lock. */
     atomic_bool must_drain;
     atomic_bool is_failing; /* a drain has failed, and that of all tables has not succeeded since */
-    struct base_job job;    /* drains the buffers in the background */
-    atomic_bool is_job_posted;
 
     pthread_mutex_t status_lock; /* protects `failure` */
     struct base_err failure;
@@ -124,26 +122,6 @@ void lsmi_capture_add_mark(const struct lsmi_changes *changes, struct lsmi_captu
 BASE_MUST int lsmi_capture_append(struct lsmi_changes *changes, struct lsmi_capture *c,
                                   const struct lsmi_capture_mark *end, bool is_urgent,
                                   struct base_err *err);
-
-/* access.c. The caller holds no lock. */
-
-/* Takes io_lock and finds a log that readers may see. On failure the lock is released. */
-BASE_MUST int lsmi_changes_lock_log(struct lsmi_changes *changes, const struct lsm_changes_at *at,
-                                    struct lsmi_change_log **log, struct base_err *err);
-/* These implement the functions of lsm/cdc/changes.h with the same verbs. */
-BASE_MUST int lsmi_changes_read(struct lsmi_changes *changes, const struct lsm_changes_at *at,
-                                size_t size_max,
-                                int (*visit)(void *ctx, const struct lsm_change *change), void *ctx,
-                                struct base_err *err);
-BASE_MUST int lsmi_changes_read_recent_ids(struct lsmi_changes *changes,
-                                           const struct lsm_changes_at *at, uint64_t window_ns,
-                                           int (*visit)(void *ctx, uint64_t position,
-                                                        struct base_uuid id),
-                                           void *ctx, struct base_err *err);
-BASE_MUST int lsmi_changes_trim(struct lsmi_changes *changes, const struct lsm_changes_at *at,
-                                uint64_t window_ns, struct base_err *err);
-BASE_MUST int lsmi_changes_adopt(struct lsmi_changes *changes, struct base_slice bytes,
-                                 struct base_err *err);
 
 /* Returns whether a writer must drain the buffers before it captures a change. [loop] */
 static inline bool lsmi_changes_needs_drain(struct lsmi_changes *changes)

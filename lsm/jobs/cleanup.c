@@ -121,24 +121,20 @@ static int schedule_cleanup(struct lsm_table *table, struct base_err *err)
         lsmi_request_major(table, LSM_TASK_CLEANUP);
     pthread_mutex_unlock(&table->lock);
     if (stats.memtable_rows > 0)
-        return lsmi_table_switch_memtable(table, NULL, err);
+        return lsmi_table_switch_memtable(table, false, NULL, err);
     lsmi_compact_schedule(table);
     return BASE_OK;
 }
 
 int lsm_schedule_cleanup(struct lsm_store *store, struct base_err *err)
 {
-    size_t count;
-    struct lsm_table **tables = lsmi_tables_snapshot(store, &count);
-    if (!tables)
+    const struct lsmi_tables tables = lsmi_tables_acquire(store);
+    if (!tables.items)
         return base_err_no_memory(err, "list tables");
     int rc = BASE_OK;
-    for (size_t i = 0; i < count; i++) {
-        if (rc == BASE_OK)
-            rc = schedule_cleanup(tables[i], err);
-        lsmi_table_release(tables[i]);
-    }
-    free(tables);
+    for (size_t i = 0; rc == BASE_OK && i < tables.count; i++)
+        rc = schedule_cleanup(tables.items[i], err);
+    lsmi_tables_release(tables);
     return rc;
 }
 

@@ -56,10 +56,7 @@ static int64_t memtable_ts_min(struct lsmi_memtable *mt, struct base_slice pkey)
     if (lsmi_mt_source_init(src, mt, &cmd) &&
         src->source.ops->partition(&src->source, &partition, NULL) == BASE_OK &&
         partition.pkey.len) {
-        struct model_row_stats stats = {.ts_min = INT64_MAX,
-                                        .ts_max = INT64_MIN,
-                                        .local_s_min = INT64_MAX,
-                                        .local_s_max = INT64_MIN};
+        struct model_row_stats stats = MODEL_ROW_STATS_INIT;
         if (!model_deletion_is_none(partition.deletion))
             stats.ts_min = partition.deletion.ts;
         bool ok = !partition.static_row.len || model_row_stats(partition.static_row, &stats);
@@ -233,8 +230,7 @@ static void publish_task_size(struct lsm_table *table, uint64_t size, uint64_t i
 static void compact_reset(struct lsm_table *table)
 {
     struct lsmi_compact *c = &table->compact;
-    if (c->compaction)
-        lsmi_compaction_close(c->compaction);
+    lsmi_compaction_close(c->compaction);
     c->compaction = NULL;
     if (c->salvage)
         lsmi_walk_fini(c->salvage);
@@ -427,7 +423,7 @@ static void finish_major_compaction(struct lsm_table *table)
 static void plan_compaction(struct planning *p, struct lsm_sstable *tombstones)
 {
     struct lsmi_compact *c = &p->table->compact;
-    struct lsmi_rewrite rewrite;
+    struct lsmi_request rewrite;
     c->shadowed = (enum model_overlapping)p->options->provide_overlapping_tombstones;
     if (c->major) {
         c->kind = lsmi_get_major_kind(p->table);
@@ -582,6 +578,7 @@ static enum base_log_level get_log_level(const struct lsmi_compact *c)
 static int compact_pick(struct lsm_table *table, struct base_err *err)
 {
     struct lsmi_compact *c = &table->compact;
+    BASE_ASSERT(!c->inputs && !c->output && !c->desc);
     BASE_TRY(lsmi_fences_save(table, err));
     /* This must be read before the version, which then has all data that precedes the request. */
     pthread_mutex_lock(&table->lock);
@@ -602,23 +599,22 @@ static int compact_pick(struct lsm_table *table, struct base_err *err)
         start_major_compaction(table, requested);
     int rc = corrupt ? open_salvage(table, corrupt, err) : pick_inputs(table, version, err);
     lsmi_version_release(version);
-    if (rc == BASE_OK && c->input_count == 0) {
+    BASE_TRY(rc);
+    if (c->input_count == 0) {
         c->space = (struct lsmi_space_limit){0};
         return BASE_OK;
     }
-    if (rc == BASE_OK && c->drops_unread)
+    if (c->drops_unread)
         return begin_drop(table, err);
-    if (rc == BASE_OK && (rc = check_space(table, err)) == BASE_OK)
-        rc = compaction_open(table, err);
-    if (rc == BASE_OK) {
-        base_log_of(BASE_LOG_OF_lsm_compaction, table->store->options.log, get_log_level(c),
-                    "%s: compacting %zu of %zu SSTables%s: %llu bytes", c->desc->desc.name,
-                    c->input_count, sstable_count, c->major ? ", as requested" : "",
-                    (unsigned long long)c->input_bytes);
-        c->job.phase = LSMI_COPY;
-        publish_task_size(table, c->input_bytes, c->input_count);
-    }
-    return rc;
+    BASE_TRY(check_space(table, err));
+    BASE_TRY(compaction_open(table, err));
+    base_log_of(BASE_LOG_OF_lsm_compaction, table->store->options.log, get_log_level(c),
+                "%s: compacting %zu of %zu SSTables%s: %llu bytes", c->desc->desc.name,
+                c->input_count, sstable_count, c->major ? ", as requested" : "",
+                (unsigned long long)c->input_bytes);
+    c->job.phase = LSMI_COPY;
+    publish_task_size(table, c->input_bytes, c->input_count);
+    return BASE_OK;
 }
 
 /* Merging. */
@@ -875,19 +871,14 @@ void lsmi_compact_schedule(struct lsm_table *table)
 int lsm_compact(struct lsm_store *store, struct lsm_table *table, const struct lsm_wait *wait,
                 struct base_err *err)
 {
-    size_t count = 1;
-    struct lsm_table **tables = &table;
-    if (!table)
-        tables = lsmi_tables_snapshot(store, &count);
-    if (!tables)
+    if (table)
+        return lsmi_run_major(table, LSM_TASK_MAJOR_COMPACTION, wait, err);
+    const struct lsmi_tables tables = lsmi_tables_acquire(store);
+    if (!tables.items)
         return base_err_no_memory(err, "compact");
     int rc = BASE_OK;
-    for (size_t i = 0; i < count && rc == BASE_OK; i++)
-        rc = lsmi_run_major(tables[i], LSM_TASK_MAJOR_COMPACTION, wait, err);
-    if (!table) {
-        for (size_t i = 0; i < count; i++)
-            lsmi_table_release(tables[i]);
-        free(tables);
-    }
+    for (size_t i = 0; i < tables.count && rc == BASE_OK; i++)
+        rc = lsmi_run_major(tables.items[i], LSM_TASK_MAJOR_COMPACTION, wait, err);
+    lsmi_tables_release(tables);
     return rc;
 }

@@ -345,7 +345,7 @@ static void wake_table(struct lsm_table *table)
     const uint64_t flush_ns = find_flush_time(&s), now_ns = lsmi_now_ns(table->store);
     bool is_flush_due = flush_ns <= now_ns, switched = false;
     if (is_flush_due)
-        (void)!lsmi_table_switch_memtable(table, &switched, NULL);
+        (void)!lsmi_table_switch_memtable(table, false, &switched, NULL);
     if (!switched)
         lsmi_timer_arm(table, is_flush_due ? now_ns + LSMI_SECOND_NS : flush_ns);
     arm_timer(&s);
@@ -406,21 +406,19 @@ void lsmi_timer_arm(struct lsm_table *table, uint64_t due_ns)
 static void wake_tables(struct lsm_store *store)
 {
     const uint64_t now_ns = lsmi_now_ns(store);
-    size_t count;
-    struct lsm_table **tables = lsmi_tables_snapshot(store, &count);
-    if (!tables)
+    const struct lsmi_tables tables = lsmi_tables_acquire(store);
+    if (!tables.items)
         advance_wakeup(store, now_ns + LSMI_SECOND_NS);
-    for (size_t i = 0; i < count; i++) {
-        const uint64_t due_ns = atomic_load(&tables[i]->maintenance.wake_ns);
+    for (size_t i = 0; i < tables.count; i++) {
+        const uint64_t due_ns = atomic_load(&tables.items[i]->maintenance.wake_ns);
         if (due_ns > now_ns) {
             advance_wakeup(store, due_ns);
         } else {
-            atomic_store(&tables[i]->maintenance.wake_ns, LSMI_NEVER_NS);
-            wake_table(tables[i]);
+            atomic_store(&tables.items[i]->maintenance.wake_ns, LSMI_NEVER_NS);
+            wake_table(tables.items[i]);
         }
-        lsmi_table_release(tables[i]);
     }
-    free(tables);
+    lsmi_tables_release(tables);
 }
 
 static enum base_step fire(struct base_job *job)

@@ -75,22 +75,16 @@ static int try_switch_memtable(struct lsm_table *table, bool force, bool *switch
     return rc;
 }
 
-int lsmi_table_switch_memtable(struct lsm_table *table, bool *switched, struct base_err *err)
+int lsmi_table_switch_memtable(struct lsm_table *table, bool force, bool *switched,
+                               struct base_err *err)
 {
     bool ignored, stale;
     switched = switched ? switched : &ignored;
     *switched = false;
     do
-        BASE_TRY(try_switch_memtable(table, false, switched, &stale, err));
+        BASE_TRY(try_switch_memtable(table, force, switched, &stale, err));
     while (stale);
     return BASE_OK;
-}
-
-int lsmi_table_force_memtable_switch(struct lsm_table *table, struct base_err *err)
-{
-    bool switched, stale;
-    /* The indexes cannot change here, because the caller holds manifest_lock. */
-    return try_switch_memtable(table, true, &switched, &stale, err);
 }
 
 uint64_t lsmi_find_oldest_needed_position(struct lsm_store *store,
@@ -163,7 +157,7 @@ void lsmi_flush_for_space(struct lsm_store *store)
         if (!table)
             break;
         bool switched;
-        int rc = lsmi_table_switch_memtable(table, &switched, NULL);
+        int rc = lsmi_table_switch_memtable(table, false, &switched, NULL);
         lsmi_table_release(table);
         if (rc != BASE_OK || !switched)
             break;
@@ -396,21 +390,16 @@ void lsmi_flush_init(struct lsm_table *table)
 int lsm_flush(struct lsm_store *store, struct lsm_table *table, const struct lsm_wait *wait,
               struct base_err *err)
 {
-    size_t count = 1;
-    struct lsm_table **tables = &table;
-    if (!table)
-        tables = lsmi_tables_snapshot(store, &count);
-    if (!tables)
+    const struct lsmi_tables tables =
+        table ? (struct lsmi_tables){&table, 1} : lsmi_tables_acquire(store);
+    if (!tables.items)
         return base_err_no_memory(err, "flush");
     int rc = BASE_OK;
-    for (size_t i = 0; i < count && rc == BASE_OK; i++)
-        rc = lsmi_table_switch_memtable(tables[i], NULL, err);
-    for (size_t i = 0; i < count && rc == BASE_OK; i++)
-        rc = lsmi_table_job_wait(&tables[i]->flush.job, wait, err);
-    if (!table) {
-        for (size_t i = 0; i < count; i++)
-            lsmi_table_release(tables[i]);
-        free(tables);
-    }
+    for (size_t i = 0; i < tables.count && rc == BASE_OK; i++)
+        rc = lsmi_table_switch_memtable(tables.items[i], false, NULL, err);
+    for (size_t i = 0; i < tables.count && rc == BASE_OK; i++)
+        rc = lsmi_table_job_wait(&tables.items[i]->flush.job, wait, err);
+    if (!table)
+        lsmi_tables_release(tables);
     return rc;
 }

@@ -13,7 +13,7 @@
  * checked for missing ones when it ends. */
 #include "lsm/store_private.h"
 
-#include "base/fs.h"
+#include "base/container/listing.h"
 #include "base/log.h"
 #include "lsm/index/admin.h"
 #include "lsm/index/index.h"
@@ -51,14 +51,14 @@ static struct lsm_sstable *find_unindexed_sstable(const struct lsmi_version *ver
 /* Returns whether an unfinished rebuild includes the index. The caller holds table->lock. */
 static bool is_index_in_rebuild(const struct lsm_table *table, uint32_t index_id)
 {
-    const struct lsmi_index_rebuild *rebuild = table->index_job.rebuild;
+    const struct lsmi_request *rebuild = table->index_job.job.request;
     for (size_t i = 0; rebuild && !rebuild->is_done && i < rebuild->index_count; i++)
         if (rebuild->index_ids[i] == index_id)
             return true;
     return false;
 }
 
-static bool awaits_rebuild(struct lsm_sstable *sst, const struct lsmi_index_rebuild *rebuild)
+static bool awaits_rebuild(struct lsm_sstable *sst, const struct lsmi_request *rebuild)
 {
     return sst->info.id >= rebuild->next_id && sst->info.id < rebuild->end_id &&
            lsmi_sstable_health(sst) == LSMI_INTACT;
@@ -77,13 +77,13 @@ static struct lsm_sstable *pick_for_rebuild(struct lsm_table *table)
         has_index |= is_index_in_rebuild(table, model_indexer_id(indexer, i));
     for (size_t i = 0; has_index && i < j->version->sstable_count; i++) {
         struct lsm_sstable *sst = j->version->sstables[i];
-        if (awaits_rebuild(sst, j->rebuild) && (!next || sst->info.id < next->info.id))
+        if (awaits_rebuild(sst, j->job.request) && (!next || sst->info.id < next->info.id))
             next = sst;
     }
     j->serves_rebuild = next != NULL;
-    if (j->rebuild && !next) {
+    if (j->job.request && !next) {
         if (j->version == table->version && j->desc == table->desc)
-            j->rebuild->is_done = true;
+            j->job.request->is_done = true;
         else /* the request may be newer than what the job has seen */
             j->job.again = true;
     }
@@ -91,48 +91,23 @@ static struct lsm_sstable *pick_for_rebuild(struct lsm_table *table)
     return next;
 }
 
-bool lsmi_index_stop_rebuild(struct lsm_table *table)
+void lsmi_index_stop_rebuild(struct lsm_table *table)
 {
     struct lsmi_index_job *j = &table->index_job;
-    const bool was_running = j->rebuild && !j->rebuild->is_done;
     j->job.is_abandoned |= j->serves_rebuild;
     j->serves_rebuild = false;
-    j->rebuild = NULL;
-    return was_running;
-}
-
-static bool poll_rebuild(struct lsm_table *table, const void *request, bool *is_done)
-{
-    *is_done = ((const struct lsmi_index_rebuild *)request)->is_done;
-    return table->index_job.rebuild == request;
+    j->job.request = NULL;
 }
 
 int lsm_index_rebuild(struct lsm_table *table, const uint32_t *index_ids, size_t count,
                       const struct lsm_wait *wait, struct base_err *err)
 {
-    struct lsmi_index_job *j = &table->index_job;
-    struct lsmi_index_rebuild request = {.index_ids = index_ids, .index_count = count};
-    if (table->store->options.read_only)
-        return base_err_set(err, BASE_E_READONLY, "the store is open read-only");
-    pthread_mutex_lock(&table->lock);
-    /* Later SSTables need no rebuild, because their indexes are computed from their rows. */
-    request.end_id = lsmi_version_get_id_limit(table->version);
-    const uint64_t failures = j->job.failures;
-    const bool is_busy = j->rebuild != NULL;
-    if (!is_busy)
-        j->rebuild = &request;
-    pthread_mutex_unlock(&table->lock);
-    if (is_busy)
-        return base_err_set(err, BASE_E_BUSY,
+    struct lsmi_request request = {
+        .kind = LSM_TASK_INDEX_BUILD, .index_ids = index_ids, .index_count = count};
+    return lsmi_run_request(&table->index_job.job, &request, lsmi_index_stop_rebuild,
                             "an index of the table is already being rebuilt; try again when that "
-                            "has finished");
-    lsmi_table_job_schedule(&j->job);
-    int rc = lsmi_await_request(&j->job, poll_rebuild, &request, failures, wait, err);
-    pthread_mutex_lock(&table->lock);
-    if (j->rebuild == &request)
-        lsmi_index_stop_rebuild(table);
-    pthread_mutex_unlock(&table->lock);
-    return rc == BASE_OK ? lsmi_check_nothing_skipped(table, err) : rc;
+                            "has finished",
+                            wait, err);
 }
 
 /* Steps. */
@@ -182,8 +157,6 @@ static int pick_sstable(struct lsm_table *table, struct base_err *err)
         return BASE_OK;
     const struct lsm_sstable_info *info = lsmi_sst_info(j->sst);
     const struct lsm_table_desc *desc = &j->desc->desc;
-    char dir[LSMI_PATH_MAX];
-    lsmi_sstable_dir(store, dir);
     struct lsmi_index_config config = {
         .sst = {.fs = store->options.fs,
                 .id = info->id,
@@ -194,7 +167,7 @@ static int pick_sstable(struct lsm_table *table, struct base_err *err)
                 .compression_level = desc->compression_level,
                 .block_size = store->options.block_size,
                 .bloom_fp_chance = desc->bloom_fp_chance},
-        .dir = dir,
+        .dir = store->sstable_dir,
         .indexer = desc->indexer,
         .wanted = is_index_wanted,
         .ctx = table,
@@ -245,7 +218,7 @@ static int finish_build(struct lsm_table *table, struct base_err *err)
     pthread_mutex_unlock(&table->store->manifest_lock);
     pthread_mutex_lock(&table->lock);
     if (j->serves_rebuild)
-        j->rebuild->next_id = j->sst->info.id + 1;
+        j->job.request->next_id = j->sst->info.id + 1;
     pthread_mutex_unlock(&table->lock);
     job_reset(table);
     return BASE_OK;
@@ -305,42 +278,33 @@ void lsmi_index_report_corrupt(struct lsm_table *table, struct lsm_sstable *sst,
 
 /* Removing orphaned index files. */
 
-struct orphan_scan {
-    struct lsm_store *store;
-    int rc;
-    struct base_err *err;
-};
-
 /* Removes the file `name` if it is an index file whose SSTable or index no longer exists. */
-static int remove_if_orphaned(void *ctx, const char *name)
+static int remove_if_orphaned(struct lsm_store *store, const char *name, struct base_err *err)
 {
-    struct orphan_scan *c = ctx;
+    char path[LSMI_PATH_MAX];
     uint64_t sstable_id;
     uint32_t index_id;
     if (!lsmi_index_name_parse(name, &sstable_id, &index_id))
-        return 0;
-    const struct lsmi_manifest_sstable *sst = lsmi_manifest_find(&c->store->manifest, sstable_id);
-    struct lsm_table *table = sst ? lsmi_table_lookup(c->store, sst->table_id) : NULL;
-    bool known = table && lsmi_indexer_has_index(table->desc->desc.indexer, index_id);
-    if (known)
-        return 0;
-    char path[LSMI_PATH_MAX], dir[LSMI_PATH_MAX];
-    lsmi_sstable_dir(c->store, dir);
-    lsmi_index_path(dir, sstable_id, index_id, path, sizeof path);
-    c->rc = base_fs_remove(c->store->options.fs, path, c->err);
-    if (c->rc == BASE_OK)
-        base_logf(c->store->options.log, BASE_LOG_INFO,
-                  "removed %s, which belonged to a dropped index", path);
-    return c->rc != BASE_OK;
+        return BASE_OK;
+    const struct lsmi_manifest_sstable *sst = lsmi_manifest_find(&store->manifest, sstable_id);
+    struct lsm_table *table = sst ? lsmi_table_lookup(store, sst->table_id) : NULL;
+    if (table && lsmi_indexer_has_index(table->desc->desc.indexer, index_id))
+        return BASE_OK;
+    lsmi_index_path(store->sstable_dir, sstable_id, index_id, path, sizeof path);
+    BASE_TRY(base_fs_remove(store->options.fs, path, err));
+    base_logf(store->options.log, BASE_LOG_INFO, "removed %s, which belonged to a dropped index",
+              path);
+    return BASE_OK;
 }
 
 int lsmi_index_remove_orphans(struct lsm_store *store, struct base_err *err)
 {
-    char dir[LSMI_PATH_MAX];
-    struct orphan_scan c = {store, BASE_OK, err};
-    lsmi_sstable_dir(store, dir);
-    BASE_TRY(base_fs_list(store->options.fs, dir, remove_if_orphaned, &c, err));
-    return c.rc;
+    struct base_listing files;
+    int rc = base_listing_read(store->options.fs, store->sstable_dir, &files, err);
+    for (const char *name; rc == BASE_OK && (name = base_listing_next(&files));)
+        rc = remove_if_orphaned(store, name, err);
+    base_listing_fini(&files);
+    return rc;
 }
 
 /* Statistics. */
@@ -418,9 +382,9 @@ size_t lsm_table_get_tasks(struct lsm_table *table, struct lsm_task tasks[LSM_TA
     uint64_t in_flight = table->indexing_sstable_id;
     bool building = table->index_job.job.posted;
     double fraction = table->index_job.job.fraction;
-    struct lsmi_index_rebuild rebuild = {0}; /* only its range of SSTables is used */
-    if (table->index_job.rebuild && !table->index_job.rebuild->is_done)
-        rebuild = *table->index_job.rebuild;
+    struct lsmi_request rebuild = {0}; /* only its range of SSTables is used */
+    if (table->index_job.job.request && !table->index_job.job.request->is_done)
+        rebuild = *table->index_job.job.request;
     if (table->verification.total)
         tasks[n++] = table->verification;
     if (table->compact_inputs)

@@ -84,15 +84,10 @@ static bool was_stopped(const struct major_wait *w)
     return stopped;
 }
 
-static bool should_continue(const struct lsm_wait *wait, double fraction)
-{
-    return !wait || !wait->keep_going || wait->keep_going(wait->ctx, fraction);
-}
-
 static bool keep_waiting(void *ctx, double fraction)
 {
     const struct major_wait *w = ctx;
-    return !was_stopped(w) && should_continue(w->wait, fraction);
+    return !was_stopped(w) && lsmi_may_continue(w->wait, fraction);
 }
 
 int lsmi_run_major(struct lsm_table *table, enum lsm_task_kind kind, const struct lsm_wait *wait,
@@ -126,11 +121,11 @@ static bool is_outdated(struct lsm_store *store, const struct lsm_sstable_info *
 /* The oldest data is rewritten first. Once it has lost its deleted rows, the tombstones in newer
  * SSTables can be purged in the same pass. */
 struct lsm_sstable *lsmi_pick_rewrite(struct lsm_table *table, const struct lsmi_version *version,
-                                      const struct lsm_table_desc *desc, struct lsmi_rewrite *out)
+                                      const struct lsm_table_desc *desc, struct lsmi_request *out)
 {
     struct lsm_sstable *next = NULL;
     pthread_mutex_lock(&table->lock);
-    struct lsmi_rewrite *request = table->maintenance.rewrite;
+    struct lsmi_request *request = table->compact.job.request;
     if (request && !request->end_id)
         /* The request may be newer than `version`, and then includes the SSTables since added. */
         request->end_id = lsmi_version_get_id_limit(table->version);
@@ -159,24 +154,17 @@ static bool abandon_compaction(struct lsm_table *table, unsigned kinds)
     return matches;
 }
 
-static bool poll_rewrite(struct lsm_table *table, const void *request, bool *is_done)
-{
-    *is_done = ((const struct lsmi_rewrite *)request)->is_done;
-    return table->maintenance.rewrite == request;
-}
-
-int lsmi_await_request(const struct lsmi_table_job *job, lsmi_poll_fn *poll, const void *request,
-                       uint64_t failures, const struct lsm_wait *wait, struct base_err *err)
+/* `failures` is job->failures at the time of the request. */
+static int await_request(const struct lsmi_table_job *job, const struct lsmi_request *request,
+                         uint64_t failures, const struct lsm_wait *wait, struct base_err *err)
 {
     struct lsm_table *table = job->table;
     for (;;) {
         int rc = BASE_OK;
-        bool is_done;
         pthread_mutex_lock(&table->lock);
-        const bool is_withdrawn = !poll(table, request, &is_done);
-        is_done |= table->dropped;
+        const bool is_done = request->is_done || table->dropped;
         const double fraction = job->fraction;
-        if (!is_done && is_withdrawn)
+        if (!is_done && job->request != request)
             rc = report_stop(err);
         else if (!is_done && (job->failures != failures || job->stopped))
             rc = base_err_set(err, job->err.code, "%s", job->err.text);
@@ -185,13 +173,13 @@ int lsmi_await_request(const struct lsmi_table_job *job, lsmi_poll_fn *poll, con
             return rc;
         if (lsmi_is_stopping(table->store))
             return base_err_set(err, BASE_E_CLOSED, "background work has stopped");
-        if (!should_continue(wait, fraction))
+        if (!lsmi_may_continue(wait, fraction))
             return report_stop(err);
         base_executor_wait(table->store->options.executor, LSMI_WAIT_NS);
     }
 }
 
-int lsmi_check_nothing_skipped(struct lsm_table *table, struct base_err *err)
+static int check_nothing_skipped(struct lsm_table *table, struct base_err *err)
 {
     struct lsmi_version *version = lsmi_version_acquire(table);
     int rc = BASE_OK;
@@ -204,48 +192,60 @@ int lsmi_check_nothing_skipped(struct lsm_table *table, struct base_err *err)
     return rc;
 }
 
-static int run_rewrite(struct lsm_table *table, struct lsmi_rewrite *request,
-                       const struct lsm_wait *wait, struct base_err *err)
+int lsmi_run_request(struct lsmi_table_job *job, struct lsmi_request *request,
+                     void (*withdraw)(struct lsm_table *table), const char *busy_text,
+                     const struct lsm_wait *wait, struct base_err *err)
 {
-    struct lsmi_maintenance *m = &table->maintenance;
+    struct lsm_table *table = job->table;
     if (table->store->options.read_only)
         return base_err_set(err, BASE_E_READONLY, "the store is open read-only");
     pthread_mutex_lock(&table->lock);
-    const uint64_t failures = table->compact.job.failures;
-    const bool is_busy = m->rewrite != NULL;
+    /* Later SSTables need no rebuild, because their indexes are computed from their rows. */
+    if (request->kind == LSM_TASK_INDEX_BUILD)
+        request->end_id = lsmi_version_get_id_limit(table->version);
+    const uint64_t failures = job->failures;
+    const bool is_busy = job->request != NULL;
     if (!is_busy)
-        m->rewrite = request;
+        job->request = request;
     pthread_mutex_unlock(&table->lock);
     if (is_busy)
-        return base_err_set(err, BASE_E_BUSY,
-                            "a garbage collection or upgrade of the table is already running; try "
-                            "again when it has finished");
-    lsmi_table_job_schedule(&table->compact.job);
-    int rc = lsmi_await_request(&table->compact.job, poll_rewrite, request, failures, wait, err);
+        return base_err_set(err, BASE_E_BUSY, "%s", busy_text);
+    lsmi_table_job_schedule(job);
+    const int rc = await_request(job, request, failures, wait, err);
     pthread_mutex_lock(&table->lock);
-    if (m->rewrite == request) {
-        m->rewrite = NULL;
-        abandon_compaction(table, BIT(request->kind));
-    }
+    if (job->request == request)
+        withdraw(table);
+    BASE_ASSERT(job->request != request);
     pthread_mutex_unlock(&table->lock);
-    return rc == BASE_OK ? lsmi_check_nothing_skipped(table, err) : rc;
+    return rc == BASE_OK ? check_nothing_skipped(table, err) : rc;
 }
+
+static void stop_rewrite(struct lsm_table *table)
+{
+    abandon_compaction(table, BIT(table->compact.job.request->kind));
+    table->compact.job.request = NULL;
+}
+
+static const char rewrite_busy_text[] = "a garbage collection or upgrade of the table is already "
+                                        "running; try again when it has finished";
 
 int lsm_collect_garbage(struct lsm_table *table, enum model_overlapping granularity,
                         const struct lsm_wait *wait, struct base_err *err)
 {
     BASE_ASSERT(granularity != MODEL_OVERLAPPING_NONE);
-    struct lsmi_rewrite request = {.kind = LSM_TASK_GARBAGE_COLLECTION, .shadowed = granularity};
+    struct lsmi_request request = {.kind = LSM_TASK_GARBAGE_COLLECTION, .shadowed = granularity};
     if (!table->store->options.read_only)
         BASE_TRY(lsm_flush(table->store, table, wait, err));
-    return run_rewrite(table, &request, wait, err);
+    return lsmi_run_request(&table->compact.job, &request, stop_rewrite, rewrite_busy_text, wait,
+                            err);
 }
 
 int lsm_upgrade_sstables(struct lsm_table *table, bool all, const struct lsm_wait *wait,
                          struct base_err *err)
 {
-    struct lsmi_rewrite request = {.kind = LSM_TASK_UPGRADE, .only_outdated = !all};
-    return run_rewrite(table, &request, wait, err);
+    struct lsmi_request request = {.kind = LSM_TASK_UPGRADE, .only_outdated = !all};
+    return lsmi_run_request(&table->compact.job, &request, stop_rewrite, rewrite_busy_text, wait,
+                            err);
 }
 
 /* Stopping. */
@@ -262,9 +262,8 @@ static size_t stop_table_tasks(struct lsm_table *table, unsigned kinds)
         m->paused_until_ns = lsmi_now_ns(table->store) + PAUSE_AFTER_STOP_NS;
         count++;
     }
-    if (m->rewrite && !m->rewrite->is_done && (kinds & BIT(m->rewrite->kind))) {
-        abandon_compaction(table, BIT(m->rewrite->kind));
-        m->rewrite = NULL;
+    if (job->request && !job->request->is_done && (kinds & BIT(job->request->kind))) {
+        stop_rewrite(table);
         count++;
     }
     if (job->requested > job->done && (m->major_kinds & kinds & MAJOR_KINDS)) {
@@ -275,8 +274,10 @@ static size_t stop_table_tasks(struct lsm_table *table, unsigned kinds)
         }
         count++;
     }
-    if (kinds & BIT(LSM_TASK_INDEX_BUILD))
-        count += lsmi_index_stop_rebuild(table);
+    if (kinds & BIT(LSM_TASK_INDEX_BUILD)) {
+        count += table->index_job.job.request && !table->index_job.job.request->is_done;
+        lsmi_index_stop_rebuild(table);
+    }
     return count;
 }
 

@@ -224,8 +224,7 @@ static void end_pass(struct pass *pass)
 static int check_interrupt(struct lsm_store *store, uint64_t cancellations,
                            const struct lsm_wait *wait, double fraction, struct base_err *err)
 {
-    if (atomic_load(&store->cancellations) != cancellations ||
-        (wait && wait->keep_going && !wait->keep_going(wait->ctx, fraction)))
+    if (atomic_load(&store->cancellations) != cancellations || !lsmi_may_continue(wait, fraction))
         return base_err_set(err, BASE_E_INTERRUPTED, "cancelled before all files were checked");
     return BASE_OK;
 }

@@ -84,6 +84,7 @@ static enum base_step job_end(struct lsmi_table_job *job, bool force)
     struct lsm_store *store = table->store;
     job->ops->reset(table);
     pthread_mutex_lock(&table->lock);
+    BASE_ASSERT(job->posted && job->phase == LSMI_PICK);
     bool ends = force || table->dropped || job->stopped || !job->again;
     job->again = false;
     job->posted = !ends;
@@ -203,24 +204,29 @@ int lsmi_table_job_wait(struct lsmi_table_job *job, const struct lsm_wait *wait,
             return base_err_set(err, failed.code, "%s: %s", name, failed.text);
         if (base_executor_stopping(executor))
             return base_err_set(err, BASE_E_CLOSED, "%s: background work has stopped", name);
-        if (wait && wait->keep_going && !wait->keep_going(wait->ctx, now / (double)(target - from)))
+        if (!lsmi_may_continue(wait, now / (double)(target - from)))
             return base_err_set(err, BASE_E_INTERRUPTED,
                                 "%s: interrupted; the operation continues in the background", name);
         base_executor_wait(executor, LSMI_WAIT_NS);
     }
 }
 
-bool lsmi_table_is_failing(struct lsm_table *table, int code, struct base_err *err)
+bool lsmi_find_failing_job(struct lsm_store *store, int code, struct base_err *err)
 {
-    const struct lsmi_table_job *jobs[] = {&table->flush.job, &table->compact.job,
-                                           &table->index_job.job};
+    const struct lsmi_tables tables = lsmi_tables_acquire(store);
     bool failing = false;
-    pthread_mutex_lock(&table->lock);
-    for (size_t i = 0; i < sizeof jobs / sizeof *jobs; i++)
-        if (jobs[i]->failing && (code == BASE_OK || jobs[i]->err.code == code)) {
-            failing = true;
-            base_err_copy(err, &jobs[i]->err);
-        }
-    pthread_mutex_unlock(&table->lock);
+    for (size_t t = 0; t < tables.count; t++) {
+        struct lsm_table *table = tables.items[t];
+        const struct lsmi_table_job *jobs[] = {&table->flush.job, &table->compact.job,
+                                               &table->index_job.job};
+        pthread_mutex_lock(&table->lock);
+        for (size_t i = 0; i < BASE_COUNT(jobs); i++)
+            if (jobs[i]->failing && (code == BASE_OK || jobs[i]->err.code == code)) {
+                failing = true;
+                base_err_copy(err, &jobs[i]->err);
+            }
+        pthread_mutex_unlock(&table->lock);
+    }
+    lsmi_tables_release(tables);
     return failing;
 }

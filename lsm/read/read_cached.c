@@ -15,7 +15,10 @@ enum { KEYS_PER_STEP = 16 }; /* each may need a disk read, and lsm_close waits f
 void lsm_cache_get_stats(struct lsm_store *store, enum lsm_cache which,
                          struct lsm_cache_stats *stats)
 {
-    lsmi_caches_get_stats(&store->caches, which, stats);
+    if (which == LSM_CACHE_ROW)
+        lsmi_row_cache_get_stats(store->caches.rows, stats);
+    else
+        lsmi_cache_get_part_stats(store->cache, lsmi_cache_get_part(which), stats);
 }
 
 void lsm_cache_set_capacity(struct lsm_store *store, enum lsm_cache which, uint64_t bytes)
@@ -25,18 +28,11 @@ void lsm_cache_set_capacity(struct lsm_store *store, enum lsm_cache which, uint6
 
 void lsm_cache_invalidate(struct lsm_store *store, enum lsm_cache which)
 {
-    lsmi_caches_invalidate(&store->caches, which);
-}
-
-void lsmi_table_apply_caching(struct lsm_table *table)
-{
-    for (size_t i = 0; i < table->version->sstable_count; i++)
-        lsmi_sst_set_caching(table->version->sstables[i], &table->desc->desc.caching);
-}
-
-void lsmi_table_evict_rows(struct lsm_table *table)
-{
-    lsmi_row_cache_evict(table->store->caches.rows, &table->id);
+    atomic_store(&store->caches.states[which].needs_load, false); /* cancels the loading of keys */
+    if (which == LSM_CACHE_ROW)
+        lsmi_row_cache_evict(store->caches.rows, NULL);
+    else
+        lsmi_cache_evict_part(store->cache, lsmi_cache_get_part(which));
 }
 
 /* The row cache. */
@@ -82,21 +78,19 @@ static bool is_row_cached(struct lsm_store *store, const struct lsmi_version *ve
 
 static void save_keys(struct lsm_store *store, bool all)
 {
-    size_t table_count;
     struct base_buf list; /* references to the SSTables of all tables */
-    struct lsm_table **tables = lsmi_tables_snapshot(store, &table_count);
-    if (!tables)
+    const struct lsmi_tables tables = lsmi_tables_acquire(store);
+    if (!tables.items)
         return;
     base_buf_init(&list, SIZE_MAX / 2);
-    for (size_t i = 0; i < table_count; i++) {
-        struct lsmi_version *version = lsmi_version_acquire(tables[i]);
+    for (size_t i = 0; i < tables.count; i++) {
+        struct lsmi_version *version = lsmi_version_acquire(tables.items[i]);
         for (size_t k = 0; k < version->sstable_count; k++)
             if (base_buf_put(&list, &version->sstables[k], sizeof(struct lsm_sstable *)) == BASE_OK)
                 lsmi_sst_acquire(version->sstables[k]);
         lsmi_version_release(version);
-        lsmi_table_release(tables[i]);
     }
-    free(tables);
+    lsmi_tables_release(tables);
     struct lsm_sstable **sstables = (struct lsm_sstable **)(void *)list.data;
     const size_t count = list.len / sizeof(struct lsm_sstable *);
     lsmi_caches_save(&store->caches, sstables, count, lsmi_now_ns(store), all);
@@ -129,16 +123,9 @@ static bool load_next_key(struct lsm_store *store)
     return true;
 }
 
-static void end_cache_job(struct base_job *job)
-{
-    struct lsm_store *store = BASE_CONTAINER(job, struct lsm_store, cache_job);
-    atomic_store(&store->cache_job_posted, false);
-    lsmi_job_done(store);
-}
-
 static enum base_step run_cache_job(struct base_job *job)
 {
-    struct lsm_store *store = BASE_CONTAINER(job, struct lsm_store, cache_job);
+    struct lsm_store *store = BASE_CONTAINER(job, struct lsm_store, cache_job.base);
     if (!lsmi_is_stopping(store)) {
         size_t loaded = 0;
         while (loaded < KEYS_PER_STEP && load_next_key(store))
@@ -148,7 +135,7 @@ static enum base_step run_cache_job(struct base_job *job)
         if (lsmi_caches_need_save(&store->caches, lsmi_now_ns(store)))
             save_keys(store, false);
     }
-    end_cache_job(job);
+    lsmi_store_job_end(job);
     return BASE_STEP_DONE;
 }
 
@@ -159,13 +146,10 @@ void lsmi_cache_job_schedule(struct lsm_store *store)
     if (!store->replayed || store->options.read_only || lsmi_is_stopping(store) ||
         !(lsmi_caches_need_load(&store->caches) ||
           lsmi_caches_need_save(&store->caches, lsmi_now_ns(store))) ||
-        atomic_exchange(&store->cache_job_posted, true))
+        atomic_exchange(&store->cache_job.is_posted, true))
         return;
-    store->cache_job = (struct base_job){.step = run_cache_job,
-                                         .cancelled = end_cache_job,
-                                         .name = "saved caches",
-                                         .lane = BASE_LANE_COMPACT};
-    lsmi_job_post(store, &store->cache_job);
+    lsmi_store_job_init(&store->cache_job, store, "saved caches", BASE_LANE_COMPACT, run_cache_job);
+    lsmi_job_post(store, &store->cache_job.base);
 }
 
 /* Predicting whether a read may block on the disk. An event loop uses this to read a single row

@@ -274,7 +274,7 @@ int lsm_spill_flush(struct lsm_spill *spill, uint64_t position, struct base_err 
 
 int lsmi_spill_check_interrupt(const struct lsm_wait *wait, struct base_err *err)
 {
-    return !wait || !wait->keep_going || wait->keep_going(wait->ctx, 0)
+    return lsmi_may_continue(wait, 0)
                ? BASE_OK
                : base_err_set(err, BASE_E_INTERRUPTED, "interrupted; nothing was written");
 }

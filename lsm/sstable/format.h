@@ -227,7 +227,7 @@ struct lsm_sstable {
     char *path;
     struct lsmi_cache *cache;                  /* may be NULL */
     uint64_t file_no;                          /* file number in the cache */
-    atomic_bool skips_key_cache, has_counters; /* set by lsmi_sst_set_caching() */
+    atomic_bool skips_key_cache, has_counters; /* the table's caching options; set by the store */
     struct lsmi_footer footer;
     struct lsm_sstable_info info;
     struct base_slice pkey_min, pkey_max;           /* point into metadata_bytes */
@@ -261,8 +261,6 @@ static inline struct lsmi_cache *lsmi_sst_get_cache(const struct lsm_sstable *ss
                ? NULL
                : sst->cache;
 }
-/* Applies the caching options of the SSTable's table to the blocks that are read from now on. */
-void lsmi_sst_set_caching(struct lsm_sstable *sst, const struct lsm_table_caching *caching);
 /* Reads a block into free space of the cache, and returns the number of bytes that it read. The
  * arguments are untrusted: unless they name an intact data block of a counter table, nothing is
  * cached, and no corruption is reported. */

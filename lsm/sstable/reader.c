@@ -376,12 +376,6 @@ const struct lsm_sstable_info *lsmi_sst_info(const struct lsm_sstable *sst)
 
 /* Caching. */
 
-void lsmi_sst_set_caching(struct lsm_sstable *sst, const struct lsm_table_caching *caching)
-{
-    atomic_store_explicit(&sst->skips_key_cache, caching->skips_key_cache, memory_order_relaxed);
-    atomic_store_explicit(&sst->has_counters, caching->has_counters, memory_order_relaxed);
-}
-
 size_t lsmi_sst_warm_block(struct lsm_sstable *sst, uint64_t offset, uint32_t frame_len)
 {
     const uint64_t upto = sst->footer.index_offset;

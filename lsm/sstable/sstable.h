@@ -24,6 +24,12 @@ struct lsm_wait {
     void *ctx;
 };
 
+/* Reports the progress to `wait`, which may be NULL, and returns whether to continue. */
+static inline bool lsmi_may_continue(const struct lsm_wait *wait, double fraction)
+{
+    return !wait || !wait->keep_going || wait->keep_going(wait->ctx, fraction);
+}
+
 /* Describes how much of an SSTable can be purged, and when. An element is a cell, a primary key
  * liveness or a tombstone. It is permanent if it is live and has no TTL, and otherwise temporary.
  * Times are in seconds since 1970. */

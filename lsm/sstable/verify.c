@@ -285,7 +285,7 @@ static int check_all_blocks(struct verify *v, struct base_err *err)
         BASE_TRY(check_data_block(v, err));
         BASE_TRY(check_outline(v, err));
         double fraction = (double)v->data_end / (double)f->index_offset;
-        if (v->wait && v->wait->keep_going && !v->wait->keep_going(v->wait->ctx, fraction))
+        if (!lsmi_may_continue(v->wait, fraction))
             return base_err_set(err, BASE_E_INTERRUPTED, "sstable %s: verify: interrupted",
                                 v->sst->path);
         BASE_TRY(lsmi_cursor_move(c, 1, &moved, err));

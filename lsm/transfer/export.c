@@ -11,9 +11,8 @@
 enum { EXPORTS_MAX = 256 };
 
 struct lsmi_export {
-    struct lsmi_export *next;
-    atomic_int refs; /* one for the store and one for each running call */
-    uint64_t number; /* identifies the export in calls */
+    struct base_hash_entry link; /* its hash is the number that identifies the export in calls */
+    atomic_int refs;             /* one for the store and one for each running call */
     struct lsm_token_range *tokens;
     size_t token_count, file_count;
     struct lsm_sstable *files[];
@@ -37,9 +36,7 @@ static struct lsmi_export *export_new(struct lsm_table *table, const struct lsm_
     struct lsmi_version *version = lsmi_version_acquire(table);
     struct lsmi_export *export =
         calloc(1, sizeof *export + version->sstable_count * sizeof *export->files);
-    if (export)
-        export->tokens = malloc((count + 1) * sizeof *tokens);
-    if (export && export->tokens) {
+    if (export && (export->tokens = malloc((count + 1) * sizeof *tokens))) {
         atomic_init(&export->refs, 1);
         memcpy(export->tokens, tokens, count * sizeof *tokens);
         export->token_count = count;
@@ -85,14 +82,11 @@ int lsm_export_open(struct lsm_store *store, struct base_uuid table_id,
         return base_err_wrap(err, rc, "export");
     if (!export)
         return base_err_no_memory(err, "export");
-    size_t open = 0;
     pthread_mutex_lock(&store->transfers_lock);
-    for (const struct lsmi_export *other = store->exports; other; other = other->next)
-        open++;
+    const size_t open = store->exports.count;
     if (open < EXPORTS_MAX) {
-        out->number = export->number = ++store->last_transfer_number;
-        export->next = store->exports;
-        store->exports = export;
+        out->number = ++store->last_transfer_number;
+        base_hash_insert(&store->exports, &export->link, out->number);
     }
     pthread_mutex_unlock(&store->transfers_lock);
     if (open < EXPORTS_MAX)
@@ -103,13 +97,17 @@ int lsm_export_open(struct lsm_store *store, struct base_uuid table_id,
                         "too many open exports (limit %d); wait for one to finish", EXPORTS_MAX);
 }
 
+static struct lsmi_export *find_export(struct lsm_store *store, uint64_t number)
+{
+    return base_hash_get_item(base_hash_find(&store->exports, number),
+                              offsetof(struct lsmi_export, link));
+}
+
 /* Returns a reference to the open export with this number, or NULL. */
 static struct lsmi_export *acquire_export(struct lsm_store *store, uint64_t number)
 {
     pthread_mutex_lock(&store->transfers_lock);
-    struct lsmi_export *export = store->exports;
-    while (export && export->number != number)
-        export = export->next;
+    struct lsmi_export *export = find_export(store, number);
     if (export)
         atomic_fetch_add(&export->refs, 1);
     pthread_mutex_unlock(&store->transfers_lock);
@@ -177,18 +175,15 @@ int lsm_export_read(struct lsm_store *store, uint64_t number, struct base_slice 
 void lsm_export_close(struct lsm_store *store, uint64_t number)
 {
     pthread_mutex_lock(&store->transfers_lock);
-    struct lsmi_export **at = &store->exports;
-    while (*at && (*at)->number != number)
-        at = &(*at)->next;
-    struct lsmi_export *export = *at;
+    struct lsmi_export *export = find_export(store, number);
     if (export)
-        *at = export->next;
+        base_hash_remove(&store->exports, &export->link);
     pthread_mutex_unlock(&store->transfers_lock);
     release_export(export);
 }
 
 void lsmi_exports_close(struct lsm_store *store)
 {
-    while (store->exports)
-        lsm_export_close(store, store->exports->number);
+    BASE_HASH_FOREACH (struct lsmi_export, item, &store->exports, link)
+        lsm_export_close(store, item->link.hash);
 }

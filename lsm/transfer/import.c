@@ -18,9 +18,8 @@
 #include "lsm/store_private.h"
 
 struct lsmi_import {
-    struct lsmi_import *next;
-    uint64_t number;
-    struct lsm_table *table; /* holds a reference */
+    struct base_hash_entry link; /* its hash is the import's number */
+    struct lsm_table *table;     /* holds a reference */
     struct lsm_token_range *tokens;
     size_t token_count;
     struct lsmi_sst_writer *writer; /* NULL between files */
@@ -57,9 +56,7 @@ int lsm_import_open(struct lsm_store *store, struct base_uuid table_id,
     if (!table)
         return base_err_set(err, BASE_E_NOTFOUND, "import: no such table on this node");
     struct lsmi_import *import = calloc(1, sizeof *import);
-    if (import)
-        import->tokens = malloc((count + 1) * sizeof *tokens);
-    if (!import || !import->tokens) {
+    if (!import || !(import->tokens = malloc((count + 1) * sizeof *tokens))) {
         free(import);
         lsmi_table_release(table);
         return base_err_no_memory(err, "import");
@@ -69,21 +66,10 @@ int lsm_import_open(struct lsm_store *store, struct base_uuid table_id,
     import->table = table;
     lsmi_run_importer_init(&import->in, import->tokens, count);
     pthread_mutex_lock(&store->transfers_lock);
-    *number = import->number = ++store->last_transfer_number;
-    import->next = store->imports;
-    store->imports = import;
+    *number = ++store->last_transfer_number;
+    base_hash_insert(&store->imports, &import->link, *number);
     pthread_mutex_unlock(&store->transfers_lock);
     return BASE_OK;
-}
-
-/* Returns the list link that points to the import, or to NULL if there is none. The caller holds
- * transfers_lock. */
-static struct lsmi_import **find_link(struct lsm_store *store, uint64_t number)
-{
-    struct lsmi_import **at = &store->imports;
-    while (*at && (*at)->number != number)
-        at = &(*at)->next;
-    return at;
 }
 
 /* Returns the open import with this number, or NULL with NOTFOUND in `err`. It takes no reference,
@@ -92,12 +78,12 @@ static struct lsmi_import *get_import(struct lsm_store *store, uint64_t number,
                                       struct base_err *err)
 {
     pthread_mutex_lock(&store->transfers_lock);
-    struct lsmi_import *import = *find_link(store, number);
+    struct base_hash_entry *link = base_hash_find(&store->imports, number);
     pthread_mutex_unlock(&store->transfers_lock);
-    if (!import)
+    if (!link)
         base_err_set(err, BASE_E_NOTFOUND, "import %llu does not exist",
                      (unsigned long long)number);
-    return import;
+    return link ? BASE_CONTAINER(link, struct lsmi_import, link) : NULL;
 }
 
 /* Files. */
@@ -253,18 +239,18 @@ int lsm_import_commit(struct lsm_store *store, uint64_t number, uint64_t epoch,
 void lsm_import_close(struct lsm_store *store, uint64_t number)
 {
     pthread_mutex_lock(&store->transfers_lock);
-    struct lsmi_import **at = find_link(store, number), *import = *at;
-    if (import)
-        *at = import->next;
+    struct base_hash_entry *link = base_hash_find(&store->imports, number);
+    if (link)
+        base_hash_remove(&store->imports, link);
     pthread_mutex_unlock(&store->transfers_lock);
-    if (import)
-        import_free(import);
+    if (link)
+        import_free(BASE_CONTAINER(link, struct lsmi_import, link));
 }
 
 void lsmi_imports_close(struct lsm_store *store)
 {
-    while (store->imports)
-        lsm_import_close(store, store->imports->number);
+    BASE_HASH_FOREACH (struct lsmi_import, item, &store->imports, link)
+        lsm_import_close(store, item->link.hash);
 }
 
 /* Loads. */
@@ -382,15 +368,14 @@ static int write_load_table(struct lsm_load *load, struct load_table *t,
     struct lsm_store *store = load->store;
     struct lsmi_desc *desc = lsmi_desc_acquire(t->table);
     struct lsmi_index_build *index = NULL;
-    char path[LSMI_PATH_MAX], dir[LSMI_PATH_MAX];
+    char path[LSMI_PATH_MAX];
     struct lsmi_sst_params params = lsmi_sstable_params(t->table, &desc->desc, path);
     bool is_empty = true;
     int rc = BASE_OK;
     params.streams = true;
     if (desc->desc.indexer) {
-        lsmi_sstable_dir(store, dir);
         const struct lsmi_index_config config = {.sst = params,
-                                                 .dir = dir,
+                                                 .dir = store->sstable_dir,
                                                  .indexer = desc->desc.indexer,
                                                  .memory_max = store->options.index_build_size_max};
         rc = lsmi_index_build_open(&config, &index, err);

@@ -138,15 +138,22 @@ static size_t scrub(void)
     return lost;
 }
 
+static void count_change(void *count)
+{
+    ++*(size_t *)count;
+}
+
 TEST_GROUP(.timeout_s = 120);
 
 TEST(bad_block_fences_only_its_keys)
 {
     build_store(BASE_COMPRESS_LZ4);
     flip(DATA, 50);
-    uint64_t generation = lsm_fences_generation(w.s.store);
+    size_t changes = 0;
+    lsm_fences_watch(w.s.store, count_change, &changes);
     check_scan_is_fenced();
-    ck_assert_uint_gt(lsm_fences_generation(w.s.store), generation);
+    lsm_fences_watch(w.s.store, NULL, NULL);
+    ck_assert_uint_gt(changes, 0);
     settle();
     store_tables_die(&w, true);
     store_tables_open(&w);
