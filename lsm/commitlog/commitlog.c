@@ -37,13 +37,22 @@ void lsmi_segment_path(const struct lsmi_log *log, uint64_t id, char path[LSMI_L
     snprintf(path, LSMI_LOG_PATH_MAX, "%s/%010llu.log", log->dir, (unsigned long long)id);
 }
 
-uint64_t lsmi_segment_seed(uint64_t id, uint64_t salt)
+int lsmi_segment_remove(const struct lsmi_log *log, uint64_t id, struct base_err *err)
+{
+    char path[LSMI_LOG_PATH_MAX];
+    lsmi_segment_path(log, id, path);
+    return base_fs_remove(log->fs, path, err);
+}
+
+/* Returns the checksum seed for the records of a segment. */
+static uint64_t get_seed(uint64_t id, uint64_t salt)
 {
     return base_checksum_seeded(&id, sizeof id, salt);
 }
 
-void lsmi_segment_encode_header(uint8_t out[LSMI_SEGMENT_HEADER], uint64_t id, uint64_t salt,
-                                uint64_t size)
+/* Encodes a segment header, including its checksum. */
+static void encode_header(uint8_t out[LSMI_SEGMENT_HEADER], uint64_t id, uint64_t salt,
+                          uint64_t size)
 {
     base_put_le64(out, LSMI_SEGMENT_MAGIC);
     base_put_le32(out + 8, LSMI_SEGMENT_VERSION);
@@ -71,7 +80,7 @@ int lsmi_segment_decode_header(struct base_slice bytes, uint64_t id, uint64_t *s
         return BASE_E_VERSION;
     if (base_get_le64(bytes.data + 16) != id)
         return BASE_E_NOTFOUND;
-    *seed = lsmi_segment_seed(id, base_get_le64(bytes.data + 24));
+    *seed = get_seed(id, base_get_le64(bytes.data + 24));
     return BASE_OK;
 }
 
@@ -83,7 +92,7 @@ void lsmi_segment_inspect_header(struct base_slice bytes, struct lsm_records_hea
                                      .first = LSMI_SEGMENT_START,
                                      .number = id,
                                      .salt = salt,
-                                     .seed = lsmi_segment_seed(id, salt),
+                                     .seed = get_seed(id, salt),
                                      .is_corrupt = base_get_le64(bytes.data + 40) !=
                                                    base_checksum(bytes.data, 40)};
 }
@@ -154,8 +163,8 @@ static int segment_create(struct lsmi_log *log, uint64_t id, uint64_t size,
     segment->id = id;
     segment->size = size;
     segment->next = NULL;
-    segment->seed = lsmi_segment_seed(id, salt);
-    lsmi_segment_encode_header(segment->header, id, salt, size);
+    segment->seed = get_seed(id, salt);
+    encode_header(segment->header, id, salt, size);
     uint8_t block[LSMI_LOG_BLOCK] = {0};
     memcpy(block, segment->header, sizeof segment->header);
     if (rc == BASE_OK)
@@ -294,13 +303,10 @@ static int ensure_segment_space(struct lsmi_log *log, uint64_t size, struct base
                             (unsigned long long)size);
     uint64_t usual = choose_segment_size(log);
     want = want < usual ? usual : (want + 4095) & ~(uint64_t)4095;
-    if (log->spare &&
-        /* The preallocated segment is too small for this group. Segment ids must have no gaps, so
-         * delete it and create a larger one with the same id. */
-        log->spare->size < want) {
-        char path[LSMI_LOG_PATH_MAX];
-        lsmi_segment_path(log, log->spare->id, path);
-        int rc = base_fs_remove(log->fs, path, err);
+    /* The preallocated segment is too small for this group. Segment ids must have no gaps, so
+     * delete it and create a larger one with the same id. */
+    if (log->spare && log->spare->size < want) {
+        int rc = lsmi_segment_remove(log, log->spare->id, err);
         if (rc != BASE_OK)
             return base_err_wrap(err, rc, "commit log");
         segment_free(log->spare);
@@ -313,6 +319,7 @@ static int ensure_segment_space(struct lsmi_log *log, uint64_t size, struct base
         BASE_TRY(buf_reserve(log, 0, err));
         BASE_TRY(record_write(log, 0, LSM_RECORD_END, 0, err));
     }
+    BASE_ASSERT(log->spare->id == log->next_id && !log->spare->next); /* invariant 3 */
     if (log->newest)
         log->newest->next = log->spare;
     else
@@ -353,11 +360,8 @@ static int append_record(struct lsmi_log *log, struct base_slice payload, uint32
         if (wanted && !log->spare && !log->preparing)
             atomic_store_explicit(&log->want_spare, true, memory_order_relaxed);
     }
-    if (log->buf.cap > BUF_KEEP_MAX) { /* release the memory of an unusually large group */
-        size_t len_max = log->buf.len_max;
+    if (log->buf.cap > BUF_KEEP_MAX) /* release the memory of an unusually large group */
         base_buf_fini(&log->buf);
-        base_buf_init(&log->buf, len_max);
-    }
     return rc;
 }
 
@@ -421,6 +425,7 @@ static int sync_segments(struct lsmi_log *log, struct base_err *err)
         return rc;
     }
     log->unsynced = last;
+    BASE_ASSERT(log->synced <= target);
     log->synced = target;
     /* Record the sync in the log, so that replay reports invalid data before `target` as corruption
      * instead of treating it as a torn tail. */
@@ -490,6 +495,17 @@ void lsmi_log_prepare_spare(struct lsmi_log *log)
     pthread_mutex_unlock(&log->lock);
 }
 
+/* Frees a list of segments and removes their files. On failure, the next open removes them. */
+static void segments_remove(struct lsmi_log *log, struct lsmi_segment *segment)
+{
+    for (struct lsmi_segment *next; segment; segment = next) {
+        const uint64_t id = segment->id;
+        next = segment->next;
+        segment_free(segment);
+        (void)lsmi_segment_remove(log, id, NULL);
+    }
+}
+
 void lsmi_log_discard(struct lsmi_log *log, uint64_t low)
 {
     struct lsmi_segment *to_delete = NULL;
@@ -511,13 +527,7 @@ void lsmi_log_discard(struct lsmi_log *log, uint64_t low)
         log->free_count += keep;
     }
     pthread_mutex_unlock(&log->lock);
-    for (struct lsmi_segment *next; to_delete; to_delete = next) {
-        char path[LSMI_LOG_PATH_MAX];
-        next = to_delete->next;
-        lsmi_segment_path(log, to_delete->id, path);
-        segment_free(to_delete);
-        (void)!base_fs_remove(log->fs, path, NULL); /* on failure, the next open removes it */
-    }
+    segments_remove(log, to_delete);
 }
 
 uint64_t lsmi_log_position(struct lsmi_log *log)
@@ -556,14 +566,6 @@ static int seal_newest_segment(struct lsmi_log *log, struct base_err *err)
     return base_file_sync(log->newest->file, err);
 }
 
-static void segments_free(struct lsmi_segment *segment)
-{
-    for (struct lsmi_segment *next; segment; segment = next) {
-        next = segment->next;
-        segment_free(segment);
-    }
-}
-
 int lsmi_log_close(struct lsmi_log *log, struct base_err *err)
 {
     if (!log)
@@ -571,19 +573,12 @@ int lsmi_log_close(struct lsmi_log *log, struct base_err *err)
     BASE_ASSERT(!log->syncing && !log->preparing);
     int rc = seal_newest_segment(log, err);
     /* Delete unused segments so that they take no disk space until the next start. */
-    for (struct lsmi_segment *segment = log->free_list; segment; segment = segment->next) {
-        char path[LSMI_LOG_PATH_MAX];
-        lsmi_segment_path(log, segment->id, path);
-        (void)!base_fs_remove(log->fs, path, NULL);
+    segments_remove(log, log->free_list);
+    segments_remove(log, log->spare);
+    for (struct lsmi_segment *next; log->oldest; log->oldest = next) {
+        next = log->oldest->next;
+        segment_free(log->oldest);
     }
-    if (log->spare) {
-        char path[LSMI_LOG_PATH_MAX];
-        lsmi_segment_path(log, log->spare->id, path);
-        (void)!base_fs_remove(log->fs, path, NULL);
-    }
-    segments_free(log->oldest);
-    segments_free(log->free_list);
-    segments_free(log->spare);
     base_buf_fini(&log->buf);
     pthread_cond_destroy(&log->changed);
     pthread_mutex_destroy(&log->lock);

@@ -69,11 +69,8 @@ static inline uint64_t lsmi_position(uint64_t segment, uint64_t offset)
     return segment << 32 | offset;
 }
 void lsmi_segment_path(const struct lsmi_log *log, uint64_t id, char path[LSMI_LOG_PATH_MAX]);
-/* Returns the checksum seed for the records of a segment. */
-uint64_t lsmi_segment_seed(uint64_t id, uint64_t salt);
-/* Encodes a segment header, including its checksum. */
-void lsmi_segment_encode_header(uint8_t out[LSMI_SEGMENT_HEADER], uint64_t id, uint64_t salt,
-                                uint64_t size);
+/* Removes the file of a segment, without syncing the directory. */
+int lsmi_segment_remove(const struct lsmi_log *log, uint64_t id, struct base_err *err);
 /* Decodes the header of segment `id` and sets *seed. Returns NOTFOUND if no header has been written
  * yet: the bytes are absent or all zero, or they carry another id because the file was recycled.
  * Returns CORRUPT or VERSION for an invalid header. */

@@ -9,7 +9,7 @@
  * the `synced` field of a later record shows that this position had been synced, the log is corrupt
  * and replay fails. Everything after the end is removed, newest segment first, and an END record is
  * written so that a later replay finds no gap before newer segments. */
-#include "base/fs.h"
+#include "base/container/listing.h"
 #include "lsm/commitlog/commitlog.h"
 #include "lsm/commitlog/commitlog_private.h"
 #include "lsm/core/record.h"
@@ -181,8 +181,7 @@ static int check_known_end(const struct replay *r, struct base_err *err)
 /* Runs the first pass, which verifies the records and finds the end of the log. */
 static int verify_all(struct replay *r, struct base_err *err)
 {
-    if (check_segment_ids(r->log, err) != BASE_OK)
-        return BASE_E_CORRUPT;
+    BASE_TRY(check_segment_ids(r->log, err));
     for (struct lsmi_segment *segment = r->log->oldest; segment; segment = segment->next) {
         int rc = segment_open(r, segment, err);
         bool has_no_header = rc == BASE_E_NOTFOUND || /* created but not written before the crash */
@@ -191,20 +190,17 @@ static int verify_all(struct replay *r, struct base_err *err)
             return rc;
         uint64_t upto = LSMI_SEGMENT_START;
         bool ended = false;
-        rc = BASE_OK;
         if (!r->torn) {
             if (!has_no_header)
-                rc = read_segment_records(r, segment, &ended, &upto, err);
+                BASE_TRY(read_segment_records(r, segment, &ended, &upto, err));
             segment->used = has_no_header ? 0 : upto;
             r->end = lsmi_position(segment->id, upto);
             r->end_segment = segment;
             r->torn = !ended;
         }
-        if (rc == BASE_OK && r->torn && !has_no_header)
-            rc = lsmi_record_file_find_max_synced(&r->file, segment->seed, upto, &r->synced_max,
-                                                  err);
-        if (rc != BASE_OK)
-            return rc;
+        if (r->torn && !has_no_header)
+            BASE_TRY(lsmi_record_file_find_max_synced(&r->file, segment->seed, upto, &r->synced_max,
+                                                      err));
     }
     if (r->torn && r->synced_max > r->end && !(r->log->read_only && has_tail_grown(r))) {
         char path[LSMI_LOG_PATH_MAX];
@@ -257,18 +253,16 @@ static int make_durable(struct replay *r, struct base_err *err)
     const bool is_clean = !r->torn && r->dirty <= r->log->known_end;
     if (r->synced_max >= r->dirty && (is_clean || r->synced_max >= r->sealed))
         return BASE_OK;
-    int rc = BASE_OK;
     uint64_t first = r->synced_max >> 32;
-    for (struct lsmi_segment *segment = r->log->oldest; segment && rc == BASE_OK;
-         segment = segment->next) {
+    for (struct lsmi_segment *segment = r->log->oldest; segment; segment = segment->next) {
         bool has_records = segment->used > LSMI_SEGMENT_START && segment->id >= first;
         uint64_t from = segment->id == first ? (uint32_t)r->synced_max & ~(uint64_t)511 : 0;
         if (has_records && from < segment->used)
-            rc = segment_rewrite(r, segment, from, err);
+            BASE_TRY(segment_rewrite(r, segment, from, err));
         if (segment == r->end_segment)
             break;
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Terminates the last segment with an END record and truncates the file after that record. */
@@ -311,9 +305,7 @@ static int truncate_torn_tail(struct replay *r, struct base_err *err)
             last = &(*last)->next;
         if (*last == r->end_segment && !is_empty)
             return seal_last_segment(r, err);
-        char path[LSMI_LOG_PATH_MAX];
-        lsmi_segment_path(log, (*last)->id, path);
-        BASE_TRY(base_fs_remove(log->fs, path, err));
+        BASE_TRY(lsmi_segment_remove(log, (*last)->id, err));
         BASE_TRY(base_fs_sync_dir(log->fs, log->dir, err));
         bool done = *last == r->end_segment;
         free(*last);
@@ -364,10 +356,8 @@ static int read_new_records(struct replay *r, uint64_t *end, struct base_err *er
             base_err_clear(err);
             return BASE_OK;
         }
-        if (rc == BASE_OK)
-            rc = read_segment_records(r, &segment, &ended, &upto, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(rc);
+        BASE_TRY(read_segment_records(r, &segment, &ended, &upto, err));
         *end = ended ? lsmi_position(segment.id + 1, LSMI_SEGMENT_START)
                      : lsmi_position(segment.id, upto);
     }
@@ -377,9 +367,8 @@ static int read_new_records(struct replay *r, uint64_t *end, struct base_err *er
 int lsmi_log_catch_up(struct lsmi_log *log, const struct lsmi_log_sink *sink, struct base_err *err)
 {
     BASE_ASSERT(log->read_only);
-    struct replay r = {.log = log};
+    struct replay r = {.log = log, .cancelled.len_max = SIZE_MAX / 2};
     uint64_t applied_upto;
-    base_buf_init(&r.cancelled, SIZE_MAX / 2);
     int rc = read_new_records(&r, &r.end, err);
     for (size_t i = 0; rc == BASE_OK && log->replayed && i < r.cancelled.len; i += 8)
         if (base_get_le64(r.cancelled.data + i) < log->low)
@@ -398,29 +387,16 @@ int lsmi_log_catch_up(struct lsmi_log *log, const struct lsmi_log_sink *sink, st
     return rc;
 }
 
-/* Replays a log that another process may be writing: verifies it and applies its groups, without
- * syncing or truncating anything. */
-static int replay_read_only(struct lsmi_log *log, const struct lsmi_log_sink *sink,
-                            struct base_err *err)
-{
-    struct replay r = {.log = log};
-    base_buf_init(&r.cancelled, SIZE_MAX / 2);
-    int rc = verify_all(&r, err);
-    lsmi_record_file_fini(&r.file);
-    base_buf_fini(&r.cancelled);
-    if (rc == BASE_OK)
-        rc = lsmi_log_catch_up(log, sink, err);
-    log->replayed = rc == BASE_OK;
-    return rc;
-}
-
 int lsmi_log_replay(struct lsmi_log *log, const struct lsmi_log_sink *sink, struct base_err *err)
 {
     BASE_ASSERT(!log->replayed);
-    if (log->read_only)
-        return replay_read_only(log, sink, err);
-    struct replay r = {.log = log};
-    base_buf_init(&r.cancelled, SIZE_MAX / 2);
+    if (log->read_only) { /* another process may be writing, so nothing is synced or truncated */
+        BASE_TRY(lsmi_log_verify(log, err));
+        BASE_TRY(lsmi_log_catch_up(log, sink, err));
+        log->replayed = true;
+        return BASE_OK;
+    }
+    struct replay r = {.log = log, .cancelled.len_max = SIZE_MAX / 2};
     int rc = verify_all(&r, err);
     if (rc == BASE_OK && (rc = make_durable(&r, err)) != BASE_OK)
         base_err_wrap(err, rc, "replay: sync the commit log");
@@ -454,33 +430,26 @@ void lsmi_log_expect_end(struct lsmi_log *log, uint64_t position)
 
 /* Opening. */
 
-struct listing {
-    struct lsmi_log *log;
-    int rc;
-};
-
 /* Inserts the file `name` into the log's list of segments in id order, unless it is not a
  * segment. */
-static int add_listed_segment(void *ctx, const char *name)
+static int add_listed_segment(struct lsmi_log *log, const char *name, struct base_err *err)
 {
-    struct listing *listing = ctx;
-    struct lsmi_log *log = listing->log;
     uint64_t id = 0;
     const char *p = name;
     while (*p >= '0' && *p <= '9' && p - name < 19)
         id = id * 10 + (uint64_t)(*p++ - '0');
     if (p == name || strcmp(p, ".log") != 0 || id == 0 || id > UINT32_MAX)
-        return 0;
+        return BASE_OK;
     struct lsmi_segment *segment = calloc(1, sizeof *segment);
     if (!segment)
-        return listing->rc = BASE_E_NOMEM;
+        return base_err_no_memory(err, NULL);
     segment->id = id;
     struct lsmi_segment **at = &log->oldest;
     while (*at && (*at)->id < id)
         at = &(*at)->next;
     segment->next = *at;
     *at = segment;
-    return 0;
+    return BASE_OK;
 }
 
 /* Removes the segments before `low`, which remain after a crash between discarding and deleting
@@ -489,10 +458,8 @@ static int remove_obsolete_segments(struct lsmi_log *log, struct base_err *err)
 {
     while (log->oldest && log->oldest->id < log->low >> 32) {
         struct lsmi_segment *segment = log->oldest;
-        char path[LSMI_LOG_PATH_MAX];
-        lsmi_segment_path(log, segment->id, path);
         if (!log->read_only)
-            BASE_TRY(base_fs_remove(log->fs, path, err));
+            BASE_TRY(lsmi_segment_remove(log, segment->id, err));
         log->oldest = segment->next;
         free(segment);
     }
@@ -519,16 +486,17 @@ int lsmi_log_open(const struct lsmi_log_config *config, struct lsmi_log **out, s
     pthread_mutex_init(&log->lock, NULL);
     pthread_cond_init(&log->changed, NULL);
     base_buf_init(&log->buf, (size_t)UINT32_MAX + LSMI_RECORD_HEADER + 2 * LSMI_LOG_BLOCK);
-    struct listing listing = {.log = log};
+    struct base_listing files = {0};
     int rc = log->read_only ? BASE_OK : base_fs_mkdir(log->fs, log->dir, err);
     if (rc == BASE_OK)
-        rc = base_fs_list(log->fs, log->dir, add_listed_segment, &listing, err);
+        rc = base_listing_read(log->fs, log->dir, &files, err);
     if (rc == BASE_E_NOTFOUND && log->read_only) { /* as in a saved snapshot */
         base_err_clear(err);
         rc = BASE_OK;
     }
-    if (rc == BASE_OK && listing.rc != BASE_OK)
-        rc = base_err_set(err, listing.rc, "out of memory");
+    for (const char *name; rc == BASE_OK && (name = base_listing_next(&files));)
+        rc = add_listed_segment(log, name, err);
+    base_listing_fini(&files);
     if (rc == BASE_OK)
         rc = remove_obsolete_segments(log, err);
     if (rc != BASE_OK) {
@@ -544,8 +512,7 @@ int lsmi_log_open(const struct lsmi_log_config *config, struct lsmi_log **out, s
 
 int lsmi_log_verify(struct lsmi_log *log, struct base_err *err)
 {
-    struct replay r = {.log = log};
-    base_buf_init(&r.cancelled, SIZE_MAX / 2);
+    struct replay r = {.log = log, .cancelled.len_max = SIZE_MAX / 2};
     int rc = verify_all(&r, err);
     lsmi_record_file_fini(&r.file);
     base_buf_fini(&r.cancelled);
@@ -556,37 +523,35 @@ int lsmi_log_verify(struct lsmi_log *log, struct base_err *err)
 static int salvage_segments(struct replay *r, struct base_err *err)
 {
     const uint64_t low = r->log->low;
-    int rc = BASE_OK;
-    for (struct lsmi_segment *segment = r->log->oldest; segment && !rc; segment = segment->next) {
-        rc = segment_open(r, segment, err);
+    for (struct lsmi_segment *segment = r->log->oldest; segment; segment = segment->next) {
+        const int rc = segment_open(r, segment, err);
         /* unreadable without the checksum seed from its header */
-        if (rc == BASE_E_CORRUPT || rc == BASE_E_NOTFOUND) {
-            rc = BASE_OK;
+        if (rc == BASE_E_CORRUPT || rc == BASE_E_NOTFOUND)
             continue;
-        }
+        BASE_TRY(rc);
         uint64_t offset = segment->id == low >> 32 ? (uint32_t)low : LSMI_SEGMENT_START;
-        while (rc == BASE_OK && offset < segment->size) {
+        while (offset < segment->size) {
             struct lsm_record record;
             uint64_t size = 0;
-            rc = lsmi_record_file_read_record(&r->file, segment->seed, offset, &record, &size, err);
-            if (rc == BASE_OK && size)
-                rc = handle_record(r, lsmi_position(segment->id, offset), &record, err);
+            BASE_TRY(
+                lsmi_record_file_read_record(&r->file, segment->seed, offset, &record, &size, err));
+            if (size)
+                BASE_TRY(handle_record(r, lsmi_position(segment->id, offset), &record, err));
             offset += size ? size : LSMI_RECORD_ALIGN;
         }
     }
-    return rc;
+    return BASE_OK;
 }
 
 int lsmi_log_salvage(struct lsmi_log *log, const struct lsmi_log_sink *sink, uint64_t min,
                      uint64_t *end, struct base_err *err)
 {
-    struct replay r = {.log = log};
+    struct replay r = {.log = log, .cancelled.len_max = SIZE_MAX / 2};
     min = min > log->known_end ? min : log->known_end;
     uint64_t id = (min > log->low ? min : log->low) >> 32;
     for (const struct lsmi_segment *segment = log->oldest; segment; segment = segment->next)
         id = segment->id > id ? segment->id : id;
     *end = lsmi_position(id + 1, LSMI_SEGMENT_START);
-    base_buf_init(&r.cancelled, SIZE_MAX / 2);
     int rc = salvage_segments(&r, err); /* collects the cancellations */
     r.sink = sink;
     if (rc == BASE_OK)

@@ -55,17 +55,11 @@ bool lsmi_bounds_may_match(const struct lsmi_clustering_bounds *bounds, struct m
     return false;
 }
 
-static uint8_t *put_prefix(uint8_t *at, const struct lsmi_key_prefix *prefix)
-{
-    *at = prefix->len;
-    memcpy(at + 1, prefix->bytes, prefix->len);
-    return at + 1 + prefix->len;
-}
-
 struct base_slice lsmi_bounds_encode(const struct lsmi_clustering_bounds *bounds,
                                      uint8_t out[LSMI_BOUNDS_ENCODED_MAX])
 {
-    const uint8_t *end = put_prefix(put_prefix(out, &bounds->below), &bounds->above);
+    uint8_t *end = base_put_bytes(out, lsmi_key_prefix_view(&bounds->below));
+    end = base_put_bytes(end, lsmi_key_prefix_view(&bounds->above));
     return base_slice(out, (size_t)(end - out));
 }
 

@@ -110,27 +110,25 @@ int lsmi_record_file_visit(struct lsmi_record_file *f, uint64_t seed, uint64_t o
     /* Raised to the greatest `synced` of the records after the first gap. */
     uint64_t synced = is_first_synced ? base + offset + 1 : 0;
     bool scanned = false;
-    int rc = BASE_OK;
-    while (rc == BASE_OK && offset < f->size) {
+    while (offset < f->size) {
         struct lsm_record record;
         uint64_t size, begin = offset;
-        rc = lsmi_record_file_read_record(f, seed, offset, &record, &size, err);
-        if (rc == BASE_OK && size) {
-            rc = visitor->record(visitor->ctx, offset, &record);
+        BASE_TRY(lsmi_record_file_read_record(f, seed, offset, &record, &size, err));
+        if (size) {
+            BASE_TRY(visitor->record(visitor->ctx, offset, &record));
             offset += size;
             if (record.kind != LSM_RECORD_END)
                 continue;
             begin = offset;
             offset = f->size; /* the rest is left from an earlier use of the file */
-        } else if (rc == BASE_OK) {
+        } else {
             if (!scanned)
-                rc = lsmi_record_file_find_max_synced(f, seed, offset, &synced, err);
+                BASE_TRY(lsmi_record_file_find_max_synced(f, seed, offset, &synced, err));
             scanned = true;
-            if (rc == BASE_OK)
-                rc = skip_to_next_record(f, seed, &offset, err);
+            BASE_TRY(skip_to_next_record(f, seed, &offset, err));
         }
-        if (rc == BASE_OK && begin < offset)
-            rc = visitor->gap(visitor->ctx, begin, offset - begin, synced > base + begin);
+        if (begin < offset)
+            BASE_TRY(visitor->gap(visitor->ctx, begin, offset - begin, synced > base + begin));
     }
-    return rc;
+    return BASE_OK;
 }
