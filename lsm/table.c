@@ -339,8 +339,7 @@ static struct lsm_table *table_new(struct lsm_store *store, const struct lsm_tab
     lsmi_compact_init(table);
     lsmi_index_job_init(table);
     table->desc = desc_new(desc);
-    table->memtable =
-        lsmi_memtable_new_indexed(LSMI_SHARDS_MAX, &store->memtable_bytes, desc->indexer);
+    table->memtable = lsmi_memtable_new(LSMI_SHARDS_MAX, &store->memtable_bytes, desc->indexer);
     const struct lsmi_version_change contents = {
         .active = table->memtable, .added = sstables, .added_count = sstable_count};
     if (table->desc && table->memtable)
@@ -613,8 +612,8 @@ static int truncate_locked(struct lsm_table *table, struct base_err *err)
 static int truncate_in_memory(struct lsm_table *table, struct base_err *err)
 {
     struct lsm_store *store = table->store;
-    struct lsmi_memtable *empty = lsmi_memtable_new_indexed(LSMI_SHARDS_MAX, &store->memtable_bytes,
-                                                            table->desc->desc.indexer);
+    struct lsmi_memtable *empty =
+        lsmi_memtable_new(LSMI_SHARDS_MAX, &store->memtable_bytes, table->desc->desc.indexer);
     struct lsmi_version *version =
         empty ? lsmi_version_new(NULL, (struct lsmi_version_change){.active = empty}) : NULL;
     lsmi_memtable_release(empty); /* the version holds a reference */

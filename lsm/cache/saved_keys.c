@@ -16,24 +16,13 @@ const char *const lsmi_saved_keys_names[LSM_CACHE_COUNT] = {
     [LSM_CACHE_COUNTER] = "COUNTER_CACHE",
 };
 
-/* Appends a table id to `keys`, and reserves `more` bytes after it. Returns their address, or NULL
- * if the key does not fit. */
-static uint8_t *begin_key(struct base_buf *keys, struct base_uuid table_id, size_t more)
-{
-    if (base_buf_reserve(keys, sizeof table_id.b + more) != BASE_OK)
-        return NULL;
-    memcpy(keys->data + keys->len, table_id.b, sizeof table_id.b);
-    return keys->data + keys->len + sizeof table_id.b;
-}
-
 static bool add_row(void *ctx, const struct lsmi_row_entry *entry)
 {
     struct base_buf *keys = ctx;
-    const struct base_slice pkey = entry->partition.pkey;
-    uint8_t *at = begin_key(keys, entry->table_id, BASE_VARINT_LEN_MAX + pkey.len);
-    if (at)
-        keys->len = (size_t)(base_put_bytes(at, pkey) - keys->data);
-    return at != NULL;
+    const size_t start = keys->len;
+    base_buf_add(keys, entry->table_id.b, sizeof entry->table_id.b);
+    base_buf_add_bytes(keys, entry->partition.pkey);
+    return base_buf_end_or_undo(keys, start) == BASE_OK;
 }
 
 void lsmi_saved_keys_add_rows(struct base_buf *keys, struct lsmi_row_cache *cache)
@@ -75,14 +64,14 @@ void lsmi_saved_keys_add_blocks(struct base_buf *keys, struct lsmi_cache *cache,
             sst = find_sstable(sstables, count, blocks[i].file);
         if (!sst)
             continue;
-        uint8_t *at = begin_key(keys, sst->info.table_id, 4 * BASE_VARINT_LEN_MAX);
-        if (!at)
+        const size_t start = keys->len;
+        base_buf_add(keys, sst->info.table_id.b, sizeof sst->info.table_id.b);
+        base_buf_add_varint(keys, sst->info.id);
+        base_buf_add_varint(keys, blocks[i].offset);
+        base_buf_add_varint(keys, blocks[i].frame_len);
+        base_buf_add_varint(keys, 0); /* the level of a data block */
+        if (base_buf_end_or_undo(keys, start) != BASE_OK)
             break;
-        at = base_put_varint(at, sst->info.id);
-        at = base_put_varint(at, blocks[i].offset);
-        at = base_put_varint(at, blocks[i].frame_len);
-        at = base_put_varint(at, 0); /* the level of a data block */
-        keys->len = (size_t)(at - keys->data);
     }
     base_buf_fini(&list);
 }
@@ -124,10 +113,9 @@ int lsmi_saved_keys_write(struct base_fs *fs, const char *path, struct base_slic
     if (keys.len == 0)
         return BASE_OK;
     encode_header(keys, header);
-    rc = base_fs_open(fs, path, BASE_OPEN_WRITE | BASE_OPEN_CREATE | BASE_OPEN_EXCLUSIVE, &file,
-                      err);
-    if (rc == BASE_OK)
-        rc = base_file_write(file, 0, header, sizeof header, err);
+    BASE_TRY(base_fs_open(fs, path, BASE_OPEN_WRITE | BASE_OPEN_CREATE | BASE_OPEN_EXCLUSIVE, &file,
+                          err));
+    rc = base_file_write(file, 0, header, sizeof header, err);
     if (rc == BASE_OK)
         rc = base_file_write(file, sizeof header, keys.data, keys.len, err);
     base_file_close(file);
@@ -140,17 +128,14 @@ static int read_keys(struct base_file *file, const char *path, struct base_buf *
     uint8_t header[HEADER_LEN] = {0}, expected[HEADER_LEN];
     uint64_t size;
     size_t got;
-    int rc = base_file_size(file, &size, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_file_size(file, &size, err));
     if (size <= HEADER_LEN || size - HEADER_LEN > LSMI_SAVED_KEYS_SIZE_MAX)
         return base_err_set(err, BASE_E_CORRUPT, "%s: invalid file size", path);
     const size_t len = (size_t)size - HEADER_LEN;
     if (base_buf_reserve(keys, len) != BASE_OK)
         return base_err_no_memory(err, path);
-    if ((rc = base_file_read(file, 0, header, sizeof header, &got, err)) != BASE_OK ||
-        (rc = base_file_read(file, HEADER_LEN, keys->data, len, &got, err)) != BASE_OK)
-        return rc;
+    BASE_TRY(base_file_read(file, 0, header, sizeof header, &got, err));
+    BASE_TRY(base_file_read(file, HEADER_LEN, keys->data, len, &got, err));
     encode_header(base_slice(keys->data, got), expected);
     if (memcmp(header, expected, HEADER_LEN) != 0)
         return base_err_set(err, BASE_E_CORRUPT, "%s: unknown format or checksum mismatch", path);
@@ -162,9 +147,8 @@ int lsmi_saved_keys_read(struct base_fs *fs, const char *path, struct base_buf *
                          struct base_err *err)
 {
     struct base_file *file;
-    int rc = base_fs_open(fs, path, BASE_OPEN_READ, &file, err);
-    if (rc == BASE_OK)
-        rc = read_keys(file, path, keys, err);
+    BASE_TRY(base_fs_open(fs, path, BASE_OPEN_READ, &file, err));
+    const int rc = read_keys(file, path, keys, err);
     base_file_close(file);
     return rc;
 }

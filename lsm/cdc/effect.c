@@ -111,19 +111,16 @@ static int make_row_effect(struct base_slice own, struct base_slice merged, bool
         ((written.flags & MODEL_ROW_DELETION) && written.deletion.ts == result.deletion.ts))
         return base_arena_copy(arena, merged, out);
     base_buf_init_in_arena(&effect, arena, SIZE_MAX / 2);
-    int rc = model_row_begin(&builder, &effect, written.row_ts);
-    if (rc == BASE_OK && model_row_liveness_ts(&result) == written.row_ts &&
-        (written.flags & MODEL_ROW_LIVENESS))
-        rc = model_row_put_liveness(
-            &builder, result.flags & MODEL_ROW_LIVENESS_TTL ? result.ttl : 0, result.expires_s);
-    if (rc == BASE_OK && result.originals.len)
-        rc = model_row_put_originals(&builder, result.originals);
-    if (rc == BASE_OK)
-        rc = put_winning_cells(&written, &result, &builder);
-    if (rc == BASE_OK)
-        model_row_end(&builder);
+    BASE_TRY(model_row_begin(&builder, &effect, written.row_ts));
+    if (model_row_liveness_ts(&result) == written.row_ts && (written.flags & MODEL_ROW_LIVENESS))
+        BASE_TRY(model_row_put_liveness(
+            &builder, result.flags & MODEL_ROW_LIVENESS_TTL ? result.ttl : 0, result.expires_s));
+    if (result.originals.len)
+        BASE_TRY(model_row_put_originals(&builder, result.originals));
+    BASE_TRY(put_winning_cells(&written, &result, &builder));
+    model_row_end(&builder);
     *out = base_buf_view(&effect);
-    return rc;
+    return BASE_OK;
 }
 
 /* The parts of a mutation's effect. */

@@ -66,26 +66,25 @@ void lsmi_change_segment_get_path(const struct lsmi_change_log *log,
     get_named_path(log, (struct segment_name){log->load_id, segment->after, segment->base}, path);
 }
 
-/* Lists a directory and then calls `visit` for each name, so that it may change the directory. */
-static int visit_directory(struct base_fs *fs, const char *path,
-                           int (*visit)(void *ctx, const char *name, struct base_err *err),
-                           void *ctx, struct base_err *err)
-{
-    struct base_listing listing;
-    int rc = base_listing_read(fs, path, &listing, err);
-    for (const char *name; rc == BASE_OK && (name = base_listing_next(&listing));)
-        rc = visit(ctx, name, err);
-    base_listing_fini(&listing);
-    return rc;
-}
-
-static int visit_files(struct lsmi_change_log *log,
-                       int (*visit)(void *log, const char *name, struct base_err *err),
-                       struct base_err *err)
+static int list_files(const struct lsmi_change_log *log, struct base_listing *files,
+                      struct base_err *err)
 {
     char path[LSMI_CHANGE_PATH_MAX];
     lsmi_change_log_get_path(log, NULL, path);
-    return visit_directory(log->config->fs, path, visit, log, err);
+    return base_listing_read(log->config->fs, path, files, err);
+}
+
+/* Lists the log's directory and then calls `visit` for each name, so that it may change the files. */
+static int visit_files(struct lsmi_change_log *log,
+                       int (*visit)(struct lsmi_change_log *, const char *name, struct base_err *),
+                       struct base_err *err)
+{
+    struct base_listing files;
+    int rc = list_files(log, &files, err);
+    for (const char *name; rc == BASE_OK && (name = base_listing_next(&files));)
+        rc = visit(log, name, err);
+    base_listing_fini(&files);
+    return rc;
 }
 
 static int sync_directory(const struct lsmi_change_log *log, struct base_err *err)
@@ -95,9 +94,8 @@ static int sync_directory(const struct lsmi_change_log *log, struct base_err *er
     return base_fs_sync_dir(log->config->fs, path, err);
 }
 
-static int remove_file(void *ctx, const char *name, struct base_err *err)
+static int remove_file(struct lsmi_change_log *log, const char *name, struct base_err *err)
 {
-    const struct lsmi_change_log *log = ctx;
     char path[LSMI_CHANGE_PATH_MAX];
     lsmi_change_log_get_path(log, name, path);
     const int rc = base_fs_remove(log->config->fs, path, err);
@@ -131,9 +129,8 @@ static int push_segment(struct lsmi_change_log *log, uint64_t after, uint64_t ba
 }
 
 /* Adds the file to the segments if it is one that begins below state.last. */
-static int add_segment(void *ctx, const char *name, struct base_err *err)
+static int add_segment(struct lsmi_change_log *log, const char *name, struct base_err *err)
 {
-    struct lsmi_change_log *log = ctx;
     struct segment_name n;
     struct base_file *file;
     char path[LSMI_CHANGE_PATH_MAX];
@@ -237,26 +234,21 @@ static int read_state(struct lsmi_change_log *log, struct base_err *err)
     return rc;
 }
 
-struct opening {
-    const struct lsmi_change_config *config;
-    struct lsmi_change_log *list;
-};
-
 /* Opens the directory `name` if it is a log. The log is left unsaved, because after a process crash
  * its state may exist only in the page cache. */
-static int open_log(void *ctx, const char *name, struct base_err *err)
+static int open_log(const struct lsmi_change_config *config, const char *name,
+                    struct lsmi_change_log **list, struct base_err *err)
 {
-    struct opening *o = ctx;
     struct base_uuid table_id, id;
     if (strlen(name) != 2 * UUID_LEN + 1 || name[UUID_LEN] != '.' ||
         !base_uuid_parse(base_slice(name, UUID_LEN), &table_id) ||
         !base_uuid_parse(base_slice(name + UUID_LEN + 1, UUID_LEN), &id))
         return BASE_OK;
-    struct lsmi_change_log *log = lsmi_change_log_new(o->config, table_id, id);
+    struct lsmi_change_log *log = lsmi_change_log_new(config, table_id, id);
     if (!log)
         return base_err_no_memory(err, "change log");
-    log->next = o->list;
-    o->list = log;
+    log->next = *list;
+    *list = log;
     log->has_directory = true;
     int rc = read_state(log, err);
     if (rc == BASE_OK && log->is_durable)
@@ -269,11 +261,16 @@ static int open_log(void *ctx, const char *name, struct base_err *err)
 int lsmi_change_logs_open(const struct lsmi_change_config *config, struct lsmi_change_log **list,
                           struct base_err *err)
 {
-    struct opening o = {config, NULL};
-    const int rc = visit_directory(config->fs, config->root, open_log, &o, err);
-    *list = rc == BASE_OK ? o.list : NULL;
-    if (rc != BASE_OK)
-        lsmi_change_logs_free(o.list);
+    struct base_listing names;
+    int rc = base_listing_read(config->fs, config->root, &names, err);
+    *list = NULL;
+    for (const char *name; rc == BASE_OK && (name = base_listing_next(&names));)
+        rc = open_log(config, name, list, err);
+    base_listing_fini(&names);
+    if (rc != BASE_OK) {
+        lsmi_change_logs_free(*list);
+        *list = NULL;
+    }
     return rc == BASE_E_NOTFOUND ? BASE_OK : rc;
 }
 
@@ -320,9 +317,8 @@ static int create_directory(const struct lsmi_change_config *config, char *path,
 }
 
 /* Removes the file if it is a segment that `state` does not cover. */
-static int remove_remnant(void *ctx, const char *name, struct base_err *err)
+static int remove_remnant(struct lsmi_change_log *log, const char *name, struct base_err *err)
 {
-    struct lsmi_change_log *log = ctx;
     struct segment_name n;
     if (!parse_name(name, &n) || n.load_id != log->load_id)
         return BASE_OK;
@@ -489,9 +485,8 @@ int lsmi_change_log_save(struct lsmi_change_log *log, struct base_err *err)
 /* Loads. */
 
 /* Renames the file to a segment if it belongs to state.load. */
-static int rename_load_file(void *ctx, const char *name, struct base_err *err)
+static int rename_load_file(struct lsmi_change_log *log, const char *name, struct base_err *err)
 {
-    const struct lsmi_change_log *log = ctx;
     const struct lsmi_change_load *load = &log->state.load;
     char from[LSMI_CHANGE_PATH_MAX], to[LSMI_CHANGE_PATH_MAX];
     struct segment_name n;
@@ -515,38 +510,23 @@ int lsmi_change_log_adopt_load(struct lsmi_change_log *log, struct base_err *err
     next.state.load = (struct lsmi_change_load){0};
     next.is_load_committed = false;
     next.is_unsaved = true;
-    int rc = visit_files(log, rename_load_file, err);
-    if (rc == BASE_OK)
-        rc = sync_directory(log, err);
-    if (rc == BASE_OK)
-        rc = find_segments(&next, err);
+    BASE_TRY(visit_files(log, rename_load_file, err));
+    BASE_TRY(sync_directory(log, err));
+    const int rc = find_segments(&next, err);
     free(rc == BASE_OK ? log->segments : next.segments);
     if (rc == BASE_OK)
         *log = next;
     return rc;
 }
 
-struct load_removal {
-    const struct lsmi_change_log *log;
-    uint64_t sstable_id;
-};
-
-static int remove_load_file(void *ctx, const char *name, struct base_err *err)
+void lsmi_change_log_remove_loads(struct lsmi_change_log *log, uint64_t sstable_id)
 {
-    const struct load_removal *r = ctx;
-    char path[LSMI_CHANGE_PATH_MAX];
+    struct base_listing files;
     struct segment_name n;
-    if (!parse_name(name, &n) || !n.load_id ||
-        (r->sstable_id ? n.load_id != r->sstable_id : n.load_id == r->log->state.load.sstable_id))
-        return BASE_OK;
-    lsmi_change_log_get_path(r->log, name, path);
-    return base_fs_remove(r->log->config->fs, path, err);
-}
-
-void lsmi_change_log_remove_loads(const struct lsmi_change_log *log, uint64_t sstable_id)
-{
-    char path[LSMI_CHANGE_PATH_MAX];
-    struct load_removal r = {log, sstable_id};
-    lsmi_change_log_get_path(log, NULL, path);
-    (void)!visit_directory(log->config->fs, path, remove_load_file, &r, NULL);
+    int rc = list_files(log, &files, NULL);
+    for (const char *name; rc == BASE_OK && (name = base_listing_next(&files));)
+        if (parse_name(name, &n) && n.load_id &&
+            (sstable_id ? n.load_id == sstable_id : n.load_id != log->state.load.sstable_id))
+            rc = remove_file(log, name, NULL);
+    base_listing_fini(&files);
 }

@@ -95,7 +95,7 @@ BASE_MUST int lsmi_change_log_save(struct lsmi_change_log *log, struct base_err 
 BASE_MUST int lsmi_change_log_adopt_load(struct lsmi_change_log *log, struct base_err *err);
 /* Removes the files of the load with this SSTable, or of all loads but state.load if the id is 0.
  * Files that cannot be removed stay until the store is opened again. */
-void lsmi_change_log_remove_loads(const struct lsmi_change_log *log, uint64_t sstable_id);
+void lsmi_change_log_remove_loads(struct lsmi_change_log *log, uint64_t sstable_id);
 
 /* Reading (read.c). */
 

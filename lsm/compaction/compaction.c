@@ -41,11 +41,6 @@ struct lsmi_compaction {
 
 /* Steps. */
 
-static int fail(int rc, struct base_err *err)
-{
-    return base_err_set(err, rc, "compaction: %s", base_err_describe(rc));
-}
-
 /* Returns true if the partition is in a range to keep. Partitions must be passed in token order. */
 static bool is_in_kept_range(struct lsmi_compaction *c, struct base_slice pkey)
 {
@@ -116,12 +111,10 @@ static int copy_item(struct lsmi_compaction *c, size_t *copied_bytes, struct bas
 /* Completes the output file, or removes it if it is empty. */
 static int finish(struct lsmi_compaction *c, struct base_err *err)
 {
-    if (lsmi_sst_writer_is_empty(c->writer)) { /* no data remained */
+    if (lsmi_sst_writer_is_empty(c->writer)) /* no data remained */
         lsmi_sst_writer_abort(c->writer);
-        c->writer = NULL;
-        return BASE_OK;
-    }
-    BASE_TRY(lsmi_sst_writer_finish(c->writer, &c->info, err));
+    else
+        BASE_TRY(lsmi_sst_writer_finish(c->writer, &c->info, err));
     c->writer = NULL;
     return BASE_OK;
 }
@@ -178,43 +171,29 @@ static int open_merge(struct lsmi_compaction *c, const struct lsmi_compaction_co
     return model_merge_open(sources, count, &options, &c->merge, err);
 }
 
-/* Sets c->size_bytes to the size of the inputs' data sections. If `out` has no estimate of the
- * partition count, sets it to the inputs' total. */
-static void sum_input_sizes(struct lsmi_compaction *c, const struct lsmi_compaction_config *config,
-                            struct lsmi_sst_params *out)
-{
-    uint64_t partitions = 0;
-    for (size_t i = 0; i < config->input_count; i++) {
-        const struct lsm_sstable *sst = config->inputs[i];
-        partitions += sst->info.partition_count;
-        c->size_bytes += sst->footer.index_offset;
-    }
-    if (out->partition_count_hint == 0)
-        out->partition_count_hint = partitions;
-}
-
 int lsmi_compaction_open(const struct lsmi_compaction_config *config, struct lsmi_compaction **out,
                          struct base_err *err)
 {
     *out = NULL;
     struct lsmi_compaction *c = calloc(1, sizeof *c);
     if (!c)
-        return fail(BASE_E_NOMEM, err);
+        return base_err_no_memory(err, "compaction");
     struct lsmi_sst_params params = config->out;
     c->tokens = config->tokens;
     c->token_count = config->token_count;
     c->sink = config->sink;
     c->salvage = config->salvage;
     c->chains = lsmi_chains_new(config->inputs, config->salvage ? 0 : config->input_count);
-    int rc = c->chains ? BASE_OK : fail(BASE_E_NOMEM, err);
-    if (!rc) {
-        sum_input_sizes(c, config, &params);
-        rc = open_merge(c, config, err);
+    for (size_t i = 0; i < config->input_count; i++) {
+        c->size_bytes += config->inputs[i]->footer.index_offset;
+        if (config->out.partition_count_hint == 0) /* without an estimate, use the inputs' total */
+            params.partition_count_hint += config->inputs[i]->info.partition_count;
     }
+    int rc = c->chains ? open_merge(c, config, err) : base_err_no_memory(err, "compaction");
     if (!rc && config->shadowed != MODEL_OVERLAPPING_NONE &&
         !(c->filter =
               lsmi_shadow_filter_new(config->others, config->other_count, config->shadowed)))
-        rc = fail(BASE_E_NOMEM, err);
+        rc = base_err_no_memory(err, "compaction");
     if (!rc && params.path)
         rc = lsmi_sst_writer_open(&params, &c->writer, err);
     if (rc) {

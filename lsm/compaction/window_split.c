@@ -102,13 +102,11 @@ static int build_piece(struct lsmi_window_split *s, struct base_slice encoded, w
     if (has_deletion)
         BASE_TRY(model_row_put_deletion(&builder, row.deletion));
     BASE_TRY(model_row_put_originals(&builder, row.originals));
-    int rc = BASE_OK;
-    for (; rc == BASE_OK && more > 0; more = model_cells_next(&cells, &cell))
+    for (; more > 0; more = model_cells_next(&cells, &cell))
         if (find_writer_set(s, cell.ts) == writer)
-            rc = model_row_put_cell(&builder, &cell);
-    if (rc == BASE_OK)
-        model_row_end(&builder);
-    return rc;
+            BASE_TRY(model_row_put_cell(&builder, &cell));
+    model_row_end(&builder);
+    return BASE_OK;
 }
 
 /* Sets *out to the part of `row` for `writer`, given the set of all `writers` of the row. The

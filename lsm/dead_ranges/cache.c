@@ -11,6 +11,7 @@
 
 #include <pthread.h>
 #include <stdatomic.h>
+#include <sys/queue.h>
 
 #include "base/container/hash_table.h"
 #include "model/row/mutation.h"
@@ -29,7 +30,7 @@ struct doomed_rows {
 
 struct lsmi_dead_entry {
     struct base_hash_entry link;
-    struct lsmi_dead_entry *newer, *older;
+    TAILQ_ENTRY(lsmi_dead_entry) in_lru;
     struct base_uuid table_id;
     struct lsmi_range_set dead;
     struct doomed_rows *doomed; /* may be NULL */
@@ -45,7 +46,7 @@ struct lsmi_dead_shard {
     pthread_mutex_t lock;
     struct lsmi_dead_cache *cache;
     struct base_hash_table entries;
-    struct lsmi_dead_entry *newest, *oldest;
+    TAILQ_HEAD(, lsmi_dead_entry) lru; /* least recently used first */
     size_t size;
     /* Scratch memory. */
     struct lsmi_range_set scratch, found;
@@ -70,6 +71,7 @@ struct lsmi_dead_cache *lsmi_dead_cache_new(size_t size_max)
         struct lsmi_dead_shard *shard = &cache->shards[i];
         pthread_mutex_init(&shard->lock, NULL);
         shard->cache = cache;
+        TAILQ_INIT(&shard->lru);
         lsmi_range_set_init(&shard->scratch);
         lsmi_range_set_init(&shard->found);
         base_buf_init(&shard->lo, SIZE_MAX);
@@ -97,20 +99,6 @@ static struct lsmi_dead_entry *find_entry(struct lsmi_dead_shard *shard, struct 
     return NULL;
 }
 
-static void lru_remove(struct lsmi_dead_shard *shard, struct lsmi_dead_entry *e)
-{
-    *(e->newer ? &e->newer->older : &shard->newest) = e->older;
-    *(e->older ? &e->older->newer : &shard->oldest) = e->newer;
-}
-
-static void lru_push(struct lsmi_dead_shard *shard, struct lsmi_dead_entry *e)
-{
-    e->newer = NULL;
-    e->older = shard->newest;
-    *(shard->newest ? &shard->newest->newer : &shard->oldest) = e;
-    shard->newest = e;
-}
-
 static void remove_entry(struct lsmi_dead_shard *shard, struct lsmi_dead_entry *e)
 {
     for (struct lsmi_dead_watch *watch = e->watches; watch; watch = watch->next)
@@ -118,7 +106,7 @@ static void remove_entry(struct lsmi_dead_shard *shard, struct lsmi_dead_entry *
     atomic_fetch_sub_explicit(&shard->cache->filter[e->link.hash % FILTER_SIZE], 1,
                               memory_order_relaxed);
     base_hash_remove(&shard->entries, &e->link);
-    lru_remove(shard, e);
+    TAILQ_REMOVE(&shard->lru, e, in_lru);
     shard->size -= e->size;
     lsmi_range_set_fini(&e->dead);
     free(e->doomed);
@@ -131,8 +119,9 @@ static void update_size(struct lsmi_dead_shard *shard, struct lsmi_dead_entry *e
     shard->size -= e->size;
     e->size = sizeof *e + e->pkey_len + e->dead.bytes.cap + (e->doomed ? e->doomed->size : 0);
     shard->size += e->size;
-    while (shard->size > shard->cache->shard_size_max && shard->oldest != shard->newest)
-        remove_entry(shard, shard->oldest == e ? e->newer : shard->oldest);
+    while (shard->size > shard->cache->shard_size_max && shard->entries.count > 1)
+        remove_entry(shard, TAILQ_FIRST(&shard->lru) == e ? TAILQ_NEXT(e, in_lru)
+                                                          : TAILQ_FIRST(&shard->lru));
 }
 
 /* Returns the partition's entry, which is created if necessary, or NULL if memory runs out. */
@@ -148,7 +137,7 @@ static struct lsmi_dead_entry *find_or_add_entry(struct lsmi_dead_shard *shard,
     base_hash_insert(&shard->entries, &e->link, hash_partition(table_id, pkey));
     atomic_fetch_add_explicit(&shard->cache->filter[e->link.hash % FILTER_SIZE], 1,
                               memory_order_relaxed);
-    lru_push(shard, e);
+    TAILQ_INSERT_TAIL(&shard->lru, e, in_lru);
     update_size(shard, e);
     return e;
 }
@@ -164,8 +153,9 @@ void lsmi_dead_cache_free(struct lsmi_dead_cache *cache)
 {
     for (size_t i = 0; cache && i < SHARD_COUNT; i++) {
         struct lsmi_dead_shard *shard = &cache->shards[i];
-        while (shard->oldest)
-            remove_entry(shard, shard->oldest);
+        while (TAILQ_FIRST(&shard->lru))
+            remove_entry(shard, TAILQ_FIRST(&shard->lru));
+        BASE_ASSERT(shard->size == 0);
         base_hash_fini(&shard->entries);
         lsmi_range_set_fini(&shard->scratch);
         lsmi_range_set_fini(&shard->found);
@@ -192,8 +182,8 @@ void lsmi_dead_cache_forget_table(struct lsmi_dead_cache *cache, struct base_uui
     for (size_t i = 0; i < SHARD_COUNT; i++) {
         struct lsmi_dead_shard *shard = &cache->shards[i];
         pthread_mutex_lock(&shard->lock);
-        for (struct lsmi_dead_entry *e = shard->oldest, *next; e; e = next) {
-            next = e->newer;
+        for (struct lsmi_dead_entry *e = TAILQ_FIRST(&shard->lru), *next; e; e = next) {
+            next = TAILQ_NEXT(e, in_lru);
             if (base_uuid_equal(e->table_id, table_id))
                 remove_entry(shard, e);
         }
@@ -366,8 +356,8 @@ bool lsmi_dead_watch_open(struct lsmi_dead_watch *watch, struct lsmi_dead_cache 
                                     ? find_or_add_entry(shard, query->table_id, query->pkey)
                                     : find_entry(shard, query->table_id, query->pkey);
     if (e) {
-        lru_remove(shard, e);
-        lru_push(shard, e);
+        TAILQ_REMOVE(&shard->lru, e, in_lru);
+        TAILQ_INSERT_TAIL(&shard->lru, e, in_lru);
         if (e->doomed)
             settle_doomed_rows(shard, e, false);
         lsmi_range_set_clear(ranges);

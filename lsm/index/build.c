@@ -54,8 +54,10 @@ struct lsmi_index_build {
     size_t index_count;
     struct base_arena arena; /* holds the records */
     struct base_buf scratch, key, pkey;
-    bool needs_key_terms; /* the partition key's terms have yet to be added */
-    size_t at;            /* position in `indexes` of the index that is being finished */
+    struct base_slice ckey; /* of the row whose terms are being added; empty for the partition's */
+    struct model_index_emit emit; /* makes the indexer pass terms to add_key() */
+    bool needs_key_terms;         /* the partition key's terms have yet to be added */
+    size_t at;                    /* position in `indexes` of the index that is being finished */
     /* `finishing`: all rows have been added. `done`: all files are durable. `keep`: closing the
      * build leaves the files in place. */
     bool finishing, done, keep;
@@ -63,24 +65,18 @@ struct lsmi_index_build {
 
 /* Collecting keys. */
 
-struct row_context {
-    struct lsmi_index_build *build;
-    struct base_slice ckey;
-};
-
 /* Buffers the index key for a term of the current row. `index` is the index's position in the
  * indexer. */
 static int add_key(void *ctx, size_t index, struct base_slice term)
 {
-    struct row_context *a = ctx;
-    struct lsmi_index_build *b = a->build;
+    struct lsmi_index_build *b = ctx;
     struct index_state *index_state = &b->indexes[index];
     if (!index_state->wanted)
         return BASE_OK;
     base_buf_reset(&b->key);
     BASE_TRY(lsmi_index_put_term(term, &b->key));
     size_t term_len = b->key.len;
-    BASE_TRY(lsmi_index_put_row_key(base_buf_view(&b->pkey), a->ckey, &b->key));
+    BASE_TRY(lsmi_index_put_row_key(base_buf_view(&b->pkey), b->ckey, &b->key));
     BASE_TRY(base_array_reserve((void **)&index_state->records, &index_state->cap,
                                 index_state->count + 1, sizeof *index_state->records));
     struct record *record = base_arena_alloc(&b->arena, sizeof *record + b->key.len);
@@ -90,11 +86,6 @@ static int add_key(void *ctx, size_t index, struct base_slice term)
     memcpy(record->key, b->key.data, b->key.len);
     index_state->records[index_state->count++] = record;
     return BASE_OK;
-}
-
-static int wrap_error(int rc, struct base_err *err)
-{
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "index build: %s", base_err_describe(rc));
 }
 
 static size_t memory_used(const struct lsmi_index_build *b)
@@ -108,51 +99,53 @@ static size_t memory_used(const struct lsmi_index_build *b)
 /* Spills the buffered keys of every index as one sorted run each, and frees their memory. */
 static int spill_runs(struct lsmi_index_build *b, struct base_err *err);
 
+/* Reports the result `rc` of adding a row's terms, and spills the keys if memory is full. */
+static int end_row(struct lsmi_index_build *b, int rc, struct base_err *err)
+{
+    if (rc != BASE_OK)
+        return base_err_set(err, rc, "index build: %s", base_err_describe(rc));
+    return memory_used(b) > b->config.memory_max ? spill_runs(b, err) : BASE_OK;
+}
+
 /* Adds the index terms of the partition key's columns, if they have not been added yet. This is
  * deferred until the first row or static row, so that a partition that holds only tombstones is not
  * indexed. */
-static int add_key_terms(struct lsmi_index_build *b, const struct model_index_emit *emit)
+static int add_key_terms(struct lsmi_index_build *b)
 {
     if (!b->needs_key_terms)
         return BASE_OK;
+    BASE_ASSERT(b->ckey.len == 0);
     b->needs_key_terms = false;
-    return model_indexer_emit_key_terms(b->config.indexer, base_buf_view(&b->pkey), emit);
+    return model_indexer_emit_key_terms(b->config.indexer, base_buf_view(&b->pkey), &b->emit);
 }
 
 static int sink_partition(struct lsmi_sink *sink, const struct model_partition *p,
                           struct base_err *err)
 {
     struct lsmi_index_build *b = BASE_CONTAINER(sink, struct lsmi_index_build, sink);
-    struct row_context row_context = {.build = b};
-    struct model_index_emit emit = {add_key, &row_context, &b->scratch};
     BASE_ASSERT(!b->finishing);
     base_buf_reset(&b->pkey);
+    b->ckey = (struct base_slice){0};
     b->needs_key_terms = model_indexer_has_key_terms(b->config.indexer);
     int rc = base_buf_put_slice(&b->pkey, p->pkey);
     if (rc == BASE_OK && p->static_row.len) {
-        rc = add_key_terms(b, &emit);
+        rc = add_key_terms(b);
         if (rc == BASE_OK)
-            rc = model_indexer_emit_static_terms(b->config.indexer, p->static_row, &emit);
+            rc = model_indexer_emit_static_terms(b->config.indexer, p->static_row, &b->emit);
     }
-    if (rc == BASE_OK && memory_used(b) > b->config.memory_max)
-        return spill_runs(b, err);
-    return wrap_error(rc, err);
+    return end_row(b, rc, err);
 }
 
 static int sink_item(struct lsmi_sink *sink, const struct model_item *item, struct base_err *err)
 {
     struct lsmi_index_build *b = BASE_CONTAINER(sink, struct lsmi_index_build, sink);
-    struct row_context row_context = {.build = b};
-    struct model_index_emit emit = {add_key, &row_context, &b->scratch};
     if (item->kind != MODEL_ITEM_ROW)
         return BASE_OK;
-    int rc = add_key_terms(b, &emit);
-    row_context.ckey = item->ckey;
+    int rc = add_key_terms(b);
+    b->ckey = item->ckey;
     if (rc == BASE_OK)
-        rc = model_indexer_emit_row_terms(b->config.indexer, item->ckey, item->row, &emit);
-    if (rc == BASE_OK && memory_used(b) > b->config.memory_max)
-        return spill_runs(b, err);
-    return wrap_error(rc, err);
+        rc = model_indexer_emit_row_terms(b->config.indexer, item->ckey, item->row, &b->emit);
+    return end_row(b, rc, err);
 }
 
 /* Writing files. */
@@ -401,6 +394,7 @@ int lsmi_index_build_open(const struct lsmi_index_config *config, struct lsmi_in
         return base_err_no_memory(err, "index build");
     b->sink = (struct lsmi_sink){sink_partition, sink_item, sink_finish};
     b->config = *config;
+    b->emit = (struct model_index_emit){add_key, b, &b->scratch};
     model_indexer_acquire(config->indexer);
     base_arena_init(&b->arena);
     base_buf_init(&b->scratch, (size_t)1 << 30);

@@ -44,11 +44,11 @@ struct term_lookup {
     struct base_arena arena;
     struct model_slices terms; /* the lookup as ranges of term keys, in the arena */
     struct base_slice term;    /* the key of its only term, or empty */
-    struct base_buf lo;        /* inclusive lower bound of the row keys */
-    uint8_t hi[8];             /* greatest token, inclusive */
-    struct model_read cmd;     /* command for reading the components */
-    struct model_range range;  /* the only slice of `cmd`: the row keys from `lo` on */
-    struct base_buf last;      /* the last row key returned */
+    struct base_buf start; /* `term` and the inclusive lower bound of the row keys; in the arena */
+    uint8_t hi[8];         /* greatest token, inclusive */
+    struct model_read cmd; /* command for reading the components */
+    struct model_range range; /* the only slice of `cmd`: the row keys from that bound on */
+    struct base_buf last;     /* the last row key returned */
     struct input *inputs;
     size_t count;
 };
@@ -58,7 +58,7 @@ static bool has_prefix(struct base_slice bytes, struct base_slice prefix)
     return bytes.len >= prefix.len && memcmp(bytes.data, prefix.data, prefix.len) == 0;
 }
 
-/* Returns true if the row key is past the command's range. The key must not be below `lo`. */
+/* Returns true if the row key is past the command's range. The key must not be below it. */
 static bool is_past_range(const struct term_lookup *c, struct base_slice row_key)
 {
     return row_key.len < 8 || memcmp(row_key.data, c->hi, 8) > 0;
@@ -68,28 +68,16 @@ static bool is_past_range(const struct term_lookup *c, struct base_slice row_key
 
 /* Loads the next page of a memtable input. Starts at the lower bound in the current shard if
  * `first` is true, and otherwise after the last key. */
-static int load_page(struct term_lookup *c, struct input *in, bool first, struct base_err *err)
+static void load_page(struct term_lookup *c, struct input *in, bool first)
 {
-    struct base_buf from;
-    base_buf_init(&from, (size_t)1 << 20);
-    int rc = BASE_OK;
-    struct base_slice key = first ? (struct base_slice){0} : in->page[in->page_count - 1];
-    if (first) {
-        rc = base_buf_put_slice(&from, c->term);
-        if (rc == BASE_OK)
-            rc = base_buf_put_slice(&from, base_buf_view(&c->lo));
-        key = base_buf_view(&from);
-    }
+    const struct base_slice key = first ? base_buf_view(&c->start) : in->page[in->page_count - 1];
     in->page_at = 0;
-    in->page_count = rc == BASE_OK ? lsmi_mt_index_read_page(in->mt, in->shard, in->index, key,
-                                                             !first, in->page, PAGE_KEYS)
-                                   : 0;
-    base_buf_fini(&from);
-    return rc == BASE_OK ? rc : base_err_no_memory(err, "read by index");
+    in->page_count =
+        lsmi_mt_index_read_page(in->mt, in->shard, in->index, key, !first, in->page, PAGE_KEYS);
 }
 
 /* Advances an indexed memtable to the term's next row key, moving on to later shards as needed. */
-static int memtable_next(struct term_lookup *c, struct input *in, struct base_err *err)
+static int memtable_next(struct term_lookup *c, struct input *in)
 {
     in->row_key = (struct base_slice){0};
     while (in->shard < in->mt->shard_count) {
@@ -103,23 +91,15 @@ static int memtable_next(struct term_lookup *c, struct input *in, struct base_er
             }
             in->page_count = 0; /* this shard has no more keys for the term */
         } else if (in->page_count == PAGE_KEYS) {
-            BASE_TRY(load_page(c, in, false, err));
+            load_page(c, in, false);
             if (in->page_count)
                 continue;
         }
         in->page_at = in->page_count = 0;
         if (++in->shard < in->mt->shard_count)
-            BASE_TRY(load_page(c, in, true, err));
+            load_page(c, in, true);
     }
     return BASE_OK;
-}
-
-/* Positions a memtable input on the term's first row key, starting in the lower bound's shard. */
-static int memtable_open(struct term_lookup *c, struct input *in, struct base_err *err)
-{
-    in->shard = lsmi_mt_shard_number(in->mt, c->lo.data);
-    BASE_TRY(load_page(c, in, true, err));
-    return memtable_next(c, in, err);
 }
 
 static int scan_next(struct term_lookup *c, struct input *in, struct base_err *err)
@@ -159,8 +139,7 @@ static int handle_component_error(struct term_lookup *c, struct input *in, int r
 {
     if (rc != BASE_E_CORRUPT)
         return rc;
-    if (c->config.on_corrupt)
-        c->config.on_corrupt(c->config.ctx, in->sst, in->component);
+    c->config.on_corrupt(c->config.ctx, in->sst, in->component);
     base_err_clear(err);
     return c->is_estimate ? BASE_OK : scan_open(c, in, NULL, NULL, in->sst, err);
 }
@@ -206,7 +185,7 @@ static int reader_open(struct term_lookup *c, struct input *in, struct base_err 
         .index = in->index,
         .component = in->component,
         .terms = c->terms,
-        .from = base_buf_view(&c->lo),
+        .from = c->range.lo,
         .last_token = c->hi,
         .memory_max = share > INPUT_MEMORY_MIN ? share : INPUT_MEMORY_MIN,
     };
@@ -226,7 +205,7 @@ static int input_next(struct term_lookup *c, struct input *in, struct base_err *
         return scan_next(c, in, err);
     if (in->reader)
         return reader_next(c, in, err);
-    return in->mt ? memtable_next(c, in, err) : component_next(c, in, err);
+    return in->mt ? memtable_next(c, in) : component_next(c, in, err);
 }
 
 /* Merging the inputs. */
@@ -266,13 +245,14 @@ static int set_bounds(struct term_lookup *c)
 {
     const struct model_read *cmd = c->config.cmd;
     uint8_t token[8];
+    BASE_TRY(base_buf_put_slice(&c->start, c->term));
     /* Start at the partition's token, not at its full key. If a partition key is too long for an
      * index file, the index stores only its token, which stands for all partitions with that token.
      * Such an entry sorts before every full key with the token, so a seek to the full key would
      * miss it. */
     if (cmd->pkey.len) {
         memcpy(c->hi, cmd->pkey.data, 8);
-        return base_buf_put(&c->lo, cmd->pkey.data, 8);
+        return base_buf_put(&c->start, cmd->pkey.data, 8);
     }
     model_token_put(c->hi, cmd->token_upto);
     /* The caller guarantees that `token_after` is not the greatest token. */
@@ -280,7 +260,7 @@ static int set_bounds(struct term_lookup *c)
     struct base_slice lo = base_slice(token, 8);
     if (cmd->start_pkey.len >= 8 && memcmp(cmd->start_pkey.data, token, 8) > 0)
         lo = base_slice(cmd->start_pkey.data, 8);
-    return base_buf_put_slice(&c->lo, lo);
+    return base_buf_put_slice(&c->start, lo);
 }
 
 /* Adds a memtable as an input: its index tree if it has the index, and otherwise a scan. */
@@ -294,7 +274,11 @@ static int add_memtable(struct term_lookup *c, struct lsmi_memtable *mt, const u
         struct input *in = &c->inputs[c->count++];
         in->mt = mt;
         in->index = k;
-        return c->term.len ? memtable_open(c, in, err) : reader_open(c, in, err);
+        if (!c->term.len)
+            return reader_open(c, in, err);
+        in->shard = lsmi_mt_shard_number(mt, c->range.lo.data); /* start at the lower bound */
+        load_page(c, in, true);
+        return memtable_next(c, in);
     }
     if (c->is_estimate || lsmi_memtable_size(mt) == 0)
         return BASE_OK;
@@ -313,16 +297,6 @@ static int add_sstable(struct term_lookup *c, struct lsm_sstable *sst, struct ba
     in->sst = sst;
     in->component = component;
     return c->term.len ? component_open(c, in, err) : reader_open(c, in, err);
-}
-
-static int add_inputs(struct term_lookup *c, struct base_err *err)
-{
-    const struct lsmi_lookup_config *config = &c->config;
-    for (size_t i = 0; i < config->memtable_count; i++)
-        BASE_TRY(add_memtable(c, config->memtables[i], config->seq ? config->seq[i] : NULL, err));
-    for (size_t i = 0; i < config->sstable_count; i++)
-        BASE_TRY(add_sstable(c, config->sstables[i], err));
-    return BASE_OK;
 }
 
 /* Returns the smallest row key of all inputs, skipping duplicates. */
@@ -370,7 +344,6 @@ static void close_row_keys(struct lsmi_row_keys *row_keys)
     }
     free(c->inputs);
     base_arena_fini(&c->arena);
-    base_buf_fini(&c->lo);
     base_buf_fini(&c->last);
     free(c);
 }
@@ -388,21 +361,22 @@ static int open_lookup(const struct lsmi_lookup_config *config,
     c->lookup = *lookup;
     c->is_estimate = is_estimate;
     base_arena_init(&c->arena);
-    base_buf_init(&c->lo, (size_t)1 << 20);
+    base_buf_init_in_arena(&c->start, &c->arena, (size_t)1 << 20);
     base_buf_init(&c->last, (size_t)1 << 20);
     c->inputs = calloc(config->memtable_count + config->sstable_count + 1, sizeof *c->inputs);
-    int rc = c->inputs ? set_terms(c) : BASE_E_NOMEM;
-    if (rc == BASE_OK)
-        rc = set_bounds(c);
-    if (rc != BASE_OK) {
+    if (!c->inputs || set_terms(c) != BASE_OK || set_bounds(c) != BASE_OK) {
         close_row_keys(&c->row_keys);
         return base_err_no_memory(err, "read by index");
     }
-    c->range.lo = base_buf_view(&c->lo);
+    c->range.lo = base_slice(c->start.data + c->term.len, 8);
     c->cmd = MODEL_READ_INIT;
     c->cmd.pkey = c->term;
     c->cmd.slices = (struct model_slices){&c->range, 1};
-    rc = add_inputs(c, err);
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < config->memtable_count; i++)
+        rc = add_memtable(c, config->memtables[i], config->seq ? config->seq[i] : NULL, err);
+    for (size_t i = 0; rc == BASE_OK && i < config->sstable_count; i++)
+        rc = add_sstable(c, config->sstables[i], err);
     if (rc != BASE_OK) {
         close_row_keys(&c->row_keys);
         return rc;

@@ -22,7 +22,8 @@ struct lsmi_index_scan {
     struct model_read cmd;
     struct lsmi_sst_source sst;
     struct lsmi_mt_source mt;
-    struct model_source *source; /* points into `sst` or `mt` */
+    struct model_source *source;  /* points into `sst` or `mt` */
+    struct model_index_emit emit; /* makes the indexer pass terms to match_term() */
     struct base_buf scratch, pkey, row_key;
     unsigned misses; /* rows and partitions examined since the last row key was returned */
     /* `needs_key_terms`: the partition key's terms have yet to be checked. `hit`: the current row
@@ -36,20 +37,6 @@ static int match_term(void *ctx, size_t index, struct base_slice term)
     s->hit |=
         index == s->config.lookup->index && model_index_lookup_has_term(s->config.lookup, term);
     return BASE_OK;
-}
-
-/* Returns the callback through which the indexer passes terms to match_term(). */
-static struct model_index_emit make_term_callback(struct lsmi_index_scan *s)
-{
-    return (struct model_index_emit){match_term, s, &s->scratch};
-}
-
-static int wrap_indexer_error(const struct lsmi_index_scan *s, int rc, struct base_err *err)
-{
-    if (rc == BASE_OK)
-        return rc;
-    return base_err_set(err, rc, "read by index: scan %s: %s",
-                        s->config.sst ? "an SSTable" : "a memtable", base_err_describe(rc));
 }
 
 /* Sets *row_key to the key of the row `ckey` in the current partition, or of the whole partition if
@@ -72,17 +59,15 @@ static int emit_row_key(struct lsmi_index_scan *s, struct base_slice ckey,
  * not match. */
 static int match_partition_key(struct lsmi_index_scan *s)
 {
-    struct model_index_emit emit = make_term_callback(s);
     if (!s->needs_key_terms)
         return BASE_OK;
     s->needs_key_terms = false;
-    return model_indexer_emit_key_terms(s->config.indexer, base_buf_view(&s->pkey), &emit);
+    return model_indexer_emit_key_terms(s->config.indexer, base_buf_view(&s->pkey), &s->emit);
 }
 
 /* Starts a partition and checks the terms of its static row, if it has one. */
 static int match_partition(struct lsmi_index_scan *s, const struct model_partition *p)
 {
-    struct model_index_emit emit = make_term_callback(s);
     s->in_partition = true;
     s->needs_key_terms = model_indexer_has_key_terms(s->config.indexer);
     base_buf_reset(&s->pkey);
@@ -90,15 +75,14 @@ static int match_partition(struct lsmi_index_scan *s, const struct model_partiti
     if (!p->static_row.len)
         return BASE_OK;
     BASE_TRY(match_partition_key(s));
-    return model_indexer_emit_static_terms(s->config.indexer, p->static_row, &emit);
+    return model_indexer_emit_static_terms(s->config.indexer, p->static_row, &s->emit);
 }
 
 static int match_row(struct lsmi_index_scan *s, const struct model_item *item)
 {
-    struct model_index_emit emit = make_term_callback(s);
     int rc = match_partition_key(s);
     if (rc == BASE_OK && !s->hit)
-        rc = model_indexer_emit_row_terms(s->config.indexer, item->ckey, item->row, &emit);
+        rc = model_indexer_emit_row_terms(s->config.indexer, item->ckey, item->row, &s->emit);
     s->misses += !s->hit;
     return rc;
 }
@@ -127,7 +111,8 @@ int lsmi_index_scan_next(struct lsmi_index_scan *s, struct base_slice *row_key,
                 rc = match_row(s, &item);
         }
         if (rc != BASE_OK)
-            return wrap_indexer_error(s, rc, err);
+            return base_err_set(err, rc, "read by index: scan %s: %s",
+                                s->config.sst ? "an SSTable" : "a memtable", base_err_describe(rc));
         if (is_partition_level && (s->hit || !s->needs_key_terms))
             /* The index covers the partition key or a static column. Those have now been checked,
              * so the remaining rows cannot change the result. */
@@ -145,7 +130,7 @@ static int source_open(struct lsmi_index_scan *s, struct base_err *err)
 {
     const struct lsmi_index_scan_config *config = &s->config;
     if (config->memtable) {
-        if (lsmi_mt_source_init_at(&s->mt, config->memtable, &s->cmd, config->seq))
+        if (lsmi_mt_source_init(&s->mt, config->memtable, &s->cmd, config->seq))
             s->source = &s->mt.source;
         return BASE_OK;
     }
@@ -166,6 +151,7 @@ int lsmi_index_scan_open(const struct lsmi_index_scan_config *config, struct lsm
         return base_err_no_memory(err, "read by index");
     const struct model_read *cmd = config->cmd;
     s->config = *config;
+    s->emit = (struct model_index_emit){match_term, s, &s->scratch};
     s->cmd = MODEL_READ_INIT;
     s->cmd.pkey = cmd->pkey;
     s->cmd.token_after = cmd->token_after;

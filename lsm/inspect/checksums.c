@@ -123,19 +123,16 @@ static int find_frames(struct lsm_verifier *v, lsm_verifier_read_fn *read, void 
 {
     uint8_t tail[LSMI_FOOTER_LEN_MAX];
     const size_t len = v->size_bytes < sizeof tail ? (size_t)v->size_bytes : sizeof tail;
-    int rc = read(ctx, v->size_bytes - len, tail, len, err);
-    if (rc == BASE_OK)
-        rc = add_remedy(lsmi_footer_decode(base_slice(tail, len), v->size_bytes, &v->footer, err),
-                        err);
-    if (rc == BASE_OK)
-        rc = add_blocks(v, read, ctx, err);
-    if (rc == BASE_OK && v->footer.filter_len > 0)
-        rc = add_end(v, v->footer.metadata_offset, err);
-    if (rc == BASE_OK)
-        rc = add_end(v, v->size_bytes - LSMI_FOOTER_LEN, err);
-    if (rc == BASE_OK && (rc = add_end(v, v->size_bytes, err)) == BASE_OK)
-        qsort(v->ends, v->count, sizeof *v->ends, base_compare_u64);
-    return rc;
+    BASE_TRY(read(ctx, v->size_bytes - len, tail, len, err));
+    BASE_TRY(
+        add_remedy(lsmi_footer_decode(base_slice(tail, len), v->size_bytes, &v->footer, err), err));
+    BASE_TRY(add_blocks(v, read, ctx, err));
+    if (v->footer.filter_len > 0)
+        BASE_TRY(add_end(v, v->footer.metadata_offset, err));
+    BASE_TRY(add_end(v, v->size_bytes - LSMI_FOOTER_LEN, err));
+    BASE_TRY(add_end(v, v->size_bytes, err));
+    qsort(v->ends, v->count, sizeof *v->ends, base_compare_u64);
+    return BASE_OK;
 }
 
 int lsm_verifier_open(uint64_t size_bytes, lsm_verifier_read_fn *read, void *ctx,

@@ -53,7 +53,7 @@ static int64_t memtable_ts_min(struct lsmi_memtable *mt, struct base_slice pkey)
         return INT64_MIN;
     int64_t ts_min = INT64_MAX;
     struct model_partition partition;
-    if (lsmi_mt_source_init(src, mt, &cmd) &&
+    if (lsmi_mt_source_init(src, mt, &cmd, NULL) &&
         src->source.ops->partition(&src->source, &partition, NULL) == BASE_OK &&
         partition.pkey.len) {
         struct model_row_stats stats = MODEL_ROW_STATS_INIT;

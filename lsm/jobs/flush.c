@@ -33,7 +33,7 @@ static int try_switch_memtable(struct lsm_table *table, bool force, bool *switch
     struct lsm_store *store = table->store;
     struct lsmi_desc *desc = lsmi_desc_acquire(table);
     struct lsmi_memtable *fresh =
-        lsmi_memtable_new_indexed(LSMI_SHARDS_MAX, &store->memtable_bytes, desc->desc.indexer);
+        lsmi_memtable_new(LSMI_SHARDS_MAX, &store->memtable_bytes, desc->desc.indexer);
     struct lsmi_version *old = NULL;
     bool post = false;
     *stale = false;
@@ -229,7 +229,7 @@ static int flush_pick(struct lsm_table *table, struct base_err *err)
     if (!f->source)
         return base_err_no_memory(err, "flush");
     struct model_source *source = &f->source->source;
-    bool any = lsmi_mt_source_init(f->source, f->memtable, &f->cmd);
+    bool any = lsmi_mt_source_init(f->source, f->memtable, &f->cmd, NULL);
     BASE_TRY(model_merge_open(&source, any ? 1 : 0, &lsmi_keep_everything, &f->merge, err));
     BASE_TRY(open_output(table, partitions, err));
     f->job.phase = LSMI_COPY;

@@ -21,7 +21,8 @@ struct lsmi_mt_undo {
 
 #define ROW_SIZE_MAX ((size_t)1 << 30)
 
-struct lsmi_memtable *lsmi_memtable_new(unsigned shard_count, _Atomic uint64_t *size_total)
+struct lsmi_memtable *lsmi_memtable_new(unsigned shard_count, _Atomic uint64_t *size_total,
+                                        struct model_indexer *indexer)
 {
     BASE_ASSERT(shard_count == 1 || shard_count == LSMI_SHARDS_MAX);
     size_t size = sizeof(struct lsmi_memtable) + shard_count * sizeof(struct lsmi_mt_shard);
@@ -44,14 +45,7 @@ struct lsmi_memtable *lsmi_memtable_new(unsigned shard_count, _Atomic uint64_t *
         base_buf_init(&mt->shards[i].scratch, ROW_SIZE_MAX);
     }
     pthread_rwlockattr_destroy(&attr);
-    return mt;
-}
-
-struct lsmi_memtable *lsmi_memtable_new_indexed(unsigned shard_count, _Atomic uint64_t *size_total,
-                                                struct model_indexer *indexer)
-{
-    struct lsmi_memtable *mt = lsmi_memtable_new(shard_count, size_total);
-    if (mt && indexer && !lsmi_mt_indexes_new(mt, indexer)) {
+    if (indexer && !lsmi_mt_indexes_new(mt, indexer)) {
         lsmi_memtable_release(mt);
         return NULL;
     }

@@ -93,12 +93,10 @@ struct lsmi_memtable {
 };
 
 /* Returns an empty memtable with one reference, or NULL if out of memory. If `size_total` is not
- * NULL, the memtable adds its size to it as it grows and subtracts the size when it is freed. */
-struct lsmi_memtable *lsmi_memtable_new(unsigned shard_count, _Atomic uint64_t *size_total);
-/* Creates a memtable like lsmi_memtable_new() that also maintains the indexes of `indexer`, which
- * may be NULL. */
-struct lsmi_memtable *lsmi_memtable_new_indexed(unsigned shard_count, _Atomic uint64_t *size_total,
-                                                struct model_indexer *indexer);
+ * NULL, the memtable adds its size to it as it grows and subtracts the size when it is freed. It
+ * maintains the indexes of `indexer`, which may be NULL. */
+struct lsmi_memtable *lsmi_memtable_new(unsigned shard_count, _Atomic uint64_t *size_total,
+                                        struct model_indexer *indexer);
 struct lsmi_memtable *lsmi_memtable_acquire(struct lsmi_memtable *mt);
 void lsmi_memtable_release(struct lsmi_memtable *mt);
 /* Applies a mutation atomically; on failure, none of it is applied. Returns CORRUPT if it cannot be
@@ -191,13 +189,10 @@ struct lsmi_mt_source {
 };
 /* Opens a source for `cmd` on the memtable's current state. Returns false if the memtable has no
  * data for the command, in which case the source need not be closed. `src` must be zeroed before
- * its first use, and retains its memory between uses until lsmi_mt_source_fini(). */
+ * its first use, and retains its memory between uses until lsmi_mt_source_fini().
+ * If `seq` is not NULL, the source reads that snapshot (lsmi_memtable_take_snapshot) instead. */
 bool lsmi_mt_source_init(struct lsmi_mt_source *src, struct lsmi_memtable *mt,
-                         const struct model_read *cmd);
-/* Opens a source like lsmi_mt_source_init(), on a snapshot taken by
- * lsmi_memtable_take_snapshot(). */
-bool lsmi_mt_source_init_at(struct lsmi_mt_source *src, struct lsmi_memtable *mt,
-                            const struct model_read *cmd, const uint64_t seq[LSMI_SHARDS_MAX]);
+                         const struct model_read *cmd, const uint64_t seq[LSMI_SHARDS_MAX]);
 /* Takes a snapshot by storing each shard's current sequence number in `seq`. */
 void lsmi_memtable_take_snapshot(struct lsmi_memtable *mt, uint64_t seq[LSMI_SHARDS_MAX]);
 void lsmi_mt_source_fini(struct lsmi_mt_source *src);
@@ -231,10 +226,12 @@ struct lsmi_mt_run;
  * range's bounds into `arena`. */
 const struct lsmi_mt_run *lsmi_mt_run_push(struct base_arena *arena, const struct lsmi_mt_run *list,
                                            const struct model_range_deletion *range);
-/* Sets *out to the normalized markers of all range tombstones that intersect [lo, hi]. An empty
- * bound means unbounded. The array is allocated in `arena`. */
-BASE_MUST int lsmi_mt_run_get_markers(const struct lsmi_mt_run *list, struct base_slice lo,
-                                      struct base_slice hi, struct base_arena *arena,
-                                      struct model_marker **out, size_t *out_count);
+/* Sets *out to the normalized markers of all range tombstones that intersect [lo, hi], in the runs
+ * from `list` up to, but excluding, `end`, which is NULL for all. An empty bound means unbounded.
+ * The array is allocated in `arena`. */
+BASE_MUST int lsmi_mt_run_get_markers(const struct lsmi_mt_run *list, const struct lsmi_mt_run *end,
+                                      struct base_slice lo, struct base_slice hi,
+                                      struct base_arena *arena, struct model_marker **out,
+                                      size_t *out_count);
 
 #endif

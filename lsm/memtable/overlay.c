@@ -37,7 +37,7 @@ static struct lsmi_memtable *get_memtable(struct lsm_overlay *overlay, struct ba
     if (base_array_reserve((void **)&overlay->tables, &overlay->table_cap, overlay->table_count + 1,
                            sizeof *overlay->tables) != BASE_OK)
         return NULL;
-    struct lsmi_memtable *memtable = lsmi_memtable_new(1, NULL);
+    struct lsmi_memtable *memtable = lsmi_memtable_new(1, NULL, NULL);
     if (memtable)
         overlay->tables[overlay->table_count++] = (struct overlay_table){table_id, memtable};
     return memtable;
@@ -82,8 +82,7 @@ void lsmi_overlay_check(const struct lsm_overlay *overlay)
 
 struct overlay_source {
     struct model_source source;
-    struct lsmi_memtable *mt;
-    struct lsmi_mt_source inner;
+    struct lsmi_mt_source inner; /* holds a reference to its memtable */
 };
 
 static int overlay_partition(struct model_source *base, struct model_partition *out,
@@ -103,7 +102,7 @@ static void overlay_close(struct model_source *base)
 {
     struct overlay_source *src = BASE_CONTAINER(base, struct overlay_source, source);
     lsmi_mt_source_fini(&src->inner);
-    lsmi_memtable_release(src->mt);
+    lsmi_memtable_release(src->inner.mt);
     free(src);
 }
 
@@ -119,9 +118,8 @@ int lsm_overlay_read(struct lsm_overlay *overlay, const struct model_read *cmd,
     if (!src)
         return base_err_no_memory(err, "overlay");
     src->source.ops = &overlay_ops;
-    src->mt = lsmi_memtable_acquire(memtable);
     memset(&src->inner, 0, offsetof(struct lsmi_mt_source, page));
-    if (!lsmi_mt_source_init(&src->inner, src->mt, cmd))
+    if (!lsmi_mt_source_init(&src->inner, lsmi_memtable_acquire(memtable), cmd, NULL))
         src->inner.source.ops->close(&src->inner.source); /* leaves an empty source */
     *out = &src->source;
     return BASE_OK;
@@ -133,7 +131,7 @@ bool lsmi_overlay_get_row_span(const struct model_source *source, struct base_sl
     *rows = (struct model_range){{0}, {0}};
     if (source->ops != &overlay_ops)
         return false;
-    const struct lsmi_memtable *mt = ((const struct overlay_source *)source)->mt;
+    const struct lsmi_memtable *mt = ((const struct overlay_source *)source)->inner.mt;
     const struct lsmi_mt_partition *part = (void *)lsmi_btree_find(&mt->shards[0].partitions, pkey);
     if (part && part->extra && (part->extra->deletion || part->extra->ranges))
         return false;

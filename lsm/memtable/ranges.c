@@ -64,11 +64,9 @@ static size_t collect_run_ranges(const struct lsmi_mt_run *run, struct base_slic
     return n;
 }
 
-/* Computes the normalized markers that intersect [lo, hi] for the runs from `list` up to, but
- * excluding, `end`. */
-static int compute_markers(const struct lsmi_mt_run *list, const struct lsmi_mt_run *end,
-                           struct base_slice lo, struct base_slice hi, struct base_arena *arena,
-                           struct model_marker **out, size_t *out_count)
+int lsmi_mt_run_get_markers(const struct lsmi_mt_run *list, const struct lsmi_mt_run *end,
+                            struct base_slice lo, struct base_slice hi, struct base_arena *arena,
+                            struct model_marker **out, size_t *out_count)
 {
     *out = NULL;
     *out_count = 0;
@@ -85,13 +83,6 @@ static int compute_markers(const struct lsmi_mt_run *list, const struct lsmi_mt_
         at += collect_run_ranges(run, lo, hi, ranges + at);
     BASE_ASSERT(at == n);
     return model_markers_normalize(arena, ranges, n, out, out_count);
-}
-
-int lsmi_mt_run_get_markers(const struct lsmi_mt_run *list, struct base_slice lo,
-                            struct base_slice hi, struct base_arena *arena,
-                            struct model_marker **out, size_t *out_count)
-{
-    return compute_markers(list, NULL, lo, hi, arena, out, out_count);
 }
 
 /* Merges the first FANOUT runs for as long as they have the same level. Returns the new list, or
@@ -111,7 +102,7 @@ static const struct lsmi_mt_run *merge_leading_runs(struct base_arena *arena,
         struct model_marker *markers;
         size_t count;
         const struct base_slice open = {0};
-        int rc = compute_markers(list, end, open, open, &scratch, &markers, &count);
+        int rc = lsmi_mt_run_get_markers(list, end, open, open, &scratch, &markers, &count);
         list = rc == BASE_OK ? run_new(arena, end, list->level + 1, markers, count) : NULL;
         if (!list)
             break;

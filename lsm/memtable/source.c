@@ -335,7 +335,7 @@ static int partition_open(struct lsmi_mt_source *src, const struct lsmi_mt_run *
     const struct model_slices *slices = &src->cmd->slices;
     base_arena_reset(&src->arena);
     if (runs)
-        BASE_TRY(lsmi_mt_run_get_markers(runs, slices->ranges[0].lo,
+        BASE_TRY(lsmi_mt_run_get_markers(runs, NULL, slices->ranges[0].lo,
                                          slices->ranges[slices->count - 1].hi, &src->arena,
                                          &src->markers, &src->marker_count));
     if (slices->count) {
@@ -434,13 +434,7 @@ void lsmi_memtable_take_snapshot(struct lsmi_memtable *mt, uint64_t seq[LSMI_SHA
 }
 
 bool lsmi_mt_source_init(struct lsmi_mt_source *src, struct lsmi_memtable *mt,
-                         const struct model_read *cmd)
-{
-    return lsmi_mt_source_init_at(src, mt, cmd, NULL);
-}
-
-bool lsmi_mt_source_init_at(struct lsmi_mt_source *src, struct lsmi_memtable *mt,
-                            const struct model_read *cmd, const uint64_t seq[LSMI_SHARDS_MAX])
+                         const struct model_read *cmd, const uint64_t seq[LSMI_SHARDS_MAX])
 {
     src->source.ops = &source_ops;
     src->mt = mt;

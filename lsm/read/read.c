@@ -239,17 +239,6 @@ static bool can_sstable_match(struct lsm_sstable *sst, const struct model_read *
     return !cmd->start_pkey.len || base_slice_compare(sst->pkey_max, cmd->start_pkey) >= 0;
 }
 
-/* Opens a source over `sst` in slot *used of s->sstables, and appends it to s->sources. */
-static int add_sstable(struct lsmi_read *s, size_t *used, struct lsm_sstable *sst,
-                       const struct model_read *cmd, struct base_err *err)
-{
-    struct lsmi_sst_source *src = s->sstables[*used];
-    BASE_TRY(lsmi_sst_source_init_lazy(src, sst, cmd, err));
-    ++*used;
-    s->sources[s->source_count++] = &src->source;
-    return BASE_OK;
-}
-
 /* Opens the memtables and SSTables that may hold data for the command. `snapshot_seq` is NULL to
  * read the memtables as of now, or holds a snapshot of each: the sequence numbers of its shards. On
  * failure, the sources already opened are left in s->sources. */
@@ -266,7 +255,7 @@ static int open_matching_sources(struct lsmi_read *s, const struct model_read *c
         const uint64_t *seq = snapshot_seq                       ? snapshot_seq[i]
                               : i == 0 && s->tracker.watch.shard ? s->watched_seq
                                                                  : NULL;
-        if (!lsmi_mt_source_init_at(src, version->memtables[i], cmd, seq))
+        if (!lsmi_mt_source_init(src, version->memtables[i], cmd, seq))
             continue;
         used++;
         s->sources[s->source_count++] = &src->source;
@@ -282,7 +271,8 @@ static int open_matching_sources(struct lsmi_read *s, const struct model_read *c
         if (!can_sstable_match(version->sstables[i], cmd) ||
             (BASE_UNLIKELY(s->repair_state != NULL) && is_repaired(s, version->sstables[i], cmd)))
             continue;
-        BASE_TRY(add_sstable(s, &used, version->sstables[i], cmd, err));
+        BASE_TRY(lsmi_sst_source_init_lazy(s->sstables[used], version->sstables[i], cmd, err));
+        s->sources[s->source_count++] = &s->sstables[used++]->source;
     }
     return BASE_OK;
 }

@@ -46,8 +46,7 @@ struct lsmi_index_read {
     size_t column_count;
     struct base_buf pkey, static_row, keys; /* keys: the clustering keys of `ranges` */
     struct model_range *ranges;             /* one slice for each row of the current batch */
-    size_t range_count, range_cap, offset_cap;
-    size_t *offsets; /* offset and length in `keys`, two entries per range */
+    size_t range_count, range_cap;
     bool in_partition;
     bool reads_whole_partition; /* the whole partition is read */
     bool reads_whole_token;     /* the merge returns all partitions of one token */
@@ -102,17 +101,6 @@ int lsm_index_estimate_rows(struct lsm_table *table, const struct model_read *cm
     return rc;
 }
 
-/* Records the memtables' current sequence numbers, which define the read's snapshot. */
-static int take_snapshot(struct lsmi_index_read *r, const struct lsmi_version *version)
-{
-    r->seq = malloc(version->memtable_count * sizeof *r->seq);
-    if (!r->seq)
-        return BASE_E_NOMEM;
-    for (size_t i = 0; i < version->memtable_count; i++)
-        lsmi_memtable_take_snapshot(version->memtables[i], r->seq[i]);
-    return BASE_OK;
-}
-
 int lsmi_index_read_open(struct lsm_table *table, struct lsmi_read *s, struct lsmi_desc *desc,
                          const struct model_read *cmd, struct lsmi_index_read **out,
                          struct base_err *err)
@@ -130,16 +118,17 @@ int lsmi_index_read_open(struct lsm_table *table, struct lsmi_read *s, struct ls
     base_buf_init(&r->static_row, (size_t)1 << 31);
     base_buf_init(&r->keys, (size_t)1 << 30);
     base_arena_init(&r->lookups);
-    int rc = take_snapshot(r, s->version);
-    if (rc == BASE_OK && cmd->omits_values && cmd->columns && cmd->filter_count) {
+    /* The memtables' current sequence numbers define the read's snapshot. */
+    r->seq = malloc(s->version->memtable_count * sizeof *r->seq);
+    for (size_t i = 0; r->seq && i < s->version->memtable_count; i++)
+        lsmi_memtable_take_snapshot(s->version->memtables[i], r->seq[i]);
+    const bool lists_columns = cmd->omits_values && cmd->columns && cmd->filter_count;
+    if (lists_columns)
         r->columns = malloc((cmd->column_count + cmd->filter_count) * sizeof *r->columns);
-        if (r->columns)
-            r->column_count = model_read_list_needed_columns(cmd, r->columns);
-        else
-            rc = BASE_E_NOMEM;
-    }
-    if (rc != BASE_OK)
-        base_err_no_memory(err, "read by index");
+    if (r->columns)
+        r->column_count = model_read_list_needed_columns(cmd, r->columns);
+    int rc = r->seq && (r->columns || !lists_columns) ? BASE_OK
+                                                      : base_err_no_memory(err, "read by index");
     if (rc == BASE_OK && !indexer)
         rc = lsmi_row_keys_from_list(cmd, &r->row_keys, err);
     if (rc == BASE_OK && indexer) {
@@ -170,7 +159,6 @@ void lsmi_index_read_close(struct lsmi_index_read *r)
     base_buf_fini(&r->keys);
     free(r->columns);
     free(r->ranges);
-    free(r->offsets);
     free(r->seq);
     free(r);
 }
@@ -196,15 +184,10 @@ static int peek_row_key(struct lsmi_index_read *r, struct base_err *err)
 /* Adds the row `ckey` to the current batch. Returns false if memory runs out. */
 static bool add_row_to_batch(struct lsmi_index_read *r, struct base_slice ckey)
 {
-    const size_t count = r->range_count + 1;
-    if (base_array_reserve((void **)&r->ranges, &r->range_cap, count, sizeof *r->ranges) !=
-            BASE_OK ||
-        base_array_reserve((void **)&r->offsets, &r->offset_cap, 2 * count, sizeof *r->offsets) !=
-            BASE_OK)
+    if (base_array_reserve((void **)&r->ranges, &r->range_cap, r->range_count + 1,
+                           sizeof *r->ranges) != BASE_OK)
         return false;
-    r->offsets[2 * r->range_count] = r->keys.len;
-    r->offsets[2 * r->range_count + 1] = ckey.len;
-    r->range_count++;
+    r->ranges[r->range_count++].lo.len = ckey.len; /* the address is known when the batch is full */
     return base_buf_put_slice(&r->keys, ckey) == BASE_OK;
 }
 
@@ -227,8 +210,8 @@ static int collect_row_batch(struct lsmi_index_read *r, struct base_err *err)
             return base_err_no_memory(err, "read by index");
         r->has_next = false;
     }
-    for (size_t i = 0; i < r->range_count; i++) {
-        struct base_slice key = {r->keys.data + r->offsets[2 * i], r->offsets[2 * i + 1]};
+    for (size_t i = 0, at = 0; i < r->range_count; at += r->ranges[i++].lo.len) {
+        struct base_slice key = {r->keys.data + at, r->ranges[i].lo.len};
         r->ranges[i] = (struct model_range){key, key};
     }
     return BASE_OK;
@@ -339,38 +322,31 @@ int lsmi_index_read_partition(struct lsmi_index_read *r, struct lsmi_read *s,
                               struct model_partition *out, struct base_err *err)
 {
     *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
-    int rc = BASE_OK;
-    if (r->in_partition && !r->reads_whole_token)
-        rc = skip_row_keys(r, false, 0, err);
+    const bool skips_rest = r->in_partition && !r->reads_whole_token;
     r->in_partition = false;
-    while (rc == BASE_OK) {
+    if (skips_rest)
+        BASE_TRY(skip_row_keys(r, false, 0, err));
+    while (out->pkey.len == 0) { /* if the rows no longer exist, try the next keys */
         if (r->reads_whole_token) {
-            rc = read_partition_header(r, s, out, err);
-            r->in_partition = rc == BASE_OK && out->pkey.len > 0;
-            if (rc != BASE_OK || r->in_partition)
-                return rc;
-            r->reads_whole_token = false;
+            BASE_TRY(read_partition_header(r, s, out, err));
+            r->reads_whole_token = out->pkey.len > 0;
+            continue;
         }
-        if ((rc = peek_row_key(r, err)) != BASE_OK || !r->has_next)
-            return rc;
+        BASE_TRY(peek_row_key(r, err));
+        if (!r->has_next)
+            return BASE_OK;
         if (!is_in_range(r, &r->next)) {
             r->has_next = false;
-            continue;
+        } else if (r->next.pkey.len == 0) {
+            BASE_TRY(begin_token(r, s, err));
+        } else {
+            BASE_TRY(begin_partition(r, s, err));
+            if (r->reads_whole_partition || r->range_count > 0)
+                BASE_TRY(read_partition_header(r, s, out, err));
         }
-        if (r->next.pkey.len == 0) {
-            rc = begin_token(r, s, err);
-            continue;
-        }
-        rc = begin_partition(r, s, err);
-        if (rc != BASE_OK || (!r->reads_whole_partition && r->range_count == 0))
-            continue;
-        rc = read_partition_header(r, s, out, err);
-        if (rc == BASE_OK && out->pkey.len == 0) /* these rows no longer exist; try the next keys */
-            continue;
-        r->in_partition = rc == BASE_OK;
-        return rc;
     }
-    return rc;
+    r->in_partition = true;
+    return BASE_OK;
 }
 
 int lsmi_index_read_next(struct lsmi_index_read *r, struct lsmi_read *s, struct model_item *out,
@@ -384,10 +360,8 @@ int lsmi_index_read_next(struct lsmi_index_read *r, struct lsmi_read *s, struct 
         if (r->reads_whole_token || r->reads_whole_partition || r->cmd->reversed)
             break;
         BASE_TRY(collect_row_batch(r, err)); /* the partition's next batch of row keys */
-        BASE_ASSERT(
-            /* A row key for the whole partition sorts first, so begin_partition() would have seen
-             * it. */
-            !r->reads_whole_partition);
+        /* A row key for the whole partition sorts first, so begin_partition() would have seen it. */
+        BASE_ASSERT(!r->reads_whole_partition);
         if (r->range_count == 0)
             break;
         struct model_partition head;

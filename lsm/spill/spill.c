@@ -187,7 +187,7 @@ static struct lsmi_memtable *get_stage(struct lsm_spill *spill, struct base_uuid
     if (base_array_reserve((void **)&spill->stages, &spill->stage_cap, spill->stage_count + 1,
                            sizeof *spill->stages) != BASE_OK)
         return NULL;
-    struct lsmi_memtable *memtable = lsmi_memtable_new(1, NULL);
+    struct lsmi_memtable *memtable = lsmi_memtable_new(1, NULL, NULL);
     if (memtable)
         spill->stages[spill->stage_count++] = (struct stage){table_id, guard, memtable};
     return memtable;
@@ -225,7 +225,7 @@ static int copy_memtable(struct lsmi_memtable *memtable, struct lsmi_sst_writer 
     struct lsmi_mt_source rows = {0};
     struct model_source *source = &rows.source, *merge;
     cmd.slices = model_slices_all;
-    const bool has_data = lsmi_mt_source_init(&rows, memtable, &cmd);
+    const bool has_data = lsmi_mt_source_init(&rows, memtable, &cmd, NULL);
     int rc = model_merge_open(&source, has_data ? 1 : 0, &lsmi_keep_everything, &merge, err);
     if (rc == BASE_OK) {
         rc = copy_source(merge, writer, err);

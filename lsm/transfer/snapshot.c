@@ -191,7 +191,7 @@ static int save_memtable(const struct saver *s, const struct pinned_table *p, si
     int rc = BASE_OK;
     cmd.slices = model_slices_all;
     lsmi_memtable_count(memtable, &partition_count, &row_count);
-    if (lsmi_mt_source_init_at(&rows, memtable, &cmd, at == 0 ? p->seq : NULL))
+    if (lsmi_mt_source_init(&rows, memtable, &cmd, at == 0 ? p->seq : NULL))
         rc = model_merge_open(&source, 1, &lsmi_keep_everything, &merge, s->err);
     if (merge) {
         rc = save_source(s, p, merge, partition_count);

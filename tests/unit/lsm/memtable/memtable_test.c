@@ -198,7 +198,7 @@ static void compare(struct lsmi_memtable *mt, struct lsmi_mt_source *src, const 
     base_buf_init(&got, SIZE_MAX / 2);
     sst_model_read(m, cmd, &expected);
     drop_bare(&expected); /* empty partitions are optional */
-    if (lsmi_mt_source_init(src, mt, cmd)) {
+    if (lsmi_mt_source_init(src, mt, cmd, NULL)) {
         ck_ok(source_dump(&src->source, &got, &err), err);
         src->source.ops->close(&src->source);
     }
@@ -231,7 +231,7 @@ static void sst_model_round(struct rng *rng, unsigned shards)
         .components = (uint8_t)rng_below(rng, 3),
     };
     sst_model_make(&m, rng, &shape);
-    struct lsmi_memtable *mt = lsmi_memtable_new(shards, NULL);
+    struct lsmi_memtable *mt = lsmi_memtable_new(shards, NULL, NULL);
     for (size_t i = 0; i < m.count; i++)
         apply_partition(rng, mt, &m.partitions[i]);
     lsmi_memtable_check(mt);
@@ -378,7 +378,7 @@ TEST(test_snapshot)
 {
     struct base_err err;
     for (int reversed = 0; reversed < 2; reversed++) {
-        struct lsmi_memtable *mt = lsmi_memtable_new(LSMI_SHARDS_MAX, NULL);
+        struct lsmi_memtable *mt = lsmi_memtable_new(LSMI_SHARDS_MAX, NULL, NULL);
         struct base_buf m;
         base_buf_init(&m, SIZE_MAX / 2);
         for (uint64_t k = 0; k < 20; k++)
@@ -389,7 +389,7 @@ TEST(test_snapshot)
         cmd.slices = slices_whole;
         cmd.reversed = reversed;
         struct lsmi_mt_source src = {0};
-        ck_assert(lsmi_mt_source_init(&src, mt, &cmd));
+        ck_assert(lsmi_mt_source_init(&src, mt, &cmd, NULL));
         size_t partitions = 0, rows = 0;
         for (;; partitions++) {
             struct model_partition p;
@@ -466,7 +466,7 @@ static void *writer_main(void *arg)
 TEST(test_threads)
 {
     struct base_err err;
-    struct lsmi_memtable *mt = lsmi_memtable_new(LSMI_SHARDS_MAX, NULL);
+    struct lsmi_memtable *mt = lsmi_memtable_new(LSMI_SHARDS_MAX, NULL, NULL);
     pthread_t writers[2];
     for (int i = 0; i < 2; i++)
         ck_assert_int_eq(pthread_create(&writers[i], NULL, writer_main, mt), 0);
@@ -479,7 +479,7 @@ TEST(test_threads)
         if (round % 10)
             cmd.pkey = base_buf_view(&pkey);
         struct model_partition p = {.pkey = {0}};
-        bool any = lsmi_mt_source_init(&src, mt, &cmd);
+        bool any = lsmi_mt_source_init(&src, mt, &cmd, NULL);
         while (any) {
             ck_ok(src.source.ops->partition(&src.source, &p, &err), err);
             if (!p.pkey.len)
@@ -511,7 +511,7 @@ TEST(test_threads)
 
 TEST(test_empty_is_small)
 {
-    struct lsmi_memtable *mt = lsmi_memtable_new(LSMI_SHARDS_MAX, NULL);
+    struct lsmi_memtable *mt = lsmi_memtable_new(LSMI_SHARDS_MAX, NULL, NULL);
     ck_assert_uint_eq(lsmi_memtable_size(mt), 0);
     ck_assert_uint_lt(sizeof(struct lsmi_memtable) + LSMI_SHARDS_MAX * sizeof(struct lsmi_mt_shard),
                       8192);
