@@ -33,11 +33,8 @@
 struct base_degraded;
 struct base_clock;
 struct base_executor;
-struct base_fs;
 struct base_log;
 struct base_random;
-struct model_read;
-struct model_size_watch;
 
 struct lsm_spill;
 struct lsm_store;
@@ -500,7 +497,6 @@ void lsm_report_degraded(struct lsm_store *store, struct base_degraded *report);
 /* Access to single SSTables for offline tools (`ringlet sstable`). For files that may be corrupt,
  * see lsm/inspect/inspect.h. */
 
-struct lsm_sstable;
 /* Opens an SSTable file without a store. Close it with lsm_sstable_close. */
 BASE_MUST int lsm_sstable_open_file(struct base_fs *fs, const char *path, struct lsm_sstable **out,
                                     struct base_err *err);

@@ -5,7 +5,6 @@
  * and removes the data that belongs to none of them. */
 #include "lsm/store_private.h"
 
-#include <math.h>
 #include <stdio.h>
 
 #include "base/clock.h"
@@ -19,7 +18,6 @@
 #include "lsm/index/index.h"
 #include "lsm/sstable/format.h"
 #include "model/row/mutation.h"
-#include "model/schema/schema.h"
 
 #define HOUR_NS UINT64_C(3600000000000)
 

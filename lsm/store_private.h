@@ -36,14 +36,8 @@
 #include "model/row/read.h"
 
 struct model_mutation;
-struct lsm_sstable;
-struct lsm_store;
-struct lsmi_cache;
 struct lsmi_compaction;
 struct lsmi_dead_cache;
-struct lsmi_export;
-struct lsmi_import;
-struct lsmi_index_build;
 struct lsmi_load_changes;
 struct lsmi_log;
 struct lsmi_repair_state;

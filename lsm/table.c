@@ -19,8 +19,6 @@
 #include "lsm/store_private.h"
 #include "model/row/index_terms.h"
 
-#include <math.h>
-
 /* Versions. */
 
 int lsmi_compare_sstable_ids(const void *a, const void *b)

@@ -6,7 +6,6 @@
 #include "base/bytes.h"
 #include "lsm/core/cache_options.h"
 
-struct base_err;
 struct base_fs;
 struct lsm_sstable;
 struct lsmi_cache;

@@ -2,7 +2,6 @@
 #include "lsm/cdc/capture.h"
 
 #include "base/health/degraded.h"
-#include "model/change/event.h"
 
 enum { OVERDRAFT_MIN = 256 << 10, LOGS_PER_TABLE_MAX = 4096 };
 enum { BUFFER_SIZE_MIN = 64 << 10, SEGMENT_SIZE_MIN = 512 };

@@ -25,7 +25,6 @@
 #include "lsm/core/record.h"
 #include "lsm/core/visitors.h"
 
-#include <math.h>
 #include <stdio.h>
 
 enum { FREE_SEGMENTS_MAX = 2 };

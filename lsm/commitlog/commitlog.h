@@ -7,8 +7,6 @@
 #ifndef LSM_COMMITLOG_COMMITLOG_H
 #define LSM_COMMITLOG_COMMITLOG_H
 
-#include <math.h>
-
 #include "base/bytes.h"
 
 struct base_fs;

@@ -2,7 +2,6 @@
 #ifndef LSM_COMMITLOG_COMMITLOG_PRIVATE_H
 #define LSM_COMMITLOG_COMMITLOG_PRIVATE_H
 
-#include <math.h>
 #include <pthread.h>
 #include <stdatomic.h>
 

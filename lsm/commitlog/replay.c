@@ -15,8 +15,6 @@
 #include "lsm/core/record.h"
 #include "lsm/core/record_file.h"
 
-#include <math.h>
-
 struct replay {
     struct lsmi_log *log;
     const struct lsmi_log_sink *sink; /* NULL during the first pass */

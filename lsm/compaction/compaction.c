@@ -11,7 +11,6 @@
 #include "lsm/compaction/compaction.h"
 #include "lsm/compaction/chain.h"
 #include "lsm/compaction/shadowed.h"
-#include "lsm/lsm.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/salvage.h"
 #include "lsm/sstable/sink.h"

@@ -5,16 +5,10 @@
 #include "lsm/core/table_desc.h"
 #include "lsm/sstable/sstable.h"
 
-struct model_drop_filter;
-struct lsm_sstable;
 struct lsmi_sink;
 struct lsmi_walk;
 
-struct base_err;
-struct lsm_sstable_info;
-struct lsm_token_range;
 struct lsmi_compaction;
-struct lsmi_compaction_config;
 
 struct lsmi_compaction_config {
     /* Parameters of the output SSTable. If `path` is NULL, only `sink` receives the output. */

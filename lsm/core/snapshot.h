@@ -9,7 +9,6 @@
 
 #include "base/bytes.h"
 
-struct base_err;
 struct lsm_snapshot;
 struct lsm_store;
 

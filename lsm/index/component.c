@@ -10,7 +10,6 @@
  *     last reference is released. */
 #include "lsm/index/index.h"
 
-#include <math.h>
 #include <stdio.h>
 
 #include "base/fs.h"

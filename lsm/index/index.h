@@ -27,14 +27,8 @@
 #include "lsm/memtable/memtable.h"
 #include "lsm/sstable/sstable.h"
 
-struct base_arena;
-struct base_fs;
 struct model_index_lookup;
-struct model_indexer;
 struct base_log;
-struct model_read;
-struct lsm_sstable;
-struct lsmi_cache;
 struct lsm_row_key;
 
 /* Components (component.c). */

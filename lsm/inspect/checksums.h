@@ -9,7 +9,6 @@
 
 #include "base/bytes.h"
 
-struct base_err;
 struct lsm_verifier;
 
 /* Returns whether a path, relative to a data directory, is that of an SSTable or index file. */

@@ -10,14 +10,11 @@
  * and moves the table's replay position past those records. Only then is the log space released. A
  * failed commit may still be durable, so its files are kept and the same edit is retried. */
 #include "base/clock.h"
-#include "base/fs.h"
 #include "base/log.h"
 #include "lsm/commitlog/commitlog.h"
 #include "lsm/memtable/memtable.h"
 #include "lsm/sstable/merge.h"
 #include "lsm/store_private.h"
-
-#include <math.h>
 
 /* A flush separates time windows only while the table has fewer SSTables than this. Otherwise
  * scattered timestamps would multiply the number of files when compaction falls behind. */

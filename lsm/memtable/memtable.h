@@ -10,7 +10,6 @@
 #ifndef LSM_MEMTABLE_MEMTABLE_H
 #define LSM_MEMTABLE_MEMTABLE_H
 
-#include <math.h>
 #include <pthread.h>
 #include <stdatomic.h>
 

@@ -16,8 +16,6 @@
  *     placed just before or after the row. */
 #include "lsm/memtable/memtable.h"
 
-#include <math.h>
-
 #include "model/row/read.h"
 #include "model/type/key.h"
 

@@ -20,8 +20,6 @@
 #include "lsm/store_private.h"
 #include "model/type/key.h"
 
-#include <math.h>
-
 enum { DEAD_ITEMS_MAX = 10000 }; /* dead rows and markers that end a `live_only` read */
 
 /* Reports a read of one partition to the sampler, and may start to measure it. `number` is the

@@ -7,12 +7,9 @@
 #include "lsm/memtable/memtable.h"
 #include "model/row/read.h"
 
-struct lsm_store;
-struct lsm_table;
 struct lsmi_desc;
 struct lsmi_repair_state;
 struct lsmi_row_source;
-struct lsmi_sst_source;
 struct lsmi_version;
 
 struct lsmi_index_read; /* read_by_index.c */

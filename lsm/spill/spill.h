@@ -13,7 +13,6 @@
 
 #include "base/bytes.h"
 
-struct base_err;
 struct base_file;
 struct base_fs;
 struct model_mutation;

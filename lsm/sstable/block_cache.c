@@ -23,8 +23,6 @@
 #include "lsm/sstable/block.h"
 #include "lsm/sstable/format.h"
 
-#include <math.h>
-
 enum {
     SHARDS_MAX = 16,
     SLOTS_MIN = 64,

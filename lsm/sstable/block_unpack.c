@@ -17,7 +17,6 @@
  *     the packed bytes can expand, and the records must fill it exactly. */
 #include "lsm/sstable/block.h"
 #include "lsm/sstable/block_layout.h"
-#include "model/row/merge.h"
 
 struct unpack {
     /* from the header: the two counts, and the unpacked size in bytes */

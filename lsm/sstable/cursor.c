@@ -8,7 +8,6 @@
  *     time a block is decoded from them.
  *  4. An outline never enters the block cache, where a read that needs all values could find it. */
 #include "lsm/sstable/cursor.h"
-#include "base/fs.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/outline.h"
 

@@ -13,12 +13,7 @@
 #include "lsm/sstable/sstable.h"
 
 struct base_file;
-struct base_fs;
-struct model_read;
-struct lsm_sstable;
 struct lsmi_block;
-struct lsmi_cache;
-struct lsmi_sst_writer;
 
 /* Frames: format.c. */
 

@@ -6,11 +6,9 @@
 
 #include "base/bytes.h"
 
-struct base_err;
 struct lsm_sstable;
 struct lsm_token_range;
 struct lsmi_block;
-struct lsmi_frame;
 struct lsmi_sst_writer;
 
 /* Export: block_export.c. */
