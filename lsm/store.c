@@ -734,8 +734,8 @@ void lsm_table_get_histograms(struct lsm_table *table, struct lsm_latencies *lat
 {
     struct lsmi_version *version = lsmi_version_acquire(table);
     *partition_sizes = *cell_counts = (struct base_histogram){0};
-    for (size_t i = 0; i < version->sstable_count;
-         i++) { /* a file without valid histograms adds nothing */
+    /* A file without valid histograms adds nothing. */
+    for (size_t i = 0; i < version->sstable_count; i++) {
         (void)!base_histogram_add_encoded(partition_sizes, version->sstables[i]->partition_sizes);
         (void)!base_histogram_add_encoded(cell_counts, version->sstables[i]->cell_counts);
     }

@@ -299,7 +299,7 @@ static int open_sstable(struct lsm_store *store, const struct lsmi_manifest_ssta
 }
 
 /* Opens the SSTables that the manifest lists for the table, and their indexes. The caller holds
- * manifest_lock. Even after a failure, it releases the *count SSTables and frees *out. */
+ * manifest_lock. Even after a failure, the caller releases the *count SSTables and frees *out. */
 static int open_sstables(struct lsm_store *store, const struct lsm_table_desc *desc,
                          struct lsm_sstable ***out, size_t *count, struct base_err *err)
 {

@@ -74,7 +74,8 @@ static int list_files(const struct lsmi_change_log *log, struct base_listing *fi
     return base_listing_read(log->config->fs, path, files, err);
 }
 
-/* Lists the log's directory and then calls `visit` for each name, so that it may change the files. */
+/* Lists the log's directory and then calls `visit` for each name, so that it may change the
+ * files. */
 static int visit_files(struct lsmi_change_log *log,
                        int (*visit)(struct lsmi_change_log *, const char *name, struct base_err *),
                        struct base_err *err)

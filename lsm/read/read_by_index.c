@@ -360,7 +360,8 @@ int lsmi_index_read_next(struct lsmi_index_read *r, struct lsmi_read *s, struct 
         if (r->reads_whole_token || r->reads_whole_partition || r->cmd->reversed)
             break;
         BASE_TRY(collect_row_batch(r, err)); /* the partition's next batch of row keys */
-        /* A row key for the whole partition sorts first, so begin_partition() would have seen it. */
+        /* A row key for the whole partition sorts first, so begin_partition() would have seen
+         * it. */
         BASE_ASSERT(!r->reads_whole_partition);
         if (r->range_count == 0)
             break;

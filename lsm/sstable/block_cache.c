@@ -439,7 +439,6 @@ void lsmi_cache_free(struct lsmi_cache *cache)
             if (!b)
                 continue;
             BASE_ASSERT(atomic_load(&b->refs) == 1); /* no block may still be pinned */
-
             s->entries--;
             s->size_bytes -= lsmi_block_cost(b);
             lsmi_block_unpin(b);

@@ -309,7 +309,6 @@ int lsmi_sst_open_corrupt(struct base_fs *fs, const char *path, struct lsm_sstab
         free((*out)->metadata_bytes);
         (*out)->metadata_bytes = NULL;
     }
-
     (void)!read_root(*out, root);
     return BASE_OK;
 }
