@@ -132,7 +132,8 @@ void lsmi_job_done(struct lsm_store *store)
 void lsmi_store_job_init(struct lsmi_store_job *job, struct lsm_store *store, const char *name,
                          int lane, enum base_step (*step)(struct base_job *base))
 {
-    job->base = (struct base_job){step, lsmi_store_job_end, .name = name, .lane = lane};
+    job->base = (struct base_job){
+        .step = step, .cancelled = lsmi_store_job_end, .name = name, .lane = lane};
     job->store = store;
 }
 
@@ -162,7 +163,7 @@ uint64_t lsmi_store_position(struct lsm_store *store)
 /* Opening. */
 
 /* Returns whether the file `name` in sst/ is to be removed, like an SSTable left by a crash between
- * its writing and its commit. */
+ * its writing and its commit. Sets store->has_index_files if it is an index file that stays. */
 static bool classify_sstable_file(struct lsm_store *store, const char *name)
 {
     char expected[64];
@@ -176,7 +177,8 @@ static bool classify_sstable_file(struct lsm_store *store, const char *name)
     return !is_index && strcmp(name, expected) != 0;
 }
 
-/* Returns whether the file `name` in the store's directory is to be removed, as an old manifest. */
+/* Returns whether the file `name` in the store's directory is to be removed, as an old manifest.
+ * Also passes the name to the caches, whose saved keys the file may hold. */
 static bool classify_store_file(struct lsm_store *store, const char *name)
 {
     char current[64];

@@ -278,7 +278,7 @@ static int commit_locked(struct lsm_table *table, uint64_t *low, struct base_err
     lsmi_lock_exclusive(store);
     *low = lsmi_find_oldest_needed_position(store, f->memtable, NULL);
     lsmi_unlock_exclusive(store);
-    /* If the new version cannot be allocated, the step is retried with an edit that is durable. */
+    /* Skip the edit if an earlier attempt committed it but could not allocate the version. */
     if (!change.added_count ||
         !lsmi_manifest_find(&store->manifest, lsmi_sst_info(change.added[0])->id)) {
         struct base_buf edit = LSMI_EDIT_INIT;

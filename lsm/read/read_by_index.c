@@ -210,9 +210,10 @@ static int collect_row_batch(struct lsmi_index_read *r, struct base_err *err)
             return base_err_no_memory(err, "read by index");
         r->has_next = false;
     }
-    for (size_t i = 0, at = 0; i < r->range_count; at += r->ranges[i++].lo.len) {
+    for (size_t i = 0, at = 0; i < r->range_count; i++) {
         struct base_slice key = {r->keys.data + at, r->ranges[i].lo.len};
         r->ranges[i] = (struct model_range){key, key};
+        at += key.len;
     }
     return BASE_OK;
 }

@@ -147,7 +147,8 @@ void lsmi_block_get_item(const struct lsmi_block *b, uint32_t row, uint8_t *ckey
 BASE_MUST int lsmi_block_begin_items(const struct lsmi_block *b,
                                      const struct lsmi_block_partition *p, struct base_buf *buf);
 /* Replaces the contents of `key` with a data block's first pkey and, if that partition began in an
- * earlier block, its first ckey. A seek to that key leads to the block. */
+ * earlier block, its first ckey. A seek to that key leads to the block. The limit of `key` must
+ * allow for the pkey and lsmi_block_item_capacity() more bytes. */
 BASE_MUST int lsmi_block_copy_first_key(const struct lsmi_block *b, struct base_buf *key);
 
 /* Returns the last child whose separator is <= key, or 0 if all separators are greater. */

@@ -231,6 +231,7 @@ struct lsm_sstable {
     struct lsmi_clustering_bounds bounds;
     struct lsmi_block *root;              /* root block of the index; always in memory */
     _Atomic(struct lsmi_filter *) filter; /* NULL until loaded */
+    /* A false positive is a single-partition read that did not find its partition. */
     _Atomic uint64_t bloom_checks, bloom_false_positives;
     pthread_mutex_t components_lock;
     /* Index components built for this SSTable; guarded by components_lock. */

@@ -16,7 +16,8 @@ struct lsmi_sst_merge {
     struct model_source **inputs;  /* the `count` open sources that await the start */
     size_t count, cap;
 };
-/* Makes room for `count` inputs in an empty merge. Returns false if memory runs out. */
+/* Makes room for `count` inputs in an empty merge. Returns false if memory runs out. It may zero
+ * the struct, so the owner sets `source` afterwards. */
 bool lsmi_sst_merge_reserve(struct lsmi_sst_merge *m, size_t count);
 /* Adds an input, as by lsmi_sst_source_init() or, with `scan`, lsmi_sst_source_init_scan(). */
 BASE_MUST int lsmi_sst_merge_add(struct lsmi_sst_merge *m, struct lsm_sstable *sst,

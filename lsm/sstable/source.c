@@ -132,7 +132,8 @@ static void next_slice(struct lsmi_sst_cursor *c)
 }
 
 /* Generates a marker at a slice bound. If the bound is a row's key, the marker is placed before the
- * row for a lower bound (`lo`) and after it for an upper bound. */
+ * row for a lower bound (`lo`) and after it for an upper bound. `open` is the range tombstone on
+ * the side that faces into the slice. */
 static int make_bound_marker(struct lsmi_sst_cursor *c, struct base_slice bound, bool lo,
                              struct model_deletion open, struct model_item *out,
                              struct base_err *err)
@@ -666,5 +667,5 @@ uint64_t lsmi_sst_source_position(const struct lsmi_sst_source *src)
     const struct lsmi_sst_cursor *c = src->cursor;
     if (!c || !c->sst || c->state == LSMI_SST_START || !c->data)
         return 0;
-    return c->state == LSMI_SST_END ? c->sst->footer.index_offset : c->data->offset;
+    return c->state == LSMI_SST_END && !c->failed ? c->sst->footer.index_offset : c->data->offset;
 }

@@ -97,6 +97,7 @@ int lsm_export_open(struct lsm_store *store, struct base_uuid table_id,
                         "too many open exports (limit %d); wait for one to finish", EXPORTS_MAX);
 }
 
+/* The caller holds transfers_lock. */
 static struct lsmi_export *find_export(struct lsm_store *store, uint64_t number)
 {
     return base_hash_get_item(base_hash_find(&store->exports, number),
