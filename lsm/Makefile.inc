@@ -2,6 +2,7 @@
 noinst_LTLIBRARIES += liblsm.la
 liblsm_la_LIBADD = -lm
 liblsm_la_SOURCES = \
+	lsm/change_readers.c \
 	lsm/changes.c \
 	lsm/disk_full.c \
 	lsm/fence.c \
@@ -23,7 +24,6 @@ liblsm_la_SOURCES = \
 	lsm/cache/row_source.h \
 	lsm/cache/saved_keys.c \
 	lsm/cache/saved_keys.h \
-	lsm/cdc/access.c \
 	lsm/cdc/buffer.c \
 	lsm/cdc/capture.c \
 	lsm/cdc/capture.h \
@@ -91,7 +91,6 @@ liblsm_la_SOURCES = \
 	lsm/inspect/checksums.h \
 	lsm/inspect/inspect.c \
 	lsm/inspect/inspect.h \
-	lsm/inspect/read.c \
 	lsm/jobs/cleanup.c \
 	lsm/jobs/compaction_schedule.c \
 	lsm/jobs/expiry.c \
@@ -133,6 +132,8 @@ liblsm_la_SOURCES = \
 	lsm/sstable/cursor.h \
 	lsm/sstable/format.c \
 	lsm/sstable/format.h \
+	lsm/sstable/merge.c \
+	lsm/sstable/merge.h \
 	lsm/sstable/outline.c \
 	lsm/sstable/outline.h \
 	lsm/sstable/reader.c \

@@ -9,7 +9,9 @@
  * removed, and are deleted when their last reader finishes. A crash in between leaves unreferenced
  * files, which the next open removes. */
 #include "base/checksum.h"
+#include "base/container/compare.h"
 #include "base/log.h"
+#include "lsm/cache/row_cache.h"
 #include "lsm/commitlog/commitlog.h"
 #include "lsm/dead_ranges/cache.h"
 #include "lsm/index/index.h"
@@ -17,28 +19,49 @@
 #include "lsm/store_private.h"
 #include "model/row/index_terms.h"
 
-#include <math.h>
-
 /* Versions. */
 
-struct lsmi_version *lsmi_version_new(struct lsmi_memtable *const *memtables, size_t memtable_count,
-                                      struct lsm_sstable *const *sstables, size_t sstable_count)
+int lsmi_compare_sstable_ids(const void *a, const void *b)
 {
-    BASE_ASSERT(memtable_count >= 1);
-    struct lsmi_version *version =
-        malloc(sizeof *version + (memtable_count + sstable_count) * sizeof(void *));
-    if (!version)
+    const struct lsm_sstable *const *x = a, *const *y = b;
+    return base_compare_u64(&(*x)->info.id, &(*y)->info.id);
+}
+
+struct lsmi_version *lsmi_version_new(const struct lsmi_version *from,
+                                      struct lsmi_version_change change)
+{
+    static const struct lsmi_version empty;
+    from = from ? from : &empty;
+    const size_t slots = 1 + from->memtable_count + from->sstable_count + change.added_count;
+    struct lsmi_version *next = malloc(sizeof *next + slots * sizeof(void *));
+    if (!next)
         return NULL;
-    *version =
-        (struct lsmi_version){.memtable_count = memtable_count, .sstable_count = sstable_count};
-    atomic_init(&version->refs, 1);
-    version->memtables = (struct lsmi_memtable **)(void *)(version + 1);
-    version->sstables = (struct lsm_sstable **)(void *)(version->memtables + memtable_count);
-    for (size_t i = 0; i < memtable_count; i++)
-        version->memtables[i] = lsmi_memtable_acquire(memtables[i]);
-    for (size_t i = 0; i < sstable_count; i++)
-        version->sstables[i] = lsmi_sst_acquire(sstables[i]);
-    return version;
+    *next = (struct lsmi_version){.refs = 1, .memtables = (void *)(next + 1)};
+    if (change.active)
+        next->memtables[next->memtable_count++] = lsmi_memtable_acquire(change.active);
+    for (size_t i = 0; i < from->memtable_count; i++)
+        if (from->memtables[i] != change.retired)
+            next->memtables[next->memtable_count++] = lsmi_memtable_acquire(from->memtables[i]);
+    BASE_ASSERT(next->memtable_count >= 1);
+
+    next->sstables = (void *)(next->memtables + next->memtable_count);
+    for (size_t i = 0; i < from->sstable_count; i++)
+        if (!change.removed || !bsearch(&from->sstables[i], change.removed, change.removed_count,
+                                        sizeof *change.removed, lsmi_compare_sstable_ids))
+            next->sstables[next->sstable_count++] = lsmi_sst_acquire(from->sstables[i]);
+    BASE_ASSERT(next->sstable_count + change.removed_count == from->sstable_count);
+    for (size_t i = 0; i < change.added_count; i++)
+        next->sstables[next->sstable_count++] = lsmi_sst_acquire(change.added[i]);
+    return next;
+}
+
+uint64_t lsmi_version_get_id_limit(const struct lsmi_version *version)
+{
+    uint64_t limit = 1;
+    for (size_t i = 0; i < version->sstable_count; i++)
+        if (version->sstables[i]->info.id >= limit)
+            limit = version->sstables[i]->info.id + 1;
+    return limit;
 }
 
 struct lsmi_version *lsmi_version_acquire(struct lsm_table *table)
@@ -61,6 +84,19 @@ void lsmi_version_release(struct lsmi_version *version)
     free(version);
 }
 
+/* Applies the table's caching options to the blocks that are read from now on from the SSTables of
+ * its version. Under table->lock. */
+static void apply_caching(struct lsm_table *table)
+{
+    const struct lsm_table_caching *caching = &table->desc->desc.caching;
+    for (size_t i = 0; i < table->version->sstable_count; i++) {
+        struct lsm_sstable *sst = table->version->sstables[i];
+        atomic_store_explicit(&sst->skips_key_cache, caching->skips_key_cache,
+                              memory_order_relaxed);
+        atomic_store_explicit(&sst->has_counters, caching->has_counters, memory_order_relaxed);
+    }
+}
+
 struct lsmi_version *lsmi_version_swap(struct lsm_table *table, struct lsmi_version *version)
 {
     BASE_ASSERT(version->memtables[0] == table->memtable);
@@ -68,7 +104,7 @@ struct lsmi_version *lsmi_version_swap(struct lsm_table *table, struct lsmi_vers
     table->version = version;
     table->generation++;
     lsmi_fences_prune(table);
-    lsmi_table_apply_caching(table);
+    apply_caching(table);
     return old;
 }
 
@@ -158,19 +194,26 @@ struct lsm_table *lsmi_table_acquire(struct lsm_store *store, struct base_uuid i
     return table;
 }
 
-struct lsm_table **lsmi_tables_snapshot(struct lsm_store *store, size_t *count)
+struct lsmi_tables lsmi_tables_acquire(struct lsm_store *store)
 {
-    *count = 0;
+    size_t count = 0;
     pthread_rwlock_rdlock(&store->switch_lock);
     /* The extra element keeps the result non-NULL for a store without tables. */
     struct lsm_table **tables = malloc((store->tables.count + 1) * sizeof(struct lsm_table *));
     if (tables)
         BASE_HASH_FOREACH (struct lsm_table, table, &store->tables, in_store) {
             atomic_fetch_add(&table->refs, 1);
-            tables[(*count)++] = table;
+            tables[count++] = table;
         }
     pthread_rwlock_unlock(&store->switch_lock);
-    return tables;
+    return (struct lsmi_tables){tables, count};
+}
+
+void lsmi_tables_release(struct lsmi_tables tables)
+{
+    for (size_t i = 0; i < tables.count; i++)
+        lsmi_table_release(tables.items[i]);
+    free(tables.items);
 }
 
 void lsm_table_keep_deletions(struct lsm_table *table, int64_t from_s)
@@ -245,9 +288,7 @@ static int open_sstable(struct lsm_store *store, const struct lsmi_manifest_ssta
      * that no blocks are recovered from it. It might, for example, be one of this SSTable's index
      * files. Their blocks would pass the checksums, and the index entries would become rows of the
      * table. */
-    rc = lsmi_sst_open_placeholder(store->options.fs, path, &known, !is_intact, out, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(lsmi_sst_open_placeholder(store->options.fs, path, &known, !is_intact, out, err));
     atomic_store(&(*out)->health, LSMI_SUSPECT);
     atomic_fetch_add(&store->corrupt_files, 1);
     /* A read-only store logs this only at debug level. The writing process may have compacted the
@@ -258,33 +299,23 @@ static int open_sstable(struct lsm_store *store, const struct lsmi_manifest_ssta
 }
 
 /* Opens the SSTables that the manifest lists for the table, and their indexes. The caller holds
- * manifest_lock. */
+ * manifest_lock. Even after a failure, the caller releases the *count SSTables and frees *out. */
 static int open_sstables(struct lsm_store *store, const struct lsm_table_desc *desc,
-                         struct lsm_sstable ***out, size_t *out_count, struct base_err *err)
+                         struct lsm_sstable ***out, size_t *count, struct base_err *err)
 {
-    struct base_uuid id = desc->id;
-    char dir[LSMI_PATH_MAX];
-    lsmi_sstable_dir(store, dir);
     const struct lsmi_manifest *m = &store->manifest;
-    struct lsm_sstable **sstables = calloc(m->sstable_count + 1, sizeof *sstables);
-    size_t n = 0;
-    int rc = sstables ? BASE_OK : base_err_no_memory(err, NULL);
-    for (size_t i = 0; i < m->sstable_count && rc == BASE_OK; i++) {
-        if (!base_uuid_equal(m->sstables[i].table_id, id))
+    if (!(*out = calloc(m->sstable_count + 1, sizeof **out)))
+        return base_err_no_memory(err, NULL);
+    for (size_t i = 0; i < m->sstable_count; i++) {
+        struct lsm_sstable *sst;
+        if (!base_uuid_equal(m->sstables[i].table_id, desc->id))
             continue;
-        rc = open_sstable(store, &m->sstables[i], &sstables[n], err);
-        if (rc == BASE_OK && lsmi_sstable_health(sstables[n++]) == LSMI_INTACT)
-            rc = lsmi_components_open(store->options.fs, dir, store->options.log, store->cache,
-                                      sstables[n - 1], desc->indexer, err);
+        BASE_TRY(open_sstable(store, &m->sstables[i], &sst, err));
+        (*out)[(*count)++] = sst;
+        if (lsmi_sstable_health(sst) == LSMI_INTACT)
+            BASE_TRY(lsmi_components_open(store->options.fs, store->sstable_dir, store->options.log,
+                                          store->cache, sst, desc->indexer, err));
     }
-    if (rc != BASE_OK) {
-        while (n > 0)
-            lsmi_sst_release(sstables[--n]);
-        free(sstables);
-        return rc;
-    }
-    *out = sstables;
-    *out_count = n;
     return BASE_OK;
 }
 
@@ -306,16 +337,17 @@ static struct lsm_table *table_new(struct lsm_store *store, const struct lsm_tab
     lsmi_compact_init(table);
     lsmi_index_job_init(table);
     table->desc = desc_new(desc);
-    table->memtable =
-        lsmi_memtable_new_indexed(LSMI_SHARDS_MAX, &store->memtable_bytes, desc->indexer);
+    table->memtable = lsmi_memtable_new(LSMI_SHARDS_MAX, &store->memtable_bytes, desc->indexer);
+    const struct lsmi_version_change contents = {
+        .active = table->memtable, .added = sstables, .added_count = sstable_count};
     if (table->desc && table->memtable)
-        table->version = lsmi_version_new(&table->memtable, 1, sstables, sstable_count);
+        table->version = lsmi_version_new(NULL, contents);
     lsmi_memtable_release(table->memtable); /* the version holds a reference */
     if (!table->version) {
         lsmi_table_release(table);
         return NULL;
     }
-    lsmi_table_apply_caching(table);
+    apply_caching(table);
     return table;
 }
 
@@ -344,19 +376,14 @@ static int skip_records_of_dropped_table(struct lsm_store *store, struct base_uu
     _Atomic uint64_t *word = find_dropped_bit(store, id, &bit);
     if (!store->replayed || store->options.read_only || !(atomic_load(word) & bit))
         return BASE_OK;
-    struct base_buf edit;
-    base_buf_init(&edit, 1 << 16);
+    struct base_buf edit = LSMI_EDIT_INIT;
     lsmi_lock_exclusive(store);
     const uint64_t upto = lsmi_store_position(store);
     lsmi_unlock_exclusive(store);
-    int rc = lsmi_edit_flushed(&edit, id, upto) == BASE_OK ? lsmi_log_check_usable(store->log, err)
-                                                           : base_err_no_memory(err, NULL);
-    if (rc == BASE_OK)
-        rc = lsmi_log_sync(store->log, upto, err);
-    if (rc == BASE_OK)
-        rc = lsmi_manifest_commit(&store->manifest, base_buf_view(&edit), err);
-    base_buf_fini(&edit);
-    return rc;
+    BASE_TRY(lsmi_log_check_usable(store->log, err));
+    BASE_TRY(lsmi_log_sync(store->log, upto, err));
+    lsmi_edit_flushed(&edit, id, upto);
+    return lsmi_edit_commit(&edit, &store->manifest, NULL, err);
 }
 
 int lsm_table_open(struct lsm_store *store, const struct lsm_table_desc *desc,
@@ -374,12 +401,12 @@ int lsm_table_open(struct lsm_store *store, const struct lsm_table_desc *desc,
         rc = open_sstables(store, desc, &sstables, &n, err);
     uint64_t replay_from = lsmi_manifest_flushed_upto(&store->manifest, desc->id);
     pthread_mutex_unlock(&store->manifest_lock);
-    if (rc != BASE_OK)
-        return base_err_wrap(err, rc, "open table %s", desc->name);
-    struct lsm_table *table = table_new(store, desc, sstables, n);
+    struct lsm_table *table = rc == BASE_OK ? table_new(store, desc, sstables, n) : NULL;
     while (n > 0)
         lsmi_sst_release(sstables[--n]);
     free(sstables);
+    if (rc != BASE_OK)
+        return base_err_wrap(err, rc, "open table %s", desc->name);
     if (!table)
         return base_err_set(err, BASE_E_NOMEM, "open table %s: out of memory", desc->name);
     table->replay_from = replay_from;
@@ -418,7 +445,7 @@ static int alter_indexes(struct lsm_table *table, struct model_indexer *before,
     for (size_t i = 0; i < version->sstable_count; i++)
         lsmi_components_prune(version->sstables[i], now);
     lsmi_version_release(version);
-    return lsmi_table_force_memtable_switch(table, err);
+    return lsmi_table_switch_memtable(table, true, NULL, err);
 }
 
 int lsm_table_alter(struct lsm_table *table, const struct lsm_table_desc *desc,
@@ -435,7 +462,7 @@ int lsm_table_alter(struct lsm_table *table, const struct lsm_table_desc *desc,
     pthread_mutex_lock(&table->lock);
     struct lsmi_desc *old = table->desc;
     table->desc = next;
-    lsmi_table_apply_caching(table);
+    apply_caching(table);
     if (old->desc.drop_filter_count) /* cells of a dropped column can become visible again */
         lsmi_table_forget_dead_ranges(table);
     if (old->desc.compaction.enabled != desc->compaction.enabled)
@@ -443,7 +470,7 @@ int lsm_table_alter(struct lsm_table *table, const struct lsm_table_desc *desc,
     pthread_mutex_unlock(&table->lock);
     lsmi_unlock_exclusive(store);
     if (old->desc.caching.rows_per_partition != desc->caching.rows_per_partition)
-        lsmi_table_evict_rows(table);
+        lsmi_row_cache_evict(store->caches.rows, &table->id);
     int rc = alter_indexes(table, old->desc.indexer, desc->indexer, err);
     pthread_mutex_unlock(&store->manifest_lock);
     lsmi_desc_release(old);
@@ -475,18 +502,15 @@ static void unaccount_memtables(struct lsm_store *store, const struct lsmi_versi
 
 int lsm_table_drop(struct lsm_store *store, struct lsm_table *table, struct base_err *err)
 {
-    struct base_buf edit;
-    base_buf_init(&edit, 1 << 16);
+    struct base_buf edit = LSMI_EDIT_INIT;
     pthread_mutex_lock(&store->manifest_lock);
     lsmi_lock_exclusive(store);
     uint64_t low = lsmi_find_oldest_needed_position(store, NULL, table);
     lsmi_unlock_exclusive(store);
-    int rc = lsmi_edit_drop(&edit, table->id);
-    if (rc == BASE_OK && store->replayed)
-        rc = lsmi_edit_log_low(&edit, low);
-    if (rc == BASE_OK)
-        rc = lsmi_manifest_commit(&store->manifest, base_buf_view(&edit), err);
-    base_buf_fini(&edit);
+    lsmi_edit_drop(&edit, table->id);
+    if (store->replayed)
+        lsmi_edit_log_low(&edit, low);
+    const int rc = lsmi_edit_commit(&edit, &store->manifest, NULL, err);
     if (rc == BASE_OK) {
         lsmi_lock_exclusive(store);
         pthread_mutex_lock(&table->lock);
@@ -506,21 +530,34 @@ int lsm_table_drop(struct lsm_store *store, struct lsm_table *table, struct base
     if (store->replayed)
         lsmi_log_discard(store->log, low);
     lsmi_changes_stop(table);
-    lsmi_table_evict_rows(table);
+    lsmi_row_cache_evict(store->caches.rows, &table->id);
     lsmi_table_release(table);
     return BASE_OK;
 }
 
-/* Builds the edit that removes the table's SSTables and fences and makes a replay skip its log
+/* Commits the edit that removes the table's SSTables and fences and makes a replay skip its log
  * records before `upto`. */
-static int build_truncate_edit(struct lsm_table *table, const struct lsmi_version *version,
-                               uint64_t upto, struct base_buf *edit)
+static int commit_truncation(struct lsm_table *table, const struct lsmi_version *version,
+                             uint64_t upto, struct base_err *err)
 {
-    BASE_TRY(lsmi_edit_flushed(edit, table->id, upto));
-    BASE_TRY(lsmi_edit_unfence(edit, &table->store->manifest, table->id));
+    struct lsm_store *store = table->store;
+    struct base_buf edit = LSMI_EDIT_INIT;
+    /* Refuse to truncate if the commit log has stopped after a failed write. That write's record
+     * may have reached the disk at or after `upto`. A replay would then apply it, although it
+     * precedes the truncation. */
+    if (store->replayed)
+        BASE_TRY(lsmi_log_check_usable(store->log, err));
+    /* The edit makes every later replay skip the table's records before `upto`, so the log must be
+     * durable up to there. Otherwise a power loss could shorten the log, new writes would reuse
+     * positions below `upto`, and a replay would skip them. */
+    if (store->replayed)
+        BASE_TRY(lsmi_log_sync(store->log, upto, err));
+    BASE_TRY(lsmi_changes_save_upto(table, upto, err));
+    lsmi_edit_flushed(&edit, table->id, upto);
+    lsmi_edit_unfence(&edit, &store->manifest, table->id);
     for (size_t i = 0; i < version->sstable_count; i++)
-        BASE_TRY(lsmi_edit_remove(edit, lsmi_sst_info(version->sstables[i])->id));
-    return BASE_OK;
+        lsmi_edit_remove(&edit, version->sstables[i]->info.id);
+    return lsmi_edit_commit(&edit, &store->manifest, NULL, err);
 }
 
 /* Disables or enables memtable switches. They are disabled while a truncation's edit is being
@@ -535,7 +572,7 @@ static void set_truncating(struct lsm_table *table, bool truncating)
 /* Discards the table's SSTables and all memtables but the active one. The caller holds
  * manifest_lock and has switched the memtable, so these contain everything written before the
  * switch. */
-static int truncate_locked(struct lsm_table *table, struct base_buf *edit, struct base_err *err)
+static int truncate_locked(struct lsm_table *table, struct base_err *err)
 {
     struct lsm_store *store = table->store;
     set_truncating(table, true);
@@ -546,25 +583,11 @@ static int truncate_locked(struct lsm_table *table, struct base_buf *edit, struc
         upto = version->memtables[1]->log_upto;
     else if (from < upto) /* Keep the writes that arrived after the truncation began. */
         upto = from;
-    int rc = build_truncate_edit(table, version, upto, edit);
-    struct lsmi_version *next = lsmi_version_new(version->memtables, 1, NULL, 0);
+    struct lsmi_version *next =
+        lsmi_version_new(NULL, (struct lsmi_version_change){.active = table->memtable});
     lsmi_unlock_exclusive(store);
-    if (rc != BASE_OK || !next)
-        rc = base_err_set(err, rc != BASE_OK ? rc : BASE_E_NOMEM, "out of memory");
-    /* Refuse to truncate if the commit log has stopped after a failed write. That write's record
-     * may have reached the disk at or after `upto`. A replay would then apply it, although it
-     * precedes the truncation. */
-    if (rc == BASE_OK && store->replayed)
-        rc = lsmi_log_check_usable(store->log, err);
-    /* The edit makes every later replay skip the table's records before `upto`, so the log must be
-     * durable up to there. Otherwise a power loss could shorten the log, new writes would reuse
-     * positions below `upto`, and a replay would skip them. */
-    if (rc == BASE_OK && store->replayed)
-        rc = lsmi_log_sync(store->log, upto, err);
-    if (rc == BASE_OK)
-        rc = lsmi_changes_save_upto(table, upto, err);
-    if (rc == BASE_OK)
-        rc = lsmi_manifest_commit(&store->manifest, base_buf_view(edit), err);
+    const int rc =
+        next ? commit_truncation(table, version, upto, err) : base_err_no_memory(err, NULL);
     if (rc == BASE_OK) {
         lsmi_lock_exclusive(store);
         BASE_ASSERT(version == table->version);
@@ -587,9 +610,10 @@ static int truncate_locked(struct lsm_table *table, struct base_buf *edit, struc
 static int truncate_in_memory(struct lsm_table *table, struct base_err *err)
 {
     struct lsm_store *store = table->store;
-    struct lsmi_memtable *empty = lsmi_memtable_new_indexed(LSMI_SHARDS_MAX, &store->memtable_bytes,
-                                                            table->desc->desc.indexer);
-    struct lsmi_version *version = empty ? lsmi_version_new(&empty, 1, NULL, 0) : NULL;
+    struct lsmi_memtable *empty =
+        lsmi_memtable_new(LSMI_SHARDS_MAX, &store->memtable_bytes, table->desc->desc.indexer);
+    struct lsmi_version *version =
+        empty ? lsmi_version_new(NULL, (struct lsmi_version_change){.active = empty}) : NULL;
     lsmi_memtable_release(empty); /* the version holds a reference */
     if (!version)
         return base_err_no_memory(err, "truncate");
@@ -675,21 +699,18 @@ int lsmi_table_check_suspended(struct lsm_table *table, struct base_err *err)
 int lsm_table_truncate(struct lsm_table *table, struct base_err *err)
 {
     struct lsm_store *store = table->store;
-    struct base_buf edit;
     if (store->options.read_only)
         return truncate_in_memory(table, err);
-    base_buf_init(&edit, (size_t)1 << 24);
     pthread_mutex_lock(&store->manifest_lock);
-    int rc = lsmi_table_switch_memtable(table, NULL, err);
+    int rc = lsmi_table_switch_memtable(table, false, NULL, err);
     if (rc == BASE_OK)
-        rc = truncate_locked(table, &edit, err);
+        rc = truncate_locked(table, err);
     /* Under manifest_lock, no load can commit between the truncation and its change. */
     const struct lsm_changes_schema schema = {.truncated_epoch =
                                                   atomic_load(&table->truncated_epoch)};
     if (rc == BASE_OK)
         rc = lsm_changes_note_schema(table, &schema, err);
     pthread_mutex_unlock(&store->manifest_lock);
-    base_buf_fini(&edit);
-    lsmi_table_evict_rows(table);
+    lsmi_row_cache_evict(store->caches.rows, &table->id);
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "truncate");
 }

@@ -11,7 +11,6 @@
 #include "lsm/compaction/compaction.h"
 #include "lsm/compaction/chain.h"
 #include "lsm/compaction/shadowed.h"
-#include "lsm/lsm.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/salvage.h"
 #include "lsm/sstable/sink.h"
@@ -41,11 +40,6 @@ struct lsmi_compaction {
 
 /* Steps. */
 
-static int fail(int rc, struct base_err *err)
-{
-    return base_err_set(err, rc, "compaction: %s", base_err_describe(rc));
-}
-
 /* Returns true if the partition is in a range to keep. Partitions must be passed in token order. */
 static bool is_in_kept_range(struct lsmi_compaction *c, struct base_slice pkey)
 {
@@ -62,12 +56,11 @@ static bool is_in_kept_range(struct lsmi_compaction *c, struct base_slice pkey)
 static int write_header(struct lsmi_compaction *c, struct base_err *err)
 {
     struct model_partition *p = &c->partition;
-    int rc;
     c->is_header_written = true;
-    if (c->filter && (rc = lsmi_shadow_filter_partition(c->filter, p, err)))
-        return rc;
-    if (c->sink && (rc = c->sink->partition(c->sink, p, err)))
-        return rc;
+    if (c->filter)
+        BASE_TRY(lsmi_shadow_filter_partition(c->filter, p, err));
+    if (c->sink)
+        BASE_TRY(c->sink->partition(c->sink, p, err));
     return c->writer ? lsmi_sst_writer_partition(c->writer, p, err) : BASE_OK;
 }
 
@@ -76,9 +69,7 @@ static int copy_partition_header(struct lsmi_compaction *c, size_t *copied_bytes
                                  struct base_err *err)
 {
     struct model_partition *p = &c->partition;
-    int rc = c->merge->ops->partition(c->merge, p, err);
-    if (rc)
-        return rc;
+    BASE_TRY(c->merge->ops->partition(c->merge, p, err));
     *end = p->pkey.len == 0;
     *copied_bytes += p->pkey.len + p->static_row.len;
     if (*end || !is_in_kept_range(c, p->pkey))
@@ -106,25 +97,23 @@ static int copy_item(struct lsmi_compaction *c, size_t *copied_bytes, struct bas
         *copied_bytes += PURGED_ROW_BYTES;
         return BASE_OK;
     }
-    if (!c->is_header_written && (rc = write_header(c, err)))
-        return rc;
+    if (!c->is_header_written)
+        BASE_TRY(write_header(c, err));
     if (c->filter && item.kind == MODEL_ITEM_ROW &&
         ((rc = lsmi_shadow_filter_row(c->filter, item.ckey, &item.row, err)) || !item.row.len))
         return rc;
-    if (c->sink && (rc = c->sink->item(c->sink, &item, err)))
-        return rc;
+    if (c->sink)
+        BASE_TRY(c->sink->item(c->sink, &item, err));
     return c->writer ? lsmi_sst_writer_item(c->writer, &item, err) : BASE_OK;
 }
 
 /* Completes the output file, or removes it if it is empty. */
 static int finish(struct lsmi_compaction *c, struct base_err *err)
 {
-    if (lsmi_sst_writer_is_empty(c->writer)) { /* no data remained */
+    if (lsmi_sst_writer_is_empty(c->writer)) /* no data remained */
         lsmi_sst_writer_abort(c->writer);
-        c->writer = NULL;
-        return BASE_OK;
-    }
-    BASE_TRY(lsmi_sst_writer_finish(c->writer, &c->info, err));
+    else
+        BASE_TRY(lsmi_sst_writer_finish(c->writer, &c->info, err));
     c->writer = NULL;
     return BASE_OK;
 }
@@ -147,8 +136,8 @@ int lsmi_compaction_step(struct lsmi_compaction *c, size_t step_bytes, bool *don
         if ((rc = c->sink->finish(c->sink, step_bytes, &finished, err)) || !finished)
             return rc;
     }
-    if (c->writer && (rc = finish(c, err)))
-        return rc;
+    if (c->writer)
+        BASE_TRY(finish(c, err));
     *done = c->done = true;
     *info = c->info;
     return BASE_OK;
@@ -181,43 +170,29 @@ static int open_merge(struct lsmi_compaction *c, const struct lsmi_compaction_co
     return model_merge_open(sources, count, &options, &c->merge, err);
 }
 
-/* Sets c->size_bytes to the size of the inputs' data sections. If `out` has no estimate of the
- * partition count, sets it to the inputs' total. */
-static void sum_input_sizes(struct lsmi_compaction *c, const struct lsmi_compaction_config *config,
-                            struct lsmi_sst_params *out)
-{
-    uint64_t partitions = 0;
-    for (size_t i = 0; i < config->input_count; i++) {
-        const struct lsm_sstable *sst = config->inputs[i];
-        partitions += sst->info.partition_count;
-        c->size_bytes += sst->footer.index_offset;
-    }
-    if (out->partition_count_hint == 0)
-        out->partition_count_hint = partitions;
-}
-
 int lsmi_compaction_open(const struct lsmi_compaction_config *config, struct lsmi_compaction **out,
                          struct base_err *err)
 {
     *out = NULL;
     struct lsmi_compaction *c = calloc(1, sizeof *c);
     if (!c)
-        return fail(BASE_E_NOMEM, err);
+        return base_err_no_memory(err, "compaction");
     struct lsmi_sst_params params = config->out;
     c->tokens = config->tokens;
     c->token_count = config->token_count;
     c->sink = config->sink;
     c->salvage = config->salvage;
     c->chains = lsmi_chains_new(config->inputs, config->salvage ? 0 : config->input_count);
-    int rc = c->chains ? BASE_OK : fail(BASE_E_NOMEM, err);
-    if (!rc) {
-        sum_input_sizes(c, config, &params);
-        rc = open_merge(c, config, err);
+    for (size_t i = 0; i < config->input_count; i++) {
+        c->size_bytes += config->inputs[i]->footer.index_offset;
+        if (config->out.partition_count_hint == 0) /* without an estimate, use the inputs' total */
+            params.partition_count_hint += config->inputs[i]->info.partition_count;
     }
+    int rc = c->chains ? open_merge(c, config, err) : base_err_no_memory(err, "compaction");
     if (!rc && config->shadowed != MODEL_OVERLAPPING_NONE &&
         !(c->filter =
               lsmi_shadow_filter_new(config->others, config->other_count, config->shadowed)))
-        rc = fail(BASE_E_NOMEM, err);
+        rc = base_err_no_memory(err, "compaction");
     if (!rc && params.path)
         rc = lsmi_sst_writer_open(&params, &c->writer, err);
     if (rc) {

@@ -9,7 +9,7 @@
  * Invariants:
  *  1. A file receives a component's name only when it is complete and synced. Runs and unfinished
  *     files have other names, and are deleted when the store is next opened. Closing a build
- *     deletes its files unless lsmi_index_build_keep() was called.
+ *     deletes its files unless they have been attached.
  *  2. A component's contents depend only on the rows, so it can be rebuilt at any time. */
 #include "lsm/index/index.h"
 
@@ -54,8 +54,10 @@ struct lsmi_index_build {
     size_t index_count;
     struct base_arena arena; /* holds the records */
     struct base_buf scratch, key, pkey;
-    bool needs_key_terms; /* the partition key's terms have yet to be added */
-    size_t at;            /* position in `indexes` of the index that is being finished */
+    struct base_slice ckey; /* of the row whose terms are being added; empty for the partition's */
+    struct model_index_emit emit; /* makes the indexer pass terms to add_key() */
+    bool needs_key_terms;         /* the partition key's terms have yet to be added */
+    size_t at;                    /* position in `indexes` of the index that is being finished */
     /* `finishing`: all rows have been added. `done`: all files are durable. `keep`: closing the
      * build leaves the files in place. */
     bool finishing, done, keep;
@@ -63,24 +65,18 @@ struct lsmi_index_build {
 
 /* Collecting keys. */
 
-struct row_context {
-    struct lsmi_index_build *build;
-    struct base_slice ckey;
-};
-
 /* Buffers the index key for a term of the current row. `index` is the index's position in the
  * indexer. */
 static int add_key(void *ctx, size_t index, struct base_slice term)
 {
-    struct row_context *a = ctx;
-    struct lsmi_index_build *b = a->build;
+    struct lsmi_index_build *b = ctx;
     struct index_state *index_state = &b->indexes[index];
     if (!index_state->wanted)
         return BASE_OK;
     base_buf_reset(&b->key);
     BASE_TRY(lsmi_index_put_term(term, &b->key));
     size_t term_len = b->key.len;
-    BASE_TRY(lsmi_index_put_row_key(base_buf_view(&b->pkey), a->ckey, &b->key));
+    BASE_TRY(lsmi_index_put_row_key(base_buf_view(&b->pkey), b->ckey, &b->key));
     BASE_TRY(base_array_reserve((void **)&index_state->records, &index_state->cap,
                                 index_state->count + 1, sizeof *index_state->records));
     struct record *record = base_arena_alloc(&b->arena, sizeof *record + b->key.len);
@@ -90,11 +86,6 @@ static int add_key(void *ctx, size_t index, struct base_slice term)
     memcpy(record->key, b->key.data, b->key.len);
     index_state->records[index_state->count++] = record;
     return BASE_OK;
-}
-
-static int wrap_error(int rc, struct base_err *err)
-{
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "index build: %s", base_err_describe(rc));
 }
 
 static size_t memory_used(const struct lsmi_index_build *b)
@@ -108,50 +99,53 @@ static size_t memory_used(const struct lsmi_index_build *b)
 /* Spills the buffered keys of every index as one sorted run each, and frees their memory. */
 static int spill_runs(struct lsmi_index_build *b, struct base_err *err);
 
+/* Reports the result `rc` of adding a row's terms, and spills the keys if memory is full. */
+static int end_row(struct lsmi_index_build *b, int rc, struct base_err *err)
+{
+    if (rc != BASE_OK)
+        return base_err_set(err, rc, "index build: %s", base_err_describe(rc));
+    return memory_used(b) > b->config.memory_max ? spill_runs(b, err) : BASE_OK;
+}
+
 /* Adds the index terms of the partition key's columns, if they have not been added yet. This is
  * deferred until the first row or static row, so that a partition that holds only tombstones is not
  * indexed. */
-static int add_key_terms(struct lsmi_index_build *b, const struct model_index_emit *emit)
+static int add_key_terms(struct lsmi_index_build *b)
 {
     if (!b->needs_key_terms)
         return BASE_OK;
+    BASE_ASSERT(b->ckey.len == 0);
     b->needs_key_terms = false;
-    return model_indexer_emit_key_terms(b->config.indexer, base_buf_view(&b->pkey), emit);
+    return model_indexer_emit_key_terms(b->config.indexer, base_buf_view(&b->pkey), &b->emit);
 }
 
-int lsmi_index_build_partition(struct lsmi_index_build *b, const struct model_partition *p,
-                               struct base_err *err)
+static int sink_partition(struct lsmi_sink *sink, const struct model_partition *p,
+                          struct base_err *err)
 {
-    struct row_context row_context = {.build = b};
-    struct model_index_emit emit = {add_key, &row_context, &b->scratch};
+    struct lsmi_index_build *b = BASE_CONTAINER(sink, struct lsmi_index_build, sink);
     BASE_ASSERT(!b->finishing);
     base_buf_reset(&b->pkey);
+    b->ckey = (struct base_slice){0};
     b->needs_key_terms = model_indexer_has_key_terms(b->config.indexer);
     int rc = base_buf_put_slice(&b->pkey, p->pkey);
     if (rc == BASE_OK && p->static_row.len) {
-        rc = add_key_terms(b, &emit);
+        rc = add_key_terms(b);
         if (rc == BASE_OK)
-            rc = model_indexer_emit_static_terms(b->config.indexer, p->static_row, &emit);
+            rc = model_indexer_emit_static_terms(b->config.indexer, p->static_row, &b->emit);
     }
-    if (rc == BASE_OK && memory_used(b) > b->config.memory_max)
-        return spill_runs(b, err);
-    return wrap_error(rc, err);
+    return end_row(b, rc, err);
 }
 
-int lsmi_index_build_item(struct lsmi_index_build *b, const struct model_item *item,
-                          struct base_err *err)
+static int sink_item(struct lsmi_sink *sink, const struct model_item *item, struct base_err *err)
 {
-    struct row_context row_context = {.build = b};
-    struct model_index_emit emit = {add_key, &row_context, &b->scratch};
+    struct lsmi_index_build *b = BASE_CONTAINER(sink, struct lsmi_index_build, sink);
     if (item->kind != MODEL_ITEM_ROW)
         return BASE_OK;
-    int rc = add_key_terms(b, &emit);
-    row_context.ckey = item->ckey;
+    int rc = add_key_terms(b);
+    b->ckey = item->ckey;
     if (rc == BASE_OK)
-        rc = model_indexer_emit_row_terms(b->config.indexer, item->ckey, item->row, &emit);
-    if (rc == BASE_OK && memory_used(b) > b->config.memory_max)
-        return spill_runs(b, err);
-    return wrap_error(rc, err);
+        rc = model_indexer_emit_row_terms(b->config.indexer, item->ckey, item->row, &b->emit);
+    return end_row(b, rc, err);
 }
 
 /* Writing files. */
@@ -245,20 +239,18 @@ static int write_buffered_keys(struct lsmi_index_build *b, struct index_state *i
     for (size_t i = 0; i < index_state->count; i++)
         items[i] = (struct sort_entry){base_get_be64(index_state->records[i]->key),
                                        index_state->records[i]};
-    if (index_state->count)
-        qsort(items, index_state->count, sizeof *items, compare_records);
+    qsort(items, index_state->count, sizeof *items, compare_records);
     struct lsmi_sst_params params = make_sstable_params(b, index_state, path, index_state->count);
     struct lsmi_sst_writer *w;
     struct lsm_sstable_info info;
     remove_leftover(b, path);
     int rc = lsmi_sst_writer_open(&params, &w, err);
-    if (rc == BASE_OK) {
+    if (rc == BASE_OK)
         rc = write_sorted(w, items, index_state->count, err);
-        if (rc == BASE_OK)
-            rc = lsmi_sst_writer_finish(w, &info, err);
-        if (rc != BASE_OK)
-            lsmi_sst_writer_abort(w);
-    }
+    if (rc == BASE_OK)
+        rc = lsmi_sst_writer_finish(w, &info, err);
+    if (rc != BASE_OK)
+        lsmi_sst_writer_abort(w);
     free(items);
     index_state->count = 0;
     return rc;
@@ -289,8 +281,7 @@ static int spill_runs(struct lsmi_index_build *b, struct base_err *err)
 static void remove_runs(struct lsmi_index_build *b, struct index_state *index_state)
 {
     char path[PATH_MAX_];
-    if (index_state->merge)
-        lsmi_compaction_close(index_state->merge);
+    lsmi_compaction_close(index_state->merge);
     index_state->merge = NULL;
     for (unsigned i = 0; i < index_state->run_count; i++) {
         if (index_state->runs)
@@ -340,11 +331,8 @@ static int finish_index(struct lsmi_index_build *b, struct index_state *index_st
         *written = true;
         return write_buffered_keys(b, index_state, path, err);
     }
-    if (!index_state->merge) {
-        int rc = merge_open(b, index_state, err);
-        if (rc != BASE_OK)
-            return rc;
-    }
+    if (!index_state->merge)
+        BASE_TRY(merge_open(b, index_state, err));
     struct lsm_sstable_info info;
     BASE_TRY(lsmi_compaction_step(index_state->merge, step_bytes, written, &info, err));
     if (*written)
@@ -363,53 +351,34 @@ static int rename_to_final(struct lsmi_index_build *b, struct index_state *index
     return rc;
 }
 
-int lsmi_index_build_finish(struct lsmi_index_build *b, size_t step_bytes, bool *done,
-                            struct base_err *err)
+static int sink_finish(struct lsmi_sink *sink, size_t step_bytes, bool *done, struct base_err *err)
 {
-    int rc = BASE_OK;
+    struct lsmi_index_build *b = BASE_CONTAINER(sink, struct lsmi_index_build, sink);
     *done = false;
     if (!b->finishing) {
         bool runs = false;
         for (size_t i = 0; i < b->index_count; i++)
             runs |= b->indexes[i].run_count > 0;
-        if (runs && (rc = spill_runs(b, err)) != BASE_OK)
-            return rc;
+        if (runs)
+            BASE_TRY(spill_runs(b, err));
         b->finishing = true;
     }
     while (b->at < b->index_count && !b->indexes[b->at].wanted)
         b->at++;
     if (b->at < b->index_count) {
         bool written;
-        rc = finish_index(b, &b->indexes[b->at], step_bytes, &written, err);
+        int rc = finish_index(b, &b->indexes[b->at], step_bytes, &written, err);
         if (rc == BASE_OK && written)
             rc = rename_to_final(b, &b->indexes[b->at], err);
         b->at += rc == BASE_OK && written;
         return rc;
     }
-    rc = base_fs_sync_dir(b->config.sst.fs, b->dir, err);
+    const int rc = base_fs_sync_dir(b->config.sst.fs, b->dir, err);
     *done = b->done = rc == BASE_OK;
     return rc;
 }
 
 /* Opening and closing. */
-
-static int sink_partition(struct lsmi_sink *sink, const struct model_partition *partition,
-                          struct base_err *err)
-{
-    return lsmi_index_build_partition(BASE_CONTAINER(sink, struct lsmi_index_build, sink),
-                                      partition, err);
-}
-
-static int sink_item(struct lsmi_sink *sink, const struct model_item *item, struct base_err *err)
-{
-    return lsmi_index_build_item(BASE_CONTAINER(sink, struct lsmi_index_build, sink), item, err);
-}
-
-static int sink_finish(struct lsmi_sink *sink, size_t step_bytes, bool *done, struct base_err *err)
-{
-    return lsmi_index_build_finish(BASE_CONTAINER(sink, struct lsmi_index_build, sink), step_bytes,
-                                   done, err);
-}
 
 struct lsmi_sink *lsmi_index_build_sink(struct lsmi_index_build *b)
 {
@@ -425,6 +394,7 @@ int lsmi_index_build_open(const struct lsmi_index_config *config, struct lsmi_in
         return base_err_no_memory(err, "index build");
     b->sink = (struct lsmi_sink){sink_partition, sink_item, sink_finish};
     b->config = *config;
+    b->emit = (struct model_index_emit){add_key, b, &b->scratch};
     model_indexer_acquire(config->indexer);
     base_arena_init(&b->arena);
     base_buf_init(&b->scratch, (size_t)1 << 30);
@@ -460,13 +430,8 @@ int lsmi_index_build_attach(struct lsmi_index_build *b, struct lsm_sstable *sst,
         BASE_TRY(lsmi_sst_open(b->config.sst.fs, path, cache, &component, err));
         BASE_TRY(lsmi_component_attach(sst, b->indexes[i].id, component, err));
     }
-    return BASE_OK;
-}
-
-void lsmi_index_build_keep(struct lsmi_index_build *b)
-{
-    BASE_ASSERT(b->done);
     b->keep = true;
+    return BASE_OK;
 }
 
 /* Deletes the index's runs and, unless the build is kept, its component file. */

@@ -10,30 +10,17 @@
  * and moves the table's replay position past those records. Only then is the log space released. A
  * failed commit may still be durable, so its files are kept and the same edit is retried. */
 #include "base/clock.h"
-#include "base/fs.h"
 #include "base/log.h"
 #include "lsm/commitlog/commitlog.h"
 #include "lsm/memtable/memtable.h"
-#include "lsm/sstable/sink.h"
+#include "lsm/sstable/merge.h"
 #include "lsm/store_private.h"
-
-#include <math.h>
 
 /* A flush separates time windows only while the table has fewer SSTables than this. Otherwise
  * scattered timestamps would multiply the number of files when compaction falls behind. */
 enum { WINDOW_SPLIT_SSTABLES_MAX = 512 };
 
-const struct model_merge_options lsmi_flush_merge_options = {
-    .keep_tombstones = true,
-    .purge = {.now_s = INT64_MIN, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MIN},
-};
-
 /* Switching. */
-
-static bool memtable_is_empty(struct lsmi_memtable *mt)
-{
-    return lsmi_memtable_size(mt) == 0;
-}
 
 /* Installs a new active memtable for the table's current indexes. An empty memtable is replaced
  * only if `force` is set. If the indexes changed concurrently, does nothing and sets *stale. */
@@ -43,34 +30,24 @@ static int try_switch_memtable(struct lsm_table *table, bool force, bool *switch
     struct lsm_store *store = table->store;
     struct lsmi_desc *desc = lsmi_desc_acquire(table);
     struct lsmi_memtable *fresh =
-        lsmi_memtable_new_indexed(LSMI_SHARDS_MAX, &store->memtable_bytes, desc->desc.indexer);
+        lsmi_memtable_new(LSMI_SHARDS_MAX, &store->memtable_bytes, desc->desc.indexer);
     struct lsmi_version *old = NULL;
-    int rc = fresh ? BASE_OK : base_err_no_memory(err, "flush");
     bool post = false;
     *stale = false;
-    if (rc != BASE_OK) {
+    if (!fresh) {
         lsmi_desc_release(desc);
-        return rc;
+        return base_err_no_memory(err, "flush");
     }
     lsmi_lock_exclusive(store);
-    rc = lsmi_apply_deferred_groups(store, err);
+    int rc = lsmi_apply_deferred_groups(store, err);
     pthread_mutex_lock(&table->lock);
-    struct lsmi_version *version = table->version;
-    bool empty = memtable_is_empty(table->memtable);
+    bool empty = lsmi_memtable_size(table->memtable) == 0;
     *stale = table->desc->desc.indexer != desc->desc.indexer;
     if (rc == BASE_OK && !*stale && !table->dropped && !table->truncating && (!empty || force)) {
-        size_t kept = empty ? 1 : 0; /* an empty memtable is dropped */
-        struct lsmi_memtable **memtables =
-            malloc((version->memtable_count + 1) * sizeof *memtables);
-        struct lsmi_version *next = NULL;
-        if (memtables) {
-            memtables[0] = fresh;
-            memcpy(memtables + 1, version->memtables + kept,
-                   (version->memtable_count - kept) * sizeof *memtables);
-            next = lsmi_version_new(memtables, version->memtable_count + 1 - kept,
-                                    version->sstables, version->sstable_count);
-            free(memtables);
-        }
+        /* An empty memtable is dropped. */
+        const struct lsmi_version_change change = {.active = fresh,
+                                                   .retired = empty ? table->memtable : NULL};
+        struct lsmi_version *next = lsmi_version_new(table->version, change);
         if (next) {
             if (!empty) {
                 table->memtable->log_upto = lsmi_store_position(store);
@@ -95,22 +72,16 @@ static int try_switch_memtable(struct lsm_table *table, bool force, bool *switch
     return rc;
 }
 
-int lsmi_table_switch_memtable(struct lsm_table *table, bool *switched, struct base_err *err)
+int lsmi_table_switch_memtable(struct lsm_table *table, bool force, bool *switched,
+                               struct base_err *err)
 {
     bool ignored, stale;
     switched = switched ? switched : &ignored;
     *switched = false;
     do
-        BASE_TRY(try_switch_memtable(table, false, switched, &stale, err));
+        BASE_TRY(try_switch_memtable(table, force, switched, &stale, err));
     while (stale);
     return BASE_OK;
-}
-
-int lsmi_table_force_memtable_switch(struct lsm_table *table, struct base_err *err)
-{
-    bool switched, stale;
-    /* The indexes cannot change here, because the caller holds manifest_lock. */
-    return try_switch_memtable(table, true, &switched, &stale, err);
 }
 
 uint64_t lsmi_find_oldest_needed_position(struct lsm_store *store,
@@ -183,7 +154,7 @@ void lsmi_flush_for_space(struct lsm_store *store)
         if (!table)
             break;
         bool switched;
-        int rc = lsmi_table_switch_memtable(table, &switched, NULL);
+        int rc = lsmi_table_switch_memtable(table, false, &switched, NULL);
         lsmi_table_release(table);
         if (rc != BASE_OK || !switched)
             break;
@@ -209,7 +180,7 @@ static void flush_reset(struct lsm_table *table)
     lsmi_desc_release(f->desc);
     f->desc = NULL;
     f->memtable = NULL;
-    f->in_partition = false;
+    f->copy = (struct lsmi_copy){0};
     lsmi_version_release(f->version);
     f->version = NULL;
     f->job.phase = LSMI_PICK;
@@ -246,6 +217,7 @@ static int flush_pick(struct lsm_table *table, struct base_err *err)
         return BASE_OK;
     }
     f->memtable = f->version->memtables[f->version->memtable_count - 1];
+    BASE_ASSERT(!f->source && !f->output);
     uint64_t partitions, rows;
     lsmi_memtable_count(f->memtable, &partitions, &rows);
     f->cmd = MODEL_READ_INIT;
@@ -254,85 +226,14 @@ static int flush_pick(struct lsm_table *table, struct base_err *err)
     if (!f->source)
         return base_err_no_memory(err, "flush");
     struct model_source *source = &f->source->source;
-    bool any = lsmi_mt_source_init(f->source, f->memtable, &f->cmd);
-    BASE_TRY(model_merge_open(&source, any ? 1 : 0, &lsmi_flush_merge_options, &f->merge, err));
+    bool any = lsmi_mt_source_init(f->source, f->memtable, &f->cmd, NULL);
+    BASE_TRY(model_merge_open(&source, any ? 1 : 0, &lsmi_keep_everything, &f->merge, err));
     BASE_TRY(open_output(table, partitions, err));
     f->job.phase = LSMI_COPY;
     return BASE_OK;
 }
 
-/* Copies about LSMI_STEP_BYTES from the memtable to the output. Sets *done at the end. */
-static int copy_rows(struct lsmi_flush *f, bool *done, struct base_err *err)
-{
-    struct lsmi_sink *sink = lsmi_output_get_sink(f->output);
-    size_t bytes = 0;
-    *done = false;
-    while (bytes < LSMI_STEP_BYTES) {
-        if (!f->in_partition) {
-            struct model_partition partition;
-            BASE_TRY(f->merge->ops->partition(f->merge, &partition, err));
-            if (partition.pkey.len == 0) {
-                *done = true;
-                return BASE_OK;
-            }
-            f->in_partition = true;
-            bytes += partition.pkey.len + partition.static_row.len;
-            BASE_TRY(sink->partition(sink, &partition, err));
-        } else {
-            struct model_item item;
-            BASE_TRY(f->merge->ops->next(f->merge, &item, err));
-            if (item.kind == MODEL_ITEM_END) {
-                f->in_partition = false;
-                continue;
-            }
-            bytes += item.ckey.len + item.row.len + 16;
-            BASE_TRY(sink->item(sink, &item, err));
-        }
-    }
-    return BASE_OK;
-}
-
 /* Committing. */
-
-/* Returns a copy of the version with the new SSTables in place of the flushed memtable, or NULL if
- * memory runs out. */
-static struct lsmi_version *build_next_version(const struct lsmi_version *version,
-                                               const struct lsmi_flush *f)
-{
-    size_t n = version->memtable_count, m = version->sstable_count, added;
-    struct lsm_sstable *const *outputs = lsmi_output_get_sstables(f->output, &added);
-    struct lsmi_memtable **memtables = malloc(n * sizeof *memtables);
-    struct lsm_sstable **sstables = malloc((m + added + 1) * sizeof *sstables);
-    struct lsmi_version *next = NULL;
-    if (memtables && sstables) {
-        size_t kept = 0;
-        for (size_t i = 0; i < n; i++)
-            if (version->memtables[i] != f->memtable)
-                memtables[kept++] = version->memtables[i];
-        BASE_ASSERT(kept == n - 1);
-        if (m)
-            memcpy(sstables, version->sstables, m * sizeof *sstables);
-        for (size_t i = 0; i < added; i++)
-            sstables[m++] = outputs[i];
-        next = lsmi_version_new(memtables, kept, sstables, m);
-    }
-    free(memtables);
-    free(sstables);
-    return next;
-}
-
-/* Builds the manifest edit that adds the SSTables, advances the table's replay position, and
- * records that the commit log is needed from position `low` on. */
-static int build_edit(struct lsm_table *table, uint64_t low, struct base_buf *edit)
-{
-    const struct lsmi_flush *f = &table->flush;
-    size_t count;
-    struct lsm_sstable *const *outputs = lsmi_output_get_sstables(f->output, &count);
-    BASE_TRY(lsmi_edit_flushed(edit, table->id, f->memtable->log_upto));
-    for (size_t i = 0; i < count; i++)
-        BASE_TRY(lsmi_edit_add_file(edit, lsmi_sst_info(outputs[i])));
-    return lsmi_edit_log_low(edit, low);
-}
 
 /* Installs the version `next` and removes the flushed memtable from the memory accounting. */
 static void install_version(struct lsm_table *table, struct lsmi_version *next)
@@ -342,6 +243,7 @@ static void install_version(struct lsm_table *table, struct lsmi_version *next)
     uint64_t size = lsmi_memtable_size(f->memtable);
     pthread_mutex_lock(&table->lock);
     struct lsmi_version *old = lsmi_version_swap(table, next);
+    BASE_ASSERT(next->memtable_count + 1 == old->memtable_count);
     table->flush.job.done++;
     pthread_mutex_unlock(&table->lock);
     lsmi_version_release(old);
@@ -364,18 +266,48 @@ static bool is_memtable_live(struct lsm_table *table, const struct lsmi_memtable
     return found;
 }
 
+/* Commits the manifest edit that adds the SSTables, advances the table's replay position, and
+ * records that the commit log is needed from position *low on. Then installs the new version. The
+ * caller holds manifest_lock. */
+static int commit_locked(struct lsm_table *table, uint64_t *low, struct base_err *err)
+{
+    struct lsm_store *store = table->store;
+    struct lsmi_flush *f = &table->flush;
+    struct lsmi_version_change change = {.retired = f->memtable};
+    change.added = lsmi_output_get_sstables(f->output, &change.added_count);
+    lsmi_lock_exclusive(store);
+    *low = lsmi_find_oldest_needed_position(store, f->memtable, NULL);
+    lsmi_unlock_exclusive(store);
+    /* Skip the edit if an earlier attempt committed it but could not allocate the version. */
+    if (!change.added_count ||
+        !lsmi_manifest_find(&store->manifest, lsmi_sst_info(change.added[0])->id)) {
+        struct base_buf edit = LSMI_EDIT_INIT;
+        lsmi_edit_flushed(&edit, table->id, f->memtable->log_upto);
+        for (size_t i = 0; i < change.added_count; i++)
+            lsmi_edit_add_file(&edit, lsmi_sst_info(change.added[i]));
+        lsmi_edit_log_low(&edit, *low);
+        BASE_TRY(lsmi_edit_commit(&edit, &store->manifest, "flush", err));
+    }
+    /* The new version is built only after the commit, just before it is installed. manifest_lock
+     * keeps the table's SSTables from changing, but a memtable switch may add a memtable while the
+     * edit is being written. */
+    lsmi_lock_exclusive(store);
+    struct lsmi_version *next = lsmi_version_new(table->version, change);
+    if (next)
+        install_version(table, next);
+    lsmi_unlock_exclusive(store);
+    for (size_t i = 0; next && i < change.added_count; i++)
+        lsmi_index_prune(table, change.added[i]);
+    return next ? BASE_OK : base_err_no_memory(err, "flush");
+}
+
 /* Syncs the log, commits the manifest edit, installs the new version and releases the log space. */
 static int commit_output(struct lsm_table *table, struct base_err *err)
 {
     struct lsm_store *store = table->store;
     struct lsmi_flush *f = &table->flush;
-    struct base_buf edit;
-    base_buf_init(&edit, 1 << 24);
-    size_t count;
-    struct lsm_sstable *const *outputs = lsmi_output_get_sstables(f->output, &count);
-    int rc = BASE_OK;
     uint64_t low = 0;
-    struct lsmi_version *next = NULL;
+    size_t count;
     /* One commit log record (a group) may hold mutations of several tables, and this flush makes
      * only one table's part durable. The log is therefore synced first. Otherwise a power loss
      * could leave a partial group, or a later group without an earlier one. */
@@ -383,79 +315,32 @@ static int commit_output(struct lsm_table *table, struct base_err *err)
     bool replayed = store->replayed; /* records being replayed are already durable */
     pthread_rwlock_unlock(&store->switch_lock);
     if (replayed && f->memtable->log_upto)
-        rc = lsmi_log_sync(store->log, f->memtable->log_upto, err);
-    if (rc == BASE_OK)
-        rc = lsmi_changes_save_upto(table, f->memtable->log_upto, err);
-    if (rc != BASE_OK) {
-        base_buf_fini(&edit);
-        return rc;
-    }
+        BASE_TRY(lsmi_log_sync(store->log, f->memtable->log_upto, err));
+    BASE_TRY(lsmi_changes_save_upto(table, f->memtable->log_upto, err));
     pthread_mutex_lock(&store->manifest_lock);
-    if (!is_memtable_live(table, f->memtable)) { /* truncated or dropped meanwhile */
-        lsmi_output_discard(f->output);
-    } else {
-        lsmi_lock_exclusive(store);
-        low = lsmi_find_oldest_needed_position(store, f->memtable, NULL);
-        lsmi_unlock_exclusive(store);
-        /* The new version is built only after the commit, just before it is installed.
-         * manifest_lock keeps the table's SSTables from changing, but a memtable switch may add a
-         * memtable while the edit is being written. */
-        rc = build_edit(table, low, &edit);
-        if (rc != BASE_OK)
-            base_err_set(err, rc, "flush: out of memory");
-        bool committed =
-            count && lsmi_manifest_find(&store->manifest, lsmi_sst_info(outputs[0])->id);
-        if (rc == BASE_OK && !committed)
-            rc = lsmi_manifest_commit(&store->manifest, base_buf_view(&edit), err);
-        if (rc == BASE_OK) {
-            /* The edit is durable. If the new version cannot be allocated, the step is retried, and
-             * `committed` then skips the commit. */
-            lsmi_lock_exclusive(store);
-            next = build_next_version(table->version, f);
-            if (next)
-                install_version(table, next);
-            lsmi_unlock_exclusive(store);
-            for (size_t i = 0; next && i < count; i++)
-                lsmi_index_prune(table, outputs[i]);
-            if (!next)
-                rc = base_err_no_memory(err, "flush");
-        }
-    }
+    const bool is_live = is_memtable_live(table, f->memtable);
+    const int rc = is_live ? commit_locked(table, &low, err) : BASE_OK;
     pthread_mutex_unlock(&store->manifest_lock);
-    base_buf_fini(&edit);
-    if (rc == BASE_OK && next) {
-        if (replayed)
-            lsmi_log_discard(store->log, low);
-        atomic_fetch_add(&store->flushed_bytes, lsmi_output_get_size(f->output));
-        atomic_fetch_add(&store->flushes, 1);
-        base_trace(store->options.log,
-                   "flushed %zu SSTables, %llu bytes; the commit log is needed from %llu:%llu",
-                   count, (unsigned long long)lsmi_output_get_size(f->output),
-                   (unsigned long long)(low >> 32), (unsigned long long)(uint32_t)low);
-    }
-    return rc;
+    if (!is_live) /* truncated or dropped meanwhile */
+        lsmi_output_discard(f->output);
+    if (!is_live || rc != BASE_OK)
+        return rc;
+    if (replayed)
+        lsmi_log_discard(store->log, low);
+    lsmi_output_get_sstables(f->output, &count);
+    atomic_fetch_add(&store->flushed_bytes, lsmi_output_get_size(f->output));
+    atomic_fetch_add(&store->flushes, 1);
+    base_trace(store->options.log,
+               "flushed %zu SSTables, %llu bytes; the commit log is needed from %llu:%llu", count,
+               (unsigned long long)lsmi_output_get_size(f->output), (unsigned long long)(low >> 32),
+               (unsigned long long)(uint32_t)low);
+    return BASE_OK;
 }
 
 /* The job. */
 
+/* Runs the LSMI_COPY phase, which writes the rows and then completes the SSTables and indexes. */
 static int flush_copy(struct lsm_table *table, struct base_err *err)
-{
-    struct lsmi_flush *f = &table->flush;
-    bool done = false;
-    if (!is_memtable_live(table, f->memtable)) {
-        flush_reset(table);
-        return BASE_OK;
-    }
-    if (lsmi_output_has_backlog(f->output))
-        return lsmi_output_finish_next(f->output, LSMI_STEP_BYTES, err);
-    BASE_TRY(copy_rows(f, &done, err));
-    if (done)
-        f->job.phase = LSMI_INDEX;
-    return BASE_OK;
-}
-
-/* Runs the LSMI_INDEX phase, which completes the SSTables and their indexes. */
-static int flush_finish(struct lsm_table *table, struct base_err *err)
 {
     struct lsmi_flush *f = &table->flush;
     struct lsmi_sink *sink = lsmi_output_get_sink(f->output);
@@ -464,6 +349,10 @@ static int flush_finish(struct lsm_table *table, struct base_err *err)
         flush_reset(table);
         return BASE_OK;
     }
+    if (!f->copy.is_done && lsmi_output_has_backlog(f->output))
+        return lsmi_output_finish_next(f->output, LSMI_STEP_BYTES, err);
+    if (!f->copy.is_done)
+        return lsmi_sink_copy(sink, f->merge, LSMI_STEP_BYTES, &f->copy, err);
     BASE_TRY(sink->finish(sink, LSMI_STEP_BYTES, &done, err));
     if (done)
         f->job.phase = LSMI_COMMIT;
@@ -489,7 +378,7 @@ void lsmi_flush_init(struct lsm_table *table)
     static const struct lsmi_table_job_ops ops = {
         .name = "flush",
         .lane = BASE_LANE_FLUSH,
-        .steps = {flush_pick, flush_copy, flush_finish, flush_commit},
+        .steps = {[LSMI_PICK] = flush_pick, [LSMI_COPY] = flush_copy, [LSMI_COMMIT] = flush_commit},
         .reset = flush_reset,
     };
     lsmi_table_job_init(&table->flush.job, table, &ops);
@@ -498,21 +387,16 @@ void lsmi_flush_init(struct lsm_table *table)
 int lsm_flush(struct lsm_store *store, struct lsm_table *table, const struct lsm_wait *wait,
               struct base_err *err)
 {
-    size_t count = 1;
-    struct lsm_table **tables = &table;
-    if (!table)
-        tables = lsmi_tables_snapshot(store, &count);
-    if (!tables)
+    const struct lsmi_tables tables =
+        table ? (struct lsmi_tables){&table, 1} : lsmi_tables_acquire(store);
+    if (!tables.items)
         return base_err_no_memory(err, "flush");
     int rc = BASE_OK;
-    for (size_t i = 0; i < count && rc == BASE_OK; i++)
-        rc = lsmi_table_switch_memtable(tables[i], NULL, err);
-    for (size_t i = 0; i < count && rc == BASE_OK; i++)
-        rc = lsmi_table_job_wait(&tables[i]->flush.job, wait, err);
-    if (!table) {
-        for (size_t i = 0; i < count; i++)
-            lsmi_table_release(tables[i]);
-        free(tables);
-    }
+    for (size_t i = 0; i < tables.count && rc == BASE_OK; i++)
+        rc = lsmi_table_switch_memtable(tables.items[i], false, NULL, err);
+    for (size_t i = 0; i < tables.count && rc == BASE_OK; i++)
+        rc = lsmi_table_job_wait(&tables.items[i]->flush.job, wait, err);
+    if (!table)
+        lsmi_tables_release(tables);
     return rc;
 }

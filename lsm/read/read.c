@@ -16,10 +16,9 @@
  * their storage is reused. */
 #include "lsm/cache/row_source.h"
 #include "lsm/read/read_private.h"
+#include "lsm/sstable/format.h"
 #include "lsm/store_private.h"
 #include "model/type/key.h"
-
-#include <math.h>
 
 enum { DEAD_ITEMS_MAX = 10000 }; /* dead rows and markers that end a `live_only` read */
 
@@ -228,25 +227,14 @@ static bool is_repaired(const struct lsmi_read *s, const struct lsm_sstable *sst
 /* Returns whether the SSTable may hold data for the command. */
 static bool can_sstable_match(struct lsm_sstable *sst, const struct model_read *cmd)
 {
-    if (!lsmi_sst_may_match(sst, cmd->slices))
+    if (!lsmi_bounds_may_match(&sst->bounds, cmd->slices))
         return false;
     if (cmd->pkey.len)
         return lsmi_sst_may_contain(sst, cmd->pkey);
     const struct lsm_sstable_info *info = lsmi_sst_info(sst);
     if (info->token_max <= cmd->token_after || info->token_min > cmd->token_upto)
         return false;
-    return !cmd->start_pkey.len || base_slice_compare(lsmi_sst_pkey_max(sst), cmd->start_pkey) >= 0;
-}
-
-/* Opens a source over `sst` in slot *used of s->sstables, and appends it to s->sources. */
-static int add_sstable(struct lsmi_read *s, size_t *used, struct lsm_sstable *sst,
-                       const struct model_read *cmd, struct base_err *err)
-{
-    struct lsmi_sst_source *src = s->sstables[*used];
-    BASE_TRY(lsmi_sst_source_init_lazy(src, sst, cmd, err));
-    ++*used;
-    s->sources[s->source_count++] = &src->source;
-    return BASE_OK;
+    return !cmd->start_pkey.len || base_slice_compare(sst->pkey_max, cmd->start_pkey) >= 0;
 }
 
 /* Opens the memtables and SSTables that may hold data for the command. `snapshot_seq` is NULL to
@@ -265,7 +253,7 @@ static int open_matching_sources(struct lsmi_read *s, const struct model_read *c
         const uint64_t *seq = snapshot_seq                       ? snapshot_seq[i]
                               : i == 0 && s->tracker.watch.shard ? s->watched_seq
                                                                  : NULL;
-        if (!lsmi_mt_source_init_at(src, version->memtables[i], cmd, seq))
+        if (!lsmi_mt_source_init(src, version->memtables[i], cmd, seq))
             continue;
         used++;
         s->sources[s->source_count++] = &src->source;
@@ -281,7 +269,8 @@ static int open_matching_sources(struct lsmi_read *s, const struct model_read *c
         if (!can_sstable_match(version->sstables[i], cmd) ||
             (BASE_UNLIKELY(s->repair_state != NULL) && is_repaired(s, version->sstables[i], cmd)))
             continue;
-        BASE_TRY(add_sstable(s, &used, version->sstables[i], cmd, err));
+        BASE_TRY(lsmi_sst_source_init_lazy(s->sstables[used], version->sstables[i], cmd, err));
+        s->sources[s->source_count++] = &s->sstables[used++]->source;
     }
     return BASE_OK;
 }

@@ -13,12 +13,7 @@
 #include "lsm/sstable/sstable.h"
 
 struct base_file;
-struct base_fs;
-struct model_read;
-struct lsm_sstable;
 struct lsmi_block;
-struct lsmi_cache;
-struct lsmi_sst_writer;
 
 /* Frames: format.c. */
 
@@ -227,7 +222,7 @@ struct lsm_sstable {
     char *path;
     struct lsmi_cache *cache;                  /* may be NULL */
     uint64_t file_no;                          /* file number in the cache */
-    atomic_bool skips_key_cache, has_counters; /* set by lsmi_sst_set_caching() */
+    atomic_bool skips_key_cache, has_counters; /* the table's caching options; set by the store */
     struct lsmi_footer footer;
     struct lsm_sstable_info info;
     struct base_slice pkey_min, pkey_max;           /* point into metadata_bytes */
@@ -236,6 +231,7 @@ struct lsm_sstable {
     struct lsmi_clustering_bounds bounds;
     struct lsmi_block *root;              /* root block of the index; always in memory */
     _Atomic(struct lsmi_filter *) filter; /* NULL until loaded */
+    /* A false positive is a single-partition read that did not find its partition. */
     _Atomic uint64_t bloom_checks, bloom_false_positives;
     pthread_mutex_t components_lock;
     /* Index components built for this SSTable; guarded by components_lock. */
@@ -261,8 +257,6 @@ static inline struct lsmi_cache *lsmi_sst_get_cache(const struct lsm_sstable *ss
                ? NULL
                : sst->cache;
 }
-/* Applies the caching options of the SSTable's table to the blocks that are read from now on. */
-void lsmi_sst_set_caching(struct lsm_sstable *sst, const struct lsm_table_caching *caching);
 /* Reads a block into free space of the cache, and returns the number of bytes that it read. The
  * arguments are untrusted: unless they name an intact data block of a counter table, nothing is
  * cached, and no corruption is reported. */
@@ -295,11 +289,6 @@ BASE_MUST int lsmi_sst_read(struct lsm_sstable *sst, const char *section, uint64
 /* Returns CORRUPT with the message "sstable <path>: <section> at offset <offset>: <what>". */
 int lsmi_sst_fail_corrupt(const struct lsm_sstable *sst, const char *section, uint64_t offset,
                           const char *what, struct base_err *err);
-/* Reads, verifies and decompresses the frame at [offset, offset + len). The caller frees *out with
- * free(). */
-BASE_MUST int lsmi_sst_read_section(struct lsm_sstable *sst, const char *section, uint64_t offset,
-                                    uint64_t len, uint8_t **out, size_t *out_len,
-                                    struct base_err *err);
 /* Verifies and decodes a block from a frame that has already been read, and returns it with one
  * reference. Level 0 is a data block. `spare` is handled as in lsmi_frame_decode_block(). */
 BASE_MUST int lsmi_sst_decode_block(struct lsm_sstable *sst, uint32_t level, uint64_t offset,

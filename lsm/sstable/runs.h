@@ -6,11 +6,9 @@
 
 #include "base/bytes.h"
 
-struct base_err;
 struct lsm_sstable;
 struct lsm_token_range;
 struct lsmi_block;
-struct lsmi_frame;
 struct lsmi_sst_writer;
 
 /* Export: block_export.c. */
@@ -44,8 +42,7 @@ struct lsmi_run_importer {
     struct lsmi_block *spare; /* block kept for reuse, or NULL */
     struct base_buf pkey;     /* the most recent partition */
     bool skips;               /* that partition is outside the ranges */
-    uint8_t *ckey;            /* scratch for one clustering key */
-    size_t ckey_cap;
+    struct base_buf key;      /* scratch for a partition key or for lsmi_block_get_item() */
 };
 void lsmi_run_importer_init(struct lsmi_run_importer *in, const struct lsm_token_range *tokens,
                             size_t count);

@@ -24,6 +24,12 @@ struct lsm_wait {
     void *ctx;
 };
 
+/* Reports the progress to `wait`, which may be NULL, and returns whether to continue. */
+static inline bool lsmi_may_continue(const struct lsm_wait *wait, double fraction)
+{
+    return !wait || !wait->keep_going || wait->keep_going(wait->ctx, fraction);
+}
+
 /* Describes how much of an SSTable can be purged, and when. An element is a cell, a primary key
  * liveness or a tombstone. It is permanent if it is live and has no TTL, and otherwise temporary.
  * Times are in seconds since 1970. */
@@ -135,15 +141,6 @@ void lsmi_sst_release(struct lsm_sstable *sst);
 /* Marks the file for removal when the last reference is released. */
 void lsmi_sst_mark_removed(struct lsm_sstable *sst);
 const struct lsm_sstable_info *lsmi_sst_info(const struct lsm_sstable *sst);
-/* Adds the histograms of the SSTable's partitions, if it has valid ones. See
- * lsm_table_get_histograms(). */
-struct base_histogram;
-void lsmi_sst_add_histograms(const struct lsm_sstable *sst, struct base_histogram *partition_sizes,
-                             struct base_histogram *cell_counts);
-struct base_slice lsmi_sst_pkey_min(const struct lsm_sstable *sst);
-struct base_slice lsmi_sst_pkey_max(const struct lsm_sstable *sst);
-/* Checks the clustering bounds. Returns false if no partition has data for these slices. */
-bool lsmi_sst_may_match(const struct lsm_sstable *sst, struct model_slices slices);
 /* Estimates the number of rows in the partitions [pkeys.lo, pkeys.hi) from their positions in the
  * file. An empty bound is none. Reads up to two data blocks, and fails as a read does. */
 BASE_MUST int lsmi_sst_estimate_rows(struct lsm_sstable *sst, struct model_range pkeys,
@@ -154,9 +151,6 @@ bool lsmi_sst_may_contain(struct lsm_sstable *sst, struct base_slice pkey);
 /* Prefetches the filter line that lsmi_sst_may_contain() will read, so that the CPU cache misses of
  * several SSTables overlap. */
 void lsmi_sst_prefetch_filter(const struct lsm_sstable *sst, struct base_slice pkey);
-/* Returns the number of filter checks and of false positives, which are single-partition reads that
- * did not find their partition. */
-void lsmi_sst_bloom_counts(struct lsm_sstable *sst, uint64_t *checks, uint64_t *false_positives);
 
 /* A source (partition iterator) over one SSTable. The caller provides the storage, so that a read
  * need not allocate its sources. It holds a reference to the SSTable and pins its current blocks.
@@ -180,7 +174,7 @@ BASE_MUST int lsmi_sst_source_init_lazy(struct lsmi_sst_source *src, struct lsm_
                                         const struct model_read *cmd, struct base_err *err);
 /* Returns whether such a source has not yet had to search its SSTable. */
 bool lsmi_sst_source_is_deferred(const struct lsmi_sst_source *src);
-/* Frees the memory kept for reuse. `src` must be closed or zeroed. */
+/* Closes the source if it is open, and frees the memory kept for reuse. `src` may be zeroed. */
 void lsmi_sst_source_fini(struct lsmi_sst_source *src);
 
 #endif

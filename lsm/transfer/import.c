@@ -18,9 +18,8 @@
 #include "lsm/store_private.h"
 
 struct lsmi_import {
-    struct lsmi_import *next;
-    uint64_t number;
-    struct lsm_table *table; /* holds a reference */
+    struct base_hash_entry link; /* its hash is the import's number */
+    struct lsm_table *table;     /* holds a reference */
     struct lsm_token_range *tokens;
     size_t token_count;
     struct lsmi_sst_writer *writer; /* NULL between files */
@@ -57,9 +56,7 @@ int lsm_import_open(struct lsm_store *store, struct base_uuid table_id,
     if (!table)
         return base_err_set(err, BASE_E_NOTFOUND, "import: no such table on this node");
     struct lsmi_import *import = calloc(1, sizeof *import);
-    if (import)
-        import->tokens = malloc((count + 1) * sizeof *tokens);
-    if (!import || !import->tokens) {
+    if (!import || !(import->tokens = malloc((count + 1) * sizeof *tokens))) {
         free(import);
         lsmi_table_release(table);
         return base_err_no_memory(err, "import");
@@ -69,21 +66,10 @@ int lsm_import_open(struct lsm_store *store, struct base_uuid table_id,
     import->table = table;
     lsmi_run_importer_init(&import->in, import->tokens, count);
     pthread_mutex_lock(&store->transfers_lock);
-    *number = import->number = ++store->last_transfer_number;
-    import->next = store->imports;
-    store->imports = import;
+    *number = ++store->last_transfer_number;
+    base_hash_insert(&store->imports, &import->link, *number);
     pthread_mutex_unlock(&store->transfers_lock);
     return BASE_OK;
-}
-
-/* Returns the list link that points to the import, or to NULL if there is none. The caller holds
- * transfers_lock. */
-static struct lsmi_import **find_link(struct lsm_store *store, uint64_t number)
-{
-    struct lsmi_import **at = &store->imports;
-    while (*at && (*at)->number != number)
-        at = &(*at)->next;
-    return at;
 }
 
 /* Returns the open import with this number, or NULL with NOTFOUND in `err`. It takes no reference,
@@ -92,12 +78,12 @@ static struct lsmi_import *get_import(struct lsm_store *store, uint64_t number,
                                       struct base_err *err)
 {
     pthread_mutex_lock(&store->transfers_lock);
-    struct lsmi_import *import = *find_link(store, number);
+    struct base_hash_entry *link = base_hash_find(&store->imports, number);
     pthread_mutex_unlock(&store->transfers_lock);
-    if (!import)
+    if (!link)
         base_err_set(err, BASE_E_NOTFOUND, "import %llu does not exist",
                      (unsigned long long)number);
-    return import;
+    return link ? BASE_CONTAINER(link, struct lsmi_import, link) : NULL;
 }
 
 /* Files. */
@@ -135,9 +121,7 @@ static int end_file(struct lsmi_import *import, struct base_err *err)
                                 sizeof(struct lsm_sstable *));
     if (rc != BASE_OK)
         return base_err_no_memory(err, "import");
-    rc = lsmi_sst_writer_finish(import->writer, &info, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(lsmi_sst_writer_finish(import->writer, &info, err));
     import->writer = NULL;
     rc = lsmi_sstable_open(store, import->id, NULL, &import->sstables[import->count], err);
     import->count += rc == BASE_OK;
@@ -177,37 +161,16 @@ int lsm_import_add_piece(struct lsm_store *store, uint64_t number, struct base_s
 
 /* Committing. */
 
-static int build_edit(const struct lsmi_import *import, struct base_buf *edit)
-{
-    for (size_t i = 0; i < import->count; i++)
-        BASE_TRY(lsmi_edit_add_file(edit, lsmi_sst_info(import->sstables[i])));
-    return BASE_OK;
-}
-
-static int compare_ids(const void *a, const void *b)
-{
-    uint64_t x = lsmi_sst_info(*(struct lsm_sstable *const *)a)->id,
-             y = lsmi_sst_info(*(struct lsm_sstable *const *)b)->id;
-    return (x > y) - (x < y);
-}
-
 /* Returns a copy of the version with `count` SSTables added, or NULL if memory runs out. The
  * caller keeps the table's version from changing. */
 static struct lsmi_version *build_next_version(const struct lsmi_version *version,
                                                struct lsm_sstable *const *added, size_t count)
 {
-    size_t n = version->sstable_count;
-    struct lsm_sstable **sstables = malloc((n + count + 1) * sizeof *sstables);
-    if (!sstables)
-        return NULL;
-    if (n)
-        memcpy(sstables, version->sstables, n * sizeof *sstables);
-    memcpy(sstables + n, added, count * sizeof *sstables);
-    n += count;
-    qsort(sstables, n, sizeof *sstables, compare_ids);
-    struct lsmi_version *next =
-        lsmi_version_new(version->memtables, version->memtable_count, sstables, n);
-    free(sstables);
+    struct lsmi_version *next = lsmi_version_new(
+        version, (struct lsmi_version_change){.added = added, .added_count = count});
+    if (next)
+        qsort(next->sstables, next->sstable_count, sizeof *next->sstables,
+              lsmi_compare_sstable_ids);
     return next;
 }
 
@@ -218,20 +181,15 @@ static int commit_locked(struct lsmi_import *import, struct lsmi_version **old,
 {
     struct lsm_table *table = import->table;
     struct lsm_store *store = table->store;
-    struct base_buf edit;
+    struct base_buf edit = LSMI_EDIT_INIT;
     if (table->dropped)
         return base_err_set(err, BASE_E_NOTFOUND, "the table was dropped");
-    base_buf_init(&edit, (size_t)1 << 24);
-    int rc = BASE_OK;
     if (!lsmi_manifest_find(&store->manifest, lsmi_sst_info(import->sstables[0])->id)) {
-        rc = build_edit(import, &edit);
-        import->may_be_committed |= rc == BASE_OK;
-        rc = rc == BASE_OK ? lsmi_manifest_commit(&store->manifest, base_buf_view(&edit), err)
-                           : base_err_no_memory(err, "import");
+        for (size_t i = 0; i < import->count; i++)
+            lsmi_edit_add_file(&edit, &import->sstables[i]->info);
+        import->may_be_committed |= edit.failure == BASE_OK;
+        BASE_TRY(lsmi_edit_commit(&edit, &store->manifest, "import", err));
     } /* else an earlier attempt committed the edit but could not allocate the version */
-    base_buf_fini(&edit);
-    if (rc != BASE_OK)
-        return rc;
     lsmi_lock_exclusive(store);
     struct lsmi_version *next = build_next_version(table->version, import->sstables, import->count);
     if (next) {
@@ -281,18 +239,18 @@ int lsm_import_commit(struct lsm_store *store, uint64_t number, uint64_t epoch,
 void lsm_import_close(struct lsm_store *store, uint64_t number)
 {
     pthread_mutex_lock(&store->transfers_lock);
-    struct lsmi_import **at = find_link(store, number), *import = *at;
-    if (import)
-        *at = import->next;
+    struct base_hash_entry *link = base_hash_find(&store->imports, number);
+    if (link)
+        base_hash_remove(&store->imports, link);
     pthread_mutex_unlock(&store->transfers_lock);
-    if (import)
-        import_free(import);
+    if (link)
+        import_free(BASE_CONTAINER(link, struct lsmi_import, link));
 }
 
 void lsmi_imports_close(struct lsm_store *store)
 {
-    while (store->imports)
-        lsm_import_close(store, store->imports->number);
+    BASE_HASH_FOREACH (struct lsmi_import, item, &store->imports, link)
+        lsm_import_close(store, item->link.hash);
 }
 
 /* Loads. */
@@ -410,15 +368,14 @@ static int write_load_table(struct lsm_load *load, struct load_table *t,
     struct lsm_store *store = load->store;
     struct lsmi_desc *desc = lsmi_desc_acquire(t->table);
     struct lsmi_index_build *index = NULL;
-    char path[LSMI_PATH_MAX], dir[LSMI_PATH_MAX];
+    char path[LSMI_PATH_MAX];
     struct lsmi_sst_params params = lsmi_sstable_params(t->table, &desc->desc, path);
     bool is_empty = true;
     int rc = BASE_OK;
     params.streams = true;
     if (desc->desc.indexer) {
-        lsmi_sstable_dir(store, dir);
         const struct lsmi_index_config config = {.sst = params,
-                                                 .dir = dir,
+                                                 .dir = store->sstable_dir,
                                                  .indexer = desc->desc.indexer,
                                                  .memory_max = store->options.index_build_size_max};
         rc = lsmi_index_build_open(&config, &index, err);
@@ -465,7 +422,6 @@ static int capture_effects(struct load_table *t, const struct lsm_wait *wait, st
     t->changes->rewrite = lsmi_changes_put_effect;
     t->changes->table = t->table;
     int rc = lsmi_sst_source_init_scan(&scan, t->sstable, &all, err);
-    const bool is_open = rc == BASE_OK;
     while (rc == BASE_OK && (rc = rows->ops->partition(rows, &partition, err)) == BASE_OK &&
            partition.pkey.len) {
         rc = lsmi_load_changes_add_partition(t->changes, &partition, err);
@@ -477,8 +433,6 @@ static int capture_effects(struct load_table *t, const struct lsm_wait *wait, st
         } while (rc == BASE_OK && item.kind != MODEL_ITEM_END &&
                  (rc = lsmi_load_changes_add_item(t->changes, &item, err)) == BASE_OK);
     }
-    if (is_open)
-        rows->ops->close(rows);
     lsmi_sst_source_fini(&scan);
     return rc == BASE_OK ? lsmi_load_changes_finish(t->changes, err) : rc;
 }
@@ -579,7 +533,6 @@ static int check_run_guards(struct guard_check *c, const struct lsm_spill_run *r
     struct model_item item;
     all.slices = model_slices_all;
     int rc = lsmi_sst_source_init_scan(&scan, run->sstable, &all, err);
-    const bool is_open = rc == BASE_OK;
     while (rc == BASE_OK && (rc = rows->ops->partition(rows, &partition, err)) == BASE_OK &&
            partition.pkey.len) {
         c->cmd.pkey = partition.pkey;
@@ -590,8 +543,6 @@ static int check_run_guards(struct guard_check *c, const struct lsm_spill_run *r
             if (item.kind == MODEL_ITEM_ROW)
                 rc = check_guard(c, item.ckey, item.row, err);
     }
-    if (is_open)
-        rows->ops->close(rows);
     lsmi_sst_source_fini(&scan);
     return rc;
 }
@@ -623,22 +574,21 @@ static int prepare_load_commit(struct lsm_load *load, struct base_buf *edit, str
 {
     uint64_t change_bytes = 0;
     BASE_TRY(lsmi_log_check_usable(load->store->log, err));
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < load->table_count; i++) {
+    for (size_t i = 0; i < load->table_count; i++) {
         struct load_table *t = &load->tables[i];
-        rc = t->table->dropped ? report_dropped(err)
-                               : lsm_table_check_epoch(t->table, UINT64_MAX, err);
-        if (rc == BASE_OK)
-            rc = lsmi_table_check_suspended(t->table, err);
-        if (rc != BASE_OK || !t->sstable)
+        if (t->table->dropped)
+            return report_dropped(err);
+        BASE_TRY(lsm_table_check_epoch(t->table, UINT64_MAX, err));
+        BASE_TRY(lsmi_table_check_suspended(t->table, err));
+        if (!t->sstable)
             continue;
         t->version = build_next_version(t->table->version, &t->sstable, 1);
-        if (!t->version || lsmi_edit_add_file(edit, lsmi_sst_info(t->sstable)) != BASE_OK)
-            rc = base_err_no_memory(err, "load");
-        else
-            rc = lsmi_changes_prepare_load(t->table, t->changes, &change_bytes, err);
+        lsmi_edit_add_file(edit, &t->sstable->info);
+        if (base_buf_end(edit) != BASE_OK || !t->version)
+            return base_err_no_memory(err, "load");
+        BASE_TRY(lsmi_changes_prepare_load(t->table, t->changes, &change_bytes, err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Commits the edit. Unlike a background job, the caller gives up after a failure, so the edit must
@@ -649,9 +599,9 @@ static int commit_or_revoke(struct lsm_load *load, struct base_buf *edit, struct
     struct lsmi_manifest *manifest = &load->store->manifest;
     const int rc = lsmi_manifest_commit(manifest, base_buf_view(edit), err);
     base_buf_reset(edit);
-    load->may_be_committed = rc == BASE_OK ||
-                             lsmi_edit_log_low(edit, manifest->log_low) != BASE_OK ||
-                             lsmi_manifest_commit(manifest, base_buf_view(edit), NULL) != BASE_OK;
+    lsmi_edit_log_low(edit, manifest->log_low);
+    load->may_be_committed =
+        rc == BASE_OK || lsmi_edit_commit(edit, manifest, NULL, NULL) != BASE_OK;
     return rc == BASE_OK || !load->may_be_committed
                ? rc
                : base_err_wrap(err, rc, "the whole transaction may appear after a restart");
@@ -675,10 +625,9 @@ static void install_load_versions(struct lsm_load *load)
 int lsm_load_commit(struct lsm_load *load, struct base_err *err)
 {
     struct lsm_store *store = load->store;
-    struct base_buf edit;
+    struct base_buf edit = LSMI_EDIT_INIT;
     /* Without this sync, a power loss could keep the load but lose an earlier transaction. */
     BASE_TRY(lsm_sync(store, err));
-    base_buf_init(&edit, (size_t)1 << 24);
     pthread_mutex_lock(&store->manifest_lock);
     pthread_mutex_lock(&store->changes.io_lock);
     pthread_rwlock_wrlock(&store->write_gate); /* excludes memtable switches, but not readers */
