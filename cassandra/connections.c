@@ -79,7 +79,6 @@ static struct cassi_pooled *connection_of(struct nodei_pool_entry *one)
 
 void cassi_connection_free(struct cassi_client *f, struct cassi_pooled *conn)
 {
-    nodei_pool_remove(&f->pool, &conn->pooled);
     pthread_mutex_lock(&f->pool.mutex);
     f->cluster.hosts[conn->host].connections--;
     pthread_mutex_unlock(&f->pool.mutex);
@@ -178,7 +177,6 @@ static int open_connection(struct cassi_client *f, size_t host, const struct nod
         free(conn);
         return rc;
     }
-    nodei_pool_add(&f->pool, &conn->pooled);
     *out = conn;
     return rc;
 }

@@ -53,7 +53,6 @@ libnode_la_SOURCES = \
 	node/core/auto_snapshot.c \
 	node/core/backups.h \
 	node/core/change_logs.c \
-	node/core/change_logs.h \
 	node/core/changes_port.c \
 	node/core/changes_port.h \
 	node/core/clock.c \

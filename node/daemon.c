@@ -103,8 +103,7 @@ int node_daemon_run(const struct node_daemon_config *config, struct base_err *er
         nodei_notify_supervisor("STOPPING=1\nSTATUS=draining");
     }
     d.is_stopping = true;
-    if (d.node)
-        node_release(d.node);
+    node_release(d.node);
     if (d.loop) { /* the node may have posted `ready` after the loop had stopped */
         net_loop_stop(d.loop);
         (void)!net_loop_run(d.loop, NULL);

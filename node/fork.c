@@ -28,28 +28,24 @@ int nodei_reconnect(struct node *node, const struct node_session *session, struc
     pthread_mutex_lock(&node->ddl_mutex);
     int rc = node->cluster ? BASE_OK : nodei_start_coordinator_only(node, err);
     pthread_mutex_unlock(&node->ddl_mutex);
+    BASE_TRY(rc);
     /* The schema is empty until the cluster has responded, so no request may proceed before. */
-    if (rc == BASE_OK)
-        rc = nodei_cluster_wait(node, session, err);
-    if (rc == BASE_OK)
-        atomic_store(&node->must_reconnect, false);
-    return rc;
+    BASE_TRY(nodei_cluster_wait(node, session, err));
+    atomic_store(&node->must_reconnect, false);
+    return BASE_OK;
 }
 
 /* Resets the callers' sessions, and unlinks the internal ones, whose threads do not exist in the
  * child. */
 static void reset_sessions(struct node *node)
 {
-    struct node_session **at = &node->sessions, *prev = NULL;
-    for (struct node_session *session; (session = *at) != NULL;) {
-        if (!session->is_external) {
-            *at = session->next;
-            continue;
-        }
-        NODEI_ZERO_FROM(session, struct node_session, entered_epoch);
-        session->prev = prev;
-        prev = session;
-        at = &session->next;
+    for (struct node_session *session = LIST_FIRST(&node->sessions), *next; session;
+         session = next) {
+        next = LIST_NEXT(session, in_node);
+        if (session->is_external)
+            NODEI_ZERO_FROM(session, struct node_session, entered_epoch);
+        else
+            LIST_REMOVE(session, in_node);
     }
 }
 
@@ -61,8 +57,8 @@ static void reset_in_child(struct node *node)
     reset_sessions(node);
     if (node->coordinator_only)
         atomic_store(&node->must_reconnect, !node->foreign);
-    else if (!node->temporary)
-        nodei_ipc_attach_child(node);
+    else if (!node->temporary && nodei_ipc_become_client(node) != BASE_OK)
+        node->backend = &nodei_backend_attached; /* its requests then fail with NOMEM */
 }
 
 void nodei_handle_fork(struct node *node, enum nodei_fork_phase phase)

@@ -47,7 +47,5 @@ void nodei_flush_before_release(struct node *node);
 /* Closes the store, executor and catalog and releases the lock, skipping those that are not
  * open. */
 void nodei_release_ownership(struct node *node);
-/* Removes the directory of a temporary node (open.c). */
-void nodei_remove_directory(struct node *node);
 
 #endif

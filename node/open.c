@@ -45,8 +45,8 @@ static const char *const data_directory_entries[] = {
 
 /* The result of listing a directory that is to become a data directory. */
 struct contents {
-    bool has_unknown_entry, has_lock_file; /* it has an unknown entry; it has a LOCK file */
-    char unknown_entry[64];                /* name of the first unknown entry */
+    bool has_lock_file;     /* it has a LOCK file */
+    char unknown_entry[64]; /* name of the first unknown entry, or empty */
 };
 
 static int classify_entry(void *ctx, const char *name)
@@ -56,10 +56,8 @@ static int classify_entry(void *ctx, const char *name)
     for (size_t i = 0; i < BASE_COUNT(data_directory_entries); i++)
         known = known || strcmp(name, data_directory_entries[i]) == 0;
     c->has_lock_file = c->has_lock_file || strcmp(name, "LOCK") == 0;
-    if (!known && !c->has_unknown_entry) {
-        c->has_unknown_entry = true;
+    if (!known && !c->unknown_entry[0])
         snprintf(c->unknown_entry, sizeof c->unknown_entry, "%s", name);
-    }
     return 0;
 }
 
@@ -71,30 +69,18 @@ static int claim_directory(struct node *node, struct base_err *err)
     BASE_TRY(base_fs_list(node->fs, node->dir, classify_entry, &c, err));
     if (c.has_lock_file)
         return BASE_OK;
-    if (c.has_unknown_entry)
+    if (c.unknown_entry[0])
         return base_err_set(err, BASE_E_CONFIG,
                             "directory %s is not a data directory and contains \"%s\"; specify a "
                             "new or empty directory",
                             node->dir, c.unknown_entry);
     int fd;
     BASE_TRY(nodei_open_directory(node->dir, O_RDONLY, &fd, err));
-    int rc = BASE_OK;
-    if (fchmod(fd, 0700) != 0) {
-        char text[128];
-        int errnum = errno;
-        rc = base_err_set(err, base_err_from_errno(errnum),
-                          "cannot restrict the permissions of %s: %s", node->dir,
-                          strerror_r(errnum, text, sizeof text));
-    }
+    const int rc = fchmod(fd, 0700) == 0
+                       ? BASE_OK
+                       : base_err_errno(err, "cannot restrict the permissions of", node->dir);
     close(fd);
     return rc;
-}
-
-void nodei_remove_directory(struct node *node)
-{
-    if (nodei_remove_tree(node->dir, NULL) != BASE_OK)
-        base_logf(node->log, BASE_LOG_WARN, "the temporary directory %s could not be removed",
-                  node->dir);
 }
 
 /* Initializes the node's file system, clocks, random numbers, CQL limits and locks. */
@@ -140,33 +126,24 @@ int nodei_start_coordinator_only(struct node *node, struct base_err *err)
     return BASE_OK;
 }
 
-static void stop_node(struct node *node);
-
 /* Starts the node as a coordinator-only node, or as the directory's owner, a process attached to
- * the owner, or a read-only process. Releases everything on failure. */
+ * the owner, or a read-only process. The registry calls stop_node() after a failure. */
 static int start_node(struct node *node, const struct nodei_daemon *daemon, struct base_err *err)
 {
     init_node_fields(node);
-    int rc = node->log ? base_log_set_all(node->log, node->settings.logging_levels, err) : BASE_OK;
-    if (rc != BASE_OK)
-        rc = base_err_wrap(err, BASE_E_CONFIG, "option logging_levels");
+    if (node->log && base_log_set_all(node->log, node->settings.logging_levels, err) != BASE_OK)
+        return base_err_wrap(err, BASE_E_CONFIG, "option logging_levels");
+    if (node->coordinator_only)
+        return nodei_start_coordinator_only(node, err);
     /* Every access rejects symbolic links too, but some files are optional or are opened much
      * later. */
-    if (rc == BASE_OK && !node->coordinator_only)
-        rc = nodei_check_tree(node->dir, data_directory_entries, BASE_COUNT(data_directory_entries),
-                              err);
-    if (rc == BASE_OK)
-        rc = node->coordinator_only ? nodei_start_coordinator_only(node, err)
-                                    : nodei_choose_access(node, err);
-    if (rc == BASE_OK && !node->coordinator_only && !atomic_load(&node->is_reader))
-        rc = claim_directory(node, err);
-    if (rc == BASE_OK && !node->coordinator_only)
-        rc = nodei_own_or_attach(node, daemon, err);
-    if (rc == BASE_OK && !node->coordinator_only)
-        rc = nodei_attach_schema(node, err);
-    if (rc != BASE_OK)
-        stop_node(node);
-    return rc;
+    BASE_TRY(nodei_check_tree(node->dir, data_directory_entries, BASE_COUNT(data_directory_entries),
+                              err));
+    BASE_TRY(nodei_choose_access(node, err));
+    if (!atomic_load(&node->is_reader))
+        BASE_TRY(claim_directory(node, err));
+    BASE_TRY(nodei_own_or_attach(node, daemon, err));
+    return nodei_attach_schema(node, err);
 }
 
 static void stop_node(struct node *node)
@@ -180,11 +157,10 @@ static void stop_node(struct node *node)
     nodei_detach(node);
     nodei_cluster_close(node);
     node->features->cassandra.close(node);
-    BASE_ASSERT(!node->sessions);
+    BASE_ASSERT(LIST_EMPTY(&node->sessions));
     nodei_release_ownership(node);
     nodei_history_free(node->history);
-    node->history = NULL;
-    nodei_schema_close(node);
+    model_schema_release(node->schema);
     if (node->coordinator_only && node->timestamps.renewal.step)
         nodei_timestamps_close(node);
     if (node->shared_state != &node->own_shared_state) {

@@ -90,19 +90,16 @@ static int load_identity(struct node *node, struct base_err *err)
     int rc = cat_identity_get(node->catalog, id, err);
     if (rc == BASE_E_NOTFOUND) {
         base_err_clear(err);
-        rc = check_catalog_is_new(node, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(check_catalog_is_new(node, err));
         *id = (struct cat_identity){.host_id = nodei_uuid_v4(node->random),
                                     .format_version = node->settings.is_cluster_member
                                                           ? BASE_VERSION_LEAST
                                                           : nodei_versions().greatest};
         snprintf(id->cluster_name, sizeof id->cluster_name, "%s", node->settings.cluster_name);
-    } else if (rc == BASE_OK) {
-        rc = check_identity(node, err);
+    } else {
+        BASE_TRY(rc);
+        BASE_TRY(check_identity(node, err));
     }
-    if (rc != BASE_OK)
-        return rc;
     memcpy(node->settings.cluster_name, id->cluster_name, sizeof id->cluster_name);
     id->generation++;
     rc = cat_identity_put(node->catalog, id, err);
@@ -133,14 +130,6 @@ static int open_store(struct node *node, struct base_err *err)
     return lsm_open(&options, &node->store, err);
 }
 
-static int open_catalog(struct node *node, struct base_err *err)
-{
-    char path[NODEI_PATH_LEN_MAX];
-    if (snprintf(path, sizeof path, "%s/catalog", node->dir) >= (int)sizeof path)
-        return base_err_set(err, BASE_E_LIMIT, "the path is too long");
-    return cat_open_lmdb(path, &node->catalog, err);
-}
-
 /* Returns CONFIG if the directory belongs to a cluster with several members. Opening it standalone
  * would create writes that exist on this node only. A store that never was a member may not promise
  * an audit log, because it has no servers whose requests could be recorded. */
@@ -152,9 +141,7 @@ static int check_standalone(struct node *node, struct base_err *err)
         return base_err_set(err, BASE_E_CONFIG,
                             "audit_logging_options.enabled: a standalone store has no audit log; "
                             "remove the option, or serve the directory with `ringlet node`");
-    if (!ring)
-        return BASE_OK;
-    size_t members = ring->member_count;
+    const size_t members = ring ? ring->member_count : 0;
     ring_state_release(ring);
     if (members <= 1)
         return BASE_OK;
@@ -249,8 +236,7 @@ void nodei_release_ownership(struct node *node)
     bool owned = node->lock_fd >= 0;
     int rc = close_store(node);
     BASE_ASSERT(rc == BASE_OK); /* no sessions remain */
-    if (node->executor)
-        node_executor_close(node->executor);
+    node_executor_close(node->executor);
     node->executor = NULL;
     node->features->backup.close(node);
     if (owned && node->timestamps.renewal.step)
@@ -259,11 +245,11 @@ void nodei_release_ownership(struct node *node)
         nodei_history_stop(node);
     if (owned && node->catalog)
         nodei_counter_id_close(node);
-    if (node->catalog)
-        cat_close(node->catalog);
+    cat_close(node->catalog);
     node->catalog = NULL;
-    if (owned && node->temporary)
-        nodei_remove_directory(node);
+    if (owned && node->temporary && nodei_remove_tree(node->dir, NULL) != BASE_OK)
+        base_logf(node->log, BASE_LOG_WARN, "the temporary directory %s could not be removed",
+                  node->dir);
     /* Force attached processes to contact the next owner, which may use different shared memory. */
     if (owned)
         atomic_store(&node->shared_state->schema_epoch, NODEI_EPOCH_UNKNOWN);
@@ -283,23 +269,21 @@ static int create_for_directory_owner(struct node *node, struct base_err *err)
     static const char *const files[] = {"catalog/data.mdb", "catalog/lock.mdb"};
     char path[NODEI_PATH_LEN_MAX];
     struct stat dir;
-    int rc = BASE_OK;
     if (stat(node->dir, &dir) != 0 || dir.st_uid == geteuid())
         return BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(dirs); i++) {
+    for (size_t i = 0; i < BASE_COUNT(dirs); i++) {
         snprintf(path, sizeof path, "%s/%s", node->dir, dirs[i]);
-        rc = nodei_create_directory(path, &dir, 0700 | (dir.st_mode & 0077), err);
+        BASE_TRY(nodei_create_directory(path, &dir, 0700 | (dir.st_mode & 0077), err));
     }
-    for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(files); i++) {
+    for (size_t i = 0; i < BASE_COUNT(files); i++) {
         struct base_file *file;
         snprintf(path, sizeof path, "%s/%s", node->dir, files[i]);
-        rc = base_fs_open(node->fs, path, BASE_OPEN_WRITE | BASE_OPEN_CREATE, &file, err);
+        BASE_TRY(base_fs_open(node->fs, path, BASE_OPEN_WRITE | BASE_OPEN_CREATE, &file, err));
         base_file_close(file);
     }
     snprintf(path, sizeof path, "%s/catalog", node->dir);
-    if (rc == BASE_OK)
-        rc = base_fs_sync_dir(node->fs, path, err);
-    return rc == BASE_OK ? base_fs_sync_dir(node->fs, node->dir, err) : rc;
+    BASE_TRY(base_fs_sync_dir(node->fs, path, err));
+    return base_fs_sync_dir(node->fs, node->dir, err);
 }
 
 /* Resumes the unfinished builds of materialized views, and logs the failures. */
@@ -339,9 +323,31 @@ static int open_executor(struct node *node, struct base_err *err)
     return node_executor_start_for_store(node->executor, err);
 }
 
+/* Opens the catalog, the store and the schema, and what they depend on. */
+static int open_components(struct node *node, const struct nodei_daemon *daemon,
+                           struct base_err *err)
+{
+    char path[NODEI_PATH_LEN_MAX];
+    BASE_TRY(create_for_directory_owner(node, err));
+    if (daemon)
+        BASE_TRY(node->features->backup.check_directory(node, err));
+    if (snprintf(path, sizeof path, "%s/catalog", node->dir) >= (int)sizeof path)
+        return base_err_set(err, BASE_E_LIMIT, "the path is too long");
+    BASE_TRY(cat_open_lmdb(path, &node->catalog, err));
+    BASE_TRY(load_identity(node, err));
+    BASE_TRY(open_executor(node, err));
+    BASE_TRY(nodei_timestamps_open(node, err));
+    BASE_TRY(nodei_history_start(node, err));
+    BASE_TRY(nodei_counter_id_open(node, err));
+    BASE_TRY(open_store(node, err));
+    BASE_TRY(node->features->backup.open(node, err));
+    return nodei_schema_open(node, err);
+}
+
 /* Opens the directory as its owner and starts serving. The caller has acquired the lock. */
 static int open_as_owner(struct node *node, const struct nodei_daemon *daemon, struct base_err *err)
 {
+    BASE_ASSERT(node->lock_fd >= 0 && !node->store && !node->catalog);
     int rc = check_no_untrusted_options(node, err);
     if (rc == BASE_OK && !node->temporary) /* nobody else uses the path of a temporary directory */
         rc = nodei_guarded_fs_arm(&node->guard, node->lock_fd, err);
@@ -352,41 +358,16 @@ static int open_as_owner(struct node *node, const struct nodei_daemon *daemon, s
                                        ? BASE_REFERENCE_UNCONFIRMED
                                        : BASE_REFERENCE_NONE);
     if (rc == BASE_OK)
-        rc = create_for_directory_owner(node, err);
-    if (rc == BASE_OK && daemon)
-        rc = node->features->backup.check_directory(node, err);
-    if (rc == BASE_OK)
-        rc = open_catalog(node, err);
-    if (rc == BASE_OK)
-        rc = load_identity(node, err);
-    if (rc == BASE_OK)
-        rc = open_executor(node, err);
-    if (rc == BASE_OK)
-        rc = nodei_timestamps_open(node, err);
-    if (rc == BASE_OK)
-        rc = nodei_history_start(node, err);
-    if (rc == BASE_OK)
-        rc = nodei_counter_id_open(node, err);
-    if (rc == BASE_OK)
-        rc = open_store(node, err);
-    if (rc == BASE_OK)
-        rc = node->features->backup.open(node, err);
-    if (rc == BASE_OK)
-        rc = nodei_schema_open(node, err);
+        rc = open_components(node, daemon, err);
     /* The previous owner may have died after recording a schema change but before publishing it. */
     atomic_store(&node->shared_state->schema_epoch, atomic_load(&node->schema_epoch));
     atomic_store(&node->shared_state->is_cluster_member, node->settings.is_cluster_member);
-    if (rc == BASE_OK)
-        rc = replay_log(node, err);
-    if (rc == BASE_OK)
-        rc = nodei_schema_recover(node, err);
-    if (rc == BASE_OK)
-        rc = node->settings.is_cluster_member ? nodei_cluster_open(node, daemon, err)
-                                              : check_standalone(node, err);
-    if (rc == BASE_OK)
-        rc = nodei_ipc_open(node, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
+    BASE_TRY(replay_log(node, err));
+    BASE_TRY(nodei_schema_recover(node, err));
+    BASE_TRY(node->settings.is_cluster_member ? nodei_cluster_open(node, daemon, err)
+                                              : check_standalone(node, err));
+    BASE_TRY(nodei_ipc_open(node, err));
     node->backend =
         node->settings.is_cluster_member ? &nodei_backend_cluster : &nodei_backend_local;
     atomic_store(&node->remote_owner, NULL);

@@ -689,10 +689,8 @@ static int open_repl(struct nodei_cluster *cluster, struct base_err *err)
         rc = repl_open(&config, &ports, &initial, &cluster->repl, err);
     if (rc == BASE_OK && !node->coordinator_only)
         rc = nodei_seeds_open(cluster, list, config.seed_count, err);
-    if (initial.schema)
-        model_schema_release(initial.schema);
-    if (initial.ring)
-        ring_state_release(initial.ring);
+    model_schema_release(initial.schema);
+    ring_state_release(initial.ring);
     base_buf_fini(&acceptor);
     base_arena_fini(&arena);
     return rc;

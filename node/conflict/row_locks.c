@@ -33,7 +33,7 @@ bool nodei_is_only_session(const struct node_session *session)
     if (atomic_load(&node->remote_owner))
         return false;
     pthread_mutex_lock(&node->sessions_mutex); /* the owner has sessions for other processes */
-    const bool is_only = !session->prev && !session->next;
+    const bool is_only = LIST_FIRST(&node->sessions) == session && !LIST_NEXT(session, in_node);
     pthread_mutex_unlock(&node->sessions_mutex);
     return is_only;
 }

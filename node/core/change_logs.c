@@ -1,5 +1,4 @@
-/* Connects the node's options to the store's change logs (node/core/change_logs.h). */
-#include "node/core/change_logs.h"
+/* Connects the node's options to the store's change logs (lsm/cdc/changes.h). */
 
 #include <stdio.h>
 #include <sys/stat.h>
@@ -43,14 +42,6 @@ static int create_directory(void *ctx, const char *path, struct base_err *err)
     return nodei_create_directory(path, &data, 0700 | (data.st_mode & 0077), err);
 }
 
-static bool has_cdc_table(const struct model_schema *schema)
-{
-    for (size_t i = 0; i < schema->table_count; i++)
-        if (schema->tables_by_id[i]->options.cdc)
-            return true;
-    return false;
-}
-
 /* An owner that lacks cdc_raw_directory would begin new logs, and so invalidate the existing ones.
  * A flag directory prevents that. It holds no path, because the data directory may be untrusted. */
 static int check_flag_dir(struct node *node, struct base_err *err)
@@ -65,7 +56,7 @@ static int check_flag_dir(struct node *node, struct base_err *err)
             (void)!base_fs_sync_dir(node->fs, node->dir, NULL);
         return BASE_OK;
     }
-    if (has_flag_dir && node->settings.cdc_enabled && has_cdc_table(node->schema))
+    if (has_flag_dir && node->settings.cdc_enabled && atomic_load(&node->has_feeds))
         return base_err_set(err, BASE_E_CONFIG,
                             "the change logs are outside the data directory; set cdc_raw_directory "
                             "as before, for all commands in its ringlet.yaml, or remove %s to "

@@ -97,7 +97,6 @@ static int execute(struct lsm_store *store, const struct repl_log_request *reque
 {
     const struct lsm_changes_at at = {request->table_id, request->log_id, request->position};
     struct page page = {.request = request, .out = out, .is_empty = true};
-    int rc = BASE_OK;
     switch (request->verb) {
     case REPL_LOG_MEMBERS:
         return put_standalone_members(out);
@@ -105,10 +104,8 @@ static int execute(struct lsm_store *store, const struct repl_log_request *reque
         return lsm_changes_list_logs(store, request->table_id, put_log, out, err);
     case REPL_LOG_READ:
         if (request->flags & REPL_LOG_READ_VERIFY)
-            rc = verify_position(store, &at, err);
-        if (rc == BASE_OK)
-            rc = lsm_changes_read(store, &at, (size_t)request->size_max, put_change, &page, err);
-        break;
+            BASE_TRY(verify_position(store, &at, err));
+        return lsm_changes_read(store, &at, (size_t)request->size_max, put_change, &page, err);
     case REPL_LOG_RECENT_IDS:
         return lsm_changes_read_recent_ids(store, &at, request->window_ns, put_id, out, err);
     case REPL_LOG_TRIM:
@@ -118,7 +115,7 @@ static int execute(struct lsm_store *store, const struct repl_log_request *reque
     case REPL_LOG_ADOPT:
         return lsm_changes_adopt(store, request->piece, err);
     }
-    return rc;
+    return BASE_OK;
 }
 
 int nodei_changes_execute(struct lsm_store *store, struct base_slice request, struct base_buf *out,

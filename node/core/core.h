@@ -8,6 +8,7 @@
 #include <stdatomic.h>
 #include <stddef.h>
 #include <string.h>
+#include <sys/queue.h>
 #include <sys/types.h>
 
 #include "base/clock.h"
@@ -161,7 +162,7 @@ struct nodei_tombstone_reports {
 struct node {
     const struct nodei_lifecycle *lifecycle;
     /* Protected by the registry's mutex: */
-    struct node *next;
+    LIST_ENTRY(node) in_registry;
     int refs;
     enum nodei_state state;
     dev_t dir_dev; /* with dir_ino, identifies the directory under any path */
@@ -200,7 +201,7 @@ struct node {
     /* `schema` has a transactional table; if not, lookups are skipped */
     _Atomic bool transactional;
     _Atomic bool has_feeds; /* likewise for a table with cdc = true */
-    struct node_session *sessions;
+    LIST_HEAD(, node_session) sessions;
     struct nodei_guardrails guardrails;
 
     /* A coordinator-only node has no directory lock, catalog or store, and `dir` holds the URL of
@@ -307,6 +308,9 @@ struct base_random *nodei_random(struct node *node);
 void nodei_listen_address(const struct node *node, char *address,
                           size_t size); /* writes e.g. "127.0.0.1:7000" */
 struct base_uuid nodei_uuid_v4(struct base_random *random);
+/* Returns `rc`, the result of reading an optional entry of the catalog. NOTFOUND becomes OK, and
+ * clears `err`. */
+BASE_MUST int nodei_allow_missing(int rc, struct base_err *err);
 
 /* Sessions (node/session/session.c). */
 
@@ -447,7 +451,7 @@ struct node_session {
     int64_t scans_began_us; /* see node_session_begin_scans(); or 0 */
     bool skips_tracking;    /* the current read is protected in another way */
     struct node_read *existence_read;      /* for conditional inserts; kept for reuse */
-    struct node_session *prev, *next;      /* links in node->sessions */
+    LIST_ENTRY(node_session) in_node;      /* links in node->sessions */
     char keyspace[MODEL_NAME_LEN_MAX + 1]; /* set by USE */
     bool uses_default_keyspace;            /* applies while `keyspace` is empty */
     /* Returns the error for a cluster that lacks the default keyspace; may be NULL. */
@@ -536,14 +540,11 @@ BASE_MUST int nodei_discard_before_change(const struct nodei_ring_change *change
  * the change is recorded and before it is published, and at every start with ring_before NULL. */
 BASE_MUST int nodei_discard_after_change(const struct nodei_ring_change *change,
                                          struct base_err *err);
-void nodei_schema_close(struct node *node);
 /* Fills the options that every store of the node has, whether it writes or only reads. `dir` is the
  * store's directory and is borrowed. */
 void nodei_store_options_init(struct node *node, const char *dir, struct lsm_options *options);
-/* Fills in the store's description of `table`. `name_text` is a buffer of 2 * MODEL_NAME_LEN_MAX +
- * 2 bytes, to which the description points. */
-void nodei_fill_table_desc(const struct model_table *table, char *name_text,
-                           struct lsm_table_desc *out);
+/* Passes the cdc_* options to the store, which has no open table yet (change_logs.c). */
+BASE_MUST int nodei_change_logs_configure(struct node *node, struct base_err *err);
 
 /* Makes `schema` the current snapshot and publishes its epoch. Takes over the reference. */
 void nodei_schema_publish(struct node *node, struct model_schema *schema);

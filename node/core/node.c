@@ -15,6 +15,14 @@ struct base_uuid nodei_uuid_v4(struct base_random *random)
     return id;
 }
 
+int nodei_allow_missing(int rc, struct base_err *err)
+{
+    if (rc != BASE_E_NOTFOUND)
+        return rc;
+    base_err_clear(err);
+    return BASE_OK;
+}
+
 void nodei_init_process_state(struct node *node)
 {
     node->lock_fd = -1;

@@ -3,30 +3,6 @@
 
 enum { IDLE_MAX_DEFAULT = 32 };
 
-void nodei_pool_add(struct nodei_pool *pool, struct nodei_pool_entry *connection)
-{
-    pthread_mutex_lock(&pool->mutex);
-    connection->older = pool->all;
-    if (connection->older)
-        connection->older->newer = connection;
-    pool->all = connection;
-    pool->count++;
-    pthread_mutex_unlock(&pool->mutex);
-}
-
-void nodei_pool_remove(struct nodei_pool *pool, struct nodei_pool_entry *connection)
-{
-    pthread_mutex_lock(&pool->mutex);
-    if (connection->newer)
-        connection->newer->older = connection->older;
-    else
-        pool->all = connection->older;
-    if (connection->older)
-        connection->older->newer = connection->newer;
-    pool->count--;
-    pthread_mutex_unlock(&pool->mutex);
-}
-
 struct nodei_pool_entry *nodei_pool_take(struct nodei_pool *pool,
                                          bool (*fits)(const struct nodei_pool_entry *connection,
                                                       const void *ctx),

@@ -5,24 +5,17 @@
 #define NODE_CORE_POOL_H
 
 #include <pthread.h>
-#include <stdatomic.h>
 #include <stdbool.h>
 
-struct nodei_pool_entry {                   /* embedded in a connection */
-    struct nodei_pool_entry *next;          /* link in the idle list */
-    struct nodei_pool_entry *older, *newer; /* links in the list of all connections */
+struct nodei_pool_entry {          /* embedded in a connection */
+    struct nodei_pool_entry *next; /* link in the idle list */
 };
 struct nodei_pool {
     pthread_mutex_t mutex; /* held briefly; may also protect data of the pool's user */
-    struct nodei_pool_entry *all, *idle;
-    atomic_uint count;
+    struct nodei_pool_entry *idle;
     unsigned idle_count, idle_max; /* an idle_max of 0 means 32 */
 };
 
-/* Registers a new connection, which starts out in use. */
-void nodei_pool_add(struct nodei_pool *pool, struct nodei_pool_entry *connection);
-/* Unregisters a connection that is in use. The caller frees it. */
-void nodei_pool_remove(struct nodei_pool *pool, struct nodei_pool_entry *connection);
 /* Takes an idle connection for which `fits` returns true, or any idle one if `fits` is NULL.
  * Returns NULL if there is none. */
 struct nodei_pool_entry *nodei_pool_take(struct nodei_pool *pool,
@@ -30,7 +23,7 @@ struct nodei_pool_entry *nodei_pool_take(struct nodei_pool *pool,
                                                       const void *ctx),
                                          const void *ctx);
 /* Returns a connection to the idle list. If that list is full, the result is false and the caller
- * must remove the connection. */
+ * must close the connection. */
 bool nodei_pool_put(struct nodei_pool *pool, struct nodei_pool_entry *connection);
 
 #endif

@@ -27,12 +27,6 @@ static bool is_recorded(const struct nodei_progress *progress)
     return !base_uuid_equal(progress->host_id, (struct base_uuid){0});
 }
 
-static bool is_valid(struct base_slice bytes)
-{
-    return bytes.len == FILE_LEN &&
-           base_get_le64(bytes.data + CHECKSUM_AT) == base_checksum(bytes.data, CHECKSUM_AT);
-}
-
 struct nodei_progress nodei_progress_read(const struct node *node)
 {
     struct nodei_progress progress = {0};
@@ -43,7 +37,8 @@ struct nodei_progress nodei_progress_read(const struct node *node)
     if (rc == BASE_OK)
         rc = base_file_read(file, 0, bytes, sizeof bytes, &len, NULL);
     base_file_close(file);
-    if (rc != BASE_OK || !is_valid(base_slice(bytes, len)))
+    if (rc != BASE_OK || len != FILE_LEN ||
+        base_get_le64(bytes + CHECKSUM_AT) != base_checksum(bytes, CHECKSUM_AT))
         return progress;
     memcpy(progress.host_id.b, bytes, sizeof progress.host_id.b);
     progress.epoch = base_get_le64(bytes + EPOCH_AT);

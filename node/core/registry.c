@@ -26,7 +26,7 @@
 static struct {
     pthread_mutex_t mutex;
     pthread_cond_t changed;
-    struct node *nodes;
+    LIST_HEAD(, node) nodes;
     bool has_fork_handler;
 } registry = {.mutex = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
 
@@ -34,7 +34,7 @@ static struct {
 
 static void run_fork_handlers(enum nodei_fork_phase phase)
 {
-    for (struct node *node = registry.nodes; node; node = node->next)
+    for (struct node *node = LIST_FIRST(&registry.nodes); node; node = LIST_NEXT(node, in_registry))
         if (node->state == NODEI_OPEN)
             node->lifecycle->fork(node, phase);
 }
@@ -63,14 +63,12 @@ static void after_fork_in_child(void)
     run_fork_handlers(NODEI_FORK_CHILD);
     /* Drop temporary nodes and those being opened or closed. The threads that were opening or
      * closing them, or waiting for that, do not exist in the child. */
-    for (struct node **at = &registry.nodes; *at;) {
-        struct node *node = *at;
-        if (node->state == NODEI_OPEN && !node->temporary) {
-            at = &node->next;
+    for (struct node *node = LIST_FIRST(&registry.nodes), *next; node; node = next) {
+        next = LIST_NEXT(node, in_registry);
+        if (node->state == NODEI_OPEN && !node->temporary)
             continue;
-        }
         atomic_store(&node->forked, true);
-        *at = node->next;
+        LIST_REMOVE(node, in_registry);
     }
     pthread_cond_init(&registry.changed, NULL);
     pthread_mutex_unlock(&registry.mutex);
@@ -202,14 +200,15 @@ static struct node *new_node(const struct node_config *config, const struct iden
     return node;
 }
 
-static void unregister_node(struct node *node)
+/* Unregisters and frees a node that is not running, and wakes the threads that wait for it. */
+static void discard_node(struct node *node)
 {
-    struct node **at = &registry.nodes;
-    while (*at && *at != node)
-        at = &(*at)->next;
-    BASE_ASSERT(*at == node);
-    *at = node->next;
-    node->next = NULL;
+    pthread_mutex_lock(&registry.mutex);
+    BASE_ASSERT(node->state != NODEI_OPEN);
+    LIST_REMOVE(node, in_registry);
+    pthread_cond_broadcast(&registry.changed);
+    pthread_mutex_unlock(&registry.mutex);
+    free_node(node);
 }
 
 static bool has_identity(const struct node *node, const struct identity *id)
@@ -224,9 +223,9 @@ static bool has_identity(const struct node *node, const struct identity *id)
 static struct node *find_open_node(const struct identity *id)
 {
     for (;;) {
-        struct node *node = registry.nodes;
+        struct node *node = LIST_FIRST(&registry.nodes);
         while (node && !has_identity(node, id))
-            node = node->next;
+            node = LIST_NEXT(node, in_registry);
         if (!node || node->state == NODEI_OPEN)
             return node;
         pthread_cond_wait(&registry.changed, &registry.mutex);
@@ -244,20 +243,18 @@ static int start_node(struct node *node, const struct node_config *config,
         nodei_log_unimplemented_options(config->log, &node->settings);
         rc = nodei_snitch_locate(&node->settings, config->log, err);
     }
-    if (rc == BASE_OK)
-        rc = node->lifecycle->start(node, daemon, err);
-    if (rc != BASE_OK)
+    if (rc == BASE_OK && (rc = node->lifecycle->start(node, daemon, err)) != BASE_OK)
+        node->lifecycle->stop(node);
+    if (rc != BASE_OK) {
         base_err_wrap(err, rc, "open %s", node->dir);
+        discard_node(node);
+        return rc;
+    }
     pthread_mutex_lock(&registry.mutex);
-    if (rc == BASE_OK)
-        node->state = NODEI_OPEN;
-    else
-        unregister_node(node);
+    node->state = NODEI_OPEN;
     pthread_cond_broadcast(&registry.changed);
     pthread_mutex_unlock(&registry.mutex);
-    if (rc != BASE_OK)
-        free_node(node);
-    return rc;
+    return BASE_OK;
 }
 
 /* Returns in *out a new reference to the open node with the identity `id`, provided that its
@@ -275,19 +272,15 @@ static int find_or_start(const struct nodei_lifecycle *lifecycle, const struct n
     pthread_mutex_lock(&registry.mutex);
     struct node *node = find_open_node(id);
     const bool is_new = !node;
-    if (is_new) {
-        node = new_node(config, id);
-        if (node) {
-            node->lifecycle = lifecycle;
-            node->next = registry.nodes;
-            registry.nodes = node;
-        } else {
-            rc = base_err_no_memory(err, "open a node");
-        }
-    } else {
+    if (node) {
         rc = check_options(node, config, err);
         if (rc == BASE_OK)
             node->refs++;
+    } else if ((node = new_node(config, id))) {
+        node->lifecycle = lifecycle;
+        LIST_INSERT_HEAD(&registry.nodes, node, in_registry);
+    } else {
+        rc = base_err_no_memory(err, "open a node");
     }
     pthread_mutex_unlock(&registry.mutex);
     if (rc == BASE_OK && is_new)
@@ -335,11 +328,7 @@ void node_release(struct node *node)
     if (!last)
         return;
     node->lifecycle->stop(node);
-    pthread_mutex_lock(&registry.mutex);
-    unregister_node(node);
-    pthread_cond_broadcast(&registry.changed);
-    pthread_mutex_unlock(&registry.mutex);
-    free_node(node);
+    discard_node(node);
 }
 
 bool node_is_forked(const struct node *node)

@@ -53,7 +53,6 @@
 #include "model/schema/tombstone_gc.h"
 #include "node/client.h"
 #include "node/core/backups.h"
-#include "node/core/change_logs.h"
 #include "node/core/changes_port.h"
 #include "node/core/core.h"
 #include "node/core/progress.h"
@@ -114,8 +113,7 @@ void nodei_schema_publish(struct node *node, struct model_schema *schema)
     struct model_schema *before = swap_schema(node, schema);
     atomic_store(&node->shared_state->schema_epoch, schema->epoch);
     pthread_mutex_unlock(&node->schema_mutex);
-    if (before)
-        model_schema_release(before);
+    model_schema_release(before);
 }
 
 void nodei_schema_follow(struct node *node, struct model_schema *schema)
@@ -128,8 +126,7 @@ void nodei_schema_follow(struct node *node, struct model_schema *schema)
                       schema->epoch == atomic_load(&node->shared_state->schema_epoch);
     struct model_schema *other = is_current ? swap_schema(node, schema) : schema;
     pthread_mutex_unlock(&node->schema_mutex);
-    if (other)
-        model_schema_release(other);
+    model_schema_release(other);
 }
 
 /* Returns the time at which a column was last dropped, or MODEL_TS_NONE. */
@@ -177,13 +174,6 @@ int node_check_table_intact(struct node *node, const struct model_table *table, 
                : BASE_OK;
 }
 
-void nodei_schema_close(struct node *node)
-{
-    if (node->schema)
-        model_schema_release(node->schema);
-    node->schema = NULL;
-}
-
 /* Tables in the store. */
 
 void nodei_store_options_init(struct node *node, const char *dir, struct lsm_options *options)
@@ -199,9 +189,10 @@ void nodei_store_options_init(struct node *node, const char *dir, struct lsm_opt
     memcpy(options->caches, node->settings.caches, sizeof options->caches);
 }
 
-/* `drop_filters` describes the table's dropped columns. */
-void nodei_fill_table_desc(const struct model_table *table, char *name_text,
-                           struct lsm_table_desc *out)
+/* Fills in the store's description of `table`. `name_text` is a buffer of 2 * MODEL_NAME_LEN_MAX +
+ * 2 bytes, to which the description points. `drop_filters` describes the dropped columns. */
+static void fill_table_desc(const struct model_table *table, char *name_text,
+                            struct lsm_table_desc *out)
 {
     const struct model_table_options *o = &table->options;
     struct cql_storage storage;
@@ -237,7 +228,7 @@ static int open_table(struct node *node, const struct model_table *table, struct
     struct lsm_table *stored;
     if (lsm_table_find(node->store, table->id))
         return BASE_OK; /* left by an earlier attempt at the same change */
-    nodei_fill_table_desc(table, name, &desc);
+    fill_table_desc(table, name, &desc);
     /* a member keeps all tombstones until nodei_update_owned_ranges() sets a limit */
     desc.keep_deletions = node->settings.is_cluster_member ||
                           model_tombstone_gc(&table->options) == MODEL_TOMBSTONE_GC_DISABLED;
@@ -278,21 +269,16 @@ int nodei_schema_open(struct node *node, struct base_err *err)
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "read the schema");
     nodei_schema_publish(node, schema);
-    rc = nodei_change_logs_configure(node, err);
-    if (rc == BASE_OK)
-        rc = open_internal_table(node, repl_hints_table_id, "system.hints", err);
-    if (rc == BASE_OK)
-        rc = open_internal_table(node, repl_batches_table_id, "system.batches", err);
-    if (rc == BASE_OK)
-        rc = open_internal_table(node, repl_paxos_table_id, "system.paxos", err);
-    if (rc == BASE_OK)
-        rc = open_internal_table(node, repl_paxos_done_table_id, "system.paxos_done", err);
-    if (rc == BASE_OK)
-        rc = open_internal_table(node, repl_views_table_id, "system.view_builds", err);
+    BASE_TRY(nodei_change_logs_configure(node, err));
+    BASE_TRY(open_internal_table(node, repl_hints_table_id, "system.hints", err));
+    BASE_TRY(open_internal_table(node, repl_batches_table_id, "system.batches", err));
+    BASE_TRY(open_internal_table(node, repl_paxos_table_id, "system.paxos", err));
+    BASE_TRY(open_internal_table(node, repl_paxos_done_table_id, "system.paxos_done", err));
+    BASE_TRY(open_internal_table(node, repl_views_table_id, "system.view_builds", err));
     for (size_t k = 0; k < schema->keyspace_count; k++)
-        for (size_t t = 0; t < schema->keyspaces[k].table_count && rc == BASE_OK; t++)
-            rc = open_table(node, schema->keyspaces[k].tables[t], err);
-    return rc;
+        for (size_t t = 0; t < schema->keyspaces[k].table_count; t++)
+            BASE_TRY(open_table(node, schema->keyspaces[k].tables[t], err));
+    return BASE_OK;
 }
 
 static void set_suspended(struct node *node, struct base_uuid id, bool is_suspended)
@@ -353,10 +339,7 @@ int nodei_ring_load(struct node *node, struct ring_state **ring, struct base_err
     if (rc == BASE_OK)
         rc = ring_state_decode(base_buf_view(&bytes), ring, err);
     base_buf_fini(&bytes);
-    if (rc != BASE_E_NOTFOUND)
-        return rc == BASE_OK ? rc : base_err_wrap(err, rc, "members");
-    base_err_clear(err);
-    return BASE_OK;
+    return nodei_allow_missing(rc, err) == BASE_OK ? BASE_OK : base_err_wrap(err, rc, "members");
 }
 
 /* Removes the rows that are stale because this node is excluded from repair. */
@@ -387,20 +370,7 @@ static int recover_metadata_install(struct node *node, bool is_applied, struct b
     else if (rc == BASE_OK && ids.len && !node->is_secondary)
         rc = cat_local_put(node->catalog, TRUNCATING_KEY, (struct base_slice){0}, err);
     base_buf_fini(&ids);
-    if (rc != BASE_E_NOTFOUND)
-        return rc;
-    base_err_clear(err);
-    return BASE_OK;
-}
-
-/* Sets *out if the local log contains the entry that produced the current schema. It does not after
- * a metadata snapshot was installed. */
-static int has_last_entry(struct node *node, bool *out, struct base_err *err)
-{
-    uint64_t first = 0;
-    int rc = cat_log_first(node->catalog, &first, err);
-    *out = first <= node->schema->epoch;
-    return rc;
+    return nodei_allow_missing(rc, err);
 }
 
 /* Repeats the truncations of the last schema change if the store may not have applied them. */
@@ -408,20 +378,21 @@ static int recover_truncations(struct node *node, struct base_err *err)
 {
     uint64_t epoch = node->schema->epoch;
     int64_t truncated = 0;
-    bool has_entry = false;
+    uint64_t first = 0;
     if (epoch == 0)
         return BASE_OK;
     const bool is_applied = nodei_progress_read(node).epoch >= epoch;
     int rc = recover_metadata_install(node, is_applied, err);
     if (rc == BASE_OK)
-        rc = has_last_entry(node, &has_entry, err);
-    if (rc != BASE_OK || !has_entry)
-        return rc == BASE_OK ? rc : base_err_wrap(err, rc, "read the schema state");
-    rc = cat_local_get_i64(node->catalog, TRUNCATED_EPOCH_KEY, &truncated, err);
-    if (rc != BASE_OK && rc != BASE_E_NOTFOUND)
+        rc = cat_log_first(node->catalog, &first, err);
+    /* The local log contains the entry that produced the current schema, except after a metadata
+     * snapshot was installed. */
+    if (rc == BASE_OK && first <= epoch)
+        rc = nodei_allow_missing(
+            cat_local_get_i64(node->catalog, TRUNCATED_EPOCH_KEY, &truncated, err), err);
+    if (rc != BASE_OK)
         return base_err_wrap(err, rc, "read the schema state");
-    base_err_clear(err);
-    if (is_applied || truncated >= (int64_t)epoch)
+    if (first > epoch || is_applied || truncated >= (int64_t)epoch)
         return BASE_OK;
     struct base_buf bytes;
     struct base_arena arena;
@@ -524,15 +495,13 @@ static int finish_deferred_work(struct node *node, struct base_err *err)
 
 /* Applying a change. */
 
-/* Performs the store's part of a change that precedes the log append: opens a new table. */
-static int prepare_store(struct node *node, const struct model_change *change,
-                         const struct model_schema *after, struct base_err *err)
+/* Returns the table that a CREATE TABLE or an ALTER TABLE has produced. */
+static const struct model_table *get_changed_table(const struct model_change *change,
+                                                   const struct model_schema *after)
 {
-    if (change->kind != MODEL_CHANGE_TABLE_CREATE)
-        return BASE_OK;
     const struct model_table *table = model_schema_table(after, change->keyspace, change->name);
     BASE_ASSERT(table);
-    return open_table(node, table, err);
+    return table;
 }
 
 static int alter_in_store(struct node *node, const struct model_table *table, struct base_err *err)
@@ -541,7 +510,7 @@ static int alter_in_store(struct node *node, const struct model_table *table, st
     struct lsm_table_desc desc;
     struct lsm_table *stored = lsm_table_find(node->store, table->id);
     BASE_ASSERT(stored);
-    nodei_fill_table_desc(table, name, &desc);
+    fill_table_desc(table, name, &desc);
     int rc = model_indexer_new(table, &desc.indexer, err);
     if (rc == BASE_OK)
         rc = lsm_table_alter(stored, &desc, err);
@@ -622,9 +591,7 @@ static int apply_to_store(struct node *node, const struct model_change *change,
         return alter_indexed_tables(node, after, change->keyspace, err);
     if (change->kind != MODEL_CHANGE_TABLE_ALTER)
         return BASE_OK;
-    const struct model_table *table = model_schema_table(after, change->keyspace, change->name);
-    BASE_ASSERT(table);
-    return alter_in_store(node, table, err);
+    return alter_in_store(node, get_changed_table(change, after), err);
 }
 
 /* Removes the dropped tables from the store. No session may be able to reach them any more. */
@@ -648,14 +615,12 @@ static bool is_recorded(struct node *node, uint64_t epoch, struct base_slice ent
 }
 
 /* Appends `entry` to the catalog's log, applies `change` to the store and publishes `after`. The
- * caller has finished the deferred work and taken the automatic snapshots. */
+ * caller has finished the deferred work, taken the automatic snapshots and acquired `before`. */
 static int record_and_apply(struct node *node, const struct model_change *change,
                             struct base_slice entry, struct base_slice ring,
-                            struct model_schema *after, struct base_err *err)
+                            const struct model_schema *before, struct model_schema *after,
+                            struct base_err *err)
 {
-    /* Reading node->schema needs no schema_mutex here, because only the holder of ddl_mutex
-     * replaces it. */
-    struct model_schema *before = model_schema_acquire(node->schema);
     const bool replaces = change->kind == MODEL_CHANGE_TABLES_REPLACE;
     bool drops = change->kind == MODEL_CHANGE_TABLE_DROP ||
                  change->kind == MODEL_CHANGE_KEYSPACE_DROP || replaces;
@@ -672,30 +637,26 @@ static int record_and_apply(struct node *node, const struct model_change *change
      * cannot refuse the change if this fails; its store then reports the failure. */
     if (replaces && ring.len)
         (void)!lsm_sync(node->store, NULL);
-    int rc = prepare_store(node, change, after, err);
-    if (rc == BASE_OK) {
-        const struct cat_log_retention keep = {
-            .entries = prevents_replay ? 1 : node->settings.metadata_log_entries,
-            .bytes = REPL_LOG_BYTES_MAX,
-            .state_bytes_max = REPL_SNAPSHOT_SIZE_MAX};
-        rc = cat_log_append(node->catalog, after->epoch, entry, after, ring, &keep, err);
-        if (rc == BASE_E_STALE && is_recorded(node, after->epoch, entry))
-            rc = BASE_OK;
-        if (rc != BASE_OK && change->kind == MODEL_CHANGE_TABLE_CREATE)
-            drop_table(node, model_schema_table(after, change->keyspace, change->name)->id);
-    }
-    if (rc != BASE_OK) {
-        model_schema_release(before);
-        return rc;
-    }
+    /* Opening a new table is the store's only part of a change that precedes the log append. */
+    const bool creates = change->kind == MODEL_CHANGE_TABLE_CREATE;
+    if (creates)
+        BASE_TRY(open_table(node, get_changed_table(change, after), err));
+    const struct cat_log_retention keep = {
+        .entries = prevents_replay ? 1 : node->settings.metadata_log_entries,
+        .bytes = REPL_LOG_BYTES_MAX,
+        .state_bytes_max = REPL_SNAPSHOT_SIZE_MAX};
+    int rc = cat_log_append(node->catalog, after->epoch, entry, after, ring, &keep, err);
+    if (rc == BASE_E_STALE && is_recorded(node, after->epoch, entry))
+        rc = BASE_OK;
+    if (rc != BASE_OK && creates)
+        drop_table(node, get_changed_table(change, after)->id);
+    BASE_TRY(rc);
     rc = apply_to_store(node, change, before, after, err);
     if (rc == BASE_OK)
         rc = nodei_changes_note_schema(node->store, after, err);
     /* Only a cluster member passes a ring. It retries the change, so nothing is published yet. */
-    if (rc != BASE_OK && ring.len) {
-        model_schema_release(before);
+    if (rc != BASE_OK && ring.len)
         return rc;
-    }
     if (rc == BASE_OK) {
         nodei_progress_advance(node, after->epoch, 0);
     } else if (change->kind == MODEL_CHANGE_TABLE_TRUNCATE) {
@@ -717,7 +678,6 @@ static int record_and_apply(struct node *node, const struct model_change *change
         nodei_wait_for_sessions(node, after->epoch);
     if (drops)
         drop_from_store(node, before, after);
-    model_schema_release(before);
     return rc;
 }
 
@@ -725,12 +685,14 @@ int nodei_schema_apply_change(struct node *node, const struct model_change *chan
                               struct base_slice entry, struct base_slice ring,
                               struct model_schema *after, struct base_err *err)
 {
+    /* Reading node->schema needs no schema_mutex here, because only the holder of ddl_mutex
+     * replaces it. */
     struct model_schema *before = model_schema_acquire(node->schema);
     int rc = finish_deferred_work(node, err);
     if (rc == BASE_OK)
         rc = nodei_auto_snapshot_begin(node, after, err);
     if (rc == BASE_OK)
-        rc = record_and_apply(node, change, entry, ring, after, err);
+        rc = record_and_apply(node, change, entry, ring, before, after, err);
     if (rc != BASE_OK)
         nodei_auto_snapshot_end(node, before, after);
     model_schema_release(before);
@@ -739,31 +701,21 @@ int nodei_schema_apply_change(struct node *node, const struct model_change *chan
 
 /* Installing a metadata snapshot. */
 
-static bool is_missing_from(const struct model_schema *before, const struct model_table *table)
-{
-    return !model_schema_table_by_id(before, table->id);
-}
-
 /* Opens the new tables and appends the ids of the truncated ones to `truncated`. Runs before the
- * catalog is updated. On failure the new tables are dropped again. */
+ * catalog is updated. After a failure the caller drops the new tables again. */
 static int prepare_metadata_snapshot(struct node *node, const struct model_schema *before,
                                      const struct model_schema *after, struct base_buf *truncated,
                                      struct base_err *err)
 {
-    int rc = BASE_OK;
-    size_t i = 0;
-    for (; rc == BASE_OK && i < after->table_count; i++) {
+    for (size_t i = 0; i < after->table_count; i++) {
         const struct model_table *table = after->tables_by_id[i];
         const struct model_table *old = model_schema_table_by_id(before, table->id);
         if (!old)
-            rc = open_table(node, table, err);
+            BASE_TRY(open_table(node, table, err));
         else if (nodei_was_truncated(old, table))
-            rc = base_buf_put(truncated, table->id.b, sizeof table->id.b);
+            BASE_TRY(base_buf_put(truncated, table->id.b, sizeof table->id.b));
     }
-    for (; rc != BASE_OK && i > 0; i--)
-        if (is_missing_from(before, after->tables_by_id[i - 1]))
-            drop_table(node, after->tables_by_id[i - 1]->id);
-    return rc;
+    return BASE_OK;
 }
 
 /* Truncates and alters the existing tables. Runs after the catalog is updated and before the schema
@@ -776,7 +728,7 @@ static int apply_metadata_to_store(struct node *node, const struct model_schema 
     nodei_refuse_truncated_writes(node->store, before, after);
     BASE_TRY(truncate_listed_tables(node, truncated, err));
     for (size_t i = 0; i < after->table_count; i++)
-        if (!is_missing_from(before, after->tables_by_id[i]))
+        if (model_schema_table_by_id(before, after->tables_by_id[i]->id))
             BASE_TRY(alter_in_store(node, after->tables_by_id[i], err));
     return nodei_changes_note_schema(node->store, after, err);
 }
@@ -797,11 +749,10 @@ static int install_metadata_snapshot(struct node *node, struct model_schema *aft
         if (rc == BASE_E_STALE && cat_log_first(node->catalog, &first, NULL) == BASE_OK &&
             first == after->epoch + 1)
             rc = BASE_OK; /* an earlier attempt recorded it */
-        for (size_t i = 0; rc != BASE_OK && i < after->table_count; i++)
-            if (is_missing_from(before, after->tables_by_id[i]))
-                drop_table(node, after->tables_by_id[i]->id);
     }
-    if (rc == BASE_OK)
+    if (rc != BASE_OK)
+        drop_from_store(node, after, before); /* the reverse change drops the new tables */
+    else
         rc = apply_metadata_to_store(node, before, after, base_buf_view(&truncated), err);
     if (rc == BASE_OK) {
         nodei_progress_advance(node, after->epoch, 0);
@@ -872,8 +823,8 @@ int nodei_schema_append(struct node *node, const struct repl_meta_op *op, struct
     if (rc == BASE_OK && !is_published && op->kind == REPL_META_INSTALL)
         rc = install_metadata_snapshot(node, op->schema_after, base_buf_view(&ring), err);
     else if (rc == BASE_OK && !is_published)
-        rc = record_and_apply(node, op->change, op->entry, base_buf_view(&ring), op->schema_after,
-                              err);
+        rc = record_and_apply(node, op->change, op->entry, base_buf_view(&ring), before,
+                              op->schema_after, err);
     if (rc == BASE_OK)
         rc = nodei_discard_after_change(&change, err);
     update_write_errors(node, before, op->schema_after, rc == BASE_OK);

@@ -16,10 +16,7 @@ int nodei_session_internal_new(struct node *node, struct node_session **out, str
     session->node = node;
     base_buf_init(&session->txn.buf, node->settings.transaction_size_max);
     pthread_mutex_lock(&node->sessions_mutex);
-    session->next = node->sessions;
-    if (session->next)
-        session->next->prev = session;
-    node->sessions = session;
+    LIST_INSERT_HEAD(&node->sessions, session, in_node);
     pthread_mutex_unlock(&node->sessions_mutex);
     *out = session;
     return BASE_OK;
@@ -31,14 +28,10 @@ void nodei_session_internal_free(struct node_session *session)
         return;
     struct node *node = session->node;
     BASE_ASSERT(session->open_reads == 0);
+    BASE_ASSERT(!session->has_locks);
     BASE_ASSERT(atomic_load(&session->entered_epoch) == 0);
     pthread_mutex_lock(&node->sessions_mutex);
-    if (session->prev)
-        session->prev->next = session->next;
-    else
-        node->sessions = session->next;
-    if (session->next)
-        session->next->prev = session->prev;
+    LIST_REMOVE(session, in_node);
     pthread_mutex_unlock(&node->sessions_mutex);
     free(session);
 }
@@ -111,7 +104,8 @@ static bool has_older_session(struct node *node, uint64_t epoch)
 {
     bool behind = false;
     pthread_mutex_lock(&node->sessions_mutex);
-    for (struct node_session *s = node->sessions; s && !behind; s = s->next) {
+    for (struct node_session *s = LIST_FIRST(&node->sessions); s && !behind;
+         s = LIST_NEXT(s, in_node)) {
         uint64_t entered_epoch = atomic_load(&s->entered_epoch);
         behind = entered_epoch != 0 && entered_epoch < 1 + epoch;
     }
@@ -122,7 +116,7 @@ static bool has_older_session(struct node *node, uint64_t epoch)
 void nodei_invalidate_table_refs(struct node *node)
 {
     pthread_mutex_lock(&node->sessions_mutex);
-    for (struct node_session *s = node->sessions; s; s = s->next)
+    for (struct node_session *s = LIST_FIRST(&node->sessions); s; s = LIST_NEXT(s, in_node))
         memset(s->refs, 0, sizeof s->refs);
     pthread_mutex_unlock(&node->sessions_mutex);
 }

@@ -56,16 +56,15 @@ static void write_short_limit(struct node *node, int64_t limit_us)
 {
     char path[NODEI_PATH_LEN_MAX];
     uint8_t bytes[SHORT_LIMIT_LEN];
-    struct base_err err = {0};
-    struct base_file *file = NULL;
+    struct base_file *file;
     make_short_limit_path(node, path);
     encode_short_limit(node, limit_us, bytes);
-    int rc = base_fs_open(node->fs, path, BASE_OPEN_WRITE | BASE_OPEN_CREATE, &file, &err);
+    int rc = base_fs_open(node->fs, path, BASE_OPEN_WRITE | BASE_OPEN_CREATE, &file, NULL);
     if (rc == BASE_OK)
-        rc = base_file_write(file, 0, bytes, sizeof bytes, &err);
+        rc = base_file_write(file, 0, bytes, sizeof bytes, NULL);
     base_file_close(file);
     if (rc != BASE_OK)
-        (void)base_fs_remove(node->fs, path, &err);
+        (void)base_fs_remove(node->fs, path, NULL);
     atomic_store(&node->timestamps.short_us, limit_us);
 }
 
@@ -74,13 +73,12 @@ static bool read_short_limit(struct node *node, int64_t *limit_us)
 {
     char path[NODEI_PATH_LEN_MAX];
     uint8_t bytes[SHORT_LIMIT_LEN] = {0}, expected[SHORT_LIMIT_LEN];
-    struct base_err err = {0};
-    struct base_file *file = NULL;
+    struct base_file *file;
     size_t len = 0;
     make_short_limit_path(node, path);
-    int rc = base_fs_open(node->fs, path, BASE_OPEN_READ, &file, &err);
+    int rc = base_fs_open(node->fs, path, BASE_OPEN_READ, &file, NULL);
     if (rc == BASE_OK)
-        rc = base_file_read(file, 0, bytes, sizeof bytes, &len, &err);
+        rc = base_file_read(file, 0, bytes, sizeof bytes, &len, NULL);
     base_file_close(file);
     *limit_us = (int64_t)base_get_le64(bytes);
     encode_short_limit(node, *limit_us, expected);
@@ -184,9 +182,8 @@ int nodei_timestamps_open(struct node *node, struct base_err *err)
         char boot_id[NODEI_BOOT_ID_SIZE];
         int rc =
             cat_local_get_i64(node->catalog, NODEI_TIMESTAMP_FLOOR_KEY, &limits.durable_us, err);
-        if (rc != BASE_OK && rc != BASE_E_NOTFOUND)
+        if (nodei_allow_missing(rc, err) != BASE_OK)
             return base_err_wrap(err, rc, "timestamp floor");
-        base_err_clear(err);
         t->boot = nodei_read_boot_id(boot_id) ? base_checksum(boot_id, strlen(boot_id)) : 0;
         limits.has_short = read_short_limit(node, &limits.short_us);
     }

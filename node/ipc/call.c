@@ -164,7 +164,7 @@ int nodei_conn_open(struct node *node, struct nodei_conn **out, struct base_err 
     *out = NULL;
     if (!conn)
         return base_err_no_memory(err, "connect to the process that owns the data directory");
-    if (atomic_load(&node->attachment->pool.count) >=
+    if (atomic_load(&node->attachment->conn_count) >=
         NODEI_IPC_CONNECTIONS_MAX) { /* the owner would reject it */
         free(conn);
         return base_err_set(
@@ -189,7 +189,7 @@ int nodei_conn_open(struct node *node, struct nodei_conn **out, struct base_err 
             close(fds[i]);
     if (rc == BASE_OK) {
         conn->channel.socket = socket;
-        nodei_pool_add(&node->attachment->pool, &conn->pooled);
+        atomic_fetch_add(&node->attachment->conn_count, 1);
         *out = conn;
         return rc;
     }
@@ -205,7 +205,7 @@ void nodei_conn_free(struct nodei_attachment *a, struct nodei_conn *conn)
 {
     if (!conn)
         return;
-    nodei_pool_remove(&a->pool, &conn->pooled);
+    atomic_fetch_sub(&a->conn_count, 1);
     nodei_channel_fini(&conn->channel);
     free(conn);
 }

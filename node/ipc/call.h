@@ -15,7 +15,8 @@ struct nodei_conn { /* a connection to the owner */
 
 /* The state of a node that is a client of the owner. */
 struct nodei_attachment {
-    struct nodei_pool pool;            /* the connections to the owner */
+    struct nodei_pool pool;            /* the idle connections to the owner */
+    atomic_uint conn_count;            /* idle or in use */
     _Atomic uint64_t owner_generation; /* incremented at each change of owner */
     struct nodei_secondary *secondary;
 };

@@ -151,12 +151,6 @@ int nodei_ipc_become_client(struct node *node)
     return BASE_OK;
 }
 
-void nodei_ipc_attach_child(struct node *node)
-{
-    if (nodei_ipc_become_client(node) != BASE_OK)
-        node->backend = &nodei_backend_attached; /* its requests then fail with NOMEM */
-}
-
 void nodei_detach(struct node *node)
 {
     struct nodei_attachment *a = node->attachment;

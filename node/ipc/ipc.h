@@ -43,11 +43,8 @@ extern const struct nodei_backend nodei_backend_attached;
  * with the reason if it cannot. Other errors are as for nodei_attach(). */
 BASE_MUST int nodei_ipc_request_takeover(struct node *node, struct base_err *err);
 /* Switches the node to the client backend, so that its sessions send requests to whichever process
- * owns the directory next. An owner calls this when it releases the directory. Returns NOMEM on
- * failure. */
+ * owns the directory next. An owner calls this when it releases the directory, and so does a forked
+ * child, which connects on its first request. Returns NOMEM on failure. */
 BASE_MUST int nodei_ipc_become_client(struct node *node);
 
-/* Makes the node of a forked child a client of the directory's owner. It connects on its first
- * request. */
-void nodei_ipc_attach_child(struct node *node);
 #endif

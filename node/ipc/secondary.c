@@ -58,11 +58,9 @@ static void unload(struct nodei_secondary *s)
         return;
     int rc = lsm_close(node->store, UINT64_MAX, NULL);
     BASE_ASSERT(rc != BASE_E_BUSY);
-    if (node->executor)
-        node_executor_close(node->executor);
-    if (node->catalog)
-        cat_close(node->catalog);
-    nodei_schema_close(node);
+    node_executor_close(node->executor);
+    cat_close(node->catalog);
+    model_schema_release(node->schema);
     nodei_destroy_locks(node);
     free(node);
 }

@@ -259,8 +259,7 @@ struct loop_change {
 
 static void change_free(struct loop_change *c)
 {
-    if (c->schema)
-        model_schema_release(c->schema);
+    model_schema_release(c->schema);
     base_arena_fini(&c->arena);
     free(c);
 }
@@ -271,8 +270,7 @@ static bool submit_change(struct loop_change *c)
 {
     struct cql_admin *admin = c->admin;
     struct node *node = c->client->node;
-    if (c->schema)
-        model_schema_release(c->schema);
+    model_schema_release(c->schema);
     base_arena_reset(&c->arena);
     c->schema = node_schema(node);
     struct cql_context context = nodei_cql_context(node, "", c->schema);

@@ -592,8 +592,7 @@ void node_query_free(struct node_query *query)
         cql_result_fini(&query->exec.result);
     base_arena_fini(&query->exec_arena);
     base_arena_fini(&query->arena);
-    if (query->schema)
-        model_schema_release(query->schema);
+    model_schema_release(query->schema);
     free(query);
 }
 

@@ -114,8 +114,7 @@ void nodei_query_end(struct nodei_query *query)
     cql_result_fini(&query->exec.result);
     base_arena_fini(&query->arena);
     base_arena_fini(&query->exec_arena);
-    if (query->schema)
-        model_schema_release(query->schema);
+    model_schema_release(query->schema);
     query->schema = NULL;
 }
 

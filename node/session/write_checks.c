@@ -262,8 +262,7 @@ int nodei_check_buffered_writes(struct node_session *session, const struct model
         /* The backend is a standalone store, so no cluster limit applies. An earlier backend may
          * have set one, before this process became the owner of the data directory. */
         checks->cluster_size_max = 0;
-    if (walk.schema)
-        model_schema_release(walk.schema);
+    model_schema_release(walk.schema);
 
     if (rc == BASE_OK)
         rc = check_partition_count(session, &tally, err);

@@ -117,8 +117,7 @@ static struct model_schema *make_schema(void)
     BASE_ASSERT(rc == BASE_OK || rc == BASE_E_NOMEM); /* the built-in definitions are valid */
     if (rc == BASE_OK)
         return schema;
-    if (schema)
-        model_schema_release(schema);
+    model_schema_release(schema);
     return NULL;
 }
 
