@@ -423,20 +423,27 @@ static int start_thread(struct nodei_cluster *cluster, struct base_err *err)
     return rc;
 }
 
+void nodei_call_on_loop(struct nodei_cluster *cluster, struct nodei_loop_call *call)
+{
+    call->cluster = cluster;
+    sem_init(&call->done, 0, 0);
+    net_loop_post_awaited(cluster->loop, &call->task);
+    net_loop_await(cluster->loop, &call->done, UINT64_MAX);
+    sem_destroy(&call->done);
+}
+
 /* A call of nodei_run_on_loop(). */
-struct loop_call {
-    struct net_task task;
-    struct nodei_cluster *cluster;
+struct function_call {
+    struct nodei_loop_call loop;
     void (*fn)(void *ctx, struct repl *repl);
     void *ctx;
-    sem_t done;
 };
 
 static void run_on_loop(struct net_task *task)
 {
-    struct loop_call *call = BASE_CONTAINER(task, struct loop_call, task);
-    call->fn(call->ctx, call->cluster->repl);
-    sem_post(&call->done);
+    struct function_call *call = BASE_CONTAINER(task, struct function_call, loop.task);
+    call->fn(call->ctx, call->loop.cluster->repl);
+    sem_post(&call->loop.done);
 }
 
 int nodei_run_on_loop(struct node *node, void (*fn)(void *ctx, struct repl *repl), void *ctx,
@@ -449,11 +456,8 @@ int nodei_run_on_loop(struct node *node, void (*fn)(void *ctx, struct repl *repl
         fn(ctx, cluster->repl);
         return BASE_OK;
     }
-    struct loop_call call = {.task.run = run_on_loop, .cluster = cluster, .fn = fn, .ctx = ctx};
-    sem_init(&call.done, 0, 0);
-    net_loop_post_awaited(cluster->loop, &call.task);
-    net_loop_await(cluster->loop, &call.done, UINT64_MAX);
-    sem_destroy(&call.done);
+    struct function_call call = {.loop.task.run = run_on_loop, .fn = fn, .ctx = ctx};
+    nodei_call_on_loop(cluster, &call.loop);
     return BASE_OK;
 }
 
@@ -851,8 +855,7 @@ static void on_close_poll(struct net_timer *timer)
  * on_close_poll(). */
 static void begin_close(struct net_task *task)
 {
-    struct loop_call *call = BASE_CONTAINER(task, struct loop_call, task);
-    struct nodei_cluster *cluster = call->cluster;
+    struct nodei_cluster *cluster = BASE_CONTAINER(task, struct nodei_loop_call, task)->cluster;
     NODEI_EACH_SERVICE (cluster, service, stop)
         service->stop(cluster);
     /* Refuse peer requests explicitly from now on, so that the coordinator knows that nothing was
@@ -875,7 +878,7 @@ void nodei_cluster_close(struct node *node)
     if (cluster->announced)
         net_token_unregister_path(cluster->host, cluster->port);
     if (cluster->thread_started) {
-        struct loop_call call = {.task.run = begin_close, .cluster = cluster};
+        struct nodei_loop_call call = {.task.run = begin_close, .cluster = cluster};
         nodei_cluster_post(cluster, &call.task);
         pthread_join(cluster->thread, NULL);
     } else if (cluster->loop) {

@@ -207,14 +207,23 @@ struct nodei_change {
     uint64_t wait_limit_ns; /* loop time after which `timer` no longer retries the change */
 };
 
-/* A transaction, executed on the loop thread. The caller keeps the struct alive until `done`, which
- * may be called before nodei_transaction_start returns. */
-struct nodei_transaction {
-    struct model_transaction *spec;
-    void (*done)(struct nodei_transaction *transaction);
-    struct repl_outcome outcome;
-    struct repl_transaction repl;
+/* An operation on the loop thread for which another thread waits. The caller embeds the struct and
+ * sets task.run. That function, or a later callback on the loop, posts `done` exactly once. */
+struct nodei_loop_call {
+    struct net_task task;
+    struct nodei_cluster *cluster; /* set by nodei_call_on_loop() */
+    sem_t done;
 };
+/* Runs call->task on the loop and waits for call->done. The wait cannot be interrupted, so the
+ * operation may use the caller's memory. Must not be called on the loop thread. */
+void nodei_call_on_loop(struct nodei_cluster *cluster, struct nodei_loop_call *call);
+
+/* Returns the outcome's error code and, on failure, copies its message to `err`. */
+static inline int nodei_copy_error(const struct repl_outcome *outcome, struct base_err *err)
+{
+    const int rc = outcome->rc;
+    return rc == BASE_OK ? rc : base_err_set(err, rc, "%s", base_err_message(&outcome->err, rc));
+}
 
 /* The value of repl_config.schema_lease_ns. Members and their clients must use the same value. */
 #define NODEI_SCHEMA_LEASE_NS UINT64_C(50000000)

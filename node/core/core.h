@@ -296,6 +296,8 @@ BASE_MUST int nodei_registry_open(const struct nodei_lifecycle *lifecycle,
  * nodei_destroy_locks() destroys those. */
 void nodei_init_process_state(struct node *node);
 void nodei_destroy_locks(struct node *node);
+/* Works like pthread_cond_wait(), but returns after `timeout_ns`, which is less than a second. */
+void nodei_cond_wait_for(pthread_cond_t *cond, pthread_mutex_t *mutex, long timeout_ns);
 BASE_MUST int nodei_check_usable(const struct node *node,
                                  struct base_err *err); /* CLOSED if node_is_forked() */
 /* Like nodei_check_usable(), but also connects a forked client to its cluster, which may block and

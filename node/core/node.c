@@ -50,6 +50,16 @@ void nodei_destroy_locks(struct node *node)
         pthread_mutex_destroy(&node->condition_mutexes[i]);
 }
 
+void nodei_cond_wait_for(pthread_cond_t *cond, pthread_mutex_t *mutex, long timeout_ns)
+{
+    struct timespec until;
+    clock_gettime(CLOCK_REALTIME, &until);
+    until.tv_nsec += timeout_ns;
+    until.tv_sec += until.tv_nsec / 1000000000;
+    until.tv_nsec %= 1000000000;
+    pthread_cond_timedwait(cond, mutex, &until);
+}
+
 const char *node_dir(const struct node *node)
 {
     return node->dir;

@@ -107,13 +107,6 @@ struct cql_outcome nodei_loop_convert_outcome(const struct node *node, const str
     return out;
 }
 
-int nodei_loop_copy_error(const struct repl_outcome *o, struct base_err *err)
-{
-    if (o->rc == BASE_OK)
-        return BASE_OK;
-    return base_err_set(err, o->rc, "%s", o->err.text[0] ? o->err.text : base_err_describe(o->rc));
-}
-
 /* Writes. */
 
 struct loop_write {
@@ -123,19 +116,12 @@ struct loop_write {
     bool in_call, completed;
 };
 
-/* Copies the coordinator's outcome to the CQL write and frees `w`. */
-static void complete_write(struct loop_write *w)
-{
-    struct cql_write *write = w->write;
-    write->outcome = nodei_loop_convert_outcome(w->client->node, &w->repl.outcome, true);
-    write->rc = nodei_loop_copy_error(&w->repl.outcome, &write->err);
-    write->state = NULL;
-    free(w);
-}
-
+/* Copies the coordinator's outcome to the CQL write. Frees `w` unless loop_write() is running. */
 static void write_done(struct repl_write *repl)
 {
     struct loop_write *w = BASE_CONTAINER(repl, struct loop_write, repl);
+    struct cql_write *write = w->write;
+    BASE_ASSERT(!w->completed);
     w->completed = true;
     /* Report a write to a dropped table as INVALID. STALE is left as it is, because the executor
      * then resolves the statement against the new schema, where the name may refer to a new
@@ -143,14 +129,15 @@ static void write_done(struct repl_write *repl)
     if (repl->outcome.rc != BASE_E_STALE)
         nodei_write_check_dropped(w->client->node, repl);
     if (repl->outcome.rc == BASE_E_CONDITION &&
-        base_buf_put_slice(&w->write->current, repl->current) != BASE_OK)
+        base_buf_put_slice(&write->current, repl->current) != BASE_OK)
         repl->outcome.rc = base_err_set(&repl->outcome.err, BASE_E_NOMEM,
                                         "nothing was written; out of memory while returning the "
                                         "current values for the condition");
+    write->outcome = nodei_loop_convert_outcome(w->client->node, &repl->outcome, true);
+    write->rc = nodei_copy_error(&repl->outcome, &write->err);
     if (w->in_call)
         return;
-    struct cql_write *write = w->write;
-    complete_write(w);
+    free(w);
     write->ready(write);
 }
 
@@ -178,7 +165,6 @@ static enum cql_progress loop_write(struct cql_ports *ports, struct cql_write *w
     }
     w->client = client_of(ports);
     w->write = write;
-    write->state = w;
     w->repl = (struct repl_write){.spec = write->spec, .done = write_done};
     w->in_call = true;
     uint64_t observer = nodei_trace_install_observer(w->client);
@@ -187,37 +173,32 @@ static enum cql_progress loop_write(struct cql_ports *ports, struct cql_write *w
     w->in_call = false;
     if (!w->completed)
         return CQL_PENDING;
-    complete_write(w);
+    free(w);
     return CQL_DONE;
 }
 
 /* Transactions. */
 
 struct loop_transaction {
-    struct nodei_transaction inner;
+    struct repl_transaction inner;
     struct nodei_client *client;
     struct cql_transaction *transaction;
     bool in_call, completed;
 };
 
-/* Copies the outcome to the CQL transaction and frees `t`. */
-static void complete_transaction(struct loop_transaction *t)
-{
-    struct cql_transaction *to = t->transaction;
-    to->outcome = nodei_loop_convert_outcome(t->client->node, &t->inner.outcome, true);
-    to->rc = nodei_loop_copy_error(&t->inner.outcome, &to->err);
-    to->state = NULL;
-    free(t);
-}
-
-static void transaction_done(struct nodei_transaction *inner)
+/* Copies the outcome to the CQL transaction. Frees `t` unless loop_transact() is running. */
+static void transaction_done(struct repl_transaction *inner)
 {
     struct loop_transaction *t = BASE_CONTAINER(inner, struct loop_transaction, inner);
+    struct cql_transaction *transaction = t->transaction;
+    BASE_ASSERT(!t->completed);
     t->completed = true;
+    nodei_transaction_check_dropped(t->client->node, inner);
+    transaction->outcome = nodei_loop_convert_outcome(t->client->node, &inner->outcome, true);
+    transaction->rc = nodei_copy_error(&inner->outcome, &transaction->err);
     if (t->in_call)
         return;
-    struct cql_transaction *transaction = t->transaction;
-    complete_transaction(t);
+    free(t);
     transaction->ready(transaction);
 }
 
@@ -233,14 +214,13 @@ static enum cql_progress loop_transact(struct cql_ports *ports, struct cql_trans
                                    .client = client,
                                    .transaction = transaction,
                                    .in_call = true};
-    transaction->state = t;
     uint64_t observer = nodei_trace_install_observer(client);
-    nodei_transaction_start(client->node->cluster, &t->inner);
+    repl_transaction_start(client->node->cluster->repl, &t->inner);
     repl_trace_observer_set(client->node->cluster->repl, observer);
     t->in_call = false;
     if (!t->completed)
         return CQL_PENDING;
-    complete_transaction(t);
+    free(t);
     return CQL_DONE;
 }
 
@@ -300,7 +280,7 @@ static bool handle_change_outcome(struct loop_change *c)
     if (outcome->rc == BASE_E_STALE && c->tries++ < CHANGE_TRIES_MAX)
         return false;
     admin->outcome = nodei_loop_convert_outcome(c->client->node, outcome, true);
-    admin->rc = nodei_loop_copy_error(outcome, &admin->err);
+    admin->rc = nodei_copy_error(outcome, &admin->err);
     if (admin->rc == BASE_OK)
         admin->rc = nodei_admin_set_change_result(admin, &c->ddl.change, &admin->err);
     return true;

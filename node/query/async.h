@@ -14,8 +14,6 @@ struct repl_outcome;
 /* Converts the coordinator's outcome to the form that is reported to clients. */
 struct cql_outcome nodei_loop_convert_outcome(const struct node *node, const struct repl_outcome *o,
                                               bool is_write);
-/* Returns the outcome's error code and, on failure, copies its message to `err`. */
-int nodei_loop_copy_error(const struct repl_outcome *o, struct base_err *err);
 
 /* These implement read_next and read_close of struct cql_port_ops. */
 enum cql_progress nodei_loop_read_next(struct cql_ports *ports, struct cql_read *read);

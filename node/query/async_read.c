@@ -128,7 +128,7 @@ static int open_page(struct nodei_loop_read *r, struct base_err *err)
     nodei_read_set_reserved(&r->client->node->cluster->read_admission, &r->ticket,
                             r->repl.page.len);
     r->read->outcome = nodei_loop_convert_outcome(r->client->node, &r->repl.outcome, false);
-    BASE_TRY(nodei_loop_copy_error(&r->repl.outcome, err));
+    BASE_TRY(nodei_copy_error(&r->repl.outcome, err));
     if (r->rows.more) /* this page continues an earlier one */
         BASE_TRY(node_check_table_intact(r->client->node, r->read->table, r->cmd.epoch, err));
     BASE_TRY(model_page_open_source(r->repl.page, r->cmd.reversed, NULL, &page, err));

@@ -204,23 +204,22 @@ static int analyze_change(struct node_session *session, struct base_arena *arena
 
 /* A role statement that is handed to the loop's thread, where all of them run. */
 struct roles_call {
-    struct net_task task;
+    struct nodei_loop_call loop;
     struct nodei_client client;
     struct cql_admin *admin;
-    sem_t done;
 };
 
 static void roles_ready(struct cql_admin *admin)
 {
     struct roles_call *call = admin->ctx;
-    sem_post(&call->done);
+    sem_post(&call->loop.done);
 }
 
 static void roles_start(struct net_task *task)
 {
-    struct roles_call *call = BASE_CONTAINER(task, struct roles_call, task);
+    struct roles_call *call = BASE_CONTAINER(task, struct roles_call, loop.task);
     if (call->client.node->cluster->authorizer->administer(&call->client, call->admin) == CQL_DONE)
-        sem_post(&call->done);
+        sem_post(&call->loop.done);
 }
 
 /* Runs a role statement on the loop's thread and waits for it. */
@@ -235,18 +234,13 @@ static int run_role_statement(struct node_session *session, struct cql_admin *ad
     BASE_TRY(nodei_cluster_wait(node, session, &admin->err));
     /* the statement may hash a password */
     BASE_TRY(node_executor_start(node->executor, BASE_LANE_AUTH, &admin->err));
-    struct roles_call call = {.task.run = roles_start, .admin = admin};
+    struct roles_call call = {.loop.task.run = roles_start, .admin = admin};
     void (*ready)(struct cql_admin *) = admin->ready;
     void *ctx = admin->ctx;
     nodei_client_init_on_loop(&call.client, node);
-    int rc = sem_init(&call.done, 0, 0);
-    BASE_ASSERT(rc == 0);
     admin->ready = roles_ready;
     admin->ctx = &call;
-    nodei_cluster_post(node->cluster, &call.task);
-    while (sem_wait(&call.done) != 0)
-        continue;
-    sem_destroy(&call.done);
+    nodei_call_on_loop(node->cluster, &call.loop);
     admin->ready = ready;
     admin->ctx = ctx;
     return admin->rc;
@@ -519,24 +513,23 @@ int node_query_run(struct node_query *query, const struct cql_value *values, siz
 /* Statements on behalf of a remote client. */
 
 struct loop_run {
-    struct net_task task;
+    struct nodei_loop_call loop;
     struct nodei_client client;
     struct nodei_reader reader;
     struct node_query *query;
     struct nodei_query_client *caller;
-    sem_t done;
 };
 
 static void loop_run_end(struct cql_exec *exec)
 {
     struct loop_run *run = exec->ctx;
     nodei_trace_end(&run->client);
-    sem_post(&run->done);
+    sem_post(&run->loop.done);
 }
 
 static void loop_run_start(struct net_task *task)
 {
-    struct loop_run *run = BASE_CONTAINER(task, struct loop_run, task);
+    struct loop_run *run = BASE_CONTAINER(task, struct loop_run, loop.task);
     struct cql_exec *exec = &run->query->exec;
     const struct nodei_query_client *caller = run->caller;
     nodei_client_init_on_loop(&run->client, run->query->client.session->node);
@@ -562,19 +555,14 @@ int nodei_query_run_for(struct node_query *query, struct nodei_query_client *cal
                         struct base_err *err)
 {
     struct node *node = query->client.session->node;
-    struct loop_run run = {.task.run = loop_run_start, .query = query, .caller = caller};
+    struct loop_run run = {.loop.task.run = loop_run_start, .query = query, .caller = caller};
     *result = NULL;
     BASE_TRY(nodei_check_usable(node, err));
     if (!node->cluster)
         return base_err_set(err, BASE_E_CLOSED, "this node does not belong to a cluster");
     BASE_TRY(nodei_cluster_wait(node, query->client.session, err));
     init_execution(query, values, value_count, options);
-    int rc = sem_init(&run.done, 0, 0);
-    BASE_ASSERT(rc == 0);
-    nodei_cluster_post(node->cluster, &run.task);
-    while (sem_wait(&run.done) != 0)
-        continue;
-    sem_destroy(&run.done);
+    nodei_call_on_loop(node->cluster, &run.loop);
     return get_execution_result(query, result, err);
 }
 

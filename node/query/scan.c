@@ -70,17 +70,6 @@ static bool is_stopped(void *ctx)
     return atomic_load(&scan->stopped);
 }
 
-/* Waits on `changed` for at most POLL_NS. The caller holds the mutex. */
-static void wait_for_change(struct node_scan *scan)
-{
-    struct timespec until;
-    clock_gettime(CLOCK_REALTIME, &until);
-    until.tv_nsec += POLL_NS;
-    until.tv_sec += until.tv_nsec / 1000000000;
-    until.tv_nsec %= 1000000000;
-    pthread_cond_timedwait(&scan->changed, &scan->mutex, &until);
-}
-
 /* Worker threads. */
 
 static bool exceeds_rate(uint64_t count, uint64_t per_second, uint64_t elapsed_ns)
@@ -154,7 +143,7 @@ static int scan_range(struct node_scan *scan, struct node_query *query, unsigned
         const struct cql_result *result;
         pthread_mutex_lock(&scan->mutex);
         while (must_wait(scan))
-            wait_for_change(scan);
+            nodei_cond_wait_for(&scan->changed, &scan->mutex, POLL_NS);
         pthread_mutex_unlock(&scan->mutex);
         if (is_stopped(scan))
             return BASE_OK;
@@ -358,7 +347,7 @@ static int take_page(struct node_scan *scan, struct base_err *err)
     scan->page = NULL;
     pthread_mutex_lock(&scan->mutex);
     while (rc == BASE_OK && scan->rc == BASE_OK && !scan->first && scan->worker_count) {
-        wait_for_change(scan);
+        nodei_cond_wait_for(&scan->changed, &scan->mutex, POLL_NS);
         /* Release the mutex, because the interrupt check may call into the host application, which
          * takes its own locks. */
         pthread_mutex_unlock(&scan->mutex);

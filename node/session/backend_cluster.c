@@ -42,66 +42,28 @@
 
 /* Waiting. */
 
-/* A completion signal. It is a semaphore because with a condition variable the woken thread can
- * block on the mutex that the preempted signaller still holds (a trace showed two more context
- * switches per read). Also, after the post the signaller touches nothing that the woken thread may
- * free. */
-struct waiter {
-    sem_t done;
-};
-
-static void waiter_init(struct waiter *w)
-{
-    int rc = sem_init(&w->done, 0, 0);
-    BASE_ASSERT(rc == 0);
-}
-
-static void waiter_fini(struct waiter *w)
-{
-    sem_destroy(&w->done);
-}
+/* The loop signals a completion with a semaphore, because with a condition variable the woken
+ * thread can block on the mutex that the preempted signaller still holds (a trace showed two more
+ * context switches per read). Also, after the post the signaller touches nothing that the woken
+ * thread may free. */
 
 /* Discards unconsumed signals. No thread may signal concurrently. */
-static void waiter_reset(struct waiter *w)
+static void discard_signals(sem_t *done)
 {
-    while (sem_trywait(&w->done) == 0)
+    while (sem_trywait(done) == 0)
         continue;
-}
-
-static void waiter_signal(struct waiter *w)
-{
-    sem_post(&w->done);
-}
-
-/* Sets *ts to the wall-clock time at which the next interrupt check is due. */
-static void get_poll_deadline(struct timespec *ts)
-{
-    clock_gettime(CLOCK_REALTIME, ts);
-    ts->tv_nsec += INTERRUPT_POLL_NS;
-    if (ts->tv_nsec >= 1000000000L) {
-        ts->tv_nsec -= 1000000000L;
-        ts->tv_sec++;
-    }
 }
 
 /* Waits for the signal, possibly by running the loop. Returns false if the session, which may be
  * NULL, was interrupted first. */
-static bool waiter_wait(struct waiter *w, struct nodei_cluster *cluster,
-                        const struct node_session *session)
+static bool await_signal(sem_t *done, struct nodei_cluster *cluster,
+                         const struct node_session *session)
 {
     const bool polls = session && session->interrupted;
-    while (!net_loop_await(cluster->loop, &w->done, polls ? INTERRUPT_POLL_NS : UINT64_MAX))
+    while (!net_loop_await(cluster->loop, done, polls ? INTERRUPT_POLL_NS : UINT64_MAX))
         if (nodei_interrupted(session))
-            return sem_trywait(&w->done) == 0;
+            return sem_trywait(done) == 0;
     return true;
-}
-
-static int copy_outcome_error(const struct repl_outcome *outcome, struct base_err *err)
-{
-    if (outcome->rc == BASE_OK)
-        return BASE_OK;
-    return base_err_set(err, outcome->rc, "%s",
-                        outcome->err.text[0] ? outcome->err.text : base_err_describe(outcome->rc));
 }
 
 /* Waiting for the node to become ready. */
@@ -133,13 +95,12 @@ static bool is_cluster_stopped(const struct node_location *location)
         char url[128];
         snprintf(url, sizeof url, "http%s://%s%s%s:%u/healthz", location->tls ? "s" : "",
                  is_v6 ? "[" : "", endpoint->host, is_v6 ? "]" : "", endpoint->port);
-        struct base_err ignored = {0};
         struct net_http_call call = {.method = "GET",
                                      .url = url,
                                      .timeout_ms = PROBE_TIMEOUT_MS,
                                      .body_size_max = PROBE_RESPONSE_SIZE_MAX};
         base_buf_init(&call.response_body, PROBE_RESPONSE_SIZE_MAX);
-        rc = net_http_fetch(&call, &ignored);
+        rc = net_http_fetch(&call, NULL);
         base_buf_fini(&call.response_body);
     }
     return rc == BASE_E_UNAVAILABLE;
@@ -175,9 +136,7 @@ static bool wait_for_start(struct node *node, const struct node_session *session
     int stage = atomic_load(&cluster->stage);
     while ((stage == REPL_STARTING || stage == REPL_JOINING) && !interrupted &&
            !has_authentication_failed(node) && base_clock_mono(node->clock).ns < end_ns) {
-        struct timespec until;
-        get_poll_deadline(&until);
-        pthread_cond_timedwait(&cluster->changed, &cluster->mutex, &until);
+        nodei_cond_wait_for(&cluster->changed, &cluster->mutex, INTERRUPT_POLL_NS);
         stage = atomic_load(&cluster->stage);
         interrupted = session && nodei_interrupted(session);
     }
@@ -230,24 +189,18 @@ struct nodei_write_call {
     struct nodei_cluster *cluster;
     struct repl_write write; /* holds a reference to its bytes */
     struct base_buf current; /* the current values, if the condition was false */
-    struct waiter waiter;
+    sem_t done;
     atomic_int refs;
 };
 
-static void write_call_release(struct nodei_write_call *call)
+void nodei_write_call_free(struct nodei_write_call *call)
 {
-    if (atomic_fetch_sub(&call->refs, 1) > 1)
+    if (!call || atomic_fetch_sub(&call->refs, 1) > 1)
         return;
     base_shared_release(call->write.spec.bytes);
     base_buf_fini(&call->current);
-    waiter_fini(&call->waiter);
+    sem_destroy(&call->done);
     free(call);
-}
-
-void nodei_write_call_free(struct nodei_write_call *call)
-{
-    if (call)
-        write_call_release(call);
 }
 
 static void write_done(struct repl_write *write)
@@ -259,8 +212,8 @@ static void write_done(struct repl_write *write)
         write->outcome.rc = base_err_set(&write->outcome.err, BASE_E_NOMEM,
                                          "nothing was written; out of memory while returning the "
                                          "current values for the condition");
-    waiter_signal(&call->waiter);
-    write_call_release(call);
+    sem_post(&call->done);
+    nodei_write_call_free(call);
 }
 
 static void write_start(struct net_task *task)
@@ -278,7 +231,7 @@ static struct nodei_write_call *write_call_new(struct nodei_cluster *cluster)
     call->task.run = write_start;
     atomic_init(&call->refs, 1);
     base_buf_init(&call->current, SIZE_MAX / 2);
-    waiter_init(&call->waiter);
+    sem_init(&call->done, 0, 0);
     return call;
 }
 
@@ -333,12 +286,12 @@ static int write_once(struct node_session *session, const struct model_table *ta
     base_buf_reset(&call->current);
     call->write = (struct repl_write){.timeout_ns = timeout_ns, .done = write_done};
     BASE_TRY(retain_write_bytes(&call->write, spec, err));
-    waiter_reset(&call->waiter);
+    discard_signals(&call->done);
     atomic_fetch_add(&call->refs, 1);
     net_loop_post_awaited(cluster->loop, &call->task);
-    if (!waiter_wait(&call->waiter, cluster, session)) {
+    if (!await_signal(&call->done, cluster, session)) {
         session->write_call = NULL;
-        write_call_release(call);
+        nodei_write_call_free(call);
         return base_err_set(err, BASE_E_UNKNOWN,
                             "interrupted while waiting for replicas: the write may still take "
                             "effect; retrying it %s",
@@ -348,7 +301,7 @@ static int write_once(struct node_session *session, const struct model_table *ta
     }
     base_shared_release(call->write.spec.bytes);
     call->write.spec.bytes = NULL;
-    int rc = copy_outcome_error(&call->write.outcome, err);
+    int rc = nodei_copy_error(&call->write.outcome, err);
     if (rc == BASE_E_CONDITION && current &&
         base_buf_put_slice(current, base_buf_view(&call->current)) != BASE_OK)
         rc = base_err_set(err, BASE_E_NOMEM,
@@ -365,13 +318,12 @@ static int repeat_write(struct node_session *session, const struct model_table *
                         const struct model_write *spec, uint64_t deadline_ns)
 {
     struct base_clock *clock = session->node->clock;
-    struct base_err ignored = {0};
     if (base_clock_mono(clock).ns + REPEAT_TIME_MIN_NS > deadline_ns ||
         !nodei_refresh_liveness(session))
         return BASE_E_TIMEOUT;
     const uint64_t now_ns = base_clock_mono(clock).ns;
     return now_ns < deadline_ns &&
-                   write_once(session, table, spec, deadline_ns - now_ns, NULL, &ignored) == BASE_OK
+                   write_once(session, table, spec, deadline_ns - now_ns, NULL, NULL) == BASE_OK
                ? BASE_OK
                : BASE_E_TIMEOUT;
 }
@@ -400,18 +352,6 @@ static int write_with_retry(struct node_session *session, const struct model_tab
     return rc;
 }
 
-/* Runs a transaction. After UNAVAILABLE, a coordinator-only node refreshes the members' liveness
- * and tries once more. */
-static int transact(struct node_session *session, struct model_transaction *spec,
-                    struct base_err *err)
-{
-    int rc = nodei_transact_in_cluster(session, spec, err);
-    if (rc != BASE_E_UNAVAILABLE || !nodei_refresh_liveness(session))
-        return rc;
-    base_err_clear(err);
-    return nodei_transact_in_cluster(session, spec, err);
-}
-
 /* Asynchronous writes. */
 
 struct async {
@@ -426,7 +366,7 @@ static void async_done(struct repl_write *write)
     struct async *async = BASE_CONTAINER(write, struct async, write);
     struct node_async_write *parent = async->parent;
     nodei_write_check_dropped(async->cluster->node, write);
-    parent->rc = copy_outcome_error(&write->outcome, &parent->err);
+    parent->rc = nodei_copy_error(&write->outcome, &parent->err);
     parent->done(parent);
 }
 
@@ -502,49 +442,43 @@ void nodei_change_start(struct node *node, struct nodei_change *change,
 }
 
 struct change_call {
-    struct net_task task;
-    struct node *node;
+    struct nodei_loop_call loop;
     const struct model_change *spec;
     struct nodei_change change;
-    struct waiter waiter;
 };
 
 static void change_call_done(struct nodei_change *change)
 {
-    waiter_signal(&BASE_CONTAINER(change, struct change_call, change)->waiter);
+    sem_post(&BASE_CONTAINER(change, struct change_call, change)->loop.done);
 }
 
 static void change_call_start(struct net_task *task)
 {
-    struct change_call *call = BASE_CONTAINER(task, struct change_call, task);
-    nodei_change_start(call->node, &call->change, call->spec);
+    struct change_call *call = BASE_CONTAINER(task, struct change_call, loop.task);
+    nodei_change_start(call->loop.cluster->node, &call->change, call->spec);
 }
 
 /* Implements nodei_backend.change. The wait cannot be interrupted, because the loop uses the
  * caller's memory until the change ends. The change has its own timeout. */
 static int change_schema(struct node *node, const struct model_change *change, struct base_err *err)
 {
-    struct change_call call = {.task.run = change_call_start,
-                               .node = node,
-                               .spec = change,
-                               .change.done = change_call_done};
-    waiter_init(&call.waiter);
-    nodei_cluster_post(node->cluster, &call.task);
-    (void)waiter_wait(&call.waiter, node->cluster, NULL);
-    waiter_fini(&call.waiter);
-    return copy_outcome_error(&call.change.repl.outcome, err);
+    struct change_call call = {
+        .loop.task.run = change_call_start, .spec = change, .change.done = change_call_done};
+    nodei_call_on_loop(node->cluster, &call.loop);
+    return nodei_copy_error(&call.change.repl.outcome, err);
 }
 
 /* Reads. */
 
 struct cluster_pages {
     struct nodei_pages pages;
-    struct net_task first_task, next_task, close_task;
+    struct net_task first_task, next_task;
+    struct nodei_loop_call closing;
     struct nodei_cluster *cluster;
     struct node_session *session;
     struct repl_read read;
     struct model_read cmd;
-    struct waiter waiter, close_waiter;
+    sem_t done;
     bool open; /* the loop may still reference the read */
     /* Set by the loop when it has closed the read after the last page. */
     bool is_closed_by_loop;
@@ -575,7 +509,7 @@ static void page_done(struct repl_read *read)
             p->is_closed_by_loop = true;
         } /* out of memory: treat it like a large page */
     }
-    waiter_signal(&p->waiter);
+    sem_post(&p->done);
 }
 
 static void run_first_page_task(struct net_task *task)
@@ -596,14 +530,14 @@ static void run_next_page_task(struct net_task *task)
 
 static void run_close_task(struct net_task *task)
 {
-    struct cluster_pages *p = BASE_CONTAINER(task, struct cluster_pages, close_task);
+    struct cluster_pages *p = BASE_CONTAINER(task, struct cluster_pages, closing.task);
     repl_read_close(p->cluster->repl, &p->read);
-    waiter_signal(&p->close_waiter);
+    sem_post(&p->closing.done);
 }
 
 static void post_page_request(struct cluster_pages *p, struct net_task *task)
 {
-    waiter_reset(&p->waiter);
+    discard_signals(&p->done);
     net_loop_post_awaited(p->cluster->loop, task);
 }
 
@@ -624,7 +558,7 @@ static void request_first_page(struct cluster_pages *p)
     struct nodei_read_group *group = &p->session->read_group;
     p->is_closed_by_loop = false;
     p->next_in_group = NULL;
-    waiter_reset(&p->waiter);
+    discard_signals(&p->done);
     if (group->last)
         cluster_pages_of(group->last)->next_in_group = &p->pages;
     else
@@ -673,7 +607,7 @@ static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *m
     struct cluster_pages *p = cluster_pages_of(pages);
     for (bool repeats = true; repeats;) {
         submit_reads(p->session);
-        if (!waiter_wait(&p->waiter, p->cluster, p->session))
+        if (!await_signal(&p->done, p->cluster, p->session))
             return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
         if (p->is_grouped)
             record_result_size(p);
@@ -686,7 +620,7 @@ static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *m
     }
     *page = p->read.page;
     *more = p->read.more;
-    const int rc = copy_outcome_error(&p->read.outcome, err);
+    const int rc = nodei_copy_error(&p->read.outcome, err);
     if (++p->taken_count > 1 && *more && p->may_fetch_ahead)
         fetch_ahead(p, page);
     return rc;
@@ -702,14 +636,9 @@ static void close_pages(struct nodei_pages *pages)
     submit_reads(p->session);
     base_buf_fini(&p->current);
     const bool is_in_flight =
-        (pages->is_page_requested || p->is_fetching_ahead) && sem_trywait(&p->waiter.done) != 0;
-    if (!is_in_flight && p->is_closed_by_loop) {
-        p->open = false;
-        return;
-    }
-    waiter_reset(&p->close_waiter);
-    net_loop_post_awaited(p->cluster->loop, &p->close_task);
-    (void)waiter_wait(&p->close_waiter, p->cluster, NULL);
+        (pages->is_page_requested || p->is_fetching_ahead) && sem_trywait(&p->done) != 0;
+    if (is_in_flight || !p->is_closed_by_loop)
+        nodei_call_on_loop(p->cluster, &p->closing);
     p->open = false;
 }
 
@@ -717,8 +646,7 @@ static void free_pages(struct nodei_pages *pages)
 {
     struct cluster_pages *p = cluster_pages_of(pages);
     BASE_ASSERT(!p->open);
-    waiter_fini(&p->waiter);
-    waiter_fini(&p->close_waiter);
+    sem_destroy(&p->done);
     base_buf_fini(&p->last);
     free(p);
 }
@@ -737,9 +665,8 @@ static struct cluster_pages *pages_new(struct node_session *session)
     p->read.done = page_done;
     p->first_task.run = run_first_page_task;
     p->next_task.run = run_next_page_task;
-    p->close_task.run = run_close_task;
-    waiter_init(&p->waiter);
-    waiter_init(&p->close_waiter);
+    p->closing.task.run = run_close_task;
+    sem_init(&p->done, 0, 0);
     base_buf_init(&p->last, LAST_PAGE_BYTES);
     base_buf_init(&p->current, SIZE_MAX / 2);
     return p;
@@ -799,7 +726,7 @@ struct posted_log_call {
 struct log_batch {
     struct net_task task;
     struct nodei_cluster *cluster;
-    struct waiter waiter;
+    sem_t done;
     atomic_int refs;
     size_t count, pending;
     struct posted_log_call calls[];
@@ -813,15 +740,16 @@ static void release_log_batch(struct log_batch *batch)
         base_buf_fini(&batch->calls[i].request);
         base_buf_fini(&batch->calls[i].response);
     }
-    waiter_fini(&batch->waiter);
+    sem_destroy(&batch->done);
     free(batch);
 }
 
 static void count_finished_call(struct log_batch *batch)
 {
+    BASE_ASSERT(batch->pending > 0);
     if (--batch->pending)
         return;
-    waiter_signal(&batch->waiter);
+    sem_post(&batch->done);
     release_log_batch(batch);
 }
 
@@ -847,7 +775,7 @@ static struct log_batch *new_log_batch(struct nodei_cluster *cluster,
         return NULL;
     batch->task.run = start_log_calls;
     batch->cluster = cluster;
-    waiter_init(&batch->waiter);
+    sem_init(&batch->done, 0, 0);
     atomic_init(&batch->refs, 1);
     for (size_t i = 0; i < count; i++) {
         struct posted_log_call *posted = &batch->calls[batch->count++];
@@ -891,7 +819,7 @@ static int call_logs_once(struct node_session *session, struct nodei_log_call *c
         return base_err_no_memory(err, NULL);
     atomic_fetch_add(&batch->refs, 1);
     nodei_cluster_post(batch->cluster, &batch->task);
-    int rc = waiter_wait(&batch->waiter, batch->cluster, session)
+    int rc = await_signal(&batch->done, batch->cluster, session)
                  ? BASE_OK
                  : base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
     for (size_t i = 0; rc == BASE_OK && i < count; i++) {
@@ -934,7 +862,7 @@ const struct nodei_backend nodei_backend_cluster = {
     .check_available = nodei_check_available_in_cluster,
     .availability_ttl_ns = NODEI_LOCAL_AVAILABILITY_TTL_NS,
     .write = write_with_retry,
-    .transact = transact,
+    .transact = nodei_transact_in_cluster,
     .read = open_read,
     .submit_reads = submit_reads,
     .release_stream = nodei_pages_release_stream,

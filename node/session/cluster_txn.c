@@ -54,21 +54,11 @@ void nodei_write_check_dropped(struct node *node, struct repl_write *write)
         fail_as_dropped(&write->outcome);
 }
 
-static void on_transaction_done(struct repl_transaction *repl)
+void nodei_transaction_check_dropped(struct node *node, struct repl_transaction *t)
 {
-    struct nodei_transaction *t = BASE_CONTAINER(repl, struct nodei_transaction, repl);
-    t->outcome = repl->outcome;
     for (size_t i = 0; t->outcome.rc != BASE_OK && i < t->spec->partition_count; i++)
-        if (is_dropped(repl->ctx, t->spec->partitions[i].table_id))
+        if (is_dropped(node, t->spec->partitions[i].table_id))
             fail_as_dropped(&t->outcome);
-    t->done(t);
-}
-
-void nodei_transaction_start(struct nodei_cluster *cluster, struct nodei_transaction *t)
-{
-    t->repl = (struct repl_transaction){
-        .spec = t->spec, .done = on_transaction_done, .ctx = cluster->node};
-    repl_transaction_start(cluster->repl, &t->repl);
 }
 
 /* Plain reads. */
@@ -87,8 +77,9 @@ int nodei_get_read_consistency(const struct model_table *table, const struct mod
 
 /* A plain write that is executed as one or more transactions. */
 struct transactional_write {
-    struct nodei_transaction transaction;
+    struct repl_transaction transaction;
     struct model_transaction spec;
+    struct model_transaction_partition *partitions; /* of `spec` */
     struct nodei_cluster *cluster;
     struct repl_write *write;
     struct base_arena arena;    /* holds the decoded mutations and the partition list */
@@ -162,8 +153,6 @@ static int supply_mutations(struct model_transaction *t, struct base_err *err)
  * partitions. */
 static int collect_mutations(struct transactional_write *p)
 {
-    struct model_transaction_partition *partitions =
-        (struct model_transaction_partition *)(uintptr_t)p->spec.partitions;
     struct base_arena scratch;
     int rc = BASE_OK;
     p->spec.partition_count = 0;
@@ -172,7 +161,7 @@ static int collect_mutations(struct transactional_write *p)
     while (rc == BASE_OK && p->next < p->count &&
            p->spec.partition_count < MODEL_TRANSACTION_PARTITIONS_MAX) {
         const struct model_mutation *first = &p->all[p->next];
-        partitions[p->spec.partition_count++] =
+        p->partitions[p->spec.partition_count++] =
             (struct model_transaction_partition){first->table_id, first->pkey};
         rc = nodei_merge_partition(p->all, p->count, &p->next, &p->mutations, &scratch);
     }
@@ -191,31 +180,24 @@ static void start_next_transaction(struct transactional_write *p)
             "a write to transactional tables is limited to %d partitions; commit more often",
             MODEL_TRANSACTION_PARTITIONS_MAX);
     if (rc == BASE_OK) {
-        nodei_transaction_start(p->cluster, &p->transaction);
+        p->transaction.outcome = (struct repl_outcome){0};
+        repl_transaction_start(p->cluster->repl, &p->transaction);
         return;
     }
     outcome->rc = rc;
     finish_write(p);
 }
 
-static void transaction_done(struct nodei_transaction *t)
+static void transaction_done(struct repl_transaction *t)
 {
     struct transactional_write *p = BASE_CONTAINER(t, struct transactional_write, transaction);
+    nodei_transaction_check_dropped(p->cluster->node, t);
     p->write->outcome = t->outcome;
     p->has_committed |= t->outcome.rc == BASE_OK;
     if (t->outcome.rc == BASE_OK && p->next < p->count)
         start_next_transaction(p);
     else
         finish_write(p);
-}
-
-static int read_mutations(struct transactional_write *p)
-{
-    p->spec.partitions =
-        base_arena_alloc(&p->arena, MODEL_TRANSACTION_PARTITIONS_MAX * sizeof *p->spec.partitions);
-    p->count = p->write->spec.mutation_count;
-    return p->spec.partitions ? nodei_sort_mutations(&p->write->spec, &p->arena, &p->all)
-                              : BASE_E_NOMEM;
 }
 
 static void write_as_transaction(struct nodei_cluster *cluster, struct repl_write *write)
@@ -226,7 +208,7 @@ static void write_as_transaction(struct nodei_cluster *cluster, struct repl_writ
         write->done(write);
         return;
     }
-    p->transaction = (struct nodei_transaction){.spec = &p->spec, .done = transaction_done};
+    p->transaction = (struct repl_transaction){.spec = &p->spec, .done = transaction_done};
     p->spec = (struct model_transaction){.keeps_timestamps = write->spec.keeps_timestamps,
                                          .consistency = write->spec.consistency,
                                          .decide = supply_mutations,
@@ -235,7 +217,12 @@ static void write_as_transaction(struct nodei_cluster *cluster, struct repl_writ
     p->write = write;
     base_arena_init(&p->arena);
     base_buf_init(&p->mutations, SIZE_MAX / 2);
-    write->outcome.rc = read_mutations(p);
+    p->count = write->spec.mutation_count;
+    p->partitions =
+        base_arena_alloc(&p->arena, MODEL_TRANSACTION_PARTITIONS_MAX * sizeof *p->partitions);
+    p->spec.partitions = p->partitions;
+    write->outcome.rc =
+        p->partitions ? nodei_sort_mutations(&write->spec, &p->arena, &p->all) : BASE_E_NOMEM;
     if (write->outcome.rc == BASE_OK)
         start_next_transaction(p);
     else
@@ -269,41 +256,36 @@ void nodei_write_start(struct nodei_cluster *cluster, struct repl_write *write)
 
 /* Blocking transactions for sessions. */
 
-struct call {
-    struct net_task task;
-    struct nodei_transaction transaction;
-    struct nodei_cluster *cluster;
-    sem_t done;
+struct transaction_call {
+    struct nodei_loop_call loop;
+    struct repl_transaction repl;
 };
 
-static void call_done(struct nodei_transaction *t)
+static void call_done(struct repl_transaction *repl)
 {
-    sem_post(&BASE_CONTAINER(t, struct call, transaction)->done);
+    struct transaction_call *call = BASE_CONTAINER(repl, struct transaction_call, repl);
+    nodei_transaction_check_dropped(call->loop.cluster->node, repl);
+    sem_post(&call->loop.done);
 }
 
 static void call_start(struct net_task *task)
 {
-    struct call *call = BASE_CONTAINER(task, struct call, task);
-    nodei_transaction_start(call->cluster, &call->transaction);
+    struct transaction_call *call = BASE_CONTAINER(task, struct transaction_call, loop.task);
+    repl_transaction_start(call->loop.cluster->repl, &call->repl);
 }
 
-/* The wait cannot be interrupted, because the loop uses the caller's memory until the transaction
- * ends. The transaction has its own timeout. */
+/* Runs a transaction. After UNAVAILABLE, a coordinator-only node refreshes the members' liveness
+ * and tries once more. The wait cannot be interrupted, because the loop uses the caller's memory
+ * until the transaction ends. The transaction has its own timeout. */
 int nodei_transact_in_cluster(struct node_session *session, struct model_transaction *spec,
                               struct base_err *err)
 {
-    struct call call = {.task.run = call_start,
-                        .transaction = {.spec = spec, .done = call_done},
-                        .cluster = session->node->cluster};
-    int rc = sem_init(&call.done, 0, 0);
-    BASE_ASSERT(rc == 0);
-    net_loop_post_awaited(call.cluster->loop, &call.task);
-    net_loop_await(call.cluster->loop, &call.done, UINT64_MAX);
-    sem_destroy(&call.done);
-    const struct repl_outcome *outcome = &call.transaction.outcome;
-    return outcome->rc == BASE_OK
-               ? BASE_OK
-               : base_err_set(err, outcome->rc, "%s",
-                              outcome->err.text[0] ? outcome->err.text
-                                                   : base_err_describe(outcome->rc));
+    for (bool is_retry = false;; is_retry = true) {
+        struct transaction_call call = {.loop.task.run = call_start,
+                                        .repl = {.spec = spec, .done = call_done}};
+        nodei_call_on_loop(session->node->cluster, &call.loop);
+        if (is_retry || call.repl.outcome.rc != BASE_E_UNAVAILABLE ||
+            !nodei_refresh_liveness(session))
+            return nodei_copy_error(&call.repl.outcome, err);
+    }
 }

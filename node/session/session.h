@@ -26,7 +26,7 @@ struct node;
 struct node_session;
 struct nodei_change;
 struct nodei_cluster;
-struct nodei_transaction;
+struct repl_transaction;
 struct nodei_txn;
 struct nodei_write_call;
 struct repl_write;
@@ -225,8 +225,8 @@ BASE_MUST int nodei_merge_partition(const struct model_mutation *all, size_t cou
 void nodei_write_start(struct nodei_cluster *cluster, struct repl_write *write);
 /* Call from the write's `done`. Replaces a failure by INVALID if one of its tables was dropped. */
 void nodei_write_check_dropped(struct node *node, struct repl_write *write);
-/* Starts a transaction, whose `spec` and `done` the caller has set. Call on the loop thread. */
-void nodei_transaction_start(struct nodei_cluster *cluster, struct nodei_transaction *transaction);
+/* Does the same for a transaction. */
+void nodei_transaction_check_dropped(struct node *node, struct repl_transaction *transaction);
 /* Runs a transaction on the loop thread and waits for it. Used by nodei_backend_cluster. */
 BASE_MUST int nodei_transact_in_cluster(struct node_session *session,
                                         struct model_transaction *spec, struct base_err *err);
