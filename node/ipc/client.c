@@ -167,13 +167,6 @@ void nodei_detach(struct node *node)
 
 /* Operations of struct nodei_backend. */
 
-/* Implements nodei_backend.wait. Returns at once, because each request finds an owner itself. */
-static int wait_ready(struct node *node, const struct node_session *session, struct base_err *err)
-{
-    (void)node, (void)session, (void)err;
-    return BASE_OK;
-}
-
 /* Sets *durable to the durable_writes of the table's keyspace. Returns NOTFOUND if the table was
  * dropped. */
 static int check_table(struct node_session *session, const struct model_table *table, bool *durable,
@@ -452,7 +445,6 @@ static int open_read(struct node_session *session, const struct model_table *tab
 
 const struct nodei_backend nodei_backend_attached = {
     .reads_ahead = 4,
-    .wait = wait_ready,
     .check_table = check_table,
     .check_available = nodei_check_available_at_owner,
     .availability_ttl_ns = NODEI_LOCAL_AVAILABILITY_TTL_NS,

@@ -32,9 +32,7 @@ int nodei_handler_init(struct nodei_handler *handler_state, struct node *node, s
 
 void nodei_handler_fini(struct nodei_handler *handler_state)
 {
-    if (handler_state->stream.source)
-        handler_state->stream.source->ops->close(handler_state->stream.source);
-    nodei_pages_free(handler_state->stream.pages);
+    nodei_stream_fini(&handler_state->stream);
     if (handler_state->session) {
         nodei_write_call_free(handler_state->session->write_call);
         nodei_session_internal_free(handler_state->session);

@@ -105,18 +105,15 @@ int nodei_check_available_in_cluster(struct node_session *session, const struct 
                                       .consistency = consistency,
                                       .check_all_ranges = out->all_partitions};
     BASE_TRY(nodei_cluster_wait(session->node, session, err));
-    int rc = BASE_OK;
-    for (unsigned poll_us = POLL_US_MIN; rc == BASE_OK; poll_us *= 2) {
-        rc = nodei_run_on_loop(session->node, check_available_on_loop, &check, err);
-        if (rc != BASE_OK || !check.liveness_pending || poll_us > POLL_US_MAX)
+    for (unsigned poll_us = POLL_US_MIN;; poll_us *= 2) {
+        BASE_TRY(nodei_run_on_loop(session->node, check_available_on_loop, &check, err));
+        if (!check.liveness_pending || poll_us > POLL_US_MAX)
             break;
         if (nodei_interrupted(session))
             return base_err_set(err, BASE_E_INTERRUPTED,
                                 "interrupted while waiting for the cluster; nothing was written");
         usleep(poll_us);
     }
-    if (rc != BASE_OK)
-        return rc;
     if (check.outcome.rc != BASE_OK)
         return base_err_set(err, BASE_E_UNAVAILABLE, "%s", check.outcome.err.text);
     out->all_partitions = check.all_ranges;

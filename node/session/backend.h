@@ -44,6 +44,8 @@ struct nodei_stream {
     /* set by a backend that returns finished rows through its `next` instead of `source` */
     bool values;
 };
+/* Closes the stream, frees its memory and zeroes it. (pages.c) */
+void nodei_stream_fini(struct nodei_stream *stream);
 
 /* The result of nodei_backend.check_available. */
 struct nodei_availability {
@@ -81,7 +83,7 @@ struct nodei_backend {
     /* True if conditions are evaluated by the replicas, outside the session's transaction. */
     bool evaluates_remotely;
     /* Waits until requests can be served. May return UNAVAILABLE or INTERRUPTED. `session` may be
-     * NULL. */
+     * NULL. NULL if the backend is always ready, or if each request finds its server itself. */
     int (*wait)(struct node *node, const struct node_session *session, struct base_err *err);
     /* Checks that the table exists before a write is buffered, and sets *durable if its keyspace
      * has durable writes. Returns NOTFOUND if the table does not exist. */
@@ -148,6 +150,12 @@ struct nodei_backend {
     int (*prepare)(struct node_session *session, struct base_slice text, struct base_arena *arena,
                    struct cql_prepared **out, struct base_err *err);
 };
+
+static inline int nodei_backend_wait(const struct nodei_backend *backend, struct node *node,
+                                     const struct node_session *session, struct base_err *err)
+{
+    return backend->wait ? backend->wait(node, session, err) : BASE_OK;
+}
 
 extern const struct nodei_backend nodei_backend_local; /* standalone store (backend_local.c) */
 extern const struct nodei_backend

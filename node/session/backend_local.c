@@ -46,13 +46,6 @@
 
 #define WAIT_SLICE_NS 50000000u /* interval between interrupt checks under back-pressure */
 
-/* Implements nodei_backend.wait. A local store is always ready, so this returns at once. */
-static int wait_ready(struct node *node, const struct node_session *session, struct base_err *err)
-{
-    (void)node, (void)session, (void)err;
-    return BASE_OK;
-}
-
 /* Unlike plain nodei_enter_store(), this fails if another process has taken over the store. */
 int nodei_store_enter(struct node_session *session, struct base_err *err)
 {
@@ -273,18 +266,16 @@ static int evaluate_condition(struct node_session *session, const struct model_t
 {
     struct rows rows = {0};
     struct model_read cmd = MODEL_READ_INIT;
-    struct model_slices slices;
     struct base_buf unused;
     int level = spec->consistency == BASE_CL_ANY ? BASE_CL_ONE : spec->consistency;
     base_arena_init(&rows.arena);
-    base_buf_init(&unused, SIZE_MAX / 2);
+    base_buf_init_in_arena(&unused, &rows.arena, SIZE_MAX / 2);
     cmd.table_id = table->id;
     cmd.epoch = node_schema_epoch(session->node);
     cmd.pkey = pkey;
     int rc = model_conditions_compute_slices(&rows.arena, spec->condition, (struct base_slice){0},
-                                             &slices, err);
-    cmd.slices = slices;
-    if (rc == BASE_OK && slices.count)
+                                             &cmd.slices, err);
+    if (rc == BASE_OK && cmd.slices.count)
         rc = read_rows(session, table, &cmd, level, &rows, err);
     cmd.slices = (struct model_slices){0};
     /* A row that was found comes with its partition's static row. If none was found, the static row
@@ -294,7 +285,6 @@ static int evaluate_condition(struct node_session *session, const struct model_t
     if (rc == BASE_OK)
         rc = model_conditions_evaluate(spec->condition, table, rows.live.items, rows.live.count,
                                        is_met, current ? current : &unused, err);
-    base_buf_fini(&unused);
     base_arena_fini(&rows.arena);
     return rc;
 }
@@ -316,9 +306,8 @@ int nodei_evaluate_and_write(struct node_session *session, const struct model_ta
                             "the condition was not met; nothing was written");
     /* The write must replace the data that the condition saw, so its timestamps are raised above
      * those of the stored data. */
-    if (!model_mutation_is_empty(&m))
-        BASE_TRY(nodei_write_above_stored(session, table, spec, err));
-    return BASE_OK;
+    return model_mutation_is_empty(&m) ? BASE_OK
+                                       : nodei_write_above_stored(session, table, spec, err);
 }
 
 /* Counters. Updates are applied under the locks of their partitions, and all results are written as
@@ -600,14 +589,11 @@ static int ensure_view_built(struct node_session *session, const struct model_ta
     nodei_leave_store(session);
     if (rc != BASE_OK || ref.is_built)
         return rc;
-    rc = nodei_build_view(session->node, view->id, err);
-    if (rc == BASE_OK)
-        rc = nodei_store_enter(session, err);
-    if (rc == BASE_OK) {
-        nodei_table_mark_built(session, view);
-        nodei_leave_store(session);
-    }
-    return rc;
+    BASE_TRY(nodei_build_view(session->node, view->id, err));
+    BASE_TRY(nodei_store_enter(session, err));
+    nodei_table_mark_built(session, view);
+    nodei_leave_store(session);
+    return BASE_OK;
 }
 
 #define PUBLICATION_POLL_US 200
@@ -836,8 +822,8 @@ static int change_schema(struct node *node, const struct model_change *requested
 static int call_logs(struct node_session *session, struct nodei_log_call *calls, size_t count,
                      struct base_err *err)
 {
-    int rc = BASE_OK;
-    for (size_t i = 0; i < count && (rc = nodei_store_enter(session, err)) == BASE_OK; i++) {
+    for (size_t i = 0; i < count; i++) {
+        BASE_TRY(nodei_store_enter(session, err));
         struct nodei_log_call *call = &calls[i];
         struct base_err cause = {0};
         base_buf_reset(call->response);
@@ -850,12 +836,11 @@ static int call_logs(struct node_session *session, struct nodei_log_call *calls,
         if (base_buf_put_str(call->response, cause.text) != BASE_OK)
             return base_err_no_memory(err, NULL);
     }
-    return rc;
+    return BASE_OK;
 }
 
 const struct nodei_backend nodei_backend_local = {
     .reads_ahead = 1, /* local reads are synchronous, so an IN issues one at a time */
-    .wait = wait_ready,
     .check_table = check_table,
     .write = write_with_retry,
     .transact = transact,

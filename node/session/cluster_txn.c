@@ -89,7 +89,7 @@ struct transactional_write {
     bool has_committed;         /* an earlier transaction of this write has committed */
 };
 
-static int compare_by_partition(const void *a, const void *b)
+int nodei_compare_partitions(const void *a, const void *b)
 {
     const struct model_mutation *x = a, *y = b;
     int c = memcmp(x->table_id.b, y->table_id.b, sizeof x->table_id.b);
@@ -106,7 +106,7 @@ int nodei_sort_mutations(const struct model_write *spec, struct base_arena *aren
     for (size_t i = 0; i < spec->mutation_count; i++)
         if (!model_mutation_decode(&in, &all[i]))
             return BASE_E_CORRUPT;
-    qsort(all, spec->mutation_count, sizeof *all, compare_by_partition);
+    qsort(all, spec->mutation_count, sizeof *all, nodei_compare_partitions);
     *out = all;
     return BASE_OK;
 }
@@ -116,7 +116,7 @@ int nodei_merge_partition(const struct model_mutation *all, size_t count, size_t
 {
     const struct model_mutation *first = &all[*at];
     size_t n = 1;
-    while (*at + n < count && compare_by_partition(first, first + n) == 0)
+    while (*at + n < count && nodei_compare_partitions(first, first + n) == 0)
         n++;
     *at += n;
     return model_mutation_put_merged(out, first, n, scratch);

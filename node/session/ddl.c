@@ -48,15 +48,14 @@ int nodei_run_ddl(struct node_session *session, nodei_ddl_fn *analyze, void *ctx
                   struct base_err *err)
 {
     struct node *node = session->node;
-    BASE_TRY(node->backend->wait(node, session, err));
-    int rc = BASE_OK;
-    for (int tries = 0; rc == BASE_OK; tries++) {
+    BASE_TRY(nodei_backend_wait(node->backend, node, session, err));
+    for (int tries = 0;; tries++) {
         struct base_arena arena;
         struct model_change change = {0};
         bool nothing = false;
         base_arena_init(&arena);
         struct model_schema *schema = node_schema(node);
-        rc = analyze(session, &arena, schema, ctx, &change, &nothing, err);
+        int rc = analyze(session, &arena, schema, ctx, &change, &nothing, err);
         if (rc == BASE_E_NOTFOUND && lacks_default_keyspace(session, schema, &change))
             rc = create_default_keyspace(session, schema, err);
         if (rc == BASE_OK && !nothing)
@@ -68,7 +67,5 @@ int nodei_run_ddl(struct node_session *session, nodei_ddl_fn *analyze, void *ctx
         if (rc != BASE_E_STALE || tries == DDL_TRIES_MAX || nodei_interrupted(session))
             return rc;
         base_err_clear(err);
-        rc = BASE_OK;
     }
-    return rc;
 }

@@ -34,10 +34,13 @@ struct target {
     struct model_read cmd;  /* reads that row; points to `row` */
 };
 
-/* Fills *out from the first mutation in `mutations`. This process encoded it, so decoding cannot
- * fail. */
-static void decode_target(struct base_slice mutations, int64_t now_s, struct target *out)
+/* Fills *out from the mutation at `offset` in `mutations`. This process encoded it, so decoding
+ * cannot fail. */
+static void decode_target(struct base_slice mutations, size_t offset, int64_t now_s,
+                          struct target *out)
 {
+    BASE_ASSERT(offset < mutations.len);
+    mutations = base_slice(mutations.data + offset, mutations.len - offset);
     struct base_reader in = base_reader(mutations);
     struct base_slice ckey = {0}, row;
     bool decoded = model_mutation_decode(&in, &out->mutation);
@@ -52,11 +55,6 @@ static void decode_target(struct base_slice mutations, int64_t now_s, struct tar
     out->cmd.slices = (struct model_slices){&out->row, ckey.len ? 1 : 0};
     out->cmd.row_limit = 1;
     out->cmd.now_s = now_s;
-}
-
-static int report_exists(struct base_err *err)
-{
-    return base_err_set(err, BASE_E_CONDITION, "the row exists; nothing was written");
 }
 
 /* Executes a conditional write outside the session's transaction. */
@@ -101,7 +99,9 @@ static int check_absent(struct node_session *session, const struct model_table *
     if (rc == BASE_OK && row.pkey.len && notes)
         rc = node_txn_note_values(session, table, &row, NULL, err);
     node_read_close(session->existence_read);
-    return rc == BASE_OK && row.pkey.len ? report_exists(err) : rc;
+    return rc == BASE_OK && row.pkey.len
+               ? base_err_set(err, BASE_E_CONDITION, "the row exists; nothing was written")
+               : rc;
 }
 
 static int report_not_alone(struct base_err *err)
@@ -121,8 +121,7 @@ static bool is_one_partition(struct base_slice reference, struct base_slice muta
     struct model_mutation first, m;
     bool is_same = model_mutation_decode(&in, &first);
     for (in = base_reader(mutations); is_same && base_reader_left(&in);)
-        is_same = model_mutation_decode(&in, &m) && base_uuid_equal(m.table_id, first.table_id) &&
-                  base_slice_equal(m.pkey, first.pkey);
+        is_same = model_mutation_decode(&in, &m) && nodei_compare_partitions(&m, &first) == 0;
     return is_same;
 }
 
@@ -152,23 +151,19 @@ static int write_with_guards(struct node_session *session, const struct model_ta
 {
     struct nodei_txn *txn = &session->txn;
     const bool is_unlogged = node_session_is_batch_unlogged(session);
-    int rc = is_unlogged ? node_txn_apply(session, err) : BASE_OK;
+    if (is_unlogged)
+        BASE_TRY(node_txn_apply(session, err));
     const bool is_first_alone = guards[count - 1].must_be_alone && !must_be_alone(txn);
-    if (rc == BASE_OK && is_first_alone &&
-        (nodei_has_validated_reads(session) ||
-         !is_one_partition(spec->mutations, spec->mutations) ||
-         !is_one_partition(spec->mutations, nodei_txn_get_buffer(txn))))
-        rc = report_not_alone(err);
-    if (rc != BASE_OK)
-        return rc;
+    if (is_first_alone && (nodei_has_validated_reads(session) ||
+                           !is_one_partition(spec->mutations, spec->mutations) ||
+                           !is_one_partition(spec->mutations, nodei_txn_get_buffer(txn))))
+        return report_not_alone(err);
     if (is_unlogged)
         return commit_by_partition(session, spec, guards, count, err);
     if (base_array_reserve((void **)&txn->guards, &txn->guard_cap, txn->guard_count + count,
                            sizeof *txn->guards) != BASE_OK)
         return base_err_no_memory(err, "conditional write");
-    rc = nodei_write(session, table, spec, NULL, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(nodei_write(session, table, spec, NULL, err));
     txn->guards_are_local = spec->local_serial && (txn->guard_count == 0 || txn->guards_are_local);
     /* The write may have spilled the buffer, so its offset is known only now. */
     const size_t offset = nodei_txn_get_buffer(txn).len - spec->mutations.len;
@@ -211,28 +206,25 @@ static int guard_rows(struct node_session *session, const struct model_table *ta
     struct nodei_guard guards[2];
     struct target target;
     size_t count = 0;
-    int rc = BASE_OK;
     BASE_ASSERT(spec->mutation_count <= BASE_COUNT(guards));
-    for (size_t offset = 0; rc == BASE_OK && offset < spec->mutations.len;
-         offset += target.bytes.len) {
-        decode_target(base_slice(spec->mutations.data + offset, spec->mutations.len - offset),
-                      node_now_s(session->node), &target);
+    for (size_t offset = 0; offset < spec->mutations.len; offset += target.bytes.len) {
+        decode_target(spec->mutations, offset, node_now_s(session->node), &target);
         const bool is_whole =
             flags & NODE_WRITE_WHOLE_ROW && offset + target.bytes.len == spec->mutations.len;
         bool depends = false;
         if (offset == 0 && flags & NODE_WRITE_NEW_ROW)
-            rc = guard_new_row(session, table, &target, spec->consistency, guards, &count, err);
+            BASE_TRY(
+                guard_new_row(session, table, &target, spec->consistency, guards, &count, err));
         else if (!(flags & NODE_WRITE_UNGUARDED))
-            rc = nodei_test_dependence(session, &target.mutation, is_whole, &depends, err);
+            BASE_TRY(nodei_test_dependence(session, &target.mutation, is_whole, &depends, err));
         if (depends)
             guards[count++] = (struct nodei_guard){.offset = offset, .must_be_alone = true};
     }
-    if (rc == BASE_OK)
-        rc = count ? write_with_guards(session, table, spec, guards, count, err)
-                   : nodei_write(session, table, spec, NULL, err);
-    if (rc == BASE_OK && node_session_is_batch_unlogged(session))
+    BASE_TRY(count ? write_with_guards(session, table, spec, guards, count, err)
+                   : nodei_write(session, table, spec, NULL, err));
+    if (node_session_is_batch_unlogged(session))
         nodei_forget_written_values(session, spec->mutations);
-    return rc;
+    return BASE_OK;
 }
 
 int node_write_rows(struct node_session *session, const struct model_table *table,
@@ -253,7 +245,7 @@ int node_insert_if_absent(struct node_session *session, const struct model_table
 {
     struct target target;
     BASE_ASSERT(spec->mutation_count == 1 && session->txn.open);
-    decode_target(spec->mutations, node_now_s(session->node), &target);
+    decode_target(spec->mutations, 0, node_now_s(session->node), &target);
     /* Unlogged writes need not be atomic, so the row is sent alone, after the earlier ones. */
     const bool is_alone = scope != NODE_INSERT_UNGUARDED && node_session_is_batch_unlogged(session);
     if (is_alone)
@@ -264,16 +256,13 @@ int node_insert_if_absent(struct node_session *session, const struct model_table
     session->skips_tracking = scope != NODE_INSERT_UNGUARDED;
     int rc = check_absent(session, table, &target, spec->consistency, false, err);
     session->skips_tracking = false;
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
     /* A transactional table needs no guard, because the commit validates the read. */
     if (scope == NODE_INSERT_UNGUARDED || table->options.transactional)
         return nodei_write_above_stored(session, table, spec, err);
     struct nodei_guard guard;
     size_t count = 0;
-    rc = guard_new_row(session, table, &target, spec->consistency, &guard, &count, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(guard_new_row(session, table, &target, spec->consistency, &guard, &count, err));
     return count ? write_with_guards(session, table, spec, &guard, 1, err)
                  : nodei_write(session, table, spec, NULL, err);
 }
@@ -286,16 +275,6 @@ static int report_race(struct base_err *err)
                         "another connection inserted or changed one of the rows first, or it has "
                         "expired or was read from a view that lagged; nothing was "
                         "written: run the statement or the transaction again");
-}
-
-/* Decodes the mutation of the transaction's guard number `guard` from `spec`, the transaction's
- * buffer. */
-static void decode_guarded(const struct node_session *session, const struct model_write *spec,
-                           size_t guard, int64_t now_s, struct target *out)
-{
-    const size_t offset = session->txn.guards[guard].offset;
-    decode_target(base_slice(spec->mutations.data + offset, spec->mutations.len - offset), now_s,
-                  out);
 }
 
 static int find_table(const struct model_schema *schema, struct base_uuid table_id,
@@ -343,7 +322,7 @@ static int commit_atomically(struct node_session *session, const struct model_sc
                                   .ctx = (void *)(uintptr_t)spec};
     int rc = targets && partitions && t.reads ? BASE_OK : base_err_no_memory(err, NULL);
     for (size_t i = 0; rc == BASE_OK && i < count; i++) {
-        decode_guarded(session, spec, i, now_s, &targets[i]);
+        decode_target(spec->mutations, session->txn.guards[i].offset, now_s, &targets[i]);
         t.reads[i].cmd = &targets[i].cmd;
         rc = find_table(schema, targets[i].mutation.table_id, &t.reads[i].table, err);
     }
@@ -369,18 +348,11 @@ struct item {
     bool is_written;
 };
 
-static int compare_partitions(const struct item *a, const struct item *b)
-{
-    const int order =
-        memcmp(&a->mutation.table_id, &b->mutation.table_id, sizeof(struct base_uuid));
-    return order ? order : base_slice_compare(a->mutation.pkey, b->mutation.pkey);
-}
-
 /* Orders pointers to the items of one array by partition, and then by position. */
 static int compare_items(const void *left, const void *right)
 {
     const struct item *a = *(struct item *const *)left, *b = *(struct item *const *)right;
-    const int order = compare_partitions(a, b);
+    const int order = nodei_compare_partitions(&a->mutation, &b->mutation);
     return order ? order : (a > b) - (a < b);
 }
 
@@ -391,7 +363,7 @@ static int put_conditions(struct node_session *session, const struct model_table
     struct target target;
     if (!item->guard->is_absent)
         return nodei_put_noted_conditions(session, table, &item->mutation, out, count);
-    decode_target(item->bytes, 0, &target);
+    decode_target(item->bytes, 0, 0, &target);
     ++*count;
     return model_condition_put_row(out, MODEL_CONDITION_NOT_EXISTS, target.row.lo);
 }
@@ -468,9 +440,10 @@ static int write_partitions(struct node_session *session, const struct model_wri
             continue;
         struct item **from = bsearch(&item, sorted, count, sizeof *sorted, compare_items);
         struct item **upto = from;
-        while (from > sorted && compare_partitions(from[-1], item) == 0)
+        while (from > sorted && nodei_compare_partitions(&from[-1]->mutation, &item->mutation) == 0)
             from--;
-        while (upto < sorted + count && compare_partitions(*upto, item) == 0)
+        while (upto < sorted + count &&
+               nodei_compare_partitions(&upto[0]->mutation, &item->mutation) == 0)
             upto++;
         const struct model_table *table;
         rc = find_table(schema, item->mutation.table_id, &table, err);
@@ -521,14 +494,12 @@ int nodei_write_guarded(struct node_session *session, const struct model_write *
 {
     const struct nodei_txn *txn = &session->txn;
     struct model_write guarded = *spec;
-    int rc;
     if (nodei_has_validated_reads(session)) {
-        rc = must_be_alone(txn) ? report_not_alone(err) : nodei_validate_reads(session, spec, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(must_be_alone(txn) ? report_not_alone(err)
+                                    : nodei_validate_reads(session, spec, false, err));
     } else if (node_is_standalone(session->node) && !session->values) {
         struct model_schema *schema = node_schema(session->node);
-        rc = commit_atomically(session, schema, spec, err);
+        const int rc = commit_atomically(session, schema, spec, err);
         model_schema_release(schema);
         if (rc != BASE_E_INVALID)
             return rc;

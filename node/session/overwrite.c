@@ -21,7 +21,10 @@ static int describe_failure(int rc, struct base_err *err)
                : base_err_set(err, rc, "assign write timestamps: %s", base_err_describe(rc));
 }
 
-int64_t nodei_issue_commit_timestamp(struct node *node)
+/* Reserves the two consecutive timestamps that a commit uses, and returns the later one
+ * (model_overwrite.commit_us). Tombstones of partitions, ranges, rows and collections get the
+ * earlier one, so that they do not shadow the commit's own cells. */
+static int64_t issue_commit_timestamp(struct node *node)
 {
     (void)node_timestamp(node); /* reserves commit_us - 1, which the commit's tombstones use */
     return node_timestamp(node);
@@ -55,9 +58,7 @@ static int read_summary(struct node_session *session, const struct model_table *
         rc = backend->read(session, table, &cmd, consistency, &stream, err);
         if (rc == BASE_OK)
             rc = model_overwrite_summarize(table, m, stream.source, since_us, arena, out, err);
-        if (stream.source)
-            stream.source->ops->close(stream.source);
-        nodei_pages_free(stream.pages);
+        nodei_stream_fini(&stream);
     } while (rc == BASE_E_CLOSED && backend != session->node->backend);
     return rc;
 }
@@ -209,7 +210,7 @@ int nodei_stamp_commit(struct node_session *session, const struct model_transact
     const struct nodei_suspended_txn suspended = nodei_txn_suspend(session);
     struct commit c = {.session = session,
                        .schema = node_schema(session->node),
-                       .commit_us = nodei_issue_commit_timestamp(session->node)};
+                       .commit_us = issue_commit_timestamp(session->node)};
     struct base_arena arena, scratch;
     struct model_mutation *all = NULL;
     base_arena_init(&arena);
@@ -277,7 +278,7 @@ static int stamp_buffered_mutation(struct node_session *session, const struct mo
                        : BASE_OK;
     const struct model_overwrite rule = {.table = table,
                                          .time = MODEL_OVERWRITE_COMMIT_TIME,
-                                         .commit_us = nodei_issue_commit_timestamp(session->node),
+                                         .commit_us = issue_commit_timestamp(session->node),
                                          .summaries = &positions,
                                          .summary_count = 1};
     return rc == BASE_OK ? model_overwrite_apply(*mutation, &rule, arena, mutation, err) : rc;
@@ -344,12 +345,10 @@ int nodei_txn_open_source_above(struct node_session *session, const struct model
     BASE_TRY(find_oldest_buffered(session, cmd, &own_oldest, err));
     if (own_oldest == INT64_MAX)
         return BASE_OK;
-    int rc = model_page_open_source(page, cmd->reversed, NULL, &source, err);
-    if (rc == BASE_OK)
-        rc = find_times_and_close(source, &unused, &stored_newest, err);
+    BASE_TRY(model_page_open_source(page, cmd->reversed, NULL, &source, err));
+    BASE_TRY(find_times_and_close(source, &unused, &stored_newest, err));
     session->txn.read_shift_us = compute_shift(own_oldest, stored_newest);
-    if (rc == BASE_OK)
-        rc = nodei_txn_open_source(session, cmd, out, err);
+    const int rc = nodei_txn_open_source(session, cmd, out, err);
     session->txn.read_shift_us = 0;
     return rc;
 }
@@ -371,9 +370,7 @@ static int find_newest_stored(struct node_session *session, const struct model_t
     int rc = session->node->backend->read(session, table, &unlimited, consistency, &stream, err);
     if (rc == BASE_OK)
         rc = model_overwrite_find_timestamp_range(stream.source, &unused, newest, err);
-    if (stream.source)
-        stream.source->ops->close(stream.source);
-    nodei_pages_free(stream.pages);
+    nodei_stream_fini(&stream);
     nodei_txn_resume(session, suspended);
     return rc;
 }
@@ -385,20 +382,18 @@ int nodei_read_ordinary(struct node_session *session, const struct model_table *
     struct nodei_txn *txn = &session->txn;
     const struct nodei_backend *backend = session->node->backend;
     int64_t own_oldest = INT64_MAX, stored_newest = MODEL_TS_NONE;
-    int rc = BASE_OK;
     /* A guard accepts a concurrent write of the value that was read. If that write hid a buffered
      * one, the transaction's next statement would continue from the old value. */
     const bool prefers_own =
         cmd->prefers_own_writes && (txn->guard_count || !txn->has_given_timestamps);
     if (!prefers_own && backend->transact &&
         (txn->tally.transactional || nodei_has_validated_reads(session)))
-        rc = find_oldest_buffered(session, cmd, &own_oldest, err);
-    if (rc == BASE_OK && own_oldest != INT64_MAX)
-        rc = find_newest_stored(session, table, cmd, consistency, &stored_newest, err);
+        BASE_TRY(find_oldest_buffered(session, cmd, &own_oldest, err));
+    if (own_oldest != INT64_MAX)
+        BASE_TRY(find_newest_stored(session, table, cmd, consistency, &stored_newest, err));
     txn->read_shift_us =
         prefers_own ? MODEL_OWN_WRITE_SHIFT_US : compute_shift(own_oldest, stored_newest);
-    if (rc == BASE_OK)
-        rc = backend->read(session, table, cmd, consistency, stream, err);
+    const int rc = backend->read(session, table, cmd, consistency, stream, err);
     txn->read_shift_us = 0;
     return rc;
 }

@@ -49,15 +49,13 @@ static int take_page(struct nodei_pages *pages, struct base_err *err)
 /* Advances to the next page, or sets *end if there is none. */
 static int next_page(struct nodei_pages *pages, bool *end, struct base_err *err)
 {
-    *end = false;
-    if (!pages->is_page_requested) {
-        if (!pages->more) {
-            drop_page(pages);
-            *end = true;
-            return BASE_OK;
-        }
-        BASE_TRY(request_page(pages, err));
+    *end = !pages->is_page_requested && !pages->more;
+    if (*end) {
+        drop_page(pages);
+        return BASE_OK;
     }
+    if (!pages->is_page_requested)
+        BASE_TRY(request_page(pages, err));
     return take_page(pages, err);
 }
 
@@ -87,18 +85,16 @@ static int pages_partition(struct model_source *src, struct model_partition *out
     }
     for (;;) {
         bool end = false;
-        int rc = pages->page ? BASE_OK : next_page(pages, &end, err);
-        if (rc == BASE_OK && !end)
-            rc = pages->page->ops->partition(pages->page, out, err);
-        if (rc != BASE_OK)
-            return rc;
+        if (!pages->page)
+            BASE_TRY(next_page(pages, &end, err));
+        if (!end)
+            BASE_TRY(pages->page->ops->partition(pages->page, out, err));
         if (out->pkey.len == 0) { /* the page is exhausted */
             if (end || !pages->more) {
                 base_buf_reset(&pages->pkey);
                 return BASE_OK;
             }
-            if ((rc = request_page(pages, err)) != BASE_OK)
-                return rc;
+            BASE_TRY(request_page(pages, err));
         } else if (!base_slice_equal(out->pkey, base_buf_view(&pages->pkey))) {
             return copy_partition_header(pages, out, err);
         } /* otherwise this is the rest of the partition being skipped */
@@ -116,21 +112,16 @@ static int pages_next(struct model_source *src, struct model_item *out, struct b
         /* The partition ended on this page. It continues if the next page begins with the same
          * key. */
         struct model_partition partition;
-        rc = pages->page->ops->partition(pages->page, &partition, err);
-        while (rc == BASE_OK && partition.pkey.len == 0) { /* pages may be empty */
+        BASE_TRY(pages->page->ops->partition(pages->page, &partition, err));
+        while (partition.pkey.len == 0) { /* pages may be empty */
             bool end;
-            rc = next_page(pages, &end, err);
-            if (rc != BASE_OK || end)
-                return rc;
-            rc = pages->page->ops->partition(pages->page, &partition, err);
+            BASE_TRY(next_page(pages, &end, err));
+            if (end)
+                return BASE_OK;
+            BASE_TRY(pages->page->ops->partition(pages->page, &partition, err));
         }
-        if (rc != BASE_OK)
-            return rc;
-        if (base_slice_equal(partition.pkey, base_buf_view(&pages->pkey)))
-            continue;
         pages->pending = partition;
-        pages->has_pending = true;
-        return BASE_OK;
+        pages->has_pending = !base_slice_equal(partition.pkey, base_buf_view(&pages->pkey));
     }
     return BASE_OK;
 }
@@ -176,8 +167,12 @@ void nodei_pages_begin(struct nodei_pages *pages, bool reversed)
     pages->is_page_requested = true;
 }
 
-void nodei_pages_free(struct nodei_pages *pages)
+void nodei_stream_fini(struct nodei_stream *stream)
 {
+    struct nodei_pages *pages = stream->pages;
+    if (stream->source)
+        stream->source->ops->close(stream->source);
+    *stream = (struct nodei_stream){0};
     if (!pages)
         return;
     base_buf_fini(&pages->pkey);

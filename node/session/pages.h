@@ -44,7 +44,6 @@ struct nodei_pages {
 void nodei_pages_init(struct nodei_pages *pages, const struct nodei_pages_ops *ops);
 /* Resets the state for a new read whose first page has been requested. */
 void nodei_pages_begin(struct nodei_pages *pages, bool reversed);
-void nodei_pages_free(struct nodei_pages *pages); /* accepts NULL */
 
 /* Requests the first page of a read and sets stream->pages. */
 typedef int nodei_pages_open_fn(struct node_session *session, const struct model_table *table,

@@ -97,13 +97,10 @@ static const struct model_source_ops poll_ops = {
 
 static void free_stream(struct node_read *read)
 {
-    if (read->stream.source)
-        read->stream.source->ops->close(read->stream.source);
+    nodei_stream_fini(&read->stream);
     if (read->checked)
         base_buf_fini(&read->page);
     read->checked = false;
-    nodei_pages_free(read->stream.pages);
-    read->stream = (struct nodei_stream){0};
 }
 
 int nodei_txn_has_written(struct node_session *session, struct base_uuid table_id,
@@ -133,11 +130,10 @@ static int check_view_readable(struct node_session *session, const struct model_
                                struct base_err *err)
 {
     bool has_written = false;
-    int rc = nodei_reject_unvalidated_read(session, view, "a materialized view", err);
-    if (rc == BASE_OK)
-        rc = nodei_txn_has_written(session, view->view->table_id, &has_written, err);
+    BASE_TRY(nodei_reject_unvalidated_read(session, view, "a materialized view", err));
+    BASE_TRY(nodei_txn_has_written(session, view->view->table_id, &has_written, err));
     if (!has_written)
-        return rc;
+        return BASE_OK;
     return base_err_set(err, BASE_E_INVALID,
                         "cannot read a materialized view after this transaction has written to its "
                         "base table; read the view first, or commit");
@@ -151,7 +147,7 @@ static int open_stream(struct node_read *read, const struct model_table *table, 
     struct node_session *session = read->session;
     struct node *node = session->node;
     bool needs_validation = false;
-    BASE_TRY(node->backend->wait(node, session, err));
+    BASE_TRY(nodei_backend_wait(node->backend, node, session, err));
     if (BASE_UNLIKELY(table->options.transactional))
         BASE_TRY(nodei_prepare_transactional_access(session, table, false, &needs_validation, err));
     else if (BASE_UNLIKELY(table->view != NULL))
@@ -167,11 +163,10 @@ static int open_stream(struct node_read *read, const struct model_table *table, 
     read->age = node->age;
     read->stream.values = false;
     read->cmd.live_only = false; /* an attempt through the previous owner may have set it */
-    int rc = BASE_OK;
     if (needs_validation) {
         free_stream(read);
-        rc = nodei_open_validated_read(session, table, &read->cmd, &read->page,
-                                       &read->stream.source, err);
+        const int rc = nodei_open_validated_read(session, table, &read->cmd, &read->page,
+                                                 &read->stream.source, err);
         read->checked = rc == BASE_OK;
         return rc;
     }

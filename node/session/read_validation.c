@@ -149,9 +149,9 @@ struct round {
     struct model_transaction spec;
     struct node_session *session;
     struct base_arena arena;
-    struct model_read *cmds;
-    const struct model_write *write;  /* NULL if the round only reads */
-    struct base_buf *page, mutations; /* receives the rows of each read in turn */
+    struct model_transaction_partition *partitions; /* those of `spec` */
+    const struct model_write *write;                /* NULL if the round only reads */
+    struct base_buf *page, mutations;               /* receives the rows of each read in turn */
     size_t mutation_count;
     bool conflict; /* a digest has changed */
 };
@@ -193,8 +193,7 @@ static int decide(struct model_transaction *spec, struct base_err *err)
 static int add_partition(struct round *round, const struct base_uuid *table_id,
                          struct base_slice pkey)
 {
-    struct model_transaction_partition *all =
-        (struct model_transaction_partition *)(uintptr_t)round->spec.partitions;
+    struct model_transaction_partition *all = round->partitions;
     for (size_t i = 0; i < round->spec.partition_count; i++)
         if (base_uuid_equal(all[i].table_id, *table_id) && base_slice_equal(all[i].pkey, pkey))
             return BASE_OK;
@@ -209,18 +208,17 @@ static int add_read(struct round *round, const struct model_schema *schema,
                     const struct base_uuid *table_id, struct base_slice command,
                     struct base_err *err)
 {
-    const size_t at = round->spec.read_count;
-    struct model_command decoded;
+    struct model_command *decoded = base_arena_alloc(&round->arena, sizeof *decoded);
+    if (!decoded)
+        return BASE_E_NOMEM;
     const struct model_table *table = model_schema_table_by_id(schema, *table_id);
     if (!table)
         return base_err_set(err, BASE_E_NOTFOUND, "a table that was read has been dropped");
-    BASE_TRY(model_command_decode(command, &round->arena, &decoded, err));
-    round->cmds[at] = decoded.cmd;
-    round->cmds[at].now_s = node_now_s(round->session->node);
-    round->spec.reads[at] =
-        (struct model_transaction_read){.table = table, .cmd = &round->cmds[at]};
-    round->spec.read_count++;
-    return add_partition(round, table_id, decoded.cmd.pkey);
+    BASE_TRY(model_command_decode(command, &round->arena, decoded, err));
+    decoded->cmd.now_s = node_now_s(round->session->node);
+    round->spec.reads[round->spec.read_count++] =
+        (struct model_transaction_read){.table = table, .cmd = &decoded->cmd};
+    return add_partition(round, table_id, decoded->cmd.pkey);
 }
 
 /* Adds the buffered writes to the round, merged into one mutation per partition. */
@@ -254,12 +252,12 @@ static int run_round(struct node_session *session, const struct model_table *tab
     struct model_schema *schema = node_schema(session->node);
     base_arena_init(&round.arena);
     base_buf_init(&round.mutations, SIZE_MAX / 2);
-    round.cmds = base_arena_alloc(&round.arena, (reads->count + 1) * sizeof *round.cmds);
     round.spec.reads =
         base_arena_alloc(&round.arena, (reads->count + 1) * sizeof *round.spec.reads);
-    round.spec.partitions = base_arena_alloc(&round.arena, MODEL_TRANSACTION_PARTITIONS_MAX *
-                                                               sizeof *round.spec.partitions);
-    int rc = round.cmds && round.spec.reads && round.spec.partitions ? BASE_OK : BASE_E_NOMEM;
+    round.partitions =
+        base_arena_alloc(&round.arena, MODEL_TRANSACTION_PARTITIONS_MAX * sizeof *round.partitions);
+    round.spec.partitions = round.partitions;
+    int rc = round.spec.reads && round.spec.partitions ? BASE_OK : BASE_E_NOMEM;
     for (size_t i = 0; i < reads->count && rc == BASE_OK; i++)
         rc = add_read(&round, schema, &reads->all[i].table_id, reads->all[i].command, err);
     if (rc == BASE_OK && command.len)
@@ -353,9 +351,7 @@ static int read_scan(struct node_session *session, const struct model_table *tab
     struct model_transaction_read read = {.cmd = &decoded.cmd, .rows = stream.source};
     if (rc == BASE_OK)
         rc = serialize_rows(&read, page, err);
-    if (stream.source)
-        stream.source->ops->close(stream.source);
-    nodei_pages_free(stream.pages);
+    nodei_stream_fini(&stream);
     base_arena_fini(&arena);
     return rc != BASE_E_LIMIT
                ? rc
@@ -530,8 +526,8 @@ size_t nodei_count_partitions_with_reads(const struct node_session *session,
 }
 
 /* Validates all reads. The last round also applies `write` if `applies` is set. */
-static int validate_reads(struct node_session *session, const struct model_write *write,
-                          bool applies, struct base_err *err)
+int nodei_validate_reads(struct node_session *session, const struct model_write *write,
+                         bool applies, struct base_err *err)
 {
     struct base_buf page;
     if (session->checked->conflict)
@@ -545,18 +541,12 @@ static int validate_reads(struct node_session *session, const struct model_write
     return rc;
 }
 
-int nodei_validate_reads(struct node_session *session, const struct model_write *write,
-                         struct base_err *err)
-{
-    return validate_reads(session, write, false, err);
-}
-
 int nodei_validate_and_write(struct node_session *session, const struct model_write *write,
                              struct base_err *err)
 {
     /* A round may apply its mutations more than once, which counters do not tolerate. */
     const bool applies = !session->txn.counts;
-    BASE_TRY(validate_reads(session, write, applies, err));
+    BASE_TRY(nodei_validate_reads(session, write, applies, err));
     if (applies && session->checked->partitions.count)
         return BASE_OK;
     return nodei_txn_send(session, write, err);

@@ -49,7 +49,7 @@ void node_session_free(struct node_session *session)
 int node_wait_ready(struct node_session *session, struct base_err *err)
 {
     BASE_TRY(nodei_begin_request(session, err));
-    BASE_TRY(session->node->backend->wait(session->node, session, err));
+    BASE_TRY(nodei_backend_wait(session->node->backend, session->node, session, err));
     return node_refresh_schema(session, false, err);
 }
 

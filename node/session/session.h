@@ -112,10 +112,6 @@ BASE_MUST int nodei_transact_now(struct node_session *session, struct model_tran
 
 /* Timestamps of conditional writes and transactions (overwrite.c). */
 
-/* Reserves the two consecutive timestamps that a commit uses, and returns the later one
- * (model_overwrite.commit_us). Tombstones of partitions, ranges, rows and collections get the
- * earlier one, so that they do not shadow the commit's own cells. */
-int64_t nodei_issue_commit_timestamp(struct node *node);
 /* Passes the single mutation of `spec`, whose condition has been found to hold, to node_write. The
  * write must replace the data that the condition saw, even if that data has later timestamps, so
  * the mutation's timestamps are first raised above them. This step is skipped for a transactional
@@ -191,9 +187,10 @@ uint64_t nodei_hash_partition(struct base_uuid table_id, struct base_slice pkey)
  * be too high. Returns 0 if no partition has been read. */
 size_t nodei_count_partitions_with_reads(const struct node_session *session,
                                          const uint64_t *written, size_t count);
-/* Returns CONFLICT if a recorded read has changed. The caller applies `write` afterwards. */
+/* Returns CONFLICT if a recorded read has changed. If `applies` is set, the last round of the
+ * validation also applies `write`. Otherwise the caller applies it afterwards. */
 BASE_MUST int nodei_validate_reads(struct node_session *session, const struct model_write *write,
-                                   struct base_err *err);
+                                   bool applies, struct base_err *err);
 /* Applies `write` if no recorded read has changed, and otherwise returns CONFLICT. */
 BASE_MUST int nodei_validate_and_write(struct node_session *session,
                                        const struct model_write *write, struct base_err *err);
@@ -212,6 +209,8 @@ void nodei_write_call_free(struct nodei_write_call *call);
  * SERIAL for one partition and at least QUORUM for several, whatever the client requested. */
 int nodei_get_read_consistency(const struct model_table *table, const struct model_read *cmd,
                                int consistency);
+/* Compares two struct model_mutation by table and partition key, for qsort(). */
+int nodei_compare_partitions(const void *a, const void *b);
 /* Decodes the write's mutations into an array in `arena`, sorted by table and partition. Returns
  * NOMEM or CORRUPT on failure. */
 BASE_MUST int nodei_sort_mutations(const struct model_write *spec, struct base_arena *arena,

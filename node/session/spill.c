@@ -181,16 +181,14 @@ static int write_runs(struct node_session *session, const struct savepoints *sav
     struct nodei_txn *txn = &session->txn;
     struct base_reader in = base_reader(base_buf_view(&txn->buf));
     size_t position = txn->spilled_count, next_savepoint = 0, next_guard = 0;
-    int rc = BASE_OK;
-    while (rc == BASE_OK && base_reader_left(&in)) {
+    while (base_reader_left(&in)) {
         const size_t first = position;
         const uint8_t *start = in.p;
         while (next_savepoint < savepoints->count && savepoints->positions[next_savepoint] <= first)
             next_savepoint++;
         const uint64_t end =
             next_savepoint < savepoints->count ? savepoints->positions[next_savepoint] : txn->count;
-        for (; rc == BASE_OK && position < end &&
-               (size_t)(in.p - start) < txn->buf.len_max / NODEI_SPILL_DIVISOR;
+        for (; position < end && (size_t)(in.p - start) < txn->buf.len_max / NODEI_SPILL_DIVISOR;
              position++) {
             const bool is_guarded =
                 next_guard < txn->guard_count &&
@@ -200,13 +198,12 @@ static int write_runs(struct node_session *session, const struct savepoints *sav
             BASE_ASSERT(is_decoded); /* this process encoded it */
             next_guard += is_guarded;
             const enum lsm_guard guard = m.row_count ? LSM_GUARD_ROWS : LSM_GUARD_STATIC;
-            rc = lsm_spill_stage(txn->spill, &m, is_guarded ? guard : LSM_GUARD_NONE, err);
+            BASE_TRY(lsm_spill_stage(txn->spill, &m, is_guarded ? guard : LSM_GUARD_NONE, err));
         }
         BASE_ASSERT(position > first);
-        if (rc == BASE_OK)
-            rc = lsm_spill_flush(txn->spill, first, err);
+        BASE_TRY(lsm_spill_flush(txn->spill, first, err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 int nodei_spill_buffer(struct node_session *session, struct base_err *err)

@@ -42,11 +42,9 @@ static int add_updates(struct node_session *session, const struct model_view_par
     int rc = model_view_prepare_read(arena, partition, &cmd);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "materialized views: %s", base_err_describe(rc));
-    rc = open_source(session, &cmd, &before, err);
-    if (rc == BASE_OK) {
-        rc = model_view_update(w, base_buf_view(&partition->mutations), before, err);
-        before->ops->close(before);
-    }
+    BASE_TRY(open_source(session, &cmd, &before, err));
+    rc = model_view_update(w, base_buf_view(&partition->mutations), before, err);
+    before->ops->close(before);
     return rc;
 }
 
@@ -109,11 +107,9 @@ static int read_progress(struct node_session *session, struct progress *p, struc
     cmd.table_id = repl_views_table_id;
     cmd.slices = model_slices_all;
     cmd.now_s = base_clock_wall_s(session->node->clock);
-    int rc = open_source(session, &cmd, &source, err);
-    if (rc == BASE_OK) {
-        rc = repl_view_progress_read(source, cmd.now_s, take_progress, p, err);
-        source->ops->close(source);
-    }
+    BASE_TRY(open_source(session, &cmd, &source, err));
+    const int rc = repl_view_progress_read(source, cmd.now_s, take_progress, p, err);
+    source->ops->close(source);
     return rc;
 }
 

@@ -65,14 +65,6 @@ struct base_slice nodei_txn_get_buffer(const struct nodei_txn *txn)
     return txn->first ? txn->first_mutations : base_buf_view(&txn->buf);
 }
 
-static void drop_overlay(struct nodei_txn *txn)
-{
-    if (txn->overlay)
-        lsm_overlay_release(txn->overlay);
-    txn->overlay = NULL;
-    txn->overlay_upto = 0;
-}
-
 static void release_first_write(struct nodei_txn *txn)
 {
     base_shared_release(txn->first);
@@ -93,7 +85,10 @@ static int copy_first_to_buffer(struct nodei_txn *txn)
  * start, but keep their counts. */
 static void clear_buffer(struct nodei_txn *txn, size_t keep_bytes)
 {
-    drop_overlay(txn);
+    if (txn->overlay)
+        lsm_overlay_release(txn->overlay);
+    txn->overlay = NULL;
+    txn->overlay_upto = 0;
     release_first_write(txn);
     txn->guard_count = 0;
     txn->tally = (struct nodei_write_totals){0};
@@ -119,7 +114,8 @@ static void discard_writes(struct node_session *session)
         txn->savepoints[i].count = 0;
 }
 
-/* Passes a write to the backend, and repeats it if the store has changed owners meanwhile. */
+/* Passes a write to the backend, and repeats it if the store has changed owners meanwhile. `table`
+ * is the table of one of the mutations, or NULL. */
 static int write_to_backend(struct node_session *session, const struct model_table *table,
                             const struct model_write *spec, bool durable, struct base_buf *current,
                             struct base_err *err)
@@ -132,17 +128,10 @@ static int write_to_backend(struct node_session *session, const struct model_tab
     }
 }
 
-/* Sends an unconditional write. `table` is the table of one of the mutations, or NULL. */
-static int send_write(struct node_session *session, const struct model_table *table,
-                      const struct model_write *spec, bool durable, struct base_err *err)
-{
-    return write_to_backend(session, table, spec, durable, NULL, err);
-}
-
 int nodei_txn_send(struct node_session *session, const struct model_write *spec,
                    struct base_err *err)
 {
-    return send_write(session, NULL, spec, session->txn.durable, err);
+    return write_to_backend(session, NULL, spec, session->txn.durable, NULL, err);
 }
 
 int nodei_write_unguarded(struct node_session *session, const struct model_write *spec,
@@ -241,9 +230,7 @@ static int buffer_write(struct node_session *session, const struct model_table *
     int rc = copy_first_to_buffer(txn);
     if (rc != BASE_OK)
         return nodei_describe_full_buffer(session, rc, err);
-    rc = make_room(session, table, mutations.len, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(make_room(session, table, mutations.len, err));
     rc = base_buf_put_slice(&txn->buf, mutations);
     if (rc != BASE_OK)
         return nodei_describe_full_buffer(session, rc, err);
@@ -265,9 +252,8 @@ static int append_write(struct node_session *session, const struct model_table *
         return base_err_set(
             err, BASE_E_INVALID,
             "a transaction cannot modify both counter and non-counter tables; commit in between");
-    if (BASE_UNLIKELY(txn->guard_count) &&
-        nodei_check_guarded_partition(session, spec->mutations, err) != BASE_OK)
-        return BASE_E_INVALID;
+    if (BASE_UNLIKELY(txn->guard_count))
+        BASE_TRY(nodei_check_guarded_partition(session, spec->mutations, err));
     if (spec->bytes && txn->count == 0 && txn->savepoint_count == 0 &&
         spec->mutations.len <= txn->buf.len_max) {
         txn->first = base_shared_acquire(spec->bytes);
@@ -330,16 +316,14 @@ static int write_plain(struct node_session *session, const struct model_table *t
         size_t chunk = txn->buf.len_max < UNLOGGED_CHUNK ? txn->buf.len_max : UNLOGGED_CHUNK;
         bypasses_buffer = spec->logged || spec->mutations.len > chunk;
         if (bypasses_buffer || txn->buf.len + spec->mutations.len > chunk)
-            rc = apply_buffer(session, err);
+            BASE_TRY(apply_buffer(session, err));
     }
-    if (rc != BASE_OK)
-        return rc;
     if (txn->open)
         nodei_track_write(session, spec->mutations);
     if (bypasses_buffer) {
         rc = txn->open ? begin_commit(session, spec->mutations, err) : BASE_OK;
         if (rc == BASE_OK)
-            rc = send_write(session, table, spec, durable, err);
+            rc = write_to_backend(session, table, spec, durable, NULL, err);
         if (txn->open)
             nodei_end_guarded_commit(session);
         return report_unlogged_failure(session, rc, err);
@@ -411,22 +395,17 @@ int nodei_transact_now(struct node_session *session, struct model_transaction *s
                        struct base_err *err)
 {
     BASE_TRY(nodei_begin_request(session, err));
-    int rc = BASE_OK;
-    while (rc == BASE_OK) {
+    for (;;) {
         const struct nodei_backend *backend = session->node->backend;
-        rc = backend->wait(session->node, session, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(nodei_backend_wait(backend, session->node, session, err));
         if (!backend->transact)
             return base_err_set(err, BASE_E_INVALID,
                                 "a transaction cannot read a transactional table over "
                                 "cassandra://; connect with http://, or use CQL BEGIN TRANSACTION");
-        rc = backend->transact(session, spec, err);
+        const int rc = backend->transact(session, spec, err);
         if (rc != BASE_E_CLOSED || session->node->backend == backend)
             return rc;
-        rc = BASE_OK;
     }
-    return rc;
 }
 
 /* Begin, savepoints, end. */
@@ -457,9 +436,8 @@ int node_txn_savepoint(struct node_session *session, int level, struct base_err 
     struct nodei_txn *txn = &session->txn;
     BASE_ASSERT(txn->open);
     node_txn_savepoint_release(session, level); /* redeclaring a level moves it here */
-    if (copy_first_to_buffer(txn) != BASE_OK)
-        return base_err_no_memory(err, "savepoint");
-    if (base_array_reserve((void **)&txn->savepoints, &txn->savepoint_cap, txn->savepoint_count + 1,
+    if (copy_first_to_buffer(txn) != BASE_OK ||
+        base_array_reserve((void **)&txn->savepoints, &txn->savepoint_cap, txn->savepoint_count + 1,
                            sizeof *txn->savepoints) != BASE_OK)
         return base_err_no_memory(err, "savepoint");
     struct nodei_savepoint mark = {
@@ -562,6 +540,7 @@ static void mark_overlay(struct nodei_txn *txn, size_t *next_mark)
 static int update_overlay(struct nodei_txn *txn, struct base_err *err)
 {
     size_t next_mark = 0;
+    BASE_ASSERT(!txn->first && txn->overlay_upto <= txn->buf.len); /* invariants 2 and 5 */
     while (next_mark < txn->savepoint_count && txn->savepoints[next_mark].len < txn->overlay_upto)
         next_mark++;
     while (txn->overlay_upto < txn->buf.len) {
@@ -609,13 +588,9 @@ int nodei_txn_open_source(struct node_session *session, const struct model_read 
         return BASE_OK;
     if (node_session_is_batch_unlogged(session))
         return apply_buffer(session, err);
-    if (copy_first_to_buffer(txn) != BASE_OK)
+    if (copy_first_to_buffer(txn) != BASE_OK ||
+        (!txn->overlay && !(txn->overlay = lsm_overlay_new())))
         return base_err_no_memory(err, "read the transaction's writes");
-    if (!txn->overlay) {
-        txn->overlay = lsm_overlay_new();
-        if (!txn->overlay)
-            return base_err_no_memory(err, "read the transaction's writes");
-    }
     bool is_needed = true;
     int rc = update_overlay(txn, err);
     /* A read that merges a source cannot use an index, so it gets none that would be empty. */

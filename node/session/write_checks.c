@@ -264,16 +264,14 @@ int nodei_check_buffered_writes(struct node_session *session, const struct model
         checks->cluster_size_max = 0;
     model_schema_release(walk.schema);
 
-    if (rc == BASE_OK)
-        rc = check_partition_count(session, &tally, err);
-    if (rc == BASE_OK && checks->cluster_size_max && len > checks->cluster_size_max)
-        rc = report_cluster_size_exceeded(checks->cluster_size_max, err);
+    BASE_TRY(rc);
+    BASE_TRY(check_partition_count(session, &tally, err));
+    if (checks->cluster_size_max && len > checks->cluster_size_max)
+        return report_cluster_size_exceeded(checks->cluster_size_max, err);
     /* Unlogged writes and guarded inserts (guards.c) are not sent as one batch. */
-    if (rc == BASE_OK && backend->check_batch && !node_session_is_batch_unlogged(session) &&
+    if (backend->check_batch && !node_session_is_batch_unlogged(session) &&
         !session->txn.guard_count)
-        rc = backend->check_batch(session, &tally, err);
-    if (rc != BASE_OK)
-        return rc;
+        BASE_TRY(backend->check_batch(session, &tally, err));
     tally.len = len;
     session->txn.tally = tally;
     return BASE_OK;
