@@ -73,10 +73,8 @@ libnode_la_SOURCES = \
 	node/core/timestamp.c \
 	node/core/types.h \
 	node/core/versions.c \
-	node/ipc/availability.c \
 	node/ipc/call.c \
 	node/ipc/call.h \
-	node/ipc/change_logs.c \
 	node/ipc/channel.c \
 	node/ipc/channel.h \
 	node/ipc/client.c \
@@ -84,7 +82,6 @@ libnode_la_SOURCES = \
 	node/ipc/ipc.h \
 	node/ipc/ipc_private.h \
 	node/ipc/owner.c \
-	node/ipc/requests.c \
 	node/ipc/secondary.c \
 	node/ipc/spill.c \
 	node/ipc/transact.c \

@@ -159,19 +159,17 @@ static int connect_owner(const struct node *node, int *out, struct base_err *err
 
 int nodei_conn_open(struct node *node, struct nodei_conn **out, struct base_err *err)
 {
-    struct nodei_conn *conn = calloc(1, sizeof *conn);
     int socket, fds[2] = {-1, -1};
     *out = NULL;
-    if (!conn)
-        return base_err_no_memory(err, "connect to the process that owns the data directory");
-    if (atomic_load(&node->attachment->conn_count) >=
-        NODEI_IPC_CONNECTIONS_MAX) { /* the owner would reject it */
-        free(conn);
+    /* The owner would reject the connection. */
+    if (atomic_load(&node->attachment->conn_count) >= NODEI_IPC_CONNECTIONS_MAX)
         return base_err_set(
             err, BASE_E_LIMIT,
             "too many concurrent requests to the process that owns the data directory (limit %u)",
             NODEI_IPC_CONNECTIONS_MAX);
-    }
+    struct nodei_conn *conn = calloc(1, sizeof *conn);
+    if (!conn)
+        return base_err_no_memory(err, "connect to the process that owns the data directory");
     conn->owner_generation = atomic_load(&node->attachment->owner_generation);
     int rc = connect_owner(node, &socket, err);
     if (rc == BASE_OK)
@@ -187,16 +185,13 @@ int nodei_conn_open(struct node *node, struct nodei_conn **out, struct base_err 
     for (int i = 0; i < 2; i++)
         if (fds[i] >= 0)
             close(fds[i]);
+    conn->channel.socket = socket;
     if (rc == BASE_OK) {
-        conn->channel.socket = socket;
         atomic_fetch_add(&node->attachment->conn_count, 1);
         *out = conn;
         return rc;
     }
-    if (conn->channel.area)
-        nodei_channel_fini(&conn->channel);
-    if (socket >= 0)
-        close(socket);
+    nodei_channel_fini(&conn->channel);
     free(conn);
     return rc;
 }
@@ -286,9 +281,7 @@ int nodei_call_begin(struct nodei_ipc_call *call, struct base_err *err)
                 return BASE_OK;
             /* The secondary instance is not loaded, or the catalog has changed since it was. Only
              * an owner changes the catalog, so look for one before reading the files again. */
-            int rc = find_owner(node, owner_generation, err);
-            if (rc != BASE_OK)
-                return rc;
+            BASE_TRY(find_owner(node, owner_generation, err));
             continue;
         }
         int rc = acquire_conn(call, err);
@@ -307,9 +300,7 @@ int nodei_call_begin(struct nodei_ipc_call *call, struct base_err *err)
         call->conn = NULL;
         if (rc != BASE_E_CLOSED && rc != BASE_E_UNAVAILABLE && rc != BASE_E_UNAUTHORIZED)
             return rc;
-        rc = find_owner(node, owner_generation, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(find_owner(node, owner_generation, err));
     }
 }
 

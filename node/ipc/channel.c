@@ -48,8 +48,9 @@ struct nodei_channel_memory {
 };
 #define CHUNK_LEN_MAX (AREA_SIZE - sizeof(struct nodei_channel_memory))
 
-/* Reports errno as a failure of `what`. */
-static int report_errno(struct base_err *err, const char *what)
+/* Setup. */
+
+int nodei_report_errno(struct base_err *err, const char *what)
 {
     int errnum = errno;
     char text[128];
@@ -57,35 +58,28 @@ static int report_errno(struct base_err *err, const char *what)
                         strerror_r(errnum, text, sizeof text));
 }
 
-/* Setup. */
-
-static int map_area(struct nodei_channel *channel, int fd, struct base_err *err)
+int nodei_create_shared_memory(size_t size, int *fd, void **at, struct base_err *err)
 {
-    void *at = mmap(NULL, AREA_SIZE, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
-    if (at == MAP_FAILED)
-        return report_errno(err, "shared memory");
-    channel->area = at;
-    return BASE_OK;
+    *fd = memfd_create("ringlet", MFD_CLOEXEC | MFD_ALLOW_SEALING);
+    if (*fd < 0)
+        return nodei_report_errno(err, "shared memory");
+    /* Allocate the pages now, because an allocation failure at first use would raise a signal. */
+    if (fallocate(*fd, 0, 0, (off_t)size) == 0 &&
+        fcntl(*fd, F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_SEAL) == 0 &&
+        (*at = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED, *fd, 0)) != MAP_FAILED)
+        return BASE_OK;
+    const int rc = nodei_report_errno(err, "shared memory");
+    close(*fd);
+    *fd = -1;
+    return rc;
 }
 
 int nodei_channel_create_server(struct nodei_channel *channel, int *fd, struct base_err *err)
 {
     *channel = (struct nodei_channel){.is_server = true, .turn = TURN_STEP, .socket = -1};
-    *fd = memfd_create("ringlet", MFD_CLOEXEC | MFD_ALLOW_SEALING);
-    if (*fd < 0)
-        return report_errno(err, "shared memory");
-    int rc = BASE_OK;
-    /* Allocate the pages now, because an allocation failure at first use would raise a signal. */
-    if (fallocate(*fd, 0, 0, (off_t)AREA_SIZE) != 0 ||
-        fcntl(*fd, F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_SEAL) != 0)
-        rc = report_errno(err, "shared memory");
-    if (rc == BASE_OK)
-        rc = map_area(channel, *fd, err);
-    if (rc != BASE_OK) {
-        close(*fd);
-        *fd = -1;
-        return rc;
-    }
+    void *at = NULL;
+    BASE_TRY(nodei_create_shared_memory(AREA_SIZE, fd, &at, err));
+    channel->area = at;
     channel->area->magic = AREA_MAGIC;
     return BASE_OK;
 }
@@ -96,7 +90,10 @@ int nodei_channel_open_client(struct nodei_channel *channel, int fd, struct base
     *channel = (struct nodei_channel){.socket = -1};
     if (fstat(fd, &st) != 0 || st.st_size != (off_t)AREA_SIZE)
         return base_err_set(err, BASE_E_CORRUPT, "shared memory: unexpected size");
-    BASE_TRY(map_area(channel, fd, err));
+    void *at = mmap(NULL, AREA_SIZE, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+    if (at == MAP_FAILED)
+        return nodei_report_errno(err, "shared memory");
+    channel->area = at;
     if (channel->area->magic != AREA_MAGIC) {
         nodei_channel_fini(channel);
         return base_err_set(err, BASE_E_CORRUPT, "shared memory: invalid magic number");
@@ -284,12 +281,10 @@ int nodei_channel_send(struct nodei_channel *channel, const struct base_slice *p
     size_t total_len = 0, sent = 0;
     for (size_t i = 0; i < count; i++)
         total_len += parts[i].len;
+    /* After a hang-up the server still answers a request that it finds, and leaves only when there
+     * is none. A client that kept sending could therefore keep it from ever leaving. */
     if (!channel->is_server && (atomic_load(&area->turn) & HUNG_UP))
-        return report_disconnect(
-            /* After a hang-up the server still answers a request that it finds, and leaves only
-             * when there is none. A client that kept sending could therefore keep it from ever
-             * leaving. */
-            err);
+        return report_disconnect(err);
     for (;;) {
         size_t len = copy_parts(area->bytes, parts, count, sent);
         sent += len;
@@ -319,8 +314,6 @@ int nodei_channel_receive(struct nodei_channel *channel, struct base_buf *out,
         if (!more)
             return BASE_OK;
         area->len = area->more = 0;
-        rc = hand_over(channel, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(hand_over(channel, err));
     }
 }

@@ -23,6 +23,12 @@ struct nodei_channel {
     unsigned spins; /* state of adaptive spinning (channel.c) */
 };
 
+/* Reports errno as a failure of `what`. */
+int nodei_report_errno(struct base_err *err, const char *what);
+/* Creates `size` bytes of zeroed memory whose size is sealed, and maps them at *at. The caller owns
+ * the mapping and *fd, which is -1 after a failure. */
+BASE_MUST int nodei_create_shared_memory(size_t size, int *fd, void **at, struct base_err *err);
+
 /* Creates the server side of a channel. *fd is the shared memory, which the caller sends to the
  * client and then closes. */
 BASE_MUST int nodei_channel_create_server(struct nodei_channel *channel, int *fd,

@@ -3,9 +3,13 @@
  * requests to a secondary instance, a private read-only node on the directory's files
  * (secondary.c). */
 #include "node/client.h"
+#include "base/checksum.h"
+#include "base/consistency.h"
 #include "lsm/spill/spill.h"
 #include "model/page/command.h"
 #include "model/row/read.h"
+#include "model/row/transaction.h"
+#include "node/conflict/conflict.h"
 #include "node/ipc/call.h"
 #include "node/session/pages.h"
 #include "node/session/session.h"
@@ -43,11 +47,10 @@ static int read_schema(struct node *node, struct base_err *err)
  * epoch. */
 static void refresh_schema(struct node *node)
 {
-    struct base_err err = {0};
     if (atomic_load(&node->reads_files) && node->attachment &&
         nodei_secondary_get_epoch(node->attachment->secondary) == atomic_load(&node->schema_epoch))
         return;
-    (void)read_schema(node, &err); /* on failure, keep the old schema until the next call */
+    (void)read_schema(node, NULL); /* on failure, keep the old schema until the next call */
 }
 
 /* Asks the owner to raise the timestamp limit, the bound on disk that must stay above all issued
@@ -56,13 +59,12 @@ static void renew_timestamps(struct node *node)
 {
     struct base_buf response;
     struct base_slice body;
-    struct base_err err = {0};
     /* a read-only process never stores the timestamps that it issues */
     if (atomic_load(&node->is_reader))
         return;
     base_buf_init(&response, SIZE_MAX / 2);
     /* on failure, the next caller retries */
-    (void)call_without_body(node, NODEI_REQUEST_TIMESTAMP, &response, &body, &err);
+    (void)call_without_body(node, NODEI_REQUEST_TIMESTAMP, &response, &body, NULL);
     base_buf_fini(&response);
 }
 
@@ -74,11 +76,11 @@ static int admin_at_owner(struct node *node, struct node_session *caller, const 
     struct base_slice body;
     base_buf_init(&request, 1u << 20);
     base_buf_init(&response, SIZE_MAX / 2);
-    int rc = base_buf_put_u8(&request, NODEI_REQUEST_ADMIN);
-    if (rc == BASE_OK)
-        rc = base_buf_put_bytes(&request, base_slice(command, strlen(command) + 1));
-    for (size_t i = 0; rc == BASE_OK && i < arg_count; i++)
-        rc = base_buf_put_bytes(&request, base_slice(args[i], strlen(args[i]) + 1));
+    base_buf_add_u8(&request, NODEI_REQUEST_ADMIN);
+    base_buf_add_bytes(&request, base_slice(command, strlen(command) + 1));
+    for (size_t i = 0; i < arg_count; i++)
+        base_buf_add_bytes(&request, base_slice(args[i], strlen(args[i]) + 1));
+    int rc = base_buf_end(&request);
     struct base_slice part = base_buf_view(&request);
     rc = rc == BASE_OK ? nodei_call_owner(node, caller, &part, 1, false, &response, &body, err)
                        : base_err_set(err, rc, "%s: %s", command, base_err_describe(rc));
@@ -92,23 +94,25 @@ static int admin_at_owner(struct node *node, struct node_session *caller, const 
 static const struct nodei_remote_owner_ops remote_owner = {refresh_schema, renew_timestamps,
                                                            admin_at_owner};
 
-static struct nodei_attachment *attachment_new(void)
+/* Creates node->attachment unless it exists. Returns false if memory is exhausted. */
+static bool ensure_attachment(struct node *node)
 {
+    if (node->attachment)
+        return true;
     struct nodei_attachment *a = calloc(1, sizeof *a);
     if (!a || !(a->secondary = nodei_secondary_new())) {
         free(a);
-        return NULL;
+        return false;
     }
     pthread_mutex_init(&a->pool.mutex, NULL);
-    return a;
+    node->attachment = a;
+    return true;
 }
 
 int nodei_attach(struct node *node, struct base_err *err)
 {
     struct nodei_conn *conn;
-    if (!node->attachment)
-        node->attachment = attachment_new();
-    if (!node->attachment)
+    if (!ensure_attachment(node))
         return base_err_no_memory(err, "attach");
     atomic_fetch_add(&node->attachment->owner_generation, 1);
     BASE_TRY(nodei_conn_open(node, &conn, err));
@@ -142,9 +146,7 @@ int nodei_attach_schema(struct node *node, struct base_err *err)
 
 int nodei_ipc_become_client(struct node *node)
 {
-    if (!node->attachment)
-        node->attachment = attachment_new();
-    if (!node->attachment)
+    if (!ensure_attachment(node))
         return BASE_E_NOMEM;
     atomic_store(&node->remote_owner, &remote_owner);
     node->backend = &nodei_backend_attached;
@@ -183,6 +185,83 @@ static int check_table(struct node_session *session, const struct model_table *t
                                    BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
 }
 
+/* Appends the head of a COMMIT request to `out` if the session is committing a transaction that has
+ * a read set or guards, and otherwise nothing. Returns NOMEM, or VERSION if the owner cannot
+ * validate the reads. */
+static int put_commit_head(const struct node_session *session, struct base_buf *out,
+                           struct base_err *err)
+{
+    const struct nodei_shared_state *shared = session->node->shared_state;
+    const uint8_t head[] = {NODEI_REQUEST_COMMIT, session->txn.has_given_timestamps};
+    if (!session->is_committing || !(session->reads.count || session->txn.guard_count))
+        return BASE_OK;
+    /* An owner of an earlier release has no history, so only row locks can protect a commit. */
+    if (!atomic_load(&shared->written_generation))
+        return session->reads.is_guarded && !session->reads.is_locked
+                   ? base_err_set(err, BASE_E_VERSION,
+                                  "the process that owns the data directory runs an older release, "
+                                  "which cannot detect lost updates; restart it with this release")
+                   : BASE_OK;
+    return base_buf_put(out, head, sizeof head) == BASE_OK &&
+                   nodei_read_set_encode(&session->reads, out) == BASE_OK
+               ? BASE_OK
+               : base_err_no_memory(err, "commit");
+}
+
+/* Implements nodei_backend.write. */
+static int write_at_owner(struct node_session *session, const struct model_table *table,
+                          const struct model_write *what, bool durable, struct base_buf *current,
+                          struct base_err *err)
+{
+    uint8_t head[3 + 2 * BASE_VARINT_LEN_MAX], *p = head;
+    struct base_buf commit, response;
+    struct base_slice body = {0};
+    const bool has_clock_timestamps = session->is_committing && !session->txn.has_given_timestamps;
+    const bool has_shards = what->keeps_timestamps && table && model_table_has_counters(table);
+    *p++ = has_shards ? NODEI_REQUEST_WRITE_SHARDS : NODEI_REQUEST_WRITE;
+    *p++ = (uint8_t)what->consistency;
+    *p++ = (uint8_t)((what->logged ? NODEI_WRITE_LOGGED : 0) | (durable ? NODEI_WRITE_DURABLE : 0) |
+                     (what->keeps_timestamps ? NODEI_WRITE_KEEPS_TIMESTAMPS : 0) |
+                     (what->local_serial ? NODEI_WRITE_LOCAL_SERIAL : 0) |
+                     (has_clock_timestamps ? NODEI_WRITE_CLOCK_TIMESTAMPS : 0));
+    p = base_put_varint(p, what->mutation_count);
+    p = base_put_varint(p, what->condition.len);
+    base_buf_init(&commit, SIZE_MAX / 2);
+    base_buf_init(&response, SIZE_MAX / 2);
+    const bool can_resend = !what->condition.len && !nodei_is_counter_write(session, table, what);
+    int rc = node_enable_writes(session->node, err);
+    if (rc == BASE_OK)
+        rc = put_commit_head(session, &commit, err);
+    const struct base_slice parts[] = {
+        base_buf_view(&commit), {head, (size_t)(p - head)}, what->condition, what->mutations};
+    if (rc == BASE_OK)
+        rc = nodei_call_owner(session->node, session, parts, BASE_COUNT(parts), can_resend,
+                              &response, &body, err);
+    base_buf_fini(&commit);
+    if (rc == BASE_E_CONDITION && current && base_buf_put_slice(current, body) != BASE_OK)
+        rc = base_err_set(err, BASE_E_NOMEM,
+                          "nothing was written; out of memory while returning the current values "
+                          "for the condition");
+    base_buf_fini(&response);
+    return rc;
+}
+
+/* Sends the request and the runs of `spill` until an owner responds. */
+static int send_spill_call(struct nodei_ipc_call *call, const struct lsm_spill *spill,
+                           struct base_buf *response, struct base_err *err)
+{
+    int rc;
+    do {
+        BASE_TRY(nodei_call_begin(call, err));
+        if (!call->conn) /* Without a connection, this process has become the owner. */
+            return base_err_set(err, BASE_E_CLOSED, "ownership of the store has changed");
+        rc = nodei_send_spill(call->session, &call->conn->channel, spill, response, err);
+        nodei_conn_free(call->node->attachment, call->conn);
+        call->conn = NULL;
+    } while (rc == BASE_E_CLOSED && !call->is_non_idempotent);
+    return rc == BASE_E_CLOSED ? nodei_report_unknown_outcome(call->node, err) : rc;
+}
+
 /* Implements nodei_backend.commit_spill. If the owner exits meanwhile, the next one gets the
  * request, unless the spill has guards, which the rows of a successful attempt would violate. */
 static int commit_spill_at_owner(struct node_session *session, struct lsm_spill *spill,
@@ -199,7 +278,7 @@ static int commit_spill_at_owner(struct node_session *session, struct lsm_spill 
     base_buf_init(&response, SIZE_MAX / 2);
     int rc = node_enable_writes(node, err);
     if (rc == BASE_OK)
-        rc = nodei_put_commit_head(session, &commit, err);
+        rc = put_commit_head(session, &commit, err);
     const struct base_slice parts[] = {
         base_buf_view(&commit),
         {request, (size_t)(base_put_varint(request + 1, run_count) - request)}};
@@ -209,30 +288,14 @@ static int commit_spill_at_owner(struct node_session *session, struct lsm_spill 
         .parts = parts,
         .count = BASE_COUNT(parts),
         .is_non_idempotent = spill && (nodei_spill_has_guards(spill) || session->reads.is_guarded)};
-    while (rc == BASE_OK && (rc = nodei_call_begin(&call, err)) == BASE_OK && call.conn) {
-        rc = nodei_send_spill(session, &call.conn->channel, spill, &response, err);
-        nodei_conn_free(node->attachment, call.conn);
-        call.conn = NULL;
-        if (rc == BASE_E_CLOSED && !call.is_non_idempotent) {
-            rc = BASE_OK;
-            continue;
-        }
-        if (rc == BASE_E_CLOSED)
-            rc = nodei_report_unknown_outcome(node, err);
-        else if (rc == BASE_OK &&
-                 (rc = nodei_parse_response(&response, &body, err)) == BASE_E_VERSION)
-            rc = nodei_report_size_exceeded(node, err,
-                                            "the process that owns the data directory is "
-                                            "a member of a cluster");
-        base_buf_fini(&commit);
-        base_buf_fini(&response);
-        return rc;
-    }
+    if (rc == BASE_OK)
+        rc = send_spill_call(&call, spill, &response, err);
+    if (rc == BASE_OK && (rc = nodei_parse_response(&response, &body, err)) == BASE_E_VERSION)
+        rc = nodei_report_size_exceeded(
+            node, err, "the process that owns the data directory is a member of a cluster");
     base_buf_fini(&commit);
     base_buf_fini(&response);
-    /* Without a connection, this process has become the owner. */
-    return rc == BASE_OK ? base_err_set(err, BASE_E_CLOSED, "ownership of the store has changed")
-                         : rc;
+    return rc;
 }
 
 static int change_at_owner(struct node *node, const struct model_change *change,
@@ -248,6 +311,186 @@ static int change_at_owner(struct node *node, const struct model_change *change,
     rc = rc == BASE_OK
              ? nodei_call_owner(node, NULL, parts, BASE_COUNT(parts), false, &response, &body, err)
              : base_err_set(err, rc, "schema change: %s", base_err_describe(rc));
+    base_buf_fini(&request);
+    base_buf_fini(&response);
+    return rc;
+}
+
+/* Transactions (transact.c). */
+
+/* Appends the count and the encoded commands of the transaction's reads to `out`. */
+static int put_reads(const struct model_transaction *t, struct base_buf *out, struct base_err *err)
+{
+    struct base_buf one;
+    base_buf_init(&one, SIZE_MAX / 2);
+    int rc = base_buf_put_varint(out, t->read_count);
+    for (size_t i = 0; rc == BASE_OK && i < t->read_count; i++) {
+        const struct model_read *cmd = t->reads[i].cmd;
+        const bool filtered = cmd->filter_count > 0;
+        const struct model_command command = {
+            .cmd = *cmd,
+            .limits = {.rows_max = filtered ? UINT64_MAX : cmd->row_limit,
+                       .partition_rows_max = filtered ? UINT64_MAX : cmd->partition_row_limit,
+                       .bytes_max = NODEI_TXN_PAGE_BYTES,
+                       .count_static_only = model_page_counts_static_only(cmd)}};
+        base_buf_reset(&one);
+        rc = model_command_encode(&command, &one);
+        if (rc == BASE_OK)
+            rc = base_buf_put_bytes(out, base_buf_view(&one));
+    }
+    base_buf_fini(&one);
+    return rc == BASE_OK ? rc : base_err_set(err, rc, "transaction: %s", base_err_describe(rc));
+}
+
+/* Consumes the next page of the response and opens read->rows on it. */
+static int open_rows(struct model_transaction_read *read, struct base_reader *in,
+                     struct base_err *err)
+{
+    const struct model_merge_options options = {
+        .reversed = read->cmd->reversed,
+        .purge = {.now_s = read->cmd->now_s, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MIN}};
+    struct model_page_end end;
+    struct model_source *source;
+    struct base_slice page;
+    if (!base_get_bytes(in, &page) || !model_page_check(page, read->cmd->reversed, &end))
+        return base_err_set(err, BASE_E_CORRUPT,
+                            "malformed response from the process that owns the data directory");
+    BASE_TRY(model_page_open_source(page, read->cmd->reversed, NULL, &source, err));
+    return model_merge_open(&source, 1, &options, &read->rows, err);
+}
+
+/* Evaluates the transaction on the pages that the owner returned, which sets its mutations. */
+static int decide(struct model_transaction *t, struct base_slice pages, struct base_err *err)
+{
+    struct base_reader in = base_reader(pages);
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < t->read_count; i++)
+        rc = open_rows(&t->reads[i], &in, err);
+    if (rc == BASE_OK)
+        rc = t->decide(t, err);
+    model_transaction_close_rows(t);
+    return rc;
+}
+
+static int transact_at_owner(struct node_session *session, struct model_transaction *t,
+                             struct base_err *err)
+{
+    struct node *node = session->node;
+    const uint64_t end = base_clock_mono(node->clock).ns + node->settings.write_request_timeout_ns;
+    uint8_t head[2 + BASE_DIGEST_LEN] = {NODEI_REQUEST_TRANSACTION}, count[BASE_VARINT_LEN_MAX];
+    struct base_buf commit, reads, response;
+    struct base_slice body = BASE_SLICE_LIT("\0"); /* a response without pages */
+    base_buf_init(&commit, SIZE_MAX / 2);
+    base_buf_init(&reads, SIZE_MAX / 2);
+    base_buf_init(&response, SIZE_MAX / 2);
+    t->mutation_count = 0;
+    int rc = put_reads(t, &reads, err);
+    if (rc == BASE_OK)
+        rc = put_commit_head(session, &commit, err);
+    while (rc == BASE_OK) {
+        const bool known = head[1];
+        const struct base_slice parts[] = {
+            base_buf_view(&commit),
+            {head, known ? sizeof head : 2},
+            base_buf_view(&reads),
+            {count, (size_t)(base_put_varint(count, t->mutation_count) - count)},
+            known ? t->mutations : (struct base_slice){0}};
+        if (known || t->read_count > 0) /* a cluster rejects a transaction without partitions */
+            rc = nodei_call_owner(node, session, parts, BASE_COUNT(parts), !known, &response, &body,
+                                  err);
+        if (rc == BASE_OK && body.len == 0)
+            rc = base_err_set(err, BASE_E_CORRUPT,
+                              "malformed response from the process that owns the data directory");
+        if (rc != BASE_OK || body.data[0])
+            break;
+        head[1] = NODEI_TXN_HAS_DIGEST;
+        if (t->consistency != BASE_CL_LOCAL_QUORUM)
+            head[1] |= (uint8_t)(t->consistency << NODEI_TXN_LEVEL_SHIFT);
+        base_digest(body.data + 1, body.len - 1, head + 2);
+        rc = decide(t, base_slice(body.data + 1, body.len - 1), err);
+        if (rc != BASE_OK || t->mutation_count == 0)
+            break;
+        if (base_clock_mono(node->clock).ns > end)
+            rc = base_err_set(err, BASE_E_TIMEOUT,
+                              "timed out: every attempt conflicted with concurrent writes to the "
+                              "same rows; nothing was written");
+    }
+    base_buf_fini(&commit);
+    base_buf_fini(&reads);
+    base_buf_fini(&response);
+    return rc;
+}
+
+/* Availability. */
+
+static int check_available_at_owner(struct node_session *session, const struct model_table *table,
+                                    struct base_slice pkey, int consistency,
+                                    struct nodei_availability *out, struct base_err *err)
+{
+    const uint8_t head[] = {NODEI_REQUEST_AVAILABLE, (uint8_t)consistency, out->all_partitions};
+    const struct base_slice parts[] = {
+        {head, sizeof head}, {table->id.b, sizeof table->id.b}, pkey};
+    struct base_buf response;
+    struct base_slice body = {0};
+    uint8_t all_partitions;
+    base_buf_init(&response, SIZE_MAX / 2);
+    int rc = nodei_call_owner(session->node, session, parts, BASE_COUNT(parts), true, &response,
+                              &body, err);
+    struct base_reader in = base_reader(body);
+    if (rc == BASE_OK && base_get_u8(&in, &all_partitions) &&
+        base_get_varint(&in, &out->cluster_size_max)) {
+        out->all_partitions = all_partitions != 0;
+    } else if (rc == BASE_OK) {
+        rc = base_err_set(err, BASE_E_CORRUPT,
+                          "availability check: the owner's response is truncated");
+    }
+    base_buf_fini(&response);
+    return rc;
+}
+
+/* Change logs. */
+
+static int put_calls(const struct nodei_log_call *calls, size_t count, struct base_buf *out)
+{
+    base_buf_add_u8(out, NODEI_REQUEST_CHANGE_LOGS);
+    base_buf_add_varint(out, count);
+    for (size_t i = 0; i < count; i++) {
+        base_buf_add(out, calls[i].host_id.b, sizeof calls[i].host_id.b);
+        base_buf_add_bytes(out, calls[i].request);
+    }
+    return base_buf_end(out);
+}
+
+static int get_results(struct base_slice body, struct nodei_log_call *calls, size_t count,
+                       struct base_err *err)
+{
+    struct base_reader in = base_reader(body);
+    for (size_t i = 0; i < count; i++) {
+        struct base_slice response;
+        uint8_t code;
+        if (!base_get_u8(&in, &code) || !base_get_bytes(&in, &response))
+            return base_err_set(err, BASE_E_CORRUPT, "the owner's response is truncated");
+        calls[i].rc = code;
+        base_buf_reset(calls[i].response);
+        if (base_buf_put_slice(calls[i].response, response) != BASE_OK)
+            return base_err_no_memory(err, NULL);
+    }
+    return BASE_OK;
+}
+
+static int call_logs_at_owner(struct node_session *session, struct nodei_log_call *calls,
+                              size_t count, struct base_err *err)
+{
+    struct base_buf request, response;
+    struct base_slice body = {0};
+    base_buf_init(&request, SIZE_MAX / 2);
+    base_buf_init(&response, SIZE_MAX / 2);
+    int rc = put_calls(calls, count, &request) == BASE_OK ? BASE_OK : base_err_no_memory(err, NULL);
+    const struct base_slice part = base_buf_view(&request);
+    if (rc == BASE_OK)
+        rc = nodei_call_owner(session->node, session, &part, 1, true, &response, &body, err);
+    if (rc == BASE_OK)
+        rc = get_results(body, calls, count, err);
     base_buf_fini(&request);
     base_buf_fini(&response);
     return rc;
@@ -285,9 +528,8 @@ static int request_page(struct nodei_pages *pages, struct base_err *err)
     if (p->requested)
         return BASE_OK;
     base_buf_reset(&p->request);
-    int rc = base_buf_put_u8(&p->request, NODEI_REQUEST_PROJECTED_PAGE);
-    if (rc == BASE_OK)
-        rc = base_buf_put_u8(&p->request, (uint8_t)p->consistency);
+    const uint8_t head[] = {NODEI_REQUEST_PROJECTED_PAGE, (uint8_t)p->consistency};
+    int rc = base_buf_put(&p->request, head, sizeof head);
     if (rc == BASE_OK)
         rc = model_command_encode(&p->command, &p->request);
     if (rc != BASE_OK)
@@ -333,10 +575,8 @@ static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *m
             rc = nodei_call_end(&p->call, response, err);
         p->requested = false;
     }
-    if (rc == BASE_OK)
-        rc = nodei_parse_response(response, page, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
+    BASE_TRY(nodei_parse_response(response, page, err));
     rc = model_page_validate(*page, p->command.cmd.reversed,
                              p->command.blocks != MODEL_PAGE_BLOCKS_NONE, &end);
     if (rc == BASE_E_NOMEM)
@@ -355,9 +595,8 @@ static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *m
 static void close_pages(struct nodei_pages *pages)
 {
     struct owner_pages *p = owner_pages_of(pages);
-    struct base_err err = {0};
     if (p->requested)
-        (void)nodei_call_end(&p->call, &p->responses[0], &err);
+        (void)nodei_call_end(&p->call, &p->responses[0], NULL);
     p->requested = false;
 }
 
@@ -446,13 +685,13 @@ static int open_read(struct node_session *session, const struct model_table *tab
 const struct nodei_backend nodei_backend_attached = {
     .reads_ahead = 4,
     .check_table = check_table,
-    .check_available = nodei_check_available_at_owner,
+    .check_available = check_available_at_owner,
     .availability_ttl_ns = NODEI_LOCAL_AVAILABILITY_TTL_NS,
-    .write = nodei_write_at_owner,
-    .transact = nodei_transact_at_owner,
+    .write = write_at_owner,
+    .transact = transact_at_owner,
     .commit_spill = commit_spill_at_owner,
     .read = open_read,
     .release_stream = nodei_pages_release_stream,
     .change = change_at_owner,
-    .call_logs = nodei_call_logs_at_owner,
+    .call_logs = call_logs_at_owner,
 };

@@ -20,24 +20,25 @@
 #include "node/session/pages.h"
 #include "node/session/session.h"
 #include "node/system/system.h"
+#include "replication/cdc/messages.h"
 
 enum { REJECTED_ROWS_MAX = 10000, ADMIN_ARGS_MAX = 64 };
 
-int nodei_handler_init(struct nodei_handler *handler_state, struct node *node, struct base_err *err)
+int nodei_handler_init(struct nodei_handler *handler, struct node *node, struct base_err *err)
 {
-    *handler_state = (struct nodei_handler){.node = node, .backend = node->backend, .socket = -1};
-    base_arena_init(&handler_state->arena);
-    return nodei_session_internal_new(node, &handler_state->session, err);
+    *handler = (struct nodei_handler){.node = node, .backend = node->backend, .socket = -1};
+    base_arena_init(&handler->arena);
+    return nodei_session_internal_new(node, &handler->session, err);
 }
 
-void nodei_handler_fini(struct nodei_handler *handler_state)
+void nodei_handler_fini(struct nodei_handler *handler)
 {
-    nodei_stream_fini(&handler_state->stream);
-    if (handler_state->session) {
-        nodei_write_call_free(handler_state->session->write_call);
-        nodei_session_internal_free(handler_state->session);
+    nodei_stream_fini(&handler->stream);
+    if (handler->session) {
+        nodei_write_call_free(handler->session->write_call);
+        nodei_session_internal_free(handler->session);
     }
-    base_arena_fini(&handler_state->arena);
+    base_arena_fini(&handler->arena);
 }
 
 /* Paged reads. */
@@ -52,14 +53,12 @@ struct page {
 
 /* Adds the rows of `source` to the page. If the command has `by_index` set, only rows that match
  * its filters are added. Sets *stopped if too many rejected or dead rows ended the page early. */
-static int add_rows(struct nodei_handler *handler_state, struct page *p,
-                    const struct model_read *cmd, struct model_source *source, bool *stopped,
-                    struct base_err *err)
+static int add_rows(struct page *p, const struct model_read *cmd, struct model_source *source,
+                    bool *stopped, struct base_err *err)
 {
     const struct model_command *c = &p->command;
     struct model_filtered filtered;
     *stopped = false;
-    (void)handler_state;
     if (!c->by_index && !c->cmd.live_only)
         return model_page_add(&p->writer, source, c->after_pkey, c->rows_before, err);
     int rc = model_filtered_init(&filtered, cmd, p->table, source, REJECTED_ROWS_MAX, err);
@@ -77,32 +76,28 @@ static int add_rows(struct nodei_handler *handler_state, struct page *p,
 }
 
 /* Executes `cmd` on a system table or through the backend, and adds its rows to the page. */
-static int add_read_to_page(struct nodei_handler *handler_state, struct page *p,
-                            struct model_read *cmd, bool *stopped, struct base_err *err)
+static int add_read_to_page(struct nodei_handler *handler, struct page *p, struct model_read *cmd,
+                            bool *stopped, struct base_err *err)
 {
     struct model_source *system = NULL;
     int rc;
     if (nodei_is_system_table(p->table)) {
-        rc = nodei_open_system_source(handler_state->node, p->table, cmd, &system, err);
-        if (rc != BASE_OK)
-            return rc;
-        rc = add_rows(handler_state, p, cmd, system, stopped, err);
+        BASE_TRY(nodei_open_system_source(handler->node, p->table, cmd, &system, err));
+        rc = add_rows(p, cmd, system, stopped, err);
         system->ops->close(system);
         return rc;
     }
-    handler_state->stream.raw = model_read_needs_tombstones(cmd);
-    rc = handler_state->backend->read(handler_state->session, p->table, cmd, p->consistency,
-                                      &handler_state->stream, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = add_rows(handler_state, p, cmd, handler_state->stream.source, stopped, err);
-    handler_state->backend->release_stream(&handler_state->stream);
+    handler->stream.raw = model_read_needs_tombstones(cmd);
+    BASE_TRY(handler->backend->read(handler->session, p->table, cmd, p->consistency,
+                                    &handler->stream, err));
+    rc = add_rows(p, cmd, handler->stream.source, stopped, err);
+    handler->backend->release_stream(&handler->stream);
     return rc;
 }
 
 /* Appends one page to `out`. A page that continues an earlier one takes up to two reads: the rest
  * of the partition in which that page ended, and the partitions after it. */
-static int read_page(struct nodei_handler *handler_state, struct page *p, struct base_buf *out,
+static int read_page(struct nodei_handler *handler, struct page *p, struct base_buf *out,
                      struct base_err *err)
 {
     const struct model_command *c = &p->command;
@@ -110,8 +105,8 @@ static int read_page(struct nodei_handler *handler_state, struct page *p, struct
     bool has_partition = false, has_range = true, stopped = false;
     int rc = BASE_OK;
     if (c->after_pkey.len &&
-        model_page_continue(&c->cmd, c->after_pkey, c->after_ckey, &handler_state->arena,
-                            &partition, &has_partition, &range, &has_range) != BASE_OK)
+        model_page_continue(&c->cmd, c->after_pkey, c->after_ckey, &handler->arena, &partition,
+                            &has_partition, &range, &has_range) != BASE_OK)
         return base_err_no_memory(err, "read");
     model_page_begin(&p->writer, c->cmd.reversed, c->cmd.now_s,
                      c->cmd.now_s - model_gc_get_grace_s(&p->table->options), &c->limits, out);
@@ -119,9 +114,9 @@ static int read_page(struct nodei_handler *handler_state, struct page *p, struct
         model_page_project(&p->writer, c->cmd.columns, c->cmd.column_count);
     model_page_allow_blocks(&p->writer, c->blocks);
     if (has_partition)
-        rc = add_read_to_page(handler_state, p, &partition, &stopped, err);
+        rc = add_read_to_page(handler, p, &partition, &stopped, err);
     if (rc == BASE_OK && has_range && !stopped && !p->writer.ended)
-        rc = add_read_to_page(handler_state, p, &range, &stopped, err);
+        rc = add_read_to_page(handler, p, &range, &stopped, err);
     if (rc == BASE_OK && !stopped)
         rc = model_page_finish(&p->writer, NULL, err);
     if (rc != BASE_OK)
@@ -133,39 +128,35 @@ static int read_page(struct nodei_handler *handler_state, struct page *p, struct
  * filters of its read. */
 static int check_filters(struct page *p, struct base_err *err)
 {
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < p->command.index_count; i++)
-        rc = model_filter_check(&p->command.index[i], p->table, err);
+    for (size_t i = 0; i < p->command.index_count; i++)
+        BASE_TRY(model_filter_check(&p->command.index[i], p->table, err));
     p->command.cmd.filters = p->command.index;
     p->command.cmd.filter_count = p->command.index_count;
     if (p->command.by_index) /* for the store's choice of an index */
         p->command.cmd.row_limit = p->command.limits.rows_max;
-    return rc;
+    return BASE_OK;
 }
 
-static int handle_page(struct nodei_handler *handler_state, struct base_reader *in,
-                       struct base_buf *out, struct base_err *err)
+static int handle_page(struct nodei_handler *handler, struct base_reader *in, struct base_buf *out,
+                       struct base_err *err)
 {
     struct page p = {0};
     uint8_t consistency = 0;
     if (!base_get_u8(in, &consistency))
         return base_err_set(err, BASE_E_CORRUPT, "read: truncated request");
     p.consistency = consistency;
-    BASE_TRY(model_command_decode(base_slice(in->p, base_reader_left(in)), &handler_state->arena,
+    BASE_TRY(model_command_decode(base_slice(in->p, base_reader_left(in)), &handler->arena,
                                   &p.command, err));
-    struct model_schema *schema = node_schema(handler_state->node);
+    struct model_schema *schema = node_schema(handler->node);
     p.table = model_schema_table_by_id(schema, p.command.cmd.table_id);
     if (!p.table)
         p.table = model_schema_table_by_id(nodei_system_schema(), p.command.cmd.table_id);
-    int rc = BASE_OK;
-    if (!p.table)
-        rc = base_err_set(err, BASE_E_STALE, "the table no longer exists");
-    if (rc == BASE_OK)
-        rc = nodei_check_consistency(p.consistency, false, err);
+    int rc = p.table ? nodei_check_consistency(p.consistency, false, err)
+                     : base_err_set(err, BASE_E_STALE, "the table no longer exists");
     if (rc == BASE_OK)
         rc = check_filters(&p, err);
     if (rc == BASE_OK)
-        rc = read_page(handler_state, &p, out, err);
+        rc = read_page(handler, &p, out, err);
     model_schema_release(schema);
     return rc;
 }
@@ -192,8 +183,8 @@ static int check_mutations(const struct model_schema *schema, const struct model
     return *table ? BASE_OK : base_err_set(err, BASE_E_NOTFOUND, "the target table was dropped");
 }
 
-static int handle_write(struct nodei_handler *handler_state, bool has_shards,
-                        struct base_reader *in, struct base_buf *out, struct base_err *err)
+static int handle_write(struct nodei_handler *handler, bool has_shards, struct base_reader *in,
+                        struct base_buf *out, struct base_err *err)
 {
     struct model_write spec = {0};
     const struct model_table *table;
@@ -209,54 +200,119 @@ static int handle_write(struct nodei_handler *handler_state, bool has_shards,
     spec.mutation_count = (size_t)count;
     spec.mutations = base_slice(in->p, base_reader_left(in));
     BASE_TRY(nodei_check_consistency(spec.consistency, true, err));
-    struct model_schema *schema = node_schema(handler_state->node);
+    struct model_schema *schema = node_schema(handler->node);
     int rc = check_mutations(schema, &spec, &table, err);
     if (rc == BASE_OK && model_table_has_counters(table))
         spec.keeps_timestamps = has_shards;
-    handler_state->session->is_committing |= (flags & NODEI_WRITE_CLOCK_TIMESTAMPS) != 0;
+    handler->session->is_committing |= (flags & NODEI_WRITE_CLOCK_TIMESTAMPS) != 0;
     if (rc == BASE_OK)
-        rc = handler_state->backend->write(handler_state->session, table, &spec,
-                                           flags & NODEI_WRITE_DURABLE, out, err);
+        rc = handler->backend->write(handler->session, table, &spec, flags & NODEI_WRITE_DURABLE,
+                                     out, err);
     model_schema_release(schema);
     return rc;
 }
 
 /* Gives the handler's session the read set of the client's transaction, for the next request. */
-static int begin_commit(struct nodei_handler *handler_state, struct base_reader *in,
-                        struct base_err *err)
+static int begin_commit(struct nodei_handler *handler, struct base_reader *in, struct base_err *err)
 {
-    struct node_session *session = handler_state->session;
+    struct node_session *session = handler->session;
     uint8_t has_given_timestamps;
     const int rc = base_get_u8(in, &has_given_timestamps)
-                       ? nodei_read_set_decode(in, &handler_state->arena, &session->reads)
+                       ? nodei_read_set_decode(in, &handler->arena, &session->reads)
                        : BASE_E_CORRUPT;
     if (rc != BASE_OK)
         return base_err_set(err, rc, "commit: read set: %s", base_err_describe(rc));
     session->is_committing = true;
     session->txn.has_given_timestamps = has_given_timestamps;
-    return session->reads.is_guarded && handler_state->backend->evaluates_remotely
+    return session->reads.is_guarded && handler->backend->evaluates_remotely
                ? nodei_report_handover(err)
                : BASE_OK;
 }
 
 /* Schema. */
 
-static int handle_get_schema(struct nodei_handler *handler_state, struct base_buf *out,
+static int handle_get_schema(struct nodei_handler *handler, struct base_buf *out,
                              struct base_err *err)
 {
-    struct model_schema *schema = node_schema(handler_state->node);
+    struct model_schema *schema = node_schema(handler->node);
     int rc = model_schema_encode(schema, out);
     model_schema_release(schema);
     return rc == BASE_OK ? rc : base_err_set(err, rc, "schema: %s", base_err_describe(rc));
 }
 
-static int handle_schema_change(struct nodei_handler *handler_state, struct base_reader *in,
+static int handle_schema_change(struct nodei_handler *handler, struct base_reader *in,
                                 struct base_err *err)
 {
     struct model_change change;
-    BASE_TRY(model_change_decode(&handler_state->arena, base_slice(in->p, base_reader_left(in)),
-                                 &change, err));
-    return handler_state->backend->change(handler_state->node, &change, err);
+    BASE_TRY(model_change_decode(&handler->arena, base_slice(in->p, base_reader_left(in)), &change,
+                                 err));
+    return handler->backend->change(handler->node, &change, err);
+}
+
+/* NODEI_REQUEST_AVAILABLE: a client process asks the owner of the data directory whether enough
+ * replicas are alive for a write that the client is about to buffer
+ * (node/session/write_checks.h). */
+
+enum { TOKEN_LEN = 8 }; /* a partition key begins with its token */
+
+static int handle_available(struct nodei_handler *handler, struct base_reader *in,
+                            struct base_buf *out, struct base_err *err)
+{
+    uint8_t consistency, all_partitions;
+    struct base_uuid table_id;
+    if (!base_get_u8(in, &consistency) || !base_get_u8(in, &all_partitions) ||
+        !repl_log_id_get(in, &table_id) || base_reader_left(in) < TOKEN_LEN)
+        return base_err_set(err, BASE_E_CORRUPT, "availability check: the request is truncated");
+    if (consistency != BASE_CL_SERIAL)
+        BASE_TRY(nodei_check_consistency(consistency, true, err));
+
+    struct nodei_availability found = {.all_partitions = all_partitions != 0};
+    struct model_schema *schema = node_schema(handler->node);
+    const struct model_table *table = model_schema_table_by_id(schema, table_id);
+    int rc = BASE_OK;
+    if (table && handler->backend->check_available)
+        rc = handler->backend->check_available(handler->session, table,
+                                               base_slice(in->p, base_reader_left(in)), consistency,
+                                               &found, err);
+    model_schema_release(schema);
+    if (rc == BASE_OK && (base_buf_put_u8(out, found.all_partitions) != BASE_OK ||
+                          base_buf_put_varint(out, found.cluster_size_max) != BASE_OK))
+        rc = base_err_no_memory(err, "availability check");
+    return rc;
+}
+
+/* NODEI_REQUEST_CHANGE_LOGS: the owner's side of nodei_backend.call_logs. The request
+ * has a count (varint), and a host ID and a request (varint length, bytes) for each call. The
+ * response has a code (u8) and a response or error message (varint length, bytes) for each. */
+
+enum { CALLS_MAX = 1 << 16 };
+
+static int handle_log_calls(struct nodei_handler *handler, struct base_reader *in,
+                            struct base_buf *out, struct base_err *err)
+{
+    uint64_t count;
+    if (!base_get_varint(in, &count) || count > CALLS_MAX)
+        return base_err_set(err, BASE_E_CORRUPT, "change logs: the request is malformed");
+    struct nodei_log_call *calls = base_arena_alloc(&handler->arena, (count + 1) * sizeof *calls);
+    struct base_buf *responses = base_arena_alloc(&handler->arena, (count + 1) * sizeof *responses);
+    if (!calls || !responses)
+        return base_err_no_memory(err, "change logs");
+    bool is_valid = true;
+    for (size_t i = 0; is_valid && i < count; i++) {
+        is_valid = repl_log_id_get(in, &calls[i].host_id) && base_get_bytes(in, &calls[i].request);
+        base_buf_init(&responses[i], SIZE_MAX / 2);
+        calls[i].response = &responses[i];
+    }
+    if (!is_valid || base_reader_left(in))
+        return base_err_set(err, BASE_E_CORRUPT, "change logs: the request is malformed");
+    int rc = handler->backend->call_logs(handler->session, calls, count, err);
+    for (size_t i = 0; i < count; i++) {
+        if (rc == BASE_OK && (base_buf_put_u8(out, (uint8_t)calls[i].rc) != BASE_OK ||
+                              base_buf_put_bytes(out, base_buf_view(&responses[i])) != BASE_OK))
+            rc = base_err_no_memory(err, "change logs");
+        base_buf_fini(&responses[i]);
+    }
+    return rc;
 }
 
 /* Administration. */
@@ -278,8 +334,8 @@ static bool is_admin_abandoned(void *ctx)
     return nodei_handler_is_cancelled(ctx) || (handler->closing && atomic_load(handler->closing));
 }
 
-static int handle_admin(struct nodei_handler *handler_state, struct base_reader *in,
-                        struct base_buf *out, struct base_err *err)
+static int handle_admin(struct nodei_handler *handler, struct base_reader *in, struct base_buf *out,
+                        struct base_err *err)
 {
     const char *command, *args[ADMIN_ARGS_MAX];
     size_t count = 0;
@@ -288,17 +344,17 @@ static int handle_admin(struct nodei_handler *handler_state, struct base_reader 
         ok = get_text(in, &args[count++]);
     if (!ok)
         return base_err_set(err, BASE_E_CORRUPT, "malformed command arguments");
-    node_session_on_interrupt(handler_state->session, is_admin_abandoned, handler_state);
-    struct node *node = handler_state->session->node;
+    node_session_on_interrupt(handler->session, is_admin_abandoned, handler);
+    struct node *node = handler->session->node;
     const int rc =
-        node->features->run_admin(node, handler_state->session, command, args, count, out, err);
-    node_session_on_interrupt(handler_state->session, NULL, NULL);
+        node->features->run_admin(node, handler->session, command, args, count, out, err);
+    node_session_on_interrupt(handler->session, NULL, NULL);
     return rc;
 }
 
 /* Dispatch. */
 
-static int dispatch_request(struct nodei_handler *handler_state, struct base_slice request,
+static int dispatch_request(struct nodei_handler *handler, struct base_slice request,
                             struct base_buf *out, struct base_err *err)
 {
     struct base_reader in = base_reader(request);
@@ -306,53 +362,52 @@ static int dispatch_request(struct nodei_handler *handler_state, struct base_sli
     if (!base_get_u8(&in, &spec))
         return base_err_set(err, BASE_E_CORRUPT, "empty request");
     if (spec == NODEI_REQUEST_COMMIT) {
-        BASE_TRY(begin_commit(handler_state, &in, err));
+        BASE_TRY(begin_commit(handler, &in, err));
         if (!base_get_u8(&in, &spec))
             return base_err_set(err, BASE_E_CORRUPT, "commit: truncated request");
     }
     switch (spec) {
     case NODEI_REQUEST_SCHEMA:
-        return handle_get_schema(handler_state, out, err);
+        return handle_get_schema(handler, out, err);
     case NODEI_REQUEST_PAGE:
     case NODEI_REQUEST_LIVE_PAGE:
     case NODEI_REQUEST_PROJECTED_PAGE:
-        return handle_page(handler_state, &in, out, err);
+        return handle_page(handler, &in, out, err);
     case NODEI_REQUEST_WRITE:
-        return handle_write(handler_state, false, &in, out, err);
     case NODEI_REQUEST_WRITE_SHARDS:
-        return handle_write(handler_state, true, &in, out, err);
+        return handle_write(handler, spec == NODEI_REQUEST_WRITE_SHARDS, &in, out, err);
     case NODEI_REQUEST_SCHEMA_CHANGE:
-        return handle_schema_change(handler_state, &in, err);
+        return handle_schema_change(handler, &in, err);
     case NODEI_REQUEST_ADMIN:
-        return handle_admin(handler_state, &in, out, err);
+        return handle_admin(handler, &in, out, err);
     case NODEI_REQUEST_TRANSACTION:
-        return nodei_handle_transaction(handler_state, &in, out, err);
+        return nodei_handle_transaction(handler, &in, out, err);
     case NODEI_REQUEST_AVAILABLE:
-        return nodei_handle_available(handler_state, &in, out, err);
+        return handle_available(handler, &in, out, err);
     case NODEI_REQUEST_COMMIT_SPILL:
-        return nodei_handle_commit_spill(handler_state, &in, err);
+        return nodei_handle_commit_spill(handler, &in, err);
     case NODEI_REQUEST_CHANGE_LOGS:
-        return nodei_handle_log_calls(handler_state, &in, out, err);
+        return handle_log_calls(handler, &in, out, err);
     case NODEI_REQUEST_TIMESTAMP:
-        nodei_timestamps_renew(handler_state->node);
+        nodei_timestamps_renew(handler->node);
         return BASE_OK;
     default:
         return base_err_set(err, BASE_E_VERSION, "unknown request type %u", spec);
     }
 }
 
-int nodei_handle_request(struct nodei_handler *handler_state, struct base_slice request,
+int nodei_handle_request(struct nodei_handler *handler, struct base_slice request,
                          struct base_buf *out)
 {
     struct base_err err;
     base_err_clear(&err);
     base_buf_reset(out);
     BASE_TRY(base_buf_put_u8(out, BASE_OK));
-    int rc = dispatch_request(handler_state, request, out, &err);
-    struct node_session *session = handler_state->session;
+    int rc = dispatch_request(handler, request, out, &err);
+    struct node_session *session = handler->session;
     session->reads = (struct nodei_read_set){0};
     session->is_committing = session->txn.has_given_timestamps = false;
-    base_arena_reset(&handler_state->arena);
+    base_arena_reset(&handler->arena);
     if (rc == BASE_OK)
         return BASE_OK;
     /* Replace the OK byte at the start of `out` with the error code and message. Any partial body
@@ -362,9 +417,7 @@ int nodei_handle_request(struct nodei_handler *handler_state, struct base_slice 
     head[0] = (uint8_t)rc;
     size_t head_len = (size_t)(base_put_varint(head + 1, text_len) - head);
     size_t body_len = rc == BASE_E_CONDITION ? out->len - 1 : 0;
-    rc = base_buf_reserve(out, head_len + text_len);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_buf_reserve(out, head_len + text_len));
     memmove(out->data + head_len + text_len, out->data + 1, body_len);
     memcpy(out->data, head, head_len);
     memcpy(out->data + head_len, err.text, text_len);

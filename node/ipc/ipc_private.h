@@ -38,7 +38,7 @@ enum nodei_ipc_request {
     /* number of runs varint -> empty. Without runs it only tests for support. See spill.c. */
     NODEI_REQUEST_COMMIT_SPILL,
     NODEI_REQUEST_LIVE_PAGE,   /* like PAGE, for a command with `live_only` */
-    NODEI_REQUEST_CHANGE_LOGS, /* see change_logs.c */
+    NODEI_REQUEST_CHANGE_LOGS, /* see handlers.c */
     /* Like WRITE, whose counters are always increments, for counter shards. It is a request of its
      * own so that an older owner rejects it. */
     NODEI_REQUEST_WRITE_SHARDS,
@@ -119,34 +119,9 @@ BASE_MUST int nodei_secondary_handle(struct nodei_secondary *s, const struct nod
 /* Tests whether an owner that runs as `server` serves processes of the user `client`. (owner.c) */
 bool nodei_ipc_is_user_allowed(const struct node *node, uid_t server, uid_t client);
 
-/* Appends the head of a COMMIT request to `out` if the session is committing a transaction that has
- * a read set or guards, and otherwise nothing. Returns NOMEM, or VERSION if the owner cannot
- * validate the reads. (requests.c) */
-BASE_MUST int nodei_put_commit_head(const struct node_session *session, struct base_buf *out,
-                                    struct base_err *err);
-/* Implements nodei_backend.write. (requests.c) */
-BASE_MUST int nodei_write_at_owner(struct node_session *session, const struct model_table *table,
-                                   const struct model_write *what, bool durable,
-                                   struct base_buf *current, struct base_err *err);
-/* The two sides of nodei_backend.transact. (transact.c, requests.c) */
+/* The owner's side of nodei_backend.transact. (transact.c) */
 BASE_MUST int nodei_handle_transaction(struct nodei_handler *handler, struct base_reader *in,
                                        struct base_buf *out, struct base_err *err);
-BASE_MUST int nodei_transact_at_owner(struct node_session *session, struct model_transaction *spec,
-                                      struct base_err *err);
-
-/* The two sides of nodei_backend.check_available. (availability.c, requests.c) */
-BASE_MUST int nodei_handle_available(struct nodei_handler *handler, struct base_reader *in,
-                                     struct base_buf *out, struct base_err *err);
-BASE_MUST int nodei_check_available_at_owner(struct node_session *session,
-                                             const struct model_table *table,
-                                             struct base_slice pkey, int consistency,
-                                             struct nodei_availability *out, struct base_err *err);
-
-/* The two sides of nodei_backend.call_logs. (change_logs.c, requests.c) */
-BASE_MUST int nodei_handle_log_calls(struct nodei_handler *handler, struct base_reader *in,
-                                     struct base_buf *out, struct base_err *err);
-BASE_MUST int nodei_call_logs_at_owner(struct node_session *session, struct nodei_log_call *calls,
-                                       size_t count, struct base_err *err);
 
 /* The owner's side of nodei_backend.commit_spill. (spill.c) */
 BASE_MUST int nodei_handle_commit_spill(struct nodei_handler *handler, struct base_reader *in,

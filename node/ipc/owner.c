@@ -43,11 +43,9 @@ enum { STACK_SIZE = 512 * 1024, EVENTS = 16 };
 
 struct client_conn {
     struct nodei_ipc_server *sharing; /* the server that accepted the connection */
-    struct client_conn *next, **prev;
+    LIST_ENTRY(client_conn) in_server;
     pid_t pid;
-    int socket; /* -1 once the channel owns it */
-    bool has_channel;
-    struct nodei_channel channel;
+    struct nodei_channel channel; /* has only its socket until the handshake has succeeded */
 };
 
 /* The server's state. `mutex` protects the list of clients. */
@@ -64,18 +62,9 @@ struct nodei_ipc_server {
     atomic_bool wanted; /* a daemon has asked to take over the directory */
     pthread_mutex_t mutex;
     pthread_cond_t client_removed; /* signaled when a client leaves the list */
-    struct client_conn *clients;
+    LIST_HEAD(, client_conn) clients;
     unsigned count;
 };
-
-/* Reports errno as a failure of `what`. */
-static int report_errno(struct base_err *err, const char *what)
-{
-    int errnum = errno;
-    char text[128];
-    return base_err_set(err, base_err_from_errno(errnum), "%s: %s", what,
-                        strerror_r(errnum, text, sizeof text));
-}
 
 /* Shared state. */
 
@@ -85,19 +74,9 @@ int nodei_ipc_create_shared_state(struct node *node, struct base_err *err)
         /* a temporary node is not shared, and a former client keeps the memory that it has
          * mapped */
         return BASE_OK;
-    int fd = memfd_create("ringlet", MFD_CLOEXEC | MFD_ALLOW_SEALING);
-    if (fd < 0)
-        return report_errno(err, "shared memory");
-    void *at = MAP_FAILED;
-    if (fallocate(fd, 0, 0, (off_t)sizeof(struct nodei_shared_state)) == 0 &&
-        fcntl(fd, F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_SEAL) == 0)
-        at = mmap(NULL, sizeof(struct nodei_shared_state), PROT_READ | PROT_WRITE, MAP_SHARED, fd,
-                  0);
-    if (at == MAP_FAILED) {
-        int rc = report_errno(err, "shared memory");
-        close(fd);
-        return rc;
-    }
+    int fd;
+    void *at;
+    BASE_TRY(nodei_create_shared_memory(sizeof *node->shared_state, &fd, &at, err));
     net_block_forks(); /* a child inherits both fields */
     node->shared_state = at;
     node->shared_state_fd = fd;
@@ -171,11 +150,12 @@ static int receive_handshake(const struct client_conn *conn, enum nodei_attach_m
 {
     struct nodei_handshake handshake;
     uint8_t text[NODEI_HANDSHAKE_TEXT_MAX];
-    if (!read_all(conn->socket, &handshake, sizeof handshake)) /* the client may simply retry */
+    if (!read_all(conn->channel.socket, &handshake,
+                  sizeof handshake)) /* the client may simply retry */
         return base_err_set(err, BASE_E_UNAVAILABLE,
                             "the handshake timed out or the owner is closing");
     if (handshake.magic != NODEI_HANDSHAKE_MAGIC || handshake.text_len > sizeof text ||
-        !read_all(conn->socket, text, handshake.text_len))
+        !read_all(conn->channel.socket, text, handshake.text_len))
         return base_err_set(err, BASE_E_CORRUPT, "invalid handshake");
     if (handshake.version != NODEI_IPC_VERSION)
         return base_err_set(
@@ -232,8 +212,8 @@ static bool do_handshake(struct client_conn *conn, int refusal_rc, struct base_e
     struct nodei_ipc_server *sharing = conn->sharing;
     const struct timeval timeout = {.tv_sec = HANDSHAKE_TIMEOUT_S};
     int fds[2] = {-1, sharing->node->shared_state_fd};
-    (void)setsockopt(conn->socket, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
-    (void)setsockopt(conn->socket, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
+    (void)setsockopt(conn->channel.socket, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
+    (void)setsockopt(conn->channel.socket, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
     struct nodei_channel channel = {.socket = -1};
     enum nodei_attach_mode attach_mode = NODEI_ATTACH_AS_CLIENT;
     int rc = refusal_rc ? refusal_rc : receive_handshake(conn, &attach_mode, err);
@@ -242,7 +222,7 @@ static bool do_handshake(struct client_conn *conn, int refusal_rc, struct base_e
         nodei_channel_create_server(&channel, &fds[0], err) != BASE_OK)
         rc = base_err_wrap(err, BASE_E_LIMIT, "process %ld, which owns the directory",
                            (long)getpid());
-    bool sent = send_handshake(conn->socket, rc, err, fds);
+    bool sent = send_handshake(conn->channel.socket, rc, err, fds);
     if (rc == BASE_OK && attach_mode == NODEI_ATTACH_TAKE_OVER) {
         atomic_store(&sharing->wanted, true);
         wake_listener(sharing);
@@ -251,15 +231,12 @@ static bool do_handshake(struct client_conn *conn, int refusal_rc, struct base_e
     if (fds[0] >= 0)
         close(fds[0]);
     if (rc != BASE_OK || !sent) {
-        if (channel.area)
-            nodei_channel_fini(&channel);
+        nodei_channel_fini(&channel);
         return false;
     }
     pthread_mutex_lock(&sharing->mutex);
-    channel.socket = conn->socket;
-    conn->socket = -1;
+    channel.socket = conn->channel.socket;
     conn->channel = channel;
-    conn->has_channel = true;
     struct epoll_event event = {.events = EPOLLRDHUP | EPOLLONESHOT, .data.ptr = conn};
     bool watched = epoll_ctl(sharing->epoll, EPOLL_CTL_ADD, channel.socket, &event) == 0;
     /* Hang up if the client's exit could not be detected, or if disconnect_all() ran during the
@@ -305,14 +282,10 @@ static void remove_client(struct client_conn *conn)
 {
     struct nodei_ipc_server *sharing = conn->sharing;
     pthread_mutex_lock(&sharing->mutex);
-    *conn->prev = conn->next;
-    if (conn->next)
-        conn->next->prev = conn->prev;
+    BASE_ASSERT(sharing->count > 0);
+    LIST_REMOVE(conn, in_server);
     sharing->count--;
-    if (conn->has_channel) /* closing the socket also removes it from the epoll set */
-        nodei_channel_fini(&conn->channel);
-    if (conn->socket >= 0)
-        close(conn->socket);
+    nodei_channel_fini(&conn->channel); /* closing the socket also removes it from the epoll set */
     pthread_cond_signal(&sharing->client_removed);
     pthread_mutex_unlock(&sharing->mutex);
     free(conn);
@@ -340,7 +313,8 @@ static int check_client_limits(const struct nodei_ipc_server *sharing, pid_t pid
                                struct base_err *err)
 {
     unsigned process_count = 0;
-    for (const struct client_conn *conn = sharing->clients; conn; conn = conn->next)
+    const struct client_conn *conn;
+    LIST_FOREACH (conn, &sharing->clients, in_server)
         process_count += conn->pid == pid;
     if (process_count < NODEI_IPC_CONNECTIONS_MAX && sharing->count < CLIENTS_MAX)
         return BASE_OK;
@@ -373,13 +347,10 @@ static struct client_conn *accept_client(struct nodei_ipc_server *sharing, int *
         free(conn);
         return NULL;
     }
-    *conn = (struct client_conn){.sharing = sharing, .pid = peer_cred.pid, .socket = socket};
+    *conn =
+        (struct client_conn){.sharing = sharing, .pid = peer_cred.pid, .channel.socket = socket};
     *refusal_rc = check_client_limits(sharing, peer_cred.pid, err);
-    conn->prev = &sharing->clients;
-    conn->next = sharing->clients;
-    if (conn->next)
-        conn->next->prev = &conn->next;
-    sharing->clients = conn;
+    LIST_INSERT_HEAD(&sharing->clients, conn, in_server);
     sharing->count++;
     return conn;
 }
@@ -412,8 +383,9 @@ static void start_client(struct nodei_ipc_server *sharing)
 static void hang_up_client(struct nodei_ipc_server *sharing, const void *peer_cred)
 {
     pthread_mutex_lock(&sharing->mutex);
-    for (struct client_conn *conn = sharing->clients; conn; conn = conn->next)
-        if (conn == peer_cred && conn->has_channel)
+    struct client_conn *conn;
+    LIST_FOREACH (conn, &sharing->clients, in_server)
+        if (conn == peer_cred && conn->channel.area)
             nodei_channel_hang_up(&conn->channel);
     pthread_mutex_unlock(&sharing->mutex);
 }
@@ -423,13 +395,14 @@ static void disconnect_all(struct nodei_ipc_server *sharing)
 {
     pthread_mutex_lock(&sharing->mutex);
     atomic_store(&sharing->closing, true);
-    for (struct client_conn *conn = sharing->clients; conn; conn = conn->next) {
-        if (conn->has_channel)
+    struct client_conn *conn;
+    LIST_FOREACH (conn, &sharing->clients, in_server) {
+        if (conn->channel.area)
             nodei_channel_hang_up(&conn->channel);
         /* Abort a handshake that is still being read. Only the reading direction is shut down, so
          * that a handshake that has already been read can be answered. */
         else
-            (void)shutdown(conn->socket, SHUT_RD);
+            (void)shutdown(conn->channel.socket, SHUT_RD);
     }
     while (sharing->count)
         pthread_cond_wait(&sharing->client_removed, &sharing->mutex);
@@ -492,7 +465,7 @@ static int make_listener(struct nodei_ipc_server *sharing, struct base_err *err)
     if (sharing->listener < 0 ||
         bind(sharing->listener, (const struct sockaddr *)&address, sizeof address) != 0 ||
         listen(sharing->listener, 128) != 0)
-        rc = report_errno(err, "listen on " NODEI_IPC_SOCKET);
+        rc = nodei_report_errno(err, "listen on " NODEI_IPC_SOCKET);
     else
         nodei_grant_socket_to_dir_user(dir, NODEI_IPC_SOCKET);
     close(dir);
@@ -539,7 +512,7 @@ static int server_new(struct node *node, struct nodei_ipc_server **out, struct b
         if (sharing->epoll < 0 || sharing->stop < 0 ||
             update_epoll(sharing, EPOLL_CTL_ADD, &sharing->listener, 0) != 0 ||
             update_epoll(sharing, EPOLL_CTL_ADD, &sharing->stop, EPOLLIN) != 0)
-            rc = report_errno(err, "epoll");
+            rc = nodei_report_errno(err, "epoll");
     }
     if (rc == BASE_OK) {
         rc = nodei_thread_start(&sharing->thread, "ringlet-share", STACK_SIZE, run_listener,

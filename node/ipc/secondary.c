@@ -121,16 +121,13 @@ static int open_catalog(struct nodei_secondary *s, struct base_err *err)
         rc = cat_file_read_meta(s->catalog_file, path, &s->head, err);
     int tested = nodei_dirlock_test(node->dir, &is_locked, rc == BASE_OK ? err : NULL);
     s->is_idle = !is_locked;
-    if (rc == BASE_OK)
-        rc = tested;
-    if (rc == BASE_OK)
-        rc = cat_open_file(node->fs, path, &node->catalog, err);
-    if (rc == BASE_OK)
-        rc = cat_identity_get(node->catalog, &node->identity, err);
-    if (rc == BASE_OK)
-        memcpy(node->settings.cluster_name, node->identity.cluster_name,
-               sizeof node->identity.cluster_name);
-    return rc == BASE_OK ? nodei_versions_check(node, err) : rc;
+    BASE_TRY(rc);
+    BASE_TRY(tested);
+    BASE_TRY(cat_open_file(node->fs, path, &node->catalog, err));
+    BASE_TRY(cat_identity_get(node->catalog, &node->identity, err));
+    memcpy(node->settings.cluster_name, node->identity.cluster_name,
+           sizeof node->identity.cluster_name);
+    return nodei_versions_check(node, err);
 }
 
 /* Returns CONFIG if the directory belongs to a cluster of several members, because its files then

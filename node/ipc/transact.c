@@ -37,7 +37,7 @@ struct txn_request {
 };
 
 /* Appends the rows of one read to the response. Returns LIMIT if they do not fit in one page. */
-static int put_page(struct txn_request *txn_request, const struct model_transaction_read *read,
+static int put_page(struct txn_request *request, const struct model_transaction_read *read,
                     struct base_err *err)
 {
     const struct model_read *cmd = read->cmd;
@@ -54,7 +54,7 @@ static int put_page(struct txn_request *txn_request, const struct model_transact
             err, BASE_E_LIMIT,
             "a transaction in a process that does not own the directory can read at most %llu MiB",
             (unsigned long long)(NODEI_TXN_PAGE_BYTES >> 20));
-    if (rc == BASE_OK && base_buf_put_bytes(txn_request->out, base_buf_view(&page)) != BASE_OK)
+    if (rc == BASE_OK && base_buf_put_bytes(request->out, base_buf_view(&page)) != BASE_OK)
         rc = base_err_no_memory(err, "transaction's rows");
     base_buf_fini(&page);
     return rc;
@@ -64,23 +64,23 @@ static int put_page(struct txn_request *txn_request, const struct model_transact
  * rows match the client's digest, and otherwise leaves those rows in the response. */
 static int validate_reads(struct model_transaction *t, struct base_err *err)
 {
-    struct txn_request *txn_request = t->ctx;
+    struct txn_request *request = t->ctx;
     uint8_t digest[BASE_DIGEST_LEN];
-    txn_request->out->len = txn_request->start;
-    int rc = base_buf_put_u8(txn_request->out, 0);
+    request->out->len = request->start;
+    int rc = base_buf_put_u8(request->out, 0);
     for (size_t i = 0; rc == BASE_OK && i < t->read_count; i++)
-        rc = put_page(txn_request, &t->reads[i], err);
+        rc = put_page(request, &t->reads[i], err);
     t->mutation_count = 0;
-    if (rc != BASE_OK || !txn_request->known)
+    if (rc != BASE_OK || !request->known)
         return rc;
-    base_digest(txn_request->out->data + txn_request->start + 1,
-                txn_request->out->len - txn_request->start - 1, digest);
-    if (memcmp(digest, txn_request->known, sizeof digest) != 0)
+    base_digest(request->out->data + request->start + 1, request->out->len - request->start - 1,
+                digest);
+    if (memcmp(digest, request->known, sizeof digest) != 0)
         return BASE_OK;
-    t->mutations = txn_request->mutations;
-    t->mutation_count = txn_request->mutation_count;
-    txn_request->out->data[txn_request->start] = 1;
-    txn_request->out->len = txn_request->start + 1;
+    t->mutations = request->mutations;
+    t->mutation_count = request->mutation_count;
+    request->out->data[request->start] = 1;
+    request->out->len = request->start + 1;
     return BASE_OK;
 }
 
@@ -121,9 +121,9 @@ static int decode_reads(struct nodei_handler *handler, const struct model_schema
 /* Validates the request's mutations, and lists the partitions that the transaction reads or
  * writes. */
 static int decode_mutations(struct nodei_handler *handler, struct base_reader *in,
-                            struct txn_request *txn_request, struct base_err *err)
+                            struct txn_request *request, struct base_err *err)
 {
-    struct model_transaction *t = &txn_request->spec;
+    struct model_transaction *t = &request->spec;
     uint64_t count;
     size_t n = 0;
     if (!base_get_varint(in, &count) || count > base_reader_left(in))
@@ -132,9 +132,9 @@ static int decode_mutations(struct nodei_handler *handler, struct base_reader *i
         base_arena_alloc(&handler->arena, (t->read_count + (size_t)count + 1) * sizeof *all);
     if (!all)
         return base_err_no_memory(err, "transaction");
-    txn_request->mutations = base_slice(in->p, base_reader_left(in));
-    txn_request->mutation_count = (size_t)count;
-    t->footprint = txn_request->mutations;
+    request->mutations = base_slice(in->p, base_reader_left(in));
+    request->mutation_count = (size_t)count;
+    t->footprint = request->mutations;
     for (size_t i = 0; i < t->read_count; i++)
         all[n++] =
             (struct model_transaction_partition){t->reads[i].table->id, t->reads[i].cmd->pkey};
@@ -151,22 +151,22 @@ static int decode_mutations(struct nodei_handler *handler, struct base_reader *i
 int nodei_handle_transaction(struct nodei_handler *handler, struct base_reader *in,
                              struct base_buf *out, struct base_err *err)
 {
-    struct txn_request txn_request = {.spec.decide = validate_reads, .out = out, .start = out->len};
+    struct txn_request request = {.spec.decide = validate_reads, .out = out, .start = out->len};
     struct base_slice digest;
     uint8_t flags;
-    txn_request.spec.ctx = &txn_request;
+    request.spec.ctx = &request;
     if (!base_get_u8(in, &flags) || flags % (1 << NODEI_TXN_LEVEL_SHIFT) > NODEI_TXN_HAS_DIGEST ||
         (flags & NODEI_TXN_HAS_DIGEST && !base_get_raw(in, BASE_DIGEST_LEN, &digest)))
         return base_err_set(err, BASE_E_CORRUPT, "transaction: truncated request");
-    txn_request.known = flags & NODEI_TXN_HAS_DIGEST ? digest.data : NULL;
-    txn_request.spec.consistency =
+    request.known = flags & NODEI_TXN_HAS_DIGEST ? digest.data : NULL;
+    request.spec.consistency =
         flags >> NODEI_TXN_LEVEL_SHIFT ? flags >> NODEI_TXN_LEVEL_SHIFT : BASE_CL_LOCAL_QUORUM;
     struct model_schema *schema = node_schema(handler->node);
-    int rc = decode_reads(handler, schema, in, &txn_request.spec, err);
+    int rc = decode_reads(handler, schema, in, &request.spec, err);
     if (rc == BASE_OK)
-        rc = decode_mutations(handler, in, &txn_request, err);
+        rc = decode_mutations(handler, in, &request, err);
     if (rc == BASE_OK)
-        rc = handler->backend->transact(handler->session, &txn_request.spec, err);
+        rc = handler->backend->transact(handler->session, &request.spec, err);
     model_schema_release(schema);
     return rc;
 }
