@@ -111,6 +111,7 @@ libnode_la_SOURCES = \
 	node/query/disk_usage.c \
 	node/query/guardrails.c \
 	node/query/guardrails.h \
+	node/query/history.c \
 	node/query/internal.c \
 	node/query/internal.h \
 	node/query/otlp.c \
@@ -118,11 +119,9 @@ libnode_la_SOURCES = \
 	node/query/owned_tables.c \
 	node/query/owned_tables.h \
 	node/query/query.h \
-	node/query/repair_history.c \
 	node/query/scan.c \
 	node/query/system_keyspaces.c \
 	node/query/tracing.c \
-	node/query/view_status.c \
 	node/session/availability.c \
 	node/session/backend.h \
 	node/session/backend_cluster.c \

@@ -888,6 +888,8 @@ void nodei_cluster_close(struct node *node)
     nodei_client_addresses_close(cluster);
     NODEI_EACH_SERVICE (cluster, service, free)
         service->free(cluster);
+    NODEI_EACH_SERVICE (cluster, service, state_size)
+        free(nodei_service_get_state(cluster, service));
     nodei_read_admission_fini(&cluster->read_admission);
     nodei_offload_fini(&cluster->offload);
     while (cluster->spare_inbound) {

@@ -25,11 +25,14 @@ void nodei_services_add(struct nodei_cluster *cluster, const struct nodei_servic
 
 int nodei_services_init(struct nodei_cluster *cluster, struct base_err *err)
 {
-    int rc = BASE_OK;
-    NODEI_EACH_SERVICE (cluster, service, init)
-        if (rc == BASE_OK)
-            rc = service->init(cluster, err);
-    return rc;
+    for (size_t i = 0; cluster->services[i]; i++) {
+        const struct nodei_service *service = cluster->services[i];
+        if (service->state_size && !(cluster->service_states[i] = calloc(1, service->state_size)))
+            return base_err_no_memory(err, "cluster");
+        if (service->init)
+            BASE_TRY(service->init(cluster, err));
+    }
+    return BASE_OK;
 }
 
 void *nodei_service_get_state(const struct nodei_cluster *cluster,
@@ -43,6 +46,6 @@ void nodei_service_set_state(struct nodei_cluster *cluster, const struct nodei_s
                              void *state)
 {
     size_t i = find_service(cluster, service);
-    BASE_ASSERT(cluster->services[i]);
+    BASE_ASSERT(cluster->services[i] && !service->state_size);
     cluster->service_states[i] = state;
 }

@@ -22,6 +22,8 @@ struct repl_repair_report;
 enum { NODEI_SERVICES_MAX = 16 };
 
 struct nodei_service {
+    /* If nonzero, the cluster allocates a zeroed state of this size before `init`, and frees it. */
+    size_t state_size;
     /* Called first, on every node. If it fails for any service, only `free` is called, for all. */
     int (*init)(struct nodei_cluster *cluster, struct base_err *err);
     /* Called on members only. `check` validates the options before any listener opens; `open` then
@@ -55,11 +57,12 @@ struct nodei_service {
 
 /* Appends a NULL-terminated list, which may itself be NULL, to the cluster's services. */
 void nodei_services_add(struct nodei_cluster *cluster, const struct nodei_service *const *services);
-/* Calls `init` for each service, and stops at the first error. */
+/* Allocates the states, calls `init` for each service, and stops at the first error. */
 BASE_MUST int nodei_services_init(struct nodei_cluster *cluster, struct base_err *err);
 
 /* The cluster keeps one pointer for each service, which is NULL at first. The service owns what it
- * points to. nodei_service_get_state() returns NULL if the node does not run the service. */
+ * points to, unless it has a `state_size`. nodei_service_get_state() returns NULL if the node does
+ * not run the service. */
 void *nodei_service_get_state(const struct nodei_cluster *cluster,
                               const struct nodei_service *service);
 void nodei_service_set_state(struct nodei_cluster *cluster, const struct nodei_service *service,

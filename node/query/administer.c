@@ -101,28 +101,25 @@ static int load_centres(struct node *node, const struct cql_admin *admin,
     if (!node->cluster || (kind != CQL_CREATE_KEYSPACE && kind != CQL_ALTER_KEYSPACE))
         return BASE_OK;
     struct centres_call call = {.arena = arena};
-    int rc = nodei_run_on_loop(node, list_centres, &call, err);
+    BASE_TRY(nodei_run_on_loop(node, list_centres, &call, err));
     context->centres = call.centres;
     context->centre_count = call.count;
-    if (rc == BASE_OK && call.rc != BASE_OK)
-        rc = base_err_set(err, call.rc, "%s", base_err_describe(call.rc));
-    return rc;
+    return call.rc == BASE_OK ? BASE_OK : base_err_no_memory(err, NULL);
 }
 
 int nodei_admin_analyze(struct node *node, struct cql_admin *admin, struct cql_context *context,
                         struct base_arena *arena, struct cql_ddl *out, struct base_err *err)
 {
     *out = (struct cql_ddl){0};
-    int rc = load_centres(node, admin, context, arena, err);
-    if (rc == BASE_OK)
-        rc = cql_analyze_ddl(arena, admin->statement, context, out, err);
     admin->warning_count = 0;
-    for (size_t i = 0; rc == BASE_OK && i < out->warning_count; i++) {
+    BASE_TRY(load_centres(node, admin, context, arena, err));
+    BASE_TRY(cql_analyze_ddl(arena, admin->statement, context, out, err));
+    for (size_t i = 0; i < out->warning_count; i++) {
         const char *text = base_arena_strdup(admin->arena, base_slice_str(out->warnings[i]));
         if (text)
             admin->warnings[admin->warning_count++] = text;
     }
-    return rc;
+    return BASE_OK;
 }
 
 int nodei_analyze_internal_ddl(struct node *node, struct base_arena *arena,

@@ -18,6 +18,7 @@
 #include "node/query/internal.h"
 #include "node/query/query.h"
 #include "node/session/session.h"
+#include "node/system/system.h"
 #include "replication/replication.h"
 
 #include <arpa/inet.h>
@@ -36,14 +37,11 @@ static struct nodei_client *client_of(struct cql_ports *ports)
 /* Stores the host of `address` (HOST:PORT) in `out`. Returns false if it is not numeric. */
 static bool set_failed_address(struct base_slice address, struct cql_failed_replica *out)
 {
-    char text[128], host[64];
+    char host[64];
     uint16_t port;
-    snprintf(text, sizeof text, "%.*s", BASE_SLICE_ARG(address));
-    if (net_address_parse(text, host, &port, NULL) != BASE_OK)
+    if (!nodei_split_address(address, host, &port))
         return false;
-    out->address_len = inet_pton(AF_INET, host, out->address) == 1    ? 4
-                       : inet_pton(AF_INET6, host, out->address) == 1 ? 16
-                                                                      : 0;
+    out->address_len = nodei_parse_inet(host, out->address);
     return out->address_len > 0;
 }
 
@@ -56,10 +54,8 @@ static bool describe_failed_replica(const struct repl *repl,
     const struct ring_state *ring = repl_ring(repl);
     *out = (struct cql_failed_replica){
         .reason = failed->rc == BASE_E_STALE ? CQL_FAILED_INCOMPATIBLE_SCHEMA : CQL_FAILED_UNKNOWN};
-    for (size_t i = 0; i < ring->member_count; i++)
-        if (base_uuid_equal(ring->members[i].host_id, failed->host_id))
-            return set_failed_address(ring->members[i].address, out);
-    return false;
+    const int member = ring_member_find(ring, failed->host_id);
+    return member >= 0 && set_failed_address(ring->members[member].address, out);
 }
 
 int nodei_client_check_table(struct cql_ports *ports, const struct model_table *table,
@@ -237,13 +233,6 @@ struct loop_change {
     bool in_call, completed;
 };
 
-static void change_free(struct loop_change *c)
-{
-    model_schema_release(c->schema);
-    base_arena_fini(&c->arena);
-    free(c);
-}
-
 /* Analyzes the statement against the current schema and submits the change. Returns false if the
  * analysis failed or there is nothing to change. */
 static bool submit_change(struct loop_change *c)
@@ -307,7 +296,9 @@ static enum cql_progress end_change(struct loop_change *c)
         c->admin->rc == BASE_OK && !c->ddl.nothing
             ? authorizer->end_change(c->client, c->admin, &c->ddl.change)
             : CQL_DONE;
-    change_free(c);
+    model_schema_release(c->schema);
+    base_arena_fini(&c->arena);
+    free(c);
     return progress;
 }
 
@@ -375,19 +366,19 @@ static enum cql_progress loop_refresh_permissions(struct cql_ports *ports,
 
 /* Clock, RNG and tracing. */
 
-static int64_t loop_timestamp(struct cql_ports *ports)
+int64_t nodei_client_timestamp(struct cql_ports *ports)
 {
     return node_timestamp(client_of(ports)->node);
 }
 
-static int64_t loop_now_us(struct cql_ports *ports)
+int64_t nodei_client_now_us(struct cql_ports *ports)
 {
     return base_clock_wall(client_of(ports)->node->clock).us;
 }
 
-static void loop_random(struct cql_ports *ports, void *out, size_t len)
+void nodei_client_random(struct cql_ports *ports, void *out, size_t len)
 {
-    struct base_random *random = nodei_random(client_of(ports)->node);
+    struct base_random *random = client_of(ports)->node->random;
     random->ops->fill(random, out, (unsigned)len);
 }
 
@@ -401,9 +392,9 @@ static void loop_trace(struct cql_ports *ports, const char *fmt, ...)
     nodei_trace_event(client_of(ports), text);
 }
 
-static const struct cql_port_ops loop_ops = {.timestamp = loop_timestamp,
-                                             .now_us = loop_now_us,
-                                             .random = loop_random,
+static const struct cql_port_ops loop_ops = {.timestamp = nodei_client_timestamp,
+                                             .now_us = nodei_client_now_us,
+                                             .random = nodei_client_random,
                                              .authorize = nodei_client_authorize,
                                              .owns_trace = nodei_client_owns_trace,
                                              .refresh_permissions = loop_refresh_permissions,

@@ -283,13 +283,6 @@ void nodei_loop_read_close(struct cql_ports *ports, struct cql_read *read)
 
 /* The service. */
 
-static int init_spares(struct nodei_cluster *cluster, struct base_err *err)
-{
-    struct spare_reads *spares = calloc(1, sizeof *spares);
-    nodei_service_set_state(cluster, &nodei_reads_service, spares);
-    return spares ? BASE_OK : base_err_no_memory(err, "cluster");
-}
-
 static void free_spares(struct nodei_cluster *cluster)
 {
     struct spare_reads *spares = get_spares(cluster);
@@ -298,7 +291,7 @@ static void free_spares(struct nodei_cluster *cluster)
         spares->first = r->next;
         free_read(r);
     }
-    free(spares);
 }
 
-const struct nodei_service nodei_reads_service = {.init = init_spares, .free = free_spares};
+const struct nodei_service nodei_reads_service = {.state_size = sizeof(struct spare_reads),
+                                                  .free = free_spares};

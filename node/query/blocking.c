@@ -26,14 +26,9 @@
 
 #define RESULT_BYTES_MAX ((size_t)1 << 30)
 
-/* A client in a session. */
-struct session_client {
+struct node_query {
     struct nodei_client client;
     struct node_session *session;
-};
-
-struct node_query {
-    struct session_client client;
     struct model_schema *schema;
     struct base_slice text;
     struct base_arena arena; /* holds the text, the syntax tree and `prepared` */
@@ -50,8 +45,7 @@ struct node_query {
 
 static struct node_session *session_of(struct cql_ports *ports)
 {
-    struct nodei_client *client = BASE_CONTAINER(ports, struct nodei_client, ports);
-    return BASE_CONTAINER(client, struct session_client, client)->session;
+    return BASE_CONTAINER(ports, struct node_query, client.ports)->session;
 }
 
 /* Reads. */
@@ -124,9 +118,7 @@ static int session_read_open(struct node_session *session, struct cql_read *read
 static enum cql_progress session_read_next(struct cql_ports *ports, struct cql_read *read)
 {
     read->row = (struct model_live_row){0};
-    read->rc = BASE_OK;
-    if (!read->state)
-        read->rc = session_read_open(session_of(ports), read);
+    read->rc = read->state ? BASE_OK : session_read_open(session_of(ports), read);
     if (read->rc != BASE_OK)
         return CQL_DONE;
     struct session_read *r = read->state;
@@ -194,10 +186,8 @@ static int analyze_change(struct node_session *session, struct base_arena *arena
     struct cql_ddl ddl;
     int rc = nodei_admin_analyze(session->node, admin, &context, arena, &ddl, err);
     *change = ddl.change;
-    if (rc == BASE_OK)
-        rc = nodei_guard_change(call->client, schema, &ddl, admin, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
+    BASE_TRY(nodei_guard_change(call->client, schema, &ddl, admin, err));
     *nothing = ddl.nothing;
     return ddl.nothing ? BASE_OK : nodei_admin_set_change_result(admin, change, err);
 }
@@ -265,32 +255,16 @@ static enum cql_progress session_admin(struct cql_ports *ports, struct cql_admin
     return CQL_DONE;
 }
 
-/* Clock, RNG and tracing. */
-
-static int64_t session_timestamp(struct cql_ports *ports)
-{
-    return node_timestamp(session_of(ports)->node);
-}
-
-static int64_t session_now_us(struct cql_ports *ports)
-{
-    return base_clock_wall(session_of(ports)->node->clock).us;
-}
-
-static void session_random(struct cql_ports *ports, void *out, size_t len)
-{
-    (void)ports;
-    node_random(out, len);
-}
+/* Tracing. */
 
 static void session_trace(struct cql_ports *ports, const char *fmt, ...)
 {
     (void)ports, (void)fmt; /* sessions are not traced */
 }
 
-static const struct cql_port_ops session_ops = {.timestamp = session_timestamp,
-                                                .now_us = session_now_us,
-                                                .random = session_random,
+static const struct cql_port_ops session_ops = {.timestamp = nodei_client_timestamp,
+                                                .now_us = nodei_client_now_us,
+                                                .random = nodei_client_random,
                                                 .authorize = nodei_client_authorize,
                                                 .read_next = session_read_next,
                                                 .read_close = session_read_close,
@@ -311,7 +285,7 @@ static const struct cql_port_ops session_ops = {.timestamp = session_timestamp,
  * (cassandra://), has the cluster prepare it instead. */
 static int prepare(struct node_query *query, struct base_slice text, struct base_err *err)
 {
-    struct node_session *session = query->client.session;
+    struct node_session *session = query->session;
     struct cql_statement *statement;
     BASE_TRY(node_wait_ready(session, err));
     if (base_arena_copy(&query->arena, text, &query->text) != BASE_OK)
@@ -333,7 +307,7 @@ static int prepare(struct node_query *query, struct base_slice text, struct base
  * query was prepared against. A statement that failed to prepare is then worth preparing again. */
 static bool has_newer_schema(const struct node_query *query)
 {
-    struct node_session *session = query->client.session;
+    struct node_session *session = query->session;
     return query->schema && !query->is_foreign &&
            node_refresh_schema(session, true, NULL) == BASE_OK &&
            node_schema_epoch(session->node) > query->schema->epoch;
@@ -348,9 +322,9 @@ int node_query_prepare(struct node_session *session, struct base_slice text,
         return base_err_no_memory(err, NULL);
     base_arena_init(&query->arena);
     base_arena_init(&query->exec_arena);
-    query->client = (struct session_client){
-        .client = {.ports = {&session_ops, &session->node->cql_limits}, .node = session->node},
-        .session = session};
+    query->client.ports = (struct cql_ports){&session_ops, &session->node->cql_limits};
+    query->client.node = session->node;
+    query->session = session;
     int rc = prepare(query, text, err);
     if (rc != BASE_OK && has_newer_schema(query)) {
         model_schema_release(query->schema);
@@ -377,7 +351,7 @@ void nodei_query_ignore_tombstones(struct node_query *query)
 
 int nodei_query_check_table(const struct node_query *query, bool is_end, struct base_err *err)
 {
-    struct node_session *session = query->client.session;
+    struct node_session *session = query->session;
     const struct model_table *table =
         query->is_foreign ? NULL : cql_prepared_table(query->prepared);
     if (!table)
@@ -391,7 +365,7 @@ int nodei_query_check_table(const struct node_query *query, bool is_end, struct 
  * writes that a transaction buffers and statements that must see buffered writes. */
 static bool should_forward(const struct node_query *query)
 {
-    const struct node_session *session = query->client.session;
+    const struct node_session *session = query->session;
     enum cql_statement_kind kind = cql_prepared_kind(query->prepared);
     bool writes =
         kind == CQL_INSERT || kind == CQL_UPDATE || kind == CQL_DELETE || kind == CQL_BATCH;
@@ -440,7 +414,7 @@ static void init_execution(struct node_query *query, const struct cql_value *val
                            size_t value_count, const struct node_query_options *options)
 {
     struct cql_exec *exec = &query->exec;
-    const struct node_session *session = query->client.session;
+    const struct node_session *session = query->session;
     /* Without USE, DESCRIBE TABLES lists all keyspaces unless the default one is in use. */
     const bool has_default =
         model_schema_keyspace(query->schema, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE)) != NULL;
@@ -450,7 +424,7 @@ static void init_execution(struct node_query *query, const struct cql_value *val
     *exec = (struct cql_exec){
         .arena = &query->exec_arena,
         .prepared = query->prepared,
-        .ports = &query->client.client.ports,
+        .ports = &query->client.ports,
         .values = values,
         .value_count = value_count,
         .consistency = options->consistency,
@@ -471,8 +445,7 @@ static int get_execution_result(struct node_query *query, const struct cql_resul
 {
     const struct cql_exec *exec = &query->exec;
     if (exec->rc != BASE_OK)
-        return base_err_set(err, exec->rc, "%s",
-                            exec->err.text[0] ? exec->err.text : base_err_describe(exec->rc));
+        return base_err_set(err, exec->rc, "%s", base_err_message(&exec->err, exec->rc));
     *result = &exec->result;
     return BASE_OK;
 }
@@ -483,24 +456,23 @@ int node_query_run(struct node_query *query, const struct cql_value *values, siz
 {
     struct cql_exec *exec = &query->exec;
     *result = NULL;
-    BASE_TRY(nodei_begin_request(query->client.session, err));
+    BASE_TRY(nodei_begin_request(query->session, err));
     if (is_write(query))
-        BASE_TRY(node_prepare_write(query->client.session, err));
+        BASE_TRY(node_prepare_write(query->session, err));
     if (!options->paging_state.len || !query->executed)
         query->was_forwarded = query->is_foreign || should_forward(query);
     init_execution(query, values, value_count, options);
     const struct model_table *table =
         query->is_foreign ? NULL : cql_prepared_table(query->prepared);
     if (query->was_forwarded && (table || cql_prepared_kind(query->prepared) == CQL_TRANSACTION))
-        BASE_TRY(nodei_reject_unvalidated_read(query->client.session, table,
-                                               "CQL over cassandra://", err));
-    if (query->is_foreign && query->client.session->txn.open &&
+        BASE_TRY(
+            nodei_reject_unvalidated_read(query->session, table, "CQL over cassandra://", err));
+    if (query->is_foreign && query->session->txn.open &&
         cql_prepared_kind(query->prepared) != CQL_SELECT) {
         exec->rc = base_err_set(&exec->err, BASE_E_INVALID,
                                 "this statement cannot run inside a transaction; commit first");
     } else if (query->was_forwarded) {
-        exec->rc =
-            query->client.session->node->backend->query(query->client.session, query->text, exec);
+        exec->rc = query->session->node->backend->query(query->session, query->text, exec);
         if (exec->rc == BASE_OK && options->paging_state.len)
             exec->rc = nodei_query_check_table(query, !exec->result.has_more, &exec->err);
     } else {
@@ -532,9 +504,9 @@ static void loop_run_start(struct net_task *task)
     struct loop_run *run = BASE_CONTAINER(task, struct loop_run, loop.task);
     struct cql_exec *exec = &run->query->exec;
     const struct nodei_query_client *caller = run->caller;
-    nodei_client_init_on_loop(&run->client, run->query->client.session->node);
+    nodei_client_init_on_loop(&run->client, run->query->session->node);
     snprintf(run->client.keyspace, sizeof run->client.keyspace, "%s",
-             run->query->client.session->keyspace);
+             run->query->session->keyspace);
     run->client.principal = caller->principal;
     run->client.reader = &run->reader;
     exec->ports = &run->client.ports;
@@ -554,13 +526,13 @@ int nodei_query_run_for(struct node_query *query, struct nodei_query_client *cal
                         const struct node_query_options *options, const struct cql_result **result,
                         struct base_err *err)
 {
-    struct node *node = query->client.session->node;
+    struct node *node = query->session->node;
     struct loop_run run = {.loop.task.run = loop_run_start, .query = query, .caller = caller};
     *result = NULL;
     BASE_TRY(nodei_check_usable(node, err));
     if (!node->cluster)
         return base_err_set(err, BASE_E_CLOSED, "this node does not belong to a cluster");
-    BASE_TRY(nodei_cluster_wait(node, query->client.session, err));
+    BASE_TRY(nodei_cluster_wait(node, query->session, err));
     init_execution(query, values, value_count, options);
     nodei_call_on_loop(node->cluster, &run.loop);
     return get_execution_result(query, result, err);

@@ -20,8 +20,7 @@
 
 #define STATEMENT_SIZE_MAX (64u << 20)
 
-static int report_difference(struct base_err *err, const struct model_table *table, const char *fmt,
-                             ...) BASE_PRINTF(3, 4);
+BASE_PRINTF(3, 4)
 static int report_difference(struct base_err *err, const struct model_table *table, const char *fmt,
                              ...)
 {
@@ -232,8 +231,7 @@ static int analyze_create(struct node_session *session, struct base_arena *arena
     const int rc =
         cql_analyze_table(arena, d->keyspace, d->name, d->columns, d->with, &context, &ddl, err);
     *change = ddl.change;
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
     BASE_ASSERT(!ddl.nothing && change->kind == MODEL_CHANGE_TABLE_CREATE);
     for (size_t i = 0; i < ddl.warning_count; i++)
         base_logf(session->node->log, BASE_LOG_WARN, "table %.*s.%.*s: %s",

@@ -143,12 +143,10 @@ static void on_timer(struct net_timer *timer)
 static int open_monitor(struct nodei_cluster *cluster, struct base_err *err)
 {
     struct node *node = cluster->node;
-    struct monitor *m = calloc(1, sizeof *m);
-    if (!m)
-        return base_err_no_memory(err, "disk usage monitor");
+    struct monitor *m = nodei_service_get_state(cluster, &nodei_disk_usage_service);
+    (void)err;
     *m = (struct monitor){
         .cluster = cluster, .timer.fired = on_timer, .job = {measure, end_measurement}};
-    nodei_service_set_state(cluster, &nodei_disk_usage_service, m);
     if (has_threshold(node)) /* so that a restart opens no window for writes */
         measure(&m->job);
     atomic_store(&node->guardrails.has_member_over_threshold,
@@ -172,17 +170,11 @@ static void report_degraded(struct nodei_cluster *cluster, struct base_degraded 
 static void stop_monitor(struct nodei_cluster *cluster)
 {
     struct monitor *m = nodei_service_get_state(cluster, &nodei_disk_usage_service);
-    if (m)
-        net_loop_disarm(cluster->loop, &m->timer);
+    net_loop_disarm(cluster->loop, &m->timer);
 }
 
-static void free_monitor(struct nodei_cluster *cluster)
-{
-    free(nodei_service_get_state(cluster, &nodei_disk_usage_service));
-}
-
-const struct nodei_service nodei_disk_usage_service = {.open = open_monitor,
+const struct nodei_service nodei_disk_usage_service = {.state_size = sizeof(struct monitor),
+                                                       .open = open_monitor,
                                                        .report_degraded = report_degraded,
                                                        .stop = stop_monitor,
-                                                       .close = stop_monitor,
-                                                       .free = free_monitor};
+                                                       .close = stop_monitor};

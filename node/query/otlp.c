@@ -40,8 +40,6 @@ static struct nodei_spans *get_spans(const struct nodei_cluster *cluster)
     return nodei_service_get_state(cluster, &nodei_spans_service);
 }
 
-static void on_timer(struct net_timer *timer);
-
 /* Sending. */
 
 /* Moves the queued spans into s->body, wrapped in an OTLP export request. */
@@ -103,7 +101,7 @@ static void send_spans(struct nodei_spans *s)
     s->sending = rc == BASE_OK;
     if (rc != BASE_OK)
         base_logf(s->cluster->node->log, BASE_LOG_WARN, "cannot export spans, dropping them: %s",
-                  err.text[0] ? err.text : base_err_describe(rc));
+                  base_err_message(&err, rc));
 }
 
 static void on_timer(struct net_timer *timer)

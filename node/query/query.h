@@ -42,8 +42,11 @@ void nodei_client_init_on_loop(struct nodei_client *client, struct node *node);
 /* Implements cql_port_ops.authorize for all clients (async.c). Any thread may call it. */
 BASE_MUST int nodei_client_authorize(struct cql_ports *ports, const struct cql_prepared *prepared,
                                      struct base_slice keyspace, struct base_err *err);
-/* These implement cql_port_ops.check_table and accepts_paging_stamps for all clients (async.c). Any
+/* These implement the members of cql_port_ops with the same names for all clients (async.c). Any
  * thread may call them. */
+int64_t nodei_client_timestamp(struct cql_ports *ports);
+int64_t nodei_client_now_us(struct cql_ports *ports);
+void nodei_client_random(struct cql_ports *ports, void *out, size_t len);
 BASE_MUST int nodei_client_check_table(struct cql_ports *ports, const struct model_table *table,
                                        uint64_t epoch, struct base_err *err);
 bool nodei_client_accepts_paging_stamps(struct cql_ports *ports);
@@ -95,13 +98,14 @@ void nodei_trace_replicas(struct nodei_client *client, const struct model_table 
                           struct base_slice pkey, bool write);
 
 /* nodei_record_repair_history() records a finished repair of a keyspace in system_distributed, in
- * the background (repair_history.c). */
+ * the background (history.c). */
 struct repl_repair_report;
-void nodei_record_repair_history(struct node *node, const struct repl_repair_report *report);
+void nodei_record_repair_history(struct nodei_cluster *cluster,
+                                 const struct repl_repair_report *report);
 
 /* Records in system_distributed, in the background, that this node has started or finished building
- * a materialized view (view_status.c). */
-void nodei_record_view_status(struct node *node, struct base_uuid view_id, bool built);
+ * a materialized view (history.c). */
+void nodei_record_view_status(struct nodei_cluster *cluster, struct base_uuid view_id, bool built);
 
 /* The native protocol server (server/native). */
 

@@ -270,29 +270,24 @@ static int prepare(struct node_scan *scan, struct base_err *err)
         return base_err_no_memory(err, "scan");
     rc = node_query_prepare(scan->session, base_buf_view(&text), &scan->whole, err);
     base_buf_fini(&text);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
     const struct model_table *table = cql_prepared_table(node_query_prepared(scan->whole));
-    rc = table ? build_range_statement(scan, table)
-               : base_err_set(err, BASE_E_INVALID, "%.*s is not a table", BASE_SLICE_ARG(name));
-    if (rc == BASE_OK)
-        rc = nodei_reject_unvalidated_read(scan->session, table, "ringlet_scan", err);
-    if (rc == BASE_OK)
-        rc = nodei_note_read(scan->session, table, &(struct model_read){0}, err);
+    BASE_TRY(table
+                 ? build_range_statement(scan, table)
+                 : base_err_set(err, BASE_E_INVALID, "%.*s is not a table", BASE_SLICE_ARG(name)));
+    BASE_TRY(nodei_reject_unvalidated_read(scan->session, table, "ringlet_scan", err));
+    BASE_TRY(nodei_note_read(scan->session, table, &(struct model_read){0}, err));
     bool has_written = false;
-    if (rc == BASE_OK)
-        rc = nodei_txn_has_written(scan->session, table->view ? table->view->table_id : table->id,
-                                   &has_written, err);
+    BASE_TRY(nodei_txn_has_written(scan->session, table->view ? table->view->table_id : table->id,
+                                   &has_written, err));
     if (has_written)
-        rc = base_err_set(err, BASE_E_INVALID,
-                          "ringlet_scan would not see this transaction's writes to %.*s: commit "
-                          "first, or read the table with SELECT and allow_filtering",
-                          BASE_SLICE_ARG(name));
-    if (rc == BASE_OK)
-        rc = node_query_prepare(scan->session, base_buf_view(&scan->text), &query, err);
-    if (rc == BASE_OK)
-        node_query_free(query);
-    return rc;
+        return base_err_set(err, BASE_E_INVALID,
+                            "ringlet_scan would not see this transaction's writes to %.*s: commit "
+                            "first, or read the table with SELECT and allow_filtering",
+                            BASE_SLICE_ARG(name));
+    BASE_TRY(node_query_prepare(scan->session, base_buf_view(&scan->text), &query, err));
+    node_query_free(query);
+    return BASE_OK;
 }
 
 /* Fewer workers suffice if there are no resources for all of them. */
@@ -363,6 +358,7 @@ static int take_page(struct node_scan *scan, struct base_err *err)
         scan->first = scan->page->next;
         if (!scan->first)
             scan->last = &scan->first;
+        BASE_ASSERT(scan->page_count > 0);
         scan->page_count--;
         scan->rows = base_reader(base_buf_view(&scan->page->rows));
         pthread_cond_broadcast(&scan->changed);

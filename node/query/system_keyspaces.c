@@ -376,30 +376,6 @@ nodei_system_keyspaces_get_state(const struct nodei_cluster *cluster)
     return nodei_service_get_state(cluster, &nodei_system_keyspaces_service);
 }
 
-static int init_state(struct nodei_cluster *cluster, struct base_err *err)
-{
-    struct nodei_system_keyspaces_state *state = calloc(1, sizeof *state);
-    nodei_service_set_state(cluster, &nodei_system_keyspaces_service, state);
-    return state ? BASE_OK : base_err_no_memory(err, "cluster");
-}
-
-static void free_state(struct nodei_cluster *cluster)
-{
-    free(nodei_system_keyspaces_get_state(cluster));
-}
-
-static void on_repaired(struct nodei_cluster *cluster, const struct repl_repair_report *report)
-{
-    if (cluster->serves_clients) /* a node that serves no clients does not maintain these tables */
-        nodei_record_repair_history(cluster->node, report);
-}
-
-static void on_view_built(struct nodei_cluster *cluster, struct base_uuid view_id, bool built)
-{
-    if (cluster->serves_clients)
-        nodei_record_view_status(cluster->node, view_id, built);
-}
-
 /* Returns true if shutdown may proceed: nothing is in flight, or the time for shutdown has run
  * out. */
 static bool is_done(struct nodei_cluster *cluster, bool late)
@@ -409,12 +385,11 @@ static bool is_done(struct nodei_cluster *cluster, bool late)
 }
 
 const struct nodei_service nodei_system_keyspaces_service = {
-    .init = init_state,
+    .state_size = sizeof(struct nodei_system_keyspaces_state),
     .on_state_change = check_replication,
     .on_member = start_creator,
-    .repaired = on_repaired,
-    .view_built = on_view_built,
+    .repaired = nodei_record_repair_history,
+    .view_built = nodei_record_view_status,
     .stop = stop_creator,
     .is_done = is_done,
-    .free = free_state,
 };

@@ -126,14 +126,6 @@ static bool tag_with_role(struct base_uuid *id, const struct nodei_client *clien
     return true;
 }
 
-/* The clock sequence, which comes from the host ID, still distinguishes the IDs of two nodes. */
-static struct base_uuid make_session_id(const struct nodei_client *client)
-{
-    struct base_uuid id = nodei_timeuuid(client->node);
-    (void)tag_with_role(&id, client);
-    return id;
-}
-
 bool nodei_client_owns_trace(struct cql_ports *ports, struct base_uuid session_id)
 {
     struct base_uuid expected = session_id;
@@ -144,12 +136,6 @@ bool nodei_client_owns_trace(struct cql_ports *ports, struct base_uuid session_i
 static uint64_t elapsed_us(const struct nodei_trace *trace)
 {
     return (base_clock_mono(trace->node->clock).ns - trace->began_ns) / 1000;
-}
-
-/* Parses a numeric address into `out`. Returns its length, or 0 if `host` is not numeric. */
-static size_t parse_address(const char *host, uint8_t out[16])
-{
-    return inet_pton(AF_INET, host, out) == 1 ? 4 : inet_pton(AF_INET6, host, out) == 1 ? 16 : 0;
 }
 
 static void trace_free(struct nodei_trace *trace)
@@ -229,13 +215,16 @@ int nodei_trace_begin(struct nodei_client *client, struct base_slice query, stru
     trace->node = node;
     trace->request = "Execute CQL3 query";
     trace->consistency = trace->serial_consistency = -1;
-    trace->id = make_session_id(client);
+    /* The clock sequence, which comes from the host ID, still distinguishes the IDs of two
+     * nodes. */
+    trace->id = nodei_timeuuid(node);
+    (void)tag_with_role(&trace->id, client);
     trace->began_ns = base_clock_mono(node->clock).ns;
     trace->began_us = base_clock_wall(node->clock).us;
     trace->events_end = &trace->events;
-    trace->client_len = parse_address(client->address, trace->client);
+    trace->client_len = nodei_parse_inet(client->address, trace->client);
     if (nodei_split_address(base_slice_str(nodei_cluster_address(node)), host, &port)) {
-        trace->coordinator_len = parse_address(host, trace->coordinator);
+        trace->coordinator_len = nodei_parse_inet(host, trace->coordinator);
         trace->coordinator_port = port;
     }
     trace->query = base_redact_statement(
@@ -336,8 +325,9 @@ static struct cql_value address(const uint8_t *bytes, size_t len)
     return len ? nodei_value(bytes, len) : (struct cql_value){.state = CQL_VALUE_UNSET};
 }
 
-static void finish_write(struct nodei_trace *trace)
+static void finish_write(struct nodei_query *query)
 {
+    struct nodei_trace *trace = BASE_CONTAINER(query, struct nodei_trace, write);
     struct nodei_cluster *cluster = trace->node->cluster;
     if (trace->write.rc != BASE_OK)
         base_logf(trace->node->log, BASE_LOG_WARN, "cannot write a trace: %s",
@@ -346,11 +336,6 @@ static void finish_write(struct nodei_trace *trace)
     BASE_ASSERT(nodei_system_keyspaces_get_state(cluster)->trace_writes_in_flight > 0);
     nodei_system_keyspaces_get_state(cluster)->trace_writes_in_flight--;
     trace_free(trace);
-}
-
-static void session_done(struct nodei_query *query)
-{
-    finish_write(BASE_CONTAINER(query, struct nodei_trace, write));
 }
 
 struct parameter {
@@ -412,23 +397,24 @@ static void write_session(struct nodei_trace *trace)
         encode_parameters(trace),
         nodei_value_text(trace->request),
         nodei_value(started, sizeof started)};
-    trace->write.done = session_done;
+    trace->write.done = finish_write;
     if (nodei_query_start(&trace->write, trace->node,
                           "INSERT INTO system_traces.sessions (session_id, client, command, "
                           "coordinator, coordinator_port, duration, "
                           "parameters, request, started_at) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)" TTL,
                           values, SESSION_VALUES, BASE_CL_ANY) == CQL_DONE)
-        finish_write(trace);
+        finish_write(&trace->write);
 }
 
 static void write_events(struct nodei_trace *trace, int consistency);
 
 /* Continues after the write of the events: writes the session row, retries at ANY, or gives up. */
-static void handle_events_result(struct nodei_trace *trace)
+static void handle_events_result(struct nodei_query *query)
 {
+    struct nodei_trace *trace = BASE_CONTAINER(query, struct nodei_trace, write);
     int rc = trace->write.rc;
     if (rc != BASE_OK && (trace->events_at_any || rc == BASE_E_NOTFOUND || rc == BASE_E_CLOSED)) {
-        finish_write(trace);
+        finish_write(&trace->write);
         return;
     }
     nodei_query_end(&trace->write);
@@ -438,11 +424,6 @@ static void handle_events_result(struct nodei_trace *trace)
         trace->events_at_any = true;
         write_events(trace, BASE_CL_ANY);
     }
-}
-
-static void events_done(struct nodei_query *query)
-{
-    handle_events_result(BASE_CONTAINER(query, struct nodei_trace, write));
 }
 
 /* Writes all events in one batch. They share a partition, so the batch is one mutation. */
@@ -472,11 +453,11 @@ static void write_events(struct nodei_trace *trace, int consistency)
     }
     if (rc == BASE_OK)
         rc = base_buf_put(&text, "APPLY BATCH", sizeof "APPLY BATCH"); /* includes the NUL */
-    trace->write.done = events_done;
+    trace->write.done = handle_events_result;
     if (rc == BASE_OK && trace->event_count > 0) {
         if (nodei_query_start(&trace->write, trace->node, (const char *)text.data, values, n,
                               consistency) == CQL_DONE)
-            handle_events_result(trace);
+            handle_events_result(&trace->write);
     } else { /* no events, or out of memory */
         write_session(trace);
     }

@@ -22,6 +22,13 @@
 
 /* This node. */
 
+uint8_t nodei_parse_inet(const char *host, uint8_t out[16])
+{
+    if (inet_pton(AF_INET, host, out) == 1)
+        return 4;
+    return inet_pton(AF_INET6, host, out) == 1 ? 16 : 0;
+}
+
 bool nodei_split_address(struct base_slice address, char host[64], uint16_t *port)
 {
     char text[RING_ADDRESS_LEN_MAX + 1];

@@ -112,6 +112,8 @@ bool nodei_fill_has_column(const struct nodei_fill *fill, const char *column);
 
 /* Splits "HOST:PORT" into its parts. Returns false if the address is malformed. */
 bool nodei_split_address(struct base_slice address, char host[64], uint16_t *port);
+/* Parses a numeric address into `out`. Returns its length, or 0 if `host` is not numeric. */
+uint8_t nodei_parse_inet(const char *host, uint8_t out[16]);
 /* These two return the data centre and the rack of this node. */
 struct base_slice nodei_own_dc(const struct node *node);
 struct base_slice nodei_own_rack(const struct node *node);

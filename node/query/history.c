@@ -3,8 +3,11 @@
  * writes a row per table and range, which would be thousands for an auto repair of all keyspaces.
  * Rows expire by the tables' default_time_to_live.
  *
- * The write runs in the background and is best effort. It is not retried if the tables do not exist
- * yet or no replica is alive. */
+ * This node's progress in building a materialized view is a row of view_build_status, which is
+ * written again at the next start.
+ *
+ * Each write runs in the background and is best effort. It is not retried if the tables do not
+ * exist yet or no replica is alive. A node that serves no clients does not maintain them. */
 #include <arpa/inet.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -23,17 +26,20 @@
 
 enum { WRITES_IN_FLIGHT_MAX = 64, TABLES_MAX = 100, VALUES_PER_ROW_MAX = 12, TEXT_MAX = 1 << 16 };
 
-/* One write of repair history that is in flight. */
+/* One write that is in flight. */
 struct history {
     struct node *node;
+    char tokens[2][24];  /* the bounds of a repair, in decimal */
+    const char *subject; /* for the log */
     struct base_arena arena;
     struct nodei_query write;
 };
 
-static void finish_write(struct history *h)
+static void finish_write(struct nodei_query *query)
 {
+    struct history *h = BASE_CONTAINER(query, struct history, write);
     if (h->write.rc != BASE_OK && h->write.rc != BASE_E_NOTFOUND)
-        base_logf(h->node->log, BASE_LOG_INFO, "cannot record a repair in repair_history: %s",
+        base_logf(h->node->log, BASE_LOG_INFO, "cannot record %s: %s", h->subject,
                   h->write.err.text);
     nodei_query_end(&h->write);
     nodei_system_keyspaces_get_state(h->node->cluster)->history_writes_in_flight--;
@@ -41,9 +47,16 @@ static void finish_write(struct history *h)
     free(h);
 }
 
-static void done(struct nodei_query *query)
+/* Returns a write that counts as in flight until finish_write(), or NULL without memory. */
+static struct history *begin_write(struct nodei_cluster *cluster, const char *subject)
 {
-    finish_write(BASE_CONTAINER(query, struct history, write));
+    struct history *h = calloc(1, sizeof *h);
+    if (!h)
+        return NULL;
+    nodei_system_keyspaces_get_state(cluster)->history_writes_in_flight++;
+    *h = (struct history){.node = cluster->node, .subject = subject, .write.done = finish_write};
+    base_arena_init(&h->arena);
+    return h;
 }
 
 /* Bound values. These functions return an unset value if they are out of memory. */
@@ -72,26 +85,9 @@ static struct cql_value encode_text_set(struct history *h, struct base_slice *it
     return nodei_value(bytes, at);
 }
 
-static struct cql_value encode_timestamp(struct history *h, int64_t ms)
-{
-    uint8_t *bytes = base_arena_alloc(&h->arena, 8);
-    if (!bytes)
-        return (struct cql_value){.state = CQL_VALUE_UNSET};
-    base_put_be64(bytes, (uint64_t)ms);
-    return nodei_value(bytes, 8);
-}
-
 static struct cql_value text_of(struct base_slice text)
 {
     return nodei_value(text.data, text.len);
-}
-
-static struct base_slice token_text(struct history *h, int64_t token)
-{
-    char text[24];
-    snprintf(text, sizeof text, "%" PRId64, token);
-    char *copy = base_arena_strdup(&h->arena, base_slice_str(text));
-    return copy ? base_slice_str(copy) : (struct base_slice){0};
 }
 
 /* Returns the requested ranges if `all` is set, and otherwise those that were repaired, as a
@@ -154,9 +150,9 @@ static size_t put_table_inserts(struct history *h, const struct repl_repair_repo
         "parent_id, range_begin, range_end, participants_v2, status, started_at, finished_at, "
         "exception_message) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?); ";
     const struct model_schema *schema = repl_schema(h->node->cluster->repl);
+    snprintf(h->tokens[0], sizeof h->tokens[0], "%" PRId64, r->bounds[0]);
+    snprintf(h->tokens[1], sizeof h->tokens[1], "%" PRId64, r->bounds[2 * r->count - 1]);
     struct cql_value participant_set = encode_participant_set(h, r),
-                     first = text_of(token_text(h, r->bounds[0])),
-                     last = text_of(token_text(h, r->bounds[2 * r->count - 1])),
                      message = r->repair->outcome.rc == BASE_OK
                                    ? (struct cql_value){.state = CQL_VALUE_UNSET}
                                    : nodei_value_text(r->repair->outcome.err.text);
@@ -174,8 +170,8 @@ static size_t put_table_inserts(struct history *h, const struct repl_repair_repo
                                         text_of(table->name),
                                         nodei_value(id->b, sizeof id->b),
                                         *parent,
-                                        first,
-                                        last,
+                                        nodei_value_text(h->tokens[0]),
+                                        nodei_value_text(h->tokens[1]),
                                         participant_set,
                                         nodei_value_text(all ? "SUCCESS" : "FAILED"),
                                         began,
@@ -187,18 +183,26 @@ static size_t put_table_inserts(struct history *h, const struct repl_repair_repo
     return n;
 }
 
-static void write_history(struct history *h, const struct repl_repair_report *r)
+void nodei_record_repair_history(struct nodei_cluster *cluster, const struct repl_repair_report *r)
 {
     static const char insert[] =
         "BEGIN UNLOGGED BATCH INSERT INTO system_distributed.parent_repair_history (parent_id, "
         "keyspace_name, columnfamily_names, started_at, finished_at, requested_ranges, "
         "successful_ranges, exception_message) VALUES (?, ?, ?, ?, ?, ?, ?, ?); ";
+    const size_t in_flight = nodei_system_keyspaces_get_state(cluster)->history_writes_in_flight;
+    if (!cluster->serves_clients || !r->count || in_flight >= WRITES_IN_FLIGHT_MAX)
+        return;
+    struct history *h = begin_write(cluster, "a repair in repair_history");
+    if (!h)
+        return;
     struct base_uuid parent = nodei_timeuuid(h->node);
     struct cql_value *values =
         base_arena_alloc(&h->arena, (TABLES_MAX + 1) * VALUES_PER_ROW_MAX * sizeof *values);
+    uint8_t times_ms[2][8];
+    base_put_be64(times_ms[0], (uint64_t)(r->began_s * 1000));
+    base_put_be64(times_ms[1], (uint64_t)(base_clock_wall(h->node->clock).us / 1000));
     struct cql_value id = nodei_value(parent.b, sizeof parent.b),
-                     began = encode_timestamp(h, r->began_s * 1000),
-                     ended = encode_timestamp(h, base_clock_wall(h->node->clock).us / 1000);
+                     began = nodei_value(times_ms[0], 8), ended = nodei_value(times_ms[1], 8);
     struct base_buf text;
     base_buf_init(&text, TEXT_MAX);
     int rc = values ? base_buf_put(&text, insert, sizeof insert - 1) : BASE_E_NOMEM;
@@ -219,28 +223,31 @@ static void write_history(struct history *h, const struct repl_repair_report *r)
         n += put_table_inserts(h, r, &id, began, ended, values + n, &text);
         rc = base_buf_put(&text, "APPLY BATCH", sizeof "APPLY BATCH"); /* includes the NUL */
     }
-    h->write.done = done;
     if (rc != BASE_OK) {
         h->write.rc = base_err_no_memory(&h->write.err, NULL);
-        finish_write(h);
+        finish_write(&h->write);
     } else if (nodei_query_start(&h->write, h->node, (const char *)text.data, values, n,
                                  BASE_CL_ONE) == CQL_DONE) {
-        finish_write(h);
+        finish_write(&h->write);
     }
     base_buf_fini(&text);
 }
 
-void nodei_record_repair_history(struct node *node, const struct repl_repair_report *report)
+void nodei_record_view_status(struct nodei_cluster *cluster, struct base_uuid view_id, bool built)
 {
-    struct nodei_cluster *cluster = node->cluster;
-    struct history *h = NULL;
-    if (report->count &&
-        nodei_system_keyspaces_get_state(cluster)->history_writes_in_flight < WRITES_IN_FLIGHT_MAX)
-        h = calloc(1, sizeof *h);
+    static const char insert[] = "INSERT INTO system_distributed.view_build_status (keyspace_name, "
+                                 "view_name, host_id, status) VALUES (?, ?, ?, ?)";
+    const struct model_table *view =
+        cluster->serves_clients ? model_schema_table_by_id(repl_schema(cluster->repl), view_id)
+                                : NULL;
+    struct history *h = view ? begin_write(cluster, "a view's status in view_build_status") : NULL;
     if (!h)
         return;
-    nodei_system_keyspaces_get_state(cluster)->history_writes_in_flight++;
-    h->node = node;
-    base_arena_init(&h->arena);
-    write_history(h, report);
+    const struct cql_value values[] = {
+        text_of(view->keyspace), text_of(view->name),
+        nodei_value(h->node->identity.host_id.b, sizeof h->node->identity.host_id.b),
+        nodei_value_text(built ? "SUCCESS" : "STARTED")};
+    if (nodei_query_start(&h->write, h->node, insert, values, BASE_COUNT(values), BASE_CL_ONE) ==
+        CQL_DONE)
+        finish_write(&h->write);
 }
