@@ -118,9 +118,7 @@ static void update_entry(struct nodei_client_addresses *n, struct base_uuid host
     struct known *known = find_entry(n, host_id);
     if (known && is_same_address(&known->native, native))
         return;
-    if (!known)
-        known = append_entry(n);
-    if (!known)
+    if (!known && !(known = append_entry(n)))
         return;
     *known = (struct known){host_id, *native};
     n->changed = true;
@@ -143,7 +141,7 @@ static void save_if_changed(struct nodei_client_addresses *n)
                                    .value = base_buf_view(&n->bytes),
                                    .ctx = n};
     n->is_saving = cluster->work.meta.ops->submit(&cluster->work.meta, &n->put) == REPL_PENDING;
-    n->changed = !n->is_saving && n->put.rc != BASE_OK;
+    BASE_ASSERT(n->is_saving); /* the metadata stage completes nothing at once */
 }
 
 static void on_save_done(struct repl_meta_op *op)
@@ -182,7 +180,6 @@ void nodei_client_addresses_refresh(struct nodei_cluster *cluster)
 
 int nodei_client_addresses_open(struct nodei_cluster *cluster, struct base_err *err)
 {
-    struct base_buf bytes;
     if (cluster->node->coordinator_only)
         return BASE_OK;
     struct nodei_client_addresses *n = cluster->client_addresses = calloc(1, sizeof *n);
@@ -190,10 +187,8 @@ int nodei_client_addresses_open(struct nodei_cluster *cluster, struct base_err *
         return base_err_no_memory(err, "cluster");
     n->cluster = cluster;
     base_buf_init(&n->bytes, BYTES_MAX);
-    base_buf_init(&bytes, BYTES_MAX);
-    if (cat_local_get(cluster->node->catalog, CLIENT_ADDRESSES_KEY, &bytes, NULL) == BASE_OK)
-        decode_entries(n, base_buf_view(&bytes));
-    base_buf_fini(&bytes);
+    if (cat_local_get(cluster->node->catalog, CLIENT_ADDRESSES_KEY, &n->bytes, NULL) == BASE_OK)
+        decode_entries(n, base_buf_view(&n->bytes));
     return BASE_OK;
 }
 

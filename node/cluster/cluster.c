@@ -92,17 +92,12 @@ static struct base_slice own_dc(const struct node *node)
  * (all). */
 static bool should_compress(const struct nodei_cluster *cluster, struct base_uuid to)
 {
+    const int mode = (int)cluster->node->settings.internode_compression;
+    if (mode != 1)
+        return mode == 2;
     const struct ring_state *ring = repl_ring(cluster->repl);
-    int member;
-    switch (cluster->node->settings.internode_compression) {
-    case 0:
-        return false;
-    case 2:
-        return true;
-    default:
-        member = ring_member_find(ring, to);
-        return member >= 0 && !base_slice_equal(ring->members[member].dc, repl_dc(cluster->repl));
-    }
+    const int member = ring_member_find(ring, to);
+    return member >= 0 && !base_slice_equal(ring->members[member].dc, repl_dc(cluster->repl));
 }
 
 static int transport_send(struct repl_transport *t, struct base_slice address, struct base_uuid to,
@@ -395,7 +390,7 @@ static void *run_loop(void *ctx)
 {
     struct nodei_cluster *cluster = ctx;
     struct base_err err = {0};
-    pthread_mutex_lock(&cluster->mutex); /* waits until start_thread has set cluster->thread */
+    pthread_mutex_lock(&cluster->mutex); /* waits until open_components has set cluster->thread */
     pthread_mutex_unlock(&cluster->mutex);
     if (!cluster->node->coordinator_only)
         lsm_fences_watch(cluster->node->store, on_fences_changed, cluster);
@@ -411,16 +406,6 @@ static void *run_loop(void *ctx)
     if (net_loop_run(cluster->loop, &err) != BASE_OK)
         base_logf(cluster->node->log, BASE_LOG_ERROR, "%s", err.text);
     return NULL;
-}
-
-static int start_thread(struct nodei_cluster *cluster, struct base_err *err)
-{
-    pthread_mutex_lock(&cluster->mutex);
-    const int rc =
-        nodei_thread_start(&cluster->thread, "ringlet-loop", STACK_SIZE, run_loop, cluster, err);
-    cluster->thread_started = rc == BASE_OK;
-    pthread_mutex_unlock(&cluster->mutex);
-    return rc;
 }
 
 void nodei_call_on_loop(struct nodei_cluster *cluster, struct nodei_loop_call *call)
@@ -590,31 +575,26 @@ static int load_initial_state(struct node *node, struct repl_initial *initial,
                               struct base_buf *acceptor, struct base_err *err)
 {
     *initial = (struct repl_initial){.schema = node_schema(node)};
-    int rc = node->coordinator_only ? BASE_OK : nodei_ring_load(node, &initial->ring, err);
-    if (rc == BASE_OK && !initial->ring) {
+    if (!node->coordinator_only)
+        BASE_TRY(nodei_ring_load(node, &initial->ring, err));
+    if (!initial->ring) {
         /* The node is in no cluster yet, so it starts with an empty ring. The ring must have the
          * schema's epoch, which is above 0 if the directory was used by a standalone node
          * before. */
         struct ring_state *none = ring_state_new();
-        rc = none
-                 ? ring_state_advance(none, initial->schema->epoch, NULL, NULL, &initial->ring, err)
+        const int rc =
+            none ? ring_state_advance(none, initial->schema->epoch, NULL, NULL, &initial->ring, err)
                  : base_err_no_memory(err, "members");
         ring_state_release(none);
+        BASE_TRY(rc);
     }
-    if (rc == BASE_OK && !node->coordinator_only)
-        rc = cat_local_get(node->catalog, REPL_ACCEPTOR_KEY, acceptor, err);
-    if (rc == BASE_E_NOTFOUND) {
-        base_err_clear(err);
-        rc = BASE_OK;
-    }
+    if (node->coordinator_only)
+        return BASE_OK;
+    BASE_TRY(
+        nodei_allow_missing(cat_local_get(node->catalog, REPL_ACCEPTOR_KEY, acceptor, err), err));
     initial->acceptor = base_buf_view(acceptor);
-    if (rc == BASE_OK && !node->coordinator_only)
-        rc = cat_local_get_i64(node->catalog, REPL_CURRENT_KEY, &initial->current_s, err);
-    if (rc == BASE_E_NOTFOUND) {
-        base_err_clear(err);
-        rc = BASE_OK;
-    }
-    return rc;
+    return nodei_allow_missing(
+        cat_local_get_i64(node->catalog, REPL_CURRENT_KEY, &initial->current_s, err), err);
 }
 
 static int open_repl(struct nodei_cluster *cluster, struct base_err *err)
@@ -719,27 +699,20 @@ static void announce_token(struct nodei_cluster *cluster)
 static int open_member(struct nodei_cluster *cluster, struct base_err *err)
 {
     struct node *node = cluster->node;
-    int rc = net_token_open(node->dir, node->random, cluster->token, err);
-    if (rc == BASE_OK)
-        rc = node_executor_start(node->executor, BASE_LANE_AUTH, err);
-    NODEI_EACH_SERVICE (cluster, service, check)
-        if (rc == BASE_OK)
-            rc = service->check(cluster, err);
-    if (rc == BASE_OK)
-        rc = nodei_certificates_open(cluster, err);
-    if (rc == BASE_OK)
-        rc = open_listener(cluster, err);
-    if (rc == BASE_OK)
-        rc = nodei_stages_open(&cluster->work, node, cluster->loop, err);
     nodei_offload_init(&cluster->offload, cluster->loop);
     nodei_read_admission_init(&cluster->read_admission, cluster->loop, node->clock,
                               (size_t)node->settings.native_read_data_max);
+    BASE_TRY(net_token_open(node->dir, node->random, cluster->token, err));
+    BASE_TRY(node_executor_start(node->executor, BASE_LANE_AUTH, err));
+    NODEI_EACH_SERVICE (cluster, service, check)
+        BASE_TRY(service->check(cluster, err));
+    BASE_TRY(nodei_certificates_open(cluster, err));
+    BASE_TRY(open_listener(cluster, err));
+    BASE_TRY(nodei_stages_open(&cluster->work, node, cluster->loop, err));
     NODEI_EACH_SERVICE (cluster, service, open)
-        if (rc == BASE_OK)
-            rc = service->open(cluster, err);
-    if (rc == BASE_OK)
-        announce_token(cluster);
-    return rc;
+        BASE_TRY(service->open(cluster, err));
+    announce_token(cluster);
+    return BASE_OK;
 }
 
 /* Copies the current counter id, the host id under which this node's counter shards are written,
@@ -783,6 +756,27 @@ static void close_components(struct nodei_cluster *cluster)
     net_loop_disarm(cluster->loop, &cluster->scrubber_timer);
 }
 
+/* Opens the services, the network and replication, and starts the loop thread. */
+static int open_components(struct nodei_cluster *cluster, struct base_err *err)
+{
+    BASE_TRY(nodei_services_init(cluster, err));
+    BASE_TRY(net_loop_new(&cluster->loop, err));
+    if (cluster->node->coordinator_only) /* a member's peers must not wait for a loan */
+        net_loop_allow_loans(cluster->loop);
+    BASE_TRY(nodei_secrets_open(cluster, err));
+    if (!cluster->node->coordinator_only)
+        BASE_TRY(open_member(cluster, err));
+    BASE_TRY(open_internode(cluster, err));
+    BASE_TRY(nodei_client_addresses_open(cluster, err));
+    BASE_TRY(open_repl(cluster, err));
+    pthread_mutex_lock(&cluster->mutex);
+    const int rc =
+        nodei_thread_start(&cluster->thread, "ringlet-loop", STACK_SIZE, run_loop, cluster, err);
+    cluster->thread_started = rc == BASE_OK;
+    pthread_mutex_unlock(&cluster->mutex);
+    return rc;
+}
+
 int nodei_cluster_open(struct node *node, const struct nodei_daemon *daemon, struct base_err *err)
 {
     struct nodei_cluster *cluster = calloc(1, sizeof *cluster);
@@ -807,23 +801,7 @@ int nodei_cluster_open(struct node *node, const struct nodei_daemon *daemon, str
     nodei_services_add(cluster, node->features->services);
     if (!node->coordinator_only)
         nodei_services_add(cluster, node->features->member_services);
-    int rc = nodei_services_init(cluster, err);
-    if (rc == BASE_OK)
-        rc = net_loop_new(&cluster->loop, err);
-    if (rc == BASE_OK && node->coordinator_only) /* a member's peers must not wait for a loan */
-        net_loop_allow_loans(cluster->loop);
-    if (rc == BASE_OK)
-        rc = nodei_secrets_open(cluster, err);
-    if (rc == BASE_OK && !node->coordinator_only)
-        rc = open_member(cluster, err);
-    if (rc == BASE_OK)
-        rc = open_internode(cluster, err);
-    if (rc == BASE_OK)
-        rc = nodei_client_addresses_open(cluster, err);
-    if (rc == BASE_OK)
-        rc = open_repl(cluster, err);
-    if (rc == BASE_OK)
-        rc = start_thread(cluster, err);
+    const int rc = open_components(cluster, err);
     if (rc != BASE_OK)
         nodei_cluster_close(node);
     return rc;

@@ -45,11 +45,12 @@ enum nodei_stage_id {
     NODEI_STAGE_COUNT
 };
 
-/* The session and the buffer with which one thread accesses the store. */
+/* The session and the memory with which one thread accesses the store. */
 struct nodei_writer {
     struct node *node;
     struct node_session *session;
-    struct base_buf group; /* the combined mutations of several operations */
+    struct base_buf group;      /* the combined mutations of several operations */
+    struct model_source *spare; /* a released read iterator, kept for reuse */
 };
 struct nodei_worker; /* a thread of a stage */
 /* One stage: its queue and its threads. nodei_stages.mutex protects all fields. */
@@ -81,9 +82,9 @@ struct nodei_stages {
     pthread_mutex_t mutex;
     bool stopping;
     struct nodei_stage stages[NODEI_STAGE_COUNT];
-    /* completed operations whose callbacks have not run, newest first */
-    struct repl_store_op *store_done;
-    struct repl_meta_op *meta_done;
+    /* completed operations whose callbacks have not run, oldest first */
+    struct repl_store_op *store_done, **store_done_end;
+    struct repl_meta_op *meta_done, **meta_done_end;
     struct net_task done_task; /* runs those callbacks on the loop thread */
     bool done_posted;
     _Atomic uint64_t written_on_loop; /* number of writes executed on the loop thread */
@@ -95,15 +96,11 @@ struct nodei_stages {
     struct repl_store_op *long_done, **long_done_end; /* long reads that await their callbacks */
     uint64_t backoff_until_ns; /* after a slow write, the loop itself does not write until then */
     struct nodei_writer writer;
-    struct model_source *spare; /* a released read iterator, kept for reuse */
 };
 /* Initializes the stages and the ports work->store and work->meta in a zeroed `work`. Threads start
  * on demand. Call nodei_stages_close afterwards, even if this fails. */
 BASE_MUST int nodei_stages_open(struct nodei_stages *work, struct node *node, struct net_loop *loop,
                                 struct base_err *err);
-/* Stores the name and the counters of a stage in *out. May be called from any thread. */
-void nodei_stages_get_stats(struct nodei_stages *work, enum nodei_stage_id lane,
-                            struct nodei_stage_stats *out);
 /* Adds `disk_stalled` if the write, read or metadata stage makes no progress. Call on the loop
  * thread. */
 void nodei_stages_report_degraded(struct nodei_stages *work, struct base_degraded *report);
@@ -257,7 +254,7 @@ struct net_internode *nodei_internode(struct node *node);
 const char *nodei_cluster_address(const struct node *node);
 
 /* Stores the statistics of `stage`, an enum nodei_stage_id, in *out. Without a cluster the name is
- * empty and the counters are zero. */
+ * empty and the counters are zero. May be called from any thread. */
 void nodei_cluster_get_stage_stats(struct node *node, int stage, struct nodei_stage_stats *out);
 /* Stores the statistics of `lane`, an enum base_lane of the node's executor, in *out. The node must
  * have a store, but need not be in a cluster. */

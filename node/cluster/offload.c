@@ -18,16 +18,15 @@ static void deliver_result(struct net_task *task)
     struct nodei_offload *work = BASE_CONTAINER(task, struct nodei_offload, task);
     pthread_mutex_lock(&work->mutex);
     struct nodei_offload_job *job = work->done;
-    if (job && !(work->done = job->next))
+    BASE_ASSERT(job && work->pending > 0); /* the task is posted only for a finished job */
+    if (!(work->done = job->next))
         work->done_end = &work->done;
     bool more = work->posted = work->done != NULL;
     pthread_mutex_unlock(&work->mutex);
     if (more) /* one job per loop iteration */
         net_loop_post(work->loop, &work->task);
-    if (job) {
-        work->pending--;
-        job->done(job);
-    }
+    work->pending--;
+    job->done(job);
 }
 
 static void *run_offload_thread(void *ctx)

@@ -21,43 +21,23 @@ void nodei_read_admission_init(struct nodei_read_admission *admission, struct ne
                                                .clock = clock,
                                                .bytes_max = bytes_max,
                                                .resume_timer = {.fired = resume_reads}};
-    admission->waiting_end = &admission->waiting;
+    TAILQ_INIT(&admission->waiting);
 }
 
 void nodei_read_admission_fini(struct nodei_read_admission *admission)
 {
-    BASE_ASSERT(!admission->waiting && admission->held == 0);
+    BASE_ASSERT(!admission->waiting_count && admission->held == 0);
     if (admission->resume_timer.armed)
         net_loop_disarm(admission->loop, &admission->resume_timer);
 }
 
 void nodei_read_schedule_resume(struct nodei_read_admission *admission)
 {
-    if (admission->waiting && !admission->resume_timer.armed)
+    if (admission->waiting_count && !admission->resume_timer.armed)
         net_loop_arm(admission->loop, &admission->resume_timer, 1);
 }
 
 /* Wait queues. */
-
-static void queue_reader(struct nodei_read_admission *admission, struct nodei_reader *reader)
-{
-    reader->queued = true;
-    reader->next = NULL;
-    *admission->waiting_end = reader;
-    admission->waiting_end = &reader->next;
-}
-
-static void unqueue_reader(struct nodei_read_admission *admission, struct nodei_reader *reader)
-{
-    struct nodei_reader **at = &admission->waiting;
-    while (*at != reader)
-        at = &(*at)->next;
-    *at = reader->next;
-    if (!reader->next)
-        admission->waiting_end = at;
-    reader->next = NULL;
-    reader->queued = false;
-}
 
 /* Queues a read. One that has only yielded (`wanted` is 0) goes ahead of the client's reads that
  * await admission. */
@@ -66,34 +46,28 @@ static void enqueue_read(struct nodei_read_admission *admission, struct nodei_re
 {
     struct nodei_reader *reader = ticket->reader;
     BASE_ASSERT(!ticket->is_waiting);
-    if (!reader->waiting)
-        reader->waiting_end = &reader->waiting;
+    if (TAILQ_EMPTY(&reader->waiting)) {
+        TAILQ_INIT(&reader->waiting); /* the caller has only zeroed it */
+        TAILQ_INSERT_TAIL(&admission->waiting, reader, in_admission);
+    }
     ticket->is_waiting = true;
     ticket->wanted = wanted;
-    struct nodei_read_ticket **at = wanted ? reader->waiting_end : &reader->waiting;
-    ticket->next = *at;
-    *at = ticket;
-    if (!ticket->next)
-        reader->waiting_end = &ticket->next;
+    if (wanted)
+        TAILQ_INSERT_TAIL(&reader->waiting, ticket, in_reader);
+    else
+        TAILQ_INSERT_HEAD(&reader->waiting, ticket, in_reader);
     admission->waiting_count++;
-    if (!reader->queued)
-        queue_reader(admission, reader);
 }
 
 static void stop_waiting(struct nodei_read_admission *admission, struct nodei_read_ticket *ticket)
 {
     struct nodei_reader *reader = ticket->reader;
-    struct nodei_read_ticket **at = &reader->waiting;
-    while (*at != ticket)
-        at = &(*at)->next;
-    *at = ticket->next;
-    if (!ticket->next)
-        reader->waiting_end = at;
-    ticket->next = NULL;
+    BASE_ASSERT(ticket->is_waiting && admission->waiting_count > 0);
+    TAILQ_REMOVE(&reader->waiting, ticket, in_reader);
     ticket->is_waiting = false;
     admission->waiting_count--;
-    if (!reader->waiting)
-        unqueue_reader(admission, reader);
+    if (TAILQ_EMPTY(&reader->waiting))
+        TAILQ_REMOVE(&admission->waiting, reader, in_admission);
 }
 
 /* Memory budget. */
@@ -135,7 +109,8 @@ bool nodei_read_try_reserve(struct nodei_read_admission *admission,
     struct nodei_reader *reader = ticket->reader;
     if (!reader)
         return true;
-    if (!ticket->is_admitted && (reader->waiting || !has_budget(admission, reader, bytes))) {
+    if (!ticket->is_admitted &&
+        (!TAILQ_EMPTY(&reader->waiting) || !has_budget(admission, reader, bytes))) {
         enqueue_read(admission, ticket, bytes);
         return false;
     }
@@ -196,15 +171,16 @@ static void resume_reads(struct net_timer *timer)
     struct nodei_read_admission *admission =
         BASE_CONTAINER(timer, struct nodei_read_admission, resume_timer);
     struct nodei_reader *first_blocked = NULL;
-    for (bool has_resumed = false; admission->waiting && admission->waiting != first_blocked;) {
-        struct nodei_reader *reader = admission->waiting;
-        struct nodei_read_ticket *ticket = reader->waiting;
+    for (bool has_resumed = false;
+         admission->waiting_count && TAILQ_FIRST(&admission->waiting) != first_blocked;) {
+        struct nodei_reader *reader = TAILQ_FIRST(&admission->waiting);
+        struct nodei_read_ticket *ticket = TAILQ_FIRST(&reader->waiting);
         if (has_resumed && is_time_slice_over(admission)) {
             nodei_read_schedule_resume(admission);
             return;
         }
-        unqueue_reader(admission, reader);
-        queue_reader(admission, reader); /* move to the back of the queue */
+        TAILQ_REMOVE(&admission->waiting, reader, in_admission);
+        TAILQ_INSERT_TAIL(&admission->waiting, reader, in_admission); /* move to the back */
         if (ticket->wanted && !has_budget(admission, reader, ticket->wanted)) {
             first_blocked = first_blocked ? first_blocked : reader;
             continue;

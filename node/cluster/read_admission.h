@@ -23,10 +23,9 @@ struct nodei_read_ticket;
 struct nodei_reader {
     /* true if the client can buffer `bytes` more */
     bool (*may_read)(struct nodei_reader *reader, size_t bytes);
-    struct nodei_reader *next; /* next waiting client */
+    TAILQ_ENTRY(nodei_reader) in_admission; /* linked while the client has waiting reads */
     /* the client's waiting reads, in the order in which they resume */
-    struct nodei_read_ticket *waiting, **waiting_end;
-    bool queued;           /* the client is in the list of waiting clients */
+    TAILQ_HEAD(, nodei_read_ticket) waiting;
     size_t held;           /* bytes reserved by all of the client's reads */
     uint64_t iteration_ns; /* start of the loop iteration in which `row_count` was last checked */
     uint32_t row_count;    /* rows processed; the clock is checked only every few rows */
@@ -35,7 +34,7 @@ struct nodei_reader {
 struct nodei_read_ticket {
     struct nodei_reader *reader; /* NULL for internal reads, which never wait */
     void (*on_resume)(struct nodei_read_ticket *ticket); /* the wait has ended: repeat the call */
-    struct nodei_read_ticket *next;
+    TAILQ_ENTRY(nodei_read_ticket) in_reader;
     size_t wanted; /* bytes that it waits for; 0 if it has only yielded */
     size_t held;   /* bytes reserved by this read */
     /* `is_waiting` is set while the read is in its client's queue. The other two are set when it is
@@ -48,7 +47,7 @@ struct nodei_read_admission {
     struct base_clock *clock;
     size_t bytes_max, held; /* the budget, and the bytes reserved by all reads */
     /* the clients that have waiting reads, in round-robin order */
-    struct nodei_reader *waiting, **waiting_end;
+    TAILQ_HEAD(, nodei_reader) waiting;
     size_t waiting_count;          /* number of waiting reads */
     struct net_timer resume_timer; /* resumes waiting reads */
 };

@@ -8,18 +8,14 @@
 
 #define RELOAD_INTERVAL_NS UINT64_C(1000000000)
 
-static const char *get_secret_path(const struct nodei_cluster *cluster)
-{
-    return cluster->node->settings.cluster_secret_file;
-}
-
 int nodei_secrets_open(struct nodei_cluster *cluster, struct base_err *err)
 {
     struct nodei_secrets *s = &cluster->secrets;
-    if (!get_secret_path(cluster)[0])
+    const char *path = cluster->node->settings.cluster_secret_file;
+    if (!path[0])
         return BASE_OK;
-    s->stamp = net_file_stamp_read(get_secret_path(cluster));
-    return net_secrets_read(get_secret_path(cluster), &s->known, err);
+    s->stamp = net_file_stamp_read(path);
+    return net_secrets_read(path, &s->known, err);
 }
 
 /* Returns true if a secret of `before` is missing from `now`. */
@@ -43,13 +39,14 @@ static void reload_timer(struct net_timer *timer)
     struct nodei_cluster *cluster =
         BASE_CONTAINER(timer, struct nodei_cluster, secrets.reload_timer);
     struct nodei_secrets *s = &cluster->secrets;
-    const struct net_file_stamp stamp = net_file_stamp_read(get_secret_path(cluster));
+    const char *path = cluster->node->settings.cluster_secret_file;
+    const struct net_file_stamp stamp = net_file_stamp_read(path);
     struct net_secrets fresh;
     struct base_err err = {0};
     net_loop_arm(cluster->loop, timer, RELOAD_INTERVAL_NS);
     if (net_file_stamp_equal(&stamp, &s->stamp))
         return;
-    const int rc = net_secrets_read(get_secret_path(cluster), &fresh, &err);
+    const int rc = net_secrets_read(path, &fresh, &err);
     if (rc != BASE_E_IO && rc != BASE_E_NOMEM) /* possibly transient: the next check retries */
         s->stamp = stamp;
     if (rc != BASE_OK) {
@@ -69,7 +66,7 @@ static void reload_timer(struct net_timer *timer)
 void nodei_secrets_watch(struct nodei_cluster *cluster)
 {
     cluster->secrets.reload_timer.fired = reload_timer;
-    if (get_secret_path(cluster)[0])
+    if (cluster->node->settings.cluster_secret_file[0])
         net_loop_arm(cluster->loop, &cluster->secrets.reload_timer, RELOAD_INTERVAL_NS);
 }
 

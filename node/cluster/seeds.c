@@ -156,16 +156,15 @@ int nodei_seeds_list(const struct node *node, struct base_arena *arena, struct b
     const struct node_location *location = node->location;
     const size_t capacity =
         location ? location->endpoint_count : strlen(node->settings.seeds) / 2 + 1;
-    int rc = BASE_OK;
     *count = 0;
     *out = base_arena_alloc(arena, capacity * sizeof **out);
     if (!*out)
         return base_err_no_memory(err, "seeds");
     if (!location)
         return parse_seeds(&node->settings, arena, *out, count, err);
-    for (; rc == BASE_OK && *count < location->endpoint_count; ++*count)
-        rc = format_seed(&location->endpoints[*count], arena, &(*out)[*count], err);
-    return rc;
+    for (; *count < location->endpoint_count; ++*count)
+        BASE_TRY(format_seed(&location->endpoints[*count], arena, &(*out)[*count], err));
+    return BASE_OK;
 }
 
 int nodei_seeds_open(struct nodei_cluster *cluster, const struct base_slice *seeds, size_t count,

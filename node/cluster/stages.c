@@ -69,7 +69,6 @@ struct nodei_worker {
     uint64_t progress_ns; /* monotonic: when it was last summoned or completed an operation */
     /* Used only by the worker's thread: */
     struct nodei_writer writer;
-    struct model_source *spare; /* a released read iterator, kept for reuse */
 };
 
 /* Returns the stage that executes the operation. */
@@ -90,6 +89,7 @@ static enum nodei_stage_id choose_stage(const struct repl_store_op *op)
 
 static void complete_store_op(struct nodei_stages *work, struct repl_store_op *op)
 {
+    BASE_ASSERT(work->pending > 0);
     work->pending--;
     op->done(op);
 }
@@ -126,36 +126,25 @@ static void deliver_results(struct net_task *task)
     struct repl_meta_op *meta = work->meta_done;
     work->store_done = NULL;
     work->meta_done = NULL;
+    work->store_done_end = &work->store_done;
+    work->meta_done_end = &work->meta_done;
     work->done_posted = false;
     pthread_mutex_unlock(&work->mutex);
-    /* The lists were built as stacks. Reverse them to restore the order of completion. */
-    struct repl_store_op *store_list = NULL;
     for (struct repl_store_op *next; store; store = next) {
         next = store->next;
-        store->next = store_list;
-        store_list = store;
-    }
-    for (struct repl_store_op *next; store_list; store_list = next) {
-        next = store_list->next;
-        work->writes_on_stage -= choose_stage(store_list) == NODEI_STAGE_WRITES;
-        if (choose_stage(store_list) != NODEI_STAGE_LONG_READS) {
-            complete_store_op(work, store_list);
+        work->writes_on_stage -= choose_stage(store) == NODEI_STAGE_WRITES;
+        if (choose_stage(store) != NODEI_STAGE_LONG_READS) {
+            complete_store_op(work, store);
             continue;
         }
-        store_list->next = NULL;
-        *work->long_done_end = store_list;
-        work->long_done_end = &store_list->next;
+        store->next = NULL;
+        *work->long_done_end = store;
+        work->long_done_end = &store->next;
     }
-    struct repl_meta_op *meta_list = NULL;
     for (struct repl_meta_op *next; meta; meta = next) {
         next = meta->next;
-        meta->next = meta_list;
-        meta_list = meta;
-    }
-    for (struct repl_meta_op *next; meta_list; meta_list = next) {
-        next = meta_list->next;
         work->pending--;
-        meta_list->done(meta_list);
+        meta->done(meta);
     }
     deliver_long_reads(work);
 }
@@ -264,16 +253,15 @@ static struct repl_store_op *run_writes(struct nodei_writer *writer, struct repl
 /* Executes a read with the calling thread's own session. `spare` holds that thread's released read
  * iterator, which is reused. Do not call this for an operation marked `unwanted`: its table and
  * schema snapshot may be gone. */
-static void execute_read(struct node *node, struct node_session *session,
-                         struct model_source **spare, struct repl_store_op *op)
+static void execute_read(struct nodei_writer *writer, struct repl_store_op *op)
 {
-    struct model_source *source = NULL, *reuse = *spare;
-    *spare = NULL;
-    nodei_enter_store(session);
-    struct lsm_table *table = lsm_table_find(node->store, op->cmd->table_id);
+    struct model_source *source = NULL, *reuse = writer->spare;
+    writer->spare = NULL;
+    nodei_enter_store(writer->session);
+    struct lsm_table *table = lsm_table_find(writer->node->store, op->cmd->table_id);
     if (!table) {
         op->rc = base_err_set(&op->err, BASE_E_NOTFOUND, "the table does not exist on this node");
-        *spare = reuse;
+        writer->spare = reuse;
     } else if (op->salvage) {
         op->rc = lsm_read_salvaged(table, op->cmd, reuse, &source, &op->err);
     } else {
@@ -285,12 +273,12 @@ static void execute_read(struct node *node, struct node_session *session,
     if (op->rc == BASE_OK && op->reader_epoch &&
         op->reader_epoch < lsm_table_get_removal_epoch(table))
         op->rc = base_err_set(&op->err, BASE_E_STALE, "the table was truncated or lost a column");
-    nodei_leave_store(session);
+    nodei_leave_store(writer->session);
     if (op->rc == BASE_OK)
         op->rc = op->consume(op, source, &op->err);
     if (source) {
         lsm_read_release_pins(source);
-        *spare = source;
+        writer->spare = source;
     }
 }
 
@@ -303,77 +291,56 @@ static bool try_read_on_loop(struct nodei_stages *work, struct repl_store_op *op
     bool is_in_memory = table && !lsm_read_may_wait(table, op->cmd);
     nodei_leave_store(work->writer.session);
     if (is_in_memory)
-        execute_read(work->node, work->writer.session, &work->spare, op);
+        execute_read(&work->writer, op);
     return is_in_memory;
 }
 
-static void sync_store(struct nodei_worker *worker, struct repl_store_op *op)
+/* Executes an operation that is neither a read, a write nor a transfer. */
+static void run_in_store(struct nodei_writer *writer, struct repl_store_op *op)
 {
-    nodei_enter_store(worker->writer.session);
-    op->rc = lsm_sync(worker->work->node->store, &op->err);
-    nodei_leave_store(worker->writer.session);
-}
-
-/* Creates or removes a fence, which marks a token range in which this replica may have lost
- * data. */
-static void change_fence(struct nodei_worker *worker, struct repl_store_op *op)
-{
-    nodei_enter_store(worker->writer.session);
-    nodei_change_fence(worker->work->node->store, op);
-    nodei_leave_store(worker->writer.session);
-}
-
-/* Executes REPL_STORE_COUNT: estimates from the table's secondary indexes how many rows match the
- * read command. */
-static void estimate_index_rows(struct nodei_worker *worker, struct repl_store_op *op)
-{
-    nodei_enter_store(worker->writer.session);
-    struct lsm_table *table = lsm_table_find(worker->work->node->store, op->cmd->table_id);
-    op->rc = table
-                 ? lsm_index_estimate_rows(table, op->cmd, op->counts, &op->err)
-                 : base_err_set(&op->err, BASE_E_NOTFOUND, "the table does not exist on this node");
-    nodei_leave_store(worker->writer.session);
-}
-
-/* Records the beginning or the end of an incremental repair in the store. */
-static void repair(struct nodei_worker *worker, struct repl_store_op *op)
-{
-    struct lsm_store *store = worker->work->node->store;
+    struct lsm_store *store = writer->node->store;
     struct repl_store_repair *r = op->repair;
-    nodei_enter_store(worker->writer.session);
-    if (op->kind == REPL_STORE_REPAIR_BEGIN)
+    nodei_enter_store(writer->session);
+    if (op->kind == REPL_STORE_SYNC) {
+        op->rc = lsm_sync(store, &op->err);
+    } else if (op->kind == REPL_STORE_RAISE_FENCE || op->kind == REPL_STORE_CLEAR_FENCE) {
+        /* A fence marks a token range in which this replica may have lost data. */
+        nodei_change_fence(store, op);
+    } else if (op->kind == REPL_STORE_COUNT) {
+        /* Estimate from the table's secondary indexes how many rows match the read command. */
+        struct lsm_table *table = lsm_table_find(store, op->cmd->table_id);
+        op->rc = table ? lsm_index_estimate_rows(table, op->cmd, op->counts, &op->err)
+                       : base_err_set(&op->err, BASE_E_NOTFOUND,
+                                      "the table does not exist on this node");
+    } else if (op->kind == REPL_STORE_REPAIR_BEGIN) {
+        /* The store records the beginning and the end of an incremental repair. */
         lsm_repair_begin(store, r->tables, r->table_count, r->since_s, &r->mark, r->bytes);
-    else
+    } else {
+        BASE_ASSERT(op->kind == REPL_STORE_REPAIR_END);
         op->rc = lsm_repair_end(store, r->mark, r->at_s, r->since_s, r->repaired, r->repaired_count,
                                 &op->err);
-    nodei_leave_store(worker->writer.session);
+    }
+    nodei_leave_store(writer->session);
 }
 
 /* Executes the first operation of a list, together with any writes that can share its group.
  * Returns the first operation that remains. */
-static struct repl_store_op *run_store_op(struct nodei_worker *worker, struct repl_store_op *op)
+static struct repl_store_op *run_store_op(struct nodei_writer *writer, struct repl_store_op *op)
 {
     if (op->kind == REPL_STORE_WRITE && !op->is_streamed)
-        return run_writes(&worker->writer, op);
+        return run_writes(writer, op);
     if (atomic_load_explicit(&op->unwanted, memory_order_relaxed))
         op->rc = base_err_set(&op->err, BASE_E_CLOSED, "the request was cancelled");
     else if (op->kind == REPL_STORE_READ)
-        execute_read(worker->work->node, worker->writer.session, &worker->spare, op);
-    else if (op->kind == REPL_STORE_SYNC)
-        sync_store(worker, op);
+        execute_read(writer, op);
     else if (op->kind == REPL_STORE_BLOCKS)
-        op->rc = nodei_blocks_execute(worker->work->node->store, op->blocks, &op->err);
+        op->rc = nodei_blocks_execute(writer->node->store, op->blocks, &op->err);
     else if (op->kind == REPL_STORE_CHANGES)
-        op->rc =
-            nodei_changes_execute(worker->work->node->store, op->group, op->response, &op->err);
+        op->rc = nodei_changes_execute(writer->node->store, op->group, op->response, &op->err);
     else if (op->kind == REPL_STORE_WRITE)
-        write_single(&worker->writer, op);
-    else if (op->kind == REPL_STORE_RAISE_FENCE || op->kind == REPL_STORE_CLEAR_FENCE)
-        change_fence(worker, op);
-    else if (op->kind == REPL_STORE_COUNT)
-        estimate_index_rows(worker, op);
+        write_single(writer, op);
     else
-        repair(worker, op);
+        run_in_store(writer, op);
     return op->next;
 }
 
@@ -438,6 +405,8 @@ static int writer_init(struct nodei_writer *writer, struct node *node, struct ba
 
 static void writer_fini(struct nodei_writer *writer)
 {
+    if (writer->spare)
+        writer->spare->ops->close(writer->spare);
     nodei_session_internal_free(writer->session);
     base_buf_fini(&writer->group);
 }
@@ -450,17 +419,16 @@ static void queue_results(struct nodei_worker *worker, struct repl_store_op *sto
 {
     struct nodei_stages *work = worker->work;
     struct nodei_stage *stage = &work->stages[worker->lane];
-    for (struct repl_store_op *next; store != end; store = next) {
-        next = store->next;
-        store->next = work->store_done;
-        work->store_done = store;
+    for (; store != end; store = store->next) {
+        *work->store_done_end = store;
+        work->store_done_end = &store->next;
         stage->completed++;
         stage->unfinished--;
     }
-    for (struct repl_meta_op *next; meta; meta = next) {
-        next = meta->next;
-        meta->next = work->meta_done;
-        work->meta_done = meta;
+    *work->store_done_end = NULL; /* detaches the results from `end` */
+    for (; meta; meta = meta->next) {
+        *work->meta_done_end = meta;
+        work->meta_done_end = &meta->next;
         stage->completed++;
         stage->unfinished--;
     }
@@ -475,8 +443,6 @@ static void queue_results(struct nodei_worker *worker, struct repl_store_op *sto
 
 static void worker_free(struct nodei_worker *worker)
 {
-    if (worker->spare)
-        worker->spare->ops->close(worker->spare);
     writer_fini(&worker->writer);
     pthread_cond_destroy(&worker->wake);
     free(worker);
@@ -557,7 +523,7 @@ static void serve_store_queue(struct nodei_worker *worker)
     }
     for (struct repl_store_op *next; op; op = next, helper = NULL) {
         unlock_and_wake(work, helper);
-        next = run_store_op(worker, op);
+        next = run_store_op(&worker->writer, op);
         pthread_mutex_lock(&work->mutex);
         queue_results(worker, op, next, NULL);
     }
@@ -773,6 +739,8 @@ int nodei_stages_open(struct nodei_stages *work, struct node *node, struct net_l
     work->iteration.end = &work->iteration.first;
     work->meta.ops = &meta_ops;
     work->done_task.run = deliver_results;
+    work->store_done_end = &work->store_done;
+    work->meta_done_end = &work->meta_done;
     work->long_done_end = &work->long_done;
     pthread_mutex_init(&work->mutex, NULL);
     for (int i = 0; i < NODEI_STAGE_COUNT; i++) {
@@ -791,16 +759,15 @@ int nodei_stages_open(struct nodei_stages *work, struct node *node, struct net_l
     return rc;
 }
 
-void nodei_stages_get_stats(struct nodei_stages *work, enum nodei_stage_id lane,
-                            struct nodei_stage_stats *out)
+void nodei_cluster_get_stage_stats(struct node *node, int lane, struct nodei_stage_stats *out)
 {
     _Static_assert(NODEI_STAGE_COUNT == NODEI_STAGES, "each lane must have one stage");
-    out->name = stage_names[lane].stage;
-    if (!work->loop) /* not opened, as on a coordinator-only node */
+    struct nodei_stages *work = node->cluster ? &node->cluster->work : NULL;
+    *out = (struct nodei_stage_stats){.name = work ? stage_names[lane].stage : ""};
+    if (!work || !work->loop) /* not opened, as on a coordinator-only node */
         return;
     pthread_mutex_lock(&work->mutex);
     const struct nodei_stage *stage = &work->stages[lane];
-    out->active = 0;
     for (const struct nodei_worker *worker = stage->workers; worker; worker = worker->next)
         out->active += worker->is_running && out->active < stage->unfinished;
     out->pending = stage->unfinished - out->active;
@@ -851,8 +818,6 @@ void nodei_stages_close(struct nodei_stages *work)
             worker_free(w);
         }
     }
-    if (work->spare)
-        work->spare->ops->close(work->spare);
     writer_fini(&work->writer);
     pthread_mutex_destroy(&work->mutex);
 }

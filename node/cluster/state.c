@@ -13,13 +13,6 @@ struct net_internode *nodei_internode(struct node *node)
     return node->cluster ? node->cluster->internode : NULL;
 }
 
-void nodei_cluster_get_stage_stats(struct node *node, int stage, struct nodei_stage_stats *out)
-{
-    *out = (struct nodei_stage_stats){.name = ""};
-    if (node->cluster)
-        nodei_stages_get_stats(&node->cluster->work, (enum nodei_stage_id)stage, out);
-}
-
 void nodei_get_lane_stats(struct node *node, int lane, struct nodei_stage_stats *out)
 {
     static const char *const names[BASE_LANE_COUNT] = {[BASE_LANE_SYNC] = "CommitLogSync",
