@@ -23,7 +23,6 @@
 int nodei_fill_begin(struct nodei_fill *fill, struct base_err *err)
 {
     fill->err = err;
-    fill->rc = BASE_OK;
     base_arena_init(&fill->arena);
     base_buf_init(&fill->scratch, VALUE_LEN_MAX);
     base_buf_init(&fill->collection, VALUE_LEN_MAX);
@@ -51,8 +50,6 @@ void nodei_fill_fini(struct nodei_fill *fill)
     free(fill->values);
     if (fill->overlay)
         lsm_overlay_release(fill->overlay);
-    fill->values = NULL;
-    fill->overlay = NULL;
 }
 
 static void note_failure(struct nodei_fill *fill, int rc)
@@ -81,11 +78,6 @@ void nodei_fill_put(struct nodei_fill *fill, const char *column, struct base_sli
     note_failure(fill, base_arena_copy(&fill->arena, value, to));
     if (!to->data)
         *to = BASE_SLICE_LIT(""); /* an empty value is not null */
-}
-
-bool nodei_fill_has_column(const struct nodei_fill *fill, const char *column)
-{
-    return fill->rc == BASE_OK && fill->values[find_column_index(fill, column)].data;
 }
 
 void nodei_fill_text(struct nodei_fill *fill, const char *column, const char *text)
@@ -124,11 +116,9 @@ void nodei_fill_count(struct nodei_fill *fill, const char *column, uint64_t valu
 
 void nodei_fill_double(struct nodei_fill *fill, const char *column, double value)
 {
-    uint64_t bits;
+    int64_t bits;
     memcpy(&bits, &value, sizeof bits);
-    uint8_t bytes[8];
-    base_put_be64(bytes, bits);
-    nodei_fill_put(fill, column, base_slice(bytes, sizeof bytes));
+    nodei_fill_bigint(fill, column, bits);
 }
 
 void nodei_fill_bool(struct nodei_fill *fill, const char *column, bool value)
@@ -142,13 +132,19 @@ void nodei_fill_uuid(struct nodei_fill *fill, const char *column, struct base_uu
     nodei_fill_put(fill, column, base_slice(value.b, sizeof value.b));
 }
 
-void nodei_fill_inet(struct nodei_fill *fill, const char *column, const char *host)
+bool nodei_fill_inet(struct nodei_fill *fill, const char *column, const char *host)
 {
     uint8_t bytes[16];
-    if (inet_pton(AF_INET, host, bytes) == 1)
-        nodei_fill_put(fill, column, base_slice(bytes, 4));
-    else if (inet_pton(AF_INET6, host, bytes) == 1)
-        nodei_fill_put(fill, column, base_slice(bytes, 16));
+    const size_t len = nodei_parse_inet(host, bytes);
+    if (len)
+        nodei_fill_put(fill, column, base_slice(bytes, len));
+    return len > 0;
+}
+
+void nodei_fill_table_name(struct nodei_fill *fill, const struct model_table *table)
+{
+    nodei_fill_put(fill, "keyspace_name", table->keyspace);
+    nodei_fill_put(fill, "table_name", table->name);
 }
 
 void nodei_fill_add_element(struct nodei_fill *fill, struct base_slice value)
@@ -194,16 +190,14 @@ static int put_ckey(struct nodei_fill *fill)
 {
     const struct model_table *t = fill->table;
     bool exact = true;
-    int rc = BASE_OK;
     base_buf_reset(&fill->ckey);
-    for (size_t i = t->partition_key_count;
-         rc == BASE_OK && i < t->partition_key_count + t->clustering_count; i++) {
+    for (size_t i = t->partition_key_count; i < t->partition_key_count + t->clustering_count; i++) {
         BASE_ASSERT(fill->values[i].data);
-        rc = model_ckey_put(t->columns[i].type, t->columns[i].descending, fill->values[i],
-                            &fill->ckey, &exact, fill->err);
+        BASE_TRY(model_ckey_put(t->columns[i].type, t->columns[i].descending, fill->values[i],
+                                &fill->ckey, &exact, fill->err));
     }
     BASE_ASSERT(exact);
-    return rc == BASE_OK ? model_ckey_end(MODEL_KEY_AT, &fill->ckey) : rc;
+    return model_ckey_end(MODEL_KEY_AT, &fill->ckey);
 }
 
 /* Appends the value of one column: a single cell, or one cell per element of a non-frozen
@@ -275,76 +269,26 @@ static bool is_row_selected(const struct nodei_fill *fill)
     return false;
 }
 
+static int store_row_if_selected(struct nodei_fill *fill)
+{
+    BASE_TRY(put_pkey(fill));
+    if (!is_partition_selected(fill))
+        return BASE_OK;
+    BASE_TRY(put_ckey(fill));
+    if (!is_row_selected(fill))
+        return BASE_OK;
+    BASE_TRY(put_row(fill));
+    base_buf_reset(&fill->mutation);
+    BASE_TRY(model_mutation_put_row(&fill->mutation, fill->table->id, base_buf_view(&fill->pkey),
+                                    base_buf_view(&fill->ckey), base_buf_view(&fill->row)));
+    return lsm_overlay_apply(fill->overlay, base_buf_view(&fill->mutation), fill->err);
+}
+
 void nodei_fill_finish_row(struct nodei_fill *fill)
 {
-    int rc = fill->rc;
-    if (rc == BASE_OK)
-        rc = put_pkey(fill);
-    if (rc == BASE_OK && is_partition_selected(fill))
-        rc = put_ckey(fill);
-    else
-        base_buf_reset(&fill->ckey);
-    if (rc == BASE_OK && fill->ckey.len && is_row_selected(fill)) {
-        rc = put_row(fill);
-        base_buf_reset(&fill->mutation);
-        if (rc == BASE_OK)
-            rc =
-                model_mutation_put_row(&fill->mutation, fill->table->id, base_buf_view(&fill->pkey),
-                                       base_buf_view(&fill->ckey), base_buf_view(&fill->row));
-        if (rc == BASE_OK)
-            rc = lsm_overlay_apply(fill->overlay, base_buf_view(&fill->mutation), fill->err);
-    }
-    note_failure(fill, rc);
+    if (fill->rc == BASE_OK)
+        note_failure(fill, store_row_if_selected(fill));
     nodei_fill_discard_row(fill);
-}
-
-/* Calls `with_stored` or, if that is NULL, `with_stats` for every user table in the local store. */
-static void
-for_each_table(struct nodei_fill *fill,
-               void (*with_stats)(struct nodei_fill *fill, const struct model_table *table,
-                                  const struct lsm_table_stats *stats),
-               void (*with_stored)(struct nodei_fill *fill, const struct model_table *table,
-                                   struct lsm_table *stored))
-{
-    struct node_session *session;
-    if (fill->rc != BASE_OK || fill->node->coordinator_only)
-        return;
-    fill->rc = nodei_session_internal_new(fill->node, &session, fill->err);
-    if (fill->rc != BASE_OK)
-        return;
-    /* Tables that are in the schema now stay in the store until nodei_leave_store(). */
-    nodei_enter_store(session);
-    struct model_schema *schema = node_schema(fill->node);
-    for (size_t i = 0; i < schema->table_count; i++) {
-        struct lsm_table *stored = lsm_table_find(fill->node->store, schema->tables_by_id[i]->id);
-        struct lsm_table_stats stats;
-        if (!stored)
-            continue;
-        if (with_stored) {
-            with_stored(fill, schema->tables_by_id[i], stored);
-            continue;
-        }
-        lsm_table_get_stats(stored, &stats);
-        with_stats(fill, schema->tables_by_id[i], &stats);
-    }
-    model_schema_release(schema);
-    nodei_leave_store(session);
-    nodei_session_internal_free(session);
-}
-
-void nodei_fill_each_table(struct nodei_fill *fill,
-                           void (*each)(struct nodei_fill *fill, const struct model_table *table,
-                                        const struct lsm_table_stats *stats))
-{
-    for_each_table(fill, each, NULL);
-}
-
-void nodei_fill_each_stored_table(struct nodei_fill *fill,
-                                  void (*each)(struct nodei_fill *fill,
-                                               const struct model_table *table,
-                                               struct lsm_table *stored))
-{
-    for_each_table(fill, NULL, each);
 }
 
 bool nodei_fill_may_select_partition(const struct nodei_fill *fill, struct base_slice value)

@@ -30,9 +30,8 @@ static struct listed_index list_index(struct nodei_fill *fill, const struct mode
 /* Sets the columns that all sai_* tables have. */
 static void put_names(const struct listed_index *listed)
 {
-    nodei_fill_put(listed->fill, "keyspace_name", listed->table->keyspace);
+    nodei_fill_table_name(listed->fill, listed->table);
     nodei_fill_put(listed->fill, "index_name", listed->index->name);
-    nodei_fill_put(listed->fill, "table_name", listed->table->name);
     nodei_fill_put(listed->fill, "column_name", listed->column->name);
 }
 
@@ -116,16 +115,6 @@ static void put_column_indexes(struct nodei_fill *fill, const struct model_table
     for_each_index(fill, table, stored, put_column_index);
 }
 
-static void fill_index_info(struct nodei_fill *fill)
-{
-    nodei_fill_each_stored_table(fill, put_table_index_info);
-}
-
-static void fill_column_indexes(struct nodei_fill *fill)
-{
-    nodei_fill_each_stored_table(fill, put_column_indexes);
-}
-
 /* One row per index file. */
 
 /* Sets the columns that sai_sstable_indexes and sai_sstable_index_segments have in common. */
@@ -179,39 +168,29 @@ static void put_segments(struct nodei_fill *fill, const struct model_table *tabl
     for_each_file(fill, table, stored, put_segment);
 }
 
-static void fill_sstable_indexes(struct nodei_fill *fill)
-{
-    nodei_fill_each_stored_table(fill, put_sstable_indexes);
-}
-
-static void fill_segments(struct nodei_fill *fill)
-{
-    nodei_fill_each_stored_table(fill, put_segments);
-}
-
 /* Table definitions. */
 
 const struct nodei_system_table nodei_index_tables[] = {
     {"system", "IndexInfo",
      "table_name text, index_name text, value blob, PRIMARY KEY (table_name, index_name)",
-     "built column indexes", fill_index_info},
+     "built column indexes", .put_stored = put_table_index_info},
     {"system_views", "sai_column_indexes",
      "keyspace_name text, index_name text, analyzer text, column_name text, is_building boolean, "
      "is_queryable boolean, is_string boolean, table_name text, PRIMARY KEY (keyspace_name, "
      "index_name)",
-     "Storage-attached column index metadata", fill_column_indexes},
+     "Storage-attached column index metadata", .put_stored = put_column_indexes},
     {"system_views", "sai_sstable_index_segments",
      "keyspace_name text, index_name text, sstable_name text, segment_row_id_offset bigint, "
      "cell_count bigint, column_name text, component_metadata frozen<map<text, frozen<map<text, "
      "text>>>>, end_token text, max_sstable_row_id bigint, max_term text, min_sstable_row_id "
      "bigint, min_term text, start_token text, table_name text, PRIMARY KEY (keyspace_name, "
      "index_name, sstable_name, segment_row_id_offset)",
-     "SSTable index segment metadata", fill_segments},
+     "SSTable index segment metadata", .put_stored = put_segments},
     {"system_views", "sai_sstable_indexes",
      "keyspace_name text, index_name text, sstable_name text, cell_count bigint, column_name text, "
      "end_token text, format_version text, max_row_id bigint, min_row_id bigint, "
      "per_column_disk_size bigint, per_table_disk_size bigint, start_token text, table_name text, "
      "PRIMARY KEY (keyspace_name, index_name, sstable_name)",
-     "SSTable index metadata", fill_sstable_indexes},
+     "SSTable index metadata", .put_stored = put_sstable_indexes},
     {0},
 };

@@ -39,16 +39,6 @@ bool nodei_split_address(struct base_slice address, char host[64], uint16_t *por
     return net_address_parse(text, host, port, NULL) == BASE_OK;
 }
 
-struct base_slice nodei_own_dc(const struct node *node)
-{
-    return base_slice_str(nodei_snitch_dc(&node->settings));
-}
-
-struct base_slice nodei_own_rack(const struct node *node)
-{
-    return base_slice_str(nodei_snitch_rack(&node->settings));
-}
-
 const char *nodei_cluster_name(struct nodei_fill *fill)
 {
     const struct ring_state *ring = fill->ring;
@@ -80,11 +70,7 @@ void nodei_native_announce(struct node *node, struct repl *repl, uint16_t port)
     const char *address = advertised_address(node);
     if (port == 0)
         native = (struct repl_native){0};
-    else if (inet_pton(AF_INET, address, native.address) == 1)
-        native.address_len = 4;
-    else if (inet_pton(AF_INET6, address, native.address) == 1)
-        native.address_len = 16;
-    else
+    else if (!(native.address_len = nodei_parse_inet(address, native.address)))
         base_logf(node->log, BASE_LOG_WARN,
                   "rpc_address %s is not an IP address: cannot advertise this node to clients; set "
                   "broadcast_rpc_address to an IP address",
@@ -113,7 +99,6 @@ static int self_index(const struct nodei_fill *fill)
 
 static void put_truncations(struct nodei_fill *fill)
 {
-    bool any = false;
     for (size_t i = 0; i < fill->schema->table_count; i++) {
         const struct model_table *table = fill->schema->tables_by_id[i];
         /* A commit log position, which is not recorded and stays zero, then the time in ms. */
@@ -123,9 +108,8 @@ static void put_truncations(struct nodei_fill *fill)
         base_put_be64(blob + 12, (uint64_t)(table->truncated_us / 1000));
         nodei_fill_add_element(fill, base_slice(table->id.b, sizeof table->id.b));
         nodei_fill_add_element(fill, base_slice(blob, sizeof blob));
-        any = true;
     }
-    if (any)
+    if (fill->collection_count)
         nodei_fill_collection(fill, "truncated_at");
 }
 
@@ -167,8 +151,8 @@ static void fill_local(struct nodei_fill *fill)
                                                                        : "COMPLETED");
     nodei_fill_text(fill, "cluster_name", nodei_cluster_name(fill));
     nodei_fill_text(fill, "cql_version", NODEI_CQL_VERSION);
-    nodei_fill_put(fill, "data_center", nodei_own_dc(node));
-    nodei_fill_put(fill, "rack", nodei_own_rack(node));
+    nodei_fill_text(fill, "data_center", nodei_snitch_dc(&node->settings));
+    nodei_fill_text(fill, "rack", nodei_snitch_rack(&node->settings));
     nodei_fill_text(fill, "native_protocol_version", NODEI_PROTOCOL_VERSION);
     nodei_fill_text(fill, "partitioner", NODEI_PARTITIONER);
     nodei_fill_text(fill, "release_version", NODEI_CASSANDRA_VERSION);
@@ -196,13 +180,6 @@ struct peer {
     uint16_t port;             /* internode port */
 };
 
-static void format_native_address(const struct repl_native *native, char text[64])
-{
-    text[0] = 0;
-    if (native->address_len)
-        inet_ntop(native->address_len == 4 ? AF_INET : AF_INET6, native->address, text, 64);
-}
-
 /* Fills `peer` for the member at index `at`. Returns false if that member is this node or must not
  * be advertised to clients. */
 static bool get_peer(const struct nodei_fill *fill, size_t at, struct peer *peer)
@@ -217,7 +194,9 @@ static bool get_peer(const struct nodei_fill *fill, size_t at, struct peer *peer
     if (!peer->info.alive && !peer->info.native.address_len)
         (void)nodei_client_addresses_find(fill->node->cluster, peer->member->host_id,
                                           &peer->info.native);
-    format_native_address(&peer->info.native, peer->native);
+    if (peer->info.native.address_len)
+        inet_ntop(peer->info.native.address_len == 4 ? AF_INET : AF_INET6,
+                  peer->info.native.address, peer->native, sizeof peer->native);
     if (!net_address_is_numeric(resolve_localhost(peer->host)))
         snprintf(peer->host, sizeof peer->host, "%s", peer->native);
     return peer->host[0] && (peer->native[0] || fill->node->coordinator_only);
@@ -305,8 +284,7 @@ static void put_estimate(struct nodei_fill *fill, const struct model_table *tabl
 {
     double width =
         after == upto ? 18446744073709551616.0 : (double)((uint64_t)upto - (uint64_t)after);
-    nodei_fill_put(fill, "keyspace_name", table->keyspace);
-    nodei_fill_put(fill, "table_name", table->name);
+    nodei_fill_table_name(fill, table);
     if (e->type)
         nodei_fill_text(fill, "range_type", e->type);
     nodei_fill_printf(fill, "range_start", "%" PRId64, after);
@@ -367,16 +345,6 @@ static void put_table_estimates(struct nodei_fill *fill, const struct model_tabl
     put_estimates(fill, table, stats, "local_primary");
 }
 
-static void fill_size_estimates(struct nodei_fill *fill)
-{
-    nodei_fill_each_table(fill, put_size_estimates);
-}
-
-static void fill_table_estimates(struct nodei_fill *fill)
-{
-    nodei_fill_each_table(fill, put_table_estimates);
-}
-
 /* Adds the compactions and index builds in progress. Tasks have no ids, so one is derived from the
  * table id and the kind of task. */
 static void put_sstable_tasks(struct nodei_fill *fill, const struct model_table *table,
@@ -389,8 +357,7 @@ static void put_sstable_tasks(struct nodei_fill *fill, const struct model_table 
         /* The column is a timeuuid, so mark the id as a version 1 UUID. */
         id.b[6] = (uint8_t)(0x10 | (tasks[i].kind & 0x0F));
         id.b[8] = (uint8_t)(0x80 | (id.b[8] & 0x3F));
-        nodei_fill_put(fill, "keyspace_name", table->keyspace);
-        nodei_fill_put(fill, "table_name", table->name);
+        nodei_fill_table_name(fill, table);
         nodei_fill_uuid(fill, "task_id", id);
         nodei_fill_double(fill, "completion_ratio",
                           tasks[i].total ? (double)tasks[i].completed / (double)tasks[i].total : 0);
@@ -406,11 +373,6 @@ static void put_sstable_tasks(struct nodei_fill *fill, const struct model_table 
     }
 }
 
-static void fill_sstable_tasks(struct nodei_fill *fill)
-{
-    nodei_fill_each_stored_table(fill, put_sstable_tasks);
-}
-
 /* Table definitions. */
 
 const struct nodei_system_table nodei_local_tables[] = {
@@ -420,31 +382,31 @@ const struct nodei_system_table nodei_local_tables[] = {
      "listen_address inet, listen_port int, native_protocol_version text, partitioner text, rack "
      "text, release_version text, rpc_address inet, rpc_port int, schema_version uuid, tokens "
      "set<text>, truncated_at map<uuid, blob>",
-     "information about the local node", fill_local},
+     "information about the local node", .fill = fill_local},
     {"system", "peers",
      "peer inet PRIMARY KEY, data_center text, host_id uuid, preferred_ip inet, rack text, "
      "release_version text, rpc_address inet, schema_version uuid, tokens set<text>",
-     "information about known peers in the cluster", fill_peers},
+     "information about known peers in the cluster", .fill = fill_peers},
     {"system", "peers_v2",
      "peer inet, peer_port int, data_center text, host_id uuid, native_address inet, native_port "
      "int, preferred_ip inet, preferred_port int, rack text, release_version text, schema_version "
      "uuid, tokens set<text>, PRIMARY KEY (peer, peer_port)",
-     "information about known peers in the cluster", fill_peers_v2},
+     "information about known peers in the cluster", .fill = fill_peers_v2},
     {"system", "size_estimates",
      "keyspace_name text, table_name text, range_start text, range_end text, mean_partition_size "
      "bigint, partitions_count bigint, PRIMARY KEY (keyspace_name, table_name, range_start, "
      "range_end)",
      "per-table primary range size estimates, table is deprecated in favor of table_estimates",
-     fill_size_estimates},
+     .put_stats = put_size_estimates},
     {"system", "table_estimates",
      "keyspace_name text, table_name text, range_type text, range_start text, range_end text, "
      "mean_partition_size bigint, partitions_count bigint, PRIMARY KEY (keyspace_name, table_name, "
      "range_type, range_start, range_end)",
-     "per-table range size estimates", fill_table_estimates},
+     "per-table range size estimates", .put_stats = put_table_estimates},
     {"system_views", "sstable_tasks",
      "keyspace_name text, table_name text, task_id timeuuid, completion_ratio double, kind text, "
      "progress bigint, sstables int, target_directory text, total bigint, unit text, PRIMARY KEY "
      "(keyspace_name, table_name, task_id)",
-     "current sstable tasks", fill_sstable_tasks},
+     "current sstable tasks", .put_stored = put_sstable_tasks},
     {0},
 };

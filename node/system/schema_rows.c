@@ -11,30 +11,20 @@
 #include "node/system/system.h"
 #include "ring/members.h"
 
-/* Calls `each` for the user and system keyspaces that the read may select: only the virtual ones if
- * `virtual` is set, otherwise only the others. */
-static void for_each_keyspace(struct nodei_fill *fill, bool virtual,
-                              void (*each)(struct nodei_fill *fill,
-                                           const struct model_keyspace *keyspace))
+/* Returns the text in fill->row, which is usable as scratch space until the row ends. `rc` is the
+ * result of writing `what` there. */
+static struct base_slice end_text(struct nodei_fill *fill, int rc, const char *what)
 {
-    const struct model_schema *const schemas[] = {fill->schema, fill->system};
-    for (size_t s = 0; s < BASE_COUNT(schemas); s++)
-        for (size_t i = 0; fill->rc == BASE_OK && i < schemas[s]->keyspace_count; i++) {
-            const struct model_keyspace *keyspace = &schemas[s]->keyspaces[i];
-            if (nodei_is_virtual_keyspace(keyspace->name) == virtual &&
-                nodei_fill_may_select_partition(fill, keyspace->name))
-                each(fill, keyspace);
-        }
+    if (rc != BASE_OK && fill->rc == BASE_OK)
+        fill->rc = base_err_set(fill->err, rc, "system_schema: cannot format %s: %s", what,
+                                base_err_describe(rc));
+    return base_buf_view(&fill->row);
 }
 
-static void put_type(struct nodei_fill *fill, const char *column, const struct model_type *type)
+static struct base_slice format_type(struct nodei_fill *fill, const struct model_type *type)
 {
-    base_buf_reset(&fill->row); /* usable as scratch space until the row ends */
-    int rc = model_type_print_in_schema(type, &fill->row);
-    if (rc != BASE_OK && fill->rc == BASE_OK)
-        fill->rc = base_err_set(fill->err, rc, "system_schema: cannot format a type: %s",
-                                base_err_describe(rc));
-    nodei_fill_put(fill, column, base_buf_view(&fill->row));
+    base_buf_reset(&fill->row);
+    return end_text(fill, model_type_print_in_schema(type, &fill->row), "a type");
 }
 
 /* Keyspaces. */
@@ -90,20 +80,10 @@ static void put_keyspace(struct nodei_fill *fill, const struct model_keyspace *k
     nodei_fill_finish_row(fill);
 }
 
-static void fill_keyspaces(struct nodei_fill *fill)
-{
-    for_each_keyspace(fill, false, put_keyspace);
-}
-
 static void put_virtual_keyspace(struct nodei_fill *fill, const struct model_keyspace *keyspace)
 {
     nodei_fill_put(fill, "keyspace_name", keyspace->name);
     nodei_fill_finish_row(fill);
-}
-
-static void fill_virtual_keyspaces(struct nodei_fill *fill)
-{
-    for_each_keyspace(fill, true, put_virtual_keyspace);
 }
 
 /* Tables. */
@@ -157,8 +137,7 @@ static void put_tables(struct nodei_fill *fill, const struct model_keyspace *key
         const struct model_table *table = keyspace->tables[i];
         if (table->view)
             continue;
-        nodei_fill_put(fill, "keyspace_name", keyspace->name);
-        nodei_fill_put(fill, "table_name", table->name);
+        nodei_fill_table_name(fill, table);
         nodei_fill_uuid(fill, "id", table->id);
         /* Without "compound", drivers assume COMPACT STORAGE and hide columns. */
         if (!table->options.compact || table->clustering_count > 1)
@@ -173,11 +152,6 @@ static void put_tables(struct nodei_fill *fill, const struct model_keyspace *key
     }
 }
 
-static void fill_tables(struct nodei_fill *fill)
-{
-    for_each_keyspace(fill, false, put_tables);
-}
-
 static void put_view(struct nodei_fill *fill, const struct model_table *view,
                      const struct model_table *table)
 {
@@ -189,10 +163,7 @@ static void put_view(struct nodei_fill *fill, const struct model_table *view,
     nodei_fill_bool(fill, "include_all_columns", view->view->all_columns);
     base_buf_reset(&fill->row); /* usable as scratch space until the row ends */
     int rc = cql_describe_view_where(view, table, &fill->row);
-    if (rc != BASE_OK && fill->rc == BASE_OK)
-        fill->rc = base_err_set(fill->err, rc, "system_schema: cannot format a view: %s",
-                                base_err_describe(rc));
-    nodei_fill_put(fill, "where_clause", base_buf_view(&fill->row));
+    nodei_fill_put(fill, "where_clause", end_text(fill, rc, "a view"));
     put_table_options(fill, &view->options);
     nodei_fill_finish_row(fill);
 }
@@ -204,24 +175,13 @@ static void put_views(struct nodei_fill *fill, const struct model_keyspace *keys
             put_view(fill, keyspace->tables[i]->views[k], keyspace->tables[i]);
 }
 
-static void fill_views(struct nodei_fill *fill)
-{
-    for_each_keyspace(fill, false, put_views);
-}
-
 static void put_virtual_tables(struct nodei_fill *fill, const struct model_keyspace *keyspace)
 {
     for (size_t i = 0; i < keyspace->table_count; i++) {
-        nodei_fill_put(fill, "keyspace_name", keyspace->name);
-        nodei_fill_put(fill, "table_name", keyspace->tables[i]->name);
+        nodei_fill_table_name(fill, keyspace->tables[i]);
         nodei_fill_put(fill, "comment", keyspace->tables[i]->options.comment);
         nodei_fill_finish_row(fill);
     }
-}
-
-static void fill_virtual_tables(struct nodei_fill *fill)
-{
-    for_each_keyspace(fill, true, put_virtual_tables);
 }
 
 /* Columns. */
@@ -239,8 +199,7 @@ static void put_column(struct nodei_fill *fill, const struct model_table *table,
     };
     bool is_key =
         column->kind == MODEL_COLUMN_PARTITION_KEY || column->kind == MODEL_COLUMN_CLUSTERING;
-    nodei_fill_put(fill, "keyspace_name", table->keyspace);
-    nodei_fill_put(fill, "table_name", table->name);
+    nodei_fill_table_name(fill, table);
     nodei_fill_put(fill, "column_name", column->name);
     nodei_fill_text(fill, "clustering_order",
                     column->kind != MODEL_COLUMN_CLUSTERING ? "none"
@@ -249,10 +208,7 @@ static void put_column(struct nodei_fill *fill, const struct model_table *table,
     nodei_fill_put(fill, "column_name_bytes", column->name);
     nodei_fill_text(fill, "kind", kinds[column->kind]);
     nodei_fill_int(fill, "position", is_key ? (int32_t)column->position : -1);
-    if (type)
-        nodei_fill_text(fill, "type", type);
-    else
-        put_type(fill, "type", column->type);
+    nodei_fill_put(fill, "type", type ? base_slice_str(type) : format_type(fill, column->type));
     nodei_fill_finish_row(fill);
 }
 
@@ -287,16 +243,6 @@ static void put_columns(struct nodei_fill *fill, const struct model_keyspace *ke
     }
 }
 
-static void fill_columns(struct nodei_fill *fill)
-{
-    for_each_keyspace(fill, false, put_columns);
-}
-
-static void fill_virtual_columns(struct nodei_fill *fill)
-{
-    for_each_keyspace(fill, true, put_columns);
-}
-
 static void put_dropped_columns(struct nodei_fill *fill, const struct model_keyspace *keyspace)
 {
     for (size_t i = 0; i < keyspace->table_count; i++) {
@@ -310,20 +256,14 @@ static void put_dropped_columns(struct nodei_fill *fill, const struct model_keys
                         table->dropped[m].id > dropped->id;
             if (later)
                 continue;
-            nodei_fill_put(fill, "keyspace_name", keyspace->name);
-            nodei_fill_put(fill, "table_name", table->name);
+            nodei_fill_table_name(fill, table);
             nodei_fill_put(fill, "column_name", dropped->name);
             nodei_fill_bigint(fill, "dropped_time", dropped->dropped_us / 1000);
             nodei_fill_text(fill, "kind", dropped->is_static ? "static" : "regular");
-            put_type(fill, "type", dropped->type);
+            nodei_fill_put(fill, "type", format_type(fill, dropped->type));
             nodei_fill_finish_row(fill);
         }
     }
-}
-
-static void fill_dropped_columns(struct nodei_fill *fill)
-{
-    for_each_keyspace(fill, false, put_dropped_columns);
 }
 
 /* Types and indexes. */
@@ -337,22 +277,11 @@ static void put_types(struct nodei_fill *fill, const struct model_keyspace *keys
         for (uint32_t k = 0; k < type->param_count; k++)
             nodei_fill_add_element(fill, type->field_names[k]);
         nodei_fill_collection(fill, "field_names");
-        for (uint32_t k = 0; k < type->param_count; k++) {
-            base_buf_reset(&fill->row);
-            int rc = model_type_print_in_schema(type->params[k], &fill->row);
-            if (rc != BASE_OK && fill->rc == BASE_OK)
-                fill->rc = base_err_set(fill->err, rc, "system_schema: cannot format a type: %s",
-                                        base_err_describe(rc));
-            nodei_fill_add_element(fill, base_buf_view(&fill->row));
-        }
+        for (uint32_t k = 0; k < type->param_count; k++)
+            nodei_fill_add_element(fill, format_type(fill, type->params[k]));
         nodei_fill_collection(fill, "field_types");
         nodei_fill_finish_row(fill);
     }
-}
-
-static void fill_types(struct nodei_fill *fill)
-{
-    for_each_keyspace(fill, false, put_types);
 }
 
 /* Appends the "target" option in CREATE INDEX syntax, such as "v" or "values(v)". */
@@ -372,11 +301,8 @@ static void add_target_option(struct nodei_fill *fill, const struct model_table 
         rc = cql_put_identifier(column->name, &fill->row);
     if (rc == BASE_OK && word)
         rc = base_buf_put_u8(&fill->row, ')');
-    if (rc != BASE_OK && fill->rc == BASE_OK)
-        fill->rc = base_err_set(fill->err, rc, "system_schema: cannot format an index: %s",
-                                base_err_describe(rc));
     nodei_fill_add_element(fill, BASE_SLICE_LIT("target"));
-    nodei_fill_add_element(fill, base_buf_view(&fill->row));
+    nodei_fill_add_element(fill, end_text(fill, rc, "an index"));
 }
 
 /* Appends the named options whose names lie between `after` and `before`. */
@@ -399,8 +325,7 @@ static void put_indexes(struct nodei_fill *fill, const struct model_keyspace *ke
         const struct model_table *table = keyspace->tables[i];
         for (size_t k = 0; k < table->index_count; k++) {
             const struct model_index *index = &table->indexes[k];
-            nodei_fill_put(fill, "keyspace_name", keyspace->name);
-            nodei_fill_put(fill, "table_name", table->name);
+            nodei_fill_table_name(fill, table);
             nodei_fill_put(fill, "index_name", index->name);
             nodei_fill_text(fill, "kind", index->index_class.len ? "CUSTOM" : "COMPOSITES");
             if (index->index_class.len) {
@@ -416,11 +341,6 @@ static void put_indexes(struct nodei_fill *fill, const struct model_keyspace *ke
     }
 }
 
-static void fill_indexes(struct nodei_fill *fill)
-{
-    for_each_keyspace(fill, false, put_indexes);
-}
-
 /* Table definitions. */
 
 const struct nodei_system_table nodei_schema_tables[] = {
@@ -428,18 +348,18 @@ const struct nodei_system_table nodei_schema_tables[] = {
      "keyspace_name text, table_name text, column_name text, clustering_order text, "
      "column_name_bytes blob, kind text, position int, type text, PRIMARY KEY (keyspace_name, "
      "table_name, column_name)",
-     "column definitions", fill_columns},
+     "column definitions", .put_keyspace = put_columns},
     {"system_schema", "dropped_columns",
      "keyspace_name text, table_name text, column_name text, dropped_time timestamp, kind text, "
      "type text, PRIMARY KEY (keyspace_name, table_name, column_name)",
-     "dropped column registry", fill_dropped_columns},
+     "dropped column registry", .put_keyspace = put_dropped_columns},
     {"system_schema", "indexes",
      "keyspace_name text, table_name text, index_name text, kind text, options frozen<map<text, "
      "text>>, PRIMARY KEY (keyspace_name, table_name, index_name)",
-     "secondary index definitions", fill_indexes},
+     "secondary index definitions", .put_keyspace = put_indexes},
     {"system_schema", "keyspaces",
      "keyspace_name text PRIMARY KEY, durable_writes boolean, replication frozen<map<text, text>>",
-     "keyspace definitions", fill_keyspaces},
+     "keyspace definitions", .put_keyspace = put_keyspace},
     {"system_schema", "tables",
      "keyspace_name text, table_name text, additional_write_policy text, allow_auto_snapshot "
      "boolean, bloom_filter_fp_chance double, caching frozen<map<text, text>>, cdc boolean, "
@@ -450,11 +370,11 @@ const struct nodei_system_table nodei_schema_tables[] = {
      "memtable_flush_period_in_ms int, min_index_interval int, read_repair text, "
      "read_repair_chance double, speculative_retry text, transactional_migration_from text, "
      "transactional_mode text, PRIMARY KEY (keyspace_name, table_name)",
-     "table definitions", fill_tables},
+     "table definitions", .put_keyspace = put_tables},
     {"system_schema", "types",
      "keyspace_name text, type_name text, field_names frozen<list<text>>, field_types "
      "frozen<list<text>>, PRIMARY KEY (keyspace_name, type_name)",
-     "user defined type definitions", fill_types},
+     "user defined type definitions", .put_keyspace = put_types},
     {"system_schema", "views",
      "keyspace_name text, view_name text, additional_write_policy text, allow_auto_snapshot "
      "boolean, base_table_id uuid, base_table_name text, bloom_filter_fp_chance double, caching "
@@ -465,16 +385,16 @@ const struct nodei_system_table nodei_schema_tables[] = {
      "memtable text, memtable_flush_period_in_ms int, min_index_interval int, read_repair text, "
      "read_repair_chance double, speculative_retry text, where_clause text, PRIMARY KEY "
      "(keyspace_name, view_name)",
-     "view definitions", fill_views},
+     "view definitions", .put_keyspace = put_views},
     {"system_virtual_schema", "columns",
      "keyspace_name text, table_name text, column_name text, clustering_order text, "
      "column_name_bytes blob, kind text, position int, type text, PRIMARY KEY (keyspace_name, "
      "table_name, column_name)",
-     "virtual column definitions", fill_virtual_columns},
+     "virtual column definitions", .put_keyspace = put_columns},
     {"system_virtual_schema", "keyspaces", "keyspace_name text PRIMARY KEY",
-     "virtual keyspace definitions", fill_virtual_keyspaces},
+     "virtual keyspace definitions", .put_keyspace = put_virtual_keyspace},
     {"system_virtual_schema", "tables",
      "keyspace_name text, table_name text, comment text, PRIMARY KEY (keyspace_name, table_name)",
-     "virtual table definitions", fill_virtual_tables},
+     "virtual table definitions", .put_keyspace = put_virtual_tables},
     {0},
 };

@@ -30,7 +30,8 @@ static const struct nodei_system_table *const definition_lists[] = {
 static const char *const keyspaces[] = {"system", "system_schema", "system_views",
                                         "system_virtual_schema"};
 
-bool nodei_is_virtual_keyspace(struct base_slice name)
+/* Returns true for keyspaces that are described in system_virtual_schema, not in system_schema. */
+static bool is_virtual_keyspace(struct base_slice name)
 {
     return base_slice_equal(name, BASE_SLICE_LIT("system_views")) ||
            base_slice_equal(name, BASE_SLICE_LIT("system_virtual_schema"));
@@ -76,29 +77,21 @@ static int add_table(struct model_schema **schema, const struct nodei_system_tab
                      struct base_err *err)
 {
     struct base_arena arena;
-    struct base_buf name, with;
     struct cql_ddl ddl;
+    char name[256], with[1024];
+    snprintf(name, sizeof name, "%s.%s", def->keyspace, def->name);
+    snprintf(with, sizeof with,
+             "comment = '%s' AND gc_grace_seconds = %d AND memtable_flush_period_in_ms = %d",
+             def->comment, strcmp(def->keyspace, "system_schema") == 0 ? 7 * 86400 : 0,
+             is_virtual_keyspace(base_slice_str(def->keyspace)) ? 0 : 3600000);
+    const struct cql_context context = {
+        .schema = *schema, .new_id = make_name_uuid(name, strlen(name)), .internal = true};
     base_arena_init(&arena);
-    base_buf_init(&name, 256);
-    base_buf_init(&with, 1024);
-    bool virtual = nodei_is_virtual_keyspace(base_slice_str(def->keyspace));
-    int rc = base_buf_printf(&name, "%s.%s", def->keyspace, def->name);
-    if (rc == BASE_OK)
-        rc = base_buf_printf(
-            &with, "comment = '%s' AND gc_grace_seconds = %d AND memtable_flush_period_in_ms = %d",
-            def->comment, strcmp(def->keyspace, "system_schema") == 0 ? 7 * 86400 : 0,
-            virtual ? 0 : 3600000);
-    if (rc == BASE_OK) {
-        const struct cql_context context = {
-            .schema = *schema, .new_id = make_name_uuid(name.data, name.len), .internal = true};
-        rc = cql_analyze_table(&arena, base_slice_str(def->keyspace), base_slice_str(def->name),
-                               base_slice_str(def->columns), base_buf_view(&with), &context, &ddl,
-                               err);
-    }
+    int rc =
+        cql_analyze_table(&arena, base_slice_str(def->keyspace), base_slice_str(def->name),
+                          base_slice_str(def->columns), base_slice_str(with), &context, &ddl, err);
     if (rc == BASE_OK)
         rc = apply_change(schema, &ddl.change, err);
-    base_buf_fini(&name);
-    base_buf_fini(&with);
     base_arena_fini(&arena);
     return rc;
 }
@@ -168,6 +161,50 @@ struct base_uuid nodei_schema_version(const char *cluster_name, uint64_t epoch)
 
 /* Reading. */
 
+/* Calls `put_keyspace` for the user and system keyspaces that the read may select: only the virtual
+ * ones for a table of system_virtual_schema, otherwise only the others. */
+static void for_each_keyspace(struct nodei_fill *fill, const struct nodei_system_table *def)
+{
+    const bool virtual = is_virtual_keyspace(fill->table->keyspace);
+    const struct model_schema *const schemas[] = {fill->schema, nodei_system_schema()};
+    for (size_t s = 0; s < BASE_COUNT(schemas); s++)
+        for (size_t i = 0; fill->rc == BASE_OK && i < schemas[s]->keyspace_count; i++) {
+            const struct model_keyspace *keyspace = &schemas[s]->keyspaces[i];
+            if (is_virtual_keyspace(keyspace->name) == virtual &&
+                nodei_fill_may_select_partition(fill, keyspace->name))
+                def->put_keyspace(fill, keyspace);
+        }
+}
+
+/* Calls `put_stored` or, if that is NULL, `put_stats` for every user table in the local store. */
+static void for_each_table(struct nodei_fill *fill, const struct nodei_system_table *def)
+{
+    struct node_session *session;
+    if (fill->node->coordinator_only)
+        return;
+    fill->rc = nodei_session_internal_new(fill->node, &session, fill->err);
+    if (fill->rc != BASE_OK)
+        return;
+    /* Tables that are in the schema now stay in the store until nodei_leave_store(). */
+    nodei_enter_store(session);
+    struct model_schema *schema = node_schema(fill->node);
+    for (size_t i = 0; i < schema->table_count; i++) {
+        struct lsm_table *stored = lsm_table_find(fill->node->store, schema->tables_by_id[i]->id);
+        struct lsm_table_stats stats;
+        if (!stored)
+            continue;
+        if (def->put_stored) {
+            def->put_stored(fill, schema->tables_by_id[i], stored);
+            continue;
+        }
+        lsm_table_get_stats(stored, &stats);
+        def->put_stats(fill, schema->tables_by_id[i], &stats);
+    }
+    model_schema_release(schema);
+    nodei_leave_store(session);
+    nodei_session_internal_free(session);
+}
+
 int nodei_system_read(struct node *node, struct repl *repl, const struct model_table *table,
                       const struct model_read *cmd, struct model_source **out, struct base_err *err)
 {
@@ -185,7 +222,6 @@ int nodei_system_read(struct node *node, struct repl *repl, const struct model_t
         .node = node,
         .repl = repl,
         .schema = schema,
-        .system = nodei_system_schema(),
         .ring = repl ? repl_ring(repl) : NULL,
         .table = table,
         .cmd = cmd,
@@ -194,6 +230,10 @@ int nodei_system_read(struct node *node, struct repl *repl, const struct model_t
     int rc = nodei_fill_begin(&fill, err);
     if (rc == BASE_OK && def->fill)
         def->fill(&fill);
+    else if (rc == BASE_OK && def->put_keyspace)
+        for_each_keyspace(&fill, def);
+    else if (rc == BASE_OK && (def->put_stats || def->put_stored))
+        for_each_table(&fill, def);
     rc = fill.rc;
     if (rc == BASE_OK)
         rc = lsm_overlay_read(fill.overlay, cmd, &rows, err);

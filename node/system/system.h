@@ -8,6 +8,7 @@
 
 #include "base/arena.h"
 
+struct model_keyspace;
 struct model_read;
 struct model_schema;
 struct model_source;
@@ -27,20 +28,25 @@ struct ring_state;
 #define NODEI_PARTITIONER "org.apache.cassandra.dht.Murmur3Partitioner"
 
 struct nodei_fill;
-typedef void nodei_fill_fn(struct nodei_fill *fill);
 
 struct nodei_system_table {
     const char *keyspace, *name;
     const char *columns; /* column list of CREATE TABLE, without the parentheses */
     const char *comment;
-    nodei_fill_fn *fill; /* NULL if the table is always empty */
+    /* One of these adds the rows, or none if the table is always empty. `fill` is called once,
+     * `put_keyspace` for each keyspace, and the other two for every table of the user schema that
+     * is in the local store. */
+    void (*fill)(struct nodei_fill *fill);
+    void (*put_keyspace)(struct nodei_fill *fill, const struct model_keyspace *keyspace);
+    void (*put_stats)(struct nodei_fill *fill, const struct model_table *table,
+                      const struct lsm_table_stats *stats);
+    void (*put_stored)(struct nodei_fill *fill, const struct model_table *table,
+                       struct lsm_table *stored);
 };
 /* The table definitions, one list per source file. An entry with a NULL name ends a list. */
 extern const struct nodei_system_table nodei_local_tables[], nodei_schema_tables[],
     nodei_system_view_tables[], nodei_index_tables[], nodei_view_build_tables[],
     nodei_empty_tables[];
-/* Returns true for keyspaces that are described in system_virtual_schema, not in system_schema. */
-bool nodei_is_virtual_keyspace(struct base_slice name);
 
 /* Building rows (fill.c). */
 
@@ -50,7 +56,6 @@ struct nodei_fill {
     struct node *node;
     struct repl *repl;                 /* NULL on a standalone node */
     const struct model_schema *schema; /* user schema, from the metadata log */
-    const struct model_schema *system; /* the system keyspaces, from nodei_system_schema() */
     const struct ring_state *ring;     /* NULL on a standalone node */
     const struct model_table *table;   /* the system table being read */
     const struct model_read *cmd;
@@ -83,8 +88,11 @@ void nodei_fill_count(struct nodei_fill *fill, const char *column, uint64_t valu
 void nodei_fill_double(struct nodei_fill *fill, const char *column, double value);
 void nodei_fill_bool(struct nodei_fill *fill, const char *column, bool value);
 void nodei_fill_uuid(struct nodei_fill *fill, const char *column, struct base_uuid value);
-/* Parses `host` as an IP address. Leaves the column unset if it is not one, such as a host name. */
-void nodei_fill_inet(struct nodei_fill *fill, const char *column, const char *host);
+/* Parses `host` as an IP address. Leaves the column unset and returns false if it is not one, such
+ * as a host name. */
+bool nodei_fill_inet(struct nodei_fill *fill, const char *column, const char *host);
+/* Sets the columns keyspace_name and table_name. */
+void nodei_fill_table_name(struct nodei_fill *fill, const struct model_table *table);
 /* Appends an element to a pending list, set or map; for a map, keys and values alternate. Sets and
  * maps need not be in order. nodei_fill_collection() then stores the collection in a column. */
 void nodei_fill_add_element(struct nodei_fill *fill, struct base_slice value);
@@ -96,17 +104,6 @@ void nodei_fill_discard_row(struct nodei_fill *fill);
 /* Returns false if the read cannot select the partition whose first key column (of type text) is
  * `value`. Fill functions use this to skip expensive rows. */
 bool nodei_fill_may_select_partition(const struct nodei_fill *fill, struct base_slice value);
-/* Calls `each` with the statistics of every table of the user schema that is in the local store. */
-void nodei_fill_each_table(struct nodei_fill *fill,
-                           void (*each)(struct nodei_fill *fill, const struct model_table *table,
-                                        const struct lsm_table_stats *stats));
-/* Like nodei_fill_each_table(), but passes the store's table instead of its statistics. */
-void nodei_fill_each_stored_table(struct nodei_fill *fill,
-                                  void (*each)(struct nodei_fill *fill,
-                                               const struct model_table *table,
-                                               struct lsm_table *stored));
-/* Returns true if `column` is set in the current row and no error has occurred. */
-bool nodei_fill_has_column(const struct nodei_fill *fill, const char *column);
 
 /* Cluster members (local_rows.c). */
 
@@ -114,9 +111,6 @@ bool nodei_fill_has_column(const struct nodei_fill *fill, const char *column);
 bool nodei_split_address(struct base_slice address, char host[64], uint16_t *port);
 /* Parses a numeric address into `out`. Returns its length, or 0 if `host` is not numeric. */
 uint8_t nodei_parse_inet(const char *host, uint8_t out[16]);
-/* These two return the data centre and the rack of this node. */
-struct base_slice nodei_own_dc(const struct node *node);
-struct base_slice nodei_own_rack(const struct node *node);
 /* Returns the cluster name. The result is valid until the current row ends. */
 const char *nodei_cluster_name(struct nodei_fill *fill);
 

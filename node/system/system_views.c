@@ -49,8 +49,6 @@ static void fill_caches(struct nodei_fill *fill)
     static const char *const names[LSM_CACHE_COUNT] = {
         [LSM_CACHE_KEY] = "keys", [LSM_CACHE_ROW] = "rows", [LSM_CACHE_COUNTER] = "counters"};
     struct lsm_stats s;
-    if (fill->node->coordinator_only)
-        return;
     lsm_get_stats(fill->node->store, &s);
     struct lsm_cache_stats cache = {.entries = s.cache_entries,
                                     .size_bytes = s.cache_bytes,
@@ -106,8 +104,6 @@ static void put_pool(struct nodei_fill *fill, const struct nodei_stage_stats *po
 static void fill_thread_pools(struct nodei_fill *fill)
 {
     struct nodei_stage_stats pool;
-    if (fill->node->coordinator_only)
-        return;
     for (int i = 0; fill->repl && i < NODEI_STAGES; i++) {
         nodei_cluster_get_stage_stats(fill->node, i, &pool);
         put_pool(fill, &pool);
@@ -120,14 +116,15 @@ static void fill_thread_pools(struct nodei_fill *fill)
 
 /* The cluster. */
 
-static void put_address(struct nodei_fill *fill, struct base_slice address)
+/* Sets the address and the port. Returns false, and sets at most the port, for a host name. */
+static bool put_address(struct nodei_fill *fill, struct base_slice address)
 {
     char host[64];
     uint16_t port;
     if (!nodei_split_address(address, host, &port))
-        return;
-    nodei_fill_inet(fill, "address", host);
+        return false;
     nodei_fill_int(fill, "port", port);
+    return nodei_fill_inet(fill, "address", host);
 }
 
 static void fill_pending_hints(struct nodei_fill *fill)
@@ -174,9 +171,7 @@ static void put_gossip(struct nodei_fill *fill, const struct ring_member *m,
                          : info->alive                     ? "NORMAL"
                                                            : "shutdown";
     char text[64], id[37];
-    put_address(fill, m->address);
-    if (!nodei_fill_has_column(fill,
-                               "address")) { /* the key must be an IP address, not a host name */
+    if (!put_address(fill, m->address)) { /* the key must be an IP address, not a host name */
         nodei_fill_discard_row(fill);
         return;
     }
@@ -210,8 +205,7 @@ static void put_gossip(struct nodei_fill *fill, const struct ring_member *m,
 
 static void fill_gossip_info(struct nodei_fill *fill)
 {
-    for (size_t i = 0; fill->repl && !fill->node->coordinator_only && i < fill->ring->member_count;
-         i++) {
+    for (size_t i = 0; fill->repl && i < fill->ring->member_count; i++) {
         struct repl_peer_info info;
         repl_peer_get(fill->repl, i, &info);
         if (info.generation)
@@ -229,8 +223,7 @@ static int put_outbound(void *ctx, const struct net_internode_peer_stats *peer)
         completed += peer->lane_completed[i];
         dropped += peer->lane_dropped[i];
     }
-    put_address(fill, base_slice_str(peer->address));
-    if (member < 0 || !nodei_fill_has_column(fill, "address")) {
+    if (member < 0 || !put_address(fill, base_slice_str(peer->address))) {
         nodei_fill_discard_row(fill);
         return fill->rc;
     }
@@ -261,11 +254,8 @@ static struct nodei_cluster *get_serving_cluster(const struct nodei_fill *fill)
 static void put_client(void *ctx, const struct nodei_native_client *client)
 {
     struct nodei_fill *fill = ctx;
-    nodei_fill_inet(fill, "address", client->address);
-    if (!nodei_fill_has_column(fill, "address")) {
-        nodei_fill_discard_row(fill);
+    if (!nodei_fill_inet(fill, "address", client->address))
         return;
-    }
     nodei_fill_int(fill, "port", client->port);
     nodei_fill_text(fill, "hostname", client->address);
     nodei_fill_text(fill, "username", client->username);
@@ -332,16 +322,10 @@ static void fill_cql_metrics(struct nodei_fill *fill)
 
 /* Per-table statistics. */
 
-static void put_table_name(struct nodei_fill *fill, const struct model_table *table)
-{
-    nodei_fill_put(fill, "keyspace_name", table->keyspace);
-    nodei_fill_put(fill, "table_name", table->name);
-}
-
 /* Adds a row with the table's name and `bytes` in MiB, rounded up. */
 static void put_mebibytes(struct nodei_fill *fill, const struct model_table *table, uint64_t bytes)
 {
-    put_table_name(fill, table);
+    nodei_fill_table_name(fill, table);
     nodei_fill_count(fill, "mebibytes", (bytes + (1u << 20) - 1) >> 20);
     nodei_fill_finish_row(fill);
 }
@@ -361,7 +345,7 @@ static void put_max_partition_size(struct nodei_fill *fill, const struct model_t
 static void put_read_count(struct nodei_fill *fill, const struct model_table *table,
                            const struct lsm_table_stats *stats)
 {
-    put_table_name(fill, table);
+    nodei_fill_table_name(fill, table);
     nodei_fill_count(fill, "count", stats->reads);
     nodei_fill_finish_row(fill);
 }
@@ -369,29 +353,9 @@ static void put_read_count(struct nodei_fill *fill, const struct model_table *ta
 static void put_write_count(struct nodei_fill *fill, const struct model_table *table,
                             const struct lsm_table_stats *stats)
 {
-    put_table_name(fill, table);
+    nodei_fill_table_name(fill, table);
     nodei_fill_count(fill, "count", stats->writes);
     nodei_fill_finish_row(fill);
-}
-
-static void fill_disk_usage(struct nodei_fill *fill)
-{
-    nodei_fill_each_table(fill, put_disk_usage);
-}
-
-static void fill_max_partition_size(struct nodei_fill *fill)
-{
-    nodei_fill_each_table(fill, put_max_partition_size);
-}
-
-static void fill_local_read_latency(struct nodei_fill *fill)
-{
-    nodei_fill_each_table(fill, put_read_count);
-}
-
-static void fill_local_write_latency(struct nodei_fill *fill)
-{
-    nodei_fill_each_table(fill, put_write_count);
 }
 
 /* Table definitions. */
@@ -399,24 +363,24 @@ static void fill_local_write_latency(struct nodei_fill *fill)
 const struct nodei_system_table nodei_system_view_tables[] = {
     {"system", "prepared_statements",
      "prepared_id blob PRIMARY KEY, logged_keyspace text, query_string text", "prepared statements",
-     fill_prepared_statements},
+     .fill = fill_prepared_statements},
     {"system_views", "caches",
      "name text PRIMARY KEY, capacity_bytes bigint, entry_count int, hit_count bigint, hit_ratio "
      "double, recent_hit_rate_per_second bigint, recent_request_rate_per_second bigint, "
      "request_count bigint, size_bytes bigint",
-     "system caches", fill_caches},
+     "system caches", .fill = fill_caches},
     {"system_views", "clients",
      "address inet, port int, client_options frozen<map<text, text>>, connection_stage text, "
      "driver_name text, driver_version text, hostname text, keyspace_name text, protocol_version "
      "int, request_count bigint, ssl_cipher_suite text, ssl_enabled boolean, ssl_protocol text, "
      "username text, PRIMARY KEY (address, port)",
-     "currently connected clients", fill_clients},
+     "currently connected clients", .fill = fill_clients},
     {"system_views", "cql_metrics", "name text PRIMARY KEY, value double",
-     "Metrics specific to CQL prepared statement caching", fill_cql_metrics},
+     "Metrics specific to CQL prepared statement caching", .fill = fill_cql_metrics},
     {"system_views", "disk_usage",
      "keyspace_name text, table_name text, mebibytes bigint, PRIMARY KEY ((keyspace_name, "
      "table_name))",
-     "", fill_disk_usage},
+     "", .put_stats = put_disk_usage},
     {"system_views", "gossip_info",
      "address inet, port int, dc text, dc_version int, disk_usage text, disk_usage_version int, "
      "generation int, heartbeat int, host_id text, host_id_version int, hostname text, "
@@ -433,41 +397,41 @@ const struct nodei_system_table nodei_system_view_tables[] = {
      "x5 text, x5_version int, x6 text, x6_version int, x7 text, x7_version int, x8 text, "
      "x8_version int, x9 text, x9_version int, x_11_padding text, x_11_padding_version int, "
      "PRIMARY KEY (address, port)",
-     "lists the gossip information for the cluster", fill_gossip_info},
+     "lists the gossip information for the cluster", .fill = fill_gossip_info},
     {"system_views", "internode_outbound",
      "address inet, port int, dc text, rack text, active_connections bigint, connection_attempts "
      "bigint, error_bytes bigint, error_count bigint, expired_bytes bigint, expired_count bigint, "
      "overload_bytes bigint, overload_count bigint, pending_bytes bigint, pending_count bigint, "
      "sent_bytes bigint, sent_count bigint, successful_connection_attempts bigint, using_bytes "
      "bigint, using_reserve_bytes bigint, PRIMARY KEY ((address, port), dc, rack)",
-     "", fill_internode_outbound},
+     "", .fill = fill_internode_outbound},
     {"system_views", "local_read_latency",
      "keyspace_name text, table_name text, \"50th_ms\" double, \"99th_ms\" double, count bigint, "
      "max_ms double, per_second double, PRIMARY KEY ((keyspace_name, table_name))",
-     "", fill_local_read_latency},
+     "", .put_stats = put_read_count},
     {"system_views", "local_write_latency",
      "keyspace_name text, table_name text, \"50th_ms\" double, \"99th_ms\" double, count bigint, "
      "max_ms double, per_second double, PRIMARY KEY ((keyspace_name, table_name))",
-     "", fill_local_write_latency},
+     "", .put_stats = put_write_count},
     {"system_views", "max_partition_size",
      "keyspace_name text, table_name text, mebibytes bigint, PRIMARY KEY ((keyspace_name, "
      "table_name))",
-     "", fill_max_partition_size},
+     "", .put_stats = put_max_partition_size},
     {"system_views", "pending_hints",
      "host_id uuid PRIMARY KEY, address inet, corrupted_files int, dc text, files int, newest "
      "timestamp, oldest timestamp, port int, rack text, status text, total_corrupted_files_size "
      "bigint, total_size bigint",
-     "Pending hints that this node has for other nodes", fill_pending_hints},
+     "Pending hints that this node has for other nodes", .fill = fill_pending_hints},
     {"system_views", "settings", "name text PRIMARY KEY, value text", "current settings",
-     fill_settings},
+     .fill = fill_settings},
     {"system_views", "snapshots",
      "name text, keyspace_name text, table_name text, created_at timestamp, ephemeral boolean, "
      "expires_at timestamp, size_on_disk bigint, true_size bigint, PRIMARY KEY (name, "
      "keyspace_name, table_name)",
-     "available snapshots", fill_snapshots},
+     "available snapshots", .fill = fill_snapshots},
     {"system_views", "thread_pools",
      "name text PRIMARY KEY, active_tasks int, active_tasks_limit int, blocked_tasks bigint, "
      "blocked_tasks_all_time bigint, completed_tasks bigint, pending_tasks int",
-     "Thread pool metrics for all thread pools", fill_thread_pools},
+     "Thread pool metrics for all thread pools", .fill = fill_thread_pools},
     {0},
 };

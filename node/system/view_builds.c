@@ -62,10 +62,10 @@ const struct nodei_system_table nodei_view_build_tables[] = {
     {"system", "built_views",
      "keyspace_name text, view_name text, status_replicated boolean, PRIMARY KEY (keyspace_name, "
      "view_name)",
-     "built views", fill_built},
+     "built views", .fill = fill_built},
     {"system", "view_builds_in_progress",
      "keyspace_name text, view_name text, start_token text, end_token text, keys_built bigint, "
      "last_token text, PRIMARY KEY (keyspace_name, view_name, start_token, end_token)",
-     "views builds current progress", fill_in_progress},
+     "views builds current progress", .fill = fill_in_progress},
     {0},
 };
