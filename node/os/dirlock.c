@@ -161,8 +161,7 @@ int nodei_dirlock_acquire(const char *dir, bool remote, int *fd_out, struct base
         int rc = nodei_open_file(path, O_RDWR | O_CREAT, fd_out, err);
         net_close_on_fork(*fd_out);
         net_unblock_forks();
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(rc);
         const int fd = *fd_out;
         struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
         if (fcntl(fd, F_OFD_SETLK, &lock) != 0)
@@ -203,8 +202,7 @@ int nodei_dirlock_test(const char *dir, bool *is_locked, struct base_err *err)
         *is_locked = false;
         return BASE_OK;
     }
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
     *is_locked = fcntl(fd, F_OFD_GETLK, &lock) != 0 || lock.l_type != F_UNLCK;
     rc = nodei_dirlock_is_remote(dir) ? check_remote_heartbeat(fd, dir, err) : BASE_OK;
     close(fd);

@@ -36,7 +36,7 @@ enum { DEFAULT_NICE_INCREMENT = 10, COMPACTION_NICE_INCREMENT = 19 };
 struct lane {
     pthread_mutex_t mutex;
     pthread_cond_t work;
-    struct base_job *ready_head, *ready_tail; /* FIFO */
+    struct base_job *ready_head, **ready_end; /* FIFO */
     struct base_job *delayed;                 /* ascending by due_ns */
     uint64_t ready_count;
     bool stopping;
@@ -82,11 +82,8 @@ static uint64_t add_saturating(uint64_t a, uint64_t b)
 static void push_ready(struct lane *lane, struct base_job *job)
 {
     job->next = NULL;
-    if (lane->ready_tail)
-        lane->ready_tail->next = job;
-    else
-        lane->ready_head = job;
-    lane->ready_tail = job;
+    *lane->ready_end = job;
+    lane->ready_end = &job->next;
     lane->ready_count++;
 }
 
@@ -96,8 +93,9 @@ static struct base_job *pop_ready(struct lane *lane)
     if (job) {
         lane->ready_head = job->next;
         if (!lane->ready_head)
-            lane->ready_tail = NULL;
+            lane->ready_end = &lane->ready_head;
         job->next = NULL;
+        BASE_ASSERT(lane->ready_count > 0);
         lane->ready_count--;
     }
     return job;
@@ -330,6 +328,7 @@ int node_executor_open(struct base_executor **out, struct base_err *err)
     for (int i = 0; i < BASE_LANE_COUNT; i++) {
         struct lane *lane = &executor->lanes[i];
         lane->executor = executor;
+        lane->ready_end = &lane->ready_head;
         lane->stats.threads_max = 1;
         pthread_mutex_init(&lane->mutex, NULL);
         pthread_cond_init(&lane->work, &attr);

@@ -196,6 +196,7 @@ int nodei_cached_file_open(const char *path, struct nodei_cached_file **out, str
 void nodei_cached_file_close(struct nodei_cached_file *file)
 {
     pthread_mutex_lock(&cache.mutex);
+    BASE_ASSERT(file->refs > 0);
     const bool is_last = --file->refs == 0, is_open = atomic_load(&file->users) != CLOSED;
     if (is_last && !file->is_pinned)
         LIST_REMOVE(file, in_bucket);

@@ -114,9 +114,7 @@ int nodei_open_directory(const char *path, int flags, int *fd, struct base_err *
     *fd = -1;
     BASE_TRY(nodei_open_parent(path, &parent, &name, err));
     *fd = open_at(parent, name, flags | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-    int rc = BASE_OK;
-    if (*fd < 0)
-        rc = explain_directory_error(parent, name, path, strlen(path), err);
+    int rc = *fd >= 0 ? BASE_OK : explain_directory_error(parent, name, path, strlen(path), err);
     close(parent);
     return rc;
 }
@@ -211,6 +209,18 @@ int nodei_resolve_path(const char *path, bool follow_last, char out[NODEI_PATH_L
 
 /* Checking a whole tree. */
 
+/* Opens the subdirectory `name` for reading. Returns NULL if that fails or `depth` is too large. */
+static DIR *open_subdirectory(int parent, const char *name, int depth)
+{
+    if (depth >= TREE_DEPTH_MAX)
+        return NULL;
+    const int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
+    if (!dir && fd >= 0)
+        close(fd);
+    return dir;
+}
+
 /* Checks the entry `name` of `parent`. `path` names that entry, and is extended and restored for
  * the entries below it. `type` is from readdir. */
 static int check_entry(int parent, const char *name, unsigned char type, char *path, int depth,
@@ -223,21 +233,15 @@ static int check_entry(int parent, const char *name, unsigned char type, char *p
         return BASE_OK;
     if (!S_ISDIR(st.st_mode))
         return refuse_type(path, len, st.st_mode, "regular file", err);
-    const int fd = depth < TREE_DEPTH_MAX
-                       ? openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
-                       : -1;
-    DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
-    if (!dir) {
-        if (fd >= 0)
-            close(fd);
+    DIR *dir = open_subdirectory(parent, name, depth);
+    if (!dir)
         return BASE_OK;
-    }
     int rc = BASE_OK;
     for (const struct dirent *entry; rc == BASE_OK && (entry = readdir(dir));) {
         if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0)
             continue;
         snprintf(path + len, NODEI_PATH_LEN_MAX - len, "/%s", entry->d_name);
-        rc = check_entry(fd, entry->d_name, entry->d_type, path, depth + 1, err);
+        rc = check_entry(dirfd(dir), entry->d_name, entry->d_type, path, depth + 1, err);
     }
     path[len] = 0;
     closedir(dir);
@@ -260,27 +264,21 @@ int nodei_check_tree(const char *dir, const char *const *names, size_t count, st
 
 /* Removes the entry of the directory `parent_fd`, and everything below it. Returns 0 or an errno
  * value. */
-static int remove_entry(int parent_fd, const char *name, unsigned depth)
+static int remove_entry(int parent_fd, const char *name, int depth)
 {
     if (unlinkat(parent_fd, name, 0) == 0 || errno == ENOENT)
         return 0;
-    const int fd = depth < TREE_DEPTH_MAX
-                       ? openat(parent_fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
-                       : -1;
-    DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
+    DIR *dir = open_subdirectory(parent_fd, name, depth);
     for (const struct dirent *entry; dir && (entry = readdir(dir));)
         if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
-            remove_entry(fd, entry->d_name, depth + 1);
+            remove_entry(dirfd(dir), entry->d_name, depth + 1);
     if (dir)
         closedir(dir);
-    else if (fd >= 0)
-        close(fd);
     return unlinkat(parent_fd, name, AT_REMOVEDIR) == 0 || errno == ENOENT ? 0 : errno;
 }
 
 int nodei_remove_tree(const char *path, struct base_err *err)
 {
-    char text[128];
     const char *name;
     int fd;
     const int rc = nodei_open_parent(path, &fd, &name, err);
@@ -290,7 +288,6 @@ int nodei_remove_tree(const char *path, struct base_err *err)
         return rc == BASE_E_NOTFOUND ? BASE_OK : rc;
     const int errnum = remove_entry(fd, name, 0);
     close(fd);
-    return errnum ? base_err_set(err, base_err_from_errno(errnum), "cannot remove %s: %s", path,
-                                 strerror_r(errnum, text, sizeof text))
-                  : BASE_OK;
+    errno = errnum;
+    return errnum ? base_err_errno(err, "cannot remove", path) : BASE_OK;
 }

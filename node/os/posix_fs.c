@@ -70,10 +70,9 @@ static int posix_read(struct base_file *f, uint64_t offset, void *buf, size_t le
                       struct base_err *err)
 {
     struct posix_file *file = posix_file(f);
-    int fd, rc = acquire_descriptor(file, &fd, err);
+    int fd, rc = BASE_OK;
     *got = 0;
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(acquire_descriptor(file, &fd, err));
     while (*got < len) {
         ssize_t n = pread(fd, (uint8_t *)buf + *got, len - *got, (off_t)(offset + *got));
         if (n < 0 && errno == EINTR)
@@ -154,10 +153,9 @@ static int posix_size(struct base_file *f, uint64_t *size, struct base_err *err)
 {
     struct posix_file *file = posix_file(f);
     struct stat st;
-    int fd, rc = acquire_descriptor(file, &fd, err);
+    int fd, rc = BASE_OK;
     *size = 0;
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(acquire_descriptor(file, &fd, err));
     if (fstat(fd, &st) == 0)
         *size = (uint64_t)st.st_size;
     else
@@ -184,7 +182,7 @@ static int posix_preallocate(struct base_file *f, uint64_t size, struct base_err
     if (fstat(file->fd, &st) != 0)
         return base_err_errno(err, "stat", file->path);
     uint64_t old_size = (uint64_t)st.st_size;
-    int rc, ignored;
+    int rc;
     do {
         rc = size ? fallocate(file->fd, 0, 0, (off_t)size) : 0;
     } while (rc != 0 && errno == EINTR);
@@ -204,8 +202,7 @@ static int posix_preallocate(struct base_file *f, uint64_t size, struct base_err
 fail:
     rc = base_err_errno(err, "preallocate", file->path);
     /* Release the allocated space. If that fails too, the extra bytes still read as zeros. */
-    ignored = ftruncate(file->fd, (off_t)old_size);
-    (void)ignored;
+    (void)!ftruncate(file->fd, (off_t)old_size);
     return rc;
 }
 
@@ -244,10 +241,7 @@ static struct posix_file *new_file(const char *name)
     struct posix_file *file = malloc(sizeof *file + len);
     if (!file)
         return NULL;
-    file->file.ops = &posix_file_ops;
-    file->cached = NULL;
-    file->fd = file->direct_fd = -1;
-    file->has_early_writeback = false;
+    *file = (struct posix_file){.file.ops = &posix_file_ops, .fd = -1, .direct_fd = -1};
     memcpy(file->path, name, len);
     return file;
 }
@@ -300,9 +294,7 @@ static int remove_entry(const char *path, int flags, const char *operation, stru
     const char *name;
     int parent;
     BASE_TRY(nodei_open_parent(path, &parent, &name, err));
-    int rc = BASE_OK;
-    if (unlinkat(parent, name, flags) != 0)
-        rc = base_err_errno(err, operation, path);
+    int rc = unlinkat(parent, name, flags) == 0 ? BASE_OK : base_err_errno(err, operation, path);
     close(parent);
     return rc;
 }
@@ -381,7 +373,7 @@ static int posix_list(struct base_fs *fs, const char *path, int (*each)(void *, 
         close(fd);
         return rc;
     }
-    for (;;) {
+    while (rc == BASE_OK) {
         errno = 0;
         const struct dirent *entry = readdir(dir);
         if (!entry) {
@@ -389,11 +381,8 @@ static int posix_list(struct base_fs *fs, const char *path, int (*each)(void *, 
                 rc = base_err_errno(err, "list", path);
             break;
         }
-        if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0)
-            continue;
-        rc = each(ctx, entry->d_name);
-        if (rc)
-            break;
+        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
+            rc = each(ctx, entry->d_name);
     }
     closedir(dir);
     return rc;

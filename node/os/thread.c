@@ -11,15 +11,14 @@
 #include "node/client.h"
 #include "node/os/os.h"
 
-/* Returns 0 or an errno value. */
-static int create_thread(pthread_t *thread, const char *name, size_t stack_size,
-                         void *(*run)(void *ctx), void *ctx)
+int nodei_thread_start(pthread_t *thread, const char *name, size_t stack_size,
+                       void *(*run)(void *ctx), void *ctx, struct base_err *err)
 {
     pthread_attr_t attr;
     sigset_t all, before;
     int errnum = pthread_attr_init(&attr);
     if (errnum != 0)
-        return errnum;
+        return node_report_thread_failure(name, errnum, err);
     pthread_attr_setstacksize(&attr, stack_size);
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
@@ -28,7 +27,7 @@ static int create_thread(pthread_t *thread, const char *name, size_t stack_size,
         pthread_setname_np(*thread, name);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     pthread_attr_destroy(&attr);
-    return errnum;
+    return errnum == 0 ? BASE_OK : node_report_thread_failure(name, errnum, err);
 }
 
 int node_report_thread_failure(const char *name, int errnum, struct base_err *err)
@@ -38,13 +37,6 @@ int node_report_thread_failure(const char *name, int errnum, struct base_err *er
                         "cannot start thread %s: %s; raise the limit on threads (ulimit -u, "
                         "TasksMax, pids.max) or on memory (ulimit -v)",
                         name, strerror_r(errnum, text, sizeof text));
-}
-
-int nodei_thread_start(pthread_t *thread, const char *name, size_t stack_size,
-                       void *(*run)(void *ctx), void *ctx, struct base_err *err)
-{
-    const int errnum = create_thread(thread, name, stack_size, run, ctx);
-    return errnum == 0 ? BASE_OK : node_report_thread_failure(name, errnum, err);
 }
 
 unsigned nodei_count_cpus(void)
