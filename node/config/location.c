@@ -242,7 +242,7 @@ int node_location_parse(struct base_slice text, struct node_location *out, struc
         struct base_slice value = cut_until(&text, '&');
         const struct base_slice name = cut_until(&value, '=');
         if (!set_option(out, name, value))
-            BASE_TRY(reject_url(out, "an option is unknown or has an invalid value", err));
+            return reject_url(out, "an option is unknown or has an invalid value", err);
     }
     return format_url(out, scheme, err);
 }

@@ -20,11 +20,6 @@ static uint64_t get_number(const struct nodei_settings *settings, const struct n
     return n;
 }
 
-static void put_number(struct nodei_settings *settings, const struct nodei_option *o, uint64_t n)
-{
-    memcpy((char *)settings + o->offset, &n, sizeof n);
-}
-
 /* Units. */
 
 struct unit {
@@ -168,38 +163,27 @@ static int find_word(const struct nodei_option *o, struct base_slice word, uint6
                         o->name, BASE_SLICE_ARG(word), all);
 }
 
-static int set_word(struct nodei_settings *settings, const struct nodei_option *o,
-                    const char *value, struct base_err *err)
-{
-    uint64_t index;
-    BASE_TRY(find_word(o, base_slice_str(value), &index, err));
-    put_number(settings, o, index);
-    return BASE_OK;
-}
-
 /* Accepts "a,b" and "[a, b]". An empty list is an error, unless it is the default. */
-static int set_words(struct nodei_settings *settings, const struct nodei_option *o,
-                     const char *value, struct base_err *err)
+static int parse_words(const struct nodei_option *o, const char *value, uint64_t *mask,
+                       struct base_err *err)
 {
     static const char separators[] = "[], ";
-    uint64_t mask = 0, index;
+    uint64_t index;
+    *mask = 0;
     value += strspn(value, separators);
-    if (!value[0] && !o->value[0]) {
-        put_number(settings, o, 0);
+    if (!value[0] && !o->value[0])
         return BASE_OK;
-    }
     do {
         const struct base_slice word = base_slice(value, strcspn(value, separators));
         BASE_TRY(find_word(o, word, &index, err));
-        mask |= UINT64_C(1) << index;
+        *mask |= UINT64_C(1) << index;
         value += word.len + strspn(value + word.len, separators);
     } while (*value);
-    put_number(settings, o, mask);
     return BASE_OK;
 }
 
-static int set_number(struct nodei_settings *settings, const struct nodei_option *o,
-                      const char *value, struct base_err *err)
+static int parse_number(const struct nodei_option *o, const char *value, uint64_t *n,
+                        struct base_err *err)
 {
     static const struct unit none[] = {{"", 1}, {NULL, 0}};
     static const char *const expected_formats[] = {
@@ -212,17 +196,16 @@ static int set_number(struct nodei_settings *settings, const struct nodei_option
     const struct unit *units = o->kind == NODEI_KIND_NUMBER     ? none
                                : o->kind == NODEI_KIND_DURATION ? duration_units
                                                                 : size_units;
-    uint64_t n;
     if (o->words && strcasecmp(value, o->words[0]) == 0) {
-        put_number(settings, o, UINT64_MAX);
+        *n = UINT64_MAX;
         return BASE_OK;
     }
     if (o->kind == NODEI_KIND_NUMBER && o->min == 0 && strcmp(value, "-1") == 0)
         value = "0"; /* Cassandra's "no limit" */
-    if (!parse_units(value, units, o->kind == NODEI_KIND_RATE ? "/s" : "", &n))
+    if (!parse_units(value, units, o->kind == NODEI_KIND_RATE ? "/s" : "", n))
         return base_err_set(err, BASE_E_CONFIG, "%s: \"%s\" is not %s", o->name, value,
                             expected_formats[o->kind]);
-    if (n < o->min || n > o->max) {
+    if (*n < o->min || *n > o->max) {
         const char *word = !o->words ? "" : o->words[0][0] ? o->words[0] : "empty";
         char min[32], max[32];
         print_number(o, o->min, min, sizeof min);
@@ -231,7 +214,6 @@ static int set_number(struct nodei_settings *settings, const struct nodei_option
                             "%s: \"%s\" is out of range; must be between %s and %s%s%s", o->name,
                             value, min, max, o->words ? ", or " : "", word);
     }
-    put_number(settings, o, n);
     return BASE_OK;
 }
 
@@ -248,32 +230,16 @@ static int report_unknown_option(const char *name, struct base_err *err)
                         BASE_SLICE_ARG(nearest.found));
 }
 
-/* Sets listen_address and storage_port from HOST:PORT, and makes the node a cluster member. Port 0
- * selects any free port. */
-static int set_listen(struct nodei_settings *settings, const char *value, struct base_err *err)
+/* Sets an address and a port from HOST:PORT. Port 0 selects any free port. */
+static int set_endpoint(const char *name, const char *value, char address[64], uint64_t *port,
+                        struct base_err *err)
 {
-    uint16_t port = (uint16_t)settings->storage_port;
+    uint16_t parsed_port = (uint16_t)*port;
     char host[64];
-    int rc = net_address_parse(value, host, &port, err);
-    if (rc != BASE_OK)
-        return base_err_wrap(err, BASE_E_CONFIG, "listen");
-    memcpy(settings->listen_address, host, sizeof settings->listen_address);
-    settings->storage_port = port;
-    settings->is_cluster_member = true;
-    return BASE_OK;
-}
-
-/* Sets rpc_address and native_transport_port from HOST:PORT. Port 0 selects any free port. */
-static int set_cql(struct nodei_settings *settings, const char *value, struct base_err *err)
-{
-    uint16_t port = (uint16_t)settings->native_transport_port;
-    char host[64];
-    int rc = net_address_parse(value, host, &port, err);
-    if (rc != BASE_OK)
-        return base_err_wrap(err, BASE_E_CONFIG, "cql");
-    memcpy(settings->rpc_address, host, sizeof settings->rpc_address);
-    settings->native_transport_port = port;
-    settings->serves_cql = true;
+    if (net_address_parse(value, host, &parsed_port, err) != BASE_OK)
+        return base_err_wrap(err, BASE_E_CONFIG, "%s", name);
+    memcpy(address, host, sizeof host);
+    *port = parsed_port;
     return BASE_OK;
 }
 
@@ -311,10 +277,17 @@ int nodei_settings_set(struct nodei_settings *settings, const char *name, const 
                        struct base_err *err)
 {
     BASE_ASSERT(name && value);
-    if (strcmp(name, "cql") == 0)
-        return set_cql(settings, value, err);
-    if (strcmp(name, "listen") == 0)
-        return set_listen(settings, value, err);
+    if (strcmp(name, "cql") == 0) {
+        BASE_TRY(set_endpoint(name, value, settings->rpc_address, &settings->native_transport_port,
+                              err));
+        settings->serves_cql = true;
+        return BASE_OK;
+    }
+    if (strcmp(name, "listen") == 0) {
+        BASE_TRY(set_endpoint(name, value, settings->listen_address, &settings->storage_port, err));
+        settings->is_cluster_member = true;
+        return BASE_OK;
+    }
     const struct nodei_option *o = find_option(name);
     if (!o)
         return report_unknown_option(name, err);
@@ -326,10 +299,13 @@ int nodei_settings_set(struct nodei_settings *settings, const char *name, const 
         !value[strspn(value, "0123456789")] &&
         snprintf(with_unit, sizeof with_unit, "%sB", value) > 0)
         value = with_unit;
+    uint64_t number = 0;
     BASE_TRY(o->size                      ? set_text(settings, o, value, err)
-             : o->kind == NODEI_KIND_WORD ? set_word(settings, o, value, err)
-             : o->kind == NODEI_KIND_SET  ? set_words(settings, o, value, err)
-                                          : set_number(settings, o, value, err));
+             : o->kind == NODEI_KIND_WORD ? find_word(o, base_slice_str(value), &number, err)
+             : o->kind == NODEI_KIND_SET  ? parse_words(o, value, &number, err)
+                                          : parse_number(o, value, &number, err));
+    if (!o->size)
+        memcpy((char *)settings + o->offset, &number, sizeof number);
     if (strcmp(o->name, "seeds") == 0)
         settings->is_cluster_member = value[0] != 0;
     return BASE_OK;

@@ -22,6 +22,8 @@ struct nodei_sources {
 static void note_source(struct nodei_sources *sources, const struct nodei_settings *now,
                         const char *source)
 {
+    if (!sources)
+        return;
     for (size_t i = 0; i < nodei_option_count; i++) {
         char before[NODEI_OPTION_TEXT_SIZE], after[NODEI_OPTION_TEXT_SIZE];
         nodei_option_print(&sources->before, &nodei_options[i], before, sizeof before);
@@ -65,39 +67,32 @@ int nodei_settings_resolve(const struct node_config *config, const struct nodei_
         return resolve_client(config, settings, err);
     if (!daemon) /* an application expects DROP to free the space, as it does in SQLite */
         settings->auto_snapshot = false;
-    if (sources)
-        note_source(sources, settings, "default");
-    int rc = nodei_settings_load_directory(settings, config->dir, config->untrusted, err);
-    if (sources)
-        note_source(sources, settings, "ringlet.yaml");
-    if (rc == BASE_OK && daemon && daemon->config_file)
-        rc = nodei_snitch_load_properties(settings, daemon->config_file, err);
-    if (sources)
+    note_source(sources, settings, "default");
+    BASE_TRY(nodei_settings_load_directory(settings, config->dir, config->untrusted, err));
+    note_source(sources, settings, "ringlet.yaml");
+    if (daemon && daemon->config_file) {
+        BASE_TRY(nodei_snitch_load_properties(settings, daemon->config_file, err));
         note_source(sources, settings, "cassandra-rackdc.properties");
-    if (rc == BASE_OK && daemon && daemon->config_file)
-        rc = nodei_settings_load(settings, daemon->config_file, err);
-    if (sources && daemon && daemon->config_file)
+        BASE_TRY(nodei_settings_load(settings, daemon->config_file, err));
         note_source(sources, settings, daemon->config_file);
-    for (size_t i = 0; i < config->option_count && rc == BASE_OK; i++) {
-        const struct node_option *option = &config->options[i];
-        rc = nodei_settings_set(settings, option->name, option->value, err);
-        if (rc == BASE_OK && (base_buf_printf(given, "%s=%s", option->name, option->value) ||
-                              base_buf_put_u8(given, 0)))
-            rc = base_err_no_memory(err, "options");
     }
-    if (rc == BASE_OK && daemon && daemon->listen)
-        rc = nodei_settings_set(settings, "listen", daemon->listen, err);
-    if (sources)
-        note_source(sources, settings, "command line");
+    for (size_t i = 0; i < config->option_count; i++) {
+        const struct node_option *option = &config->options[i];
+        BASE_TRY(nodei_settings_set(settings, option->name, option->value, err));
+        if (base_buf_printf(given, "%s=%s", option->name, option->value) ||
+            base_buf_put_u8(given, 0))
+            return base_err_no_memory(err, "options");
+    }
+    if (daemon && daemon->listen)
+        BASE_TRY(nodei_settings_set(settings, "listen", daemon->listen, err));
+    note_source(sources, settings, "command line");
     settings->is_cluster_member = settings->is_cluster_member || daemon;
     if (settings->is_cluster_member && settings->transaction_size_max > CLUSTER_TRANSACTION_MAX)
         settings->transaction_size_max = CLUSTER_TRANSACTION_MAX;
     nodei_settings_finish(settings);
-    if (rc == BASE_OK)
-        rc = nodei_settings_check_guardrails(settings, err);
-    if (sources)
-        note_source(sources, settings, "derived");
-    return rc;
+    BASE_TRY(nodei_settings_check_guardrails(settings, err));
+    note_source(sources, settings, "derived");
+    return BASE_OK;
 }
 
 /* Returns `configured`, or if that is 0, `automatic` within the bounds. */

@@ -16,6 +16,7 @@ struct file {
     yaml_event_t event;
     bool has_event;
     const char *path;
+    struct nodei_settings settings; /* a copy, to which the options are applied */
     /* nodei_settings_set or nodei_settings_set_untrusted */
     int (*set)(struct nodei_settings *settings, const char *name, const char *value,
                struct base_err *err);
@@ -56,24 +57,22 @@ static bool is_null(const struct file *f)
            (!text[0] || strcmp(text, "~") == 0 || strcmp(text, "null") == 0);
 }
 
-static int read_scalar(struct file *f, struct nodei_settings *settings, const char *name,
-                       struct base_err *err)
+static int read_scalar(struct file *f, const char *name, struct base_err *err)
 {
     size_t line = f->event.start_mark.line + 1;
     int rc;
     if (!scalar(f))
         return report_error(f, err, "value contains a NUL byte");
     if (nodei_is_unimplemented_option(name))
-        rc = nodei_check_unimplemented_option(settings, name, is_null(f) ? "" : scalar(f), err);
+        rc = nodei_check_unimplemented_option(&f->settings, name, is_null(f) ? "" : scalar(f), err);
     else
         rc = is_null(f) ? nodei_settings_check_name(name, err)
-                        : f->set(settings, name, scalar(f), err);
+                        : f->set(&f->settings, name, scalar(f), err);
     return rc == BASE_OK ? BASE_OK : base_err_wrap(err, rc, "%s line %zu", f->path, line);
 }
 
 /* Reads the sequence of an option that takes a list. */
-static int read_list(struct file *f, struct nodei_settings *settings, const char *name,
-                     struct base_err *err)
+static int read_list(struct file *f, const char *name, struct base_err *err)
 {
     const size_t line = f->event.start_mark.line + 1;
     char list[256] = "";
@@ -86,53 +85,47 @@ static int read_list(struct file *f, struct nodei_settings *settings, const char
     }
     if (rc != BASE_OK)
         return rc;
-    rc = f->set(settings, name, list, err);
+    rc = f->set(&f->settings, name, list, err);
     return rc == BASE_OK ? BASE_OK : base_err_wrap(err, rc, "%s line %zu", f->path, line);
 }
 
-static int read_mapping(struct file *f, struct nodei_settings *settings, const char *prefix,
-                        int depth, struct base_err *err);
+static int read_mapping(struct file *f, const char *prefix, int depth, struct base_err *err);
 
 /* Reads the value of an option, starting at the current event. Nested values are flattened:
  * "server_encryption_options: {ca: X}" sets server_encryption_options.ca, and the items of a list
  * take the name of their parent, as in seed_provider. */
-static int read_value(struct file *f, struct nodei_settings *settings, const char *name, int depth,
-                      struct base_err *err)
+static int read_value(struct file *f, const char *name, int depth, struct base_err *err)
 {
-    int rc = BASE_OK;
     if (depth > DEPTH_MAX)
         return report_error(f, err, "options are nested too deeply");
     const bool is_unimplemented = nodei_is_unimplemented_option(name);
     switch (f->event.type) {
     case YAML_SCALAR_EVENT:
-        return read_scalar(f, settings, name, err);
+        return read_scalar(f, name, err);
     case YAML_MAPPING_START_EVENT:
-        return read_mapping(f, settings, name, depth + 1, err);
+        return read_mapping(f, name, depth + 1, err);
     case YAML_SEQUENCE_START_EVENT:
         if (nodei_settings_takes_list(name))
-            return read_list(f, settings, name, err);
+            return read_list(f, name, err);
         for (;;) {
-            rc = next_event(f, err);
-            if (rc != BASE_OK || f->event.type == YAML_SEQUENCE_END_EVENT)
-                return rc;
+            BASE_TRY(next_event(f, err));
+            if (f->event.type == YAML_SEQUENCE_END_EVENT)
+                return BASE_OK;
             if (f->event.type == YAML_SCALAR_EVENT && !is_unimplemented) {
                 char text[256];
                 snprintf(text, sizeof text, "option \"%s\" requires a single plain value", name);
                 return report_error(f, err, text);
             }
-            rc = read_value(f, settings, name, depth + 1, err);
-            if (rc != BASE_OK)
-                return rc;
+            BASE_TRY(read_value(f, name, depth + 1, err));
         }
     default: /* an alias */
-        return is_unimplemented ? nodei_check_unimplemented_option(settings, name, NULL, err)
+        return is_unimplemented ? nodei_check_unimplemented_option(&f->settings, name, NULL, err)
                                 : report_error(f, err, "expected a plain value");
     }
 }
 
 /* Reads key-value pairs up to the end of the mapping. `prefix` is empty at the top level. */
-static int read_mapping(struct file *f, struct nodei_settings *settings, const char *prefix,
-                        int depth, struct base_err *err)
+static int read_mapping(struct file *f, const char *prefix, int depth, struct base_err *err)
 {
     for (;;) {
         char name[192];
@@ -143,11 +136,11 @@ static int read_mapping(struct file *f, struct nodei_settings *settings, const c
             return report_error(f, err, "expected the name of an option");
         snprintf(name, sizeof name, "%s%s%s", prefix, prefix[0] ? "." : "", scalar(f));
         BASE_TRY(next_event(f, err));
-        BASE_TRY(read_value(f, settings, name, depth, err));
+        BASE_TRY(read_value(f, name, depth, err));
     }
 }
 
-static int read_document(struct file *f, struct nodei_settings *settings, struct base_err *err)
+static int read_document(struct file *f, struct base_err *err)
 {
     BASE_TRY(next_event(f, err)); /* stream start */
     BASE_TRY(next_event(f, err));
@@ -158,7 +151,7 @@ static int read_document(struct file *f, struct nodei_settings *settings, struct
         return BASE_OK;
     if (f->event.type != YAML_MAPPING_START_EVENT)
         return report_error(f, err, "expected lines of the form \"option: value\"");
-    return read_mapping(f, settings, "", 0, err);
+    return read_mapping(f, "", 0, err);
 }
 
 /* Applies the file's options, or none of them if there is an error. Closes `in`. */
@@ -171,11 +164,11 @@ static int read_file(FILE *in, const char *path, bool untrusted, struct nodei_se
     if (!yaml_parser_initialize(&f.parser)) {
         rc = base_err_set(err, BASE_E_NOMEM, "read %s: out of memory", path);
     } else {
-        struct nodei_settings read = *settings;
+        f.settings = *settings;
         yaml_parser_set_input_file(&f.parser, in);
-        rc = read_document(&f, &read, err);
+        rc = read_document(&f, err);
         if (rc == BASE_OK)
-            *settings = read;
+            *settings = f.settings;
         if (f.has_event)
             yaml_event_delete(&f.event);
         yaml_parser_delete(&f.parser);
