@@ -16,7 +16,6 @@
  *     files that never change. */
 #include <stddef.h>
 
-#include "node/client.h"
 #include "node/core/core.h"
 #include "node/core/features.h"
 #include "node/ipc/ipc.h"

@@ -7,10 +7,6 @@
 #include "node/core/core.h"
 #include "node/core/types.h"
 
-struct base_err;
-struct node;
-struct nodei_daemon;
-
 /* Like node_open(), but with the daemon's configuration and callback (struct nodei_daemon). */
 BASE_MUST int nodei_open_configured(const struct node_config *config,
                                     const struct nodei_daemon *daemon, struct node **out,

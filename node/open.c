@@ -16,7 +16,6 @@
  *  3. Every start has a new generation number, which is durable before any request is served.
  *  4. The order of closing is: store (which needs the executor to flush), executor, timestamps,
  *     catalog, lock. */
-#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <sys/mman.h>
@@ -26,7 +25,6 @@
 #include "base/fs.h"
 #include "base/log.h"
 #include "cql/exec.h"
-#include "lsm/lsm.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/conflict/conflict.h"

@@ -6,7 +6,6 @@
  * hour while it lasts, and when it ends. */
 #include "node/cluster/certificates.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>

@@ -11,7 +11,6 @@
 #include "base/bytes.h"
 
 struct base_degraded;
-struct base_err;
 struct net_http_request;
 struct nodei_cluster;
 struct nodei_authorizer;

@@ -1,8 +1,6 @@
 /* The parser of cluster URLs. location.h gives the syntax. */
 #include "node/config/location.h"
 
-#include <stdio.h>
-
 #include "cql/wire/wire.h"
 #include "net/net.h"
 

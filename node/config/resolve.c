@@ -1,6 +1,5 @@
 /* Resolves a node's configuration from the defaults, the directory's ringlet.yaml, the daemon's
  * configuration file and the caller's options, and tracks the source of each value. */
-#include <stdio.h>
 
 #include "node/client.h"
 #include "node/config/option.h"

@@ -1,6 +1,4 @@
 /* Accessors, health check and lock initialization of a node. */
-#include <dirent.h>
-#include <sys/stat.h>
 
 #include "lsm/lsm.h"
 #include "node/client.h"

@@ -11,7 +11,6 @@
 
 #include "base/bytes.h"
 
-struct base_err;
 struct node;
 
 #define NODEI_CATALOG_REMEDY                                                                       \

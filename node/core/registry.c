@@ -11,7 +11,6 @@
  *     consistent (node/fork.c). The child keeps the same nodes, except for temporary ones, which
  *     end with their process. */
 #include <errno.h>
-#include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
 

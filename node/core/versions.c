@@ -8,7 +8,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "catalog/catalog.h"
 #include "config.h"
 #include "node/core/core.h"
 #include "ring/members.h"

@@ -13,7 +13,6 @@
  *  3. Lock order: node->owner_lock (held while finding an owner), then the pool's mutex (held
  *     briefly). */
 #include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
@@ -24,7 +23,6 @@
 #include "net/fork.h"
 #include "node/ipc/call.h"
 #include "node/os/os.h"
-#include "node/session/session.h"
 
 /* A thread that hits the connection limit polls for a free connection every 2 ms, for 10 s. */
 enum { CONN_POLL_US = 2000, CONN_POLLS_MAX = 5000 };

@@ -9,7 +9,6 @@
 
 #include "base/consistency.h"
 #include "model/page/command.h"
-#include "model/row/condition.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "model/schema/tombstone_gc.h"
@@ -17,7 +16,6 @@
 #include "node/conflict/conflict.h"
 #include "node/core/features.h"
 #include "node/query/query.h"
-#include "node/session/pages.h"
 #include "node/session/session.h"
 #include "node/system/system.h"
 #include "replication/cdc/messages.h"

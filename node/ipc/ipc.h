@@ -5,9 +5,6 @@
 
 #include "node/core/core.h"
 
-struct node;
-struct nodei_backend;
-
 /* Creates the owner's struct nodei_shared_state in memory that other processes can map. Call it
  * before the node's timestamps are opened. */
 BASE_MUST int nodei_ipc_create_shared_state(struct node *node, struct base_err *err);

@@ -23,7 +23,6 @@
 #include "node/core/progress.h"
 #include "node/ipc/ipc_private.h"
 #include "node/os/os.h"
-#include "node/session/session.h"
 #include "ring/members.h"
 
 #define LOAD_TIMEOUT_NS UINT64_C(10000000000)

@@ -25,7 +25,6 @@
 #include "model/row/mutation.h"
 #include "model/row/transaction.h"
 #include "node/client.h"
-#include "node/session/session.h"
 
 struct txn_request {
     struct model_transaction spec;

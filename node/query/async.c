@@ -21,11 +21,8 @@
 #include "node/system/system.h"
 #include "replication/replication.h"
 
-#include <arpa/inet.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
 #define CHANGE_TRIES_MAX 20 /* retries of a schema change that loses to concurrent ones */
 

@@ -4,7 +4,6 @@
 #include <ctype.h>
 #include <semaphore.h>
 #include <stdio.h>
-#include <unistd.h>
 
 #include "base/consistency.h"
 #include "base/json.h"

@@ -8,7 +8,6 @@
  *
  * Each write runs in the background and is best effort. It is not retried if the tables do not
  * exist yet or no replica is alive. A node that serves no clients does not maintain them. */
-#include <arpa/inet.h>
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -17,7 +16,6 @@
 #include "base/container/compare.h"
 #include "base/log.h"
 #include "model/schema/schema.h"
-#include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "node/query/internal.h"

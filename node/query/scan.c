@@ -9,9 +9,7 @@
  *  1. Workers pause while PAGES_MAX pages per thread are queued, so a slow consumer slows the scan
  *     down instead of increasing memory use.
  *  2. Workers never touch the caller's session, and they end before node_scan_free() returns. */
-#include <errno.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "base/clock.h"
 #include "base/consistency.h"

@@ -18,9 +18,7 @@
  *  3. Other roles may be allowed to read traces, and spans leave the node. A trace therefore holds
  *     only the redacted text of its statement (base/redact/redact.h), and no bound values.
  *  4. The session ID of a role's request identifies that role (docs/decisions/0075). */
-#include <arpa/inet.h>
 #include <stdio.h>
-#include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/checksum.h"

@@ -14,9 +14,7 @@
 #include "base/bytes.h"
 
 struct base_arena;
-struct base_buf;
 struct model_change;
-struct base_err;
 struct model_filter;
 struct model_index;
 struct model_live_row;

@@ -16,11 +16,8 @@
  *  7. From its second page on, a read without a limit fetches one page ahead of its consumer. */
 #include <semaphore.h>
 #include <stdatomic.h>
-#include <time.h>
 #include <unistd.h>
 
-#include "model/page/page.h"
-#include "model/type/key.h"
 #include "net/net.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"

@@ -4,7 +4,6 @@
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"
-#include "node/session/session.h"
 
 #define DDL_TRIES_MAX 1000 /* limit on retries after concurrent schema changes */
 

@@ -22,7 +22,6 @@
 #include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/core/core.h"
-#include "node/session/backend.h"
 #include "node/session/read_values.h"
 #include "node/session/session.h"
 

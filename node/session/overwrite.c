@@ -11,7 +11,6 @@
 #include "node/conflict/conflict.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"
-#include "node/session/pages.h"
 #include "node/session/session.h"
 
 static int describe_failure(int rc, struct base_err *err)

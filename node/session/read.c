@@ -14,7 +14,6 @@
 #include "node/conflict/conflict.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"
-#include "node/session/pages.h"
 #include "node/session/session.h"
 
 #include <unistd.h>

@@ -17,13 +17,12 @@
  *
  * Either the session sees the new epoch and finds the table gone, or DROP sees the session inside
  * and waits. */
-#include <time.h>
 
+#include "node/session/session.h"
 #include "base/consistency.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"
-#include "node/session/session.h"
 
 int node_session_new(struct node *node, struct node_session **out, struct base_err *err)
 {

@@ -13,10 +13,8 @@
 #include "base/bytes.h"
 
 struct base_arena;
-struct base_buf;
 struct model_mutation;
 struct model_change;
-struct base_err;
 struct model_read;
 struct model_source;
 struct model_table;

@@ -6,7 +6,6 @@
 
 #include "lsm/lsm.h"
 
-struct base_err;
 struct model_schema;
 struct model_table;
 struct lsm_spill;

@@ -11,7 +11,6 @@
 
 #include "base/bytes.h"
 
-struct base_err;
 struct model_table;
 struct node;
 struct node_session;

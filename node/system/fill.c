@@ -5,16 +5,13 @@
  *  1. The first error is kept and no rows are added after it, so callers check only at the end.
  *  2. Every row has all its key columns, each with a value that the key encoding preserves
  *     exactly. */
-#include <arpa/inet.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <sys/socket.h>
 
 #include "lsm/lsm.h"
 #include "model/row/multicell.h"
 #include "model/row/mutation.h"
 #include "model/type/key.h"
-#include "node/client.h"
 #include "node/core/core.h"
 #include "node/system/system.h"
 

@@ -7,10 +7,8 @@
 #include "base/redact/redact.h"
 #include "lsm/lsm.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/service.h"
 #include "node/core/backups.h"
 #include "node/core/core.h"
-#include "node/os/os.h"
 #include "node/system/system.h"
 #include "replication/replication.h"
 
