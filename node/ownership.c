@@ -348,6 +348,7 @@ static int open_components(struct node *node, const struct nodei_daemon *daemon,
 static int open_as_owner(struct node *node, const struct nodei_daemon *daemon, struct base_err *err)
 {
     BASE_ASSERT(node->lock_fd >= 0 && !node->store && !node->catalog);
+    base_err_clear(err); /* An earlier attempt may have found the directory locked. */
     int rc = check_no_untrusted_options(node, err);
     if (rc == BASE_OK && !node->temporary) /* nobody else uses the path of a temporary directory */
         rc = nodei_guarded_fs_arm(&node->guard, node->lock_fd, err);

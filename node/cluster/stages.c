@@ -250,9 +250,8 @@ static struct repl_store_op *run_writes(struct nodei_writer *writer, struct repl
 
 /* Reads. */
 
-/* Executes a read with the calling thread's own session. `spare` holds that thread's released read
- * iterator, which is reused. Do not call this for an operation marked `unwanted`: its table and
- * schema snapshot may be gone. */
+/* Executes a read with the calling thread's own `writer`, and reuses its released read iterator. Do
+ * not call this for an operation marked `unwanted`: its table and schema snapshot may be gone. */
 static void execute_read(struct nodei_writer *writer, struct repl_store_op *op)
 {
     struct model_source *source = NULL, *reuse = writer->spare;

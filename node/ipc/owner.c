@@ -149,8 +149,8 @@ static int receive_handshake(const struct client_conn *conn, enum nodei_attach_m
 {
     struct nodei_handshake handshake;
     uint8_t text[NODEI_HANDSHAKE_TEXT_MAX];
-    if (!read_all(conn->channel.socket, &handshake,
-                  sizeof handshake)) /* the client may simply retry */
+    /* After UNAVAILABLE the client may simply retry. */
+    if (!read_all(conn->channel.socket, &handshake, sizeof handshake))
         return base_err_set(err, BASE_E_UNAVAILABLE,
                             "the handshake timed out or the owner is closing");
     if (handshake.magic != NODEI_HANDSHAKE_MAGIC || handshake.text_len > sizeof text ||

@@ -213,8 +213,8 @@ int nodei_trace_begin(struct nodei_client *client, struct base_slice query, stru
     trace->node = node;
     trace->request = "Execute CQL3 query";
     trace->consistency = trace->serial_consistency = -1;
-    /* The clock sequence, which comes from the host ID, still distinguishes the IDs of two
-     * nodes. */
+    /* The role's tag replaces the UUID's node field. The clock sequence, which comes from the host
+     * ID, still distinguishes the IDs of two nodes. */
     trace->id = nodei_timeuuid(node);
     (void)tag_with_role(&trace->id, client);
     trace->began_ns = base_clock_mono(node->clock).ns;

@@ -81,7 +81,7 @@ struct nodei_backend {
     /* True if conditions are evaluated by the replicas, outside the session's transaction. */
     bool evaluates_remotely;
     /* Waits until requests can be served. May return UNAVAILABLE or INTERRUPTED. `session` may be
-     * NULL. NULL if the backend is always ready, or if each request finds its server itself. */
+     * NULL. A backend omits this if it is always ready, or if each request finds its own server. */
     int (*wait)(struct node *node, const struct node_session *session, struct base_err *err);
     /* Checks that the table exists before a write is buffered, and sets *durable if its keyspace
      * has durable writes. Returns NOTFOUND if the table does not exist. */

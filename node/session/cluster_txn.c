@@ -180,7 +180,6 @@ static void start_next_transaction(struct transactional_write *p)
             "a write to transactional tables is limited to %d partitions; commit more often",
             MODEL_TRANSACTION_PARTITIONS_MAX);
     if (rc == BASE_OK) {
-        p->transaction.outcome = (struct repl_outcome){0};
         repl_transaction_start(p->cluster->repl, &p->transaction);
         return;
     }

@@ -524,7 +524,6 @@ size_t nodei_count_partitions_with_reads(const struct node_session *session,
     return total;
 }
 
-/* Validates all reads. The last round also applies `write` if `applies` is set. */
 int nodei_validate_reads(struct node_session *session, const struct model_write *write,
                          bool applies, struct base_err *err)
 {

@@ -185,8 +185,8 @@ uint64_t nodei_hash_partition(struct base_uuid table_id, struct base_slice pkey)
  * be too high. Returns 0 if no partition has been read. */
 size_t nodei_count_partitions_with_reads(const struct node_session *session,
                                          const uint64_t *written, size_t count);
-/* Returns CONFLICT if a recorded read has changed. If `applies` is set, the last round of the
- * validation also applies `write`. Otherwise the caller applies it afterwards. */
+/* Returns CONFLICT if a recorded read has changed. If `applies` is set and a partition read is
+ * recorded, the last round also applies `write`. Otherwise the caller applies it afterwards. */
 BASE_MUST int nodei_validate_reads(struct node_session *session, const struct model_write *write,
                                    bool applies, struct base_err *err);
 /* Applies `write` if no recorded read has changed, and otherwise returns CONFLICT. */
