@@ -53,7 +53,6 @@ libnode_la_SOURCES = \
 	node/core/auto_snapshot.c \
 	node/core/backups.h \
 	node/core/change_logs.c \
-	node/core/change_logs.h \
 	node/core/changes_port.c \
 	node/core/changes_port.h \
 	node/core/clock.c \
@@ -74,10 +73,8 @@ libnode_la_SOURCES = \
 	node/core/timestamp.c \
 	node/core/types.h \
 	node/core/versions.c \
-	node/ipc/availability.c \
 	node/ipc/call.c \
 	node/ipc/call.h \
-	node/ipc/change_logs.c \
 	node/ipc/channel.c \
 	node/ipc/channel.h \
 	node/ipc/client.c \
@@ -85,7 +82,6 @@ libnode_la_SOURCES = \
 	node/ipc/ipc.h \
 	node/ipc/ipc_private.h \
 	node/ipc/owner.c \
-	node/ipc/requests.c \
 	node/ipc/secondary.c \
 	node/ipc/spill.c \
 	node/ipc/transact.c \
@@ -115,6 +111,7 @@ libnode_la_SOURCES = \
 	node/query/disk_usage.c \
 	node/query/guardrails.c \
 	node/query/guardrails.h \
+	node/query/history.c \
 	node/query/internal.c \
 	node/query/internal.h \
 	node/query/otlp.c \
@@ -122,11 +119,9 @@ libnode_la_SOURCES = \
 	node/query/owned_tables.c \
 	node/query/owned_tables.h \
 	node/query/query.h \
-	node/query/repair_history.c \
 	node/query/scan.c \
 	node/query/system_keyspaces.c \
 	node/query/tracing.c \
-	node/query/view_status.c \
 	node/session/availability.c \
 	node/session/backend.h \
 	node/session/backend_cluster.c \

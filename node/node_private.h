@@ -7,10 +7,6 @@
 #include "node/core/core.h"
 #include "node/core/types.h"
 
-struct base_err;
-struct node;
-struct nodei_daemon;
-
 /* Like node_open(), but with the daemon's configuration and callback (struct nodei_daemon). */
 BASE_MUST int nodei_open_configured(const struct node_config *config,
                                     const struct nodei_daemon *daemon, struct node **out,
@@ -47,7 +43,5 @@ void nodei_flush_before_release(struct node *node);
 /* Closes the store, executor and catalog and releases the lock, skipping those that are not
  * open. */
 void nodei_release_ownership(struct node *node);
-/* Removes the directory of a temporary node (open.c). */
-void nodei_remove_directory(struct node *node);
 
 #endif

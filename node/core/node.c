@@ -1,6 +1,4 @@
 /* Accessors, health check and lock initialization of a node. */
-#include <dirent.h>
-#include <sys/stat.h>
 
 #include "lsm/lsm.h"
 #include "node/client.h"
@@ -13,6 +11,14 @@ struct base_uuid nodei_uuid_v4(struct base_random *random)
     id.b[6] = (uint8_t)((id.b[6] & 0x0f) | 0x40);
     id.b[8] = (uint8_t)((id.b[8] & 0x3f) | 0x80);
     return id;
+}
+
+int nodei_allow_missing(int rc, struct base_err *err)
+{
+    if (rc != BASE_E_NOTFOUND)
+        return rc;
+    base_err_clear(err);
+    return BASE_OK;
 }
 
 void nodei_init_process_state(struct node *node)
@@ -40,6 +46,16 @@ void nodei_destroy_locks(struct node *node)
     pthread_mutex_destroy(&node->build_mutex);
     for (size_t i = 0; i < NODEI_CONDITION_LOCKS; i++)
         pthread_mutex_destroy(&node->condition_mutexes[i]);
+}
+
+void nodei_cond_wait_for(pthread_cond_t *cond, pthread_mutex_t *mutex, long timeout_ns)
+{
+    struct timespec until;
+    clock_gettime(CLOCK_REALTIME, &until);
+    until.tv_nsec += timeout_ns;
+    until.tv_sec += until.tv_nsec / 1000000000;
+    until.tv_nsec %= 1000000000;
+    pthread_cond_timedwait(cond, mutex, &until);
 }
 
 const char *node_dir(const struct node *node)

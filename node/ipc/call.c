@@ -13,7 +13,6 @@
  *  3. Lock order: node->owner_lock (held while finding an owner), then the pool's mutex (held
  *     briefly). */
 #include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
@@ -24,7 +23,6 @@
 #include "net/fork.h"
 #include "node/ipc/call.h"
 #include "node/os/os.h"
-#include "node/session/session.h"
 
 /* A thread that hits the connection limit polls for a free connection every 2 ms, for 10 s. */
 enum { CONN_POLL_US = 2000, CONN_POLLS_MAX = 5000 };
@@ -159,19 +157,17 @@ static int connect_owner(const struct node *node, int *out, struct base_err *err
 
 int nodei_conn_open(struct node *node, struct nodei_conn **out, struct base_err *err)
 {
-    struct nodei_conn *conn = calloc(1, sizeof *conn);
     int socket, fds[2] = {-1, -1};
     *out = NULL;
-    if (!conn)
-        return base_err_no_memory(err, "connect to the process that owns the data directory");
-    if (atomic_load(&node->attachment->pool.count) >=
-        NODEI_IPC_CONNECTIONS_MAX) { /* the owner would reject it */
-        free(conn);
+    /* The owner would reject the connection. */
+    if (atomic_load(&node->attachment->conn_count) >= NODEI_IPC_CONNECTIONS_MAX)
         return base_err_set(
             err, BASE_E_LIMIT,
             "too many concurrent requests to the process that owns the data directory (limit %u)",
             NODEI_IPC_CONNECTIONS_MAX);
-    }
+    struct nodei_conn *conn = calloc(1, sizeof *conn);
+    if (!conn)
+        return base_err_no_memory(err, "connect to the process that owns the data directory");
     conn->owner_generation = atomic_load(&node->attachment->owner_generation);
     int rc = connect_owner(node, &socket, err);
     if (rc == BASE_OK)
@@ -187,16 +183,13 @@ int nodei_conn_open(struct node *node, struct nodei_conn **out, struct base_err 
     for (int i = 0; i < 2; i++)
         if (fds[i] >= 0)
             close(fds[i]);
+    conn->channel.socket = socket;
     if (rc == BASE_OK) {
-        conn->channel.socket = socket;
-        nodei_pool_add(&node->attachment->pool, &conn->pooled);
+        atomic_fetch_add(&node->attachment->conn_count, 1);
         *out = conn;
         return rc;
     }
-    if (conn->channel.area)
-        nodei_channel_fini(&conn->channel);
-    if (socket >= 0)
-        close(socket);
+    nodei_channel_fini(&conn->channel);
     free(conn);
     return rc;
 }
@@ -205,7 +198,7 @@ void nodei_conn_free(struct nodei_attachment *a, struct nodei_conn *conn)
 {
     if (!conn)
         return;
-    nodei_pool_remove(&a->pool, &conn->pooled);
+    atomic_fetch_sub(&a->conn_count, 1);
     nodei_channel_fini(&conn->channel);
     free(conn);
 }
@@ -286,9 +279,7 @@ int nodei_call_begin(struct nodei_ipc_call *call, struct base_err *err)
                 return BASE_OK;
             /* The secondary instance is not loaded, or the catalog has changed since it was. Only
              * an owner changes the catalog, so look for one before reading the files again. */
-            int rc = find_owner(node, owner_generation, err);
-            if (rc != BASE_OK)
-                return rc;
+            BASE_TRY(find_owner(node, owner_generation, err));
             continue;
         }
         int rc = acquire_conn(call, err);
@@ -307,9 +298,7 @@ int nodei_call_begin(struct nodei_ipc_call *call, struct base_err *err)
         call->conn = NULL;
         if (rc != BASE_E_CLOSED && rc != BASE_E_UNAVAILABLE && rc != BASE_E_UNAUTHORIZED)
             return rc;
-        rc = find_owner(node, owner_generation, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(find_owner(node, owner_generation, err));
     }
 }
 

@@ -23,7 +23,6 @@
 #include "node/core/progress.h"
 #include "node/ipc/ipc_private.h"
 #include "node/os/os.h"
-#include "node/session/session.h"
 #include "ring/members.h"
 
 #define LOAD_TIMEOUT_NS UINT64_C(10000000000)
@@ -58,11 +57,9 @@ static void unload(struct nodei_secondary *s)
         return;
     int rc = lsm_close(node->store, UINT64_MAX, NULL);
     BASE_ASSERT(rc != BASE_E_BUSY);
-    if (node->executor)
-        node_executor_close(node->executor);
-    if (node->catalog)
-        cat_close(node->catalog);
-    nodei_schema_close(node);
+    node_executor_close(node->executor);
+    cat_close(node->catalog);
+    model_schema_release(node->schema);
     nodei_destroy_locks(node);
     free(node);
 }
@@ -123,16 +120,13 @@ static int open_catalog(struct nodei_secondary *s, struct base_err *err)
         rc = cat_file_read_meta(s->catalog_file, path, &s->head, err);
     int tested = nodei_dirlock_test(node->dir, &is_locked, rc == BASE_OK ? err : NULL);
     s->is_idle = !is_locked;
-    if (rc == BASE_OK)
-        rc = tested;
-    if (rc == BASE_OK)
-        rc = cat_open_file(node->fs, path, &node->catalog, err);
-    if (rc == BASE_OK)
-        rc = cat_identity_get(node->catalog, &node->identity, err);
-    if (rc == BASE_OK)
-        memcpy(node->settings.cluster_name, node->identity.cluster_name,
-               sizeof node->identity.cluster_name);
-    return rc == BASE_OK ? nodei_versions_check(node, err) : rc;
+    BASE_TRY(rc);
+    BASE_TRY(tested);
+    BASE_TRY(cat_open_file(node->fs, path, &node->catalog, err));
+    BASE_TRY(cat_identity_get(node->catalog, &node->identity, err));
+    memcpy(node->settings.cluster_name, node->identity.cluster_name,
+           sizeof node->identity.cluster_name);
+    return nodei_versions_check(node, err);
 }
 
 /* Returns CONFIG if the directory belongs to a cluster of several members, because its files then

@@ -18,13 +18,11 @@
 #include "node/query/internal.h"
 #include "node/query/query.h"
 #include "node/session/session.h"
+#include "node/system/system.h"
 #include "replication/replication.h"
 
-#include <arpa/inet.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
 #define CHANGE_TRIES_MAX 20 /* retries of a schema change that loses to concurrent ones */
 
@@ -36,14 +34,11 @@ static struct nodei_client *client_of(struct cql_ports *ports)
 /* Stores the host of `address` (HOST:PORT) in `out`. Returns false if it is not numeric. */
 static bool set_failed_address(struct base_slice address, struct cql_failed_replica *out)
 {
-    char text[128], host[64];
+    char host[64];
     uint16_t port;
-    snprintf(text, sizeof text, "%.*s", BASE_SLICE_ARG(address));
-    if (net_address_parse(text, host, &port, NULL) != BASE_OK)
+    if (!nodei_split_address(address, host, &port))
         return false;
-    out->address_len = inet_pton(AF_INET, host, out->address) == 1    ? 4
-                       : inet_pton(AF_INET6, host, out->address) == 1 ? 16
-                                                                      : 0;
+    out->address_len = nodei_parse_inet(host, out->address);
     return out->address_len > 0;
 }
 
@@ -56,10 +51,8 @@ static bool describe_failed_replica(const struct repl *repl,
     const struct ring_state *ring = repl_ring(repl);
     *out = (struct cql_failed_replica){
         .reason = failed->rc == BASE_E_STALE ? CQL_FAILED_INCOMPATIBLE_SCHEMA : CQL_FAILED_UNKNOWN};
-    for (size_t i = 0; i < ring->member_count; i++)
-        if (base_uuid_equal(ring->members[i].host_id, failed->host_id))
-            return set_failed_address(ring->members[i].address, out);
-    return false;
+    const int member = ring_member_find(ring, failed->host_id);
+    return member >= 0 && set_failed_address(ring->members[member].address, out);
 }
 
 int nodei_client_check_table(struct cql_ports *ports, const struct model_table *table,
@@ -107,13 +100,6 @@ struct cql_outcome nodei_loop_convert_outcome(const struct node *node, const str
     return out;
 }
 
-int nodei_loop_copy_error(const struct repl_outcome *o, struct base_err *err)
-{
-    if (o->rc == BASE_OK)
-        return BASE_OK;
-    return base_err_set(err, o->rc, "%s", o->err.text[0] ? o->err.text : base_err_describe(o->rc));
-}
-
 /* Writes. */
 
 struct loop_write {
@@ -123,19 +109,12 @@ struct loop_write {
     bool in_call, completed;
 };
 
-/* Copies the coordinator's outcome to the CQL write and frees `w`. */
-static void complete_write(struct loop_write *w)
-{
-    struct cql_write *write = w->write;
-    write->outcome = nodei_loop_convert_outcome(w->client->node, &w->repl.outcome, true);
-    write->rc = nodei_loop_copy_error(&w->repl.outcome, &write->err);
-    write->state = NULL;
-    free(w);
-}
-
+/* Copies the coordinator's outcome to the CQL write. Frees `w` unless loop_write() is running. */
 static void write_done(struct repl_write *repl)
 {
     struct loop_write *w = BASE_CONTAINER(repl, struct loop_write, repl);
+    struct cql_write *write = w->write;
+    BASE_ASSERT(!w->completed);
     w->completed = true;
     /* Report a write to a dropped table as INVALID. STALE is left as it is, because the executor
      * then resolves the statement against the new schema, where the name may refer to a new
@@ -143,14 +122,15 @@ static void write_done(struct repl_write *repl)
     if (repl->outcome.rc != BASE_E_STALE)
         nodei_write_check_dropped(w->client->node, repl);
     if (repl->outcome.rc == BASE_E_CONDITION &&
-        base_buf_put_slice(&w->write->current, repl->current) != BASE_OK)
+        base_buf_put_slice(&write->current, repl->current) != BASE_OK)
         repl->outcome.rc = base_err_set(&repl->outcome.err, BASE_E_NOMEM,
                                         "nothing was written; out of memory while returning the "
                                         "current values for the condition");
+    write->outcome = nodei_loop_convert_outcome(w->client->node, &repl->outcome, true);
+    write->rc = nodei_copy_error(&repl->outcome, &write->err);
     if (w->in_call)
         return;
-    struct cql_write *write = w->write;
-    complete_write(w);
+    free(w);
     write->ready(write);
 }
 
@@ -178,7 +158,6 @@ static enum cql_progress loop_write(struct cql_ports *ports, struct cql_write *w
     }
     w->client = client_of(ports);
     w->write = write;
-    write->state = w;
     w->repl = (struct repl_write){.spec = write->spec, .done = write_done};
     w->in_call = true;
     uint64_t observer = nodei_trace_install_observer(w->client);
@@ -187,37 +166,32 @@ static enum cql_progress loop_write(struct cql_ports *ports, struct cql_write *w
     w->in_call = false;
     if (!w->completed)
         return CQL_PENDING;
-    complete_write(w);
+    free(w);
     return CQL_DONE;
 }
 
 /* Transactions. */
 
 struct loop_transaction {
-    struct nodei_transaction inner;
+    struct repl_transaction inner;
     struct nodei_client *client;
     struct cql_transaction *transaction;
     bool in_call, completed;
 };
 
-/* Copies the outcome to the CQL transaction and frees `t`. */
-static void complete_transaction(struct loop_transaction *t)
-{
-    struct cql_transaction *to = t->transaction;
-    to->outcome = nodei_loop_convert_outcome(t->client->node, &t->inner.outcome, true);
-    to->rc = nodei_loop_copy_error(&t->inner.outcome, &to->err);
-    to->state = NULL;
-    free(t);
-}
-
-static void transaction_done(struct nodei_transaction *inner)
+/* Copies the outcome to the CQL transaction. Frees `t` unless loop_transact() is running. */
+static void transaction_done(struct repl_transaction *inner)
 {
     struct loop_transaction *t = BASE_CONTAINER(inner, struct loop_transaction, inner);
+    struct cql_transaction *transaction = t->transaction;
+    BASE_ASSERT(!t->completed);
     t->completed = true;
+    nodei_transaction_check_dropped(t->client->node, inner);
+    transaction->outcome = nodei_loop_convert_outcome(t->client->node, &inner->outcome, true);
+    transaction->rc = nodei_copy_error(&inner->outcome, &transaction->err);
     if (t->in_call)
         return;
-    struct cql_transaction *transaction = t->transaction;
-    complete_transaction(t);
+    free(t);
     transaction->ready(transaction);
 }
 
@@ -233,14 +207,13 @@ static enum cql_progress loop_transact(struct cql_ports *ports, struct cql_trans
                                    .client = client,
                                    .transaction = transaction,
                                    .in_call = true};
-    transaction->state = t;
     uint64_t observer = nodei_trace_install_observer(client);
-    nodei_transaction_start(client->node->cluster, &t->inner);
+    repl_transaction_start(client->node->cluster->repl, &t->inner);
     repl_trace_observer_set(client->node->cluster->repl, observer);
     t->in_call = false;
     if (!t->completed)
         return CQL_PENDING;
-    complete_transaction(t);
+    free(t);
     return CQL_DONE;
 }
 
@@ -257,22 +230,13 @@ struct loop_change {
     bool in_call, completed;
 };
 
-static void change_free(struct loop_change *c)
-{
-    if (c->schema)
-        model_schema_release(c->schema);
-    base_arena_fini(&c->arena);
-    free(c);
-}
-
 /* Analyzes the statement against the current schema and submits the change. Returns false if the
  * analysis failed or there is nothing to change. */
 static bool submit_change(struct loop_change *c)
 {
     struct cql_admin *admin = c->admin;
     struct node *node = c->client->node;
-    if (c->schema)
-        model_schema_release(c->schema);
+    model_schema_release(c->schema);
     base_arena_reset(&c->arena);
     c->schema = node_schema(node);
     struct cql_context context = nodei_cql_context(node, "", c->schema);
@@ -302,7 +266,7 @@ static bool handle_change_outcome(struct loop_change *c)
     if (outcome->rc == BASE_E_STALE && c->tries++ < CHANGE_TRIES_MAX)
         return false;
     admin->outcome = nodei_loop_convert_outcome(c->client->node, outcome, true);
-    admin->rc = nodei_loop_copy_error(outcome, &admin->err);
+    admin->rc = nodei_copy_error(outcome, &admin->err);
     if (admin->rc == BASE_OK)
         admin->rc = nodei_admin_set_change_result(admin, &c->ddl.change, &admin->err);
     return true;
@@ -329,7 +293,9 @@ static enum cql_progress end_change(struct loop_change *c)
         c->admin->rc == BASE_OK && !c->ddl.nothing
             ? authorizer->end_change(c->client, c->admin, &c->ddl.change)
             : CQL_DONE;
-    change_free(c);
+    model_schema_release(c->schema);
+    base_arena_fini(&c->arena);
+    free(c);
     return progress;
 }
 
@@ -397,19 +363,19 @@ static enum cql_progress loop_refresh_permissions(struct cql_ports *ports,
 
 /* Clock, RNG and tracing. */
 
-static int64_t loop_timestamp(struct cql_ports *ports)
+int64_t nodei_client_timestamp(struct cql_ports *ports)
 {
     return node_timestamp(client_of(ports)->node);
 }
 
-static int64_t loop_now_us(struct cql_ports *ports)
+int64_t nodei_client_now_us(struct cql_ports *ports)
 {
     return base_clock_wall(client_of(ports)->node->clock).us;
 }
 
-static void loop_random(struct cql_ports *ports, void *out, size_t len)
+void nodei_client_random(struct cql_ports *ports, void *out, size_t len)
 {
-    struct base_random *random = nodei_random(client_of(ports)->node);
+    struct base_random *random = client_of(ports)->node->random;
     random->ops->fill(random, out, (unsigned)len);
 }
 
@@ -423,9 +389,9 @@ static void loop_trace(struct cql_ports *ports, const char *fmt, ...)
     nodei_trace_event(client_of(ports), text);
 }
 
-static const struct cql_port_ops loop_ops = {.timestamp = loop_timestamp,
-                                             .now_us = loop_now_us,
-                                             .random = loop_random,
+static const struct cql_port_ops loop_ops = {.timestamp = nodei_client_timestamp,
+                                             .now_us = nodei_client_now_us,
+                                             .random = nodei_client_random,
                                              .authorize = nodei_client_authorize,
                                              .owns_trace = nodei_client_owns_trace,
                                              .refresh_permissions = loop_refresh_permissions,

@@ -128,7 +128,7 @@ static int open_page(struct nodei_loop_read *r, struct base_err *err)
     nodei_read_set_reserved(&r->client->node->cluster->read_admission, &r->ticket,
                             r->repl.page.len);
     r->read->outcome = nodei_loop_convert_outcome(r->client->node, &r->repl.outcome, false);
-    BASE_TRY(nodei_loop_copy_error(&r->repl.outcome, err));
+    BASE_TRY(nodei_copy_error(&r->repl.outcome, err));
     if (r->rows.more) /* this page continues an earlier one */
         BASE_TRY(node_check_table_intact(r->client->node, r->read->table, r->cmd.epoch, err));
     BASE_TRY(model_page_open_source(r->repl.page, r->cmd.reversed, NULL, &page, err));
@@ -283,13 +283,6 @@ void nodei_loop_read_close(struct cql_ports *ports, struct cql_read *read)
 
 /* The service. */
 
-static int init_spares(struct nodei_cluster *cluster, struct base_err *err)
-{
-    struct spare_reads *spares = calloc(1, sizeof *spares);
-    nodei_service_set_state(cluster, &nodei_reads_service, spares);
-    return spares ? BASE_OK : base_err_no_memory(err, "cluster");
-}
-
 static void free_spares(struct nodei_cluster *cluster)
 {
     struct spare_reads *spares = get_spares(cluster);
@@ -298,7 +291,7 @@ static void free_spares(struct nodei_cluster *cluster)
         spares->first = r->next;
         free_read(r);
     }
-    free(spares);
 }
 
-const struct nodei_service nodei_reads_service = {.init = init_spares, .free = free_spares};
+const struct nodei_service nodei_reads_service = {.state_size = sizeof(struct spare_reads),
+                                                  .free = free_spares};

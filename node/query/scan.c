@@ -9,9 +9,7 @@
  *  1. Workers pause while PAGES_MAX pages per thread are queued, so a slow consumer slows the scan
  *     down instead of increasing memory use.
  *  2. Workers never touch the caller's session, and they end before node_scan_free() returns. */
-#include <errno.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "base/clock.h"
 #include "base/consistency.h"
@@ -68,17 +66,6 @@ static bool is_stopped(void *ctx)
 {
     struct node_scan *scan = ctx;
     return atomic_load(&scan->stopped);
-}
-
-/* Waits on `changed` for at most POLL_NS. The caller holds the mutex. */
-static void wait_for_change(struct node_scan *scan)
-{
-    struct timespec until;
-    clock_gettime(CLOCK_REALTIME, &until);
-    until.tv_nsec += POLL_NS;
-    until.tv_sec += until.tv_nsec / 1000000000;
-    until.tv_nsec %= 1000000000;
-    pthread_cond_timedwait(&scan->changed, &scan->mutex, &until);
 }
 
 /* Worker threads. */
@@ -154,7 +141,7 @@ static int scan_range(struct node_scan *scan, struct node_query *query, unsigned
         const struct cql_result *result;
         pthread_mutex_lock(&scan->mutex);
         while (must_wait(scan))
-            wait_for_change(scan);
+            nodei_cond_wait_for(&scan->changed, &scan->mutex, POLL_NS);
         pthread_mutex_unlock(&scan->mutex);
         if (is_stopped(scan))
             return BASE_OK;
@@ -281,29 +268,24 @@ static int prepare(struct node_scan *scan, struct base_err *err)
         return base_err_no_memory(err, "scan");
     rc = node_query_prepare(scan->session, base_buf_view(&text), &scan->whole, err);
     base_buf_fini(&text);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
     const struct model_table *table = cql_prepared_table(node_query_prepared(scan->whole));
-    rc = table ? build_range_statement(scan, table)
-               : base_err_set(err, BASE_E_INVALID, "%.*s is not a table", BASE_SLICE_ARG(name));
-    if (rc == BASE_OK)
-        rc = nodei_reject_unvalidated_read(scan->session, table, "ringlet_scan", err);
-    if (rc == BASE_OK)
-        rc = nodei_note_read(scan->session, table, &(struct model_read){0}, err);
+    BASE_TRY(table
+                 ? build_range_statement(scan, table)
+                 : base_err_set(err, BASE_E_INVALID, "%.*s is not a table", BASE_SLICE_ARG(name)));
+    BASE_TRY(nodei_reject_unvalidated_read(scan->session, table, "ringlet_scan", err));
+    BASE_TRY(nodei_note_read(scan->session, table, &(struct model_read){0}, err));
     bool has_written = false;
-    if (rc == BASE_OK)
-        rc = nodei_txn_has_written(scan->session, table->view ? table->view->table_id : table->id,
-                                   &has_written, err);
+    BASE_TRY(nodei_txn_has_written(scan->session, table->view ? table->view->table_id : table->id,
+                                   &has_written, err));
     if (has_written)
-        rc = base_err_set(err, BASE_E_INVALID,
-                          "ringlet_scan would not see this transaction's writes to %.*s: commit "
-                          "first, or read the table with SELECT and allow_filtering",
-                          BASE_SLICE_ARG(name));
-    if (rc == BASE_OK)
-        rc = node_query_prepare(scan->session, base_buf_view(&scan->text), &query, err);
-    if (rc == BASE_OK)
-        node_query_free(query);
-    return rc;
+        return base_err_set(err, BASE_E_INVALID,
+                            "ringlet_scan would not see this transaction's writes to %.*s: commit "
+                            "first, or read the table with SELECT and allow_filtering",
+                            BASE_SLICE_ARG(name));
+    BASE_TRY(node_query_prepare(scan->session, base_buf_view(&scan->text), &query, err));
+    node_query_free(query);
+    return BASE_OK;
 }
 
 /* Fewer workers suffice if there are no resources for all of them. */
@@ -358,7 +340,7 @@ static int take_page(struct node_scan *scan, struct base_err *err)
     scan->page = NULL;
     pthread_mutex_lock(&scan->mutex);
     while (rc == BASE_OK && scan->rc == BASE_OK && !scan->first && scan->worker_count) {
-        wait_for_change(scan);
+        nodei_cond_wait_for(&scan->changed, &scan->mutex, POLL_NS);
         /* Release the mutex, because the interrupt check may call into the host application, which
          * takes its own locks. */
         pthread_mutex_unlock(&scan->mutex);
@@ -374,6 +356,7 @@ static int take_page(struct node_scan *scan, struct base_err *err)
         scan->first = scan->page->next;
         if (!scan->first)
             scan->last = &scan->first;
+        BASE_ASSERT(scan->page_count > 0);
         scan->page_count--;
         scan->rows = base_reader(base_buf_view(&scan->page->rows));
         pthread_cond_broadcast(&scan->changed);

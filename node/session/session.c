@@ -17,13 +17,12 @@
  *
  * Either the session sees the new epoch and finds the table gone, or DROP sees the session inside
  * and waits. */
-#include <time.h>
 
+#include "node/session/session.h"
 #include "base/consistency.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"
-#include "node/session/session.h"
 
 int node_session_new(struct node *node, struct node_session **out, struct base_err *err)
 {
@@ -49,7 +48,7 @@ void node_session_free(struct node_session *session)
 int node_wait_ready(struct node_session *session, struct base_err *err)
 {
     BASE_TRY(nodei_begin_request(session, err));
-    BASE_TRY(session->node->backend->wait(session->node, session, err));
+    BASE_TRY(nodei_backend_wait(session->node->backend, session->node, session, err));
     return node_refresh_schema(session, false, err);
 }
 
