@@ -47,7 +47,7 @@ struct serveri_api {
     struct node *node;
     struct net_loop *loop;
     struct serveri_logins *logins;
-    struct serveri_forwards *forwards;
+    struct serveri_forwards forwards;
     pthread_t workers[WORKERS_MAX];
     pthread_mutex_t lock;              /* protects the fields below */
     size_t worker_count, idle_workers; /* started workers; idle workers */
@@ -98,6 +98,7 @@ static void respond_to_command(struct net_task *task)
     struct command *command = BASE_CONTAINER(task, struct command, response_task);
     struct serveri_api *api = command->api;
     pthread_mutex_lock(&api->lock);
+    BASE_ASSERT(api->unanswered > 0);
     api->unanswered--;
     pthread_mutex_unlock(&api->lock);
     serveri_audit_end(&command->call, command->route->language, command->rc);
@@ -129,12 +130,6 @@ static struct command *dequeue_command(struct serveri_api *api)
     return command;
 }
 
-static int execute_command(struct command *command)
-{
-    BASE_TRY(check_access(command, &command->call.err));
-    return command->route->run(&command->call);
-}
-
 static void *run_worker(void *ctx)
 {
     struct serveri_api *api = ctx;
@@ -149,7 +144,9 @@ static void *run_worker(void *ctx)
             break;
         bool is_long = command->is_long;
         pthread_mutex_unlock(&api->lock);
-        command->rc = execute_command(command);
+        command->rc = check_access(command, &command->call.err);
+        if (command->rc == BASE_OK)
+            command->rc = command->route->run(&command->call);
         net_loop_post(api->loop, &command->response_task);
         pthread_mutex_lock(&api->lock);
         /* No signal is needed: this worker rechecks the queue for a waiting long command. */
@@ -279,7 +276,7 @@ static void dispatch_command(struct auth_role_wait *wait)
         route->respond(call);
     } else if (rc == BASE_OK &&
                !(route->is_command &&
-                 serveri_try_forward(api->forwards, call->request, call->name, command->access))) {
+                 serveri_try_forward(&api->forwards, call->request, call->name, command->access))) {
         if (!atomic_load(&api->node->backend))
             rc = nodei_cluster_check_ready(api->node, &err);
         if (rc == BASE_OK && (rc = queue_command(api, command, &err)) == BASE_OK)
@@ -326,8 +323,9 @@ static int create_command(struct serveri_api *api, struct net_http_request *requ
     return BASE_OK;
 }
 
-static void handle(struct serveri_api *api, struct net_http_request *request)
+static bool handle(struct nodei_cluster *cluster, struct net_http_request *request)
 {
+    struct serveri_api *api = nodei_service_get_state(cluster, &serveri_api_service);
     struct base_err err = {0};
     struct command *command;
     if (create_command(api, request, &command, &err) != BASE_OK)
@@ -337,33 +335,22 @@ static void handle(struct serveri_api *api, struct net_http_request *request)
         dispatch_command(&command->call.sender.wait);
     else
         serveri_logins_authenticate(api->logins, request, &command->call.sender, dispatch_command);
+    return true;
 }
 
 /* Startup and shutdown. */
 
-static struct serveri_api *get_api(const struct nodei_cluster *cluster)
-{
-    return nodei_service_get_state(cluster, &serveri_api_service);
-}
-
 static int open_api(struct nodei_cluster *cluster, struct base_err *err)
 {
     struct serveri_api *api = calloc(1, sizeof *api);
-    if (api) {
-        api->logins = serveri_logins_new(cluster);
-        api->forwards = serveri_forwards_new(cluster);
-    }
-    if (!api || !api->logins || !api->forwards) {
-        if (api) {
-            serveri_logins_free(api->logins);
-            serveri_forwards_free(api->forwards);
-        }
+    if (!api || !(api->logins = serveri_logins_new(cluster))) {
         free(api);
         return base_err_no_memory(err, "HTTP routes");
     }
     nodei_service_set_state(cluster, &serveri_api_service, api);
     api->node = cluster->node;
     api->loop = cluster->loop;
+    api->forwards.cluster = cluster;
     api->queue_end = &api->queue;
     pthread_mutex_init(&api->lock, NULL);
     pthread_cond_init(&api->changed, NULL);
@@ -377,7 +364,7 @@ static int open_api(struct nodei_cluster *cluster, struct base_err *err)
 static bool stop_api(struct serveri_api *api)
 {
     serveri_logins_stop(api->logins);
-    serveri_forwards_stop(api->forwards);
+    serveri_forwards_stop(&api->forwards);
     pthread_mutex_lock(&api->lock);
     api->stopping = true;
     struct command *queue = api->queue;
@@ -399,7 +386,7 @@ static bool stop_api(struct serveri_api *api)
 
 static void close_api(struct nodei_cluster *cluster)
 {
-    struct serveri_api *api = get_api(cluster);
+    struct serveri_api *api = nodei_service_get_state(cluster, &serveri_api_service);
     if (!api)
         return;
     bool idle = stop_api(api);
@@ -409,25 +396,18 @@ static void close_api(struct nodei_cluster *cluster)
     pthread_mutex_destroy(&api->lock);
     pthread_cond_destroy(&api->changed);
     serveri_logins_free(api->logins);
-    serveri_forwards_free(api->forwards);
     free(api);
     nodei_service_set_state(cluster, &serveri_api_service, NULL);
 }
 
 /* Service callbacks. */
 
-static bool handle_api(struct nodei_cluster *cluster, struct net_http_request *request)
-{
-    handle(get_api(cluster), request);
-    return true;
-}
-
 static bool api_is_done(struct nodei_cluster *cluster, bool late)
 {
     (void)late;
-    struct serveri_api *api = get_api(cluster);
+    struct serveri_api *api = nodei_service_get_state(cluster, &serveri_api_service);
     return !api || stop_api(api);
 }
 
 const struct nodei_service serveri_api_service = {
-    .open = open_api, .handle = handle_api, .is_done = api_is_done, .closed = close_api};
+    .open = open_api, .handle = handle, .is_done = api_is_done, .closed = close_api};

@@ -22,7 +22,7 @@
 #include "server/http/http_private.h"
 
 enum { JSON_EXPANSION_MAX = 8 }; /* how much longer than its rows a response may be */
-enum { VALUES_MAX = 4096, PAGE_ROWS = 5000, PAGE_ROWS_MAX = 100000, ON_LOOP_SIZE_MAX = 65536 };
+enum { PAGE_ROWS = 5000, PAGE_ROWS_MAX = 100000, ON_LOOP_SIZE_MAX = 65536 };
 
 struct request {
     struct base_arena arena;
@@ -57,30 +57,26 @@ static int parse_consistency(struct request *r, const struct base_json_walk *wal
                              struct base_err *err)
 {
     struct base_buf name;
-    base_buf_init(&name, 64);
-    int rc = get_text(walk, "consistency", &name, err);
-    if (rc == BASE_OK &&
-        (r->options.consistency = base_consistency_parse(base_buf_view(&name))) < 0)
-        rc = base_err_set(err, BASE_E_INVALID, "unknown consistency level %.*s",
-                          BASE_SLICE_ARG(base_buf_view(&name)));
-    base_buf_fini(&name);
-    return rc;
+    base_buf_init_in_arena(&name, &r->arena, 64);
+    BASE_TRY(get_text(walk, "consistency", &name, err));
+    r->options.consistency = base_consistency_parse(base_buf_view(&name));
+    if (r->options.consistency < 0)
+        return base_err_set(err, BASE_E_INVALID, "unknown consistency level %.*s",
+                            BASE_SLICE_ARG(name));
+    return BASE_OK;
 }
 
 static int parse_keyspace(struct request *r, const struct base_json_walk *walk,
                           struct base_err *err)
 {
     struct base_buf name;
-    base_buf_init(&name, 4096);
-    int rc = get_text(walk, "keyspace", &name, err);
-    if (rc == BASE_OK && (name.len == 0 || name.len > MODEL_NAME_LEN_MAX))
-        rc = invalid_field_error(err, "keyspace");
-    if (rc == BASE_OK) {
-        memcpy(r->session->keyspace, name.data, name.len);
-        r->session->keyspace[name.len] = 0;
-    }
-    base_buf_fini(&name);
-    return rc;
+    base_buf_init_in_arena(&name, &r->arena, 4096);
+    BASE_TRY(get_text(walk, "keyspace", &name, err));
+    if (name.len == 0 || name.len > MODEL_NAME_LEN_MAX)
+        return invalid_field_error(err, "keyspace");
+    memcpy(r->session->keyspace, name.data, name.len);
+    r->session->keyspace[name.len] = 0;
+    return BASE_OK;
 }
 
 static int parse_page_size(struct request *r, const struct base_json_walk *walk,
@@ -133,7 +129,7 @@ static int parse_body(struct request *r, struct base_slice body, struct base_err
     bool more;
     int rc;
     base_json_walk_begin(&walk, body);
-    while ((rc = base_json_walk_next(&walk, &more, err)) == BASE_OK && more && rc == BASE_OK) {
+    while ((rc = base_json_walk_next(&walk, &more, err)) == BASE_OK && more) {
         struct base_slice key = walk.key.text;
         if (base_slice_equal(key, BASE_SLICE_LIT("query")))
             rc = get_text(&walk, "query", &r->text, err);
@@ -177,7 +173,7 @@ static int bind_values(struct request *r, struct base_err *err)
         return base_err_no_memory(err, NULL);
     int rc = BASE_OK;
     base_json_walk_begin(&walk, r->values_json.len ? r->values_json : BASE_SLICE_LIT("[]"));
-    while (rc == BASE_OK && (rc = base_json_walk_next(&walk, &more, err)) == BASE_OK && more &&
+    while ((rc = base_json_walk_next(&walk, &more, err)) == BASE_OK && more &&
            r->bound_count < count) {
         struct cql_value *item = &r->bound_values[r->bound_count];
         starts[r->bound_count] = r->values.len;
@@ -258,22 +254,18 @@ static int put_result(struct request *r, const struct cql_result *result, struct
                       struct base_err *err)
 {
     struct base_json_writer w;
-    int rc = BASE_OK;
     base_json_writer_init(&w, json);
     base_json_open_object(&w, NULL);
     if (result->kind == CQL_RESULT_ROWS) {
-        rc = put_columns(result, &w, err);
-        if (rc == BASE_OK)
-            rc = put_rows(result, &w, err);
-        if (rc == BASE_OK && result->has_more)
+        BASE_TRY(put_columns(result, &w, err));
+        BASE_TRY(put_rows(result, &w, err));
+        if (result->has_more)
             base_json_hex(&w, "paging_state", base_buf_view(&result->paging_state));
     } else {
         base_buf_reset(&r->text);
-        rc = node_query_text(r->query, result, &r->text, err);
+        BASE_TRY(node_query_text(r->query, result, &r->text, err));
         base_json_string(&w, "result", base_buf_view(&r->text));
     }
-    if (rc != BASE_OK)
-        return rc;
     put_warnings(r->query, &w);
     if (r->client.traced) {
         char id[37];
@@ -281,7 +273,7 @@ static int put_result(struct request *r, const struct cql_result *result, struct
         base_json_str(&w, "trace_id", id);
     }
     base_json_close_object(&w);
-    rc = base_json_finish(&w);
+    const int rc = base_json_finish(&w);
     return rc == BASE_OK
                ? BASE_OK
                : base_err_set(err, rc, "cannot encode the response: %s", base_err_describe(rc));

@@ -27,28 +27,18 @@ enum { FORWARDS_MAX = 64, RESPONSE_SIZE_MAX = 64 << 20, URL_SIZE_MAX = 16384 };
 enum { CHANGE_TIMEOUT_MS = 3600 * 1000, READ_TIMEOUT_MS = 10 * 1000 };
 
 /* A forwarded request that is in flight. */
-struct forward {
+struct serveri_forward {
     struct net_http_call call; /* the outgoing request to the member */
     struct serveri_forwards *parent;
     struct net_http_request *request; /* the client's request, which gets the member's response */
     struct base_buf url;
     char token[NET_CREDENTIAL_LEN_MAX + 1]; /* the bearer token sent to the member */
-    struct forward *next, **prev;
+    LIST_ENTRY(serveri_forward) link;
 };
 
-struct serveri_forwards {
-    struct nodei_cluster *cluster;
-    struct net_http_client *client; /* created on first use */
-    struct forward *first;
-    size_t count;
-    bool stopping;
-};
-
-static void forward_free(struct forward *f)
+static void forward_free(struct serveri_forward *f)
 {
-    *f->prev = f->next;
-    if (f->next)
-        f->next->prev = f->prev;
+    LIST_REMOVE(f, link);
     f->parent->count--;
     base_buf_fini(&f->url);
     base_buf_fini(&f->call.response_body);
@@ -58,7 +48,7 @@ static void forward_free(struct forward *f)
 
 static void relay_response(struct net_http_call *call)
 {
-    struct forward *f = BASE_CONTAINER(call, struct forward, call);
+    struct serveri_forward *f = BASE_CONTAINER(call, struct serveri_forward, call);
     if (call->rc == BASE_OK)
         net_http_respond(f->request, call->status, "application/json",
                          base_buf_view(&call->response_body));
@@ -69,7 +59,8 @@ static void relay_response(struct net_http_call *call)
 
 /* Builds the command's URL on `member`. The arguments arrive decoded and are percent-encoded
  * again. */
-static int build_url(struct forward *f, const struct ring_member *member, const char *command)
+static int build_url(struct serveri_forward *f, const struct ring_member *member,
+                     const char *command)
 {
     static const char unreserved[] =
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-";
@@ -88,20 +79,19 @@ static int build_url(struct forward *f, const struct ring_member *member, const 
 }
 
 /* Sets the call's bearer token to this node's credential for the member at `address`. */
-static int set_bearer_token(struct forward *f, const char *address, struct base_err *err)
+static int set_bearer_token(struct serveri_forward *f, const char *address, struct base_err *err)
 {
     struct nodei_cluster *cluster = f->parent->cluster;
     char host[64];
     uint16_t port = cluster->port;
     bool is_secret;
     size_t len = 0;
-    int rc = net_address_parse(address, host, &port, err);
-    if (rc == BASE_OK)
-        rc = nodei_cluster_get_credential(cluster, host, port, (uint8_t *)f->token, &len,
-                                          &is_secret, err);
-    f->token[rc == BASE_OK ? len : 0] = 0;
+    BASE_TRY(net_address_parse(address, host, &port, err));
+    BASE_TRY(nodei_cluster_get_credential(cluster, host, port, (uint8_t *)f->token, &len,
+                                          &is_secret, err));
+    f->token[len] = 0;
     f->call.token = f->token;
-    return rc;
+    return BASE_OK;
 }
 
 /* Sends the command to `member`. On success, relay_response() later relays the response. */
@@ -115,24 +105,19 @@ static int start_forward(struct serveri_forwards *forwards, struct net_http_requ
         return base_err_set(err, BASE_E_OVERLOADED,
                             "%d requests for other members are in flight; try again later",
                             FORWARDS_MAX);
-    int rc = forwards->client
-                 ? BASE_OK
-                 : net_http_client_new(forwards->cluster->loop, &forwards->client, err);
-    struct forward *f = rc == BASE_OK ? calloc(1, sizeof *f) : NULL;
+    if (!forwards->client)
+        BASE_TRY(net_http_client_new(forwards->cluster->loop, &forwards->client, err));
+    struct serveri_forward *f = calloc(1, sizeof *f);
     if (!f)
-        return rc == BASE_OK ? base_err_no_memory(err, "forward") : rc;
+        return base_err_no_memory(err, "forward");
     f->parent = forwards;
     f->request = request;
-    f->next = forwards->first;
-    f->prev = &forwards->first;
-    if (f->next)
-        f->next->prev = &f->next;
-    forwards->first = f;
+    LIST_INSERT_HEAD(&forwards->in_flight, f, link);
     forwards->count++;
     base_buf_init(&f->url, URL_SIZE_MAX);
     base_buf_init(&f->call.response_body, RESPONSE_SIZE_MAX);
     snprintf(text, sizeof text, "%.*s", BASE_SLICE_ARG(member->address));
-    rc = build_url(f, member, command);
+    int rc = build_url(f, member, command);
     if (rc != BASE_OK)
         base_err_set(err, rc, "the arguments are too long");
     if (rc == BASE_OK && post)
@@ -213,34 +198,18 @@ bool serveri_try_forward(struct serveri_forwards *forwards, struct net_http_requ
     return true;
 }
 
-/* Startup and shutdown. */
-
-struct serveri_forwards *serveri_forwards_new(struct nodei_cluster *cluster)
-{
-    struct serveri_forwards *forwards = calloc(1, sizeof *forwards);
-    if (forwards)
-        forwards->cluster = cluster;
-    return forwards;
-}
+/* Shutdown. */
 
 void serveri_forwards_stop(struct serveri_forwards *forwards)
 {
     forwards->stopping = true;
     net_http_client_free(forwards->client); /* no `done` callback runs after this */
     forwards->client = NULL;
-    while (forwards->first) {
+    while (!LIST_EMPTY(&forwards->in_flight)) {
         struct base_err err = {0};
         base_err_set(&err, BASE_E_CLOSED,
                      "the node is stopping; the forwarded command may still run on the other node");
-        net_http_respond_error(forwards->first->request, &err);
-        forward_free(forwards->first);
+        net_http_respond_error(LIST_FIRST(&forwards->in_flight)->request, &err);
+        forward_free(LIST_FIRST(&forwards->in_flight));
     }
-}
-
-void serveri_forwards_free(struct serveri_forwards *forwards)
-{
-    if (!forwards)
-        return;
-    BASE_ASSERT(!forwards->first);
-    free(forwards);
 }

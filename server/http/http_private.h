@@ -5,6 +5,7 @@
 #define SERVER_HTTP_HTTP_PRIVATE_H
 
 #include <stdatomic.h>
+#include <sys/queue.h>
 
 #include "admin/admin.h"
 #include "auth/audit/audit.h"
@@ -29,6 +30,7 @@ struct serveri_sender {
 BASE_MUST int serveri_sender_check_access(const struct serveri_sender *sender,
                                           enum admin_access access, struct base_err *err);
 
+struct serveri_call;
 struct serveri_logins;
 /* Returns an empty table of login sessions, or NULL if out of memory. */
 struct serveri_logins *serveri_logins_new(struct nodei_cluster *cluster);
@@ -44,9 +46,9 @@ void serveri_logins_authenticate(struct serveri_logins *logins,
                                  void (*done)(struct auth_role_wait *wait));
 /* Handlers for POST login, POST logout and GET session, in this order. Each sends the response, now
  * or later. */
-void serveri_handle_login(struct serveri_logins *logins, struct net_http_request *request);
-void serveri_handle_logout(struct serveri_logins *logins, struct net_http_request *request);
-void serveri_handle_get_session(struct serveri_logins *logins, struct net_http_request *request);
+void serveri_handle_login(struct serveri_call *call);
+void serveri_handle_logout(struct serveri_call *call);
+void serveri_handle_get_session(struct serveri_call *call);
 
 /* Routes (routes.c). */
 
@@ -112,12 +114,16 @@ void serveri_audit_sql_end(struct serveri_call *call, struct base_slice text, in
 
 /* Forwarding of requests with ?node= to another member (forward.c). */
 
-struct serveri_forwards;
-/* Returns a new forwarder, or NULL if out of memory. */
-struct serveri_forwards *serveri_forwards_new(struct nodei_cluster *cluster);
-/* Fails all pending and future forwarded requests with BASE_E_CLOSED. */
+/* The forwarder. Its owner zeroes it and sets `cluster`; the other fields are private. */
+struct serveri_forwards {
+    struct nodei_cluster *cluster;
+    struct net_http_client *client; /* created on first use */
+    LIST_HEAD(, serveri_forward) in_flight;
+    size_t count;
+    bool stopping;
+};
+/* Fails all pending and future forwarded requests with BASE_E_CLOSED, and frees all resources. */
 void serveri_forwards_stop(struct serveri_forwards *forwards);
-void serveri_forwards_free(struct serveri_forwards *forwards); /* no request may be pending */
 /* Forwards the command to the member that ?node= names and relays its response. Returns false if
  * the command is for this node; otherwise the request has been or will be responded to. The caller
  * must already have checked that the sender has `access`, which the command requires. */
@@ -125,7 +131,7 @@ bool serveri_try_forward(struct serveri_forwards *forwards, struct net_http_requ
                          const char *command, enum admin_access access);
 
 /* Handles GET /metrics and sends the response (metrics.c). */
-void serveri_http_metrics(struct node *node, struct net_http_request *request);
+void serveri_http_metrics(struct serveri_call *call);
 
 /* Statement execution. These functions run on an API worker thread and may block. */
 

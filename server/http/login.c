@@ -245,27 +245,27 @@ static void respond_to_session_query(struct auth_role_wait *wait)
     free(query);
 }
 
-void serveri_handle_get_session(struct serveri_logins *logins, struct net_http_request *request)
+void serveri_handle_get_session(struct serveri_call *call)
 {
     struct session_query *query = calloc(1, sizeof *query);
     if (!query) {
-        struct base_err err = {0};
-        base_err_no_memory(&err, "session");
-        net_http_respond_error(request, &err);
+        base_err_no_memory(&call->err, "session");
+        net_http_respond_error(call->request, &call->err);
         return;
     }
-    query->logins = logins;
-    query->request = request;
-    serveri_logins_authenticate(logins, request, &query->sender, respond_to_session_query);
+    query->logins = call->logins;
+    query->request = call->request;
+    serveri_logins_authenticate(call->logins, call->request, &query->sender,
+                                respond_to_session_query);
 }
 
-void serveri_handle_logout(struct serveri_logins *logins, struct net_http_request *request)
+void serveri_handle_logout(struct serveri_call *call)
 {
     struct serveri_sender sender = {0};
-    struct session *session = authenticate_token(logins, request, &sender);
+    struct session *session = authenticate_token(call->logins, call->request, &sender);
     if (session)
         end_session(session);
-    respond_with_session(logins, request, &sender, NULL);
+    respond_with_session(call->logins, call->request, &sender, NULL);
 }
 
 /* Logging in. */
@@ -276,6 +276,7 @@ static void login_done(struct auth_login *login_result)
     const struct serveri_sender sender = {.principal = login_result->principal};
     const struct session *session =
         login_result->rc == BASE_OK ? add_session(l->logins, login_result->principal) : NULL;
+    BASE_ASSERT(l->logins->in_flight > 0);
     l->logins->in_flight--;
     if (session) {
         net_http_set_connection_kind(l->request, NET_HTTP_AUTHENTICATED);
@@ -317,8 +318,10 @@ static int copy_string_member(struct base_slice body, const char *key, char *out
                               size - 1, key);
 }
 
-void serveri_handle_login(struct serveri_logins *logins, struct net_http_request *request)
+void serveri_handle_login(struct serveri_call *call)
 {
+    struct serveri_logins *logins = call->logins;
+    struct net_http_request *request = call->request;
     struct base_err err = {0};
     struct base_buf body;
     struct login *l = calloc(1, sizeof *l);
@@ -378,8 +381,6 @@ void serveri_logins_stop(struct serveri_logins *logins)
 
 void serveri_logins_free(struct serveri_logins *logins)
 {
-    if (!logins)
-        return;
     BASE_ASSERT(logins->in_flight == 0);
     for (size_t i = 0; i < SESSIONS_MAX; i++)
         end_session(&logins->sessions[i]);

@@ -149,19 +149,18 @@ static int put_cassandra_metric(void *ctx, const char *ringlet_name, const char 
                            name->cassandra_name, labels, name->factor * value);
 }
 
-void serveri_http_metrics(struct node *node, struct net_http_request *request)
+void serveri_http_metrics(struct serveri_call *call)
 {
     struct exposition e = {.family = ""};
     base_buf_init(&e.text, RESPONSE_SIZE_MAX);
-    int rc = admin_metrics(node, put_metric, &e);
-    if (rc == BASE_OK && node->settings.cassandra_metric_names)
-        rc = admin_metrics(node, put_cassandra_metric, &e);
+    int rc = admin_metrics(call->node, put_metric, &e);
+    if (rc == BASE_OK && call->node->settings.cassandra_metric_names)
+        rc = admin_metrics(call->node, put_cassandra_metric, &e);
     if (rc == BASE_OK) {
-        net_http_respond(request, 200, "text/plain; version=0.0.4", base_buf_view(&e.text));
+        net_http_respond(call->request, 200, "text/plain; version=0.0.4", base_buf_view(&e.text));
     } else {
-        struct base_err err = {0};
-        base_err_set(&err, rc, "metrics: %s", base_err_describe(rc));
-        net_http_respond_error(request, &err);
+        base_err_set(&call->err, rc, "metrics: %s", base_err_describe(rc));
+        net_http_respond_error(call->request, &call->err);
     }
     base_buf_fini(&e.text);
 }

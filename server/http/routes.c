@@ -78,29 +78,9 @@ static void respond_to_readyz(struct serveri_call *call)
     respond_to_health(call, true);
 }
 
-static void respond_with_metrics(struct serveri_call *call)
-{
-    serveri_http_metrics(call->node, call->request);
-}
-
 static void respond_with_dashboard(struct serveri_call *call)
 {
     serveri_dashboard_respond(call->request);
-}
-
-static void respond_to_login(struct serveri_call *call)
-{
-    serveri_handle_login(call->logins, call->request);
-}
-
-static void respond_to_logout(struct serveri_call *call)
-{
-    serveri_handle_logout(call->logins, call->request);
-}
-
-static void respond_with_session(struct serveri_call *call)
-{
-    serveri_handle_get_session(call->logins, call->request);
 }
 
 static void respond_with_commands(struct serveri_call *call)
@@ -160,13 +140,13 @@ static bool has_api_prefix(struct base_slice path)
 const struct serveri_route serveri_routes[] = {
     {GET("/healthz", PUBLIC), .respond = respond_to_healthz},
     {GET("/readyz", PUBLIC), .respond = respond_to_readyz},
-    {GET("/metrics", PUBLIC), .respond = respond_with_metrics},
+    {GET("/metrics", PUBLIC), .respond = serveri_http_metrics},
     {GET(NULL, PUBLIC), .matches = serveri_dashboard_has_file, .respond = respond_with_dashboard},
     {GET("/api/v1/commands", PUBLIC), .respond = respond_with_commands},
     /* These three concern only the credentials that the request itself carries. */
-    {POST("/api/v1/login", PUBLIC), .respond = respond_to_login},
-    {POST("/api/v1/logout", PUBLIC), .respond = respond_to_logout},
-    {GET("/api/v1/session", PUBLIC), .respond = respond_with_session},
+    {POST("/api/v1/login", PUBLIC), .respond = serveri_handle_login},
+    {POST("/api/v1/logout", PUBLIC), .respond = serveri_handle_logout},
+    {GET("/api/v1/session", PUBLIC), .respond = serveri_handle_get_session},
     /* The statement then needs the same permissions as over the native protocol. */
     {POST("/api/v1/cql", LOGIN), .run = serveri_http_cql, .language = SERVERI_CQL},
     /* The child process reaches the tables through the data directory, where roles do not apply. */

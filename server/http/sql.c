@@ -49,7 +49,7 @@ static int parse_body(struct sql_job *s, struct base_slice body, struct base_err
     struct base_buf text;
     bool more;
     int rc;
-    base_buf_init(&text, body.len + 1);
+    base_buf_init_in_arena(&text, &s->arena, body.len + 1);
     base_json_walk_begin(&walk, body);
     while ((rc = base_json_walk_next(&walk, &more, err)) == BASE_OK && more) {
         struct base_slice key = walk.key.text;
@@ -60,22 +60,19 @@ static int parse_body(struct sql_job *s, struct base_slice body, struct base_err
                                  : NULL;
         base_buf_reset(&text);
         if (!value || walk.first.kind != BASE_JSON_STRING)
-            rc = base_err_set(err, BASE_E_INVALID,
-                              "invalid field \"%.*s\": expected query, keyspace or consistency, "
-                              "each with a string value",
-                              BASE_SLICE_ARG(key));
-        else if (base_json_unescape(&walk.first, &text) != BASE_OK ||
-                 !(*value = base_arena_strdup(&s->arena, base_buf_view(&text))))
-            rc = base_err_no_memory(err, "request body");
-        else if (strlen(*value) < text.len)
-            rc = base_err_set(err, BASE_E_INVALID, "field \"%.*s\" contains a NUL character",
-                              BASE_SLICE_ARG(key));
-        if (rc != BASE_OK)
-            break;
+            return base_err_set(err, BASE_E_INVALID,
+                                "invalid field \"%.*s\": expected query, keyspace or consistency, "
+                                "each with a string value",
+                                BASE_SLICE_ARG(key));
+        if (base_json_unescape(&walk.first, &text) != BASE_OK ||
+            !(*value = base_arena_strdup(&s->arena, base_buf_view(&text))))
+            return base_err_no_memory(err, "request body");
+        if (strlen(*value) < text.len)
+            return base_err_set(err, BASE_E_INVALID, "field \"%.*s\" contains a NUL character",
+                                BASE_SLICE_ARG(key));
     }
-    base_buf_fini(&text);
     if (rc == BASE_OK && !s->query)
-        rc = base_err_set(err, BASE_E_INVALID, "the request body has no \"query\" field");
+        return base_err_set(err, BASE_E_INVALID, "the request body has no \"query\" field");
     return rc;
 }
 
