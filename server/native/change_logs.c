@@ -53,15 +53,13 @@ static int report_encoding_error(int rc, struct base_err *err)
                : base_err_set(err, rc, "cannot encode the response: %s", base_err_describe(rc));
 }
 
-static int put_schema(struct serveri_native_request *r, struct base_err *err)
+static int put_schema(struct serveri_native_request *r)
 {
     static const uint8_t length[4];
-    int rc = base_buf_put(&r->rows, length, sizeof length);
-    if (rc == BASE_OK)
-        rc = model_schema_encode(r->schema, &r->rows);
-    if (rc == BASE_OK)
-        base_put_be32(r->rows.data, (uint32_t)(r->rows.len - sizeof length));
-    return report_encoding_error(rc, err);
+    BASE_TRY(base_buf_put(&r->rows, length, sizeof length));
+    BASE_TRY(model_schema_encode(r->schema, &r->rows));
+    base_put_be32(r->rows.data, (uint32_t)(r->rows.len - sizeof length));
+    return BASE_OK;
 }
 
 /* Appends the row of a finished call. `epoch` is this node's. */
@@ -82,6 +80,7 @@ static void count_finished_call(struct relay *relay)
     struct serveri_native_request *r = relay->request;
     struct base_err err = {0};
     int rc = BASE_OK;
+    BASE_ASSERT(relay->pending > 0);
     if (--relay->pending)
         return;
     for (size_t i = 0; i < relay->count; i++) {
@@ -195,7 +194,7 @@ bool serveri_change_logs_handle(struct serveri_native_request *r)
     int rc = auth_principal_check(r->client->principal, AUTH_RIGHTS_ORDINARY, &err);
     r->is_audited = true; /* it names no table, and the calls that follow are audited */
     if (rc == BASE_OK)
-        rc = put_schema(r, &err);
+        rc = report_encoding_error(put_schema(r), &err);
     finish_request(r, 1, rc, &err);
     return true;
 }

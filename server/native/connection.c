@@ -114,22 +114,6 @@ static void charge_output(struct serveri_native_conn *conn)
                           out->bytes.len + out->scratch.len + out->spill.len);
 }
 
-/* Removes the connection from the listener's list of connections to flush, if it is on it. */
-static void cancel_flush(struct serveri_native_conn *conn)
-{
-    struct serveri_native *native = conn->native;
-    struct serveri_native_conn **at = &native->dirty;
-    if (!conn->is_dirty)
-        return;
-    while (*at != conn)
-        at = &(*at)->dirty_next;
-    *at = conn->dirty_next;
-    if (!conn->dirty_next)
-        native->dirty_end = at;
-    conn->dirty_next = NULL;
-    conn->is_dirty = false;
-}
-
 /* Zeroes the connection's input buffers. */
 static void wipe_input(struct serveri_native_conn *conn)
 {
@@ -147,7 +131,9 @@ void serveri_conn_close(struct serveri_native_conn *conn)
     serveri_limits_dequeue(conn);
     conn->is_closed = true;
     net_stream_close(&conn->stream);
-    cancel_flush(conn);
+    if (conn->is_dirty)
+        TAILQ_REMOVE(&native->dirty, conn, dirty_link);
+    conn->is_dirty = false;
     if (conn->next)
         conn->next->prev = conn->prev;
     *(conn->prev ? &conn->prev->next : &native->conns) = conn->next;
@@ -180,8 +166,7 @@ void serveri_conn_schedule_flush(struct serveri_native_conn *conn)
     if (conn->is_dirty)
         return;
     conn->is_dirty = true;
-    *native->dirty_end = conn;
-    native->dirty_end = &conn->dirty_next;
+    TAILQ_INSERT_TAIL(&native->dirty, conn, dirty_link);
     net_loop_schedule_hook(native->loop, &native->flush);
 }
 
@@ -248,15 +233,11 @@ void serveri_conn_respond_error(struct serveri_native_conn *conn, int16_t stream
         return;
     serveri_conn_ensure_output_buffer(conn);
     conn->native->stats.errors++;
-    if (conn->out.version && conn->out.version < CQL_WIRE_VERSION_MIN) {
-        if (cql_wire_put_legacy_error(&conn->out.bytes, conn->out.version, stream, error) !=
-            BASE_OK)
-            serveri_conn_close_after_flush(conn);
-        serveri_conn_schedule_flush(conn);
-        return;
-    }
-    int rc = cql_wire_begin(&conn->out, CQL_OPCODE_ERROR, stream, 0);
-    if (rc == BASE_OK)
+    const bool is_legacy = conn->out.version && conn->out.version < CQL_WIRE_VERSION_MIN;
+    int rc = is_legacy
+                 ? cql_wire_put_legacy_error(&conn->out.bytes, conn->out.version, stream, error)
+                 : cql_wire_begin(&conn->out, CQL_OPCODE_ERROR, stream, 0);
+    if (rc == BASE_OK && !is_legacy)
         rc = finish_message(conn, cql_put_error(&conn->out.bytes, conn->out.version, error));
     if (rc != BASE_OK)
         serveri_conn_close_after_flush(conn);

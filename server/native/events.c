@@ -33,12 +33,7 @@ struct serveri_member_seen {
     struct repl_native native; /* the address and port at which it serves clients */
 };
 
-void serveri_events_init(struct serveri_native *native)
-{
-    base_arena_init(&native->events.arena);
-}
-
-static void clear_reported_state(struct serveri_native *native)
+void serveri_events_clear(struct serveri_native *native)
 {
     struct serveri_native_events *e = &native->events;
     base_arena_fini(&e->arena);
@@ -48,11 +43,6 @@ static void clear_reported_state(struct serveri_native *native)
     e->objects = NULL;
     e->object_count = 0;
     e->has_baseline = false;
-}
-
-void serveri_events_fini(struct serveri_native *native)
-{
-    clear_reported_state(native);
 }
 
 static bool has_registered_conn(const struct serveri_native *native)
@@ -81,18 +71,16 @@ static int hash_table_definition(const struct model_table *table, struct base_bu
                                  uint64_t *hash)
 {
     base_buf_reset(text);
-    int rc = cql_describe_table(table, text);
-    if (rc == BASE_OK)
-        rc = serveri_put_table_fingerprint(text, table);
-    for (size_t i = 0; i < table->index_count && rc == BASE_OK; i++) {
+    BASE_TRY(cql_describe_table(table, text));
+    BASE_TRY(serveri_put_table_fingerprint(text, table));
+    for (size_t i = 0; i < table->index_count; i++) {
         const struct model_index *index = &table->indexes[i];
-        rc = base_buf_put_bytes(text, index->name);
-        if (rc == BASE_OK)
-            rc = base_buf_printf(text, "%u %u %d", index->id, index->column, (int)index->target);
+        base_buf_add_bytes(text, index->name);
+        base_buf_addf(text, "%u %u %d", index->id, index->column, (int)index->target);
     }
     /* Unlike Cassandra, report a TRUNCATE, so that cassandra:// clients stop their reads. */
     *hash = base_checksum_seeded(text->data, text->len, (uint64_t)table->truncated_us);
-    return rc;
+    return base_buf_end(text);
 }
 
 /* A list of the objects of one schema, under construction. */
@@ -106,13 +94,10 @@ struct object_list {
 static int add_object(struct object_list *g, char target, struct base_slice keyspace,
                       struct base_slice name, uint64_t hash)
 {
-    struct serveri_object_seen *t = &g->objects[g->count];
+    struct serveri_object_seen *t = &g->objects[g->count++];
     *t = (struct serveri_object_seen){.target = target, .hash = hash};
-    int rc = base_arena_copy(&g->arena, keyspace, &t->keyspace);
-    if (rc == BASE_OK)
-        rc = base_arena_copy(&g->arena, name, &t->name);
-    g->count += rc == BASE_OK;
-    return rc;
+    BASE_TRY(base_arena_copy(&g->arena, keyspace, &t->keyspace));
+    return base_arena_copy(&g->arena, name, &t->name);
 }
 
 static int add_keyspace(struct object_list *g, const struct model_keyspace *ks)
@@ -339,7 +324,7 @@ void serveri_events_publish(struct serveri_native *native)
         return;
     if (!has_registered_conn(native)) {
         if (native->events.has_baseline)
-            clear_reported_state(native);
+            serveri_events_clear(native);
         return;
     }
     publish_schema_changes(native);

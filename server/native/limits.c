@@ -271,7 +271,7 @@ void serveri_limits_resume(struct serveri_native *native)
         struct serveri_native_conn *conn = TAILQ_FIRST(&a->waiting);
         unqueue_address(limits, a);
         queue_address(limits, a); /* moves it to the back */
-        enum serveri_capacity capacity = serveri_conn_check_capacity(conn);
+        enum serveri_capacity capacity = serveri_conn_check_capacity(conn, conn->need);
         if (capacity == SERVERI_CAPACITY_SHARED_FULL && ++refused >= limits->waiting_addresses)
             return;
         if (capacity == SERVERI_CAPACITY_SHARED_FULL)

@@ -26,6 +26,11 @@
 #define SLOWEST_RATE (128u << 10)
 enum { RECEIVE_SIZE = 64 << 10, DECODED_MAX = 32 << 20 };
 
+struct serveri_native *serveri_native_get_state(const struct nodei_cluster *cluster)
+{
+    return nodei_service_get_state(cluster, &serveri_native_service);
+}
+
 static const char *rpc_host(const struct nodei_settings *s)
 {
     return strcmp(s->rpc_address, "localhost") == 0 ? "127.0.0.1" : s->rpc_address;
@@ -49,7 +54,9 @@ static struct net_stream_server_config server_config(const struct node *node)
     };
 }
 
-bool serveri_native_is_wanted(const struct node *node, bool is_daemon)
+/* Returns true if this node should serve the native protocol: start_native_transport is set, the
+ * node is not coordinator-only, and it is a daemon or was given an address with the cql option. */
+static bool is_wanted(const struct node *node, bool is_daemon)
 {
     return node->settings.start_native_transport && !node->coordinator_only &&
            (is_daemon || node->settings.serves_cql);
@@ -61,10 +68,17 @@ static bool allows_remote_anonymous(const struct node *node)
     return !net_address_is_loopback(rpc_host(&node->settings)) && !nodei_auth_is_required(node);
 }
 
-int serveri_native_check(struct node *node, struct base_err *err)
+/* Checks, before anything is opened, that the configuration permits listening on the given address
+ * and that the address is available. Returns CONFIG or BUSY with a message that names the
+ * remedy. */
+static int check(struct nodei_cluster *cluster, struct base_err *err)
 {
+    const struct node *node = cluster->node;
     const struct nodei_settings *s = &node->settings;
     const char *host = rpc_host(s);
+    cluster->serves_clients = is_wanted(node, cluster->is_daemon);
+    if (!cluster->serves_clients)
+        return BASE_OK;
     if (s->client_encryption && (!s->client_certificate[0] || !s->client_key[0]))
         return base_err_set(err, BASE_E_CONFIG,
                             "client_encryption_options requires .certificate and .key (PEM files)");
@@ -141,12 +155,10 @@ static void on_resume_timer(struct net_timer *timer)
 static void flush_dirty_conns(struct net_hook *hook)
 {
     struct serveri_native *native = BASE_CONTAINER(hook, struct serveri_native, flush);
-    while (native->dirty) {
-        struct serveri_native_conn *c = native->dirty;
-        native->dirty = c->dirty_next;
-        if (!native->dirty)
-            native->dirty_end = &native->dirty;
-        c->dirty_next = NULL;
+    while (!TAILQ_EMPTY(&native->dirty)) {
+        struct serveri_native_conn *c = TAILQ_FIRST(&native->dirty);
+        BASE_ASSERT(c->is_dirty && !c->is_closed);
+        TAILQ_REMOVE(&native->dirty, c, dirty_link);
         c->is_dirty = false;
         c->refs++;
         serveri_conn_flush(c);
@@ -158,7 +170,7 @@ static void flush_dirty_conns(struct net_hook *hook)
 
 static void free_native(struct serveri_native *native)
 {
-    serveri_events_fini(native);
+    serveri_events_clear(native);
     serveri_request_pool_free(native);
     serveri_prepared_cache_fini(&native->prepared);
     serveri_limits_fini(&native->limits);
@@ -176,7 +188,9 @@ void serveri_native_free_if_done(struct serveri_native *native)
         free_native(native);
 }
 
-int serveri_native_open(struct node *node, struct serveri_native **out, struct base_err *err)
+/* Starts listening on rpc_address and native_transport_port. Call it on the loop's thread once the
+ * node can serve requests. Returns BUSY, CONFIG or NOMEM on failure. */
+static int open_listener(struct node *node, struct serveri_native **out, struct base_err *err)
 {
     *out = NULL;
     struct serveri_native *native = calloc(1, sizeof *native);
@@ -185,7 +199,7 @@ int serveri_native_open(struct node *node, struct serveri_native **out, struct b
     native->node = node;
     native->loop = node->cluster->loop;
     native->audit = auth_audit_get(node);
-    native->dirty_end = &native->dirty;
+    TAILQ_INIT(&native->dirty);
     native->flush.run = flush_dirty_conns;
     native->sweep.fired = close_timed_out_conns;
     native->resume_timer.fired = on_resume_timer;
@@ -193,7 +207,7 @@ int serveri_native_open(struct node *node, struct serveri_native **out, struct b
     base_buf_init(&native->receive, RECEIVE_SIZE);
     base_buf_init(&native->spare_assembly, DECODED_MAX);
     base_buf_init(&native->spare_plain, DECODED_MAX);
-    serveri_events_init(native);
+    base_arena_init(&native->events.arena);
     struct net_stream_server_config config = server_config(node);
     config.ctx = native;
     serveri_limits_init(&native->limits, &node->settings);
@@ -223,24 +237,24 @@ int serveri_native_open(struct node *node, struct serveri_native **out, struct b
     return BASE_OK;
 }
 
-void serveri_native_stop(struct serveri_native *native)
+/* Stops accepting connections and requests. Requests in progress still get their responses. */
+static void stop_listener(struct serveri_native *native)
 {
-    struct serveri_native_conn *next;
     if (!native || !net_stream_server_port(native->server))
         return;
     nodei_native_announce(native->node, native->node->cluster->repl, 0);
     net_stream_server_stop(native->server);
-    for (struct serveri_native_conn *c = native->conns; c; c = next) {
-        next = c->next;
+    for (struct serveri_native_conn *c = native->conns; c; c = c->next)
         serveri_conn_close_after_flush(c);
-    }
 }
 
-void serveri_native_close(struct serveri_native *native)
+/* Closes all connections and abandons their requests. The memory is freed when the last request
+ * ends, at the latest in repl_close(). NULL is ignored. */
+static void close_listener(struct serveri_native *native)
 {
     if (!native)
         return;
-    serveri_native_stop(native);
+    stop_listener(native);
     native->closed = true;
     native->closed_conn_count++; /* keeps the last connection from freeing `native` */
     while (native->conns) { /* Write as much of this iteration's responses as the sockets accept. */
@@ -264,8 +278,10 @@ uint16_t serveri_native_port(const struct serveri_native *native)
     return native->server ? net_stream_server_port(native->server) : 0;
 }
 
-void serveri_native_get_stats(const struct serveri_native *native, struct nodei_native_stats *out)
+/* Copies the statistics to `out`. They are all 0 if the cluster has no server. */
+static void report_stats(struct nodei_cluster *cluster, struct nodei_native_stats *out)
 {
+    const struct serveri_native *native = serveri_native_get_state(cluster);
     *out = (struct nodei_native_stats){0};
     if (!native)
         return;
@@ -280,7 +296,9 @@ void serveri_native_get_stats(const struct serveri_native *native, struct nodei_
     out->prepared_evicted = native->prepared.evicted;
 }
 
-void serveri_native_on_cluster_change(struct serveri_native *native)
+/* Reports a change of the schema, of liveness or of membership, so that events are pushed to the
+ * registered connections. */
+static void on_cluster_change(struct serveri_native *native)
 {
     if (native->closed)
         return;
@@ -288,12 +306,14 @@ void serveri_native_on_cluster_change(struct serveri_native *native)
     serveri_events_publish(native);
 }
 
-void serveri_native_list_prepared(const struct serveri_native *native, uint64_t *count,
-                                  uint64_t *evicted,
-                                  void (*each)(void *ctx, struct base_slice id,
-                                               struct base_slice keyspace, struct base_slice text),
-                                  void *ctx)
+/* Returns the numbers of cached and of evicted prepared statements in *count and *evicted, and
+ * calls `each`, unless it is NULL, for every cached statement. */
+static void report_prepared(struct nodei_cluster *cluster, uint64_t *count, uint64_t *evicted,
+                            void (*each)(void *ctx, struct base_slice id,
+                                         struct base_slice keyspace, struct base_slice text),
+                            void *ctx)
 {
+    const struct serveri_native *native = serveri_native_get_state(cluster);
     *count = native->prepared.entries.count;
     *evicted = native->prepared.evicted;
     for (const struct serveri_prepared *p = TAILQ_FIRST(&native->prepared.lru); p && each;
@@ -301,10 +321,12 @@ void serveri_native_list_prepared(const struct serveri_native *native, uint64_t 
         each(ctx, base_slice(p->id, sizeof p->id), p->keyspace, p->text);
 }
 
-void serveri_native_list_clients(struct serveri_native *native,
-                                 void (*each)(void *ctx, const struct nodei_native_client *client),
-                                 void *ctx)
+/* Calls `each` for every open connection. The argument is valid only during the call. */
+static void report_clients(struct nodei_cluster *cluster,
+                           void (*each)(void *ctx, const struct nodei_native_client *client),
+                           void *ctx)
 {
+    const struct serveri_native *native = serveri_native_get_state(cluster);
     for (const struct serveri_native_conn *c = native->conns; c; c = c->next) {
         struct nodei_native_client client = {
             .port = c->port,
@@ -326,37 +348,6 @@ void serveri_native_list_clients(struct serveri_native *native,
 
 /* The service. */
 
-static int check(struct nodei_cluster *cluster, struct base_err *err)
-{
-    cluster->serves_clients = serveri_native_is_wanted(cluster->node, cluster->is_daemon);
-    return cluster->serves_clients ? serveri_native_check(cluster->node, err) : BASE_OK;
-}
-
-struct serveri_native *serveri_native_get_state(const struct nodei_cluster *cluster)
-{
-    return nodei_service_get_state(cluster, &serveri_native_service);
-}
-
-static void report_stats(struct nodei_cluster *cluster, struct nodei_native_stats *out)
-{
-    serveri_native_get_stats(serveri_native_get_state(cluster), out);
-}
-
-static void report_clients(struct nodei_cluster *cluster,
-                           void (*each)(void *ctx, const struct nodei_native_client *client),
-                           void *ctx)
-{
-    serveri_native_list_clients(serveri_native_get_state(cluster), each, ctx);
-}
-
-static void report_prepared(struct nodei_cluster *cluster, uint64_t *count, uint64_t *evicted,
-                            void (*each)(void *ctx, struct base_slice id,
-                                         struct base_slice keyspace, struct base_slice text),
-                            void *ctx)
-{
-    serveri_native_list_prepared(serveri_native_get_state(cluster), count, evicted, each, ctx);
-}
-
 static bool is_listening(struct nodei_cluster *cluster)
 {
     return serveri_native_port(serveri_native_get_state(cluster)) != 0;
@@ -371,7 +362,7 @@ static int set_listening(struct nodei_cluster *cluster, bool listens, struct bas
         BASE_TRY(net_stream_server_resume(native->server, err));
         nodei_native_announce(cluster->node, cluster->repl, serveri_native_port(native));
     } else {
-        serveri_native_stop(native);
+        stop_listener(native);
     }
     base_logf(cluster->node->log, BASE_LOG_INFO, "%s serving CQL at the operator's request",
               listens ? "resumed" : "stopped");
@@ -389,9 +380,9 @@ static void on_state_change(struct nodei_cluster *cluster)
     struct serveri_native *native = serveri_native_get_state(cluster);
     enum repl_stage stage = repl_stage(cluster->repl);
     if (stage == REPL_DRAINED)
-        serveri_native_stop(native);
+        stop_listener(native);
     if (stage == REPL_MEMBER && cluster->serves_clients && !native && !cluster->close_deadline_ns) {
-        if (serveri_native_open(cluster->node, &native, &err) != BASE_OK) {
+        if (open_listener(cluster->node, &native, &err) != BASE_OK) {
             cluster->serves_clients = false;
             nodei_cluster_refuse(cluster, err.text);
             return;
@@ -400,17 +391,17 @@ static void on_state_change(struct nodei_cluster *cluster)
         cluster->view = &view;
     }
     if (native)
-        serveri_native_on_cluster_change(native);
+        on_cluster_change(native);
 }
 
 static void stop(struct nodei_cluster *cluster)
 {
-    serveri_native_stop(serveri_native_get_state(cluster));
+    stop_listener(serveri_native_get_state(cluster));
 }
 
 static void close_native(struct nodei_cluster *cluster)
 {
-    serveri_native_close(serveri_native_get_state(cluster));
+    close_listener(serveri_native_get_state(cluster));
     nodei_service_set_state(cluster, &serveri_native_service, NULL);
     cluster->view = NULL;
 }

@@ -147,8 +147,6 @@ struct serveri_native_request {
     struct serveri_prepared *entry;          /* EXECUTE */
     struct serveri_prepared **batch_entries; /* BATCH: per statement, NULL for text */
     struct cql_batch_item *batch_items;
-    /* running on the offload thread, which handles long requests outside the event loop */
-    bool offloaded;
     /* `capacity` is the size in bytes that the arena may reach while a batch is prepared.
      * `is_only_request` is set if the client's address has no other request admitted, so that a
      * retry would not get more capacity. */
@@ -239,7 +237,8 @@ enum serveri_native_stage {
 struct serveri_native_conn {
     struct net_stream stream;
     struct serveri_native *native;
-    struct serveri_native_conn *prev, *next, *dirty_next;
+    struct serveri_native_conn *prev, *next;
+    TAILQ_ENTRY(serveri_native_conn) dirty_link;
     /* One reference is held while the socket is open, one per request, one for a login or a wait
      * for the role, and one while an I/O event is handled. */
     unsigned refs;
@@ -332,8 +331,10 @@ void serveri_conn_update_events(struct serveri_native_conn *conn);
 #define SERVERI_UNREAD_SLACK ((size_t)(256 << 10) + CQL_WIRE_SEGMENT_PAYLOAD_MAX)
 /* Handles I/O events on the connection's socket. */
 void serveri_conn_handle_io(struct net_stream *stream, int events);
-/* Checks whether a waiting connection can be admitted and read again. */
-enum serveri_capacity serveri_conn_check_capacity(const struct serveri_native_conn *conn);
+/* Checks whether the connection may take a message that needs `need` bytes, given its unwritten
+ * output, its requests in progress and the memory limits. */
+enum serveri_capacity serveri_conn_check_capacity(const struct serveri_native_conn *conn,
+                                                  size_t need);
 /* Processes the buffered messages and resumes reading. */
 void serveri_conn_resume(struct serveri_native_conn *conn);
 /* Queues an OVERLOADED error that reports the current memory usage. */
@@ -406,8 +407,8 @@ struct serveri_native_events {
     size_t member_count, member_cap;
     bool has_baseline; /* a state has been recorded to compare against */
 };
-void serveri_events_init(struct serveri_native *native);
-void serveri_events_fini(struct serveri_native *native);
+/* Frees the last reported state. The next call of serveri_events_publish() records a new one. */
+void serveri_events_clear(struct serveri_native *native);
 /* Compares the schema and the members with their last reported state and pushes the differences as
  * events. */
 void serveri_events_publish(struct serveri_native *native);
@@ -421,14 +422,14 @@ struct serveri_native {
     size_t conn_count;
     size_t closed_conn_count; /* closed connections that are still referenced */
     bool closed;
-    struct serveri_native_conn *dirty, **dirty_end; /* connections with output to flush */
-    struct net_hook flush;         /* flushes them at the end of the loop iteration */
-    struct net_timer resume_timer; /* resumes waiting connections */
-    struct net_timer sweep;        /* periodically closes connections that have timed out */
-    uint64_t iteration_ns;         /* start of a loop iteration */
-    size_t iteration_work;         /* work spent on long messages in it */
-    uint64_t wait_limit_ns;        /* base timeout of serveri_native_transfer_timeout() */
-    struct base_buf receive;       /* shared; lent to the connection being read */
+    TAILQ_HEAD(, serveri_native_conn) dirty; /* connections with output to flush */
+    struct net_hook flush;                   /* flushes them at the end of the loop iteration */
+    struct net_timer resume_timer;           /* resumes waiting connections */
+    struct net_timer sweep;  /* periodically closes connections that have timed out */
+    uint64_t iteration_ns;   /* start of a loop iteration */
+    size_t iteration_work;   /* work spent on long messages in it */
+    uint64_t wait_limit_ns;  /* base timeout of serveri_native_transfer_timeout() */
+    struct base_buf receive; /* shared; lent to the connection being read */
     struct base_buf spare_assembly, spare_plain; /* decoder buffers, lent like `receive` */
     struct base_buf spare_out[64];               /* pool of output buffers */
     size_t spare_out_count;

@@ -55,7 +55,6 @@ static void finish_offloaded_prepare(struct nodei_offload_job *job)
 {
     struct preparation *p = BASE_CONTAINER(job, struct preparation, job);
     struct serveri_native_request *r = p->r;
-    r->offloaded = false;
     serveri_audit_prepare(r->conn, r->text, r->keyspace, p->statement, p->rc, &p->err);
     r->is_audited = true;
     if (r->conn->is_closed)
@@ -87,9 +86,9 @@ static void offload_prepare(struct serveri_native_request *r)
     p->r = r;
     p->job.run = run_offloaded_prepare;
     p->job.done = finish_offloaded_prepare;
-    r->offloaded = nodei_offload_submit(&r->conn->native->node->cluster->offload, &p->job,
-                                        &r->conn->offload_turn);
-    if (!r->offloaded) { /* Without the thread, prepare on the loop and delay other clients. */
+    if (!nodei_offload_submit(&r->conn->native->node->cluster->offload, &p->job,
+                              &r->conn->offload_turn)) {
+        /* Without the thread, prepare on the loop and delay other clients. */
         run_offloaded_prepare(&p->job);
         finish_offloaded_prepare(&p->job);
     }

@@ -66,8 +66,6 @@ void serveri_prepared_release(struct serveri_prepared *p)
     if (p->refs > 0)
         return;
     release_plan(p);
-    free((void *)(uintptr_t)p->text.data);
-    free((void *)(uintptr_t)p->keyspace.data);
     free(p);
 }
 
@@ -96,6 +94,7 @@ static void mark_used(struct serveri_prepared_cache *cache, struct serveri_prepa
 
 static void remove_entry(struct serveri_prepared_cache *cache, struct serveri_prepared *p)
 {
+    BASE_ASSERT(p->cache == cache);
     base_hash_remove(&cache->entries, &p->by_id);
     TAILQ_REMOVE(&cache->lru, p, lru_link);
     BASE_ASSERT(cache->size_bytes >= p->size_bytes);
@@ -167,27 +166,15 @@ static int compute_id(struct serveri_prepared *p, const struct cql_statement *st
 {
     struct base_buf buf;
     base_buf_init(&buf, CQL_TEXT_LEN_MAX + 2 * MODEL_NAME_LEN_MAX);
-    int rc = needs_keyspace(statement) ? base_buf_put_slice(&buf, p->keyspace) : BASE_OK;
-    if (rc == BASE_OK)
-        rc = base_buf_put_u8(&buf, 0);
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(&buf, p->text);
+    if (needs_keyspace(statement))
+        base_buf_add_slice(&buf, p->keyspace);
+    base_buf_add_u8(&buf, 0);
+    base_buf_add_slice(&buf, p->text);
+    const int rc = base_buf_end(&buf);
     if (rc == BASE_OK)
         base_digest(buf.data, buf.len, p->id);
     base_buf_fini(&buf);
     return rc;
-}
-
-/* Copies `from` to the heap rather than the arena, because the copy outlives the plan. */
-static bool copy_to_heap(struct base_slice from, struct base_slice *to)
-{
-    uint8_t *bytes = malloc(from.len + 1);
-    if (!bytes)
-        return false;
-    if (from.len)
-        memcpy(bytes, from.data, from.len);
-    *to = base_slice(bytes, from.len);
-    return true;
 }
 
 int serveri_put_table_fingerprint(struct base_buf *buf, const struct model_table *table)
@@ -199,19 +186,18 @@ int serveri_put_table_fingerprint(struct base_buf *buf, const struct model_table
     for (size_t i = 0; i < table->column_count; i++)
         columns[i] = (struct cql_column_spec){table->keyspace, table->name, table->columns[i].name,
                                               table->columns[i].type};
-    int rc = cql_metadata_id(columns, table->column_count, columns_id);
+    const int rc = cql_metadata_id(columns, table->column_count, columns_id);
     free(columns);
-    if (rc == BASE_OK)
-        rc = base_buf_put(buf, table->id.b, sizeof table->id.b);
-    if (rc == BASE_OK)
-        rc = base_buf_put(buf, columns_id, sizeof columns_id);
+    BASE_TRY(rc);
+    BASE_TRY(base_buf_put(buf, table->id.b, sizeof table->id.b));
+    BASE_TRY(base_buf_put(buf, columns_id, sizeof columns_id));
     const uint32_t numbers[] = {table->next_column_id,
                                 table->next_index_id,
                                 (uint32_t)table->index_count,
                                 (uint32_t)table->options.gc_grace_s,
                                 (uint32_t)table->options.default_time_to_live_s,
                                 table->options.transactional};
-    return rc == BASE_OK ? base_buf_put(buf, numbers, sizeof numbers) : rc;
+    return base_buf_put(buf, numbers, sizeof numbers);
 }
 
 /* Computes p->definition_id, a digest of the definitions of the tables that the statement uses
@@ -235,15 +221,12 @@ static int compute_definition_id(struct serveri_prepared *p, const struct cql_st
     return rc;
 }
 
-/* Parses and prepares `text` against the current schema, and computes the entry's digests and
+/* Parses and prepares p->text against the current schema, and computes the entry's digests and
  * size. */
-static int fill_prepared(struct serveri_prepared *p, struct node *node, struct base_slice text,
-                         struct base_slice keyspace, struct base_err *err)
+static int fill_prepared(struct serveri_prepared *p, struct node *node, struct base_err *err)
 {
     struct cql_statement *statement;
     const struct cql_column_spec *columns, *binds;
-    if (!copy_to_heap(text, &p->text) || !copy_to_heap(keyspace, &p->keyspace))
-        return base_err_no_memory(err, NULL);
     BASE_TRY(cql_parse(&p->arena, p->text, &statement, err));
     p->schema = node_schema(node);
     p->epoch = p->schema->epoch;
@@ -266,13 +249,21 @@ static int fill_prepared(struct serveri_prepared *p, struct node *node, struct b
 int serveri_prepared_make(struct node *node, struct base_slice text, struct base_slice keyspace,
                           struct serveri_prepared **out, struct base_err *err)
 {
-    struct serveri_prepared *p = calloc(1, sizeof *p);
+    /* The texts follow the entry rather than lie in its arena, because they outlive the plan. */
+    struct serveri_prepared *p = calloc(1, sizeof *p + text.len + keyspace.len);
     *out = NULL;
     if (!p)
         return base_err_no_memory(err, "prepare");
     p->refs = 1;
     base_arena_init(&p->arena);
-    int rc = fill_prepared(p, node, text, keyspace, err);
+    uint8_t *texts = (uint8_t *)(p + 1);
+    if (text.len)
+        memcpy(texts, text.data, text.len);
+    if (keyspace.len)
+        memcpy(texts + text.len, keyspace.data, keyspace.len);
+    p->text = base_slice(texts, text.len);
+    p->keyspace = base_slice(texts + text.len, keyspace.len);
+    int rc = fill_prepared(p, node, err);
     if (rc != BASE_OK)
         serveri_prepared_release(p);
     else

@@ -154,11 +154,6 @@ static void reject_too_big(struct serveri_native_conn *conn, const struct cql_me
 
 /* Admission. */
 
-static size_t unwritten_bytes(const struct serveri_native_conn *conn)
-{
-    return conn->out.bytes.len - conn->sent;
-}
-
 /* Returns the bytes to charge for the next message in `rest`. If its length is not known yet, the
  * bytes received so far stand in for it. */
 static size_t bytes_needed(const struct serveri_native_conn *conn, struct base_slice rest)
@@ -167,23 +162,18 @@ static size_t bytes_needed(const struct serveri_native_conn *conn, struct base_s
     return (incoming > rest.len ? incoming : rest.len) + SERVERI_REQUEST_OVERHEAD;
 }
 
-/* Checks whether the connection may take a message that needs `need` bytes, given its unwritten
- * output, its requests in progress and the memory limits. */
-static enum serveri_capacity check_capacity(const struct serveri_native_conn *conn, size_t need)
+enum serveri_capacity serveri_conn_check_capacity(const struct serveri_native_conn *conn,
+                                                  size_t need)
 {
+    const size_t unwritten_bytes = conn->out.bytes.len - conn->sent;
     bool waited = conn->waits || conn->is_paused;
     bool expects_much =
         conn->request_count >= FEW_REQUESTS &&
         conn->request_count * (size_t)conn->typical_response_size >= EXPECTED_RESPONSE_BYTES_MAX;
-    if (unwritten_bytes(conn) >= (waited ? OUT_LOW : OUT_HIGH) || expects_much ||
+    if (unwritten_bytes >= (waited ? OUT_LOW : OUT_HIGH) || expects_much ||
         conn->request_count >= REQUESTS_PER_CONN_MAX)
         return SERVERI_CAPACITY_CONN_FULL;
     return serveri_limits_check(conn, need > conn->reserved ? need - conn->reserved : 0);
-}
-
-enum serveri_capacity serveri_conn_check_capacity(const struct serveri_native_conn *conn)
-{
-    return check_capacity(conn, conn->need);
 }
 
 /* Pauses the connection until there is capacity for `need` bytes. */
@@ -274,7 +264,7 @@ static void reserve_capacity(struct serveri_native_conn *conn, size_t need)
 {
     if (conn->reserved >= need)
         return;
-    enum serveri_capacity capacity = check_capacity(conn, need);
+    enum serveri_capacity capacity = serveri_conn_check_capacity(conn, need);
     if (capacity != SERVERI_CAPACITY_OK) {
         wait_for_capacity(conn, capacity, need);
         return;
@@ -305,7 +295,8 @@ static size_t dispatch_messages(struct serveri_native_conn *conn, struct base_sl
         struct base_slice rest = base_slice(bytes.data + at, bytes.len - at);
         bool pending = rest.len > 0 || conn->in.assembly_at < conn->in.assembly.len;
         size_t need = bytes_needed(conn, rest);
-        enum serveri_capacity capacity = pending ? check_capacity(conn, need) : SERVERI_CAPACITY_OK;
+        enum serveri_capacity capacity =
+            pending ? serveri_conn_check_capacity(conn, need) : SERVERI_CAPACITY_OK;
         if (capacity == SERVERI_CAPACITY_CONN_FULL ||
             (capacity == SERVERI_CAPACITY_SHARED_FULL && !conn->throws_on_overload)) {
             wait_for_capacity(conn, capacity, need);
@@ -467,7 +458,7 @@ static void receive(struct serveri_native_conn *conn)
     size_t read_size = conn->reserved || serveri_limits_is_exempt(conn)
                            ? 0
                            : RECEIVE_SIZE + SERVERI_REQUEST_OVERHEAD;
-    enum serveri_capacity capacity = check_capacity(conn, read_size);
+    enum serveri_capacity capacity = serveri_conn_check_capacity(conn, read_size);
     if (capacity == SERVERI_CAPACITY_CONN_FULL ||
         (capacity == SERVERI_CAPACITY_SHARED_FULL && !conn->throws_on_overload)) {
         wait_for_capacity(conn, capacity, RECEIVE_SIZE + SERVERI_REQUEST_OVERHEAD);

@@ -44,7 +44,6 @@ static struct serveri_native_request *alloc_request(struct serveri_native *nativ
     if (r) {
         native->spare_requests = r->next;
         native->spare_request_count--;
-        r->next = NULL;
         return r;
     }
     r = calloc(1, sizeof *r);
@@ -167,7 +166,6 @@ void serveri_request_end(struct serveri_native_request *r)
     else
         base_arena_reset(&r->arena);
     if (native->spare_request_count < POOL_MAX) {
-        r->prev = NULL;
         r->next = native->spare_requests;
         native->spare_requests = r;
         native->spare_request_count++;
@@ -304,7 +302,7 @@ static int prepare_texts(struct serveri_native_request *r, struct base_err *err)
         if (text.data)
             BASE_TRY(prepare_text(r, text, &r->batch_items[i].prepared, err));
         if (r->arena.size_bytes > r->capacity)
-            BASE_TRY(batch_too_large_error(r, i + 1, err));
+            return batch_too_large_error(r, i + 1, err);
     }
     return BASE_OK;
 }
@@ -405,6 +403,7 @@ struct offloaded {
     struct nodei_offload_job job;
     struct serveri_native_request *r;
     struct nodei_client client; /* a copy of the connection's, with deferring ports */
+    struct cql_port_ops ops;    /* the operations of those ports */
     int rc;
     struct base_err err;
     enum cql_progress progress;
@@ -512,7 +511,6 @@ static void finish_offloaded(struct nodei_offload_job *job)
     struct offloaded *offloaded = BASE_CONTAINER(job, struct offloaded, job);
     struct serveri_native_request *r = offloaded->r;
     int rc = offloaded->rc;
-    r->offloaded = false;
     offloaded->client.ports.ops = r->conn->client.ports.ops;
     if (handle_start_result(r, rc, offloaded->progress, &offloaded->err))
         drive_request(r, true);
@@ -520,41 +518,32 @@ static void finish_offloaded(struct nodei_offload_job *job)
         run_deferred(offloaded);
 }
 
-static struct cql_port_ops make_deferring_ops(const struct cql_port_ops *ops)
-{
-    struct cql_port_ops offloaded =
-        *ops; /* the clock, the RNG and `authorize` work on any thread */
-    offloaded.read_next = defer_read;
-    offloaded.read_close = cancel_deferred_read;
-    offloaded.write = defer_write;
-    offloaded.transact = defer_transaction;
-    offloaded.admin = defer_admin;
-    offloaded.refresh_permissions = defer_refresh;
-    return offloaded;
-}
-
 /* Submits the request to the offload thread. Returns false if it must run on the loop instead. */
 static bool offload_request(struct serveri_native_request *r)
 {
     struct serveri_native_conn *conn = r->conn;
-    struct {
-        struct offloaded offloaded;
-        struct cql_port_ops ops;
-    } *all = base_arena_zalloc(&r->arena, sizeof *all);
-    if (!all)
+    struct offloaded *offloaded = base_arena_zalloc(&r->arena, sizeof *offloaded);
+    if (!offloaded)
         return false;
-    all->ops = make_deferring_ops(conn->client.ports.ops);
-    all->offloaded.r = r;
-    all->offloaded.job.run = run_offloaded;
-    all->offloaded.job.done = finish_offloaded;
-    all->offloaded.client = conn->client;
-    all->offloaded.client.ports.ops = &all->ops;
-    r->client = &all->offloaded.client;
-    r->offloaded = nodei_offload_submit(&conn->native->node->cluster->offload, &all->offloaded.job,
-                                        &conn->offload_turn);
-    if (!r->offloaded)
-        r->client = &conn->client;
-    return r->offloaded;
+    /* The clock, the RNG and `authorize` work on any thread. */
+    offloaded->ops = *conn->client.ports.ops;
+    offloaded->ops.read_next = defer_read;
+    offloaded->ops.read_close = cancel_deferred_read;
+    offloaded->ops.write = defer_write;
+    offloaded->ops.transact = defer_transaction;
+    offloaded->ops.admin = defer_admin;
+    offloaded->ops.refresh_permissions = defer_refresh;
+    offloaded->r = r;
+    offloaded->job.run = run_offloaded;
+    offloaded->job.done = finish_offloaded;
+    offloaded->client = conn->client;
+    offloaded->client.ports.ops = &offloaded->ops;
+    r->client = &offloaded->client;
+    if (nodei_offload_submit(&conn->native->node->cluster->offload, &offloaded->job,
+                             &conn->offload_turn))
+        return true;
+    r->client = &conn->client;
+    return false;
 }
 
 /* Binds and starts the request. Returns true if execution has already finished, with its result in
@@ -623,7 +612,7 @@ struct serveri_native_request *serveri_request_begin(struct serveri_native_conn 
     r->stream = m->stream;
     r->opcode = m->opcode;
     r->tries = 0;
-    r->started = r->offloaded = r->is_audited = false;
+    r->started = r->is_audited = false;
     r->client = &conn->client;
     r->has_tracing_id = false;
     r->exec.result = (struct cql_result){0};
@@ -679,12 +668,11 @@ static int decode_request(struct serveri_native_request *r, struct base_err *err
 int serveri_request_set_keyspace(struct serveri_native_request *r, struct base_err *err)
 {
     r->keyspace = r->options.keyspace;
-    if (r->keyspace.data)
-        return BASE_OK;
-    return base_arena_copy(&r->arena, base_slice_str(r->conn->client.keyspace), &r->keyspace) ==
-                   BASE_OK
-               ? BASE_OK
-               : base_err_no_memory(err, NULL);
+    const char *session = r->conn->client.keyspace;
+    if (!r->keyspace.data &&
+        base_arena_copy(&r->arena, base_slice_str(session), &r->keyspace) != BASE_OK)
+        return base_err_no_memory(err, NULL);
+    return BASE_OK;
 }
 
 /* Starts a trace on a private copy of the client, because a client holds only one trace. */

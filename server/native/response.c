@@ -65,36 +65,22 @@ static struct cql_rows_options choose_rows_options(const struct serveri_native_r
     return options;
 }
 
-/* Fills `prefix` with the tracing id and the warnings that precede the result, and sets *flags to
- * the matching header flags. */
-static int build_prefix(struct serveri_native_request *r, uint8_t *flags, struct cql_prefix *prefix)
-{
-    const struct cql_exec *exec = &r->exec;
-    *prefix = (struct cql_prefix){.has_tracing_id = r->has_tracing_id, .tracing_id = r->tracing_id};
-    if (exec->warning_count && r->conn->version >= 4) {
-        struct base_slice *warnings =
-            base_arena_alloc(&r->arena, exec->warning_count * sizeof *warnings);
-        if (!warnings)
-            return BASE_E_NOMEM;
-        for (size_t i = 0; i < exec->warning_count; i++)
-            warnings[i] = base_slice_str(exec->warnings[i]);
-        prefix->warnings = warnings;
-        prefix->warning_count = exec->warning_count;
-    }
-    *flags = cql_prefix_flags(prefix);
-    return BASE_OK;
-}
-
 /* Appends the RESULT message to the connection's output. A partly encoded message is discarded on
  * failure. */
 static int put_response(struct serveri_native_request *r)
 {
     struct cql_wire_out *out = &r->conn->out;
     const struct cql_rows_options options = choose_rows_options(r);
-    struct cql_prefix prefix;
-    uint8_t flags;
-    BASE_TRY(build_prefix(r, &flags, &prefix));
-    BASE_TRY(cql_wire_begin(out, CQL_OPCODE_RESULT, r->stream, flags));
+    struct base_slice warnings[CQL_WARNINGS_MAX];
+    /* The tracing id and the warnings precede the result. */
+    const struct cql_prefix prefix = {.has_tracing_id = r->has_tracing_id,
+                                      .tracing_id = r->tracing_id,
+                                      .warnings = warnings,
+                                      .warning_count =
+                                          r->conn->version >= 4 ? r->exec.warning_count : 0};
+    for (size_t i = 0; i < prefix.warning_count; i++)
+        warnings[i] = base_slice_str(r->exec.warnings[i]);
+    BASE_TRY(cql_wire_begin(out, CQL_OPCODE_RESULT, r->stream, cql_prefix_flags(&prefix)));
     int rc = cql_put_prefix(&out->bytes, &prefix);
     if (rc == BASE_OK)
         rc = cql_put_result(&out->bytes, out->version, &r->exec.result, &options);

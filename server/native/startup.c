@@ -17,22 +17,14 @@
 
 static const char authenticator_class[] = "org.apache.cassandra.auth.PasswordAuthenticator";
 
-static void respond_protocol_error(struct serveri_native_conn *conn, const struct cql_message *m,
-                                   const char *text)
-{
-    serveri_conn_respond_errorf(conn, m->stream, CQL_ERROR_PROTOCOL, "%s", text);
-}
-
 /* OPTIONS. */
 
 static void handle_options(struct serveri_native_conn *conn, const struct cql_message *m)
 {
-    static const struct base_slice cql[] = {{(const uint8_t *)"3.4.7", 5}},
-                                   compressions[] = {{(const uint8_t *)"lz4", 3},
-                                                     {(const uint8_t *)"snappy", 6}},
-                                   versions[] = {{(const uint8_t *)"3/v3", 4},
-                                                 {(const uint8_t *)"4/v4", 4},
-                                                 {(const uint8_t *)"5/v5", 4}};
+    const struct base_slice cql[] = {BASE_SLICE_LIT("3.4.7")};
+    const struct base_slice compressions[] = {BASE_SLICE_LIT("lz4"), BASE_SLICE_LIT("snappy")};
+    const struct base_slice versions[] = {BASE_SLICE_LIT("3/v3"), BASE_SLICE_LIT("4/v4"),
+                                          BASE_SLICE_LIT("5/v5")};
     const struct cql_wire_entry entries[] = {
         {BASE_SLICE_LIT("CQL_VERSION"), cql, BASE_COUNT(cql)},
         {BASE_SLICE_LIT("COMPRESSION"), compressions,
@@ -50,27 +42,20 @@ static void handle_options(struct serveri_native_conn *conn, const struct cql_me
 
 /* STARTUP. */
 
-/* Enables the compression `name`, if there is one. If it is unsupported, sends an error and returns
- * false. */
-static bool set_compression(struct serveri_native_conn *conn, const struct cql_message *m,
-                            struct base_slice name)
+/* Enables the compression `name` for requests, if there is one. Returns INVALID if it is
+ * unsupported. */
+static int set_compression(struct serveri_native_conn *conn, struct base_slice name,
+                           struct base_err *err)
 {
-    enum cql_wire_compression compression;
-    if (!name.data || name.len == 0)
-        return true;
-    if (base_slice_equal_nocase(name, BASE_SLICE_LIT("lz4"))) {
-        compression = CQL_WIRE_LZ4;
-    } else if (base_slice_equal_nocase(name, BASE_SLICE_LIT("snappy")) && conn->version < 5) {
-        compression = CQL_WIRE_SNAPPY;
-    } else {
-        serveri_conn_respond_errorf(conn, m->stream, CQL_ERROR_PROTOCOL,
-                                    "Unknown or unsupported compression algorithm: %.*s",
-                                    (int)(name.len < 64 ? name.len : 64), (const char *)name.data);
-        return false;
-    }
-    conn->in.compression = compression;
-    conn->out.compression = compression;
-    return true;
+    if (base_slice_equal_nocase(name, BASE_SLICE_LIT("lz4")))
+        conn->in.compression = CQL_WIRE_LZ4;
+    else if (base_slice_equal_nocase(name, BASE_SLICE_LIT("snappy")) && conn->version < 5)
+        conn->in.compression = CQL_WIRE_SNAPPY;
+    else if (name.len)
+        return base_err_set(err, BASE_E_INVALID,
+                            "Unknown or unsupported compression algorithm: %.*s",
+                            (int)(name.len < 64 ? name.len : 64), (const char *)name.data);
+    return BASE_OK;
 }
 
 /* Returns true if CQL_VERSION is at least 3.0.0. */
@@ -90,9 +75,6 @@ static void respond_to_startup(struct serveri_native_conn *conn, const struct cq
 {
     struct base_buf body;
     base_buf_init(&body, 256);
-    /* The response itself is neither compressed nor framed in a segment. */
-    enum cql_wire_compression compression = conn->out.compression;
-    conn->out.compression = CQL_WIRE_PLAIN;
     const bool needs_auth = nodei_auth_is_required(conn->native->node);
     if (needs_auth)
         cql_wire_add_string(&body, base_slice_str(authenticator_class));
@@ -106,50 +88,39 @@ static void respond_to_startup(struct serveri_native_conn *conn, const struct cq
     } else {
         serveri_conn_close_after_flush(conn);
     }
-    conn->out.compression = compression;
+    /* The response itself is neither compressed nor framed in a segment. */
+    conn->out.compression = conn->in.compression;
     conn->in.version = conn->version;
     conn->in.segments = conn->out.segments = conn->version >= 5;
     base_buf_fini(&body);
 }
 
-static void handle_startup(struct serveri_native_conn *conn, const struct cql_message *m)
+static int handle_startup(struct serveri_native_conn *conn, const struct cql_message *m,
+                          struct base_arena *arena, struct base_err *err)
 {
-    struct base_arena arena;
     struct base_reader r = base_reader(m->body);
     struct cql_wire_pair *pairs;
     size_t count;
-    if (conn->stage != SERVERI_NATIVE_NEW) {
-        respond_protocol_error(conn, m,
-                               "Unexpected message STARTUP, the connection is already initialized");
-        return;
-    }
-    base_arena_init(&arena);
-    if (!cql_wire_get_string_map(&r, &arena, &pairs, &count)) {
-        respond_protocol_error(conn, m, "Truncated or malformed STARTUP message");
-        goto out;
-    }
+    if (conn->stage != SERVERI_NATIVE_NEW)
+        return base_err_set(err, BASE_E_INVALID,
+                            "Unexpected message STARTUP, the connection is already initialized");
+    if (!cql_wire_get_string_map(&r, arena, &pairs, &count))
+        return base_err_set(err, BASE_E_INVALID, "Truncated or malformed STARTUP message");
     struct base_slice version = cql_wire_map_get(pairs, count, "CQL_VERSION");
-    if (!version.data) {
-        respond_protocol_error(conn, m, "Missing value CQL_VERSION in STARTUP message");
-        goto out;
-    }
-    if (!version_is_supported(version)) {
-        serveri_conn_respond_errorf(conn, m->stream, CQL_ERROR_PROTOCOL,
-                                    "CQL version %.*s is not supported by the binary protocol "
-                                    "(supported version are >= 3.0.0)",
-                                    (int)(version.len < 32 ? version.len : 32),
-                                    (const char *)version.data);
-        goto out;
-    }
-    if (!set_compression(conn, m, cql_wire_map_get(pairs, count, "COMPRESSION")))
-        goto out;
+    if (!version.data)
+        return base_err_set(err, BASE_E_INVALID, "Missing value CQL_VERSION in STARTUP message");
+    if (!version_is_supported(version))
+        return base_err_set(err, BASE_E_INVALID,
+                            "CQL version %.*s is not supported by the binary protocol "
+                            "(supported version are >= 3.0.0)",
+                            (int)(version.len < 32 ? version.len : 32), (const char *)version.data);
+    BASE_TRY(set_compression(conn, cql_wire_map_get(pairs, count, "COMPRESSION"), err));
     conn->throws_on_overload =
         base_slice_equal(cql_wire_map_get(pairs, count, "THROW_ON_OVERLOAD"), BASE_SLICE_LIT("1"));
     conn->driver_name = copy_truncated(cql_wire_map_get(pairs, count, "DRIVER_NAME"));
     conn->driver_version = copy_truncated(cql_wire_map_get(pairs, count, "DRIVER_VERSION"));
     respond_to_startup(conn, m);
-out:
-    base_arena_fini(&arena);
+    return BASE_OK;
 }
 
 /* AUTH_RESPONSE. */
@@ -233,8 +204,9 @@ static void handle_auth_response(struct serveri_native_conn *conn, const struct 
     const char *reason = "No credentials";
     bool is_null;
     if (conn->stage != SERVERI_NATIVE_AUTHENTICATING || conn->login) {
-        respond_protocol_error(
-            conn, m, "Unexpected message AUTH_RESPONSE, no authentication response is expected");
+        serveri_conn_respond_errorf(
+            conn, m->stream, CQL_ERROR_PROTOCOL,
+            "Unexpected message AUTH_RESPONSE, no authentication response is expected");
         return;
     }
     struct login *l = calloc(1, sizeof *l);
@@ -268,32 +240,40 @@ static void handle_auth_response(struct serveri_native_conn *conn, const struct 
 
 /* REGISTER. */
 
-static void handle_register(struct serveri_native_conn *conn, const struct cql_message *m)
+static int handle_register(struct serveri_native_conn *conn, const struct cql_message *m,
+                           struct base_arena *arena, struct base_err *err)
 {
-    struct base_arena arena;
     struct base_reader r = base_reader(m->body);
     struct base_slice *names;
     size_t count;
     uint8_t kinds = 0;
-    base_arena_init(&arena);
-    bool ok = cql_wire_get_string_list(&r, &arena, &names, &count);
-    if (!ok)
-        respond_protocol_error(conn, m, "Truncated or malformed REGISTER message");
-    for (size_t i = 0; ok && i < count; i++) {
+    if (!cql_wire_get_string_list(&r, arena, &names, &count))
+        return base_err_set(err, BASE_E_INVALID, "Truncated or malformed REGISTER message");
+    for (size_t i = 0; i < count; i++) {
         int kind = cql_event_by_name(names[i]);
-        ok = kind >= 0;
-        if (ok)
-            kinds |= (uint8_t)(1u << kind);
-        else
-            serveri_conn_respond_errorf(
-                conn, m->stream, CQL_ERROR_PROTOCOL, "Invalid value '%.*s' for Event.Type",
-                (int)(names[i].len < 64 ? names[i].len : 64), (const char *)names[i].data);
+        if (kind < 0)
+            return base_err_set(err, BASE_E_INVALID, "Invalid value '%.*s' for Event.Type",
+                                (int)(names[i].len < 64 ? names[i].len : 64),
+                                (const char *)names[i].data);
+        kinds |= (uint8_t)(1u << kind);
     }
-    if (ok) {
-        conn->registered |= kinds;
-        serveri_events_publish(conn->native);
-        serveri_conn_respond(conn, CQL_OPCODE_READY, m->stream, (struct base_slice){0});
-    }
+    conn->registered |= kinds;
+    serveri_events_publish(conn->native);
+    serveri_conn_respond(conn, CQL_OPCODE_READY, m->stream, (struct base_slice){0});
+    return BASE_OK;
+}
+
+/* Runs the handler of the message, and sends its failure as a protocol error. */
+static void handle_startup_or_register(struct serveri_native_conn *conn,
+                                       const struct cql_message *m)
+{
+    struct base_arena arena;
+    struct base_err err = {0};
+    base_arena_init(&arena);
+    const int rc = m->opcode == CQL_OPCODE_STARTUP ? handle_startup(conn, m, &arena, &err)
+                                                   : handle_register(conn, m, &arena, &err);
+    if (rc != BASE_OK)
+        serveri_conn_respond_errorf(conn, m->stream, CQL_ERROR_PROTOCOL, "%s", err.text);
     base_arena_fini(&arena);
 }
 
@@ -304,7 +284,7 @@ bool serveri_startup_handle(struct serveri_native_conn *conn, const struct cql_m
         handle_options(conn, m);
         return true;
     case CQL_OPCODE_STARTUP:
-        handle_startup(conn, m);
+        handle_startup_or_register(conn, m);
         return true;
     case CQL_OPCODE_AUTH_RESPONSE:
         handle_auth_response(conn, m);
@@ -321,6 +301,6 @@ bool serveri_startup_handle(struct serveri_native_conn *conn, const struct cql_m
     }
     if (m->opcode != CQL_OPCODE_REGISTER)
         return false;
-    handle_register(conn, m);
+    handle_startup_or_register(conn, m);
     return true;
 }
