@@ -37,7 +37,6 @@ libcql_la_SOURCES = \
 	cql/expr/bound_value.c \
 	cql/expr/collection.c \
 	cql/expr/eval.c \
-	cql/expr/eval.h \
 	cql/expr/expr.c \
 	cql/expr/expr.h \
 	cql/expr/name.c \

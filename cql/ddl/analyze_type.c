@@ -2,6 +2,7 @@
 #include "cql/core/context.h"
 #include "cql/ddl/ddl.h"
 #include "cql/ddl/ddl_private.h"
+#include "cql/expr/expr.h"
 #include "model/type/key.h"
 
 /* printf arguments for the type's keyspace and name, which must already be set in the change. */
@@ -19,12 +20,8 @@ struct draft {
 /* Returns true and sets `*at` to the field's index if the draft has a field `name`. */
 static bool find_field(const struct draft *draft, struct base_slice name, uint32_t *at)
 {
-    for (uint32_t i = 0; i < draft->type.param_count; i++)
-        if (base_slice_equal(draft->names[i], name)) {
-            *at = i;
-            return true;
-        }
-    return false;
+    *at = cqli_find_field(&draft->type, name);
+    return *at < draft->type.param_count;
 }
 
 static struct draft *new_draft(struct cqli_analysis *a)

@@ -93,7 +93,7 @@ static int evaluate_operand(struct cqli_prepare *p, const struct model_column *c
                             struct base_slice *out)
 {
     struct cqli_eval eval = {.arena = p->arena, .now_us = p->context->now_us, .err = p->err};
-    struct cqli_expr *expr;
+    const struct cqli_expr *expr;
     struct cql_value value;
     BASE_TRY(cqli_expr_prepare(p, term, column->name, type, &expr));
     if (!expr->pure)

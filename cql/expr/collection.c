@@ -15,33 +15,20 @@
 /* Matching. */
 
 /* Returns true if `term` consists only of numeric literals and arithmetic, so that its type can
- * still be chosen. */
-static bool is_numeric_constant(const struct cql_term *term)
+ * still be chosen, and `type` accepts every literal in it. */
+static bool all_numbers_fit(const struct cql_term *term, const struct model_type *type)
 {
     if (term->kind == CQL_TERM_INTEGER || term->kind == CQL_TERM_FLOAT)
-        return true;
-    if (term->kind == CQL_TERM_TUPLE && term->item_count == 1)
-        return is_numeric_constant(term->items);
-    if (term->kind == CQL_TERM_NEGATE)
-        return is_numeric_constant(term->items);
-    return term->kind == CQL_TERM_BINARY && is_numeric_constant(term->items) &&
-           is_numeric_constant(term->items->next);
-}
-
-/* Returns true if `type` accepts every literal in `term`. */
-static bool all_literals_fit(const struct cql_term *term, const struct model_type *type)
-{
-    if (cqli_term_is_literal(term))
         return cqli_literal_match(term, type) != CQLI_MATCH_NONE;
-    for (const struct cql_term *item = term->items; item; item = item->next)
-        if (!all_literals_fit(item, type))
-            return false;
-    return true;
+    if (term->kind == CQL_TERM_NEGATE || (term->kind == CQL_TERM_TUPLE && term->item_count == 1))
+        return all_numbers_fit(term->items, type);
+    return term->kind == CQL_TERM_BINARY && all_numbers_fit(term->items, type) &&
+           all_numbers_fit(term->items->next, type);
 }
 
 bool cqli_term_is_assignable_number(const struct cql_term *term, const struct model_type *type)
 {
-    return model_type_is_number(type) && is_numeric_constant(term) && all_literals_fit(term, type);
+    return model_type_is_number(type) && all_numbers_fit(term, type);
 }
 
 bool cqli_term_is_temporal(const struct cql_term *term)
@@ -75,7 +62,7 @@ static bool is_literal_shape_valid(const struct cql_term *term, const struct mod
     }
 }
 
-static uint32_t find_field(const struct model_type *type, struct base_slice name)
+uint32_t cqli_find_field(const struct model_type *type, struct base_slice name)
 {
     uint32_t i = 0;
     while (i < type->param_count && !base_slice_equal(type->field_names[i], name))
@@ -87,7 +74,7 @@ static uint32_t find_field(const struct model_type *type, struct base_slice name
  * returns param_count. */
 static uint32_t item_index(const struct model_type *type, const struct cql_term *item, uint32_t i)
 {
-    return type->kind == MODEL_TYPE_UDT     ? find_field(type, item->field)
+    return type->kind == MODEL_TYPE_UDT     ? cqli_find_field(type, item->field)
            : type->kind == MODEL_TYPE_TUPLE ? i
            : type->kind == MODEL_TYPE_MAP   ? i & 1
                                             : 0;
@@ -159,11 +146,8 @@ int cqli_term_match(struct cqli_scope *scope, const struct cql_term *term,
     }
     if (term->kind == CQL_TERM_TUPLE && term->item_count == 1 && type->kind != MODEL_TYPE_TUPLE)
         return cqli_term_match(scope, term->items, type, out);
-    if (is_map_of_columns(scope, term, type)) {
-        int rc = rewrite_as_map_of_columns(scope, term, &term);
-        if (rc != BASE_OK)
-            return rc;
-    }
+    if (is_map_of_columns(scope, term, type))
+        BASE_TRY(rewrite_as_map_of_columns(scope, term, &term));
     if (!cqli_term_has_intrinsic_type(term))
         return match_items(scope, term, type, out);
     if (term->kind == CQL_TERM_CALL && scope->p->calls->takes_receiver(term)) {
@@ -202,18 +186,20 @@ static int make_collection_type(struct cqli_scope *scope, const struct cql_term 
     return *out ? BASE_OK : cqli_prepare_no_memory(scope->p);
 }
 
+/* Returns the item that is `step` places after `item`, or NULL. `step` is 1 or 2. */
+static const struct cql_term *skip_items(const struct cql_term *item, unsigned step)
+{
+    return step == 2 && item->next ? item->next->next : item->next;
+}
+
 /* Finds the first intrinsic type among every `step`-th item, starting at `item`. */
 static int find_first_type(struct cqli_scope *scope, const struct cql_term *item, unsigned step,
                            const struct model_type **out)
 {
-    int rc = BASE_OK;
     *out = NULL;
-    while (item && rc == BASE_OK && !*out) {
-        rc = cqli_term_type(scope, item, out);
-        for (unsigned i = 0; item && i < step; i++)
-            item = item->next;
-    }
-    return rc;
+    for (; item && !*out; item = skip_items(item, step))
+        BASE_TRY(cqli_term_type(scope, item, out));
+    return BASE_OK;
 }
 
 /* Builds the type of a tuple literal. Leaves *out unchanged if an item has no intrinsic type or the
@@ -289,18 +275,14 @@ static int type_rank(const struct model_type *type)
 static int check_all_fit(struct cqli_scope *scope, const struct cql_term *item, unsigned step,
                          const struct model_type *type, bool *out)
 {
-    int rc = BASE_OK;
     *out = true;
-    while (item && rc == BASE_OK && *out) {
+    for (; item && *out; item = skip_items(item, step)) {
         enum cqli_match match;
-        rc = cqli_term_match(scope, item, type, &match);
+        BASE_TRY(cqli_term_match(scope, item, type, &match));
         const struct model_type *preferred = cqli_literal_preferred_type(item);
-        *out = rc == BASE_OK && match != CQLI_MATCH_NONE &&
-               (!preferred || type_rank(preferred) <= type_rank(type));
-        for (unsigned i = 0; item && i < step; i++)
-            item = item->next;
+        *out = match != CQLI_MATCH_NONE && (!preferred || type_rank(preferred) <= type_rank(type));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Finds the first inferred type among every `step`-th item that fits all of those items. Only a few
@@ -310,24 +292,20 @@ static int infer_common_type(struct cqli_scope *scope, const struct cql_term *it
 {
     const struct model_type *type = NULL, *failed[6];
     size_t failed_count = 0;
-    int rc = BASE_OK;
     bool fits = false;
-    *out = NULL;
-    for (const struct cql_term *item = items;
-         item && rc == BASE_OK && !fits && failed_count < BASE_COUNT(failed);) {
-        rc = cqli_term_infer_type(scope, item, &type);
+    for (const struct cql_term *item = items; item && !fits && failed_count < BASE_COUNT(failed);
+         item = skip_items(item, step)) {
+        BASE_TRY(cqli_term_infer_type(scope, item, &type));
         bool should_skip = !type;
-        for (size_t i = 0; i < failed_count && rc == BASE_OK; i++)
+        for (size_t i = 0; i < failed_count; i++)
             should_skip = should_skip || cqli_type_same(failed[i], type);
-        if (rc == BASE_OK && !should_skip) {
-            rc = check_all_fit(scope, items, step, type, &fits);
-            failed[failed_count++] = type;
-        }
-        for (unsigned i = 0; item && i < step; i++)
-            item = item->next;
+        if (should_skip)
+            continue;
+        BASE_TRY(check_all_fit(scope, items, step, type, &fits));
+        failed[failed_count++] = type;
     }
-    *out = rc == BASE_OK && fits ? type : NULL;
-    return rc;
+    *out = fits ? type : NULL;
+    return BASE_OK;
 }
 
 int cqli_term_infer_type(struct cqli_scope *scope, const struct cql_term *term,
@@ -350,7 +328,7 @@ int cqli_term_infer_type(struct cqli_scope *scope, const struct cql_term *term,
 
 /* Preparation. */
 
-static const char *literal_name(const struct cql_term *term, const struct model_type *type)
+static const char *literal_name(const struct cql_term *term)
 {
     switch (term->kind) {
     case CQL_TERM_MAP:
@@ -359,10 +337,8 @@ static const char *literal_name(const struct cql_term *term, const struct model_
         return "set";
     case CQL_TERM_TUPLE:
         return "tuple type";
-    case CQL_TERM_UDT:
-        return "user type";
     default:
-        return type->kind == MODEL_TYPE_VECTOR ? "vector" : "list";
+        return "user type";
     }
 }
 
@@ -388,7 +364,7 @@ static int invalid_literal_error(struct cqli_scope *scope, const struct cql_term
                             "Unexpected receiver type '%s'; only list and vector are expected",
                             type);
     return base_err_set(err, BASE_E_INVALID, "Invalid %s literal for %.*s of type %s",
-                        literal_name(term, to->type), BASE_SLICE_ARG(to->name), type);
+                        literal_name(term), BASE_SLICE_ARG(to->name), type);
 }
 
 /* Reports that the i-th item of a literal is not of the type `wanted`. */
@@ -414,10 +390,8 @@ static int invalid_item_error(struct cqli_scope *scope, const struct cql_term *i
     default:
         return base_err_set(err, BASE_E_INVALID,
                             "Invalid %s literal for %.*s: value %s is not of type %s",
-                            to->type->kind == MODEL_TYPE_SET      ? "set"
-                            : to->type->kind == MODEL_TYPE_VECTOR ? "vector"
-                                                                  : "list",
-                            BASE_SLICE_ARG(to->name), cqli_format_term(item, text), type);
+                            model_type_traits[to->type->kind]->name, BASE_SLICE_ARG(to->name),
+                            cqli_format_term(item, text), type);
     }
 }
 
@@ -426,19 +400,13 @@ static int make_item_name(struct cqli_scope *scope, const struct cql_term *item,
                           const struct cqli_receiver *to, struct base_slice *out)
 {
     struct cqli_prepare *p = scope->p;
-    if (!model_type_has_fields(to->type))
-        return cqli_make_element_name(
-            p, to->type->kind == MODEL_TYPE_MAP && i % 2 == 0 ? "key" : "value", to->name, out);
-    size_t len = to->name.len + item->field.len + 16;
-    char *text = base_arena_alloc(p->arena, len);
-    if (!text)
-        return cqli_prepare_no_memory(p);
-    int n = to->type->kind == MODEL_TYPE_UDT
-                ? snprintf(text, len, "%.*s.%.*s", BASE_SLICE_ARG(to->name),
-                           BASE_SLICE_ARG(item->field))
-                : snprintf(text, len, "%.*s[%u]", BASE_SLICE_ARG(to->name), i);
-    *out = base_slice(text, (size_t)n);
-    return BASE_OK;
+    if (to->type->kind == MODEL_TYPE_UDT)
+        return cqli_format_name(p, out, "%.*s.%.*s", BASE_SLICE_ARG(to->name),
+                                BASE_SLICE_ARG(item->field));
+    if (to->type->kind == MODEL_TYPE_TUPLE)
+        return cqli_format_name(p, out, "%.*s[%u]", BASE_SLICE_ARG(to->name), i);
+    const bool is_key = to->type->kind == MODEL_TYPE_MAP && i % 2 == 0;
+    return cqli_format_name(p, out, is_key ? "key(%.*s)" : "value(%.*s)", BASE_SLICE_ARG(to->name));
 }
 
 static int prepare_items(struct cqli_scope *scope, const struct cql_term *term,
@@ -463,20 +431,14 @@ static int prepare_items(struct cqli_scope *scope, const struct cql_term *term,
                                 BASE_SLICE_ARG(item->field), cqli_format_type(type, text));
         struct cqli_receiver *receiver = &inner[type->kind == MODEL_TYPE_MAP ? at : 0];
         enum cqli_match match = CQLI_MATCH_WEAK;
-        int rc = BASE_OK;
-        if (!receiver->type || type->kind == MODEL_TYPE_TUPLE || udt)
-            rc = make_item_name(scope, item, i, to, &receiver->name);
+        if (!receiver->type || model_type_has_fields(type))
+            BASE_TRY(make_item_name(scope, item, i, to, &receiver->name));
         receiver->type = type->params[at];
-        if (rc == BASE_OK && (cqli_term_is_literal(item) ||
-                              /* calls are checked when they are prepared */
-                              !cqli_term_has_intrinsic_type(item)))
-            rc = cqli_term_match(scope, item, receiver->type, &match);
-        if (rc == BASE_OK && match == CQLI_MATCH_NONE)
-            rc = invalid_item_error(scope, item, i, to, receiver->type);
-        if (rc == BASE_OK)
-            rc = cqli_term_prepare(scope, item, receiver, &expr->items[udt ? at : i]);
-        if (rc != BASE_OK)
-            return rc;
+        if (!cqli_term_has_intrinsic_type(item)) /* calls are checked when they are prepared */
+            BASE_TRY(cqli_term_match(scope, item, receiver->type, &match));
+        if (match == CQLI_MATCH_NONE)
+            return invalid_item_error(scope, item, i, to, receiver->type);
+        BASE_TRY(cqli_term_prepare(scope, item, receiver, &expr->items[udt ? at : i]));
     }
     return cqli_expr_finish(scope->p, expr, out);
 }

@@ -3,7 +3,6 @@
  * The recursion follows the tree, whose depth the grammar limits. Computed values are allocated in
  * eval->arena. All other results borrow from the bound values, the row or the tree. */
 
-#include "cql/expr/eval.h"
 #include "base/arena.h"
 #include "cql/core/message.h"
 #include "cql/expr/expr.h"
@@ -34,11 +33,6 @@ int cqli_eval_copy(struct cqli_eval *eval, const void *bytes, size_t len, struct
                : cqli_eval_no_memory(eval);
 }
 
-static struct cql_value null_value(void)
-{
-    return (struct cql_value){.state = CQL_VALUE_NULL};
-}
-
 /* Assigns the members one by one. Building the whole struct on the stack and copying it would stall
  * the CPU until those stores complete. */
 static inline void set_null(struct cql_value *out)
@@ -49,7 +43,6 @@ static inline void set_null(struct cql_value *out)
 
 static int eval_bind(const struct cqli_expr *expr, struct cqli_eval *eval, struct cql_value *out)
 {
-    set_null(out);
     if (expr->number >= eval->value_count)
         return base_err_set(eval->err, BASE_E_INVALID, "Invalid amount of bind variables");
     const struct cql_value *value = &eval->values[expr->number];
@@ -122,25 +115,23 @@ int cqli_eval_corrupt(struct cqli_eval *eval, const struct model_type *type)
                         cqli_format_type(type, text));
 }
 
-/* Extracts field `expr->number` from the serialized UDT `container`. A field that the value lacks
- * is null. */
-static int eval_field(const struct cqli_expr *expr, struct cqli_eval *eval,
-                      struct base_slice container, struct cql_value *out)
+/* Extracts field or element number `index` from the serialized UDT or list `container`. Leaves *out
+ * null if the value lacks it. */
+static int get_element(const struct cqli_expr *expr, struct cqli_eval *eval,
+                       struct base_slice container, int64_t index, struct cql_value *out)
 {
     struct model_elements it;
-    struct base_slice element = {0};
-    bool is_null = true;
+    struct base_slice element;
+    bool is_null;
     const struct model_type *type = expr->items[0]->type;
     if (!model_elements_begin(&it, type, container))
         return cqli_eval_corrupt(eval, type);
-    for (uint32_t i = 0; i <= expr->number; i++) {
-        is_null = true;
-        if (!it.left)
-            break;
+    for (int64_t i = 0; i <= index && it.left; i++) {
         if (!model_elements_next(&it, &element, &is_null))
             return cqli_eval_corrupt(eval, type);
+        if (i == index && !is_null)
+            *out = (struct cql_value){.bytes = element};
     }
-    *out = is_null ? null_value() : (struct cql_value){.bytes = element};
     return BASE_OK;
 }
 
@@ -168,7 +159,7 @@ static bool is_in_range(const struct range *range, struct base_slice key)
 static int scan_range(struct range *range, struct cqli_eval *eval, struct base_slice container)
 {
     struct model_elements it;
-    range->found = null_value();
+    set_null(&range->found);
     if (!model_elements_begin(&it, range->type, container))
         return cqli_eval_corrupt(eval, range->type);
     while (it.left) {
@@ -195,7 +186,8 @@ static int scan_range(struct range *range, struct cqli_eval *eval, struct base_s
 static int eval_range(const struct cqli_expr *expr, struct cqli_eval *eval,
                       struct base_slice container, struct cql_value *out)
 {
-    struct range range = {.type = expr->items[0]->type, .from = null_value(), .upto = null_value()};
+    struct range range = {
+        .type = expr->items[0]->type, .from.state = CQL_VALUE_NULL, .upto.state = CQL_VALUE_NULL};
     const bool slice = expr->kind == CQLI_EXPR_SLICE;
     if (expr->items[1])
         BASE_TRY(cqli_expr_eval(expr->items[1], eval, &range.from));
@@ -205,20 +197,19 @@ static int eval_range(const struct cqli_expr *expr, struct cqli_eval *eval,
         (slice && expr->items[2] && range.upto.state == CQL_VALUE_NULL))
         return base_err_set(eval->err, BASE_E_INVALID, "Invalid null value for %s selection",
                             slice ? "slice" : "element");
-    int rc = BASE_OK;
     if (!slice) {
         if (range.from.state == CQL_VALUE_UNSET)
             return base_err_set(eval->err, BASE_E_INVALID,
                                 "Invalid unset value for element selection");
         range.upto = range.from;
-        rc = scan_range(&range, eval, container);
-        *out = rc == BASE_OK ? range.found : null_value();
-        return rc;
+        BASE_TRY(scan_range(&range, eval, container));
+        *out = range.found;
+        return BASE_OK;
     }
     struct base_buf buf;
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
     range.out = &buf;
-    rc = base_buf_put(&buf, "\0\0\0\0", 4);
+    int rc = base_buf_put(&buf, "\0\0\0\0", 4);
     if (rc == BASE_OK)
         rc = scan_range(&range, eval, container);
     /* null, like a column with no elements */
@@ -235,23 +226,11 @@ static int eval_range(const struct cqli_expr *expr, struct cqli_eval *eval,
 static int eval_list_index(const struct cqli_expr *expr, struct cqli_eval *eval,
                            struct base_slice container, struct cql_value *out)
 {
-    const struct model_type *type = expr->items[0]->type;
-    struct model_elements it;
     struct cql_value index;
-    struct base_slice element;
-    bool is_null;
     BASE_TRY(cqli_expr_eval(expr->items[1], eval, &index));
     if (index.state != CQL_VALUE_SET || index.bytes.len != 4)
         return base_err_set(eval->err, BASE_E_INVALID, "Invalid null value for list index");
-    if (!model_elements_begin(&it, type, container))
-        return cqli_eval_corrupt(eval, type);
-    for (int64_t left = (int32_t)base_get_be32(index.bytes.data); left >= 0 && it.left; left--) {
-        if (!model_elements_next(&it, &element, &is_null))
-            return cqli_eval_corrupt(eval, type);
-        if (left == 0 && !is_null)
-            *out = (struct cql_value){.bytes = element};
-    }
-    return BASE_OK;
+    return get_element(expr, eval, container, (int32_t)base_get_be32(index.bytes.data), out);
 }
 
 /* Evaluates a field, element or slice of items[0]. The result is null if that value is. */
@@ -259,12 +238,11 @@ static int eval_subselection(const struct cqli_expr *expr, struct cqli_eval *eva
                              struct cql_value *out)
 {
     struct cql_value container;
-    int rc = cqli_expr_eval(expr->items[0], eval, &container);
-    set_null(out);
-    if (rc != BASE_OK || container.state != CQL_VALUE_SET)
-        return rc;
+    BASE_TRY(cqli_expr_eval(expr->items[0], eval, &container));
+    if (container.state != CQL_VALUE_SET)
+        return BASE_OK;
     if (expr->kind == CQLI_EXPR_FIELD)
-        return eval_field(expr, eval, container.bytes, out);
+        return get_element(expr, eval, container.bytes, expr->number, out);
     return expr->items[0]->type->kind == MODEL_TYPE_LIST
                ? eval_list_index(expr, eval, container.bytes, out)
                : eval_range(expr, eval, container.bytes, out);
@@ -272,6 +250,8 @@ static int eval_subselection(const struct cqli_expr *expr, struct cqli_eval *eva
 
 /* Tree evaluation. */
 
+/* Evaluates the arguments and calls the function. Unless it has CQLI_FN_ACCEPTS_NULLS, a missing
+ * argument makes the result null without a call. *out is null on entry and after an error. */
 static int eval_call(const struct cqli_expr *expr, struct cqli_eval *eval, struct cql_value *out)
 {
     struct cql_value inline_args[4], *args = inline_args;
@@ -285,7 +265,14 @@ static int eval_call(const struct cqli_expr *expr, struct cqli_eval *eval, struc
                                 "Invalid unset value for argument in call to function %s",
                                 expr->function->name);
     }
-    return cqli_function_run(expr, args, eval, out);
+    if (!(expr->function->flags & CQLI_FN_ACCEPTS_NULLS))
+        for (uint32_t i = 0; i < expr->item_count; i++)
+            if (cqli_value_is_missing(expr->items[i]->type, &args[i]))
+                return BASE_OK;
+    const int rc = expr->function->run(expr, args, eval, out);
+    if (rc != BASE_OK)
+        set_null(out);
+    return rc;
 }
 
 int cqli_expr_eval(const struct cqli_expr *expr, struct cqli_eval *eval, struct cql_value *out)
@@ -329,18 +316,4 @@ bool cqli_value_is_missing(const struct model_type *type, const struct cql_value
     if (value->state != CQL_VALUE_SET)
         return true;
     return value->bytes.len == 0 && !model_type_is_string(type);
-}
-
-int cqli_function_run(const struct cqli_expr *call, const struct cql_value *args,
-                      struct cqli_eval *eval, struct cql_value *out)
-{
-    *out = (struct cql_value){.state = CQL_VALUE_NULL};
-    if (!(call->function->flags & CQLI_FN_ACCEPTS_NULLS))
-        for (uint32_t i = 0; i < call->item_count; i++)
-            if (cqli_value_is_missing(call->items[i]->type, &args[i]))
-                return BASE_OK;
-    int rc = call->function->run(call, args, eval, out);
-    if (rc != BASE_OK)
-        *out = (struct cql_value){.state = CQL_VALUE_NULL};
-    return rc;
 }

@@ -60,24 +60,18 @@ int cqli_expr_finish(struct cqli_prepare *p, struct cqli_expr *expr, const struc
 
 int cqli_expr_prepare(struct cqli_prepare *p, const struct cql_term *term,
                       struct base_slice receiver, const struct model_type *type,
-                      struct cqli_expr **out)
+                      const struct cqli_expr **out)
 {
     struct cqli_scope scope = {.p = p};
     const struct cqli_receiver to = {receiver, type};
-    const struct cqli_expr *expr = NULL;
-    int rc = cqli_term_prepare(&scope, term, &to, &expr);
-    *out = rc == BASE_OK ? (struct cqli_expr *)(uintptr_t)expr : NULL;
-    return rc;
+    return cqli_term_prepare(&scope, term, &to, out);
 }
 
 int cqli_expr_prepare_selector(struct cqli_prepare *p, const struct cql_term *term,
-                               struct cqli_expr **out)
+                               const struct cqli_expr **out)
 {
     struct cqli_scope scope = {.p = p, .selection = true};
-    const struct cqli_expr *expr = NULL;
-    int rc = cqli_term_prepare(&scope, term, NULL, &expr);
-    *out = rc == BASE_OK ? (struct cqli_expr *)(uintptr_t)expr : NULL;
-    return rc;
+    return cqli_term_prepare(&scope, term, NULL, out);
 }
 
 /* Accessors. */

@@ -67,10 +67,12 @@ struct cqli_prepare {
 };
 /* Records an allocation failure in p->err and returns NOMEM. */
 int cqli_prepare_no_memory(struct cqli_prepare *p);
-/* Formats the name that Cassandra gives to the bind marker for part of a column, such as
- * "value(c)", in p->arena. Fails with NOMEM. */
-BASE_MUST int cqli_format_bind_name(struct cqli_prepare *p, const char *part,
-                                    struct base_slice column, struct base_slice *out);
+/* Formats the name of a receiver, such as "value(c)", in p->arena. Cassandra gives that name to an
+ * anonymous bind marker. Fails with NOMEM. */
+BASE_MUST int cqli_format_name(struct cqli_prepare *p, struct base_slice *out, const char *fmt, ...)
+    BASE_PRINTF(3, 4);
+/* Returns the index of the field `name` in a UDT, or type->param_count if it has no such field. */
+uint32_t cqli_find_field(const struct model_type *type, struct base_slice name);
 /* Looks up a column of p->table. Fails with "Undefined column name x in table ks.t". */
 BASE_MUST int cqli_column_find(struct cqli_prepare *p, struct base_slice name,
                                const struct model_column **out);
@@ -90,12 +92,16 @@ BASE_MUST int cqli_prepare_table(struct cqli_prepare *p, const struct cql_name *
  * (abc) for "v" of type int. */
 BASE_MUST int cqli_expr_prepare(struct cqli_prepare *p, const struct cql_term *term,
                                 struct base_slice receiver, const struct model_type *type,
-                                struct cqli_expr **out);
+                                const struct cqli_expr **out);
+/* Like cqli_expr_prepare(), for a part of a column. The receiver is named "part(column)". */
+BASE_MUST int cqli_expr_prepare_part(struct cqli_prepare *p, const struct cql_term *term,
+                                     const char *part, const struct model_column *column,
+                                     const struct model_type *type, const struct cqli_expr **out);
 /* Prepares `term` as a selector. Accepts columns of p->table and their fields, elements and slices,
  * function calls, aggregates, arithmetic, literals whose type is known, and bind markers as
  * function arguments. */
 BASE_MUST int cqli_expr_prepare_selector(struct cqli_prepare *p, const struct cql_term *term,
-                                         struct cqli_expr **out);
+                                         const struct cqli_expr **out);
 const struct model_type *cqli_expr_type(const struct cqli_expr *expr);
 /* Sets *out to the name that Cassandra gives the selector's result column, such as "v", "count",
  * "system.max(v)", "ttl(v)" or "a + 1". The name is allocated in the arena. */
@@ -191,6 +197,8 @@ BASE_MUST int cqli_row_init(struct cqli_row *row, const struct cqli_fetch *fetch
 BASE_MUST int cqli_row_load(struct cqli_row *row, const struct model_live_row *live,
                             struct base_err *err);
 
+/* Records an allocation failure in eval->err and returns NOMEM. */
+int cqli_eval_no_memory(struct cqli_eval *eval);
 /* Copies `bytes` into eval->arena and sets *out to the copy. */
 BASE_MUST int cqli_eval_copy(struct cqli_eval *eval, const void *bytes, size_t len,
                              struct cql_value *out);

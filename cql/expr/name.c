@@ -12,6 +12,8 @@
 
 #include <stdio.h>
 
+static int put_term(const struct cql_term *term, struct cqli_prepare *column, struct base_buf *out);
+
 static bool is_named(const struct cql_term *call, const char *name)
 {
     return base_slice_equal(call->name.name, base_slice_str(name));
@@ -30,7 +32,7 @@ static int put_items(const struct cql_term *term, const char *open, const char *
             base_buf_record(out, cql_put_identifier(item->field, out));
             base_buf_add_str(out, ": ");
         }
-        base_buf_record(out, cqli_term_put(item, column, out));
+        base_buf_record(out, put_term(item, column, out));
     }
     base_buf_add_str(out, close);
     return base_buf_end(out);
@@ -62,10 +64,10 @@ static int put_around(const char *before, const struct cql_term *first, const ch
                       struct base_buf *out)
 {
     base_buf_add_str(out, before);
-    base_buf_record(out, cqli_term_put(first, column, out));
+    base_buf_record(out, put_term(first, column, out));
     base_buf_add_str(out, between);
     if (second)
-        base_buf_record(out, cqli_term_put(second, column, out));
+        base_buf_record(out, put_term(second, column, out));
     base_buf_add_str(out, after);
     return base_buf_end(out);
 }
@@ -77,7 +79,7 @@ static int put_slice(const struct cql_term *term, struct cqli_prepare *column, s
     const bool open_upto = !upto || (upto->kind == CQL_TERM_NULL && !upto->text.len);
     BASE_TRY(put_around("", term->items, "[", open_from ? NULL : from, "..", column, out));
     if (!open_upto)
-        BASE_TRY(cqli_term_put(upto, column, out));
+        BASE_TRY(put_term(upto, column, out));
     return base_buf_put_str(out, "]");
 }
 
@@ -113,16 +115,16 @@ static bool is_noop_cast(struct cqli_prepare *p, const struct cql_term *term)
 static int put_cast(const struct cql_term *term, struct cqli_prepare *column, struct base_buf *out)
 {
     if (term->kind == CQL_TERM_CAST && column && is_noop_cast(column, term))
-        return cqli_term_put(term->items, column, out);
+        return put_term(term->items, column, out);
     if (term->kind == CQL_TERM_TYPE_HINT) {
         int rc = put_type("(", term->text, ")", out);
-        return rc == BASE_OK ? cqli_term_put(term->items, column, out) : rc;
+        return rc == BASE_OK ? put_term(term->items, column, out) : rc;
     }
     BASE_TRY(put_around("cast(", term->items, " as ", NULL, "", column, out));
     return put_type("", term->text, ")", out);
 }
 
-int cqli_term_put(const struct cql_term *term, struct cqli_prepare *column, struct base_buf *out)
+static int put_term(const struct cql_term *term, struct cqli_prepare *column, struct base_buf *out)
 {
     char op[4];
     switch (term->kind) {
@@ -153,25 +155,16 @@ int cqli_term_put(const struct cql_term *term, struct cqli_prepare *column, stru
         return put_around("", term->items, op, term->items->next, "", column, out);
     case CQL_TERM_NEGATE:
         return put_around("-", term->items, "", NULL, "", column, out);
-    case CQL_TERM_FIELD: {
+    case CQL_TERM_FIELD:
         BASE_TRY(put_around("", term->items, ".", NULL, "", column, out));
         return base_buf_put_slice(out, term->text);
-    }
     case CQL_TERM_ELEMENT:
         return put_around("", term->items, "[", term->items->next, "]", column, out);
     case CQL_TERM_SLICE:
         return put_slice(term, column, out);
-    case CQL_TERM_INTEGER:
-    case CQL_TERM_FLOAT:
-    case CQL_TERM_BOOLEAN:
-    case CQL_TERM_DURATION:
-    case CQL_TERM_UUID:
-    case CQL_TERM_BLOB:
-    case CQL_TERM_WORD:
-    case CQL_TERM_COLUMN:
-        break;
+    default:
+        return base_buf_put_slice(out, term->text);
     }
-    return base_buf_put_slice(out, term->text);
 }
 
 const char *cqli_format_term(const struct cql_term *term, char text[CQLI_TERM_TEXT_SIZE])
@@ -179,21 +172,26 @@ const char *cqli_format_term(const struct cql_term *term, char text[CQLI_TERM_TE
     struct base_buf buf;
     base_buf_init(&buf, CQL_TEXT_LEN_MAX * 4u);
     text[0] = 0;
-    if (cqli_term_put(term, NULL, &buf) == BASE_OK)
+    if (put_term(term, NULL, &buf) == BASE_OK)
         snprintf(text, CQLI_TERM_TEXT_SIZE, "%.*s", (int)buf.len, (const char *)buf.data);
     base_buf_fini(&buf);
     return text;
 }
 
-int cqli_selector_column_name(struct cqli_prepare *p, const struct cql_term *term,
-                              struct base_slice *out)
+int cqli_term_name(struct cqli_prepare *p, const struct cql_term *term, bool as_column,
+                   struct base_slice *out)
 {
     struct base_buf buf;
-    *out = (struct base_slice){0};
     base_buf_init(&buf, CQL_TEXT_LEN_MAX * 4u);
-    int rc = cqli_term_put(term, p, &buf);
+    int rc = put_term(term, as_column ? p : NULL, &buf);
     if (rc == BASE_OK)
         rc = base_arena_copy(p->arena, base_buf_view(&buf), out);
     base_buf_fini(&buf);
     return rc == BASE_OK ? rc : cqli_prepare_no_memory(p);
+}
+
+int cqli_selector_column_name(struct cqli_prepare *p, const struct cql_term *term,
+                              struct base_slice *out)
+{
+    return cqli_term_name(p, term, true, out);
 }

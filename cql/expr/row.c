@@ -33,43 +33,32 @@ void cqli_fetch_add(struct cqli_fetch *fetch, const struct model_column *column)
     fetch->wanted[i] = true;
 }
 
-/* Inserts the column index `column` into `list`, which is sorted by column id. */
-static void insert_by_id(const struct model_table *table, uint32_t *list, size_t *count,
-                         uint32_t column)
-{
-    size_t i = (*count)++;
-    for (; i > 0 && table->columns[list[i - 1]].id > table->columns[column].id; i--)
-        list[i] = list[i - 1];
-    list[i] = column;
-}
-
 void cqli_fetch_finish(struct cqli_fetch *fetch)
 {
     const struct model_table *table = fetch->table;
-    for (uint32_t i = 0; i < table->column_count; i++) {
+    BASE_ASSERT(fetch->id_count == 0 && table->columns_by_id);
+    for (size_t n = 0; n < table->column_count; n++) {
+        const uint32_t i = table->columns_by_id[n];
+        const struct model_column *column = &table->columns[i];
         if (!fetch->wanted[i])
             continue;
-        switch (table->columns[i].kind) {
+        switch (column->kind) {
         case MODEL_COLUMN_PARTITION_KEY:
             fetch->partition_key = true;
             break;
         case MODEL_COLUMN_CLUSTERING:
-            fetch->clustering_count = table->columns[i].position + 1;
+            if (column->position >= fetch->clustering_count)
+                fetch->clustering_count = column->position + 1;
             break;
         case MODEL_COLUMN_STATIC:
-            insert_by_id(table, fetch->statics, &fetch->static_count, i);
+            fetch->statics[fetch->static_count++] = i;
             break;
         case MODEL_COLUMN_REGULAR:
-            insert_by_id(table, fetch->regulars, &fetch->regular_count, i);
+            fetch->regulars[fetch->regular_count++] = i;
             break;
         }
-    }
-    for (size_t s = 0, r = 0; s < fetch->static_count || r < fetch->regular_count;) {
-        bool from_statics = s < fetch->static_count && (r == fetch->regular_count ||
-                                                        table->columns[fetch->statics[s]].id <
-                                                            table->columns[fetch->regulars[r]].id);
-        fetch->ids[fetch->id_count++] =
-            table->columns[from_statics ? fetch->statics[s++] : fetch->regulars[r++]].id;
+        if (!model_column_is_key(column))
+            fetch->ids[fetch->id_count++] = column->id;
     }
 }
 
@@ -193,15 +182,9 @@ static int load_multicell_column(struct cqli_row *row, const struct model_column
     struct model_cell_assembler im;
     bool is_null;
     BASE_TRY(model_cell_assembler_begin(&im, column->type, &row->scratch, err));
-    int rc = BASE_OK;
-    while (rc == BASE_OK && *more > 0 && cell->column == column->id) {
-        rc = model_cell_assembler_add(&im, cell, err);
-        *more = model_cells_next(it, cell);
-    }
-    if (rc == BASE_OK)
-        rc = model_cell_assembler_end(&im, &is_null, err);
-    if (rc != BASE_OK)
-        return rc;
+    for (; *more > 0 && cell->column == column->id; *more = model_cells_next(it, cell))
+        BASE_TRY(model_cell_assembler_add(&im, cell, err));
+    BASE_TRY(model_cell_assembler_end(&im, &is_null, err));
     if (!is_null)
         set_slot_from_scratch(row, slot, im.start);
     return BASE_OK;
@@ -425,10 +408,9 @@ static int get_max_writetime(struct cqli_row *row, const struct model_column *co
     bool any = false;
     int more = 0;
     *out = (struct cql_value){.state = CQL_VALUE_NULL};
-    if (row)
-        BASE_TRY(cell_iterator_begin(row, column, &iter, err));
     if (!row)
         return BASE_OK;
+    BASE_TRY(cell_iterator_begin(row, column, &iter, err));
     for (; (more = cell_iterator_next(&iter, &cell)) > 0; any = true)
         greatest = cell.ts > greatest ? cell.ts : greatest;
     if (more < 0)

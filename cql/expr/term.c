@@ -60,9 +60,8 @@ static int prepare_column(struct cqli_scope *scope, const struct cql_term *term,
     if (!scope->selection || !p->table)
         return base_err_set(p->err, BASE_E_SYNTAX, /* a syntax error in Cassandra too */
                             "expected a value, got column name '%.*s'", BASE_SLICE_ARG(term->text));
-    const struct model_column *column = model_table_column(p->table, term->text);
-    if (!column)
-        return cqli_undefined_column_error(p->err, p->table, term->text);
+    const struct model_column *column;
+    BASE_TRY(cqli_column_find(p, term->text, &column));
     struct cqli_expr *expr = cqli_expr_new(p, CQLI_EXPR_COLUMN, column->type, 0);
     if (!expr)
         return cqli_prepare_no_memory(p);
@@ -83,10 +82,7 @@ static int prepare_field(struct cqli_scope *scope, const struct cql_term *term,
         return base_err_set(
             p->err, BASE_E_INVALID, "Invalid field selection: %s of type %s is not a user type",
             cqli_format_term(term->items, text), cqli_format_type(container->type, type));
-    uint32_t i = 0;
-    while (i < container->type->param_count &&
-           !base_slice_equal(container->type->field_names[i], term->text))
-        i++;
+    const uint32_t i = cqli_find_field(container->type, term->text);
     if (i == container->type->param_count)
         return base_err_set(p->err, BASE_E_INVALID, "%s of type %s has no field %.*s",
                             cqli_format_term(term->items, text),
@@ -102,17 +98,6 @@ static int prepare_field(struct cqli_scope *scope, const struct cql_term *term,
 static bool is_bound_omitted(const struct cql_term *bound)
 {
     return !bound || (bound->kind == CQL_TERM_NULL && !bound->text.len);
-}
-
-int cqli_make_element_name(struct cqli_prepare *p, const char *what, struct base_slice name,
-                           struct base_slice *out)
-{
-    size_t len = strlen(what) + name.len + 3;
-    char *text = base_arena_alloc(p->arena, len);
-    if (!text)
-        return cqli_prepare_no_memory(p);
-    *out = base_slice(text, (size_t)snprintf(text, len, "%s(%.*s)", what, BASE_SLICE_ARG(name)));
-    return BASE_OK;
 }
 
 /* Prepares an element selection c[key] or a slice c[from..to]. */
@@ -145,9 +130,8 @@ static int prepare_element_or_slice(struct cqli_scope *scope, const struct cql_t
         return cqli_prepare_no_memory(p);
     expr->items[0] = container;
     struct cqli_receiver key = {.type = list ? model_type_scalar(MODEL_TYPE_INT) : type->params[0]};
-    BASE_TRY(cqli_make_element_name(p, type->kind == MODEL_TYPE_MAP ? "key" : "value",
-                                    base_slice_str(cqli_format_term(term->items, text)),
-                                    &key.name));
+    BASE_TRY(cqli_format_name(p, &key.name, type->kind == MODEL_TYPE_MAP ? "key(%s)" : "value(%s)",
+                              cqli_format_term(term->items, text)));
     if (!slice || !is_bound_omitted(from))
         BASE_TRY(cqli_term_prepare(scope, from, &key, &expr->items[1]));
     if (slice && !is_bound_omitted(upto))
@@ -186,33 +170,23 @@ int cqli_parse_type_name(struct cqli_scope *scope, struct base_slice text,
 static int prepare_type_hint(struct cqli_scope *scope, const struct cql_term *term,
                              const struct cqli_expr **out)
 {
-    struct cqli_receiver to;
+    struct cqli_receiver to = {.name = BASE_SLICE_LIT("[selection]")};
     char text[CQLI_TERM_TEXT_SIZE], type[CQLI_TYPE_TEXT_SIZE];
     enum cqli_match match;
-    const struct cqli_expr *inner;
     BASE_TRY(cqli_parse_type_name(scope, term->text, &to.type));
     BASE_TRY(cqli_term_match(scope, term->items, to.type, &match));
     if (match == CQLI_MATCH_NONE)
         return base_err_set(scope->p->err, BASE_E_INVALID, "Cannot cast value %s to type %s",
                             cqli_format_term(term->items, text), cqli_format_type(to.type, type));
-    struct base_buf name;
-    base_buf_init(&name, CQL_TEXT_LEN_MAX * 4u);
-    int rc =
-        scope->selection ? base_buf_printf(&name, "[selection]") : cqli_term_put(term, NULL, &name);
-    if (rc == BASE_OK)
-        rc = base_arena_copy(scope->p->arena, base_buf_view(&name), &to.name);
-    base_buf_fini(&name);
-    if (rc != BASE_OK)
-        return cqli_prepare_no_memory(scope->p);
-    rc = cqli_term_prepare(scope, term->items, &to, &inner);
-    if (rc != BASE_OK || cqli_type_same(inner->type, to.type)) {
-        *out = inner;
-        return rc;
-    }
+    if (!scope->selection)
+        BASE_TRY(cqli_term_name(scope->p, term, false, &to.name));
+    BASE_TRY(cqli_term_prepare(scope, term->items, &to, out));
+    if (cqli_type_same((*out)->type, to.type))
+        return BASE_OK;
     struct cqli_expr *expr = cqli_expr_new(scope->p, CQLI_EXPR_REINTERPRET, to.type, 1);
     if (!expr)
         return cqli_prepare_no_memory(scope->p);
-    expr->items[0] = inner;
+    expr->items[0] = *out;
     return cqli_expr_finish(scope->p, expr, out);
 }
 
@@ -240,26 +214,17 @@ int cqli_term_prepare_typed(struct cqli_scope *scope, const struct cql_term *ter
                             const struct cqli_expr **out)
 {
     BASE_ASSERT(cqli_term_has_intrinsic_type(term));
-    int rc;
     if ((*out = memo_find(scope, term)))
         return BASE_OK;
-    switch (term->kind) {
-    case CQL_TERM_COLUMN:
-        rc = prepare_column(scope, term, out);
-        break;
-    case CQL_TERM_FIELD:
-        rc = prepare_field(scope, term, out);
-        break;
-    case CQL_TERM_ELEMENT:
-    case CQL_TERM_SLICE:
-        rc = prepare_element_or_slice(scope, term, out);
-        break;
-    case CQL_TERM_TYPE_HINT:
-        rc = prepare_type_hint(scope, term, out);
-        break;
-    default:
-        rc = scope->p->calls->prepare(scope, term, NULL, out);
-        break;
-    }
-    return rc == BASE_OK ? memo_put(scope, term, *out) : rc;
+    if (term->kind == CQL_TERM_COLUMN)
+        BASE_TRY(prepare_column(scope, term, out));
+    else if (term->kind == CQL_TERM_FIELD)
+        BASE_TRY(prepare_field(scope, term, out));
+    else if (term->kind == CQL_TERM_ELEMENT || term->kind == CQL_TERM_SLICE)
+        BASE_TRY(prepare_element_or_slice(scope, term, out));
+    else if (term->kind == CQL_TERM_TYPE_HINT)
+        BASE_TRY(prepare_type_hint(scope, term, out));
+    else
+        BASE_TRY(scope->p->calls->prepare(scope, term, NULL, out));
+    return memo_put(scope, term, *out);
 }

@@ -69,7 +69,6 @@ struct cqli_expr {
     struct cql_value value;
     uint32_t number;
     const struct model_column *column;
-    const struct model_table *table; /* for token() */
     const struct cqli_function *function;
     const struct cqli_expr **items;
     uint32_t item_count;
@@ -154,9 +153,6 @@ bool cqli_term_is_temporal(const struct cql_term *term);
 /* Prepares `term` for `receiver`. If `receiver` is NULL, the term must have an intrinsic type. */
 BASE_MUST int cqli_term_prepare(struct cqli_scope *scope, const struct cql_term *term,
                                 const struct cqli_receiver *receiver, const struct cqli_expr **out);
-/* Builds the name of an element's receiver, such as "key(m)" or "value(s)", in the arena. */
-BASE_MUST int cqli_make_element_name(struct cqli_prepare *p, const char *what,
-                                     struct base_slice name, struct base_slice *out);
 /* Returns true for the kinds of term that have an intrinsic type: columns and their parts, type
  * hints, casts, calls and operators. */
 bool cqli_term_has_intrinsic_type(const struct cql_term *term);
@@ -168,18 +164,18 @@ BASE_MUST int cqli_term_prepare_typed(struct cqli_scope *scope, const struct cql
 BASE_MUST int cqli_parse_type_name(struct cqli_scope *scope, struct base_slice text,
                                    const struct model_type **out);
 
-/* Appends `term` as CQL text. If `column` is not NULL, uses the spelling of result column names, in
- * which functions are qualified by their keyspace. */
-BASE_MUST int cqli_term_put(const struct cql_term *term, struct cqli_prepare *column,
-                            struct base_buf *out);
+/* Sets *out to `term` as CQL text, in the arena. With `as_column`, uses the spelling of result
+ * column names, in which functions are qualified by their keyspace. Fails with NOMEM. */
+BASE_MUST int cqli_term_name(struct cqli_prepare *p, const struct cql_term *term, bool as_column,
+                             struct base_slice *out);
 #define CQLI_TERM_TEXT_SIZE 256
 /* Writes `term` as CQL into `text`, truncated to fit, and returns `text`. For error messages. */
 const char *cqli_format_term(const struct cql_term *term, char text[CQLI_TERM_TEXT_SIZE]);
 
 /* Evaluation (eval.c, bound_value.c). */
 
-/* Records an allocation failure in eval->err and returns NOMEM. */
-int cqli_eval_no_memory(struct cqli_eval *eval);
+/* Returns true if the value is null or unset, or is empty and its type is neither text nor blob. */
+bool cqli_value_is_missing(const struct model_type *type, const struct cql_value *value);
 /* Reports that a value's bytes are not valid for `type`. Returns CORRUPT. */
 int cqli_eval_corrupt(struct cqli_eval *eval, const struct model_type *type);
 /* Copies the contents of `buf` into eval->arena as *out and frees `buf`. `rc` is the status of

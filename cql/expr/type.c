@@ -87,7 +87,7 @@ struct digits {
 static bool extract_digits(struct base_slice text, struct digits *out)
 {
     int64_t exponent = 0, integer_digits = 0; /* significant digits before the decimal point */
-    size_t zeros = 0, i = text.len && text.data[0] == '-';
+    size_t i = text.len && text.data[0] == '-';
     bool fraction = false;
     *out = (struct digits){.count = 0};
     for (; i < text.len && (text.data[i] | 0x20) != 'e'; i++) {
@@ -101,7 +101,6 @@ static bool extract_digits(struct base_slice text, struct digits *out)
             continue;
         }
         integer_digits += !fraction;
-        zeros = c == '0' ? zeros + 1 : 0;
         if (out->count < sizeof out->text)
             out->text[out->count++] = (char)c;
         else if (c != '0')
@@ -145,14 +144,6 @@ static bool is_exact_double(struct base_slice text)
     return a.count == b.count && a.exponent == b.exponent && memcmp(a.text, b.text, a.count) == 0;
 }
 
-static bool is_ascii(struct base_slice text)
-{
-    for (size_t i = 0; i < text.len; i++)
-        if (text.data[i] >= 0x80)
-            return false;
-    return true;
-}
-
 static enum model_type_kind preferred_integer(struct base_slice text)
 {
     uint8_t bytes[16];
@@ -166,7 +157,7 @@ const struct model_type *cqli_literal_preferred_type(const struct cql_term *term
     uint8_t bytes[16];
     switch (term->kind) {
     case CQL_TERM_STRING:
-        return model_type_scalar(is_ascii(term->text) ? MODEL_TYPE_ASCII : MODEL_TYPE_TEXT);
+        return model_type_scalar(base_ascii_valid(term->text) ? MODEL_TYPE_ASCII : MODEL_TYPE_TEXT);
     case CQL_TERM_INTEGER:
         return model_type_scalar(preferred_integer(term->text));
     case CQL_TERM_FLOAT:

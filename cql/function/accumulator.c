@@ -7,7 +7,6 @@
 #include "cql/function/aggregate.h"
 
 #include "base/arena.h"
-#include "cql/expr/eval.h"
 #include "cql/function/function.h"
 #include "model/type/arith.h"
 
@@ -27,30 +26,21 @@ void cqli_accumulator_init(struct cqli_accumulator *a, struct base_arena *arena,
                            enum cqli_aggregate op, const struct model_type *type)
 {
     BASE_ASSERT(op < CQLI_SUM || model_type_is_number(type));
-    *a = (struct cqli_accumulator){.arena = arena, .op = op, .type = type};
+    *a = (struct cqli_accumulator){.op = op, .type = type};
+    base_buf_init_in_arena(&a->value, arena, SIZE_MAX / 4);
 }
 
 void cqli_accumulator_reset(struct cqli_accumulator *a)
 {
-    *a = (struct cqli_accumulator){.arena = a->arena,
-                                   .op = a->op,
-                                   .type = a->type,
-                                   .storage = a->storage,
-                                   .storage_size = a->storage_size};
+    *a = (struct cqli_accumulator){.op = a->op, .type = a->type, .value = a->value};
 }
 
 /* Copies `value` into the accumulator's buffer and makes it the current value. */
 static int retain_value(struct cqli_accumulator *a, struct base_slice value, struct base_err *err)
 {
-    if (value.len > a->storage_size) {
-        a->storage_size = 0;
-        if (!(a->storage = base_arena_alloc(a->arena, value.len * 2)))
-            return base_err_no_memory(err, NULL);
-        a->storage_size = value.len * 2;
-    }
-    if (value.len)
-        memmove(a->storage, value.data, value.len);
-    a->value = base_slice(a->storage, value.len);
+    base_buf_reset(&a->value);
+    if (base_buf_put_slice(&a->value, value) != BASE_OK)
+        return base_err_no_memory(err, NULL);
     a->has_value = true;
     return BASE_OK;
 }
@@ -64,11 +54,11 @@ static int add_arbitrary_precision(struct cqli_accumulator *a, struct base_slice
     if (!a->has_value && a->type->kind == MODEL_TYPE_VARINT)
         return retain_value(a, value, err);
     if (!a->has_value) /* start from 0 so the exponent is never positive: 1E+3 becomes 1000 */
-        a->value = base_slice(zero, sizeof zero);
+        BASE_TRY(retain_value(a, base_slice(zero, sizeof zero), err));
     base_buf_init(&sum, CQLI_VALUE_LEN_MAX);
     int rc = a->type->kind == MODEL_TYPE_VARINT
-                 ? model_varint_arith(MODEL_ADD, a->value, value, &sum)
-                 : model_decimal_arith(MODEL_ADD, a->value, value, &sum);
+                 ? model_varint_arith(MODEL_ADD, base_buf_view(&a->value), value, &sum)
+                 : model_decimal_arith(MODEL_ADD, base_buf_view(&a->value), value, &sum);
     if (rc == BASE_OK)
         rc = retain_value(a, base_buf_view(&sum), err);
     else if (rc == BASE_E_LIMIT)
@@ -109,7 +99,7 @@ int cqli_accumulator_add(struct cqli_accumulator *a, struct base_slice value, st
     case CQLI_MIN:
     case CQLI_MAX:
         if (a->has_value) {
-            int c = model_value_compare(a->type, value, a->value);
+            int c = model_value_compare(a->type, value, base_buf_view(&a->value));
             if (a->op == CQLI_MIN ? c >= 0 : c <= 0)
                 return BASE_OK;
         }
@@ -134,14 +124,14 @@ static int put_arbitrary_precision(const struct cqli_accumulator *a, struct base
     if (!a->has_value)
         return base_buf_put(out, zero, varint ? 1 : sizeof zero);
     if (a->op == CQLI_SUM)
-        return base_buf_put_slice(out, a->value);
+        return base_buf_put_slice(out, base_buf_view(&a->value));
     if (!varint)
-        return model_decimal_average(a->value, a->count, out);
+        return model_decimal_average(base_buf_view(&a->value), a->count, out);
     struct base_buf count;
     base_buf_init(&count, 16);
     int rc = model_varint_from_i64((int64_t)a->count, &count);
     if (rc == BASE_OK)
-        rc = model_varint_arith(MODEL_DIVIDE, a->value, base_buf_view(&count), out);
+        rc = model_varint_arith(MODEL_DIVIDE, base_buf_view(&a->value), base_buf_view(&count), out);
     base_buf_fini(&count);
     return rc;
 }

@@ -18,8 +18,7 @@ struct node {
     const struct cqli_expr *expr;
     struct cqli_accumulator accumulator; /* state of an aggregate */
     struct cql_value first; /* otherwise the first row's value, stored in the buffer below */
-    uint8_t *storage;
-    size_t storage_size;
+    struct base_buf storage;
 };
 struct cqli_aggregation {
     struct cqli_group group;
@@ -45,11 +44,11 @@ static int collect_nodes(struct cqli_aggregation *a, const struct cqli_expr *exp
         return BASE_OK;
     }
     _Static_assert(_Alignof(struct node) <= 16, "the array must be aligned for the 128-bit sums");
-    if (base_arena_array_reserve(a->arena, (void **)&a->nodes, &a->node_capacity, a->node_count + 1,
-                                 sizeof *a->nodes) != BASE_OK)
-        return BASE_E_NOMEM;
+    BASE_TRY(base_arena_array_reserve(a->arena, (void **)&a->nodes, &a->node_capacity,
+                                      a->node_count + 1, sizeof *a->nodes));
     struct node *node = &a->nodes[a->node_count++];
     *node = (struct node){.expr = expr, .first.state = CQL_VALUE_NULL};
+    base_buf_init_in_arena(&node->storage, a->arena, SIZE_MAX / 4);
     if (expr->kind == CQLI_EXPR_AGGREGATE)
         cqli_accumulator_init(&node->accumulator, a->arena, (enum cqli_aggregate)expr->function->op,
                               expr->item_count ? expr->items[0]->type : expr->type);
@@ -103,20 +102,13 @@ void cqli_aggregation_reset(struct cqli_aggregation *a)
     }
 }
 
-static int retain_first_value(struct cqli_aggregation *a, struct node *node,
-                              const struct cql_value *value, struct cqli_eval *eval)
+static int retain_first_value(struct node *node, struct cqli_eval *eval)
 {
-    if (value->bytes.len > node->storage_size) {
-        const size_t size = value->bytes.len * 2;
-        void *storage = base_arena_alloc(a->arena, size);
-        if (!storage)
-            return cqli_eval_no_memory(eval);
-        node->storage = storage;
-        node->storage_size = size;
-    }
-    if (value->bytes.len)
-        memcpy(node->storage, value->bytes.data, value->bytes.len);
-    node->first = (struct cql_value){value->state, base_slice(node->storage, value->bytes.len)};
+    BASE_TRY(cqli_expr_eval(node->expr, eval, &node->first));
+    base_buf_reset(&node->storage);
+    if (base_buf_put_slice(&node->storage, node->first.bytes) != BASE_OK)
+        return cqli_eval_no_memory(eval);
+    node->first.bytes = base_buf_view(&node->storage);
     return BASE_OK;
 }
 
@@ -127,16 +119,10 @@ static int retain_first_value(struct cqli_aggregation *a, struct node *node,
 static int add_row_to_node(struct cqli_aggregation *a, struct node *node, struct cqli_eval *eval)
 {
     struct cql_value value = {0};
-    const bool first_row = node->expr->kind != CQLI_EXPR_AGGREGATE;
-    if (first_row && a->row_count)
-        return BASE_OK;
-    const struct cqli_expr *expr = first_row                ? node->expr
-                                   : node->expr->item_count ? node->expr->items[0]
-                                                            : NULL;
-    if (expr)
-        BASE_TRY(cqli_expr_eval(expr, eval, &value));
-    if (first_row)
-        return retain_first_value(a, node, &value, eval);
+    if (node->expr->kind != CQLI_EXPR_AGGREGATE)
+        return a->row_count ? BASE_OK : retain_first_value(node, eval);
+    if (node->expr->item_count)
+        BASE_TRY(cqli_expr_eval(node->expr->items[0], eval, &value));
     if (value.state == CQL_VALUE_UNSET)
         return base_err_set(eval->err, BASE_E_INVALID,
                             "Invalid unset value for argument in call to function %s",
@@ -188,13 +174,12 @@ static int add_vector_to_node(struct node *node, struct model_vectors *v, struct
 int cqli_aggregation_add_vectors(struct cqli_aggregation *a, struct model_vectors *vectors,
                                  struct base_err *err)
 {
-    int rc = BASE_OK;
     BASE_ASSERT(a->row_count > 0);
-    for (size_t i = 0; rc == BASE_OK && i < a->node_count; i++)
+    for (size_t i = 0; i < a->node_count; i++)
         if (a->nodes[i].expr->kind == CQLI_EXPR_AGGREGATE)
-            rc = add_vector_to_node(&a->nodes[i], vectors, err);
+            BASE_TRY(add_vector_to_node(&a->nodes[i], vectors, err));
     a->row_count += vectors->count - 1;
-    return rc;
+    return BASE_OK;
 }
 
 /* Results. */
@@ -220,7 +205,7 @@ static const struct cqli_function aggregates[] = {
     AGGREGATE("sum", CQLI_SUM),     AGGREGATE("avg", CQLI_AVG),
 };
 
-static const struct cqli_function *find_aggregate(const struct cql_term *call)
+const struct cqli_function *cqli_find_aggregate(const struct cql_term *call)
 {
     for (size_t i = 0; i < BASE_COUNT(aggregates); i++)
         if (base_slice_equal(call->name.name, base_slice_str(aggregates[i].name)))
@@ -228,16 +213,11 @@ static const struct cqli_function *find_aggregate(const struct cql_term *call)
     return NULL;
 }
 
-bool cqli_call_is_aggregate(const struct cql_term *call)
-{
-    return find_aggregate(call) != NULL;
-}
-
 int cqli_aggregate_prepare(struct cqli_scope *scope, const struct cql_term *call,
                            const struct cqli_expr **out)
 {
     struct cqli_prepare *p = scope->p;
-    const struct cqli_function *function = find_aggregate(call);
+    const struct cqli_function *function = cqli_find_aggregate(call);
     const struct cql_term *arg = call->items;
     char text[CQLI_TERM_TEXT_SIZE], name[CQLI_TYPE_TEXT_SIZE];
     const struct model_type *type;

@@ -15,7 +15,6 @@ enum cqli_aggregate { CQLI_COUNT, CQLI_MIN, CQLI_MAX, CQLI_SUM, CQLI_AVG };
 /* The state of one aggregate. The caller owns the struct. A retained value is copied to a buffer in
  * the arena, which is reused. */
 struct cqli_accumulator {
-    struct base_arena *arena;
     enum cqli_aggregate op;
     const struct model_type *type; /* the type of the input values */
     uint64_t count;                /* number of values added */
@@ -30,9 +29,7 @@ struct cqli_accumulator {
      * Kahan sum into NaN. */
     } floats;
     bool has_value;
-    struct base_slice value; /* MIN and MAX; SUM and AVG of varint and decimal */
-    uint8_t *storage;        /* the reusable buffer that `value` points into */
-    size_t storage_size;
+    struct base_buf value; /* MIN and MAX; SUM and AVG of varint and decimal */
 };
 /* Initializes an empty accumulator. SUM and AVG require a numeric type. */
 void cqli_accumulator_init(struct cqli_accumulator *a, struct base_arena *arena,

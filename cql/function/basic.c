@@ -5,7 +5,6 @@
 
 #include "base/json.h"
 #include "cql/core/message.h"
-#include "cql/expr/eval.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"
 
@@ -14,14 +13,11 @@ static int run_uuid(const struct cqli_expr *call, const struct cql_value *args,
                     struct cqli_eval *eval, struct cql_value *out)
 {
     (void)call, (void)args;
-    uint8_t *id = base_arena_alloc(eval->arena, 16);
-    if (!id)
-        return cqli_eval_no_memory(eval);
+    uint8_t id[16];
     eval->ports->ops->random(eval->ports, id, 16);
     id[6] = (uint8_t)((id[6] & 0x0F) | 0x40);
     id[8] = (uint8_t)((id[8] & 0x3F) | 0x80);
-    *out = (struct cql_value){.bytes = base_slice(id, 16)};
-    return BASE_OK;
+    return cqli_eval_copy(eval, id, sizeof id, out);
 }
 
 static const struct cqli_function functions[] = {
@@ -37,29 +33,21 @@ static int run_token(const struct cqli_expr *call, const struct cql_value *args,
                      struct cqli_eval *eval, struct cql_value *out)
 {
     struct base_buf key;
-    int rc = BASE_OK;
-    uint8_t *token = base_arena_alloc(eval->arena, 8);
-    if (!token)
-        return cqli_eval_no_memory(eval);
-    base_buf_init(&key, CQLI_VALUE_LEN_MAX);
-    for (uint32_t i = 0; rc == BASE_OK && i < call->item_count; i++) {
+    uint8_t token[8];
+    base_buf_init_in_arena(&key, eval->arena, CQLI_VALUE_LEN_MAX);
+    for (uint32_t i = 0; i < call->item_count; i++)
+        BASE_TRY(model_key_check_length(args[i].bytes.len, eval->err));
+    for (uint32_t i = 0; call->item_count > 1 && i < call->item_count; i++) {
         uint8_t len[2];
-        if ((rc = model_key_check_length(args[i].bytes.len, eval->err)) != BASE_OK)
-            break;
         base_put_be16(len, (uint16_t)args[i].bytes.len);
-        if (call->item_count > 1)
-            rc = base_buf_put(&key, len, 2);
-        if (rc == BASE_OK)
-            rc = base_buf_put_slice(&key, args[i].bytes);
-        if (rc == BASE_OK && call->item_count > 1)
-            rc = base_buf_put_u8(&key, 0);
+        base_buf_add(&key, len, 2);
+        base_buf_add_slice(&key, args[i].bytes);
+        base_buf_add_u8(&key, 0);
     }
-    if (rc == BASE_OK) {
-        base_put_be64(token, (uint64_t)model_token(base_buf_view(&key)));
-        *out = (struct cql_value){.bytes = base_slice(token, 8)};
-    }
-    base_buf_fini(&key);
-    return rc == BASE_E_NOMEM ? cqli_eval_no_memory(eval) : rc;
+    if (base_buf_end(&key) != BASE_OK)
+        return cqli_eval_no_memory(eval);
+    base_put_be64(token, (uint64_t)model_token(key.len ? base_buf_view(&key) : args[0].bytes));
+    return cqli_eval_copy(eval, token, sizeof token, out);
 }
 
 /* Checks that the arguments match the partition key columns of the statement's table. */
@@ -68,29 +56,13 @@ static int infer_token(struct cqli_scope *scope, const struct cqli_factory *fact
                        const struct model_type **types, const struct model_type **result)
 {
     const struct model_table *table = scope->p->table;
-    const struct cql_term *arg = call->items;
-    char text[CQLI_TERM_TEXT_SIZE], type[CQLI_TYPE_TEXT_SIZE];
     (void)factory, (void)to;
     if (!table)
         return base_err_set(scope->p->err, BASE_E_INVALID, "token() requires a table");
-    if (call->item_count != table->partition_key_count)
-        return base_err_set(scope->p->err, BASE_E_INVALID,
-                            "Invalid number of arguments in call to function system.token: %zu "
-                            "required but %u provided",
-                            table->partition_key_count, call->item_count);
-    for (uint32_t i = 0; i < call->item_count; i++, arg = arg->next) {
-        enum cqli_match match;
-        BASE_TRY(cqli_term_match(scope, arg, table->columns[i].type, &match));
-        if (match == CQLI_MATCH_NONE)
-            return base_err_set(scope->p->err, BASE_E_INVALID,
-                                "Type error: %s cannot be passed as argument %u of function "
-                                "system.token of type %s",
-                                cqli_format_term(arg, text), i,
-                                cqli_format_type(table->columns[i].type, type));
+    for (uint32_t i = 0; i < call->item_count && i < table->partition_key_count; i++)
         types[i] = table->columns[i].type;
-    }
     *result = model_type_scalar(MODEL_TYPE_BIGINT);
-    return BASE_OK;
+    return cqli_check_arguments(scope, "token", call, types, table->partition_key_count);
 }
 
 /* JSON. */
@@ -162,32 +134,16 @@ static int infer_from_json(struct cqli_scope *scope, const struct cqli_factory *
 }
 
 static const struct cqli_factory factories[] = {
-    {{"to_json",
-      CQLI_FN_ACCEPTS_NULLS | CQLI_FN_LEGACY_NAME,
-      run_to_json,
-      MODEL_TYPE_TEXT,
-      1,
-      {0},
-      0},
+    {{"to_json", CQLI_FN_ACCEPTS_NULLS | CQLI_FN_LEGACY_NAME, .run = run_to_json},
      "any",
      1,
      1,
      infer_to_json},
-    {{"from_json",
-      CQLI_FN_TYPE_FROM_RECEIVER | CQLI_FN_LEGACY_NAME,
-      run_from_json,
-      MODEL_TYPE_TEXT,
-      1,
-      {0},
-      0},
+    {{"from_json", CQLI_FN_TYPE_FROM_RECEIVER | CQLI_FN_LEGACY_NAME, .run = run_from_json},
      "text",
      1,
      1,
      infer_from_json},
-    {{"token", 0, run_token, MODEL_TYPE_BIGINT, 0, {0}, 0},
-     "partition key",
-     0,
-     UINT32_MAX,
-     infer_token},
+    {{"token", .run = run_token}, "partition key", 0, UINT32_MAX, infer_token},
 };
 const struct cqli_factories cqli_factories_basic = {factories, BASE_COUNT(factories)};

@@ -24,35 +24,21 @@ static int run_from_blob(const struct cqli_expr *call, const struct cql_value *a
                                               eval->err);
     }
     struct base_buf hex;
-    base_buf_init(&hex, 1 << 20);
+    base_buf_init_in_arena(&hex, eval->arena, 1 << 20);
     struct base_slice shown =
         base_slice(args[0].bytes.data, args[0].bytes.len < 64 ? args[0].bytes.len : 64);
-    int rc = model_value_to_text(model_type_scalar(MODEL_TYPE_BLOB), shown, &hex, eval->err);
-    if (rc == BASE_OK)
-        rc = base_err_set(eval->err, BASE_E_INVALID,
-                          "In call to function system.%s, value %.*s is not a valid binary "
-                          "representation for type %s",
-                          call->function->name, (int)hex.len, (const char *)hex.data,
-                          cqli_format_type(call->type, type));
-    base_buf_fini(&hex);
-    return rc;
+    BASE_TRY(model_value_to_text(model_type_scalar(MODEL_TYPE_BLOB), shown, &hex, eval->err));
+    return base_err_set(eval->err, BASE_E_INVALID,
+                        "In call to function system.%s, value %.*s is not a valid binary "
+                        "representation for type %s",
+                        call->function->name, (int)hex.len, (const char *)hex.data,
+                        cqli_format_type(call->type, type));
 }
 
+enum { FLAGS = CQLI_FN_ACCEPTS_NULLS | CQLI_FN_LEGACY_NAME };
 #define BLOB_CONVERSIONS(type, name, id)                                                           \
-    {#name "_as_blob",                                                                             \
-     CQLI_FN_ACCEPTS_NULLS | CQLI_FN_LEGACY_NAME,                                                  \
-     run_as_blob,                                                                                  \
-     MODEL_TYPE_BLOB,                                                                              \
-     1,                                                                                            \
-     {MODEL_TYPE_##type},                                                                          \
-     0},                                                                                           \
-        {"blob_as_" #name,                                                                         \
-         CQLI_FN_ACCEPTS_NULLS | CQLI_FN_LEGACY_NAME,                                              \
-         run_from_blob,                                                                            \
-         MODEL_TYPE_##type,                                                                        \
-         1,                                                                                        \
-         {MODEL_TYPE_BLOB},                                                                        \
-         0},
+    {#name "_as_blob", FLAGS, run_as_blob, MODEL_TYPE_BLOB, 1, {MODEL_TYPE_##type}, 0},            \
+        {"blob_as_" #name, FLAGS, run_from_blob, MODEL_TYPE_##type, 1, {MODEL_TYPE_BLOB}, 0},
 /* varchar is an alias of text. */
 static const struct cqli_function functions[] = {MODEL_TYPE_NUMBERS(
     BLOB_CONVERSIONS) MODEL_TYPE_OTHERS(BLOB_CONVERSIONS) BLOB_CONVERSIONS(TEXT, varchar, 0)};

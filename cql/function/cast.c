@@ -78,21 +78,6 @@ static int cast_to_number(const struct model_type *from, enum model_type_kind to
     return cqli_number_put_i64(to, v, out);
 }
 
-/* Casts a timestamp, date or timeuuid to a timestamp or date. */
-static int cast_to_time(const struct model_type *from, enum model_type_kind to,
-                        struct base_slice value, struct cqli_eval *eval, struct base_buf *out)
-{
-    uint8_t bytes[8];
-    int64_t ms = cqli_time_to_ms(from, value);
-    base_put_be64(bytes, (uint64_t)ms);
-    if (to == MODEL_TYPE_TIMESTAMP)
-        return base_buf_put(out, bytes, 8);
-    if (!cqli_time_ms_to_date(ms, bytes))
-        return base_err_set(eval->err, BASE_E_INVALID,
-                            "timestamp %lld is out of range for type date", (long long)ms);
-    return base_buf_put(out, bytes, 4);
-}
-
 static int run_cast(const struct cqli_expr *call, const struct cql_value *args,
                     struct cqli_eval *eval, struct cql_value *out)
 {
@@ -100,10 +85,11 @@ static int run_cast(const struct cqli_expr *call, const struct cql_value *args,
     const enum model_type_kind to = call->type->kind;
     char a[CQLI_TYPE_TEXT_SIZE], b[CQLI_TYPE_TEXT_SIZE];
     struct base_buf buf;
+    if (is_timestamp_or_date(to))
+        return cqli_time_convert(call, args, eval, out);
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
     int rc = model_type_is_textual(call->type) ? cast_to_text(from, args[0].bytes, eval, &buf)
-             : model_type_is_number(from)      ? cast_to_number(from, to, args[0].bytes, &buf)
-                                               : cast_to_time(from, to, args[0].bytes, eval, &buf);
+                                               : cast_to_number(from, to, args[0].bytes, &buf);
     if (rc == BASE_E_INVALID && model_type_is_number(from))
         rc = cqli_function_failed(eval->err,
                                   (const char *const[]){"cast", cqli_format_type(from, a),
@@ -128,10 +114,9 @@ int cqli_cast_prepare(struct cqli_scope *scope, const struct cql_term *term,
         return base_err_set(scope->p->err, BASE_E_SYNTAX,
                             "CAST requires a native target type, got %.*s",
                             BASE_SLICE_ARG(term->text));
-    if (rc == BASE_OK && !from)
-        rc = cqli_term_type(scope, term->items, &from);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
+    if (!from)
+        BASE_TRY(cqli_term_type(scope, term->items, &from));
     if (!from)
         return base_err_set(scope->p->err, BASE_E_INVALID,
                             "Ambiguous call to function system.cast_as_%s: use type hint to "

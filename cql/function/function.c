@@ -74,19 +74,6 @@ static bool takes_receiver(const struct cql_term *term)
 
 /* Arguments. */
 
-/* Builds the receiver for argument `i`, with a name like "arg0(system.to_date)". */
-static int argument_receiver(struct cqli_prepare *p, const char *function, uint32_t i,
-                             const struct model_type *type, struct cqli_receiver *out)
-{
-    size_t len = strlen(function) + 32;
-    char *text = base_arena_alloc(p->arena, len);
-    if (!text)
-        return cqli_prepare_no_memory(p);
-    *out = (struct cqli_receiver){
-        base_slice(text, (size_t)snprintf(text, len, "arg%u(system.%s)", i, function)), type};
-    return BASE_OK;
-}
-
 int cqli_call_make(struct cqli_scope *scope, const struct cqli_function *function,
                    const struct model_type *result, const struct model_type *const *arg_types,
                    const struct cql_term *arg, uint32_t arg_count, const struct cqli_expr **out)
@@ -98,11 +85,10 @@ int cqli_call_make(struct cqli_scope *scope, const struct cqli_function *functio
     if (!expr)
         return cqli_prepare_no_memory(p);
     expr->function = function;
-    expr->table = p->table;
     for (uint32_t i = 0; i < arg_count; i++, arg = arg->next) {
-        struct cqli_receiver to;
+        struct cqli_receiver to = {.type = arg_types[i]};
         BASE_ASSERT(arg);
-        BASE_TRY(argument_receiver(p, function->name, i, arg_types[i], &to));
+        BASE_TRY(cqli_format_name(p, &to.name, "arg%u(system.%s)", i, function->name));
         BASE_TRY(cqli_term_prepare(scope, arg, &to, &expr->items[i]));
         if (expr->kind == CQLI_EXPR_AGGREGATE && expr->items[i]->has_aggregate)
             return base_err_set(
@@ -114,10 +100,10 @@ int cqli_call_make(struct cqli_scope *scope, const struct cqli_function *functio
 
 /* Signatures. */
 
-static int put_signature(const struct cqli_function *f, bool first, struct base_buf *out)
+static int put_signature(const struct cqli_function *f, struct base_buf *out)
 {
     char text[CQLI_TYPE_TEXT_SIZE];
-    BASE_TRY(base_buf_printf(out, "%ssystem.%s : (", first ? "" : ", ", f->name));
+    BASE_TRY(base_buf_printf(out, "%ssystem.%s : (", out->len ? ", " : "", f->name));
     for (uint32_t i = 0; i < f->arg_count; i++)
         BASE_TRY(base_buf_printf(out, "%s%s", i ? ", " : "",
                                  cqli_format_type(model_type_scalar(f->args[i]), text)));
@@ -147,26 +133,24 @@ static int match_signature(struct cqli_scope *scope, const struct cqli_function 
     return BASE_OK;
 }
 
-/* Checks a call of a function with a single signature, so the error can name the bad argument. */
-static int check_single_signature(struct cqli_scope *scope, const struct cqli_function *f,
-                                  const struct cql_term *call)
+int cqli_check_arguments(struct cqli_scope *scope, const char *name, const struct cql_term *call,
+                         const struct model_type *const *types, size_t count)
 {
     char text[CQLI_TERM_TEXT_SIZE], type[CQLI_TYPE_TEXT_SIZE];
     uint32_t i = 0;
-    if (f->arg_count != call->item_count)
+    if (count != call->item_count)
         return base_err_set(scope->p->err, BASE_E_INVALID,
-                            "Invalid number of arguments in call to function system.%s: %u "
+                            "Invalid number of arguments in call to function system.%s: %zu "
                             "required but %u provided",
-                            f->name, f->arg_count, call->item_count);
+                            name, count, call->item_count);
     for (const struct cql_term *arg = call->items; arg; arg = arg->next, i++) {
         enum cqli_match match;
-        BASE_TRY(cqli_term_match(scope, arg, model_type_scalar(f->args[i]), &match));
+        BASE_TRY(cqli_term_match(scope, arg, types[i], &match));
         if (match == CQLI_MATCH_NONE)
             return base_err_set(
                 scope->p->err, BASE_E_INVALID,
                 "Type error: %s cannot be passed as argument %u of function system.%s of type %s",
-                cqli_format_term(arg, text), i, f->name,
-                cqli_format_type(model_type_scalar(f->args[i]), type));
+                cqli_format_term(arg, text), i, name, cqli_format_type(types[i], type));
     }
     return BASE_OK;
 }
@@ -177,14 +161,12 @@ static int report_overload_error(struct cqli_scope *scope, const struct cql_term
 {
     struct base_buf known;
     size_t table = 0, at = 0;
-    bool first = true;
     base_buf_init(&known, 1 << 20);
     for (const struct cqli_function *f; (f = next_signature(call->name.name, &table, &at));) {
         enum cqli_match match = CQLI_MATCH_WEAK;
         int rc = ambiguous ? match_signature(scope, f, call, to, &match) : BASE_OK;
         if (rc == BASE_OK && match != CQLI_MATCH_NONE)
-            rc = put_signature(f, first, &known);
-        first = first && match == CQLI_MATCH_NONE;
+            rc = put_signature(f, &known);
         if (rc != BASE_OK)
             break; /* report a truncated list */
     }
@@ -209,8 +191,13 @@ static int resolve_overload(struct cqli_scope *scope, const struct cql_term *cal
     for (const struct cqli_function *f; (f = next_signature(call->name.name, &table, &at)); count++)
         only = f;
     if (count <= 1) {
+        /* With a single signature, the error can name the bad argument. */
+        const struct model_type *types[CQLI_FUNCTION_ARGS_MAX] = {0};
+        for (uint32_t i = 0; only && i < only->arg_count; i++)
+            types[i] = model_type_scalar(only->args[i]);
         *out = only;
-        return only ? check_single_signature(scope, only, call) : BASE_OK;
+        return only ? cqli_check_arguments(scope, only->name, call, types, only->arg_count)
+                    : BASE_OK;
     }
     table = at = 0;
     for (const struct cqli_function *f; (f = next_signature(call->name.name, &table, &at));) {
@@ -248,11 +235,8 @@ static int prepare_factory(struct cqli_scope *scope, const struct cqli_factory *
         return base_err_set(p->err, BASE_E_INVALID,
                             "Invalid number of arguments for function system.%s(%s)",
                             factory->function.name, factory->parameter_text);
-    for (const struct cql_term *arg = call->items; arg; arg = arg->next, i++) {
-        int rc = cqli_term_infer_type(scope, arg, &types[i]);
-        if (rc != BASE_OK)
-            return rc;
-    }
+    for (const struct cql_term *arg = call->items; arg; arg = arg->next, i++)
+        BASE_TRY(cqli_term_infer_type(scope, arg, &types[i]));
     BASE_TRY(factory->infer(scope, factory, call, to, types, &result));
     return cqli_call_make(scope, &factory->function, result, types, call->items, call->item_count,
                           out);
@@ -281,9 +265,9 @@ static int prepare_function_call(struct cqli_scope *scope, const struct cql_term
     const struct cqli_function *function = NULL;
     const bool native =
         !call->name.keyspace.len || base_slice_equal(call->name.keyspace, BASE_SLICE_LIT("system"));
-    if (native && cqli_call_is_row_function(call))
+    if (native && cqli_find_row_function(call))
         return cqli_row_function_prepare(scope, call, out);
-    if (native && cqli_call_is_aggregate(call))
+    if (native && cqli_find_aggregate(call))
         return cqli_aggregate_prepare(scope, call, out);
     const struct cqli_factory *factory = native ? find_factory(call->name.name) : NULL;
     if (factory)

@@ -74,23 +74,29 @@ BASE_MUST int cqli_operator_prepare(struct cqli_scope *scope, const struct cql_t
 /* Implements cqli_function_library.combine for numbers, and for strings with +. */
 BASE_MUST int cqli_operator_combine(struct cqli_prepare *p, char op, const struct cqli_expr *a,
                                     const struct cqli_expr *b, const struct cqli_expr **out);
-/* Detect and prepare calls of writetime, maxwritetime and ttl (writetime.c). */
-bool cqli_call_is_row_function(const struct cql_term *call);
+/* Look up (NULL if absent) and prepare calls of writetime, maxwritetime and ttl (writetime.c). */
+const struct cqli_function *cqli_find_row_function(const struct cql_term *call);
 BASE_MUST int cqli_row_function_prepare(struct cqli_scope *scope, const struct cql_term *call,
                                         const struct cqli_expr **out);
-/* Detect and prepare calls of count, min, max, sum and avg (aggregate.c). */
-bool cqli_call_is_aggregate(const struct cql_term *call);
+/* Look up (NULL if absent) and prepare calls of count, min, max, sum and avg (aggregate.c). */
+const struct cqli_function *cqli_find_aggregate(const struct cql_term *call);
 BASE_MUST int cqli_aggregate_prepare(struct cqli_scope *scope, const struct cql_term *call,
                                      const struct cqli_expr **out);
 
 /* Returns a timestamp, date or timeuuid as milliseconds since the Unix epoch. */
 int64_t cqli_time_to_ms(const struct model_type *type, struct base_slice value);
+/* Converts a timestamp, date or timeuuid to the type of the call: timestamp, date or bigint. */
+cqli_function_run_fn cqli_time_convert;
 /* Serializes the UTC day that contains `ms` as a date. Returns false if it is out of range. */
 BASE_MUST bool cqli_time_ms_to_date(int64_t ms, uint8_t out[4]);
 
 /* Reports "Cannot infer type of argument ..." for argument `i`. Returns INVALID. */
 int cqli_factory_untyped_error(struct cqli_scope *scope, const struct cqli_factory *factory,
                                const struct cql_term *call, uint32_t i);
+/* Returns INVALID unless the call of the function `name` has `count` arguments that fit `types`. */
+BASE_MUST int cqli_check_arguments(struct cqli_scope *scope, const char *name,
+                                   const struct cql_term *call,
+                                   const struct model_type *const *types, size_t count);
 /* Builds a call of `function` with type `result`. Prepares `arg_count` arguments, starting at
  * `arg`, for the types in `arg_types`. */
 BASE_MUST int cqli_call_make(struct cqli_scope *scope, const struct cqli_function *function,

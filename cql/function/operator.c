@@ -60,25 +60,15 @@ static const struct model_type *result_type(char op, const struct model_type *a,
 
 /* Evaluation. */
 
-/* Returns the operator's function name. "substract" is Cassandra's spelling, which drivers show. */
-static const char *operator_function_name(int op)
-{
-    return op == '+'   ? "_add"
-           : op == '-' ? "_substract"
-           : op == '*' ? "_multiply"
-           : op == '/' ? "_divide"
-                       : "_modulo";
-}
-
 /* Reports that the binary operation `call` failed for the reason `why`. Returns FUNCTION. */
 static int operation_error(const struct cqli_expr *call, struct cqli_eval *eval, const char *why)
 {
     char a[CQLI_TYPE_TEXT_SIZE], b[CQLI_TYPE_TEXT_SIZE];
     cqli_format_type(call->items[0]->type, a);
     cqli_format_type(call->items[1]->type, b);
-    return cqli_function_failed(
-        eval->err, (const char *const[]){operator_function_name(call->function->op), a, b}, 3,
-        "the operation '%s %c %s' failed: %s", a, call->function->op, b, why);
+    return cqli_function_failed(eval->err, (const char *const[]){call->function->name, a, b}, 3,
+                                "the operation '%s %c %s' failed: %s", a, call->function->op, b,
+                                why);
 }
 
 static int64_t compute_wrapping(char op, int64_t x, int64_t y)
@@ -133,16 +123,13 @@ static int operand_to_decimal(const struct model_type *type, struct base_slice v
     const bool exact = type->kind == MODEL_TYPE_VARINT || type->kind == MODEL_TYPE_DECIMAL;
     const bool floating = type->kind == MODEL_TYPE_FLOAT || type->kind == MODEL_TYPE_DOUBLE;
     const int64_t integer = exact || floating ? 0 : cqli_number_to_i64(type, value);
-    struct base_buf text;
+    uint8_t bytes[8];
+    struct base_buf as_double = {.data = bytes, .cap = sizeof bytes, .len_max = sizeof bytes};
     if (exact || integer > 1LL << 53 || integer < -(1LL << 53))
         return cqli_number_to_decimal(type, value, out);
-    base_buf_init(&text, 64);
-    int rc = model_double_java_text(cqli_number_to_double(type, value), &text);
-    if (rc == BASE_OK)
-        rc = model_scalar_from_text(model_type_scalar(MODEL_TYPE_DECIMAL), base_buf_view(&text),
-                                    out);
-    base_buf_fini(&text);
-    return rc;
+    BASE_TRY(model_double_put(cqli_number_to_double(type, value), &as_double));
+    return cqli_number_to_decimal(model_type_scalar(MODEL_TYPE_DOUBLE), base_buf_view(&as_double),
+                                  out);
 }
 
 /* Computes an operation whose result is a varint or decimal. */
@@ -160,18 +147,14 @@ static int compute_exact(const struct cqli_expr *call, const struct cql_value *a
                      : cqli_number_to_varint(type, args[i].bytes, &operands[i]);
         if (rc == BASE_E_INVALID)
             rc = operation_error(call, eval,
-                                 cqli_number_to_double(type, args[i].bytes) !=
-                                         cqli_number_to_double(type, args[i].bytes)
+                                 isnan(cqli_number_to_double(type, args[i].bytes))
                                      ? "A NaN cannot be converted into a decimal"
                                      : "An infinite number cannot be converted into a decimal");
     }
     if (rc == BASE_OK) {
-        rc =
-            decimal
-                ? model_decimal_arith(to_arith_op((char)call->function->op),
-                                      base_buf_view(&operands[0]), base_buf_view(&operands[1]), out)
-                : model_varint_arith(to_arith_op((char)call->function->op),
-                                     base_buf_view(&operands[0]), base_buf_view(&operands[1]), out);
+        const enum model_arith_op op = to_arith_op((char)call->function->op);
+        const struct base_slice a = base_buf_view(&operands[0]), b = base_buf_view(&operands[1]);
+        rc = decimal ? model_decimal_arith(op, a, b, out) : model_varint_arith(op, a, b, out);
         if (rc == BASE_E_INVALID)
             rc =
                 operation_error(call, eval,
@@ -232,16 +215,12 @@ static int run_temporal(const struct cqli_expr *call, const struct cql_value *ar
     const bool date = type->kind == MODEL_TYPE_DATE;
     if (date ? duration.ns != 0 : duration.ns % 1000000 != 0) {
         struct base_buf text;
-        base_buf_init(&text, 256);
-        int rc = model_value_to_text(call->items[1]->type, args[1].bytes, &text, eval->err);
-        if (rc == BASE_OK) {
-            char why[256];
-            snprintf(why, sizeof why, "The duration must have a %s precision. Was: %.*s",
-                     date ? "day" : "millisecond", (int)text.len, (const char *)text.data);
-            rc = operation_error(call, eval, why);
-        }
-        base_buf_fini(&text);
-        return rc;
+        base_buf_init_in_arena(&text, eval->arena, 256);
+        BASE_TRY(model_value_to_text(call->items[1]->type, args[1].bytes, &text, eval->err));
+        char why[256];
+        snprintf(why, sizeof why, "The duration must have a %s precision. Was: %.*s",
+                 date ? "day" : "millisecond", (int)text.len, (const char *)text.data);
+        return operation_error(call, eval, why);
     }
     if (!model_timestamp_add(cqli_time_to_ms(type, args[0].bytes), &duration,
                              call->function->op == '-' ? -1 : 1, &ms))
@@ -261,10 +240,9 @@ static int run_concat(const struct cqli_expr *call, const struct cql_value *args
     struct base_buf buf;
     (void)call;
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
-    int rc = base_buf_put_slice(&buf, args[0].bytes);
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(&buf, args[1].bytes);
-    return cqli_eval_finish_buffer(eval, &buf, rc, out);
+    base_buf_add_slice(&buf, args[0].bytes);
+    base_buf_add_slice(&buf, args[1].bytes);
+    return cqli_eval_finish_buffer(eval, &buf, base_buf_end(&buf), out);
 }
 
 static int run_negate(const struct cqli_expr *call, const struct cql_value *args,
@@ -302,6 +280,7 @@ static int run_negate(const struct cqli_expr *call, const struct cql_value *args
     {                                                                                              \
         name, 0, run, MODEL_TYPE_INT, 2, {0}, op                                                   \
     }
+/* "substract" is Cassandra's spelling, which drivers show. */
 static const struct cqli_function on_numbers[] = {
     OPERATION("_add", run_number, '+'),      OPERATION("_substract", run_number, '-'),
     OPERATION("_multiply", run_number, '*'), OPERATION("_divide", run_number, '/'),

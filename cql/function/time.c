@@ -96,8 +96,8 @@ static int run_current(const struct cqli_expr *call, const struct cql_value *arg
 
 /* Conversions. */
 
-static int run_convert(const struct cqli_expr *call, const struct cql_value *args,
-                       struct cqli_eval *eval, struct cql_value *out)
+int cqli_time_convert(const struct cqli_expr *call, const struct cql_value *args,
+                      struct cqli_eval *eval, struct cql_value *out)
 {
     return serialize_time(call->type->kind, cqli_time_to_ms(call->items[0]->type, args[0].bytes),
                           eval, out);
@@ -148,28 +148,28 @@ static bool floor_by(int64_t ms, const struct model_duration *duration, int64_t 
     }
 }
 
-/* Checks that `duration` is not negative and not too precise for `type`, the type being rounded. */
-static int check_floor(const struct model_type *type, const struct model_duration *duration,
-                       const struct cql_value *arg, struct cqli_eval *eval)
+/* Decodes `arg` into `duration`, and checks that it is not negative and not too precise for `type`,
+ * the type being rounded. */
+static int decode_floor_step(const struct model_type *type, struct model_duration *duration,
+                             const struct cql_value *arg, struct cqli_eval *eval)
 {
     struct base_buf text;
     const bool date = type->kind == MODEL_TYPE_DATE;
+    if (!model_duration_decode(arg->bytes, duration))
+        return base_err_set(eval->err, BASE_E_CORRUPT, "malformed duration");
     if (duration->months < 0 || duration->days < 0 || duration->ns < 0)
         return base_err_set(eval->err, BASE_E_INVALID,
                             "Negative durations are not supported by the floor function");
     if (date ? !duration->ns : type->kind == MODEL_TYPE_TIME || duration->ns % 1000000 == 0)
         return BASE_OK;
-    base_buf_init(&text, 256);
-    int rc =
-        model_value_to_text(model_type_scalar(MODEL_TYPE_DURATION), arg->bytes, &text, eval->err);
-    if (rc == BASE_OK)
-        rc = base_err_set(eval->err, BASE_E_INVALID,
-                          "The floor %scannot be computed for the %.*s duration as precision is "
-                          "below 1 %s",
-                          date ? "on date values " : "", (int)text.len, (const char *)text.data,
-                          date ? "day" : "millisecond");
-    base_buf_fini(&text);
-    return rc;
+    base_buf_init_in_arena(&text, eval->arena, 256);
+    BASE_TRY(
+        model_value_to_text(model_type_scalar(MODEL_TYPE_DURATION), arg->bytes, &text, eval->err));
+    return base_err_set(eval->err, BASE_E_INVALID,
+                        "The floor %scannot be computed for the %.*s duration as precision is "
+                        "below 1 %s",
+                        date ? "on date values " : "", (int)text.len, (const char *)text.data,
+                        date ? "day" : "millisecond");
 }
 
 static int run_floor(const struct cqli_expr *call, const struct cql_value *args,
@@ -179,9 +179,7 @@ static int run_floor(const struct cqli_expr *call, const struct cql_value *args,
     struct model_duration duration;
     int64_t ms = cqli_time_to_ms(type, args[0].bytes),
             start = call->item_count > 2 ? cqli_time_to_ms(call->items[2]->type, args[2].bytes) : 0;
-    if (!model_duration_decode(args[1].bytes, &duration))
-        return base_err_set(eval->err, BASE_E_CORRUPT, "malformed duration");
-    BASE_TRY(check_floor(type, &duration, &args[1], eval));
+    BASE_TRY(decode_floor_step(type, &duration, &args[1], eval));
     if (start > ms)
         return base_err_set(eval->err, BASE_E_INVALID,
                             "The floor function starting time is greater than the provided time");
@@ -195,9 +193,7 @@ static int run_floor_time(const struct cqli_expr *call, const struct cql_value *
 {
     struct model_duration duration;
     int64_t ns = (int64_t)base_get_be64(args[0].bytes.data);
-    if (!model_duration_decode(args[1].bytes, &duration))
-        return base_err_set(eval->err, BASE_E_CORRUPT, "malformed duration");
-    BASE_TRY(check_floor(call->items[0]->type, &duration, &args[1], eval));
+    BASE_TRY(decode_floor_step(call->items[0]->type, &duration, &args[1], eval));
     if (duration.months || duration.days || duration.ns > DAY_NS)
         return base_err_set(
             eval->err, BASE_E_INVALID,
@@ -220,13 +216,13 @@ static const struct cqli_function functions[] = {
     {"current_time", CQLI_FN_IMPURE | OLD, run_current, MODEL_TYPE_TIME, 0, {0}, 0},
     {"min_timeuuid", OLD, run_bound_uuid, UUID, 1, {TS}, 0},
     {"max_timeuuid", OLD, run_bound_uuid, UUID, 1, {TS}, 1},
-    {"to_date", OLD, run_convert, DATE, 1, {UUID}, 0},
-    {"to_date", OLD, run_convert, DATE, 1, {TS}, 0},
-    {"to_timestamp", OLD, run_convert, TS, 1, {UUID}, 0},
-    {"to_timestamp", OLD, run_convert, TS, 1, {DATE}, 0},
-    {"to_unix_timestamp", OLD, run_convert, MODEL_TYPE_BIGINT, 1, {UUID}, 0},
-    {"to_unix_timestamp", OLD, run_convert, MODEL_TYPE_BIGINT, 1, {TS}, 0},
-    {"to_unix_timestamp", OLD, run_convert, MODEL_TYPE_BIGINT, 1, {DATE}, 0},
+    {"to_date", OLD, cqli_time_convert, DATE, 1, {UUID}, 0},
+    {"to_date", OLD, cqli_time_convert, DATE, 1, {TS}, 0},
+    {"to_timestamp", OLD, cqli_time_convert, TS, 1, {UUID}, 0},
+    {"to_timestamp", OLD, cqli_time_convert, TS, 1, {DATE}, 0},
+    {"to_unix_timestamp", OLD, cqli_time_convert, MODEL_TYPE_BIGINT, 1, {UUID}, 0},
+    {"to_unix_timestamp", OLD, cqli_time_convert, MODEL_TYPE_BIGINT, 1, {TS}, 0},
+    {"to_unix_timestamp", OLD, cqli_time_convert, MODEL_TYPE_BIGINT, 1, {DATE}, 0},
     {"floor", 0, run_floor, TS, 2, {UUID, DUR}, 0},
     {"floor", 0, run_floor, TS, 3, {UUID, DUR, TS}, 0},
     {"floor", 0, run_floor, TS, 2, {TS, DUR}, 0},

@@ -13,14 +13,13 @@ enum { COSINE, EUCLIDEAN, DOT_PRODUCT };
 static int run(const struct cqli_expr *call, const struct cql_value *args, struct cqli_eval *eval,
                struct cql_value *out)
 {
-    const struct model_type *element = model_type_scalar(MODEL_TYPE_FLOAT);
     const size_t dimension = call->items[0]->type->dimension;
     double dot = 0, a_square = 0, b_square = 0, distance = 0, score;
     if (args[0].bytes.len != dimension * 4 || args[1].bytes.len != dimension * 4)
         return base_err_set(eval->err, BASE_E_CORRUPT, "malformed vector value");
     for (size_t i = 0; i < dimension; i++) {
-        double a = cqli_number_to_double(element, base_slice(args[0].bytes.data + 4 * i, 4));
-        double b = cqli_number_to_double(element, base_slice(args[1].bytes.data + 4 * i, 4));
+        double a = model_float_get(base_slice(args[0].bytes.data + 4 * i, 4));
+        double b = model_float_get(base_slice(args[1].bytes.data + 4 * i, 4));
         dot += a * b;
         a_square += a * a;
         b_square += b * b;

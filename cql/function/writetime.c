@@ -109,10 +109,7 @@ static int pick_times(const struct cqli_expr *call, struct base_slice list,
                   model_value_compare(entry, element, out->bytes) > 0))
             *out = (struct cql_value){.bytes = element};
     }
-    if (is_list)
-        return cqli_eval_finish_buffer(eval, &buf, rc, out);
-    base_buf_fini(&buf);
-    return rc;
+    return is_list ? cqli_eval_finish_buffer(eval, &buf, rc, out) : rc;
 }
 
 /* Sets *out to whether the selected part exists. A slice must have at least one element. */
@@ -150,12 +147,11 @@ static int run(const struct cqli_expr *call, const struct cql_value *args, struc
         return rc;
     }
     struct cell_range cell_range = {0, UINT32_MAX, false};
-    rc = cqli_row_value(eval->row, call->column, &value, eval->err);
-    if (rc == BASE_OK)
-        rc = narrow_to_selection(selection, value.bytes, call->column->type, eval, &cell_range);
-    return rc == BASE_OK && cell_range.first < cell_range.end
-               ? pick_times(call, times.bytes, &cell_range, eval, out)
-               : rc;
+    BASE_TRY(cqli_row_value(eval->row, call->column, &value, eval->err));
+    BASE_TRY(narrow_to_selection(selection, value.bytes, call->column->type, eval, &cell_range));
+    if (cell_range.first >= cell_range.end)
+        return BASE_OK;
+    return pick_times(call, times.bytes, &cell_range, eval, out);
 }
 
 /* Preparation. */
@@ -166,7 +162,7 @@ static const struct cqli_function functions[] = {
     {"ttl", CQLI_FN_ACCEPTS_NULLS, run, MODEL_TYPE_INT, 1, {0}, TTL},
 };
 
-static const struct cqli_function *find_row_function(const struct cql_term *call)
+const struct cqli_function *cqli_find_row_function(const struct cql_term *call)
 {
     for (size_t i = 0; i < BASE_COUNT(functions); i++)
         if (!call->name.keyspace.len &&
@@ -175,13 +171,7 @@ static const struct cqli_function *find_row_function(const struct cql_term *call
     return NULL;
 }
 
-bool cqli_call_is_row_function(const struct cql_term *call)
-{
-    return find_row_function(call) != NULL;
-}
-
-/* Returns the column that `term` selects a part of, or NULL if its base is not a column. Sets *one
- * if an element or field is selected. */
+/* Returns the column that `term` selects a part of, or NULL if its base is not a column. Sets *is_single_cell if an element or field is selected. */
 static const struct cql_term *find_base_column(const struct cql_term *term, bool *is_single_cell)
 {
     while (term && (term->kind == CQL_TERM_FIELD || term->kind == CQL_TERM_ELEMENT ||
@@ -196,7 +186,7 @@ int cqli_row_function_prepare(struct cqli_scope *scope, const struct cql_term *c
                               const struct cqli_expr **out)
 {
     struct cqli_prepare *p = scope->p;
-    const struct cqli_function *function = find_row_function(call);
+    const struct cqli_function *function = cqli_find_row_function(call);
     bool is_single_cell = false;
     const struct cql_term *column_term =
         call->item_count == 1 ? find_base_column(call->items, &is_single_cell) : NULL;

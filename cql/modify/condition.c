@@ -44,21 +44,18 @@ static int prepare_part(struct cqli_prepare *p, const struct cql_relation *parse
                         struct cqli_condition *c)
 {
     const struct model_type *type = c->column->type;
-    struct base_slice name;
-    struct cqli_expr *key;
     if (parsed->left == CQL_LEFT_FIELD) {
         if (type->kind != MODEL_TYPE_UDT)
             return column_error(p, "Invalid field access syntax for non-UDT column",
                                 c->column->name);
-        for (uint32_t i = 0; i < type->param_count; i++)
-            if (base_slice_equal(type->field_names[i], parsed->field)) {
-                c->element = MODEL_CONDITION_PATH;
-                c->field = (uint16_t)i;
-                c->type = type->params[i];
-                return BASE_OK;
-            }
-        return base_err_set(p->err, BASE_E_INVALID, "Unknown field %.*s for column %.*s",
-                            BASE_SLICE_ARG(parsed->field), BASE_SLICE_ARG(c->column->name));
+        const uint32_t i = cqli_find_field(type, parsed->field);
+        if (i == type->param_count)
+            return base_err_set(p->err, BASE_E_INVALID, "Unknown field %.*s for column %.*s",
+                                BASE_SLICE_ARG(parsed->field), BASE_SLICE_ARG(c->column->name));
+        c->element = MODEL_CONDITION_PATH;
+        c->field = (uint16_t)i;
+        c->type = type->params[i];
+        return BASE_OK;
     }
     if (!model_type_is_collection(type))
         return column_error(p, "Invalid element access syntax for non-collection column",
@@ -66,13 +63,11 @@ static int prepare_part(struct cqli_prepare *p, const struct cql_relation *parse
     if (type->kind == MODEL_TYPE_SET)
         return column_error(p, "Invalid element access syntax for set column", c->column->name);
     bool list = type->kind == MODEL_TYPE_LIST;
-    BASE_TRY(cqli_format_bind_name(p, list ? "idx" : "key", c->column->name, &name));
-    BASE_TRY(cqli_expr_prepare(p, parsed->element, name,
-                               list ? model_type_scalar(MODEL_TYPE_INT) : type->params[0], &key));
-    c->key = key;
     c->element = list ? MODEL_CONDITION_INDEX : MODEL_CONDITION_PATH;
     c->type = type->params[list ? 0 : 1];
-    return BASE_OK;
+    return cqli_expr_prepare_part(p, parsed->element, list ? "idx" : "key", c->column,
+                                  list ? model_type_scalar(MODEL_TYPE_INT) : type->params[0],
+                                  &c->key);
 }
 
 /* Checks that the operator applies to c->type and sets c->op. For CONTAINS and CONTAINS KEY,
@@ -114,19 +109,13 @@ static int prepare_bound_list(struct cqli_prepare *p, const struct cql_relation 
 {
     struct model_type *list = base_arena_zalloc(p->arena, sizeof *list);
     const struct model_type **item = base_arena_alloc(p->arena, sizeof(*item));
-    struct base_slice name;
-    struct cqli_expr *expr;
     if (!list || !item || !(*item = model_type_freeze(p->arena, c->type)))
         return cqli_prepare_no_memory(p);
     *list = (struct model_type){
         .kind = MODEL_TYPE_LIST, .frozen = true, .param_count = 1, .params = item};
-    BASE_TRY(cqli_format_bind_name(p, "in", c->column->name, &name));
-    BASE_TRY(cqli_expr_prepare(p, parsed->value, name, list, &expr));
-    c->operands[0] = expr;
-    c->operand_count = 1;
     c->is_list = true;
     c->type = list;
-    return BASE_OK;
+    return cqli_expr_prepare_part(p, parsed->value, "in", c->column, list, &c->operands[0]);
 }
 
 static int prepare_operands(struct cqli_prepare *p, const struct cql_relation *parsed,
@@ -138,14 +127,11 @@ static int prepare_operands(struct cqli_prepare *p, const struct cql_relation *p
     c->operands = base_arena_alloc(p->arena, (count + 1) * sizeof(*c->operands));
     if (!c->operands)
         return cqli_prepare_no_memory(p);
+    c->operand_count = count;
     if (parsed->op == CQL_OP_IN && !in)
         return prepare_bound_list(p, parsed, c);
-    for (size_t i = 0; i < count; i++, term = term->next) {
-        struct cqli_expr *expr;
-        BASE_TRY(cqli_expr_prepare(p, term, c->column->name, c->type, &expr));
-        c->operands[i] = expr;
-    }
-    c->operand_count = count;
+    for (size_t i = 0; i < count; i++, term = term->next)
+        BASE_TRY(cqli_expr_prepare(p, term, c->column->name, c->type, &c->operands[i]));
     return BASE_OK;
 }
 

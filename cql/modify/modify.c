@@ -24,17 +24,12 @@ static int invalid(struct cqli_prepare *p, const char *text)
 int cqli_using_prepare(struct cqli_prepare *p, struct cqli_modify *m)
 {
     const struct cql_modify *parsed = &p->statement->modify;
-    struct cqli_expr *expr;
-    if (parsed->timestamp) {
+    if (parsed->timestamp)
         BASE_TRY(cqli_expr_prepare(p, parsed->timestamp, BASE_SLICE_LIT("[timestamp]"),
-                                   model_type_scalar(MODEL_TYPE_BIGINT), &expr));
-        m->timestamp = expr;
-    }
-    if (parsed->ttl) {
+                                   model_type_scalar(MODEL_TYPE_BIGINT), &m->timestamp));
+    if (parsed->ttl)
         BASE_TRY(cqli_expr_prepare(p, parsed->ttl, BASE_SLICE_LIT("[ttl]"),
-                                   model_type_scalar(MODEL_TYPE_INT), &expr));
-        m->ttl = expr;
-    }
+                                   model_type_scalar(MODEL_TYPE_INT), &m->ttl));
     return BASE_OK;
 }
 
@@ -111,7 +106,7 @@ static int by_column(const void *a, const void *b)
 /* Prepares a key value without access to LET variables, because a transaction must know its keys
  * before it reads any row. */
 static int prepare_key_value(struct cqli_prepare *p, const struct cql_term *term,
-                             const struct model_column *column, struct cqli_expr **out)
+                             const struct model_column *column, const struct cqli_expr **out)
 {
     const struct cqli_let_resolver *names = p->names;
     p->names = NULL;
@@ -125,7 +120,7 @@ static int prepare_insert_value(struct cqli_prepare *p, struct cqli_modify *m,
                                 struct base_slice name, const struct cql_term *term)
 {
     const struct model_column *column;
-    struct cqli_expr *value;
+    const struct cqli_expr *value;
     BASE_TRY(cqli_column_find(p, name, &column));
     size_t at = (size_t)(column - p->table->columns);
     bool is_key = at < p->table->partition_key_count + p->table->clustering_count;
@@ -170,10 +165,8 @@ static int prepare_insert_values(struct cqli_prepare *p, struct cqli_modify *m)
 
 static int prepare_insert_json(struct cqli_prepare *p, struct cqli_modify *m)
 {
-    struct cqli_expr *json;
     BASE_TRY(cqli_expr_prepare(p, p->statement->modify.json, BASE_SLICE_LIT("[json]"),
-                               model_type_scalar(MODEL_TYPE_TEXT), &json));
-    m->json = json;
+                               model_type_scalar(MODEL_TYPE_TEXT), &m->json));
     m->json_unset = p->statement->modify.json_default_unset;
     for (size_t i = p->table->partition_key_count + p->table->clustering_count;
          i < p->table->column_count; i++) {

@@ -5,40 +5,33 @@
 #include "model/schema/schema.h"
 #include "model/type/type.h"
 
-/* Prepares the map key, set element or list index in c[term]. `part` is the prefix of its bind
- * marker's name. */
-static int prepare_part(struct cqli_prepare *p, const char *part, const struct model_column *column,
-                        const struct cql_term *term, const struct model_type *type,
-                        const struct cqli_expr **out)
+/* Prepares the map key, set element or list index in c[term]. */
+static int prepare_element(struct cqli_prepare *p, const struct cql_term *term,
+                           struct cqli_operation *op)
 {
-    struct base_slice name;
-    struct cqli_expr *expr = NULL;
-    int rc = cqli_format_bind_name(p, part, column->name, &name);
-    if (rc == BASE_OK)
-        rc = cqli_expr_prepare(p, term, name, type, &expr);
-    *out = expr;
-    return rc;
+    const struct model_type *type = op->column->type;
+    if (type->kind == MODEL_TYPE_LIST)
+        return cqli_expr_prepare_part(p, term, "idx", op->column, model_type_scalar(MODEL_TYPE_INT),
+                                      &op->element);
+    return cqli_expr_prepare_part(p, term, type->kind == MODEL_TYPE_SET ? "value" : "key",
+                                  op->column, type->params[0], &op->element);
 }
 
 static int prepare_value(struct cqli_prepare *p, const struct cql_term *term,
                          struct base_slice receiver, const struct model_type *type,
                          struct cqli_operation *op)
 {
-    struct cqli_expr *expr = NULL;
-    int rc = cqli_expr_prepare(p, term, receiver, type, &expr);
-    op->value = expr;
     op->value_type = type;
-    return rc;
+    return cqli_expr_prepare(p, term, receiver, type, &op->value);
 }
 
 static int find_field(struct cqli_prepare *p, const struct model_column *column,
                       struct base_slice name, uint16_t *out)
 {
-    for (uint32_t i = 0; i < column->type->param_count; i++)
-        if (base_slice_equal(column->type->field_names[i], name)) {
-            *out = (uint16_t)i;
-            return BASE_OK;
-        }
+    const uint32_t field = cqli_find_field(column->type, name);
+    *out = (uint16_t)field;
+    if (field < column->type->param_count)
+        return BASE_OK;
     return base_err_set(p->err, BASE_E_INVALID, "UDT column %.*s does not have a field named %.*s",
                         BASE_SLICE_ARG(column->name), BASE_SLICE_ARG(name));
 }
@@ -71,7 +64,6 @@ static int prepare_element_assignment(struct cqli_prepare *p, const struct cql_a
                                       struct cqli_operation *op)
 {
     const struct model_type *type = op->column->type;
-    struct base_slice name;
     if (!model_type_is_collection(type))
         return invalid_assignment_error(p, parsed, "non collection");
     if (type->frozen)
@@ -80,31 +72,26 @@ static int prepare_element_assignment(struct cqli_prepare *p, const struct cql_a
         return invalid_assignment_error(p, parsed, "set");
     bool list = type->kind == MODEL_TYPE_LIST;
     op->kind = list ? CQLI_SET_INDEX : CQLI_SET_ELEMENT;
-    BASE_TRY(prepare_part(p, list ? "idx" : "key", op->column, parsed->element,
-                          list ? model_type_scalar(MODEL_TYPE_INT) : type->params[0],
-                          &op->element));
-    BASE_TRY(cqli_format_bind_name(p, "value", op->column->name, &name));
-    return prepare_value(p, parsed->value, name, type->params[list ? 0 : 1], op);
+    op->value_type = type->params[list ? 0 : 1];
+    BASE_TRY(prepare_element(p, parsed->element, op));
+    return cqli_expr_prepare_part(p, parsed->value, "value", op->column, op->value_type,
+                                  &op->value);
 }
 
 static int prepare_field_assignment(struct cqli_prepare *p, const struct cql_assignment *parsed,
                                     struct cqli_operation *op)
 {
     const struct model_type *type = op->column->type;
-    struct base_buf name;
+    struct base_slice name;
     if (type->kind != MODEL_TYPE_UDT)
         return invalid_assignment_error(p, parsed, "non-UDT");
     if (type->frozen)
         return invalid_assignment_error(p, parsed, "frozen UDT");
     op->kind = CQLI_SET_FIELD;
-    int rc = find_field(p, op->column, parsed->field, &op->field);
-    base_buf_init_in_arena(&name, p->arena, 2 * MODEL_COLUMN_NAME_LEN_MAX);
-    if (rc == BASE_OK && base_buf_printf(&name, "%.*s.%.*s", BASE_SLICE_ARG(op->column->name),
-                                         BASE_SLICE_ARG(parsed->field)) != BASE_OK)
-        rc = cqli_prepare_no_memory(p);
-    return rc == BASE_OK
-               ? prepare_value(p, parsed->value, base_buf_view(&name), type->params[op->field], op)
-               : rc;
+    BASE_TRY(find_field(p, op->column, parsed->field, &op->field));
+    BASE_TRY(cqli_format_name(p, &name, "%.*s.%.*s", BASE_SLICE_ARG(op->column->name),
+                              BASE_SLICE_ARG(parsed->field)));
+    return prepare_value(p, parsed->value, name, type->params[op->field], op);
 }
 
 /* Prepares c = c + v for a number or string, or c = c - v for a number. These are allowed only in a
@@ -114,9 +101,8 @@ static int prepare_scalar_addition(struct cqli_prepare *p, const struct cql_assi
 {
     const struct model_column *column = op->column;
     const struct cql_term column_term = {.kind = CQL_TERM_COLUMN, .text = column->name};
-    const struct cqli_let_resolver *names = p->names;
     struct cqli_fetch *fetch = base_arena_alloc(p->arena, sizeof *fetch);
-    struct cqli_expr *stored_value;
+    const struct cqli_expr *stored_value;
     bool minus = parsed->value->op == '-';
     if (!fetch || cqli_fetch_init(p->arena, p->table, fetch) != BASE_OK)
         return cqli_prepare_no_memory(p);
@@ -129,14 +115,11 @@ static int prepare_scalar_addition(struct cqli_prepare *p, const struct cql_assi
     cqli_fetch_add(fetch, column);
     cqli_fetch_finish(fetch);
     op->fetch = fetch;
-    int rc = prepare_value(p, other, column->name, column->type, op);
-    p->names = NULL; /* resolve the name as a column, not as a LET variable */
-    if (rc == BASE_OK)
-        rc = cqli_expr_prepare_selector(p, &column_term, &stored_value);
-    p->names = names;
-    return rc == BASE_OK
-               ? p->calls->combine(p, parsed->value->op, stored_value, op->value, &op->sum)
-               : rc;
+    BASE_TRY(prepare_value(p, other, column->name, column->type, op));
+    struct cqli_prepare without_lets = *p;
+    without_lets.names = NULL; /* resolve the name as a column, not as a LET variable */
+    BASE_TRY(cqli_expr_prepare_selector(&without_lets, &column_term, &stored_value));
+    return p->calls->combine(p, parsed->value->op, stored_value, op->value, &op->sum);
 }
 
 /* Prepares c = c + v, c = v + c and c = c - v. The value subtracted from a map is a set of keys. */
@@ -257,14 +240,8 @@ static int prepare_deletion(struct cqli_prepare *p, const struct cql_deletion *p
         return base_err_set(p->err, BASE_E_INVALID,
                             "Invalid deletion operation for frozen collection column %.*s",
                             BASE_SLICE_ARG(name));
-    bool list = type->kind == MODEL_TYPE_LIST;
-    op->kind = list ? CQLI_DELETE_INDEX : CQLI_DELETE_ELEMENT;
-    return prepare_part(p,
-                        list                           ? "idx"
-                        : type->kind == MODEL_TYPE_SET ? "value"
-                                                       : "key",
-                        op->column, parsed->element,
-                        list ? model_type_scalar(MODEL_TYPE_INT) : type->params[0], &op->element);
+    op->kind = type->kind == MODEL_TYPE_LIST ? CQLI_DELETE_INDEX : CQLI_DELETE_ELEMENT;
+    return prepare_element(p, parsed->element, op);
 }
 
 /* Common to UPDATE and DELETE. */

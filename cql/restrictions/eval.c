@@ -374,7 +374,7 @@ static int eval_partitions(const struct cqli_restrictions *r, const struct token
 
 /* Filters. */
 
-static int eval_filter_value(const struct model_column *column, struct cqli_expr *expr,
+static int eval_filter_value(const struct model_column *column, const struct cqli_expr *expr,
                              const char *what, struct cqli_eval *eval, struct base_slice *out)
 {
     struct cql_value value;

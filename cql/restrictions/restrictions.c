@@ -189,29 +189,21 @@ static int prepare_contains(struct cqli_prepare *p, const struct cql_relation *r
     const struct model_column *column = &p->table->columns[r->first];
     const struct model_type *type = column->type;
     struct cqli_containment *c = base_arena_zalloc(p->arena, sizeof *c);
-    struct base_slice key_name, value_name;
     if (!c)
         return cqli_prepare_no_memory(p);
     r->kind = CQLI_RESTRICTION_CONTAINS;
     r->contains = c;
-    BASE_TRY(cqli_format_bind_name(p, "key", column->name, &key_name));
-    BASE_TRY(cqli_format_bind_name(p, "value", column->name, &value_name));
-    int rc = BASE_OK;
-    switch (relation->op) {
-    case CQL_OP_CONTAINS:
-        c->op = MODEL_FILTER_CONTAINS;
-        return cqli_expr_prepare(p, relation->value, value_name,
-                                 type->params[type->kind == MODEL_TYPE_MAP ? 1 : 0], &c->value);
-    case CQL_OP_CONTAINS_KEY:
+    if (relation->op == CQL_OP_CONTAINS_KEY) {
         c->op = MODEL_FILTER_CONTAINS_KEY;
-        return cqli_expr_prepare(p, relation->value, key_name, type->params[0], &c->value);
-    default:
-        c->op = MODEL_FILTER_ENTRY;
-        rc = cqli_expr_prepare(p, relation->element, key_name, type->params[0], &c->key);
-        return rc == BASE_OK
-                   ? cqli_expr_prepare(p, relation->value, value_name, type->params[1], &c->value)
-                   : rc;
+        return cqli_expr_prepare_part(p, relation->value, "key", column, type->params[0],
+                                      &c->value);
     }
+    c->op = relation->op == CQL_OP_CONTAINS ? MODEL_FILTER_CONTAINS : MODEL_FILTER_ENTRY;
+    if (c->op == MODEL_FILTER_ENTRY)
+        BASE_TRY(
+            cqli_expr_prepare_part(p, relation->element, "key", column, type->params[0], &c->key));
+    return cqli_expr_prepare_part(p, relation->value, "value", column,
+                                  type->params[type->kind == MODEL_TYPE_MAP ? 1 : 0], &c->value);
 }
 
 /* Prepares the right-hand side of `relation` into the new restriction `r`, whose `first` and

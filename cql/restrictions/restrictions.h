@@ -59,16 +59,16 @@ BASE_MUST int cqli_restrictions_pk_binds(struct cqli_prepare *p, const struct cq
 /* The right-hand side of a relation: either one expression per column, or a single expression for
  * all columns (a tuple from a bind marker, or a token). */
 struct cqli_operand {
-    struct cqli_expr **items;
-    struct cqli_expr *whole; /* if NULL, `items` is used */
-    uint32_t count;          /* number of columns; 0 for an absent bound */
+    const struct cqli_expr **items;
+    const struct cqli_expr *whole; /* if NULL, `items` is used */
+    uint32_t count;                /* number of columns; 0 for an absent bound */
 };
 
 /* A CONTAINS, CONTAINS KEY or map entry relation, in a list of those on one column. */
 struct cqli_containment {
-    enum model_filter_op op; /* CONTAINS, CONTAINS_KEY or ENTRY */
-    struct cqli_expr *key;   /* only for ENTRY */
-    struct cqli_expr *value;
+    enum model_filter_op op;     /* CONTAINS, CONTAINS_KEY or ENTRY */
+    const struct cqli_expr *key; /* only for ENTRY */
+    const struct cqli_expr *value;
     struct cqli_containment *next;
 };
 
@@ -86,8 +86,8 @@ struct cqli_restriction {
     bool multi;                    /* written as a tuple (a multi-column relation) */
     struct cqli_operand *operands; /* one for EQ; the listed values for IN */
     size_t operand_count;
-    struct cqli_expr *list;     /* the list bound to "IN ?"; if set, there are no operands */
-    struct cqli_operand lo, hi; /* bounds of a SLICE */
+    const struct cqli_expr *list; /* the list bound to "IN ?"; if set, there are no operands */
+    struct cqli_operand lo, hi;   /* bounds of a SLICE */
     bool lo_inclusive, hi_inclusive;
     struct cqli_containment *contains; /* the relations of a CONTAINS restriction */
     bool indexed;                      /* an index supports the restriction */

@@ -31,8 +31,8 @@ int cqli_select_position_set(struct cqli_select_position *position, struct base_
 }
 
 /* Evaluates LIMIT or PER PARTITION LIMIT. An absent or unset limit becomes UINT64_MAX. */
-static int eval_limit(struct cqli_select_run *run, struct cqli_eval *eval, struct cqli_expr *expr,
-                      const char *name, uint64_t *out)
+static int eval_limit(struct cqli_select_run *run, struct cqli_eval *eval,
+                      const struct cqli_expr *expr, const char *name, uint64_t *out)
 {
     struct cql_value value;
     *out = UINT64_MAX;

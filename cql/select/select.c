@@ -20,7 +20,7 @@ static void add_fetched_column(void *ctx, const struct model_column *column)
 }
 
 static int prepare_expr(struct cqli_prepare *p, struct cqli_select *select,
-                        const struct cql_term *term, struct cqli_expr **out)
+                        const struct cql_term *term, const struct cqli_expr **out)
 {
     BASE_TRY(cqli_expr_prepare_selector(p, term, out));
     cqli_expr_for_each_column(*out, add_fetched_column, &select->fetch);

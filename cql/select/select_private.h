@@ -48,7 +48,7 @@ BASE_MUST int cqli_paging_decode(struct base_slice state, const struct model_tab
 
 struct cqli_selector {
     const struct model_column *column; /* set for a bare column; otherwise `expr` is used */
-    struct cqli_expr *expr;
+    const struct cqli_expr *expr;
 };
 struct cqli_order {
     uint32_t column; /* index into table->columns */
@@ -62,8 +62,8 @@ struct cqli_select {
     const struct cql_column_spec *columns; /* name and type of each selector, also for JSON */
     const struct cqli_expr **exprs;        /* one per selector if `aggregated` is set */
     size_t selector_count;
-    struct cqli_fetch fetch;                   /* the columns to read */
-    struct cqli_expr *limit, *partition_limit; /* NULL if absent */
+    struct cqli_fetch fetch;                         /* the columns to read */
+    const struct cqli_expr *limit, *partition_limit; /* NULL if absent */
     /* `reversed`: rows are read against the table's clustering order */
     bool json, distinct, reversed;
     bool aggregated;      /* rows are aggregated, into groups or into a single row */
@@ -71,7 +71,7 @@ struct cqli_select {
     bool grouped;         /* the statement has GROUP BY */
     /* Number of leading clustering columns in the group key. */
     size_t group_clustering;
-    struct cqli_expr *group_expr; /* last component of the group key, or NULL */
+    const struct cqli_expr *group_expr; /* last component of the group key, or NULL */
     bool sorted; /* ORDER BY spans several partitions, so the result is sorted after reading */
     struct cqli_order *order;
     size_t order_count;

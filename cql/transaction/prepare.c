@@ -123,7 +123,7 @@ static int prepare_reference(struct cqli_prepare *p, const struct cql_selector *
                              const struct cqli_transaction *t, const struct cqli_expr **out,
                              struct cql_column_spec *spec)
 {
-    struct cqli_expr *expr = NULL;
+    const struct cqli_expr *expr = NULL;
     if (parsed->term->kind == CQL_TERM_COLUMN && cqli_let_find(t, parsed->term->text))
         return base_err_set(p->err, BASE_E_INVALID, "SELECT references must specify a column.");
     BASE_TRY(cqli_expr_prepare_selector(p, parsed->term, &expr));
@@ -191,7 +191,7 @@ static int prepare_comparison(struct cqli_prepare *p, const struct cql_term *kno
                               const struct cql_term *other, struct cqli_transaction_condition *out,
                               bool swapped)
 {
-    struct cqli_expr *a, *b;
+    const struct cqli_expr *a, *b;
     if (other->kind == CQL_TERM_NULL)
         return null_comparison_error(p);
     BASE_TRY(cqli_expr_prepare_selector(p, known, &a));
@@ -206,7 +206,7 @@ static int prepare_condition(struct cqli_prepare *p, const struct cql_txn_condit
                              const struct cqli_transaction *t,
                              struct cqli_transaction_condition *out)
 {
-    struct cqli_expr *expr;
+    const struct cqli_expr *expr;
     *out = (struct cqli_transaction_condition){.op = parsed->op, .negated = parsed->negated};
     if (parsed->right) {
         bool left = cqli_find_referenced_let(t, parsed->left);

@@ -164,7 +164,7 @@ static bool value_of(struct base_arena *arena, const char *form, struct base_sli
     struct base_buf whole;
     struct base_slice copy;
     struct cql_statement *statement;
-    struct cqli_expr *expr;
+    const struct cqli_expr *expr;
     struct cql_column_spec binds[64] = {{{0}, {0}, {0}, NULL}};
     struct cql_value values[64];
     struct cql_context context = {.schema = schema, .keyspace = BASE_SLICE_LIT("k")};

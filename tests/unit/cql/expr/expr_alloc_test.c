@@ -34,7 +34,7 @@ static char *attempt(struct cqli_prepare p, const struct cql_statement *statemen
 {
     struct base_arena own;
     struct cqli_eval eval = evaluation();
-    struct cqli_expr *expr;
+    const struct cqli_expr *expr;
     struct cql_value value;
     struct base_slice name;
     struct base_buf text;

@@ -142,7 +142,7 @@ static inline const struct cql_statement *parsed(const char *form, struct base_s
 
 /* Prepares the term `text` for a receiver named "v" of the given type. */
 static inline int prepare_value(const struct model_type *type, struct base_slice text,
-                                struct cqli_expr **out)
+                                const struct cqli_expr **out)
 {
     const struct cql_statement *statement = parsed("INSERT INTO t (v) VALUES (%.*s)", text);
     struct cqli_prepare p = preparation(statement);
@@ -155,7 +155,7 @@ static inline int prepare_value(const struct model_type *type, struct base_slice
 static inline int value_of(const struct model_type *type, struct base_slice text,
                            struct cql_value *out)
 {
-    struct cqli_expr *expr;
+    const struct cqli_expr *expr;
     struct cqli_eval eval = evaluation();
     eval.row = NULL;
     *out = (struct cql_value){.state = CQL_VALUE_NULL};
@@ -211,7 +211,8 @@ static inline void no_value(const char *type, const char *term, const char *part
 
 /* Selectors. */
 
-static inline int prepare_selector(const char *text, struct cqli_expr **out, const char **name)
+static inline int prepare_selector(const char *text, const struct cqli_expr **out,
+                                   const char **name)
 {
     const struct cql_statement *statement = parsed("SELECT %.*s FROM t", S(text));
     struct cqli_prepare p = preparation(statement);
@@ -228,7 +229,7 @@ static inline int prepare_selector(const char *text, struct cqli_expr **out, con
 /* Evaluates a selector on `the_row` and checks its type and value, given as in "int 5". */
 static inline void selects(const char *text, const char *wanted)
 {
-    struct cqli_expr *expr;
+    const struct cqli_expr *expr;
     struct cqli_eval eval = evaluation();
     struct cql_value value;
     struct base_buf type;
@@ -247,7 +248,7 @@ static inline void selects(const char *text, const char *wanted)
 
 static inline void is_named(const char *text, const char *wanted)
 {
-    struct cqli_expr *expr;
+    const struct cqli_expr *expr;
     const char *name;
     int rc = prepare_selector(text, &expr, &name);
     ck_assert_msg(rc == BASE_OK, "%s: %s", text, err.text);
@@ -257,7 +258,7 @@ static inline void is_named(const char *text, const char *wanted)
 /* Checks that preparing or evaluating the selector fails with a message containing `part`. */
 static inline void no_selector(const char *text, const char *part)
 {
-    struct cqli_expr *expr;
+    const struct cqli_expr *expr;
     struct cqli_eval eval = evaluation();
     struct cql_value value;
     const char *name;

@@ -260,7 +260,7 @@ static void spec_is(size_t i, const char *name, const char *type)
 
 TEST(markers)
 {
-    struct cqli_expr *expr;
+    const struct cqli_expr *expr;
     struct cqli_eval eval;
     struct cql_value value;
     BIND(0, "\0\0\0\5");
@@ -442,7 +442,7 @@ static void note_column(void *ctx, const struct model_column *column)
 
 TEST(columns_that_are_read)
 {
-    struct cqli_expr *expr;
+    const struct cqli_expr *expr;
     const char *name;
     char read[200] = "";
     ck_assert_int_eq(prepare_selector("[v, c, m['x'], u.zip]", &expr, &name), BASE_OK);

@@ -17,7 +17,7 @@ static size_t aggregated_count;
 static void aggregate(const char *const *terms, size_t count)
 {
     const char *name;
-    struct cqli_expr *expr;
+    const struct cqli_expr *expr;
     aggregated_count = count;
     for (size_t i = 0; i < count; i++) {
         int rc = prepare_selector(terms[i], &expr, &name);
@@ -118,7 +118,7 @@ TEST(aggregates_that_are_refused)
         {"max()",
          "Invalid number of arguments in call to function system.max: 1 required but 0 provided"},
     };
-    struct cqli_expr *expr;
+    const struct cqli_expr *expr;
     const char *name;
     REFUSE_ALL(bad);
     no_value("bigint", "count(*)", "Aggregation function are not supported in the where clause");

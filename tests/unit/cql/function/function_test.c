@@ -410,7 +410,7 @@ TEST(bytes)
         {"uuid()", "uuid 00010203-0405-4607-8809-0a0b0c0d0e0f"},
     };
     SELECT_ALL(rows);
-    struct cqli_expr *expr;
+    const struct cqli_expr *expr;
     const char *name;
     ck_assert_int_eq(prepare_selector("token(a, b)", &expr, &name), BASE_OK);
     struct cqli_eval eval = evaluation();
