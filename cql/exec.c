@@ -272,9 +272,7 @@ bool cql_exec_cancel(struct cql_exec *exec)
     case CQL_DELETE:
     case CQL_BATCH:
         return cqli_modify_cancel(exec);
-    case CQL_TRANSACTION:
-        return cqli_transaction_cancel(exec);
-    default:
+    default: /* the port uses the execution's memory until it calls `ready` */
         return false;
     }
 }

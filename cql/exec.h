@@ -47,10 +47,6 @@ size_t cql_prepared_columns(const struct cql_prepared *p, const struct cql_colum
 /* Returns the table that the statement reads or writes, or NULL if there is none. */
 const struct model_table *cql_prepared_table(const struct cql_prepared *p);
 
-/* Ports. */
-
-struct cql_limits;
-
 /* Results. */
 
 /* Initializes a VOID result whose row buffer may grow to `size_bytes_max` bytes. */
@@ -83,7 +79,6 @@ BASE_MUST int cql_execute_describe(struct base_arena *arena, const struct cql_st
                                    const struct cql_describe_cluster_info *facts,
                                    struct cql_result *out, struct base_err *err);
 
-extern const struct cql_limits cql_limits_default;
 /* Checks a write timestamp against Cassandra's maximum_timestamp and minimum_timestamp guardrails.
  * Returns INVALID if it exceeds a failure threshold or fails cqli_check_auth_timestamp(). If it
  * exceeds only a warning threshold, returns OK and leaves the warning in `err`. */

@@ -23,6 +23,19 @@ void cql_result_fini(struct cql_result *result)
     base_buf_fini(&result->paging_state);
 }
 
+void cqli_inherit_pk_binds(struct cql_prepared *whole)
+{
+    const struct cql_prepared *first = whole->parts;
+    if (!first)
+        return;
+    for (const struct cql_prepared *part = first->next_part; part; part = part->next_part)
+        if (part->table != first->table)
+            return;
+    whole->table = first->table;
+    whole->pk_binds = first->pk_binds;
+    whole->pk_bind_count = first->pk_bind_count;
+}
+
 void cqli_warn(struct cql_exec *exec, const char *fmt, ...)
 {
     if (exec->warning_count == CQL_WARNINGS_MAX)

@@ -289,6 +289,13 @@ struct cql_limits {
     const struct model_guardrails *guardrails; /* NULL (the default) if all are off */
 };
 
+extern const struct cql_limits cql_limits_default;
+
+static inline const struct cql_limits *cqli_get_limits(const struct cql_ports *ports)
+{
+    return ports->limits ? ports->limits : &cql_limits_default;
+}
+
 /* An immutable prepared statement. `table` is NULL if the statement reads or writes no table. */
 struct cql_prepared {
     enum cql_statement_kind kind;
@@ -314,6 +321,20 @@ static inline void cqli_prepend_part(struct cql_prepared *whole, struct cql_prep
 {
     part->next_part = whole->parts;
     whole->parts = part;
+}
+
+/* Exposes the first part's table and partition key bind markers so that drivers can route a batch
+ * or a transaction, unless it spans several tables. */
+void cqli_inherit_pk_binds(struct cql_prepared *whole);
+
+/* Appends a value of a result row as the native protocol's [bytes]. Fails with NOMEM or LIMIT. */
+BASE_MUST static inline int cqli_put_value(struct base_buf *out, const struct cql_value *value)
+{
+    bool is_null = value->state != CQL_VALUE_SET;
+    BASE_TRY(base_buf_reserve(out, 4 + (is_null ? 0 : value->bytes.len)));
+    base_put_be32(out->data + out->len, is_null ? UINT32_MAX : (uint32_t)value->bytes.len);
+    out->len += 4;
+    return is_null ? BASE_OK : base_buf_put_slice(out, value->bytes);
 }
 
 /* Completes an execution that returned PENDING by calling exec->done. */

@@ -81,7 +81,7 @@ static int check_relations(struct cqli_prepare *p, const struct cql_relation *re
         *end = copy;
         end = &copy->next;
     }
-    BASE_TRY(cqli_restrictions_prepare_select(p, filters, true, false, &restrictions));
+    BASE_TRY(cqli_restrictions_prepare(p, filters, CQLI_FOR_SELECT, true, false, &restrictions));
     return cqli_restrictions_check_filtering(p, restrictions);
 }
 

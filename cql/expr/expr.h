@@ -177,9 +177,6 @@ BASE_MUST int cqli_restrictions_clustering_values(const struct cqli_restrictions
                                                   struct cqli_eval *eval,
                                                   const struct model_slices *rows,
                                                   struct base_slice *values);
-/* Returns true if IN restricts a partition key column (if `of_partition` is set) or a clustering
- * column (if not). As in Cassandra, an IN that lists exactly one value counts as =. */
-bool cqli_restrictions_have_in(const struct cqli_restrictions *r, bool of_partition);
 
 /* Initializes an empty set of columns to fetch from `table`. Add columns with cqli_fetch_add(),
  * then call cqli_fetch_finish() once. May return NOMEM. */

@@ -9,20 +9,6 @@
 
 /* Preparing BEGIN BATCH ... APPLY BATCH. */
 
-/* Exposes the first statement's partition key bind markers so that drivers can route the batch,
- * unless the batch spans several tables. */
-static void inherit_pk_binds(const struct cqli_modify *m, struct cql_prepared *out)
-{
-    for (size_t i = 1; i < m->child_count; i++)
-        if (m->children[i].table != m->children[0].table)
-            return;
-    if (m->child_count == 0)
-        return;
-    out->table = m->children[0].table;
-    out->pk_binds = m->children[0].pk_binds;
-    out->pk_bind_count = m->children[0].pk_bind_count;
-}
-
 static int prepare_child(struct cqli_prepare *p, const struct cql_statement *statement,
                          struct cql_prepared *out)
 {
@@ -60,7 +46,7 @@ int cqli_batch_prepare(struct cqli_prepare *p, struct cql_prepared *out)
     BASE_TRY(cqli_batch_check(m->batch, m->timestamp != NULL, items, m->child_count, p->err));
     for (size_t i = m->child_count; i-- > 0;)
         cqli_prepend_part(out, &children[i]);
-    inherit_pk_binds(m, out);
+    cqli_inherit_pk_binds(out);
     out->modify = m;
     return BASE_OK;
 }
@@ -230,7 +216,7 @@ enum cql_progress cqli_batch_start(struct cql_exec *exec, enum cql_batch_kind ki
 {
     struct cqli_item *items = base_arena_alloc(exec->arena, (count + 1) * sizeof *items);
     exec->state = NULL;
-    exec->rc = items ? BASE_OK : cqli_alloc_error(&exec->err, BASE_E_NOMEM);
+    exec->rc = items ? BASE_OK : base_err_no_memory(&exec->err, NULL);
     for (size_t i = 0; exec->rc == BASE_OK && i < count; i++) {
         exec->rc = check_item(&from[i], &exec->err);
         items[i] =

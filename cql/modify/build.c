@@ -123,7 +123,7 @@ static int build_pkey(struct cqli_update *u, const struct cql_value *keys, struc
         *values = n == 1 ? &one : base_arena_alloc(u->eval.arena, n * sizeof *values);
     struct base_buf pk, pkey;
     if (!values)
-        return cqli_alloc_error(u->eval.err, BASE_E_NOMEM);
+        return cqli_eval_no_memory(&u->eval);
     for (size_t i = 0; i < n; i++) {
         values[i] = keys[i].bytes;
         len += values[i].len + (n > 1 ? 3 : 0);
@@ -138,7 +138,7 @@ static int build_pkey(struct cqli_update *u, const struct cql_value *keys, struc
     base_buf_init_in_arena(&pkey, u->eval.arena, MODEL_PKEY_LEN_MAX);
     int rc = model_pkey_put(serialized_key, &pkey);
     *out = base_buf_view(&pkey);
-    return rc == BASE_OK ? rc : cqli_alloc_error(u->eval.err, rc);
+    return cqli_check_alloc(u->eval.err, rc);
 }
 
 /* Encodes the original bytes of clustering values that the key does not preserve, such as the
@@ -148,13 +148,10 @@ static int encode_original_clustering(struct cqli_update *u, const struct base_s
 {
     struct base_buf out;
     base_buf_init_in_arena(&out, u->eval.arena, CQLI_WRITE_LEN_MAX);
-    for (size_t i = 0; i < count; i++) {
-        int rc = base_buf_put_bytes(&out, values[i]);
-        if (rc != BASE_OK)
-            return cqli_alloc_error(u->eval.err, rc);
-    }
+    for (size_t i = 0; i < count; i++)
+        base_buf_add_bytes(&out, values[i]);
     *originals = base_buf_view(&out);
-    return BASE_OK;
+    return cqli_check_alloc(u->eval.err, base_buf_end(&out));
 }
 
 /* Encodes clustering values as an order-preserving key (ckey). Sets *originals only if the key does
@@ -171,16 +168,14 @@ static int build_ckey(struct cqli_update *u, const struct base_slice *values,
         len += values[i].len;
     BASE_TRY(model_key_check_length(len, u->eval.err));
     base_buf_init_in_arena(&ckey, u->eval.arena, MODEL_CKEY_LEN_MAX);
-    int rc = BASE_OK;
+
     for (size_t i = 0; i < table->clustering_count; i++) {
-        rc = model_ckey_put(columns[i].type, columns[i].descending, values[i], &ckey, &exact,
-                            u->eval.err);
+        const int rc = model_ckey_put(columns[i].type, columns[i].descending, values[i], &ckey,
+                                      &exact, u->eval.err);
         if (rc != BASE_OK)
             return base_err_wrap(u->eval.err, rc, "column %.*s", BASE_SLICE_ARG(columns[i].name));
     }
-    rc = model_ckey_end(MODEL_KEY_AT, &ckey);
-    if (rc != BASE_OK)
-        return cqli_alloc_error(u->eval.err, rc);
+    BASE_TRY(cqli_check_alloc(u->eval.err, model_ckey_end(MODEL_KEY_AT, &ckey)));
     *out = base_buf_view(&ckey);
     return exact ? BASE_OK
                  : encode_original_clustering(u, values, table->clustering_count, originals);
@@ -199,7 +194,7 @@ static int eval_insert_target(struct cqli_update *u)
     struct model_range *range = base_arena_alloc(u->eval.arena, sizeof *range);
     u->originals = base_arena_zalloc(u->eval.arena, sizeof *u->originals);
     if (!keys || !values || !pkey || !range || !u->originals)
-        return cqli_alloc_error(u->eval.err, BASE_E_NOMEM);
+        return cqli_eval_no_memory(&u->eval);
     BASE_TRY(eval_keys(u, keys, count));
     BASE_TRY(build_pkey(u, keys, pkey));
     for (size_t i = partition; i < count; i++)
@@ -239,7 +234,7 @@ static int save_original_clustering(struct cqli_update *u)
         *values = base_arena_alloc(u->eval.arena, rows->count * columns * sizeof *values);
     u->originals = base_arena_zalloc(u->eval.arena, rows->count * sizeof *u->originals);
     if (!values || !u->originals)
-        return cqli_alloc_error(u->eval.err, BASE_E_NOMEM);
+        return cqli_eval_no_memory(&u->eval);
     BASE_TRY(cqli_restrictions_clustering_values(u->m->where, &u->eval, rows, values));
     for (size_t i = 0; i < rows->count; i++)
         BASE_TRY(build_ckey(u, values + i * columns, &ckey, &u->originals[i]));
@@ -250,14 +245,14 @@ static int save_original_clustering(struct cqli_update *u)
 static int check_lwt_has_no_in(const struct cqli_update *u)
 {
     const char *what = u->m->kind == CQL_UPDATE ? "updates" : "deletions";
-    if (cqli_restrictions_have_in(u->m->where, true))
+    if (u->m->where->key_is_in)
         return u->run->is_batch
                    ? fail(u, "Batch with conditions cannot span multiple partitions (you cannot "
                              "use IN on the partition key)")
                    : base_err_set(u->eval.err, BASE_E_INVALID,
                                   "IN on the partition key is not supported with conditional %s",
                                   what);
-    if (cqli_restrictions_have_in(u->m->where, false))
+    if (u->m->where->ck_has_in)
         return base_err_set(u->eval.err, BASE_E_INVALID,
                             "IN on the clustering key columns is not supported with conditional %s",
                             what);
@@ -271,7 +266,7 @@ static int eval_where_target(struct cqli_update *u)
     const struct cqli_modify *m = u->m;
     if (u->run->conditional)
         BASE_TRY(check_lwt_has_no_in(u));
-    BASE_TRY(cqli_restrictions_eval(m->where, m->table, &u->eval, &u->target));
+    BASE_TRY(cqli_restrictions_eval(m->where, &u->eval, &u->target));
     if (u->target.nothing)
         return BASE_OK;
     if (m->table->clustering_count == 0)
@@ -363,7 +358,7 @@ int cqli_update_begin(struct cqli_run *run, const struct cqli_item *item, int64_
     u->operands =
         base_arena_zalloc(exec->arena, (item->m->operation_count + 1) * sizeof *u->operands);
     if (!u->operands)
-        return cqli_alloc_error(&exec->err, BASE_E_NOMEM);
+        return base_err_no_memory(&exec->err, NULL);
     BASE_TRY(eval_timestamp(u, ts));
     order_timestamps(u);
     BASE_TRY(eval_ttl(u));
@@ -425,21 +420,16 @@ static int build_row(struct cqli_update *u, size_t partition, struct base_slice 
         rc = model_row_put_liveness(&row, u->ttl, u->expires_s);
     if (rc == BASE_OK)
         rc = model_row_put_originals(&row, originals);
-    if (rc != BASE_OK)
-        return cqli_alloc_error(u->eval.err, rc);
+    BASE_TRY(cqli_check_alloc(u->eval.err, rc));
     for (size_t n; from < to; from += n) {
         for (n = 1; from + n < to && m->operations[from + n].column == m->operations[from].column;)
             n++;
-        rc = cqli_cells_put(u, &row, from, n, existing);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(cqli_cells_put(u, &row, from, n, existing));
     }
     model_row_end(&row);
     *out = base_buf_view(&bytes);
-    rc = model_index_check_row(m->table, *out, u->eval.err);
-    return rc == BASE_OK && is_in_transaction && out->len
-               ? cqli_sequence_record(u, pkey, ckey, *out)
-               : rc;
+    BASE_TRY(model_index_check_row(m->table, *out, u->eval.err));
+    return is_in_transaction && out->len ? cqli_sequence_record(u, pkey, ckey, *out) : BASE_OK;
 }
 
 static int build_row_tombstone(struct cqli_update *u, struct base_slice *out)
@@ -450,8 +440,7 @@ static int build_row_tombstone(struct cqli_update *u, struct base_slice *out)
     int rc = model_row_begin(&row, &bytes, u->deleted_row_ts);
     if (rc == BASE_OK)
         rc = model_row_put_deletion(&row, (struct model_deletion){u->deleted_row_ts, u->now_s});
-    if (rc != BASE_OK)
-        return cqli_alloc_error(u->eval.err, rc);
+    BASE_TRY(cqli_check_alloc(u->eval.err, rc));
     model_row_end(&row);
     *out = base_buf_view(&bytes);
     return BASE_OK;

@@ -28,17 +28,12 @@ struct cell_collector {
     struct model_cell *items;
     size_t count, cap;
     struct model_deletion deletion;
-    /* The list's elements, for operations that read them: the stored elements with items [0, seen)
-     * applied, in ascending path order. */
+    /* The list's elements, for operations that read them: the stored elements with the first
+     * `applied_count` items applied, in ascending path order. */
     struct model_cell *existing;
     size_t existing_count, existing_cap, applied_count;
     bool is_loaded; /* the stored elements have been added to `existing` */
 };
-
-static int no_memory(struct cqli_update *u)
-{
-    return cqli_alloc_error(u->eval.err, BASE_E_NOMEM);
-}
 
 static int invalid(struct cqli_update *u, const char *text)
 {
@@ -62,11 +57,12 @@ static struct model_cell live_cell(const struct cqli_update *u, uint32_t column)
     return cell;
 }
 
-static int push(struct base_arena *arena, struct model_cell **items, size_t *count, size_t *cap,
+static int push(struct cqli_eval *eval, struct model_cell **items, size_t *count, size_t *cap,
                 const struct model_cell *cell)
 {
-    if (base_arena_array_reserve(arena, (void **)items, cap, *count + 1, sizeof **items) != BASE_OK)
-        return BASE_E_NOMEM;
+    if (base_arena_array_reserve(eval->arena, (void **)items, cap, *count + 1, sizeof **items) !=
+        BASE_OK)
+        return cqli_eval_no_memory(eval);
     (*items)[(*count)++] = *cell;
     return BASE_OK;
 }
@@ -74,8 +70,7 @@ static int push(struct base_arena *arena, struct model_cell **items, size_t *cou
 /* Appends a cell. Its path must point into the arena or into the existing row. */
 static int add_cell(struct cell_collector *g, const struct model_cell *cell)
 {
-    int rc = push(g->u->eval.arena, &g->items, &g->count, &g->cap, cell);
-    return rc == BASE_OK ? rc : no_memory(g->u);
+    return push(&g->u->eval, &g->items, &g->count, &g->cap, cell);
 }
 
 /* Appends the cell for a set element or a map key. */
@@ -98,7 +93,7 @@ static int add_field(struct cell_collector *g, uint16_t field, bool dead, struct
     struct model_cell cell = dead ? dead_cell(g->u, g->column->id) : live_cell(g->u, g->column->id);
     uint8_t *path = base_arena_alloc_aligned(g->u->eval.arena, 2, 1);
     if (!path)
-        return no_memory(g->u);
+        return cqli_eval_no_memory(&g->u->eval);
     base_put_be16(path, field);
     cell.path = base_slice(path, 2);
     cell.value = value;
@@ -124,14 +119,11 @@ static int add_list(struct cell_collector *g, struct model_elements *it, bool pr
             return invalid(g->u, "null is not supported inside collections");
         struct base_uuid position = cqli_next_list_path(g->u->run, prepend);
         base_buf_init_in_arena(&path, g->u->eval.arena, 64);
-        int rc = model_path_put(list, base_slice(position.b, sizeof position.b), &path, NULL,
-                                g->u->eval.err);
+        BASE_TRY(model_path_put(list, base_slice(position.b, sizeof position.b), &path, NULL,
+                                g->u->eval.err));
         cell.path = base_buf_view(&path);
         cell.value = element;
-        if (rc == BASE_OK)
-            rc = add_cell(g, &cell);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(add_cell(g, &cell));
     }
     /* Each prepended path sorts before the previous one, so reverse the paths to preserve the order
      * of the elements. */
@@ -220,9 +212,8 @@ static int apply_new_cells(struct cell_collector *g)
     if (g->applied_count == g->count)
         return BASE_OK;
     for (; g->applied_count < g->count; g->applied_count++)
-        if (push(g->u->eval.arena, &g->existing, &g->existing_count, &g->existing_cap,
-                 &g->items[g->applied_count]) != BASE_OK)
-            return no_memory(g->u);
+        BASE_TRY(push(&g->u->eval, &g->existing, &g->existing_count, &g->existing_cap,
+                      &g->items[g->applied_count]));
     qsort(g->existing, g->existing_count, sizeof *g->existing, by_path);
     for (size_t i = 0, n; i < g->existing_count; i += n) { /* the winner of each path sorts first */
         for (n = 1; i + n < g->existing_count &&
@@ -252,9 +243,7 @@ static int load_existing(struct cell_collector *g, struct base_slice encoded)
         if (cell.column != g->column->id ||
             (cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION)))
             continue;
-        if (push(g->u->eval.arena, &g->existing, &g->existing_count, &g->existing_cap, &cell) !=
-            BASE_OK)
-            return no_memory(g->u);
+        BASE_TRY(push(&g->u->eval, &g->existing, &g->existing_count, &g->existing_cap, &cell));
     }
     return n < 0 ? base_err_set(g->u->eval.err, BASE_E_CORRUPT, "corrupt cells")
                  : apply_new_cells(g);
@@ -282,6 +271,7 @@ static int get_list_side(const struct cell_collector *g, const struct model_cell
  * elements to the ends of the list, even if the stored ones come from a clock that was ahead. */
 static struct base_slice find_element_path(const struct cell_collector *g, size_t index)
 {
+    BASE_ASSERT(index < g->existing_count);
     if (!g->u->run->saved_keys || g->u->run->list_path_us == 0)
         return g->existing[index].path;
     for (int side = -1;; side++)
@@ -327,7 +317,7 @@ static int remove_values(struct cell_collector *g, const struct cqli_operation *
     if (!model_elements_begin(&it, op->value_type, value))
         return invalid(g->u, "Invalid list value");
     if (!(values = base_arena_alloc(g->u->eval.arena, ((size_t)it.left + 1) * sizeof *values)))
-        return no_memory(g->u);
+        return cqli_eval_no_memory(&g->u->eval);
     while (it.left > 0) {
         if (!model_elements_next(&it, &values[count], &is_null))
             return invalid(g->u, "Invalid list value");
@@ -354,7 +344,6 @@ static int collect_operation(struct cell_collector *g, const struct cqli_operati
     bool nothing = value->state != CQL_VALUE_SET;
     if (cqli_operation_needs_read(op->kind))
         BASE_TRY(load_existing(g, existing));
-    int rc = BASE_OK;
     switch (op->kind) {
     case CQLI_SET:
         return assign_column(g, op, value);
@@ -379,9 +368,8 @@ static int collect_operation(struct cell_collector *g, const struct cqli_operati
     case CQLI_DELETE_ELEMENT:
         if (operands->element.state == CQL_VALUE_UNSET && g->column->type->kind == MODEL_TYPE_SET)
             return BASE_OK;
-        rc = check_key(g, &operands->element);
-        return rc == BASE_OK ? add_element(g, operands->element.bytes, true, (struct base_slice){0})
-                             : rc;
+        BASE_TRY(check_key(g, &operands->element));
+        return add_element(g, operands->element.bytes, true, (struct base_slice){0});
     case CQLI_DELETE_FIELD:
         return add_field(g, op->field, true, (struct base_slice){0});
     case CQLI_SET_INDEX:
@@ -416,7 +404,7 @@ static int put_collected_cells(struct cell_collector *g, struct model_row_builde
             !base_slice_equal(g->items[i - 1].path, g->items[i].path)) /* the winner sorts first */
             rc = model_row_put_cell(row, &g->items[i]);
     }
-    return rc == BASE_OK ? rc : cqli_alloc_error(g->u->eval.err, rc);
+    return cqli_check_alloc(g->u->eval.err, rc);
 }
 
 /* Computes the stored value plus or minus `value`. The result is UNSET if `value` is UNSET or the
@@ -439,18 +427,14 @@ static int compute_sum(struct cqli_update *u, const struct cqli_operation *op,
         live.static_row = existing;
     else
         live.row = existing;
-    int rc = cqli_row_init(&row, op->fetch, eval.arena, eval.arena, u->now_s);
-    if (rc != BASE_OK)
-        return cqli_alloc_error(u->eval.err, rc);
-    rc = cqli_row_load(&row, &live, u->eval.err);
+    if (cqli_row_init(&row, op->fetch, eval.arena, eval.arena, u->now_s) != BASE_OK)
+        return cqli_eval_no_memory(&eval);
+    BASE_TRY(cqli_row_load(&row, &live, u->eval.err));
     eval.row = &row;
-    if (rc == BASE_OK)
-        rc = cqli_expr_eval(op->sum, &eval, out);
-    if (rc == BASE_OK && out->state == CQL_VALUE_NULL)
+    BASE_TRY(cqli_expr_eval(op->sum, &eval, out));
+    if (out->state == CQL_VALUE_NULL)
         out->state = CQL_VALUE_UNSET;
-    if (rc == BASE_OK && out->state == CQL_VALUE_SET)
-        rc = cqli_update_guard_sum(u, op->column, out->bytes);
-    return rc;
+    return out->state == CQL_VALUE_SET ? cqli_update_guard_sum(u, op->column, out->bytes) : BASE_OK;
 }
 
 /* Writes the value or tombstone of a single-cell column. */
@@ -458,22 +442,19 @@ static int put_simple(struct cqli_update *u, struct model_row_builder *row,
                       const struct cqli_operation *op, const struct cql_value *value)
 {
     struct model_cell cell;
-    int rc;
     if (op->kind != CQLI_DELETE && value->state == CQL_VALUE_UNSET)
         return BASE_OK;
     if (op->kind != CQLI_DELETE && value->state == CQL_VALUE_SET) {
-        if (u->ttl == 0) {
-            rc = model_row_put_value(row, op->column->id, value->bytes);
-            return rc == BASE_OK ? rc : cqli_alloc_error(u->eval.err, rc);
-        }
+        if (u->ttl == 0)
+            return cqli_check_alloc(u->eval.err,
+                                    model_row_put_value(row, op->column->id, value->bytes));
         cell = live_cell(u, op->column->id);
         cell.value = value->bytes;
     } else {
         cell = dead_cell(u, op->column->id);
         cell.ts = u->deleted_cell_ts;
     }
-    rc = model_row_put_cell(row, &cell);
-    return rc == BASE_OK ? rc : cqli_alloc_error(u->eval.err, rc);
+    return cqli_check_alloc(u->eval.err, model_row_put_cell(row, &cell));
 }
 
 /* Sums the operations on one counter and appends the delta as a shard with a random host id
@@ -507,8 +488,7 @@ static int put_counter(struct cqli_update *u, struct model_row_builder *row,
         return BASE_OK;
     ports->ops->random(ports, host, sizeof host);
     cell.value = base_slice(context, model_counter_encode(host, 1, (int64_t)sum, context));
-    int rc = model_row_put_cell(row, &cell);
-    return rc == BASE_OK ? rc : cqli_alloc_error(u->eval.err, rc);
+    return cqli_check_alloc(u->eval.err, model_row_put_cell(row, &cell));
 }
 
 int cqli_cells_put(struct cqli_update *u, struct model_row_builder *row, size_t first, size_t n,

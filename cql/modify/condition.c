@@ -9,28 +9,17 @@
 #include "model/schema/schema.h"
 #include "model/type/type.h"
 
-static const struct {
-    enum model_condition_op op;
-    const char *text;
-} operators[] = {
-    [CQL_OP_EQ] = {MODEL_CONDITION_EQ, "="},
-    [CQL_OP_NE] = {MODEL_CONDITION_NE, "!="},
-    [CQL_OP_LT] = {MODEL_CONDITION_LT, "<"},
-    [CQL_OP_LE] = {MODEL_CONDITION_LE, "<="},
-    [CQL_OP_GT] = {MODEL_CONDITION_GT, ">"},
-    [CQL_OP_GE] = {MODEL_CONDITION_GE, ">="},
-    [CQL_OP_IN] = {MODEL_CONDITION_IN, "IN"},
-    [CQL_OP_CONTAINS] = {MODEL_CONDITION_CONTAINS, "CONTAINS"},
-    [CQL_OP_CONTAINS_KEY] = {MODEL_CONDITION_CONTAINS_KEY, "CONTAINS KEY"},
+static const enum model_condition_op operators[] = {
+    [CQL_OP_EQ] = MODEL_CONDITION_EQ,
+    [CQL_OP_NE] = MODEL_CONDITION_NE,
+    [CQL_OP_LT] = MODEL_CONDITION_LT,
+    [CQL_OP_LE] = MODEL_CONDITION_LE,
+    [CQL_OP_GT] = MODEL_CONDITION_GT,
+    [CQL_OP_GE] = MODEL_CONDITION_GE,
+    [CQL_OP_IN] = MODEL_CONDITION_IN,
+    [CQL_OP_CONTAINS] = MODEL_CONDITION_CONTAINS,
+    [CQL_OP_CONTAINS_KEY] = MODEL_CONDITION_CONTAINS_KEY,
 };
-
-static const char *operator_text(enum model_condition_op op)
-{
-    for (size_t i = 0; i < BASE_COUNT(operators); i++)
-        if (operators[i].op == op)
-            return operators[i].text;
-    return "?";
-}
 
 /* Preparation. */
 
@@ -79,12 +68,13 @@ static int check_operator(struct cqli_prepare *p, const struct cql_relation *par
     if (parsed->op > CQL_OP_CONTAINS_KEY)
         return base_err_set(p->err, BASE_E_INVALID, "%s is not supported in IF conditions",
                             parsed->op == CQL_OP_LIKE ? "LIKE" : "IS NOT NULL");
-    c->op = operators[parsed->op].op;
+    c->op = operators[parsed->op];
+    c->op_text = cqli_operator_text(parsed->op);
     if (c->op == MODEL_CONDITION_CONTAINS || c->op == MODEL_CONDITION_CONTAINS_KEY) {
         bool key = c->op == MODEL_CONDITION_CONTAINS_KEY;
         if (!model_type_is_collection(type) || (key && type->kind != MODEL_TYPE_MAP))
             return base_err_set(p->err, BASE_E_INVALID, "Cannot use %s on non-%s column %.*s",
-                                operators[parsed->op].text, key ? "map" : "collection",
+                                c->op_text, key ? "map" : "collection",
                                 BASE_SLICE_ARG(c->column->name));
         c->type = type->params[type->kind == MODEL_TYPE_MAP && !key ? 1 : 0];
         return BASE_OK;
@@ -189,7 +179,7 @@ static bool is_skipped_operand(const struct cqli_condition *c, const struct cql_
             c->op == MODEL_CONDITION_CONTAINS_KEY);
 }
 
-/* Rejects UNSET, and null with an operator other than =, != and IN. The latter sets *undecided,
+/* Rejects UNSET, and null with an operator other than =, != and IN. The latter sets *deferred,
  * which means that the error is reported only if all earlier conditions hold. */
 static int check_operand(const struct cqli_condition *c, const struct cql_value *value,
                          struct base_err *err, bool *deferred)
@@ -200,7 +190,7 @@ static int check_operand(const struct cqli_condition *c, const struct cql_value 
                 c->op != MODEL_CONDITION_NE && c->op != MODEL_CONDITION_IN;
     if (*deferred)
         return base_err_set(err, BASE_E_INVALID, "Invalid comparison with null for operator \"%s\"",
-                            operator_text(c->op));
+                            c->op_text);
     return BASE_OK;
 }
 
@@ -213,7 +203,7 @@ static bool is_null_operand(const struct cqli_condition *c, struct base_slice va
            model_type_is_collection(type) && value.len == 4 && base_get_be32(value.data) == 0;
 }
 
-/* Rejects <, <=, > and >= with an empty collection, and then sets *undecided. */
+/* Rejects <, <=, > and >= with an empty collection, and then sets *deferred. */
 static int check_empty(const struct cqli_condition *c, struct base_err *err, bool *deferred)
 {
     const enum model_type_kind kind = c->column->type->kind;
@@ -222,10 +212,7 @@ static int check_empty(const struct cqli_condition *c, struct base_err *err, boo
     *deferred = true;
     return base_err_set(err, BASE_E_INVALID,
                         "Invalid comparison with an empty %s for operator \"%s\"",
-                        kind == MODEL_TYPE_LIST  ? "list"
-                        : kind == MODEL_TYPE_SET ? "set"
-                                                 : "map",
-                        operator_text(c->op));
+                        model_type_traits[kind]->name, c->op_text);
 }
 
 /* Splits the list that is bound to IN ? into operands. */
@@ -239,7 +226,7 @@ static int split_list_operands(struct cqli_update *u, const struct cqli_conditio
     *count = it.left;
     *out = base_arena_alloc(u->eval.arena, (*count + 1) * sizeof **out);
     if (!*out)
-        return cqli_alloc_error(u->eval.err, BASE_E_NOMEM);
+        return cqli_eval_no_memory(&u->eval);
     for (size_t i = 0; i < *count; i++) {
         struct model_condition_operand *to = &(*out)[i];
         if (!model_elements_next(&it, &to->value, &to->is_null))
@@ -256,7 +243,7 @@ static int eval_operands(struct cqli_update *u, const struct cqli_condition *c,
     *count = 0;
     *out = base_arena_alloc(u->eval.arena, (c->operand_count + 1) * sizeof **out);
     if (!*out)
-        return cqli_alloc_error(u->eval.err, BASE_E_NOMEM);
+        return cqli_eval_no_memory(&u->eval);
     for (size_t i = 0; i < c->operand_count; i++) {
         BASE_TRY(cqli_expr_eval(c->operands[i], &u->eval, &value));
         if (c->is_list && value.state == CQL_VALUE_NULL)
@@ -286,10 +273,8 @@ static int eval_part(struct cqli_update *u, const struct cqli_condition *c, stru
     *is_absent = false;
     if (c->element == MODEL_CONDITION_WHOLE)
         return BASE_OK;
-    if (!c->key) {
-        int rc = model_path_put_field(c->field, path);
-        return rc == BASE_OK ? rc : cqli_alloc_error(u->eval.err, rc);
-    }
+    if (!c->key)
+        return cqli_check_alloc(u->eval.err, model_path_put_field(c->field, path));
     BASE_TRY(cqli_expr_eval(c->key, &u->eval, &key));
     *is_absent = key.state == CQL_VALUE_UNSET && c->element == MODEL_CONDITION_PATH;
     if (*is_absent)
@@ -320,7 +305,7 @@ static bool holds_for_null(const struct cqli_condition *c,
 }
 
 /* Evaluates the operands of one condition and appends its encoding for the row `ckey`. Sets
- * *undecided if the returned error must be deferred. */
+ * *deferred if the returned error must be deferred. */
 static int put_condition(struct cqli_update *u, const struct cqli_condition *c,
                          struct base_slice ckey, struct base_buf *out, bool *deferred)
 {
@@ -342,7 +327,7 @@ static int put_condition(struct cqli_update *u, const struct cqli_condition *c,
     else
         rc = model_condition_put_column(out, ckey, c->column->id, c->op, c->element,
                                         base_buf_view(&path), index, operands, count);
-    return rc == BASE_OK ? rc : cqli_alloc_error(u->eval.err, rc);
+    return cqli_check_alloc(u->eval.err, rc);
 }
 
 /* Saves the error of a condition that cannot be evaluated, and encodes a condition that always
@@ -351,12 +336,12 @@ static int defer_error(struct cqli_update *u, struct base_buf *out, struct cqli_
 {
     struct base_err *err = base_arena_alloc(u->eval.arena, sizeof(struct base_err));
     if (!err)
-        return cqli_alloc_error(u->eval.err, BASE_E_NOMEM);
+        return cqli_eval_no_memory(&u->eval);
     base_err_copy(err, u->eval.err);
     to->deferred = err;
     to->count++;
     int rc = model_condition_put_row(out, MODEL_CONDITION_FETCH, to->ckey);
-    return rc == BASE_OK ? rc : cqli_alloc_error(u->eval.err, rc);
+    return cqli_check_alloc(u->eval.err, rc);
 }
 
 static int put_conditions(struct cqli_update *u, bool statics, struct base_buf *out,
@@ -383,24 +368,20 @@ int cqli_update_encode_conditions(struct cqli_update *u, bool statics,
 {
     const struct cqli_modify *m = u->m;
     struct base_buf out;
-    int rc;
     base_buf_init_in_arena(&out, u->eval.arena, CQLI_WRITE_LEN_MAX);
     *to = (struct cqli_row_conditions){.item = u->run->next, .kind = m->if_kind};
     if (!statics && m->has_row && u->target.slices.count)
         to->ckey = u->target.slices.ranges[0].lo;
     if (m->if_kind == CQLI_IF_COLUMNS) {
-        rc = put_conditions(u, statics, &out, to);
-    } else {
-        to->count = !statics;
-        rc = statics ? BASE_OK
-                     : model_condition_put_row(&out,
-                                               m->if_kind == CQLI_IF_EXISTS
-                                                   ? MODEL_CONDITION_EXISTS
-                                                   : MODEL_CONDITION_NOT_EXISTS,
-                                               to->ckey);
-        if (rc != BASE_OK)
-            rc = cqli_alloc_error(u->eval.err, rc);
+        BASE_TRY(put_conditions(u, statics, &out, to));
+    } else if (!statics) {
+        to->count = 1;
+        const int rc = model_condition_put_row(
+            &out,
+            m->if_kind == CQLI_IF_EXISTS ? MODEL_CONDITION_EXISTS : MODEL_CONDITION_NOT_EXISTS,
+            to->ckey);
+        BASE_TRY(cqli_check_alloc(u->eval.err, rc));
     }
     to->conditions = base_buf_view(&out);
-    return rc;
+    return BASE_OK;
 }

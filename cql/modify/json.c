@@ -11,9 +11,7 @@ static int decode_column_name(struct cqli_update *u, const struct base_json_toke
 {
     struct base_buf name;
     base_buf_init_in_arena(&name, u->eval.arena, CQLI_WRITE_LEN_MAX);
-    int rc = base_json_unescape(key, &name);
-    if (rc != BASE_OK)
-        return cqli_alloc_error(u->eval.err, rc);
+    BASE_TRY(cqli_check_alloc(u->eval.err, base_json_unescape(key, &name)));
     *out = base_buf_view(&name);
     if (name.len > 1 && name.data[0] == '"' && name.data[name.len - 1] == '"') {
         *out = base_slice(name.data + 1, name.len - 2);

@@ -35,14 +35,14 @@ int cqli_using_prepare(struct cqli_prepare *p, struct cqli_modify *m)
 
 /* Key validation. */
 
-/* Reports the clustering columns that INSERT's `keys` lacks, or all of them if `keys` is NULL. */
+/* Reports the clustering columns that INSERT's `keys` lacks. */
 static int missing_clustering_error(struct cqli_prepare *p, const struct cqli_expr *const *keys)
 {
     size_t at = 0, first = p->table->partition_key_count;
     struct base_buf text;
     base_buf_init_in_arena(&text, p->arena, 400);
     for (size_t i = first; i < first + p->table->clustering_count; i++) {
-        if (keys && keys[i])
+        if (keys[i])
             continue;
         if (base_buf_printf(&text, "%s%.*s", at++ ? ", " : "",
                             BASE_SLICE_ARG(p->table->columns[i].name)) != BASE_OK)
@@ -50,33 +50,6 @@ static int missing_clustering_error(struct cqli_prepare *p, const struct cqli_ex
     }
     return base_err_set(p->err, BASE_E_INVALID, "Some clustering keys are missing: %.*s",
                         (int)text.len, (const char *)text.data);
-}
-
-/* Returns true if the WHERE clause names a clustering column. */
-static bool restricts_clustering(const struct cqli_prepare *p)
-{
-    for (const struct cql_relation *r = p->statement->where; r; r = r->next)
-        for (const struct cql_name_item *name = r->columns; name; name = name->next) {
-            const struct model_column *column = model_table_column(p->table, name->name);
-            if (column && column->kind == MODEL_COLUMN_CLUSTERING)
-                return true;
-        }
-    return false;
-}
-
-/* Returns true if the statement writes and tests only static columns. A DELETE without a column
- * list applies to all columns. */
-static bool is_static_only(const struct cqli_modify *m)
-{
-    bool any = m->operation_count > 0;
-    if (m->kind == CQL_DELETE && !any)
-        return false;
-    for (size_t i = 0; i < m->condition_count; i++) {
-        if (m->conditions[i].column->kind != MODEL_COLUMN_STATIC)
-            return false;
-        any = true;
-    }
-    return any && m->operation_count == m->static_count;
 }
 
 /* Rejects IF, USING TIMESTAMP and USING TTL on a counter table. As in Cassandra, this runs after
@@ -193,7 +166,7 @@ static int check_insert_keys(struct cqli_prepare *p, struct cqli_modify *m)
                                 BASE_SLICE_ARG(p->table->columns[i].name));
     for (size_t i = partition; i < partition + clustering; i++)
         given += m->keys[i] != NULL;
-    if (given == 0 && clustering > 0 && is_static_only(m))
+    if (given == 0 && clustering > 0 && m->static_count && m->static_count == m->operation_count)
         m->has_row = false;
     else if (given < clustering)
         return missing_clustering_error(p, m->keys);
@@ -248,24 +221,14 @@ static int prepare_insert(struct cqli_prepare *p, struct cqli_modify *m, struct 
 
 /* UPDATE and DELETE. */
 
-/* Checks that WHERE restricts clustering columns exactly when the statement needs a row, and sets
- * m->has_row. */
+/* Sets m->has_row, and checks that a conditional DELETE restricts clustering columns if it needs a
+ * row. cqli_restrictions_prepare() has checked the other statements. */
 static int check_clustering(struct cqli_prepare *p, struct cqli_modify *m)
 {
-    bool update = m->kind == CQL_UPDATE, statics = is_static_only(m),
-         restricted = restricts_clustering(p);
-    m->has_row = p->table->clustering_count == 0 || restricted;
-    if (p->table->clustering_count == 0)
+    m->has_row = p->table->clustering_count == 0 || m->where->ck_count > 0;
+    if (m->has_row || m->where->only_statics)
         return BASE_OK;
-    if (statics && restricted)
-        return base_err_set(p->err, BASE_E_INVALID,
-                            "Invalid restrictions on clustering columns since the %s statement "
-                            "modifies only static columns",
-                            update ? "UPDATE" : "DELETE");
-    if (restricted || statics)
-        return BASE_OK;
-    if (update)
-        return missing_clustering_error(p, NULL);
+    BASE_ASSERT(m->kind == CQL_DELETE);
     if (m->if_kind != CQLI_IF_NONE)
         return base_err_set(p->err, BASE_E_INVALID,
                             "DELETE statements must restrict all PRIMARY KEY columns with equality "
@@ -283,24 +246,19 @@ static int prepare_update_or_delete(struct cqli_prepare *p, struct cqli_modify *
     m->if_kind = parsed->if_exists    ? CQLI_IF_EXISTS
                  : parsed->conditions ? CQLI_IF_COLUMNS
                                       : CQLI_IF_NONE;
-    int rc = cqli_operations_prepare(p, m);
+    BASE_TRY(cqli_operations_prepare(p, m));
     p->names = NULL; /* WHERE must not use LET variables: keys are needed before any read */
-    if (rc == BASE_OK)
-        rc = cqli_restrictions_prepare(p, p->statement->where,
-                                       m->kind == CQL_UPDATE ? CQLI_FOR_UPDATE : CQLI_FOR_DELETE,
-                                       false, &m->where);
-    if (rc == BASE_OK && m->if_kind == CQLI_IF_COLUMNS)
-        rc = cqli_conditions_prepare(p, m);
-    if (rc == BASE_OK)
-        rc = check_clustering(p, m);
+    const enum cqli_restrict_for use = m->kind == CQL_UPDATE ? CQLI_FOR_UPDATE : CQLI_FOR_DELETE;
+    BASE_TRY(cqli_restrictions_prepare(p, p->statement->where, use, false, false, &m->where));
+    if (m->if_kind == CQLI_IF_COLUMNS)
+        BASE_TRY(cqli_conditions_prepare(p, m));
+    BASE_TRY(check_clustering(p, m));
     for (size_t i = 0; i < p->table->clustering_count && m->operation_count > m->static_count;
          i++) {
         const struct model_column *column = &p->table->columns[p->table->partition_key_count + i];
         m->inexact = m->inexact || model_type_traits[column->type->kind]->inexact;
     }
-    return rc == BASE_OK
-               ? cqli_restrictions_pk_binds(p, m->where, &out->pk_binds, &out->pk_bind_count)
-               : rc;
+    return cqli_restrictions_pk_binds(p, m->where, &out->pk_binds, &out->pk_bind_count);
 }
 
 /* Entry point. */

@@ -20,18 +20,18 @@ enum cql_progress cqli_modify_start(struct cql_exec *exec);
 enum cql_progress cqli_batch_start(struct cql_exec *exec, enum cql_batch_kind kind,
                                    const struct cql_batch_item *items, size_t count);
 struct cqli_saved_keys;
-/* Runs the first pass over the modifications of a transaction, before any row has been read. Issues
- * the reads that cqli_modify_run_in_transaction() will issue, then a write request that is
- * not applied but only declares the footprint: a mutation for each partition that may be written.
- * Stores the evaluated keys in *saved_keys, which is allocated in exec->arena. */
-enum cql_progress cqli_modify_first_pass(struct cql_exec *exec, const struct cql_prepared *changes,
-                                         size_t count, struct cqli_saved_keys **saved_keys);
-/* Executes the modifications of a transaction as a batch, using the `saved_keys` from
- * cqli_modify_first_pass(). Issues one write with all mutations, or no write if there are none. May
- * be called any number of times. */
+/* Executes the modifications of a transaction as a batch.
+ *
+ * The first pass, for which *saved_keys is NULL, runs before any row has been read. It issues the
+ * reads that the later passes will issue, then a write request that is not applied but only
+ * declares the footprint: a mutation for each partition that may be written. It stores the
+ * evaluated keys in *saved_keys, which is allocated in exec->arena.
+ *
+ * Any number of later passes may use those keys. Each issues one write with all mutations, or no
+ * write if there are none. */
 enum cql_progress cqli_modify_run_in_transaction(struct cql_exec *exec,
                                                  const struct cql_prepared *changes, size_t count,
-                                                 struct cqli_saved_keys *saved_keys);
+                                                 struct cqli_saved_keys **saved_keys);
 /* Cancels a pending execution and closes its read. Returns false if the write is already in flight
  * and the execution cannot be cancelled. */
 bool cqli_modify_cancel(struct cql_exec *exec);

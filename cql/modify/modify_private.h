@@ -79,6 +79,7 @@ enum cqli_if { CQLI_IF_NONE, CQLI_IF_NOT_EXISTS, CQLI_IF_EXISTS, CQLI_IF_COLUMNS
 struct cqli_condition {
     const struct model_column *column;
     enum model_condition_op op;
+    const char *op_text;                  /* for error messages */
     enum model_condition_element element; /* whether the whole column or a part of it is compared */
     const struct cqli_expr *key;          /* map key or list index, or NULL */
     uint16_t field;                       /* UDT field, if `element` is PATH and `key` is NULL */
@@ -284,7 +285,7 @@ struct cqli_run {
     /* `conditional`: a statement has an IF clause. `is_counter`: all statements are on counter
      * tables. */
     bool is_batch, conditional, is_counter;
-    bool is_first_pass;                 /* first pass of a transaction (cqli_modify_first_pass) */
+    bool is_first_pass; /* first pass of a transaction (cqli_modify_run_in_transaction) */
     struct cqli_saved_keys *saved_keys; /* one per item; NULL outside a transaction */
     enum cql_batch_kind kind;
     /* the default write timestamp in microseconds, and the time of the execution */
@@ -325,7 +326,7 @@ enum cql_progress cqli_build_lwt_result(struct cqli_run *run, bool applied);
 /* Checks that the statements may form one batch. Runs before any evaluation. Fails with INVALID. */
 BASE_MUST int cqli_batch_check(enum cql_batch_kind kind, bool has_timestamp,
                                const struct cqli_item *items, size_t count, struct base_err *err);
-/* Sorts run->evaluated by row, with the static row first. Fails with INVALID if a row has
+/* Sorts run->row_conditions by row, with the static row first. Fails with INVALID if a row has
  * incompatible kinds of conditions. */
 BASE_MUST int cqli_batch_check_conditions(struct cqli_run *run);
 /* Checks a batch of several mutations against `limits`. Adds client warnings for its size in bytes
@@ -333,9 +334,11 @@ BASE_MUST int cqli_batch_check_conditions(struct cqli_run *run);
 BASE_MUST int cqli_batch_check_size(struct cqli_run *run, size_t mutation_count, size_t size,
                                     const struct cql_limits *limits);
 
-/* Reports a failure to allocate or to grow a buffer. LIMIT becomes INVALID. */
-static inline int cqli_alloc_error(struct base_err *err, int rc)
+/* Reports `rc` if it is a failure to allocate or to grow a buffer. LIMIT becomes INVALID. */
+static inline int cqli_check_alloc(struct base_err *err, int rc)
 {
+    if (BASE_LIKELY(rc == BASE_OK))
+        return BASE_OK;
     return base_err_set(err, rc == BASE_E_LIMIT ? BASE_E_INVALID : rc, "%s",
                         rc == BASE_E_LIMIT ? "the statement writes more than 256 MiB"
                                            : base_err_describe(rc));

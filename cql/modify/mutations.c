@@ -12,11 +12,6 @@
 
 #include <stdlib.h>
 
-static int no_memory(struct cqli_mutations *collector)
-{
-    return cqli_alloc_error(collector->err, BASE_E_NOMEM);
-}
-
 int cqli_mutations_find_or_add_partition(struct cqli_mutations *collector,
                                          const struct model_table *table, struct base_slice pkey,
                                          struct cqli_partition **out)
@@ -32,7 +27,7 @@ int cqli_mutations_find_or_add_partition(struct cqli_mutations *collector,
     }
     struct cqli_partition *p = *out = base_arena_alloc(collector->arena, sizeof *p);
     if (!p)
-        return no_memory(collector);
+        return base_err_no_memory(collector->err, NULL);
     *p = (struct cqli_partition){.table = table, .pkey = pkey, .deletion = MODEL_DELETION_NONE};
     if (collector->last)
         collector->last->next = p;
@@ -59,7 +54,7 @@ int cqli_mutations_add_row(struct cqli_mutations *collector, struct cqli_partiti
         return BASE_OK;
     struct cqli_row_part *part = new_row(collector, ckey, row);
     if (!part)
-        return no_memory(collector);
+        return base_err_no_memory(collector->err, NULL);
     if (!to->last_row) {
         to->rows = part;
     } else {
@@ -78,7 +73,7 @@ int cqli_mutations_add_static_row(struct cqli_mutations *collector, struct cqli_
         return BASE_OK;
     struct cqli_row_part *part = new_row(collector, (struct base_slice){0}, row);
     if (!part)
-        return no_memory(collector);
+        return base_err_no_memory(collector->err, NULL);
     part->next = to->static_rows;
     to->static_rows = part;
     to->static_count++;
@@ -91,7 +86,7 @@ int cqli_mutations_add_range_tombstone(struct cqli_mutations *collector, struct 
 {
     struct cqli_range_part *part = base_arena_alloc(collector->arena, sizeof *part);
     if (!part)
-        return no_memory(collector);
+        return base_err_no_memory(collector->err, NULL);
     *part = (struct cqli_range_part){{lo, hi, deletion}, to->ranges};
     to->ranges = part;
     to->range_count++;
@@ -198,9 +193,7 @@ int cqli_mutations_encode(struct cqli_mutations *collector, struct base_buf *out
     for (struct cqli_partition *p = collector->first; p; p = p->next) {
         if (is_empty(p) && !collector->keep_empty)
             continue;
-        int rc = put_partition(collector, p, out);
-        if (rc != BASE_OK)
-            return cqli_alloc_error(collector->err, rc);
+        BASE_TRY(cqli_check_alloc(collector->err, put_partition(collector, p, out)));
         ++*count;
     }
     return BASE_OK;

@@ -30,11 +30,6 @@ struct result_builder {
     struct base_buf scratch;
 };
 
-static int no_memory(struct result_builder *s)
-{
-    return cqli_alloc_error(&s->run->exec->err, BASE_E_NOMEM);
-}
-
 static int corrupt_error(struct result_builder *s)
 {
     return base_err_set(&s->run->exec->err, BASE_E_CORRUPT,
@@ -59,7 +54,7 @@ static int choose_columns(struct result_builder *s)
     s->columns =
         base_arena_alloc(run->exec->arena, (s->table->column_count + 1) * sizeof(*s->columns));
     if (!s->columns)
-        return no_memory(s);
+        return base_err_no_memory(&s->run->exec->err, NULL);
     for (size_t i = 0; i < run->item_count; i++) {
         const struct cqli_modify *m = run->items[i].m;
         all = all || m->if_kind == CQLI_IF_EXISTS || m->if_kind == CQLI_IF_NOT_EXISTS;
@@ -95,7 +90,7 @@ static int set_column_metadata(struct result_builder *s, size_t value_column_cou
     struct cql_column_spec *specs =
         base_arena_alloc(s->run->exec->arena, (value_column_count + 1) * sizeof *specs);
     if (!specs)
-        return no_memory(s);
+        return base_err_no_memory(&s->run->exec->err, NULL);
     specs[0] =
         (struct cql_column_spec){s->table->keyspace, s->table->name, BASE_SLICE_LIT("[applied]"),
                                  model_type_scalar(MODEL_TYPE_BOOLEAN)};
@@ -118,7 +113,7 @@ static int decode_partition_key(struct result_builder *s)
     base_buf_init_in_arena(&pk, s->run->exec->arena, MODEL_PKEY_LEN_MAX);
     s->key = base_arena_alloc(s->run->exec->arena, n * sizeof *s->key);
     if (!s->key)
-        return no_memory(s);
+        return base_err_no_memory(&s->run->exec->err, NULL);
     BASE_TRY(model_pkey_decode(s->run->mutations.first->pkey, &pk, err));
     return model_pk_split(base_buf_view(&pk), s->key, n, err);
 }
@@ -145,13 +140,8 @@ static int decode_clustering(struct result_builder *s, struct base_slice ckey,
 /* Appends one value to the result in the native protocol's [bytes] format. */
 static int put_bytes(struct result_builder *s, bool is_null, struct base_slice value)
 {
-    struct base_buf *out = &s->run->exec->result.rows;
-    uint8_t head[4];
-    base_put_be32(head, is_null ? UINT32_MAX : (uint32_t)value.len);
-    int rc = base_buf_put(out, head, sizeof head);
-    if (rc == BASE_OK && !is_null)
-        rc = base_buf_put_slice(out, value);
-    return rc == BASE_OK ? rc : cqli_alloc_error(&s->run->exec->err, rc);
+    const struct cql_value cell = {is_null ? CQL_VALUE_NULL : CQL_VALUE_SET, value};
+    return cqli_check_alloc(&s->run->exec->err, cqli_put_value(&s->run->exec->result.rows, &cell));
 }
 
 static int put_column(struct result_builder *s, const struct model_column *column,
@@ -182,18 +172,18 @@ static int put_row(struct result_builder *s, struct base_slice ckey, struct base
 {
     struct base_slice *clustering = NULL;
     static const uint8_t no;
-    int rc = BASE_OK;
     if (ckey.len) {
         clustering = base_arena_alloc(s->run->exec->arena,
                                       (s->table->clustering_count + 1) * sizeof *clustering);
-        rc = clustering ? decode_clustering(s, ckey, row, clustering) : no_memory(s);
+        if (!clustering)
+            return base_err_no_memory(&s->run->exec->err, NULL);
+        BASE_TRY(decode_clustering(s, ckey, row, clustering));
     }
-    if (rc == BASE_OK)
-        rc = put_bytes(s, false, base_slice(&no, 1));
-    for (size_t i = 0; rc == BASE_OK && i < s->count; i++)
-        rc = put_column(s, s->columns[i], clustering, row);
-    s->run->exec->result.row_count += rc == BASE_OK;
-    return rc;
+    BASE_TRY(put_bytes(s, false, base_slice(&no, 1)));
+    for (size_t i = 0; i < s->count; i++)
+        BASE_TRY(put_column(s, s->columns[i], clustering, row));
+    s->run->exec->result.row_count++;
+    return BASE_OK;
 }
 
 /* Returns true if the static row has a cell in a column for which is_column_fetched() is true. */
@@ -290,6 +280,7 @@ static enum cql_progress poll_first_row(struct cqli_run *run)
 static void first_row_ready(struct cql_read *read)
 {
     struct cqli_run *run = read->ctx;
+    BASE_ASSERT(run->stage == CQLI_RUN_READING_RESULT);
     if (poll_first_row(run) == CQL_DONE)
         cqli_exec_finish(run->exec);
 }
@@ -301,7 +292,7 @@ static enum cql_progress read_first_row(struct cqli_run *run)
     const struct cqli_partition *partition = run->mutations.first;
     struct cql_exec *exec = run->exec;
     if (!run->read && !(run->read = base_arena_alloc(exec->arena, sizeof *run->read))) {
-        exec->rc = cqli_alloc_error(&exec->err, BASE_E_NOMEM);
+        exec->rc = base_err_no_memory(&exec->err, NULL);
         return CQL_DONE;
     }
     run->cmd = MODEL_READ_INIT;

@@ -23,11 +23,6 @@
 #include "model/row/multicell.h"
 #include "model/schema/schema.h"
 
-static const struct cql_limits *limits_of(const struct cql_ports *ports)
-{
-    return ports->limits ? ports->limits : &cql_limits_default;
-}
-
 /* Cell paths of list elements. */
 
 #define TICKS_PER_US 10
@@ -50,11 +45,6 @@ struct base_uuid cqli_next_list_path(struct cqli_run *run, bool prepend)
 /* Read before write. */
 
 static void read_ready(struct cql_read *read);
-
-static int out_of_memory(struct cqli_run *run)
-{
-    return cqli_alloc_error(&run->exec->err, BASE_E_NOMEM);
-}
 
 /* Stores the ids of the columns that operations [from, to) read in run->columns. Returns their
  * number. */
@@ -80,12 +70,11 @@ static int prepare_read(struct cqli_run *run)
             &exec->err, BASE_E_INVALID,
             "Write operation require a read but consistency ANY is not supported on reads");
     for (size_t i = 0; i < run->item_count; i++)
-        operation_count_max = run->items[i].m->operation_count > operation_count_max
-                                  ? run->items[i].m->operation_count
-                                  : operation_count_max;
+        if (run->items[i].m->operation_count > operation_count_max)
+            operation_count_max = run->items[i].m->operation_count;
     run->read = base_arena_alloc(exec->arena, sizeof *run->read);
     run->columns = base_arena_alloc(exec->arena, (operation_count_max + 1) * sizeof *run->columns);
-    return run->read && run->columns ? BASE_OK : out_of_memory(run);
+    return run->read && run->columns ? BASE_OK : base_err_no_memory(&run->exec->err, NULL);
 }
 
 /* Sets up the next read, for either the static row or the regular rows of a partition. Returns
@@ -127,13 +116,13 @@ static int save_stored_row(struct cqli_run *run)
         return BASE_OK;
     struct cqli_stored_row *found = base_arena_alloc(run->exec->arena, sizeof *found);
     if (!found)
-        return out_of_memory(run);
+        return base_err_no_memory(&run->exec->err, NULL);
     *found = (struct cqli_stored_row){.partition = run->read_position / 2};
     int rc = rows ? base_arena_copy(run->exec->arena, row->ckey, &found->ckey) : BASE_OK;
     if (rc == BASE_OK)
         rc = base_arena_copy(run->exec->arena, rows ? row->row : row->static_row, &found->row);
     if (rc != BASE_OK)
-        return out_of_memory(run);
+        return base_err_no_memory(&run->exec->err, NULL);
     if (run->update.found_last)
         run->update.found_last->next = found;
     else
@@ -197,7 +186,7 @@ static int collect_statement(struct cqli_run *run)
         return BASE_OK;
     struct base_err *err = base_arena_alloc(run->exec->arena, sizeof(struct base_err));
     if (!err)
-        return out_of_memory(run);
+        return base_err_no_memory(&run->exec->err, NULL);
     base_err_copy(err, &run->exec->err);
     run->deferred_err = err;
     return BASE_OK;
@@ -280,22 +269,23 @@ static int put_conditions(struct cqli_run *run, struct base_slice *out)
     BASE_TRY(cqli_batch_check_conditions(run));
     base_buf_init_in_arena(&all, run->exec->arena, CQLI_WRITE_LEN_MAX);
     base_buf_init_in_arena(&list, run->exec->arena, CQLI_WRITE_LEN_MAX);
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < run->row_conditions_count; i++) {
+    for (size_t i = 0; i < run->row_conditions_count; i++) {
         const struct cqli_row_conditions *row_conditions = &run->row_conditions[i];
-        rc = deferred ? model_condition_put_row(&list, MODEL_CONDITION_FETCH, row_conditions->ckey)
-                      : base_buf_put_slice(&list, row_conditions->conditions);
+        if (deferred)
+            base_buf_record(
+                &list, model_condition_put_row(&list, MODEL_CONDITION_FETCH, row_conditions->ckey));
+        else
+            base_buf_add_slice(&list, row_conditions->conditions);
         count += deferred ? 1 : row_conditions->count;
         deferred = deferred ? deferred : row_conditions->deferred;
     }
     if (deferred)
         run->deferred_err = deferred;
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(&all, count);
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(&all, base_buf_view(&list));
+    base_buf_record(&all, base_buf_end(&list));
+    base_buf_add_varint(&all, count);
+    base_buf_add_slice(&all, base_buf_view(&list));
     *out = base_buf_view(&all);
-    return rc == BASE_OK ? rc : cqli_alloc_error(&run->exec->err, rc);
+    return cqli_check_alloc(&run->exec->err, base_buf_end(&all));
 }
 
 /* Encodes the collected mutations and conditions and issues the write. */
@@ -316,7 +306,7 @@ static enum cql_progress write_all(struct cqli_run *run)
     if (exec->rc == BASE_OK)
         exec->rc = cqli_mutations_encode(&run->mutations, &bytes, &count);
     if (exec->rc == BASE_OK && run->is_batch && !run->conditional)
-        exec->rc = cqli_batch_check_size(run, count, bytes.len, limits_of(exec->ports));
+        exec->rc = cqli_batch_check_size(run, count, bytes.len, cqli_get_limits(exec->ports));
     if (exec->rc != BASE_OK || count == 0) {
         base_buf_fini(&bytes);
         return CQL_DONE;
@@ -364,6 +354,7 @@ static enum cql_progress continue_run(struct cqli_run *run)
 static void read_ready(struct cql_read *read)
 {
     struct cqli_run *run = read->ctx;
+    BASE_ASSERT(run->stage == CQLI_RUN_READING);
     if (continue_run(run) == CQL_DONE)
         cqli_exec_finish(run->exec);
 }
@@ -454,7 +445,7 @@ static enum cql_progress start(struct cqli_run *run, struct cql_exec *exec,
     if (exec->rc == BASE_OK && run->conditional &&
         !(run->row_conditions =
               base_arena_alloc(exec->arena, 2 * count * sizeof *run->row_conditions)))
-        exec->rc = out_of_memory(run);
+        exec->rc = base_err_no_memory(&run->exec->err, NULL);
     if (exec->rc == BASE_OK)
         exec->rc = choose_timestamp(run, timestamp);
     return exec->rc == BASE_OK ? continue_run(run) : CQL_DONE;
@@ -467,7 +458,7 @@ static struct cqli_run *new_run(struct cql_exec *exec)
     if (run)
         memset(run, 0, offsetof(struct cqli_run, write));
     else
-        exec->rc = cqli_alloc_error(&exec->err, BASE_E_NOMEM);
+        exec->rc = base_err_no_memory(&exec->err, NULL);
     return run;
 }
 
@@ -479,37 +470,25 @@ enum cql_progress cqli_run_start(struct cql_exec *exec, const struct cqli_item *
     return run ? start(run, exec, items, count, is_batch, kind, timestamp) : CQL_DONE;
 }
 
-static enum cql_progress start_in_transaction(struct cql_exec *exec,
-                                              const struct cql_prepared *changes, size_t count,
-                                              struct cqli_saved_keys *saved_keys,
-                                              bool is_first_pass)
+enum cql_progress cqli_modify_run_in_transaction(struct cql_exec *exec,
+                                                 const struct cql_prepared *changes, size_t count,
+                                                 struct cqli_saved_keys **saved_keys)
 {
+    const bool is_first_pass = !*saved_keys;
     struct cqli_run *run = new_run(exec);
     struct cqli_item *items = base_arena_alloc(exec->arena, (count + 1) * sizeof *items);
-    if (!run || !items || !saved_keys) {
-        exec->rc = cqli_alloc_error(&exec->err, BASE_E_NOMEM);
+    if (is_first_pass)
+        *saved_keys = base_arena_zalloc(exec->arena, (count + 1) * sizeof **saved_keys);
+    if (!run || !items || !*saved_keys) {
+        exec->rc = base_err_no_memory(&exec->err, NULL);
         return CQL_DONE;
     }
     for (size_t i = 0; i < count; i++)
         items[i] = (struct cqli_item){changes[i].modify, exec->values, exec->value_count};
     run->is_first_pass = is_first_pass;
-    run->saved_keys = saved_keys;
+    run->saved_keys = *saved_keys;
     run->written_rows.arena = exec->arena;
     return start(run, exec, items, count, false, CQL_BATCH_UNLOGGED, NULL);
-}
-
-enum cql_progress cqli_modify_first_pass(struct cql_exec *exec, const struct cql_prepared *changes,
-                                         size_t count, struct cqli_saved_keys **saved_keys)
-{
-    *saved_keys = base_arena_zalloc(exec->arena, (count + 1) * sizeof **saved_keys);
-    return start_in_transaction(exec, changes, count, *saved_keys, true);
-}
-
-enum cql_progress cqli_modify_run_in_transaction(struct cql_exec *exec,
-                                                 const struct cql_prepared *changes, size_t count,
-                                                 struct cqli_saved_keys *saved_keys)
-{
-    return start_in_transaction(exec, changes, count, saved_keys, false);
 }
 
 enum cql_progress cqli_modify_start(struct cql_exec *exec)
@@ -518,7 +497,7 @@ enum cql_progress cqli_modify_start(struct cql_exec *exec)
     size_t count = m->kind == CQL_BATCH ? m->child_count : 1;
     struct cqli_item *items = base_arena_alloc(exec->arena, (count + 1) * sizeof *items);
     if (!items) {
-        exec->rc = cqli_alloc_error(&exec->err, BASE_E_NOMEM);
+        exec->rc = base_err_no_memory(&exec->err, NULL);
         return CQL_DONE;
     }
     for (size_t i = 0; i < count; i++)

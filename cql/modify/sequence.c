@@ -25,7 +25,7 @@ int cqli_sequence_record(struct cqli_update *u, struct base_slice pkey, struct b
 {
     struct written_row *written = base_arena_alloc(u->eval.arena, sizeof *written);
     if (!written)
-        return cqli_alloc_error(u->eval.err, BASE_E_NOMEM);
+        return cqli_eval_no_memory(&u->eval);
     *written = (struct written_row){.table = u->m->table, .pkey = pkey, .ckey = ckey, .row = row};
     base_hash_insert(&u->run->written_rows, &written->by_key, hash_key(pkey, ckey));
     return BASE_OK;
@@ -43,17 +43,16 @@ static int backdate_cells(struct base_arena *arena, struct base_slice *row)
     if (!model_row_decode(*row, &head))
         return BASE_E_CORRUPT;
     base_buf_init_in_arena(&out, arena, CQLI_WRITE_LEN_MAX);
-    int rc = model_row_begin(&builder, &out, MODEL_TS_UNKNOWN);
+    BASE_TRY(model_row_begin(&builder, &out, MODEL_TS_UNKNOWN));
     struct model_cells it = model_cells_begin(&head);
-    while (rc == BASE_OK && (more = model_cells_next(&it, &cell)) > 0) {
+    while ((more = model_cells_next(&it, &cell)) > 0) {
         cell.ts = MODEL_TS_UNKNOWN;
         if (!(cell.flags & MODEL_CELL_COMPLEX_DELETION))
-            rc = model_row_put_cell(&builder, &cell);
+            BASE_TRY(model_row_put_cell(&builder, &cell));
     }
-    if (rc == BASE_OK)
-        model_row_end(&builder);
+    model_row_end(&builder);
     *row = base_buf_view(&out);
-    return more < 0 ? BASE_E_CORRUPT : rc;
+    return more < 0 ? BASE_E_CORRUPT : BASE_OK;
 }
 
 /* Replaces *row with the live cells that result from merging the `count` written `versions` over
@@ -88,9 +87,8 @@ int cqli_sequence_apply(struct cqli_update *u, struct base_slice pkey, struct ba
             continue;
         if (base_arena_array_reserve(u->eval.arena, (void **)&versions, &cap, count + 2,
                                      sizeof *versions) != BASE_OK)
-            return cqli_alloc_error(u->eval.err, BASE_E_NOMEM);
+            return cqli_eval_no_memory(&u->eval);
         versions[count++] = written->row;
     }
-    const int rc = count ? merge_over(u, versions, count, row) : BASE_OK;
-    return rc == BASE_OK ? rc : cqli_alloc_error(u->eval.err, rc);
+    return cqli_check_alloc(u->eval.err, count ? merge_over(u, versions, count, row) : BASE_OK);
 }

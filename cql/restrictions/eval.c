@@ -14,11 +14,6 @@
 
 #define FILTER_LEN_MAX ((size_t)1 << 24)
 
-int cqli_target_no_memory(struct cqli_eval *eval)
-{
-    return base_err_no_memory(eval->err, NULL);
-}
-
 /* Values. */
 
 /* Stores the bytes of `value` in *out. Fails with INVALID if it is null or unset. */
@@ -67,7 +62,7 @@ int cqli_operand_eval(const struct cqli_restrictions *r, uint32_t first,
     if (operand->whole) {
         BASE_TRY(cqli_expr_eval(operand->whole, eval, &value));
         if (value.state != CQL_VALUE_SET)
-            BASE_TRY(require_key_value(&r->table->columns[first], eval, &value, out));
+            return require_key_value(&r->table->columns[first], eval, &value, out);
         return split_tuple(r, first, operand->count, value.bytes, eval, out);
     }
     for (uint32_t i = 0; i < operand->count; i++) {
@@ -96,7 +91,7 @@ static int eval_bound_list(const struct cqli_restrictions *r, const struct cqli_
     out->values =
         base_arena_alloc(eval->arena, ((size_t)it.left * c->count + 1) * sizeof *out->values);
     if (!out->values)
-        return cqli_target_no_memory(eval);
+        return cqli_eval_no_memory(eval);
     while (it.left) {
         struct cql_value element = {.state = CQL_VALUE_SET};
         bool is_null;
@@ -124,7 +119,7 @@ int cqli_alternatives(const struct cqli_restrictions *r, const struct cqli_restr
     out->values =
         base_arena_alloc(eval->arena, (c->operand_count * c->count + 1) * sizeof *out->values);
     if (!out->values)
-        return cqli_target_no_memory(eval);
+        return cqli_eval_no_memory(eval);
     for (; out->count < c->operand_count; out->count++)
         BASE_TRY(cqli_operand_eval(r, c->first, &c->operands[out->count], eval,
                                    out->values + out->count * c->count));
@@ -204,27 +199,22 @@ static int eval_token(const struct cqli_operand *operand, struct cqli_eval *eval
     return BASE_OK;
 }
 
-/* The evaluated restriction on token(). `is_restricted` is false if there is none. */
+/* The evaluated restriction on token(). It is all zero if there is none. */
 struct token_bounds {
-    bool is_restricted, has_lo, has_hi, lo_inclusive, hi_inclusive;
+    bool has_lo, has_hi, lo_inclusive, hi_inclusive;
     int64_t lo, hi;
 };
 
 static int eval_tokens(const struct cqli_restriction *c, struct cqli_eval *eval,
                        struct token_bounds *out)
 {
-    *out = (struct token_bounds){.is_restricted = true,
-                                 .has_lo = true,
-                                 .has_hi = true,
-                                 .lo_inclusive = true,
-                                 .hi_inclusive = true};
     if (c->kind == CQLI_RESTRICTION_EQ) {
-        int rc = eval_token(&c->operands[0], eval, &out->lo);
+        BASE_TRY(eval_token(&c->operands[0], eval, &out->lo));
         out->hi = out->lo;
-        return rc;
+        out->has_lo = out->has_hi = out->lo_inclusive = out->hi_inclusive = true;
+        return BASE_OK;
     }
-    *out = (struct token_bounds){.is_restricted = true,
-                                 .has_lo = c->lo.count > 0,
+    *out = (struct token_bounds){.has_lo = c->lo.count > 0,
                                  .has_hi = c->hi.count > 0,
                                  .lo_inclusive = c->lo_inclusive,
                                  .hi_inclusive = c->hi_inclusive};
@@ -248,8 +238,6 @@ static void set_token_range(const struct token_bounds *b, struct cqli_target *ou
  * a range that ends before it starts wraps around here. */
 static bool is_token_in_bounds(const struct token_bounds *b, int64_t token)
 {
-    if (!b->is_restricted)
-        return true;
     bool lo = !b->has_lo || token > b->lo || (b->lo_inclusive && token == b->lo);
     bool hi = !b->has_hi || token < b->hi || (b->hi_inclusive && token == b->hi);
     return b->has_lo && b->has_hi && b->lo > b->hi ? lo || hi : lo && hi;
@@ -265,7 +253,7 @@ static int make_pkey(const struct base_slice *values, size_t count, struct cqli_
     base_buf_init_in_arena(&pkey, eval->arena, MODEL_PKEY_LEN_MAX);
     int rc = model_pk_compose(values, count, &pk, eval->err);
     if (rc == BASE_OK && (rc = model_pkey_put(base_buf_view(&pk), &pkey)) != BASE_OK)
-        return cqli_target_no_memory(eval);
+        return cqli_eval_no_memory(eval);
     *out = base_buf_view(&pkey);
     return rc;
 }
@@ -318,14 +306,14 @@ static int sort_alternatives(const struct model_type *type, struct cqli_eval *ev
         rc = init_sort_entry(type, a->values[i], &scratch, &sort_entry[i]);
     }
     if (rc != BASE_OK)
-        return cqli_target_no_memory(eval);
+        return cqli_eval_no_memory(eval);
     qsort_r(sort_entry, a->count, sizeof *sort_entry, compare_sort_entries,
             (void *)(uintptr_t)type);
-    for (size_t i = 0; i < a->count; i++)
-        a->values[i] = sort_entry[i].value;
+
     for (size_t i = 0; i < a->count; i++) {
-        if (n == 0 || model_value_compare(type, a->values[n - 1], a->values[i]) != 0)
-            a->values[n++] = a->values[i]; /* of 1.0 and 1.00 keep the first, like Cassandra */
+        if (n == 0 || model_value_compare(type, a->values[n - 1], sort_entry[i].value) != 0)
+            a->values[n++] =
+                sort_entry[i].value; /* of 1.0 and 1.00 keep the first, like Cassandra */
     }
     a->count = n;
     return BASE_OK;
@@ -337,18 +325,14 @@ static int eval_partitions(const struct cqli_restrictions *r, const struct token
                            struct cqli_eval *eval, struct cqli_target *out)
 {
     size_t columns = r->table->partition_key_count, total = 1;
-    const struct cql_limits *limits =
-        eval->ports->limits ? eval->ports->limits : &cql_limits_default;
+    const struct cql_limits *limits = cqli_get_limits(eval->ports);
     struct cqli_alternatives *a = base_arena_alloc(eval->arena, columns * sizeof *a);
     struct base_slice *values = base_arena_alloc(eval->arena, columns * sizeof *values);
     if (!a || !values)
-        return cqli_target_no_memory(eval);
+        return cqli_eval_no_memory(eval);
     for (size_t i = 0; i < columns; i++) {
-        int rc = cqli_alternatives(r, r->by_column[i], eval, &a[i]);
-        if (rc != BASE_OK)
-            return rc;
-        if ((rc = sort_alternatives(r->table->columns[i].type, eval, &a[i])) != BASE_OK)
-            return rc;
+        BASE_TRY(cqli_alternatives(r, r->by_column[i], eval, &a[i]));
+        BASE_TRY(sort_alternatives(r->table->columns[i].type, eval, &a[i]));
         if (a[i].count && total > limits->in_select_max / a[i].count)
             return base_err_set(
                 eval->err, BASE_E_INVALID,
@@ -359,13 +343,14 @@ static int eval_partitions(const struct cqli_restrictions *r, const struct token
     out->pkey_product = total;
     out->pkeys = base_arena_alloc(eval->arena, (total + 1) * sizeof *out->pkeys);
     if (!out->pkeys)
-        return cqli_target_no_memory(eval);
+        return cqli_eval_no_memory(eval);
     for (size_t n = 0; n < total; n++) {
         size_t rest = n;
         for (size_t i = columns; i-- > 0; rest /= a[i].count)
             values[i] = a[i].values[rest % a[i].count];
         BASE_TRY(make_pkey(values, columns, eval, &out->pkeys[out->pkey_count]));
         out->pkey_count +=
+            !r->token ||
             is_token_in_bounds(tokens, model_token_get(out->pkeys[out->pkey_count].data));
     }
     out->nothing = out->nothing || out->pkey_count == 0;
@@ -387,38 +372,27 @@ static int eval_filter_value(const struct model_column *column, const struct cql
     return BASE_OK;
 }
 
-static int put_in_values(const struct cqli_restrictions *r, const struct cqli_restriction *c,
-                         struct cqli_eval *eval, struct base_buf *list)
-{
-    for (uint32_t i = 0; i < c->operand_count; i++) {
-        struct cql_value value;
-        struct base_slice bytes;
-        BASE_TRY(cqli_expr_eval(c->operands[i].items[0], eval, &value));
-        if (value.state != CQL_VALUE_SET)
-            continue;
-        BASE_TRY(require_key_value(&r->table->columns[c->first], eval, &value, &bytes));
-        BASE_TRY(base_buf_put_bytes(list, bytes));
-    }
-    return BASE_OK;
-}
-
 /* Encodes the values of an IN as the operand of the filter `out`. */
 static int put_in_filter(const struct cqli_restrictions *r, const struct cqli_restriction *c,
                          struct cqli_eval *eval, struct model_filter *out)
 {
-    const enum model_column_kind kind = r->table->columns[c->first].kind;
-    struct cqli_alternatives alternatives = {.values = NULL};
     struct base_buf list;
-    int rc = BASE_OK;
     base_buf_init_in_arena(&list, eval->arena, FILTER_LEN_MAX);
-    if (!c->list && (kind == MODEL_COLUMN_REGULAR || kind == MODEL_COLUMN_STATIC))
-        rc = put_in_values(r, c, eval, &list); /* skips nulls, which match nothing */
-    else
-        rc = cqli_alternatives(r, c, eval, &alternatives);
-    for (size_t i = 0; rc == BASE_OK && i < alternatives.count; i++)
-        rc = base_buf_put_bytes(&list, alternatives.values[i]);
+    if (c->list || model_column_is_key(&r->table->columns[c->first])) {
+        struct cqli_alternatives alternatives;
+        BASE_TRY(cqli_alternatives(r, c, eval, &alternatives));
+        for (size_t i = 0; i < alternatives.count; i++)
+            BASE_TRY(base_buf_put_bytes(&list, alternatives.values[i]));
+    } else {
+        for (size_t i = 0; i < c->operand_count; i++) {
+            struct cql_value value;
+            BASE_TRY(cqli_expr_eval(c->operands[i].items[0], eval, &value));
+            if (value.state == CQL_VALUE_SET) /* skips nulls, which match nothing */
+                BASE_TRY(base_buf_put_bytes(&list, value.bytes));
+        }
+    }
     out->operand = base_buf_view(&list);
-    return rc;
+    return BASE_OK;
 }
 
 static int put_bound_filter(const struct cqli_restrictions *r, const struct cqli_restriction *c,
@@ -438,7 +412,7 @@ static int put_eq_filters(const struct cqli_restrictions *r, const struct cqli_r
                                 &out->filters[out->filter_count++]);
     struct base_slice *values = base_arena_alloc(eval->arena, c->count * sizeof *values);
     if (!values)
-        return cqli_target_no_memory(eval);
+        return cqli_eval_no_memory(eval);
     BASE_TRY(cqli_operand_eval(r, c->first, &c->operands[0], eval, values));
     for (uint32_t i = 0; i < c->count; i++)
         out->filters[out->filter_count++] =
@@ -519,42 +493,36 @@ static int eval_filters(const struct cqli_restrictions *r, struct cqli_eval *eva
         filter_count_max += r->by_column[i] ? max_filter_count(r->by_column[i]) : 0;
     out->filters = base_arena_alloc(eval->arena, (filter_count_max + 1) * sizeof *out->filters);
     if (!out->filters)
-        return cqli_target_no_memory(eval);
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && r->pk_filtered && i < key; i++) {
+        return cqli_eval_no_memory(eval);
+    for (size_t i = 0; r->pk_filtered && i < key; i++) {
         if (r->by_column[i])
-            rc = put_filters(r, r->by_column[i], eval, out);
+            BASE_TRY(put_filters(r, r->by_column[i], eval, out));
     }
-    uint32_t position = 0, i = 0;
-    while (rc == BASE_OK && (c = cqli_clustering_next(r, &i))) {
-        bool filtered = cqli_clustering_is_filter(r, c, position);
-        if (filtered)
-            rc = put_filters(r, c, eval, out);
+    for (uint32_t i = 0; (c = cqli_clustering_next(r, &i));) {
+        if (c->is_filter)
+            BASE_TRY(put_filters(r, c, eval, out));
         else if (cqli_clustering_has_lookup(r, c))
-            rc = put_lookup_filters(r, c, eval, out);
-        if (!filtered && c->kind != CQLI_RESTRICTION_SLICE)
-            position = i - (uint32_t)key;
+            BASE_TRY(put_lookup_filters(r, c, eval, out));
     }
-    for (size_t n = key + table->clustering_count; rc == BASE_OK && n < table->column_count; n++) {
+    for (size_t n = key + table->clustering_count; n < table->column_count; n++) {
         if (r->by_column[n])
-            rc = put_filters(r, r->by_column[n], eval, out);
+            BASE_TRY(put_filters(r, r->by_column[n], eval, out));
     }
     BASE_ASSERT(out->filter_count <= filter_count_max);
-    for (size_t n = 0; rc == BASE_OK && n < out->filter_count; n++) {
+    for (size_t n = 0; n < out->filter_count; n++) {
         struct model_filter *filter = &out->filters[n];
         filter->analysis = cqli_choose_analysis(table, filter);
         if (filter->op != MODEL_FILTER_IN) /* the operand of IN is a list of values */
-            rc = model_index_check_operand(table, filter->column, filter->operand, eval->err);
+            BASE_TRY(model_index_check_operand(table, filter->column, filter->operand, eval->err));
     }
-    return rc;
+    return BASE_OK;
 }
 
-int cqli_restrictions_eval(const struct cqli_restrictions *r, const struct model_table *table,
-                           struct cqli_eval *eval, struct cqli_target *out)
+int cqli_restrictions_eval(const struct cqli_restrictions *r, struct cqli_eval *eval,
+                           struct cqli_target *out)
 {
-    BASE_ASSERT(table == r->table);
     *out = (struct cqli_target){.token_after = INT64_MIN, .token_upto = INT64_MAX};
-    struct token_bounds tokens = {.is_restricted = false};
+    struct token_bounds tokens = {0};
     if (r->token)
         BASE_TRY(eval_tokens(r->token, eval, &tokens));
     if (r->pk_complete)

@@ -130,22 +130,19 @@ int cqli_restrictions_add(struct cqli_prepare *p, struct cqli_restrictions *r,
 {
     struct cqli_restriction *merged = added;
     const struct cqli_restriction *last = last_clustering(r);
-    int rc;
     /* report the last column's conflict, like Cassandra */
     for (uint32_t i = added->count; i-- > 0;) {
         struct cqli_restriction *old = r->by_column[added->first + i];
         if (!old || old == merged)
             continue;
-        if ((rc = cqli_restriction_merge(p, old, added)) != BASE_OK)
-            return rc;
+        BASE_TRY(cqli_restriction_merge(p, old, added));
         const bool is_tuple_slice = old->multi && old->kind == CQLI_RESTRICTION_SLICE;
         old->indexed = !is_tuple_slice && (old->indexed || added->indexed);
         old->sai = old->indexed && (old->sai || added->sai);
         merged = old;
     }
-    if (p->table->columns[added->first].kind == MODEL_COLUMN_CLUSTERING &&
-        (rc = check_order(p, r, last, added)) != BASE_OK)
-        return rc;
+    if (p->table->columns[added->first].kind == MODEL_COLUMN_CLUSTERING)
+        BASE_TRY(check_order(p, r, last, added));
     for (uint32_t i = 0; i < merged->count; i++) {
         BASE_ASSERT(!r->by_column[merged->first + i] || r->by_column[merged->first + i] == merged);
         r->by_column[merged->first + i] = merged;

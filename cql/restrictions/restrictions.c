@@ -15,7 +15,7 @@
 
 /* Builds a bind marker name from a range of columns, such as "(a,b)" or "in(a)". */
 static int format_tuple_bind_name(struct cqli_prepare *p, const char *before, uint32_t first,
-                                  uint32_t count, const char *after, struct base_slice *out)
+                                  uint32_t count, struct base_slice *out)
 {
     struct base_buf text;
     base_buf_init_in_arena(&text, p->arena, 1 << 20);
@@ -23,7 +23,7 @@ static int format_tuple_bind_name(struct cqli_prepare *p, const char *before, ui
     for (uint32_t i = 0; i < count; i++)
         base_buf_addf(&text, i ? ",%.*s" : "%.*s",
                       BASE_SLICE_ARG(p->table->columns[first + i].name));
-    base_buf_addf(&text, "%s", after);
+    base_buf_add_u8(&text, ')');
     *out = base_buf_view(&text);
     return base_buf_end(&text) == BASE_OK ? BASE_OK : cqli_prepare_no_memory(p);
 }
@@ -68,7 +68,7 @@ static int prepare_operand(struct cqli_prepare *p, const struct cqli_restriction
     *out = (struct cqli_operand){.count = r->count};
     if (r->multi && term->kind != CQL_TERM_TUPLE) {
         BASE_TRY(column_type(p, r->first, r->count, true, &type));
-        BASE_TRY(format_tuple_bind_name(p, "(", r->first, r->count, ")", &name));
+        BASE_TRY(format_tuple_bind_name(p, "(", r->first, r->count, &name));
         return cqli_expr_prepare(p, term, name, type, &out->whole);
     }
     if (r->multi && term->item_count != r->count)
@@ -100,7 +100,7 @@ static int prepare_in(struct cqli_prepare *p, struct cqli_restriction *r,
             return cqli_prepare_no_memory(p);
         BASE_TRY(column_type(p, r->first, r->count, r->multi, &params[0]));
         BASE_TRY(make_type(p, MODEL_TYPE_LIST, params, 1, &type));
-        BASE_TRY(format_tuple_bind_name(p, "in(", r->first, r->count, ")", &name));
+        BASE_TRY(format_tuple_bind_name(p, "in(", r->first, r->count, &name));
         return cqli_expr_prepare(p, term, name, type, &r->list);
     }
     r->operands = base_arena_zalloc(p->arena, (term->item_count + 1) * sizeof *r->operands);
@@ -206,46 +206,46 @@ static int prepare_contains(struct cqli_prepare *p, const struct cql_relation *r
                                   type->params[type->kind == MODEL_TYPE_MAP ? 1 : 0], &c->value);
 }
 
+/* Makes the new restriction `r` an equality or a one-sided slice. Returns its operand, which the
+ * caller prepares, or NULL if memory is exhausted. */
+static struct cqli_operand *begin_comparison(struct cqli_prepare *p, enum cql_operator op,
+                                             struct cqli_restriction *r)
+{
+    BASE_ASSERT(op <= CQL_OP_GE && op != CQL_OP_NE);
+    if (op == CQL_OP_EQ) {
+        r->kind = CQLI_RESTRICTION_EQ;
+        r->operands = base_arena_zalloc(p->arena, sizeof *r->operands);
+        r->operand_count = 1;
+        return r->operands;
+    }
+    r->kind = CQLI_RESTRICTION_SLICE;
+    r->lo_inclusive = op == CQL_OP_GE;
+    r->hi_inclusive = op == CQL_OP_LE;
+    return op == CQL_OP_GT || op == CQL_OP_GE ? &r->lo : &r->hi;
+}
+
 /* Prepares the right-hand side of `relation` into the new restriction `r`, whose `first` and
  * `count` are already set. */
 static int prepare_right_side(struct cqli_prepare *p, const struct cql_relation *relation,
                               struct cqli_restriction *r)
 {
-    struct cqli_operand *bound =
-        relation->op == CQL_OP_GT || relation->op == CQL_OP_GE ? &r->lo : &r->hi;
-    switch (relation->op) {
-    case CQL_OP_EQ:
-        r->kind = CQLI_RESTRICTION_EQ;
-        r->operands = base_arena_zalloc(p->arena, sizeof *r->operands);
-        if (!r->operands)
-            return cqli_prepare_no_memory(p);
-        r->operand_count = 1;
-        return prepare_operand(p, r, relation->value, r->operands);
-    case CQL_OP_IN:
+    if (relation->op == CQL_OP_CONTAINS || relation->op == CQL_OP_CONTAINS_KEY ||
+        relation->left == CQL_LEFT_ELEMENT)
+        return prepare_contains(p, relation, r);
+    if (relation->op == CQL_OP_IN) {
         r->kind = CQLI_RESTRICTION_IN;
         return prepare_in(p, r, relation->value);
-    case CQL_OP_LT:
-    case CQL_OP_LE:
-    case CQL_OP_GT:
-    case CQL_OP_GE:
-        r->kind = CQLI_RESTRICTION_SLICE;
-        for (uint32_t i = 0; i < r->count; i++)
-            BASE_TRY(check_slice_type(p, &p->table->columns[r->first + i]));
-        r->lo_inclusive = relation->op == CQL_OP_GE;
-        r->hi_inclusive = relation->op == CQL_OP_LE;
-        return prepare_operand(p, r, relation->value, bound);
-    default:
-        return base_err_set(p->err, BASE_E_INVALID, "Unsupported \"%s\" relation: %s",
-                            cqli_operator_text(relation->op), cqli_relation_text(p, relation));
     }
+    for (uint32_t i = 0; relation->op != CQL_OP_EQ && i < r->count; i++)
+        BASE_TRY(check_slice_type(p, &p->table->columns[r->first + i]));
+    struct cqli_operand *operand = begin_comparison(p, relation->op, r);
+    return operand ? prepare_operand(p, r, relation->value, operand) : cqli_prepare_no_memory(p);
 }
 
 static int find_column(struct cqli_prepare *p, struct base_slice name, uint32_t *out)
 {
-    const struct model_column *column = model_table_column(p->table, name);
-    *out = 0;
-    if (!column)
-        return cqli_undefined_column_error(p->err, p->table, name);
+    const struct model_column *column;
+    BASE_TRY(cqli_column_find(p, name, &column));
     *out = (uint32_t)(column - p->table->columns);
     return BASE_OK;
 }
@@ -255,7 +255,6 @@ static int resolve_tuple_columns(struct cqli_prepare *p, const struct cql_relati
                                  struct cqli_restriction *r)
 {
     const struct model_table *table = p->table;
-    uint32_t previous = 0;
     r->multi = true;
     for (const struct cql_name_item *item = relation->columns; item; item = item->next) {
         uint32_t at;
@@ -265,18 +264,17 @@ static int resolve_tuple_columns(struct cqli_prepare *p, const struct cql_relati
                                 "Multi-column relations can only be applied to clustering columns "
                                 "but was applied to: %.*s",
                                 BASE_SLICE_ARG(item->name));
-        if (r->count && at >= r->first && at <= previous)
+        if (r->count && at >= r->first && at < r->first + r->count)
             return base_err_set(p->err, BASE_E_INVALID,
                                 "Column \"%.*s\" appeared twice in a relation: %s",
                                 BASE_SLICE_ARG(item->name), cqli_relation_text(p, relation));
-        if (r->count && at != previous + 1)
+        if (r->count && at != r->first + r->count)
             return base_err_set(p->err, BASE_E_INVALID,
                                 "Clustering columns must appear in the PRIMARY KEY order in "
                                 "multi-column relations: %s",
                                 cqli_relation_text(p, relation));
         if (r->count == 0)
             r->first = at;
-        previous = at;
         r->count++;
     }
     return BASE_OK;
@@ -318,30 +316,14 @@ static int add_token_relation(struct cqli_prepare *p, struct cqli_restrictions *
                               const struct cql_relation *relation)
 {
     struct cqli_restriction *added = base_arena_zalloc(p->arena, sizeof *added);
-    struct cqli_operand *operand;
     BASE_TRY(added ? check_token_columns(p, relation) : cqli_prepare_no_memory(p));
     added->count = (uint32_t)p->table->partition_key_count;
-    switch (relation->op) {
-    case CQL_OP_EQ:
-        added->kind = CQLI_RESTRICTION_EQ;
-        added->operands = operand = base_arena_zalloc(p->arena, sizeof *operand);
-        if (!operand)
-            return cqli_prepare_no_memory(p);
-        added->operand_count = 1;
-        break;
-    case CQL_OP_LT:
-    case CQL_OP_LE:
-    case CQL_OP_GT:
-    case CQL_OP_GE:
-        added->kind = CQLI_RESTRICTION_SLICE;
-        added->lo_inclusive = relation->op == CQL_OP_GE;
-        added->hi_inclusive = relation->op == CQL_OP_LE;
-        operand = relation->op == CQL_OP_GT || relation->op == CQL_OP_GE ? &added->lo : &added->hi;
-        break;
-    default:
+    if (relation->op > CQL_OP_GE || relation->op == CQL_OP_NE)
         return base_err_set(p->err, BASE_E_INVALID, "%s cannot be used with the token function",
                             cqli_operator_text(relation->op));
-    }
+    struct cqli_operand *operand = begin_comparison(p, relation->op, added);
+    if (!operand)
+        return cqli_prepare_no_memory(p);
     operand->count = added->count;
     BASE_TRY(cqli_expr_prepare(p, relation->value, BASE_SLICE_LIT("partition key token"),
                                model_type_scalar(MODEL_TYPE_BIGINT), &operand->whole));
@@ -362,20 +344,17 @@ static int add_token_relation(struct cqli_prepare *p, struct cqli_restrictions *
 static int add_relation(struct cqli_prepare *p, struct cqli_restrictions *r,
                         const struct cql_relation *relation)
 {
-    int rc = BASE_OK;
     if (relation->left == CQL_LEFT_TOKEN)
         return add_token_relation(p, r, relation);
     struct cqli_restriction *added = base_arena_zalloc(p->arena, sizeof *added);
     if (!added)
         return cqli_prepare_no_memory(p);
     if (relation->left == CQL_LEFT_TUPLE) {
-        rc = resolve_tuple_columns(p, relation, added);
+        BASE_TRY(resolve_tuple_columns(p, relation, added));
     } else {
         added->count = 1;
-        rc = find_column(p, relation->columns->name, &added->first);
+        BASE_TRY(find_column(p, relation->columns->name, &added->first));
     }
-    if (rc != BASE_OK)
-        return rc;
     if (relation->op == CQL_OP_IS_NOT_NULL)
         return base_err_set(p->err, BASE_E_INVALID, "Unsupported restriction: %s",
                             cqli_relation_text(p, relation));
@@ -395,40 +374,11 @@ static int add_relation(struct cqli_prepare *p, struct cqli_restrictions *r,
         (relation->op == CQL_OP_CONTAINS || relation->op == CQL_OP_CONTAINS_KEY))
         return base_err_set(p->err, BASE_E_INVALID, "Cannot use %s with %s",
                             cqli_restrictions_statement_name(r), cqli_operator_text(relation->op));
-    if (!added->multi &&
-        (rc = check_column(p, relation, &p->table->columns[added->first])) != BASE_OK)
-        return rc;
-    bool contains = relation->op == CQL_OP_CONTAINS || relation->op == CQL_OP_CONTAINS_KEY ||
-                    relation->left == CQL_LEFT_ELEMENT;
-    rc = contains ? prepare_contains(p, relation, added) : prepare_right_side(p, relation, added);
-    if (rc != BASE_OK)
-        return rc;
+    if (!added->multi)
+        BASE_TRY(check_column(p, relation, &p->table->columns[added->first]));
+    BASE_TRY(prepare_right_side(p, relation, added));
     cqli_restriction_find_index(p, r, added);
     return cqli_restrictions_add(p, r, added);
-}
-
-/* Builds and validates the restrictions for `where`, starting from a copy of `initial`. */
-static int prepare_relations(struct cqli_prepare *p, const struct cql_relation *where,
-                             const struct cqli_restrictions *initial,
-                             const struct cqli_restrictions **out)
-{
-    struct cqli_restrictions *r = base_arena_zalloc(p->arena, sizeof *r);
-    *out = NULL;
-    if (!r)
-        return cqli_prepare_no_memory(p);
-    *r = *initial;
-    r->by_column =
-        base_arena_zalloc(p->arena, p->table->column_count * sizeof(struct cqli_restriction *));
-    if (!r->by_column)
-        return cqli_prepare_no_memory(p);
-    for (; where; where = where->next) {
-        int rc = add_relation(p, r, where);
-        if (rc != BASE_OK)
-            return rc;
-    }
-    BASE_TRY(cqli_restrictions_validate(p, r));
-    *out = r;
-    return BASE_OK;
 }
 
 static bool is_static(const struct cqli_prepare *p, struct base_slice name)
@@ -459,27 +409,25 @@ static bool uses_only_statics(const struct cqli_prepare *p)
 
 int cqli_restrictions_prepare(struct cqli_prepare *p, const struct cql_relation *where,
                               enum cqli_restrict_for use, bool allow_filtering,
-                              const struct cqli_restrictions **out)
+                              bool selects_only_statics, const struct cqli_restrictions **out)
 {
     BASE_ASSERT(p->table);
-    const struct cqli_restrictions initial = {.use = use,
-                                              .table = p->table,
-                                              .allow_filtering = allow_filtering,
-                                              .only_statics =
-                                                  use != CQLI_FOR_SELECT && uses_only_statics(p)};
-    BASE_TRY(prepare_relations(p, where, &initial, out));
-    return use == CQLI_FOR_SELECT ? cqli_restrictions_check_filtering(p, *out) : BASE_OK;
-}
-
-int cqli_restrictions_prepare_select(struct cqli_prepare *p, const struct cql_relation *where,
-                                     bool allow_filtering, bool only_statics,
-                                     const struct cqli_restrictions **out)
-{
-    const struct cqli_restrictions initial = {.use = CQLI_FOR_SELECT,
-                                              .table = p->table,
-                                              .allow_filtering = allow_filtering,
-                                              .only_statics = only_statics};
-    return prepare_relations(p, where, &initial, out);
+    struct cqli_restrictions *r = base_arena_zalloc(p->arena, sizeof *r);
+    *out = NULL;
+    if (!r)
+        return cqli_prepare_no_memory(p);
+    r->use = use;
+    r->table = p->table;
+    r->allow_filtering = allow_filtering;
+    r->only_statics = use == CQLI_FOR_SELECT ? selects_only_statics : uses_only_statics(p);
+    r->by_column = base_arena_zalloc(p->arena, p->table->column_count * sizeof *r->by_column);
+    if (!r->by_column)
+        return cqli_prepare_no_memory(p);
+    for (; where; where = where->next)
+        BASE_TRY(add_relation(p, r, where));
+    BASE_TRY(cqli_restrictions_validate(p, r));
+    *out = r;
+    return BASE_OK;
 }
 
 /* Returns the marker number if `c` is an equality with a bare bind marker, and -1 otherwise. */
@@ -488,17 +436,6 @@ static int pk_bind(const struct cqli_restriction *c)
     if (!c || c->kind != CQLI_RESTRICTION_EQ || c->operand_count != 1 || c->operands[0].whole)
         return -1;
     return cqli_expr_bind_number(c->operands[0].items[0]);
-}
-
-bool cqli_restrictions_have_in(const struct cqli_restrictions *r, bool of_partition)
-{
-    size_t first = of_partition ? 0 : r->table->partition_key_count,
-           count = of_partition ? r->table->partition_key_count : r->table->clustering_count;
-    for (size_t i = first; i < first + count; i++) {
-        if (r->by_column[i] && r->by_column[i]->kind == CQLI_RESTRICTION_IN)
-            return true;
-    }
-    return false;
 }
 
 int cqli_restrictions_pk_binds(struct cqli_prepare *p, const struct cqli_restrictions *r,

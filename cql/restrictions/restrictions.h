@@ -22,9 +22,12 @@ struct cqli_restrictions;
 
 enum cqli_restrict_for { CQLI_FOR_SELECT, CQLI_FOR_UPDATE, CQLI_FOR_DELETE };
 /* Prepares and validates the WHERE clause of a statement on p->table. The result is allocated in
- * the arena. Returns INVALID if the clause breaks one of Cassandra's rules. */
+ * the arena. Returns INVALID if the clause breaks one of Cassandra's rules. `allow_filtering` and
+ * `selects_only_statics` describe a SELECT. Its final ALLOW FILTERING check is omitted, and the
+ * caller runs cqli_restrictions_check_filtering() later. */
 BASE_MUST int cqli_restrictions_prepare(struct cqli_prepare *p, const struct cql_relation *where,
                                         enum cqli_restrict_for use, bool allow_filtering,
+                                        bool selects_only_statics,
                                         const struct cqli_restrictions **out);
 /* An evaluated WHERE clause, allocated in the arena: the partitions as encoded pkeys (token and
  * partition key, model/type/key.h) and the slices (clustering ranges) that apply to all of them.
@@ -42,10 +45,8 @@ struct cqli_target {
      * the clustering key, without duplicates. They are 0 for an INSERT. */
     size_t pkey_product, ckey_product;
 };
-/* Evaluates the restrictions with the bound values in `eval`. `table` must be the table that they
- * were prepared for. */
-BASE_MUST int cqli_restrictions_eval(const struct cqli_restrictions *r,
-                                     const struct model_table *table, struct cqli_eval *eval,
+/* Evaluates the restrictions with the bound values in `eval`. */
+BASE_MUST int cqli_restrictions_eval(const struct cqli_restrictions *r, struct cqli_eval *eval,
                                      struct cqli_target *out);
 
 /* Applies the in_select_cartesian_product guardrail like cqli_guard(). */
@@ -90,8 +91,11 @@ struct cqli_restriction {
     struct cqli_operand lo, hi;   /* bounds of a SLICE */
     bool lo_inclusive, hi_inclusive;
     struct cqli_containment *contains; /* the relations of a CONTAINS restriction */
-    bool indexed;                      /* an index supports the restriction */
-    bool sai; /* that index is an SAI, so it can be intersected with others */
+    /* A clustering restriction must be applied as a filter, because it is a CONTAINS or because the
+     * slices do not cover all clustering columns before it. */
+    bool is_filter;
+    bool indexed; /* an index supports the restriction */
+    bool sai;     /* that index is an SAI, so it can be intersected with others */
 };
 
 /* A prepared WHERE clause. In the field names, "pk" is the partition key and "ck" is the clustering
@@ -110,6 +114,9 @@ struct cqli_restrictions {
     /* `key_is_in`: the partition key has an IN. `is_range_scan`: the query scans a token range
      * instead of naming its partitions. */
     bool key_is_in, is_range_scan;
+    /* Whether some clustering restriction is a slice, a CONTAINS or an IN. As in Cassandra, an IN
+     * that lists exactly one value counts as =. */
+    bool ck_has_slice, ck_has_contains, ck_has_in;
     bool ck_filtered; /* some clustering restriction is a filter rather than part of a slice */
     /* `uses_index`: the query reads through a secondary index. `regular_restricted`: a regular
      * (non-static) column is restricted. */
@@ -120,24 +127,13 @@ struct cqli_restrictions {
     bool pk_counts_as_filter, ck_counts_as_filter, multiple_contains;
 };
 
-/* Like cqli_restrictions_prepare() for a SELECT, but omits the final ALLOW FILTERING check. The
- * caller runs cqli_restrictions_check_filtering() later. */
-BASE_MUST int cqli_restrictions_prepare_select(struct cqli_prepare *p,
-                                               const struct cql_relation *where,
-                                               bool allow_filtering, bool only_statics,
-                                               const struct cqli_restrictions **out);
 /* Returns INVALID if a SELECT needs ALLOW FILTERING but lacks it, or if it would filter by a
  * multi-column slice or IN. */
 BASE_MUST int cqli_restrictions_check_filtering(struct cqli_prepare *p,
                                                 const struct cqli_restrictions *r);
 /* Checks the remaining rules and sets the derived fields of `r`, after all relations are added. */
 BASE_MUST int cqli_restrictions_validate(struct cqli_prepare *p, struct cqli_restrictions *r);
-extern const char cqli_allow_filtering_message[]; /* Cassandra's ALLOW FILTERING error message */
 
-/* Returns true if clustering restriction `c` must be applied as a filter, given that the slices
- * cover the first `position` clustering columns. */
-bool cqli_clustering_is_filter(const struct cqli_restrictions *r, const struct cqli_restriction *c,
-                               uint32_t position);
 /* Returns the next clustering restriction at or after column *i and advances *i past its columns.
  * Returns NULL at the end. Start with *i == 0 to visit each restriction once, in order. */
 const struct cqli_restriction *cqli_clustering_next(const struct cqli_restrictions *r, uint32_t *i);
@@ -190,8 +186,6 @@ BASE_MUST int cqli_alternatives(const struct cqli_restrictions *r, const struct 
  * out->static_only. out->pkeys must already be set. */
 BASE_MUST int cqli_restrictions_eval_slices(const struct cqli_restrictions *r,
                                             struct cqli_eval *eval, struct cqli_target *out);
-/* Records an allocation failure in eval->err and returns NOMEM. */
-int cqli_target_no_memory(struct cqli_eval *eval);
 
 /* Returns true if the column with index `column` is restricted by EQ. Used to validate SELECT. */
 bool cqli_is_restricted_by_eq(const struct cqli_restrictions *r, uint32_t column);

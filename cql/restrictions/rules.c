@@ -9,14 +9,12 @@
 #include "cql/restrictions/restrictions.h"
 #include "model/schema/schema.h"
 
-const char cqli_allow_filtering_message[] =
-    "Cannot execute this query as it might involve data filtering and thus may have unpredictable "
-    "performance. If you want to execute "
-    "this query despite the performance unpredictability, use ALLOW FILTERING";
-
 static int allow_filtering_error(struct cqli_prepare *p)
 {
-    return base_err_set(p->err, BASE_E_INVALID, "%s", cqli_allow_filtering_message);
+    return base_err_set(p->err, BASE_E_INVALID,
+                        "Cannot execute this query as it might involve data filtering and thus may "
+                        "have unpredictable performance. If you want to execute this query despite "
+                        "the performance unpredictability, use ALLOW FILTERING");
 }
 
 const char *cqli_restrictions_statement_name(const struct cqli_restrictions *r)
@@ -24,15 +22,14 @@ const char *cqli_restrictions_statement_name(const struct cqli_restrictions *r)
     return r->use == CQLI_FOR_SELECT ? "SELECT" : r->use == CQLI_FOR_UPDATE ? "UPDATE" : "DELETE";
 }
 
-/* Returns the names of the unrestricted columns in [from, from + count), as "a, b". */
-static const char *format_unrestricted_columns(struct cqli_prepare *p,
-                                               const struct cqli_restrictions *r, size_t from,
-                                               size_t count)
+/* Returns the names of the restricted or unrestricted columns in [from, from + count), as "a, b". */
+static const char *format_columns(struct cqli_prepare *p, const struct cqli_restrictions *r,
+                                  bool restricted, size_t from, size_t count)
 {
     struct base_buf text;
     base_buf_init_in_arena(&text, p->arena, 1 << 18);
     for (size_t i = from; i < from + count; i++) {
-        if (!r->by_column[i] &&
+        if ((r->by_column[i] != NULL) == restricted &&
             base_buf_printf(&text, text.len ? ", %.*s" : "%.*s",
                             BASE_SLICE_ARG(r->table->columns[i].name)) != BASE_OK)
             return "";
@@ -57,24 +54,21 @@ const struct cqli_restriction *cqli_clustering_next(const struct cqli_restrictio
     return c;
 }
 
-bool cqli_clustering_is_filter(const struct cqli_restrictions *r, const struct cqli_restriction *c,
-                               uint32_t position)
-{
-    return c->kind == CQLI_RESTRICTION_CONTAINS ||
-           c->first != r->table->partition_key_count + position;
-}
-
-/* Sets r->ck_count and r->ck_filtered. */
+/* Decides which clustering restrictions are filters, and sets the fields of `r` that summarize the
+ * clustering restrictions. */
 static void analyze_clustering(struct cqli_restrictions *r)
 {
-    const struct cqli_restriction *c;
-    uint32_t position = 0, i = 0;
-    while ((c = cqli_clustering_next(r, &i))) {
+    size_t prefix_end = r->table->partition_key_count; /* the slices fix the columns before it */
+    for (uint32_t i = 0; cqli_clustering_next(r, &i);) {
+        struct cqli_restriction *c = r->by_column[i - 1];
+        c->is_filter = c->kind == CQLI_RESTRICTION_CONTAINS || c->first != prefix_end;
+        if (!c->is_filter && c->kind != CQLI_RESTRICTION_SLICE)
+            prefix_end = i;
         r->ck_count += c->count;
-        if (cqli_clustering_is_filter(r, c, position))
-            r->ck_filtered = true;
-        else if (c->kind != CQLI_RESTRICTION_SLICE)
-            position = i - (uint32_t)r->table->partition_key_count;
+        r->ck_filtered |= c->is_filter;
+        r->ck_has_slice |= c->kind == CQLI_RESTRICTION_SLICE;
+        r->ck_has_contains |= c->kind == CQLI_RESTRICTION_CONTAINS;
+        r->ck_has_in |= c->kind == CQLI_RESTRICTION_IN;
     }
 }
 
@@ -99,32 +93,26 @@ static int check_clustering_gap(struct cqli_prepare *p, const struct cqli_restri
 
 /* The partition key. */
 
-/* Whether any partition key restriction is a slice, is a CONTAINS, or is supported by an index. */
-struct key_summary {
-    bool slice, contains, indexed;
-};
-
-static struct key_summary analyze_partition_key(struct cqli_restrictions *r)
+/* Sets the fields of `r` that summarize the partition key restrictions. Returns true if an index
+ * supports one of them. */
+static bool analyze_partition_key(struct cqli_restrictions *r)
 {
-    struct key_summary summary = {0};
+    bool indexed = false, names_values = true;
     for (size_t i = 0; i < r->table->partition_key_count; i++) {
         const struct cqli_restriction *c = r->by_column[i];
         if (!c)
             continue;
         r->pk_count++;
-        summary.slice = summary.slice || c->kind == CQLI_RESTRICTION_SLICE;
-        summary.contains = summary.contains || c->kind == CQLI_RESTRICTION_CONTAINS;
-        summary.indexed = summary.indexed || c->indexed;
+        names_values &= c->kind == CQLI_RESTRICTION_EQ || c->kind == CQLI_RESTRICTION_IN;
+        indexed = indexed || c->indexed;
         r->key_is_in = r->key_is_in || c->kind == CQLI_RESTRICTION_IN;
     }
-    r->pk_complete =
-        r->pk_count == r->table->partition_key_count && !summary.slice && !summary.contains;
+    r->pk_complete = r->pk_count == r->table->partition_key_count && names_values;
     r->pk_filtered = r->pk_count > 0 && !r->pk_complete;
-    return summary;
+    return indexed;
 }
 
-static int validate_write_partition_key(struct cqli_prepare *p, const struct cqli_restrictions *r,
-                                        struct key_summary summary)
+static int validate_write_partition_key(struct cqli_prepare *p, const struct cqli_restrictions *r)
 {
     if (r->token && r->pk_count < r->table->partition_key_count)
         return base_err_set(p->err, BASE_E_INVALID,
@@ -132,8 +120,8 @@ static int validate_write_partition_key(struct cqli_prepare *p, const struct cql
                             cqli_restrictions_statement_name(r));
     if (r->pk_count < r->table->partition_key_count)
         return base_err_set(p->err, BASE_E_INVALID, "Some partition key parts are missing: %s",
-                            format_unrestricted_columns(p, r, 0, r->table->partition_key_count));
-    if (summary.slice || summary.contains)
+                            format_columns(p, r, false, 0, r->table->partition_key_count));
+    if (!r->pk_complete)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Only EQ and IN relation are supported on the partition key (unless "
                             "you use the token() function) "
@@ -148,18 +136,10 @@ static int validate_write_partition_key(struct cqli_prepare *p, const struct cql
 static int validate_partition_key(struct cqli_prepare *p, struct cqli_restrictions *r,
                                   bool has_usable_index)
 {
-    if (r->token && r->pk_count < r->table->partition_key_count)
-        r->is_range_scan = true;
-    if (!r->token && r->pk_count == 0) {
-        r->is_range_scan = true;
-        r->uses_index = has_usable_index;
-    }
-    if (!r->pk_filtered)
-        return BASE_OK;
-    if (!r->allow_filtering && !has_usable_index)
+    if (r->pk_filtered && !r->allow_filtering && !has_usable_index)
         return allow_filtering_error(p);
-    r->is_range_scan = true;
-    r->uses_index = has_usable_index;
+    r->is_range_scan = !r->pk_complete;
+    r->uses_index = has_usable_index && (r->pk_filtered || (r->pk_count == 0 && !r->token));
     return BASE_OK;
 }
 
@@ -168,23 +148,17 @@ static int validate_partition_key(struct cqli_prepare *p, struct cqli_restrictio
 static int validate_clustering(struct cqli_prepare *p, struct cqli_restrictions *r,
                                bool has_usable_index)
 {
-    bool slice = false, contains = false;
-    const struct cqli_restriction *c;
-    for (uint32_t i = 0; (c = cqli_clustering_next(r, &i));) {
-        slice = slice || c->kind == CQLI_RESTRICTION_SLICE;
-        contains = contains || c->kind == CQLI_RESTRICTION_CONTAINS;
-    }
     if (r->use == CQLI_FOR_UPDATE) {
-        if (slice)
+        if (r->ck_has_slice)
             return base_err_set(p->err, BASE_E_INVALID,
                                 "Slice restrictions are not supported on the clustering columns in "
                                 "UPDATE statements");
         if (!r->only_statics && r->ck_count < r->table->clustering_count)
             return base_err_set(p->err, BASE_E_INVALID, "Some clustering keys are missing: %s",
-                                format_unrestricted_columns(p, r, r->table->partition_key_count,
-                                                            r->table->clustering_count));
+                                format_columns(p, r, false, r->table->partition_key_count,
+                                               r->table->clustering_count));
     }
-    if (contains && !has_usable_index && !r->allow_filtering)
+    if (r->ck_has_contains && !has_usable_index && !r->allow_filtering)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Clustering columns can only be restricted with CONTAINS with a "
                             "secondary index or filtering");
@@ -209,55 +183,31 @@ static bool clustering_indexed(const struct cqli_restrictions *r, bool ranges)
     return false;
 }
 
-/* Whether any non-key restriction is supported by an index, or has several CONTAINS relations. */
-struct non_key_summary {
-    bool indexed, multiple_contains;
-};
-
-static struct non_key_summary analyze_non_key_columns(struct cqli_restrictions *r)
+/* Like analyze_partition_key(), for the restrictions on non-key columns. */
+static bool analyze_non_key_columns(struct cqli_restrictions *r)
 {
-    struct non_key_summary summary = {0};
+    bool indexed = false;
     for (size_t i = r->table->partition_key_count + r->table->clustering_count;
          i < r->table->column_count; i++) {
         const struct cqli_restriction *c = r->by_column[i];
         if (!c)
             continue;
         r->non_key_count++;
-        summary.indexed = summary.indexed || c->indexed;
-        summary.multiple_contains = summary.multiple_contains || (c->contains && c->contains->next);
+        indexed = indexed || c->indexed;
+        r->multiple_contains = r->multiple_contains || (c->contains && c->contains->next);
         r->regular_restricted =
             r->regular_restricted || r->table->columns[i].kind == MODEL_COLUMN_REGULAR;
     }
-    return summary;
-}
-
-static int non_key_columns_error(struct cqli_prepare *p, const struct cqli_restrictions *r)
-{
-    struct base_buf text;
-    base_buf_init_in_arena(&text, p->arena, 1 << 18);
-    for (size_t i = r->table->partition_key_count + r->table->clustering_count;
-         i < r->table->column_count; i++) {
-        if (r->by_column[i] &&
-            base_buf_printf(&text, text.len ? ", %.*s" : "%.*s",
-                            BASE_SLICE_ARG(r->table->columns[i].name)) != BASE_OK)
-            break;
-    }
-    return base_err_set(p->err, BASE_E_INVALID,
-                        "Non PRIMARY KEY columns found in where clause: %.*s ", (int)text.len,
-                        (const char *)text.data);
+    return indexed;
 }
 
 /* Rejects a multi-column IN or slice that would have to be applied as a filter. */
 static int check_multi_column_filters(struct cqli_prepare *p, const struct cqli_restrictions *r)
 {
-    uint32_t position = 0, i = 0;
     const struct cqli_restriction *c;
-    while ((c = cqli_clustering_next(r, &i))) {
-        if (!cqli_clustering_is_filter(r, c, position)) {
-            if (c->kind != CQLI_RESTRICTION_SLICE)
-                position = i - (uint32_t)r->table->partition_key_count;
+    for (uint32_t i = 0; (c = cqli_clustering_next(r, &i));) {
+        if (!c->is_filter)
             continue;
-        }
         if (c->multi && c->kind == CQLI_RESTRICTION_SLICE)
             return base_err_set(p->err, BASE_E_INVALID,
                                 "Multi-column slice restrictions cannot be used for filtering.");
@@ -297,45 +247,43 @@ int cqli_restrictions_check_filtering(struct cqli_prepare *p, const struct cqli_
     return is_indexed ? check_multi_column_filters(p, r) : allow_filtering_error(p);
 }
 
-static int validate_write(struct cqli_prepare *p, struct cqli_restrictions *r,
-                          struct key_summary summary)
+static int validate_write(struct cqli_prepare *p, struct cqli_restrictions *r)
 {
-    BASE_TRY(validate_write_partition_key(p, r, summary));
+    BASE_TRY(validate_write_partition_key(p, r));
     if (r->only_statics && r->ck_count)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Invalid restrictions on clustering columns since the %s statement "
                             "modifies only static columns",
                             cqli_restrictions_statement_name(r));
     BASE_TRY(validate_clustering(p, r, false));
+    const size_t keys = r->table->partition_key_count + r->table->clustering_count;
     if (r->non_key_count)
-        BASE_TRY(non_key_columns_error(p, r));
+        return base_err_set(p->err, BASE_E_INVALID,
+                            "Non PRIMARY KEY columns found in where clause: %s ",
+                            format_columns(p, r, true, keys, r->table->column_count - keys));
     return BASE_OK;
 }
 
 int cqli_restrictions_validate(struct cqli_prepare *p, struct cqli_restrictions *r)
 {
-    struct key_summary key_summary = analyze_partition_key(r);
-    struct non_key_summary non_key_summary = analyze_non_key_columns(r);
+    const bool key_index = analyze_partition_key(r);
+    const bool non_key_index = analyze_non_key_columns(r);
     analyze_clustering(r);
     if (r->use != CQLI_FOR_SELECT)
-        return validate_write(p, r, key_summary);
+        return validate_write(p, r);
     /* Next to another index, an indexed clustering range can remain a slice of the scan. */
-    bool clustering_index = clustering_indexed(r, !non_key_summary.indexed),
-         has_usable_index = key_summary.indexed || clustering_index || non_key_summary.indexed;
-    int rc = validate_partition_key(p, r, has_usable_index);
-    if (rc != BASE_OK)
-        return rc;
+    bool clustering_index = clustering_indexed(r, !non_key_index),
+         has_usable_index = key_index || clustering_index || non_key_index;
+    BASE_TRY(validate_partition_key(p, r, has_usable_index));
     r->pk_counts_as_filter = r->uses_index || r->pk_filtered;
     if (r->only_statics && r->ck_count)
         return base_err_set(
             p->err, BASE_E_INVALID,
             "Cannot restrict clustering columns when selecting only static columns");
-    if ((rc = validate_clustering(p, r, has_usable_index)) != BASE_OK)
-        return rc;
+    BASE_TRY(validate_clustering(p, r, has_usable_index));
     if (r->is_range_scan && clustering_index)
         r->uses_index = true;
     r->ck_counts_as_filter = r->uses_index || r->ck_filtered;
-    r->multiple_contains = non_key_summary.multiple_contains;
     if (r->non_key_count && has_usable_index)
         r->uses_index = true;
     else if (r->non_key_count && !r->allow_filtering)

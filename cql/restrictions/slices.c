@@ -28,11 +28,6 @@ struct slice_builder {
     size_t count, cap;
 };
 
-static const struct model_column *clustering_column(const struct slice_builder *s, uint32_t i)
-{
-    return &s->r->table->columns[i];
-}
-
 /* Encodes a key from `prefix`, the values of `count` columns starting at `first`, and the position
  * byte `position` unless it is 0. */
 static int make_key(struct slice_builder *s, struct base_slice prefix, uint32_t first,
@@ -48,14 +43,14 @@ static int make_key(struct slice_builder *s, struct base_slice prefix, uint32_t 
     if (rc == BASE_OK)
         rc = base_buf_put_slice(&key, prefix);
     for (uint32_t i = 0; rc == BASE_OK && i < count; i++) {
-        const struct model_column *column = clustering_column(s, first + i);
+        const struct model_column *column = &s->r->table->columns[first + i];
         rc = model_ckey_put_bound(column->type, column->descending, values[i], 0, &key,
                                   s->eval->err);
     }
     if (rc == BASE_OK && position)
         rc = model_ckey_end(position, &key);
     if (rc == BASE_E_NOMEM)
-        return cqli_target_no_memory(s->eval);
+        return cqli_eval_no_memory(s->eval);
     *out = base_buf_view(&key);
     return rc;
 }
@@ -72,7 +67,7 @@ static int add_range(struct slice_builder *s, struct base_slice lo, struct base_
 {
     if (base_arena_array_reserve(s->eval->arena, (void **)&s->ranges, &s->cap, s->count + 1,
                                  sizeof *s->ranges) != BASE_OK)
-        return cqli_target_no_memory(s->eval);
+        return cqli_eval_no_memory(s->eval);
     if (s->count == RANGES_MAX)
         return too_many_ranges_error(s);
     s->ranges[s->count++] = (struct model_range){lo, hi};
@@ -88,29 +83,28 @@ struct bound {
     bool start, inclusive; /* `start` is set for a lower bound (> or >=) */
 };
 
-/* Computes the range of rows under `prefix` that equal the bound in its first count - 1 columns and
- * satisfy it in the next one. */
+/* Computes the range of rows under `prefix` that equal the bound in its first `equal_count` columns
+ * and satisfy it in the rest of its first `count`, which all have the same clustering order. */
 static int bound_range(struct slice_builder *s, struct base_slice prefix, const struct bound *b,
-                       uint32_t count, bool inclusive, struct model_range *out)
+                       uint32_t equal_count, uint32_t count, struct model_range *out)
 {
-    bool low = b->start != clustering_column(s, b->first + count - 1)->descending;
-    bool before = low == inclusive;
-    int rc = make_key(s, prefix, b->first, count, b->values,
-                      before ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER, low ? &out->lo : &out->hi);
-    struct base_slice *other = low ? &out->hi : &out->lo;
-    *other = (struct base_slice){0}; /* unbounded, unless limited to the prefix below */
-    if (rc == BASE_OK && (prefix.len || count > 1))
-        rc = make_key(s, prefix, b->first, count - 1, b->values,
-                      low ? MODEL_KEY_AFTER : MODEL_KEY_BEFORE, other);
-    return rc;
+    bool low = b->start != s->r->table->columns[b->first + equal_count].descending;
+    bool before = low == (count == b->count && b->inclusive);
+    *out = (struct model_range){{0}, {0}}; /* unbounded, unless limited to the prefix below */
+    BASE_TRY(make_key(s, prefix, b->first, count, b->values,
+                      before ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER, low ? &out->lo : &out->hi));
+    if (!prefix.len && !equal_count)
+        return BASE_OK;
+    return make_key(s, prefix, b->first, equal_count, b->values,
+                    low ? MODEL_KEY_AFTER : MODEL_KEY_BEFORE, low ? &out->hi : &out->lo);
 }
 
 /* Returns true if all columns of the bound have the same clustering order. */
 static bool has_uniform_order(const struct slice_builder *s, const struct bound *b)
 {
+    const struct model_column *columns = &s->r->table->columns[b->first];
     for (uint32_t i = 1; i < b->count; i++) {
-        if (clustering_column(s, b->first + i)->descending !=
-            clustering_column(s, b->first)->descending)
+        if (columns[i].descending != columns[0].descending)
             return false;
     }
     return true;
@@ -121,31 +115,20 @@ static bool has_uniform_order(const struct slice_builder *s, const struct bound 
 static int bound_ranges(struct slice_builder *s, struct base_slice prefix, const struct bound *b,
                         struct model_range *out, uint32_t *count)
 {
-    *count = 0;
+    *count = 1;
     if (b->count == 0) {
-        *count = 1;
         out[0] = (struct model_range){{0}, {0}};
-        if (prefix.len)
-            BASE_TRY(make_key(s, prefix, 0, 0, NULL, MODEL_KEY_BEFORE, &out[0].lo));
-        if (prefix.len)
-            BASE_TRY(make_key(s, prefix, 0, 0, NULL, MODEL_KEY_AFTER, &out[0].hi));
-        return BASE_OK;
+        if (!prefix.len)
+            return BASE_OK;
+        BASE_TRY(make_key(s, prefix, 0, 0, NULL, MODEL_KEY_BEFORE, &out[0].lo));
+        return make_key(s, prefix, 0, 0, NULL, MODEL_KEY_AFTER, &out[0].hi);
     }
-    int rc = BASE_OK;
-    if (has_uniform_order(s, b)) {
-        *count = 1;
-        rc = bound_range(s, prefix, b, b->count, b->inclusive, &out[0]);
-        struct base_slice *other =
-            b->start != clustering_column(s, b->first)->descending ? &out[0].hi : &out[0].lo;
-        *other = (struct base_slice){0};
-        if (rc == BASE_OK && prefix.len)
-            rc = make_key(s, prefix, 0, 0, NULL,
-                          other == &out[0].hi ? MODEL_KEY_AFTER : MODEL_KEY_BEFORE, other);
-        return rc;
-    }
-    for (uint32_t i = 1; rc == BASE_OK && i <= b->count; i++)
-        rc = bound_range(s, prefix, b, i, i == b->count && b->inclusive, &out[(*count)++]);
-    return rc;
+    if (has_uniform_order(s, b))
+        return bound_range(s, prefix, b, 0, b->count, &out[0]);
+    *count = b->count;
+    for (uint32_t i = 0; i < b->count; i++)
+        BASE_TRY(bound_range(s, prefix, b, i, i + 1, &out[i]));
+    return BASE_OK;
 }
 
 /* Adds the ranges under `prefix` that satisfy both bounds. */
@@ -157,10 +140,9 @@ static int add_slice_ranges(struct slice_builder *s, struct base_slice prefix,
                                              (lo->count + hi->count + 2) * sizeof *a),
                        *b = a + lo->count + 1;
     if (!a)
-        return cqli_target_no_memory(s->eval);
+        return cqli_eval_no_memory(s->eval);
     BASE_TRY(bound_ranges(s, prefix, lo, a, &lo_count));
     BASE_TRY(bound_ranges(s, prefix, hi, b, &hi_count));
-    int rc = BASE_OK;
     for (uint32_t i = 0; i < lo_count; i++) {
         for (uint32_t j = 0; j < hi_count; j++) {
             struct base_slice from = base_slice_compare(a[i].lo, b[j].lo) >= 0 ? a[i].lo : b[j].lo;
@@ -169,8 +151,7 @@ static int add_slice_ranges(struct slice_builder *s, struct base_slice prefix,
             struct base_slice to = a_ends_first ? a[i].hi : b[j].hi;
             if (from.len && to.len && base_slice_compare(from, to) >= 0)
                 continue; /* both ends lie between rows, so equal ends enclose none */
-            if ((rc = add_range(s, from, to)) != BASE_OK)
-                return rc;
+            BASE_TRY(add_range(s, from, to));
         }
     }
     return BASE_OK;
@@ -190,7 +171,7 @@ static int eval_bound(struct slice_builder *s, const struct cqli_restriction *c,
                           .start = start,
                           .inclusive = inclusive};
     if (!values)
-        return cqli_target_no_memory(s->eval);
+        return cqli_eval_no_memory(s->eval);
     if (!operand->count)
         return BASE_OK;
     if (s->r->use == CQLI_FOR_SELECT && !operand->whole && !c->multi) {
@@ -229,7 +210,7 @@ static int extend_prefixes(struct slice_builder *s, struct prefixes *prefixes,
     struct prefix *items = base_arena_alloc(
         s->eval->arena, (prefixes->count * alternatives.count + 1) * sizeof *items);
     if (!items)
-        return cqli_target_no_memory(s->eval);
+        return cqli_eval_no_memory(s->eval);
     for (size_t i = 0; i < prefixes->count; i++) {
         for (size_t j = 0; j < alternatives.count; j++) {
             const struct base_slice *values = alternatives.values + j * alternatives.width;
@@ -288,18 +269,13 @@ int cqli_restrictions_eval_slices(const struct cqli_restrictions *r, struct cqli
     struct prefix empty = {0};
     struct prefixes prefixes = {&empty, 1};
     uint32_t position = 0, i = 0;
-    const struct cqli_restriction *c, *slice = NULL;
-    int rc = BASE_OK;
-    while (!slice && (c = cqli_clustering_next(r, &i))) {
-        if (cqli_clustering_is_filter(r, c, position))
-            continue;
-        if (c->kind == CQLI_RESTRICTION_SLICE)
-            slice = c;
-        else if ((rc = extend_prefixes(&s, &prefixes, c)) != BASE_OK)
-            return rc;
-        else
-            position = i - (uint32_t)r->table->partition_key_count;
+    const struct cqli_restriction *c;
+    while ((c = cqli_clustering_next(r, &i)) && !c->is_filter &&
+           c->kind != CQLI_RESTRICTION_SLICE) {
+        BASE_TRY(extend_prefixes(&s, &prefixes, c));
+        position += c->count;
     }
+    const struct cqli_restriction *slice = c && !c->is_filter ? c : NULL;
     bool none = position == 0 && !slice;
     /* Without clustering columns, a named partition has one row, so it is requested as a single-row
      * read (see lsm_read_may_wait()). */
@@ -309,18 +285,16 @@ int cqli_restrictions_eval_slices(const struct cqli_restrictions *r, struct cqli
         return BASE_OK;
     }
     if (!slice) {
-        rc = add_prefix_ranges(&s, &prefixes, position == r->table->clustering_count);
+        BASE_TRY(add_prefix_ranges(&s, &prefixes, position == r->table->clustering_count));
     } else {
         struct bound lo, hi;
-        rc = eval_bound(&s, slice, &slice->lo, true, slice->lo_inclusive, &lo, &out->nothing);
-        if (rc == BASE_OK)
-            rc = eval_bound(&s, slice, &slice->hi, false, slice->hi_inclusive, &hi, &out->nothing);
-        for (size_t n = 0; rc == BASE_OK && n < prefixes.count; n++)
-            rc = add_slice_ranges(&s, prefixes.items[n].key, &lo, &hi);
+        BASE_TRY(eval_bound(&s, slice, &slice->lo, true, slice->lo_inclusive, &lo, &out->nothing));
+        BASE_TRY(eval_bound(&s, slice, &slice->hi, false, slice->hi_inclusive, &hi, &out->nothing));
+        for (size_t n = 0; n < prefixes.count; n++)
+            BASE_TRY(add_slice_ranges(&s, prefixes.items[n].key, &lo, &hi));
     }
-    if (rc == BASE_OK)
-        merge_ranges(&s, out);
+    merge_ranges(&s, out);
     /* Duplicate values count in the prefixes, and the parts of one slice count in the ranges. */
     out->ckey_product = prefixes.count < out->slices.count ? prefixes.count : out->slices.count;
-    return rc;
+    return BASE_OK;
 }

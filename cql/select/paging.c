@@ -45,12 +45,9 @@ int cqli_paging_encode(const struct cqli_paging *paging, struct base_buf *out)
         out, paging->partition_rows_left == UINT64_MAX ? 0 : paging->partition_rows_left + 1);
     base_buf_add_bytes(out, paging->pkey);
     base_buf_add_bytes(out, paging->ckey);
-    int rc = base_buf_end(out);
-    if (rc == BASE_OK)
-        rc = base_buf_put_le32(out, checksum_of(base_slice(out->data + start, out->len - start)));
-    if (rc != BASE_OK)
-        out->len = start;
-    return rc;
+    if (!out->failure)
+        base_buf_add_le32(out, checksum_of(base_slice(out->data + start, out->len - start)));
+    return base_buf_end_or_undo(out, start);
 }
 
 /* Returns true if `ckey` is a complete, valid clustering key of `table`. */
@@ -61,19 +58,16 @@ static bool is_valid_ckey(struct base_slice ckey, const struct model_table *tabl
     bool empty, ok = ckey.len <= MODEL_CKEY_LEN_MAX;
     struct base_buf value;
     base_buf_init(&value, MODEL_CKEY_LEN_MAX * 4);
-    for (size_t i = 0; ok && position == 0; i++) {
+    for (size_t i = 0; ok && i < table->clustering_count; i++) {
         const struct model_column *column = &table->columns[table->partition_key_count + i];
-        if (i == table->clustering_count) {
-            ok = base_get_u8(&in, &position);
-            break;
-        }
         base_buf_reset(&value);
         ok = model_ckey_get(column->type, column->descending, &in, &value, &empty, &position,
                             NULL) == BASE_OK &&
              position == 0;
     }
     base_buf_fini(&value);
-    return ok && position == MODEL_KEY_AT && base_reader_left(&in) == 0;
+    return ok && base_get_u8(&in, &position) && position == MODEL_KEY_AT &&
+           base_reader_left(&in) == 0;
 }
 
 static bool decode_state(struct base_slice state, const struct model_table *table,

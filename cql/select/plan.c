@@ -3,6 +3,7 @@
  *
  * The paging state is untrusted. Its position must lie within the statement's target, and its
  * limits are capped at the statement's. */
+#include "base/consistency.h"
 #include "cql/auth/permission.h"
 #include "cql/core/guard.h"
 #include "cql/select/select_private.h"
@@ -10,7 +11,6 @@
 #include "model/type/key.h"
 
 #define READS_AHEAD 8
-#define CONSISTENCY_ANY 0 /* native protocol code */
 
 void cqli_select_position_init(struct cqli_select_position *position, struct base_arena *arena)
 {
@@ -21,13 +21,12 @@ void cqli_select_position_init(struct cqli_select_position *position, struct bas
 int cqli_select_position_set(struct cqli_select_position *position, struct base_slice pkey,
                              struct base_slice ckey)
 {
-    int rc = BASE_OK;
     if (!base_slice_equal(base_buf_view(&position->pkey), pkey)) {
         base_buf_reset(&position->pkey);
-        rc = base_buf_put_slice(&position->pkey, pkey);
+        BASE_TRY(base_buf_put_slice(&position->pkey, pkey));
     }
     base_buf_reset(&position->ckey);
-    return rc == BASE_OK ? base_buf_put_slice(&position->ckey, ckey) : rc;
+    return base_buf_put_slice(&position->ckey, ckey);
 }
 
 /* Evaluates LIMIT or PER PARTITION LIMIT. An absent or unset limit becomes UINT64_MAX. */
@@ -52,31 +51,20 @@ static int eval_limit(struct cqli_select_run *run, struct cqli_eval *eval,
     return BASE_OK;
 }
 
-/* Copies `ckey` and replaces its last byte with `position`. */
-static int copy_with_position(struct cqli_select_run *run, struct base_slice ckey, uint8_t position,
-                              struct base_slice *out)
-{
-    uint8_t *bytes = base_arena_alloc_aligned(run->exec->arena, ckey.len, 1);
-    if (!bytes)
-        return BASE_E_NOMEM;
-    memcpy(bytes, ckey.data, ckey.len);
-    bytes[ckey.len - 1] = position;
-    *out = base_slice(bytes, ckey.len);
-    return BASE_OK;
-}
-
 /* Sets run->rest to the parts of the slices after the row `ckey`, or before it in a reversed
  * read. */
 static int trim_slices_for_resume(struct cqli_select_run *run, struct base_slice ckey)
 {
     const struct model_slices *all = &run->target.slices;
     bool reversed = run->select->reversed;
-    struct base_slice cut = {0};
-    int rc = copy_with_position(run, ckey, reversed ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER, &cut);
+    uint8_t *bytes = base_arena_alloc(run->exec->arena, ckey.len);
     struct model_range *ranges =
         base_arena_alloc(run->exec->arena, (all->count + 1) * sizeof *ranges);
-    if (rc != BASE_OK || !ranges)
+    if (!bytes || !ranges)
         return BASE_E_NOMEM;
+    /* The cut is a copy of `ckey` with another position in its last byte. */
+    const struct base_slice cut = base_slice(memcpy(bytes, ckey.data, ckey.len), ckey.len);
+    bytes[ckey.len - 1] = reversed ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER;
     size_t n = 0;
     for (size_t i = 0; i < all->count; i++) {
         struct model_range range = all->ranges[i];
@@ -124,33 +112,28 @@ static int find_resume_partition(struct cqli_select_run *run)
  * start after the last row returned. */
 static int apply_paging_state(struct cqli_select_run *run)
 {
-    int rc = cqli_paging_decode(run->exec->paging_state, run->select->table, &run->from,
-                                &run->exec->err);
-    if (rc == BASE_OK)
-        rc = find_resume_partition(run);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_paging_decode(run->exec->paging_state, run->select->table, &run->from,
+                                &run->exec->err));
+    BASE_TRY(find_resume_partition(run));
     if (run->from.rows_left < run->limit)
         run->rows_left = run->from.rows_left;
     if (run->from.partition_rows_left > run->partition_limit)
         run->from.partition_rows_left = run->partition_limit;
     bool rest = run->from.ckey.len && run->from.partition_rows_left && !run->select->distinct;
-    if (rest && (rc = trim_slices_for_resume(run, run->from.ckey)) != BASE_OK)
-        return rc;
+    if (rest)
+        BASE_TRY(trim_slices_for_resume(run, run->from.ckey));
     run->resumes = rest && run->rest.count;
     run->partition_rows_left = run->from.partition_rows_left;
     if (run->is_range) {
         struct base_buf start;
         base_buf_init_in_arena(&start, run->exec->arena, MODEL_PKEY_LEN_MAX);
-        rc = model_pkey_put_after(run->from.pkey, &start);
+        BASE_TRY(model_pkey_put_after(run->from.pkey, &start));
         run->start_pkey = base_buf_view(&start);
     }
     if (!run->resumes)
         run->first_pkey++;
-    if (rc == BASE_OK)
-        rc = cqli_select_position_set(&run->last_returned, run->from.pkey, run->from.ckey);
-    return rc == BASE_OK ? cqli_select_position_set(&run->last_read, run->from.pkey, run->from.ckey)
-                         : rc;
+    BASE_TRY(cqli_select_position_set(&run->last_returned, run->from.pkey, run->from.ckey));
+    return cqli_select_position_set(&run->last_read, run->from.pkey, run->from.ckey);
 }
 
 /* Returns the maximum number of rows that one partition can yield, or UINT64_MAX if it is unknown.
@@ -175,16 +158,14 @@ static uint64_t max_rows_per_partition(const struct cqli_select_run *run)
 static int plan_steps(struct cqli_select_run *run)
 {
     const struct cqli_target *target = &run->target;
-    int rc = BASE_OK;
     run->is_range = !target->pkeys;
     run->rows_left = run->select->sorted ? UINT64_MAX : run->limit;
     run->partition_rows_left = run->partition_limit;
     run->partition_rows_max = max_rows_per_partition(run);
     if (target->nothing)
         return BASE_OK;
-    if (run->exec->paging_state.len && !(run->select->aggregated && !run->select->grouped) &&
-        (rc = apply_paging_state(run)) != BASE_OK)
-        return rc;
+    if (run->exec->paging_state.len && !(run->select->aggregated && !run->select->grouped))
+        BASE_TRY(apply_paging_state(run));
     run->step_count =
         run->is_range ? 1 + (run->resumes ? 1 : 0) : target->pkey_count - run->first_pkey;
     run->slot_count = run->is_range                   ? 1
@@ -249,11 +230,10 @@ int cqli_select_plan(struct cqli_select_run *run)
     struct cqli_eval eval = run->output.eval;
     eval.arena = run->exec->arena; /* the target must outlive the per-row arena */
     eval.row = NULL;
-    if (run->exec->consistency == CONSISTENCY_ANY)
+    if (run->exec->consistency == BASE_CL_ANY)
         return base_err_set(&run->exec->err, BASE_E_INVALID,
                             "ANY ConsistencyLevel is only supported for writes");
-    BASE_TRY(
-        cqli_restrictions_eval(run->select->restrictions, run->select->table, &eval, &run->target));
+    BASE_TRY(cqli_restrictions_eval(run->select->restrictions, &eval, &run->target));
     BASE_TRY(eval_limit(run, &eval, run->select->limit, "LIMIT", &run->limit));
     BASE_TRY(eval_limit(run, &eval, run->select->partition_limit, "PER PARTITION LIMIT",
                         &run->partition_limit));

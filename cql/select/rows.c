@@ -44,15 +44,6 @@ void cqli_output_fini(struct cqli_output *o)
 
 /* Row encoding. */
 
-static int put_value(struct base_buf *out, const struct cql_value *value)
-{
-    bool is_null = value->state != CQL_VALUE_SET;
-    BASE_TRY(base_buf_reserve(out, 4 + (is_null ? 0 : value->bytes.len)));
-    base_put_be32(out->data + out->len, is_null ? UINT32_MAX : (uint32_t)value->bytes.len);
-    out->len += 4;
-    return is_null ? BASE_OK : base_buf_put_slice(out, value->bytes);
-}
-
 /* Evaluates result column `i` for the open group or the current row. */
 static int column_value(struct cqli_output *o, size_t i, struct cql_value *out)
 {
@@ -102,7 +93,7 @@ static int put_json_row(struct cqli_output *o)
     }
     BASE_TRY(base_buf_put_u8(&o->json, '}'));
     struct cql_value text = {CQL_VALUE_SET, base_buf_view(&o->json)};
-    return put_value(&o->exec->result.rows, &text);
+    return cqli_put_value(&o->exec->result.rows, &text);
 }
 
 static int put_plain_row(struct cqli_output *o)
@@ -110,7 +101,7 @@ static int put_plain_row(struct cqli_output *o)
     for (size_t i = 0; i < o->select->selector_count; i++) {
         struct cql_value value;
         BASE_TRY(column_value(o, i, &value));
-        BASE_TRY(put_value(&o->exec->result.rows, &value));
+        BASE_TRY(cqli_put_value(&o->exec->result.rows, &value));
     }
     return BASE_OK;
 }
@@ -121,31 +112,27 @@ static int make_sort_key(struct cqli_output *o)
 {
     struct base_buf key;
     base_buf_init_in_arena(&key, o->exec->arena, KEY_LEN_MAX);
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < o->select->order_count; i++) {
+    for (size_t i = 0; i < o->select->order_count; i++) {
         const struct cqli_order *order = &o->select->order[i];
         const struct model_column *column = &o->select->table->columns[order->column];
         struct cql_value value;
         bool exact = true;
-        rc = cqli_row_value(&o->row, column, &value, &o->exec->err);
-        if (rc != BASE_OK)
-            break;
+        BASE_TRY(cqli_row_value(&o->row, column, &value, &o->exec->err));
         if (value.state == CQL_VALUE_SET)
-            rc = model_ckey_put(column->type, order->descending, value.bytes, &key, &exact,
-                                &o->exec->err);
+            BASE_TRY(model_ckey_put(column->type, order->descending, value.bytes, &key, &exact,
+                                    &o->exec->err));
         else
-            rc = base_buf_put_u8(&key, order->descending ? 0xFF : 0x00);
+            BASE_TRY(base_buf_put_u8(&key, order->descending ? 0xFF : 0x00));
     }
     o->sort_key = base_buf_view(&key);
-    return rc;
+    return BASE_OK;
 }
 
 /* Records the row that was just appended at offset `at` of the result, for cqli_output_sort(). */
 static int add_sort_entry(struct cqli_output *o, size_t at)
 {
-    if (base_arena_array_reserve(o->exec->arena, (void **)&o->sorted, &o->sorted_cap,
-                                 o->sorted_count + 1, sizeof *o->sorted) != BASE_OK)
-        return BASE_E_NOMEM;
+    BASE_TRY(base_arena_array_reserve(o->exec->arena, (void **)&o->sorted, &o->sorted_cap,
+                                      o->sorted_count + 1, sizeof *o->sorted));
     o->sorted[o->sorted_count] =
         (struct cqli_sort_row){o->sort_key, at, o->exec->result.rows.len - at, o->sorted_count};
     o->sorted_count++;
@@ -178,7 +165,6 @@ static int print_key(struct cqli_output *o, struct base_buf *out)
     const struct model_table *table = o->select->table;
     const size_t pk_count = table->partition_key_count,
                  count = pk_count + (o->row.live.ckey.len ? table->clustering_count : 0);
-    struct base_reader ckey = base_reader(o->row.live.ckey);
     struct base_buf bytes;
     base_buf_init_in_arena(&bytes, &o->row_arena, KEY_LEN_MAX);
     struct base_slice *values = base_arena_alloc(&o->row_arena, count * sizeof *values);
@@ -186,23 +172,15 @@ static int print_key(struct cqli_output *o, struct base_buf *out)
         return BASE_E_NOMEM;
     BASE_TRY(model_pkey_decode(o->row.live.pkey, &bytes, NULL));
     BASE_TRY(model_pk_split(base_buf_view(&bytes), values, pk_count, NULL));
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < count; i++) {
+    if (count > pk_count)
+        BASE_TRY(cqli_ckey_decode_values(table, o->row.live.ckey, &o->row_arena, values + pk_count,
+                                         NULL));
+    for (size_t i = 0; i < count; i++) {
         const struct model_column *column = &table->columns[i];
-        uint8_t position;
-        bool empty;
-        if (i >= pk_count) {
-            base_buf_reset(&bytes);
-            rc = model_ckey_get(column->type, column->descending, &ckey, &bytes, &empty, &position,
-                                NULL);
-            values[i] = base_buf_view(&bytes);
-        }
-        if (rc == BASE_OK)
-            rc = base_buf_printf(out, "%s%.*s = ", i ? ", " : "", BASE_SLICE_ARG(column->name));
-        if (rc == BASE_OK)
-            rc = model_value_to_text(column->type, values[i], out, NULL);
+        BASE_TRY(base_buf_printf(out, "%s%.*s = ", i ? ", " : "", BASE_SLICE_ARG(column->name)));
+        BASE_TRY(model_value_to_text(column->type, values[i], out, NULL));
     }
-    return rc;
+    return BASE_OK;
 }
 
 int cqli_output_report_oversized_row(struct cqli_output *o)
@@ -229,26 +207,23 @@ static int make_group_key(struct cqli_output *o, struct base_buf *key)
     const struct model_table *table = select->table;
     struct base_reader in = base_reader(o->row.live.ckey);
     base_buf_reset(key);
-    int rc = base_buf_put_slice(key, o->row.live.pkey);
+    BASE_TRY(base_buf_put_slice(key, o->row.live.pkey));
     size_t at = key->len; /* values are decoded after this offset and then discarded */
-    for (size_t i = 0; rc == BASE_OK && o->row.live.ckey.len && i < select->group_clustering; i++) {
+    for (size_t i = 0; o->row.live.ckey.len && i < select->group_clustering; i++) {
         const struct model_column *column = &table->columns[table->partition_key_count + i];
         uint8_t position;
         bool empty;
-        rc = model_ckey_get(column->type, column->descending, &in, key, &empty, &position,
-                            &o->exec->err);
+        BASE_TRY(model_ckey_get(column->type, column->descending, &in, key, &empty, &position,
+                                &o->exec->err));
         key->len = at;
     }
     size_t prefix = o->row.live.ckey.len - base_reader_left(&in);
-    if (rc == BASE_OK)
-        rc = base_buf_put(key, o->row.live.ckey.data, prefix);
-    if (rc == BASE_OK && select->group_expr) {
-        struct cql_value value;
-        rc = cqli_expr_eval(select->group_expr, &o->eval, &value);
-        if (rc == BASE_OK)
-            rc = put_value(key, &value);
-    }
-    return rc;
+    BASE_TRY(base_buf_put(key, o->row.live.ckey.data, prefix));
+    if (!select->group_expr)
+        return BASE_OK;
+    struct cql_value value;
+    BASE_TRY(cqli_expr_eval(select->group_expr, &o->eval, &value));
+    return cqli_put_value(key, &value);
 }
 
 int cqli_output_same_group(struct cqli_output *o, bool *same)
@@ -263,26 +238,17 @@ int cqli_output_same_group(struct cqli_output *o, bool *same)
 
 int cqli_output_add_to_group(struct cqli_output *o)
 {
-    int rc = BASE_OK;
     if (!o->in_group) {
         cqli_aggregation_reset(o->aggregation);
         if (o->select->grouped)
-            rc = make_group_key(o, &o->group_key);
-        if (rc == BASE_OK && o->select->sorted)
-            rc = make_sort_key(o);
+            BASE_TRY(make_group_key(o, &o->group_key));
+        if (o->select->sorted)
+            BASE_TRY(make_sort_key(o));
     }
     o->in_group = true;
-    if (rc == BASE_OK)
-        rc = cqli_aggregation_add(o->aggregation, &o->eval);
+    BASE_TRY(cqli_aggregation_add(o->aggregation, &o->eval));
     if (o->row_arena.size_bytes)
         base_arena_reset(&o->row_arena);
-    return rc;
-}
-
-int cqli_output_append_group(struct cqli_output *o)
-{
-    BASE_TRY(cqli_output_append_row(o));
-    o->in_group = false;
     return BASE_OK;
 }
 
@@ -299,6 +265,7 @@ int cqli_output_sort(struct cqli_output *o, uint64_t limit)
 {
     struct cql_result *result = &o->exec->result;
     struct base_buf sorted;
+    BASE_ASSERT(o->sorted_count == result->row_count);
     if (o->sorted_count > 1)
         qsort(o->sorted, o->sorted_count, sizeof *o->sorted, compare_rows);
     size_t n = o->sorted_count < limit ? o->sorted_count : (size_t)limit;

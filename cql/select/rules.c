@@ -86,9 +86,7 @@ static int resolve_group_element(struct cqli_prepare *p, const struct cqli_selec
 {
     const struct model_column *column;
     if (term->kind == CQL_TERM_COLUMN) {
-        column = model_table_column(p->table, term->text);
-        if (!column)
-            return cqli_undefined_column_error(p->err, p->table, term->text);
+        BASE_TRY(cqli_column_find(p, term->text, &column));
         if (column->kind != MODEL_COLUMN_PARTITION_KEY && column->kind != MODEL_COLUMN_CLUSTERING)
             return base_err_set(
                 p->err, BASE_E_INVALID,
@@ -181,9 +179,8 @@ static int add_order_column(struct cqli_prepare *p, struct cqli_select *select,
                             const struct cql_name_item *item, size_t *position)
 {
     const struct model_table *table = p->table;
-    const struct model_column *column = model_table_column(table, item->name);
-    if (!column)
-        return cqli_undefined_column_error(p->err, table, item->name);
+    const struct model_column *column;
+    BASE_TRY(cqli_column_find(p, item->name, &column));
     if (column->kind != MODEL_COLUMN_CLUSTERING)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Order by is currently only supported on the clustered columns of the "

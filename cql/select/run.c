@@ -22,15 +22,6 @@
 #include "cql/select/select_private.h"
 #include "model/schema/schema.h"
 
-/* Gives the error `rc` a generic message unless it already has one. Returns `rc`. */
-static int ensure_error_message(struct cqli_select_run *run, int rc)
-{
-    struct cql_exec *exec = run->exec;
-    if (exec->err.code != rc)
-        base_err_set(&exec->err, rc, "%s", base_err_describe(rc));
-    return rc;
-}
-
 /* Steps. */
 
 static struct cqli_select_slot *slot_of(const struct cqli_select_run *run, size_t step)
@@ -236,9 +227,10 @@ static void count_returned_row(struct cqli_select_run *run)
         run->rows_left--;
     if (run->partition_rows_left != UINT64_MAX)
         run->partition_rows_left--;
+    run->last_returned.partition_rows_left = run->partition_rows_left;
 }
 
-/* Appends a row of a query without aggregation, and sets *verdict if the page ends. */
+/* Appends a row of a query without aggregation, and sets *next_action if the page ends. */
 static int append_plain_row(struct cqli_select_run *run, const struct model_live_row *row,
                             enum next_action *next_action)
 {
@@ -249,13 +241,11 @@ static int append_plain_row(struct cqli_select_run *run, const struct model_live
     if (run->paged && run->partition_limit != UINT64_MAX &&
         !base_slice_equal(base_buf_view(&run->last_returned.pkey), row->pkey))
         run->partition_rows_left = run->partition_limit;
-    int rc = load_row(run, row);
-    if (rc == BASE_OK && (rc = cqli_output_append_row(&run->output)) != BASE_OK)
-        return handle_append_error(run, rc, next_action);
+    BASE_TRY(load_row(run, row));
+    const int rc = cqli_output_append_row(&run->output);
     if (rc != BASE_OK)
-        return rc;
+        return handle_append_error(run, rc, next_action);
     count_returned_row(run);
-    run->last_returned.partition_rows_left = run->partition_rows_left;
     if (run->rows_left == 0 || page_is_full(run))
         *next_action = is_exhausted(run, row->ckey) ? STOP : STOP_WITH_MORE;
     return run->paged ? cqli_select_position_set(&run->last_returned, row->pkey, row->ckey)
@@ -265,11 +255,11 @@ static int append_plain_row(struct cqli_select_run *run, const struct model_live
 /* Appends the row of the open group and counts it against the limits. */
 static int end_group(struct cqli_select_run *run, enum next_action *next_action)
 {
-    int rc = cqli_output_append_group(&run->output);
+    int rc = cqli_output_append_row(&run->output);
     if (rc != BASE_OK)
         return handle_append_error(run, rc, next_action);
+    run->output.in_group = false;
     count_returned_row(run);
-    run->last_returned.partition_rows_left = run->partition_rows_left;
     if (run->rows_left == 0)
         *next_action = STOP;
     return run->paged
@@ -362,7 +352,8 @@ static void finish(struct cqli_select_run *run, int rc)
     close_all(run);
     exec->rc = rc;
     if (rc != BASE_OK) {
-        ensure_error_message(run, rc);
+        if (exec->err.code != rc) /* give the error a generic message unless it has one */
+            base_err_set(&exec->err, rc, "%s", base_err_describe(rc));
         exec->result.row_count = 0;
         exec->result.has_more = false;
         base_buf_reset(&exec->result.rows);

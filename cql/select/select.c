@@ -95,13 +95,8 @@ static int prepare_aggregation(struct cqli_prepare *p, struct cqli_select *selec
     for (size_t i = 0; i < select->selector_count; i++) {
         struct cqli_selector *selector = &select->selectors[i];
         if (selector->column) {
-            struct cql_term *term = base_arena_zalloc(p->arena, sizeof *term);
-            if (!term)
-                return cqli_prepare_no_memory(p);
-            *term = (struct cql_term){.kind = CQL_TERM_COLUMN,
-                                      .text = selector->column->name,
-                                      .source = selector->column->name};
-            BASE_TRY(prepare_expr(p, select, term, &selector->expr));
+            const struct cql_term term = {.kind = CQL_TERM_COLUMN, .text = selector->column->name};
+            BASE_TRY(prepare_expr(p, select, &term, &selector->expr));
         }
         select->exprs[i] = selector->expr;
     }
@@ -148,14 +143,6 @@ static int prepare_groups(struct cqli_prepare *p, struct cqli_select *select)
     return BASE_OK;
 }
 
-static void set_result_columns(struct cqli_select *select, const struct cql_column_spec *json,
-                               struct cql_prepared *out)
-{
-    out->select = select;
-    out->columns = select->json ? json : select->columns;
-    out->column_count = select->json ? 1 : select->selector_count;
-}
-
 int cqli_select_prepare(struct cqli_prepare *p, struct cql_prepared *out)
 {
     const struct cql_select *parsed = &p->statement->select;
@@ -172,9 +159,8 @@ int cqli_select_prepare(struct cqli_prepare *p, struct cql_prepared *out)
     *json = (struct cql_column_spec){p->table->keyspace, p->table->name, BASE_SLICE_LIT("[json]"),
                                      model_type_scalar(MODEL_TYPE_TEXT)};
     BASE_TRY(prepare_selectors(p, select));
-    BASE_TRY(cqli_restrictions_prepare_select(p, p->statement->where, may_filter,
-                                              cqli_select_only_statics(p, select),
-                                              &select->restrictions));
+    BASE_TRY(cqli_restrictions_prepare(p, p->statement->where, CQLI_FOR_SELECT, may_filter,
+                                       cqli_select_only_statics(p, select), &select->restrictions));
     BASE_TRY(prepare_groups(p, select));
     BASE_TRY(cqli_select_validate(p, select));
     if (select->aggregated)
@@ -186,7 +172,9 @@ int cqli_select_prepare(struct cqli_prepare *p, struct cql_prepared *out)
         cqli_restrictions_pk_binds(p, select->restrictions, &out->pk_binds, &out->pk_bind_count));
     cqli_fetch_finish(&select->fetch);
     select->accepts_batches = can_use_batches(select);
-    set_result_columns(select, json, out);
+    out->select = select;
+    out->columns = select->json ? json : select->columns;
+    out->column_count = select->json ? 1 : select->selector_count;
     return BASE_OK;
 }
 

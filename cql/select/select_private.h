@@ -112,8 +112,8 @@ struct cqli_output {
 BASE_MUST int cqli_output_init(struct cqli_output *o, const struct cqli_select *select,
                                struct cql_exec *exec, int64_t now_us);
 void cqli_output_fini(struct cqli_output *o);
-/* Appends the current row to the result. Returns LIMIT, leaving result.rows unchanged, if the row
- * does not fit. */
+/* Appends the current row, or that of the open group, to the result. Returns LIMIT, leaving
+ * result.rows unchanged, if the row does not fit. */
 BASE_MUST int cqli_output_append_row(struct cqli_output *o);
 /* Reports that the current row alone exceeds the limit on a result, and returns LIMIT. */
 int cqli_output_report_oversized_row(struct cqli_output *o);
@@ -121,8 +121,6 @@ int cqli_output_report_oversized_row(struct cqli_output *o);
 BASE_MUST int cqli_output_same_group(struct cqli_output *o, bool *same);
 /* Adds the current row to the open group, or opens a group with it. */
 BASE_MUST int cqli_output_add_to_group(struct cqli_output *o);
-/* Closes the group and appends its row. Returns LIMIT like cqli_output_append_row(). */
-BASE_MUST int cqli_output_append_group(struct cqli_output *o);
 /* Sorts the appended rows and keeps the first `limit`. */
 BASE_MUST int cqli_output_sort(struct cqli_output *o, uint64_t limit);
 

@@ -17,11 +17,6 @@
 
 enum { AGGREGATION_PAGE_ROWS = 10000 /* if the client has set no page size */, TEXT_SIZE = 512 };
 
-static const struct cql_limits *get_limits(const struct cql_exec *exec)
-{
-    return exec->ports->limits ? exec->ports->limits : &cql_limits_default;
-}
-
 /* Describes the read. The statement's values are left out, because the text is also logged. */
 static void describe_read(const struct cqli_select_slot *slot, char *out, size_t size)
 {
@@ -45,7 +40,8 @@ static void report_to_node(struct cql_exec *exec, const char *text, struct cql_o
 void cqli_tombstones_begin(struct cqli_select_slot *slot)
 {
     const struct cql_exec *exec = slot->run->exec;
-    slot->tombstones = (struct model_tombstone_counter){.max = get_limits(exec)->tombstones_fail};
+    slot->tombstones =
+        (struct model_tombstone_counter){.max = cqli_get_limits(exec->ports)->tombstones_fail};
     slot->live_rows = 0;
     slot->read.tombstones = exec->ignores_tombstones ? NULL : &slot->tombstones;
 }
@@ -88,7 +84,8 @@ void cqli_tombstones_check_failure(struct cqli_select_slot *slot)
 void cqli_tombstones_end(struct cqli_select_slot *slot)
 {
     struct cqli_select_run *run = slot->run;
-    if (BASE_UNLIKELY(slot->tombstones.count > get_limits(run->exec)->tombstones_warn) &&
+    if (BASE_UNLIKELY(slot->tombstones.count >
+                      cqli_get_limits(run->exec->ports)->tombstones_warn) &&
         !run->has_tombstone_warning) {
         char query[TEXT_SIZE / 2], text[TEXT_SIZE];
         describe_read(slot, query, sizeof query);

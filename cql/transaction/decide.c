@@ -34,10 +34,9 @@ static bool may_grow(struct cql_exec *exec)
     return outer->may_grow(outer);
 }
 
-/* Runs a SELECT over the rows that were read. `i` is its index in run->first_reads. The caller must
- * free exec->result. */
-static int run_select(struct cqli_transaction_run *run, size_t i, const struct cqli_let *let,
-                      struct cql_exec *exec, struct base_err *err)
+int cqli_transaction_run_select(struct cqli_transaction_run *run, size_t i,
+                                const struct cqli_let *let, struct cql_exec *exec,
+                                struct base_err *err)
 {
     run->inner.next_read = run->first_reads[i];
     *exec = cqli_inner_exec(&run->inner, &let->select, run->values, run->statement->value_count);
@@ -58,7 +57,7 @@ static int evaluate_let(struct cqli_transaction_run *run, size_t i, struct base_
     struct cql_exec exec;
     struct base_slice row = {0};
     BASE_TRY(check_limit(run, let, err));
-    int rc = run_select(run, i, let, &exec, err);
+    int rc = cqli_transaction_run_select(run, i, let, &exec, err);
     if (rc == BASE_OK)
         rc = base_arena_copy(&run->arena, base_buf_view(&exec.result.rows), &row);
     run->has_row[i] = exec.result.row_count > 0;
@@ -90,14 +89,8 @@ static int put_references(struct cqli_transaction_run *run, struct cqli_eval *ev
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < run->statement->reference_count; i++) {
         struct cql_value value;
-        uint8_t len[4];
-        rc = cqli_expr_eval(run->statement->references[i], eval, &value);
-        if (rc != BASE_OK)
-            return rc;
-        base_put_be32(len, value.state == CQL_VALUE_SET ? (uint32_t)value.bytes.len : UINT32_MAX);
-        rc = base_buf_put(&result->rows, len, sizeof len);
-        if (rc == BASE_OK && value.state == CQL_VALUE_SET)
-            rc = base_buf_put_slice(&result->rows, value.bytes);
+        BASE_TRY(cqli_expr_eval(run->statement->references[i], eval, &value));
+        rc = cqli_put_value(&result->rows, &value);
     }
     result->row_count = 1;
     return rc == BASE_OK ? rc
@@ -114,7 +107,8 @@ static int make_result(struct cqli_transaction_run *run, struct cqli_eval *eval)
     if (statement->result) {
         struct cql_exec exec;
         cql_result_fini(result);
-        int rc = run_select(run, statement->let_count, statement->result, &exec, eval->err);
+        int rc = cqli_transaction_run_select(run, statement->let_count, statement->result, &exec,
+                                             eval->err);
         *result = exec.result;
         return rc;
     }
@@ -178,14 +172,15 @@ static int evaluate_condition(struct cqli_transaction_run *run,
 
 /* Modifications. */
 
-static int make_mutations(struct cqli_transaction_run *run, struct base_err *err)
+int cqli_transaction_run_changes(struct cqli_transaction_run *run, struct base_err *err)
 {
     const struct cqli_transaction *statement = run->statement;
+    BASE_ASSERT(run->inner.is_first_pass == !run->saved_keys);
     run->inner.next_read = run->first_reads[statement->let_count + 1];
     struct cql_exec exec =
         cqli_inner_exec(&run->inner, run->exec->prepared, run->values, statement->value_count);
     enum cql_progress progress = cqli_modify_run_in_transaction(
-        &exec, statement->changes, statement->change_count, run->saved_keys);
+        &exec, statement->changes, statement->change_count, &run->saved_keys);
     BASE_ASSERT(progress == CQL_DONE);
     if (exec.rc != BASE_OK)
         base_err_copy(err, &exec.err);
@@ -216,7 +211,7 @@ int cqli_transaction_decide(struct model_transaction *t, struct base_err *err)
     for (size_t i = 0; rc == BASE_OK && holds && i < statement->test_count; i++)
         rc = evaluate_condition(run, &statement->tests[i], &eval, &holds);
     if (rc == BASE_OK && holds && statement->change_count)
-        rc = make_mutations(run, err);
+        rc = cqli_transaction_run_changes(run, err);
     t->mutations = run->inner.mutations;
     t->mutation_count = rc == BASE_OK ? run->inner.mutation_count : 0;
     return rc;

@@ -74,12 +74,9 @@ static int prepare_select(struct cqli_prepare *outer, const struct cql_statement
     char position[POSITION_TEXT_SIZE];
     let->name = statement->let;
     let->limit = -1;
-    int rc = begin_inner_statement(outer, statement, &p, &let->select);
+    BASE_TRY(begin_inner_statement(outer, statement, &p, &let->select));
     p.names = NULL;
-    if (rc == BASE_OK)
-        rc = cqli_select_prepare(&p, &let->select);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_select_prepare(&p, &let->select));
     if (!cqli_select_names_partitions(let->select.select))
         return base_err_set(
             p.err, BASE_E_INVALID,
@@ -144,20 +141,19 @@ static int prepare_references(struct cqli_prepare *p, const struct cql_statement
                               struct cqli_transaction *t, struct cql_prepared *out)
 {
     size_t count = 0;
-    int rc = BASE_OK;
     for (const struct cql_selector *s = statement->select.selectors; s; s = s->next)
         count++;
     t->references = base_arena_alloc(p->arena, count * sizeof(const struct cqli_expr *));
     struct cql_column_spec *specs = base_arena_alloc(p->arena, count * sizeof *specs);
     if (!t->references || !specs)
         return cqli_prepare_no_memory(p);
-    for (const struct cql_selector *s = statement->select.selectors; rc == BASE_OK && s;
+    for (const struct cql_selector *s = statement->select.selectors; s;
          s = s->next, t->reference_count++)
-        rc = prepare_reference(p, s, t, &t->references[t->reference_count],
-                               &specs[t->reference_count]);
+        BASE_TRY(prepare_reference(p, s, t, &t->references[t->reference_count],
+                                   &specs[t->reference_count]));
     out->columns = specs;
     out->column_count = t->reference_count;
-    return rc;
+    return BASE_OK;
 }
 
 /* Prepares the SELECT that produces the transaction's result. */
@@ -178,13 +174,6 @@ static int prepare_result(struct cqli_prepare *p, const struct cql_statement *st
 
 /* IF conditions. */
 
-static int null_comparison_error(struct cqli_prepare *p)
-{
-    return base_err_set(
-        p->err, BASE_E_INVALID,
-        "Invalid comparison with null for operator; use IS NULL or IS NOT NULL instead");
-}
-
 /* Prepares both operands of a comparison. `known` refers to a LET variable and determines the type
  * of `other`. */
 static int prepare_comparison(struct cqli_prepare *p, const struct cql_term *known,
@@ -193,7 +182,9 @@ static int prepare_comparison(struct cqli_prepare *p, const struct cql_term *kno
 {
     const struct cqli_expr *a, *b;
     if (other->kind == CQL_TERM_NULL)
-        return null_comparison_error(p);
+        return base_err_set(
+            p->err, BASE_E_INVALID,
+            "Invalid comparison with null for operator; use IS NULL or IS NOT NULL instead");
     BASE_TRY(cqli_expr_prepare_selector(p, known, &a));
     out->type = cqli_expr_type(a);
     BASE_TRY(cqli_expr_prepare(p, other, known->source, out->type, &b));
@@ -206,7 +197,6 @@ static int prepare_condition(struct cqli_prepare *p, const struct cql_txn_condit
                              const struct cqli_transaction *t,
                              struct cqli_transaction_condition *out)
 {
-    const struct cqli_expr *expr;
     *out = (struct cqli_transaction_condition){.op = parsed->op, .negated = parsed->negated};
     if (parsed->right) {
         bool left = cqli_find_referenced_let(t, parsed->left);
@@ -219,9 +209,7 @@ static int prepare_condition(struct cqli_prepare *p, const struct cql_txn_condit
     }
     if (parsed->left->kind == CQL_TERM_COLUMN && (out->row = cqli_let_find(t, parsed->left->text)))
         return BASE_OK;
-    int rc = cqli_expr_prepare_selector(p, parsed->left, &expr);
-    out->left = expr;
-    return rc;
+    return cqli_expr_prepare_selector(p, parsed->left, &out->left);
 }
 
 static int prepare_conditions(struct cqli_prepare *p, struct cqli_transaction *t)
@@ -246,34 +234,13 @@ static int prepare_change(struct cqli_prepare *outer, const struct cql_statement
     struct cqli_prepare p;
     BASE_TRY(begin_inner_statement(outer, statement, &p, out));
     if (parsed->if_exists || parsed->if_not_exists || parsed->conditions)
-        BASE_TRY(statement_error(
-            &p, "Updates within transactions may not specify their own conditions"));
+        return statement_error(&p,
+                               "Updates within transactions may not specify their own conditions");
     if (parsed->timestamp)
-        BASE_TRY(
-            statement_error(&p, "Updates within transactions may not specify custom timestamps"));
+        return statement_error(&p, "Updates within transactions may not specify custom timestamps");
     if (parsed->ttl)
-        BASE_TRY(statement_error(&p, "Updates within transactions may not specify custom ttls"));
+        return statement_error(&p, "Updates within transactions may not specify custom ttls");
     return cqli_modify_prepare(&p, out);
-}
-
-/* Exposes the first statement's partition key bind markers so that drivers can route the
- * transaction, unless it spans several tables. */
-static void inherit_pk_binds(const struct cqli_transaction *t, struct cql_prepared *out)
-{
-    const struct cql_prepared *first = t->let_count ? &t->lets[0].select
-                                       : t->result  ? &t->result->select
-                                                    : &t->changes[0];
-    for (size_t i = 1; i < t->let_count; i++)
-        if (t->lets[i].select.table != first->table)
-            return;
-    for (size_t i = 0; i < t->change_count; i++)
-        if (t->changes[i].table != first->table)
-            return;
-    if (t->result && t->result->select.table != first->table)
-        return;
-    out->table = first->table;
-    out->pk_binds = first->pk_binds;
-    out->pk_bind_count = first->pk_bind_count;
 }
 
 static void link_parts(struct cqli_transaction *t, struct cql_prepared *out)
@@ -293,7 +260,6 @@ int cqli_transaction_prepare(struct cqli_prepare *p, struct cql_prepared *out)
     const struct cql_statement *s = p->statement->modify.statements;
     struct cqli_transaction *t = base_arena_zalloc(p->arena, sizeof *t);
     size_t count = 0;
-    int rc = BASE_OK;
     for (const struct cql_statement *each = s; each; each = each->next)
         count++;
     struct cqli_let *lets = base_arena_zalloc(p->arena, (count + 1) * sizeof *lets);
@@ -304,23 +270,20 @@ int cqli_transaction_prepare(struct cqli_prepare *p, struct cql_prepared *out)
     t->changes = changes;
     t->value_count = p->bind_count;
     cqli_names_init(t);
-    for (; rc == BASE_OK && s && s->let.len; s = s->next)
-        rc = prepare_let(p, s, t);
-    if (rc == BASE_OK && !s)
+    for (; s && s->let.len; s = s->next)
+        BASE_TRY(prepare_let(p, s, t));
+    if (!s)
         return base_err_set(p->err, BASE_E_INVALID, "Transaction contains no reads or writes");
     p->names = &t->names;
-    if (rc == BASE_OK && s->kind == CQL_SELECT) {
-        rc = prepare_result(p, s, t, out);
+    if (s->kind == CQL_SELECT) {
+        BASE_TRY(prepare_result(p, s, t, out));
         s = s->next;
     }
-    if (rc == BASE_OK)
-        rc = prepare_conditions(p, t);
-    for (; rc == BASE_OK && s; s = s->next)
-        rc = prepare_change(p, s, &changes[t->change_count++]);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(prepare_conditions(p, t));
+    for (; s; s = s->next)
+        BASE_TRY(prepare_change(p, s, &changes[t->change_count++]));
     link_parts(t, out);
-    inherit_pk_binds(t, out);
+    cqli_inherit_pk_binds(out);
     out->transaction = t;
     return BASE_OK;
 }

@@ -16,57 +16,26 @@
 #include "model/row/transaction.h"
 #include "model/schema/schema.h"
 
-static int out_of_memory(struct cqli_transaction_run *run)
-{
-    return base_err_no_memory(&run->exec->err, NULL);
-}
-
 /* The first pass. */
-
-/* Runs a SELECT only to record its reads. */
-static int first_pass_select(struct cqli_transaction_run *run, const struct cqli_let *let)
-{
-    struct cql_exec exec =
-        cqli_inner_exec(&run->inner, &let->select, run->values, run->statement->value_count);
-    cql_result_init(&exec.result, run->exec->result.rows.len_max);
-    enum cql_progress progress = cqli_select_start(&exec);
-    BASE_ASSERT(progress == CQL_DONE);
-    cql_result_fini(&exec.result);
-    if (exec.rc != BASE_OK)
-        run->exec->err = exec.err;
-    return exec.rc;
-}
-
-/* Runs the modifications only to record their reads and the keys that they may write (the
- * footprint). */
-static int first_pass_changes(struct cqli_transaction_run *run)
-{
-    struct cql_exec exec =
-        cqli_inner_exec(&run->inner, run->exec->prepared, run->values, run->statement->value_count);
-    enum cql_progress progress = cqli_modify_first_pass(
-        &exec, run->statement->changes, run->statement->change_count, &run->saved_keys);
-    BASE_ASSERT(progress == CQL_DONE);
-    if (exec.rc != BASE_OK)
-        run->exec->err = exec.err;
-    return exec.rc;
-}
 
 static int run_first_pass(struct cqli_transaction_run *run)
 {
     const struct cqli_transaction *statement = run->statement;
-    size_t i = 0;
     run->inner.is_first_pass = true;
     run->inner.arena = run->exec->arena;
-    for (; i < statement->let_count; i++) {
+    for (size_t i = 0; i <= statement->let_count; i++) {
+        const struct cqli_let *let =
+            i < statement->let_count ? &statement->lets[i] : statement->result;
+        struct cql_exec exec;
         run->first_reads[i] = run->inner.read_count;
-        BASE_TRY(first_pass_select(run, &statement->lets[i]));
+        if (!let)
+            break;
+        const int rc = cqli_transaction_run_select(run, i, let, &exec, &run->exec->err);
+        cql_result_fini(&exec.result);
+        BASE_TRY(rc);
     }
-    run->first_reads[i++] = run->inner.read_count;
-    int rc = BASE_OK;
-    if (statement->result)
-        rc = first_pass_select(run, statement->result);
-    run->first_reads[i] = run->inner.read_count;
-    return rc == BASE_OK && statement->change_count ? first_pass_changes(run) : rc;
+    run->first_reads[statement->let_count + 1] = run->inner.read_count;
+    return statement->change_count ? cqli_transaction_run_changes(run, &run->exec->err) : BASE_OK;
 }
 
 /* Collects the distinct partitions that the transaction reads or may write. Fails with INVALID if
@@ -81,7 +50,7 @@ static int gather_partitions(struct cqli_transaction_run *run)
     struct model_transaction_partition *all =
         base_arena_alloc(run->exec->arena, (count + 1) * sizeof *all);
     if (!all)
-        return out_of_memory(run);
+        return base_err_no_memory(&run->exec->err, NULL);
     for (size_t i = 0; i < run->inner.read_count; i++)
         all[n++] = (struct model_transaction_partition){run->inner.reads[i].table->id,
                                                         run->inner.reads[i].cmd->pkey};
@@ -141,7 +110,7 @@ static enum cql_progress submit_transaction(struct cqli_transaction_run *run)
     return CQL_DONE;
 }
 
-/* Start and cancellation. */
+/* Start. */
 
 /* Allocates the execution's state, runs the first pass and collects the partitions. */
 static int begin(struct cqli_transaction_run *run)
@@ -152,7 +121,7 @@ static int begin(struct cqli_transaction_run *run)
     run->first_reads = base_arena_alloc(exec->arena, (statement->let_count + 2) * sizeof(size_t));
     run->has_row = base_arena_zalloc(exec->arena, statement->let_count + 1);
     if (!run->values || !run->first_reads || !run->has_row)
-        return out_of_memory(run);
+        return base_err_no_memory(&run->exec->err, NULL);
     if (!exec->ports->ops->transact)
         return base_err_set(&exec->err, BASE_E_INVALID,
                             "transactions are not supported in this context");
@@ -180,10 +149,4 @@ enum cql_progress cqli_transaction_start(struct cql_exec *exec)
     exec->result.kind = CQL_RESULT_VOID;
     exec->rc = begin(run);
     return exec->rc == BASE_OK ? submit_transaction(run) : CQL_DONE;
-}
-
-bool cqli_transaction_cancel(struct cql_exec *exec)
-{
-    (void)exec;
-    return false; /* the port uses the execution's memory until it calls `ready` */
 }

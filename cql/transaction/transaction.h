@@ -11,9 +11,7 @@ struct cqli_prepare;
  * Allocates in p->arena and reports errors in p->err. */
 BASE_MUST int cqli_transaction_prepare(struct cqli_prepare *p, struct cql_prepared *out);
 /* Executes exec->prepared through the `transact` port. Returns CQL_DONE with the status in
- * exec->rc, or CQL_PENDING and calls cqli_exec_finish() later. */
+ * exec->rc, or CQL_PENDING and calls cqli_exec_finish() later. It cannot be cancelled. */
 enum cql_progress cqli_transaction_start(struct cql_exec *exec);
-/* Always returns false, because a pending transaction cannot be cancelled. */
-bool cqli_transaction_cancel(struct cql_exec *exec);
 
 #endif

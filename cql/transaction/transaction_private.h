@@ -96,6 +96,14 @@ struct cqli_transaction_run {
     struct base_arena arena;            /* reset by each call of `decide` */
     struct cql_transaction port;        /* the request passed to the `transact` port */
 };
+/* Runs a SELECT over the rows that were read. The first pass only records its reads. `i` is its
+ * index in run->first_reads. The caller must free exec->result. */
+BASE_MUST int cqli_transaction_run_select(struct cqli_transaction_run *run, size_t i,
+                                          const struct cqli_let *let, struct cql_exec *exec,
+                                          struct base_err *err);
+/* Runs the modifications. The first pass only records their reads and the keys that they may write
+ * (the footprint). */
+BASE_MUST int cqli_transaction_run_changes(struct cqli_transaction_run *run, struct base_err *err);
 /* Implements model_transaction.decide. t->ctx is the struct cqli_transaction_run. */
 BASE_MUST int cqli_transaction_decide(struct model_transaction *t, struct base_err *err);
 

@@ -325,10 +325,11 @@ static const char *places_of(const char *text, enum cqli_restrict_for use)
     ck_assert_int_eq(cql_parse(&prepare_arena, S(text), &statement, &err), BASE_OK);
     p.statement = statement;
     ck_assert_int_eq(cqli_prepare_table(&p, &statement->target, &p.table), BASE_OK);
-    if (cqli_restrictions_prepare(&p, statement->where, use, false, &r) != BASE_OK)
+    if (cqli_restrictions_prepare(&p, statement->where, use, false, false, &r) != BASE_OK ||
+        (use == CQLI_FOR_SELECT && cqli_restrictions_check_filtering(&p, r) != BASE_OK))
         return err.text;
     struct cqli_eval eval = {.arena = &prepare_arena, .ports = &world.ports, .err = &err};
-    ck_assert_int_eq(cqli_restrictions_eval(r, p.table, &eval, &target), BASE_OK);
+    ck_assert_int_eq(cqli_restrictions_eval(r, &eval, &target), BASE_OK);
     first_partition = target.pkey_count ? target.pkeys[0] : (struct base_slice){0};
     int n = snprintf(out, sizeof out, "%zu partitions%s%s:", target.pkey_count,
                      target.static_only ? ", static" : "", target.nothing ? ", nothing" : "");
@@ -497,10 +498,12 @@ static void try_slice(struct rng *rng, unsigned directions)
     ck_assert_int_eq(
         cql_parse(&prepare_arena, S(text), (struct cql_statement **)&p.statement, &err), BASE_OK);
     ck_assert_int_eq(cqli_prepare_table(&p, &p.statement->target, &p.table), BASE_OK);
-    int rc = cqli_restrictions_prepare(&p, p.statement->where, CQLI_FOR_SELECT, false, &r);
+    int rc = cqli_restrictions_prepare(&p, p.statement->where, CQLI_FOR_SELECT, false, false, &r);
+    if (rc == BASE_OK)
+        rc = cqli_restrictions_check_filtering(&p, r);
     ck_assert_msg(rc == BASE_OK, "%s: %s", text, err.text);
     struct cqli_eval eval = {.arena = &prepare_arena, .ports = &world.ports, .err = &err};
-    ck_assert_int_eq(cqli_restrictions_eval(r, p.table, &eval, &target), BASE_OK);
+    ck_assert_int_eq(cqli_restrictions_eval(r, &eval, &target), BASE_OK);
     for (size_t i = 1; i < target.slices.count; i++)
         ck_assert_msg(
             base_slice_compare(target.slices.ranges[i - 1].hi, target.slices.ranges[i].lo) < 0,
