@@ -87,6 +87,13 @@ void cql_wire_in_release(struct cql_wire_in *in)
     }
 }
 
+/* Reports that the stream cannot be decoded any further. */
+static enum cql_wire_step bad_stream(struct base_err *err, const char *why)
+{
+    base_err_set(err, BASE_E_INVALID, "%s", why);
+    return CQL_WIRE_BAD;
+}
+
 /* Decodes and validates the envelope header at `p`, where 9 bytes must be available. */
 static int read_header(const struct cql_wire_in *in, const uint8_t *p, struct cql_message *message,
                        uint32_t *len, struct base_err *err)
@@ -231,11 +238,8 @@ static enum cql_wire_step next_in_segment(struct cql_wire_in *in, struct base_sl
                                                 : BASE_OK;
     if (rc != BASE_OK && classify_error(in, rc, len) == CQL_WIRE_BAD)
         return CQL_WIRE_BAD;
-    if (payload.len < CQL_WIRE_HEADER_LEN || payload.len - CQL_WIRE_HEADER_LEN < len) {
-        base_err_set(err, BASE_E_INVALID,
-                     "A self-contained segment ends in the middle of a message");
-        return CQL_WIRE_BAD;
-    }
+    if (payload.len < CQL_WIRE_HEADER_LEN || payload.len - CQL_WIRE_HEADER_LEN < len)
+        return bad_stream(err, "A self-contained segment ends in the middle of a message");
     message->flags &= (uint8_t)~CQL_FLAG_COMPRESSED;
     message->body = base_slice(payload.data + CQL_WIRE_HEADER_LEN, len);
     *len_used = CQL_WIRE_HEADER_LEN + (size_t)len;
@@ -262,10 +266,8 @@ static enum cql_wire_step read_segment(const struct cql_wire_in *in, struct base
     uint64_t word = base_get_le32(bytes.data) & (lz4 ? UINT32_MAX : 0xFFFFFF);
     if (lz4)
         word |= (uint64_t)bytes.data[4] << 32;
-    if (cql_wire_crc24(bytes.data, word_len) != get_le24(bytes.data + word_len)) {
-        base_err_set(err, BASE_E_INVALID, "Segment header: checksum mismatch");
-        return CQL_WIRE_BAD;
-    }
+    if (cql_wire_crc24(bytes.data, word_len) != get_le24(bytes.data + word_len))
+        return bad_stream(err, "Segment header: checksum mismatch");
     size_t len = word & CQL_WIRE_SEGMENT_PAYLOAD_MAX;
     s->plain_len = lz4 ? (uint32_t)(word >> 17) & CQL_WIRE_SEGMENT_PAYLOAD_MAX : 0;
     s->self_contained = word & (lz4 ? SELF_CONTAINED_LZ4 : SELF_CONTAINED_PLAIN);
@@ -274,10 +276,8 @@ static enum cql_wire_step read_segment(const struct cql_wire_in *in, struct base
     if (bytes.len < s->total)
         return CQL_WIRE_MORE;
     s->payload = base_slice(bytes.data + s->header_len, len);
-    if (cql_wire_crc32(s->payload.data, len) != base_get_le32(s->payload.data + len)) {
-        base_err_set(err, BASE_E_INVALID, "Segment payload: checksum mismatch");
-        return CQL_WIRE_BAD;
-    }
+    if (cql_wire_crc32(s->payload.data, len) != base_get_le32(s->payload.data + len))
+        return bad_stream(err, "Segment payload: checksum mismatch");
     return CQL_WIRE_MESSAGE;
 }
 
@@ -302,12 +302,9 @@ static enum cql_wire_step skip_segment(struct cql_wire_in *in, const struct segm
                                        struct base_err *err)
 {
     size_t len = s->plain_len ? s->plain_len : s->payload.len;
-    if (len > in->discard) {
-        base_err_set(
-            err, BASE_E_INVALID,
-            "Unexpected data after the end of a multi-segment message in its last segment");
-        return CQL_WIRE_BAD;
-    }
+    if (len > in->discard)
+        return bad_stream(
+            err, "Unexpected data after the end of a multi-segment message in its last segment");
     in->discard -= len;
     in->partial = in->discard > 0;
     return CQL_WIRE_MORE;
@@ -342,12 +339,9 @@ static enum cql_wire_step next_multi_segment(struct cql_wire_in *in, const struc
         return CQL_WIRE_BAD;
     if (in->assembly.len < total)
         return CQL_WIRE_MORE;
-    if (in->assembly.len > total) {
-        base_err_set(
-            err, BASE_E_INVALID,
-            "Unexpected data after the end of a multi-segment message in its last segment");
-        return CQL_WIRE_BAD;
-    }
+    if (in->assembly.len > total)
+        return bad_stream(
+            err, "Unexpected data after the end of a multi-segment message in its last segment");
     in->partial = false;
     in->assembly_at = total;
     message->flags &= (uint8_t)~CQL_FLAG_COMPRESSED;
@@ -606,16 +600,6 @@ static int close_segment(struct cql_wire_out *out, bool self_contained)
     return BASE_OK;
 }
 
-static int put_segment(struct cql_wire_out *out, struct base_slice payload, bool close,
-                       bool self_contained)
-{
-    BASE_TRY(begin_segment(out));
-    BASE_TRY(base_buf_put_slice(&out->bytes, payload));
-    if (close)
-        BASE_TRY(close_segment(out, self_contained));
-    return BASE_OK;
-}
-
 /* Moves a message that does not fit in the open segment into a new segment, or into as many as it
  * needs. */
 static int spill(struct cql_wire_out *out)
@@ -634,7 +618,11 @@ static int spill(struct cql_wire_out *out)
     while (rc == BASE_OK && message.len) {
         size_t len =
             message.len < CQL_WIRE_SEGMENT_PAYLOAD_MAX ? message.len : CQL_WIRE_SEGMENT_PAYLOAD_MAX;
-        rc = put_segment(out, base_slice(message.data, len), !fits_one_segment, false);
+        rc = begin_segment(out);
+        if (rc == BASE_OK)
+            rc = base_buf_put(&out->bytes, message.data, len);
+        if (rc == BASE_OK && !fits_one_segment)
+            rc = close_segment(out, false);
         message = base_slice(message.data + len, message.len - len);
     }
     if (rc != BASE_OK) {

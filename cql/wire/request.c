@@ -152,27 +152,6 @@ static int get_values(struct base_reader *r, struct base_arena *arena, uint8_t v
     return BASE_OK;
 }
 
-/* Decodes [bytes] so that out->data is NULL only for a null value, not for an empty one. */
-static bool get_present_bytes(struct base_reader *r, struct base_slice *out)
-{
-    bool is_null;
-    if (!cql_wire_get_bytes(r, out, &is_null))
-        return false;
-    if (!is_null && !out->data)
-        *out = base_slice("", 0);
-    return true;
-}
-
-/* Decodes a [string] so that out->data is never NULL, which would mean that it is absent. */
-static bool get_present_string(struct base_reader *r, struct base_slice *out)
-{
-    if (!cql_wire_get_string(r, out))
-        return false;
-    if (!out->data)
-        *out = base_slice("", 0);
-    return true;
-}
-
 static int check_consistency(uint16_t code, struct base_err *err)
 {
     if (code <= CONSISTENCY_MAX)
@@ -191,12 +170,13 @@ static int get_optional_fields(struct base_reader *r, struct base_arena *arena, 
     o->has_serial_consistency = flags & HAS_SERIAL;
     o->has_timestamp = flags & HAS_TIMESTAMP;
     o->has_now = flags & HAS_NOW;
+    bool is_null;
     bool ok = (!o->has_page_size || cql_wire_get_int(r, &o->page_size)) &&
-              (!(flags & HAS_PAGING_STATE) || get_present_bytes(r, &o->paging_state)) &&
+              (!(flags & HAS_PAGING_STATE) || cql_wire_get_bytes(r, &o->paging_state, &is_null)) &&
               (!o->has_serial_consistency || cql_wire_get_short(r, &o->serial_consistency)) &&
               (!o->has_timestamp || cql_wire_get_long(r, &o->timestamp_us)) &&
               /* The v3 and v4 specifications have no keyspace, but Cassandra accepts one. */
-              (!(flags & HAS_KEYSPACE) || get_present_string(r, &o->keyspace) || version < 5) &&
+              (!(flags & HAS_KEYSPACE) || cql_wire_get_string(r, &o->keyspace) || version < 5) &&
               (!o->has_now || cql_wire_get_int(r, &o->now_s));
     if (!ok)
         return malformed_error(err, "The request's options");
@@ -242,7 +222,7 @@ int cql_get_prepare(uint8_t version, struct base_slice body, struct cql_prepare_
     if (!cql_wire_get_long_string(&r, &out->text) ||
         (version >= 5 && !cql_wire_get_int(&r, &flags)))
         return malformed_error(err, "A PREPARE");
-    if ((flags & PREPARE_HAS_KEYSPACE) && !get_present_string(&r, &out->keyspace))
+    if ((flags & PREPARE_HAS_KEYSPACE) && !cql_wire_get_string(&r, &out->keyspace))
         return malformed_error(err, "A PREPARE");
     return BASE_OK;
 }
@@ -273,8 +253,6 @@ static int get_statement(struct base_reader *r, struct base_arena *arena, uint8_
     if (kind == 0 ? !cql_wire_get_long_string(r, &out->text)
                   : !cql_wire_get_short_bytes(r, &out->id))
         return malformed_error(err, "A BATCH");
-    if (kind == 0 && !out->text.data)
-        out->text = base_slice("", 0);
     int rc = get_values(r, arena, version, false, &values, err);
     out->values = values.values;
     out->value_count = values.value_count;

@@ -174,14 +174,15 @@ bool cql_wire_get_value(struct base_reader *r, uint8_t version, struct cql_value
     return len == -2 || base_reader_fail(r);
 }
 
-/* Allocates `count` items, provided that the remaining input has `item_len_min` bytes for each.
- * Otherwise, or if allocation fails, marks the reader as failed and returns NULL. */
-static void *alloc_items(struct base_reader *r, struct base_arena *arena, size_t count,
+/* Decodes a [short] count into *count and allocates that many items, provided that the remaining
+ * input has `item_len_min` bytes for each. Otherwise, or if allocation fails, marks the reader as
+ * failed and returns NULL. */
+static void *alloc_items(struct base_reader *r, struct base_arena *arena, uint16_t *count,
                          size_t item_len_min, size_t item_size)
 {
     void *out = NULL;
-    if (count <= base_reader_left(r) / item_len_min)
-        out = base_arena_alloc(arena, count ? count * item_size : 1);
+    if (cql_wire_get_short(r, count) && *count <= base_reader_left(r) / item_len_min)
+        out = base_arena_alloc(arena, *count ? *count * item_size : 1);
     if (!out)
         (void)base_reader_fail(r);
     return out;
@@ -193,9 +194,7 @@ bool cql_wire_get_string_list(struct base_reader *r, struct base_arena *arena,
     uint16_t n;
     *items = NULL;
     *count = 0;
-    if (!cql_wire_get_short(r, &n))
-        return false;
-    struct base_slice *list = alloc_items(r, arena, n, 2, sizeof *list);
+    struct base_slice *list = alloc_items(r, arena, &n, 2, sizeof *list);
     if (!list)
         return false;
     for (size_t i = 0; i < n; i++)
@@ -224,9 +223,7 @@ bool cql_wire_get_string_map(struct base_reader *r, struct base_arena *arena,
     uint16_t n;
     *pairs = NULL;
     *count = 0;
-    if (!cql_wire_get_short(r, &n))
-        return false;
-    struct cql_wire_pair *map = alloc_items(r, arena, n, 4, sizeof *map);
+    struct cql_wire_pair *map = alloc_items(r, arena, &n, 4, sizeof *map);
     if (!map)
         return false;
     for (size_t i = 0; i < n; i++)
@@ -243,9 +240,7 @@ bool cql_wire_get_multimap(struct base_reader *r, struct base_arena *arena,
     uint16_t n;
     *entries = NULL;
     *count = 0;
-    if (!cql_wire_get_short(r, &n))
-        return false;
-    struct cql_wire_entry *map = alloc_items(r, arena, n, 4, sizeof *map);
+    struct cql_wire_entry *map = alloc_items(r, arena, &n, 4, sizeof *map);
     if (!map)
         return false;
     for (size_t i = 0; i < n; i++) {
@@ -298,17 +293,13 @@ static bool get_payload(struct base_reader *r, struct base_arena *arena, struct 
 {
     uint16_t n;
     bool is_null;
-    if (!cql_wire_get_short(r, &n))
-        return false;
-    out->payload = alloc_items(r, arena, n, 6, sizeof *out->payload);
+    out->payload = alloc_items(r, arena, &n, 6, sizeof *out->payload);
     if (!out->payload)
         return false;
     for (size_t i = 0; i < n; i++) {
         struct cql_wire_pair *pair = &out->payload[i];
         if (!cql_wire_get_string(r, &pair->key) || !cql_wire_get_bytes(r, &pair->value, &is_null))
             return false;
-        if (!is_null && !pair->value.data)
-            pair->value = base_slice("", 0);
     }
     out->payload_count = n;
     return true;
@@ -424,15 +415,14 @@ static int get_compound(struct base_reader *r, struct base_arena *arena, unsigne
         base_arena_zalloc(arena, (type->param_count + 1) * sizeof *params);
     if (!params)
         return base_err_no_memory(err, "types");
-    int rc = BASE_OK;
-    for (uint32_t i = 0; i < type->param_count && rc == BASE_OK; i++) {
+    for (uint32_t i = 0; i < type->param_count; i++) {
         if (names && !cql_wire_get_string(r, &names[i]))
             return malformed_type_error(err);
-        rc = get_type(r, arena, depth + 1, &params[i], err);
+        BASE_TRY(get_type(r, arena, depth + 1, &params[i], err));
     }
     type->params = params;
-    *out = rc == BASE_OK ? type : NULL;
-    return rc;
+    *out = type;
+    return BASE_OK;
 }
 
 static int get_type(struct base_reader *r, struct base_arena *arena, unsigned depth,

@@ -203,7 +203,8 @@ BASE_MUST int cql_wire_put_type(struct base_buf *buf, uint8_t version,
                                 const struct model_type *type);
 
 /* The decoders below return false if the input is truncated or malformed. *out is then zero, and
- * all further reads from `r` fail. */
+ * all further reads from `r` fail. A decoded slice points into the input even if it is empty, so
+ * its `data` is NULL only for a null value. */
 BASE_MUST bool cql_wire_get_short(struct base_reader *r, uint16_t *out);
 BASE_MUST bool cql_wire_get_int(struct base_reader *r, int32_t *out);
 BASE_MUST bool cql_wire_get_long(struct base_reader *r, int64_t *out);
