@@ -101,16 +101,13 @@ int cqli_check_system_schema(const struct cql_statement *s, struct base_slice ke
 {
     if (!cql_keyspace_is_system(keyspace))
         return BASE_OK;
-    if (!cql_keyspace_is_replicated_system(keyspace))
+    if (!cql_keyspace_is_replicated_system(keyspace) || s->kind == CQL_CREATE_KEYSPACE)
         return base_err_set(err, BASE_E_UNAUTHORIZED, "%.*s keyspace is not user-modifiable.",
                             BASE_SLICE_ARG(keyspace));
     switch (s->kind) {
     case CQL_ALTER_KEYSPACE:
     case CQL_TRUNCATE:
         return BASE_OK;
-    case CQL_CREATE_KEYSPACE:
-        return base_err_set(err, BASE_E_UNAUTHORIZED, "%.*s keyspace is not user-modifiable.",
-                            BASE_SLICE_ARG(keyspace));
     case CQL_DROP_KEYSPACE:
         return base_err_set(err, BASE_E_UNAUTHORIZED, "Cannot DROP <keyspace %.*s>",
                             BASE_SLICE_ARG(keyspace));

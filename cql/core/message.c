@@ -3,12 +3,6 @@
 #include "cql/core/message.h"
 #include "model/type/type.h"
 
-bool cqli_keyspace_is_virtual(struct base_slice keyspace)
-{
-    return base_slice_equal(keyspace, BASE_SLICE_LIT("system_views")) ||
-           base_slice_equal(keyspace, BASE_SLICE_LIT("system_virtual_schema"));
-}
-
 const char *cqli_format_type(const struct model_type *type, char text[CQLI_TYPE_TEXT_SIZE])
 {
     struct base_buf buf;

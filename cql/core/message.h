@@ -15,9 +15,6 @@ const char *cqli_format_type(const struct model_type *type, char text[CQLI_TYPE_
 /* Returns the name of a statement kind, such as "SELECT", for error messages. */
 const char *cqli_statement_name(enum cql_statement_kind kind);
 
-/* Returns true for the keyspaces of virtual tables (system_views, system_virtual_schema). */
-bool cqli_keyspace_is_virtual(struct base_slice keyspace);
-
 /* Like cql_wire_parse_class(), for a type that is nested `depth` levels inside another. */
 BASE_MUST int cqli_wire_parse_class(struct base_arena *arena, struct base_slice text,
                                     unsigned depth, const struct model_type **out,

@@ -83,11 +83,6 @@ static int malformed_error(struct parser *p)
     return base_err_set(p->err, BASE_E_INVALID, "Malformed type class name");
 }
 
-static int no_memory(struct parser *p)
-{
-    return base_err_no_memory(p->err, "types");
-}
-
 static void skip_blanks(struct parser *p)
 {
     while (p->r.p < p->r.end && *p->r.p == ' ')
@@ -120,7 +115,7 @@ static int read_hex(struct parser *p, struct base_slice *out)
     uint8_t *bytes = base_arena_alloc(p->arena, hex.len / 2 + 1);
     *out = (struct base_slice){0};
     if (!bytes)
-        return no_memory(p);
+        return base_err_no_memory(p->err, "types");
     if (hex.len % 2)
         return malformed_error(p);
     for (size_t i = 0; i < hex.len; i++) {
@@ -162,7 +157,7 @@ static int parse_parameters(struct parser *p, struct model_type *type, unsigned 
                                      sizeof *params) != BASE_OK ||
             base_arena_array_reserve(p->arena, (void **)&names, &name_cap, n + 1, sizeof *names) !=
                 BASE_OK)
-            return no_memory(p);
+            return base_err_no_memory(p->err, "types");
         if (!more) /* tested after reserving, so that an empty list has arrays too */
             break;
         if (n == FIELDS_MAX)
@@ -170,7 +165,7 @@ static int parse_parameters(struct parser *p, struct model_type *type, unsigned 
         if (is_udt)
             BASE_TRY(read_hex(p, &names[n]));
         if (is_udt && !accept_char(p, ':'))
-            BASE_TRY(malformed_error(p));
+            return malformed_error(p);
         BASE_TRY(parse_type(p, depth + 1, true, &params[n]));
         type->param_count++;
         more = type->kind != MODEL_TYPE_VECTOR && accept_char(p, ',');
@@ -186,7 +181,7 @@ static int parse_compound(struct parser *p, enum model_type_kind kind, unsigned 
 {
     struct model_type *type = base_arena_zalloc(p->arena, sizeof *type);
     if (!type)
-        return no_memory(p);
+        return base_err_no_memory(p->err, "types");
     type->kind = kind;
     type->frozen = frozen || depth > 0 || kind == MODEL_TYPE_TUPLE || kind == MODEL_TYPE_VECTOR;
     if (!accept_char(p, '('))
@@ -212,7 +207,7 @@ static int parse_custom(struct parser *p, const uint8_t *start, const struct mod
     struct model_type *type = base_arena_zalloc(p->arena, sizeof *type);
     unsigned paren_depth = 0;
     if (!type)
-        return no_memory(p);
+        return base_err_no_memory(p->err, "types");
     for (; p->r.p < p->r.end; p->r.p++) {
         if (*p->r.p == '(')
             paren_depth++;

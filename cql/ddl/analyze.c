@@ -13,8 +13,6 @@
 #include "cql/parse/parse.h"
 #include "model/type/type.h"
 
-#define LIT(text) BASE_SLICE_LIT(text)
-
 /* Returns UNAUTHORIZED if `keyspace` is a system keyspace that the statement may not modify. */
 static int check_not_system(struct cqli_analysis *a, struct base_slice keyspace)
 {
@@ -57,6 +55,33 @@ int cqli_resolve_target_keyspace(struct cqli_analysis *a, const struct model_key
     return *out ? BASE_OK
                 : base_err_set(a->err, BASE_E_NOTFOUND, "Keyspace '%.*s' doesn't exist",
                                BASE_SLICE_ARG(name));
+}
+
+int cqli_check_target_name(struct cqli_analysis *a, const char *what)
+{
+    if (model_name_valid(a->statement->target.name))
+        return BASE_OK;
+    return base_err_set(a->err, BASE_E_INVALID,
+                        "%s name must not be empty, more than %d characters long, or contain "
+                        "non-alphanumeric-underscore characters (got \"%.*s\")",
+                        what, MODEL_NAME_LEN_MAX, BASE_SLICE_ARG(a->statement->target.name));
+}
+
+void cqli_set_table_change(struct cqli_analysis *a, enum model_change_kind kind,
+                           const struct model_table *table)
+{
+    struct model_change *change = &a->out->change;
+    change->kind = kind;
+    change->keyspace = table->keyspace;
+    change->name = table->name;
+    change->table_new = table;
+    change->table_id = table->id;
+}
+
+void cqli_append_name(char *text, size_t size, struct base_slice name)
+{
+    const size_t len = strlen(text);
+    snprintf(text + len, size - len, "%s%.*s", len ? ", " : "", BASE_SLICE_ARG(name));
 }
 
 /* Type name resolution. */
@@ -188,11 +213,9 @@ static int class_to_cql_type(struct cqli_analysis *a, struct base_slice quoted,
         return base_err_set(a->err, BASE_E_INVALID,
                             "custom types are not supported: unknown class %.*s",
                             BASE_SLICE_ARG(quoted));
-    base_buf_init(&out, 1 << 16);
+    base_buf_init_in_arena(&out, a->arena, 1 << 16);
     rc = model_type_print(type, &out);
-    if (rc == BASE_OK)
-        rc = base_arena_copy(a->arena, base_buf_view(&out), text);
-    base_buf_fini(&out);
+    *text = base_buf_view(&out);
     return rc == BASE_OK ? rc
                          : base_err_set(a->err, rc, "type %.*s: %s", BASE_SLICE_ARG(quoted),
                                         base_err_describe(rc));
@@ -215,12 +238,7 @@ static int create_keyspace(struct cqli_analysis *a)
 {
     struct base_slice name = a->statement->target.name;
     struct model_change *change = &a->out->change;
-    if (!model_name_valid(name))
-        return base_err_set(
-            a->err, BASE_E_INVALID,
-            "Keyspace name must not be empty, more than %d characters long, or contain "
-            "non-alphanumeric-underscore characters (got \"%.*s\")",
-            MODEL_NAME_LEN_MAX, BASE_SLICE_ARG(name));
+    BASE_TRY(cqli_check_target_name(a, "Keyspace"));
     struct model_keyspace *keyspace = base_arena_zalloc(a->arena, sizeof *keyspace);
     if (!keyspace)
         return cqli_no_memory(a);
@@ -301,66 +319,48 @@ static int drop_unsupported_object(struct cqli_analysis *a)
 
 /* Entry points. */
 
+static int analyze_by_kind(struct cqli_analysis *a)
+{
+    const struct cql_statement *s = a->statement;
+    switch (s->kind) {
+    case CQL_CREATE_KEYSPACE:
+    case CQL_ALTER_KEYSPACE:
+    case CQL_DROP_KEYSPACE:
+        return analyze_keyspace(a);
+    case CQL_CREATE_TYPE:
+    case CQL_ALTER_TYPE:
+    case CQL_DROP_TYPE:
+        return cqli_analyze_type(a);
+    case CQL_CREATE_TABLE:
+    case CQL_ALTER_TABLE:
+    case CQL_DROP_TABLE:
+    case CQL_TRUNCATE:
+        return cqli_analyze_table(a);
+    case CQL_CREATE_INDEX:
+    case CQL_DROP_INDEX:
+        return cqli_analyze_index(a);
+    case CQL_CREATE_VIEW:
+    case CQL_ALTER_VIEW:
+    case CQL_DROP_VIEW:
+        return cqli_analyze_view(a);
+    case CQL_UNSUPPORTED:
+        return s->absent ? drop_unsupported_object(a)
+                         : base_err_set(a->err, BASE_E_INVALID, "%s is not supported: %s",
+                                        s->refused, s->unsupported_reason);
+    default:
+        return base_err_set(a->err, BASE_E_INVALID,
+                            "%s is not a schema change: only schema statements are supported here; "
+                            "use SQL to read and write rows",
+                            cqli_statement_name(s->kind));
+    }
+}
+
 int cql_analyze_ddl(struct base_arena *arena, const struct cql_statement *statement,
                     const struct cql_context *context, struct cql_ddl *out, struct base_err *err)
 {
     struct cqli_analysis a = {arena, statement, context, out, err};
     *out = (struct cql_ddl){.change = {.expected_epoch = context->schema->epoch}};
-    int rc = BASE_E_INTERNAL;
-    switch (statement->kind) {
-    case CQL_CREATE_KEYSPACE:
-    case CQL_ALTER_KEYSPACE:
-    case CQL_DROP_KEYSPACE:
-        rc = analyze_keyspace(&a);
-        break;
-    case CQL_CREATE_TYPE:
-    case CQL_ALTER_TYPE:
-    case CQL_DROP_TYPE:
-        rc = cqli_analyze_type(&a);
-        break;
-    case CQL_CREATE_TABLE:
-    case CQL_ALTER_TABLE:
-    case CQL_DROP_TABLE:
-    case CQL_TRUNCATE:
-        rc = cqli_analyze_table(&a);
-        break;
-    case CQL_CREATE_INDEX:
-    case CQL_DROP_INDEX:
-        rc = cqli_analyze_index(&a);
-        break;
-    case CQL_CREATE_VIEW:
-    case CQL_ALTER_VIEW:
-    case CQL_DROP_VIEW:
-        rc = cqli_analyze_view(&a);
-        break;
-    case CQL_UNSUPPORTED:
-        rc = statement->absent ? drop_unsupported_object(&a)
-                               : base_err_set(err, BASE_E_INVALID, "%s is not supported: %s",
-                                              statement->refused, statement->unsupported_reason);
-        break;
-    case CQL_USE:
-    case CQL_SELECT:
-    case CQL_INSERT:
-    case CQL_UPDATE:
-    case CQL_DELETE:
-    case CQL_BATCH:
-    case CQL_TRANSACTION:
-    case CQL_CREATE_ROLE:
-    case CQL_ALTER_ROLE:
-    case CQL_DROP_ROLE:
-    case CQL_LIST_ROLES:
-    case CQL_GRANT_ROLE:
-    case CQL_REVOKE_ROLE:
-    case CQL_GRANT:
-    case CQL_REVOKE:
-    case CQL_LIST_PERMISSIONS:
-    case CQL_DESCRIBE:
-        rc = base_err_set(err, BASE_E_INVALID,
-                          "%s is not a schema change: only schema statements are supported here; "
-                          "use SQL to read and write rows",
-                          cqli_statement_name(statement->kind));
-        break;
-    }
+    const int rc = analyze_by_kind(&a);
     if (rc != BASE_OK) /* The name remains, so that the caller can create a default keyspace. */
         *out = (struct cql_ddl){.change.keyspace = out->change.keyspace};
     return rc;

@@ -18,41 +18,24 @@
 
 /* The index target. */
 
-static const char *target_name(enum model_index_target target)
-{
-    switch (target) {
-    case MODEL_INDEX_VALUE:
-    case MODEL_INDEX_VALUES:
-        return "values";
-    case MODEL_INDEX_KEYS:
-        return "keys";
-    case MODEL_INDEX_ENTRIES:
-        return "entries";
-    case MODEL_INDEX_FULL:
-        return "full";
-    }
-    return "";
-}
+static const char *const target_names[] = {[MODEL_INDEX_VALUE] = "values",
+                                           [MODEL_INDEX_VALUES] = "values",
+                                           [MODEL_INDEX_KEYS] = "keys",
+                                           [MODEL_INDEX_ENTRIES] = "entries",
+                                           [MODEL_INDEX_FULL] = "full"};
 
 /* Converts a parsed target. Without a modifier, the index covers the column's value, or the element
  * values of a non-frozen collection. */
 static enum model_index_target convert_target(enum cql_index_target target,
                                               const struct model_type *type)
 {
-    switch (target) {
-    case CQL_INDEX_PLAIN:
-        return model_type_is_collection(type) && !type->frozen ? MODEL_INDEX_VALUES
-                                                               : MODEL_INDEX_VALUE;
-    case CQL_INDEX_VALUES:
-        return MODEL_INDEX_VALUES;
-    case CQL_INDEX_KEYS:
-        return MODEL_INDEX_KEYS;
-    case CQL_INDEX_ENTRIES:
-        return MODEL_INDEX_ENTRIES;
-    case CQL_INDEX_FULL:
-        return MODEL_INDEX_FULL;
-    }
-    return MODEL_INDEX_VALUE;
+    static const enum model_index_target targets[] = {[CQL_INDEX_VALUES] = MODEL_INDEX_VALUES,
+                                                      [CQL_INDEX_KEYS] = MODEL_INDEX_KEYS,
+                                                      [CQL_INDEX_ENTRIES] = MODEL_INDEX_ENTRIES,
+                                                      [CQL_INDEX_FULL] = MODEL_INDEX_FULL};
+    if (target != CQL_INDEX_PLAIN)
+        return targets[target];
+    return model_type_is_collection(type) && !type->frozen ? MODEL_INDEX_VALUES : MODEL_INDEX_VALUE;
 }
 
 static int check_type(struct cqli_analysis *a, const struct model_type *type)
@@ -91,7 +74,7 @@ static int check_target(struct cqli_analysis *a, const struct model_table *table
                             "Cannot create %s() index on frozen column %.*s. Frozen collections "
                             "are immutable and must be "
                             "fully indexed by using the 'full(%.*s)' modifier",
-                            target_name(target), BASE_SLICE_ARG(name), BASE_SLICE_ARG(name));
+                            target_names[target], BASE_SLICE_ARG(name), BASE_SLICE_ARG(name));
     if (!(collection && type->frozen) && target == MODEL_INDEX_FULL)
         return base_err_set(a->err, BASE_E_INVALID,
                             "full() indexes can only be created on frozen collections");
@@ -99,11 +82,11 @@ static int check_target(struct cqli_analysis *a, const struct model_table *table
         return base_err_set(
             a->err, BASE_E_INVALID,
             "Cannot create %s() index on %.*s. Non-collection columns only support simple indexes",
-            target_name(target), BASE_SLICE_ARG(name));
+            target_names[target], BASE_SLICE_ARG(name));
     if (!map && (target == MODEL_INDEX_KEYS || target == MODEL_INDEX_ENTRIES))
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot create index on %s of column %.*s with non-map type",
-                            target_name(target), BASE_SLICE_ARG(name));
+                            target_names[target], BASE_SLICE_ARG(name));
     if (model_type_is_multicell(type) && !collection)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot create index on non-frozen UDT column %.*s",
@@ -277,16 +260,6 @@ static struct model_table *copy_table(struct cqli_analysis *a, const struct mode
     return table;
 }
 
-static void set_alter_table_change(struct cqli_analysis *a, const struct model_table *table)
-{
-    struct model_change *change = &a->out->change;
-    change->kind = MODEL_CHANGE_TABLE_ALTER;
-    change->keyspace = table->keyspace;
-    change->name = table->name;
-    change->table_new = table;
-    change->table_id = table->id;
-}
-
 /* Returns an existing index with the same column, target and kind (legacy or storage-attached), or
  * NULL. */
 static const struct model_index *find_duplicate(const struct model_table *table,
@@ -333,7 +306,7 @@ static int add_index(struct cqli_analysis *a, const struct model_table *old,
     for (; at > 0 && base_slice_compare(indexes[at - 1].name, index.name) > 0; at--)
         indexes[at] = indexes[at - 1];
     indexes[at] = index;
-    set_alter_table_change(a, table);
+    cqli_set_table_change(a, MODEL_CHANGE_TABLE_ALTER, table);
     return BASE_OK;
 }
 
@@ -397,7 +370,7 @@ static int drop_index(struct cqli_analysis *a, const struct model_keyspace *keys
     size_t at = (size_t)(index - old->indexes);
     memmove(indexes + at, indexes + at + 1, (table->index_count - at - 1) * sizeof *indexes);
     table->index_count--;
-    set_alter_table_change(a, table);
+    cqli_set_table_change(a, MODEL_CHANGE_TABLE_ALTER, table);
     return BASE_OK;
 }
 

@@ -11,8 +11,6 @@
 #include "cql/parse/parse.h"
 #include "model/type/key.h"
 
-#define LIT(text) BASE_SLICE_LIT(text)
-
 /* A table under construction. The arrays can hold every column that the statement may produce. */
 struct draft {
     struct model_table table;
@@ -36,7 +34,7 @@ static int compare_columns(const void *a, const void *b)
     const struct model_column *x = a, *y = b;
     if (x->kind != y->kind)
         return x->kind < y->kind ? -1 : 1;
-    if (x->kind == MODEL_COLUMN_PARTITION_KEY || x->kind == MODEL_COLUMN_CLUSTERING)
+    if (model_column_is_key(x))
         return x->position < y->position ? -1 : x->position > y->position;
     return base_slice_compare(x->name, y->name);
 }
@@ -152,7 +150,7 @@ static int set_key_column(struct cqli_analysis *a, struct draft *draft, struct b
         return base_err_set(a->err, BASE_E_INVALID,
                             "Unknown column '%.*s' referenced in PRIMARY KEY for table '%.*s'",
                             BASE_SLICE_ARG(name), BASE_SLICE_ARG(table));
-    if (column->kind == MODEL_COLUMN_PARTITION_KEY || column->kind == MODEL_COLUMN_CLUSTERING)
+    if (model_column_is_key(column))
         return base_err_set(a->err, BASE_E_INVALID,
                             "Duplicate column '%.*s' in PRIMARY KEY clause for table '%.*s'",
                             BASE_SLICE_ARG(name), BASE_SLICE_ARG(table));
@@ -314,9 +312,7 @@ static int create_columns(struct cqli_analysis *a, const struct model_keyspace *
             return base_err_set(a->err, BASE_E_INVALID,
                                 "Duplicate column '%.*s' declaration for table '%.*s'",
                                 BASE_SLICE_ARG(def->name), BASE_SLICE_ARG(draft->table.name));
-        int rc = resolve_column(a, keyspace, def, &type);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(resolve_column(a, keyspace, def, &type));
         add_column(draft, def, type, draft->table.next_column_id++);
     }
     BASE_TRY(set_primary_key(a, draft));
@@ -332,12 +328,7 @@ static int create_table(struct cqli_analysis *a, const struct model_keyspace *ke
 {
     struct base_slice name = a->statement->target.name;
     struct draft *draft;
-    if (!model_name_valid(name))
-        return base_err_set(
-            a->err, BASE_E_INVALID,
-            "Table name must not be empty, more than %d characters long, or contain "
-            "non-alphanumeric-underscore characters (got \"%.*s\")",
-            MODEL_NAME_LEN_MAX, BASE_SLICE_ARG(name));
+    BASE_TRY(cqli_check_target_name(a, "Table"));
     BASE_TRY(make_draft(a, NULL, &draft));
     draft->table.id = a->context->new_id;
     draft->table.keyspace = keyspace->name;
@@ -349,18 +340,14 @@ static int create_table(struct cqli_analysis *a, const struct model_keyspace *ke
     else
         model_table_options_default(&draft->table.options);
     draft->table.options.compact = a->statement->compact_storage;
-    int rc = create_columns(a, keyspace, draft);
-    if (rc == BASE_OK && a->statement->compact_storage)
-        rc = check_compact(a, &draft->table);
-    if (rc == BASE_OK)
-        rc = cqli_apply_table_options(a, a->statement->properties, &draft->table.options,
-                                      &draft->table.id);
-    if (rc == BASE_OK && !compared) /* the comparison reports a misplaced counter */
-        rc = check_counters(a, &draft->table);
-    a->out->change.kind = MODEL_CHANGE_TABLE_CREATE;
-    a->out->change.table_new = &draft->table;
-    a->out->change.table_id = draft->table.id;
-    return rc;
+    BASE_TRY(create_columns(a, keyspace, draft));
+    if (a->statement->compact_storage)
+        BASE_TRY(check_compact(a, &draft->table));
+    BASE_TRY(cqli_apply_table_options(a, a->statement->properties, &draft->table.options,
+                                      &draft->table.id));
+    cqli_set_table_change(a, MODEL_CHANGE_TABLE_CREATE, &draft->table);
+    /* The comparison reports a misplaced counter. */
+    return compared ? BASE_OK : check_counters(a, &draft->table);
 }
 
 /* ALTER TABLE. */
@@ -454,15 +441,13 @@ static int alter_add_columns(struct cqli_analysis *a, const struct model_keyspac
 static int check_not_indexed(struct cqli_analysis *a, const struct draft *draft,
                              const struct model_column *column, const char *action)
 {
-    char names[512];
-    size_t n = 0;
-    for (size_t i = 0; i < draft->table.index_count && n < sizeof names; i++)
+    char names[512] = "";
+    for (size_t i = 0; i < draft->table.index_count; i++)
         if (draft->table.indexes[i].column == column->id)
-            n += (size_t)snprintf(names + n, sizeof names - n, "%s%.*s", n ? ", " : "",
-                                  BASE_SLICE_ARG(draft->table.indexes[i].name));
-    return n == 0 ? BASE_OK
-                  : base_err_set(
-                        a->err, BASE_E_INVALID,
+            cqli_append_name(names, sizeof names, draft->table.indexes[i].name);
+    if (!names[0])
+        return BASE_OK;
+    return base_err_set(a->err, BASE_E_INVALID,
                         "Cannot %s column %.*s because it has dependent secondary indexes (%s)",
                         action, BASE_SLICE_ARG(column->name), names);
 }
@@ -493,7 +478,7 @@ static int alter_drop_columns(struct cqli_analysis *a, struct draft *draft)
                 continue;
             return column_not_found_error(a, draft, item->name);
         }
-        if (column->kind == MODEL_COLUMN_PARTITION_KEY || column->kind == MODEL_COLUMN_CLUSTERING)
+        if (model_column_is_key(column))
             return base_err_set(a->err, BASE_E_INVALID, "Cannot drop PRIMARY KEY column %.*s",
                                 BASE_SLICE_ARG(item->name));
         BASE_TRY(check_not_indexed(a, draft, column, "drop"));
@@ -521,7 +506,7 @@ static int alter_rename_columns(struct cqli_analysis *a, struct draft *draft)
                 continue;
             return cqli_undefined_column_error(a->err, &draft->table, item->name);
         }
-        if (column->kind != MODEL_COLUMN_PARTITION_KEY && column->kind != MODEL_COLUMN_CLUSTERING)
+        if (!model_column_is_key(column))
             return base_err_set(a->err, BASE_E_INVALID, "Cannot rename non PRIMARY KEY column %.*s",
                                 BASE_SLICE_ARG(item->name));
         if (find_column(draft, item->other))
@@ -567,21 +552,21 @@ static int alter_table(struct cqli_analysis *a, const struct model_keyspace *key
     if (old->options.compact && old->clustering_count && a->statement->alter == CQL_ALTER_DROP)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot drop the value column of a COMPACT STORAGE table");
-    int rc = BASE_OK;
     switch (a->statement->alter) {
     case CQL_ALTER_ADD:
-        rc = alter_add_columns(a, keyspace, old, draft);
+        BASE_TRY(alter_add_columns(a, keyspace, old, draft));
         break;
     case CQL_ALTER_DROP:
-        rc = alter_drop_columns(a, draft);
+        BASE_TRY(alter_drop_columns(a, draft));
         break;
     case CQL_ALTER_RENAME:
-        rc = alter_rename_columns(a, draft);
+        BASE_TRY(alter_rename_columns(a, draft));
         break;
     case CQL_ALTER_WITH:
-        rc = cqli_apply_table_options(a, a->statement->properties, &draft->table.options, NULL);
-        if (rc == BASE_OK && old->view_count && draft->table.options.gc_grace_s == 0)
-            rc = base_err_set(
+        BASE_TRY(
+            cqli_apply_table_options(a, a->statement->properties, &draft->table.options, NULL));
+        if (old->view_count && draft->table.options.gc_grace_s == 0)
+            return base_err_set(
                 a->err, BASE_E_INVALID,
                 "Cannot alter gc_grace_seconds of the base table of a materialized view to 0, "
                 "since "
@@ -589,22 +574,15 @@ static int alter_table(struct cqli_analysis *a, const struct model_keyspace *key
                 "might cause undelivered updates to expire before being replayed.");
         break;
     case CQL_ALTER_COLUMN_TYPE:
-        rc = base_err_set(a->err, BASE_E_INVALID, "Altering column types is no longer supported");
-        break;
+        return base_err_set(a->err, BASE_E_INVALID, "Altering column types is no longer supported");
     case CQL_ALTER_NONE:
-        rc = base_err_set(a->err, BASE_E_SYNTAX, "ALTER TABLE takes ADD, DROP, RENAME and WITH");
-        break;
+        return base_err_set(a->err, BASE_E_SYNTAX, "ALTER TABLE takes ADD, DROP, RENAME and WITH");
     }
-    if (rc != BASE_OK)
-        return rc;
     finish_columns(draft);
-    a->out->change.kind = MODEL_CHANGE_TABLE_ALTER;
-    a->out->change.table_new = &draft->table;
-    a->out->change.table_id = old->id;
-    rc = check_static(a, &draft->table);
-    if (rc == BASE_OK)
-        rc = check_counters(a, &draft->table);
-    return rc == BASE_OK ? detect_unchanged(a, old, &a->out->nothing) : rc;
+    cqli_set_table_change(a, MODEL_CHANGE_TABLE_ALTER, &draft->table);
+    BASE_TRY(check_static(a, &draft->table));
+    BASE_TRY(check_counters(a, &draft->table));
+    return detect_unchanged(a, old, &a->out->nothing);
 }
 
 /* Entry point. */

@@ -17,14 +17,6 @@ struct draft {
     struct model_column *columns; /* at most as many as the base table `from` has */
 };
 
-/* Appends `name` to the comma-separated list in `text`, truncating it to fit. */
-static void append_name(char *text, size_t size, struct base_slice name)
-{
-    size_t len = strlen(text);
-    if (len < size)
-        snprintf(text + len, size - len, "%s%.*s", len ? ", " : "", BASE_SLICE_ARG(name));
-}
-
 static const struct model_column *find_column(const struct draft *draft, struct base_slice name)
 {
     for (size_t i = 0; i < draft->table.column_count; i++)
@@ -158,7 +150,7 @@ static int check_keys(struct cqli_analysis *a, const struct draft *draft)
     for (size_t i = 0; i < draft->from->column_count; i++)
         if (model_column_is_key(&draft->from->columns[i]) &&
             !find_column(draft, draft->from->columns[i].name))
-            append_name(missing, sizeof missing, draft->from->columns[i].name);
+            cqli_append_name(missing, sizeof missing, draft->from->columns[i].name);
     if (missing[0])
         return base_err_set(
             a->err, BASE_E_INVALID,
@@ -167,7 +159,7 @@ static int check_keys(struct cqli_analysis *a, const struct draft *draft)
             BASE_SLICE_ARG(draft->table.name), missing, BASE_SLICE_ARG(draft->from->name));
     for (size_t i = 0; i < draft->table.column_count; i++)
         if (!model_column_is_key(model_table_column(draft->from, draft->columns[i].name))) {
-            append_name(others, sizeof others, draft->columns[i].name);
+            cqli_append_name(others, sizeof others, draft->columns[i].name);
             count++;
         }
     return count < 2 ? BASE_OK
@@ -199,7 +191,7 @@ static int set_conditions(struct cqli_analysis *a, struct draft *draft)
     BASE_TRY(cqli_analyze_view_where(a, draft->from, &draft->view));
     for (size_t i = 0; i < draft->table.partition_key_count + draft->table.clustering_count; i++)
         if (!is_restricted(draft, &draft->columns[i]))
-            append_name(missing, sizeof missing, draft->columns[i].name);
+            cqli_append_name(missing, sizeof missing, draft->columns[i].name);
     return missing[0]
                ? base_err_set(
                      a->err, BASE_E_INVALID,
@@ -288,26 +280,8 @@ static int make_view_change(struct cqli_analysis *a, const struct model_keyspace
                                         .next_column_id = from->next_column_id,
                                         .next_index_id = 1,
                                         .truncated_us = INT64_MIN};
-    a->out->change.kind = MODEL_CHANGE_TABLE_CREATE;
-    a->out->change.table_new = &draft->table;
-    int rc = build_view(a, draft);
-    a->out->change.table_id = draft->table.id;
-    return rc;
-}
-
-/* Checks that the base table `from` exists and is not a view, and that the view's name is valid. */
-static int check_base_and_name(struct cqli_analysis *a, const struct model_table *from)
-{
-    struct base_slice view = a->statement->target.name;
-    if (!from || from->view)
-        return base_err_set(a->err, BASE_E_NOTFOUND, "Base table '%.*s' doesn't exist",
-                            BASE_SLICE_ARG(a->statement->from.name));
-    if (!model_name_valid(view))
-        return base_err_set(
-            a->err, BASE_E_INVALID,
-            "Table name must not be empty, more than %d characters long, or contain "
-            "non-alphanumeric-underscore characters (got \"%.*s\")",
-            MODEL_NAME_LEN_MAX, BASE_SLICE_ARG(view));
+    BASE_TRY(build_view(a, draft));
+    cqli_set_table_change(a, MODEL_CHANGE_TABLE_CREATE, &draft->table);
     return BASE_OK;
 }
 
@@ -340,7 +314,10 @@ static int create_view(struct cqli_analysis *a, const struct model_keyspace *key
                             "Cannot create a materialized view on a table in a different keyspace");
     const struct model_table *from =
         model_schema_table(a->context->schema, keyspace->name, s->from.name);
-    BASE_TRY(check_base_and_name(a, from));
+    if (!from || from->view)
+        return base_err_set(a->err, BASE_E_NOTFOUND, "Base table '%.*s' doesn't exist",
+                            BASE_SLICE_ARG(s->from.name));
+    BASE_TRY(cqli_check_target_name(a, "Table"));
     if (old && !old->view)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot create materialized view '%.*s' - a table with the same name "
@@ -364,20 +341,17 @@ static int alter_view(struct cqli_analysis *a, const struct model_table *old)
     if (!table)
         return cqli_no_memory(a);
     *table = *old;
-    int rc = cqli_apply_table_options(a, a->statement->properties, &table->options, NULL);
-    if (rc == BASE_OK)
-        rc = check_options(a, table, old->options.cdc);
-    if (rc == BASE_OK && table->options.default_time_to_live_s)
-        rc = base_err_set(
+    BASE_TRY(cqli_apply_table_options(a, a->statement->properties, &table->options, NULL));
+    BASE_TRY(check_options(a, table, old->options.cdc));
+    if (table->options.default_time_to_live_s)
+        return base_err_set(
             a->err, BASE_E_INVALID,
             "Forbidden default_time_to_live detected for a materialized view. Data in a "
             "materialized view always expire at the same time than the corresponding data in the "
             "parent table. default_time_to_live must be set to zero, see CASSANDRA-12868 for more "
             "information");
-    a->out->change.kind = MODEL_CHANGE_TABLE_ALTER;
-    a->out->change.table_new = table;
-    a->out->change.table_id = old->id;
-    return rc;
+    cqli_set_table_change(a, MODEL_CHANGE_TABLE_ALTER, table);
+    return BASE_OK;
 }
 
 int cqli_analyze_view(struct cqli_analysis *a)

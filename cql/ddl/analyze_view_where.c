@@ -45,9 +45,8 @@ static int check_relation(struct cqli_prepare *p, const struct cql_relation *rel
         return base_err_set(p->err, BASE_E_INVALID,
                             "Cannot use token relation when defining a materialized view");
     struct base_slice name = relation->columns->name;
-    const struct model_column *column = model_table_column(p->table, name);
-    if (!column)
-        return cqli_undefined_column_error(p->err, p->table, name);
+    const struct model_column *column;
+    BASE_TRY(cqli_column_find(p, name, &column));
     if (relation->op != CQL_OP_IS_NOT_NULL && relation->left != CQL_LEFT_TUPLE &&
         !model_column_is_key(column))
         return base_err_set(p->err, BASE_E_INVALID,
@@ -68,9 +67,7 @@ static int check_relations(struct cqli_prepare *p, const struct cql_relation *re
     struct cql_relation *filters = NULL, **end = &filters;
     const struct cqli_restrictions *restrictions;
     for (const struct cql_relation *relation = relations; relation; relation = relation->next) {
-        int rc = check_relation(p, relation);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(check_relation(p, relation));
         if (relation->op == CQL_OP_IS_NOT_NULL)
             continue;
         struct cql_relation *copy = base_arena_alloc(p->arena, sizeof *copy);
@@ -131,16 +128,15 @@ static int evaluate_operands(struct cqli_prepare *p, const struct cql_relation *
                              struct base_slice *out)
 {
     struct base_buf values;
-    int rc = BASE_OK;
     base_buf_init_in_arena(&values, p->arena, OPERANDS_SIZE_MAX);
     if (relation->op == CQL_OP_IN) {
-        for (const struct cql_term *i = relation->value->items; rc == BASE_OK && i; i = i->next)
-            rc = append_operand(p, relation, i, &values);
+        for (const struct cql_term *i = relation->value->items; i; i = i->next)
+            BASE_TRY(append_operand(p, relation, i, &values));
     } else {
-        rc = append_operand(p, relation, relation->value, &values);
+        BASE_TRY(append_operand(p, relation, relation->value, &values));
     }
     *out = base_buf_view(&values);
-    return rc;
+    return BASE_OK;
 }
 
 /* Conditions. */
@@ -234,10 +230,9 @@ int cqli_analyze_view_where(struct cqli_analysis *a, const struct model_table *t
     w.conditions = base_arena_alloc(a->arena, capacity * sizeof *w.conditions);
     if (!w.conditions)
         return cqli_no_memory(a);
-    int rc = BASE_OK;
-    for (const struct cql_relation *i = relations; rc == BASE_OK && i; i = i->next)
-        rc = add_relation(&w, i);
+    for (const struct cql_relation *i = relations; i; i = i->next)
+        BASE_TRY(add_relation(&w, i));
     view->conditions = w.conditions;
     view->condition_count = w.count;
-    return rc;
+    return BASE_OK;
 }

@@ -36,18 +36,17 @@ int cqli_parse_compaction_options(struct cqli_analysis *a, const struct cql_term
                                   struct model_options *out)
 {
     struct cqli_map map;
-    int rc = cqli_map_from_term(a, "compaction", value, &map);
+    BASE_TRY(cqli_map_from_term(a, "compaction", value, &map));
     struct base_slice class = cqli_map_take(&map, "class");
-    if (rc == BASE_OK && class.data)
-        rc = cqli_map_put(a, &map, "class", cqli_strip_java_package(class));
+    if (class.data)
+        BASE_TRY(cqli_map_put(a, &map, "class", cqli_strip_java_package(class)));
     const struct model_options given = {map.items, map.count};
-    if (rc == BASE_OK && !a->context->compares_only)
-        rc = check_options(a, &given);
-    if (rc != BASE_OK)
-        return rc;
+    if (!a->context->compares_only)
+        BASE_TRY(check_options(a, &given));
     /* As in Cassandra, the schema shows the thresholds even if the statement omits them. */
-    if (model_compaction_parse_stored(&given).strategy != MODEL_STRATEGY_UNIFIED &&
-        (rc = add_default(a, &map, "min_threshold", "4")) == BASE_OK)
-        rc = add_default(a, &map, "max_threshold", "32");
-    return rc == BASE_OK ? cqli_map_to_options(a, &map, out) : rc;
+    if (model_compaction_parse_stored(&given).strategy != MODEL_STRATEGY_UNIFIED) {
+        BASE_TRY(add_default(a, &map, "min_threshold", "4"));
+        BASE_TRY(add_default(a, &map, "max_threshold", "32"));
+    }
+    return cqli_map_to_options(a, &map, out);
 }

@@ -14,9 +14,9 @@ struct cql_term;
 /* Appends a CREATE TABLE statement in the format of Cassandra's DESCRIBE. If `is_virtual` is set,
  * the definition is wrapped in a comment because no statement can create such a table. If
  * `internals` is set, the output includes the table id and is followed by ALTER TABLE statements
- * that reproduce the dropped columns. */
+ * that reproduce the dropped columns. `as_declared` lists the columns in the order of their ids. */
 BASE_MUST int cqli_describe_table(const struct model_table *table, bool is_virtual, bool internals,
-                                  struct base_buf *out);
+                                  bool as_declared, struct base_buf *out);
 /* Appends the CREATE MATERIALIZED VIEW statement of `view`, whose base table is `table`.
  * `internals` adds the view's id. */
 BASE_MUST int cqli_describe_view(const struct model_table *view, const struct model_table *table,
@@ -40,6 +40,11 @@ int cqli_no_memory(struct cqli_analysis *a);
  * may not modify that keyspace, and NOTFOUND if it does not exist. */
 BASE_MUST int cqli_resolve_target_keyspace(struct cqli_analysis *a,
                                            const struct model_keyspace **out);
+/* Returns INVALID unless the statement's target has a valid name. `what` is "Keyspace" or "Table". */
+BASE_MUST int cqli_check_target_name(struct cqli_analysis *a, const char *what);
+/* Makes the change create or alter `table`. */
+void cqli_set_table_change(struct cqli_analysis *a, enum model_change_kind kind,
+                           const struct model_table *table);
 /* Parses `text` as a type, resolving user-defined types in `keyspace`. */
 BASE_MUST int cqli_resolve_type(struct cqli_analysis *a, const struct model_keyspace *keyspace,
                                 struct base_slice text, const struct model_type **out);
@@ -78,18 +83,13 @@ struct cqli_map {
  * not a flat map with unique keys, or LIMIT if it has too many entries. */
 BASE_MUST int cqli_map_from_term(struct cqli_analysis *a, const char *what,
                                  const struct cql_term *term, struct cqli_map *map);
+/* Returns the index of `key` in the map, or map->count if it is absent. */
+size_t cqli_map_find(const struct cqli_map *map, struct base_slice key);
 /* Removes `key` from the map and returns its value. The result's `data` is NULL if it is absent. */
 struct base_slice cqli_map_take(struct cqli_map *map, const char *key);
 /* Appends an entry without checking for a duplicate key. Returns LIMIT if the map is full. */
 BASE_MUST int cqli_map_put(struct cqli_analysis *a, struct cqli_map *map, const char *key,
                            struct base_slice value);
-/* Removes `key` from the map, if present. Returns CONFIG if its value is not a number in [min,
- * max], or is not an integer although `integer` is set. */
-BASE_MUST int cqli_map_check_number(struct cqli_analysis *a, struct cqli_map *map, const char *key,
-                                    double min, double max, bool integer);
-/* Returns CONFIG, naming an option that `of` does not recognize, unless the map is empty. */
-BASE_MUST int cqli_map_check_empty(struct cqli_analysis *a, const struct cqli_map *map,
-                                   const char *of);
 /* Validates the map `value` of the compaction property and sets *out to the options to store. */
 BASE_MUST int cqli_parse_compaction_options(struct cqli_analysis *a, const struct cql_term *value,
                                             struct model_options *out);
@@ -104,6 +104,8 @@ bool cqli_slice_to_i64(struct base_slice text, int64_t *out);
 bool cqli_slice_to_double(struct base_slice text, double *out);
 bool cqli_slice_to_bool(struct base_slice text, bool *out);
 
+/* Appends `name` to the comma-separated list in `text`, truncating it to fit. */
+void cqli_append_name(char *text, size_t size, struct base_slice name);
 /* Adds a client warning to a->out. It is dropped if the list is full or memory runs out. */
 void cqli_ddl_warn(struct cqli_analysis *a, const char *fmt, ...) BASE_PRINTF(2, 3);
 

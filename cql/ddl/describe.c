@@ -52,9 +52,7 @@ static void put_map(struct base_buf *out, const struct model_options *options, c
         base_buf_add_str(out, ": ");
         if (package && base_slice_equal(options->items[i].key, BASE_SLICE_LIT("class"))) {
             /* The value is a known class name, which needs no escaping. */
-            base_buf_addf(out, "'%s.", package);
-            base_buf_add_slice(out, options->items[i].value);
-            base_buf_add_str(out, "'");
+            base_buf_addf(out, "'%s.%.*s'", package, BASE_SLICE_ARG(options->items[i].value));
         } else {
             put_string(out, options->items[i].value);
         }
@@ -77,8 +75,7 @@ int cql_describe_keyspace(const struct model_keyspace *keyspace, struct base_buf
     base_buf_add_str(out, " WITH replication = ");
     put_map(out, &keyspace->replication, NULL);
     base_buf_add_str(out, "  AND durable_writes = "); /* Cassandra prints two spaces here. */
-    base_buf_add_str(out, keyspace->durable_writes ? "true" : "false");
-    base_buf_add_str(out, ";");
+    base_buf_add_str(out, keyspace->durable_writes ? "true;" : "false;");
     return base_buf_end_or_undo(out, start);
 }
 
@@ -310,8 +307,8 @@ static void put_clustering_order(struct base_buf *out, bool *has_option,
     base_buf_add_str(out, ")");
 }
 
-static int describe_table(const struct model_table *table, bool is_virtual, bool internals,
-                          bool as_declared, struct base_buf *out)
+int cqli_describe_table(const struct model_table *table, bool is_virtual, bool internals,
+                        bool as_declared, struct base_buf *out)
 {
     size_t start = out->len;
     if (is_virtual) {
@@ -351,20 +348,14 @@ static int describe_table(const struct model_table *table, bool is_virtual, bool
     return base_buf_end_or_undo(out, start);
 }
 
-int cqli_describe_table(const struct model_table *table, bool is_virtual, bool internals,
-                        struct base_buf *out)
-{
-    return describe_table(table, is_virtual, internals, false, out);
-}
-
 int cql_describe_table_as_declared(const struct model_table *table, struct base_buf *out)
 {
-    return describe_table(table, false, false, true, out);
+    return cqli_describe_table(table, false, false, true, out);
 }
 
 int cql_describe_table(const struct model_table *table, struct base_buf *out)
 {
-    return cqli_describe_table(table, false, false, out);
+    return cqli_describe_table(table, false, false, false, out);
 }
 
 /* Writes a value as a CQL literal. */
@@ -373,8 +364,7 @@ static void put_literal(struct base_buf *out, const struct model_type *type,
 {
     struct base_buf text;
     bool is_scalar = model_type_scalar(type->kind);
-    if (value.len == 0 && is_scalar && type->kind != MODEL_TYPE_TEXT &&
-        type->kind != MODEL_TYPE_ASCII && type->kind != MODEL_TYPE_BLOB) {
+    if (value.len == 0 && is_scalar && !model_type_is_string(type)) {
         base_buf_add_str(out, "blob_as_"); /* The empty value of other types has no literal. */
         base_buf_record(out, model_type_print(type, out));
         base_buf_add_str(out, "(0x)");
@@ -602,7 +592,7 @@ int cql_describe_table_script(const struct model_schema *schema, const struct mo
                                          model_schema_table_by_id(schema, table->view->table_id),
                                          true, out));
     else
-        finish_create(out, start, "TABLE", describe_table(table, false, true, true, out));
+        finish_create(out, start, "TABLE", cqli_describe_table(table, false, true, true, out));
     for (size_t i = 0; i < table->index_count; i++) {
         start = out->len;
         finish_create(out, start, "INDEX", cql_describe_index(table, &table->indexes[i], out));

@@ -8,7 +8,7 @@
  * 3. Names are quoted where CQL requires it, because cqlsh prints them verbatim. */
 #include <stdlib.h>
 
-#include "cql/core/message.h"
+#include "cql/auth/permission.h"
 #include "cql/cql.h"
 #include "cql/ddl/ddl_private.h"
 #include "cql/ddl/describe.h"
@@ -25,11 +25,6 @@ struct describe {
     bool has_create_statement; /* the result has a create_statement column */
 };
 
-static int no_memory(struct describe *d)
-{
-    return base_err_no_memory(d->err, NULL);
-}
-
 /* Returns INVALID with the message that `name` was not found in `keyspace`. `what` precedes the
  * name, as in "Table ", and `keyspace_prefix` precedes the keyspace. Either may be empty. */
 static int not_found_error(struct describe *d, const char *what, struct base_slice name,
@@ -41,22 +36,14 @@ static int not_found_error(struct describe *d, const char *what, struct base_sli
 
 /* Cells. */
 
-static int put_cell(struct describe *d, struct base_slice bytes)
+/* Moves d->text into the next cell. `rc` is the status of the call that filled d->text. */
+static int put_cell(struct describe *d, int rc)
 {
-    uint8_t len[4];
-    base_put_be32(len, (uint32_t)bytes.len);
-    int rc = base_buf_put_slice(&d->out->rows, base_slice(len, sizeof len));
+    const struct cql_value cell = {CQL_VALUE_SET, base_buf_view(&d->text)};
     if (rc == BASE_OK)
-        rc = base_buf_put_slice(&d->out->rows, bytes);
-    return rc == BASE_OK ? BASE_OK
-                         : base_err_set(d->err, rc, "DESCRIBE: %s", base_err_describe(rc));
-}
-
-static int put_name_cell(struct describe *d, struct base_slice name)
-{
+        rc = cqli_put_value(&d->out->rows, &cell);
     base_buf_reset(&d->text);
-    int rc = cql_put_identifier(name, &d->text);
-    return rc == BASE_OK ? put_cell(d, base_buf_view(&d->text))
+    return rc == BASE_OK ? BASE_OK
                          : base_err_set(d->err, rc, "DESCRIBE: %s", base_err_describe(rc));
 }
 
@@ -64,21 +51,11 @@ static int put_name_cell(struct describe *d, struct base_slice name)
 static int begin_row(struct describe *d, struct base_slice keyspace, const char *type,
                      struct base_slice name)
 {
-    int rc = put_name_cell(d, keyspace);
-    if (rc == BASE_OK)
-        rc = put_cell(d, base_slice_str(type));
-    if (rc == BASE_OK)
-        rc = put_name_cell(d, name);
+    BASE_ASSERT(d->text.len == 0);
     d->out->row_count++;
-    return rc;
-}
-
-/* Writes d->text as the create_statement cell. `rc` is the status of the call that filled
- * d->text. */
-static int put_create_statement_cell(struct describe *d, int rc)
-{
-    return rc == BASE_OK ? put_cell(d, base_buf_view(&d->text))
-                         : base_err_set(d->err, rc, "DESCRIBE: %s", base_err_describe(rc));
+    BASE_TRY(put_cell(d, cql_put_identifier(keyspace, &d->text)));
+    BASE_TRY(put_cell(d, base_buf_put_str(&d->text, type)));
+    return put_cell(d, cql_put_identifier(name, &d->text));
 }
 
 /* Sorting in Cassandra's order. */
@@ -109,32 +86,6 @@ static struct named *new_list(struct describe *d, size_t count)
     return base_arena_zalloc(d->arena, (count + 1) * sizeof(struct named));
 }
 
-static void sort_by_name(struct named *list, size_t count)
-{
-    if (count > 1)
-        qsort(list, count, sizeof *list, compare_named);
-}
-
-static struct named *sorted_tables(struct describe *d, const struct model_keyspace *keyspace)
-{
-    struct named *list = new_list(d, keyspace->table_count);
-    for (size_t i = 0; list && i < keyspace->table_count; i++)
-        list[i] = (struct named){keyspace->tables[i]->name, keyspace->tables[i]};
-    if (list)
-        sort_by_name(list, keyspace->table_count);
-    return list;
-}
-
-static struct named *sorted_types(struct describe *d, const struct model_keyspace *keyspace)
-{
-    struct named *list = new_list(d, keyspace->type_count);
-    for (size_t i = 0; list && i < keyspace->type_count; i++)
-        list[i] = (struct named){keyspace->types[i].name, &keyspace->types[i]};
-    if (list)
-        sort_by_name(list, keyspace->type_count);
-    return list;
-}
-
 /* Returns the sorted keyspaces of the schema and the system schema, or NULL if out of memory. If
  * both contain a name, the schema's keyspace is used. */
 static struct named *sorted_keyspaces(struct describe *d, size_t *count)
@@ -150,7 +101,7 @@ static struct named *sorted_keyspaces(struct describe *d, size_t *count)
                 list[n++] = (struct named){keyspace->name, keyspace};
         }
     if (list)
-        sort_by_name(list, n);
+        qsort(list, n, sizeof *list, compare_named);
     *count = n;
     return list;
 }
@@ -166,11 +117,8 @@ static const struct model_keyspace *lookup_keyspace(struct describe *d, struct b
 
 static bool is_system(struct describe *d, const struct model_keyspace *keyspace)
 {
-    static const char *const replicated[] = {"system_auth", "system_distributed", "system_traces"};
-    for (size_t i = 0; i < BASE_COUNT(replicated); i++)
-        if (base_slice_equal(keyspace->name, base_slice_str(replicated[i])))
-            return true;
-    return d->context->system && model_schema_keyspace(d->context->system, keyspace->name);
+    return cql_keyspace_is_replicated_system(keyspace->name) ||
+           (d->context->system && model_schema_keyspace(d->context->system, keyspace->name));
 }
 
 static int find_keyspace(struct describe *d, struct base_slice name,
@@ -200,8 +148,7 @@ static int put_index(struct describe *d, const struct model_table *table,
                      const struct model_index *index)
 {
     BASE_TRY(begin_row(d, table->keyspace, "index", index->name));
-    base_buf_reset(&d->text);
-    return put_create_statement_cell(d, cql_describe_index(table, index, &d->text));
+    return put_cell(d, cql_describe_index(table, index, &d->text));
 }
 
 static int put_view(struct describe *d, const struct model_table *view)
@@ -209,8 +156,7 @@ static int put_view(struct describe *d, const struct model_table *view)
     BASE_TRY(begin_row(d, view->keyspace, "materialized_view", view->name));
     const struct model_table *table =
         model_schema_table_by_id(d->context->schema, view->view->table_id);
-    base_buf_reset(&d->text);
-    return put_create_statement_cell(
+    return put_cell(
         d, cqli_describe_view(view, table, d->statement->describe.with_internals, &d->text));
 }
 
@@ -220,21 +166,20 @@ static int put_table(struct describe *d, const struct model_table *table)
     BASE_TRY(begin_row(d, table->keyspace, "table", table->name));
     if (!d->has_create_statement)
         return BASE_OK;
-    base_buf_reset(&d->text);
-    int rc = put_create_statement_cell(
-        d, cqli_describe_table(table, cqli_keyspace_is_virtual(table->keyspace),
-                               d->statement->describe.with_internals, &d->text));
-    struct named *list = rc == BASE_OK ? new_list(d, table->index_count) : NULL;
+    BASE_TRY(
+        put_cell(d, cqli_describe_table(table, cql_keyspace_is_virtual(table->keyspace),
+                                        d->statement->describe.with_internals, false, &d->text)));
+    struct named *list = new_list(d, table->index_count);
     if (!list)
-        return rc == BASE_OK ? no_memory(d) : rc;
+        return base_err_no_memory(d->err, NULL);
     for (size_t i = 0; i < table->index_count; i++)
         list[i] = (struct named){table->indexes[i].name, &table->indexes[i]};
-    sort_by_name(list, table->index_count);
-    for (size_t i = 0; rc == BASE_OK && i < table->index_count; i++)
-        rc = put_index(d, table, list[i].object);
-    for (size_t i = 0; rc == BASE_OK && i < table->view_count; i++)
-        rc = put_view(d, table->views[i]);
-    return rc;
+    qsort(list, table->index_count, sizeof *list, compare_named);
+    for (size_t i = 0; i < table->index_count; i++)
+        BASE_TRY(put_index(d, table, list[i].object));
+    for (size_t i = 0; i < table->view_count; i++)
+        BASE_TRY(put_view(d, table->views[i]));
+    return BASE_OK;
 }
 
 static int put_type(struct describe *d, const struct model_user_type *type)
@@ -242,13 +187,11 @@ static int put_type(struct describe *d, const struct model_user_type *type)
     BASE_TRY(begin_row(d, type->keyspace, "type", type->name));
     if (!d->has_create_statement)
         return BASE_OK;
-    base_buf_reset(&d->text);
-    return put_create_statement_cell(d, cql_describe_type(type, &d->text));
+    return put_cell(d, cql_describe_type(type, &d->text));
 }
 
 /* The user-defined types of a keyspace, with a flag for each one that has been printed. */
 struct types {
-    const struct named *list;
     const struct model_keyspace *keyspace;
     bool *done;
 };
@@ -287,22 +230,28 @@ static int put_type_with_dependencies(struct describe *d, struct types *types,
 
 static int put_types(struct describe *d, const struct model_keyspace *keyspace)
 {
-    struct types types = {.list = sorted_types(d, keyspace), .keyspace = keyspace};
+    struct named *list = new_list(d, keyspace->type_count);
+    struct types types = {.keyspace = keyspace};
     types.done = base_arena_zalloc(d->arena, keyspace->type_count + 1);
-    if (!types.list || !types.done)
-        return no_memory(d);
+    if (!list || !types.done)
+        return base_err_no_memory(d->err, NULL);
     for (size_t i = 0; i < keyspace->type_count; i++)
-        BASE_TRY(d->has_create_statement
-                     ? put_type_with_dependencies(d, &types, types.list[i].object)
-                     : put_type(d, types.list[i].object));
+        list[i] = (struct named){keyspace->types[i].name, &keyspace->types[i]};
+    qsort(list, keyspace->type_count, sizeof *list, compare_named);
+    for (size_t i = 0; i < keyspace->type_count; i++)
+        BASE_TRY(d->has_create_statement ? put_type_with_dependencies(d, &types, list[i].object)
+                                         : put_type(d, list[i].object));
     return BASE_OK;
 }
 
 static int put_tables(struct describe *d, const struct model_keyspace *keyspace)
 {
-    const struct named *list = sorted_tables(d, keyspace);
+    struct named *list = new_list(d, keyspace->table_count);
     if (!list)
-        BASE_TRY(no_memory(d));
+        return base_err_no_memory(d->err, NULL);
+    for (size_t i = 0; i < keyspace->table_count; i++)
+        list[i] = (struct named){keyspace->tables[i]->name, keyspace->tables[i]};
+    qsort(list, keyspace->table_count, sizeof *list, compare_named);
     for (size_t i = 0; i < keyspace->table_count; i++)
         /* A view is printed with its base table. */
         if (!((const struct model_table *)list[i].object)->view)
@@ -315,10 +264,9 @@ static int put_keyspace(struct describe *d, const struct model_keyspace *keyspac
     BASE_TRY(begin_row(d, keyspace->name, "keyspace", keyspace->name));
     if (!d->has_create_statement)
         return BASE_OK;
-    base_buf_reset(&d->text);
-    BASE_TRY(put_create_statement_cell(d, cqli_keyspace_is_virtual(keyspace->name)
-                                              ? cqli_describe_virtual_keyspace(keyspace, &d->text)
-                                              : cql_describe_keyspace(keyspace, &d->text)));
+    BASE_TRY(put_cell(d, cql_keyspace_is_virtual(keyspace->name)
+                             ? cqli_describe_virtual_keyspace(keyspace, &d->text)
+                             : cql_describe_keyspace(keyspace, &d->text)));
     if (d->statement->describe.only)
         return BASE_OK;
     BASE_TRY(put_types(d, keyspace));
@@ -327,16 +275,17 @@ static int put_keyspace(struct describe *d, const struct model_keyspace *keyspac
 
 /* Statements. */
 
-/* Writes the rows of every keyspace. System keyspaces are included only if `all` is set. */
-static int describe_keyspaces(struct describe *d, bool all)
+/* Calls `put` for every keyspace. System keyspaces are included only if `all` is set. */
+static int describe_keyspaces(struct describe *d, bool all,
+                              int (*put)(struct describe *d, const struct model_keyspace *keyspace))
 {
     size_t count;
     const struct named *list = sorted_keyspaces(d, &count);
     if (!list)
-        BASE_TRY(no_memory(d));
+        return base_err_no_memory(d->err, NULL);
     for (size_t i = 0; i < count; i++)
         if (all || !is_system(d, list[i].object))
-            BASE_TRY(put_keyspace(d, list[i].object));
+            BASE_TRY(put(d, list[i].object));
     return BASE_OK;
 }
 
@@ -344,18 +293,11 @@ static int describe_keyspaces(struct describe *d, bool all)
 static int describe_list(struct describe *d,
                          int (*put)(struct describe *d, const struct model_keyspace *keyspace))
 {
-    if (d->context->keyspace.len) {
-        const struct model_keyspace *keyspace;
-        int rc = find_keyspace(d, d->context->keyspace, &keyspace);
-        return rc == BASE_OK ? put(d, keyspace) : rc;
-    }
-    size_t count;
-    const struct named *list = sorted_keyspaces(d, &count);
-    if (!list)
-        BASE_TRY(no_memory(d));
-    for (size_t i = 0; i < count; i++)
-        BASE_TRY(put(d, list[i].object));
-    return BASE_OK;
+    const struct model_keyspace *keyspace;
+    if (!d->context->keyspace.len)
+        return describe_keyspaces(d, true, put);
+    BASE_TRY(find_keyspace(d, d->context->keyspace, &keyspace));
+    return put(d, keyspace);
 }
 
 /* Lists nothing, because user-defined functions and aggregates are not supported yet. */
@@ -451,13 +393,10 @@ static int describe_cluster(struct describe *d,
                       package = BASE_SLICE_LIT("org.apache.cassandra.locator.");
     if (snitch.len > package.len && memcmp(snitch.data, package.data, package.len) == 0)
         snitch = base_slice(snitch.data + package.len, snitch.len - package.len);
-    int rc = put_cell(d, base_slice_str(cluster_info->cluster_name));
-    if (rc == BASE_OK)
-        rc = put_cell(d, BASE_SLICE_LIT("Murmur3Partitioner"));
-    if (rc == BASE_OK)
-        rc = put_cell(d, snitch);
     d->out->row_count++;
-    return rc;
+    BASE_TRY(put_cell(d, base_buf_put_str(&d->text, cluster_info->cluster_name)));
+    BASE_TRY(put_cell(d, base_buf_put_str(&d->text, "Murmur3Partitioner")));
+    return put_cell(d, base_buf_put_slice(&d->text, snitch));
 }
 
 static int describe(struct describe *d, const struct cql_describe_cluster_info *cluster_info)
@@ -466,10 +405,10 @@ static int describe(struct describe *d, const struct cql_describe_cluster_info *
     case CQL_DESCRIBE_CLUSTER:
         return describe_cluster(d, cluster_info);
     case CQL_DESCRIBE_SCHEMA:
-        return describe_keyspaces(d, false);
+        return describe_keyspaces(d, false, put_keyspace);
     case CQL_DESCRIBE_FULL_SCHEMA:
     case CQL_DESCRIBE_KEYSPACES:
-        return describe_keyspaces(d, true);
+        return describe_keyspaces(d, true, put_keyspace);
     case CQL_DESCRIBE_KEYSPACE:
         return describe_keyspace(d);
     case CQL_DESCRIBE_TABLES:
@@ -479,17 +418,11 @@ static int describe(struct describe *d, const struct cql_describe_cluster_info *
     case CQL_DESCRIBE_FUNCTIONS:
     case CQL_DESCRIBE_AGGREGATES:
         return describe_list(d, put_nothing);
-    case CQL_DESCRIBE_TABLE:
-    case CQL_DESCRIBE_TYPE:
-    case CQL_DESCRIBE_INDEX:
-    case CQL_DESCRIBE_VIEW:
-    case CQL_DESCRIBE_FUNCTION:
-    case CQL_DESCRIBE_AGGREGATE:
-        return describe_named_object(d);
     case CQL_DESCRIBE_ANY:
         return describe_any(d);
+    default:
+        return describe_named_object(d);
     }
-    return base_err_set(d->err, BASE_E_INTERNAL, "unknown DESCRIBE target");
 }
 
 /* Allocates the result's column descriptions in the arena and sets the `has_create_statement`
@@ -506,7 +439,7 @@ static int make_columns(struct describe *d)
     size_t count = d->has_create_statement ? 4 : 3;
     struct cql_column_spec *specs = base_arena_zalloc(d->arena, count * sizeof *specs);
     if (!specs)
-        return no_memory(d);
+        return base_err_no_memory(d->err, NULL);
     for (size_t i = 0; i < count; i++)
         specs[i] =
             (struct cql_column_spec){BASE_SLICE_LIT("system"), BASE_SLICE_LIT("describe"),

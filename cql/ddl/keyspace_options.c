@@ -49,14 +49,6 @@ static int check_simple_strategy(struct cqli_analysis *a, struct cqli_map *map)
     return cqli_map_put(a, map, "replication_factor", factor);
 }
 
-static bool has_option(const struct cqli_map *map, struct base_slice key)
-{
-    for (size_t i = 0; i < map->count; i++)
-        if (base_slice_equal(map->items[i].key, key))
-            return true;
-    return false;
-}
-
 static const struct cql_datacenter *find_datacenter(const struct cql_context *context,
                                                     struct base_slice name)
 {
@@ -70,7 +62,7 @@ static const struct cql_datacenter *find_datacenter(const struct cql_context *co
 static int add_datacenter_factor(struct cqli_analysis *a, struct cqli_map *map,
                                  struct base_slice datacenter, struct base_slice factor)
 {
-    if (has_option(map, datacenter))
+    if (cqli_map_find(map, datacenter) < map->count)
         return BASE_OK;
     if (map->count == BASE_COUNT(map->items))
         return base_err_set(a->err, BASE_E_LIMIT, "replication: too many options (limit %zu)",
@@ -109,7 +101,8 @@ static void warn_of_dropped_datacenters(struct cqli_analysis *a, const struct mo
 {
     for (size_t i = 0; i < old->count; i++) {
         const struct cql_datacenter *datacenter = find_datacenter(a->context, old->items[i].key);
-        if (datacenter && datacenter->down && !has_option(new_options, datacenter->name))
+        if (datacenter && datacenter->down &&
+            cqli_map_find(new_options, datacenter->name) == new_options->count)
             cqli_ddl_warn(a,
                           "Datacenter %.*s is removed from keyspace %.*s while %u of its %u nodes "
                           "are down: writes that only those nodes have are lost if the ranges move "
@@ -125,11 +118,8 @@ static void warn_of_dropped_datacenters(struct cqli_analysis *a, const struct mo
 static int check_topology_strategy(struct cqli_analysis *a, const struct model_options *old,
                                    struct cqli_map *map)
 {
-    for (size_t i = 0; i < map->count; i++) {
-        int rc = check_factor(a, map->items[i].value);
-        if (rc != BASE_OK)
-            return rc;
-    }
+    for (size_t i = 0; i < map->count; i++)
+        BASE_TRY(check_factor(a, map->items[i].value));
     if (a->context->centre_count == 0)
         return map->count ? BASE_OK : cqli_map_put(a, map, "replication_factor", default_factor);
     struct base_slice factor = cqli_map_take(map, "replication_factor");

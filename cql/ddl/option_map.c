@@ -73,6 +73,14 @@ bool cqli_slice_to_bool(struct base_slice text, bool *out)
     return false;
 }
 
+size_t cqli_map_find(const struct cqli_map *map, struct base_slice key)
+{
+    size_t i = 0;
+    while (i < map->count && !base_slice_equal(map->items[i].key, key))
+        i++;
+    return i;
+}
+
 int cqli_map_from_term(struct cqli_analysis *a, const char *what, const struct cql_term *term,
                        struct cqli_map *map)
 {
@@ -90,10 +98,9 @@ int cqli_map_from_term(struct cqli_analysis *a, const char *what, const struct c
         if (map->count == BASE_COUNT(map->items))
             return base_err_set(a->err, BASE_E_LIMIT, "property %s: too many options (limit %zu)",
                                 what, map->count);
-        for (size_t i = 0; i < map->count; i++)
-            if (base_slice_equal(map->items[i].key, key->text))
-                return base_err_set(a->err, BASE_E_SYNTAX, "property %s: duplicate option '%.*s'",
-                                    what, BASE_SLICE_ARG(key->text));
+        if (cqli_map_find(map, key->text) < map->count)
+            return base_err_set(a->err, BASE_E_SYNTAX, "property %s: duplicate option '%.*s'", what,
+                                BASE_SLICE_ARG(key->text));
         map->items[map->count++] = (struct model_option){key->text, value->text};
     }
     return BASE_OK;
@@ -101,13 +108,12 @@ int cqli_map_from_term(struct cqli_analysis *a, const char *what, const struct c
 
 struct base_slice cqli_map_take(struct cqli_map *map, const char *key)
 {
-    for (size_t i = 0; i < map->count; i++)
-        if (base_slice_equal(map->items[i].key, base_slice_str(key))) {
-            struct base_slice value = map->items[i].value;
-            map->items[i] = map->items[--map->count];
-            return value.data ? value : BASE_SLICE_LIT("");
-        }
-    return (struct base_slice){0};
+    const size_t i = cqli_map_find(map, base_slice_str(key));
+    if (i == map->count)
+        return (struct base_slice){0};
+    struct base_slice value = map->items[i].value;
+    map->items[i] = map->items[--map->count];
+    return value.data ? value : BASE_SLICE_LIT("");
 }
 
 int cqli_map_put(struct cqli_analysis *a, struct cqli_map *map, const char *key,
@@ -135,34 +141,6 @@ int cqli_map_to_options(struct cqli_analysis *a, struct cqli_map *map, struct mo
     qsort(items, map->count, sizeof *items, compare_options);
     *out = (struct model_options){items, map->count};
     return BASE_OK;
-}
-
-int cqli_map_check_number(struct cqli_analysis *a, struct cqli_map *map, const char *key,
-                          double min, double max, bool integer)
-{
-    struct base_slice value = cqli_map_take(map, key);
-    double v;
-    int64_t integer_value;
-    if (!value.data)
-        return BASE_OK;
-    if (integer ? !cqli_slice_to_i64(value, &integer_value) : !cqli_slice_to_double(value, &v))
-        return base_err_set(a->err, BASE_E_CONFIG,
-                            "Unable to parse value %.*s of %s option %s: not a number",
-                            BASE_SLICE_ARG(value), map->what, key);
-    if (integer)
-        v = (double)integer_value;
-    if (!(v >= min && v <= max))
-        return base_err_set(a->err, BASE_E_CONFIG, "%s option %s is out of range (got %.*s)",
-                            map->what, key, BASE_SLICE_ARG(value));
-    return BASE_OK;
-}
-
-int cqli_map_check_empty(struct cqli_analysis *a, const struct cqli_map *map, const char *consumer)
-{
-    return map->count == 0 ? BASE_OK
-                           : base_err_set(a->err, BASE_E_CONFIG,
-                                          "Properties specified [%.*s] are not understood by %s",
-                                          BASE_SLICE_ARG(map->items[0].key), consumer);
 }
 
 struct base_slice cqli_strip_java_package(struct base_slice name)

@@ -12,18 +12,8 @@ static const char *const ignored_options[] = {
     "max_index_interval",      "min_index_interval",
 };
 
-/* A comma-separated list. It has space for all names that this file adds. */
-struct names {
-    char text[320];
-    size_t count;
-};
-
-static void add_name(struct names *names, const char *name)
-{
-    const size_t len = strlen(names->text);
-    snprintf(names->text + len, sizeof names->text - len, "%s%s", len ? ", " : "", name);
-    names->count++;
-}
+/* The size of a comma-separated list. It has space for all names that this file adds. */
+enum { NAMES_SIZE = 320 };
 
 static bool has_default_value(const char *name, const struct model_table_options *options)
 {
@@ -36,7 +26,7 @@ static bool has_default_value(const char *name, const struct model_table_options
 }
 
 static void check_compression(struct cqli_analysis *a, const struct model_options *map,
-                              struct names *names)
+                              char names[NAMES_SIZE])
 {
     const struct base_slice chunk_length = model_options_get(map, "chunk_length_in_kb");
     int64_t kb;
@@ -44,7 +34,7 @@ static void check_compression(struct cqli_analysis *a, const struct model_option
         cqli_ddl_warn(a, "chunk_length_in_kb has no effect above %d: blocks will have %d KiB",
                       CQLI_CHUNK_KB_MAX, CQLI_CHUNK_KB_MAX);
     if (model_options_get(map, "min_compress_ratio").data) /* 0 is not stored */
-        add_name(names, "min_compress_ratio");
+        cqli_append_name(names, NAMES_SIZE, BASE_SLICE_LIT("min_compress_ratio"));
     if (model_options_get(map, "lz4_high_compressor_level").data &&
         !base_slice_equal(model_options_get(map, "lz4_compressor_type"), BASE_SLICE_LIT("high")))
         cqli_ddl_warn(a, "lz4_high_compressor_level has no effect unless lz4_compressor_type is "
@@ -58,21 +48,21 @@ void cqli_warn_of_ignored_options(struct cqli_analysis *a, const struct cql_prop
     size_t known_extensions = model_options_get(extensions, MODEL_TOMBSTONE_GC_KEY).data ? 1 : 0;
     for (size_t i = 0; i < extensions->count; i++)
         known_extensions += model_is_sql_extension(extensions->items[i].key);
-    struct names names = {0};
+    char names[NAMES_SIZE] = "";
     for (const struct cql_property *p = properties; p; p = p->next) {
         for (size_t i = 0; i < BASE_COUNT(ignored_options); i++)
             if (base_slice_equal(p->name, base_slice_str(ignored_options[i])) &&
                 !has_default_value(ignored_options[i], options))
-                add_name(&names, ignored_options[i]);
+                cqli_append_name(names, sizeof names, p->name);
         if (base_slice_equal(p->name, BASE_SLICE_LIT("compression")))
-            check_compression(a, &options->compression, &names);
+            check_compression(a, &options->compression, names);
         if (base_slice_equal(p->name, BASE_SLICE_LIT("extensions")) &&
             extensions->count > known_extensions)
-            add_name(&names, "extensions");
+            cqli_append_name(names, sizeof names, p->name);
     }
-    if (names.count)
+    if (names[0])
         cqli_ddl_warn(a,
-                      names.count == 1 ? "The table option %s is stored but has no effect"
-                                       : "The table options %s are stored but have no effect",
-                      names.text);
+                      !strchr(names, ',') ? "The table option %s is stored but has no effect"
+                                          : "The table options %s are stored but have no effect",
+                      names);
 }

@@ -38,7 +38,6 @@ static int require_scalar(const struct option *o)
 static int get_i32(const struct option *o, int64_t min, int64_t max, int32_t *out)
 {
     int64_t v;
-    BASE_TRY(require_scalar(o));
     if (!cqli_slice_to_i64(o->value->text, &v) || v > INT32_MAX || v < INT32_MIN)
         return base_err_set(o->a->err, BASE_E_SYNTAX, "Invalid integer value %.*s for '%.*s'",
                             BASE_SLICE_ARG(o->value->text), BASE_SLICE_ARG(o->name));
@@ -56,7 +55,6 @@ static int get_i32(const struct option *o, int64_t min, int64_t max, int32_t *ou
 
 static int get_double(const struct option *o, double *out)
 {
-    BASE_TRY(require_scalar(o));
     return cqli_slice_to_double(o->value->text, out)
                ? BASE_OK
                : base_err_set(o->a->err, BASE_E_SYNTAX, "Invalid double value %.*s for '%.*s'",
@@ -65,7 +63,6 @@ static int get_double(const struct option *o, double *out)
 
 static int get_bool(const struct option *o, bool *out)
 {
-    BASE_TRY(require_scalar(o));
     return cqli_slice_to_bool(o->value->text, out)
                ? BASE_OK
                : base_err_set(o->a->err, BASE_E_SYNTAX,
@@ -175,13 +172,10 @@ static int put_policy(struct base_slice s, struct base_buf *out)
 
 static int set_retry_policy(const struct option *o, union model_table_option_ref at)
 {
-    BASE_TRY(require_scalar(o));
     struct base_buf text;
-    base_buf_init(&text, 256);
-    int rc = put_policy(o->value->text, &text);
-    if (rc == BASE_OK)
-        rc = base_arena_copy(o->a->arena, base_buf_view(&text), at.text);
-    base_buf_fini(&text);
+    base_buf_init_in_arena(&text, o->a->arena, 256);
+    const int rc = put_policy(o->value->text, &text);
+    *at.text = base_buf_view(&text);
     if (rc == BASE_E_NOMEM)
         return cqli_no_memory(o->a);
     return rc == BASE_OK
@@ -194,7 +188,6 @@ static int set_retry_policy(const struct option *o, union model_table_option_ref
 
 static int set_read_repair(const struct option *o, union model_table_option_ref at)
 {
-    BASE_TRY(require_scalar(o));
     if (base_slice_equal_nocase(o->value->text, LIT("BLOCKING")))
         *at.text = LIT("BLOCKING");
     else if (base_slice_equal_nocase(o->value->text, LIT("NONE")))
@@ -208,7 +201,6 @@ static int set_read_repair(const struct option *o, union model_table_option_ref 
 
 static int set_transactional_mode(const struct option *o, union model_table_option_ref at)
 {
-    BASE_TRY(require_scalar(o));
     *at.flag = base_slice_equal_nocase(o->value->text, LIT("full"));
     if (*at.flag || base_slice_equal_nocase(o->value->text, LIT("off")))
         return BASE_OK;
@@ -233,7 +225,6 @@ static int check_migration_from(const struct option *o)
 
 static int set_memtable(const struct option *o, union model_table_option_ref at)
 {
-    BASE_TRY(require_scalar(o));
     if (!base_slice_equal(o->value->text, LIT("default")))
         return base_err_set(
             o->a->err, BASE_E_CONFIG,
@@ -284,7 +275,10 @@ static int set_caching(const struct option *o, union model_table_option_ref at)
     const char *normal = rows == 0 ? "NONE" : rows == INT32_MAX ? "ALL" : digits;
     if (base_arena_copy(o->a->arena, base_slice_str(normal), &rows_text) != BASE_OK)
         return base_err_no_memory(o->a->err, "caching");
-    BASE_TRY(cqli_map_check_empty(o->a, &map, "caching"));
+    if (map.count)
+        return base_err_set(o->a->err, BASE_E_CONFIG,
+                            "Properties specified [%.*s] are not understood by caching",
+                            BASE_SLICE_ARG(map.items[0].key));
     BASE_TRY(cqli_map_put(o->a, &map, "keys", caches_keys ? LIT("ALL") : LIT("NONE")));
     BASE_TRY(cqli_map_put(o->a, &map, "rows_per_partition", rows_text));
     return cqli_map_to_options(o->a, &map, at.map);
@@ -328,6 +322,22 @@ static int check_min_compress_ratio(struct cqli_analysis *a, struct cqli_map *ma
     return BASE_OK;
 }
 
+static int check_zstd_options(struct cqli_analysis *a, struct cqli_map *map)
+{
+    struct base_slice text = cqli_map_take(map, "compression_level");
+    int64_t level = 0;
+    if (text.data && !cqli_slice_to_i64(text, &level))
+        return base_err_set(
+            a->err, BASE_E_CONFIG,
+            "Unable to parse value %.*s of compression option compression_level: not a number",
+            BASE_SLICE_ARG(text));
+    if (level < -131072 || level > 22)
+        return base_err_set(a->err, BASE_E_CONFIG,
+                            "compression option compression_level is out of range (got %.*s)",
+                            BASE_SLICE_ARG(text));
+    return BASE_OK;
+}
+
 static int check_lz4_options(struct cqli_analysis *a, struct cqli_map *map)
 {
     struct base_slice type = cqli_map_take(map, "lz4_compressor_type"),
@@ -354,7 +364,7 @@ static int check_compression(struct cqli_analysis *a, struct base_slice name, st
     BASE_TRY(check_chunk_length(a, map, stored));
     BASE_TRY(check_min_compress_ratio(a, map, stored));
     if (base_slice_equal(name, LIT("ZstdCompressor")))
-        BASE_TRY(cqli_map_check_number(a, map, "compression_level", -131072, 22, true));
+        BASE_TRY(check_zstd_options(a, map));
     if (base_slice_equal(name, LIT("LZ4Compressor")))
         BASE_TRY(check_lz4_options(a, map));
     if (map->count)
@@ -420,19 +430,19 @@ static int extensions(const struct option *o, union model_table_option_ref at)
     for (size_t i = 0; i < map.count; i++)
         if (base_slice_equal(map.items[i].key, LIT(MODEL_TOMBSTONE_GC_KEY)))
             BASE_TRY(check_tombstone_gc(o, map.items[i].value));
-    int rc = BASE_OK;
-    for (size_t i = 0, k; rc == BASE_OK && i < at.map->count; i++) {
+    for (size_t i = 0; i < at.map->count; i++) {
         const struct model_option *old = &at.map->items[i];
         if (!model_is_sql_extension(old->key))
             continue;
-        for (k = 0; k < map.count && !base_slice_equal(map.items[k].key, old->key); k++)
-            ;
-        if (k < map.count && !map.items[k].value.len)
-            map.items[k] = map.items[--map.count];
-        else if (k == map.count && (rc = cqli_map_put(o->a, &map, "", old->value)) == BASE_OK)
+        const size_t k = cqli_map_find(&map, old->key);
+        if (k == map.count) {
+            BASE_TRY(cqli_map_put(o->a, &map, "", old->value));
             map.items[k].key = old->key;
+        } else if (!map.items[k].value.len) {
+            map.items[k] = map.items[--map.count];
+        }
     }
-    return rc == BASE_OK ? cqli_map_to_options(o->a, &map, at.map) : rc;
+    return cqli_map_to_options(o->a, &map, at.map);
 }
 
 /* Sets ScyllaDB's option tombstone_gc = {'mode': …}, which is stored as an extension. An empty
@@ -440,22 +450,20 @@ static int extensions(const struct option *o, union model_table_option_ref at)
 static int set_tombstone_gc(const struct option *o, struct model_table_options *t)
 {
     struct cqli_map map, all = {.what = "extensions"};
-    int rc = cqli_map_from_term(o->a, MODEL_TOMBSTONE_GC_KEY, o->value, &map);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cqli_map_from_term(o->a, MODEL_TOMBSTONE_GC_KEY, o->value, &map));
     struct base_slice mode = cqli_map_take(&map, "mode");
     if (map.count)
         return base_err_set(o->a->err, BASE_E_CONFIG,
                             "Unknown tombstone_gc option %.*s: the only supported option is 'mode'",
                             BASE_SLICE_ARG(map.items[0].key));
-    if (mode.data && (rc = check_tombstone_gc(o, mode)) != BASE_OK)
-        return rc;
+    if (mode.data)
+        BASE_TRY(check_tombstone_gc(o, mode));
     for (size_t i = 0; i < t->extensions.count && all.count < BASE_COUNT(all.items); i++)
         all.items[all.count++] = t->extensions.items[i];
     (void)cqli_map_take(&all, MODEL_TOMBSTONE_GC_KEY);
     if (mode.data)
-        rc = cqli_map_put(o->a, &all, MODEL_TOMBSTONE_GC_KEY, mode);
-    return rc == BASE_OK ? cqli_map_to_options(o->a, &all, &t->extensions) : rc;
+        BASE_TRY(cqli_map_put(o->a, &all, MODEL_TOMBSTONE_GC_KEY, mode));
+    return cqli_map_to_options(o->a, &all, &t->extensions);
 }
 
 static int compaction(const struct option *o, union model_table_option_ref at)
@@ -488,6 +496,8 @@ static int set_option(const struct option *o, const struct model_table_option *r
                       struct model_table_options *t)
 {
     union model_table_option_ref at = model_table_option_get_ref(t, row);
+    if (row->kind != MODEL_OPTION_MAP)
+        BASE_TRY(require_scalar(o));
     for (size_t i = 0; i < BASE_COUNT(setters); i++)
         if (strcmp(setters[i].name, row->name) == 0)
             return setters[i].set(o, at);
@@ -497,7 +507,7 @@ static int set_option(const struct option *o, const struct model_table_option *r
         return get_bool(o, at.flag);
     BASE_ASSERT(row->kind == MODEL_OPTION_TEXT);
     *at.text = o->value->text;
-    return require_scalar(o);
+    return BASE_OK;
 }
 
 /* Handles CREATE TABLE … WITH id = …, which is used to recreate a table with its old id. */

@@ -200,8 +200,7 @@ int cqli_row_function_prepare(struct cqli_scope *scope, const struct cql_term *c
                             "%s requires one argument: a column, or a field or element of a column",
                             function->name);
     BASE_TRY(cqli_term_prepare_typed(scope, column_term, &column));
-    if (column->column->kind == MODEL_COLUMN_PARTITION_KEY ||
-        column->column->kind == MODEL_COLUMN_CLUSTERING)
+    if (model_column_is_key(column->column))
         return base_err_set(p->err, BASE_E_INVALID,
                             "Cannot use selection function %s on PRIMARY KEY part %.*s",
                             function->name, BASE_SLICE_ARG(column->column->name));

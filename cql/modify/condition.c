@@ -132,7 +132,7 @@ static int prepare_condition(struct cqli_prepare *p, const struct cql_relation *
         return base_err_set(p->err, BASE_E_INVALID,
                             "IF conditions can only be applied to single columns");
     BASE_TRY(cqli_column_find(p, parsed->columns->name, &c->column));
-    if (c->column->kind == MODEL_COLUMN_PARTITION_KEY || c->column->kind == MODEL_COLUMN_CLUSTERING)
+    if (model_column_is_key(c->column))
         return base_err_set(p->err, BASE_E_INVALID,
                             "PRIMARY KEY column '%.*s' cannot have IF conditions",
                             BASE_SLICE_ARG(c->column->name));

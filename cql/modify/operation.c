@@ -194,8 +194,7 @@ static int prepare_assignment(struct cqli_prepare *p, const struct cql_assignmen
                               struct cqli_operation *op)
 {
     BASE_TRY(cqli_column_find(p, parsed->column, &op->column));
-    if (op->column->kind == MODEL_COLUMN_PARTITION_KEY ||
-        op->column->kind == MODEL_COLUMN_CLUSTERING)
+    if (model_column_is_key(op->column))
         return base_err_set(p->err, BASE_E_INVALID, "PRIMARY KEY part %.*s found in SET part",
                             BASE_SLICE_ARG(parsed->column));
     return parsed->element     ? prepare_element_assignment(p, parsed, op)
@@ -211,8 +210,7 @@ static int prepare_deletion(struct cqli_prepare *p, const struct cql_deletion *p
     BASE_TRY(cqli_column_find(p, parsed->column, &op->column));
     const struct model_type *type = op->column->type;
     struct base_slice name = op->column->name;
-    if (op->column->kind == MODEL_COLUMN_PARTITION_KEY ||
-        op->column->kind == MODEL_COLUMN_CLUSTERING)
+    if (model_column_is_key(op->column))
         return base_err_set(
             p->err, BASE_E_INVALID,
             "Invalid identifier %.*s for deletion (should not be a PRIMARY KEY part)",

@@ -184,12 +184,9 @@ struct cql_relation *cqli_new_relation(struct cqli_parse *p, enum cql_relation_l
                                        const struct cql_term *value)
 {
     struct cql_relation *relation = cqli_zalloc(p, sizeof *relation);
-    if (!relation)
-        return NULL;
-    relation->left = left;
-    relation->columns = columns;
-    relation->op = op;
-    relation->value = value;
+    if (relation)
+        *relation =
+            (struct cql_relation){.left = left, .columns = columns, .op = op, .value = value};
     return relation;
 }
 

@@ -87,7 +87,7 @@ static int resolve_group_element(struct cqli_prepare *p, const struct cqli_selec
     const struct model_column *column;
     if (term->kind == CQL_TERM_COLUMN) {
         BASE_TRY(cqli_column_find(p, term->text, &column));
-        if (column->kind != MODEL_COLUMN_PARTITION_KEY && column->kind != MODEL_COLUMN_CLUSTERING)
+        if (!model_column_is_key(column))
             return base_err_set(
                 p->err, BASE_E_INVALID,
                 "Group by is currently only supported on the columns of the PRIMARY KEY, got %.*s",

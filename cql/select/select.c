@@ -5,6 +5,7 @@
  * aggregate query every selector is an expression, because the aggregation keeps the first row of
  * each group. */
 #include "cql/select/select.h"
+#include "cql/auth/permission.h"
 #include "cql/core/context.h"
 #include "cql/core/message.h"
 #include "cql/parse/parse.h"
@@ -147,7 +148,7 @@ int cqli_select_prepare(struct cqli_prepare *p, struct cql_prepared *out)
 {
     const struct cql_select *parsed = &p->statement->select;
     /* As in Cassandra, virtual tables can be filtered without ALLOW FILTERING. */
-    const bool may_filter = parsed->allow_filtering || cqli_keyspace_is_virtual(p->table->keyspace);
+    const bool may_filter = parsed->allow_filtering || cql_keyspace_is_virtual(p->table->keyspace);
     struct cqli_select *select = base_arena_zalloc(p->arena, sizeof *select);
     struct cql_column_spec *json = base_arena_zalloc(p->arena, sizeof *json);
     if (!select || !json)
