@@ -23,8 +23,6 @@ struct cql_describe_cluster_info;
 
 /* Preparation. */
 
-struct cql_prepared;
-
 /* Prepares `statement` against `context`. The result is allocated in `arena`. The statement (and
  * its arena), context->schema and context->system must outlive it. Returns INVALID, NOTFOUND,
  * UNAUTHORIZED and other errors with Cassandra's rules and messages; cql_error_code() in

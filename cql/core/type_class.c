@@ -14,8 +14,6 @@
 #include "cql/core/message.h"
 #include "model/type/type.h"
 
-#include <stdio.h>
-
 static const char package[] = "org.apache.cassandra.db.marshal.";
 enum { PACKAGE_LEN = sizeof package - 1, FIELDS_MAX = 4096 };
 

@@ -3,7 +3,6 @@
  * Column ids come from a per-table counter. A dropped column that is added again gets its old id
  * back (see check_readded_column() for the exception). As in Cassandra, cells with timestamps up to
  * the time of the DROP stay deleted and newer cells become visible again (model/row/row.h). */
-#include <stdio.h>
 
 #include "cql/core/message.h"
 #include "cql/cql.h"

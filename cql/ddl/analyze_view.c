@@ -4,7 +4,6 @@
 #include "cql/core/message.h"
 #include "cql/cql.h"
 #include "cql/ddl/ddl_private.h"
-#include "cql/exec.h"
 #include "model/type/key.h"
 
 #define LIT(text) BASE_SLICE_LIT(text)

@@ -5,11 +5,9 @@
  * SELECT. Operands are evaluated once, here, and the schema stores their values. */
 #include "cql/core/context.h"
 #include "cql/ddl/ddl_private.h"
-#include "cql/exec.h"
 #include "cql/expr/expr.h"
 #include "cql/expr/tree.h"
 #include "cql/function/function.h"
-#include "cql/parse/parse.h"
 #include "cql/restrictions/restrictions.h"
 #include "model/schema/schema.h"
 #include "model/type/type.h"

@@ -1,6 +1,5 @@
 /* Client warnings for the table options that are validated, stored and shown, but have no effect. A
  * default value causes no warning, so the output of DESCRIBE can be executed without any. */
-#include <stdio.h>
 
 #include "cql/core/ast.h"
 #include "cql/ddl/ddl_private.h"

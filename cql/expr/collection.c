@@ -10,8 +10,6 @@
 #include "cql/expr/tree.h"
 #include "model/schema/schema.h"
 
-#include <stdio.h>
-
 /* Matching. */
 
 /* Returns true if `term` consists only of numeric literals and arithmetic, so that its type can

@@ -8,10 +8,7 @@
 #include "cql/core/message.h"
 #include "cql/expr/expr.h"
 #include "cql/expr/tree.h"
-#include "cql/parse/parse.h"
 #include "model/schema/schema.h"
-
-#include <stdio.h>
 
 /* Cache of prepared terms. */
 

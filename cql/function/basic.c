@@ -1,10 +1,7 @@
 /* Miscellaneous native functions: uuid, token, to_json and from_json. */
 #include "cql/function/function.h"
 
-#include <stdio.h>
-
 #include "base/json.h"
-#include "cql/core/message.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"
 

@@ -17,7 +17,6 @@
  *     what is shadowed, and then assigns the final timestamps. */
 #include "base/consistency.h"
 #include "cql/core/guard.h"
-#include "cql/exec.h"
 #include "cql/modify/modify.h"
 #include "cql/modify/modify_private.h"
 #include "model/row/multicell.h"

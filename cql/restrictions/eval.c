@@ -4,7 +4,6 @@
  * Values become keys, so they must be normalized (invariant 2 in cql/expr/README.md). As in
  * Cassandra, the partitions of an IN are read in the order of their values, without duplicates. */
 #include "cql/core/guard.h"
-#include "cql/exec.h"
 #include "cql/expr/expr.h"
 #include "cql/restrictions/restrictions.h"
 #include "model/row/index_terms.h"

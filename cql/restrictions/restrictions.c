@@ -7,7 +7,6 @@
  *    component. */
 #include "cql/restrictions/restrictions.h"
 #include "cql/expr/expr.h"
-#include "cql/parse/parse.h"
 #include "model/schema/schema.h"
 #include "model/type/type.h"
 

@@ -7,7 +7,6 @@
 #include "cql/auth/permission.h"
 #include "cql/core/guard.h"
 #include "cql/select/select_private.h"
-#include "model/schema/schema.h"
 #include "model/type/key.h"
 
 #define READS_AHEAD 8

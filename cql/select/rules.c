@@ -1,5 +1,4 @@
 /* Validation of ORDER BY, GROUP BY and DISTINCT, with Cassandra's rules and error messages. */
-#include "cql/parse/parse.h"
 #include "cql/select/select_private.h"
 #include "model/schema/schema.h"
 

@@ -7,8 +7,6 @@
 #include "cql/select/select.h"
 #include "cql/auth/permission.h"
 #include "cql/core/context.h"
-#include "cql/core/message.h"
-#include "cql/parse/parse.h"
 #include "cql/select/select_private.h"
 #include "model/schema/schema.h"
 #include "model/type/type.h"

@@ -10,7 +10,6 @@
  * rows. */
 #include <stdio.h>
 
-#include "cql/exec.h"
 #include "cql/select/select_private.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"

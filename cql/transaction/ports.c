@@ -2,7 +2,6 @@
  * CQL_DONE. The first pass records the reads, and later passes serve them from the rows that the
  * transaction read. The write is captured instead of being applied. */
 #include "base/consistency.h"
-#include "cql/exec.h"
 #include "cql/transaction/transaction_private.h"
 #include "model/row/transaction.h"
 

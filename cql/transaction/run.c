@@ -8,8 +8,6 @@
  *  2. After CQL_PENDING, cqli_exec_finish() is called exactly once, and nothing is freed before
  *     that. */
 #include "cql/exec.h"
-#include "cql/modify/modify.h"
-#include "cql/select/select.h"
 #include "cql/transaction/transaction.h"
 #include "cql/transaction/transaction_private.h"
 #include "model/row/mutation.h"

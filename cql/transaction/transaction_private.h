@@ -13,7 +13,6 @@
 #include "cql/expr/expr.h"
 #include "model/row/read.h"
 
-struct model_table;
 struct model_type;
 
 /* Prepared statements. */

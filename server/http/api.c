@@ -11,12 +11,9 @@
  *    them.
  * 4. At shutdown, queued commands are rejected, and running commands get their responses before the
  *    listener closes. */
-#include <errno.h>
-#include <stdio.h>
 
 #include "admin/admin.h"
 #include "base/json.h"
-#include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "node/os/os.h"

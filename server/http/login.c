@@ -16,11 +16,9 @@
 #include <string.h>
 
 #include "auth/auth.h"
-#include "base/clock.h"
 #include "base/json.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
-#include "node/query/query.h"
 #include "server/http/http_private.h"
 
 enum { SESSIONS_MAX = 1024, ROLE_SESSIONS_MAX = 32 };

@@ -7,7 +7,6 @@
 #include "admin/admin.h"
 #include "admin/metrics.h"
 #include "net/net.h"
-#include "node/client.h"
 #include "node/core/core.h"
 #include "server/http/http_private.h"
 

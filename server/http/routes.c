@@ -10,7 +10,6 @@
 #include "backup/local/checkpoint.h"
 #include "base/health/degraded.h"
 #include "base/json.h"
-#include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "replication/replication.h"

@@ -18,8 +18,6 @@
  *     is bound again and retried, up to TRIES_MAX times. */
 #include "server/native/native_private.h"
 
-#include <unistd.h>
-
 #include "auth/audit/audit.h"
 #include "base/log.h"
 #include "cql/cql.h"
