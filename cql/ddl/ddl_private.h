@@ -40,7 +40,8 @@ int cqli_no_memory(struct cqli_analysis *a);
  * may not modify that keyspace, and NOTFOUND if it does not exist. */
 BASE_MUST int cqli_resolve_target_keyspace(struct cqli_analysis *a,
                                            const struct model_keyspace **out);
-/* Returns INVALID unless the statement's target has a valid name. `what` is "Keyspace" or "Table". */
+/* Returns INVALID if the statement's target has an invalid name. `what` begins the message, and is
+ * "Keyspace" or "Table". */
 BASE_MUST int cqli_check_target_name(struct cqli_analysis *a, const char *what);
 /* Makes the change create or alter `table`. */
 void cqli_set_table_change(struct cqli_analysis *a, enum model_change_kind kind,

@@ -171,7 +171,8 @@ const struct cqli_function *cqli_find_row_function(const struct cql_term *call)
     return NULL;
 }
 
-/* Returns the column that `term` selects a part of, or NULL if its base is not a column. Sets *is_single_cell if an element or field is selected. */
+/* Returns the column that `term` selects a part of, or NULL if its base is not a column. Sets
+ * *is_single_cell if an element or field is selected. */
 static const struct cql_term *find_base_column(const struct cql_term *term, bool *is_single_cell)
 {
     while (term && (term->kind == CQL_TERM_FIELD || term->kind == CQL_TERM_ELEMENT ||

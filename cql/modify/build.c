@@ -168,7 +168,6 @@ static int build_ckey(struct cqli_update *u, const struct base_slice *values,
         len += values[i].len;
     BASE_TRY(model_key_check_length(len, u->eval.err));
     base_buf_init_in_arena(&ckey, u->eval.arena, MODEL_CKEY_LEN_MAX);
-
     for (size_t i = 0; i < table->clustering_count; i++) {
         const int rc = model_ckey_put(columns[i].type, columns[i].descending, values[i], &ckey,
                                       &exact, u->eval.err);

@@ -308,11 +308,9 @@ static int sort_alternatives(const struct model_type *type, struct cqli_eval *ev
         return cqli_eval_no_memory(eval);
     qsort_r(sort_entry, a->count, sizeof *sort_entry, compare_sort_entries,
             (void *)(uintptr_t)type);
-
-    for (size_t i = 0; i < a->count; i++) {
+    for (size_t i = 0; i < a->count; i++) { /* of 1.0 and 1.00 keep the first, like Cassandra */
         if (n == 0 || model_value_compare(type, a->values[n - 1], sort_entry[i].value) != 0)
-            a->values[n++] =
-                sort_entry[i].value; /* of 1.0 and 1.00 keep the first, like Cassandra */
+            a->values[n++] = sort_entry[i].value;
     }
     a->count = n;
     return BASE_OK;

@@ -22,7 +22,8 @@ const char *cqli_restrictions_statement_name(const struct cqli_restrictions *r)
     return r->use == CQLI_FOR_SELECT ? "SELECT" : r->use == CQLI_FOR_UPDATE ? "UPDATE" : "DELETE";
 }
 
-/* Returns the names of the restricted or unrestricted columns in [from, from + count), as "a, b". */
+/* Returns the names of the restricted or unrestricted columns in [from, from + count), as
+ * "a, b". */
 static const char *format_columns(struct cqli_prepare *p, const struct cqli_restrictions *r,
                                   bool restricted, size_t from, size_t count)
 {
