@@ -64,14 +64,20 @@ int cqli_expr_prepare(struct cqli_prepare *p, const struct cql_term *term,
 {
     struct cqli_scope scope = {.p = p};
     const struct cqli_receiver to = {receiver, type};
-    return cqli_term_prepare(&scope, term, &to, out);
+    const int rc = cqli_term_prepare(&scope, term, &to, out);
+    if (rc != BASE_OK)
+        *out = NULL;
+    return rc;
 }
 
 int cqli_expr_prepare_selector(struct cqli_prepare *p, const struct cql_term *term,
                                const struct cqli_expr **out)
 {
     struct cqli_scope scope = {.p = p, .selection = true};
-    return cqli_term_prepare(&scope, term, NULL, out);
+    const int rc = cqli_term_prepare(&scope, term, NULL, out);
+    if (rc != BASE_OK)
+        *out = NULL;
+    return rc;
 }
 
 /* Accessors. */
