@@ -178,8 +178,8 @@ BASE_MUST int cqli_restrictions_clustering_values(const struct cqli_restrictions
                                                   const struct model_slices *rows,
                                                   struct base_slice *values);
 
-/* Initializes an empty set of columns to fetch from `table`. Add columns with cqli_fetch_add(),
- * then call cqli_fetch_finish() once. May return NOMEM. */
+/* Initializes an empty set of columns to fetch from `table`, which must be part of a snapshot. Add
+ * columns with cqli_fetch_add(), then call cqli_fetch_finish() once. May return NOMEM. */
 BASE_MUST int cqli_fetch_init(struct base_arena *arena, const struct model_table *table,
                               struct cqli_fetch *out);
 void cqli_fetch_add(struct cqli_fetch *fetch, const struct model_column *column);

@@ -91,8 +91,8 @@ struct cqli_restriction {
     struct cqli_operand lo, hi;   /* bounds of a SLICE */
     bool lo_inclusive, hi_inclusive;
     struct cqli_containment *contains; /* the relations of a CONTAINS restriction */
-    /* A clustering restriction must be applied as a filter, because it is a CONTAINS or because the
-     * slices do not cover all clustering columns before it. */
+    /* Set if this clustering restriction must be applied as a filter, because it is a CONTAINS or
+     * because the slices do not cover all clustering columns before it. */
     bool is_filter;
     bool indexed; /* an index supports the restriction */
     bool sai;     /* that index is an SAI, so it can be intersected with others */

@@ -62,8 +62,9 @@ static int trim_slices_for_resume(struct cqli_select_run *run, struct base_slice
     if (!bytes || !ranges)
         return BASE_E_NOMEM;
     /* The cut is a copy of `ckey` with another position in its last byte. */
-    const struct base_slice cut = base_slice(memcpy(bytes, ckey.data, ckey.len), ckey.len);
+    memcpy(bytes, ckey.data, ckey.len);
     bytes[ckey.len - 1] = reversed ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER;
+    const struct base_slice cut = base_slice(bytes, ckey.len);
     size_t n = 0;
     for (size_t i = 0; i < all->count; i++) {
         struct model_range range = all->ranges[i];

@@ -26,7 +26,8 @@ static int check_limit(const struct cqli_transaction_run *run, const struct cqli
                         BASE_SLICE_ARG(let->name));
 }
 
-/* Charges the growth of the returning SELECT's result to the enclosing transaction. */
+/* Charges the growth of the returning SELECT's result to the enclosing transaction. The first pass,
+ * which frees that result, reads no rows and therefore never calls this. */
 static bool may_grow(struct cql_exec *exec)
 {
     struct cql_exec *outer = BASE_CONTAINER(exec->ports, struct cqli_inner_ports, ports)->exec;
