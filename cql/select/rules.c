@@ -1,5 +1,4 @@
 /* Validation of ORDER BY, GROUP BY and DISTINCT, with Cassandra's rules and error messages. */
-#include "cql/parse/parse.h"
 #include "cql/select/select_private.h"
 #include "model/schema/schema.h"
 
@@ -86,10 +85,8 @@ static int resolve_group_element(struct cqli_prepare *p, const struct cqli_selec
 {
     const struct model_column *column;
     if (term->kind == CQL_TERM_COLUMN) {
-        column = model_table_column(p->table, term->text);
-        if (!column)
-            return cqli_undefined_column_error(p->err, p->table, term->text);
-        if (column->kind != MODEL_COLUMN_PARTITION_KEY && column->kind != MODEL_COLUMN_CLUSTERING)
+        BASE_TRY(cqli_column_find(p, term->text, &column));
+        if (!model_column_is_key(column))
             return base_err_set(
                 p->err, BASE_E_INVALID,
                 "Group by is currently only supported on the columns of the PRIMARY KEY, got %.*s",
@@ -181,9 +178,8 @@ static int add_order_column(struct cqli_prepare *p, struct cqli_select *select,
                             const struct cql_name_item *item, size_t *position)
 {
     const struct model_table *table = p->table;
-    const struct model_column *column = model_table_column(table, item->name);
-    if (!column)
-        return cqli_undefined_column_error(p->err, table, item->name);
+    const struct model_column *column;
+    BASE_TRY(cqli_column_find(p, item->name, &column));
     if (column->kind != MODEL_COLUMN_CLUSTERING)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Order by is currently only supported on the clustered columns of the "

@@ -48,7 +48,7 @@ BASE_MUST int cqli_paging_decode(struct base_slice state, const struct model_tab
 
 struct cqli_selector {
     const struct model_column *column; /* set for a bare column; otherwise `expr` is used */
-    struct cqli_expr *expr;
+    const struct cqli_expr *expr;
 };
 struct cqli_order {
     uint32_t column; /* index into table->columns */
@@ -62,8 +62,8 @@ struct cqli_select {
     const struct cql_column_spec *columns; /* name and type of each selector, also for JSON */
     const struct cqli_expr **exprs;        /* one per selector if `aggregated` is set */
     size_t selector_count;
-    struct cqli_fetch fetch;                   /* the columns to read */
-    struct cqli_expr *limit, *partition_limit; /* NULL if absent */
+    struct cqli_fetch fetch;                         /* the columns to read */
+    const struct cqli_expr *limit, *partition_limit; /* NULL if absent */
     /* `reversed`: rows are read against the table's clustering order */
     bool json, distinct, reversed;
     bool aggregated;      /* rows are aggregated, into groups or into a single row */
@@ -71,7 +71,7 @@ struct cqli_select {
     bool grouped;         /* the statement has GROUP BY */
     /* Number of leading clustering columns in the group key. */
     size_t group_clustering;
-    struct cqli_expr *group_expr; /* last component of the group key, or NULL */
+    const struct cqli_expr *group_expr; /* last component of the group key, or NULL */
     bool sorted; /* ORDER BY spans several partitions, so the result is sorted after reading */
     struct cqli_order *order;
     size_t order_count;
@@ -112,8 +112,8 @@ struct cqli_output {
 BASE_MUST int cqli_output_init(struct cqli_output *o, const struct cqli_select *select,
                                struct cql_exec *exec, int64_t now_us);
 void cqli_output_fini(struct cqli_output *o);
-/* Appends the current row to the result. Returns LIMIT, leaving result.rows unchanged, if the row
- * does not fit. */
+/* Appends the current row, or that of the open group, to the result. Returns LIMIT, leaving
+ * result.rows unchanged, if the row does not fit. */
 BASE_MUST int cqli_output_append_row(struct cqli_output *o);
 /* Reports that the current row alone exceeds the limit on a result, and returns LIMIT. */
 int cqli_output_report_oversized_row(struct cqli_output *o);
@@ -121,8 +121,6 @@ int cqli_output_report_oversized_row(struct cqli_output *o);
 BASE_MUST int cqli_output_same_group(struct cqli_output *o, bool *same);
 /* Adds the current row to the open group, or opens a group with it. */
 BASE_MUST int cqli_output_add_to_group(struct cqli_output *o);
-/* Closes the group and appends its row. Returns LIMIT like cqli_output_append_row(). */
-BASE_MUST int cqli_output_append_group(struct cqli_output *o);
 /* Sorts the appended rows and keeps the first `limit`. */
 BASE_MUST int cqli_output_sort(struct cqli_output *o, uint64_t limit);
 
