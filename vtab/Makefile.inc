@@ -9,8 +9,6 @@ libvtab_la_SOURCES = \
 	vtab/module.h \
 	vtab/backup/backup.c \
 	vtab/backup/backup.h \
-	vtab/changes/changes.c \
-	vtab/changes/changes.h \
 	vtab/definition/columns.c \
 	vtab/definition/defaults.c \
 	vtab/definition/definition.c \
@@ -20,11 +18,13 @@ libvtab_la_SOURCES = \
 	vtab/definition/parser.h \
 	vtab/definition/stored.c \
 	vtab/definition/types.c \
+	vtab/functions/changes.c \
 	vtab/functions/eponymous.c \
 	vtab/functions/functions.c \
 	vtab/functions/functions.h \
 	vtab/functions/query.c \
 	vtab/functions/scan.c \
+	vtab/functions/table_function.c \
 	vtab/owned/ownership.c \
 	vtab/owned/ownership.h \
 	vtab/owned/reconcile.c \

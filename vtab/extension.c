@@ -70,12 +70,6 @@ int vtab_load(sqlite3 *db, char **message, const sqlite3_api_routines *api, stru
     if (rc == SQLITE_OK)
         rc = vtabi_functions_register(host);
     if (rc == SQLITE_OK)
-        rc = vtabi_eponymous_register(host);
-    if (rc == SQLITE_OK)
-        rc = vtabi_query_register(host);
-    if (rc == SQLITE_OK)
-        rc = vtabi_scan_register(host);
-    if (rc == SQLITE_OK)
         rc = vtabi_txn_register_enlist_table(host);
     if (rc == SQLITE_OK)
         *out = host; /* the modules and functions hold references */

@@ -23,15 +23,29 @@
 #include "model/row/multicell.h"
 #include "model/type/key.h"
 
-/* The user data of a registered function. It holds a reference to the host. */
-struct registration {
+/* One call of a function. If the function fails, call_function() replaces its result with the
+ * error. */
+struct call {
+    const char *name;
+    sqlite3_context *context;
     struct vtabi_host *host;
-    const struct function *function;
+    int argc;
+    sqlite3_value **argv;
+    struct base_buf out; /* empty at first, and freed after the call */
 };
 
-struct vtabi_host *vtabi_function_host(sqlite3_context *context)
+/* Makes call->out the result, as MODEL_SQL_TEXT or MODEL_SQL_JSON, and returns BASE_OK. */
+static int return_output(const struct call *call, enum model_sql_kind kind)
 {
-    return ((const struct registration *)sqlite3_user_data(context))->host;
+    vtabi_set_text_result(call->context, kind, base_buf_view(&call->out));
+    return BASE_OK;
+}
+
+/* Makes a copy of `text` the result, and returns BASE_OK. */
+static int return_text(const struct call *call, const char *text)
+{
+    sqlite3_result_text(call->context, text, -1, SQLITE_TRANSIENT);
+    return BASE_OK;
 }
 
 /* Returns a path or a URL, or NULL if the value is not a string. */
@@ -44,11 +58,22 @@ static const char *location_argument(sqlite3_value *value)
 
 /* Statements. */
 
-static void version_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+static int version_function(struct call *call, struct base_err *err)
 {
-    (void)argc;
-    (void)argv;
-    sqlite3_result_text(context, PACKAGE_VERSION, -1, SQLITE_STATIC);
+    (void)err;
+    return return_text(call, PACKAGE_VERSION);
+}
+
+static int cql_function(struct call *call, struct base_err *err)
+{
+    bool has_rows;
+    if (call->argc < 1 || sqlite3_value_type(call->argv[0]) != SQLITE_TEXT)
+        return base_err_set(err, BASE_E_INVALID,
+                            "usage: ringlet_cql(text [, value…]) with one CQL statement and one "
+                            "value for each ? in it");
+    BASE_TRY(vtabi_run_cql(call->host, vtabi_value_get_text(call->argv[0]), call->argc - 1,
+                           call->argv + 1, &call->out, &has_rows, err));
+    return return_output(call, has_rows ? MODEL_SQL_JSON : MODEL_SQL_TEXT);
 }
 
 static int read_file(const char *path, struct base_buf *out, struct base_err *err)
@@ -80,51 +105,45 @@ static bool is_blank(struct base_slice text)
     return true;
 }
 
-/* Executes the script's CQL statements until one fails, and counts the successful ones in *count.
- * `path` is used in error messages. */
-static int run_script(struct vtabi_host *host, const char *path, struct base_slice script,
-                      int *count, struct base_err *err)
+/* Executes the script's CQL statements until one fails, and makes their number the result. `path`
+ * is used in error messages. */
+static int run_script(struct call *call, const char *path, struct base_slice script,
+                      struct base_err *err)
 {
     size_t len;
-    int rc = BASE_OK, line = 1;
-    while (rc == BASE_OK && (len = cql_split(script)) > 0) {
+    int count = 0, line = 1;
+    while ((len = cql_split(script)) > 0) {
         struct base_slice statement = base_slice(script.data, len);
-        struct base_buf result;
         bool has_rows;
-        base_buf_init(&result, VTABI_BUF_MAX);
+        base_buf_reset(&call->out);
         if (!is_blank(statement)) {
-            rc = vtabi_run_cql(host, statement, 0, NULL, &result, &has_rows, err);
-            *count += rc == BASE_OK;
+            int rc = vtabi_run_cql(call->host, statement, 0, NULL, &call->out, &has_rows, err);
+            if (rc != BASE_OK)
+                return base_err_wrap(err, rc, "%s, statement at line %d", path, line);
+            count++;
         }
-        base_buf_fini(&result);
-        if (rc != BASE_OK)
-            return base_err_wrap(err, rc, "%s, statement at line %d", path, line);
         for (size_t i = 0; i < len; i++)
             line += script.data[i] == '\n';
         script = base_slice(script.data + len, script.len - len);
     }
-    return rc;
+    sqlite3_result_int(call->context, count);
+    return BASE_OK;
 }
 
 /* Implements ringlet_source(file), which executes a CQL script and returns the number of
  * statements. */
-static void source_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+static int source_function(struct call *call, struct base_err *err)
 {
-    struct base_err err = {0};
     struct base_buf script;
-    int count = 0;
-    (void)argc;
-    const char *path = location_argument(argv[0]);
+    const char *path = location_argument(call->argv[0]);
+    if (!path)
+        return base_err_set(err, BASE_E_INVALID, "ringlet_source(file)");
     base_buf_init(&script, VTABI_BUF_MAX);
-    int rc = path ? read_file(path, &script, &err)
-                  : base_err_set(&err, BASE_E_INVALID, "ringlet_source(file)");
+    int rc = read_file(path, &script, err);
     if (rc == BASE_OK)
-        rc = run_script(vtabi_function_host(context), path, base_buf_view(&script), &count, &err);
-    if (rc == BASE_OK)
-        sqlite3_result_int(context, count);
-    else
-        vtabi_fail_function(context, rc, &err);
+        rc = run_script(call, path, base_buf_view(&script), err);
     base_buf_fini(&script);
+    return rc;
 }
 
 /* The session. */
@@ -143,48 +162,41 @@ static int parse_option(char *text, struct node_option *option, struct base_err 
     return BASE_OK;
 }
 
-/* Makes a path absolute, unless the working directory cannot be determined. The caller frees the
- * result with sqlite3_free. Returns NULL if memory is exhausted. */
-static char *absolute_path(const char *path)
+/* Appends a path and a NUL. Makes the path absolute, unless the working directory cannot be
+ * determined. Returns NOMEM if memory is exhausted. */
+static int put_absolute_path(const char *path, struct base_buf *out)
 {
-    if (path[0] == '/')
-        return sqlite3_mprintf("%s", path);
-    char *cwd = getcwd(NULL, 0);
-    char *absolute = cwd ? sqlite3_mprintf("%s/%s", cwd, path) : sqlite3_mprintf("%s", path);
+    char *cwd = path[0] == '/' ? NULL : getcwd(NULL, 0);
+    const int rc = base_buf_printf(out, "%s%s%s%c", cwd ? cwd : "", cwd ? "/" : "", path, 0);
     free(cwd);
-    return absolute;
+    return rc;
 }
 
 /* Implements ringlet_open(dir [, 'name=value', …]), which makes the data directory the default for
  * tables without node= and returns its absolute path. */
-static void open_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+static int open_function(struct call *call, struct base_err *err)
 {
-    struct base_err err = {0};
     struct node_option options[OPTIONS_MAX];
     char *texts[OPTIONS_MAX] = {0};
-    const char *path = argc ? location_argument(argv[0]) : NULL;
-    char *dir = path && path[0] ? absolute_path(path) : NULL;
-    int rc =
-        dir ? BASE_OK : base_err_set(&err, BASE_E_INVALID, "ringlet_open(dir [, 'name=value', …])");
-    if (rc == BASE_OK && argc - 1 > OPTIONS_MAX)
-        rc = base_err_set(&err, BASE_E_INVALID, "ringlet_open: too many options (limit %d)",
-                          OPTIONS_MAX);
-    if (rc == BASE_OK)
-        rc = backup_check_directory_name(path, dir, &err);
-    int count = rc == BASE_OK ? argc - 1 : 0;
+    const int count = call->argc - 1;
+    const char *path = call->argc ? location_argument(call->argv[0]) : NULL;
+    if (!path || !path[0])
+        return base_err_set(err, BASE_E_INVALID, "ringlet_open(dir [, 'name=value', …])");
+    if (count > OPTIONS_MAX)
+        return base_err_set(err, BASE_E_INVALID, "ringlet_open: too many options (limit %d)",
+                            OPTIONS_MAX);
+    BASE_TRY(put_absolute_path(path, &call->out));
+    const char *dir = (const char *)call->out.data;
+    int rc = backup_check_directory_name(path, dir, err);
     for (int i = 0; rc == BASE_OK && i < count; i++) {
-        texts[i] = vtabi_strdup(vtabi_value_get_text(argv[i + 1]));
-        rc = parse_option(texts[i], &options[i], &err);
+        texts[i] = vtabi_strdup(vtabi_value_get_text(call->argv[i + 1]));
+        rc = parse_option(texts[i], &options[i], err);
     }
     if (rc == BASE_OK)
-        rc = vtabi_host_open(vtabi_function_host(context), dir, options, (size_t)count, &err);
-    if (rc == BASE_OK)
-        sqlite3_result_text(context, dir, -1, SQLITE_TRANSIENT);
-    else
-        vtabi_fail_function(context, rc, &err);
+        rc = vtabi_host_open(call->host, dir, options, (size_t)count, err);
     for (int i = 0; i < count; i++)
         sqlite3_free(texts[i]);
-    sqlite3_free(dir);
+    return rc == BASE_OK ? return_text(call, dir) : rc;
 }
 
 /* Parses the arguments of ringlet_connect that follow the address, such as 'secret_file=PATH' and
@@ -231,78 +243,53 @@ static int check_connect_options(const struct node_location *location,
 /* Implements ringlet_connect('http://…' or 'cassandra://…' [, 'secret_file=PATH', …]). The
  * connection coordinates requests to that cluster, which becomes the default for tables without
  * node=. */
-static void connect_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+static int connect_function(struct call *call, struct base_err *err)
 {
     const char *options[VTABI_CONNECT_OPTIONS] = {NULL};
-    struct vtabi_host *host = vtabi_function_host(context);
-    struct base_err err = {0};
     struct node_location location;
-    int rc = argc >= 1 && location_argument(argv[0])
-                 ? parse_connect_options(argc, argv, options, &err)
-                 : base_err_set(&err, BASE_E_INVALID,
-                                "ringlet_connect('http://HOST:PORT[,HOST:PORT…]', or "
-                                "'cassandra://[USER@]HOST[:PORT],…' [, 'secret_file=PATH', "
-                                "'cacert=PATH', 'cert=PATH', 'key=PATH'])");
-    if (rc == BASE_OK)
-        rc = node_location_parse(vtabi_value_get_text(argv[0]), &location, &err);
-    if (rc == BASE_OK)
-        rc = check_connect_options(&location, options, &err);
-    if (rc == BASE_OK)
-        rc = vtabi_host_connect(host, &location, options, &err);
-    if (rc != BASE_OK) {
-        vtabi_fail_function(context, rc, &err);
-        return;
-    }
+    if (call->argc < 1 || !location_argument(call->argv[0]))
+        return base_err_set(err, BASE_E_INVALID,
+                            "ringlet_connect('http://HOST:PORT[,HOST:PORT…]', or "
+                            "'cassandra://[USER@]HOST[:PORT],…' [, 'secret_file=PATH', "
+                            "'cacert=PATH', 'cert=PATH', 'key=PATH'])");
+    BASE_TRY(parse_connect_options(call->argc, call->argv, options, err));
+    BASE_TRY(node_location_parse(vtabi_value_get_text(call->argv[0]), &location, err));
+    BASE_TRY(check_connect_options(&location, options, err));
+    BASE_TRY(vtabi_host_connect(call->host, &location, options, err));
     /* The result is the canonical URL without the default scheme. */
     const bool is_http = location.protocol == NODE_PROTOCOL_INTERNODE && !location.tls;
-    sqlite3_result_text(context, location.url + (is_http ? strlen("http://") : 0), -1,
-                        SQLITE_TRANSIENT);
+    return return_text(call, location.url + (is_http ? strlen("http://") : 0));
 }
 
-static void close_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+static int close_function(struct call *call, struct base_err *err)
 {
-    struct base_err err = {0};
-    (void)argc;
-    (void)argv;
-    int rc = vtabi_host_close(vtabi_function_host(context), &err);
-    if (rc != BASE_OK)
-        vtabi_fail_function(context, rc, &err);
+    return vtabi_host_close(call->host, err);
 }
 
-static void consistency_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+static int consistency_function(struct call *call, struct base_err *err)
 {
-    struct vtabi_host *host = vtabi_function_host(context);
-    if (argc > 1) {
-        sqlite3_result_error(context, "ringlet_consistency([level])", -1);
-        return;
-    }
-    if (argc == 1) {
-        int code = base_consistency_parse(vtabi_value_get_text(argv[0]));
-        if (code < 0) {
-            sqlite3_result_error(
-                context,
-                "ringlet_consistency: unknown consistency level; expected ANY, ONE, TWO, THREE, "
-                "QUORUM, ALL, LOCAL_QUORUM, EACH_QUORUM, SERIAL, LOCAL_SERIAL or LOCAL_ONE",
-                -1);
-            return;
-        }
-        host->consistency = code;
-    }
-    sqlite3_result_text(context, base_consistency_name(host->consistency), -1, SQLITE_TRANSIENT);
+    if (call->argc > 1)
+        return base_err_set(err, BASE_E_INVALID, "ringlet_consistency([level])");
+    const int code = call->argc ? base_consistency_parse(vtabi_value_get_text(call->argv[0]))
+                                : call->host->consistency;
+    if (code < 0)
+        return base_err_set(
+            err, BASE_E_INVALID,
+            "ringlet_consistency: unknown consistency level; expected ANY, ONE, TWO, THREE, "
+            "QUORUM, ALL, LOCAL_QUORUM, EACH_QUORUM, SERIAL, LOCAL_SERIAL or LOCAL_ONE");
+    call->host->consistency = code;
+    return return_text(call, base_consistency_name(code));
 }
 
-static void serial_consistency_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+static int serial_consistency_function(struct call *call, struct base_err *err)
 {
-    struct vtabi_host *host = vtabi_function_host(context);
-    const int code = argc == 1 ? base_consistency_parse(vtabi_value_get_text(argv[0]))
-                               : host->serial_consistency;
-    if (argc > 1 || (code != BASE_CL_SERIAL && code != BASE_CL_LOCAL_SERIAL)) {
-        sqlite3_result_error(context, "ringlet_serial_consistency: pass 'SERIAL' or 'LOCAL_SERIAL'",
-                             -1);
-        return;
-    }
-    host->serial_consistency = code;
-    sqlite3_result_text(context, base_consistency_name(code), -1, SQLITE_STATIC);
+    const int code = call->argc ? base_consistency_parse(vtabi_value_get_text(call->argv[0]))
+                                : call->host->serial_consistency;
+    if (call->argc > 1 || (code != BASE_CL_SERIAL && code != BASE_CL_LOCAL_SERIAL))
+        return base_err_set(err, BASE_E_INVALID,
+                            "ringlet_serial_consistency: pass 'SERIAL' or 'LOCAL_SERIAL'");
+    call->host->serial_consistency = code;
+    return return_text(call, base_consistency_name(code));
 }
 
 /* Selects logged or unlogged batches for all current and future sessions of the connection. */
@@ -320,74 +307,58 @@ static int set_batch_mode(struct vtabi_host *host, struct base_slice mode, struc
     return BASE_OK;
 }
 
-static void batch_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+static int batch_function(struct call *call, struct base_err *err)
 {
-    struct base_err err = {0};
-    struct vtabi_host *host = vtabi_function_host(context);
-    int rc = argc == 0   ? BASE_OK
-             : argc == 1 ? set_batch_mode(host, vtabi_value_get_text(argv[0]), &err)
-                         : base_err_set(&err, BASE_E_INVALID, "ringlet_batch([mode])");
-    if (rc != BASE_OK)
-        vtabi_fail_function(context, rc, &err);
-    else
-        sqlite3_result_text(context, host->unlogged ? "unlogged" : "logged", -1, SQLITE_STATIC);
+    if (call->argc > 1)
+        return base_err_set(err, BASE_E_INVALID, "ringlet_batch([mode])");
+    if (call->argc == 1)
+        BASE_TRY(set_batch_mode(call->host, vtabi_value_get_text(call->argv[0]), err));
+    return return_text(call, call->host->unlogged ? "unlogged" : "logged");
 }
 
-/* Implements the function `name`, which returns a flag of the connection and may set it first. */
-static void access_flag(sqlite3_context *context, int argc, sqlite3_value **argv, const char *name,
-                        bool *flag)
+/* Implements a function that returns a flag of the connection and may set it first. */
+static int access_flag(const struct call *call, bool *flag, struct base_err *err)
 {
-    struct base_err err = {0};
-    if (argc > 1 || (argc == 1 && sqlite3_value_numeric_type(argv[0]) != SQLITE_INTEGER)) {
-        const int rc =
-            base_err_set(&err, BASE_E_INVALID, "%s: pass 1 to enable it or 0 to disable it", name);
-        vtabi_fail_function(context, rc, &err);
-        return;
-    }
-    if (argc == 1)
-        *flag = sqlite3_value_int64(argv[0]) != 0;
-    sqlite3_result_int(context, *flag);
+    if (call->argc > 1 ||
+        (call->argc == 1 && sqlite3_value_numeric_type(call->argv[0]) != SQLITE_INTEGER))
+        return base_err_set(err, BASE_E_INVALID, "%s: pass 1 to enable it or 0 to disable it",
+                            call->name);
+    if (call->argc == 1)
+        *flag = sqlite3_value_int64(call->argv[0]) != 0;
+    sqlite3_result_int(call->context, *flag);
+    return BASE_OK;
 }
 
-static void allow_filtering_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+static int allow_filtering_function(struct call *call, struct base_err *err)
 {
-    access_flag(context, argc, argv, "ringlet_allow_filtering",
-                &vtabi_function_host(context)->allows_filtering);
+    return access_flag(call, &call->host->allows_filtering, err);
 }
 
-static void last_write_wins_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+static int last_write_wins_function(struct call *call, struct base_err *err)
 {
-    access_flag(context, argc, argv, "ringlet_last_write_wins",
-                &vtabi_function_host(context)->last_write_wins);
+    return access_flag(call, &call->host->last_write_wins, err);
 }
 
 /* Identifiers and tokens. */
 
-static void uuid_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+static int uuid_function(struct call *call, struct base_err *err)
 {
-    struct base_uuid id;
-    (void)argc;
-    (void)argv;
-    node_random(id.b, sizeof id.b);
-    id.b[6] = (uint8_t)((id.b[6] & 0x0F) | 0x40);
-    id.b[8] = (uint8_t)((id.b[8] & 0x3F) | 0x80);
-    vtabi_set_uuid_result(context, id);
+    (void)err;
+    vtabi_set_uuid_result(call->context, vtabi_make_random_uuid());
+    return BASE_OK;
 }
 
 /* Implements ringlet_timeuuid, which returns a version 1 UUID. The clock sequence and the node are
  * random, and the node has the multicast bit set because it is not a hardware address. */
-static void timeuuid_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+static int timeuuid_function(struct call *call, struct base_err *err)
 {
-    struct vtabi_host *host = vtabi_function_host(context);
+    struct vtabi_host *host = call->host;
     uint8_t node[8];
     int64_t ticks; /* in units of 100 ns since 1970 */
-    if (argc == 1) {
-        struct base_err err = {0};
-        const int rc = vtabi_get_timeuuid_time(argv[0], &ticks, &err);
-        if (rc != BASE_OK) {
-            vtabi_fail_function(context, base_err_wrap(&err, rc, "ringlet_timeuuid"), &err);
-            return;
-        }
+    if (call->argc == 1) {
+        const int rc = vtabi_get_timeuuid_time(call->argv[0], &ticks, err);
+        if (rc != BASE_OK)
+            return base_err_wrap(err, rc, "ringlet_timeuuid");
         ticks *= 10000;
     } else {
         const uint64_t now = (uint64_t)node_wall_us() * 10;
@@ -396,7 +367,8 @@ static void timeuuid_function(sqlite3_context *context, int argc, sqlite3_value 
     }
     node_random(node, sizeof node);
     node[2] |= 1;
-    vtabi_set_uuid_result(context, model_list_position(ticks, node));
+    vtabi_set_uuid_result(call->context, model_list_position(ticks, node));
+    return BASE_OK;
 }
 
 /* Returns the table named "keyspace.table", or NULL. The name is split at the first dot and both
@@ -412,149 +384,97 @@ static const struct model_table *find_table(const struct model_schema *schema,
                               base_slice(dot + 1, name.len - at - 1));
 }
 
-/* Implements ringlet_token('keyspace.table', key, …), which returns the token of a partition
- * key. */
-static void token_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+/* Returns the token of the partition that the arguments name, or else its replicas. */
+static int locate_partition(struct call *call, bool wants_token, struct base_err *err)
 {
-    struct base_err err = {0};
     struct vtabi_link *link;
     int64_t token = 0;
-    struct base_slice name = argc ? vtabi_value_get_text(argv[0]) : (struct base_slice){0};
-    int rc = argc >= 2
-                 ? vtabi_host_open_default_link(vtabi_function_host(context), true, &link, &err)
-                 : base_err_set(&err, BASE_E_INVALID, "ringlet_token('keyspace.table', key, …)");
-    if (rc == BASE_OK) {
-        struct model_schema *schema = node_schema(link->node);
-        const struct model_table *table = find_table(schema, name);
-        rc = table ? vtabi_compute_partition_token(table, argc - 1, argv + 1, &token, &err)
-                   : base_err_set(&err, BASE_E_NOTFOUND, "ringlet_token: table %.*s does not exist",
-                                  BASE_SLICE_ARG(name));
-        model_schema_release(schema);
-        rc = vtabi_suggest_connect(link, rc, &err);
-    }
-    if (rc == BASE_OK)
-        sqlite3_result_int64(context, token);
-    else
-        vtabi_fail_function(context, rc, &err);
+    if (call->argc < 2)
+        return base_err_set(err, BASE_E_INVALID, "%s('keyspace.table', key, …)", call->name);
+    BASE_TRY(vtabi_host_open_default_link(call->host, true, &link, err));
+    const struct base_slice name = vtabi_value_get_text(call->argv[0]);
+    struct model_schema *schema = node_schema(link->node);
+    const struct model_table *table = find_table(schema, name);
+    int rc = table
+                 ? vtabi_compute_partition_token(table, call->argc - 1, call->argv + 1, &token, err)
+                 : base_err_set(err, BASE_E_NOTFOUND, "%s: table %.*s does not exist", call->name,
+                                BASE_SLICE_ARG(name));
+    if (rc == BASE_OK && !wants_token)
+        rc = admin_endpoints(link->node, schema, table->keyspace, token, &call->out, err);
+    model_schema_release(schema);
+    if (!wants_token)
+        return rc == BASE_OK ? return_output(call, MODEL_SQL_JSON) : rc;
+    sqlite3_result_int64(call->context, token);
+    return vtabi_suggest_connect(link, rc, err);
 }
 
-/* Sets the function's result to the JSON text, or to the error if `rc` is not BASE_OK. Frees the
- * buffer. */
-static void json_result(sqlite3_context *context, int rc, struct base_buf *json,
-                        const struct base_err *err)
+/* Implements ringlet_token('keyspace.table', key, …), which returns the token of a partition
+ * key. */
+static int token_function(struct call *call, struct base_err *err)
 {
-    struct model_sql_value value = {.kind = MODEL_SQL_JSON, .bytes = base_buf_view(json)};
-    if (rc == BASE_OK)
-        vtabi_set_result(context, &value);
-    else
-        vtabi_fail_function(context, rc, err);
-    base_buf_fini(json);
+    return locate_partition(call, true, err);
 }
 
 /* Implements ringlet_endpoints('keyspace.table', key, …), which returns the replicas' addresses as
  * a JSON array, starting with the nearest on the ring. */
-static void endpoints_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+static int endpoints_function(struct call *call, struct base_err *err)
 {
-    struct base_err err = {0};
-    struct base_buf json;
-    struct vtabi_link *link;
-    int64_t token = 0;
-    struct base_slice name = argc ? vtabi_value_get_text(argv[0]) : (struct base_slice){0};
-    int rc =
-        argc >= 2
-            ? vtabi_host_open_default_link(vtabi_function_host(context), true, &link, &err)
-            : base_err_set(&err, BASE_E_INVALID, "ringlet_endpoints('keyspace.table', key, …)");
-    base_buf_init(&json, VTABI_BUF_MAX);
-    if (rc == BASE_OK) {
-        struct model_schema *schema = node_schema(link->node);
-        const struct model_table *table = find_table(schema, name);
-        rc = table ? vtabi_compute_partition_token(table, argc - 1, argv + 1, &token, &err)
-                   : base_err_set(&err, BASE_E_NOTFOUND,
-                                  "ringlet_endpoints: table %.*s does not exist",
-                                  BASE_SLICE_ARG(name));
-        if (rc == BASE_OK)
-            rc = admin_endpoints(link->node, schema, table->keyspace, token, &json, &err);
-        model_schema_release(schema);
-    }
-    json_result(context, rc, &json, &err);
+    return locate_partition(call, false, err);
 }
 
 /* Change feeds. */
 
-static int open_feed_link(sqlite3_context *context, sqlite3_value *table, struct vtabi_link **link,
-                          struct base_err *err)
-{
-    BASE_TRY(vtabi_host_open_default_link(vtabi_function_host(context), false, link, err));
-    return vtabi_owned_check_cql(*link, vtabi_value_get_text(table), err);
-}
-
 /* Implements ringlet_changes_cursor(table), which returns a cursor for the present, and
  * ringlet_changes_cursor(table, cursor), which renews a cursor. */
-static void changes_cursor_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+static int changes_cursor_function(struct call *call, struct base_err *err)
 {
-    struct base_err err = {0};
-    struct base_buf cursor;
+    const struct base_slice table = vtabi_value_get_text(call->argv[0]);
     struct vtabi_link *link;
-    base_buf_init(&cursor, VTABI_BUF_MAX);
-    int rc = open_feed_link(context, argv[0], &link, &err);
-    if (rc == BASE_OK && argc == 1)
-        rc = cdc_events_put_current_cursor(link->session, vtabi_value_get_text(argv[0]), &cursor,
-                                           &err);
-    else if (rc == BASE_OK)
-        rc = cdc_events_put_renewed_cursor(link->session, vtabi_value_get_text(argv[0]),
-                                           vtabi_value_get_text(argv[1]), &cursor, &err);
-    if (rc != BASE_OK)
-        vtabi_fail_function(context, rc, &err);
-    else if (cursor.len)
-        vtabi_set_result(context, &(struct model_sql_value){.kind = MODEL_SQL_TEXT,
-                                                            .bytes = base_buf_view(&cursor)});
-    base_buf_fini(&cursor);
+    BASE_TRY(vtabi_host_open_default_link(call->host, false, &link, err));
+    BASE_TRY(vtabi_owned_check_cql(link, table, err));
+    if (call->argc == 1)
+        BASE_TRY(cdc_events_put_current_cursor(link->session, table, &call->out, err));
+    else
+        BASE_TRY(cdc_events_put_renewed_cursor(
+            link->session, table, vtabi_value_get_text(call->argv[1]), &call->out, err));
+    return call->out.len ? return_output(call, MODEL_SQL_TEXT) : BASE_OK;
 }
 
 /* Implements ringlet_changes_trim(table, cursor), which releases the changes up to the cursor. */
-static void changes_trim_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+static int changes_trim_function(struct call *call, struct base_err *err)
 {
-    struct base_err err = {0};
+    const struct base_slice table = vtabi_value_get_text(call->argv[0]);
     struct vtabi_link *link;
-    (void)argc;
-    int rc = open_feed_link(context, argv[0], &link, &err);
-    if (rc == BASE_OK && !sqlite3_get_autocommit(sqlite3_context_db_handle(context)))
-        rc = base_err_set(&err, BASE_E_INVALID,
-                          "ringlet_changes_trim: cannot run in a transaction, because ROLLBACK "
-                          "would not bring the changes back; COMMIT first");
-    if (rc == BASE_OK)
-        rc = cdc_events_trim(link->session, vtabi_value_get_text(argv[0]),
-                             vtabi_value_get_text(argv[1]), &err);
-    if (rc != BASE_OK)
-        vtabi_fail_function(context, rc, &err);
+    BASE_TRY(vtabi_host_open_default_link(call->host, false, &link, err));
+    BASE_TRY(vtabi_owned_check_cql(link, table, err));
+    if (!sqlite3_get_autocommit(call->host->db))
+        return base_err_set(err, BASE_E_INVALID,
+                            "ringlet_changes_trim: cannot run in a transaction, because ROLLBACK "
+                            "would not bring the changes back; COMMIT first");
+    return cdc_events_trim(link->session, table, vtabi_value_get_text(call->argv[1]), err);
 }
 
 /* Administration. */
 
 #define NODETOOL_ARGS_MAX 32
 
-static void nodetool_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+static int nodetool_function(struct call *call, struct base_err *err)
 {
-    struct base_err err = {0};
-    struct base_buf json;
     struct vtabi_link *link;
     const char *args[NODETOOL_ARGS_MAX];
-    const char *command = argc ? (const char *)sqlite3_value_text(argv[0]) : NULL;
-    int rc = command && argc - 1 <= NODETOOL_ARGS_MAX
-                 ? BASE_OK
-                 : base_err_set(&err, BASE_E_INVALID, "ringlet_nodetool(command [, argument, …])");
-    base_buf_init(&json, VTABI_BUF_MAX);
-    for (int i = 1; rc == BASE_OK && i < argc; i++) {
-        const char *text = (const char *)sqlite3_value_text(argv[i]);
-        args[i - 1] = text ? text : "";
+    const char *command = call->argc ? (const char *)sqlite3_value_text(call->argv[0]) : NULL;
+    if (!command || call->argc - 1 > NODETOOL_ARGS_MAX)
+        return base_err_set(err, BASE_E_INVALID, "ringlet_nodetool(command [, argument, …])");
+    const size_t count = (size_t)call->argc - 1;
+    for (size_t i = 0; i < count; i++) {
+        const char *text = (const char *)sqlite3_value_text(call->argv[i + 1]);
+        args[i] = text ? text : "";
     }
-    if (rc == BASE_OK)
-        rc = vtabi_host_open_default_link(vtabi_function_host(context), true, &link, &err);
-    if (rc == BASE_OK && admin_changes_state(command, args, (size_t)(argc - 1)))
-        rc = node_prepare_write(link->session, &err);
-    if (rc == BASE_OK)
-        rc = admin_run(link->node, link->session, command, args, (size_t)(argc - 1), &json, &err);
-    json_result(context, rc, &json, &err);
+    BASE_TRY(vtabi_host_open_default_link(call->host, true, &link, err));
+    if (admin_changes_state(command, args, count))
+        BASE_TRY(node_prepare_write(link->session, err));
+    BASE_TRY(admin_run(link->node, link->session, command, args, count, &call->out, err));
+    return return_output(call, MODEL_SQL_JSON);
 }
 
 /* The SQL function ringlet_import. ringlet_import('lab') creates a virtual table lab.<table> for
@@ -635,31 +555,22 @@ static int drop_obsolete_tables(sqlite3 *db, const char *schema,
                                 const struct model_keyspace *keyspace,
                                 const struct model_schema *snapshot, struct base_err *err)
 {
-    sqlite3_stmt *statement = NULL;
-    char *sql =
-        sqlite3_mprintf("SELECT name FROM \"%w\".sqlite_schema WHERE type = 'table' AND sql LIKE "
-                        "'%%USING ringlet(%%'",
-                        schema);
-    int rc = BASE_OK;
-    struct base_buf drops;
-    base_buf_init(&drops, VTABI_BUF_MAX);
-    if (!sql || sqlite3_prepare_v2(db, sql, -1, &statement, NULL) != SQLITE_OK)
-        rc = base_err_set(err, BASE_E_INVALID, "%s", sqlite3_errmsg(db));
-    while (rc == BASE_OK && sqlite3_step(statement) == SQLITE_ROW) {
+    sqlite3_stmt *statement;
+    BASE_TRY(vtabi_prepare(db, &statement, err,
+                           "SELECT name FROM \"%w\".sqlite_schema WHERE type = 'table' AND sql "
+                           "LIKE '%%USING ringlet(%%'",
+                           schema));
+    sqlite3_str *drops = sqlite3_str_new(NULL);
+    while (sqlite3_step(statement) == SQLITE_ROW) {
         const char *name = (const char *)sqlite3_column_text(statement, 0);
-        if (model_schema_table(snapshot, keyspace->name, base_slice_str(name)))
-            continue;
-        char *drop = sqlite3_mprintf("DROP TABLE \"%w\".\"%w\";", schema, name);
-        rc = drop ? base_buf_put_str(&drops, drop) : BASE_E_NOMEM;
-        sqlite3_free(drop);
+        if (!model_schema_table(snapshot, keyspace->name, base_slice_str(name)))
+            sqlite3_str_appendf(drops, "DROP TABLE \"%w\".\"%w\";", schema, name);
     }
     sqlite3_finalize(statement);
-    sqlite3_free(sql);
-    if (rc == BASE_OK && drops.len) {
-        rc = base_buf_put_u8(&drops, 0);
-        rc = rc == BASE_OK ? vtabi_exec(db, err, "%s", (const char *)drops.data) : rc;
-    }
-    base_buf_fini(&drops);
+    int rc = sqlite3_str_errcode(drops) == SQLITE_OK ? BASE_OK : BASE_E_NOMEM;
+    if (rc == BASE_OK && sqlite3_str_length(drops))
+        rc = vtabi_exec(db, err, "%s", sqlite3_str_value(drops));
+    sqlite3_free(sqlite3_str_finish(drops));
     return rc;
 }
 
@@ -714,22 +625,11 @@ static int import_keyspace(struct vtabi_host *host, const char *name, struct bas
     return rc;
 }
 
-static void import_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+static int import_function(struct call *call, struct base_err *err)
 {
-    struct base_err err = {0};
-    struct base_buf names;
-    (void)argc;
-    char *name = sqlite3_mprintf("%s", sqlite3_value_text(argv[0]));
-    base_buf_init(&names, VTABI_BUF_MAX);
-    int rc = name ? import_keyspace(vtabi_function_host(context), name, &names, &err)
-                  : base_err_no_memory(&err, NULL);
-    if (rc == BASE_OK)
-        sqlite3_result_text64(context, names.len ? (const char *)names.data : "", names.len,
-                              SQLITE_TRANSIENT, SQLITE_UTF8);
-    else
-        vtabi_fail_function(context, rc, &err);
-    base_buf_fini(&names);
-    sqlite3_free(name);
+    const char *name = (const char *)sqlite3_value_text(call->argv[0]);
+    BASE_TRY(import_keyspace(call->host, name ? name : "", &call->out, err));
+    return return_output(call, MODEL_SQL_TEXT);
 }
 
 /* Returns INVALID if the main database has a table in a directory that a backup would not include,
@@ -769,19 +669,15 @@ static int write_backup(struct vtabi_host *host, const char *path, uint64_t *siz
     return vtabi_backup_write(host->db, link->session, path, VTABI_STORE_SUFFIX, size_bytes, err);
 }
 
-static void backup_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+static int backup_function(struct call *call, struct base_err *err)
 {
-    struct base_err err = {0};
     uint64_t size_bytes = 0;
-    (void)argc;
-    const char *path = location_argument(argv[0]);
+    const char *path = location_argument(call->argv[0]);
     const int rc = path && path[0]
-                       ? write_backup(vtabi_function_host(context), path, &size_bytes, &err)
-                       : base_err_set(&err, BASE_E_INVALID, "the argument must be a file name");
-    if (rc == BASE_OK)
-        sqlite3_result_int64(context, (sqlite3_int64)size_bytes);
-    else
-        vtabi_fail_function(context, base_err_wrap(&err, rc, "ringlet_backup"), &err);
+                       ? write_backup(call->host, path, &size_bytes, err)
+                       : base_err_set(err, BASE_E_INVALID, "the argument must be a file name");
+    sqlite3_result_int64(call->context, (sqlite3_int64)size_bytes);
+    return rc == BASE_OK ? rc : base_err_wrap(err, rc, "ringlet_backup");
 }
 
 /* SQLite 3.45 added this flag; older versions ignore it. */
@@ -807,12 +703,12 @@ enum trust_level {
 static const struct function {
     const char *name;
     int argc, flags;
-    void (*function)(sqlite3_context *, int, sqlite3_value **);
+    int (*run)(struct call *call, struct base_err *err);
     enum trust_level trust_level;
 } functions[] = {
     {"ringlet_version", 0, SQLITE_INNOCUOUS, version_function, ANY_SQL},
-    {"ringlet_cql", -1, SQLITE_DIRECTONLY | SQLITE_SUBTYPE | SQLITE_RESULT_SUBTYPE,
-     vtabi_cql_function, ANY_SQL},
+    {"ringlet_cql", -1, SQLITE_DIRECTONLY | SQLITE_SUBTYPE | SQLITE_RESULT_SUBTYPE, cql_function,
+     ANY_SQL},
     {"ringlet_source", 1, SQLITE_DIRECTONLY, source_function, TRUSTED_SQL},
     {"ringlet_backup", 1, SQLITE_DIRECTONLY, backup_function, TRUSTED_SQL},
     {"ringlet_open", -1, SQLITE_DIRECTONLY, open_function, TRUSTED_SQL},
@@ -841,14 +737,15 @@ static const struct function {
  * (vtabi_check_caller()). That check may read the schema, so its success is cached as auxiliary
  * data for this run of the statement. SQLite keeps auxiliary data with a negative index until the
  * statement ends; if it did not, the check would merely be repeated. */
-static int check_caller_once(sqlite3_context *context, struct registration *registration,
+static int check_caller_once(sqlite3_context *context, struct vtabi_registration *registration,
                              struct base_err *err)
 {
     enum { AUXDATA_BASE = -0x52696e67 }; /* arbitrary, so that no other extension uses it */
-    const int index = AUXDATA_BASE - (int)(registration->function - functions);
+    const struct function *function = registration->function;
+    const int index = AUXDATA_BASE - (int)(function - functions);
     if (sqlite3_get_auxdata(context, index) == registration)
         return BASE_OK;
-    BASE_TRY(vtabi_check_caller(registration->host->db, registration->function->name, err));
+    BASE_TRY(vtabi_check_caller(registration->host->db, function->name, err));
     sqlite3_set_auxdata(context, index, registration, NULL);
     return BASE_OK;
 }
@@ -857,39 +754,35 @@ static int check_caller_once(sqlite3_context *context, struct registration *regi
  * call does not come from SQL that is stored in a database. */
 static void call_function(sqlite3_context *context, int argc, sqlite3_value **argv)
 {
-    struct registration *registration = sqlite3_user_data(context);
+    struct vtabi_registration *registration = sqlite3_user_data(context);
     const struct function *function = registration->function;
     struct base_err err;
     base_err_clear(&err);
-    const int rc = function->flags & SQLITE_DIRECTONLY
-                       ? check_caller_once(context, registration, &err)
-                       : BASE_OK;
+    struct call call = {function->name, context, registration->host,
+                        argc,           argv,    .out.len_max = VTABI_BUF_MAX};
+    int rc = function->flags & SQLITE_DIRECTONLY ? check_caller_once(context, registration, &err)
+                                                 : BASE_OK;
     if (rc == BASE_OK)
-        function->function(context, argc, argv);
-    else
+        rc = function->run(&call, &err);
+    if (rc != BASE_OK)
         vtabi_fail_function(context, rc, &err);
-}
-
-static void free_registration(void *arg)
-{
-    struct registration *registration = arg;
-    vtabi_host_release(registration->host);
-    sqlite3_free(registration);
+    base_buf_fini(&call.out);
 }
 
 int vtabi_functions_register(struct vtabi_host *host)
 {
     for (size_t i = 0; i < BASE_COUNT(functions); i++) {
-        struct registration *registration = sqlite3_malloc64(sizeof *registration);
+        struct vtabi_registration *registration = vtabi_registration_new(host, &functions[i]);
         if (!registration)
             return SQLITE_NOMEM;
-        *registration = (struct registration){host, &functions[i]};
-        vtabi_host_acquire(host);
         BASE_TRY(sqlite3_create_function_v2(host->db, functions[i].name, functions[i].argc,
                                             SQLITE_UTF8 | functions[i].flags, registration,
-                                            call_function, NULL, NULL, free_registration));
+                                            call_function, NULL, NULL, vtabi_registration_free));
     }
-    return SQLITE_OK;
+    BASE_TRY(vtabi_table_function_register(host, &vtabi_changes_function));
+    BASE_TRY(vtabi_table_function_register(host, &vtabi_query_function));
+    BASE_TRY(vtabi_table_function_register(host, &vtabi_scan_function));
+    return vtabi_eponymous_register(host);
 }
 
 int vtabi_functions_confine(struct vtabi_host *host)

@@ -4,10 +4,65 @@
 
 #include "vtab/table/table.h"
 
+/* table_function.c. */
+
+/* The user data of a registered function of either kind. It holds a reference to the host. */
+struct vtabi_registration {
+    struct vtabi_host *host;
+    const void *function; /* its static description */
+};
+/* Returns NULL if memory is exhausted. */
+struct vtabi_registration *vtabi_registration_new(struct vtabi_host *host, const void *function);
+void vtabi_registration_free(void *registration);
+
+enum { VTABI_ARGUMENTS_MAX = 65 }; /* of a table-valued function */
+
+/* The first member of a table-valued function's cursor. The others are zero when a scan starts. */
+struct vtabi_function_cursor {
+    sqlite3_vtab_cursor base; /* must be first */
+    struct vtabi_host *host;
+    const struct vtabi_table_function *function;
+    struct vtabi_link *link; /* NULL until vtabi_function_cursor_open_link() */
+    struct base_buf scratch; /* empty when a scan starts */
+    sqlite3_int64 rowid;     /* counts from 0, unless `start` sets it */
+    bool has_row;
+    sqlite3_value *arguments[VTABI_ARGUMENTS_MAX]; /* copies; NULL if not given */
+};
+
+/* A table-valued function, which is an eponymous table whose hidden columns are its arguments. */
+struct vtabi_table_function {
+    const char *name;
+    const char *columns; /* the column definitions: first the results, then the named arguments */
+    int result_count, argument_count;
+    int numbered_count; /* the last arguments, which are named v1, v2, … and cannot be skipped */
+    bool allows_stored_sql; /* views and triggers may use the function */
+    double estimated_cost;
+    sqlite3_int64 estimated_rows;
+    size_t cursor_size;
+    /* Consumes or refuses the order of a query, and returns an SQLite result code. May be NULL. */
+    int (*plan_order)(sqlite3_vtab *vtab, sqlite3_index_info *info);
+    /* Starts a scan with the given arguments. `argc` is 0 if the first one is missing. */
+    int (*start)(void *cursor, int argc, sqlite3_value **argv, struct base_err *err);
+    /* Moves to the first or the next row, and sets `has_row`. */
+    int (*next)(void *cursor, struct base_err *err);
+    /* Implements xColumn for a result column, and returns an SQLite result code. */
+    int (*get_column)(void *cursor, sqlite3_context *context, int column);
+    /* Frees the state of a scan, which may have failed or never started. May be NULL. */
+    void (*stop)(void *cursor);
+};
+extern const struct vtabi_table_function vtabi_changes_function, vtabi_query_function,
+    vtabi_scan_function;
+
+/* Registers `function`, which must be static. Returns an SQLite result code. */
+int vtabi_table_function_register(struct vtabi_host *host,
+                                  const struct vtabi_table_function *function);
+/* Sets c->link as vtabi_host_open_default_link() does, and keeps it open until the scan stops. */
+BASE_MUST int vtabi_function_cursor_open_link(struct vtabi_function_cursor *c, bool create,
+                                              struct base_err *err);
+
 /* functions.c, eponymous.c. */
 
-/* Returns the host on which one of the extension's SQL functions is being called. */
-struct vtabi_host *vtabi_function_host(sqlite3_context *context);
+/* Registers the functions of both kinds. Returns an SQLite result code. */
 int vtabi_functions_register(struct vtabi_host *host);
 /* Deletes the functions that a connection must not have after vtab_confine(). Returns an SQLite
  * result code. */
@@ -23,14 +78,5 @@ int vtabi_eponymous_register(struct vtabi_host *host);
 BASE_MUST int vtabi_run_cql(struct vtabi_host *host, struct base_slice text, int argc,
                             sqlite3_value **argv, struct base_buf *out, bool *rows,
                             struct base_err *err);
-/* Implements the SQL function ringlet_cql. */
-void vtabi_cql_function(sqlite3_context *context, int argc, sqlite3_value **argv);
-/* Registers the table-valued functions ringlet_query and ringlet_changes. Returns an SQLite result
- * code. */
-int vtabi_query_register(struct vtabi_host *host);
-
-/* Registers the table-valued function ringlet_scan (scan.c). Returns an SQLite result code. */
-
-int vtabi_scan_register(struct vtabi_host *host);
 
 #endif

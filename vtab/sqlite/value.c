@@ -232,12 +232,6 @@ int vtabi_report_status(sqlite3_vtab *vtab, int code, const struct base_err *err
     return vtabi_sqlite_code(code);
 }
 
-int vtabi_plan_without_arguments(sqlite3_index_info *info)
-{
-    info->estimatedCost = 1e30;
-    return SQLITE_OK;
-}
-
 void vtabi_fail_function(sqlite3_context *context, int code, const struct base_err *err)
 {
     sqlite3_result_error(context, base_err_message(err, code), -1);

@@ -39,15 +39,17 @@ void vtabi_set_hex_result(sqlite3_context *context, struct base_slice bytes);
 BASE_MUST int vtabi_value_decode_hex(sqlite3_value *in, struct base_buf *out);
 /* Sets the result of a function or an xColumn call to a copy of the value. */
 void vtabi_set_result(sqlite3_context *context, const struct model_sql_value *value);
+/* Does the same for text, whose `kind` is MODEL_SQL_TEXT or MODEL_SQL_JSON. */
+static inline void vtabi_set_text_result(sqlite3_context *context, enum model_sql_kind kind,
+                                         struct base_slice text)
+{
+    vtabi_set_result(context, &(struct model_sql_value){.kind = kind, .bytes = text});
+}
 /* Returns the SQLite result code for a BASE_E_* code. */
 int vtabi_sqlite_code(int code);
 /* Sets the virtual table's error message, unless `code` is BASE_OK, and returns SQLite's result
  * code. */
 int vtabi_report_status(sqlite3_vtab *vtab, int code, const struct base_err *err);
-/* Completes an xBestIndex call that lacks the first argument of a table-valued function. The call
- * must not fail, because SQLite also makes it for each operand of an OR, without the arguments. The
- * plan is therefore merely too expensive, and xFilter reports the error if its `argc` is 0. */
-int vtabi_plan_without_arguments(sqlite3_index_info *info);
 /* Makes an SQL function call fail with the error's message and the matching SQLite result code. */
 void vtabi_fail_function(sqlite3_context *context, int code, const struct base_err *err);
 /* Computes the token of a partition key from one value for each of its columns. */

@@ -401,7 +401,7 @@ static int claim_name(struct vtabi_table *table, struct vtabi_link *link, const 
     return rc;
 }
 
-static struct base_uuid make_table_id(void)
+struct base_uuid vtabi_make_random_uuid(void)
 {
     struct base_uuid id;
     node_random(&id, sizeof id);
@@ -416,7 +416,7 @@ int vtabi_owned_create(struct vtabi_table *table, const struct vtabi_definition 
     struct vtabi_link *link = table->link;
     struct vtabi_owned_changes *changes = get_changes(link, table->schema);
     enum claim claim = CLAIM_FREE;
-    table->id = make_table_id();
+    table->id = vtabi_make_random_uuid();
     if (!changes)
         return base_err_no_memory(err, NULL);
     BASE_TRY(node_prepare_write(link->session, err));

@@ -460,6 +460,8 @@ struct base_slice vtabi_column_name(const struct vtabi_table *table, int column)
 /* owned.c: the CQL tables that belong to a definition, and are created, renamed and dropped with it
  * (docs/decisions/0057). */
 
+/* Returns a version 4 UUID, such as the ID of a new table. */
+struct base_uuid vtabi_make_random_uuid(void);
 /* Creates the CQL table for a definition that names neither a keyspace nor a table, in the
  * standalone store of the table's open link, or adopts a matching table that no definition owns.
  * Sets table->is_owned and table->id, unless a database without a file merely attaches that table.

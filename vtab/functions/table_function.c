@@ -1,0 +1,224 @@
+/* The virtual table module that all table-valued functions share (struct vtabi_table_function). */
+#include "vtab/functions/functions.h"
+
+struct function_table {
+    sqlite3_vtab base; /* must be first */
+    /* SQLite keeps the module's registration, and thus the host, until it disconnects the table. */
+    struct vtabi_host *host;
+    const struct vtabi_table_function *function;
+};
+
+struct vtabi_registration *vtabi_registration_new(struct vtabi_host *host, const void *function)
+{
+    struct vtabi_registration *registration = sqlite3_malloc64(sizeof *registration);
+    if (registration) {
+        *registration = (struct vtabi_registration){host, function};
+        vtabi_host_acquire(host);
+    }
+    return registration;
+}
+
+void vtabi_registration_free(void *arg)
+{
+    struct vtabi_registration *registration = arg;
+    vtabi_host_release(registration->host);
+    sqlite3_free(registration);
+}
+
+static int declare_columns(sqlite3 *db, const struct vtabi_table_function *function)
+{
+    sqlite3_str *text = sqlite3_str_new(db);
+    sqlite3_str_appendf(text, "CREATE TABLE x(%s", function->columns);
+    for (int i = 1; i <= function->numbered_count; i++)
+        sqlite3_str_appendf(text, ", v%d HIDDEN", i);
+    sqlite3_str_appendall(text, ")");
+    char *sql = sqlite3_str_finish(text);
+    const int rc = sql ? sqlite3_declare_vtab(db, sql) : SQLITE_NOMEM;
+    sqlite3_free(sql);
+    return rc;
+}
+
+static int connect_table(sqlite3 *db, void *arg, int argc, const char *const *argv,
+                         sqlite3_vtab **out, char **message)
+{
+    const struct vtabi_registration *registration = arg;
+    const struct vtabi_table_function *function = registration->function;
+    (void)argc, (void)argv, (void)message;
+    BASE_TRY(declare_columns(db, function));
+    if (!function->allows_stored_sql) /* untrusted views must not query a cluster */
+        BASE_TRY(sqlite3_vtab_config(db, SQLITE_VTAB_DIRECTONLY));
+    struct function_table *table = sqlite3_malloc64(sizeof *table);
+    if (!table)
+        return SQLITE_NOMEM;
+    *table = (struct function_table){.host = registration->host, .function = function};
+    *out = &table->base;
+    return SQLITE_OK;
+}
+
+static int disconnect_table(sqlite3_vtab *vtab)
+{
+    sqlite3_free(vtab);
+    return SQLITE_OK;
+}
+
+/* Implements xBestIndex. A plan is accepted only if all arguments are usable. xFilter receives
+ * their values in column order, and idxNum has a bit for each argument that is skipped. */
+static int choose_plan(sqlite3_vtab *vtab, sqlite3_index_info *info)
+{
+    const struct vtabi_table_function *function = ((struct function_table *)vtab)->function;
+    struct sqlite3_index_constraint_usage *usages[VTABI_ARGUMENTS_MAX] = {0};
+    if (function->plan_order)
+        BASE_TRY(function->plan_order(vtab, info));
+    for (int i = 0; i < info->nConstraint; i++) {
+        const struct sqlite3_index_constraint *c = &info->aConstraint[i];
+        if (c->iColumn < function->result_count || c->op != SQLITE_INDEX_CONSTRAINT_EQ)
+            continue;
+        if (!c->usable)
+            return SQLITE_CONSTRAINT;
+        usages[c->iColumn - function->result_count] = &info->aConstraintUsage[i];
+    }
+    /* A call that lacks the first argument must not fail, because SQLite also makes it for each
+     * operand of an OR, without the arguments. The plan is therefore merely too expensive, and
+     * xFilter reports the error. */
+    if (function->argument_count && !usages[0]) {
+        info->estimatedCost = 1e30;
+        return SQLITE_OK;
+    }
+    for (int i = 0, count = 0; i < function->argument_count; i++) {
+        if (usages[i])
+            *usages[i] = (struct sqlite3_index_constraint_usage){.argvIndex = ++count, .omit = 1};
+        else if (function->numbered_count)
+            break;
+        else
+            info->idxNum |= 1 << i;
+    }
+    info->estimatedCost = function->estimated_cost;
+    info->estimatedRows = function->estimated_rows;
+    return SQLITE_OK;
+}
+
+static int open_cursor(sqlite3_vtab *vtab, sqlite3_vtab_cursor **out)
+{
+    const struct function_table *table = (struct function_table *)vtab;
+    const struct vtabi_table_function *function = table->function;
+    struct base_err err = {0};
+    if (!function->allows_stored_sql)
+        BASE_TRY(vtabi_report_status(
+            vtab, vtabi_check_caller(table->host->db, function->name, &err), &err));
+    struct vtabi_function_cursor *c = sqlite3_malloc64(function->cursor_size);
+    if (!c)
+        return SQLITE_NOMEM;
+    memset(c, 0, function->cursor_size);
+    c->host = table->host;
+    c->function = function;
+    base_buf_init(&c->scratch, VTABI_BUF_MAX);
+    *out = &c->base;
+    return SQLITE_OK;
+}
+
+int vtabi_function_cursor_open_link(struct vtabi_function_cursor *c, bool create,
+                                    struct base_err *err)
+{
+    struct vtabi_link *link;
+    BASE_ASSERT(!c->link);
+    BASE_TRY(vtabi_host_open_default_link(c->host, create, &link, err));
+    c->link = link;
+    link->cursor_count++;
+    return BASE_OK;
+}
+
+/* Restores the state that the cursor had when it was opened. */
+static void reset_cursor(struct vtabi_function_cursor *c)
+{
+    if (c->function->stop)
+        c->function->stop(c);
+    memset(c + 1, 0, c->function->cursor_size - sizeof *c);
+    if (c->link) {
+        BASE_ASSERT(c->link->cursor_count > 0);
+        c->link->cursor_count--;
+    }
+    for (int i = 0; i < c->function->argument_count; i++)
+        sqlite3_value_free(c->arguments[i]);
+    base_buf_reset(&c->scratch);
+    *c = (struct vtabi_function_cursor){
+        .base = c->base, .host = c->host, .function = c->function, .scratch = c->scratch};
+}
+
+static int close_cursor(sqlite3_vtab_cursor *cursor)
+{
+    struct vtabi_function_cursor *c = (struct vtabi_function_cursor *)cursor;
+    reset_cursor(c);
+    base_buf_fini(&c->scratch);
+    sqlite3_free(c);
+    return SQLITE_OK;
+}
+
+static int start_scan(sqlite3_vtab_cursor *cursor, int skipped, const char *idx_str, int argc,
+                      sqlite3_value **argv)
+{
+    struct vtabi_function_cursor *c = (struct vtabi_function_cursor *)cursor;
+    struct base_err err = {0};
+    (void)idx_str;
+    reset_cursor(c);
+    for (int i = 0, at = 0; at < argc; i++) {
+        if (!(skipped & 1) && !(c->arguments[i] = sqlite3_value_dup(argv[at++])))
+            return SQLITE_NOMEM;
+        skipped >>= 1;
+    }
+    BASE_TRY(vtabi_report_status(cursor->pVtab, c->function->start(c, argc, argv, &err), &err));
+    return vtabi_report_status(cursor->pVtab, c->function->next(c, &err), &err);
+}
+
+static int advance_cursor(sqlite3_vtab_cursor *cursor)
+{
+    struct vtabi_function_cursor *c = (struct vtabi_function_cursor *)cursor;
+    struct base_err err;
+    base_err_clear(&err);
+    c->rowid++;
+    return vtabi_report_status(cursor->pVtab, c->function->next(c, &err), &err);
+}
+
+static int is_at_end(sqlite3_vtab_cursor *cursor)
+{
+    return !((struct vtabi_function_cursor *)cursor)->has_row;
+}
+
+static int get_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context, int column)
+{
+    struct vtabi_function_cursor *c = (struct vtabi_function_cursor *)cursor;
+    const int argument = column - c->function->result_count;
+    if (argument < 0)
+        return c->function->get_column(c, context, column);
+    if (c->arguments[argument] && !c->function->numbered_count)
+        sqlite3_result_value(context, c->arguments[argument]);
+    return SQLITE_OK;
+}
+
+static int get_rowid(sqlite3_vtab_cursor *cursor, sqlite3_int64 *rowid)
+{
+    *rowid = ((struct vtabi_function_cursor *)cursor)->rowid;
+    return SQLITE_OK;
+}
+
+int vtabi_table_function_register(struct vtabi_host *host,
+                                  const struct vtabi_table_function *function)
+{
+    static const sqlite3_module module = {
+        .xConnect = connect_table,
+        .xBestIndex = choose_plan,
+        .xDisconnect = disconnect_table,
+        .xOpen = open_cursor,
+        .xClose = close_cursor,
+        .xFilter = start_scan,
+        .xNext = advance_cursor,
+        .xEof = is_at_end,
+        .xColumn = get_column,
+        .xRowid = get_rowid,
+    };
+    BASE_ASSERT(function->argument_count <= VTABI_ARGUMENTS_MAX);
+    struct vtabi_registration *registration = vtabi_registration_new(host, function);
+    if (!registration)
+        return SQLITE_NOMEM;
+    return sqlite3_create_module_v2(host->db, function->name, &module, registration,
+                                    vtabi_registration_free);
+}
