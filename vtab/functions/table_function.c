@@ -189,7 +189,7 @@ static int get_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context, int
     const int argument = column - c->function->result_count;
     if (argument < 0)
         return c->function->get_column(c, context, column);
-    if (c->arguments[argument] && !c->function->numbered_count)
+    if (c->arguments[argument])
         sqlite3_result_value(context, c->arguments[argument]);
     return SQLITE_OK;
 }
