@@ -239,12 +239,11 @@ static bool returns_rows(const struct cql_prepared *prepared)
 static int start_query(void *cursor, int argc, sqlite3_value **argv, struct base_err *err)
 {
     struct query_cursor *c = cursor;
-    struct vtabi_link *link;
     if (argc == 0)
         return base_err_set(err, BASE_E_INVALID,
                             "ringlet_query('SELECT …' [, value…]): the statement is missing");
-    BASE_TRY(vtabi_host_open_default_link(c->base.host, true, &link, err));
-    BASE_TRY(prepare_query(link, vtabi_value_get_text(argv[0]), &c->query, err));
+    BASE_TRY(vtabi_function_cursor_open_link(&c->base, true, err));
+    BASE_TRY(prepare_query(c->base.link, vtabi_value_get_text(argv[0]), &c->query, err));
     if (!returns_rows(node_query_prepared(c->query)))
         return base_err_set(err, BASE_E_INVALID,
                             "ringlet_query requires a statement that returns rows; use SELECT "

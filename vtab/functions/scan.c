@@ -56,15 +56,14 @@ static int start_scan(void *cursor, int argc, sqlite3_value **argv, struct base_
                                         .selected = text_of(argv[SELECTED], "*"),
                                         .condition = text_of(argv[CONDITION], ""),
                                         .consistency = c->base.host->consistency};
-    struct vtabi_link *link;
     uint64_t jobs = 0;
     BASE_TRY(read_limit(argv[JOBS], "jobs", &jobs, err));
     BASE_TRY(read_limit(argv[ROWS_PER_SECOND], "rows_per_second", &options.rows_per_second, err));
     BASE_TRY(
         read_limit(argv[BYTES_PER_SECOND], "bytes_per_second", &options.bytes_per_second, err));
     options.jobs = jobs == 0 ? DEFAULT_JOBS : jobs < UINT32_MAX ? (unsigned)jobs : UINT32_MAX;
-    BASE_TRY(vtabi_host_open_default_link(c->base.host, true, &link, err));
-    return node_scan_open(link->session, &options, &c->scan, err);
+    BASE_TRY(vtabi_function_cursor_open_link(&c->base, true, err));
+    return node_scan_open(c->base.link->session, &options, &c->scan, err);
 }
 
 static int advance_cursor(void *cursor, struct base_err *err)

@@ -37,3 +37,8 @@ COMMIT;
 SELECT count(*) FROM ringlet_scan('lab.written');
 -- SQLite tests the arguments after the 16th again
 SELECT count(*) FROM ringlet_query('SELECT at FROM lab."Events" WHERE kind IN (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?) LIMIT 3 ALLOW FILTERING', 1,2,3,4,5,6,7,8,9,10,11,12,13,14,15,16,17);
+-- a running scan keeps its session
+.like
+SELECT ringlet_close() FROM ringlet_query('SELECT at FROM lab."Events"');
+.like
+SELECT ringlet_close() FROM ringlet_scan('lab."Events"');
