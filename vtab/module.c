@@ -27,10 +27,9 @@
 
 static void writer_for_each_buffer(struct vtabi_writer *writer, void (*apply)(struct base_buf *buf))
 {
-    struct base_buf *bufs[] = {&writer->value,     &writer->pk,         &writer->pkey,
-                               &writer->ckey,      &writer->originals,  &writer->row,
-                               &writer->condition, &writer->static_row, &writer->mutation,
-                               &writer->old_key};
+    struct base_buf *bufs[] = {&writer->value,      &writer->pk,        &writer->pkey,
+                               &writer->ckey,       &writer->originals, &writer->row,
+                               &writer->static_row, &writer->mutation,  &writer->old_key};
     for (size_t i = 0; i < BASE_COUNT(bufs); i++)
         apply(bufs[i]);
 }
@@ -38,12 +37,6 @@ static void writer_for_each_buffer(struct vtabi_writer *writer, void (*apply)(st
 static void writer_buf_init(struct base_buf *buf)
 {
     base_buf_init(buf, VTABI_BUF_MAX);
-}
-
-static void writer_init(struct vtabi_writer *writer)
-{
-    writer_for_each_buffer(writer, writer_buf_init);
-    base_buf_init_shared(&writer->mutation, VTABI_BUF_MAX);
 }
 
 static void table_free(struct vtabi_table *table)
@@ -77,7 +70,8 @@ static struct vtabi_table *table_new(struct vtabi_host *host, const char *const 
     vtabi_host_acquire(host);
     base_arena_init(&table->arena);
     base_arena_init(&table->constraint_arena);
-    writer_init(&table->writer);
+    writer_for_each_buffer(&table->writer, writer_buf_init);
+    base_buf_init_shared(&table->writer.mutation, VTABI_BUF_MAX);
     table->schema = sqlite3_mprintf("%s", argv[1]);
     table->name = sqlite3_mprintf("%s", argv[2]);
     if (!table->schema || !table->name) {
@@ -188,7 +182,7 @@ static int connect_to_node(struct vtabi_table *table, const struct vtabi_definit
         return BASE_OK;
     table->keyspace = BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE);
     struct model_schema *schema = node_schema(table->link->node);
-    const struct model_table *found = vtabi_table_find_in_schema(table, schema);
+    const struct model_table *found = vtabi_owned_find(table, table->link, schema);
     const struct node_cql_name name = node_make_preferred_name(table->name, table->id);
     const bool is_misnamed = found && !base_slice_equal(found->name, base_slice_str(name.text));
     model_schema_release(schema);
@@ -197,36 +191,21 @@ static int connect_to_node(struct vtabi_table *table, const struct vtabi_definit
     return BASE_OK;
 }
 
-/* Returns the columns in the node's schema, allocated in the table's arena. */
+/* Sets the table's columns to those in the node's schema, allocated in the table's arena. */
 static int get_schema_columns(struct vtabi_table *table, const struct vtabi_definition *definition,
-                              const struct vtabi_shadow *recorded,
-                              struct vtabi_declared_column **out, int *count, struct base_err *err)
+                              const struct vtabi_shadow *recorded, struct base_err *err)
 {
     struct model_schema *schema;
     const struct model_table *found;
     int rc = vtabi_table_look_up(table, &schema, &found, err);
     if (rc == BASE_OK) {
         const bool may_be_replaced = !table->attached && !vtabi_table_is_found_by_id(table, found);
-        *out = vtabi_list_columns(table, found, *definition, recorded, may_be_replaced);
-        *count = (int)found->column_count;
-        rc = *out ? BASE_OK : base_err_no_memory(err, NULL);
+        table->declared = vtabi_list_columns(table, found, *definition, recorded, may_be_replaced);
+        table->column_count = (int)found->column_count;
+        rc = table->declared ? BASE_OK : base_err_no_memory(err, NULL);
     }
     model_schema_release(schema);
     return rc;
-}
-
-/* Stores the declared columns and their names in the table. */
-static int store_declared_columns(struct vtabi_table *table, struct vtabi_declared_column *columns,
-                                  int count)
-{
-    table->columns =
-        base_arena_alloc(&table->arena, ((size_t)count + 1) * sizeof table->columns[0]);
-    if (!table->columns)
-        return BASE_E_NOMEM;
-    for (int i = 0; i < count; i++)
-        table->columns[i] = columns[i].name;
-    table->declared = columns;
-    return BASE_OK;
 }
 
 /* Appends a "did you mean" suggestion to the error, if there is one. */
@@ -256,11 +235,10 @@ static int resolve_initial_link(struct vtabi_table *table, bool create, struct b
     return BASE_OK;
 }
 
-/* Returns the columns to declare: the node's if it is available, otherwise, for xConnect, those
+/* Sets the columns to declare: the node's if it is available, otherwise, for xConnect, those
  * that the definition or the shadow table records. */
 static int find_columns(struct vtabi_table *table, const struct vtabi_definition *definition,
-                        bool create, struct vtabi_declared_column **columns, int *count,
-                        struct base_err *err)
+                        bool create, struct base_err *err)
 {
     struct vtabi_shadow recorded = {.columns = definition->declared,
                                     .count = definition->column_count};
@@ -271,23 +249,23 @@ static int find_columns(struct vtabi_table *table, const struct vtabi_definition
         rc = create ? create_in_node(table, *definition, err)
                     : connect_to_node(table, definition, &recorded, err);
     if (rc == BASE_OK)
-        rc = get_schema_columns(table, definition, &recorded, columns, count, err);
+        rc = get_schema_columns(table, definition, &recorded, err);
     if (rc == BASE_OK)
         return rc;
     if (create) {
         append_spelling_suggestion(table, definition, err);
     } else if (recorded.count) {
-        *columns = recorded.columns;
-        *count = recorded.count;
+        table->declared = recorded.columns;
+        table->column_count = recorded.count;
         rc = BASE_OK;
     } else if (rc == BASE_E_NOTFOUND && table->link && table->link->node) {
         /* The CQL table was dropped, and a database without a file has no shadow table. SQLite
          * cannot drop a table that it cannot connect, so a placeholder is declared. */
-        *count = 1;
-        *columns = base_arena_alloc(&table->arena, sizeof **columns);
-        if (!*columns)
+        table->column_count = 1;
+        table->declared = base_arena_alloc(&table->arena, sizeof *table->declared);
+        if (!table->declared)
             return base_err_no_memory(err, NULL);
-        **columns = (struct vtabi_declared_column){
+        *table->declared = (struct vtabi_declared_column){
             .name = BASE_SLICE_LIT("missing_table"), .sql_type = "TEXT", .collation = "BINARY"};
         rc = BASE_OK;
     }
@@ -310,8 +288,6 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
                        struct base_err *err)
 {
     struct vtabi_definition definition;
-    struct vtabi_declared_column *columns = NULL;
-    int count = 0;
     BASE_TRY(vtabi_definition_parse(&table->arena, argc, argv, &definition, err));
     if (!definition.keyspace.len)
         definition.keyspace = BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE);
@@ -330,16 +306,14 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
     if (!create && table->is_anonymous)
         BASE_TRY(vtabi_registry_find(table->host->db, table->schema, table->name, &table->is_owned,
                                      &table->id, err));
-    BASE_TRY(find_columns(table, &definition, create, &columns, &count, err));
-    BASE_TRY(store_declared_columns(table, columns, count));
-    BASE_TRY(vtabi_declare_table(table, columns, count, err));
-    if (create)
-        BASE_TRY(vtabi_shadow_create(table, columns, count, err));
-    if (create && table->definition_to_store.len)
+    BASE_TRY(find_columns(table, &definition, create, err));
+    BASE_TRY(vtabi_declare_table(table, err));
+    if (!create)
+        return BASE_OK;
+    BASE_TRY(vtabi_shadow_create(table, err));
+    if (table->definition_to_store.len)
         vtabi_store_definition(table);
-    if (create)
-        BASE_TRY(vtabi_txn_join(table, err)); /* a created table gets no xBegin */
-    return BASE_OK;
+    return vtabi_txn_join(table, err); /* a created table gets no xBegin */
 }
 
 static int create_or_connect(sqlite3 *db, void *aux, int argc, const char *const *argv,

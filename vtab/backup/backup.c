@@ -65,7 +65,7 @@ static int copy_both(struct backup *b, const struct model_schema *store, struct 
                            "SELECT (SELECT count(*) FROM main.sqlite_master), page_count * "
                            "page_size FROM pragma_page_count('main'), pragma_page_size('main')"));
     if (sqlite3_step(reader) != SQLITE_ROW) /* the transaction lasts until it is finalized */
-        return vtabi_finalize(b->db, reader, err);
+        return vtabi_finalize(b->db, reader, BASE_OK, err);
     b->file_bytes = (uint64_t)sqlite3_column_int64(reader, 1);
     int rc = backup_store_copy_begin(b->copy, &epoch, err);
     if (rc == BASE_OK && epoch != store->epoch)
@@ -79,25 +79,21 @@ static int copy_both(struct backup *b, const struct model_schema *store, struct 
     return rc == BASE_OK ? backup_store_copy_finish(b->copy, &b->store_bytes, err) : rc;
 }
 
-/* Makes one attempt. Returns BUSY or STALE if another may succeed. */
-static int try_backup(struct backup *b, struct base_err *err)
-{
-    struct model_schema *store = node_schema(node_session_node(b->session));
-    const int rc = copy_both(b, store, err);
-    model_schema_release(store);
-    return rc;
-}
-
 int vtabi_backup_write(sqlite3 *db, struct node_session *session, const char *path,
                        const char *dir_suffix, uint64_t *size_bytes, struct base_err *err)
 {
     struct backup b = {.db = db, .session = session};
     const int64_t deadline_us = node_wall_us() + RETRY_US;
     BASE_TRY(backup_store_copy_open(session, path, dir_suffix, &b.copy, err));
-    int rc = BASE_OK;
-    while (((rc = try_backup(&b, err)) == BASE_E_BUSY || rc == BASE_E_STALE) &&
-           node_wall_us() < deadline_us)
+    int rc;
+    for (;;) {
+        struct model_schema *store = node_schema(node_session_node(session));
+        rc = copy_both(&b, store, err);
+        model_schema_release(store);
+        if ((rc != BASE_E_BUSY && rc != BASE_E_STALE) || node_wall_us() >= deadline_us)
+            break;
         sqlite3_sleep(1);
+    }
     backup_store_copy_close(b.copy);
     *size_bytes = b.file_bytes + b.store_bytes;
     return rc;

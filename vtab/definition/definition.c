@@ -14,16 +14,14 @@ static int join_arguments(struct base_arena *arena, int argc, const char *const 
                           struct base_slice *out, struct base_err *err)
 {
     struct base_buf joined;
-    base_buf_init(&joined, VTABI_BUF_MAX);
+    base_buf_init_in_arena(&joined, arena, VTABI_BUF_MAX);
     for (int i = 3; i < argc; i++) {
         if (i > 3)
             base_buf_add_u8(&joined, ',');
         base_buf_add_str(&joined, argv[i]);
     }
     int rc = base_buf_end(&joined);
-    if (rc == BASE_OK)
-        rc = base_arena_copy(arena, base_buf_view(&joined), out);
-    base_buf_fini(&joined);
+    *out = base_buf_view(&joined);
     return rc == BASE_OK ? rc : base_err_set(err, rc, "arguments: %s", base_err_describe(rc));
 }
 

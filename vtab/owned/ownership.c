@@ -24,14 +24,12 @@ const char *vtabi_make_relative_path(const char *directory, const char *file,
             break;
     }
     struct base_buf path;
-    int rc = BASE_OK;
     base_buf_init_in_arena(&path, arena, VTABI_BUF_MAX);
-    for (const char *p = directory + common; rc == BASE_OK && *p; p++)
+    for (const char *p = directory + common; *p; p++)
         if (*p == '/')
-            rc = base_buf_put_str(&path, "../");
-    if (rc == BASE_OK)
-        rc = base_buf_put_str(&path, file + common + 1);
-    return rc == BASE_OK ? base_arena_strdup(arena, base_buf_view(&path)) : NULL;
+            base_buf_add_str(&path, "../");
+    base_buf_add_str(&path, file + common + 1);
+    return base_buf_end(&path) == BASE_OK ? base_arena_strdup(arena, base_buf_view(&path)) : NULL;
 }
 
 const struct vtabi_record *vtabi_find_record(const struct vtabi_records *records,
@@ -129,12 +127,9 @@ static bool refers_to(struct base_slice definition, struct base_slice name)
 {
     struct base_slice before[2] = {0};
     for (struct base_slice token; (token = vtabi_next_token(&definition)).len;) {
-        const bool is_quoted = token.len > 2 && !vtabi_is_word_byte(token.data[0]);
-        const struct base_slice word =
-            is_quoted ? base_slice(token.data + 1, token.len - 2) : token;
         if ((vtabi_token_is(before[1], ".") ||
              (vtabi_token_is(before[0], "table") && vtabi_token_is(before[1], "="))) &&
-            base_slice_equal_nocase(word, name))
+            base_slice_equal_nocase(vtabi_strip_quotes(token), name))
             return true;
         before[0] = before[1];
         before[1] = token;
@@ -185,10 +180,7 @@ int vtabi_check_tables_present(sqlite3 *db, const char *schema, const struct mod
                               name, dir);
     }
     base_arena_fini(&arena);
-    if (rc == BASE_OK)
-        return vtabi_finalize(db, definitions, err);
-    sqlite3_finalize(definitions);
-    return rc;
+    return vtabi_finalize(db, definitions, rc, err);
 }
 
 static bool is_named_after(const struct model_table *table, const char *sql_name)
@@ -245,8 +237,5 @@ int vtabi_read_ownership(sqlite3 *db, const char *schema, const struct model_sch
         if (name && !vtabi_records_find_name(out, name))
             rc = add_lost_record(name, store, owning_db, arena, out, err);
     }
-    if (rc == BASE_OK)
-        return vtabi_finalize(db, definitions, err);
-    sqlite3_finalize(definitions);
-    return rc;
+    return vtabi_finalize(db, definitions, rc, err);
 }

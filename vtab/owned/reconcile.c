@@ -79,15 +79,14 @@ static int rename_table(struct node *node, const struct vtabi_record *record, co
 int vtabi_reconcile(struct node *node, const struct vtabi_records *records, const char *owning_db,
                     struct base_err *err)
 {
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < records->count; i++)
-        rc = records->items[i].name
-                 ? free_preferred_name(node, records, &records->items[i], owning_db, err)
-                 : node_drop_owned_table(node, records->items[i].id, owning_db, err);
+    for (size_t i = 0; i < records->count; i++)
+        BASE_TRY(records->items[i].name
+                     ? free_preferred_name(node, records, &records->items[i], owning_db, err)
+                     : node_drop_owned_table(node, records->items[i].id, owning_db, err));
     /* Tables may have exchanged their names. After the first pass, none has another's name. */
     for (int pass = 0; pass < 2; pass++)
-        for (size_t i = 0; rc == BASE_OK && i < records->count; i++)
+        for (size_t i = 0; i < records->count; i++)
             if (records->items[i].name)
-                rc = rename_table(node, &records->items[i], owning_db, err);
-    return rc;
+                BASE_TRY(rename_table(node, &records->items[i], owning_db, err));
+    return BASE_OK;
 }

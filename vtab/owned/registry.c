@@ -71,7 +71,7 @@ static int test_registry_exists(sqlite3 *db, const char *schema, bool *exists, s
                            "' AND sql = 'CREATE TABLE " REGISTRY_DEFINITION "'",
                            schema));
     *exists = sqlite3_step(statement) == SQLITE_ROW;
-    return vtabi_finalize(db, statement, err);
+    return vtabi_finalize(db, statement, BASE_OK, err);
 }
 
 /* Appends the statement's current row (id, name, state, number of rows) to `out`. */
@@ -113,10 +113,7 @@ int vtabi_registry_read(sqlite3 *db, const char *schema, struct base_arena *aren
                            schema, schema);
     while (rc == BASE_OK && sqlite3_step(statement) == SQLITE_ROW)
         rc = read_record(statement, schema, arena, out, err);
-    if (rc == BASE_OK)
-        return vtabi_finalize(db, statement, err);
-    sqlite3_finalize(statement);
-    return rc;
+    return vtabi_finalize(db, statement, rc, err);
 }
 
 int vtabi_registry_find(sqlite3 *db, const char *schema, const char *name, bool *found,
@@ -131,8 +128,7 @@ int vtabi_registry_find(sqlite3 *db, const char *schema, const char *name, bool 
                            schema, name);
     *found = rc == BASE_OK && sqlite3_step(statement) == SQLITE_ROW;
     const bool is_valid = !*found || base_uuid_parse(base_slice_str(get_text(statement, 0)), id);
-    if (rc == BASE_OK)
-        rc = vtabi_finalize(db, statement, err);
+    rc = vtabi_finalize(db, statement, rc, err);
     return is_valid ? rc : fail_corrupt(schema, err);
 }
 

@@ -33,7 +33,7 @@ static int get_value(struct cursor *c, int column, struct model_sql_value *out,
     const struct vtabi_table *table = get_table(c);
     const int index = column - table->first_user_column;
     if (index >= 0 && index < table->column_count)
-        return vtabi_row_get_sql_value(&c->row, c->binding->columns[index],
+        return vtabi_row_get_sql_value(&c->row, c->binding->columns[column],
                                        table->declared[index].format, out, err);
     int kind = 0;
     while (kind < VTABI_HIDDEN_KINDS && table->hidden[kind][0] != column &&
@@ -80,7 +80,7 @@ static int result_row_image(struct cursor *c, sqlite3_context *context, struct b
     if (count == 0 && has_default_state(c))
         return BASE_OK;
     base_buf_reset(image);
-    int rc = vtabi_row_put_state(&c->row, table, image, err);
+    int rc = vtabi_row_put_state(&c->row, image, err);
     for (int column = 0; rc == BASE_OK && column < count; column++) {
         uint8_t entry[VTABI_IMAGE_ENTRY_LEN] = {0};
         struct model_sql_value value;
@@ -157,8 +157,8 @@ __attribute__((noinline)) static int result_column(struct cursor *c, sqlite3_con
         if (sqlite3_vtab_nochange(context) && column != table->row_image_column)
             return SQLITE_OK; /* UPDATE will not write it */
         c->fetched_row_numbers[column] = c->row.number;
-        if (!is_hidden && !c->binding->columns[index])
-            table->dropped_column_read = &table->columns[index];
+        if (!is_hidden && !c->binding->columns[column])
+            table->dropped_column_read = &table->declared[index].name;
     }
     if (BASE_UNLIKELY(is_hidden))
         return result_column_slow(c, context, column);
@@ -167,7 +167,7 @@ __attribute__((noinline)) static int result_column(struct cursor *c, sqlite3_con
     if (BASE_UNLIKELY(c->notes_values))
         return result_noted_column(c, context, column);
     if (BASE_LIKELY(table->declared[index].format == VTABI_FORMAT_STANDARD &&
-                    vtabi_row_try_fast_result(&c->row, c->binding->columns[index], context)))
+                    vtabi_row_try_fast_result(&c->row, c->binding->columns[column], context)))
         return SQLITE_OK;
     return result_column_slow(c, context, column);
 }

@@ -113,6 +113,7 @@ static void cursor_unbind(struct cursor *c)
 {
     if (!c->binding)
         return;
+    BASE_ASSERT(c->open_count == 0);
     vtabi_row_fini(&c->row);
     sqlite3_free(c->fetched_row_numbers);
     c->fetched_row_numbers = NULL;
@@ -193,12 +194,10 @@ static int cursor_bind(struct cursor *c, struct base_err *err)
     BASE_TRY(vtabi_table_bind(table, err));
     if ((c->has_hit || c->has_miss) && c->binding && c->binding != table->binding)
         BASE_TRY(check_table_intact(c, err));
-    int rc = BASE_OK;
     if (c->binding != table->binding) {
         cursor_unbind(c);
-        rc = vtabi_row_init(&c->row, table->binding);
-        if (rc != BASE_OK)
-            return base_err_set(err, rc, "out of memory");
+        if (vtabi_row_init(&c->row, table->binding) != BASE_OK)
+            return base_err_no_memory(err, NULL);
         const size_t fetched_size =
             ((size_t)table->row_key_column + 1) * sizeof *c->fetched_row_numbers;
         c->fetched_row_numbers = sqlite3_malloc64(fetched_size);
@@ -302,8 +301,7 @@ static int read_filters(struct cursor *c, sqlite3_value **argv, size_t first, st
     BASE_TRY(vtabi_filters_build(table, c->binding, &c->plan, argv, first, &c->filters, err));
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < c->plan.filter_count; i++) {
-        const struct model_column *column =
-            c->binding->columns[c->filters[i].column - table->first_user_column];
+        const struct model_column *column = c->binding->columns[c->filters[i].column];
         if (column)
             rc = vtabi_request_check_collation(&c->request, column,
                                                c->filters[i].op == '~' ? NULL : argv[first + i],
@@ -335,7 +333,7 @@ static int parse_filter_arguments(struct cursor *c, int argc, sqlite3_value **ar
     if (c->plan.has_allow_filtering) {
         bool allowed = sqlite3_value_int(argv[at++]) != 0;
         if (!allowed && c->plan.kind == VTABI_PLAN_SCAN)
-            BASE_TRY(fail_missing_key(c, err));
+            return fail_missing_key(c, err);
     }
     if (c->plan.filter_count)
         BASE_TRY(read_filters(c, argv, (size_t)at, err));
@@ -363,10 +361,9 @@ static bool select_next_list_value(struct cursor *c, struct part_read *part)
     const struct vtabi_filter *list = c->indexed_list;
     if (c->next_part == list->operand_count)
         return false;
-    part->equality = (struct model_filter){
-        .column = c->binding->columns[list->column - get_table(c)->first_user_column]->id,
-        .op = MODEL_FILTER_EQ,
-        .operand = list->operands[c->next_part++]};
+    part->equality = (struct model_filter){.column = c->binding->columns[list->column]->id,
+                                           .op = MODEL_FILTER_EQ,
+                                           .operand = list->operands[c->next_part++]};
     part->cmd.filters = &part->equality;
     part->cmd.filter_count = 1;
     return true;
@@ -443,6 +440,7 @@ static int reserve_reads(struct cursor *c, struct base_err *err)
         capacity *= 2;
     if (capacity <= c->read_capacity)
         return BASE_OK;
+    BASE_ASSERT(c->open_count == 0); /* an open read points into its entry */
     struct part_read *reads = sqlite3_realloc64(c->reads, capacity * sizeof *reads);
     if (!reads)
         return base_err_no_memory(err, NULL);
@@ -595,9 +593,7 @@ static int next_row(struct cursor *c, struct model_live_row *live, struct base_e
         vtabi_link_release_read(c->link, part->read);
         c->first_open++;
         c->open_count--;
-        rc = open_next_reads(c, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(open_next_reads(c, err));
     }
 }
 
@@ -631,8 +627,7 @@ static int remove_limit(struct cursor *c, struct base_err *err)
 /* Applies the filters to a new batch, and sets *match if any of its rows remain. */
 static int enter_batch(struct cursor *c, bool *match, struct base_err *err)
 {
-    const int rc =
-        vtabi_filters_select(get_table(c), c->filters, c->plan.filter_count, &c->row, err);
+    const int rc = vtabi_filters_select(c->filters, c->plan.filter_count, &c->row, err);
     *match = c->row.vectors.count > 0;
     c->row.batch_at = 0;
     c->row.batch_row = c->row.vectors.rows[0];
@@ -667,8 +662,7 @@ static int advance(struct cursor *c, struct base_err *err)
         if (c->row.vectors.count)
             rc = enter_batch(c, &match, err);
         else if (c->plan.filter_count)
-            rc = vtabi_filters_match(get_table(c), c->filters, c->plan.filter_count, &c->row,
-                                     &match, err);
+            rc = vtabi_filters_match(c->filters, c->plan.filter_count, &c->row, &match, err);
         else if (BASE_UNLIKELY(c->resume_key.len))
             rc = check_past_resume_key(c, &match, err);
         /* The rows that a scan rejects would exceed the limit on noted values. */
@@ -692,7 +686,7 @@ static void choose_columns(struct cursor *c)
     if (c->plan.times || used == UINT64_MAX || model_table_has_counters(c->binding->table))
         return;
     if (used != c->row.projection.columns_used)
-        vtabi_row_set_projection(&c->row, get_table(c), used);
+        vtabi_row_set_projection(&c->row, used);
     c->cmd.omits_values = true;
     c->cmd.columns = c->row.projection.ids;
     c->cmd.column_count = c->row.projection.count;

@@ -11,12 +11,6 @@
 
 #define PUSHED_LIST_BYTES_MAX ((size_t)4 << 20) /* a longer IN list is evaluated by a scan */
 
-int vtabi_wrap_column_error(const struct vtabi_table *table, const struct model_column *column,
-                            int rc, struct base_err *err)
-{
-    return base_err_wrap(err, rc, "%s.%.*s", table->name, BASE_SLICE_ARG(column->name));
-}
-
 bool vtabi_is_zero(const struct model_type *type, struct base_slice value)
 {
     return (type->kind == MODEL_TYPE_DOUBLE && value.len == 8 &&
@@ -40,22 +34,11 @@ static struct base_slice get_zero(const struct model_type *type, bool negative)
 
 static enum model_filter_op convert_op(char op)
 {
-    switch (op) {
-    case '=':
-        return MODEL_FILTER_EQ;
-    case '~':
-        return MODEL_FILTER_IN;
-    case '<':
-        return MODEL_FILTER_LT;
-    case 'l':
-        return MODEL_FILTER_LE;
-    case '>':
-        return MODEL_FILTER_GT;
-    case 'g':
-        return MODEL_FILTER_GE;
-    default:
-        return MODEL_FILTER_NE;
-    }
+    static const enum model_filter_op ops[] = {
+        ['='] = MODEL_FILTER_EQ, ['!'] = MODEL_FILTER_NE, ['~'] = MODEL_FILTER_IN,
+        ['<'] = MODEL_FILTER_LT, ['l'] = MODEL_FILTER_LE, ['>'] = MODEL_FILTER_GT,
+        ['g'] = MODEL_FILTER_GE};
+    return ops[(uint8_t)op];
 }
 
 const struct model_index *vtabi_find_index(const struct vtabi_table *table,
@@ -147,7 +130,9 @@ int vtabi_convert_operand(const struct vtabi_table *table, const struct model_co
         apply_affinity(column->type, in, &sql);
     const int rc = vtabi_locate_operand(column->type, format == VTABI_FORMAT_DATETIME, &sql,
                                         comparison, operand, out, err);
-    return rc == BASE_OK ? rc : vtabi_wrap_column_error(table, column, rc, err);
+    return rc == BASE_OK
+               ? rc
+               : base_err_wrap(err, rc, "%s.%.*s", table->name, BASE_SLICE_ARG(column->name));
 }
 
 int vtabi_convert_equality_operand(const struct vtabi_table *table,
@@ -266,42 +251,34 @@ int vtabi_filters_build(const struct vtabi_table *table, const struct vtabi_bind
                         struct vtabi_filter **filters, struct base_err *err)
 {
     const size_t count = plan->filter_count;
-    int rc = BASE_OK;
     *filters = sqlite3_malloc64((count + 1) * sizeof **filters);
     if (!*filters)
         return base_err_no_memory(err, NULL);
     memset(*filters, 0, (count + 1) * sizeof **filters);
     for (size_t i = 0; i < count; i++) {
-        base_buf_init(&(*filters)[i].values, VTABI_BUF_MAX);
-        base_buf_init(&(*filters)[i].list, PUSHED_LIST_BYTES_MAX);
-    }
-    for (size_t i = 0; rc == BASE_OK && i < count; i++) {
         struct vtabi_filter *filter = &(*filters)[i];
         sqlite3_value *in = argv[first + i];
+        base_buf_init(&filter->values, VTABI_BUF_MAX);
+        base_buf_init(&filter->list, PUSHED_LIST_BYTES_MAX);
         filter->column = plan->filters[i].column;
         filter->op = plan->filters[i].op;
-        const struct model_column *column =
-            binding->columns[filter->column - table->first_user_column];
+        const struct model_column *column = binding->columns[filter->column];
         if (!column) {
             filter->never = true; /* the column was dropped after planning, so it is NULL */
         } else if (filter->op == '~') {
-            rc = set_in_operands(table, filter, column, in, err);
+            BASE_TRY(set_in_operands(table, filter, column, in, err));
         } else if (filter->op == '=' && is_number_for_text(column, in)) {
             /* CAST(5 AS INTEGER) looks like a literal but has an affinity, so none is trusted. */
             filter->ignored = true;
-            rc = vtabi_check_text_operand(table, column, in, vtabi_plan_is_literal(plan, first + i),
-                                          err);
+            BASE_TRY(vtabi_check_text_operand(table, column, in,
+                                              vtabi_plan_is_literal(plan, first + i), err));
         } else if (filter->op != '=' && vtabi_is_unusable_bound(column, in, false)) {
             filter->ignored = true;
         } else {
-            rc = set_single_operand(table, filter, column, in, err);
+            BASE_TRY(set_single_operand(table, filter, column, in, err));
         }
     }
-    if (rc != BASE_OK) {
-        vtabi_filters_free(*filters, count);
-        *filters = NULL;
-    }
-    return rc;
+    return BASE_OK;
 }
 
 void vtabi_filters_free(struct vtabi_filter *filters, size_t count)
@@ -347,8 +324,7 @@ int vtabi_filters_push_down(const struct vtabi_table *table, const struct vtabi_
 {
     *out_count = 0;
     for (struct vtabi_filter *filter = filters; filter < filters + count; filter++) {
-        const struct model_column *column =
-            binding->columns[filter->column - table->first_user_column];
+        const struct model_column *column = binding->columns[filter->column];
         if (column && !filter->ignored && !filter->always && !filter->never &&
             vtabi_find_index(table, binding, column, filter->op))
             BASE_TRY(push_down_filter(filter, column, out, out_count));
@@ -362,8 +338,7 @@ const struct vtabi_filter *vtabi_filters_find_indexed_list(const struct vtabi_ta
                                                            size_t count)
 {
     for (const struct vtabi_filter *filter = filters; filter < filters + count; filter++) {
-        const struct model_column *column =
-            binding->columns[filter->column - table->first_user_column];
+        const struct model_column *column = binding->columns[filter->column];
         if (column && filter->op == '~' && !filter->ignored &&
             !vtabi_find_index(table, binding, column, '~') &&
             vtabi_find_index(table, binding, column, '='))
@@ -378,8 +353,7 @@ const struct model_index *vtabi_find_unusable_index(const struct vtabi_table *ta
 {
     for (size_t i = 0; i < plan->filter_count; i++) {
         const char op = plan->filters[i].op;
-        const struct model_column *column =
-            binding->columns[plan->filters[i].column - table->first_user_column];
+        const struct model_column *column = binding->columns[plan->filters[i].column];
         if (!column || vtabi_find_index(table, binding, column, op))
             continue;
         const struct model_filter filter = {.column = column->id, .op = convert_op(op)};
@@ -424,13 +398,12 @@ static bool value_passes_filter(const struct vtabi_filter *filter, const struct 
     }
 }
 
-int vtabi_filters_match(const struct vtabi_table *table, const struct vtabi_filter *filters,
-                        size_t count, struct vtabi_row *row, bool *match, struct base_err *err)
+int vtabi_filters_match(const struct vtabi_filter *filters, size_t count, struct vtabi_row *row,
+                        bool *match, struct base_err *err)
 {
     *match = true;
     for (size_t i = 0; i < count && *match; i++) {
-        const struct model_column *column =
-            row->binding->columns[filters[i].column - table->first_user_column];
+        const struct model_column *column = row->binding->columns[filters[i].column];
         struct base_slice value;
         bool present;
         if (filters[i].ignored)
@@ -469,23 +442,21 @@ static int select_in_vector(const struct vtabi_filter *filter, const struct mode
     return model_vectors_select(vectors, &predicate, err);
 }
 
-int vtabi_filters_select(const struct vtabi_table *table, const struct vtabi_filter *filters,
-                         size_t count, struct vtabi_row *row, struct base_err *err)
+int vtabi_filters_select(const struct vtabi_filter *filters, size_t count, struct vtabi_row *row,
+                         struct base_err *err)
 {
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < count && row->vectors.count; i++) {
-        const struct model_column *column =
-            row->binding->columns[filters[i].column - table->first_user_column];
+    for (size_t i = 0; i < count && row->vectors.count; i++) {
+        const struct model_column *column = row->binding->columns[filters[i].column];
         bool match = true;
         if (!column || column->kind == MODEL_COLUMN_PARTITION_KEY ||
             column->kind == MODEL_COLUMN_STATIC)
-            rc = vtabi_filters_match(table, &filters[i], 1, row, &match, err);
+            BASE_TRY(vtabi_filters_match(&filters[i], 1, row, &match, err));
         else if (!filters[i].ignored)
-            rc = select_in_vector(&filters[i], column, &row->vectors, err);
+            BASE_TRY(select_in_vector(&filters[i], column, &row->vectors, err));
         if (!match)
             row->vectors.count = 0;
     }
-    return rc;
+    return BASE_OK;
 }
 
 #define PRESENT_S (5 * 365 * 86400.0) /* a time that is this close counts as the present */

@@ -17,8 +17,7 @@ static int note_nulls(struct cursor *c, const struct model_live_row *row,
 {
     for (int i = 0; i < c->binding->cell_count; i++) {
         const int column = c->binding->cells[i];
-        const struct model_column *stored =
-            c->binding->columns[column - get_table(c)->first_user_column];
+        const struct model_column *stored = c->binding->columns[column];
         if (stored->kind == kind && c->plan.columns_used >> (column < 63 ? column : 63) & 1)
             BASE_TRY(node_txn_note_values(c->link->session, c->binding->table, row, stored, err));
     }
@@ -93,7 +92,8 @@ static int note_in_base_row(struct cursor *c, const struct model_column *read,
         base_arena_alloc(arena, (key_count + 1) * sizeof *columns);
     struct base_slice *values = base_arena_zalloc(arena, table->next_column_id * sizeof *values);
     struct model_live_row row = {.values = values};
-    BASE_TRY(columns && values ? BASE_OK : base_err_no_memory(err, "read"));
+    if (!columns || !values)
+        return base_err_no_memory(err, "read");
     for (size_t i = 0; i <= key_count; i++) {
         const struct model_column *column = i < key_count ? &view->columns[i] : read;
         struct base_slice value;
@@ -112,8 +112,7 @@ static int note_in_base_row(struct cursor *c, const struct model_column *read,
 
 int vtabi_cursor_note_value(struct cursor *c, int column, struct base_err *err)
 {
-    const struct model_column *stored =
-        c->binding->columns[column - get_table(c)->first_user_column];
+    const struct model_column *stored = c->binding->columns[column];
     struct base_arena arena;
     if (!stored)
         return BASE_OK;

@@ -93,8 +93,9 @@ static bool is_equality(unsigned char op)
 /* Returns the column that constraint i restricts, or NULL if it is hidden or was dropped. */
 static const struct model_column *constrained_column(const struct planner *p, int i)
 {
-    const int index = p->info->aConstraint[i].iColumn - p->table->first_user_column;
-    return index >= 0 && index < p->table->column_count ? p->binding->columns[index] : NULL;
+    const int column = p->info->aConstraint[i].iColumn;
+    const int index = column - p->table->first_user_column;
+    return index >= 0 && index < p->table->column_count ? p->binding->columns[column] : NULL;
 }
 
 /* Returns the operand of constraint i if it is a literal, else NULL. */
@@ -294,7 +295,6 @@ static bool try_partition_plan(struct planner *p)
     for (size_t i = 0; i < schema->partition_key_count; i++)
         if (find_equality(p, p->binding->partition[i]) < 0)
             return false;
-    bool is_single_row = true;
     p->plan.kind = VTABI_PLAN_PARTITION;
     p->row_count = 1000;
     append_text(p, "partition ");
@@ -306,7 +306,7 @@ static bool try_partition_plan(struct planner *p)
         append_text(p, i ? "," : "");
         append_column(p, column, in ? "=in" : "=");
     }
-    is_single_row = !p->reads_many_partitions;
+    bool is_single_row = !p->reads_many_partitions;
     while (p->plan.prefix_count < schema->clustering_count) {
         int column = p->binding->clustering[p->plan.prefix_count];
         int i = find_equality(p, column);
@@ -369,22 +369,11 @@ static bool allows_filtering(struct planner *p)
 /* Returns the operator of struct vtabi_filter for one of SQLite's, or 0 if there is none. */
 static char filter_op(unsigned char op, bool in)
 {
-    switch (op) {
-    case SQLITE_INDEX_CONSTRAINT_EQ:
-        return in ? '~' : '=';
-    case SQLITE_INDEX_CONSTRAINT_NE:
-        return '!';
-    case SQLITE_INDEX_CONSTRAINT_GT:
-        return '>';
-    case SQLITE_INDEX_CONSTRAINT_GE:
-        return 'g';
-    case SQLITE_INDEX_CONSTRAINT_LT:
-        return '<';
-    case SQLITE_INDEX_CONSTRAINT_LE:
-        return 'l';
-    default:
-        return 0;
-    }
+    static const char ops[UINT8_MAX + 1] = {
+        [SQLITE_INDEX_CONSTRAINT_EQ] = '=', [SQLITE_INDEX_CONSTRAINT_NE] = '!',
+        [SQLITE_INDEX_CONSTRAINT_GT] = '>', [SQLITE_INDEX_CONSTRAINT_GE] = 'g',
+        [SQLITE_INDEX_CONSTRAINT_LT] = '<', [SQLITE_INDEX_CONSTRAINT_LE] = 'l'};
+    return in && op == SQLITE_INDEX_CONSTRAINT_EQ ? '~' : ops[op];
 }
 
 /* Returns true if using constraint i as a filter could duplicate rows, because it may be a column
@@ -506,11 +495,6 @@ static void append_index_names(struct planner *p, const struct model_index *cons
     }
 }
 
-static bool is_over_cassandra(const struct vtabi_link *link)
-{
-    return link->location && link->location->protocol == NODE_PROTOCOL_NATIVE;
-}
-
 /* Turns every constraint that the cursor can evaluate into a filter. The description shows the
  * column, the operator and the declared index, as in " filter celsius>[3]". */
 static void use_filters(struct planner *p)
@@ -522,12 +506,10 @@ static void use_filters(struct planner *p)
         if (!op)
             continue;
         int column = p->info->aConstraint[i].iColumn;
-        char number[32];
-        snprintf(number, sizeof number, "[%d]", column);
         (void)use_constraint(p, i);
         append_text(p, p->plan.filter_count ? " " : " filter ");
         append_column(p, column, op == 'l' ? "<=" : op == 'g' ? ">=" : (char[]){op, 0});
-        append_text(p, number);
+        base_buf_addf(&p->text, "[%d]", column);
         p->plan.filters[p->plan.filter_count++] = (struct vtabi_plan_filter){(int16_t)column, op};
         if ((indexes[index_count] = find_index(p, i, op)) == NULL)
             continue;
@@ -537,7 +519,7 @@ static void use_filters(struct planner *p)
     }
     p->has_other_filters = p->plan.filter_count > (p->by_index ? index_count : 0);
     /* Over cassandra://, a read of a partition often cannot send its filters. */
-    if (index_count && (p->by_index || !is_over_cassandra(p->table->link)))
+    if (index_count && (p->by_index || !node_is_foreign(p->table->link->node)))
         append_index_names(p, indexes, index_count);
 }
 
@@ -579,7 +561,7 @@ static void consume_order_by(struct planner *p)
         if (next == binding->table->clustering_count)
             break; /* the preceding terms make rows unique, so the rest have no effect */
         int column = binding->clustering[next];
-        const struct model_column *stored = binding->columns[column - p->table->first_user_column];
+        const struct model_column *stored = binding->columns[column];
         if (column != by->iColumn || !sorts_as_stored(p, stored->type))
             return;
         bool opposes_stored_order = stored->descending != (by->desc != 0);
@@ -599,25 +581,9 @@ static void consume_order_by(struct planner *p)
  * types with several encodings of one value, such as 0.0 and -0.0, or the decimals 1.0 and 1.00. */
 static bool has_distinct_values(const struct planner *p, const struct model_column *column)
 {
-    switch (column->type->kind) {
-    case MODEL_TYPE_ASCII:
-    case MODEL_TYPE_TEXT:
-    case MODEL_TYPE_BLOB:
-    case MODEL_TYPE_TINYINT:
-    case MODEL_TYPE_SMALLINT:
-    case MODEL_TYPE_INT:
-    case MODEL_TYPE_BIGINT:
-    case MODEL_TYPE_DATE:
-    case MODEL_TYPE_TIME:
-    case MODEL_TYPE_TIMESTAMP:
-    case MODEL_TYPE_UUID:
-    case MODEL_TYPE_TIMEUUID:
-        return sorts_as_stored(p, column->type) &&
-               (vtabi_has_collation(column->type) ||
-                sqlite3_stricmp(vtabi_get_declaration(p->table, column)->collation, "BINARY") == 0);
-    default:
-        return false;
-    }
+    return vtabi_can_identify_row(column->type) && sorts_as_stored(p, column->type) &&
+           (vtabi_has_collation(column->type) ||
+            sqlite3_stricmp(vtabi_get_declaration(p->table, column)->collation, "BINARY") == 0);
 }
 
 /* Returns true if the cursor evaluates an equality with a single value on the column exactly. */
@@ -863,9 +829,7 @@ int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     struct planner p = {
         .table = table, .info = info, .indexed_list = -1, .plan.columns_used = info->colUsed};
-    const int rc = bind_for_planning(&p);
-    if (rc != SQLITE_OK)
-        return rc;
+    BASE_TRY(bind_for_planning(&p));
     base_buf_init(&p.text, VTABI_BUF_MAX);
     p.plan.id = ++table->host->plan_count;
     p.plan.statement_number = table->host->filter_count;
@@ -886,13 +850,8 @@ int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
     estimate_cost(&p);
     base_buf_add_u8(&p.text, 0);
     base_buf_add(&p.text, &p.plan, sizeof p.plan);
-    const bool is_complete = base_buf_end(&p.text) == BASE_OK;
-    if (is_complete) {
-        info->idxStr = sqlite3_malloc64(p.text.len);
-        info->needToFreeIdxStr = 1;
-    }
-    if (is_complete && info->idxStr)
-        memcpy(info->idxStr, p.text.data, p.text.len);
+    info->idxStr = base_buf_end(&p.text) == BASE_OK ? vtabi_strdup(base_buf_view(&p.text)) : NULL;
+    info->needToFreeIdxStr = 1;
     base_buf_fini(&p.text);
-    return is_complete && info->idxStr ? SQLITE_OK : SQLITE_NOMEM;
+    return info->idxStr ? SQLITE_OK : SQLITE_NOMEM;
 }

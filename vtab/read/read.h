@@ -6,6 +6,8 @@
 #include "vtab/read/plan.h"
 #include "vtab/table/table.h"
 
+struct vtabi_row;
+
 /* filter.c: terms that are not part of the key lookup and that the cursor evaluates on each row. */
 
 struct vtabi_filter {
@@ -19,7 +21,7 @@ struct vtabi_filter {
     struct base_buf list; /* the operand of an IN that is pushed down */
 };
 /* Builds the plan's filters from xFilter's arguments, starting at argv[first]. The caller frees
- * *filters with vtabi_filters_free(). */
+ * *filters with vtabi_filters_free(), even after a failure. */
 BASE_MUST int vtabi_filters_build(const struct vtabi_table *table,
                                   const struct vtabi_binding *binding,
                                   const struct vtabi_plan *plan, sqlite3_value **argv, size_t first,
@@ -44,16 +46,11 @@ const struct model_index *vtabi_find_unusable_index(const struct vtabi_table *ta
                                                     const struct vtabi_binding *binding,
                                                     const struct vtabi_plan *plan);
 /* Sets *match to whether the row satisfies all filters. Fails if a value cannot be decoded. */
-BASE_MUST int vtabi_filters_match(const struct vtabi_table *table,
-                                  const struct vtabi_filter *filters, size_t count,
+BASE_MUST int vtabi_filters_match(const struct vtabi_filter *filters, size_t count,
                                   struct vtabi_row *row, bool *match, struct base_err *err);
 /* Deselects the rows of row->vectors for which vtabi_filters_match() would not match. */
-BASE_MUST int vtabi_filters_select(const struct vtabi_table *table,
-                                   const struct vtabi_filter *filters, size_t count,
+BASE_MUST int vtabi_filters_select(const struct vtabi_filter *filters, size_t count,
                                    struct vtabi_row *row, struct base_err *err);
-/* Prefixes the error's text with "table.column: " and returns `rc`. */
-int vtabi_wrap_column_error(const struct vtabi_table *table, const struct model_column *column,
-                            int rc, struct base_err *err);
 /* Returns true if the value is a float or double zero of either sign. SQL has a single zero,
  * whereas CQL sorts -0.0 before 0.0. */
 bool vtabi_is_zero(const struct model_type *type, struct base_slice value);
@@ -238,8 +235,7 @@ BASE_MUST int vtabi_row_get_sql_value(struct vtabi_row *row, const struct model_
 bool vtabi_row_try_fast_result(struct vtabi_row *row, const struct model_column *column,
                                sqlite3_context *context);
 /* Sets row->projection for SQLite's mask of the used columns. */
-void vtabi_row_set_projection(struct vtabi_row *row, const struct vtabi_table *table,
-                              uint64_t columns_used);
+void vtabi_row_set_projection(struct vtabi_row *row, uint64_t columns_used);
 /* Makes row->batch_columns[declared] valid for the current batch. It must be a user column. */
 BASE_MUST int vtabi_row_prepare_batch_column(struct vtabi_row *row, const struct vtabi_table *table,
                                              int declared, struct base_err *err);
@@ -300,7 +296,7 @@ BASE_MUST bool vtabi_get_row_times(struct base_slice encoded, int64_t *expires_s
  * the value of each counter (0 for NULL) in the order of binding->cells, or in other tables the
  * expiry times of the row and of the static row. Each is a big-endian 64-bit integer. The state
  * reaches xUpdate at the start of ringlet_row_image. Returns CORRUPT or NOMEM on failure. */
-BASE_MUST int vtabi_row_put_state(struct vtabi_row *row, const struct vtabi_table *table,
-                                  struct base_buf *out, struct base_err *err);
+BASE_MUST int vtabi_row_put_state(struct vtabi_row *row, struct base_buf *out,
+                                  struct base_err *err);
 
 #endif

@@ -434,15 +434,14 @@ static int put_range(struct base_buf *out, size_t at, bool is_full_key, bool des
     lo = lo->is_bounded ? lo : NULL;
     hi = hi->is_bounded ? hi : NULL;
     span->lo = out->len;
-    int rc = put_position(out, at, prefix_len, lo,
-                          lo && lo->strict ? MODEL_KEY_AFTER : MODEL_KEY_BEFORE);
+    BASE_TRY(put_position(out, at, prefix_len, lo,
+                          lo && lo->strict ? MODEL_KEY_AFTER : MODEL_KEY_BEFORE));
     span->lo_len = out->len - span->lo;
     span->hi = out->len;
-    if (rc == BASE_OK)
-        rc = put_position(out, at, prefix_len, hi,
-                          hi && hi->strict ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER);
+    BASE_TRY(put_position(out, at, prefix_len, hi,
+                          hi && hi->strict ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER));
     span->hi_len = out->len - span->hi;
-    return rc;
+    return BASE_OK;
 }
 
 /* Converts the offsets to request->ranges, dropping empty ranges, sorting the rest and removing
@@ -451,9 +450,8 @@ static int finish_ranges(struct vtabi_request *request, const struct range_span 
                          size_t count)
 {
     const uint8_t *data = request->bounds.data;
-    if (base_array_reserve((void **)&request->ranges, &request->range_cap, count,
-                           sizeof *request->ranges) != BASE_OK)
-        return BASE_E_NOMEM;
+    BASE_TRY(base_array_reserve((void **)&request->ranges, &request->range_cap, count,
+                                sizeof *request->ranges));
     size_t n = 0, kept = 0;
     for (size_t i = 0; i < count; i++) {
         struct model_range range = {{data + spans[i].lo, spans[i].lo_len},
@@ -584,7 +582,6 @@ int vtabi_request_build(struct vtabi_request *request, const struct vtabi_table 
                         const struct vtabi_binding *binding, const struct vtabi_plan *plan,
                         sqlite3_value **argv, int *used, struct base_err *err)
 {
-    int rc = BASE_OK;
     base_buf_reset(&request->values);
     base_buf_reset(&request->keys);
     base_buf_reset(&request->bounds);
@@ -594,15 +591,14 @@ int vtabi_request_build(struct vtabi_request *request, const struct vtabi_table 
     request->part_count = request->range_count = 0;
     request->whole_partitions = false;
     *used = 0;
-    if (plan->assumes_row_value && (rc = check_assumed_row_value(request, err)) != BASE_OK)
-        return rc;
+    if (plan->assumes_row_value)
+        BASE_TRY(check_assumed_row_value(request, err));
     if (plan->kind == VTABI_PLAN_KEY)
-        rc = build_row_keys(request, plan, argv[(*used)++], err);
+        BASE_TRY(build_row_keys(request, plan, argv[(*used)++], err));
     else if (plan->kind == VTABI_PLAN_PARTITION)
-        rc = build_partition_request(request, binding->table, plan, argv, used, err);
-    if (rc == BASE_OK)
-        sort_parts(request);
-    return rc;
+        BASE_TRY(build_partition_request(request, binding->table, plan, argv, used, err));
+    sort_parts(request);
+    return BASE_OK;
 }
 
 int vtabi_fail_missing_key(const struct vtabi_table *table, const struct vtabi_binding *binding,

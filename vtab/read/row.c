@@ -102,7 +102,7 @@ static int decode_next_clustering_value(struct vtabi_row *row, struct base_err *
         BASE_TRY(model_ckey_get(column->type, column->descending, &row->ck_reader, &row->ck, &empty,
                                 &position, err));
         if (position)
-            BASE_TRY(fail_corrupt(row, "clustering key", err));
+            return fail_corrupt(row, "clustering key", err);
     }
     row->ck_ends[++row->ck_decoded_count] = row->ck.len;
     return BASE_OK;
@@ -273,11 +273,10 @@ int vtabi_row_get_value(struct vtabi_row *row, const struct model_column *column
     }
     if (is_in_vectors(row, column)) {
         const struct base_slice *values;
-        const int rc = model_vectors_get_column(&row->vectors, column, &values, err);
-        if (rc == BASE_OK)
-            *value = values[row->batch_row];
+        BASE_TRY(model_vectors_get_column(&row->vectors, column, &values, err));
+        *value = values[row->batch_row];
         *present = value->data != NULL;
-        return rc;
+        return BASE_OK;
     }
     switch (column->kind) {
     case MODEL_COLUMN_PARTITION_KEY:
@@ -434,8 +433,7 @@ int vtabi_row_get_sql_value(struct vtabi_row *row, const struct model_column *co
     return BASE_OK;
 }
 
-void vtabi_row_set_projection(struct vtabi_row *row, const struct vtabi_table *table,
-                              uint64_t columns_used)
+void vtabi_row_set_projection(struct vtabi_row *row, uint64_t columns_used)
 {
     const struct vtabi_binding *binding = row->binding;
     struct vtabi_projection *p = &row->projection;
@@ -446,8 +444,7 @@ void vtabi_row_set_projection(struct vtabi_row *row, const struct vtabi_table *t
         if (column < 0 || !(columns_used >> (column < 63 ? column : 63) & 1))
             continue;
         p->ids[p->count++] = id;
-        p->supports_batches &=
-            model_vectors_supports(binding->columns[column - table->first_user_column]);
+        p->supports_batches &= model_vectors_supports(binding->columns[column]);
     }
 }
 
@@ -484,7 +481,7 @@ int vtabi_row_prepare_batch_column(struct vtabi_row *row, const struct vtabi_tab
             base_buf_init(&row->batch_columns[i].bytes, VTABI_BUF_MAX);
         }
     }
-    const struct model_column *column = row->binding->columns[index];
+    const struct model_column *column = row->binding->columns[declared];
     struct vtabi_batch_column *out = &row->batch_columns[declared];
     const int rc = column && is_in_vectors(row, column)
                        ? model_vectors_get_column(&row->vectors, column, &out->values, err)
@@ -578,29 +575,26 @@ bool vtabi_get_row_times(struct base_slice encoded, int64_t *expires_s, int64_t 
     return n == 0;
 }
 
-static int put_counter_values(struct vtabi_row *row, const struct vtabi_table *table,
-                              struct base_buf *out, struct base_err *err)
+static int put_counter_values(struct vtabi_row *row, struct base_buf *out, struct base_err *err)
 {
     static const uint8_t zero[sizeof(int64_t)];
     const struct vtabi_binding *binding = row->binding;
     for (int i = 0; i < binding->cell_count; i++) {
         struct base_slice value;
         bool present;
-        BASE_TRY(vtabi_row_get_value(row,
-                                     binding->columns[binding->cells[i] - table->first_user_column],
-                                     &value, &present, err));
+        BASE_TRY(
+            vtabi_row_get_value(row, binding->columns[binding->cells[i]], &value, &present, err));
         BASE_TRY(base_buf_put(out, value.len == sizeof zero ? value.data : zero, sizeof zero));
     }
     return BASE_OK;
 }
 
-int vtabi_row_put_state(struct vtabi_row *row, const struct vtabi_table *table,
-                        struct base_buf *out, struct base_err *err)
+int vtabi_row_put_state(struct vtabi_row *row, struct base_buf *out, struct base_err *err)
 {
     uint8_t state[2 * sizeof(int64_t)];
     int64_t expires_s, static_expires_s, writetime_us;
     if (model_table_has_counters(row->binding->table))
-        return put_counter_values(row, table, out, err);
+        return put_counter_values(row, out, err);
     if (!vtabi_get_row_times(row->live.row, &expires_s, &writetime_us) ||
         !vtabi_get_row_times(row->live.static_row, &static_expires_s, &writetime_us))
         return fail_corrupt(row, "row", err);

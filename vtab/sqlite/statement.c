@@ -70,16 +70,10 @@ static bool skip_parenthesized(struct base_slice *text)
 
 /* Single-row INSERT. */
 
-static struct base_slice unquote(struct base_slice token)
-{
-    const bool is_quoted = token.len >= 2 && !vtabi_is_word_byte(token.data[0]);
-    return is_quoted ? base_slice(token.data + 1, token.len - 2) : token;
-}
-
 /* Returns true if the token, without its quotes, equals `name`, ignoring case. */
 static bool token_matches_name(struct base_slice token, const char *name)
 {
-    return vtabi_token_is(unquote(token), name);
+    return vtabi_token_is(vtabi_strip_quotes(token), name);
 }
 
 /* Advances *text past "... INTO [schema.]name" and returns the name, or an empty token. */
@@ -142,7 +136,7 @@ bool vtabi_is_single_row_insert(sqlite3 *db, const char *schema, const char *tab
  * quoted token is assumed to match a name that contains its quote. */
 static bool may_be_name(struct base_slice token, struct base_slice name)
 {
-    const struct base_slice bare = unquote(token);
+    const struct base_slice bare = vtabi_strip_quotes(token);
     return base_slice_equal_nocase(bare, name) || (bare.len < token.len && bare.len > name.len &&
                                                    memchr(name.data, token.data[0], name.len));
 }

@@ -52,6 +52,12 @@ struct base_slice vtabi_next_token(struct base_slice *text)
     return base_slice(from, (size_t)(to - from));
 }
 
+struct base_slice vtabi_strip_quotes(struct base_slice token)
+{
+    const bool is_quoted = token.len >= 2 && !vtabi_is_word_byte(token.data[0]);
+    return is_quoted ? base_slice(token.data + 1, token.len - 2) : token;
+}
+
 bool vtabi_token_is(struct base_slice token, const char *word)
 {
     return base_slice_equal_nocase(token, base_slice_str(word));

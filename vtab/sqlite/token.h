@@ -10,6 +10,8 @@ bool vtabi_is_word_byte(uint8_t c);
 /* Returns the next token and advances *text past it. The token points into the text and includes
  * its quotes. It is empty at the end of the text. */
 struct base_slice vtabi_next_token(struct base_slice *text);
+/* Returns the token without its quotes, if it has any. Doubled quotes are not unescaped. */
+struct base_slice vtabi_strip_quotes(struct base_slice token);
 /* Returns true if the token equals `word`, ignoring ASCII case. */
 bool vtabi_token_is(struct base_slice token, const char *word);
 

@@ -16,24 +16,16 @@ static void make_digest(uint8_t tag, const void *data, size_t len, uint8_t out[B
 void vtabi_image_put_entry(const struct model_sql_value *value,
                            uint8_t entry[VTABI_IMAGE_ENTRY_LEN])
 {
-    switch (value->kind) {
-    case MODEL_SQL_NULL:
-        make_digest(MODEL_SQL_NULL, "", 0, entry);
-        break;
-    case MODEL_SQL_INTEGER:
-        make_digest(MODEL_SQL_INTEGER, &value->integer, sizeof value->integer, entry);
-        break;
-    case MODEL_SQL_REAL:
-        make_digest(MODEL_SQL_REAL, &value->real, sizeof value->real, entry);
-        break;
-    case MODEL_SQL_TEXT:
-    case MODEL_SQL_JSON: /* the subtype does not survive SQLite's temporary table */
-        make_digest(MODEL_SQL_TEXT, value->bytes.data, value->bytes.len, entry);
-        break;
-    case MODEL_SQL_BLOB:
-        make_digest(MODEL_SQL_BLOB, value->bytes.data, value->bytes.len, entry);
-        break;
-    }
+    /* The subtype of JSON does not survive SQLite's temporary table. */
+    const enum model_sql_kind kind = value->kind == MODEL_SQL_JSON ? MODEL_SQL_TEXT : value->kind;
+    struct base_slice bytes = BASE_SLICE_LIT("");
+    if (kind == MODEL_SQL_INTEGER)
+        bytes = base_slice(&value->integer, sizeof value->integer);
+    else if (kind == MODEL_SQL_REAL)
+        bytes = base_slice(&value->real, sizeof value->real);
+    else if (kind != MODEL_SQL_NULL)
+        bytes = value->bytes;
+    make_digest((uint8_t)kind, bytes.data, bytes.len, entry);
 }
 
 bool vtabi_image_matches(struct base_slice image, int column, const struct model_sql_value *value)

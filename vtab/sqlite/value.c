@@ -330,9 +330,9 @@ int vtabi_prepare(sqlite3 *db, sqlite3_stmt **out, struct base_err *err, const c
     return code == SQLITE_OK ? BASE_OK : convert_error(db, err);
 }
 
-int vtabi_finalize(sqlite3 *db, sqlite3_stmt *statement, struct base_err *err)
+int vtabi_finalize(sqlite3 *db, sqlite3_stmt *statement, int rc, struct base_err *err)
 {
-    return sqlite3_finalize(statement) == SQLITE_OK ? BASE_OK : convert_error(db, err);
+    return sqlite3_finalize(statement) == SQLITE_OK || rc != BASE_OK ? rc : convert_error(db, err);
 }
 
 const char *vtabi_get_schema_name(sqlite3 *db, int i)

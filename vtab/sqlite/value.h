@@ -64,8 +64,8 @@ char *vtabi_strdup(struct base_slice text);
 BASE_MUST int vtabi_exec(sqlite3 *db, struct base_err *err, const char *format, ...);
 BASE_MUST int vtabi_prepare(sqlite3 *db, sqlite3_stmt **out, struct base_err *err,
                             const char *format, ...);
-/* Finalizes a statement and returns the error of its last step. */
-BASE_MUST int vtabi_finalize(sqlite3 *db, sqlite3_stmt *statement, struct base_err *err);
+/* Finalizes a statement and returns `rc` or, if that is BASE_OK, the error of its last step. */
+BASE_MUST int vtabi_finalize(sqlite3 *db, sqlite3_stmt *statement, int rc, struct base_err *err);
 /* Returns the name of the connection's i-th database, or NULL after the last. SQLite 3.38 cannot
  * list attached databases, so there only "main" is returned. */
 const char *vtabi_get_schema_name(sqlite3 *db, int i);

@@ -156,7 +156,7 @@ static int check_schema_text(sqlite3 *db, const char *schema, const char *name,
         has_rows = true;
         has_text |= sql != NULL;
     }
-    rc = vtabi_finalize(db, query, err);
+    rc = vtabi_finalize(db, query, BASE_OK, err);
     if (rc == BASE_OK && has_rows && !has_text)
         return base_err_set(
             err, BASE_E_UNAUTHORIZED,

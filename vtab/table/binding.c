@@ -30,22 +30,19 @@ void vtabi_binding_release(struct vtabi_binding *binding)
     sqlite3_free(binding);
 }
 
-static int compare_column_ids(const struct model_column *a, const struct model_column *b)
-{
-    return (a->id > b->id) - (a->id < b->id);
-}
-
 /* Allocates a binding and its arrays in one block. */
-static struct vtabi_binding *binding_alloc(int declared, const struct model_table *schema)
+static struct vtabi_binding *binding_alloc(const struct vtabi_table *table,
+                                           const struct model_table *schema)
 {
-    size_t n = (size_t)declared, ids = schema->next_column_id;
+    size_t n = (size_t)(table->first_user_column + table->column_count),
+           ids = schema->next_column_id;
     size_t ints = schema->partition_key_count + schema->clustering_count + ids + n;
     struct vtabi_binding *b =
         sqlite3_malloc64(sizeof *b + n * sizeof b->columns[0] + ints * sizeof(int));
     if (!b)
         return NULL;
     *b = (struct vtabi_binding){.refs = 1, .table = schema, .id_count = schema->next_column_id};
-    b->columns = (const struct model_column **)(b + 1);
+    b->columns = memset(b + 1, 0, n * sizeof b->columns[0]);
     b->partition = (int *)(b->columns + n);
     b->clustering = b->partition + schema->partition_key_count;
     b->declared_by_id = b->clustering + schema->clustering_count;
@@ -53,19 +50,6 @@ static struct vtabi_binding *binding_alloc(int declared, const struct model_tabl
     for (size_t i = 0; i < ids; i++)
         b->declared_by_id[i] = -1;
     return b;
-}
-
-/* Inserts a declared column into b->cells, which is sorted by column id. */
-static void binding_add_cell(struct vtabi_binding *b, int first, int column)
-{
-    int i = b->cell_count++;
-    for (; i > 0; i--) {
-        int before = b->cells[i - 1];
-        if (compare_column_ids(b->columns[before - first], b->columns[column - first]) < 0)
-            break;
-        b->cells[i] = before;
-    }
-    b->cells[i] = column;
 }
 
 bool vtabi_table_is_found_by_id(const struct vtabi_table *table, const struct model_table *found)
@@ -126,31 +110,27 @@ static int binding_fill(struct vtabi_binding *b, const struct vtabi_table *table
                             table->name, BASE_SLICE_ARG(table->keyspace),
                             BASE_SLICE_ARG(table->cql_name));
     for (int i = 0; i < table->column_count; i++) {
-        const struct model_column *c = model_table_column(b->table, table->columns[i]);
+        const struct model_column *c = model_table_column(b->table, table->declared[i].name);
         int column = i + table->first_user_column;
-        b->columns[i] = c;
+        b->columns[column] = c;
         if (!c)
             continue;
         BASE_TRY(check_declaration(table, b->table, &table->declared[i], c, err));
         BASE_ASSERT(c->id < b->id_count);
         b->declared_by_id[c->id] = column;
         b->has_static |= c->kind == MODEL_COLUMN_STATIC;
-        switch (c->kind) {
-        case MODEL_COLUMN_PARTITION_KEY:
+        if (c->kind == MODEL_COLUMN_PARTITION_KEY)
             b->partition[c->position] = column;
-            keys++;
-            break;
-        case MODEL_COLUMN_CLUSTERING:
+        if (c->kind == MODEL_COLUMN_CLUSTERING)
             b->clustering[c->position] = column;
-            keys++;
-            break;
-        case MODEL_COLUMN_STATIC:
-        case MODEL_COLUMN_REGULAR:
-            binding_add_cell(b, table->first_user_column, column);
-            break;
-        }
+        keys += vtabi_get_key_position(b->table, c) > 0;
     }
-    const int sql_key = table->sql_key_column - table->first_user_column;
+    for (uint32_t id = 0; id < b->id_count; id++) {
+        const int column = b->declared_by_id[id];
+        if (column >= 0 && !vtabi_get_key_position(b->table, b->columns[column]))
+            b->cells[b->cell_count++] = column;
+    }
+    const int sql_key = table->sql_key_column;
     if (keys != b->table->partition_key_count + b->table->clustering_count ||
         (sql_key >= 0 && !vtabi_can_be_sql_key(b->table, b->columns[sql_key])))
         return base_err_set(err, BASE_E_STALE,
@@ -172,8 +152,9 @@ static int fail_table_not_found(const struct vtabi_table *table, struct base_err
     return table->node_spec.len ? rc : vtabi_suggest_connect(table->link, rc, err);
 }
 
-const struct model_table *vtabi_table_find_in_schema(const struct vtabi_table *table,
-                                                     const struct model_schema *schema)
+/* Returns the CQL table in `schema`, or NULL. */
+static const struct model_table *find_in_schema(const struct vtabi_table *table,
+                                                const struct model_schema *schema)
 {
     return table->is_owned ? vtabi_owned_find(table, table->link, schema)
                            : model_schema_table(schema, table->keyspace, table->cql_name);
@@ -183,13 +164,13 @@ int vtabi_table_look_up(const struct vtabi_table *table, struct model_schema **s
                         const struct model_table **found, struct base_err *err)
 {
     *schema = node_schema(table->link->node);
-    *found = vtabi_table_find_in_schema(table, *schema);
+    *found = find_in_schema(table, *schema);
     if (*found)
         return BASE_OK;
     BASE_TRY(node_refresh_schema(table->link->session, true, err));
     model_schema_release(*schema);
     *schema = node_schema(table->link->node);
-    *found = vtabi_table_find_in_schema(table, *schema);
+    *found = find_in_schema(table, *schema);
     return *found ? BASE_OK : fail_table_not_found(table, err);
 }
 
@@ -255,23 +236,18 @@ static int open_link_once(struct vtabi_link *link, bool is_planning, struct base
 /* Returns `rc`, and extends the message if a table that was never found may belong to a copy. */
 static int add_copy_advice(const struct vtabi_table *table, int rc, struct base_err *err)
 {
-    char text[BASE_ERR_TEXT_SIZE];
     if (rc != BASE_E_NOTFOUND || table->binding || table->is_owned ||
         !node_is_standalone(table->link->node))
         return rc;
-    snprintf(text, sizeof text, "%s", base_err_message(err, rc));
-    return base_err_set(err, rc, "%s; " VTABI_COPY_ADVICE, text);
+    return base_err_set(err, rc, "%s; " VTABI_COPY_ADVICE, base_err_message(err, rc));
 }
 
 /* Opens the table's link and replaces its binding if the schema epoch has changed. `is_planning` is
  * set for a call from xBestIndex. */
 static int bind_table(struct vtabi_table *table, bool is_planning, struct base_err *err)
 {
-    if (BASE_UNLIKELY(!table->may_use_link || !table->link->node)) {
-        int rc = resolve_link(table, err);
-        if (rc != BASE_OK)
-            return rc;
-    }
+    if (BASE_UNLIKELY(!table->may_use_link || !table->link->node))
+        BASE_TRY(resolve_link(table, err));
     BASE_TRY(open_link_once(table->link, is_planning, err));
     struct vtabi_binding *old = table->binding;
     if (BASE_LIKELY(old && old->schema->epoch == node_schema_epoch(table->link->node)))
@@ -279,7 +255,7 @@ static int bind_table(struct vtabi_table *table, bool is_planning, struct base_e
     struct model_schema *schema;
     const struct model_table *found;
     int rc = vtabi_table_look_up(table, &schema, &found, err);
-    struct vtabi_binding *binding = found ? binding_alloc(table->column_count, found) : NULL;
+    struct vtabi_binding *binding = found ? binding_alloc(table, found) : NULL;
     if (!binding) {
         model_schema_release(schema);
         return found ? base_err_no_memory(err, NULL) : add_copy_advice(table, rc, err);

@@ -92,7 +92,7 @@ int vtabi_load_constraints(struct vtabi_table *table, const struct vtabi_binding
         stored.rejects_duplicates && !model_table_has_counters(binding->table);
     table->has_not_null = false;
     for (int i = 0; i < table->column_count; i++) {
-        const struct model_column *column = binding->columns[i];
+        const struct model_column *column = binding->columns[table->first_user_column + i];
         const struct vtabi_declared_column *listed =
             column ? vtabi_definition_find_column(&stored, column->name,
                                                   vtabi_get_key_position(binding->table, column))
@@ -140,7 +140,8 @@ void vtabi_store_definitions(const struct vtabi_link *link, const char *schema)
 
 /* The declaration. */
 
-const char *const vtabi_hidden_names[VTABI_HIDDEN_KINDS][VTABI_HIDDEN_NAMES] = {
+/* The long name and the short name of each hidden column. */
+static const char *const hidden_names[VTABI_HIDDEN_KINDS][VTABI_HIDDEN_NAMES] = {
     [VTABI_ALLOW_FILTERING] = {"ringlet_allow_filtering", "allow_filtering"},
     [VTABI_CONSISTENCY] = {"ringlet_consistency", "consistency"},
     [VTABI_TTL] = {"ringlet_ttl", "ttl"},
@@ -148,23 +149,22 @@ const char *const vtabi_hidden_names[VTABI_HIDDEN_KINDS][VTABI_HIDDEN_NAMES] = {
 };
 
 /* Returns true if a user column has this name in SQL, ignoring case. */
-static bool has_column_named(const struct vtabi_declared_column *columns, int count,
-                             struct base_slice name)
+static bool has_column_named(const struct vtabi_table *table, struct base_slice name)
 {
     int i = 0;
-    while (i < count && !base_slice_equal_nocase(vtabi_get_sql_name(&columns[i]), name))
+    while (i < table->column_count &&
+           !base_slice_equal_nocase(vtabi_get_sql_name(&table->declared[i]), name))
         i++;
-    return i < count;
+    return i < table->column_count;
 }
 
 /* Appends `name`, prefixed with "ringlet_" as often as needed to differ from every user column. */
-static void put_unique_name(const struct vtabi_declared_column *columns, int count,
-                            const char *name, struct base_buf *out)
+static void put_unique_name(const struct vtabi_table *table, const char *name, struct base_buf *out)
 {
     const size_t start = out->len;
     base_buf_add_str(out, name);
     while (!out->failure &&
-           has_column_named(columns, count, base_slice(out->data + start, out->len - start))) {
+           has_column_named(table, base_slice(out->data + start, out->len - start))) {
         out->len -= strlen(name);
         base_buf_addf(out, "ringlet_%s", name);
     }
@@ -172,9 +172,10 @@ static void put_unique_name(const struct vtabi_declared_column *columns, int cou
 
 /* Returns true if the column must yield its name, because SQL ignores case and CQL does not. A name
  * that the definition lists takes precedence, and otherwise the earlier column does. */
-static bool needs_alias(const struct vtabi_declared_column *columns, int count, int index)
+static bool needs_alias(const struct vtabi_table *table, int index)
 {
-    for (int i = 0; i < count && !columns[index].written_name.len; i++)
+    const struct vtabi_declared_column *columns = table->declared;
+    for (int i = 0; i < table->column_count && !columns[index].written_name.len; i++)
         if ((i < index || columns[i].written_name.len) &&
             base_slice_equal_nocase(vtabi_get_sql_name(&columns[i]), columns[index].name))
             return true;
@@ -182,10 +183,9 @@ static bool needs_alias(const struct vtabi_declared_column *columns, int count, 
 }
 
 /* Gives a column the first unused SQL name from NAME_2 to NAME_9. */
-static int assign_alias(struct vtabi_table *table, struct vtabi_declared_column *columns, int count,
-                        int index, struct base_err *err)
+static int assign_alias(struct vtabi_table *table, int index, struct base_err *err)
 {
-    const struct base_slice name = columns[index].name;
+    const struct base_slice name = table->declared[index].name;
     uint8_t *text = base_arena_zalloc(&table->arena, name.len + sizeof "_2");
     if (!text)
         return base_err_no_memory(err, NULL);
@@ -194,8 +194,8 @@ static int assign_alias(struct vtabi_table *table, struct vtabi_declared_column 
     text[name.len] = '_';
     for (uint8_t digit = '2'; digit <= '9'; digit++) {
         text[name.len + 1] = digit;
-        if (!has_column_named(columns, count, alias)) {
-            columns[index].written_name = alias;
+        if (!has_column_named(table, alias)) {
+            table->declared[index].written_name = alias;
             return BASE_OK;
         }
     }
@@ -206,17 +206,15 @@ static int assign_alias(struct vtabi_table *table, struct vtabi_declared_column 
 }
 
 /* Appends the hidden columns to the declaration, numbering them from *next and advancing it. */
-static void declare_hidden_columns(struct vtabi_table *table,
-                                   const struct vtabi_declared_column *columns, int count,
-                                   int *next, struct base_buf *sql)
+static void declare_hidden_columns(struct vtabi_table *table, int *next, struct base_buf *sql)
 {
     for (int i = 0; i < VTABI_HIDDEN_KINDS; i++) {
-        const char *long_name = vtabi_hidden_names[i][0], *short_name = vtabi_hidden_names[i][1];
-        put_unique_name(columns, count, long_name, sql);
+        const char *long_name = hidden_names[i][0], *short_name = hidden_names[i][1];
+        put_unique_name(table, long_name, sql);
         base_buf_addf(sql, " HIDDEN, ");
         table->hidden[i][0] = (*next)++;
         table->hidden[i][1] = -1;
-        if (table->long_names_only || has_column_named(columns, count, base_slice_str(short_name)))
+        if (table->long_names_only || has_column_named(table, base_slice_str(short_name)))
             continue;
         base_buf_addf(sql, "%s HIDDEN, ", short_name);
         table->hidden[i][1] = (*next)++;
@@ -225,23 +223,14 @@ static void declare_hidden_columns(struct vtabi_table *table,
 
 /* Sets table->allow_filtering_name, the name of the allow_filtering column that error messages
  * use. */
-static int set_allow_filtering_name(struct vtabi_table *table,
-                                    const struct vtabi_declared_column *columns, int count,
-                                    struct base_err *err)
+static int set_allow_filtering_name(struct vtabi_table *table, struct base_err *err)
 {
     struct base_buf name;
-    base_buf_init(&name, VTABI_BUF_MAX);
+    base_buf_init_in_arena(&name, &table->arena, VTABI_BUF_MAX);
     const bool has_short_name = table->hidden[VTABI_ALLOW_FILTERING][1] >= 0;
-    put_unique_name(columns, count, vtabi_hidden_names[VTABI_ALLOW_FILTERING][has_short_name],
-                    &name);
-    uint8_t *copy =
-        base_buf_end(&name) == BASE_OK ? base_arena_alloc(&table->arena, name.len) : NULL;
-    if (copy) {
-        memcpy(copy, name.data, name.len);
-        table->allow_filtering_name = base_slice(copy, name.len);
-    }
-    base_buf_fini(&name);
-    return copy ? BASE_OK : base_err_no_memory(err, NULL);
+    put_unique_name(table, hidden_names[VTABI_ALLOW_FILTERING][has_short_name], &name);
+    table->allow_filtering_name = base_buf_view(&name);
+    return base_buf_end(&name) == BASE_OK ? BASE_OK : base_err_no_memory(err, NULL);
 }
 
 static void declare_user_column(const struct vtabi_declared_column *column, struct base_buf *sql)
@@ -259,23 +248,20 @@ static void declare_user_column(const struct vtabi_declared_column *column, stru
  * columns. */
 #define WIDE_COLUMNS (60 - VTABI_HIDDEN_KINDS * VTABI_HIDDEN_NAMES)
 
-int vtabi_declare_table(struct vtabi_table *table, struct vtabi_declared_column *columns, int count,
-                        struct base_err *err)
+int vtabi_declare_table(struct vtabi_table *table, struct base_err *err)
 {
-    for (int i = 0; i < count; i++) {
-        const int rc =
-            needs_alias(columns, count, i) ? assign_alias(table, columns, count, i, err) : BASE_OK;
-        if (rc != BASE_OK)
-            return rc;
-    }
+    const struct vtabi_declared_column *columns = table->declared;
+    const int count = table->column_count;
+    for (int i = 0; i < count; i++)
+        if (needs_alias(table, i))
+            BASE_TRY(assign_alias(table, i, err));
     struct base_buf sql;
     bool wide = count > WIDE_COLUMNS;
     int next = 0;
     base_buf_init(&sql, VTABI_BUF_MAX);
     base_buf_addf(&sql, "CREATE TABLE x(");
     if (wide)
-        declare_hidden_columns(table, columns, count, &next, &sql);
-    table->column_count = count;
+        declare_hidden_columns(table, &next, &sql);
     table->first_user_column = next;
     next += count;
     table->sql_key_column = -1;
@@ -286,19 +272,19 @@ int vtabi_declare_table(struct vtabi_table *table, struct vtabi_declared_column 
             table->sql_key_column = table->first_user_column + i;
     }
     if (!wide)
-        declare_hidden_columns(table, columns, count, &next, &sql);
+        declare_hidden_columns(table, &next, &sql);
     table->row_image_column = next++;
-    put_unique_name(columns, count, "ringlet_row_image", &sql);
+    put_unique_name(table, "ringlet_row_image", &sql);
     base_buf_addf(&sql, " BLOB HIDDEN, ");
     /* A table without a key of one column gets a primary key that is text, because hosts such as
      * Datasette put it in their links and cannot convert it back to a blob. */
     table->hex_key_column = table->sql_key_column < 0 ? next++ : -1;
     if (table->hex_key_column >= 0) {
-        put_unique_name(columns, count, "ringlet_key_hex", &sql);
+        put_unique_name(table, "ringlet_key_hex", &sql);
         base_buf_addf(&sql, " TEXT HIDDEN PRIMARY KEY, ");
     }
     table->row_key_column = next;
-    put_unique_name(columns, count, "ringlet_key", &sql);
+    put_unique_name(table, "ringlet_key", &sql);
     base_buf_addf(&sql, " BLOB HIDDEN) WITHOUT ROWID%c", 0);
     int rc = base_buf_end(&sql);
     if (rc == BASE_OK && sqlite3_declare_vtab(table->host->db, (const char *)sql.data) != SQLITE_OK)
@@ -306,7 +292,7 @@ int vtabi_declare_table(struct vtabi_table *table, struct vtabi_declared_column 
     else if (rc != BASE_OK)
         rc = base_err_set(err, rc, "cannot build the table declaration: %s", base_err_describe(rc));
     base_buf_fini(&sql);
-    return rc == BASE_OK ? set_allow_filtering_name(table, columns, count, err) : rc;
+    return rc == BASE_OK ? set_allow_filtering_name(table, err) : rc;
 }
 
 /* The shadow table NAME_columns, which records the declared columns of a table that was created in
@@ -357,7 +343,7 @@ static int find_occupant(const struct vtabi_table *table, const char *name, enum
                            table->schema, name));
     if (sqlite3_step(statement) == SQLITE_ROW)
         *out = sqlite3_column_int(statement, 0) ? OCCUPANT_SHADOW : OCCUPANT_USER;
-    return vtabi_finalize(db, statement, err);
+    return vtabi_finalize(db, statement, BASE_OK, err);
 }
 
 static int fail_collision(const char *operation, const struct vtabi_table *table, const char *name,
@@ -382,25 +368,23 @@ static char *format_type(const struct vtabi_declared_column *column)
                : sqlite3_mprintf("%s", column->sql_type);
 }
 
-int vtabi_shadow_create(const struct vtabi_table *table,
-                        const struct vtabi_declared_column *columns, int count,
-                        struct base_err *err)
+int vtabi_shadow_create(const struct vtabi_table *table, struct base_err *err)
 {
     sqlite3 *db = table->host->db;
     enum occupant occupant;
     if (!needs_shadow_table(table))
         return BASE_OK;
-    int rc = find_occupant(table, table->name, &occupant, err);
-    if (rc == BASE_OK && occupant != OCCUPANT_NONE)
-        rc = fail_collision("create", table, table->name, err);
-    if (rc == BASE_OK)
-        rc = vtabi_exec(db, err, "CREATE TABLE \"%w\".\"%w_columns\"" SHADOW_DEFINITION,
+    BASE_TRY(find_occupant(table, table->name, &occupant, err));
+    if (occupant != OCCUPANT_NONE)
+        return fail_collision("create", table, table->name, err);
+    int rc = vtabi_exec(db, err, "CREATE TABLE \"%w\".\"%w_columns\"" SHADOW_DEFINITION,
                         table->schema, table->name);
     const sqlite3_int64 last_rowid = sqlite3_last_insert_rowid(db);
-    for (int i = 0; rc == BASE_OK && i < count; i++) {
-        char *type = format_type(&columns[i]);
+    for (int i = 0; rc == BASE_OK && i < table->column_count; i++) {
+        const struct vtabi_declared_column *column = &table->declared[i];
+        char *type = format_type(column);
         rc = type ? vtabi_exec(db, err, "INSERT INTO \"%w\".\"%w_columns\" VALUES(%d, '%.*q', %Q)",
-                               table->schema, table->name, i, BASE_SLICE_ARG(columns[i].name), type)
+                               table->schema, table->name, i, BASE_SLICE_ARG(column->name), type)
                   : base_err_no_memory(err, NULL);
         sqlite3_free(type);
     }
@@ -473,23 +457,16 @@ static int read_shadow_columns(struct vtabi_table *table, struct vtabi_shadow *o
             out->has_definition |= out->columns[out->count++].source_type.len > 0;
         }
     }
-    if (rc == BASE_OK)
-        return vtabi_finalize(db, statement, err);
-    sqlite3_finalize(statement);
-    return rc;
+    return vtabi_finalize(db, statement, rc, err);
 }
 
 int vtabi_shadow_read(struct vtabi_table *table, struct vtabi_shadow *out, struct base_err *err)
 {
     enum occupant occupant = OCCUPANT_NONE;
     *out = (struct vtabi_shadow){0};
-    int rc =
-        needs_shadow_table(table) ? find_occupant(table, table->name, &occupant, err) : BASE_OK;
-    if (rc == BASE_OK && occupant == OCCUPANT_SHADOW)
-        rc = read_shadow_columns(table, out, err);
-    if (rc != BASE_OK)
-        *out = (struct vtabi_shadow){0};
-    return rc;
+    if (needs_shadow_table(table))
+        BASE_TRY(find_occupant(table, table->name, &occupant, err));
+    return occupant == OCCUPANT_SHADOW ? read_shadow_columns(table, out, err) : BASE_OK;
 }
 
 int vtabi_shadow_rename(const struct vtabi_table *table, const char *name, struct base_err *err)

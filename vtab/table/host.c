@@ -71,6 +71,7 @@ static void link_close(struct vtabi_link *link)
         node_session_free(link->session);
         node_release(link->node);
     }
+    BASE_ASSERT(link->cursor_count == 0);
     link->probe = NULL;
     link->spare_read_count = 0;
     link->session = NULL;
@@ -257,9 +258,9 @@ static char *build_path(const char *file, struct base_slice node_spec)
     return sqlite3_mprintf("%.*s/%.*s", (int)(slash - file), file, BASE_SLICE_ARG(node_spec));
 }
 
-int vtabi_host_resolve_link(struct vtabi_host *host, const char *schema,
-                            struct base_slice node_spec, struct vtabi_link **out,
-                            struct base_err *err)
+/* Implements vtabi_host_resolve_table_link() for the option `node_spec` of a table in `schema`. */
+static int resolve_link(struct vtabi_host *host, const char *schema, struct base_slice node_spec,
+                        struct vtabi_link **out, struct base_err *err)
 {
     const char *file = vtabi_host_get_database_file(host, schema);
     *out = NULL;
@@ -294,7 +295,7 @@ int vtabi_host_resolve_table_link(const struct vtabi_table *table, struct vtabi_
 {
     if (table->is_temporary && !table->node_spec.len && !table->host->default_link)
         return find_temporary_link(table->host, out, err);
-    return vtabi_host_resolve_link(table->host, table->schema, table->node_spec, out, err);
+    return resolve_link(table->host, table->schema, table->node_spec, out, err);
 }
 
 /* Returns true if the connection was interrupted. SQLite checks that only between rows, so a long
@@ -397,13 +398,11 @@ int vtabi_check_writable(const struct vtabi_link *link, struct base_err *err)
 {
     sqlite3 *db = link->host->db;
     sqlite3_stmt *statement;
-    bool query_only = false;
     BASE_TRY(vtabi_check_files_writable(link, err));
     int rc = vtabi_prepare(db, &statement, err, "PRAGMA query_only");
-    if (rc == BASE_OK) {
-        query_only = sqlite3_step(statement) == SQLITE_ROW && sqlite3_column_int(statement, 0);
-        rc = vtabi_finalize(db, statement, err);
-    }
+    const bool query_only =
+        rc == BASE_OK && sqlite3_step(statement) == SQLITE_ROW && sqlite3_column_int(statement, 0);
+    rc = vtabi_finalize(db, statement, rc, err);
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "cannot write to %s: read PRAGMA query_only", link->dir);
     if (query_only)
@@ -459,11 +458,6 @@ static int open_session(struct vtabi_link *link, const struct node_config *confi
     struct node_session *session;
     BASE_TRY(node_open(config, &node, err));
     int rc = node_session_new(node, &session, err);
-    if (rc == BASE_OK) {
-        rc = node_session_set_batch(session, link->host->unlogged, err);
-        if (rc != BASE_OK)
-            node_session_free(session);
-    }
     if (rc != BASE_OK) {
         node_release(node);
         return rc;
@@ -474,7 +468,9 @@ static int open_session(struct vtabi_link *link, const struct node_config *confi
     node_session_on_write(session, check_write, link);
     node_session_use_default_keyspace(session);
     admin_suggest_default_keyspace(session);
-    rc = wait_until_ready(link, session, err);
+    rc = node_session_set_batch(session, link->host->unlogged, err);
+    if (rc == BASE_OK)
+        rc = wait_until_ready(link, session, err);
     if (rc != BASE_OK) {
         *is_replaced = node_is_cluster_replaced(node);
         node_session_free(session);
@@ -660,7 +656,7 @@ int vtabi_suggest_connect(const struct vtabi_link *link, int rc, struct base_err
 int vtabi_host_open_default_link(struct vtabi_host *host, bool create, struct vtabi_link **out,
                                  struct base_err *err)
 {
-    BASE_TRY(vtabi_host_resolve_link(host, "main", (struct base_slice){0}, out, err));
+    BASE_TRY(resolve_link(host, "main", (struct base_slice){0}, out, err));
     if (vtabi_get_access(*out, "main") != VTABI_ACCESS_FULL)
         return vtabi_refuse_access(*out, err);
     BASE_TRY(vtabi_link_open(*out, NULL, 0, create, err));

@@ -169,8 +169,7 @@ static bool contains_name(struct base_slice text, struct base_slice name)
     for (struct base_slice token; (token = vtabi_next_token(&text)).len;) {
         if (token.len > 2 && token.data[0] == '"')
             token = base_slice(token.data + 1, token.len - 2);
-        if (token.len == name.len &&
-            sqlite3_strnicmp((const char *)token.data, (const char *)name.data, (int)name.len) == 0)
+        if (base_slice_equal_nocase(token, name))
             return true;
     }
     return false;
@@ -337,10 +336,8 @@ static int adopt_table(struct vtabi_table *table, const struct vtabi_definition 
         return vtabi_registry_forget(table->host->db, table->schema, table->name, err);
     table->is_owned = true;
     table->id = is_own ? node_get_original_id(holder) : node_make_adopted_id(holder, table->name);
-    rc = record_name(table, table->name, err);
-    return rc == BASE_OK && !is_own
-               ? node_adopt_table(link->node, holder->id, owning_db, table->id, err)
-               : rc;
+    BASE_TRY(record_name(table, table->name, err));
+    return is_own ? BASE_OK : node_adopt_table(link->node, holder->id, owning_db, table->id, err);
 }
 
 /* The outcomes of claim_name(). */
@@ -493,6 +490,7 @@ void vtabi_owned_cancel_create(struct vtabi_table *table)
     struct vtabi_owned_changes *changes = *find_changes(table->link, table->schema);
     if (!was_created(changes, table->id))
         return; /* it was adopted */
+    BASE_ASSERT(changes->created.len % sizeof table->id == 0);
     changes->created.len -= sizeof table->id;
     log_failure(table->link,
                 node_drop_owned_table(table->link->node, table->id, changes->owning_db, &err),
@@ -506,14 +504,12 @@ static int test_ownership(struct vtabi_table *table, const struct vtabi_link *li
                           const char *owning_db, const struct model_table *stored, bool *is_own,
                           struct base_err *err)
 {
-    struct base_err mismatch = {0};
     *is_own = node_is_owned_by(stored, owning_db);
     if (!*is_own && may_take_over(table, link, stored) &&
-        vtabi_table_bind_for_plan(table, &mismatch) == BASE_OK) {
+        vtabi_table_bind_for_plan(table, NULL) == BASE_OK) {
         *is_own = true;
-        const int rc = node_prepare_write(link->session, err);
-        return rc == BASE_OK ? node_adopt_table(link->node, stored->id, owning_db, table->id, err)
-                             : rc;
+        BASE_TRY(node_prepare_write(link->session, err));
+        return node_adopt_table(link->node, stored->id, owning_db, table->id, err);
     }
     if (!*is_own || base_uuid_equal(stored->id, table->id))
         return BASE_OK;
@@ -524,7 +520,7 @@ static int test_ownership(struct vtabi_table *table, const struct vtabi_link *li
     *is_own = rc == BASE_OK &&
               (base_uuid_equal(node_get_original_id(stored), table->id) ||
                !vtabi_find_record(&records, stored)) &&
-              vtabi_table_bind_for_plan(table, &mismatch) == BASE_OK;
+              vtabi_table_bind_for_plan(table, NULL) == BASE_OK;
     base_arena_fini(&arena);
     return rc;
 }

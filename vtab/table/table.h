@@ -32,16 +32,7 @@
 #include "vtab/sqlite/update_from.h"
 #include "vtab/sqlite/value.h"
 
-struct model_column;
-struct model_schema;
-struct model_table;
 struct cursor;
-struct node;
-struct node_read;
-struct node_session;
-struct vtabi_cells;
-struct vtabi_host;
-struct vtabi_link;
 
 SQLITE_EXTENSION_INIT3
 
@@ -156,7 +147,7 @@ struct vtabi_binding {
     unsigned refs;
     struct model_schema *schema;     /* the snapshot; the binding holds a reference */
     const struct model_table *table; /* the CQL table in `schema` */
-    /* by declared index minus `first_user_column`; NULL if the column was dropped */
+    /* by declared index, up to the last user column; NULL if it is hidden or was dropped */
     const struct model_column **columns;
     int *partition;      /* declared index of each partition key column */
     int *clustering;     /* declared index of each clustering column */
@@ -174,14 +165,12 @@ struct vtabi_binding {
     bool replicas_requested; /* fetching `replicas` has been tried */
 };
 
-struct vtabi_row;
-
 /* Scratch buffers for building a write. They are reused to avoid allocation. `pk` is the serialized
  * partition key, `pkey` the token and that key in comparable form, and `ckey` the clustering key.
  * `originals` holds the clustering values as written if `ckey` does not preserve them, as for the
  * decimal 1.50. */
 struct vtabi_writer {
-    struct base_buf value, pk, pkey, ckey, originals, row, static_row, mutation, condition;
+    struct base_buf value, pk, pkey, ckey, originals, row, static_row, mutation;
     struct base_buf old_key; /* ringlet_key of the row to change */
 };
 
@@ -196,8 +185,6 @@ enum vtabi_hidden_column {
     VTABI_HIDDEN_KINDS
 };
 enum { VTABI_HIDDEN_NAMES = 2 };
-/* The long name and the short name of each hidden column. */
-extern const char *const vtabi_hidden_names[VTABI_HIDDEN_KINDS][VTABI_HIDDEN_NAMES];
 
 struct vtabi_table {
     sqlite3_vtab base; /* must be first */
@@ -223,16 +210,15 @@ struct vtabi_table {
     bool is_owned;
     bool has_other_key; /* it found a table by name whose primary key is not the definition's */
     struct base_uuid id;
-    bool is_anonymous;          /* it lists columns, and names neither a keyspace nor a table */
-    bool is_temporary;          /* in temp, and kept in the temporary store by default */
-    bool is_renamable;          /* the definition names the CQL table, so RENAME is allowed */
-    bool attached;              /* attach form; a shadow table records the columns */
-    bool long_names_only;       /* short_names='no' */
-    bool allows_filtering;      /* allow_filtering=1 */
-    bool rejects_duplicates;    /* the primary key has ON CONFLICT ABORT */
-    bool has_not_null;          /* some column is NOT NULL */
-    struct base_slice *columns; /* CQL names of the declared user columns */
-    struct vtabi_declared_column *declared; /* the same columns with their types and collations */
+    bool is_anonymous;       /* it lists columns, and names neither a keyspace nor a table */
+    bool is_temporary;       /* in temp, and kept in the temporary store by default */
+    bool is_renamable;       /* the definition names the CQL table, so RENAME is allowed */
+    bool attached;           /* attach form; a shadow table records the columns */
+    bool long_names_only;    /* short_names='no' */
+    bool allows_filtering;   /* allow_filtering=1 */
+    bool rejects_duplicates; /* the primary key has ON CONFLICT ABORT */
+    bool has_not_null;       /* some column is NOT NULL */
+    struct vtabi_declared_column *declared; /* the user columns with their types and collations */
     int column_count;                       /* number of user columns */
     int first_user_column;                  /* declared index of the first user column */
     /* declared index of the hidden column that tells an UPDATE what the scan read: the row's state
@@ -284,12 +270,8 @@ BASE_MUST int vtabi_host_retry_while_busy(struct vtabi_host *host,
                                           void *arg, struct base_err *err);
 /* Returns true if both paths name the same directory, however they are spelled. */
 bool vtabi_is_same_directory(const char *a, const char *b);
-/* Finds or adds the link for the `node=` option of a table in `schema`, or for the default if
- * `node_spec` is empty. It neither opens the link nor checks access to it. */
-BASE_MUST int vtabi_host_resolve_link(struct vtabi_host *host, const char *schema,
-                                      struct base_slice node_spec, struct vtabi_link **out,
-                                      struct base_err *err);
-/* Works like vtabi_host_resolve_link() for the definition of `table`. */
+/* Finds or adds the link for the table's `node=` option, or for the default if it has none. It
+ * neither opens the link nor checks access to it. */
 BASE_MUST int vtabi_host_resolve_table_link(const struct vtabi_table *table,
                                             struct vtabi_link **out, struct base_err *err);
 /* Returns a closed read of the link's session for node_read_open() to reuse, or NULL. */
@@ -385,10 +367,9 @@ BASE_MUST int vtabi_load_constraints(struct vtabi_table *table, const struct vta
 bool vtabi_store_definition(struct vtabi_table *table);
 /* Does the same for all tables of the database `schema` that use the link. */
 void vtabi_store_definitions(const struct vtabi_link *link, const char *schema);
-/* Declares the user columns and the hidden columns to SQLite, and sets the table's column
+/* Declares table->declared and the hidden columns to SQLite, and sets the table's column
  * indexes. Sets the `written_name` of columns that need an alias in SQL. */
-BASE_MUST int vtabi_declare_table(struct vtabi_table *table, struct vtabi_declared_column *columns,
-                                  int count, struct base_err *err);
+BASE_MUST int vtabi_declare_table(struct vtabi_table *table, struct base_err *err);
 
 /* define.c: the shadow table NAME_columns, which records the declared columns of a table in the
  * attach form. For a table that has none, these functions do nothing. They return EXISTS if another
@@ -409,9 +390,7 @@ struct vtabi_declared_column *vtabi_list_columns(struct vtabi_table *table,
                                                  struct vtabi_definition definition,
                                                  const struct vtabi_shadow *recorded,
                                                  bool may_be_replaced);
-BASE_MUST int vtabi_shadow_create(const struct vtabi_table *table,
-                                  const struct vtabi_declared_column *columns, int count,
-                                  struct base_err *err);
+BASE_MUST int vtabi_shadow_create(const struct vtabi_table *table, struct base_err *err);
 BASE_MUST int vtabi_shadow_read(struct vtabi_table *table, struct vtabi_shadow *out,
                                 struct base_err *err);
 /* Renames the shadow table to match `name`, the new name of the virtual table. */
@@ -433,9 +412,6 @@ BASE_MUST int vtabi_check_files_writable(const struct vtabi_link *link, struct b
 
 /* Returns true if the virtual table finds `found` by its ID rather than by its name. */
 bool vtabi_table_is_found_by_id(const struct vtabi_table *table, const struct model_table *found);
-/* Returns the CQL table in `schema`, or NULL. */
-const struct model_table *vtabi_table_find_in_schema(const struct vtabi_table *table,
-                                                     const struct model_schema *schema);
 /* Looks the table up in the node's current schema, and refreshes the schema from the cluster before
  * it returns NOTFOUND. The caller releases *schema in any case. */
 BASE_MUST int vtabi_table_look_up(const struct vtabi_table *table, struct model_schema **schema,

@@ -349,7 +349,7 @@ int vtabi_txn_begin_created(sqlite3_vtab *vtab)
     return vtabi_report_status(
         vtab,
         vtabi_exec(table->host->db, &err, "INSERT INTO \"%w\".\"%w\"(\"%.*w\") SELECT NULL WHERE 0",
-                   table->schema, table->name, BASE_SLICE_ARG(table->columns[0])),
+                   table->schema, table->name, BASE_SLICE_ARG(table->declared[0].name)),
         &err);
 }
 
@@ -478,12 +478,11 @@ static int enlist_connect(sqlite3 *db, void *host, int argc, const char *const *
                           sqlite3_vtab **out, char **message)
 {
     (void)argc, (void)argv, (void)message;
-    int rc = sqlite3_declare_vtab(db, "CREATE TABLE x(unused)");
-    if (rc == SQLITE_OK)
-        rc = sqlite3_vtab_config(db, SQLITE_VTAB_DIRECTONLY);
-    struct enlist_table *table = rc == SQLITE_OK ? sqlite3_malloc64(sizeof *table) : NULL;
+    BASE_TRY(sqlite3_declare_vtab(db, "CREATE TABLE x(unused)"));
+    BASE_TRY(sqlite3_vtab_config(db, SQLITE_VTAB_DIRECTONLY));
+    struct enlist_table *table = sqlite3_malloc64(sizeof *table);
     if (!table)
-        return rc == SQLITE_OK ? SQLITE_NOMEM : rc;
+        return SQLITE_NOMEM;
     *table = (struct enlist_table){.host = host};
     vtabi_host_acquire(host);
     *out = &table->base;

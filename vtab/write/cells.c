@@ -410,17 +410,14 @@ int vtabi_build_static_row(struct vtabi_write *w, bool *wrote)
     base_buf_reset(&w->w->static_row);
     if (!w->binding->has_static)
         return BASE_OK;
-    int rc = model_row_begin(&row, &w->w->static_row, w->ts);
-    if (rc == BASE_OK)
-        rc = renews_static_row(w) ? put_all_columns(w, &row, MODEL_COLUMN_STATIC, wrote)
-                                  : put_columns(w, &row, MODEL_COLUMN_STATIC, wrote);
-    if (rc == BASE_OK)
-        model_row_end(&row);
-    if (rc == BASE_OK)
-        rc = model_index_check_row(w->schema, base_buf_view(&w->w->static_row), w->err);
-    if (rc != BASE_OK || !*wrote)
+    BASE_TRY(model_row_begin(&row, &w->w->static_row, w->ts));
+    BASE_TRY(renews_static_row(w) ? put_all_columns(w, &row, MODEL_COLUMN_STATIC, wrote)
+                                  : put_columns(w, &row, MODEL_COLUMN_STATIC, wrote));
+    model_row_end(&row);
+    BASE_TRY(model_index_check_row(w->schema, base_buf_view(&w->w->static_row), w->err));
+    if (!*wrote)
         base_buf_reset(&w->w->static_row);
-    return rc;
+    return BASE_OK;
 }
 
 int vtabi_build_row(struct vtabi_write *w, enum vtabi_extent extent, bool *wrote)
@@ -429,24 +426,21 @@ int vtabi_build_row(struct vtabi_write *w, enum vtabi_extent extent, bool *wrote
     struct model_row_builder row;
     *wrote = is_whole;
     base_buf_reset(&w->w->row);
-    int rc = model_row_begin(&row, &w->w->row, w->ts);
-    if (rc == BASE_OK && is_whole && !model_table_has_counters(w->schema))
-        rc = put_row_marker(w, &row);
-    if (rc == BASE_OK && extent == VTABI_REPLACING_ROW)
-        rc = model_row_put_deletion(&row,
-                                    (struct model_deletion){w->ts - 1, vtabi_write_get_now_s(w)});
-    if (rc == BASE_OK && w->w->originals.len)
-        rc = model_row_put_originals(&row, base_buf_view(&w->w->originals));
-    if (rc == BASE_OK)
-        rc = is_whole && w->old ? put_all_columns(w, &row, MODEL_COLUMN_REGULAR, wrote)
-                                : put_columns(w, &row, MODEL_COLUMN_REGULAR, wrote);
-    if (rc == BASE_OK)
-        model_row_end(&row);
-    if (rc == BASE_OK)
-        rc = model_index_check_row(w->schema, base_buf_view(&w->w->row), w->err);
-    if (rc != BASE_OK || !*wrote)
+    BASE_TRY(model_row_begin(&row, &w->w->row, w->ts));
+    if (is_whole && !model_table_has_counters(w->schema))
+        BASE_TRY(put_row_marker(w, &row));
+    if (extent == VTABI_REPLACING_ROW)
+        BASE_TRY(model_row_put_deletion(
+            &row, (struct model_deletion){w->ts - 1, vtabi_write_get_now_s(w)}));
+    if (w->w->originals.len)
+        BASE_TRY(model_row_put_originals(&row, base_buf_view(&w->w->originals)));
+    BASE_TRY(is_whole && w->old ? put_all_columns(w, &row, MODEL_COLUMN_REGULAR, wrote)
+                                : put_columns(w, &row, MODEL_COLUMN_REGULAR, wrote));
+    model_row_end(&row);
+    BASE_TRY(model_index_check_row(w->schema, base_buf_view(&w->w->row), w->err));
+    if (!*wrote)
         base_buf_reset(&w->w->row);
-    return rc;
+    return BASE_OK;
 }
 
 int vtabi_build_row_deletion(struct vtabi_write *w)

@@ -49,7 +49,7 @@ static int check_not_null(struct vtabi_write *w)
 {
     for (int i = 0; w->table->has_not_null && i < w->table->column_count; i++) {
         const int column = i + w->table->first_user_column;
-        if (w->table->declared[i].is_not_null && w->binding->columns[i] &&
+        if (w->table->declared[i].is_not_null && w->binding->columns[column] &&
             vtabi_is_assigned(w, column) && vtabi_is_new_value_null(w, column))
             return fail_constraint(
                 w, SQLITE_CONSTRAINT_NOTNULL,
@@ -212,27 +212,24 @@ static int build_ckey(struct vtabi_write *w)
     struct vtabi_writer *b = w->w;
     bool exact = true;
     size_t len = 0;
-    int rc = BASE_OK;
     base_buf_reset(&b->ckey);
     base_buf_reset(&b->originals);
-    for (size_t i = 0; rc == BASE_OK && i < w->schema->clustering_count; i++) {
+    for (size_t i = 0; i < w->schema->clustering_count; i++) {
         int column = w->binding->clustering[i];
         const struct model_column *c = vtabi_write_get_column(w, column);
         base_buf_reset(&b->value);
-        rc = put_key_value(w, column);
+        BASE_TRY(put_key_value(w, column));
         len += b->value.len;
-        if (rc == BASE_OK)
-            rc = model_key_check_length(len, w->err);
-        if (rc == BASE_OK) {
-            rc = model_ckey_put(c->type, c->descending, base_buf_view(&b->value), &b->ckey, &exact,
-                                w->err);
-            rc = rc == BASE_OK ? base_buf_put_bytes(&b->originals, base_buf_view(&b->value))
-                               : vtabi_wrap_write_error(w, column, rc);
-        }
+        BASE_TRY(model_key_check_length(len, w->err));
+        const int rc = model_ckey_put(c->type, c->descending, base_buf_view(&b->value), &b->ckey,
+                                      &exact, w->err);
+        if (rc != BASE_OK)
+            return vtabi_wrap_write_error(w, column, rc);
+        BASE_TRY(base_buf_put_bytes(&b->originals, base_buf_view(&b->value)));
     }
-    if (rc == BASE_OK && exact)
+    if (exact)
         base_buf_reset(&b->originals);
-    return rc == BASE_OK ? model_ckey_end(MODEL_KEY_AT, &b->ckey) : rc;
+    return model_ckey_end(MODEL_KEY_AT, &b->ckey);
 }
 
 /* Appends a mutation for the row and static row that have been built. */
@@ -337,7 +334,7 @@ static int check_no_dropped_column_assigned(const struct vtabi_write *w)
 {
     for (int i = 0; i < w->table->column_count; i++) {
         int column = i + w->table->first_user_column;
-        if (!w->binding->columns[i] && vtabi_is_assigned(w, column) &&
+        if (!w->binding->columns[column] && vtabi_is_assigned(w, column) &&
             sqlite3_value_type(w->argv[column]) != SQLITE_NULL)
             return fail_column(w, column, "the column was dropped");
     }
@@ -387,30 +384,22 @@ static int insert(struct vtabi_write *w)
             w->err, BASE_E_INVALID,
             "%s: cannot insert into ringlet_key: it is derived from the primary key",
             w->table->name);
-    int rc = check_no_dropped_column_assigned(w);
-    if (rc == BASE_OK)
-        rc = vtabi_check_counter_insert(w);
-    if (rc == BASE_OK)
-        rc = check_not_null(w);
-    if (rc == BASE_OK)
-        rc = set_consistency(w);
-    if (rc == BASE_OK)
-        rc = vtabi_set_write_times(w);
-    if (rc == BASE_OK)
-        rc = build_pkey(w);
+    BASE_TRY(check_no_dropped_column_assigned(w));
+    BASE_TRY(vtabi_check_counter_insert(w));
+    BASE_TRY(check_not_null(w));
+    BASE_TRY(set_consistency(w));
+    BASE_TRY(vtabi_set_write_times(w));
+    BASE_TRY(build_pkey(w));
     base_buf_reset(&b->ckey);
     base_buf_reset(&b->row);
     base_buf_reset(&b->originals);
-    if (rc == BASE_OK && !standalone)
-        rc = build_ckey(w);
-    if (rc == BASE_OK)
-        rc = vtabi_build_static_row(w, &wrote_static);
-    if (rc == BASE_OK && !standalone)
-        rc = vtabi_build_row(w, get_new_row_extent(w), &wrote);
-    if (rc == BASE_OK && w->binding->has_undeclared && w->conflict == SQLITE_REPLACE && !standalone)
-        rc = check_replaceable(w);
-    if (rc != BASE_OK)
-        return rc;
+    if (!standalone)
+        BASE_TRY(build_ckey(w));
+    BASE_TRY(vtabi_build_static_row(w, &wrote_static));
+    if (!standalone)
+        BASE_TRY(vtabi_build_row(w, get_new_row_extent(w), &wrote));
+    if (w->binding->has_undeclared && w->conflict == SQLITE_REPLACE && !standalone)
+        BASE_TRY(check_replaceable(w));
     if (standalone && !wrote_static)
         return fail_constraint(
             w, SQLITE_CONSTRAINT_NOTNULL,
@@ -425,9 +414,7 @@ static int insert(struct vtabi_write *w)
                             w->table->name,
                             w->table->rejects_duplicates ? "use INSERT OR REPLACE"
                                                          : "the OR clause");
-    rc = put_mutation(w, base_buf_view(&b->pkey), base_buf_view(&b->ckey));
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(put_mutation(w, base_buf_view(&b->pkey), base_buf_view(&b->ckey)));
     return condition ? submit_if_absent(w) : submit_mutations(w, 1);
 }
 
@@ -472,11 +459,6 @@ static int check_no_returned_default(const struct vtabi_write *w)
 
 /* DELETE. */
 
-static int fail_invalid_key(const struct vtabi_write *w)
-{
-    return base_err_set(w->err, BASE_E_INVALID, "%s: invalid row key", w->table->name);
-}
-
 /* Builds ringlet_key in the writer's `old_key` from the value of the table's only key column. */
 static int encode_sql_key(struct vtabi_write *w, sqlite3_value *key_argument)
 {
@@ -489,27 +471,21 @@ static int encode_sql_key(struct vtabi_write *w, sqlite3_value *key_argument)
     return model_ckey_end(MODEL_KEY_AT, &b->old_key);
 }
 
-/* Returns the ringlet_key of the row that xUpdate's first argument identifies. */
-static int get_old_key(struct vtabi_write *w, sqlite3_value *key_argument, struct base_slice *key)
-{
-    base_buf_reset(&w->w->old_key);
-    const int rc = w->table->sql_key_column >= 0
-                       ? encode_sql_key(w, key_argument)
-                       : vtabi_value_decode_hex(key_argument, &w->w->old_key);
-    *key = base_buf_view(&w->w->old_key);
-    return rc == BASE_E_INVALID ? fail_invalid_key(w) : rc;
-}
-
 /* Splits the key of the row to change into the partition key and the clustering key, which are
  * contiguous. Returns INVALID if it is malformed. */
 static int split_key(struct vtabi_write *w, sqlite3_value *key_argument, struct base_slice *pkey,
                      struct base_slice *ckey)
 {
-    struct base_slice key;
-    BASE_TRY(get_old_key(w, key_argument, &key));
-    size_t len = key.len ? model_pkey_len(key) : 0;
+    base_buf_reset(&w->w->old_key);
+    const int rc = w->table->sql_key_column >= 0
+                       ? encode_sql_key(w, key_argument)
+                       : vtabi_value_decode_hex(key_argument, &w->w->old_key);
+    if (rc != BASE_OK && rc != BASE_E_INVALID)
+        return rc;
+    const struct base_slice key = base_buf_view(&w->w->old_key);
+    const size_t len = rc == BASE_OK && key.len ? model_pkey_len(key) : 0;
     if (len == 0)
-        return fail_invalid_key(w);
+        return base_err_set(w->err, BASE_E_INVALID, "%s: invalid row key", w->table->name);
     *pkey = base_slice(key.data, len);
     *ckey = base_slice(key.data + len, key.len - len);
     return BASE_OK;
@@ -619,25 +595,18 @@ static int move_row(struct vtabi_write *w, struct base_slice old_pkey, struct ba
     if (w->conflict != SQLITE_REPLACE &&
         (w->table->rejects_duplicates || !w->table->host->last_write_wins))
         w->guards = NODE_WRITE_NEW_ROW;
-    int rc = check_movable(w, old_pkey);
-    if (rc == BASE_OK)
-        rc = depend_on_old_row(w);
-    if (rc == BASE_OK)
-        rc = vtabi_build_static_row(w, &wrote);
-    if (rc == BASE_OK)
-        rc = vtabi_build_row(w, get_new_row_extent(w), &wrote);
-    if (rc == BASE_OK)
-        rc = put_mutation(w, base_buf_view(&b->pkey), base_buf_view(&b->ckey));
+    BASE_TRY(check_movable(w, old_pkey));
+    BASE_TRY(depend_on_old_row(w));
+    BASE_TRY(vtabi_build_static_row(w, &wrote));
+    BASE_TRY(vtabi_build_row(w, get_new_row_extent(w), &wrote));
+    BASE_TRY(put_mutation(w, base_buf_view(&b->pkey), base_buf_view(&b->ckey)));
     close_probe_read(w); /* the old row is no longer needed */
-    if (rc == BASE_OK)
-        rc = w->conflict == SQLITE_REPLACE
+    BASE_TRY(w->conflict == SQLITE_REPLACE
                  ? remember_replaced(w)
-                 : check_absent(w, base_buf_view(&b->pkey), base_buf_view(&b->ckey));
-    if (rc == BASE_OK)
-        rc = vtabi_build_row_deletion(w);
-    if (rc == BASE_OK)
-        rc = put_mutation(w, old_pkey, old_ckey);
-    return rc == BASE_OK ? submit_mutations(w, 2) : rc;
+                 : check_absent(w, base_buf_view(&b->pkey), base_buf_view(&b->ckey)));
+    BASE_TRY(vtabi_build_row_deletion(w));
+    BASE_TRY(put_mutation(w, old_pkey, old_ckey));
+    return submit_mutations(w, 2);
 }
 
 /* Executes an UPDATE that keeps the primary key. */
@@ -798,7 +767,6 @@ static int prepare_update_from(struct vtabi_write *w, struct base_slice key, boo
 {
     struct vtabi_table *table = w->table;
     bool is_new = true;
-    int rc = BASE_OK;
     if (changes_hidden_key(w, base_buf_view(&w->w->old_key)))
         return base_err_set(w->err, BASE_E_INVALID,
                             "%s: cannot update ringlet_key: it is derived from the primary key; "
@@ -806,43 +774,39 @@ static int prepare_update_from(struct vtabi_write *w, struct base_slice key, boo
                             table->name);
     if (!table->in_update_from) {
         vtabi_key_set_clear(&table->updated_keys);
-        rc = node_txn_savepoint(table->link->session, STATEMENT_SAVEPOINT, w->err);
-        table->in_update_from = rc == BASE_OK;
+        BASE_TRY(node_txn_savepoint(table->link->session, STATEMENT_SAVEPOINT, w->err));
+        table->in_update_from = true;
     }
-    if (rc == BASE_OK && (model_table_has_counters(w->schema) || assigns_key_column(w)))
-        rc = vtabi_key_set_add(&table->updated_keys, key, &is_new);
+    if (model_table_has_counters(w->schema) || assigns_key_column(w))
+        BASE_TRY(vtabi_key_set_add(&table->updated_keys, key, &is_new));
     *is_repeated = !is_new;
-    return rc;
+    return BASE_OK;
 }
 
 static int update_row(struct vtabi_write *w, sqlite3_value *old_key, sqlite3_value *new_key)
 {
     struct base_slice pkey, ckey;
     bool is_repeated = false;
-    int rc = split_key(w, old_key, &pkey, &ckey);
-    if (rc == BASE_OK) {
-        w->old_pkey = pkey;
-        rc = split_row_image(w);
-    }
-    if (rc == BASE_OK && (!sqlite3_value_nochange(new_key) ||
-                          !sqlite3_value_nochange(w->argv[w->table->row_key_column])))
-        rc = prepare_update_from(w, base_slice(pkey.data, pkey.len + ckey.len), &is_repeated);
-    if (rc == BASE_OK && !is_repeated)
-        rc = check_not_replaced(w, base_slice(pkey.data, pkey.len + ckey.len));
-    if (rc == BASE_OK)
-        rc = check_no_dropped_column_assigned(w);
-    if (rc == BASE_OK && !is_repeated)
-        rc = check_not_null(w);
-    if (rc == BASE_OK)
-        rc = set_consistency(w);
+    BASE_TRY(split_key(w, old_key, &pkey, &ckey));
+    w->old_pkey = pkey;
+    BASE_TRY(split_row_image(w));
+    if (!sqlite3_value_nochange(new_key) ||
+        !sqlite3_value_nochange(w->argv[w->table->row_key_column]))
+        BASE_TRY(prepare_update_from(w, base_slice(pkey.data, pkey.len + ckey.len), &is_repeated));
+    if (!is_repeated)
+        BASE_TRY(check_not_replaced(w, base_slice(pkey.data, pkey.len + ckey.len)));
+    BASE_TRY(check_no_dropped_column_assigned(w));
+    if (!is_repeated)
+        BASE_TRY(check_not_null(w));
+    BASE_TRY(set_consistency(w));
     base_buf_reset(&w->w->originals);
-    if (rc != BASE_OK || is_repeated)
-        return rc;
+    if (is_repeated)
+        return BASE_OK;
     w->has_ttl = vtabi_get_hidden_value(w, VTABI_TTL) != NULL;
     if (w->has_ttl || assigns_key_column(w) || has_lossy_clustering(w->schema))
         return update_after_read(w, pkey, ckey);
-    rc = vtabi_set_write_times(w);
-    return rc == BASE_OK ? update_in_place(w, pkey, ckey, VTABI_ASSIGNED_COLUMNS) : rc;
+    BASE_TRY(vtabi_set_write_times(w));
+    return update_in_place(w, pkey, ckey, VTABI_ASSIGNED_COLUMNS);
 }
 
 /* Undoes the earlier rows of an UPDATE ... FROM that has failed, unless its conflict clause keeps

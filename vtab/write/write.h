@@ -37,7 +37,7 @@ struct vtabi_write {
 static inline const struct model_column *vtabi_write_get_column(const struct vtabi_write *w,
                                                                 int column)
 {
-    return w->binding->columns[column - w->table->first_user_column];
+    return w->binding->columns[column];
 }
 
 /* Returns true if the statement gives the declared column a value. */
