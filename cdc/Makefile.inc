@@ -1,12 +1,10 @@
 # cdc/: change feeds
 noinst_LTLIBRARIES += libcdc.la
 libcdc_la_SOURCES = \
-	cdc/changes.c \
-	cdc/changes.h \
+	cdc/cdc.h \
 	cdc/cursor.c \
 	cdc/cursor.h \
 	cdc/events.c \
-	cdc/events.h \
 	cdc/gaps.c \
 	cdc/gaps.h \
 	cdc/id_window.c \

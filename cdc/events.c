@@ -1,24 +1,106 @@
-/* Turns the changes of a table's feed into events (cdc/events.h). */
-#include "cdc/events.h"
+/* Connects the merge of change logs (merge.h) to a session's backend, and turns the changes that it
+ * returns into events (cdc.h). */
+#include "cdc/cdc.h"
 
-#include "cdc/changes.h"
+#include "cdc/merge.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
+#include "node/core/core.h"
 
 #define CURSOR_LEN_MAX ((size_t)16 << 20)
 
 struct cdc_events {
     struct node_session *session;
-    struct cdc_changes *reader;
-    /* The snapshots that contain the reader's table, and the table that events are formatted by. */
-    struct model_schema *opened_schema, *schema;
-    const struct model_table *table;
+    struct cdci_feed_port port;
+    struct cdci_merge *merge;
+    struct model_schema *latest_schema; /* at least as new as every response */
+    struct model_schema *schema;        /* the snapshot that contains `table` */
+    const struct model_table *table;    /* events are formatted by it */
+    char name[2 * MODEL_NAME_LEN_MAX + 2];
     struct model_event_origin origin;
     struct model_events rest; /* the events of the current change after `event` */
     struct model_event event;
     uint64_t skip_count; /* the events of the current change that precede the initial cursor */
     struct base_buf cursor;
 };
+
+/* The merge's port, and its errors. */
+
+/* Replaces feed->latest_schema if the responses to the calls may need a newer one. */
+static int update_latest_schema(struct cdc_events *feed, const struct nodei_log_call *calls,
+                                size_t count, struct base_err *err)
+{
+    struct node *node = feed->session->node;
+    const struct nodei_backend *backend = node->backend;
+    struct model_schema *schema;
+    uint64_t epoch = 0;
+    for (size_t i = 0; backend->fetch_log_schema && i < count; i++)
+        epoch = calls[i].epoch > epoch ? calls[i].epoch : epoch;
+    if (!backend->fetch_log_schema)
+        schema = node_schema(node);
+    else if (epoch > feed->latest_schema->epoch)
+        BASE_TRY(backend->fetch_log_schema(feed->session, epoch, &schema, err));
+    else
+        return BASE_OK;
+    model_schema_release(feed->latest_schema);
+    feed->latest_schema = schema;
+    return BASE_OK;
+}
+
+static int call_backend(struct cdci_feed_port *port, struct nodei_log_call *calls, size_t count,
+                        struct base_err *err)
+{
+    struct cdc_events *feed = BASE_CONTAINER(port, struct cdc_events, port);
+    struct node_session *session = feed->session;
+    const struct nodei_backend *backend;
+    int rc = nodei_begin_request(session, err);
+    if (rc != BASE_OK)
+        return rc;
+    if (nodei_interrupted(session))
+        return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
+    do {
+        backend = session->node->backend;
+        rc = backend->call_logs(session, calls, count, err);
+    } while (rc == BASE_E_CLOSED && backend != session->node->backend);
+    return rc == BASE_OK ? update_latest_schema(feed, calls, count, err) : rc;
+}
+
+static uint64_t get_wall_ns(struct cdci_feed_port *port)
+{
+    const struct node *node = BASE_CONTAINER(port, struct cdc_events, port)->session->node;
+    return (uint64_t)base_clock_wall(node->clock).us * 1000;
+}
+
+/* Returns an error unless the table, which is NULL if it was dropped, has a feed. */
+static int check_table(const struct cdc_events *feed, const struct model_table *table,
+                       struct base_err *err)
+{
+    if (!table)
+        return base_err_set(err, BASE_E_NOTFOUND, "the table was dropped");
+    if (table->view)
+        return base_err_set(err, BASE_E_INVALID,
+                            "a materialized view has no change feed; read that of its base table");
+    if (!table->options.cdc)
+        return base_err_set(
+            err, BASE_E_INVALID,
+            "the table does not capture changes; run ALTER TABLE %s WITH cdc = true", feed->name);
+    return BASE_OK;
+}
+
+/* Adds the operation to the message of `rc`. If the table has lost its feed meanwhile, the members
+ * have reported missing logs, and the error is replaced by the real cause. */
+static int explain_failure(const struct cdc_events *feed, const char *operation, int rc,
+                           struct base_err *err)
+{
+    if (rc == BASE_E_UNAVAILABLE) {
+        const int cause =
+            check_table(feed, model_schema_table_by_id(feed->latest_schema, feed->table->id), err);
+        rc = cause == BASE_OK ? rc : cause;
+    }
+    return rc == BASE_OK
+               ? rc
+               : base_err_wrap(err, rc, "cannot %s the changes of %s", operation, feed->name);
+}
 
 /* Table names. */
 
@@ -53,6 +135,19 @@ static const struct model_table *look_up_table(const struct model_schema *schema
     return table;
 }
 
+/* Sets *out to the schema in which to look up a table. With `is_forced`, it includes the latest
+ * changes of other clients. The caller releases it. It is NULL after a failure. */
+static int find_schema(struct node_session *session, bool is_forced, struct model_schema **out,
+                       struct base_err *err)
+{
+    const struct nodei_backend *backend = session->node->backend;
+    if (backend && backend->fetch_log_schema)
+        return backend->fetch_log_schema(session, 0, out, err);
+    const int rc = node_refresh_schema(session, is_forced, err);
+    *out = rc == BASE_OK ? node_schema(session->node) : NULL;
+    return rc;
+}
+
 /* Sets *table, and *schema to a snapshot that contains it. The caller releases the snapshot, which
  * is NULL after a failure. */
 static int find_table(struct node_session *session, struct base_slice name,
@@ -62,7 +157,7 @@ static int find_table(struct node_session *session, struct base_slice name,
     *schema = NULL;
     /* Another client may have just created the table or enabled its feed. */
     for (int is_forced = 0; is_forced < 2; is_forced++) {
-        BASE_TRY(cdc_changes_find_schema(session, is_forced, schema, err));
+        BASE_TRY(find_schema(session, is_forced, schema, err));
         *table = look_up_table(*schema, name);
         if (*table && ((*table)->options.cdc || is_forced))
             return BASE_OK;
@@ -77,24 +172,44 @@ static int find_table(struct node_session *session, struct base_slice name,
 
 /* Reading. */
 
+/* Creates a feed without its merge. *out is NULL after a failure. */
+static int new_feed(struct node_session *session, struct base_slice name, struct cdc_events **out,
+                    struct base_err *err)
+{
+    struct model_schema *schema;
+    const struct model_table *table;
+    *out = NULL;
+    BASE_TRY(find_table(session, name, &schema, &table, err));
+    struct cdc_events *feed = malloc(sizeof *feed);
+    if (!feed) {
+        model_schema_release(schema);
+        return base_err_no_memory(err, "open change feed");
+    }
+    *feed = (struct cdc_events){.session = session,
+                                .port = {call_backend, get_wall_ns},
+                                .latest_schema = model_schema_acquire(schema),
+                                .schema = schema,
+                                .table = table};
+    snprintf(feed->name, sizeof feed->name, "%.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
+             BASE_SLICE_ARG(table->name));
+    base_buf_init(&feed->cursor, CURSOR_LEN_MAX);
+    *out = feed;
+    return BASE_OK;
+}
+
 int cdc_events_open(struct node_session *session, struct base_slice table, struct base_slice cursor,
                     struct cdc_events **out, struct base_err *err)
 {
-    struct cdc_events *feed = calloc(1, sizeof *feed);
-    *out = NULL;
-    if (!feed)
-        return base_err_no_memory(err, "open change feed");
-    feed->session = session;
-    base_buf_init(&feed->cursor, CURSOR_LEN_MAX);
-    int rc = find_table(session, table, &feed->opened_schema, &feed->table, err);
-    if (rc == BASE_OK) {
-        feed->schema = model_schema_acquire(feed->opened_schema);
-        rc = cdc_changes_open(session, feed->schema, feed->table, cursor, &feed->reader, err);
-    }
+    BASE_TRY(new_feed(session, table, out, err));
+    struct cdc_events *feed = *out;
+    int rc = check_table(feed, feed->table, err);
     if (rc == BASE_OK)
-        *out = feed;
-    else
+        rc = cdci_merge_open(&feed->port, feed->table->id, cursor, &feed->merge, err);
+    rc = explain_failure(feed, "read", rc, err);
+    if (rc != BASE_OK) {
         cdc_events_close(feed);
+        *out = NULL;
+    }
     return rc;
 }
 
@@ -102,20 +217,18 @@ void cdc_events_close(struct cdc_events *feed)
 {
     if (!feed)
         return;
-    cdc_changes_close(feed->reader);
-    if (feed->schema) {
-        model_schema_release(feed->schema);
-        model_schema_release(feed->opened_schema);
-    }
+    cdci_merge_close(feed->merge);
+    model_schema_release(feed->latest_schema);
+    model_schema_release(feed->schema);
     base_buf_fini(&feed->cursor);
     free(feed);
 }
 
-/* Switches to the reader's current schema, which knows all columns of the current change. If the
- * table has been dropped, the old one stays; the reader reports the drop. */
+/* Switches to the feed's latest schema, which knows all columns of the current change. If the
+ * table has been dropped, the old one stays; the merge reports the drop. */
 static void update_schema(struct cdc_events *feed)
 {
-    struct model_schema *schema = cdc_changes_get_schema(feed->reader);
+    struct model_schema *schema = feed->latest_schema;
     const struct model_table *table =
         schema == feed->schema ? NULL : model_schema_table_by_id(schema, feed->table->id);
     if (table) {
@@ -150,7 +263,8 @@ int cdc_events_next(struct cdc_events *feed, const struct model_event **event, s
         if (model_events_has_next(&feed->rest)) {
             BASE_TRY(model_events_next(&feed->rest, &feed->event, err));
         } else {
-            BASE_TRY(cdc_changes_next(feed->reader, &change, err));
+            BASE_TRY(
+                explain_failure(feed, "read", cdci_merge_next(feed->merge, &change, err), err));
             if (change.kind == CDC_CHANGE_END)
                 return BASE_OK;
             BASE_TRY(begin_change(feed, &change, err));
@@ -167,7 +281,7 @@ int cdc_events_next(struct cdc_events *feed, const struct model_event **event, s
 int cdc_events_put_cursor(struct cdc_events *feed, struct base_buf *out, struct base_err *err)
 {
     const uint64_t count = model_events_has_next(&feed->rest) ? feed->rest.count : UINT64_MAX;
-    const int rc = cdc_changes_put_cursor(feed->reader, count, out);
+    const int rc = cdci_merge_put_cursor(feed->merge, count, out);
     return rc == BASE_OK ? rc : base_err_set(err, rc, "format cursor: %s", base_err_describe(rc));
 }
 
@@ -188,9 +302,9 @@ int cdc_events_put_current_cursor(struct node_session *session, struct base_slic
                                   struct base_buf *out, struct base_err *err)
 {
     struct cdc_events *feed;
-    int rc = cdc_events_open(session, table, (struct base_slice){0}, &feed, err);
-    if (rc == BASE_OK)
-        rc = cdc_changes_skip_to_end(feed->reader, err);
+    BASE_TRY(cdc_events_open(session, table, (struct base_slice){0}, &feed, err));
+    int rc = cdci_merge_skip_to_end(feed->merge, feed->latest_schema->epoch, err);
+    rc = explain_failure(feed, "read", rc, err);
     if (rc == BASE_OK)
         rc = cdc_events_put_cursor(feed, out, err);
     cdc_events_close(feed);
@@ -203,9 +317,8 @@ int cdc_events_put_renewed_cursor(struct node_session *session, struct base_slic
 {
     struct cdc_events *feed;
     const struct model_event *event = NULL;
-    int rc = cdc_events_open(session, table, cursor, &feed, err);
-    if (rc == BASE_OK)
-        rc = cdc_events_next(feed, &event, err);
+    BASE_TRY(cdc_events_open(session, table, cursor, &feed, err));
+    int rc = cdc_events_next(feed, &event, err);
     if (rc == BASE_OK && !event)
         rc = cdc_events_put_cursor(feed, out, err);
     else if (rc == BASE_OK && base_buf_put_slice(out, cursor) != BASE_OK)
@@ -217,16 +330,18 @@ int cdc_events_put_renewed_cursor(struct node_session *session, struct base_slic
 int cdc_events_trim(struct node_session *session, struct base_slice table, struct base_slice cursor,
                     struct base_err *err)
 {
-    struct model_schema *schema;
-    const struct model_table *found;
+    struct cdc_events *feed;
     if (!cursor.len)
         return base_err_set(err, BASE_E_INVALID,
                             "cannot trim the changes of %.*s: the cursor is empty; pass that of "
                             "the last event that every consumer has processed",
                             BASE_SLICE_ARG(table));
     BASE_TRY(node_prepare_write(session, err));
-    BASE_TRY(find_table(session, table, &schema, &found, err));
-    int rc = cdc_changes_trim(session, schema, found, cursor, err);
-    model_schema_release(schema);
+    BASE_TRY(new_feed(session, table, &feed, err));
+    int rc = check_table(feed, feed->table, err);
+    if (rc == BASE_OK)
+        rc = cdci_trim_logs(&feed->port, feed->table->id, cursor, err);
+    rc = explain_failure(feed, "trim", rc, err);
+    cdc_events_close(feed);
     return rc;
 }

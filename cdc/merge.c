@@ -150,8 +150,7 @@ static bool needs_page(const struct cdci_merge *m, const struct source *s)
 static int fetch_pages(struct cdci_merge *m, struct base_err *err)
 {
     struct cdci_survey_calls batch = {0};
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < m->source_count; i++) {
+    for (size_t i = 0; i < m->source_count; i++) {
         struct source *s = &m->sources[i];
         if (!needs_page(m, s))
             continue;
@@ -165,10 +164,9 @@ static int fetch_pages(struct cdci_merge *m, struct base_err *err)
                                                  .log_id = s->log->info.id,
                                                  .position = s->entry->position,
                                                  .size_max = s->page_bytes};
-        rc = cdci_survey_add_call(&m->survey, &batch, s->log->member, request, &s->page, err);
+        cdci_survey_add_call(&m->survey, &batch, s->log->member, request, &s->page);
     }
-    if (rc == BASE_OK)
-        rc = cdci_survey_run_calls(&m->survey, &batch, err);
+    int rc = cdci_survey_run_calls(&m->survey, &batch, err);
     for (size_t i = 0; rc == BASE_OK && i < batch.count; i++)
         rc = accept_page(m, BASE_CONTAINER(batch.calls[i].response, struct source, page),
                          batch.calls[i].rc, err);
@@ -309,35 +307,26 @@ static int add_skipped_ids(struct cdci_merge *m, struct window_load *load)
  * IDs only causes duplicates. */
 static int fetch_recent_ids(struct cdci_merge *m, struct window_load *load, struct base_err *err)
 {
-    uint64_t log_keys[ID_FETCHES_MAX];
     struct cdci_survey_calls batch = {0};
-    struct base_buf responses[ID_FETCHES_MAX];
-    int rc = BASE_OK;
-    for (size_t i = 0; i < ID_FETCHES_MAX; i++)
-        base_buf_init(&responses[i], SIZE_MAX / 2);
-    while (rc == BASE_OK && load->next_source < m->source_count && batch.count < ID_FETCHES_MAX) {
+    while (load->next_source < m->source_count && batch.count < ID_FETCHES_MAX) {
         const struct source *s = &m->sources[load->next_source++];
         const uint64_t position = s->entry->position, span_ns = position - load->oldest;
         if (position <= load->oldest || !is_reachable(m, s))
             continue;
-        log_keys[batch.count] = s->entry->key;
         const struct repl_log_request request = {
             .verb = REPL_LOG_RECENT_IDS,
             .log_id = s->log->info.id,
             .position = position,
             .window_ns = span_ns < CDCI_RECENT_IDS_NS ? span_ns : CDCI_RECENT_IDS_NS};
-        rc = cdci_survey_add_call(&m->survey, &batch, s->log->member, request,
-                                  &responses[batch.count], err);
+        cdci_survey_add_call(&m->survey, &batch, s->log->member, request, NULL);
     }
-    if (rc == BASE_OK)
-        rc = cdci_survey_run_calls(&m->survey, &batch, err);
+    int rc = cdci_survey_run_calls(&m->survey, &batch, err);
     for (size_t i = 0; rc == BASE_OK && i < batch.count; i++) {
-        if (batch.calls[i].rc == BASE_OK && responses[i].len &&
-            add_recent_ids(m, load, log_keys[i], base_buf_view(&responses[i])) != BASE_OK)
+        const struct base_slice ids = base_buf_view(batch.calls[i].response);
+        if (batch.calls[i].rc == BASE_OK && ids.len &&
+            add_recent_ids(m, load, cdci_cursor_get_key(batch.requests[i].log_id), ids) != BASE_OK)
             rc = base_err_no_memory(err, NULL);
     }
-    for (size_t i = 0; i < ID_FETCHES_MAX; i++)
-        base_buf_fini(&responses[i]);
     cdci_survey_calls_fini(&batch);
     return rc;
 }
@@ -399,6 +388,7 @@ static int set_goal(struct cdci_merge *m, struct base_err *err)
 
 static int open_sources(struct cdci_merge *m, struct base_err *err)
 {
+    BASE_ASSERT(!m->sources); /* the previous pass has ended */
     if (!(m->sources = calloc(m->survey.log_count + 1, sizeof *m->sources)))
         return base_err_no_memory(err, NULL);
     for (size_t i = 0; i < m->survey.log_count; i++) {
@@ -418,19 +408,14 @@ static int open_sources(struct cdci_merge *m, struct base_err *err)
 
 static int begin_pass(struct cdci_merge *m, struct base_err *err)
 {
-    int rc = cdci_survey_take(&m->survey, err);
-    if (rc == BASE_OK)
-        rc = reconcile_cursor(m, err);
-    if (rc == BASE_OK)
-        rc = set_goal(m, err);
-    if (rc == BASE_OK)
-        rc = open_sources(m, err);
-    if (rc == BASE_OK)
-        rc = fetch_pages(m, err);
-    if (rc == BASE_OK)
-        rc = load_window(m, err);
-    m->is_in_pass = rc == BASE_OK;
-    return rc == BASE_OK ? skip_redundant(m, err) : rc;
+    BASE_TRY(cdci_survey_take(&m->survey, err));
+    BASE_TRY(reconcile_cursor(m, err));
+    BASE_TRY(set_goal(m, err));
+    BASE_TRY(open_sources(m, err));
+    BASE_TRY(fetch_pages(m, err));
+    BASE_TRY(load_window(m, err));
+    m->is_in_pass = true;
+    return skip_redundant(m, err);
 }
 
 /* Delivering changes. */
@@ -488,6 +473,7 @@ static int deliver_head(struct cdci_merge *m, struct source *s, struct cdc_chang
                                                  [REPL_LOG_TRUNCATE] = CDC_CHANGE_TRUNCATE,
                                                  [REPL_LOG_SCHEMA] = CDC_CHANGE_SCHEMA};
     struct cdci_cursor *cursor = &m->cursor;
+    BASE_ASSERT(s->has_head);
     const bool lacks_truncate = cursor->has_delivered && s->head.kind != REPL_LOG_TRUNCATE &&
                                 s->head.truncated_epoch > cursor->truncated_epoch;
     const struct repl_log_change change = lacks_truncate ? make_truncate(&s->head) : s->head;

@@ -23,42 +23,46 @@ void cdci_survey_fini(struct cdci_survey *survey)
 
 /* Batches of calls. */
 
-static int add_call(const struct cdci_survey *survey, struct cdci_survey_calls *batch,
-                    struct base_uuid host_id, struct repl_log_request request,
-                    struct base_buf *response, struct base_err *err)
+void cdci_survey_add_call(const struct cdci_survey *survey, struct cdci_survey_calls *batch,
+                          size_t member, struct repl_log_request request, struct base_buf *response)
 {
     if (base_array_reserve((void **)&batch->calls, &batch->cap, batch->count + 1,
                            sizeof *batch->calls) != BASE_OK ||
         base_array_reserve((void **)&batch->requests, &batch->request_cap, batch->count + 1,
-                           sizeof *batch->requests) != BASE_OK)
-        return base_err_no_memory(err, NULL);
-    struct base_buf *bytes = &batch->requests[batch->count];
-    base_buf_init(bytes, SIZE_MAX / 2);
+                           sizeof *batch->requests) != BASE_OK) {
+        batch->is_incomplete = true;
+        return;
+    }
+    struct cdci_survey_request *added = &batch->requests[batch->count];
+    struct nodei_log_call *call = &batch->calls[batch->count++];
+    *added = (struct cdci_survey_request){.member = member, .log_id = request.log_id};
+    base_buf_init(&added->bytes, SIZE_MAX / 2);
+    base_buf_init(&added->response, SIZE_MAX / 2);
     request.table_id = survey->table_id;
-    const int rc = repl_log_request_put(bytes, &request);
-    batch->calls[batch->count++] = (struct nodei_log_call){
-        .host_id = host_id, .request = base_buf_view(bytes), .response = response};
-    return rc == BASE_OK ? rc : base_err_no_memory(err, NULL);
-}
-
-int cdci_survey_add_call(const struct cdci_survey *survey, struct cdci_survey_calls *batch,
-                         size_t member, struct repl_log_request request, struct base_buf *response,
-                         struct base_err *err)
-{
-    return add_call(survey, batch, survey->members[member].info.host_id, request, response, err);
+    batch->is_incomplete |= repl_log_request_put(&added->bytes, &request) != BASE_OK;
+    *call = (struct nodei_log_call){.request = base_buf_view(&added->bytes), .response = response};
+    if (request.verb != REPL_LOG_MEMBERS) /* that request goes to no particular member */
+        call->host_id = survey->members[member].info.host_id;
 }
 
 int cdci_survey_run_calls(const struct cdci_survey *survey, struct cdci_survey_calls *batch,
                           struct base_err *err)
 {
+    if (batch->is_incomplete)
+        return base_err_no_memory(err, NULL);
+    for (size_t i = 0; i < batch->count; i++) /* the requests no longer move */
+        if (!batch->calls[i].response)
+            batch->calls[i].response = &batch->requests[i].response;
     return batch->count ? survey->port->call(survey->port, batch->calls, batch->count, err)
                         : BASE_OK;
 }
 
 void cdci_survey_calls_fini(struct cdci_survey_calls *batch)
 {
-    for (size_t i = 0; i < batch->count; i++)
-        base_buf_fini(&batch->requests[i]);
+    for (size_t i = 0; i < batch->count; i++) {
+        base_buf_fini(&batch->requests[i].bytes);
+        base_buf_fini(&batch->requests[i].response);
+    }
     free(batch->requests);
     free(batch->calls);
     *batch = (struct cdci_survey_calls){0};
@@ -70,10 +74,9 @@ static int fetch_description(const struct cdci_survey *survey, struct base_buf *
                              struct base_err *err)
 {
     struct cdci_survey_calls batch = {0};
-    int rc = add_call(survey, &batch, (struct base_uuid){{0}},
-                      (struct repl_log_request){.verb = REPL_LOG_MEMBERS}, out, err);
-    if (rc == BASE_OK)
-        rc = cdci_survey_run_calls(survey, &batch, err);
+    const struct repl_log_request request = {.verb = REPL_LOG_MEMBERS};
+    cdci_survey_add_call(survey, &batch, 0, request, out);
+    int rc = cdci_survey_run_calls(survey, &batch, err);
     if (rc == BASE_OK && batch.calls[0].rc != BASE_OK)
         rc = base_err_set(err, batch.calls[0].rc, "%.*s", (int)out->len,
                           out->len ? (const char *)out->data : "");
@@ -167,30 +170,19 @@ static int add_logs(struct cdci_survey *survey, size_t member, const struct node
 
 int cdci_survey_list_logs(struct cdci_survey *survey, struct base_err *err)
 {
-    const size_t count = survey->cluster.member_count;
+    const struct repl_log_request request = {.verb = REPL_LOG_LIST};
     struct cdci_survey_calls batch = {0};
-    struct base_buf *responses = calloc(count, sizeof *responses);
-    if (!responses)
-        return base_err_no_memory(err, NULL);
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < count; i++) {
+    for (size_t i = 0; i < survey->cluster.member_count; i++) {
         const struct cdci_survey_member *member = &survey->members[i];
-        base_buf_init(&responses[i], SIZE_MAX / 2);
         if (member->rc == BASE_OK && member->info.state != REPL_LOG_MEMBER_GONE)
-            rc = cdci_survey_add_call(survey, &batch, i,
-                                      (struct repl_log_request){.verb = REPL_LOG_LIST},
-                                      &responses[i], err);
+            cdci_survey_add_call(survey, &batch, i, request, NULL);
     }
-    if (rc == BASE_OK)
-        rc = cdci_survey_run_calls(survey, &batch, err);
+    int rc = cdci_survey_run_calls(survey, &batch, err);
     survey->log_count = 0;
     for (size_t i = 0; rc == BASE_OK && i < batch.count; i++)
-        rc = add_logs(survey, (size_t)(batch.calls[i].response - responses), &batch.calls[i], err);
+        rc = add_logs(survey, batch.requests[i].member, &batch.calls[i], err);
     if (survey->log_count)
         qsort(survey->logs, survey->log_count, sizeof *survey->logs, compare_logs);
-    for (size_t i = 0; i < count; i++)
-        base_buf_fini(&responses[i]);
-    free(responses);
     cdci_survey_calls_fini(&batch);
     return rc;
 }

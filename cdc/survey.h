@@ -52,18 +52,23 @@ BASE_MUST int cdci_survey_list_logs(struct cdci_survey *survey, struct base_err 
 struct cdci_survey_calls {
     struct nodei_log_call *calls;
     size_t count, cap;
-    struct base_buf *requests;
+    struct cdci_survey_request {
+        size_t member;
+        struct base_uuid log_id;
+        struct base_buf bytes, response;
+    } * requests; /* one for each call */
     size_t request_cap;
+    bool is_incomplete; /* a request could not be added for lack of memory */
 };
-/* Adds a request for the survey's table. Returns NOMEM on failure. */
-BASE_MUST int cdci_survey_add_call(const struct cdci_survey *survey,
-                                   struct cdci_survey_calls *batch, size_t member,
-                                   struct repl_log_request request, struct base_buf *response,
-                                   struct base_err *err);
-/* Executes the batch, which may be empty, through the port. */
+
+/* Adds a request for the survey's table. If `response` is NULL, the batch provides the buffer. */
+void cdci_survey_add_call(const struct cdci_survey *survey, struct cdci_survey_calls *batch,
+                          size_t member, struct repl_log_request request,
+                          struct base_buf *response);
+/* Executes the batch, which may be empty, through the port. Returns NOMEM if it is incomplete. */
 BASE_MUST int cdci_survey_run_calls(const struct cdci_survey *survey,
                                     struct cdci_survey_calls *batch, struct base_err *err);
-/* Frees the batch and zeroes it. The responses belong to the caller. */
+/* Frees the batch and the buffers that it has provided, and zeroes it. */
 void cdci_survey_calls_fini(struct cdci_survey_calls *batch);
 
 /* Returns whether logs[index] is a further copy of the log before it. */

@@ -8,34 +8,25 @@ static int trim_listed(struct cdci_survey *survey, const struct cdci_cursor *cur
                        struct base_err *err)
 {
     struct cdci_survey_calls batch = {0};
-    struct base_buf *responses = calloc(survey->log_count + 1, sizeof *responses);
-    if (!responses)
-        return base_err_no_memory(err, NULL);
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < survey->log_count; i++) {
+    for (size_t i = 0; i < survey->log_count; i++) {
         const struct cdci_survey_log *log = &survey->logs[i];
         const struct cdci_cursor_log *entry =
             cdci_cursor_find(cursor, cdci_cursor_get_key(log->info.id));
-        base_buf_init(&responses[i], SIZE_MAX / 2);
         if (!entry || entry->position <= log->info.floor)
             continue;
         const struct repl_log_request request = {.verb = REPL_LOG_TRIM,
                                                  .log_id = log->info.id,
                                                  .position = entry->position,
                                                  .window_ns = CDCI_RECENT_IDS_NS};
-        rc = cdci_survey_add_call(survey, &batch, log->member, request, &responses[i], err);
+        cdci_survey_add_call(survey, &batch, log->member, request, NULL);
     }
-    if (rc == BASE_OK)
-        rc = cdci_survey_run_calls(survey, &batch, err);
+    const int rc = cdci_survey_run_calls(survey, &batch, err);
     for (size_t i = 0; rc == BASE_OK && i < batch.count; i++) {
         const struct nodei_log_call *call = &batch.calls[i];
         if (call->rc != BASE_OK)
-            cdci_survey_mark_unreachable(survey, survey->logs[call->response - responses].member,
-                                         call->rc, base_buf_view(call->response));
+            cdci_survey_mark_unreachable(survey, batch.requests[i].member, call->rc,
+                                         base_buf_view(call->response));
     }
-    for (size_t i = 0; i < survey->log_count; i++)
-        base_buf_fini(&responses[i]);
-    free(responses);
     cdci_survey_calls_fini(&batch);
     return rc;
 }

@@ -14,7 +14,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "cdc/events.h"
+#include "cdc/cdc.h"
 #include "cli/core/command.h"
 #include "node/client.h"
 #include "server/server.h"

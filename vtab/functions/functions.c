@@ -18,7 +18,7 @@
 #include "admin/admin.h"
 #include "backup/local/copy.h"
 #include "base/consistency.h"
-#include "cdc/events.h"
+#include "cdc/cdc.h"
 #include "cql/cql.h"
 #include "model/row/multicell.h"
 #include "model/type/key.h"

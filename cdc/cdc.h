@@ -1,12 +1,12 @@
 /* A table's change feed as users see it: a sequence of events, each with a cursor. This is the
- * interface of `ringlet_changes` and `ringlet cdc`, so vtab/ and cli/ may include this header. Only
+ * interface of `ringlet_changes` and `ringlet cdc`, and the module's public header. Only
  * the session's thread may use a feed, and the session must outlive it.
  *
  * A table is named KEYSPACE.TABLE, or TABLE in the default keyspace. Each part may be in double
  * quotes. Without them it is tried as written and then in lower case. The functions return NOTFOUND
- * if there is no such table, and the errors of cdc/changes.h. */
-#ifndef CDC_EVENTS_H
-#define CDC_EVENTS_H
+ * if there is no such table, INVALID if it captures no changes, and the errors of cdc/merge.h. */
+#ifndef CDC_CDC_H
+#define CDC_CDC_H
 
 #include "model/change/event.h"
 
@@ -38,8 +38,8 @@ BASE_MUST int cdc_events_put_current_cursor(struct node_session *session, struct
 BASE_MUST int cdc_events_put_renewed_cursor(struct node_session *session, struct base_slice table,
                                             struct base_slice cursor, struct base_buf *out,
                                             struct base_err *err);
-/* Releases the changes up to `cursor`, like cdc_changes_trim(). Returns READONLY if the session
- * may not write. */
+/* Releases the changes up to `cursor` on all nodes, like cdci_trim_logs(). Returns READONLY if the
+ * session may not write. */
 BASE_MUST int cdc_events_trim(struct node_session *session, struct base_slice table,
                               struct base_slice cursor, struct base_err *err);
 
