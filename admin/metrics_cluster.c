@@ -8,7 +8,6 @@
 
 #include "admin/admin_private.h"
 #include "admin/metrics.h"
-#include "auth/audit/audit.h"
 #include "auth/auth.h"
 #include "node/cluster/certificates.h"
 #include "node/cluster/cluster.h"

@@ -7,7 +7,7 @@
 
 #include "admin/admin_private.h"
 #include "admin/render/render.h"
-#include "auth/audit/audit.h"
+#include "auth/auth.h"
 #include "base/log.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"

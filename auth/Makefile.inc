@@ -4,7 +4,6 @@ libauth_la_SOURCES = \
 	auth/auth.h \
 	auth/auth_private.h \
 	auth/authorize.c \
-	auth/authorize.h \
 	auth/directory.c \
 	auth/directory.h \
 	auth/failures.c \

@@ -1,13 +1,12 @@
-/* Authentication and authorization. */
+/* Authentication, authorization and the audit log. Other modules include only this header. */
 #ifndef AUTH_AUTH_H
 #define AUTH_AUTH_H
 
+#include "auth/audit/audit.h"
 #include "auth/rights.h"
 #include "node/cluster/service.h"
 #include "node/core/auth_mode.h"
 #include "node/query/authorizer.h"
-
-struct node;
 
 enum auth_login_method {
     AUTH_LOGIN_NATIVE,    /* a role and a password over the native protocol */
@@ -53,7 +52,6 @@ extern const struct nodei_service auth_service;
 
 /* Restoring grants (restore.c). These functions block, and run on the session's thread. */
 
-struct cql_resource;
 struct model_keyspace;
 struct node_session;
 

@@ -52,9 +52,9 @@ struct authi_hash {
 };
 /* Queues the computation. Call it on the loop's thread. */
 void authi_hash_start(struct node *node, struct authi_hash *hash);
-struct auth_get;
+struct authi_state;
 /* Fails all queued computations with CLOSED. */
-void authi_hash_cancel_queued(struct auth_get *auth);
+void authi_hash_cancel_queued(struct authi_state *auth);
 /* Returns true if `text` has the form of a bcrypt hash ("$2a$10$…") with a supported cost. */
 bool authi_hash_is_valid(struct base_slice text);
 /* Returns the cost of a valid hash. */
@@ -141,7 +141,7 @@ enum cql_progress authi_principal_refresh_after_denial(const struct auth_princip
  * or of one that inherits it sees the change. */
 void authi_role_invalidate(struct node *node, struct base_slice name);
 /* Ends all waits and background reads. Principals lose their superuser rights. */
-void authi_role_states_stop(struct auth_get *auth);
+void authi_role_states_stop(struct authi_state *auth);
 
 /* Failed logins (failures.c). */
 
@@ -151,7 +151,7 @@ struct authi_login_failures {
     struct net_timer window; /* ends that window */
 };
 /* Ends the current window of the rate limit and logs how many failures it has suppressed. */
-void authi_login_failures_flush(struct auth_get *auth);
+void authi_login_failures_flush(struct authi_state *auth);
 /* The two halves of auth_login_report_failure(). The second also records a successful login, for
  * which `cause` is NULL, and withholds the name unless `role_exists` is set. */
 void authi_login_log_failure(struct node *node, enum auth_login_method method, const char *address,
@@ -221,9 +221,9 @@ void authi_grant_watch_report(struct nodei_cluster *cluster, struct base_degrade
 
 /* The node's authentication state (login.c). */
 
-struct auth_get {
+struct authi_state {
     struct node *node;
-    struct authi_role_state *states; /* list of the roles that are in use */
+    LIST_HEAD(, authi_role_state) states; /* list of the roles that are in use */
     struct authi_login_failures failures;
     struct authi_grant_watch watch;
     /* the running computation (or NULL), and the list of waiting ones */
@@ -233,15 +233,14 @@ struct auth_get {
     bool closing;  /* the node is stopping, and new work fails with CLOSED */
 };
 /* Returns the node's authentication state, creating it on first use, or NULL if out of memory. */
-struct auth_get *auth_get(struct node *node);
+struct authi_state *authi_open_state(struct node *node);
 /* Returns true if the node has AllowAllAuthorizer and admits clients that would otherwise be held
  * to their grants. A process that only holds the cluster secret admits none, and manages grants
  * whatever its options are. */
 bool authi_ignores_grants(const struct node *node);
 /* Returns CLOSED if the node is stopping. The state must exist. */
 BASE_MUST int authi_check_running(const struct node *node, struct base_err *err);
-/* Returns that state, or NULL if it has not been created. */
-struct nodei_cluster;
-struct auth_get *authi_get_state(const struct nodei_cluster *cluster);
+/* Returns the state, or NULL if it has not been created. */
+struct authi_state *authi_get_state(const struct nodei_cluster *cluster);
 
 #endif

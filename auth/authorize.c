@@ -1,6 +1,5 @@
-/* Decisions about permissions (authorize.h), and the authorizer that applies them to statements.
+/* Decisions about permissions (rights.h), and the authorizer that applies them to statements.
  * docs/decisions/0072 has the design. */
-#include "auth/authorize.h"
 
 #include <stdlib.h>
 
@@ -299,7 +298,7 @@ static enum cql_progress refresh_permissions(struct nodei_client *client,
 
 static enum cql_progress administer(struct nodei_client *client, struct cql_admin *admin)
 {
-    if (!auth_get(client->node)) {
+    if (!authi_open_state(client->node)) {
         admin->rc = base_err_no_memory(&admin->err, NULL);
         return CQL_DONE;
     }

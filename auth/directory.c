@@ -27,15 +27,13 @@ bool authi_set_next(struct base_reader *in, struct base_slice *element)
 int authi_set_add(struct base_buf *set, struct base_slice element)
 {
     uint8_t number[4] = {0};
-    int rc = set->len ? BASE_OK : base_buf_put(set, number, sizeof number);
+    if (!set->len)
+        BASE_TRY(base_buf_put(set, number, sizeof number));
     base_put_be32(number, (uint32_t)element.len);
-    if (rc == BASE_OK)
-        rc = base_buf_put(set, number, sizeof number);
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(set, element);
-    if (rc == BASE_OK)
-        base_put_be32(set->data, base_get_be32(set->data) + 1);
-    return rc;
+    BASE_TRY(base_buf_put(set, number, sizeof number));
+    BASE_TRY(base_buf_put_slice(set, element));
+    base_put_be32(set->data, base_get_be32(set->data) + 1);
+    return BASE_OK;
 }
 
 struct cql_value authi_value_or_null(struct base_slice bytes)
@@ -283,9 +281,8 @@ static int add_role(struct authi_directory_read *read, struct base_slice *values
     authi_role_decode(text, has_row ? values + 1 : NULL, &role);
     if (!role.exists)
         return BASE_OK;
-    int rc = copy_values(directory, values, 1);
-    if (rc == BASE_OK)
-        rc = copy_values(directory, values + ID_AT + 1, 2);
+    BASE_TRY(copy_values(directory, values, 1));
+    BASE_TRY(copy_values(directory, values + ID_AT + 1, 2));
     struct authi_stored_role stored = {.name = values[0],
                                        .can_login = role.can_login,
                                        .is_superuser = role.is_superuser,
@@ -298,9 +295,9 @@ static int add_role(struct authi_directory_read *read, struct base_slice *values
     }
     struct base_slice name;
     for (struct base_reader in = authi_set_open(stored.member_of);
-         rc == BASE_OK && read->follows_memberships && authi_set_next(&in, &name);)
-        rc = want_role(read, name);
-    return rc == BASE_OK ? base_buf_put(&directory->role_buf, &stored, sizeof stored) : rc;
+         read->follows_memberships && authi_set_next(&in, &name);)
+        BASE_TRY(want_role(read, name));
+    return base_buf_put(&directory->role_buf, &stored, sizeof stored);
 }
 
 static int add_roles(struct authi_directory_read *read)
@@ -309,17 +306,16 @@ static int add_roles(struct authi_directory_read *read)
     const struct base_slice default_name = BASE_SLICE_LIT(AUTHI_DEFAULT_ROLE);
     bool lacks_default = read->depth == 0 &&
                          (!read->name_count || authi_directory_read_includes(read, default_name));
-    int rc = BASE_OK;
     read->wanted_read = count_wanted(read);
     read->depth++;
-    while (rc == BASE_OK && nodei_query_next_row(&read->query, values,
-                                                 read->has_ids ? NEW_ROLE_COLUMN_COUNT : ID_AT)) {
+    while (
+        nodei_query_next_row(&read->query, values, read->has_ids ? NEW_ROLE_COLUMN_COUNT : ID_AT)) {
         lacks_default &= !base_slice_equal(values[0], default_name);
-        rc = add_role(read, values, true);
+        BASE_TRY(add_role(read, values, true));
     }
     read->lacks_roles = read->wanted_read < count_wanted(read);
     struct base_slice no_row[NEW_ROLE_COLUMN_COUNT] = {default_name};
-    return rc == BASE_OK && lacks_default ? add_role(read, no_row, false) : rc;
+    return lacks_default ? add_role(read, no_row, false) : BASE_OK;
 }
 
 static struct authi_stored_grant decode_grant(const struct base_slice *values)
@@ -345,16 +341,13 @@ static struct authi_stored_grant decode_grant(const struct base_slice *values)
 static int add_grants(struct authi_directory_read *read)
 {
     struct base_slice values[GRANT_COLUMN_COUNT];
-    int rc = BASE_OK;
     read->lacks_grants = false;
-    while (rc == BASE_OK && nodei_query_next_row(&read->query, values, BASE_COUNT(values))) {
-        rc = copy_values(&read->directory, values, BASE_COUNT(values));
-        if (rc != BASE_OK)
-            break;
+    while (nodei_query_next_row(&read->query, values, BASE_COUNT(values))) {
+        BASE_TRY(copy_values(&read->directory, values, BASE_COUNT(values)));
         const struct authi_stored_grant grant = decode_grant(values);
-        rc = base_buf_put(&read->directory.grant_buf, &grant, sizeof grant);
+        BASE_TRY(base_buf_put(&read->directory.grant_buf, &grant, sizeof grant));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Takes the rows of a finished query, or arranges for the query to be repeated. */

@@ -5,7 +5,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "auth/audit/audit.h"
 #include "auth/auth_private.h"
 #include "base/log.h"
 #include "node/cluster/cluster.h"
@@ -37,7 +36,7 @@ static void escape_name(const char *name, char out[ESCAPED_SIZE])
     snprintf(out, sizeof "...", "%s", name[i] ? "..." : "");
 }
 
-void authi_login_failures_flush(struct auth_get *auth)
+void authi_login_failures_flush(struct authi_state *auth)
 {
     struct authi_login_failures *failures = &auth->failures;
     if (failures->in_window > LINES_MAX)
@@ -50,13 +49,13 @@ void authi_login_failures_flush(struct auth_get *auth)
 
 static void end_window(struct net_timer *timer)
 {
-    authi_login_failures_flush(BASE_CONTAINER(timer, struct auth_get, failures.window));
+    authi_login_failures_flush(BASE_CONTAINER(timer, struct authi_state, failures.window));
 }
 
 void authi_login_log_failure(struct node *node, enum auth_login_method method, const char *address,
                              const char *role, const char *cause)
 {
-    struct auth_get *auth = auth_get(node);
+    struct authi_state *auth = authi_open_state(node);
     char name[ESCAPED_SIZE];
     if (!auth)
         return;
@@ -94,6 +93,6 @@ void auth_login_report_failure(struct node *node, enum auth_login_method method,
 
 uint64_t auth_login_count_failures(const struct node *node, enum auth_login_method method)
 {
-    const struct auth_get *auth = authi_get_state(node->cluster);
+    const struct authi_state *auth = authi_get_state(node->cluster);
     return auth ? auth->failures.totals[method] : 0;
 }

@@ -64,8 +64,7 @@ static bool is_about_membership(const struct grant_op *op)
 
 /* Ending. */
 
-static void warn(struct cql_admin *admin, const char *fmt, ...) BASE_PRINTF(2, 3);
-static void warn(struct cql_admin *admin, const char *fmt, ...)
+BASE_PRINTF(2, 3) static void warn(struct cql_admin *admin, const char *fmt, ...)
 {
     char text[768];
     va_list args;
@@ -119,8 +118,7 @@ static enum cql_progress finish_op(struct grant_op *op, int rc)
     } else if (rc != BASE_OK) {
         warn_creator(op->node, admin, &op->resource, op->err.text);
     }
-    if (op->schema)
-        model_schema_release(op->schema);
+    model_schema_release(op->schema);
     authi_directory_fini(&op->read.directory);
     authi_get_state(op->node->cluster)->users--;
     free(op);
@@ -129,8 +127,7 @@ static enum cql_progress finish_op(struct grant_op *op, int rc)
     return CQL_DONE;
 }
 
-static enum cql_progress fail(struct grant_op *op, int rc, const char *fmt, ...) BASE_PRINTF(3, 4);
-static enum cql_progress fail(struct grant_op *op, int rc, const char *fmt, ...)
+BASE_PRINTF(3, 4) static enum cql_progress fail(struct grant_op *op, int rc, const char *fmt, ...)
 {
     char text[400];
     va_list args;
@@ -180,7 +177,8 @@ static enum cql_progress await_write(struct grant_op *op, enum cql_progress prog
 static enum cql_progress start_write(struct grant_op *op, const char *text,
                                      const struct cql_value *values, size_t count)
 {
-    return nodei_query_start(&op->query, op->node, text, values, count, BASE_CL_QUORUM);
+    return await_write(
+        op, nodei_query_start(&op->query, op->node, text, values, count, BASE_CL_QUORUM));
 }
 
 static struct cql_value slice_value(struct base_slice bytes)
@@ -205,7 +203,7 @@ static enum cql_progress identify_role(struct grant_op *op, const struct authi_s
               "VALUES (?, ?, true, true, '" AUTHI_DEFAULT_HASH "') IF NOT EXISTS"
             : "UPDATE system_auth.roles SET id = ? WHERE role = ? IF id = null AND can_login != "
               "null";
-    return await_write(op, start_write(op, text, values, BASE_COUNT(values)));
+    return start_write(op, text, values, BASE_COUNT(values));
 }
 
 static enum cql_progress handle_change_result(struct grant_op *op)
@@ -260,7 +258,7 @@ static enum cql_progress write_membership(struct grant_op *op,
             : "UPDATE system_auth.roles SET member_of = member_of - ?, member_of_ids "
               "= member_of_ids - ? WHERE role = ? IF id = ?";
     op->is_last_write = true;
-    return await_write(op, start_write(op, text, values, BASE_COUNT(values)));
+    return start_write(op, text, values, BASE_COUNT(values));
 }
 
 static enum cql_progress revoke_role(struct grant_op *op, const struct authi_stored_role *grantee,
@@ -329,7 +327,7 @@ static enum cql_progress update_grant(struct grant_op *op, const char *text,
         nodei_value_text(op->resource_name),
         authi_value_or_null(old->role_id),
         authi_value_or_null(old->resource_id)};
-    return await_write(op, start_write(op, text, values, BASE_COUNT(values)));
+    return start_write(op, text, values, BASE_COUNT(values));
 }
 
 /* Writes even if the row seems to need no change, because that settles the outcome of an earlier
@@ -446,13 +444,12 @@ static enum cql_progress start_round(struct grant_op *op)
                     "cannot change the grants of role %.*s: other clients keep changing them, or a "
                     "role has no LOGIN option; try again, or set that option with ALTER ROLE",
                     BASE_SLICE_ARG(op->grantee));
-    if (op->schema)
-        model_schema_release(op->schema);
+    model_schema_release(op->schema);
     op->schema = node_schema(op->node);
     op->is_last_write = false;
     const char *upgrade = authi_directory_get_upgrade(op->schema);
     if (upgrade)
-        return await_write(op, start_write(op, upgrade, NULL, 0));
+        return start_write(op, upgrade, NULL, 0);
     return authi_directory_read_start(&op->read, op->node) == CQL_PENDING ? mark_pending(op)
                                                                           : handle_read_result(op);
 }

@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "auth/auth_private.h"
-#include "auth/authorize.h"
 #include "cql/auth/requirements.h"
+#include "cql/wire/wire.h"
 #include "model/type/type.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
@@ -29,15 +29,10 @@ static const char *const permission_columns[] = {"role", "username", "resource",
 
 static int put_row(struct cql_result *result, const struct base_slice *cells)
 {
-    for (size_t i = 0; i < result->column_count; i++) {
-        uint8_t len[4];
-        base_put_be32(len, (uint32_t)cells[i].len);
-        base_buf_add(&result->rows, len, sizeof len);
-        base_buf_add_slice(&result->rows, cells[i]);
-    }
-    int rc = base_buf_end(&result->rows);
-    result->row_count += rc == BASE_OK;
-    return rc;
+    for (size_t i = 0; i < result->column_count; i++)
+        BASE_TRY(cql_wire_put_bytes(&result->rows, &cells[i]));
+    result->row_count++;
+    return BASE_OK;
 }
 
 static int put_columns(struct cql_admin *admin, const char *table, const char *const *names,
@@ -115,19 +110,18 @@ static int put_users(struct list *list, bool shows_all)
 {
     struct authi_directory *directory = &list->read.directory;
     BASE_TRY(put_columns(list->admin, "users", user_columns, BASE_COUNT(user_columns)));
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < directory->role_count; i++) {
+    for (size_t i = 0; i < directory->role_count; i++) {
         const struct authi_stored_role *role = &directory->roles[i];
         if (!role->can_login || (!shows_all && !role->level))
             continue;
         const bool inherits = role->member_of.len && authi_directory_mark(directory, role->name);
         const struct base_slice cells[] = {role->name, boolean(role->is_superuser || inherits),
                                            BASE_SLICE_LIT("ALL")};
-        rc = put_row(list->admin->result, cells);
+        BASE_TRY(put_row(list->admin->result, cells));
         if (role->member_of.len && !shows_all) /* Restore the levels. */
             (void)authi_directory_mark(directory, base_slice_str(list->principal->role));
     }
-    return rc;
+    return BASE_OK;
 }
 
 static int list_roles(struct list *list)

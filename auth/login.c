@@ -11,21 +11,20 @@
 #include <string.h>
 #include <strings.h>
 
-#include "auth/audit/audit.h"
 #include "auth/auth_private.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 
 /* Node state. */
 
-struct auth_get *authi_get_state(const struct nodei_cluster *cluster)
+struct authi_state *authi_get_state(const struct nodei_cluster *cluster)
 {
     return nodei_service_get_state(cluster, &auth_service);
 }
 
-struct auth_get *auth_get(struct node *node)
+struct authi_state *authi_open_state(struct node *node)
 {
-    struct auth_get *auth = authi_get_state(node->cluster);
+    struct authi_state *auth = authi_get_state(node->cluster);
     if (!auth && (auth = calloc(1, sizeof *auth))) {
         auth->node = node;
         nodei_service_set_state(node->cluster, &auth_service, auth);
@@ -152,7 +151,7 @@ static void check_password(struct auth_role_wait *wait)
 
 void auth_login_start(struct node *node, struct auth_login *login)
 {
-    struct auth_get *auth = auth_get(node);
+    struct authi_state *auth = authi_open_state(node);
     login->err = (struct base_err){0};
     login->principal = NULL;
     login->rc = auth_audit_admit(auth_audit_get(node), &login->err);
@@ -197,7 +196,7 @@ static int check_options(struct nodei_cluster *cluster, struct base_err *err)
  * not wait for reads in progress, which repl_close() ends. */
 static bool stop_auth(struct nodei_cluster *cluster, bool late)
 {
-    struct auth_get *auth = authi_get_state(cluster);
+    struct authi_state *auth = authi_get_state(cluster);
     if (!auth)
         return true;
     auth->closing = true;

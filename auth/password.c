@@ -58,47 +58,38 @@ static bool equal_in_constant_time(const char *a, const char *b)
 }
 
 /* Runs bcrypt on the calling thread, to create a new hash or to verify the password, and stores the
- * result in `hash`. */
-static void compute_hash(struct authi_hash *hash)
+ * result in `hash`. `data` must be zeroed. */
+static int compute_hash(struct authi_hash *hash, struct crypt_data *data)
 {
-    struct crypt_data *data = calloc(1, sizeof *data);
     char setting[CRYPT_GENSALT_OUTPUT_SIZE];
-    /* The stored value is untrusted. */
-    bool is_stored = authi_hash_is_valid(base_slice_str(hash->stored));
-    const char *stored = is_stored ? hash->stored : DUMMY;
-    hash->rc = data ? BASE_OK : BASE_E_NOMEM;
-    if (!data)
-        return;
-    if (hash->creates_hash &&
-        !crypt_gensalt_rn(BCRYPT_PREFIX, AUTHI_HASH_COST_DEFAULT, (const char *)hash->salt,
-                          sizeof hash->salt, setting, sizeof setting))
-        hash->rc = BASE_E_INTERNAL;
-    const char *out = hash->rc == BASE_OK
-                          ? crypt_r(hash->password, hash->creates_hash ? setting : stored, data)
-                          : NULL;
-    if (hash->rc == BASE_OK && hash->creates_hash) {
-        if (!out || out[0] == '*')
-            hash->rc = BASE_E_INTERNAL;
-        else
-            snprintf(hash->new_hash, sizeof hash->new_hash, "%s", out);
-    } else if (hash->rc == BASE_OK) {
+    if (!hash->creates_hash) {
+        /* The stored value is untrusted. */
+        const bool is_stored = authi_hash_is_valid(base_slice_str(hash->stored));
+        const char *out = crypt_r(hash->password, is_stored ? hash->stored : DUMMY, data);
         /* DUMMY is a valid hash, so the full computation has run. */
         BASE_ASSERT(is_stored || (out && out[0] != '*'));
         hash->matches =
             out && out[0] != '*' && is_stored && equal_in_constant_time(out, hash->stored);
+        return BASE_OK;
     }
-    explicit_bzero(data, sizeof *data);
-    free(data);
+    if (!crypt_gensalt_rn(BCRYPT_PREFIX, AUTHI_HASH_COST_DEFAULT, (const char *)hash->salt,
+                          sizeof hash->salt, setting, sizeof setting))
+        return BASE_E_INTERNAL;
+    const char *out = crypt_r(hash->password, setting, data);
+    if (!out || out[0] == '*')
+        return BASE_E_INTERNAL;
+    snprintf(hash->new_hash, sizeof hash->new_hash, "%s", out);
+    return BASE_OK;
 }
 
 /* Posts the first queued hash to the pool, unless one is running. */
-static void post_next_hash(struct auth_get *auth);
+static void post_next_hash(struct authi_state *auth);
 
 /* Completes a hash on the loop's thread. */
 static void complete_hash(struct net_task *task)
 {
     struct authi_hash *hash = BASE_CONTAINER(task, struct authi_hash, task);
-    struct auth_get *auth = authi_get_state(hash->cluster);
+    struct authi_state *auth = authi_get_state(hash->cluster);
     BASE_ASSERT(auth->hashing == hash);
     auth->hashing = NULL;
     post_next_hash(auth);
@@ -109,7 +100,11 @@ static void complete_hash(struct net_task *task)
 static enum base_step step(struct base_job *job)
 {
     struct authi_hash *hash = BASE_CONTAINER(job, struct authi_hash, job);
-    compute_hash(hash);
+    struct crypt_data *data = calloc(1, sizeof *data);
+    hash->rc = data ? compute_hash(hash, data) : BASE_E_NOMEM;
+    if (data)
+        explicit_bzero(data, sizeof *data);
+    free(data);
     explicit_bzero(hash->password, sizeof hash->password);
     hash->task.run = complete_hash;
     nodei_cluster_post(hash->cluster, &hash->task);
@@ -124,7 +119,7 @@ static void cancelled(struct base_job *job)
     BASE_ASSERT(false);
 }
 
-static void post_next_hash(struct auth_get *auth)
+static void post_next_hash(struct authi_state *auth)
 {
     struct authi_hash *hash = auth->queue;
     if (!hash || auth->hashing)
@@ -152,7 +147,7 @@ static void reject_hash(struct authi_hash *hash, int rc)
     nodei_cluster_post(hash->cluster, &hash->task);
 }
 
-void authi_hash_cancel_queued(struct auth_get *auth)
+void authi_hash_cancel_queued(struct authi_state *auth)
 {
     while (auth->queue) {
         struct authi_hash *hash = auth->queue;
@@ -162,10 +157,11 @@ void authi_hash_cancel_queued(struct auth_get *auth)
         explicit_bzero(hash->password, sizeof hash->password);
         hash->done(hash);
     }
+    BASE_ASSERT(auth->queued == 0);
 }
 
 /* Inserts `hash` at the end of the first round in which its client has no hash. */
-static void enqueue_hash(struct auth_get *auth, struct authi_hash *hash)
+static void enqueue_hash(struct authi_state *auth, struct authi_hash *hash)
 {
     const struct authi_hash *running = auth->hashing;
     hash->round = running ? running->round + (strcmp(running->client, hash->client) == 0) : 0;
@@ -181,7 +177,7 @@ static void enqueue_hash(struct auth_get *auth, struct authi_hash *hash)
 }
 
 /* Rejects the last queued hash, which belongs to a client with the longest backlog. */
-static void reject_last_hash(struct auth_get *auth)
+static void reject_last_hash(struct authi_state *auth)
 {
     struct authi_hash **link = &auth->queue;
     while ((*link)->next)
@@ -194,7 +190,7 @@ static void reject_last_hash(struct auth_get *auth)
 
 void authi_hash_start(struct node *node, struct authi_hash *hash)
 {
-    struct auth_get *auth = auth_get(node);
+    struct authi_state *auth = authi_open_state(node);
     hash->cluster = node->cluster;
     hash->matches = false;
     hash->new_hash[0] = 0;

@@ -36,7 +36,7 @@
 
 struct authi_role_state {
     struct node *node;
-    struct authi_role_state *next, **link;
+    LIST_ENTRY(authi_role_state) link;
     char name[AUTH_ROLE_LEN_MAX + 1];
     /* The outcome of the latest read. A failed read leaves `role` as it was. */
     int rc;
@@ -49,7 +49,7 @@ struct authi_role_state {
     bool may_keep_grants;     /* this node has not changed them, so they outlast a failed read */
     bool has_grants_failed;   /* the latest read yielded no grants, so `grants` is older or NULL */
     uint64_t denials_paid_ns; /* when the reads after denials will have been paid off */
-    struct auth_principal *principals;
+    LIST_HEAD(, auth_principal) principals;
     struct auth_role_wait *waiters;
     struct net_timer timer; /* starts the next read */
     struct authi_lookup lookup;
@@ -115,9 +115,8 @@ static void set_principal_grants(struct auth_principal *principal,
 static void detach_principal(struct auth_principal *principal)
 {
     set_principal_grants(principal, NULL);
-    *principal->link = principal->next;
-    if (principal->next)
-        principal->next->link = principal->link;
+    BASE_ASSERT(principal->state);
+    LIST_REMOVE(principal, link);
     principal->state = NULL;
 }
 
@@ -125,8 +124,9 @@ static void detach_principal(struct auth_principal *principal)
  * ended. */
 static void update_principals(struct authi_role_state *state)
 {
-    for (struct auth_principal *principal = state->principals, *next; principal; principal = next) {
-        next = principal->next;
+    for (struct auth_principal *principal = LIST_FIRST(&state->principals), *next; principal;
+         principal = next) {
+        next = LIST_NEXT(principal, link);
         principal->rights = decide_rights(principal, state);
         if (principal->rights != AUTH_RIGHTS_NONE) {
             principal->login_since_us = state->role.login_since_us;
@@ -175,11 +175,9 @@ static void schedule_or_free(struct authi_role_state *state)
     struct net_loop *loop = state->node->cluster->loop;
     if (state->is_reading)
         return;
-    if (!state->principals && !state->waiters) {
+    if (LIST_EMPTY(&state->principals) && !state->waiters) {
         net_loop_disarm(loop, &state->timer);
-        *state->link = state->next;
-        if (state->next)
-            state->next->link = state->link;
+        LIST_REMOVE(state, link);
         authi_grants_free(state->grants);
         explicit_bzero(state, sizeof *state);
         free(state);
@@ -248,7 +246,7 @@ static void choose_grants(struct authi_role_state *state, struct authi_grants *f
     if (fresh || has_role_changed || !state->may_keep_grants ||
         get_now_ns(node) >= state->grants_expire_ns)
         state->grants = fresh;
-    if (!state->grants && !was_denying && state->principals && cause)
+    if (!state->grants && !was_denying && !LIST_EMPTY(&state->principals) && cause)
         base_log_of(BASE_LOG_OF_node, node->log, BASE_LOG_WARN,
                     "role %s is denied access, because its permissions cannot be read: %s",
                     state->name, cause);
@@ -266,6 +264,7 @@ static void finish_read(struct authi_role_state *state, struct authi_grants *gra
     const bool has_role_changed =
         lookup->rc == BASE_OK && (lookup->role.login_since_us != state->role.login_since_us ||
                                   lookup->role.is_superuser != state->role.is_superuser);
+    BASE_ASSERT(state->is_reading);
     state->rc = lookup->rc;
     state->err = lookup->err;
     state->is_confirmed = lookup->rc == BASE_OK && lookup->is_conclusive &&
@@ -397,18 +396,18 @@ enum cql_progress authi_principal_refresh_after_denial(const struct auth_princip
 
 /* States. */
 
-static struct authi_role_state *find_state(struct auth_get *auth, const char *name)
+static struct authi_role_state *find_state(struct authi_state *auth, const char *name)
 {
-    struct authi_role_state *state = auth->states;
+    struct authi_role_state *state = LIST_FIRST(&auth->states);
     while (state && strcmp(state->name, name) != 0)
-        state = state->next;
+        state = LIST_NEXT(state, link);
     return state;
 }
 
 int authi_role_state_open(struct node *node, const char *name, struct auth_role_wait *wait,
                           struct authi_role_state **out)
 {
-    struct auth_get *auth = authi_get_state(node->cluster);
+    struct authi_state *auth = authi_get_state(node->cluster);
     struct authi_role_state *state = find_state(auth, name);
     const uint64_t now_ns = get_now_ns(node);
     *out = NULL;
@@ -422,11 +421,7 @@ int authi_role_state_open(struct node *node, const char *name, struct auth_role_
         state->node = node;
         state->outdated_ns = NEVER;
         state->timer.fired = start_read;
-        state->link = &auth->states;
-        state->next = auth->states;
-        if (state->next)
-            state->next->link = &state->next;
-        auth->states = state;
+        LIST_INSERT_HEAD(&auth->states, state, link);
     }
     if (!state->is_confirmed || now_ns > state->expires_ns)
         add_waiter(state, now_ns, get_validity_ns(node), wait);
@@ -444,9 +439,9 @@ static bool depends_on(const struct authi_role_state *state, struct base_slice n
 
 void authi_role_invalidate(struct node *node, struct base_slice name)
 {
-    for (struct authi_role_state *state = authi_get_state(node->cluster)->states, *next; state;
-         state = next) {
-        next = state->next;
+    const struct authi_state *auth = authi_get_state(node->cluster);
+    for (struct authi_role_state *state = LIST_FIRST(&auth->states), *next; state; state = next) {
+        next = LIST_NEXT(state, link);
         if (!depends_on(state, name))
             continue;
         mark_outdated(state, get_now_ns(node));
@@ -454,20 +449,20 @@ void authi_role_invalidate(struct node *node, struct base_slice name)
     }
 }
 
-void authi_role_states_stop(struct auth_get *auth)
+void authi_role_states_stop(struct authi_state *auth)
 {
     BASE_ASSERT(auth->closing);
-    for (struct authi_role_state *state = auth->states, *next; state; state = next) {
+    for (struct authi_role_state *state = LIST_FIRST(&auth->states), *next; state; state = next) {
         const bool was_reading = state->is_reading;
         state->rc = base_err_set(&state->err, BASE_E_CLOSED, "the node is stopping");
         state->is_confirmed = false;
         state->is_reading = true; /* The callbacks must not free the state. */
         update_principals(state);
-        while (state->principals)
-            detach_principal(state->principals);
+        while (!LIST_EMPTY(&state->principals))
+            detach_principal(LIST_FIRST(&state->principals));
         wake_waiters(state);
         state->is_reading = was_reading;
-        next = state->next;
+        next = LIST_NEXT(state, link);
         schedule_or_free(state);
     }
 }
@@ -496,11 +491,7 @@ int authi_principal_new(struct authi_role_state *state, struct authi_role *role,
     if (principal->rights != AUTH_RIGHTS_NONE) {
         principal->grants = state->grants;
         principal->state = state;
-        principal->link = &state->principals;
-        principal->next = state->principals;
-        if (principal->next)
-            principal->next->link = &principal->next;
-        state->principals = principal;
+        LIST_INSERT_HEAD(&state->principals, principal, link);
     }
     *out = principal;
     return BASE_OK;

@@ -4,8 +4,7 @@
  * A successful login yields a principal. The node reads the role of every principal again in the
  * background and updates the principal's rights. Before it starts a request, the holder calls
  * auth_principal_is_current() and, if that returns false, waits with auth_principal_await().
- * After that it calls auth_principal_check() or auth_authorize() (authorize.h) wherever it needs
- * a right.
+ * After that it calls auth_principal_check() or auth_authorize() wherever it needs a right.
  *
  * All functions run on the loop's thread unless their comment says otherwise. */
 #ifndef AUTH_RIGHTS_H
@@ -13,8 +12,9 @@
 
 #include <pthread.h>
 #include <stdatomic.h>
+#include <sys/queue.h>
 
-#include "base/bytes.h"
+#include "cql/auth/permission.h"
 
 struct base_err;
 struct authi_grants;
@@ -57,10 +57,10 @@ struct auth_principal {
     pthread_mutex_t grants_lock;
     pthread_t loop_thread;
     unsigned refs;
-    bool ends_with_password;             /* the login also ends when the role's password changes */
-    char hash[AUTHI_HASH_LEN_MAX + 1];   /* of the password that was accepted */
-    struct authi_role_state *state;      /* NULL once the login has ended or the node stops */
-    struct auth_principal *next, **link; /* among the principals of `state` */
+    bool ends_with_password;           /* the login also ends when the role's password changes */
+    char hash[AUTHI_HASH_LEN_MAX + 1]; /* of the password that was accepted */
+    struct authi_role_state *state;    /* NULL once the login has ended or the node stops */
+    LIST_ENTRY(auth_principal) link;   /* among the principals of `state` */
 };
 
 /* Adds a reference and returns `principal`. */
@@ -76,6 +76,21 @@ enum auth_rights auth_principal_get_rights(const struct auth_principal *principa
  * SUPERUSER. NULL and threads are as for auth_principal_get_rights(). */
 BASE_MUST int auth_principal_check(const struct auth_principal *principal, enum auth_rights needed,
                                    struct base_err *err);
+
+/* Makes every decision about a permission, whichever way a request came in.
+ *
+ * Returns OK if `principal` has `permission` on `resource` or on one of its parents. Otherwise
+ * returns UNAUTHORIZED with Cassandra's text, which names the permission and the resource. `err`
+ * may be NULL.
+ *
+ * A NULL principal and a superuser have all permissions. Under AllowAllAuthorizer, other roles have
+ * all permissions except those on system_auth and on roles.
+ *
+ * Any thread may call this while it holds a reference to the principal. The decision uses the
+ * rights that the node read last, so a request must first have passed
+ * auth_principal_is_current(). The function performs no I/O and allocates nothing. */
+BASE_MUST int auth_authorize(const struct auth_principal *principal, enum cql_permission permission,
+                             const struct cql_resource *resource, struct base_err *err);
 
 /* Returns true if a request that arrived at `arrived_ns` (the loop's time) can be authorized
  * without waiting for a new read of the role. That is the case if the role was read at most

@@ -32,6 +32,8 @@ struct role_op {
     struct nodei_client *client;
     struct node *node;
     struct cql_admin *admin;
+    struct base_err *err; /* that of `admin` */
+    enum cql_statement_kind kind;
     char name[AUTH_ROLE_LEN_MAX + 1];
     /* The options of the statement. */
     bool has_password, has_hash, has_superuser, has_login, superuser, login;
@@ -51,22 +53,6 @@ struct role_op {
     struct authi_hash hash;
     struct nodei_query query; /* writes the named role */
 };
-
-static enum cql_statement_kind kind_of(const struct role_op *op)
-{
-    return cql_statement_kind(op->admin->statement);
-}
-
-static int set_invalid_error(struct role_op *op, const char *fmt, ...) BASE_PRINTF(2, 3);
-static int set_invalid_error(struct role_op *op, const char *fmt, ...)
-{
-    char text[400];
-    va_list args;
-    va_start(args, fmt);
-    vsnprintf(text, sizeof text, fmt, args);
-    va_end(args);
-    return base_err_set(&op->admin->err, BASE_E_INVALID, "%s", text);
-}
 
 /* Frees `op`, and calls `ready` if the statement was pending and `progress` of its last step is
  * CQL_DONE. Otherwise that step will call it. */
@@ -95,10 +81,10 @@ static enum cql_progress finish_written(struct role_op *op)
     const struct cql_resource role = {
         .kind = CQL_RESOURCE_ROLE, .name = base_slice_str(op->name), .id = op->id};
     op->admin->rc = BASE_OK;
-    return end_op(op, kind_of(op) == CQL_CREATE_ROLE
+    return end_op(op, op->kind == CQL_CREATE_ROLE
                           ? authi_grant_to_creator(op->client, op->admin, &role)
-                      : kind_of(op) == CQL_DROP_ROLE ? authi_sweep_start(op->node, op->admin)
-                                                     : CQL_DONE);
+                      : op->kind == CQL_DROP_ROLE ? authi_sweep_start(op->node, op->admin)
+                                                  : CQL_DONE);
 }
 
 static enum cql_progress mark_pending(struct role_op *op)
@@ -117,14 +103,15 @@ static enum cql_progress retry(struct role_op *op)
     if (++op->attempts < ATTEMPTS_MAX)
         return start_attempt(op);
     return finish_op(
-        op, set_invalid_error(
-                op, "cannot change role %s: another client is creating or dropping it; try again",
-                op->name));
+        op,
+        base_err_set(op->err, BASE_E_INVALID,
+                     "cannot change role %s: another client is creating or dropping it; try again",
+                     op->name));
 }
 
 static enum cql_progress handle_write_result(struct role_op *op)
 {
-    struct base_err *err = &op->admin->err;
+    struct base_err *err = op->err;
     const int rc = op->query.rc;
     const bool was_applied = nodei_query_was_applied(&op->query);
     if (rc == BASE_E_INVALID)
@@ -161,7 +148,7 @@ enum { ID_TEXT_SIZE = 37, CONDITION_SIZE = ID_TEXT_SIZE + 8 };
 /* Writes and returns the condition that the row is that of the role that was authorized. */
 static const char *format_condition(const struct role_op *op, char text[CONDITION_SIZE])
 {
-    if (kind_of(op) == CQL_CREATE_ROLE || model_uuid_is_zero(op->id))
+    if (op->kind == CQL_CREATE_ROLE || model_uuid_is_zero(op->id))
         return "EXISTS";
     base_uuid_print(op->id, stpcpy(text, "id = "));
     return text;
@@ -176,10 +163,10 @@ static enum cql_progress write_columns(struct role_op *op, struct cql_value logi
 {
     const struct cql_value values[] = {login, superuser, hash, nodei_value_text(op->name)};
     struct model_schema *schema = node_schema(op->node);
-    const bool replaces_id = kind_of(op) != CQL_ALTER_ROLE && authi_directory_has_ids(schema);
+    const bool replaces_id = op->kind != CQL_ALTER_ROLE && authi_directory_has_ids(schema);
     char id[ID_TEXT_SIZE] = "null", condition[CONDITION_SIZE];
     model_schema_release(schema);
-    if (replaces_id && kind_of(op) == CQL_CREATE_ROLE) {
+    if (replaces_id && op->kind == CQL_CREATE_ROLE) {
         op->id = nodei_uuid_v4(nodei_random(op->node));
         base_uuid_print(op->id, id);
     }
@@ -206,7 +193,7 @@ static enum cql_progress write_role(struct role_op *op)
     const struct authi_role *role = &op->lookup.role;
     const struct cql_value unset = {.state = CQL_VALUE_UNSET};
     struct cql_value login = unset, superuser = unset, hash = unset;
-    if (kind_of(op) == CQL_CREATE_ROLE) {
+    if (op->kind == CQL_CREATE_ROLE) {
         login = nodei_value_bool(op->admin->statement->role.user);
         superuser = nodei_value_bool(false);
         hash = (struct cql_value){.state = CQL_VALUE_NULL};
@@ -229,7 +216,7 @@ static enum cql_progress write_role(struct role_op *op)
 
 static bool drops_default_role(const struct role_op *op)
 {
-    return kind_of(op) == CQL_DROP_ROLE && strcmp(op->name, AUTHI_DEFAULT_ROLE) == 0;
+    return op->kind == CQL_DROP_ROLE && strcmp(op->name, AUTHI_DEFAULT_ROLE) == 0;
 }
 
 /* Deletes the role's row. The default superuser gets a placeholder row instead, because it exists
@@ -259,7 +246,7 @@ static int check_exists(struct role_op *op, bool *must_write)
 {
     const struct authi_role *role = &op->lookup.role;
     bool conditional = op->admin->statement->conditional;
-    bool create = kind_of(op) == CQL_CREATE_ROLE;
+    bool create = op->kind == CQL_CREATE_ROLE;
     *must_write = role->exists != create;
     if (!*must_write && conditional) {
         /* DROP ROLE IF EXISTS normally has nothing to write here. But a dropped default superuser
@@ -270,13 +257,13 @@ static int check_exists(struct role_op *op, bool *must_write)
         return BASE_OK;
     }
     if (!*must_write && create)
-        return set_invalid_error(op, "%s already exists", op->name);
+        return base_err_set(op->err, BASE_E_INVALID, "%s already exists", op->name);
     if (!*must_write)
-        return set_invalid_error(
-            op, kind_of(op) == CQL_ALTER_ROLE ? "Role %s doesn't exist" : "%s doesn't exist",
-            op->name);
-    if (kind_of(op) == CQL_DROP_ROLE && is_own_role(op))
-        return set_invalid_error(op, "Cannot DROP primary role for current login");
+        return base_err_set(
+            op->err, BASE_E_INVALID,
+            op->kind == CQL_ALTER_ROLE ? "Role %s doesn't exist" : "%s doesn't exist", op->name);
+    if (op->kind == CQL_DROP_ROLE && is_own_role(op))
+        return base_err_set(op->err, BASE_E_INVALID, "Cannot DROP primary role for current login");
     return BASE_OK;
 }
 
@@ -291,14 +278,14 @@ static int check_other_role(struct role_op *op)
 {
     const struct auth_principal *principal = op->client->principal;
     if (!op->has_read_named_role) /* The client has been demoted during the statement. */
-        return authi_deny_role_statement(principal, &op->admin->err);
+        return authi_deny_role_statement(principal, op->err);
     if (!authi_directory_mark(&op->inherited.directory, base_slice_str(op->name)))
         return BASE_OK;
     return authi_require_superuser(principal,
-                                   kind_of(op) == CQL_DROP_ROLE
+                                   op->kind == CQL_DROP_ROLE
                                        ? "Only superusers can drop a role with superuser status"
                                        : "Only superusers can alter a role with superuser status",
-                                   &op->admin->err);
+                                   op->err);
 }
 
 /* Returns BASE_E_UNAUTHORIZED unless the client may run the statement. The messages match
@@ -307,9 +294,9 @@ static int authorize_statement(struct role_op *op)
 {
     const struct auth_principal *principal = op->client->principal;
     struct authi_directory *inherited = &op->inherited.directory;
-    struct base_err *err = &op->admin->err;
+    struct base_err *err = op->err;
     const struct cql_context no_schema = {0};
-    const bool alter = kind_of(op) == CQL_ALTER_ROLE;
+    const bool alter = op->kind == CQL_ALTER_ROLE;
     if (!principal)
         return BASE_OK;
     (void)authi_directory_mark(inherited, base_slice_str(principal->role));
@@ -332,12 +319,7 @@ static int authorize_statement(struct role_op *op)
                             op->name, AUTHI_HASH_COST_DEFAULT);
     if (alter && is_own_role(op) && op->has_login)
         return authi_require_superuser(principal, "You aren't allowed to alter LOGIN", err);
-    return kind_of(op) == CQL_CREATE_ROLE || is_own_role(op) ? BASE_OK : check_other_role(op);
-}
-
-static int check_not_closing(struct role_op *op)
-{
-    return authi_check_running(op->node, &op->admin->err);
+    return op->kind == CQL_CREATE_ROLE || is_own_role(op) ? BASE_OK : check_other_role(op);
 }
 
 /* The steps of a statement, from the last to the first. */
@@ -348,9 +330,9 @@ static enum cql_progress handle_lookup_result(struct role_op *op)
     bool must_write = false;
     int rc = op->lookup.rc;
     if (rc != BASE_OK)
-        base_err_set(&op->admin->err, rc, "%s", op->lookup.err.text);
+        base_err_set(op->err, rc, "%s", op->lookup.err.text);
     else
-        rc = check_not_closing(op);
+        rc = authi_check_running(op->node, op->err);
     if (rc == BASE_OK)
         rc = check_exists(op, &must_write);
     if (rc != BASE_OK || !must_write)
@@ -362,7 +344,7 @@ static enum cql_progress handle_lookup_result(struct role_op *op)
             return retry(op);
         op->id = authorized->id;
     }
-    return kind_of(op) == CQL_DROP_ROLE ? write_drop(op) : write_role(op);
+    return op->kind == CQL_DROP_ROLE ? write_drop(op) : write_role(op);
 }
 
 static void on_lookup_done(struct authi_lookup *lookup)
@@ -372,9 +354,9 @@ static void on_lookup_done(struct authi_lookup *lookup)
 
 static enum cql_progress authorize_and_look_up(struct role_op *op)
 {
-    int rc = check_not_closing(op);
+    int rc = authi_check_running(op->node, op->err);
     if (rc == BASE_OK && op->inherited.rc != BASE_OK) {
-        rc = base_err_set(&op->admin->err, op->inherited.rc, "%s", op->inherited.err.text);
+        rc = base_err_set(op->err, op->inherited.rc, "%s", op->inherited.err.text);
         op->admin->outcome = op->inherited.outcome;
     }
     if (rc == BASE_OK)
@@ -398,7 +380,7 @@ static enum cql_progress start_attempt(struct role_op *op)
     const struct auth_principal *principal = op->client->principal;
     op->has_read_named_role = false;
     op->id = (struct base_uuid){{0}};
-    if (!principal || !nodei_auth_has_permissions(op->node) || kind_of(op) == CQL_CREATE_ROLE ||
+    if (!principal || !nodei_auth_has_permissions(op->node) || op->kind == CQL_CREATE_ROLE ||
         is_own_role(op) || (is_superuser(op) && !op->has_superuser))
         return authorize_and_look_up(op);
     op->has_read_named_role = !is_superuser(op);
@@ -429,20 +411,10 @@ static void on_password_hashed(struct authi_hash *hash)
     struct role_op *op = BASE_CONTAINER(hash, struct role_op, hash);
     BASE_ASSERT(op->pending);
     if (hash->rc != BASE_OK)
-        (void)finish_op(op, base_err_set(&op->admin->err, hash->rc, "cannot hash the password: %s",
+        (void)finish_op(op, base_err_set(op->err, hash->rc, "cannot hash the password: %s",
                                          base_err_describe(hash->rc)));
     else
         (void)read_own_role(op);
-}
-
-static enum cql_progress hash_password(struct role_op *op)
-{
-    op->hash.creates_hash = true;
-    op->hash.client = op->client->principal ? op->client->principal->role : "";
-    op->hash.done = on_password_hashed;
-    enum cql_progress progress = mark_pending(op);
-    authi_hash_start(op->node, &op->hash);
-    return progress;
 }
 
 /* Parsing. */
@@ -452,22 +424,22 @@ static enum cql_progress hash_password(struct role_op *op)
 static int parse_password(struct role_op *op, struct base_slice text, bool hashed)
 {
     if (hashed && !authi_hash_is_valid(text))
-        return set_invalid_error(op, "Invalid hashed password value. Please use jBcrypt.");
+        return base_err_set(op->err, BASE_E_INVALID,
+                            "Invalid hashed password value. Please use jBcrypt.");
     if (text.len == 0)
-        return set_invalid_error(
-            op,
-            "cannot set the password of role %s: it is empty, and a login needs a "
-            "password; choose one, or set LOGIN = false to disable the role",
-            op->name);
+        return base_err_set(op->err, BASE_E_INVALID,
+                            "cannot set the password of role %s: it is empty, and a login needs a "
+                            "password; choose one, or set LOGIN = false to disable the role",
+                            op->name);
     if (text.len > AUTHI_PASSWORD_LEN_MAX)
-        return set_invalid_error(
-            op,
+        return base_err_set(
+            op->err, BASE_E_INVALID,
             "cannot set the password of role %s: it is longer than %d bytes, and bcrypt "
             "would ignore the rest; choose a shorter password",
             op->name, AUTHI_PASSWORD_LEN_MAX);
     if (memchr(text.data, 0, text.len))
-        return set_invalid_error(
-            op,
+        return base_err_set(
+            op->err, BASE_E_INVALID,
             "cannot set the password of role %s: it contains a NUL byte, and bcrypt "
             "would ignore the rest; choose another password",
             op->name);
@@ -498,9 +470,10 @@ static int parse_option(struct role_op *op, const struct cql_property *p)
     if (p->value->kind == CQL_TERM_WORD) /* ACCESS TO ALL DATACENTERS is always the case */
         return BASE_OK;
     return base_slice_equal(p->name, BASE_SLICE_LIT("options"))
-               ? set_invalid_error(op, "CassandraRoleManager doesn't support OPTIONS")
-               : set_invalid_error(
-                     op,
+               ? base_err_set(op->err, BASE_E_INVALID,
+                              "CassandraRoleManager doesn't support OPTIONS")
+               : base_err_set(
+                     op->err, BASE_E_INVALID,
                      "ACCESS %s is not supported: every role can access all data centres from "
                      "any address",
                      base_slice_equal(p->name, BASE_SLICE_LIT("access")) ? "TO DATACENTERS"
@@ -512,18 +485,19 @@ static int parse_statement(struct role_op *op)
     const struct cql_statement *s = op->admin->statement;
     struct base_slice name = s->target.name;
     if (name.len == 0)
-        return set_invalid_error(op, "Role name can't be an empty string");
+        return base_err_set(op->err, BASE_E_INVALID, "Role name can't be an empty string");
     if (!authi_role_name_is_valid(name))
-        return set_invalid_error(
-            op, "a role name must be at most %d bytes long and must not contain a NUL byte",
+        return base_err_set(
+            op->err, BASE_E_INVALID,
+            "a role name must be at most %d bytes long and must not contain a NUL byte",
             AUTH_ROLE_LEN_MAX);
     memcpy(op->name, name.data, name.len);
     for (const struct cql_property *p = s->properties; p;
          p = p->next) { /* The grammar allows each option once, and only one form of password. */
         BASE_TRY(parse_option(op, p));
     }
-    if (kind_of(op) == CQL_ALTER_ROLE && !s->properties && !s->role.user)
-        return set_invalid_error(op, "ALTER [ROLE|USER] can't be empty");
+    if (op->kind == CQL_ALTER_ROLE && !s->properties && !s->role.user)
+        return base_err_set(op->err, BASE_E_INVALID, "ALTER [ROLE|USER] can't be empty");
     return BASE_OK;
 }
 
@@ -538,10 +512,18 @@ enum cql_progress authi_roles_change(struct nodei_client *client, struct cql_adm
     op->client = client;
     op->node = client->node;
     op->admin = admin;
-    int rc = check_not_closing(op);
+    op->err = &admin->err;
+    op->kind = cql_statement_kind(admin->statement);
+    int rc = authi_check_running(op->node, op->err);
     if (rc == BASE_OK)
         rc = parse_statement(op);
     if (rc != BASE_OK)
         return finish_op(op, rc);
-    return op->has_password ? hash_password(op) : read_own_role(op);
+    if (!op->has_password)
+        return read_own_role(op);
+    op->hash.creates_hash = true;
+    op->hash.client = client->principal ? client->principal->role : "";
+    op->hash.done = on_password_hashed;
+    authi_hash_start(op->node, &op->hash);
+    return mark_pending(op);
 }

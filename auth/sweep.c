@@ -165,7 +165,7 @@ enum cql_progress authi_sweep_start(struct node *node, struct cql_admin *admin)
     struct model_schema *schema = node_schema(node);
     const bool has_grants = !authi_ignores_grants(node) && authi_directory_has_ids(schema);
     model_schema_release(schema);
-    struct auth_get *auth = has_grants ? auth_get(node) : NULL;
+    struct authi_state *auth = has_grants ? authi_open_state(node) : NULL;
     struct sweep *s = auth ? calloc(1, sizeof *s) : NULL;
     if (!s)
         return CQL_DONE;

@@ -15,7 +15,7 @@
 
 static void on_checked(struct nodei_query *query)
 {
-    struct auth_get *auth = BASE_CONTAINER(query, struct auth_get, watch.query);
+    struct authi_state *auth = BASE_CONTAINER(query, struct authi_state, watch.query);
     struct authi_grant_watch *watch = &auth->watch;
     const bool had_grants = watch->has_grants;
     struct base_slice role;
@@ -32,7 +32,7 @@ static void on_checked(struct nodei_query *query)
 
 static void check(struct net_timer *timer)
 {
-    struct auth_get *auth = BASE_CONTAINER(timer, struct auth_get, watch.timer);
+    struct authi_state *auth = BASE_CONTAINER(timer, struct authi_state, watch.timer);
     auth->users++;
     auth->watch.query.done = on_checked;
     if (nodei_query_start(&auth->watch.query, auth->node,
@@ -47,7 +47,7 @@ void authi_grant_watch_start(struct nodei_cluster *cluster)
     if (!cluster->repl || !authi_ignores_grants(node) ||
         !authi_directory_has_ids(repl_schema(cluster->repl)))
         return;
-    struct auth_get *auth = auth_get(node);
+    struct authi_state *auth = authi_open_state(node);
     if (!auth || auth->closing || auth->watch.timer.fired)
         return;
     auth->watch.timer.fired = check;
@@ -56,7 +56,7 @@ void authi_grant_watch_start(struct nodei_cluster *cluster)
 
 void authi_grant_watch_report(struct nodei_cluster *cluster, struct base_degraded *report)
 {
-    const struct auth_get *auth = authi_get_state(cluster);
+    const struct authi_state *auth = authi_get_state(cluster);
     if (auth && auth->watch.has_grants)
         base_degraded_add(report, BASE_DEGRADED_PERMISSIONS_IGNORED, CAUSE);
 }

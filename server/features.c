@@ -2,7 +2,6 @@
 #include "node/core/features.h"
 
 #include "admin/admin.h"
-#include "auth/audit/audit.h"
 #include "auth/auth.h"
 #include "backup/local/backup.h"
 #include "backup/local/checkpoint.h"

@@ -3,6 +3,12 @@
 #include "base/err.h"
 #include "model/schema/schema.h"
 
+static void append_if_wanted(struct auth_audit *audit, const struct authi_audit_record *record)
+{
+    if (authi_audit_wants(audit, record))
+        authi_audit_append(audit, record);
+}
+
 void auth_audit_record_rejection(struct auth_audit *audit, const struct auth_audit_client *client,
                                  int rc, const char *cause)
 {
@@ -10,8 +16,7 @@ void auth_audit_record_rejection(struct auth_audit *audit, const struct auth_aud
         .client = client, .has_unknown_keyspace = true, .is_expendable = true};
     authi_audit_record_set_outcome(&record, rc, NULL, false);
     record.message = cause;
-    if (authi_audit_wants(audit, &record))
-        authi_audit_append(audit, &record);
+    append_if_wanted(audit, &record);
 }
 
 void authi_audit_record_login(struct auth_audit *audit, const struct auth_audit_client *client,
@@ -24,8 +29,7 @@ void authi_audit_record_login(struct auth_audit *audit, const struct auth_audit_
                                               .outcome = cause ? "denied" : "ok",
                                               .message = cause,
                                               .is_expendable = !role_exists};
-    if (authi_audit_wants(audit, &record))
-        authi_audit_append(audit, &record);
+    append_if_wanted(audit, &record);
 }
 
 void auth_audit_record_change_logs(struct auth_audit *audit, const struct auth_audit_client *client,
@@ -40,8 +44,7 @@ void auth_audit_record_change_logs(struct auth_audit *audit, const struct auth_a
                                         .outcome = "started"};
     if (rc != BASE_OK)
         authi_audit_record_set_outcome(&record, rc, err, false);
-    if (authi_audit_wants(audit, &record))
-        authi_audit_append(audit, &record);
+    append_if_wanted(audit, &record);
 }
 
 static bool starts_with(struct base_slice text, const char *prefix)
@@ -77,8 +80,7 @@ void auth_audit_record_command_start(struct auth_audit *audit,
         return;
     struct authi_audit_record record = describe_command(command);
     record.outcome = "started";
-    if (authi_audit_wants(audit, &record))
-        authi_audit_append(audit, &record);
+    append_if_wanted(audit, &record);
 }
 
 void auth_audit_record_command_end(struct auth_audit *audit,
@@ -92,6 +94,5 @@ void auth_audit_record_command_end(struct auth_audit *audit,
     if (rc == BASE_E_INTERRUPTED) /* unlike a statement, a command may have done some of its work */
         record.outcome = "unknown";
     record.is_expendable = rc == BASE_E_UNAUTHORIZED || rc == BASE_E_OVERLOADED;
-    if (authi_audit_wants(audit, &record))
-        authi_audit_append(audit, &record);
+    append_if_wanted(audit, &record);
 }

@@ -89,18 +89,17 @@ static int truncate_after_last_line(struct base_file *file, struct base_err *err
     uint64_t size;
     BASE_TRY(base_file_size(file, &size, err));
     uint64_t end = size;
-    int rc = BASE_OK;
-    for (const uint8_t *newline = NULL; rc == BASE_OK && end > 0 && !newline;) {
+    for (const uint8_t *newline = NULL; end > 0 && !newline;) {
         size_t got;
         const size_t len = end < sizeof block ? (size_t)end : sizeof block;
-        rc = base_file_read(file, end - len, block, len, &got, err);
+        BASE_TRY(base_file_read(file, end - len, block, len, &got, err));
         newline = memrchr(block, '\n', got);
         end -= newline ? len - (size_t)(newline + 1 - block) : len;
     }
-    if (rc != BASE_OK || end == size)
-        return rc;
-    rc = base_file_truncate(file, end, err);
-    return rc == BASE_OK ? base_file_sync(file, err) : rc;
+    if (end == size)
+        return BASE_OK;
+    BASE_TRY(base_file_truncate(file, end, err));
+    return base_file_sync(file, err);
 }
 
 /* A file that may not be written is left as it is. The operator may have made it read-only or

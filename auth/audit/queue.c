@@ -216,6 +216,7 @@ static void write_lines(struct auth_audit *audit)
         return;
     if (!audit->sync_due_ms)
         audit->sync_due_ms = get_real_ms() + SYNC_MS;
+    BASE_ASSERT(count <= audit->queued_count);
     audit->written += count;
     audit->queued_count -= count;
     audit->queued_bytes -= lines.len;

@@ -136,9 +136,8 @@ bool authi_audit_record_passes(const struct authi_audit_record *record,
 static void put_slice(struct base_json_writer *w, const char *key, struct base_slice value,
                       size_t len_max)
 {
-    if (value.len == 0)
-        return;
-    base_json_string(w, key, clip(value, len_max));
+    if (value.len)
+        base_json_string(w, key, clip(value, len_max));
 }
 
 static void put_text(struct base_json_writer *w, const char *key, const char *value)
@@ -149,9 +148,8 @@ static void put_text(struct base_json_writer *w, const char *key, const char *va
 
 static void put_flag(struct base_json_writer *w, const char *key, bool is_set)
 {
-    if (!is_set)
-        return;
-    base_json_bool(w, key, true);
+    if (is_set)
+        base_json_bool(w, key, true);
 }
 
 static void put_time(struct base_json_writer *w, const char *key, int64_t us)

@@ -7,8 +7,7 @@
 #include <stdatomic.h>
 
 #include "admin/admin.h"
-#include "auth/audit/audit.h"
-#include "auth/rights.h"
+#include "auth/auth.h"
 #include "base/bytes.h"
 #include "base/err.h"
 

@@ -1,5 +1,5 @@
 /* Describes the requests of the native protocol to the audit log (auth/audit/audit.h). */
-#include "auth/audit/audit.h"
+#include "auth/auth.h"
 
 #include "auth/auth.h"
 #include "cql/exec.h"

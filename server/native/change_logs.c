@@ -6,7 +6,7 @@
  *     SELECT on the table, and trimming them needs ALTER, which can discard them too.
  *  2. The members look a log up by the table ID that was authorized, so a log ID of another table
  *     reaches nothing. The verbs with which members hand logs over are refused to every client. */
-#include "auth/authorize.h"
+#include "auth/auth.h"
 #include "model/type/type.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"

@@ -7,7 +7,6 @@
  *  2. A connection that holds resources and makes no progress is closed. This covers a client that
  *     does not log in, does not complete a message, or does not read its responses. An idle
  *     connection stays open indefinitely, or until native_transport_idle_timeout. */
-#include "auth/audit/audit.h"
 #include "auth/auth.h"
 #include "base/log.h"
 #include "node/client.h"

@@ -19,7 +19,7 @@
 
 #include <sys/queue.h>
 
-#include "auth/rights.h"
+#include "auth/auth.h"
 #include "base/container/hash_table.h"
 #include "cql/wire/wire.h"
 #include "net/byte_stream.h"

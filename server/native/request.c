@@ -20,7 +20,7 @@
 
 #include <unistd.h>
 
-#include "auth/audit/audit.h"
+#include "auth/auth.h"
 #include "base/log.h"
 #include "cql/cql.h"
 #include "cql/exec.h"

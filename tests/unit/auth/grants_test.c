@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "auth/auth.h"
 #include "auth/auth_private.h"
-#include "auth/authorize.h"
 #include "cql/auth/requirements.h"
 #include "cql/cql.h"
 #include "node/client.h"
