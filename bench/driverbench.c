@@ -8,7 +8,7 @@
 #include <sys/resource.h>
 
 #include "base/arena.h"
-#include "cassandra/driver/client.h"
+#include "cassandra/cassandra.h"
 #include "model/type/type.h"
 
 enum { PAGE_ROWS = 5000 };

@@ -6,11 +6,10 @@
 #include "base/arena.h"
 #include "base/container/hash_table.h"
 #include "cassandra/cassandra.h"
-#include "cassandra/driver/client.h"
-#include "cassandra/driver/cluster.h"
 #include "cassandra/driver/control.h"
 #include "cassandra/driver/probes.h"
 #include "model/row/read.h"
+#include "node/core/core.h"
 #include "node/core/pool.h"
 #include "node/session/backend.h"
 #include "node/session/pages.h"
@@ -377,6 +376,7 @@ BASE_MUST int cassi_page_convert(struct cassi_page *rows, const struct cql_resul
                                  struct base_err *err);
 
 /* Operations of struct nodei_backend (read.c, write.c, query.c, change_logs.c). */
+extern const struct nodei_backend cassi_backend;
 BASE_MUST int cassi_call_logs(struct node_session *session, struct nodei_log_call *calls,
                               size_t count, struct base_err *err);
 BASE_MUST int cassi_fetch_log_schema(struct node_session *session, uint64_t epoch,

@@ -13,6 +13,7 @@
 #include "cassandra/cassandra_private.h"
 #include "net/tls.h"
 #include "node/client.h"
+#include "node/core/features.h"
 
 enum {
     CONNECT_MS = 5000,
@@ -229,7 +230,9 @@ static void init_process_state(struct cassi_client *f)
     pthread_mutex_init(&f->events_mutex, NULL);
 }
 
-void cass_backend_fork(struct node *node, enum nodei_fork_phase phase)
+/* Handles one phase of fork(). The child drops the inherited connections without disturbing the
+ * parent's use of them, and opens its own on demand. */
+static void handle_fork(struct node *node, enum nodei_fork_phase phase)
 {
     struct cassi_client *f = node->foreign;
     if (!f)
@@ -297,7 +300,9 @@ static void try_discovery(struct cassi_client *f)
         base_logf(f->node->log, BASE_LOG_WARN, "%s: %s", f->node->dir, base_err_text(&err));
 }
 
-int cass_backend_open(struct node *node, struct base_err *err)
+/* Connects to the cluster at node->location, authenticates, reads the schema and installs
+ * cassi_backend. The caller must call close_backend() even after a failure. */
+static int open_backend(struct node *node, struct base_err *err)
 {
     struct cassi_client *f = calloc(1, sizeof *f);
     if (!f)
@@ -319,7 +324,9 @@ int cass_backend_open(struct node *node, struct base_err *err)
     return BASE_OK;
 }
 
-void cass_backend_close(struct node *node)
+/* Closes all connections and frees node->foreign, which may be partly initialized or NULL. No
+ * request may be in flight. */
+static void close_backend(struct node *node)
 {
     struct cassi_client *f = node->foreign;
     struct cassi_pooled *conn;
@@ -336,3 +343,5 @@ void cass_backend_close(struct node *node)
     free(f);
     node->foreign = NULL;
 }
+
+const struct nodei_foreign_ops cass_foreign_ops = {open_backend, handle_fork, close_backend};

@@ -70,10 +70,10 @@ void nodei_handle_fork(struct node *node, enum nodei_fork_phase phase)
     if (phase == NODEI_FORK_BEFORE) {
         pthread_mutex_lock(&node->sessions_mutex);
         pthread_mutex_lock(&node->schema_mutex);
-        node->features->cassandra.fork(node, phase);
+        node->features->cassandra->fork(node, phase);
         return;
     }
-    node->features->cassandra.fork(node, phase);
+    node->features->cassandra->fork(node, phase);
     pthread_mutex_unlock(&node->schema_mutex);
     pthread_mutex_unlock(&node->sessions_mutex);
     if (phase == NODEI_FORK_CHILD)

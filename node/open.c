@@ -131,7 +131,7 @@ int nodei_start_coordinator_only(struct node *node, struct base_err *err)
     node->identity.host_id = nodei_uuid_v4(node->random);
     BASE_TRY(nodei_timestamps_open(node, err));
     if (node->location->protocol == NODE_PROTOCOL_NATIVE)
-        return node->features->cassandra.open(node, err);
+        return node->features->cassandra->open(node, err);
     /* Role statements hash passwords on the executor, which starts no thread until then. */
     if (!node->executor)
         BASE_TRY(node_executor_open(&node->executor, err));
@@ -179,7 +179,7 @@ static void stop_node(struct node *node)
     nodei_ipc_close(node);
     nodei_detach(node);
     nodei_cluster_close(node);
-    node->features->cassandra.close(node);
+    node->features->cassandra->close(node);
     BASE_ASSERT(!node->sessions);
     nodei_release_ownership(node);
     nodei_history_free(node->history);

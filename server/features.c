@@ -37,7 +37,5 @@ const struct node_features server_features = {
                .open = backup_local_open,
                .release_store = backup_checkpoints_abandon,
                .close = backup_local_close},
-    .cassandra = {.open = cass_backend_open,
-                  .fork = cass_backend_fork,
-                  .close = cass_backend_close},
+    .cassandra = &cass_foreign_ops,
 };

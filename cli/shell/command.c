@@ -1,7 +1,7 @@
 /* Commands that the shell executes itself, such as CONSISTENCY, TRACING and SHOW. Their syntax and
  * output follow cqlsh. */
 #include "base/consistency.h"
-#include "cassandra/driver/token_map.h"
+#include "cassandra/cassandra.h"
 #include "cli/shell/shell_private.h"
 #include "cli/text/format.h"
 #include "cli/text/statement.h"

@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 #include "base/arena.h"
-#include "cassandra/driver/client.h"
+#include "cassandra/cassandra.h"
 #include "cli/text/table.h"
 
 #define CLI_SHELL_PAGE_SIZE 100 /* cqlsh's default, in rows */

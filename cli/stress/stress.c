@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "base/json.h"
-#include "cassandra/driver/client.h"
+#include "cassandra/cassandra.h"
 #include "cli/core/command.h"
 #include "cli/core/wait.h"
 #include "cli/stress/stress.h"

@@ -6,7 +6,7 @@
  *    addresses that the cluster reports. */
 #include <stdio.h>
 
-#include "cassandra/driver/client.h"
+#include "cassandra/cassandra.h"
 #include "cli/stress/stress_private.h"
 
 enum { ROUTE_LEN_MAX = 16 };

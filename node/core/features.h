@@ -25,11 +25,11 @@ struct node_features {
         void (*close)(struct node *node);
     } backup;
 
-    struct {
+    const struct nodei_foreign_ops {
         int (*open)(struct node *node, struct base_err *err);
         void (*fork)(struct node *node, enum nodei_fork_phase phase);
         void (*close)(struct node *node);
-    } cassandra;
+    } * cassandra;
 };
 
 #endif
