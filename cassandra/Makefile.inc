@@ -28,8 +28,6 @@ libcassandra_la_SOURCES = \
 	cassandra/driver/control.h \
 	cassandra/driver/probes.c \
 	cassandra/driver/probes.h \
-	cassandra/driver/retry.c \
-	cassandra/driver/retry.h \
 	cassandra/driver/server_error.c \
 	cassandra/driver/server_error.h \
 	cassandra/driver/token_map.c \

@@ -60,15 +60,6 @@ static struct cassi_assignment *add_assignment(struct row_translator *a,
     return out;
 }
 
-/* Returns an empty buffer in the arena, or NULL if out of memory. */
-static struct base_buf *new_buffer(const struct row_translator *a)
-{
-    struct base_buf *buf = base_arena_alloc(a->arena, sizeof *buf);
-    if (buf)
-        base_buf_init_in_arena(buf, a->arena, SIZE_MAX / 2);
-    return buf;
-}
-
 /* Individual elements. Each function that adds an assignment consumes the cells that it covers. */
 
 static int assign_udt_field(struct row_translator *a, const struct model_column *column)
@@ -87,10 +78,10 @@ static int assign_udt_field(struct row_translator *a, const struct model_column 
 static int assign_map_entry(struct row_translator *a, const struct model_column *column)
 {
     struct cassi_assignment *out = add_assignment(a, column);
-    struct base_buf *key = new_buffer(a);
+    struct base_buf key;
+    base_buf_init_in_arena(&key, a->arena, SIZE_MAX / 2);
     out->assignment_kind = CASSI_ASSIGN_ENTRY;
-    int rc =
-        key ? model_path_get(column->type, &a->cell, key, &out->element, a->err) : no_memory(a);
+    int rc = model_path_get(column->type, &a->cell, &key, &out->element, a->err);
     advance_cell(a);
     return rc;
 }
@@ -113,10 +104,11 @@ static int classify_element(const struct row_translator *a, const struct model_c
                             enum list_position *out, int64_t *ticks)
 {
     static const uint8_t zero_id[7];
-    struct base_buf *buf = new_buffer(a);
+    struct base_buf buf;
+    base_buf_init_in_arena(&buf, a->arena, SIZE_MAX / 2);
     struct base_slice bytes;
     struct base_uuid list_position;
-    BASE_TRY(buf ? model_path_get(column->type, &a->cell, buf, &bytes, a->err) : no_memory(a));
+    BASE_TRY(model_path_get(column->type, &a->cell, &buf, &bytes, a->err));
     if (bytes.len != sizeof list_position.b)
         return base_err_set(a->err, BASE_E_CORRUPT, "write: malformed list");
     memcpy(list_position.b, bytes.data, sizeof list_position.b);
@@ -166,25 +158,25 @@ static int assign_element_run(struct row_translator *a, const struct model_colum
 {
     struct cassi_assignment *out = add_assignment(a, column);
     struct model_cell_assembler collection;
-    struct base_buf *value = new_buffer(a);
+    struct base_buf value;
+    base_buf_init_in_arena(&value, a->arena, SIZE_MAX / 2);
     enum list_position first = POSITION_APPENDED, list_position = first;
     int64_t ticks = 0, low = INT64_MAX, high = 0;
     const bool is_list = column->type->kind == MODEL_TYPE_LIST;
     out->assignment_kind = assignment_kind;
     out->is_null = false;
-    int rc =
-        value ? model_cell_assembler_begin(&collection, column->type, value, a->err) : no_memory(a);
-    if (rc == BASE_OK && is_list)
-        rc = classify_element(a, column, &first, &ticks);
-    while (rc == BASE_OK && continues_run(a, out)) {
+    BASE_TRY(model_cell_assembler_begin(&collection, column->type, &value, a->err));
+    if (is_list)
+        BASE_TRY(classify_element(a, column, &first, &ticks));
+    while (continues_run(a, out)) {
         if (is_list)
-            rc = classify_element(a, column, &list_position, &ticks);
-        if (rc != BASE_OK || (is_list && list_position != first))
+            BASE_TRY(classify_element(a, column, &list_position, &ticks));
+        if (is_list && list_position != first)
             break;
         low = ticks < low ? ticks : low;
         high = ticks > high ? ticks : high;
         a->cell.flags &= (uint8_t)~MODEL_CELL_DEAD;
-        rc = model_cell_assembler_add(&collection, &a->cell, a->err);
+        BASE_TRY(model_cell_assembler_add(&collection, &a->cell, a->err));
         advance_cell(a);
     }
     if (is_list && assignment_kind == CASSI_ASSIGN_APPEND)
@@ -192,11 +184,9 @@ static int assign_element_run(struct row_translator *a, const struct model_colum
     else if (is_list)
         a->ends->prepended = low;
     bool is_null;
-    if (rc == BASE_OK)
-        rc = model_cell_assembler_end(&collection, &is_null, a->err);
-    if (rc == BASE_OK)
-        out->value = base_slice(value->data + collection.start, value->len - collection.start);
-    return rc;
+    BASE_TRY(model_cell_assembler_end(&collection, &is_null, a->err));
+    out->value = base_slice(value.data + collection.start, value.len - collection.start);
+    return BASE_OK;
 }
 
 /* Adds the assignment for the current cell of a list. Returns INVALID if CQL cannot address the
@@ -267,20 +257,18 @@ static int note_list_element(struct row_translator *a, const struct model_column
 static int collect_run(struct row_translator *a, struct cassi_assignment *out)
 {
     struct model_cell_assembler run;
-    struct base_buf *value = new_buffer(a);
-    BASE_TRY(value ? model_cell_assembler_begin(&run, out->column->type, value, a->err)
-                   : no_memory(a));
-    int rc = BASE_OK;
-    for (; rc == BASE_OK && continues_run(a, out); advance_cell(a)) {
-        rc = model_cell_assembler_add(&run, &a->cell, a->err);
-        if (rc == BASE_OK && out->column->type->kind == MODEL_TYPE_LIST)
-            rc = note_list_element(a, out->column);
+    struct base_buf value;
+    base_buf_init_in_arena(&value, a->arena, SIZE_MAX / 2);
+    BASE_TRY(model_cell_assembler_begin(&run, out->column->type, &value, a->err));
+    for (; continues_run(a, out); advance_cell(a)) {
+        BASE_TRY(model_cell_assembler_add(&run, &a->cell, a->err));
+        if (out->column->type->kind == MODEL_TYPE_LIST)
+            BASE_TRY(note_list_element(a, out->column));
     }
-    if (rc == BASE_OK)
-        rc = model_cell_assembler_end(&run, &out->is_null, a->err);
-    if (rc == BASE_OK && !out->is_null)
-        out->value = base_slice(value->data + run.start, value->len - run.start);
-    return rc;
+    BASE_TRY(model_cell_assembler_end(&run, &out->is_null, a->err));
+    if (!out->is_null)
+        out->value = base_slice(value.data + run.start, value.len - run.start);
+    return BASE_OK;
 }
 
 /* Consumes the cells of a collection that was deleted at `deleted_ts`, by a complex deletion or
@@ -342,7 +330,6 @@ int cassi_build_assignments(struct base_arena *arena, const struct model_table *
                                .it = model_cells_begin(row),
                                .err = err};
     size_t cells = 0;
-    int rc = BASE_OK;
     for (advance_cell(&a); a.more > 0; advance_cell(&a))
         cells++;
     a.items = base_arena_alloc(arena, (cells + table->column_count) * sizeof *a.items);
@@ -350,19 +337,19 @@ int cassi_build_assignments(struct base_arena *arena, const struct model_table *
         return no_memory(&a);
     a.it = model_cells_begin(row);
     advance_cell(&a);
-    while (rc == BASE_OK && a.more > 0) {
+    while (a.more > 0) {
         const struct model_column *column = model_table_column_by_id(table, a.cell.column);
         if (!column)
             return base_err_set(err, BASE_E_STALE, "a column was dropped or changed concurrently");
         if (a.cell.flags & MODEL_CELL_COMPLEX_DELETION) {
-            rc = replace_collection(&a, column, a.cell.ts);
+            BASE_TRY(replace_collection(&a, column, a.cell.ts));
         } else if (model_type_is_multicell(column->type) &&
                    !model_deletion_is_none(row->deletion)) {
-            rc = replace_collection(&a, column, row->deletion.ts);
+            BASE_TRY(replace_collection(&a, column, row->deletion.ts));
         } else if (model_type_is_multicell(column->type)) {
-            rc = assign_element(&a, column);
+            BASE_TRY(assign_element(&a, column));
         } else if (column->type->kind == MODEL_TYPE_COUNTER) {
-            rc = assign_counter(&a, column);
+            BASE_TRY(assign_counter(&a, column));
         } else {
             (void)add_assignment(&a, column);
             advance_cell(&a);
@@ -370,7 +357,7 @@ int cassi_build_assignments(struct base_arena *arena, const struct model_table *
     }
     *out = a.items;
     *count = a.count;
-    return rc;
+    return BASE_OK;
 }
 
 void cassi_put_assignment(struct cassi_statement *s, const struct cassi_assignment *a)

@@ -254,7 +254,7 @@ struct cassi_request_options {
 BASE_MUST int cassi_send(struct cassi_client *f, const struct cassi_statement *s,
                          const struct cassi_request_options *options, struct cassi_pooled **out,
                          struct base_err *err);
-/* Waits for the response to cassi_send(), retries as cassandra/driver/retry.h allows, and releases
+/* Waits for the response to cassi_send(), retries as cass_retry() allows, and releases
  * the connection in all cases. The reply is allocated in `arena`. A server error is translated into
  * *err. Returns CLOSED if the connection broke, in which case the statement may or may not have
  * been executed. */
@@ -293,8 +293,6 @@ void cassi_await_clock(const struct node *node);
 /* Maps the result of a write that was sent. Returns UNKNOWN if no response arrived, or if the first
  * connection broke (`lost`) and the retry returned UNAVAILABLE. Otherwise returns `rc`. */
 int cassi_write_outcome(int rc, bool lost, struct base_err *err);
-/* Translates a native protocol error into *err and returns its BASE_E_* code. */
-int cassi_translate_error(const struct cql_error *error, struct base_err *err);
 /* Empties the client's cache of prepared statements. */
 void cassi_clear_prepared_cache(struct cassi_client *f);
 

@@ -73,11 +73,6 @@ static int connect_host(struct cassi_client *f, struct cassi_pooled *conn, uint1
     return rc == BASE_E_UNAUTHORIZED ? add_remedy(f, conn->c.denial, rc, err) : rc;
 }
 
-static struct cassi_pooled *connection_of(struct nodei_pool_entry *one)
-{
-    return one ? BASE_CONTAINER(one, struct cassi_pooled, pooled) : NULL;
-}
-
 void cassi_connection_free(struct cassi_client *f, struct cassi_pooled *conn)
 {
     nodei_pool_remove(&f->pool, &conn->pooled);
@@ -110,27 +105,30 @@ static bool matches_idle_filter(const struct nodei_pool_entry *one, const void *
            !(idle_filter->without_keyspace && conn->keyspace[0]);
 }
 
+/* Takes an idle connection, which the server may have closed, or returns NULL. */
+static struct cassi_pooled *take_pooled(struct cassi_client *f, size_t host, bool without_keyspace)
+{
+    const struct idle_filter filter = {host, without_keyspace};
+    struct nodei_pool_entry *one = nodei_pool_take(&f->pool, matches_idle_filter, &filter);
+    return one ? BASE_CONTAINER(one, struct cassi_pooled, pooled) : NULL;
+}
+
 struct cassi_pooled *cassi_connection_take_idle(struct cassi_client *f, size_t host,
                                                 bool without_keyspace)
 {
-    const struct idle_filter idle_filter = {host, without_keyspace};
     struct cassi_pooled *conn;
-    while ((conn = connection_of(nodei_pool_take(&f->pool, matches_idle_filter, &idle_filter))) !=
-               NULL &&
-           !is_still_open(conn))
+    while ((conn = take_pooled(f, host, without_keyspace)) != NULL && !is_still_open(conn))
         cassi_connection_free(f, conn);
     return conn;
 }
 
 void cassi_connection_suspect_host(struct cassi_client *f, size_t host)
 {
-    const struct idle_filter idle_filter = {host, false};
     struct cassi_pooled *conn;
     pthread_mutex_lock(&f->pool.mutex);
     cass_host_mark_down(&f->cluster.hosts[host], cassi_now_ms(f));
     pthread_mutex_unlock(&f->pool.mutex);
-    while ((conn = connection_of(nodei_pool_take(&f->pool, matches_idle_filter, &idle_filter))) !=
-           NULL)
+    while ((conn = take_pooled(f, host, false)) != NULL)
         cassi_connection_free(f, conn);
 }
 
@@ -333,7 +331,7 @@ static void close_backend(struct node *node)
     if (!f)
         return;
     cassi_stop_events(f);
-    while ((conn = connection_of(nodei_pool_take(&f->pool, NULL, NULL))) != NULL)
+    while ((conn = take_pooled(f, CASS_NO_HOST, false)) != NULL)
         cassi_connection_free(f, conn); /* all are idle by now */
     cassi_clear_prepared_cache(f);
     cass_cluster_fini(&f->cluster);

@@ -4,7 +4,7 @@
  *  1. Every generated statement is prepared, and its id is cached for all connections. A server
  *     that replies UNPREPARED has executed nothing, so the statement is prepared and sent again.
  *  2. A connection is closed after a transport error, and no further response is expected on it.
- *  3. Server errors are retried as cassandra/driver/retry.h specifies, on a node that is up.
+ *  3. Server errors are retried as cass_retry() specifies, on a node that is up.
  *     Retrying after a broken connection is up to the sender of the statement. */
 #include <stdlib.h>
 #include <unistd.h>
@@ -12,7 +12,6 @@
 #include "base/checksum.h"
 #include "base/consistency.h"
 #include "cassandra/cassandra_private.h"
-#include "cassandra/driver/retry.h"
 #include "node/client.h"
 
 #define PREPARED_MAX 2000
@@ -26,51 +25,6 @@ struct cassi_prepared {
     size_t text_len;
     char text[];
 };
-
-int cassi_translate_error(const struct cql_error *error, struct base_err *err)
-{
-    int rc = BASE_E_INVALID;
-    switch ((enum cql_error_number)error->code) {
-    case CQL_ERROR_UNAVAILABLE:
-    case CQL_ERROR_BOOTSTRAPPING:
-        rc = BASE_E_UNAVAILABLE;
-        break;
-    case CQL_ERROR_OVERLOADED:
-        rc = BASE_E_OVERLOADED;
-        break;
-    case CQL_ERROR_READ_TIMEOUT:
-    case CQL_ERROR_READ_FAILURE:
-    case CQL_ERROR_TRUNCATE:
-        rc = BASE_E_TIMEOUT;
-        break;
-    case CQL_ERROR_WRITE_TIMEOUT:
-    case CQL_ERROR_WRITE_FAILURE:
-    case CQL_ERROR_CDC_WRITE_FAILURE:
-    case CQL_ERROR_CAS_WRITE_UNKNOWN:
-        rc = BASE_E_UNKNOWN;
-        break;
-    case CQL_ERROR_CREDENTIALS:
-    case CQL_ERROR_UNAUTHORIZED:
-        rc = BASE_E_UNAUTHORIZED;
-        break;
-    case CQL_ERROR_SYNTAX:
-        rc = BASE_E_SYNTAX;
-        break;
-    case CQL_ERROR_CONFIG:
-        rc = BASE_E_CONFIG;
-        break;
-    case CQL_ERROR_ALREADY_EXISTS:
-        rc = BASE_E_EXISTS;
-        break;
-    case CQL_ERROR_SERVER:
-    case CQL_ERROR_PROTOCOL:
-    case CQL_ERROR_FUNCTION_FAILURE:
-    case CQL_ERROR_INVALID:
-    case CQL_ERROR_UNPREPARED:
-        break;
-    }
-    return base_err_set(err, rc, "%.*s", BASE_SLICE_ARG(error->message));
-}
 
 int cassi_write_outcome(int rc, bool lost, struct base_err *err)
 {
@@ -88,7 +42,7 @@ static int mark_broken_on_error(struct cassi_pooled *conn, int rc)
 }
 
 /* Ends a request: releases the connection, marks the node as suspected down after a transport
- * error, and returns the result for the caller. */
+ * error, and returns the result for the caller. `reply` is used only if `rc` is BASE_OK. */
 static int end_request(struct cassi_client *f, struct cassi_pooled *conn, int rc,
                        const struct cass_reply *reply, struct base_err *err)
 {
@@ -103,7 +57,7 @@ static int end_request(struct cassi_client *f, struct cassi_pooled *conn, int rc
         cassi_connection_suspect_host(f, host);
     if (rc == BASE_E_IO)
         return base_err_wrap(err, BASE_E_CLOSED, "connection lost");
-    return rc == BASE_OK && reply->is_error ? cassi_translate_error(&reply->error, err) : rc;
+    return rc == BASE_OK && reply->is_error ? cass_translate_error(&reply->error, err) : rc;
 }
 
 /* Prepared statements. */
@@ -176,7 +130,7 @@ static int prepare(struct cassi_client *f, struct cassi_pooled *conn, struct bas
     base_arena_init(&arena);
     int rc = mark_broken_on_error(conn, cass_prepare(&conn->c, &arena, text, &reply, err));
     if (rc == BASE_OK)
-        rc = reply.is_error ? cassi_translate_error(&reply.error, err)
+        rc = reply.is_error ? cass_translate_error(&reply.error, err)
                             : cache_prepared(f, text, &reply.result.prepared, out, err);
     base_arena_fini(&arena);
     return rc;
@@ -253,7 +207,6 @@ int cassi_send(struct cassi_client *f, const struct cassi_statement *s,
                const struct cassi_request_options *options, struct cassi_pooled **out,
                struct base_err *err)
 {
-    static const struct cass_reply none;
     int rc = BASE_E_CLOSED;
     *out = NULL;
     /* A request that was not sent completely was not executed, so it is safe to retry. */
@@ -261,14 +214,12 @@ int cassi_send(struct cassi_client *f, const struct cassi_statement *s,
         struct cassi_connection_spec wanted =
             make_connection_spec(s, options->consistency, options->session);
         struct cassi_pooled *conn;
-        rc = cassi_connection_take(f, &wanted, &conn, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(cassi_connection_take(f, &wanted, &conn, err));
         rc = send_on_connection(f, conn, s, options, false, err);
         if (rc == BASE_OK)
             *out = conn;
         else
-            rc = end_request(f, conn, rc, &none, err);
+            rc = end_request(f, conn, rc, NULL, err);
     }
     return rc == BASE_E_CLOSED ? base_err_wrap(err, BASE_E_UNAVAILABLE, "connection lost") : rc;
 }
@@ -280,16 +231,14 @@ static struct cassi_pooled *send_to_next_host(struct cassi_client *f,
                                               const struct cassi_request_options *options,
                                               struct cassi_connection_spec *wanted)
 {
-    static const struct cass_reply none;
-    struct base_err err = {0};
     struct cassi_pooled *conn;
     wanted->only_up = true;
-    if (cassi_connection_take(f, wanted, &conn, &err) != BASE_OK)
+    if (cassi_connection_take(f, wanted, &conn, NULL) != BASE_OK)
         return NULL;
-    int rc = send_on_connection(f, conn, s, options, false, &err);
+    int rc = send_on_connection(f, conn, s, options, false, NULL);
     if (rc == BASE_OK)
         return conn;
-    (void)end_request(f, conn, rc, &none, &err);
+    (void)end_request(f, conn, rc, NULL, NULL);
     return NULL;
 }
 
@@ -303,11 +252,10 @@ static int await_response(struct cassi_client *f, struct cassi_pooled **conn,
 {
     struct cassi_pooled *both[2] = {*conn, NULL};
     const bool is_read = options->page_size > 0;
-    struct base_err wait_err = {0};
     size_t first = 0;
     if (is_read && f->location->speculative_ms &&
         cass_wait((struct cass_connection *[]){&both[0]->c}, 1, (int)f->location->speculative_ms,
-                  &first, &wait_err) == BASE_E_TIMEOUT &&
+                  &first, NULL) == BASE_E_TIMEOUT &&
         (both[1] = send_to_next_host(f, s, options, wanted)) != NULL) {
         struct cass_connection *cql[2] = {&both[0]->c, &both[1]->c};
         int rc = cass_wait(cql, 2, both[0]->c.config.request_timeout_ms, &first, err);
@@ -344,8 +292,7 @@ int cassi_receive(struct cassi_client *f, struct cassi_pooled *conn,
         if (next == CASS_RETRY_NONE || (next == CASS_RETRY_NEXT && !other))
             return end_request(f, conn, rc, reply, err);
         if (other) {
-            struct base_err before = {0};
-            (void)end_request(f, conn, rc, reply, &before);
+            (void)end_request(f, conn, rc, reply, NULL);
             conn = other;
         } else if ((rc = send_on_connection(f, conn, s, options, reprepare, err)) != BASE_OK) {
             return end_request(f, conn, rc, reply, err);
@@ -477,7 +424,7 @@ int cassi_execute_batch(struct cassi_client *f, const struct cassi_statement *st
         if (!wanted.only_up) /* a node whose connection broke is no longer marked up */
             wanted.route.tried_count = 0;
     }
-    return lost || rc != BASE_E_UNAVAILABLE ? cassi_write_outcome(rc, lost, err) : rc;
+    return cassi_write_outcome(rc, lost, err);
 }
 
 /* Lightweight transactions. */
@@ -508,7 +455,7 @@ static int use_keyspace(struct cassi_pooled *conn, const char *keyspace, struct 
             ? mark_broken_on_error(conn, cass_query(&conn->c, &arena, &query, false, &reply, err))
             : base_err_no_memory(err, "statement");
     if (rc == BASE_OK && reply.is_error)
-        rc = cassi_translate_error(&reply.error, err);
+        rc = cass_translate_error(&reply.error, err);
     if (rc == BASE_OK)
         memcpy(conn->keyspace, keyspace, strlen(keyspace) + 1);
     base_arena_fini(&arena);

@@ -3,7 +3,6 @@
  * learned from the error messages, which Apache Cassandra and Ringlet share. The settings would not
  * do, because they may be unreadable and do not show whether the role is exempt. */
 #include "cassandra/cassandra_private.h"
-#include "cassandra/driver/server_error.h"
 
 /* Lowers *limit to `value`. Returns true if that changed it. */
 static bool lower(uint32_t *limit, uint32_t value)

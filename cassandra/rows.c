@@ -240,22 +240,19 @@ static int append_result_row(struct cassi_page *rows, const struct cql_value *ce
     /* A row outside the slices still contributes the static row. */
     is_row = is_row && model_slices_contain(&rows->cmd->slices, base_buf_view(&rows->ckey));
     struct base_slice pkey = selection->key_count ? base_buf_view(&rows->pkey) : rows->cmd->pkey;
-    int rc = BASE_OK;
     if (!base_slice_equal(pkey, base_buf_view(current_pkey))) {
-        rc = encode_row(rows, cells, MODEL_COLUMN_STATIC, err);
-        if (rc != BASE_OK || (!is_row && !rows->row.len))
-            return rc;
+        BASE_TRY(encode_row(rows, cells, MODEL_COLUMN_STATIC, err));
+        if (!is_row && !rows->row.len)
+            return BASE_OK;
         rows->has_partition = true;
         base_buf_reset(current_pkey);
-        rc = base_buf_put_slice(current_pkey, pkey);
-        if (rc == BASE_OK)
-            rc = model_page_put_partition(&rows->page, pkey, base_buf_view(&rows->row));
+        BASE_TRY(report_page_error(base_buf_put_slice(current_pkey, pkey), err));
+        BASE_TRY(report_page_error(
+            model_page_put_partition(&rows->page, pkey, base_buf_view(&rows->row)), err));
     }
-    if (rc != BASE_OK || !is_row)
-        return report_page_error(rc, err);
-    rc = encode_row(rows, cells, MODEL_COLUMN_REGULAR, err);
-    if (rc != BASE_OK)
-        return rc;
+    if (!is_row)
+        return BASE_OK;
+    BASE_TRY(encode_row(rows, cells, MODEL_COLUMN_REGULAR, err));
     ++*count;
     return report_page_error(
         model_page_put_row(&rows->page, base_buf_view(&rows->ckey), base_buf_view(&rows->row)),
@@ -290,13 +287,11 @@ static int append_rows_in_token_order(struct cassi_page *rows, struct base_reade
     int rc = BASE_OK;
     base_buf_reset(&rows->keys);
     while (rc == BASE_OK && cql_next_row(&in, cells, cell_count)) {
-        void *items = sortable_row;
         rc = put_pkey(rows, cells, err);
-        if (rc == BASE_OK &&
-            (base_array_reserve(&items, &cap, n + 1, sizeof *sortable_row) != BASE_OK ||
-             base_buf_put_slice(&rows->keys, base_buf_view(&rows->pkey))))
+        if (rc == BASE_OK && (base_array_reserve((void **)&sortable_row, &cap, n + 1,
+                                                 sizeof *sortable_row) != BASE_OK ||
+                              base_buf_put_slice(&rows->keys, base_buf_view(&rows->pkey))))
             rc = base_err_no_memory(err, "result page");
-        sortable_row = items;
         if (rc == BASE_OK)
             sortable_row[n++] =
                 (struct sortable_row){at.p, rows->keys.len - rows->pkey.len, rows->pkey.len};

@@ -29,18 +29,15 @@
 #define AGREE_SLEEP_US 50000
 #define AGREE_TRIES 200 /* 10 s, as in the Cassandra drivers */
 
+_Static_assert(sizeof(struct base_uuid) == BASE_DIGEST_LEN, "a digest serves as a table id");
+
 /* Derives a table id from the digest of "keyspace.name". */
 static struct base_uuid derive_table_id(struct base_slice keyspace, struct base_slice name)
 {
-    uint8_t digest[BASE_DIGEST_LEN];
+    char text[1024];
     struct base_uuid id;
-    struct base_buf text;
-    base_buf_init(&text, 1024);
-    if (base_buf_printf(&text, "%.*s.%.*s", BASE_SLICE_ARG(keyspace), BASE_SLICE_ARG(name)))
-        base_buf_reset(&text);
-    base_digest(text.data, text.len, digest);
-    base_buf_fini(&text);
-    memcpy(id.b, digest, sizeof id.b);
+    snprintf(text, sizeof text, "%.*s.%.*s", BASE_SLICE_ARG(keyspace), BASE_SLICE_ARG(name));
+    base_digest(text, strlen(text), id.b);
     return id;
 }
 
@@ -111,11 +108,8 @@ static int reuse_previous_ids(const struct model_schema *before, struct base_are
                                           : table->next_column_id++;
         same_key = same_key && (same || columns[i].kind >= MODEL_COLUMN_STATIC);
     }
-    if (!same_key) {
-        uint8_t digest[BASE_DIGEST_LEN];
-        base_digest(old->id.b, sizeof old->id.b, digest);
-        memcpy(table->id.b, digest, sizeof table->id.b);
-    }
+    if (!same_key)
+        base_digest(old->id.b, sizeof old->id.b, table->id.b);
     change->table_new = table;
     return BASE_OK;
 }
@@ -133,12 +127,11 @@ static int apply_create_statement(const struct model_schema *before, struct mode
         .schema = *schema, .new_id = derive_table_id(keyspace, name), .keyspace = keyspace};
     BASE_TRY(cql_parse(arena, text, &statement, err));
     BASE_TRY(cql_analyze_ddl(arena, statement, &context, &ddl, err));
-    if (!ddl.nothing && reuse_previous_ids(before, arena, &ddl.change) != BASE_OK)
-        return base_err_no_memory(err, "load the schema");
-    if (!ddl.nothing)
-        BASE_TRY(model_schema_apply(*schema, &ddl.change, &after, err));
     if (ddl.nothing)
         return BASE_OK;
+    if (reuse_previous_ids(before, arena, &ddl.change) != BASE_OK)
+        return base_err_no_memory(err, "load the schema");
+    BASE_TRY(model_schema_apply(*schema, &ddl.change, &after, err));
     model_schema_release(*schema);
     *schema = after;
     return BASE_OK;
@@ -212,56 +205,45 @@ int cassi_run_on_schema_host(struct cassi_client *f, const struct cql_query *que
     return run_with_failover(f, query, 0, session, arena, reply, err);
 }
 
-/* Returns a query for one page of `text`. */
-static struct cql_query make_query(const char *text, struct base_slice paging_state)
+/* Returns a query for the first page of `text`. */
+static struct cql_query make_query(const char *text)
 {
     return (struct cql_query){.text = base_slice_str(text),
                               .options = {.consistency = BASE_CL_ONE,
                                           .has_page_size = true,
                                           .page_size = 500,
-                                          .paging_state = paging_state,
                                           .serial_consistency = CQL_SERIAL_DEFAULT}};
 }
 
-/* Builds a new snapshot from all pages of DESCRIBE SCHEMA. The caller releases *out. */
+/* Builds a new snapshot from all pages of DESCRIBE SCHEMA, which are allocated in `arena`. The
+ * caller releases *out, even after a failure. */
 static int read_schema(struct node *node, const struct node_session *session,
-                       struct model_schema **out, struct base_err *err)
+                       struct base_arena *arena, struct model_schema **out, struct base_err *err)
 {
-    struct base_slice state = {0};
-    struct base_arena arena;
+    struct cql_query query = make_query("DESCRIBE SCHEMA");
     struct cass_reply reply;
-    int rc = BASE_OK, page_count = 0;
+    int page_count = 0;
     *out = model_schema_new();
     if (!*out)
         return base_err_no_memory(err, "load the schema");
-    base_arena_init(&arena);
     do {
-        if (page_count++ == DESCRIBE_PAGES_MAX || arena.size_bytes > DESCRIBE_SIZE_MAX_MIB << 20) {
-            rc = base_err_set(err, BASE_E_LIMIT,
-                              "read the schema: the server's DESCRIBE SCHEMA has more than %d "
-                              "pages or %u MiB",
-                              DESCRIBE_PAGES_MAX, DESCRIBE_SIZE_MAX_MIB);
-            break;
-        }
-        const struct cql_query query = make_query("DESCRIBE SCHEMA", state);
-        rc = cassi_run_on_schema_host(node->foreign, &query, session, &arena, &reply, err);
-        if (rc != BASE_OK) {
-            rc = base_err_wrap(err, rc, "read the schema (requires Apache Cassandra 4.0 or later)");
-            break;
-        }
+        if (page_count++ == DESCRIBE_PAGES_MAX || arena->size_bytes > DESCRIBE_SIZE_MAX_MIB << 20)
+            return base_err_set(err, BASE_E_LIMIT,
+                                "read the schema: the server's DESCRIBE SCHEMA has more than %d "
+                                "pages or %u MiB",
+                                DESCRIBE_PAGES_MAX, DESCRIBE_SIZE_MAX_MIB);
+        const int rc = cassi_run_on_schema_host(node->foreign, &query, session, arena, &reply, err);
+        if (rc != BASE_OK)
+            return base_err_wrap(err, rc,
+                                 "read the schema (requires Apache Cassandra 4.0 or later)");
         struct base_reader rows = base_reader(reply.result.rows);
         struct cql_value cells[4];
-        while (rc == BASE_OK && reply.result.column_count == BASE_COUNT(cells) &&
+        while (reply.result.column_count == BASE_COUNT(cells) &&
                cql_next_row(&rows, cells, BASE_COUNT(cells)))
-            rc = apply_describe_row(node, out, cells);
-        state = reply.result.paging_state;
-    } while (rc == BASE_OK && reply.result.has_more);
-    base_arena_fini(&arena);
-    if (rc == BASE_OK)
-        return rc;
-    model_schema_release(*out);
-    *out = NULL;
-    return rc;
+            BASE_TRY(apply_describe_row(node, out, cells));
+        query.options.paging_state = reply.result.paging_state;
+    } while (reply.result.has_more);
+    return BASE_OK;
 }
 
 /* Returns the UUID in `cell`, or the zero UUID if it holds none. */
@@ -282,7 +264,7 @@ static int read_version(struct cassi_client *f, const struct node_session *sessi
     struct cass_reply reply;
     struct cql_value cells[2] = {0};
     const struct cql_query query =
-        make_query("SELECT schema_version, truncated_at FROM system.local", (struct base_slice){0});
+        make_query("SELECT schema_version, truncated_at FROM system.local");
     int rc =
         run_with_failover(f, &query, (int)f->location->speculative_ms, session, arena, &reply, err);
     struct base_reader rows = base_reader(reply.result.rows);
@@ -329,16 +311,14 @@ static int read_histories(struct cassi_client *f, const struct node_session *ses
     static const char *const texts[] = {
         "SELECT keyspace_name, table_name, id FROM system_schema.tables",
         "SELECT keyspace_name, table_name, dropped_time FROM system_schema.dropped_columns"};
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(texts); i++) {
-        struct cql_query query = make_query(texts[i], (struct base_slice){0});
+    for (size_t i = 0; i < BASE_COUNT(texts); i++) {
+        struct cql_query query = make_query(texts[i]);
         struct cass_reply reply;
         struct cql_value cells[3];
         query.options.has_page_size = false;
-        rc = cassi_run_on_schema_host(f, &query, session, arena, &reply, err);
-        struct base_reader rows =
-            base_reader(rc == BASE_OK ? reply.result.rows : (struct base_slice){0});
-        while (rc == BASE_OK && reply.result.column_count == 3 && cql_next_row(&rows, cells, 3)) {
+        BASE_TRY(cassi_run_on_schema_host(f, &query, session, arena, &reply, err));
+        struct base_reader rows = base_reader(reply.result.rows);
+        while (reply.result.column_count == 3 && cql_next_row(&rows, cells, 3)) {
             const struct model_table *table =
                 model_schema_table(schema, cells[0].bytes, cells[1].bytes);
             if (!table)
@@ -347,17 +327,22 @@ static int read_histories(struct cassi_client *f, const struct node_session *ses
             add_to_history(table, find_truncation(truncations, cells[2].bytes));
         }
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Reads the schema, and starts over if the server rejects a page of DESCRIBE because the schema
- * changed between pages. */
+ * changed between pages. *out must be NULL, and the caller releases it in any case. */
 static int read_schema_with_retries(struct node *node, const struct node_session *session,
                                     struct model_schema **out, struct base_err *err)
 {
     int rc = BASE_E_INVALID;
-    for (int tries = 0; rc == BASE_E_INVALID && tries < DESCRIBE_TRIES; tries++)
-        rc = read_schema(node, session, out, err);
+    for (int tries = 0; rc == BASE_E_INVALID && tries < DESCRIBE_TRIES; tries++) {
+        struct base_arena arena;
+        base_arena_init(&arena);
+        model_schema_release(*out);
+        rc = read_schema(node, session, &arena, out, err);
+        base_arena_fini(&arena);
+    }
     return rc;
 }
 
@@ -387,7 +372,9 @@ static int check_schema(struct node *node, const struct node_session *session, s
                   base_get_be64(version.b) ^ base_checksum(truncations.data, truncations.len));
     if (rc == BASE_OK && !base_uuid_equal(version, f->version))
         rc = read_schema_with_retries(node, session, &schema, err);
-    if (schema && (rc = read_histories(f, session, &arena, schema, truncations, err)) != BASE_OK)
+    if (rc == BASE_OK && schema)
+        rc = read_histories(f, session, &arena, schema, truncations, err);
+    if (rc != BASE_OK)
         model_schema_release(schema);
     base_arena_fini(&arena);
     if (rc == BASE_E_TIMEOUT) /* TIMEOUT would suggest that the statement has been sent */
@@ -460,7 +447,7 @@ static int check_agreement(struct cassi_client *f, const struct node_session *se
     struct base_slice truncations;
     int rc = read_version(f, session, &arena, &version, &truncations, err);
     const struct cql_query query =
-        make_query("SELECT rpc_address, schema_version FROM system.peers", (struct base_slice){0});
+        make_query("SELECT rpc_address, schema_version FROM system.peers");
     if (rc == BASE_OK)
         rc = cassi_run_on_schema_host(f, &query, session, &arena, &reply, err);
     *out = rc == BASE_OK;

@@ -67,8 +67,7 @@ static void drop_control_connection(struct cassi_client *f)
 {
     size_t host = f->control.host;
     struct cass_connection *cql = cass_control_end(&f->control);
-    if (!cql)
-        return;
+    BASE_ASSERT(cql);
     atomic_store(&f->events_reliable_ms, UINT64_MAX);
     cassi_connection_free(f, connection_of(cql));
     cassi_connection_suspect_host(f, host);

@@ -17,7 +17,6 @@
 
 #include "base/consistency.h"
 #include "cassandra/cassandra_private.h"
-#include "cassandra/driver/server_error.h"
 #include "model/row/condition.h"
 #include "model/row/multicell.h"
 #include "model/row/mutation.h"
@@ -536,7 +535,7 @@ static bool must_wait(const struct write_state *w, size_t oldest, size_t next)
     return waits;
 }
 
-/* Sends the statements [from, upto) individually, with up to AHEAD of them in flight. */
+/* Sends the statements [from, upto) individually, with up to IN_FLIGHT_MAX of them in flight. */
 static int send_each(struct write_state *w, size_t from, size_t upto)
 {
     const struct cassi_request_options options = options_of(w);
@@ -550,9 +549,9 @@ static int send_each(struct write_state *w, size_t from, size_t upto)
             sent += rc == BASE_OK;
             continue;
         }
-        struct base_err later = {0}; /* only the first error is reported */
+        /* Only the first error is reported. */
         int one = receive_write_response(w, conns[done % IN_FLIGHT_MAX], &w->statements[done],
-                                         rc == BASE_OK ? w->err : &later);
+                                         rc == BASE_OK ? w->err : NULL);
         w->stored_count += one == BASE_OK;
         rc = rc == BASE_OK ? one : rc;
         done++;

@@ -194,7 +194,6 @@ static struct cassi_batch_limits fetch_limits(struct node_session *session)
     struct cassi_statement s;
     struct base_arena arena;
     struct cass_reply reply;
-    struct base_err ignored = {0};
     struct cql_value cells[2];
     cassi_statement_init(&s);
     base_arena_init(&arena);
@@ -204,7 +203,7 @@ static struct cassi_batch_limits fetch_limits(struct node_session *session)
         cassi_put_value(&s, base_slice_str(settings[i].name), false);
     }
     cassi_put_text(&s, ")");
-    if (run_read(session, &s, BASE_CL_ONE, &arena, &reply, &ignored) == BASE_OK &&
+    if (run_read(session, &s, BASE_CL_ONE, &arena, &reply, NULL) == BASE_OK &&
         reply.result.column_count == BASE_COUNT(cells)) {
         struct base_reader rows = base_reader(reply.result.rows);
         while (cql_next_row(&rows, cells, BASE_COUNT(cells)))

@@ -231,11 +231,8 @@ enum cql_wire_step cass_next_message(struct cass_connection *c, struct cql_messa
 static int send_all(struct cass_connection *c, int64_t until_ms, struct base_err *err)
 {
     int rc;
-    while ((rc = cass_write(c, err)) == BASE_E_BUSY) {
-        rc = wait_for(c, c->fd, POLLOUT, until_ms, err);
-        if (rc != BASE_OK)
-            return rc;
-    }
+    while ((rc = cass_write(c, err)) == BASE_E_BUSY)
+        BASE_TRY(wait_for(c, c->fd, POLLOUT, until_ms, err));
     return rc;
 }
 
@@ -257,18 +254,17 @@ static int receive(struct cass_connection *c, int64_t until_ms, struct cql_messa
                                 "timed out: %s:%u sent only unsolicited messages", c->config.host,
                                 c->config.port);
         }
-        int rc = cass_read(c, err);
-        if (rc == BASE_E_BUSY)
-            rc = wait_for(c, c->fd, POLLIN, until_ms, err);
-        if (rc != BASE_OK)
-            return rc;
+        const int rc = cass_read(c, err);
+        BASE_TRY(rc == BASE_E_BUSY ? wait_for(c, c->fd, POLLIN, until_ms, err) : rc);
     }
 }
 
-static int begin_request(struct cass_connection *c, enum cql_opcode opcode, uint8_t flags)
+static int begin_request(struct cass_connection *c, enum cql_opcode opcode, uint8_t flags,
+                         struct base_err *err)
 {
     c->stream = (int16_t)(c->stream >= CASS_CALL_STREAM_MAX ? 1 : c->stream + 1);
-    return cql_wire_begin(&c->out, opcode, c->stream, flags);
+    const int rc = cql_wire_begin(&c->out, opcode, c->stream, flags);
+    return rc == BASE_OK ? rc : base_err_set(err, rc, "cannot allocate memory for a request");
 }
 
 /* Finishes and sends the request being built. `rc` is the result of encoding its body; on an error
@@ -315,9 +311,7 @@ static int decode_reply(struct cass_connection *c, struct base_arena *arena,
     int rc = base_arena_copy(arena, message->body, &message->body);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "cannot allocate memory for a response");
-    rc = cql_get_prefix(message, arena, &reply->prefix, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cql_get_prefix(message, arena, &reply->prefix, err));
     switch (message->opcode) {
     case CQL_OPCODE_ERROR:
         reply->is_error = true;
@@ -351,9 +345,7 @@ static int complete_call(struct cass_connection *c, struct base_arena *arena, in
 int cass_query(struct cass_connection *c, struct base_arena *arena, const struct cql_query *query,
                bool tracing, struct cass_reply *reply, struct base_err *err)
 {
-    int rc = begin_request(c, CQL_OPCODE_QUERY, tracing ? CQL_FLAG_TRACING : 0);
-    if (rc != BASE_OK)
-        return base_err_set(err, rc, "cannot allocate memory for a request");
+    BASE_TRY(begin_request(c, CQL_OPCODE_QUERY, tracing ? CQL_FLAG_TRACING : 0, err));
     return complete_call(c, arena, cql_put_query(&c->out.bytes, c->version, query), reply, err);
 }
 
@@ -361,23 +353,20 @@ int cass_prepare(struct cass_connection *c, struct base_arena *arena, struct bas
                  struct cass_reply *reply, struct base_err *err)
 {
     struct cql_prepare_request request = {.text = text};
-    int rc = begin_request(c, CQL_OPCODE_PREPARE, 0);
-    if (rc != BASE_OK)
-        return base_err_set(err, rc, "cannot allocate memory for a request");
-    rc = complete_call(c, arena, cql_put_prepare(&c->out.bytes, c->version, &request), reply, err);
-    if (rc == BASE_OK && !reply->is_error && reply->result.kind != CQL_RESULT_PREPARED)
+    BASE_TRY(begin_request(c, CQL_OPCODE_PREPARE, 0, err));
+    BASE_TRY(
+        complete_call(c, arena, cql_put_prepare(&c->out.bytes, c->version, &request), reply, err));
+    if (!reply->is_error && reply->result.kind != CQL_RESULT_PREPARED)
         return base_err_set(err, BASE_E_INVALID,
                             "%s:%u responded to PREPARE with an unexpected result of kind %d",
                             c->config.host, c->config.port, (int)reply->result.kind);
-    return rc;
+    return BASE_OK;
 }
 
 int cass_execute_begin(struct cass_connection *c, const struct cql_execute *execute,
                        struct base_err *err)
 {
-    int rc = begin_request(c, CQL_OPCODE_EXECUTE, 0);
-    if (rc != BASE_OK)
-        return base_err_set(err, rc, "cannot allocate memory for a request");
+    BASE_TRY(begin_request(c, CQL_OPCODE_EXECUTE, 0, err));
     return send_request(c, cql_put_execute(&c->out.bytes, c->version, execute),
                         now_ms() + c->config.request_timeout_ms, err);
 }
@@ -395,9 +384,7 @@ int cass_batch(struct cass_connection *c, struct base_arena *arena,
                const struct cql_batch_request *batch, struct cass_reply *reply,
                struct base_err *err)
 {
-    int rc = begin_request(c, CQL_OPCODE_BATCH, 0);
-    if (rc != BASE_OK)
-        return base_err_set(err, rc, "cannot allocate memory for a request");
+    BASE_TRY(begin_request(c, CQL_OPCODE_BATCH, 0, err));
     return complete_call(c, arena, cql_put_batch(&c->out.bytes, c->version, batch), reply, err);
 }
 
@@ -411,53 +398,6 @@ int cass_simple_query(struct cass_connection *c, struct base_arena *arena, const
     if (reply->is_error)
         return base_err_set(err, BASE_E_INVALID, "%.*s", BASE_SLICE_ARG(reply->error.message));
     return BASE_OK;
-}
-
-const char *cass_error_description(int32_t code)
-{
-    switch ((enum cql_error_number)code) {
-    case CQL_ERROR_SERVER:
-        return "Server error";
-    case CQL_ERROR_PROTOCOL:
-        return "Protocol error";
-    case CQL_ERROR_CREDENTIALS:
-        return "Bad credentials";
-    case CQL_ERROR_UNAVAILABLE:
-        return "Unavailable exception";
-    case CQL_ERROR_OVERLOADED:
-        return "Coordinator node overloaded";
-    case CQL_ERROR_BOOTSTRAPPING:
-        return "Coordinator node is bootstrapping";
-    case CQL_ERROR_TRUNCATE:
-        return "Error during truncate";
-    case CQL_ERROR_WRITE_TIMEOUT:
-        return "Coordinator node timed out waiting for replica nodes' responses";
-    case CQL_ERROR_READ_TIMEOUT:
-        return "Coordinator node timed out waiting for replica nodes' responses";
-    case CQL_ERROR_READ_FAILURE:
-        return "Replica(s) failed to execute read";
-    case CQL_ERROR_FUNCTION_FAILURE:
-        return "User Defined Function failure";
-    case CQL_ERROR_WRITE_FAILURE:
-        return "Replica(s) failed to execute write";
-    case CQL_ERROR_CDC_WRITE_FAILURE:
-        return "CDC write failure";
-    case CQL_ERROR_CAS_WRITE_UNKNOWN:
-        return "CAS write unknown";
-    case CQL_ERROR_SYNTAX:
-        return "Syntax error in CQL query";
-    case CQL_ERROR_UNAUTHORIZED:
-        return "Unauthorized";
-    case CQL_ERROR_INVALID:
-        return "Invalid query";
-    case CQL_ERROR_CONFIG:
-        return "Query invalid because of configuration issue";
-    case CQL_ERROR_ALREADY_EXISTS:
-        return "Item already exists";
-    case CQL_ERROR_UNPREPARED:
-        return "Prepared statement not found";
-    }
-    return "Unknown error";
 }
 
 /* Connection setup. */
@@ -488,10 +428,15 @@ void cass_close(struct cass_connection *c)
     base_buf_fini(&c->received);
 }
 
-static int decode_setup_error(struct cass_connection *c, struct base_arena *arena,
-                              const struct cql_message *message, struct base_err *err)
+/* Returns the error for a response that does not continue the handshake. */
+static int fail_handshake(struct cass_connection *c, struct base_arena *arena,
+                          const struct cql_message *message, struct base_err *err)
 {
     struct cql_error error;
+    if (message->opcode != CQL_OPCODE_ERROR)
+        return base_err_set(err, BASE_E_INVALID,
+                            "%s:%u sent an unexpected response during the handshake (opcode %u)",
+                            c->config.host, c->config.port, message->opcode);
     BASE_TRY(cql_get_error(arena, message->version, message->body, &error, err));
     int rc = error.code == CQL_ERROR_CREDENTIALS ? BASE_E_UNAUTHORIZED
              : error.code == CQL_ERROR_PROTOCOL  ? BASE_E_VERSION
@@ -500,24 +445,14 @@ static int decode_setup_error(struct cass_connection *c, struct base_arena *aren
                         BASE_SLICE_ARG(error.message));
 }
 
-static int unexpected_response_error(const struct cass_connection *c,
-                                     const struct cql_message *message, struct base_err *err)
-{
-    return base_err_set(err, BASE_E_INVALID,
-                        "%s:%u sent an unexpected response during the handshake (opcode %u)",
-                        c->config.host, c->config.port, message->opcode);
-}
-
 /* Sends OPTIONS to find out whether the node supports our protocol version and LZ4. A node that
  * does not support the version responds with an error in its own version. */
 static int request_options(struct cass_connection *c, struct base_arena *arena, bool *lz4,
                            struct base_err *err)
 {
     struct cql_message message = {0};
-    int rc = begin_request(c, CQL_OPCODE_OPTIONS, 0);
-    if (rc != BASE_OK)
-        return base_err_set(err, rc, "cannot allocate memory for a request");
-    rc = send_and_receive(c, BASE_OK, c->config.connect_timeout_ms, &message, err);
+    BASE_TRY(begin_request(c, CQL_OPCODE_OPTIONS, 0, err));
+    const int rc = send_and_receive(c, BASE_OK, c->config.connect_timeout_ms, &message, err);
     if (rc == BASE_E_INVALID && message.version && message.version < CQL_WIRE_VERSION_MIN)
         return base_err_set(err, BASE_E_VERSION,
                             "%s:%u is too old: it supports native protocol versions up to %u, but "
@@ -529,10 +464,8 @@ static int request_options(struct cass_connection *c, struct base_arena *arena, 
             base_err_text(err), c->config.port, c->config.ssl ? "not use" : "require");
     if (rc != BASE_OK)
         return rc;
-    if (message.opcode == CQL_OPCODE_ERROR)
-        return decode_setup_error(c, arena, &message, err);
     if (message.opcode != CQL_OPCODE_SUPPORTED)
-        return unexpected_response_error(c, &message, err);
+        return fail_handshake(c, arena, &message, err);
     struct cql_wire_entry *entries;
     size_t count;
     struct base_reader r = base_reader(message.body);
@@ -556,28 +489,20 @@ static int authenticate(struct cass_connection *c, struct base_arena *arena, str
     if (!c->config.user)
         return base_err_set(err, BASE_E_UNAUTHORIZED, "%s:%u requires a user name and password",
                             c->config.host, c->config.port);
-    base_buf_init(&token, 4096);
+    base_buf_init_in_arena(&token, arena, 4096);
     base_buf_add_u8(&token, 0);
-    base_buf_add_slice(&token, base_slice_str(c->config.user));
+    base_buf_add_str(&token, c->config.user);
     base_buf_add_u8(&token, 0);
-    base_buf_add_slice(&token, base_slice_str(c->config.password ? c->config.password : ""));
-    int rc = base_buf_end(&token);
-    if (rc == BASE_OK)
-        rc = begin_request(c, CQL_OPCODE_AUTH_RESPONSE, 0);
-    if (rc == BASE_OK) {
-        struct base_slice view = base_buf_view(&token);
-        rc = send_and_receive(c, cql_wire_put_bytes(&c->out.bytes, &view),
-                              c->config.connect_timeout_ms, &message, err);
-    } else {
-        base_err_set(err, rc, "the user name or the password is too long");
-    }
-    base_buf_fini(&token);
+    base_buf_add_str(&token, c->config.password ? c->config.password : "");
+    const int rc = base_buf_end(&token);
     if (rc != BASE_OK)
-        return rc;
-    if (message.opcode == CQL_OPCODE_ERROR)
-        return decode_setup_error(c, arena, &message, err);
+        return base_err_set(err, rc, "the user name or the password is too long");
+    const struct base_slice view = base_buf_view(&token);
+    BASE_TRY(begin_request(c, CQL_OPCODE_AUTH_RESPONSE, 0, err));
+    BASE_TRY(send_and_receive(c, cql_wire_put_bytes(&c->out.bytes, &view),
+                              c->config.connect_timeout_ms, &message, err));
     return message.opcode == CQL_OPCODE_AUTH_SUCCESS ? BASE_OK
-                                                     : unexpected_response_error(c, &message, err);
+                                                     : fail_handshake(c, arena, &message, err);
 }
 
 /* Sends STARTUP, switches to the negotiated framing and compression, and authenticates if the node
@@ -592,20 +517,14 @@ static int send_startup(struct cass_connection *c, struct base_arena *arena, boo
         {BASE_SLICE_LIT("DRIVER_NAME"), BASE_SLICE_LIT("ringlet")},
         {BASE_SLICE_LIT("DRIVER_VERSION"), BASE_SLICE_LIT(PACKAGE_VERSION)},
         {BASE_SLICE_LIT("COMPRESSION"), BASE_SLICE_LIT("lz4")}};
-    int rc = begin_request(c, CQL_OPCODE_STARTUP, 0);
-    if (rc != BASE_OK)
-        return base_err_set(err, rc, "cannot allocate memory for a request");
+    BASE_TRY(begin_request(c, CQL_OPCODE_STARTUP, 0, err));
     c->in.version = c->version;
     if (lz4 && c->version < 5) /* the response to STARTUP may already be compressed */
         c->in.compression = CQL_WIRE_LZ4;
-    rc = send_and_receive(c, cql_wire_put_string_map(&c->out.bytes, pairs, lz4 ? 4 : 3),
-                          c->config.connect_timeout_ms, &message, err);
-    if (rc != BASE_OK)
-        return rc;
-    if (message.opcode == CQL_OPCODE_ERROR)
-        return decode_setup_error(c, arena, &message, err);
+    BASE_TRY(send_and_receive(c, cql_wire_put_string_map(&c->out.bytes, pairs, lz4 ? 4 : 3),
+                              c->config.connect_timeout_ms, &message, err));
     if (message.opcode != CQL_OPCODE_READY && message.opcode != CQL_OPCODE_AUTHENTICATE)
-        return unexpected_response_error(c, &message, err);
+        return fail_handshake(c, arena, &message, err);
     c->in.segments = c->out.segments = c->version >= 5;
     c->in.compression = c->out.compression = lz4 ? CQL_WIRE_LZ4 : CQL_WIRE_PLAIN;
     c->compressed = lz4;

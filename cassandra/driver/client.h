@@ -103,8 +103,6 @@ BASE_MUST int cass_wait(struct cass_connection *const *cql, size_t count, int ti
  * returned as INVALID with the node's message. */
 BASE_MUST int cass_simple_query(struct cass_connection *c, struct base_arena *arena,
                                 const char *text, struct cass_reply *reply, struct base_err *err);
-/* Returns the description of a protocol error code, as the Python driver prints it. */
-const char *cass_error_description(int32_t code);
 
 /* Non-blocking interface. */
 

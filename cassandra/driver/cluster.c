@@ -196,7 +196,7 @@ int cass_cluster_set_metadata(struct cass_cluster *cluster, size_t contacted,
 
 /* Routing. */
 
-bool cass_route_has_tried(const struct cass_query_plan *route, size_t host)
+static bool has_tried(const struct cass_query_plan *route, size_t host)
 {
     for (size_t i = 0; i < route->tried_count; i++)
         if (route->tried[i] == host)
@@ -204,38 +204,38 @@ bool cass_route_has_tried(const struct cass_query_plan *route, size_t host)
     return false;
 }
 
-static const struct cass_replication *find_replication(const struct cass_metadata *metadata,
-                                                       struct base_slice keyspace)
+enum { REPLICAS_MAX = 32 };
+
+/* Works like cass_ring_replicas(). Returns 0 if the ring or the keyspace is unknown. */
+static size_t find_replicas(const struct cass_metadata *metadata, struct base_slice keyspace,
+                            int64_t token, uint16_t out[REPLICAS_MAX])
 {
-    size_t low = 0, high = metadata->keyspace_count;
+    size_t low = 0, high = metadata ? metadata->keyspace_count : 0;
     while (low < high) {
         size_t middle = low + (high - low) / 2;
         int order = base_slice_compare(metadata->keyspaces[middle].name, keyspace);
         if (order == 0)
-            return metadata->keyspaces[middle].replication;
+            return cass_ring_replicas(&metadata->ring, metadata->keyspaces[middle].replication,
+                                      token, out, REPLICAS_MAX);
         if (order < 0)
             low = middle + 1;
         else
             high = middle;
     }
-    return NULL;
+    return 0;
 }
 
 /* Returns a live, untried replica in the local data center, or CASS_NO_HOST. */
 static size_t next_replica(const struct cass_cluster *cluster, const struct cass_query_plan *route)
 {
-    const struct cass_metadata *metadata = cluster->metadata;
-    const struct cass_replication *replication =
-        route->has_token && metadata ? find_replication(metadata, route->keyspace) : NULL;
-    uint16_t replicas[32];
-    if (!replication)
+    uint16_t replicas[REPLICAS_MAX];
+    if (!route->has_token)
         return CASS_NO_HOST;
-    size_t count = cass_ring_replicas(&metadata->ring, replication, route->token, replicas,
-                                      BASE_COUNT(replicas));
+    const size_t count = find_replicas(cluster->metadata, route->keyspace, route->token, replicas);
     for (size_t i = 0; i < count; i++) {
         size_t at = cluster->host_by_node[replicas[(cluster->round_robin + i) % count]];
         const struct cass_host *host = &cluster->hosts[at];
-        if (host->is_up && host->is_local_dc && !cass_route_has_tried(route, at))
+        if (host->is_up && host->is_local_dc && !has_tried(route, at))
             return at;
     }
     return CASS_NO_HOST;
@@ -244,14 +244,8 @@ static size_t next_replica(const struct cass_cluster *cluster, const struct cass
 uint64_t cass_cluster_hash_down_replicas(const struct cass_cluster *cluster,
                                          struct base_slice keyspace, int64_t token)
 {
-    const struct cass_metadata *metadata = cluster->metadata;
-    const struct cass_replication *replication =
-        metadata ? find_replication(metadata, keyspace) : NULL;
-    uint16_t replicas[32];
-    if (!replication)
-        return 0;
-    size_t count =
-        cass_ring_replicas(&metadata->ring, replication, token, replicas, BASE_COUNT(replicas));
+    uint16_t replicas[REPLICAS_MAX];
+    const size_t count = find_replicas(cluster->metadata, keyspace, token, replicas);
     uint64_t hash = 0;
     for (size_t i = 0; i < count; i++) {
         const uint16_t host = cluster->host_by_node[replicas[i]];
@@ -279,7 +273,7 @@ static size_t next_round_robin(const struct cass_cluster *cluster,
     for (size_t i = 0; i < cluster->host_count; i++) {
         size_t at = (cluster->round_robin + i) % cluster->host_count;
         const struct cass_host *host = &cluster->hosts[at];
-        if (!host->is_up || cass_route_has_tried(route, at))
+        if (!host->is_up || has_tried(route, at))
             continue;
         if (!cluster->metadata || (host->is_member && host->is_local_dc == local_dc &&
                                    (local_dc || is_usable_remote_host(cluster, at))))
@@ -293,10 +287,10 @@ size_t cass_cluster_next_host(struct cass_cluster *cluster, struct cass_query_pl
     if (route->tried_count == CASS_TRIES_MAX)
         return CASS_NO_HOST;
     cluster->round_robin += route->tried_count == 0;
-    size_t host = route->has_first && cluster->hosts[route->first].is_up &&
-                          !cass_route_has_tried(route, route->first)
-                      ? route->first
-                      : next_replica(cluster, route);
+    size_t host =
+        route->has_first && cluster->hosts[route->first].is_up && !has_tried(route, route->first)
+            ? route->first
+            : next_replica(cluster, route);
     if (host == CASS_NO_HOST)
         host = next_round_robin(cluster, route, true);
     if (host == CASS_NO_HOST && cluster->remote_max && !route->is_local)
@@ -315,8 +309,7 @@ size_t cass_cluster_list_fallback_hosts(const struct cass_cluster *cluster,
         size_t at = (cluster->round_robin + i) % cluster->host_count;
         const struct cass_host *host = &cluster->hosts[at];
         if (is_eligible(cluster, host) &&
-            (!cluster->metadata || host->is_local_dc || !route->is_local) &&
-            !cass_route_has_tried(route, at))
+            (!cluster->metadata || host->is_local_dc || !route->is_local) && !has_tried(route, at))
             out[count++] = (uint16_t)at;
     }
     return count;

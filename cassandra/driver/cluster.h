@@ -99,7 +99,6 @@ size_t cass_cluster_list_fallback_hosts(const struct cass_cluster *cluster,
  * 0 if the set is empty, or if the ring or the keyspace is unknown. */
 uint64_t cass_cluster_hash_down_replicas(const struct cass_cluster *cluster,
                                          struct base_slice keyspace, int64_t token);
-bool cass_route_has_tried(const struct cass_query_plan *route, size_t host);
 
 /* Marks the host as up after a connection has been opened, and resets its backoff. */
 void cass_host_on_connected(struct cass_host *host);

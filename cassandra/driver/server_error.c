@@ -1,8 +1,81 @@
-/* The messages by which a server's errors are recognized (server_error.h). */
+/* The codes and messages by which a server's errors are recognized (server_error.h). */
 #include "cassandra/driver/server_error.h"
 
 #include <stdlib.h>
 #include <string.h>
+
+#define TIMED_OUT "Coordinator node timed out waiting for replica nodes' responses"
+
+static const struct meaning {
+    int32_t code;
+    int rc;
+    const char *description;
+} meanings[] = {
+    {CQL_ERROR_SERVER, BASE_E_INVALID, "Server error"},
+    {CQL_ERROR_PROTOCOL, BASE_E_INVALID, "Protocol error"},
+    {CQL_ERROR_CREDENTIALS, BASE_E_UNAUTHORIZED, "Bad credentials"},
+    {CQL_ERROR_UNAVAILABLE, BASE_E_UNAVAILABLE, "Unavailable exception"},
+    {CQL_ERROR_OVERLOADED, BASE_E_OVERLOADED, "Coordinator node overloaded"},
+    {CQL_ERROR_BOOTSTRAPPING, BASE_E_UNAVAILABLE, "Coordinator node is bootstrapping"},
+    {CQL_ERROR_TRUNCATE, BASE_E_TIMEOUT, "Error during truncate"},
+    {CQL_ERROR_WRITE_TIMEOUT, BASE_E_UNKNOWN, TIMED_OUT},
+    {CQL_ERROR_READ_TIMEOUT, BASE_E_TIMEOUT, TIMED_OUT},
+    {CQL_ERROR_READ_FAILURE, BASE_E_TIMEOUT, "Replica(s) failed to execute read"},
+    {CQL_ERROR_FUNCTION_FAILURE, BASE_E_INVALID, "User Defined Function failure"},
+    {CQL_ERROR_WRITE_FAILURE, BASE_E_UNKNOWN, "Replica(s) failed to execute write"},
+    {CQL_ERROR_CDC_WRITE_FAILURE, BASE_E_UNKNOWN, "CDC write failure"},
+    {CQL_ERROR_CAS_WRITE_UNKNOWN, BASE_E_UNKNOWN, "CAS write unknown"},
+    {CQL_ERROR_SYNTAX, BASE_E_SYNTAX, "Syntax error in CQL query"},
+    {CQL_ERROR_UNAUTHORIZED, BASE_E_UNAUTHORIZED, "Unauthorized"},
+    {CQL_ERROR_INVALID, BASE_E_INVALID, "Invalid query"},
+    {CQL_ERROR_CONFIG, BASE_E_CONFIG, "Query invalid because of configuration issue"},
+    {CQL_ERROR_ALREADY_EXISTS, BASE_E_EXISTS, "Item already exists"},
+    {CQL_ERROR_UNPREPARED, BASE_E_INVALID, "Prepared statement not found"},
+};
+
+static struct meaning find_meaning(int32_t code)
+{
+    for (size_t i = 0; i < BASE_COUNT(meanings); i++)
+        if (meanings[i].code == code)
+            return meanings[i];
+    return (struct meaning){code, BASE_E_INVALID, "Unknown error"};
+}
+
+const char *cass_error_description(int32_t code)
+{
+    return find_meaning(code).description;
+}
+
+int cass_translate_error(const struct cql_error *error, struct base_err *err)
+{
+    return base_err_set(err, find_meaning(error->code).rc, "%.*s", BASE_SLICE_ARG(error->message));
+}
+
+/* Timeouts and UNAVAILABLE are retried at most once. Other retryable errors move on to the next
+ * node each time. */
+enum cass_retry cass_retry(const struct cql_error *error, bool is_idempotent, unsigned retries)
+{
+    const struct cql_outcome *outcome = &error->outcome;
+    const enum cass_retry once = is_idempotent && retries == 0 ? CASS_RETRY_SAME : CASS_RETRY_NONE;
+    switch (error->code) {
+    case CQL_ERROR_BOOTSTRAPPING: /* the request was not executed */
+        return CASS_RETRY_NEXT;
+    case CQL_ERROR_UNAVAILABLE: /* not executed; the coordinator may be partitioned */
+        return retries == 0 ? CASS_RETRY_NEXT : CASS_RETRY_NONE;
+    case CQL_ERROR_OVERLOADED:
+    case CQL_ERROR_SERVER:
+    case CQL_ERROR_TRUNCATE:
+        return is_idempotent ? CASS_RETRY_NEXT : CASS_RETRY_NONE;
+    case CQL_ERROR_READ_TIMEOUT: /* the data replica was dead and is marked down by now */
+        return outcome->received >= outcome->required && !outcome->data_present ? once
+                                                                                : CASS_RETRY_NONE;
+    case CQL_ERROR_WRITE_TIMEOUT: /* the same applies to the batchlog endpoints */
+        return strcmp(cql_write_type_name(outcome->write_type), "BATCH_LOG") == 0 ? once
+                                                                                  : CASS_RETRY_NONE;
+    default:
+        return CASS_RETRY_NONE;
+    }
+}
 
 #define THRESHOLD_PREFIX "exceeds fail threshold of "
 

@@ -1,11 +1,27 @@
-/* Recognition of a server's errors by their messages. The native protocol reports all of these as
- * "Invalid", so only the text tells them apart. This is the only code that depends on a server's
- * wording, which Apache Cassandra and Ringlet share. It is pure and thread-safe. */
+/* A server's errors: their meaning, and the retry policy, which is modeled on the Java driver's
+ * DefaultRetryPolicy. The functions are pure and thread-safe. */
 #ifndef CASSANDRA_DRIVER_SERVER_ERROR_H
 #define CASSANDRA_DRIVER_SERVER_ERROR_H
 
-#include <stdint.h>
+#include "cql/wire/wire.h"
 
+/* Returns the description of a protocol error code, as the Python driver prints it. */
+const char *cass_error_description(int32_t code);
+/* Translates a native protocol error into *err and returns its BASE_E_* code. */
+int cass_translate_error(const struct cql_error *error, struct base_err *err);
+
+enum cass_retry {
+    CASS_RETRY_NONE, /* return the error to the caller */
+    CASS_RETRY_SAME, /* retry on the same node */
+    CASS_RETRY_NEXT  /* retry on another node */
+};
+/* Decides whether and where to retry after `error`. `retries` is the number of retries so far. A
+ * request is idempotent if executing it twice has the same effect as executing it once. */
+enum cass_retry cass_retry(const struct cql_error *error, bool is_idempotent, unsigned retries);
+
+/* The errors that are recognized by their messages. The native protocol reports all of these as
+ * "Invalid", so only the text tells them apart. This is the only code that depends on a server's
+ * wording, which Apache Cassandra and Ringlet share. */
 enum cass_server_error {
     CASS_ERROR_OTHER,
     CASS_ERROR_BATCH_SIZE,    /* a batch exceeds batch_size_fail_threshold */

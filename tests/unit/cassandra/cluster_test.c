@@ -7,7 +7,7 @@
 
 #include "cassandra/driver/cluster.h"
 #include "cassandra/driver/probes.h"
-#include "cassandra/driver/retry.h"
+#include "cassandra/driver/server_error.h"
 #include "cql/wire/wire.h"
 #include "tests/lib/ck.h"
 
