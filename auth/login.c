@@ -7,9 +7,7 @@
  *
  * Invariant: every login costs one bcrypt, so its duration does not reveal whether a role
  * exists. */
-#include <stdio.h>
 #include <string.h>
-#include <strings.h>
 
 #include "auth/auth_private.h"
 #include "node/cluster/cluster.h"

@@ -11,7 +11,6 @@
 #include <crypt.h>
 #include <stdio.h>
 #include <string.h>
-#include <strings.h>
 
 #include "auth/auth_private.h"
 #include "node/cluster/cluster.h"

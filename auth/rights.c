@@ -19,7 +19,6 @@
 
 #include <stdio.h>
 #include <string.h>
-#include <strings.h>
 
 #include "auth/auth_private.h"
 #include "base/log.h"

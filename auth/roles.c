@@ -10,10 +10,8 @@
  *  2. ALTER writes only the columns that it changes, so it cannot undo a concurrent change.
  *  3. Every write is a lightweight transaction, whose timestamps are raised above the stored ones.
  *     A statement that succeeds has therefore taken effect (docs/decisions/0055). */
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
-#include <strings.h>
 
 #include "auth/auth.h"
 #include "auth/auth_private.h"

@@ -15,10 +15,8 @@
  * the response is lost. The same holds for list elements (assignments.c). */
 #include <stdlib.h>
 
-#include "base/consistency.h"
 #include "cassandra/cassandra_private.h"
 #include "model/row/condition.h"
-#include "model/row/multicell.h"
 #include "model/row/mutation.h"
 #include "model/type/type.h"
 #include "node/client.h"

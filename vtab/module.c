@@ -21,8 +21,6 @@
 #include "vtab/sqlite/collation.h"
 #include "vtab/write/write.h"
 
-#include <stdio.h>
-
 /* Create and connect. */
 
 static void writer_for_each_buffer(struct vtabi_writer *writer, void (*apply)(struct base_buf *buf))

@@ -9,7 +9,6 @@
 #include <stdlib.h>
 
 #include "base/checksum.h"
-#include "net/net.h"
 
 struct cass_metadata *cass_metadata_new(void)
 {

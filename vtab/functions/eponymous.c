@@ -8,7 +8,6 @@
 #include "vtab/functions/functions.h"
 
 #include <stdio.h>
-#include <unistd.h>
 
 #include "admin/admin.h"
 #include "base/json.h"

@@ -6,7 +6,6 @@
 #include "vtab/functions/functions.h"
 #include "model/schema/sql_definition.h"
 #include "vtab/backup/backup.h"
-#include "vtab/sqlite/collation.h"
 #include "vtab/sqlite/time.h"
 
 #include <errno.h>

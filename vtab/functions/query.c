@@ -1,10 +1,7 @@
 /* CQL statements with bind values from SQL: the function ringlet_cql(text, value…), and the
  * table-valued function ringlet_query(cql, value…), which reads its result one page at a time. */
-#include "base/consistency.h"
 #include "cql/exec.h"
 #include "vtab/functions/functions.h"
-
-#include <unistd.h>
 
 #define VALUES_MAX (VTABI_ARGUMENTS_MAX - 1)
 #define PAGE_ROWS 1000

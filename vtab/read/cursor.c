@@ -22,11 +22,8 @@
  *    through its selected rows. */
 #include "vtab/read/cursor.h"
 
-#include <unistd.h>
-
 #include "base/consistency.h"
 #include "model/schema/schema.h"
-#include "model/type/key.h"
 #include "vtab/sqlite/statement.h"
 
 #define LOOKUPS_MAX 16       /* rows of a transactional table that an IN looks up together */

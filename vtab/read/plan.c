@@ -31,8 +31,6 @@
 #include "vtab/read/read.h"
 #include "vtab/sqlite/collation.h"
 
-#include <stdio.h>
-
 #define TOKEN_COLUMNS_MAX 8
 /* An index is assumed to find more rows than a partition has, even after other filters, because an
  * indexed column may have few distinct values. */

@@ -11,8 +11,6 @@
 #include "node/query/owned_tables.h"
 #include "vtab/table/table.h"
 
-#include <stdio.h>
-
 #define OPEN_ERROR_LIFETIME_US 1000000 /* a statement that runs later tries to connect again */
 
 struct vtabi_binding *vtabi_binding_acquire(struct vtabi_binding *binding)

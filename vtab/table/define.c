@@ -9,8 +9,6 @@
 #include "vtab/sqlite/collation.h"
 #include "vtab/table/table.h"
 
-#include <stdio.h>
-
 /* Reconciling the definition with the schema. */
 
 bool vtabi_can_be_sql_key(const struct model_table *schema, const struct model_column *column)

@@ -22,8 +22,6 @@
  *    end (vtab/sqlite/boundary.h). */
 #include "vtab/table/table.h"
 
-#include <unistd.h>
-
 #include "model/schema/schema.h"
 #include "vtab/sqlite/statement.h"
 

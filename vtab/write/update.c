@@ -19,7 +19,6 @@
 
 #include <limits.h>
 #include <stdio.h>
-#include <unistd.h>
 
 #include "base/consistency.h"
 #include "model/row/mutation.h"
