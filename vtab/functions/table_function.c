@@ -1,6 +1,10 @@
 /* The virtual table module that all table-valued functions share (struct vtabi_table_function). */
 #include "vtab/functions/functions.h"
 
+/* SQLite honours `omit` only for this many constraints, of which those of the WHERE clause come
+ * first. It compares each later argument with its hidden column, so a NULL rejects every row. */
+enum { OMITTED_CONSTRAINTS_MAX = 16 };
+
 struct function_table {
     sqlite3_vtab base; /* must be first */
     /* SQLite keeps the module's registration, and thus the host, until it disconnects the table. */
@@ -61,8 +65,21 @@ static int disconnect_table(sqlite3_vtab *vtab)
     return SQLITE_OK;
 }
 
+/* Returns the number of leading arguments that SQLite does not test again. */
+static int count_omitted_arguments(const sqlite3_index_info *info)
+{
+    int count = OMITTED_CONSTRAINTS_MAX;
+    for (int i = OMITTED_CONSTRAINTS_MAX; i < info->nConstraint; i++) {
+        const int argument = info->aConstraintUsage[i].argvIndex - 1;
+        if (argument >= 0 && argument < count)
+            count = argument;
+    }
+    return count;
+}
+
 /* Implements xBestIndex. A plan is accepted only if all arguments are usable. xFilter receives
- * their values in column order, and idxNum has a bit for each argument that is skipped. */
+ * their values in column order, and idxNum has a bit for each argument that is skipped. Numbered
+ * arguments cannot be skipped, so with those it is the result of count_omitted_arguments(). */
 static int choose_plan(sqlite3_vtab *vtab, sqlite3_index_info *info)
 {
     const struct vtabi_table_function *function = ((struct function_table *)vtab)->function;
@@ -92,6 +109,8 @@ static int choose_plan(sqlite3_vtab *vtab, sqlite3_index_info *info)
         else
             info->idxNum |= 1 << i;
     }
+    if (function->numbered_count)
+        info->idxNum = count_omitted_arguments(info);
     info->estimatedCost = function->estimated_cost;
     info->estimatedRows = function->estimated_rows;
     return SQLITE_OK;
@@ -153,13 +172,31 @@ static int close_cursor(sqlite3_vtab_cursor *cursor)
     return SQLITE_OK;
 }
 
-static int start_scan(sqlite3_vtab_cursor *cursor, int skipped, const char *idx_str, int argc,
+/* Returns INVALID if a numbered argument that SQLite tests again is NULL. */
+static int refuse_tested_nulls(const struct vtabi_table_function *function, int omitted_count,
+                               int argc, sqlite3_value **argv, struct base_err *err)
+{
+    const int first = function->argument_count - function->numbered_count;
+    for (int i = first; i < argc; i++)
+        if (i >= omitted_count && sqlite3_value_type(argv[i]) == SQLITE_NULL)
+            return base_err_set(
+                err, BASE_E_INVALID,
+                "%s: value %d cannot be NULL, because SQLite would discard every row: write NULL "
+                "in the statement instead of its bind marker, or use ringlet_cql",
+                function->name, i - first + 1);
+    return BASE_OK;
+}
+
+static int start_scan(sqlite3_vtab_cursor *cursor, int idx_num, const char *idx_str, int argc,
                       sqlite3_value **argv)
 {
     struct vtabi_function_cursor *c = (struct vtabi_function_cursor *)cursor;
     struct base_err err = {0};
     (void)idx_str;
     reset_cursor(c);
+    BASE_TRY(vtabi_report_status(
+        cursor->pVtab, refuse_tested_nulls(c->function, idx_num, argc, argv, &err), &err));
+    int skipped = c->function->numbered_count ? 0 : idx_num;
     for (int i = 0, at = 0; at < argc; i++) {
         if (!(skipped & 1) && !(c->arguments[i] = sqlite3_value_dup(argv[at++])))
             return SQLITE_NOMEM;
