@@ -21,7 +21,7 @@ static int join_arguments(struct base_arena *arena, int argc, const char *const 
         base_buf_add_str(&joined, argv[i]);
     }
     int rc = base_buf_end(&joined);
-    *out = base_buf_view(&joined);
+    *out = joined.len ? base_buf_view(&joined) : BASE_SLICE_LIT("");
     return rc == BASE_OK ? rc : base_err_set(err, rc, "arguments: %s", base_err_describe(rc));
 }
 
