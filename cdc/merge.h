@@ -24,7 +24,7 @@ struct cdc_change {
     /* MUTATION: one validated mutation (model/row/mutation.h). SCHEMA: the new definition as
      * CQL. */
     struct base_slice bytes;
-    /* How many events of this change precede the cursor at which the reader was opened. */
+    /* How many events of this change precede the cursor at which the merge was opened. */
     uint64_t events_delivered;
 };
 
@@ -35,7 +35,7 @@ BASE_MUST int cdci_merge_open(struct cdci_feed_port *port, struct base_uuid tabl
                               struct base_err *err);
 /* Fetches the next change, which is valid until the next call. A pass ends with CDC_CHANGE_END
  * once it has returned all changes that were applied before it began. The next call begins another
- * pass. 
+ * pass.
  *
  * Returns STALE if changes after the cursor are no longer retained, UNAVAILABLE if too many nodes
  * are unreachable, NOTFOUND if the table was dropped, and INTERRUPTED. The call may be repeated. */

@@ -1,7 +1,5 @@
 /* Describes the requests of the native protocol to the audit log (auth/audit/audit.h). */
 #include "auth/auth.h"
-
-#include "auth/auth.h"
 #include "cql/exec.h"
 #include "server/native/native_private.h"
 

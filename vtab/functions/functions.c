@@ -757,8 +757,12 @@ static void call_function(sqlite3_context *context, int argc, sqlite3_value **ar
     const struct function *function = registration->function;
     struct base_err err;
     base_err_clear(&err);
-    struct call call = {function->name, context, registration->host,
-                        argc,           argv,    .out.len_max = VTABI_BUF_MAX};
+    struct call call = {.name = function->name,
+                        .context = context,
+                        .host = registration->host,
+                        .argc = argc,
+                        .argv = argv,
+                        .out.len_max = VTABI_BUF_MAX};
     int rc = function->flags & SQLITE_DIRECTONLY ? check_caller_once(context, registration, &err)
                                                  : BASE_OK;
     if (rc == BASE_OK)
