@@ -2,7 +2,8 @@
 #include "vtab/functions/functions.h"
 
 /* SQLite honours `omit` only for this many constraints, of which those of the WHERE clause come
- * first. It compares each later argument with its hidden column, so a NULL rejects every row. */
+ * first. It evaluates a later argument again and compares it with its hidden column, so a NULL or a
+ * random value there would silently reject every row. */
 enum { OMITTED_CONSTRAINTS_MAX = 16 };
 
 struct function_table {
@@ -65,21 +66,19 @@ static int disconnect_table(sqlite3_vtab *vtab)
     return SQLITE_OK;
 }
 
-/* Returns the number of leading arguments that SQLite does not test again. */
-static int count_omitted_arguments(const sqlite3_index_info *info)
+static int refuse_argument(sqlite3_vtab *vtab, const struct vtabi_table_function *function)
 {
-    int count = OMITTED_CONSTRAINTS_MAX;
-    for (int i = OMITTED_CONSTRAINTS_MAX; i < info->nConstraint; i++) {
-        const int argument = info->aConstraintUsage[i].argvIndex - 1;
-        if (argument >= 0 && argument < count)
-            count = argument;
-    }
-    return count;
+    struct base_err err = {0};
+    base_err_set(&err, BASE_E_INVALID,
+                 "%s: SQLite supports at most %d arguments and conditions on its columns together: "
+                 "%sapply the conditions outside a MATERIALIZED common table expression",
+                 function->name, OMITTED_CONSTRAINTS_MAX,
+                 function->numbered_count ? "use ringlet_cql for more values, or " : "");
+    return vtabi_report_status(vtab, err.code, &err);
 }
 
 /* Implements xBestIndex. A plan is accepted only if all arguments are usable. xFilter receives
- * their values in column order, and idxNum has a bit for each argument that is skipped. Numbered
- * arguments cannot be skipped, so with those it is the result of count_omitted_arguments(). */
+ * their values in column order, and idxNum has a bit for each argument that is skipped. */
 static int choose_plan(sqlite3_vtab *vtab, sqlite3_index_info *info)
 {
     const struct vtabi_table_function *function = ((struct function_table *)vtab)->function;
@@ -92,6 +91,8 @@ static int choose_plan(sqlite3_vtab *vtab, sqlite3_index_info *info)
             continue;
         if (!c->usable)
             return SQLITE_CONSTRAINT;
+        if (i >= OMITTED_CONSTRAINTS_MAX)
+            return refuse_argument(vtab, function);
         usages[c->iColumn - function->result_count] = &info->aConstraintUsage[i];
     }
     /* A call that lacks the first argument must not fail, because SQLite also makes it for each
@@ -109,8 +110,6 @@ static int choose_plan(sqlite3_vtab *vtab, sqlite3_index_info *info)
         else
             info->idxNum |= 1 << i;
     }
-    if (function->numbered_count)
-        info->idxNum = count_omitted_arguments(info);
     info->estimatedCost = function->estimated_cost;
     info->estimatedRows = function->estimated_rows;
     return SQLITE_OK;
@@ -172,31 +171,13 @@ static int close_cursor(sqlite3_vtab_cursor *cursor)
     return SQLITE_OK;
 }
 
-/* Returns INVALID if a numbered argument that SQLite tests again is NULL. */
-static int refuse_tested_nulls(const struct vtabi_table_function *function, int omitted_count,
-                               int argc, sqlite3_value **argv, struct base_err *err)
-{
-    const int first = function->argument_count - function->numbered_count;
-    for (int i = first; i < argc; i++)
-        if (i >= omitted_count && sqlite3_value_type(argv[i]) == SQLITE_NULL)
-            return base_err_set(
-                err, BASE_E_INVALID,
-                "%s: value %d cannot be NULL, because SQLite would discard every row: write NULL "
-                "in the statement instead of its bind marker, or use ringlet_cql",
-                function->name, i - first + 1);
-    return BASE_OK;
-}
-
-static int start_scan(sqlite3_vtab_cursor *cursor, int idx_num, const char *idx_str, int argc,
+static int start_scan(sqlite3_vtab_cursor *cursor, int skipped, const char *idx_str, int argc,
                       sqlite3_value **argv)
 {
     struct vtabi_function_cursor *c = (struct vtabi_function_cursor *)cursor;
     struct base_err err = {0};
     (void)idx_str;
     reset_cursor(c);
-    BASE_TRY(vtabi_report_status(
-        cursor->pVtab, refuse_tested_nulls(c->function, idx_num, argc, argv, &err), &err));
-    int skipped = c->function->numbered_count ? 0 : idx_num;
     for (int i = 0, at = 0; at < argc; i++) {
         if (!(skipped & 1) && !(c->arguments[i] = sqlite3_value_dup(argv[at++])))
             return SQLITE_NOMEM;

@@ -37,13 +37,9 @@ COMMIT;
 SELECT count(*) FROM ringlet_scan('lab.written');
 -- SQLite tests the arguments after the 16th again
 SELECT count(*) FROM ringlet_query('SELECT at FROM lab."Events" WHERE kind IN (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?) LIMIT 3 ALLOW FILTERING', 1,2,3,4,5,6,7,8,9,10,11,12,13,14,15,16,17);
--- A NULL would fail that test, so it is refused. Terms of the WHERE clause count towards the 16.
-SELECT json_type(row, '$.last') FROM ringlet_query('SELECT (int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)? AS last FROM lab.written', 1,2,3,4,5,6,7,8,9,10,11,12,13,14,NULL);
-SELECT json_type(row, '$.last') FROM ringlet_query('SELECT (int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)? AS last FROM lab.written', 1,2,3,4,5,6,7,8,9,10,11,12,13,14,15,NULL);
-SELECT json_type(row, '$.last') FROM ringlet_query('SELECT (int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)? AS last FROM lab.written', 1,2,3,4,5,6,7,8,9,10,11,12,13,14,NULL) WHERE row > '';
--- Both remedies work.
-SELECT json_type(row, '$.last') FROM ringlet_query('SELECT (int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)NULL AS last FROM lab.written', 1,2,3,4,5,6,7,8,9,10,11,12,13,14,15);
-SELECT json_type(ringlet_cql('SELECT (int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)?,(int)? AS last FROM lab.written', 1,2,3,4,5,6,7,8,9,10,11,12,13,14,15,NULL), '$[0].last');
+SELECT json_array_length(ringlet_cql('SELECT at FROM lab."Events" WHERE kind IN (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?) LIMIT 3 ALLOW FILTERING', 1,2,3,4,5,6,7,8,9,10,11,12,13,14,15,16,17));
+SELECT count(*) FROM ringlet_query('SELECT at FROM lab."Events" WHERE kind IN (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?) LIMIT 3 ALLOW FILTERING', 1,2,3,4,5,6,7,8,9,10,11,12,13,14,15) WHERE row > '';
+WITH q AS MATERIALIZED (SELECT row FROM ringlet_query('SELECT at FROM lab."Events" WHERE kind IN (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?) LIMIT 3 ALLOW FILTERING', 1,2,3,4,5,6,7,8,9,10,11,12,13,14,15)) SELECT count(*) FROM q WHERE row > '';
 -- a running scan keeps its session
 .like
 SELECT ringlet_close() FROM ringlet_query('SELECT at FROM lab."Events"');
