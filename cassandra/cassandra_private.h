@@ -6,11 +6,10 @@
 #include "base/arena.h"
 #include "base/container/hash_table.h"
 #include "cassandra/cassandra.h"
-#include "cassandra/driver/client.h"
-#include "cassandra/driver/cluster.h"
 #include "cassandra/driver/control.h"
 #include "cassandra/driver/probes.h"
 #include "model/row/read.h"
+#include "node/core/core.h"
 #include "node/core/pool.h"
 #include "node/session/backend.h"
 #include "node/session/pages.h"
@@ -255,7 +254,7 @@ struct cassi_request_options {
 BASE_MUST int cassi_send(struct cassi_client *f, const struct cassi_statement *s,
                          const struct cassi_request_options *options, struct cassi_pooled **out,
                          struct base_err *err);
-/* Waits for the response to cassi_send(), retries as cassandra/driver/retry.h allows, and releases
+/* Waits for the response to cassi_send(), retries as cass_retry() allows, and releases
  * the connection in all cases. The reply is allocated in `arena`. A server error is translated into
  * *err. Returns CLOSED if the connection broke, in which case the statement may or may not have
  * been executed. */
@@ -294,8 +293,6 @@ void cassi_await_clock(const struct node *node);
 /* Maps the result of a write that was sent. Returns UNKNOWN if no response arrived, or if the first
  * connection broke (`lost`) and the retry returned UNAVAILABLE. Otherwise returns `rc`. */
 int cassi_write_outcome(int rc, bool lost, struct base_err *err);
-/* Translates a native protocol error into *err and returns its BASE_E_* code. */
-int cassi_translate_error(const struct cql_error *error, struct base_err *err);
 /* Empties the client's cache of prepared statements. */
 void cassi_clear_prepared_cache(struct cassi_client *f);
 
@@ -377,6 +374,7 @@ BASE_MUST int cassi_page_convert(struct cassi_page *rows, const struct cql_resul
                                  struct base_err *err);
 
 /* Operations of struct nodei_backend (read.c, write.c, query.c, change_logs.c). */
+extern const struct nodei_backend cassi_backend;
 BASE_MUST int cassi_call_logs(struct node_session *session, struct nodei_log_call *calls,
                               size_t count, struct base_err *err);
 BASE_MUST int cassi_fetch_log_schema(struct node_session *session, uint64_t epoch,

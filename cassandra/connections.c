@@ -13,6 +13,7 @@
 #include "cassandra/cassandra_private.h"
 #include "net/tls.h"
 #include "node/client.h"
+#include "node/core/features.h"
 
 enum {
     CONNECT_MS = 5000,
@@ -72,11 +73,6 @@ static int connect_host(struct cassi_client *f, struct cassi_pooled *conn, uint1
     return rc == BASE_E_UNAUTHORIZED ? add_remedy(f, conn->c.denial, rc, err) : rc;
 }
 
-static struct cassi_pooled *connection_of(struct nodei_pool_entry *one)
-{
-    return one ? BASE_CONTAINER(one, struct cassi_pooled, pooled) : NULL;
-}
-
 void cassi_connection_free(struct cassi_client *f, struct cassi_pooled *conn)
 {
     pthread_mutex_lock(&f->pool.mutex);
@@ -108,27 +104,30 @@ static bool matches_idle_filter(const struct nodei_pool_entry *one, const void *
            !(idle_filter->without_keyspace && conn->keyspace[0]);
 }
 
+/* Takes an idle connection, which the server may have closed, or returns NULL. */
+static struct cassi_pooled *take_pooled(struct cassi_client *f, size_t host, bool without_keyspace)
+{
+    const struct idle_filter filter = {host, without_keyspace};
+    struct nodei_pool_entry *one = nodei_pool_take(&f->pool, matches_idle_filter, &filter);
+    return one ? BASE_CONTAINER(one, struct cassi_pooled, pooled) : NULL;
+}
+
 struct cassi_pooled *cassi_connection_take_idle(struct cassi_client *f, size_t host,
                                                 bool without_keyspace)
 {
-    const struct idle_filter idle_filter = {host, without_keyspace};
     struct cassi_pooled *conn;
-    while ((conn = connection_of(nodei_pool_take(&f->pool, matches_idle_filter, &idle_filter))) !=
-               NULL &&
-           !is_still_open(conn))
+    while ((conn = take_pooled(f, host, without_keyspace)) != NULL && !is_still_open(conn))
         cassi_connection_free(f, conn);
     return conn;
 }
 
 void cassi_connection_suspect_host(struct cassi_client *f, size_t host)
 {
-    const struct idle_filter idle_filter = {host, false};
     struct cassi_pooled *conn;
     pthread_mutex_lock(&f->pool.mutex);
     cass_host_mark_down(&f->cluster.hosts[host], cassi_now_ms(f));
     pthread_mutex_unlock(&f->pool.mutex);
-    while ((conn = connection_of(nodei_pool_take(&f->pool, matches_idle_filter, &idle_filter))) !=
-           NULL)
+    while ((conn = take_pooled(f, host, false)) != NULL)
         cassi_connection_free(f, conn);
 }
 
@@ -227,7 +226,9 @@ static void init_process_state(struct cassi_client *f)
     pthread_mutex_init(&f->events_mutex, NULL);
 }
 
-void cass_backend_fork(struct node *node, enum nodei_fork_phase phase)
+/* Handles one phase of fork(). The child drops the inherited connections without disturbing the
+ * parent's use of them, and opens its own on demand. */
+static void handle_fork(struct node *node, enum nodei_fork_phase phase)
 {
     struct cassi_client *f = node->foreign;
     if (!f)
@@ -295,7 +296,9 @@ static void try_discovery(struct cassi_client *f)
         base_logf(f->node->log, BASE_LOG_WARN, "%s: %s", f->node->dir, base_err_text(&err));
 }
 
-int cass_backend_open(struct node *node, struct base_err *err)
+/* Connects to the cluster at node->location, authenticates, reads the schema and installs
+ * cassi_backend. The caller must call close_backend() even after a failure. */
+static int open_backend(struct node *node, struct base_err *err)
 {
     struct cassi_client *f = calloc(1, sizeof *f);
     if (!f)
@@ -317,14 +320,16 @@ int cass_backend_open(struct node *node, struct base_err *err)
     return BASE_OK;
 }
 
-void cass_backend_close(struct node *node)
+/* Closes all connections and frees node->foreign, which may be partly initialized or NULL. No
+ * request may be in flight. */
+static void close_backend(struct node *node)
 {
     struct cassi_client *f = node->foreign;
     struct cassi_pooled *conn;
     if (!f)
         return;
     cassi_stop_events(f);
-    while ((conn = connection_of(nodei_pool_take(&f->pool, NULL, NULL))) != NULL)
+    while ((conn = take_pooled(f, CASS_NO_HOST, false)) != NULL)
         cassi_connection_free(f, conn); /* all are idle by now */
     cassi_clear_prepared_cache(f);
     cass_cluster_fini(&f->cluster);
@@ -334,3 +339,5 @@ void cass_backend_close(struct node *node)
     free(f);
     node->foreign = NULL;
 }
+
+const struct nodei_foreign_ops cass_foreign_ops = {open_backend, handle_fork, close_backend};

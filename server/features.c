@@ -2,7 +2,6 @@
 #include "node/core/features.h"
 
 #include "admin/admin.h"
-#include "auth/audit/audit.h"
 #include "auth/auth.h"
 #include "backup/local/backup.h"
 #include "backup/local/checkpoint.h"
@@ -38,7 +37,5 @@ const struct node_features server_features = {
                .open = backup_local_open,
                .release_store = backup_checkpoints_abandon,
                .close = backup_local_close},
-    .cassandra = {.open = cass_backend_open,
-                  .fork = cass_backend_fork,
-                  .close = cass_backend_close},
+    .cassandra = &cass_foreign_ops,
 };

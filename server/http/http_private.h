@@ -8,8 +8,7 @@
 #include <sys/queue.h>
 
 #include "admin/admin.h"
-#include "auth/audit/audit.h"
-#include "auth/rights.h"
+#include "auth/auth.h"
 #include "base/bytes.h"
 #include "base/err.h"
 

@@ -18,7 +18,7 @@
  *     is bound again and retried, up to TRIES_MAX times. */
 #include "server/native/native_private.h"
 
-#include "auth/audit/audit.h"
+#include "auth/auth.h"
 #include "base/log.h"
 #include "cql/cql.h"
 #include "cql/exec.h"

@@ -232,12 +232,6 @@ int vtabi_report_status(sqlite3_vtab *vtab, int code, const struct base_err *err
     return vtabi_sqlite_code(code);
 }
 
-int vtabi_plan_without_arguments(sqlite3_index_info *info)
-{
-    info->estimatedCost = 1e30;
-    return SQLITE_OK;
-}
-
 void vtabi_fail_function(sqlite3_context *context, int code, const struct base_err *err)
 {
     sqlite3_result_error(context, base_err_message(err, code), -1);
@@ -336,9 +330,9 @@ int vtabi_prepare(sqlite3 *db, sqlite3_stmt **out, struct base_err *err, const c
     return code == SQLITE_OK ? BASE_OK : convert_error(db, err);
 }
 
-int vtabi_finalize(sqlite3 *db, sqlite3_stmt *statement, struct base_err *err)
+int vtabi_finalize(sqlite3 *db, sqlite3_stmt *statement, int rc, struct base_err *err)
 {
-    return sqlite3_finalize(statement) == SQLITE_OK ? BASE_OK : convert_error(db, err);
+    return sqlite3_finalize(statement) == SQLITE_OK || rc != BASE_OK ? rc : convert_error(db, err);
 }
 
 const char *vtabi_get_schema_name(sqlite3 *db, int i)

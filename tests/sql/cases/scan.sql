@@ -35,3 +35,13 @@ SELECT count(*) FROM ringlet_scan('lab.written');
 SELECT count(*) > 0 FROM ringlet_scan('lab."Events"');
 COMMIT;
 SELECT count(*) FROM ringlet_scan('lab.written');
+-- SQLite tests the arguments after the 16th again
+SELECT count(*) FROM ringlet_query('SELECT at FROM lab."Events" WHERE kind IN (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?) LIMIT 3 ALLOW FILTERING', 1,2,3,4,5,6,7,8,9,10,11,12,13,14,15,16,17);
+SELECT json_array_length(ringlet_cql('SELECT at FROM lab."Events" WHERE kind IN (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?) LIMIT 3 ALLOW FILTERING', 1,2,3,4,5,6,7,8,9,10,11,12,13,14,15,16,17));
+SELECT count(*) FROM ringlet_query('SELECT at FROM lab."Events" WHERE kind IN (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?) LIMIT 3 ALLOW FILTERING', 1,2,3,4,5,6,7,8,9,10,11,12,13,14,15) WHERE row > '';
+WITH q AS MATERIALIZED (SELECT row FROM ringlet_query('SELECT at FROM lab."Events" WHERE kind IN (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?) LIMIT 3 ALLOW FILTERING', 1,2,3,4,5,6,7,8,9,10,11,12,13,14,15)) SELECT count(*) FROM q WHERE row > '';
+-- a running scan keeps its session
+.like
+SELECT ringlet_close() FROM ringlet_query('SELECT at FROM lab."Events"');
+.like
+SELECT ringlet_close() FROM ringlet_scan('lab."Events"');
