@@ -63,6 +63,12 @@ void base_buf_init(struct base_buf *buf, size_t len_max);
 /* Initializes a buffer whose data lives as long as `arena`. Outgrown allocations remain in the
  * arena, and base_buf_fini() frees nothing. Do not use base_buf_take() on such a buffer. */
 void base_buf_init_in_arena(struct base_buf *buf, struct base_arena *arena, size_t len_max);
+/* Returns an empty buffer that uses `bytes` as its storage and cannot grow. Do not pass it to
+ * base_buf_fini() or base_buf_take(). */
+static inline struct base_buf base_buf_fixed(void *bytes, size_t size)
+{
+    return (struct base_buf){.data = (uint8_t *)bytes, .cap = size, .len_max = size};
+}
 /* Frees the data and leaves an empty buffer with the same limit. */
 void base_buf_fini(struct base_buf *buf);
 /* Ensures capacity for `extra` more bytes without changing `len`. Fails with NOMEM or LIMIT. */

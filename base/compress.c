@@ -38,9 +38,7 @@ int base_compress(enum base_compressor compressor, int level, struct base_slice 
     size_t capacity = max_compressed_size(compressor, in.len);
     if (capacity == 0)
         return BASE_E_LIMIT;
-    int rc = base_buf_reserve(out, capacity);
-    if (rc)
-        return rc;
+    BASE_TRY(base_buf_reserve(out, capacity));
     const char *from = in.len ? (const char *)in.data : "";
     char *to = (char *)out->data + out->len;
     size_t len = 0;

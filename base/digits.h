@@ -10,8 +10,6 @@
  * Infinity or -Infinity. `text` must hold 32 bytes. */
 size_t basei_double_print(double v, char *text);
 size_t basei_float_print(float v, char *text);
-/* Writes NaN, Infinity or -Infinity for a non-finite `v` and returns the length. */
-size_t basei_nonfinite_print(double v, char *text);
 /* Returns the "C" locale, which the caller need not free. */
 locale_t basei_c_locale(void);
 

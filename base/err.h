@@ -66,7 +66,7 @@ enum base_error {
 
 /* Evaluates a call once and, if it fails, returns its code from the calling function. A function
  * must not use it while it holds something that it has to release. It also serves for SQLite's
- * codes, because SQLITE_OK is zero too. */
+ * and LMDB's codes, because they use zero for success too. */
 #define BASE_TRY(...)                                                                              \
     do {                                                                                           \
         const int try_rc = (__VA_ARGS__);                                                          \
@@ -90,6 +90,14 @@ enum base_outcome base_err_outcome(int code);
 /* Sets `err` and returns `code`, which must not be BASE_OK, so that a caller can write
  * `return base_err_set(…)`. The arguments may point into the current text of `err`. */
 int base_err_set(struct base_err *err, int code, const char *fmt, ...) BASE_PRINTF(3, 4);
+/* Returns `code`. Unless it is BASE_OK, also sets `err` to "<what>: <description of the code>".
+ * This is for the result of a function that has no `err` parameter. */
+static inline int base_err_explain(struct base_err *err, int code, const char *what)
+{
+    if (BASE_UNLIKELY(code != BASE_OK))
+        base_err_set(err, code, "%s: %s", what, base_err_describe(code));
+    return code;
+}
 /* Sets `err` to "<what>: out of memory" and returns NOMEM. If `what` is NULL, omits the prefix. */
 int base_err_no_memory(struct base_err *err, const char *what);
 /* Prepends "<context>: " to the message and returns `code`. For example: `return base_err_wrap(err,

@@ -59,11 +59,11 @@ static bool parse_hex4(const uint8_t *p, unsigned *out)
     return true;
 }
 
-static int scan_string(struct base_json_reader *r, struct base_json_token *token,
-                       struct base_err *err)
+static int scan_string(struct base_json_reader *r, enum base_json_kind kind,
+                       struct base_json_token *token, struct base_err *err)
 {
     const uint8_t *from = ++r->p;
-    token->escaped = false;
+    token->kind = kind;
     for (;; r->p++) {
         if (r->p >= r->end)
             return syntax_error(r, "a closing quote", err);
@@ -144,45 +144,22 @@ static int scan_literal(struct base_json_reader *r, const char *word, enum base_
 static int scan_value(struct base_json_reader *r, struct base_json_token *token,
                       struct base_err *err)
 {
-    int rc;
-    switch (r->p < r->end ? *r->p : 0) {
-    case '{':
-    case '[':
-        token->kind = *r->p == '{' ? BASE_JSON_OBJECT : BASE_JSON_ARRAY;
+    const uint8_t c = r->p < r->end ? *r->p : 0;
+    if (c == '{' || c == '[') {
+        token->kind = c == '{' ? BASE_JSON_OBJECT : BASE_JSON_ARRAY;
         token->text = base_slice(r->p++, 1);
-        return open_level(r, token->kind == BASE_JSON_OBJECT, err);
-    case '"':
-        token->kind = BASE_JSON_STRING;
-        rc = scan_string(r, token, err);
-        break;
-    case 't':
-        rc = scan_literal(r, "true", BASE_JSON_TRUE, token, err);
-        break;
-    case 'f':
-        rc = scan_literal(r, "false", BASE_JSON_FALSE, token, err);
-        break;
-    case 'n':
-        rc = scan_literal(r, "null", BASE_JSON_NULL, token, err);
-        break;
-    case '-':
-    case '0':
-    case '1':
-    case '2':
-    case '3':
-    case '4':
-    case '5':
-    case '6':
-    case '7':
-    case '8':
-    case '9':
-        rc = scan_number(r, token, err);
-        break;
-    default:
-        return syntax_error(r, "a value", err);
+        return open_level(r, c == '{', err);
     }
-    if (rc == BASE_OK)
-        finish_value(r);
-    return rc;
+    finish_value(r);
+    if (c == '"')
+        return scan_string(r, BASE_JSON_STRING, token, err);
+    if (c == '-' || (c >= '0' && c <= '9'))
+        return scan_number(r, token, err);
+    if (c == 't')
+        return scan_literal(r, "true", BASE_JSON_TRUE, token, err);
+    if (c == 'f')
+        return scan_literal(r, "false", BASE_JSON_FALSE, token, err);
+    return scan_literal(r, "null", BASE_JSON_NULL, token, err);
 }
 
 /* Scans a member name and the colon after it. */
@@ -190,8 +167,7 @@ static int scan_key(struct base_json_reader *r, struct base_json_token *token, s
 {
     if (r->p >= r->end || *r->p != '"')
         return syntax_error(r, "a quoted member name", err);
-    token->kind = BASE_JSON_KEY;
-    BASE_TRY(scan_string(r, token, err));
+    BASE_TRY(scan_string(r, BASE_JSON_KEY, token, err));
     while (r->p < r->end && strchr(" \t\r\n", *r->p) && *r->p)
         r->p++;
     if (r->p >= r->end || *r->p != ':')
@@ -267,20 +243,13 @@ int base_json_value(struct base_json_reader *r, const struct base_json_token *to
 
 static int put_utf8(struct base_buf *out, unsigned c)
 {
-    uint8_t b[4];
-    size_t n;
-    if (c < 0x80) {
-        b[0] = (uint8_t)c, n = 1;
-    } else if (c < 0x800) {
-        b[0] = (uint8_t)(0xc0 | c >> 6), b[1] = (uint8_t)(0x80 | (c & 63)), n = 2;
-    } else if (c < 0x10000) {
-        b[0] = (uint8_t)(0xe0 | c >> 12), b[1] = (uint8_t)(0x80 | (c >> 6 & 63)),
-        b[2] = (uint8_t)(0x80 | (c & 63)), n = 3;
-    } else {
-        b[0] = (uint8_t)(0xf0 | c >> 18), b[1] = (uint8_t)(0x80 | (c >> 12 & 63));
-        b[2] = (uint8_t)(0x80 | (c >> 6 & 63)), b[3] = (uint8_t)(0x80 | (c & 63)), n = 4;
-    }
-    return base_buf_put(out, b, n);
+    static const uint8_t first_bits[] = {0x00, 0xc0, 0xe0, 0xf0};
+    const int following = (c >= 0x80) + (c >= 0x800) + (c >= 0x10000);
+    uint8_t bytes[4];
+    for (int i = following; i > 0; i--, c >>= 6)
+        bytes[i] = (uint8_t)(0x80 | (c & 63));
+    bytes[0] = (uint8_t)(first_bits[following] | c);
+    return base_buf_put(out, bytes, (size_t)following + 1);
 }
 
 /* Decodes the \u escape whose digits start at `p` and returns the position after it. Combines a
@@ -363,16 +332,14 @@ int base_json_walk_next(struct base_json_walk *walk, bool *more, struct base_err
     }
     if (token.kind == BASE_JSON_OBJECT_END || token.kind == BASE_JSON_ARRAY_END)
         return BASE_OK;
-    int rc = BASE_OK;
     if (token.kind == BASE_JSON_KEY) {
         walk->key = token;
-        rc = base_json_next(&walk->reader, &token, err);
+        BASE_TRY(base_json_next(&walk->reader, &token, err));
     }
     walk->first = token;
-    if (rc == BASE_OK)
-        rc = base_json_value(&walk->reader, &token, &walk->value, err);
-    *more = rc == BASE_OK;
-    return rc;
+    BASE_TRY(base_json_value(&walk->reader, &token, &walk->value, err));
+    *more = true;
+    return BASE_OK;
 }
 
 struct base_slice base_json_member(struct base_slice json, const char *key)

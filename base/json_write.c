@@ -64,10 +64,10 @@ int base_json_put_string(struct base_buf *out, struct base_slice text)
         while (p < end && *p >= 0x20 && *p != '"' && *p != '\\' && (n = utf8_len(p, end)) > 0)
             p += n;
         BASE_TRY(base_buf_put(out, plain, (size_t)(p - plain)));
-        if (p < end)
-            BASE_TRY(n == 0 ? base_buf_put(out, "\xef\xbf\xbd", 3) : put_escaped(out, *p));
-        if (p < end)
-            p++;
+        if (p == end)
+            break;
+        BASE_TRY(n == 0 ? base_buf_put(out, "\xef\xbf\xbd", 3) : put_escaped(out, *p));
+        p++;
     }
     return base_buf_put_u8(out, '"');
 }
@@ -190,12 +190,9 @@ void base_json_u64(struct base_json_writer *w, const char *key, uint64_t value)
 
 void base_json_double(struct base_json_writer *w, const char *key, double value)
 {
-    char text[32];
-    if (!isfinite(value)) {
-        base_json_null(w, key);
-        return;
-    }
-    basei_double_print(value, text); /* independent of the host process's locale */
+    char text[32] = "null";
+    if (isfinite(value))
+        basei_double_print(value, text); /* independent of the host process's locale */
     put_text(w, key, text);
 }
 

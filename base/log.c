@@ -5,7 +5,6 @@
  * each recompute `levels`, and repeat that until they see no further change. */
 #include "base/log.h"
 
-#include <math.h>
 #include <stdarg.h>
 #include <stdatomic.h>
 #include <stdio.h>

@@ -5,27 +5,23 @@
 
 #define NAMES_BYTES_MAX ((size_t)1 << 30)
 
-struct collector {
-    struct base_listing *listing;
-    int rc;
-};
-
 static int add_name(void *ctx, const char *name)
 {
-    struct collector *collector = ctx;
-    collector->listing->count++;
-    return collector->rc = base_buf_put(&collector->listing->names, name, strlen(name) + 1);
+    struct base_listing *listing = ctx;
+    listing->count++;
+    base_buf_add(&listing->names, name, strlen(name) + 1);
+    return listing->names.failure;
 }
 
 int base_listing_read(struct base_fs *fs, const char *path, struct base_listing *out,
                       struct base_err *err)
 {
-    struct collector collector = {.listing = out};
     *out = (struct base_listing){0};
     base_buf_init(&out->names, NAMES_BYTES_MAX);
-    int rc = base_fs_list(fs, path, add_name, &collector, err);
-    if (collector.rc != BASE_OK)
-        rc = base_err_set(err, collector.rc, "list %s: %s", path, base_err_describe(collector.rc));
+    int rc = base_fs_list(fs, path, add_name, out, err);
+    const int failure = base_buf_end(&out->names);
+    if (failure != BASE_OK)
+        rc = base_err_set(err, failure, "list %s: %s", path, base_err_describe(failure));
     if (rc != BASE_OK)
         base_listing_fini(out);
     return rc;
