@@ -36,6 +36,30 @@ static int report_corrupt(struct base_slice key, struct base_err *err)
                         BASE_SLICE_ARG(key));
 }
 
+/* Reads a value that consists of `count` little-endian numbers. Leaves `numbers` unchanged on
+ * failure. */
+static int read_numbers(struct cat_catalog *cat, struct base_slice key, uint64_t *numbers,
+                        size_t count, struct base_err *err)
+{
+    uint8_t bytes[64];
+    struct base_buf value = base_buf_fixed(bytes, sizeof bytes);
+    BASE_TRY(cat->ops->get(cat, key, &value, err));
+    if (value.len != 8 * count)
+        return report_corrupt(key, err);
+    for (size_t i = 0; i < count; i++)
+        numbers[i] = base_get_le64(bytes + 8 * i);
+    return BASE_OK;
+}
+
+/* Returns `rc`, but turns the error `expected` into success and clears its message. */
+static int ignore_error(int rc, int expected, struct base_err *err)
+{
+    if (rc != expected)
+        return rc;
+    base_err_clear(err);
+    return BASE_OK;
+}
+
 /* Builds the key "local/NAME" in `out` and returns it. */
 static struct base_slice local_key(char out[KEY_LEN_MAX], const char *name)
 {
@@ -48,41 +72,33 @@ static struct base_slice local_key(char out[KEY_LEN_MAX], const char *name)
 
 int cat_identity_get(struct cat_catalog *cat, struct cat_identity *out, struct base_err *err)
 {
-    struct base_buf value;
-    base_buf_init(&value, 4096);
+    uint8_t bytes[4096];
+    struct base_buf value = base_buf_fixed(bytes, sizeof bytes);
     *out = (struct cat_identity){0};
-    int rc = cat->ops->get(cat, key_identity, &value, err);
-    if (rc == BASE_OK) {
-        struct base_reader in = base_reader(base_buf_view(&value));
-        struct base_slice host = {0}, name = {0};
-        uint8_t version;
-        struct cat_identity id = {0};
-        if (base_get_u8(&in, &version) && version > IDENTITY_VERSION)
-            rc =
-                base_err_set(err, BASE_E_VERSION,
-                             "catalog: key identity: unsupported format version %u (supported: %d)",
-                             (unsigned)version, IDENTITY_VERSION);
-        else if (!base_get_raw(&in, sizeof id.host_id.b, &host) ||
-                 !base_get_u32le(&in, &id.generation) || !base_get_u32le(&in, &id.format_version) ||
-                 !base_get_bytes(&in, &name) || name.len >= sizeof id.cluster_name ||
-                 base_reader_left(&in))
-            rc = report_corrupt(key_identity, err);
-        if (rc == BASE_OK) {
-            memcpy(id.host_id.b, host.data, sizeof id.host_id.b);
-            if (name.len)
-                memcpy(id.cluster_name, name.data, name.len);
-            *out = id;
-        }
-    }
-    base_buf_fini(&value);
-    return rc;
+    BASE_TRY(cat->ops->get(cat, key_identity, &value, err));
+    struct base_reader in = base_reader(base_buf_view(&value));
+    struct base_slice host, name;
+    uint8_t version;
+    struct cat_identity id = {0};
+    if (base_get_u8(&in, &version) && version > IDENTITY_VERSION)
+        return base_err_set(err, BASE_E_VERSION,
+                            "catalog: key identity: unsupported format version %u (supported: %d)",
+                            (unsigned)version, IDENTITY_VERSION);
+    if (!base_get_raw(&in, sizeof id.host_id.b, &host) || !base_get_u32le(&in, &id.generation) ||
+        !base_get_u32le(&in, &id.format_version) || !base_get_bytes(&in, &name) ||
+        name.len >= sizeof id.cluster_name || base_reader_left(&in))
+        return report_corrupt(key_identity, err);
+    memcpy(id.host_id.b, host.data, sizeof id.host_id.b);
+    memcpy(id.cluster_name, name.data, name.len);
+    *out = id;
+    return BASE_OK;
 }
 
 int cat_identity_put(struct cat_catalog *cat, const struct cat_identity *identity,
                      struct base_err *err)
 {
-    struct base_buf value;
-    base_buf_init(&value, 4096);
+    uint8_t bytes[4096];
+    struct base_buf value = base_buf_fixed(bytes, sizeof bytes);
     size_t name_len = strnlen(identity->cluster_name, sizeof identity->cluster_name);
     BASE_ASSERT(name_len < sizeof identity->cluster_name);
     base_buf_add_u8(&value, IDENTITY_VERSION);
@@ -90,14 +106,9 @@ int cat_identity_put(struct cat_catalog *cat, const struct cat_identity *identit
     base_buf_add_le32(&value, identity->generation);
     base_buf_add_le32(&value, identity->format_version);
     base_buf_add_bytes(&value, base_slice(identity->cluster_name, name_len));
-    int rc = base_buf_end(&value);
-    if (rc != BASE_OK)
-        rc = base_err_set(err, rc, "catalog: identity: %s", base_err_describe(rc));
-    else
-        rc = cat->ops->write(
-            cat, &(struct cat_pair){.key = key_identity, .value = base_buf_view(&value)}, 1, err);
-    base_buf_fini(&value);
-    return rc;
+    BASE_TRY(base_err_explain(err, base_buf_end(&value), "catalog: identity"));
+    const struct cat_pair pair = {.key = key_identity, .value = base_buf_view(&value)};
+    return cat->ops->write(cat, &pair, 1, err);
 }
 
 /* The metadata log and the resulting schema. */
@@ -113,20 +124,8 @@ static struct base_slice log_key(uint8_t out[LOG_KEY_LEN], uint64_t epoch)
 /* Reads the epoch of the last log entry, which is 0 in a new catalog. */
 static int read_last_epoch(struct cat_catalog *cat, uint64_t *epoch, struct base_err *err)
 {
-    struct base_buf value;
-    base_buf_init(&value, 64);
     *epoch = 0;
-    int rc = cat->ops->get(cat, key_epoch, &value, err);
-    if (rc == BASE_E_NOTFOUND) {
-        base_err_clear(err);
-        rc = BASE_OK;
-    } else if (rc == BASE_OK && value.len != 8) {
-        rc = report_corrupt(key_epoch, err);
-    } else if (rc == BASE_OK) {
-        *epoch = base_get_le64(value.data);
-    }
-    base_buf_fini(&value);
-    return rc;
+    return ignore_error(read_numbers(cat, key_epoch, epoch, 1, err), BASE_E_NOTFOUND, err);
 }
 
 static int report_stale(uint64_t epoch, uint64_t last, struct base_err *err)
@@ -154,26 +153,17 @@ static int sum_value_size(void *ctx, struct base_slice key, struct base_slice va
 static int read_retained_range(struct cat_catalog *cat, uint64_t last, struct retained *out,
                                struct base_err *err)
 {
-    struct base_buf value;
-    base_buf_init(&value, 64);
-    *out = (struct retained){0};
-    int rc = cat->ops->get(cat, key_retained, &value, err);
-    if (rc == BASE_OK && value.len != 16)
-        rc = report_corrupt(key_retained, err);
-    else if (rc == BASE_OK)
-        *out = (struct retained){base_get_le64(value.data), base_get_le64(value.data + 8)};
-    else if (rc == BASE_E_NOTFOUND) {
+    uint64_t numbers[2] = {0};
+    int rc = read_numbers(cat, key_retained, numbers, 2, err);
+    *out = (struct retained){numbers[0], numbers[1]};
+    if (rc == BASE_E_NOTFOUND) {
         base_err_clear(err);
         out->first = 1;
         rc = cat->ops->scan(cat, base_slice("log/", 4), sum_value_size, &out->bytes, err);
-        if (rc == BASE_E_CORRUPT) {
-            base_err_clear(err);
-            rc = BASE_OK;
-        }
+        rc = ignore_error(rc, BASE_E_CORRUPT, err);
     }
     if (rc == BASE_OK && (out->first == 0 || out->first > last + 1))
         rc = report_corrupt(key_retained, err);
-    base_buf_fini(&value);
     return rc;
 }
 
@@ -221,8 +211,7 @@ static int log_write_init(struct log_write *w, const struct model_schema *schema
     w->pairs = calloc(deletions + 8, sizeof *w->pairs);
     w->keys = calloc(deletions + 1, sizeof *w->keys);
     int rc = w->pairs && w->keys ? model_schema_encode(schema, &w->schema) : BASE_E_NOMEM;
-    if (rc != BASE_OK)
-        return base_err_set(err, rc, "catalog: schema: %s", base_err_describe(rc));
+    BASE_TRY(base_err_explain(err, rc, "catalog: schema"));
     base_put_le64(w->epoch, schema->epoch);
     w->pairs[w->count++] = (struct cat_pair){.key = key_epoch, .value = base_slice(w->epoch, 8)};
     w->pairs[w->count++] = (struct cat_pair){.key = key_schema, .value = base_buf_view(&w->schema)};
@@ -329,33 +318,31 @@ int cat_ring_load(struct cat_catalog *cat, struct base_buf *out, struct base_err
 int cat_schema_load(struct cat_catalog *cat, struct model_schema **out, struct base_err *err)
 {
     struct base_buf value;
-    uint64_t last = 0;
-    base_buf_init(&value, SCHEMA_LEN_MAX);
+    uint64_t last;
     *out = NULL;
-    int rc = read_last_epoch(cat, &last, err);
-    if (rc == BASE_OK && last == 0) {
+    BASE_TRY(read_last_epoch(cat, &last, err));
+    if (last == 0) {
         *out = model_schema_new();
-        rc = *out ? BASE_OK : base_err_no_memory(err, "schema");
-    } else if (rc == BASE_OK) {
-        rc = cat->ops->get(cat, key_schema, &value, err);
-        if (rc == BASE_E_NOTFOUND)
-            rc = base_err_set(
-                err, BASE_E_CORRUPT,
-                "catalog: key schema is missing, but the metadata log is at epoch %llu",
-                (unsigned long long)last);
-        if (rc == BASE_OK) {
-            rc = model_schema_decode(base_buf_view(&value), out, err);
-            if (rc != BASE_OK)
-                rc = base_err_wrap(err, rc, "catalog: key schema");
-        }
-        if (rc == BASE_OK && (*out)->epoch != last) {
-            rc = base_err_set(
-                err, BASE_E_CORRUPT,
-                "catalog: key schema is at epoch %llu, but the metadata log is at epoch %llu",
-                (unsigned long long)(*out)->epoch, (unsigned long long)last);
-            model_schema_release(*out);
-            *out = NULL;
-        }
+        return *out ? BASE_OK : base_err_no_memory(err, "schema");
+    }
+    base_buf_init(&value, SCHEMA_LEN_MAX);
+    int rc = cat->ops->get(cat, key_schema, &value, err);
+    if (rc == BASE_E_NOTFOUND)
+        rc = base_err_set(err, BASE_E_CORRUPT,
+                          "catalog: key schema is missing, but the metadata log is at epoch %llu",
+                          (unsigned long long)last);
+    if (rc == BASE_OK) {
+        rc = model_schema_decode(base_buf_view(&value), out, err);
+        if (rc != BASE_OK)
+            rc = base_err_wrap(err, rc, "catalog: key schema");
+    }
+    if (rc == BASE_OK && (*out)->epoch != last) {
+        rc = base_err_set(
+            err, BASE_E_CORRUPT,
+            "catalog: key schema is at epoch %llu, but the metadata log is at epoch %llu",
+            (unsigned long long)(*out)->epoch, (unsigned long long)last);
+        model_schema_release(*out);
+        *out = NULL;
     }
     base_buf_fini(&value);
     return rc;
@@ -381,27 +368,16 @@ int cat_local_put(struct cat_catalog *cat, const char *name, struct base_slice v
 int cat_local_get_i64(struct cat_catalog *cat, const char *name, int64_t *out, struct base_err *err)
 {
     char text[KEY_LEN_MAX];
-    struct base_slice key = local_key(text, name);
-    struct base_buf value;
-    base_buf_init(&value, 64);
     *out = 0;
-    int rc = cat->ops->get(cat, key, &value, err);
-    if (rc == BASE_OK && value.len != 8)
-        rc = report_corrupt(key, err);
-    if (rc == BASE_OK)
-        *out = (int64_t)base_get_le64(value.data);
-    base_buf_fini(&value);
-    return rc;
+    return read_numbers(cat, local_key(text, name), (uint64_t *)out, 1, err);
 }
 
 int cat_local_put_i64(struct cat_catalog *cat, const char *name, int64_t value,
                       struct base_err *err)
 {
-    char text[KEY_LEN_MAX];
     uint8_t number[8];
     base_put_le64(number, (uint64_t)value);
-    struct cat_pair pair = {.key = local_key(text, name), .value = base_slice(number, 8)};
-    return cat->ops->write(cat, &pair, 1, err);
+    return cat_local_put(cat, name, base_slice(number, 8), err);
 }
 
 /* Copying. An export is a sequence of keys and values, each with its length. */

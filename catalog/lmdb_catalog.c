@@ -52,8 +52,8 @@ struct lmdb_catalog {
     struct stat validated;     /* the data file when it was last known to be valid */
     size_t map_size, map_size_max;      /* guarded by `map_lock` */
     _Atomic off_t size_at_last_reserve; /* the file's size when reserve_space last succeeded */
-    char *dir;                          /* for messages */
     struct stat opened_dir;             /* `dir` when the catalog was opened */
+    char dir[];                         /* for messages */
 };
 
 static const struct base_slice key_format = {(const uint8_t *)"format", 6};
@@ -253,10 +253,8 @@ static int grow_map(struct lmdb_catalog *c, size_t seen_map_size)
 static int open_database(struct lmdb_catalog *c)
 {
     MDB_txn *txn;
-    int mdb = mdb_txn_begin(c->env, NULL, MDB_RDONLY, &txn);
-    if (mdb)
-        return mdb;
-    mdb = mdb_dbi_open(txn, NULL, 0, &c->dbi);
+    BASE_TRY(mdb_txn_begin(c->env, NULL, MDB_RDONLY, &txn));
+    int mdb = mdb_dbi_open(txn, NULL, 0, &c->dbi);
     if (mdb == 0)
         return mdb_txn_commit(txn);
     mdb_txn_abort(txn);
@@ -284,20 +282,19 @@ static int allocate_lock_file(const struct lmdb_catalog *c)
     return errnum;
 }
 
-/* Opens the environment's files and sets FD_CLOEXEC on data.mdb. LMDB leaves that descriptor open
- * across exec, which would give every program that the application starts write access to the
- * catalog. Returns an LMDB code. */
+/* Creates the environment, opens its files and sets FD_CLOEXEC on data.mdb. LMDB leaves that
+ * descriptor open across exec, which would give every program that the application starts write
+ * access to the catalog. Returns an LMDB code. The caller closes c->env, even after a failure. */
 static int open_files(struct lmdb_catalog *c)
 {
     mdb_filehandle_t fd;
-    int mdb = allocate_lock_file(c);
-    if (mdb == 0)
-        mdb = mdb_env_open(c->env, c->dir, MDB_NOTLS, 0600);
-    if (mdb == 0)
-        mdb = mdb_env_get_fd(c->env, &fd);
-    if (mdb == 0 && fcntl(fd, F_SETFD, FD_CLOEXEC) != 0)
-        mdb = errno;
-    return mdb;
+    BASE_ASSERT(!c->env);
+    BASE_TRY(mdb_env_create(&c->env));
+    BASE_TRY(mdb_env_set_mapsize(c->env, c->map_size));
+    BASE_TRY(allocate_lock_file(c));
+    BASE_TRY(mdb_env_open(c->env, c->dir, MDB_NOTLS, 0600));
+    BASE_TRY(mdb_env_get_fd(c->env, &fd));
+    return fcntl(fd, F_SETFD, FD_CLOEXEC) == 0 ? 0 : errno;
 }
 
 /* Reopens the environment, or leaves `env` NULL on failure. After a failed write of a meta page,
@@ -314,11 +311,7 @@ static int reopen_env(struct lmdb_catalog *c)
     if (c->env)
         mdb_env_close(c->env);
     c->env = NULL;
-    int mdb = check_entries(c, NULL) == BASE_OK ? mdb_env_create(&c->env) : MDB_INVALID;
-    if (mdb == 0)
-        mdb = mdb_env_set_mapsize(c->env, c->map_size);
-    if (mdb == 0)
-        mdb = open_files(c);
+    int mdb = check_entries(c, NULL) == BASE_OK ? open_files(c) : MDB_INVALID;
     if (mdb == 0)
         mdb = open_database(c);
     if (mdb && c->env) {
@@ -366,11 +359,7 @@ static int lmdb_get(struct cat_catalog *cat, struct base_slice key, struct base_
     MDB_val k = {key.len, (void *)(uintptr_t)key.data}, v;
     struct base_slice value = {0};
     mdb = mdb_get(txn, c->dbi, &k, &v);
-    int rc = BASE_OK;
-    if (mdb)
-        rc = fail(c, key, mdb, err);
-    else
-        rc = verify_value(c, key, v, &value, err);
+    int rc = mdb ? fail(c, key, mdb, err) : verify_value(c, key, v, &value, err);
     if (rc == BASE_OK) {
         rc = base_buf_put_slice(out, value);
         if (rc != BASE_OK)
@@ -391,9 +380,7 @@ static int put_pair(struct lmdb_catalog *c, MDB_txn *txn, const struct cat_pair 
         return mdb == MDB_NOTFOUND ? 0 : mdb;
     }
     v = (MDB_val){CHECKSUM_LEN + pair->value.len, NULL};
-    int mdb = mdb_put(txn, c->dbi, &k, &v, MDB_RESERVE | (pair->must_be_new ? MDB_NOOVERWRITE : 0));
-    if (mdb)
-        return mdb;
+    BASE_TRY(mdb_put(txn, c->dbi, &k, &v, MDB_RESERVE | (pair->must_be_new ? MDB_NOOVERWRITE : 0)));
     uint8_t *p = v.mv_data;
     base_put_le64(p, checksum(pair->key, pair->value.data, pair->value.len));
     if (pair->value.len)
@@ -407,9 +394,8 @@ static int try_write(struct lmdb_catalog *c, const struct cat_pair *pairs, size_
                      struct base_slice *at, size_t *seen_map_size)
 {
     MDB_txn *txn;
-    int mdb = begin_txn(c, 0, &txn);
-    if (mdb)
-        return mdb;
+    BASE_TRY(begin_txn(c, 0, &txn));
+    int mdb = 0;
     *seen_map_size = c->map_size;
     for (size_t i = 0; i < n && mdb == 0; i++) {
         *at = pairs[i].key;
@@ -478,10 +464,9 @@ static int write_pairs(struct lmdb_catalog *c, const struct cat_pair *pairs, siz
             reserve_space(c);
         if (mdb == EIO)
             mdb = explain_io_error(c);
-        if (mdb == MDB_MAP_FULL)
-            mdb = grow_map(c, seen_map_size);
-        else
+        if (mdb != MDB_MAP_FULL)
             return mdb == 0 ? BASE_OK : fail(c, at, mdb, err);
+        mdb = grow_map(c, seen_map_size);
         if (mdb)
             return fail_env(c, "grow", mdb, err);
     }
@@ -544,7 +529,6 @@ static void lmdb_close(struct cat_catalog *cat)
         mdb_env_close(c->env);
     pthread_rwlock_destroy(&c->map_lock);
     pthread_mutex_destroy(&c->file_lock);
-    free(c->dir);
     free(c);
 }
 
@@ -566,16 +550,11 @@ static int sync_dir(const char *dir)
  * durable. */
 static int sync_names(const struct lmdb_catalog *c, struct base_err *err)
 {
+    char parent[PATH_MAX]; /* check_entries() has accepted longer names */
+    snprintf(parent, sizeof parent, "%s/..", c->dir);
     int errnum = sync_dir(c->dir);
-    if (errnum == 0) {
-        char *parent = malloc(strlen(c->dir) + 4);
-        if (!parent)
-            return fail_env(c, "open", ENOMEM, err);
-        strcpy(parent, c->dir);
-        strcat(parent, "/..");
+    if (errnum == 0)
         errnum = sync_dir(parent);
-        free(parent);
-    }
     return errnum ? fail_env(c, "sync directory", errnum, err) : BASE_OK;
 }
 
@@ -589,11 +568,7 @@ static int open_env(struct lmdb_catalog *c, bool *created, struct base_err *err)
         return fail_env(c, "open", errno, err);
     BASE_TRY(check_entries(c, err));
     BASE_TRY(validate_if_changed(c, err));
-    int mdb = mdb_env_create(&c->env);
-    if (mdb == 0)
-        mdb = mdb_env_set_mapsize(c->env, c->map_size);
-    if (mdb == 0)
-        mdb = open_files(c);
+    int mdb = open_files(c);
     if (mdb)
         return fail_env(c, "open", mdb, err);
     int dead;
@@ -618,51 +593,41 @@ static int stop_at_first_pair(void *ctx, struct base_slice key, struct base_slic
 /* Writes the format version to a new catalog, or checks that of an existing one. */
 static int check_format(struct lmdb_catalog *c, struct base_err *err)
 {
-    struct base_buf value;
-    base_buf_init(&value, 64);
-    uint8_t number[4];
+    uint8_t bytes[64];
+    struct base_buf value = base_buf_fixed(bytes, sizeof bytes);
     int rc = lmdb_get(&c->base, key_format, &value, err);
     if (rc == BASE_E_NOTFOUND) {
         rc = lmdb_scan(&c->base, base_slice(NULL, 0), stop_at_first_pair, NULL, err);
-        if (rc == BASE_E_EXISTS) {
-            rc = base_err_set(err, BASE_E_CORRUPT,
-                              "catalog %s: missing format key: not a Ringlet catalog, or corrupt",
-                              c->dir);
-        } else if (rc == BASE_OK) {
-            base_put_le32(number, FORMAT_VERSION);
-            rc = lmdb_write(&c->base,
-                            &(struct cat_pair){.key = key_format, .value = base_slice(number, 4)},
-                            1, err);
-        }
-    } else if (rc == BASE_OK) {
-        uint32_t version = value.len == 4 ? base_get_le32(value.data) : 0;
-        if (version != FORMAT_VERSION)
-            rc = base_err_set(err, version > FORMAT_VERSION ? BASE_E_VERSION : BASE_E_CORRUPT,
-                              "catalog %s: unsupported format version %u (supported: %d)", c->dir,
-                              (unsigned)version, FORMAT_VERSION);
+        if (rc == BASE_E_EXISTS)
+            return base_err_set(err, BASE_E_CORRUPT,
+                                "catalog %s: missing format key: not a Ringlet catalog, or corrupt",
+                                c->dir);
+        base_put_le32(bytes, FORMAT_VERSION);
+        const struct cat_pair pair = {.key = key_format, .value = base_slice(bytes, 4)};
+        return rc == BASE_OK ? lmdb_write(&c->base, &pair, 1, err) : rc;
     }
-    base_buf_fini(&value);
-    return rc;
+    const uint32_t version = value.len == 4 ? base_get_le32(bytes) : 0;
+    if (rc != BASE_OK || version == FORMAT_VERSION)
+        return rc;
+    return base_err_set(err, version > FORMAT_VERSION ? BASE_E_VERSION : BASE_E_CORRUPT,
+                        "catalog %s: unsupported format version %u (supported: %d)", c->dir,
+                        (unsigned)version, FORMAT_VERSION);
 }
 
 int cati_open_lmdb(const char *dir, size_t map_size, size_t map_size_max, struct cat_catalog **out,
                    struct base_err *err)
 {
     *out = NULL;
-    struct lmdb_catalog *c = calloc(1, sizeof *c);
-    if (!c || !(c->dir = strdup(dir))) {
-        free(c);
-        return base_err_set(err, BASE_E_NOMEM, "catalog %s: %s", dir,
-                            base_err_describe(BASE_E_NOMEM));
-    }
+    struct lmdb_catalog *c = calloc(1, sizeof *c + strlen(dir) + 1);
+    if (!c)
+        return base_err_set(err, BASE_E_NOMEM, "catalog %s: out of memory", dir);
+    strcpy(c->dir, dir);
     c->base.ops = &lmdb_ops;
     c->map_size = map_size;
     c->map_size_max = map_size_max;
     if (pthread_rwlock_init(&c->map_lock, NULL) != 0) {
-        free(c->dir);
         free(c);
-        return base_err_set(err, BASE_E_NOMEM, "catalog %s: lock: %s", dir,
-                            base_err_describe(BASE_E_NOMEM));
+        return base_err_set(err, BASE_E_NOMEM, "catalog %s: lock: out of memory", dir);
     }
     pthread_mutex_init(&c->file_lock, NULL);
     bool created = false;

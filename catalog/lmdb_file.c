@@ -35,12 +35,6 @@ enum {
 #define MAGIC 0xbeefc0deU
 #define NO_PAGE UINT64_MAX
 
-/* A decoded meta page, with the page number of the main tree's root. */
-struct meta {
-    struct cat_file_meta head;
-    uint64_t root;
-};
-
 /* The state of a traversal of the main tree. */
 struct walk {
     const struct cat_file_visitor *visitor;
@@ -48,7 +42,7 @@ struct walk {
     const char *path;
     /* The file's size in bytes, and how many more pages may be read before a cycle is assumed. */
     uint64_t size, pages_left;
-    struct meta meta;
+    struct cat_file_meta meta;
     struct base_buf last;  /* the last key passed to the visitor, or the start key */
     bool last_was_visited; /* `last` has been passed to the visitor */
     struct base_err *err;
@@ -69,16 +63,16 @@ static int read_bytes(struct walk *w, uint64_t offset, void *out, size_t len, si
 /* Meta pages. */
 
 /* Decodes the meta page that was read at file offset `at`. Returns false if it is not valid. */
-static bool meta_decode(const uint8_t *page, uint64_t at, struct meta *out)
+static bool meta_decode(const uint8_t *page, uint64_t at, struct cat_file_meta *out)
 {
     const uint8_t *m = page + PAGE_HEADER, *main_db = m + 72;
-    *out = (struct meta){.head = {.version = base_get_le32(m + 4),
+    *out = (struct cat_file_meta){.version = base_get_le32(m + 4),
                                   .page_size = base_get_le32(m + 24),
                                   .entries = base_get_le64(main_db + 32),
                                   .last_page = base_get_le64(m + 120),
-                                  .transaction = base_get_le64(m + 128)},
-                         .root = base_get_le64(main_db + 40)};
-    uint32_t size = out->head.page_size;
+                                  .transaction = base_get_le64(m + 128),
+                                  .root = base_get_le64(main_db + 40)};
+    uint32_t size = out->page_size;
     return base_get_le32(m) == MAGIC && (base_get_le16(page + 10) & PAGE_META) &&
            size >= PAGE_SIZE_MIN && size <= PAGE_SIZE_MAX && (size & (size - 1)) == 0 &&
            (at == 0 || at == size);
@@ -86,16 +80,16 @@ static bool meta_decode(const uint8_t *page, uint64_t at, struct meta *out)
 
 /* Reads the newer of the two meta pages. The second one's offset is the page size. Every possible
  * size is tried, because the first page may be corrupt. */
-static int read_meta(struct walk *w, struct meta *out)
+static int read_meta(struct walk *w, struct cat_file_meta *out)
 {
     bool found = false;
     for (uint64_t at = 0; at <= PAGE_SIZE_MAX; at = at ? at * 2 : (uint64_t)PAGE_SIZE_MIN) {
         uint8_t page[PAGE_HEADER + META_LEN];
-        struct meta meta;
+        struct cat_file_meta meta;
         size_t got;
         BASE_TRY(read_bytes(w, at, page, sizeof page, &got));
         if (got == sizeof page && meta_decode(page, at, &meta) &&
-            (!found || meta.head.transaction > out->head.transaction)) {
+            (!found || meta.transaction > out->transaction)) {
             *out = meta;
             found = true;
         }
@@ -109,11 +103,9 @@ int cat_file_read_meta(struct base_file *file, const char *path, struct cat_file
                        struct base_err *err)
 {
     struct walk w = {.file = file, .path = path, .err = err};
-    int rc = base_file_size(file, &w.size, err);
-    if (rc == BASE_OK)
-        rc = read_meta(&w, &w.meta);
-    *out = w.meta.head;
-    return rc;
+    *out = (struct cat_file_meta){0};
+    BASE_TRY(base_file_size(file, &w.size, err));
+    return read_meta(&w, out);
 }
 
 /* LMDB writes commit N to meta page N % 2, so only the page of the next commit has to be read. */
@@ -121,21 +113,21 @@ bool cat_file_has_changed(struct base_file *file, const struct cat_file_meta *he
 {
     const uint64_t at = (head->transaction + 1) % 2 * head->page_size;
     uint8_t page[PAGE_HEADER + META_LEN];
-    struct meta meta;
+    struct cat_file_meta meta;
     size_t got;
     if (base_file_read(file, at, page, sizeof page, &got, NULL) != BASE_OK || got != sizeof page)
         return true;
-    return meta_decode(page, at, &meta) && meta.head.transaction > head->transaction;
+    return meta_decode(page, at, &meta) && meta.transaction > head->transaction;
 }
 
 /* Reports corruption at `offset`. If there has been a commit since the traversal began, returns
  * STALE instead, which restarts it. */
 static int report_corruption(struct walk *w, uint64_t offset, const char *what)
 {
-    struct meta now;
+    struct cat_file_meta now;
     struct base_err text = {0};
     BASE_TRY(read_meta(w, &now));
-    if (now.head.transaction != w->meta.head.transaction)
+    if (now.transaction != w->meta.transaction)
         return BASE_E_STALE;
     int rc = base_err_set(&text, BASE_E_CORRUPT, "%s: offset %llu: %s", w->path,
                           (unsigned long long)offset, what);
@@ -200,10 +192,10 @@ static int visit_pair(struct walk *w, struct base_slice key, struct base_slice s
 
 static int visit_overflow_pair(struct walk *w, const struct node *node)
 {
-    uint64_t page = base_get_le64(node->rest.data), at = page * w->meta.head.page_size;
+    uint64_t page = base_get_le64(node->rest.data), at = page * w->meta.page_size;
     uint8_t header[PAGE_HEADER];
     size_t got;
-    if (page > w->size / w->meta.head.page_size || w->size - at < PAGE_HEADER + (uint64_t)node->len)
+    if (page > w->size / w->meta.page_size || w->size - at < PAGE_HEADER + (uint64_t)node->len)
         return report_corruption(w, page <= w->size ? at : 0,
                                  "value extends beyond the end of the file");
     BASE_TRY(read_bytes(w, at, header, sizeof header, &got));
@@ -258,7 +250,7 @@ static int walk_branch(struct walk *w, struct base_slice page, uint32_t count, u
 
 static int walk_page(struct walk *w, uint64_t number, unsigned depth)
 {
-    uint32_t size = w->meta.head.page_size;
+    uint32_t size = w->meta.page_size;
     uint64_t offset = number * size;
     if (number >= w->size / size)
         return report_corruption(w, 0, "page number is beyond the end of the file");
@@ -283,30 +275,32 @@ static int walk_page(struct walk *w, uint64_t number, unsigned depth)
     return rc;
 }
 
+/* Traverses the tree of the newest commit, and resumes in a later one whenever it is stale. */
+static int walk_file(struct walk *w)
+{
+    for (int i = 0; i <= RESTARTS_MAX; i++) {
+        BASE_TRY(base_file_size(w->file, &w->size, w->err));
+        BASE_TRY(read_meta(w, &w->meta));
+        if (i == 0 && w->visitor->head)
+            BASE_TRY(w->visitor->head(w->visitor->ctx, &w->meta));
+        w->pages_left = w->size / w->meta.page_size;
+        const int rc = w->meta.root == NO_PAGE ? BASE_OK : walk_page(w, w->meta.root, 1);
+        if (rc != BASE_E_STALE)
+            return rc;
+    }
+    return base_err_set(w->err, BASE_E_BUSY, "cannot read %s: the file keeps changing", w->path);
+}
+
 int cat_file_visit(struct base_fs *fs, const char *path, struct base_slice from,
                    const struct cat_file_visitor *visitor, struct base_err *err)
 {
-    struct base_err own = {0};
-    struct walk w = {.visitor = visitor, .path = path, .err = err ? err : &own};
+    struct walk w = {.visitor = visitor, .path = path, .err = err};
     base_buf_init(&w.last, PAGE_SIZE_MAX);
     int rc = base_fs_open(fs, path, BASE_OPEN_READ, &w.file, w.err);
     if (rc == BASE_OK)
         rc = base_buf_put_slice(&w.last, from);
-    for (int i = 0; rc == BASE_OK; i++) {
-        rc = base_file_size(w.file, &w.size, w.err);
-        if (rc == BASE_OK)
-            rc = read_meta(&w, &w.meta);
-        if (rc == BASE_OK && i == 0 && visitor->head)
-            rc = visitor->head(visitor->ctx, &w.meta.head);
-        w.pages_left = rc == BASE_OK ? w.size / w.meta.head.page_size : 0;
-        if (rc == BASE_OK && w.meta.root != NO_PAGE)
-            rc = walk_page(&w, w.meta.root, 1);
-        if (rc != BASE_E_STALE)
-            break;
-        rc = i < RESTARTS_MAX ? BASE_OK
-                              : base_err_set(w.err, BASE_E_BUSY,
-                                             "cannot read %s: the file keeps changing", path);
-    }
+    if (rc == BASE_OK)
+        rc = walk_file(&w);
     base_file_close(w.file);
     base_buf_fini(&w.last);
     return rc;
@@ -496,21 +490,19 @@ static int validate_tree(struct validation *v, const uint8_t *db, bool is_free_l
  * before it; anything else could make LMDB return to an older state unnoticed. */
 static int validate_meta_pages(struct validation *v)
 {
-    struct meta metas[2];
+    struct cat_file_meta metas[2];
     for (uint64_t i = 0; i < 2; i++) {
         uint64_t at = i * v->head.page_size;
         if (v->file.len < at + PAGE_HEADER + META_LEN ||
-            !meta_decode(v->file.data + at, at, &metas[i]) ||
-            metas[i].head.version != DATA_VERSION || metas[i].head.page_size > LMDB_PAGE_SIZE_MAX ||
-            v->file.len / metas[i].head.page_size < 2)
+            !meta_decode(v->file.data + at, at, &metas[i]) || metas[i].version != DATA_VERSION ||
+            metas[i].page_size > LMDB_PAGE_SIZE_MAX || v->file.len / metas[i].page_size < 2)
             return reject(v, i, "invalid meta page");
-        v->head = metas[0].head;
+        v->head = metas[0];
     }
-    unsigned newer = metas[1].head.transaction > metas[0].head.transaction;
-    v->head = metas[newer].head;
-    if (v->head.transaction % 2 != newer ||
-        v->head.transaction - metas[!newer].head.transaction > 1 ||
-        (v->head.transaction && v->head.transaction == metas[!newer].head.transaction))
+    unsigned newer = metas[1].transaction > metas[0].transaction;
+    v->head = metas[newer];
+    if (v->head.transaction % 2 != newer || v->head.transaction - metas[!newer].transaction > 1 ||
+        (v->head.transaction && v->head.transaction == metas[!newer].transaction))
         return reject(v, newer, "the meta pages are not from consecutive commits");
     return BASE_OK;
 }
@@ -538,7 +530,7 @@ int cat_file_validate(struct base_slice file, const char *path, struct base_err 
 struct file_catalog {
     struct cat_catalog base;
     struct base_fs *fs;
-    char *path;
+    char path[];
 };
 
 struct get_request {
@@ -606,21 +598,18 @@ static int file_write(struct cat_catalog *cat, const struct cat_pair *pairs, siz
 
 static void file_close(struct cat_catalog *cat)
 {
-    struct file_catalog *c = BASE_CONTAINER(cat, struct file_catalog, base);
-    free(c->path);
-    free(c);
+    free(BASE_CONTAINER(cat, struct file_catalog, base));
 }
 
 int cat_open_file(struct base_fs *fs, const char *path, struct cat_catalog **out,
                   struct base_err *err)
 {
     static const struct cat_ops ops = {file_get, file_write, file_scan, file_close};
-    struct file_catalog *c = calloc(1, sizeof *c);
+    struct file_catalog *c = malloc(sizeof *c + strlen(path) + 1);
     *out = NULL;
-    if (!c || !(c->path = strdup(path))) {
-        free(c);
+    if (!c)
         return base_err_no_memory(err, path);
-    }
+    strcpy(c->path, path);
     c->base.ops = &ops;
     c->fs = fs;
     *out = &c->base;

@@ -19,6 +19,7 @@ struct cat_catalog;
 struct cat_file_meta {
     uint32_t version, page_size;
     uint64_t transaction, last_page, entries;
+    uint64_t root; /* the page number of the main tree's root */
 };
 struct cat_file_visitor {
     /* Called once, before the pairs, with the newest meta page. May be NULL. */
