@@ -20,7 +20,7 @@ struct formatter {
     const struct model_event *event;
     const struct model_table *table;
     struct base_json_writer json;
-    enum modeli_json_style style;
+    enum modeli_style style;
     struct base_buf value; /* a decoded key component, element or collection */
     struct base_buf text;  /* the text of one JSON value */
     int rc;
@@ -47,7 +47,7 @@ static bool check_decoded(struct formatter *f, bool is_decoded)
 static void put_value(struct formatter *f, const struct model_type *type, struct base_slice value)
 {
     base_buf_reset(&f->text);
-    if (f->rc == BASE_OK && check(f, modeli_value_put_json(type, value, f->style, &f->text, NULL)))
+    if (f->rc == BASE_OK && check(f, modeli_value_print(type, value, f->style, &f->text, NULL)))
         base_json_raw(&f->json, NULL, base_buf_view(&f->text));
     else
         base_json_null(&f->json, NULL);

@@ -106,5 +106,5 @@ int model_sql_to_column(const struct model_type *type, const struct model_sql_va
 int model_sql_put_result_json(const struct model_type *type, struct base_slice value,
                               struct base_buf *out, struct base_err *err)
 {
-    return modeli_value_put_json(type, value, MODELI_JSON_RESULT, out, err);
+    return modeli_value_print(type, value, MODELI_JSON_RESULT, out, err);
 }

@@ -28,26 +28,13 @@ int64_t model_varint_to_i64(struct base_slice value)
 /* Sets `z` to `a` op `b`. Returns INVALID on division by zero. */
 static int compute_integer(enum model_arith_op op, mpz_t z, const mpz_t a, const mpz_t b)
 {
-    switch (op) {
-    case MODEL_ADD:
-        mpz_add(z, a, b);
-        break;
-    case MODEL_SUBTRACT:
-        mpz_sub(z, a, b);
-        break;
-    case MODEL_MULTIPLY:
-        mpz_mul(z, a, b);
-        break;
-    case MODEL_DIVIDE:
-    case MODEL_MODULO:
-        if (mpz_sgn(b) == 0)
-            return BASE_E_INVALID;
-        if (op == MODEL_DIVIDE)
-            mpz_tdiv_q(z, a, b);
-        else
-            mpz_tdiv_r(z, a, b);
-        break;
-    }
+    static void (*const operations[])(mpz_ptr, mpz_srcptr, mpz_srcptr) = {
+        [MODEL_ADD] = mpz_add,       [MODEL_SUBTRACT] = mpz_sub,  [MODEL_MULTIPLY] = mpz_mul,
+        [MODEL_DIVIDE] = mpz_tdiv_q, [MODEL_MODULO] = mpz_tdiv_r,
+    };
+    if ((op == MODEL_DIVIDE || op == MODEL_MODULO) && mpz_sgn(b) == 0)
+        return BASE_E_INVALID;
+    operations[op](z, a, b);
     return BASE_OK;
 }
 
@@ -209,13 +196,7 @@ static int divide_decimal(struct number *a, const struct number *b)
     int64_t by = scale + b->scale - a->scale;
     struct number divisor = {.scale = 0};
     mpz_init_set(divisor.unscaled, b->unscaled);
-    int rc;
-    if (by >= 0) {
-        int64_t target = a->scale + by;
-        rc = increase_scale(a, target);
-    } else {
-        rc = increase_scale(&divisor, -by);
-    }
+    int rc = by >= 0 ? increase_scale(a, a->scale + by) : increase_scale(&divisor, -by);
     if (rc == BASE_OK)
         divide(a->unscaled, a->unscaled, divisor.unscaled, HALF_UP);
     mpz_clear(divisor.unscaled);

@@ -84,12 +84,8 @@ bool model_timestamp_add(int64_t ms, const struct model_duration *duration, int6
 
 /* Parsing. */
 
-struct cursor {
-    const uint8_t *p, *end;
-};
-
 /* Consumes `wanted` if it is the next character. */
-static bool accept_char(struct cursor *c, char wanted)
+static bool accept_char(struct base_reader *c, char wanted)
 {
     if (c->p >= c->end || *c->p != (uint8_t)wanted)
         return false;
@@ -97,51 +93,36 @@ static bool accept_char(struct cursor *c, char wanted)
     return true;
 }
 
-/* Parses `min` to `max` digits (at most 18) as a number. Stores the number of digits in *count
- * unless `count` is NULL. */
-static bool parse_digits(struct cursor *c, int min, int max, int64_t *out, int *count)
+/* Parses `min` to `max` digits (at most 9) as a number. */
+static bool parse_digits(struct base_reader *c, int min, int max, int *out)
 {
-    int n = 0;
-    int64_t v = 0;
+    int n = 0, v = 0;
     for (; n < max && c->p < c->end && modeli_is_digit(*c->p); n++)
         v = v * 10 + (*c->p++ - '0');
     *out = v;
-    if (count)
-        *count = n;
     return n >= min;
 }
 
-/* Like parse_digits(), for a number that fits in an int. */
-static bool parse_int_digits(struct cursor *c, int min, int max, int *out)
-{
-    int64_t v;
-    bool ok = parse_digits(c, min, max, &v, NULL);
-    *out = (int)v;
-    return ok;
-}
-
 /* Parses 1 to 9 fractional digits as nanoseconds. */
-static bool parse_fraction(struct cursor *c, int64_t *ns)
+static bool parse_fraction(struct base_reader *c, int *ns)
 {
-    int count;
-    if (!parse_digits(c, 1, 9, ns, &count))
+    const uint8_t *start = c->p;
+    if (!parse_digits(c, 1, 9, ns))
         return false;
-    for (; count < 9; count++)
+    for (ptrdiff_t count = c->p - start; count < 9; count++)
         *ns *= 10;
     return true;
 }
 
 /* Parses [±]yyyy-mm-dd as days since 1970-01-01. The year has four to nine digits. */
-static bool parse_civil_date(struct cursor *c, int64_t *days)
+static bool parse_civil_date(struct base_reader *c, int64_t *days)
 {
-    int64_t year;
-    int month, day;
+    int year, month, day;
     bool negative = accept_char(c, '-');
     if (!negative)
         accept_char(c, '+');
-    if (!parse_digits(c, 4, 9, &year, NULL) || !accept_char(c, '-') ||
-        !parse_int_digits(c, 1, 2, &month) || !accept_char(c, '-') ||
-        !parse_int_digits(c, 1, 2, &day))
+    if (!parse_digits(c, 4, 9, &year) || !accept_char(c, '-') || !parse_digits(c, 1, 2, &month) ||
+        !accept_char(c, '-') || !parse_digits(c, 1, 2, &day))
         return false;
     year = negative ? -year : year;
     if (month < 1 || month > 12 || day < 1 || day > days_in_month(year, month))
@@ -151,15 +132,13 @@ static bool parse_civil_date(struct cursor *c, int64_t *days)
 }
 
 /* Parses hh:mm[:ss[.f]] as nanoseconds since midnight. */
-static bool parse_time_of_day(struct cursor *c, int64_t *ns)
+static bool parse_time_of_day(struct base_reader *c, int64_t *ns)
 {
-    int hour, minute, second = 0;
-    int64_t rest = 0;
-    if (!parse_int_digits(c, 1, 2, &hour) || !accept_char(c, ':') ||
-        !parse_int_digits(c, 2, 2, &minute))
+    int hour, minute, second = 0, rest = 0;
+    if (!parse_digits(c, 1, 2, &hour) || !accept_char(c, ':') || !parse_digits(c, 2, 2, &minute))
         return false;
     if (accept_char(c, ':')) {
-        if (!parse_int_digits(c, 2, 2, &second))
+        if (!parse_digits(c, 2, 2, &second))
             return false;
         if (accept_char(c, '.') && !parse_fraction(c, &rest))
             return false;
@@ -172,7 +151,7 @@ static bool parse_time_of_day(struct cursor *c, int64_t *ns)
 
 /* Parses an optional zone (Z, UTC, GMT, ±hh, ±hhmm or ±hh:mm) as seconds ahead of UTC. The default
  * is UTC. */
-static bool parse_zone(struct cursor *c, int64_t *utc_offset_s)
+static bool parse_zone(struct base_reader *c, int64_t *utc_offset_s)
 {
     while (accept_char(c, ' '))
         ;
@@ -188,10 +167,10 @@ static bool parse_zone(struct cursor *c, int64_t *utc_offset_s)
     }
     int hours, minutes = 0;
     bool west = accept_char(c, '-');
-    if ((!west && !accept_char(c, '+')) || !parse_int_digits(c, 2, 2, &hours))
+    if ((!west && !accept_char(c, '+')) || !parse_digits(c, 2, 2, &hours))
         return false;
     accept_char(c, ':');
-    if (c->p < c->end && !parse_int_digits(c, 2, 2, &minutes))
+    if (c->p < c->end && !parse_digits(c, 2, 2, &minutes))
         return false;
     if (hours > 18 || minutes > 59)
         return false;
@@ -211,11 +190,6 @@ static bool parse_integer(struct base_slice text, int64_t *out)
     return overflow == 0;
 }
 
-static struct cursor cursor(struct base_slice text)
-{
-    return (struct cursor){text.data, text.data + text.len};
-}
-
 /* A date, a time of day and a zone, as they were written. */
 struct date_time {
     int64_t days; /* since 1970-01-01 */
@@ -226,7 +200,7 @@ struct date_time {
 /* Parses a date with an optional time and zone. */
 static bool parse_date_time(struct base_slice text, struct date_time *out)
 {
-    struct cursor c = cursor(text);
+    struct base_reader c = base_reader(text);
     *out = (struct date_time){0};
     if (!parse_civil_date(&c, &out->days))
         return false;
@@ -286,14 +260,13 @@ static bool time_parse(struct base_slice text, int64_t *ns)
     *ns = 0;
     if (parse_integer(text, ns))
         return *ns >= 0 && *ns < DAY_NS;
-    struct cursor c = cursor(text);
+    struct base_reader c = base_reader(text);
     if (text.len > strlen(no_date) && memcmp(text.data, no_date, strlen(no_date)) == 0)
         c.p += strlen(no_date);
     return parse_time_of_day(&c, ns) && c.p == c.end;
 }
 
-/* Printing. The put_ functions return the end of their output, and the _print functions its length.
- * None writes a terminating NUL. */
+/* Printing. These functions return the end of their output, and write no terminating NUL. */
 
 static char *put_number(char *p, uint64_t v, int width)
 {
@@ -327,34 +300,6 @@ static char *put_time_of_day(char *p, int64_t seconds)
     p = put_number(p, (uint64_t)(seconds / 60 % 60), 2);
     *p++ = ':';
     return put_number(p, (uint64_t)(seconds % 60), 2);
-}
-
-static size_t timestamp_print(int64_t ms, char separator, char *text)
-{
-    int64_t days = ms / 86400000, rest = ms % 86400000;
-    if (rest < 0) {
-        days--;
-        rest += 86400000;
-    }
-    char *p = put_date(text, days);
-    *p++ = separator;
-    p = put_time_of_day(p, rest / 1000);
-    *p++ = '.';
-    p = put_number(p, (uint64_t)(rest % 1000), 3);
-    *p++ = 'Z';
-    return (size_t)(p - text);
-}
-
-static size_t date_print(uint32_t days, char *text)
-{
-    return (size_t)(put_date(text, (int64_t)days - 0x80000000LL) - text);
-}
-
-static size_t time_print(int64_t ns, char *text)
-{
-    char *p = put_time_of_day(text, ns / 1000000000);
-    *p++ = '.';
-    return (size_t)(put_number(p, (uint64_t)(ns % 1000000000), 9) - text);
 }
 
 /* Parsing by Cassandra's rules. They are stricter than those of the SQL interface, which also
@@ -418,19 +363,13 @@ static bool consume_padded_time(struct base_slice *text, bool short_form, struct
     return rc == BASE_OK;
 }
 
-/* Returns an empty buffer that uses `bytes` as its storage and cannot grow. */
-static struct base_buf make_fixed_buffer(char *bytes, size_t size)
-{
-    return (struct base_buf){.data = (uint8_t *)bytes, .cap = size, .len_max = size};
-}
-
 static int time_from_cql(const struct modeli_kind *kind, struct base_slice text,
                          struct base_buf *out)
 {
     char bytes[32];
     if (is_integer_text(text))
         return integer_from_cql(kind, text, out);
-    struct base_buf padded = make_fixed_buffer(bytes, sizeof bytes);
+    struct base_buf padded = base_buf_fixed(bytes, sizeof bytes);
     text = modeli_trim(text);
     return consume_padded_time(&text, false, &padded) && text.len == 0
                ? kind->from_text(kind, modeli_trim(base_buf_view(&padded)), out)
@@ -458,7 +397,7 @@ static int timestamp_from_cql(const struct modeli_kind *kind, struct base_slice 
     char bytes[64];
     if (is_integer_text(text))
         return integer_from_cql(kind, text, out);
-    struct base_buf padded = make_fixed_buffer(bytes, sizeof bytes);
+    struct base_buf padded = base_buf_fixed(bytes, sizeof bytes);
     size_t day = text.len && (text.data[0] == '-' || text.data[0] == '+'), start = out->len;
     while (day < text.len && modeli_is_digit(text.data[day]))
         day++;
@@ -494,7 +433,7 @@ static int date_from_cql(const struct modeli_kind *kind, struct base_slice text,
     if (is_integer_text(text))
         return integer_from_cql(kind, text, out);
     /* Unlike from_text, CQL allows nothing after the date. */
-    struct cursor c = cursor(modeli_trim(text));
+    struct base_reader c = base_reader(modeli_trim(text));
     int64_t days;
     return is_date_form(text) && parse_civil_date(&c, &days) && c.p == c.end
                ? kind->from_text(kind, modeli_trim(text), out)
@@ -529,14 +468,23 @@ static int timestamp_convert_text_operand(struct base_slice text, enum model_ope
 static int timestamp_put(struct base_slice value, char separator, struct base_buf *out)
 {
     char text[40];
-    return base_buf_put(out, text,
-                        timestamp_print((int64_t)base_get_be64(value.data), separator, text));
+    const int64_t ms = (int64_t)base_get_be64(value.data);
+    int64_t days = ms / 86400000, rest = ms % 86400000;
+    if (rest < 0) {
+        days--;
+        rest += 86400000;
+    }
+    char *p = put_date(text, days);
+    *p++ = separator;
+    p = put_time_of_day(p, rest / 1000);
+    *p++ = '.';
+    p = put_number(p, (uint64_t)(rest % 1000), 3);
+    *p++ = 'Z';
+    return base_buf_put(out, text, (size_t)(p - text));
 }
 
-static int timestamp_to_text(const struct modeli_kind *kind, struct base_slice value,
-                             struct base_buf *out)
+static int timestamp_to_text(struct base_slice value, struct base_buf *out)
 {
-    (void)kind;
     return timestamp_put(value, 'T', out);
 }
 
@@ -590,12 +538,11 @@ static int date_convert_text_operand(struct base_slice text, enum model_operand 
     return modeli_integer_put(&modeli_kind_date, days, out);
 }
 
-static int date_to_text(const struct modeli_kind *kind, struct base_slice value,
-                        struct base_buf *out)
+static int date_to_text(struct base_slice value, struct base_buf *out)
 {
     char text[24];
-    (void)kind;
-    return base_buf_put(out, text, date_print(base_get_be32(value.data), text));
+    const char *end = put_date(text, base_get_be32(value.data) - 0x80000000LL);
+    return base_buf_put(out, text, (size_t)(end - text));
 }
 
 const struct modeli_kind modeli_kind_date = {
@@ -637,12 +584,14 @@ static int time_from_text(const struct modeli_kind *kind, struct base_slice text
     return time_parse(text, &ns) ? modeli_integer_put(kind, ns, out) : BASE_E_INVALID;
 }
 
-static int time_to_text(const struct modeli_kind *kind, struct base_slice value,
-                        struct base_buf *out)
+static int time_to_text(struct base_slice value, struct base_buf *out)
 {
     char text[24];
-    (void)kind;
-    return base_buf_put(out, text, time_print((int64_t)base_get_be64(value.data), text));
+    const int64_t ns = (int64_t)base_get_be64(value.data);
+    char *p = put_time_of_day(text, ns / 1000000000);
+    *p++ = '.';
+    p = put_number(p, (uint64_t)(ns % 1000000000), 9);
+    return base_buf_put(out, text, (size_t)(p - text));
 }
 
 const struct modeli_kind modeli_kind_time = {

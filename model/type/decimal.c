@@ -41,8 +41,7 @@ static void decimal_fini(struct decimal *d)
  * After success the caller must call decimal_fini(). */
 static int decimal_init(struct decimal *d, struct base_slice value)
 {
-    d->text =
-        (struct base_buf){.data = d->small, .cap = sizeof d->small, .len_max = sizeof d->small};
+    d->text = base_buf_fixed(d->small, sizeof d->small);
     if (value.len < 5)
         return BASE_E_CORRUPT;
     struct base_slice unscaled = modeli_varint_minimal(base_slice(value.data + 4, value.len - 4));
@@ -71,30 +70,35 @@ static int decimal_init(struct decimal *d, struct base_slice value)
     return BASE_OK;
 }
 
+/* Appends the decimal with the given scale whose unscaled value is the integer `unscaled`. */
+static int put_scaled(struct base_buf *out, int32_t scale, const struct modeli_number *unscaled)
+{
+    const size_t start = out->len;
+    uint8_t bytes[4];
+    bool exact;
+    base_put_be32(bytes, (uint32_t)scale);
+    base_buf_add(out, bytes, 4);
+    base_buf_record(out, modeli_varint_put_number(out, unscaled, &exact));
+    return base_buf_end_or_undo(out, start);
+}
+
 int modeli_decimal_put_number(struct base_buf *out, const struct modeli_number *number)
 {
     int64_t scale = (int64_t)number->fraction.len - number->exponent;
-    size_t start = out->len;
     if (scale < INT32_MIN || scale > INT32_MAX)
         return BASE_E_INVALID;
-    uint8_t bytes[4];
-    base_put_be32(bytes, (uint32_t)(int32_t)scale);
-    base_buf_add(out, bytes, 4);
     /* The unscaled value consists of all the digits without the decimal point. */
     struct modeli_number unscaled = *number;
-    bool exact;
     unscaled.exponent = (int64_t)number->fraction.len;
-    base_buf_record(out, modeli_varint_put_number(out, &unscaled, &exact));
-    return base_buf_end_or_undo(out, start);
+    return put_scaled(out, (int32_t)scale, &unscaled);
 }
 
 /* Appends the value like Java's BigDecimal.toString(), which uses scientific notation if the scale
  * is negative or the adjusted exponent is below -6. */
-static int to_text(const struct modeli_kind *kind, struct base_slice value, struct base_buf *out)
+static int to_text(struct base_slice value, struct base_buf *out)
 {
     struct decimal d;
     BASE_TRY(decimal_init(&d, value));
-    (void)kind;
     int64_t adjusted = (int64_t)d.unscaled_len - 1 - d.scale, scale = d.scale;
     const char *sign = d.sign < 0 ? "-" : "";
     int len = (int)d.unscaled_len;
@@ -194,16 +198,8 @@ static int put_canonical(struct base_buf *out, bool negative, const char *digits
     if (scale > INT32_MAX || scale < (int64_t)INT32_MIN - MODELI_DIGITS_MAX)
         return BASE_E_CORRUPT;
     struct modeli_number number = {.negative = negative, .integer_part = base_slice(digits, len)};
-    size_t zeros = scale < INT32_MIN ? (size_t)(INT32_MIN - scale) : 0, start = out->len;
-    uint8_t bytes[4];
-    bool exact;
-    base_put_be32(bytes, (uint32_t)(int32_t)(scale + (int64_t)zeros));
-    number.exponent = (int64_t)zeros;
-    int rc = base_buf_put(out, bytes, 4);
-    if (rc == BASE_OK)
-        rc = modeli_varint_put_number(out, &number, &exact);
-    if (rc != BASE_OK)
-        out->len = start;
+    number.exponent = scale < INT32_MIN ? INT32_MIN - scale : 0;
+    const int rc = put_scaled(out, (int32_t)(scale + number.exponent), &number);
     return rc == BASE_E_LIMIT ? BASE_E_CORRUPT : rc;
 }
 

@@ -37,11 +37,6 @@ bool modeli_uvint_get(struct base_reader *r, uint64_t *value)
     return true;
 }
 
-static void put_vint(struct base_buf *out, int64_t value)
-{
-    base_buf_record(out, modeli_uvint_put(out, base_zigzag(value)));
-}
-
 static bool get_vint(struct base_reader *r, int64_t *value)
 {
     uint64_t v;
@@ -69,27 +64,16 @@ bool model_duration_decode(struct base_slice value, struct model_duration *out)
 int model_duration_encode(const struct model_duration *duration, struct base_buf *out)
 {
     size_t start = out->len;
-    put_vint(out, duration->months);
-    put_vint(out, duration->days);
-    put_vint(out, duration->ns);
+    base_buf_record(out, modeli_uvint_put(out, base_zigzag(duration->months)));
+    base_buf_record(out, modeli_uvint_put(out, base_zigzag(duration->days)));
+    base_buf_record(out, modeli_uvint_put(out, base_zigzag(duration->ns)));
     return base_buf_end_or_undo(out, start);
 }
 
 /* Text. */
 
-/* The absolute totals accumulated during parsing. */
-struct sum {
-    uint64_t months, days, ns;
-};
-
-/* Adds count * each to *total. Returns false on overflow. */
-static bool add_units(uint64_t *total, uint64_t count, uint64_t multiplier)
-{
-    return !__builtin_mul_overflow(count, multiplier, &count) &&
-           !__builtin_add_overflow(*total, count, total);
-}
-
-enum { IN_MONTHS, IN_DAYS, IN_NS };
+/* The components. The parsers accumulate their absolute totals in an array `sum`. */
+enum { IN_MONTHS, IN_DAYS, IN_NS, COMPONENTS };
 struct unit {
     const char *name;
     int component;       /* the component that it adds to: IN_MONTHS, IN_DAYS or IN_NS */
@@ -110,12 +94,11 @@ static const struct unit units[] = {
     {"ns", IN_NS, 1},
 };
 
-static bool add_unit(struct sum *sum, const struct unit *unit, uint64_t count)
+/* Adds `count` times the unit to its component. Returns false on overflow. */
+static bool add_unit(uint64_t *sum, const struct unit *unit, uint64_t count)
 {
-    uint64_t *total = unit->component == IN_MONTHS ? &sum->months
-                      : unit->component == IN_DAYS ? &sum->days
-                                                   : &sum->ns;
-    return add_units(total, count, unit->multiplier);
+    return !__builtin_mul_overflow(count, unit->multiplier, &count) &&
+           !__builtin_add_overflow(sum[unit->component], count, &sum[unit->component]);
 }
 
 /* Consumes a decimal number from the front of *text. Returns false if there is none or it
@@ -134,7 +117,7 @@ static bool consume_number(struct base_slice *text, uint64_t *count)
 }
 
 /* Parses the form 1y2mo3w4d5h6m7s8ms9us10ns. */
-static bool parse_units(struct base_slice text, struct sum *sum)
+static bool parse_units(struct base_slice text, uint64_t *sum)
 {
     size_t next = 0;
     while (text.len) {
@@ -161,17 +144,10 @@ static bool parse_units(struct base_slice text, struct sum *sum)
 }
 
 /* Parses the part of an ISO 8601 duration after the P: nYnMnDTnHnMnS or nW. */
-static bool parse_iso(struct base_slice text, struct sum *sum)
+static bool parse_iso(struct base_slice text, uint64_t *sum)
 {
-    static const char letters[] = "YMWDTHMS"; /* in the required order */
-    static const struct unit iso[] = {{"", IN_MONTHS, 12},
-                                      {"", IN_MONTHS, 1},
-                                      {"", IN_DAYS, 7},
-                                      {"", IN_DAYS, 1},
-                                      {0},
-                                      {"", IN_NS, 3600000000000},
-                                      {"", IN_NS, 60000000000},
-                                      {"", IN_NS, 1000000000}};
+    static const char letters[] = "YMWDTHMS";              /* in the required order */
+    static const uint8_t iso[] = {0, 1, 2, 3, 0, 4, 5, 6}; /* each letter's index in `units` */
     size_t next = 0;
     const size_t t = 4;
     if (text.len == 0)
@@ -190,7 +166,7 @@ static bool parse_iso(struct base_slice text, struct sum *sum)
         size_t end = next > t ? BASE_COUNT(iso) : t;
         while (next < end && (uint8_t)letters[next] != (text.data[0] & 0xDF))
             next++;
-        if (next == end || !add_unit(sum, &iso[next++], count))
+        if (next == end || !add_unit(sum, &units[iso[next++]], count))
             return false;
         text.data++;
         text.len--;
@@ -199,7 +175,7 @@ static bool parse_iso(struct base_slice text, struct sum *sum)
 }
 
 /* Parses the ISO 8601 alternative format after the P: yyyy-mm-ddThh:mm:ss. */
-static bool parse_iso_alternative(struct base_slice text, struct sum *sum)
+static bool parse_iso_alternative(struct base_slice text, uint64_t *sum)
 {
     static const char shape[] = "dddd-dd-ddTdd:dd:dd";
     uint64_t v[6] = {0};
@@ -217,16 +193,16 @@ static bool parse_iso_alternative(struct base_slice text, struct sum *sum)
             v[field] = v[field] * 10 + (uint64_t)(text.data[i] - '0');
         }
     }
-    sum->months = v[0] * 12 + v[1];
-    sum->days = v[2];
-    sum->ns = (v[3] * 3600 + v[4] * 60 + v[5]) * 1000000000;
+    sum[IN_MONTHS] = v[0] * 12 + v[1];
+    sum[IN_DAYS] = v[2];
+    sum[IN_NS] = (v[3] * 3600 + v[4] * 60 + v[5]) * 1000000000;
     return true;
 }
 
 /* Parses a duration in any of the three formats above, with an optional minus sign. */
 static bool parse(struct base_slice text, struct model_duration *out)
 {
-    struct sum sum = {0};
+    uint64_t sum[COMPONENTS] = {0};
     bool ok;
     *out = (struct model_duration){0};
     bool negative = text.len && text.data[0] == '-';
@@ -238,45 +214,46 @@ static bool parse(struct base_slice text, struct model_duration *out)
         return false;
     if ((text.data[0] | 0x20) == 'p') {
         struct base_slice rest = base_slice(text.data + 1, text.len - 1);
-        ok = memchr(rest.data, '-', rest.len) ? parse_iso_alternative(rest, &sum)
-                                              : parse_iso(rest, &sum);
+        ok = memchr(rest.data, '-', rest.len) ? parse_iso_alternative(rest, sum)
+                                              : parse_iso(rest, sum);
     } else {
-        ok = parse_units(text, &sum);
+        ok = parse_units(text, sum);
     }
     /* The minimum of each component is valid in serialized form and can be printed, so it must also
      * parse. Cassandra rejects it as text. */
-    if (!ok || sum.months > (uint64_t)INT32_MAX + negative ||
-        sum.days > (uint64_t)INT32_MAX + negative || sum.ns > (uint64_t)INT64_MAX + negative)
+    if (!ok || sum[IN_MONTHS] > (uint64_t)INT32_MAX + negative ||
+        sum[IN_DAYS] > (uint64_t)INT32_MAX + negative ||
+        sum[IN_NS] > (uint64_t)INT64_MAX + negative)
         return false;
-    if (negative)
-        sum = (struct sum){0 - sum.months, 0 - sum.days, 0 - sum.ns};
-    *out = (struct model_duration){(int32_t)sum.months, (int32_t)sum.days, (int64_t)sum.ns};
+    for (size_t i = 0; negative && i < COMPONENTS; i++)
+        sum[i] = 0 - sum[i];
+    *out = (struct model_duration){(int32_t)sum[IN_MONTHS], (int32_t)sum[IN_DAYS],
+                                   (int64_t)sum[IN_NS]};
     return true;
 }
 
 /* Appends a duration in the form 1y2mo3d4h, omitting the units that are zero. */
-static int print(const struct model_duration *duration, struct base_buf *out)
+static int to_text(struct base_slice value, struct base_buf *out)
 {
-    bool negative = duration->months < 0 || duration->days < 0 || duration->ns < 0;
-    uint64_t left[3] = {
-        (uint64_t)(duration->months < 0 ? -(int64_t)duration->months : duration->months),
-        (uint64_t)(duration->days < 0 ? -(int64_t)duration->days : duration->days),
-        duration->ns < 0 ? 0 - (uint64_t)duration->ns : (uint64_t)duration->ns};
+    struct model_duration d;
+    if (!model_duration_decode(value, &d))
+        return BASE_E_CORRUPT;
+    uint64_t left[COMPONENTS] = {(uint64_t)llabs(d.months), (uint64_t)llabs(d.days),
+                                 d.ns < 0 ? 0 - (uint64_t)d.ns : (uint64_t)d.ns};
     size_t start = out->len;
-    int rc = negative ? base_buf_put_u8(out, '-') : BASE_OK;
-    if (rc == BASE_OK && !left[0] && !left[1] && !left[2])
-        rc = base_buf_printf(out, "0s");
-    for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(units); i++) {
+    if (d.months < 0 || d.days < 0 || d.ns < 0)
+        base_buf_add_u8(out, '-');
+    if (!d.months && !d.days && !d.ns)
+        base_buf_add_str(out, "0s");
+    for (size_t i = 0; i < BASE_COUNT(units); i++) {
         uint64_t *from = &left[units[i].component], count = *from / units[i].multiplier;
         if (units[i].component == IN_DAYS && units[i].multiplier != 1)
             continue; /* weeks are printed as days */
         *from %= units[i].multiplier;
         if (count)
-            rc = base_buf_printf(out, "%llu%s", (unsigned long long)count, units[i].name);
+            base_buf_addf(out, "%llu%s", (unsigned long long)count, units[i].name);
     }
-    if (rc != BASE_OK)
-        out->len = start;
-    return rc;
+    return base_buf_end_or_undo(out, start);
 }
 
 /* Type descriptor. */
@@ -295,13 +272,6 @@ static int from_text(const struct modeli_kind *kind, struct base_slice text, str
     struct model_duration duration;
     (void)kind;
     return parse(text, &duration) ? model_duration_encode(&duration, out) : BASE_E_INVALID;
-}
-
-static int to_text(const struct modeli_kind *kind, struct base_slice value, struct base_buf *out)
-{
-    struct model_duration duration;
-    (void)kind;
-    return model_duration_decode(value, &duration) ? print(&duration, out) : BASE_E_CORRUPT;
 }
 
 /* Appends a test value derived from the random word `a`. */

@@ -168,42 +168,27 @@ static bool special_parse(struct base_slice text, double *out)
     return true;
 }
 
-/* Copies a numeric literal as a C string. Returns false if it is malformed or too long. */
-static bool copy_literal(struct base_slice text, char copy[FLOAT_TEXT_MAX + 1])
+/* Parses a numeric literal or a special value, and rounds it to a float if `is_float` is set.
+ * Returns false if the text is malformed or too long. */
+static bool parse(struct base_slice text, bool is_float, double *out)
 {
+    char copy[FLOAT_TEXT_MAX + 1];
     struct modeli_number number;
+    *out = 0;
+    if (special_parse(text, out))
+        return true;
     if (text.len > FLOAT_TEXT_MAX || !modeli_number_parse(text, &number))
         return false;
     memcpy(copy, text.data, text.len);
     copy[text.len] = 0;
+    const locale_t c = basei_c_locale();
+    *out = is_float ? (double)strtof_l(copy, NULL, c) : strtod_l(copy, NULL, c);
     return true;
 }
 
 bool modeli_double_parse(struct base_slice text, double *out)
 {
-    char copy[FLOAT_TEXT_MAX + 1];
-    *out = 0;
-    if (special_parse(text, out))
-        return true;
-    if (!copy_literal(text, copy))
-        return false;
-    *out = strtod_l(copy, NULL, basei_c_locale());
-    return true;
-}
-
-static bool float_parse(struct base_slice text, float *out)
-{
-    char copy[FLOAT_TEXT_MAX + 1];
-    double special;
-    *out = 0;
-    if (special_parse(text, &special)) {
-        *out = (float)special;
-        return true;
-    }
-    if (!copy_literal(text, copy))
-        return false;
-    *out = strtof_l(copy, NULL, basei_c_locale());
-    return true;
+    return parse(text, false, out);
 }
 
 /* Reformats a printed number as Java does: in plain notation from 0.001 up to 10^7, and in
@@ -254,7 +239,7 @@ static bool print_large_integer(double v, int significand_bits, char *text)
     uint64_t power = 1;
     int bits;
     (void)frexp(v, &bits);
-    if (bits <= significand_bits || bits > 63)
+    if (!isfinite(v) || bits <= significand_bits || bits > 63)
         return false;
     int dropped = bits - significand_bits > 2 ? (bits - significand_bits - 2) * 30103 / 100000
                                               : 0; /* log10(2) */
@@ -269,21 +254,17 @@ static bool print_large_integer(double v, int significand_bits, char *text)
 int model_double_java_text(double v, struct base_buf *out)
 {
     char text[32];
-    if (!isfinite(v))
-        return base_buf_put(out, text, basei_nonfinite_print(v, text));
     if (!print_large_integer(v, DBL_MANT_DIG, text))
         basei_double_print(v, text);
-    return put_java_text(text, out);
+    return isfinite(v) ? put_java_text(text, out) : base_buf_put_str(out, text);
 }
 
 int model_float_java_text(float v, struct base_buf *out)
 {
     char text[32];
-    if (!isfinite(v))
-        return base_buf_put(out, text, basei_nonfinite_print((double)v, text));
     if (!print_large_integer((double)v, FLT_MANT_DIG, text))
         basei_float_print(v, text);
-    return put_java_text(text, out);
+    return isfinite(v) ? put_java_text(text, out) : base_buf_put_str(out, text);
 }
 
 static bool is_double(const struct modeli_kind *kind)
@@ -295,12 +276,12 @@ static bool is_double(const struct modeli_kind *kind)
 static int put_parsed(const struct modeli_kind *kind, struct base_slice text,
                       bool float_may_be_infinite, struct base_buf *out)
 {
-    double d;
-    float f;
+    double v;
+    if (!parse(text, !is_double(kind), &v))
+        return BASE_E_INVALID;
     if (is_double(kind))
-        return modeli_double_parse(text, &d) ? model_double_put(d, out) : BASE_E_INVALID;
-    return float_parse(text, &f) && (float_may_be_infinite || !isinf(f)) ? model_float_put(f, out)
-                                                                         : BASE_E_INVALID;
+        return model_double_put(v, out);
+    return float_may_be_infinite || !isinf(v) ? model_float_put((float)v, out) : BASE_E_INVALID;
 }
 
 /* Parses a SQL number. As in SQLite, one that overflows a double, such as 9e999, is infinite. One
@@ -332,12 +313,16 @@ static int from_cql(const struct modeli_kind *kind, struct base_slice text, stru
                                                        : BASE_E_INVALID;
 }
 
-static int to_text(const struct modeli_kind *kind, struct base_slice value, struct base_buf *out)
+static int double_to_text(struct base_slice value, struct base_buf *out)
 {
     char text[32];
-    return base_buf_put(out, text,
-                        is_double(kind) ? basei_double_print(model_double_get(value), text)
-                                        : basei_float_print(model_float_get(value), text));
+    return base_buf_put(out, text, basei_double_print(model_double_get(value), text));
+}
+
+static int float_to_text(struct base_slice value, struct base_buf *out)
+{
+    char text[32];
+    return base_buf_put(out, text, basei_float_print(model_float_get(value), text));
 }
 
 /* Appends the value as Java prints it, or null if it is not finite, which JSON cannot represent. */
@@ -430,8 +415,7 @@ static int float_sample(uint64_t a, uint64_t b, struct base_buf *out)
     .number = true, .floating = true, .inexact = true, .sql = MODEL_SQL_REAL,                      \
     .literals = MODEL_LITERAL_INTEGER | MODEL_LITERAL_FLOAT
 #define FLOATING                                                                                   \
-    .accepts = "a number within the type's range", .from_text = from_text, .from_cql = from_cql,   \
-    .to_text = to_text
+    .accepts = "a number within the type's range", .from_text = from_text, .from_cql = from_cql
 
 const struct modeli_kind modeli_kind_double = {
     .traits = {.name = "double",
@@ -443,6 +427,7 @@ const struct modeli_kind modeli_kind_double = {
     .compare = double_compare,
     .order_put = double_order_put,
     .order_get = double_order_get,
+    .to_text = double_to_text,
     .to_json = double_to_json,
     .from_integer = double_from_integer,
     .from_real = model_double_put,
@@ -463,6 +448,7 @@ const struct modeli_kind modeli_kind_float = {
     .compare = float_compare,
     .order_put = float_order_put,
     .order_get = float_order_get,
+    .to_text = float_to_text,
     .to_json = float_to_json,
     .from_integer = float_from_integer,
     .from_real = float_from_real,

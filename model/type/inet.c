@@ -74,10 +74,9 @@ static int from_cql(const struct modeli_kind *kind, struct base_slice text, stru
                                             : from_text(kind, text, out);
 }
 
-static int to_text(const struct modeli_kind *kind, struct base_slice value, struct base_buf *out)
+static int to_text(struct base_slice value, struct base_buf *out)
 {
     char text[INET6_ADDRSTRLEN];
-    (void)kind;
     inet_ntop(value.len == 4 ? AF_INET : AF_INET6, value.data, text, sizeof text);
     return base_buf_put_str(out, text);
 }
@@ -89,12 +88,11 @@ static int to_json(struct base_slice value, struct base_buf *out)
     static const uint8_t mapped[12] = {[10] = 0xFF, [11] = 0xFF};
     const uint8_t *p = value.data;
     if (value.len == 4)
-        return to_text(NULL, value, out);
+        return to_text(value, out);
     if (memcmp(p, mapped, sizeof mapped) == 0)
-        return base_buf_printf(out, "%u.%u.%u.%u", p[12], p[13], p[14], p[15]);
-    for (int i = 0; i < 8; i++)
-        BASE_TRY(
-            base_buf_printf(out, "%s%x", i ? ":" : "", base_get_be16(p + (size_t)2 * (size_t)i)));
+        return to_text(base_slice(p + 12, 4), out);
+    for (size_t i = 0; i < 16; i += 2)
+        BASE_TRY(base_buf_printf(out, "%s%x", i ? ":" : "", base_get_be16(p + i)));
     return BASE_OK;
 }
 

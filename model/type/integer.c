@@ -31,15 +31,9 @@ int modeli_integer_from_cql(const struct modeli_kind *kind, struct base_slice te
                : BASE_E_INVALID;
 }
 
-static int to_text(const struct modeli_kind *kind, struct base_slice value, struct base_buf *out)
-{
-    (void)kind;
-    return base_buf_printf(out, "%lld", (long long)model_varint_to_i64(value));
-}
-
 #define INTEGER                                                                                    \
     .order_xor = 0x80, .compare = modeli_signed_compare, .from_text = from_text,                   \
-    .from_cql = modeli_integer_from_cql, .to_text = to_text
+    .from_cql = modeli_integer_from_cql, .to_text = modeli_varint_print
 #define INTEGER_TRAITS .number = true, .sql = MODEL_SQL_INTEGER, .literals = MODEL_LITERAL_INTEGER
 
 const struct modeli_kind modeli_kind_tinyint = {
@@ -148,10 +142,8 @@ static int boolean_from_cql(const struct modeli_kind *kind, struct base_slice te
     return modeli_is_digit(text.data[0]) ? BASE_E_INVALID : boolean_from_text(kind, text, out);
 }
 
-static int boolean_to_text(const struct modeli_kind *kind, struct base_slice value,
-                           struct base_buf *out)
+static int boolean_to_text(struct base_slice value, struct base_buf *out)
 {
-    (void)kind;
     return value.data[0] ? base_buf_put(out, "true", 4) : base_buf_put(out, "false", 5);
 }
 

@@ -123,9 +123,7 @@ int model_pk_compose(const struct base_slice *values, size_t n, struct base_buf 
     if (len == 0)
         return base_err_set(err, BASE_E_INVALID, "Key may not be empty");
     BASE_TRY(model_key_check_length(len, err));
-    int rc = base_buf_reserve(out, len);
-    if (rc != BASE_OK)
-        return base_err_set(err, rc, "partition key: %s", base_err_describe(rc));
+    BASE_TRY(base_err_explain(err, base_buf_reserve(out, len), "partition key"));
     uint8_t *p = out->data + out->len;
     for (size_t i = 0; i < n; i++) {
         if (n > 1) {
@@ -219,12 +217,6 @@ int model_pkey_decode(struct base_slice pkey, struct base_buf *pk, struct base_e
     return base_err_set(err, rc, "partition key: %s", base_err_describe(rc));
 }
 
-static void complement(struct base_buf *out, size_t from)
-{
-    for (size_t i = from; i < out->len; i++)
-        out->data[i] = (uint8_t)~out->data[i];
-}
-
 /* Encodes a bigint, timestamp, int or string as a fast path around model_order_encode(). Returns
  * false without writing anything for other components or if out of memory. */
 static inline bool put_component_fast(enum model_type_kind kind, bool descending,
@@ -268,26 +260,21 @@ int model_ckey_put(const struct model_type *type, bool descending, struct base_s
     if (BASE_LIKELY(put_component_fast(type->kind, descending, value, out)))
         return BASE_OK;
     size_t start = out->len;
-    if (value.len == 0 && modeli_type_has_empty(type)) {
-        int rc =
-            base_buf_put_u8(out, descending ? MODEL_KEY_NEXT_EMPTY_DESC : MODEL_KEY_NEXT_EMPTY);
-        return rc == BASE_OK ? rc
-                             : base_err_set(err, rc, "clustering key: %s", base_err_describe(rc));
-    }
-    int rc = base_buf_put_u8(out, MODEL_KEY_NEXT);
-    bool own_exact = true;
-    if (rc == BASE_OK)
-        rc = model_order_encode(type, value, out, &own_exact, err);
-    else
-        base_err_set(err, rc, "clustering key: %s", base_err_describe(rc));
+    const bool is_empty = value.len == 0 && modeli_type_has_empty(type);
+    const uint8_t empty_tag = descending ? MODEL_KEY_NEXT_EMPTY_DESC : MODEL_KEY_NEXT_EMPTY;
+    int rc = base_buf_put_u8(out, is_empty ? empty_tag : MODEL_KEY_NEXT);
+    if (rc != BASE_OK || is_empty)
+        return base_err_explain(err, rc, "clustering key");
+    bool own_exact;
+    rc = model_order_encode(type, value, out, &own_exact, err);
     if (rc != BASE_OK) {
         out->len = start;
         return rc == BASE_E_CORRUPT ? base_err_wrap(err, BASE_E_INVALID, "clustering value") : rc;
     }
     if (!own_exact && exact)
         *exact = false;
-    if (descending)
-        complement(out, start + 1);
+    for (size_t i = start + 1; descending && i < out->len; i++)
+        out->data[i] = (uint8_t)~out->data[i];
     return BASE_OK;
 }
 

@@ -72,6 +72,11 @@ BASE_MUST int model_pkey_put_after(struct base_slice pkey, struct base_buf *out)
 /* Returns the length of the pkey at the start of `key`, including its terminator, or 0 if `key`
  * does not start with one. */
 size_t model_pkey_len(struct base_slice key);
+/* Returns whether untrusted bytes are exactly one pkey of a valid length. */
+static inline bool model_pkey_is_valid(struct base_slice pkey)
+{
+    return pkey.len > 0 && pkey.len <= MODEL_PKEY_LEN_MAX && model_pkey_len(pkey) == pkey.len;
+}
 /* Appends the serialized partition key contained in a pkey. Returns CORRUPT if it is malformed. */
 BASE_MUST int model_pkey_decode(struct base_slice pkey, struct base_buf *pk, struct base_err *err);
 
@@ -91,6 +96,15 @@ BASE_MUST int model_ckey_put(const struct model_type *type, bool descending,
 BASE_MUST int model_ckey_put_bound(const struct model_type *type, bool descending,
                                    struct base_slice value, size_t from, struct base_buf *out,
                                    struct base_err *err);
+/* Returns whether `ckey` has a valid length and the position of a row (`is_row`) or of a bound. Its
+ * components are not decoded, because that requires the schema. */
+static inline bool model_ckey_is_valid(struct base_slice ckey, bool is_row)
+{
+    if (ckey.len == 0 || ckey.len > MODEL_CKEY_LEN_MAX)
+        return false;
+    const uint8_t end = ckey.data[ckey.len - 1];
+    return is_row ? end == MODEL_KEY_AT : end == MODEL_KEY_BEFORE || end == MODEL_KEY_AFTER;
+}
 /* Appends the position byte that ends a ckey. */
 BASE_MUST static inline int model_ckey_end(enum model_key_byte position, struct base_buf *out)
 {

@@ -1,4 +1,4 @@
-/* Type descriptors, and helpers shared by the type code. Only files in base/ include this header.
+/* Type descriptors, and helpers shared by the type code. Only files in model/ include this header.
  *
  * Each kind of type is described by one struct modeli_kind, defined together with its callbacks in
  * the file for its family (integer.c, float.c, uuid.c and so on). Generic code dispatches through
@@ -61,7 +61,7 @@ struct modeli_kind {
     int (*from_cql)(const struct modeli_kind *kind, struct base_slice text, struct base_buf *out);
     /* In CQL, empty text is passed to the parser instead of denoting the empty value. */
     bool parses_empty_text;
-    int (*to_text)(const struct modeli_kind *kind, struct base_slice value, struct base_buf *out);
+    int (*to_text)(struct base_slice value, struct base_buf *out);
     int (*to_json)(struct base_slice value, struct base_buf *out);
 
     /* SQL conversion. A kind whose values SQL can give as integers sets their range in `min` and
@@ -125,13 +125,6 @@ static inline bool modeli_is_blob(const struct model_type *type)
 {
     return model_type_traits[type->kind]->sql == MODEL_SQL_BLOB;
 }
-/* Returns true if element `i` of a value in a result may be null. Stored collections have no null
- * elements, but selectors such as ttl(a_set) and [a, b] produce them. */
-static inline bool modeli_result_may_be_null(const struct model_type *type, uint32_t i)
-{
-    return model_type_has_fields(type) || type->kind == MODEL_TYPE_LIST ||
-           (type->kind == MODEL_TYPE_MAP && i % 2 == 1);
-}
 /* Returns the size in bytes of each element in a vector of this element type, or 0 if the elements
  * are length-prefixed. */
 size_t modeli_vector_element_size(const struct model_type *element);
@@ -147,6 +140,16 @@ const char *modeli_format_type(const struct model_type *type, char *text, size_t
  * after about 60 characters. Returns `text`. */
 const char *modeli_format_bytes(struct base_slice bytes, char *text, size_t size);
 
+/* Sets the message for the failure `rc` on a value of the type, and returns `rc`. */
+int modeli_report_error(const struct model_type *type, int rc, struct base_err *err);
+/* Like modeli_report_error(), but also accepts BASE_OK. */
+static inline int modeli_explain(const struct model_type *type, int rc, struct base_err *err)
+{
+    return BASE_LIKELY(rc == BASE_OK) ? rc : modeli_report_error(type, rc, err);
+}
+
+/* Appends `text` between two `quote` characters, and doubles those inside it. */
+BASE_MUST int modeli_put_quoted(struct base_buf *out, uint8_t quote, struct base_slice text);
 /* Appends a CQL identifier, quoted if necessary. */
 BASE_MUST int modeli_put_identifier(struct base_buf *out, struct base_slice name);
 
@@ -165,13 +168,14 @@ BASE_MUST int modeli_collection_sort(const struct model_type *type, struct base_
 
 /* Bytes. */
 
-/* Returns whether `text` is valid UTF-8. All text passes through here, so the ASCII check is inline
- * and precedes the slower base_utf8_valid(). */
-static inline bool modeli_text_valid(struct base_slice text)
-{
-    return BASE_LIKELY(base_ascii_valid(text)) || base_utf8_valid(text);
-}
 struct base_slice modeli_trim(struct base_slice text); /* strips ASCII whitespace from both ends */
+static inline bool modeli_has_upper(struct base_slice name)
+{
+    for (size_t i = 0; i < name.len; i++)
+        if (name.data[i] >= 'A' && name.data[i] <= 'Z')
+            return true;
+    return false;
+}
 static inline bool modeli_is_digit(uint8_t c)
 {
     return c >= '0' && c <= '9';
@@ -240,9 +244,7 @@ BASE_MUST static inline int modeli_integer_put(const struct modeli_kind *kind, i
     uint8_t bytes[8];
     if (v < kind->min || v > kind->max)
         return BASE_E_INVALID;
-    int rc = base_buf_reserve(out, size);
-    if (BASE_UNLIKELY(rc != BASE_OK))
-        return rc;
+    BASE_TRY(base_buf_reserve(out, size));
     base_put_be64(bytes, (uint64_t)v << (64 - 8 * size));
     modeli_copy(out->data + out->len, bytes, size);
     out->len += size;
@@ -279,16 +281,17 @@ BASE_MUST int modeli_value_from_json(const struct model_type *type, struct base_
                                      enum model_json_rules rules, modeli_value_check *check,
                                      struct base_buf *out, struct base_err *err);
 
-/* Styles of JSON output. */
-enum modeli_json_style {
+/* Styles in which values are printed. */
+enum modeli_style {
+    MODELI_CQL_LITERAL,
     MODELI_JSON_CASSANDRA, /* like toJson: a space in timestamps, null for NaN and infinities */
     MODELI_JSON_RESULT,    /* the same, but an infinity is 9e999 or -9e999 */
     MODELI_JSON_SQL,       /* elements look like SQL columns of their type (docs/sql.md) */
     MODELI_JSON_LOSSLESS,  /* the same, but NaN and infinities are strings */
 };
-/* Appends a value as JSON in the given style. Returns CORRUPT if the value is invalid. */
-BASE_MUST int modeli_value_put_json(const struct model_type *type, struct base_slice value,
-                                    enum modeli_json_style style, struct base_buf *out,
-                                    struct base_err *err);
+/* Appends a value in the given style. Returns CORRUPT if the value is invalid. */
+BASE_MUST int modeli_value_print(const struct model_type *type, struct base_slice value,
+                                 enum modeli_style style, struct base_buf *out,
+                                 struct base_err *err);
 
 #endif

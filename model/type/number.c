@@ -225,15 +225,12 @@ int modeli_varint_put_number(struct base_buf *out, const struct modeli_number *n
 
 int modeli_varint_print(struct base_slice value, struct base_buf *out)
 {
-    value = modeli_varint_minimal(value);
+    if (value.len > 8)
+        value = modeli_varint_minimal(value);
     if (value.len == 0)
         return BASE_E_CORRUPT;
-    if (value.len <= 8) {
-        uint64_t v = value.data[0] >= 0x80 ? UINT64_MAX : 0;
-        for (size_t i = 0; i < value.len; i++)
-            v = v << 8 | value.data[i];
-        return base_buf_printf(out, "%lld", (long long)(int64_t)v);
-    }
+    if (value.len <= 8)
+        return base_buf_printf(out, "%lld", (long long)model_varint_to_i64(value));
     if (value.len > MODELI_VARINT_LEN_MAX)
         return BASE_E_LIMIT;
     mpz_t z;
@@ -331,12 +328,6 @@ static int from_text(const struct modeli_kind *kind, struct base_slice text, str
     return BASE_E_INVALID;
 }
 
-static int to_text(const struct modeli_kind *kind, struct base_slice value, struct base_buf *out)
-{
-    (void)kind;
-    return modeli_varint_print(value, out);
-}
-
 static int from_real(double v, struct base_buf *out)
 {
     char integer_part[400];
@@ -406,7 +397,7 @@ const struct modeli_kind modeli_kind_varint = {
     .from_text = from_text,
     .from_cql = modeli_integer_from_cql,
     .parses_empty_text = true,
-    .to_text = to_text,
+    .to_text = modeli_varint_print,
     .from_integer = model_varint_from_i64,
     .from_real = from_real,
     .convert_real_operand = convert_real_operand,

@@ -14,24 +14,6 @@
  * field. */
 enum { MARK_END = 0x01, MARK_NULL = 0x02, MARK_EMPTY = 0x03, MARK_VALUE = 0x04 };
 
-static int report_corrupt(const struct model_type *type, struct base_err *err)
-{
-    char text[200];
-    return base_err_set(err, BASE_E_CORRUPT, "corrupt value of type %s",
-                        modeli_format_type(type, text, sizeof text));
-}
-
-/* Sets the error message for `rc` unless it is BASE_OK, and returns `rc`. */
-static int report_error(const struct model_type *type, int rc, struct base_err *err)
-{
-    if (rc == BASE_OK)
-        return rc;
-    if (rc == BASE_E_CORRUPT)
-        return report_corrupt(type, err);
-    return base_err_set(err, rc, "%s value: %s", model_type_traits[type->kind]->name,
-                        base_err_describe(rc));
-}
-
 /* Scalars. */
 
 /* Appends the bytes with each 00 escaped as 00 FF, followed by the terminator 00 01. */
@@ -53,9 +35,7 @@ static int scalar_put(const struct model_type *type, struct base_slice value, st
         return BASE_E_CORRUPT;
     if (!size)
         return kind->order_encode ? kind->order_encode(value, out, exact) : escaped_put(value, out);
-    int rc = base_buf_reserve(out, size);
-    if (BASE_UNLIKELY(rc != BASE_OK))
-        return rc;
+    BASE_TRY(base_buf_reserve(out, size));
     uint8_t *p = out->data + out->len;
     if (kind->order_put) {
         kind->order_put(value.data, p, exact);
@@ -79,9 +59,8 @@ static int scalar_get(const struct model_type *type, struct base_reader *in, boo
     if (kind->order_decode)
         return kind->order_decode(in, inverted, out);
     if (!size) {
-        int rc = modeli_unescape(in, inverted, out);
-        if (rc == BASE_OK)
-            rc = model_value_validate(type, base_slice(out->data + start, out->len - start), NULL);
+        BASE_TRY(modeli_unescape(in, inverted, out));
+        int rc = model_value_validate(type, base_slice(out->data + start, out->len - start), NULL);
         return rc == BASE_E_INVALID ? BASE_E_CORRUPT : rc;
     }
     if (!base_get_raw(in, size, &bytes))
@@ -114,12 +93,10 @@ static int element_put(const struct model_type *type, struct base_slice value, s
                        bool *exact, struct base_err *err)
 {
     bool empty = value.len == 0 && modeli_type_has_empty(type), own_exact = true;
-    int rc = base_buf_put_u8(out, empty ? MARK_EMPTY : MARK_VALUE);
-    if (rc != BASE_OK)
-        return report_error(type, rc, err);
+    BASE_TRY(modeli_explain(type, base_buf_put_u8(out, empty ? MARK_EMPTY : MARK_VALUE), err));
     if (empty)
         return BASE_OK;
-    rc = model_order_encode(type, value, out, &own_exact, err);
+    const int rc = model_order_encode(type, value, out, &own_exact, err);
     *exact = *exact && own_exact;
     return rc;
 }
@@ -131,31 +108,28 @@ static int elements_put(const struct model_type *type, struct base_slice value,
     const bool is_tuple = model_type_has_fields(type);
     struct model_elements it;
     if (!model_elements_begin(&it, type, value))
-        return report_corrupt(type, err);
+        return modeli_report_error(type, BASE_E_CORRUPT, err);
     uint32_t nulls = 0, seen = 0;
     for (uint32_t i = 0; it.left; i++) {
         struct base_slice element;
         const uint8_t *at = it.reader.p;
         bool is_null;
         if (!model_elements_next(&it, &element, &is_null) || (is_null && !is_tuple))
-            return report_corrupt(type, err);
+            return modeli_report_error(type, BASE_E_CORRUPT, err);
         if (is_null && base_get_be32(at) != UINT32_MAX) /* decoding always gives -1 */
             *exact = false;
         seen++;
         nulls += is_null;
-        for (; !is_null && nulls; nulls--) { /* write nulls only if a value follows */
-            int rc = base_buf_put_u8(out, MARK_NULL);
-            if (rc != BASE_OK)
-                return report_error(type, rc, err);
-        }
+        for (; !is_null && nulls; nulls--) /* write nulls only if a value follows */
+            BASE_TRY(modeli_explain(type, base_buf_put_u8(out, MARK_NULL), err));
         if (!is_null)
             BASE_TRY(element_put(model_type_element(type, i), element, out, exact, err));
     }
     if (base_reader_left(&it.reader))
-        return report_corrupt(type, err);
+        return modeli_report_error(type, BASE_E_CORRUPT, err);
     if (is_tuple && seen < type->param_count)
         *exact = false; /* decoding gives all fields */
-    return report_error(type, base_buf_put_u8(out, MARK_END), err);
+    return modeli_explain(type, base_buf_put_u8(out, MARK_END), err);
 }
 
 /* Decodes an element and appends it, prefixed with its length in the parent type's format. */
@@ -165,16 +139,12 @@ static int element_get(const struct model_type *type, const struct model_type *p
 {
     size_t at = out->len;
     if (mark == MARK_EMPTY && !modeli_type_has_empty(type))
-        return report_corrupt(parent, err);
-    int rc = modeli_element_begin(parent, out);
-    if (rc != BASE_OK)
-        return report_error(parent, rc, err);
+        return modeli_report_error(parent, BASE_E_CORRUPT, err);
+    BASE_TRY(modeli_explain(parent, modeli_element_begin(parent, out), err));
     if (mark == MARK_VALUE)
-        rc = model_order_decode(type, in, inverted, out, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = modeli_element_end(parent, type, out, at);
-    return report_error(parent, rc == BASE_E_INVALID ? BASE_E_CORRUPT : rc, err);
+        BASE_TRY(model_order_decode(type, in, inverted, out, err));
+    const int rc = modeli_element_end(parent, type, out, at);
+    return modeli_explain(parent, rc == BASE_E_INVALID ? BASE_E_CORRUPT : rc, err);
 }
 
 /* Decodes a collection, tuple, UDT or vector. Missing trailing fields become nulls. */
@@ -188,32 +158,26 @@ static int elements_get(const struct model_type *type, struct base_reader *in, b
                                             : UINT32_MAX;
     size_t count_at = out->len;
     uint8_t mark;
-    int rc = is_tuple || is_vector ? BASE_OK : base_buf_put(out, "\0\0\0\0", 4);
-    if (rc != BASE_OK)
-        return report_error(type, rc, err);
+    if (!is_tuple && !is_vector)
+        BASE_TRY(modeli_explain(type, base_buf_put(out, "\0\0\0\0", 4), err));
     for (;; i++) {
         if (!base_get_u8(in, &mark))
-            return report_corrupt(type, err);
+            return modeli_report_error(type, BASE_E_CORRUPT, err);
         mark = inverted ? (uint8_t)~mark : mark;
         if (mark == MARK_END)
             break;
         if (i >= count_max || mark > MARK_VALUE || mark < MARK_NULL ||
             (mark == MARK_NULL && !is_tuple))
-            return report_corrupt(type, err);
+            return modeli_report_error(type, BASE_E_CORRUPT, err);
         if (mark == MARK_NULL)
-            rc = report_error(type, base_buf_put(out, "\xff\xff\xff\xff", 4), err);
+            BASE_TRY(modeli_explain(type, base_buf_put(out, "\xff\xff\xff\xff", 4), err));
         else
-            rc = element_get(model_type_element(type, i), type, mark, in, inverted, out, err);
-        if (rc != BASE_OK)
-            return rc;
+            BASE_TRY(element_get(model_type_element(type, i), type, mark, in, inverted, out, err));
     }
     if ((is_vector && i != count_max) || (is_map && i % 2))
-        return report_corrupt(type, err);
-    for (; is_tuple && i < count_max; i++) {
-        rc = base_buf_put(out, "\xff\xff\xff\xff", 4);
-        if (rc != BASE_OK)
-            return report_error(type, rc, err);
-    }
+        return modeli_report_error(type, BASE_E_CORRUPT, err);
+    for (; is_tuple && i < count_max; i++)
+        BASE_TRY(modeli_explain(type, base_buf_put(out, "\xff\xff\xff\xff", 4), err));
     if (!is_tuple && !is_vector)
         base_put_be32(out->data + count_at, is_map ? i / 2 : i);
     return BASE_OK;
@@ -226,14 +190,9 @@ int model_order_encode(const struct model_type *type, struct base_slice value, s
 {
     size_t start = out->len;
     bool own_exact = true;
-    int rc;
-    if (BASE_LIKELY(modeli_is_scalar(type))) {
-        rc = scalar_put(type, value, out, &own_exact);
-        if (BASE_UNLIKELY(rc != BASE_OK))
-            rc = report_error(type, rc, err);
-    } else {
-        rc = elements_put(type, value, out, &own_exact, err);
-    }
+    const int rc = BASE_LIKELY(modeli_is_scalar(type))
+                       ? modeli_explain(type, scalar_put(type, value, out, &own_exact), err)
+                       : elements_put(type, value, out, &own_exact, err);
     if (exact)
         *exact = rc == BASE_OK && own_exact;
     if (BASE_UNLIKELY(rc != BASE_OK))
@@ -245,14 +204,9 @@ int model_order_decode(const struct model_type *type, struct base_reader *in, bo
                        struct base_buf *out, struct base_err *err)
 {
     size_t start = out->len;
-    int rc;
-    if (BASE_LIKELY(modeli_is_scalar(type))) {
-        rc = scalar_get(type, in, inverted, out);
-        if (BASE_UNLIKELY(rc != BASE_OK))
-            rc = report_error(type, rc, err);
-    } else {
-        rc = elements_get(type, in, inverted, out, err);
-    }
+    const int rc = BASE_LIKELY(modeli_is_scalar(type))
+                       ? modeli_explain(type, scalar_get(type, in, inverted, out), err)
+                       : elements_get(type, in, inverted, out, err);
     if (BASE_UNLIKELY(rc != BASE_OK)) {
         out->len = start;
         base_reader_fail(in);

@@ -123,7 +123,7 @@ static const char *ascii_invalid_reason(struct base_slice value)
 
 static const char *text_invalid_reason(struct base_slice value)
 {
-    return modeli_text_valid(value) ? NULL : "invalid UTF-8";
+    return BASE_LIKELY(base_ascii_valid(value)) || base_utf8_valid(value) ? NULL : "invalid UTF-8";
 }
 
 /* These two set Cassandra's error message for an invalid value and return INVALID. */
@@ -149,17 +149,13 @@ static int text_from_text(const struct modeli_kind *kind, struct base_slice text
                                                                  : BASE_E_INVALID;
 }
 
-static int text_to_text(const struct modeli_kind *kind, struct base_slice value,
-                        struct base_buf *out)
+static int text_to_text(struct base_slice value, struct base_buf *out)
 {
-    (void)kind;
     return base_buf_put_slice(out, value);
 }
 
-static int blob_to_text(const struct modeli_kind *kind, struct base_slice value,
-                        struct base_buf *out)
+static int blob_to_text(struct base_slice value, struct base_buf *out)
 {
-    (void)kind;
     return base_hex_put(out, "0x", value);
 }
 

@@ -82,15 +82,20 @@ static bool is_reserved(struct base_slice name)
     return false;
 }
 
+int modeli_put_quoted(struct base_buf *out, uint8_t quote, struct base_slice text)
+{
+    BASE_TRY(base_buf_put_u8(out, quote));
+    for (size_t i = 0; i < text.len; i++) {
+        BASE_TRY(base_buf_put_u8(out, text.data[i]));
+        if (text.data[i] == quote)
+            BASE_TRY(base_buf_put_u8(out, quote));
+    }
+    return base_buf_put_u8(out, quote);
+}
+
 int model_put_quoted(struct base_buf *out, struct base_slice name)
 {
-    BASE_TRY(base_buf_put_u8(out, '"'));
-    for (size_t i = 0; i < name.len; i++) {
-        BASE_TRY(base_buf_put_u8(out, name.data[i]));
-        if (name.data[i] == '"')
-            BASE_TRY(base_buf_put_u8(out, '"'));
-    }
-    return base_buf_put_u8(out, '"');
+    return modeli_put_quoted(out, '"', name);
 }
 
 int modeli_put_identifier(struct base_buf *out, struct base_slice name)
@@ -151,6 +156,16 @@ const char *modeli_format_type(const struct model_type *type, char *text, size_t
         snprintf(text, size, "%.*s", BASE_SLICE_ARG(base_buf_view(&buf)));
     base_buf_fini(&buf);
     return text;
+}
+
+int modeli_report_error(const struct model_type *type, int rc, struct base_err *err)
+{
+    char name[200];
+    if (rc == BASE_E_CORRUPT)
+        return base_err_set(err, rc, "corrupt value of type %s",
+                            modeli_format_type(type, name, sizeof name));
+    return base_err_set(err, rc, "%s value: %s", model_type_traits[type->kind]->name,
+                        base_err_describe(rc));
 }
 
 /* Equality and copying. */

@@ -95,24 +95,6 @@ static const struct model_type *scalar_by_name(struct base_slice name)
     return NULL;
 }
 
-/* Checks that a collection's element type is neither a counter nor multi-cell. */
-static int check_element(struct parser *p, const struct model_type *type)
-{
-    char text[200];
-    modeli_format_type(type, text, sizeof text);
-    if (type->kind == MODEL_TYPE_COUNTER)
-        return base_err_set(p->err, BASE_E_INVALID, "counters are not allowed inside collections");
-    if (model_type_is_multicell(type) && type->kind == MODEL_TYPE_UDT)
-        return base_err_set(p->err, BASE_E_INVALID,
-                            "non-frozen UDTs are not allowed inside collections: use frozen<%s>",
-                            text);
-    if (model_type_is_multicell(type))
-        return base_err_set(
-            p->err, BASE_E_INVALID,
-            "non-frozen collections are not allowed inside collections: use frozen<%s>", text);
-    return BASE_OK;
-}
-
 /* Creates a parameterized type in the arena. A tuple or vector freezes its parameters. */
 static int make_type(struct parser *p, enum model_type_kind kind,
                      const struct model_type *const *params, uint32_t count,
@@ -161,10 +143,10 @@ static int parse_vector(struct parser *p, const struct model_type **out)
     uint32_t dimension = 0;
     BASE_TRY(parse_type(p, &element));
     if (!accept_char(p, ','))
-        BASE_TRY(report_syntax_error(p, "','"));
+        return report_syntax_error(p, "','");
     BASE_TRY(parse_dimension(p, &dimension));
     if (!accept_char(p, '>'))
-        BASE_TRY(report_syntax_error(p, "'>'"));
+        return report_syntax_error(p, "'>'");
     if (element->kind == MODEL_TYPE_COUNTER)
         return base_err_set(p->err, BASE_E_INVALID, "counters are not allowed inside vectors");
     BASE_TRY(make_type(p, MODEL_TYPE_VECTOR, &element, 1, out));
@@ -211,12 +193,22 @@ static int parse_collection(struct parser *p, enum model_type_kind kind,
     return make_type(p, kind, params, count, out);
 }
 
-/* Checks the element types of a collection. This must wait until enclosing types have had the
- * opportunity to freeze them. */
+/* Checks that the element types of a collection are neither counters nor multi-cell. This must wait
+ * until enclosing types have had the opportunity to freeze them. */
 static int check_nesting(struct parser *p, const struct model_type *type)
 {
-    for (uint32_t i = 0; model_type_is_collection(type) && i < type->param_count; i++)
-        BASE_TRY(check_element(p, type->params[i]));
+    char text[200];
+    for (uint32_t i = 0; model_type_is_collection(type) && i < type->param_count; i++) {
+        const struct model_type *element = type->params[i];
+        if (element->kind == MODEL_TYPE_COUNTER)
+            return base_err_set(p->err, BASE_E_INVALID,
+                                "counters are not allowed inside collections");
+        if (model_type_is_multicell(element))
+            return base_err_set(p->err, BASE_E_INVALID,
+                                "non-frozen %s are not allowed inside collections: use frozen<%s>",
+                                element->kind == MODEL_TYPE_UDT ? "UDTs" : "collections",
+                                modeli_format_type(element, text, sizeof text));
+    }
     return BASE_OK;
 }
 
@@ -252,7 +244,7 @@ static int parse_one(struct parser *p, const struct model_type **out)
 {
     struct base_slice name, keyspace = {0};
     bool quoted;
-    if (skip_whitespace(p), p->at < p->text.len && p->text.data[p->at] == '\'')
+    if (accept_char(p, '\''))
         return base_err_set(p->err, BASE_E_INVALID,
                             "custom types (a Java class in quotes) are not supported");
     BASE_TRY(parse_identifier(p, &name, &quoted));
@@ -262,19 +254,15 @@ static int parse_one(struct parser *p, const struct model_type **out)
         return resolve_user_type(p, keyspace, name, out);
     }
     if (!quoted && accept_char(p, '<')) {
-        static const struct {
-            const char *name;
-            enum model_type_kind kind;
-        } kinds[] = {{"list", MODEL_TYPE_LIST}, {"set", MODEL_TYPE_SET}, {"map", MODEL_TYPE_MAP}};
         if (base_slice_equal(name, BASE_SLICE_LIT("frozen")))
             return frozen(p, out);
         if (base_slice_equal(name, BASE_SLICE_LIT("tuple")))
             return parse_tuple(p, out);
         if (base_slice_equal(name, BASE_SLICE_LIT("vector")))
             return parse_vector(p, out);
-        for (size_t i = 0; i < BASE_COUNT(kinds); i++)
-            if (base_slice_equal(name, base_slice_str(kinds[i].name)))
-                return parse_collection(p, kinds[i].kind, out);
+        for (enum model_type_kind kind = MODEL_TYPE_LIST; kind <= MODEL_TYPE_SET; kind++)
+            if (base_slice_equal(name, base_slice_str(model_type_traits[kind]->name)))
+                return parse_collection(p, kind, out);
         return base_err_set(p->err, BASE_E_SYNTAX, "type %.*s does not accept parameters",
                             BASE_SLICE_ARG(name));
     }
@@ -305,8 +293,7 @@ static unsigned depth_of(const struct model_type *type)
 /* Checks at every level that no multi-cell type is directly inside a collection. */
 static int check_all_nesting(struct parser *p, const struct model_type *type)
 {
-    if (type->kind != MODEL_TYPE_UDT)
-        BASE_TRY(check_nesting(p, type));
+    BASE_TRY(check_nesting(p, type));
     for (uint32_t i = 0; i < type->param_count; i++)
         BASE_TRY(check_all_nesting(p, type->params[i]));
     return BASE_OK;
@@ -319,17 +306,14 @@ int model_type_parse(struct base_arena *arena, struct base_slice text,
     struct parser p = {.arena = arena, .resolver = resolver, .err = err, .text = text};
     const struct model_type *type;
     *out = NULL;
-    int rc = parse_type(&p, &type);
+    BASE_TRY(parse_type(&p, &type));
     skip_whitespace(&p);
-    if (rc == BASE_OK && p.at < text.len)
-        rc = report_syntax_error(&p, "end of input");
-    if (rc == BASE_OK &&
-        depth_of(type) > MODEL_TYPE_DEPTH_MAX) /* resolved UDTs add their own depth */
-        rc = base_err_set(err, BASE_E_LIMIT, "types cannot be nested more than %d levels deep",
-                          MODEL_TYPE_DEPTH_MAX);
-    if (rc == BASE_OK)
-        rc = check_all_nesting(&p, type);
-    if (rc == BASE_OK)
-        *out = type;
-    return rc;
+    if (p.at < text.len)
+        return report_syntax_error(&p, "end of input");
+    if (depth_of(type) > MODEL_TYPE_DEPTH_MAX) /* resolved UDTs add their own depth */
+        return base_err_set(err, BASE_E_LIMIT, "types cannot be nested more than %d levels deep",
+                            MODEL_TYPE_DEPTH_MAX);
+    BASE_TRY(check_all_nesting(&p, type));
+    *out = type;
+    return BASE_OK;
 }

@@ -34,11 +34,10 @@ static int from_text(const struct modeli_kind *kind, struct base_slice text, str
     return from_cql(kind, base_slice(hyphenated, sizeof hyphenated), out);
 }
 
-static int to_text(const struct modeli_kind *kind, struct base_slice value, struct base_buf *out)
+static int to_text(struct base_slice value, struct base_buf *out)
 {
     struct base_uuid id;
     char text[37];
-    (void)kind;
     memcpy(id.b, value.data, 16);
     base_uuid_print(id, text);
     return base_buf_put(out, text, 36);

@@ -214,12 +214,10 @@ int modeli_element_end(const struct model_type *parent, const struct model_type 
     if (fixed)
         return size == fixed ? BASE_OK : BASE_E_INVALID; /* rejects the empty value */
     uint8_t bytes[9];
-    struct base_buf len = {.data = bytes, .cap = sizeof bytes, .len_max = sizeof bytes};
+    struct base_buf len = base_buf_fixed(bytes, sizeof bytes);
     int rc = modeli_uvint_put(&len, size);
     BASE_ASSERT(rc == BASE_OK);
-    rc = base_buf_reserve(out, len.len);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(base_buf_reserve(out, len.len));
     memmove(out->data + at + len.len, out->data + at, size);
     memcpy(out->data + at, bytes, len.len);
     out->len += len.len;
@@ -233,9 +231,8 @@ int model_element_put(const struct model_type *parent, const struct model_type *
     if (is_null)
         return model_type_has_fields(parent) ? base_buf_put(out, "\xff\xff\xff\xff", 4)
                                              : BASE_E_INVALID;
-    int rc = modeli_element_begin(parent, out);
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(out, element);
+    BASE_TRY(modeli_element_begin(parent, out));
+    int rc = base_buf_put_slice(out, element);
     if (rc == BASE_OK)
         rc = modeli_element_end(parent, type, out, at);
     if (rc != BASE_OK)
@@ -347,8 +344,7 @@ static int normalize(const struct model_type *type, struct base_slice value, str
         return BASE_E_CORRUPT;
     if (counted)
         BASE_TRY(base_buf_put(out, value.data, 4));
-    int rc = BASE_OK;
-    for (uint32_t i = 0; rc == BASE_OK && it.left; i++) {
+    for (uint32_t i = 0; it.left; i++) {
         struct base_slice element;
         bool is_null;
         const struct model_type *inner = model_type_element(type, i);
@@ -356,18 +352,15 @@ static int normalize(const struct model_type *type, struct base_slice value, str
         if (!model_elements_next(&it, &element, &is_null) || (is_null && !fields))
             return BASE_E_CORRUPT;
         if (is_null) {
-            rc = base_buf_put(out, "\xff\xff\xff\xff", 4);
+            BASE_TRY(base_buf_put(out, "\xff\xff\xff\xff", 4));
             continue;
         }
-        rc = modeli_element_begin(type, out);
-        if (rc == BASE_OK)
-            rc = normalize(inner, element, out);
-        if (rc == BASE_OK)
-            rc = modeli_element_end(type, inner, out, at);
+        BASE_TRY(modeli_element_begin(type, out));
+        BASE_TRY(normalize(inner, element, out));
+        BASE_TRY(modeli_element_end(type, inner, out, at));
     }
-    if (rc == BASE_OK && (type->kind == MODEL_TYPE_SET || type->kind == MODEL_TYPE_MAP))
-        rc = modeli_collection_sort(type, out, start);
-    return rc;
+    const bool is_sorted = type->kind == MODEL_TYPE_SET || type->kind == MODEL_TYPE_MAP;
+    return is_sorted ? modeli_collection_sort(type, out, start) : BASE_OK;
 }
 
 int model_value_normalize(const struct model_type *type, struct base_slice value,
@@ -376,11 +369,9 @@ int model_value_normalize(const struct model_type *type, struct base_slice value
     size_t start = out->len;
     BASE_TRY(model_value_validate(type, value, err));
     int rc = normalize(type, value, out);
-    if (rc == BASE_OK)
-        return rc;
-    out->len = start;
-    return base_err_set(err, rc, "%s value: %s", model_type_traits[type->kind]->name,
-                        base_err_describe(rc));
+    if (rc != BASE_OK)
+        out->len = start;
+    return modeli_explain(type, rc, err);
 }
 
 /* Samples. */

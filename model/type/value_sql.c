@@ -15,33 +15,22 @@
 int modeli_report_conversion_error(const struct model_type *type, const struct model_sql_value *in,
                                    struct base_err *err)
 {
-    const char *accepts = modeli_kind_of(type)->accepts;
-    char name[200], value[100];
+    char name[200], value[100], given[128] = "NULL";
     if (!err)
         return BASE_E_INVALID;
-    modeli_format_type(type, name, sizeof name);
-    switch (in->kind) {
-    case MODEL_SQL_NULL:
-        return base_err_set(err, BASE_E_INVALID, "cannot convert NULL to %s: expected %s", name,
-                            accepts);
-    case MODEL_SQL_INTEGER:
-        return base_err_set(err, BASE_E_INVALID, "cannot convert INTEGER %lld to %s: expected %s",
-                            (long long)in->integer, name, accepts);
-    case MODEL_SQL_REAL:
+    if (in->kind == MODEL_SQL_INTEGER) {
+        snprintf(given, sizeof given, "INTEGER %lld", (long long)in->integer);
+    } else if (in->kind == MODEL_SQL_REAL) {
         basei_double_print(in->real, value);
-        return base_err_set(err, BASE_E_INVALID, "cannot convert REAL %s to %s: expected %s", value,
-                            name, accepts);
-    case MODEL_SQL_BLOB:
-        return base_err_set(err, BASE_E_INVALID,
-                            "cannot convert BLOB of %zu bytes to %s: expected %s", in->bytes.len,
-                            name, accepts);
-    case MODEL_SQL_JSON:
-    case MODEL_SQL_TEXT:
-        break;
+        snprintf(given, sizeof given, "REAL %s", value);
+    } else if (in->kind == MODEL_SQL_BLOB) {
+        snprintf(given, sizeof given, "BLOB of %zu bytes", in->bytes.len);
+    } else if (in->kind != MODEL_SQL_NULL) {
+        snprintf(given, sizeof given, "%s '%s'", in->kind == MODEL_SQL_JSON ? "JSON" : "TEXT",
+                 modeli_format_bytes(in->bytes, value, sizeof value));
     }
-    return base_err_set(err, BASE_E_INVALID, "cannot convert %s '%s' to %s: expected %s",
-                        in->kind == MODEL_SQL_JSON ? "JSON" : "TEXT",
-                        modeli_format_bytes(in->bytes, value, sizeof value), name, accepts);
+    return base_err_set(err, BASE_E_INVALID, "cannot convert %s to %s: expected %s", given,
+                        modeli_format_type(type, name, sizeof name), modeli_kind_of(type)->accepts);
 }
 
 /* From SQL. */
@@ -121,15 +110,6 @@ static int convert(const struct model_type *type, const struct model_sql_value *
     return BASE_E_INVALID;
 }
 
-static int report_error(const struct model_type *type, const struct model_sql_value *in, int rc,
-                        struct base_err *err)
-{
-    if (rc == BASE_E_INVALID)
-        return modeli_report_conversion_error(type, in, err);
-    return base_err_set(err, rc, "%s value: %s", model_type_traits[type->kind]->name,
-                        base_err_describe(rc));
-}
-
 int model_value_from_sql(const struct model_type *type, const struct model_sql_value *in,
                          struct base_buf *out, struct base_err *err)
 {
@@ -144,10 +124,11 @@ int model_value_from_sql(const struct model_type *type, const struct model_sql_v
     if (BASE_LIKELY(rc == BASE_OK))
         return BASE_OK;
     out->len = start;
-    if (in->kind == MODEL_SQL_JSON && rc == BASE_E_INVALID &&
-        !model_type_traits[type->kind]->textual)
+    if (rc != BASE_E_INVALID)
+        return modeli_report_error(type, rc, err);
+    if (in->kind == MODEL_SQL_JSON && !model_type_is_textual(type))
         return model_value_from_json(type, in->bytes, MODEL_JSON_OF_SQL, out, err);
-    return report_error(type, in, rc, err);
+    return modeli_report_conversion_error(type, in, err);
 }
 
 /* Comparison operands. Each function sets *operand to the operand's position among the values of
@@ -218,39 +199,25 @@ int model_operand_from_sql(const struct model_type *type, const struct model_sql
                            enum model_operand *operand, struct base_buf *out, struct base_err *err)
 {
     size_t start = out->len;
-    int rc;
+    int rc = BASE_OK;
     *operand = MODEL_OPERAND_EXACT;
-    switch (in->kind) {
-    case MODEL_SQL_NULL:
-        *operand = MODEL_OPERAND_NONE;
-        return BASE_OK;
-    case MODEL_SQL_INTEGER:
-        rc = modeli_is_scalar(type) ? convert_integer_operand(type, in->integer, operand, out)
-                                    : BASE_E_INVALID;
-        break;
-    case MODEL_SQL_REAL:
-        if (isnan(in->real)) { /* SQLite treats NaN as NULL */
-            *operand = MODEL_OPERAND_NONE;
-            return BASE_OK;
-        }
-        rc = modeli_is_scalar(type) ? convert_real_operand(type, in->real, operand, out)
-                                    : BASE_E_INVALID;
-        break;
-    case MODEL_SQL_TEXT:
-    case MODEL_SQL_JSON:
-        rc = modeli_is_scalar(type)
-                 ? convert_text_operand(type, in->bytes, operand, out)
-                 : model_value_from_json(type, in->bytes, MODEL_JSON_OF_SQL, out, NULL);
-        break;
-    default:
-        rc = modeli_is_scalar(type) ? from_blob(type, in->bytes, out) : BASE_E_INVALID;
-        break;
-    }
+    if (in->kind == MODEL_SQL_NULL || (in->kind == MODEL_SQL_REAL && isnan(in->real)))
+        *operand = MODEL_OPERAND_NONE; /* SQLite treats NaN as NULL */
+    else if (!modeli_is_scalar(type))
+        rc = model_value_from_sql(type, in, out, NULL);
+    else if (in->kind == MODEL_SQL_INTEGER)
+        rc = convert_integer_operand(type, in->integer, operand, out);
+    else if (in->kind == MODEL_SQL_REAL)
+        rc = convert_real_operand(type, in->real, operand, out);
+    else if (is_text(in))
+        rc = convert_text_operand(type, in->bytes, operand, out);
+    else
+        rc = from_blob(type, in->bytes, out);
     if (rc == BASE_OK)
         return BASE_OK;
     out->len = start;
     *operand = rc == BASE_E_INVALID ? MODEL_OPERAND_ABOVE_ALL : MODEL_OPERAND_NONE;
-    return rc == BASE_E_INVALID ? BASE_OK : report_error(type, in, rc, err);
+    return rc == BASE_E_INVALID ? BASE_OK : modeli_report_error(type, rc, err);
 }
 
 /* To SQL. */
@@ -303,7 +270,7 @@ int model_value_to_sql(const struct model_type *type, struct base_slice value,
         return BASE_OK;
     const bool scalar = modeli_is_scalar(type);
     int rc = scalar ? modeli_scalar_to_text(type, value, scratch)
-                    : modeli_value_put_json(type, value, MODELI_JSON_SQL, scratch, err);
+                    : modeli_value_print(type, value, MODELI_JSON_SQL, scratch, err);
     if (rc == BASE_OK) {
         out->kind = scalar ? MODEL_SQL_TEXT : MODEL_SQL_JSON;
         out->bytes = base_slice(scratch->data + start, scratch->len - start);

@@ -1,11 +1,13 @@
-/* Conversion between values and text.
+/* Conversion between values and text, and printing as JSON.
  *
  * The SQL interface is lenient (2026-1-2, 10:00, 1e2 for an integer), because SQL users do not
  * expect values to be rejected. CQL accepts what Cassandra's fromString accepts, as Cassandra
- * applications expect. Printing produces a single form, the CQL literal, which parses back to the
+ * applications expect. Text is printed in a single form, the CQL literal, which parses back to the
  * same bytes: decimals keep their scale, and floats other than NaN keep their bits. A string is
  * printed unquoted at the top level and with CQL quoting inside a collection. */
 #include "model/type/kind.h"
+
+#include <math.h>
 
 /* From text. */
 
@@ -41,18 +43,6 @@ static int scalar_from_cql(const struct model_type *type, struct base_slice text
 
 static int read_text(const struct model_type *type, struct base_slice text, struct base_buf *out);
 
-/* Appends a field's text without the backslashes that escape colons and @. */
-static int unescape_field(struct base_slice text, struct base_buf *out)
-{
-    for (size_t i = 0; i < text.len; i++) {
-        const bool is_escape = text.data[i] == '\\' && i + 1 < text.len &&
-                               (text.data[i + 1] == ':' || text.data[i + 1] == '@');
-        i += is_escape;
-        BASE_TRY(base_buf_put_u8(out, text.data[i]));
-    }
-    return BASE_OK;
-}
-
 /* Parses one field of `tuple`, where @ means null, and appends it with its length. */
 static int read_field(const struct model_type *tuple, const struct model_type *type,
                       struct base_slice text, struct base_buf *out)
@@ -64,9 +54,16 @@ static int read_field(const struct model_type *tuple, const struct model_type *t
         return BASE_E_INVALID;
     base_buf_init(&plain, text.len + 2);
     base_buf_init(&value, out->len_max);
-    int rc = modeli_is_blob(type) ? base_buf_put(&plain, "0x", 2) : BASE_OK;
-    if (rc == BASE_OK)
-        rc = unescape_field(text, &plain);
+    if (modeli_is_blob(type))
+        base_buf_add_str(&plain, "0x");
+    /* Remove the backslashes that escape colons and @. */
+    for (size_t i = 0; i < text.len; i++) {
+        const bool is_escape = text.data[i] == '\\' && i + 1 < text.len &&
+                               (text.data[i + 1] == ':' || text.data[i + 1] == '@');
+        i += is_escape;
+        base_buf_add_u8(&plain, text.data[i]);
+    }
+    int rc = base_buf_end(&plain);
     if (rc == BASE_OK)
         rc = read_text(type, base_buf_view(&plain), &value);
     if (rc == BASE_OK)
@@ -109,7 +106,7 @@ int model_scalar_from_text(const struct model_type *type, struct base_slice text
     return rc;
 }
 
-/* To text. */
+/* To text and JSON. */
 
 int modeli_scalar_to_text(const struct model_type *type, struct base_slice value,
                           struct base_buf *out)
@@ -117,67 +114,131 @@ int modeli_scalar_to_text(const struct model_type *type, struct base_slice value
     const struct modeli_kind *kind = modeli_kind_of(type);
     if (model_value_validate(type, value, NULL) != BASE_OK)
         return BASE_E_CORRUPT;
-    return value.len ? kind->to_text(kind, value, out) : BASE_OK;
+    return value.len ? kind->to_text(value, out) : BASE_OK;
 }
 
 /* Appends a scalar as a CQL literal. `is_top_level` means that it is not inside another value, and
  * so gets no quotes. */
-static int put_scalar(const struct model_type *type, struct base_slice value, bool is_top_level,
-                      struct base_buf *out)
+static int put_literal(const struct model_type *type, struct base_slice value, bool is_top_level,
+                       struct base_buf *out)
 {
     if (modeli_is_blob(type) && value.len == 0)
         return base_buf_put_str(out, "0x");
     if (is_top_level ||
         (value.len && !(model_type_traits[type->kind]->literals & MODEL_LITERAL_STRING)))
         return modeli_scalar_to_text(type, value, out);
-    if (!model_type_traits[type->kind]->textual) {
-        int rc = base_buf_put_str(out, "'");
-        if (rc == BASE_OK)
-            rc = modeli_scalar_to_text(type, value, out);
-        return rc == BASE_OK ? base_buf_put_str(out, "'") : rc;
-    }
-    if (model_value_validate(type, value, NULL) != BASE_OK)
-        return BASE_E_CORRUPT;
-    BASE_TRY(base_buf_put_str(out, "'"));
-    int rc = BASE_OK;
-    while (rc == BASE_OK && value.len) {
-        const uint8_t *quote = memchr(value.data, '\'', value.len);
-        size_t n = quote ? (size_t)(quote - value.data) + 1 : value.len;
-        rc = base_buf_put(out, value.data, n);
-        if (rc == BASE_OK && quote)
-            rc = base_buf_put_str(out, "'");
-        value.data += n;
-        value.len -= n;
-    }
-    return rc == BASE_OK ? base_buf_put_str(out, "'") : rc;
+    if (model_type_is_textual(type))
+        return model_value_validate(type, value, NULL) == BASE_OK
+                   ? modeli_put_quoted(out, '\'', value)
+                   : BASE_E_CORRUPT;
+    BASE_TRY(base_buf_put_u8(out, '\''));
+    BASE_TRY(modeli_scalar_to_text(type, value, out));
+    return base_buf_put_u8(out, '\'');
 }
 
-static int put_value(const struct model_type *type, struct base_slice value, bool is_top_level,
-                     struct base_buf *out);
-
-/* Appends element `i` of a value, with the separator and field name that precede it. */
-static int put_element(const struct model_type *type, uint32_t i, struct base_slice element,
-                       bool is_null, struct base_buf *out)
+static bool has_sql_spelling(enum modeli_style style)
 {
-    const bool is_map = type->kind == MODEL_TYPE_MAP;
-    if (i != 0)
-        BASE_TRY(base_buf_put_str(out, is_map && i % 2 ? ": " : ", "));
-    if (type->kind == MODEL_TYPE_UDT) {
-        BASE_TRY(modeli_put_identifier(out, type->field_names[i]));
-        BASE_TRY(base_buf_put_str(out, ": "));
-    }
-    if (is_null)
-        return modeli_result_may_be_null(type, i) ? base_buf_put_str(out, "null") : BASE_E_CORRUPT;
-    return put_value(model_type_element(type, i), element, false, out);
+    return style == MODELI_JSON_SQL || style == MODELI_JSON_LOSSLESS;
+}
+
+/* Appends a scalar, in quotes if JSON has no native representation for it. */
+static int put_json_scalar(const struct model_type *type, struct base_slice value,
+                           enum modeli_style style, bool quoted, struct base_buf *out)
+{
+    const struct modeli_kind *kind = modeli_kind_of(type);
+    if (model_value_validate(type, value, NULL) != BASE_OK)
+        return BASE_E_CORRUPT;
+    if (kind->traits.textual)
+        return base_json_put_string(out, value);
+    if (modeli_is_blob(type) && value.len == 0)
+        return base_buf_put_str(out, "\"0x\"");
+    quoted = quoted || value.len == 0 || !(kind->traits.number || type->kind == MODEL_TYPE_BOOLEAN);
+    const double real = !quoted && kind->to_real ? kind->to_real(value) : 0;
+    if (!isfinite(real) && (style == MODELI_JSON_SQL || style == MODELI_JSON_RESULT))
+        return base_buf_put_str(out, isnan(real) ? "null" : real > 0 ? "9e999" : "-9e999");
+    quoted = quoted || (!isfinite(real) && style == MODELI_JSON_LOSSLESS);
+    if (quoted)
+        BASE_TRY(base_buf_put_u8(out, '"'));
+    if (value.len)
+        BASE_TRY(!has_sql_spelling(style) && kind->to_json ? kind->to_json(value, out)
+                                                           : kind->to_text(value, out));
+    return quoted ? base_buf_put_u8(out, '"') : BASE_OK;
 }
 
 static int put_elements(const struct model_type *type, struct base_slice value,
-                        struct base_buf *out)
+                        enum modeli_style style, struct base_buf *out);
+
+/* Appends a map key as a JSON string. If the key's JSON is not a string, it is wrapped in one. */
+static int put_key(const struct model_type *type, struct base_slice value, enum modeli_style style,
+                   struct base_buf *out)
 {
+    if (modeli_is_scalar(type))
+        return put_json_scalar(type, value, style, true, out);
+    struct base_buf json;
+    base_buf_init(&json, out->len_max);
+    int rc = put_elements(type, value, style, &json);
+    if (rc == BASE_OK)
+        rc = base_json_put_string(out, base_buf_view(&json));
+    base_buf_fini(&json);
+    return rc;
+}
+
+/* Appends a UDT field name as a JSON string. Cassandra's style adds inner double quotes if the name
+ * has upper-case letters. */
+static int put_field_name(struct base_slice name, enum modeli_style style, struct base_buf *out)
+{
+    if (has_sql_spelling(style) || !modeli_has_upper(name))
+        return base_json_put_string(out, name);
+    struct base_buf quoted;
+    base_buf_init(&quoted, name.len + 3);
+    int rc = base_buf_printf(&quoted, "\"%.*s\"", BASE_SLICE_ARG(name));
+    if (rc == BASE_OK)
+        rc = base_json_put_string(out, base_buf_view(&quoted));
+    base_buf_fini(&quoted);
+    return rc;
+}
+
+/* Returns true if element `i` of a value in a result may be null. Stored collections have no null
+ * elements, but selectors such as ttl(a_set) and [a, b] produce them. */
+static bool may_be_null(const struct model_type *type, uint32_t i)
+{
+    return model_type_has_fields(type) || type->kind == MODEL_TYPE_LIST ||
+           (type->kind == MODEL_TYPE_MAP && i % 2 == 1);
+}
+
+/* Appends element `i` of a value, with the separator and field name that precede it. */
+static int put_element(const struct model_type *type, uint32_t i, struct base_slice element,
+                       bool is_null, enum modeli_style style, struct base_buf *out)
+{
+    const bool is_map = type->kind == MODEL_TYPE_MAP, is_key = is_map && i % 2 == 0;
+    const struct model_type *inner = model_type_element(type, i);
+    if (i != 0)
+        BASE_TRY(base_buf_put_str(out, is_map && !is_key ? ": " : ", "));
+    if (type->kind == MODEL_TYPE_UDT) {
+        BASE_TRY(style == MODELI_CQL_LITERAL ? modeli_put_identifier(out, type->field_names[i])
+                                             : put_field_name(type->field_names[i], style, out));
+        BASE_TRY(base_buf_put_str(out, ": "));
+    }
+    if (is_null)
+        return may_be_null(type, i) ? base_buf_put_str(out, "null") : BASE_E_CORRUPT;
+    if (is_key && style != MODELI_CQL_LITERAL)
+        return put_key(inner, element, style, out);
+    if (!modeli_is_scalar(inner))
+        return put_elements(inner, element, style, out);
+    return style == MODELI_CQL_LITERAL ? put_literal(inner, element, false, out)
+                                       : put_json_scalar(inner, element, style, false, out);
+}
+
+static int put_elements(const struct model_type *type, struct base_slice value,
+                        enum modeli_style style, struct base_buf *out)
+{
+    const char *brackets =
+        type->kind == MODEL_TYPE_MAP || type->kind == MODEL_TYPE_UDT ? "{}" : "[]";
+    if (style == MODELI_CQL_LITERAL && type->kind == MODEL_TYPE_SET)
+        brackets = "{}";
+    if (style == MODELI_CQL_LITERAL && type->kind == MODEL_TYPE_TUPLE)
+        brackets = "()";
     const bool fields = model_type_has_fields(type);
-    const char *brackets = type->kind == MODEL_TYPE_LIST || type->kind == MODEL_TYPE_VECTOR ? "[]"
-                           : type->kind == MODEL_TYPE_TUPLE                                 ? "()"
-                                                                                            : "{}";
     struct model_elements it;
     uint32_t i = 0;
     if (!model_elements_begin(&it, type, value))
@@ -188,34 +249,39 @@ static int put_elements(const struct model_type *type, struct base_slice value,
         bool is_null;
         if (!model_elements_next(&it, &element, &is_null))
             return BASE_E_CORRUPT;
-        BASE_TRY(put_element(type, i, element, is_null, out));
+        BASE_TRY(put_element(type, i, element, is_null, style, out));
     }
     for (; fields && i < type->param_count; i++)
-        BASE_TRY(put_element(type, i, (struct base_slice){0}, true, out));
+        BASE_TRY(put_element(type, i, (struct base_slice){0}, true, style, out));
     if (base_reader_left(&it.reader))
         return BASE_E_CORRUPT;
     return base_buf_put(out, brackets + 1, 1);
 }
 
-static int put_value(const struct model_type *type, struct base_slice value, bool is_top_level,
-                     struct base_buf *out)
+int modeli_value_print(const struct model_type *type, struct base_slice value,
+                       enum modeli_style style, struct base_buf *out, struct base_err *err)
 {
-    return modeli_is_scalar(type) ? put_scalar(type, value, is_top_level, out)
-                                  : put_elements(type, value, out);
+    size_t start = out->len;
+    int rc;
+    if (!modeli_is_scalar(type))
+        rc = put_elements(type, value, style, out);
+    else if (style == MODELI_CQL_LITERAL)
+        rc = put_literal(type, value, true, out);
+    else
+        rc = put_json_scalar(type, value, style, false, out);
+    if (rc != BASE_OK)
+        out->len = start;
+    return modeli_explain(type, rc, err);
 }
 
 int model_value_to_text(const struct model_type *type, struct base_slice value,
                         struct base_buf *out, struct base_err *err)
 {
-    char name[200];
-    size_t start = out->len;
-    int rc = put_value(type, value, true, out);
-    if (rc == BASE_OK)
-        return rc;
-    out->len = start;
-    if (rc == BASE_E_CORRUPT)
-        return base_err_set(err, rc, "corrupt value of type %s",
-                            modeli_format_type(type, name, sizeof name));
-    return base_err_set(err, rc, "%s value: %s", model_type_traits[type->kind]->name,
-                        base_err_describe(rc));
+    return modeli_value_print(type, value, MODELI_CQL_LITERAL, out, err);
+}
+
+int model_value_to_json(const struct model_type *type, struct base_slice value,
+                        struct base_buf *out, struct base_err *err)
+{
+    return modeli_value_print(type, value, MODELI_JSON_CASSANDRA, out, err);
 }
