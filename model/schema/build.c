@@ -104,7 +104,7 @@ static int check_param(struct build *b, const struct model_type *outer,
                         param->kind == MODEL_TYPE_UDT ? "user types" : "collections");
 }
 
-/* Copies the element or field types of `from` into `to`, and sets `*shape` to the size of the
+/* Copies the element or field types of `from` into `to`, and sets `*type_size` to the size of the
  * result. */
 static int copy_params(struct build *b, const struct model_type *from, struct type_mode mode,
                        struct model_type *to, struct type_size *type_size)
@@ -150,20 +150,15 @@ static int copy_udt(struct build *b, size_t index, struct type_mode mode,
             return no_memory(b);
         *to = (struct model_type){
             .kind = MODEL_TYPE_UDT, .frozen = mode.frozen, .field_names = names};
-        int rc = copy_slice(b, user->keyspace, &to->keyspace);
-        if (rc == BASE_OK)
-            rc = copy_slice(b, user->name, &to->name);
-        for (uint32_t i = 0; rc == BASE_OK && i < from->param_count; i++)
-            rc = copy_slice(b, from->field_names[i], &names[i]);
+        BASE_TRY(copy_slice(b, user->keyspace, &to->keyspace));
+        BASE_TRY(copy_slice(b, user->name, &to->name));
+        for (uint32_t i = 0; i < from->param_count; i++)
+            BASE_TRY(copy_slice(b, from->field_names[i], &names[i]));
         udt->in_progress = true;
-        struct type_size udt_size = {0};
-        if (rc == BASE_OK)
-            rc = copy_params(b, from, mode, to, &udt_size);
+        BASE_TRY(copy_params(b, from, mode, to, type_size));
         udt->in_progress = false;
-        if (rc != BASE_OK)
-            return rc;
         udt->view[mode.frozen] = to;
-        udt->type_size = udt_size;
+        udt->type_size = *type_size;
     }
     *out = udt->view[mode.frozen];
     *type_size = udt->type_size;
@@ -207,34 +202,20 @@ static int copy_type(struct build *b, const struct model_type *from, struct type
     *type_size = (struct type_size){1, 1};
     if (mode.depth == 0)
         return report_too_deep(b);
-    uint32_t expected_params;
-    bool always_frozen = false;
-    switch (from->kind) {
-    case MODEL_TYPE_UDT:
+    if (from->kind == MODEL_TYPE_UDT)
         return resolve_user_type(b, from, mode, out, type_size);
-    case MODEL_TYPE_LIST:
-    case MODEL_TYPE_SET:
-        expected_params = 1;
-        break;
-    case MODEL_TYPE_MAP:
-        expected_params = 2;
-        break;
-    case MODEL_TYPE_VECTOR:
-        expected_params =
-            from->dimension >= 1 && from->dimension <= MODEL_VECTOR_DIMENSION_MAX ? 1 : UINT32_MAX;
-        always_frozen = true;
-        break;
-    case MODEL_TYPE_TUPLE:
-        expected_params = from->param_count ? from->param_count : UINT32_MAX;
-        always_frozen = true;
-        break;
-    default:
+    const bool always_frozen = from->kind == MODEL_TYPE_VECTOR || from->kind == MODEL_TYPE_TUPLE;
+    if (!always_frozen && !model_type_is_collection(from)) {
         *out = model_type_scalar(from->kind);
         return *out ? BASE_OK
                     : base_err_set(b->err, BASE_E_INVALID, "unknown type kind 0x%02x",
                                    (unsigned)from->kind);
     }
-    if (from->param_count != expected_params)
+    const uint32_t expected = from->kind == MODEL_TYPE_MAP ? 2 : 1;
+    const bool has_params =
+        from->kind == MODEL_TYPE_TUPLE ? from->param_count > 0 : from->param_count == expected;
+    const bool has_dimension = from->dimension && from->dimension <= MODEL_VECTOR_DIMENSION_MAX;
+    if (!has_params || (from->kind == MODEL_TYPE_VECTOR && !has_dimension))
         return base_err_set(b->err, BASE_E_INVALID, "invalid parameters for type kind 0x%02x",
                             (unsigned)from->kind);
     struct model_type *to = base_arena_zalloc(b->arena, sizeof *to);
@@ -249,14 +230,16 @@ static int copy_type(struct build *b, const struct model_type *from, struct type
 
 static const struct type_mode mode_plain = {.depth = MODEL_TYPE_DEPTH_MAX};
 
-/* Checks that `names` has no duplicates, and sorts it as a side effect. */
-static int check_unique(struct build *b, struct base_slice *names, size_t count, const char *what)
+/* Checks that `names` has no duplicates, and sorts it as a side effect. The error message has the
+ * duplicate between `prefix` and `suffix`. */
+static int check_unique(struct build *b, struct base_slice *names, size_t count, const char *prefix,
+                        const char *suffix)
 {
     qsort(names, count, sizeof *names, base_compare_slices);
     for (size_t i = 1; i < count; i++)
         if (base_slice_equal(names[i - 1], names[i]))
-            return base_err_set(b->err, BASE_E_INVALID, "duplicate %s %.*s", what,
-                                BASE_SLICE_ARG(names[i]));
+            return base_err_set(b->err, BASE_E_INVALID, "%s%.*s%s", prefix,
+                                BASE_SLICE_ARG(names[i]), suffix);
     return BASE_OK;
 }
 
@@ -274,7 +257,7 @@ static int check_fields(struct build *b, const struct model_user_type *user)
             return base_err_set(b->err, BASE_E_INVALID, "field %u: name must be 1 to %d bytes long",
                                 (unsigned)i, MODEL_COLUMN_NAME_LEN_MAX);
     }
-    return check_unique(b, names, type->param_count, "field");
+    return check_unique(b, names, type->param_count, "duplicate field ", "");
 }
 
 /* Validates and copies the keyspace's user types. */
@@ -308,7 +291,6 @@ static int build_types(struct build *b, const struct model_keyspace *from,
         types[i].name = types[i].type->name;
     }
     to->types = types;
-    to->type_count = from->type_count;
     return BASE_OK;
 }
 
@@ -331,24 +313,33 @@ static int check_column_type(struct build *b, const struct model_column *column)
     return BASE_OK;
 }
 
+void modeli_column_set_kind(const struct model_table *table, struct model_column *column, size_t i)
+{
+    size_t pk = table->partition_key_count, ck = table->clustering_count;
+    if (i < pk) {
+        column->kind = MODEL_COLUMN_PARTITION_KEY;
+        column->position = (uint32_t)i;
+    } else if (i - pk < ck) {
+        column->kind = MODEL_COLUMN_CLUSTERING;
+        column->position = (uint32_t)(i - pk);
+    } else {
+        column->kind =
+            i - pk - ck < table->static_count ? MODEL_COLUMN_STATIC : MODEL_COLUMN_REGULAR;
+    }
+}
+
 /* Returns true if column i has the kind, position and name order that its index requires. */
 static bool is_column_in_order(const struct model_table *table, size_t i)
 {
     const struct model_column *column = &table->columns[i];
-    size_t pk = table->partition_key_count, ck = pk + table->clustering_count,
-           st = ck + table->static_count;
-    enum model_column_kind kind = i < pk   ? MODEL_COLUMN_PARTITION_KEY
-                                  : i < ck ? MODEL_COLUMN_CLUSTERING
-                                  : i < st ? MODEL_COLUMN_STATIC
-                                           : MODEL_COLUMN_REGULAR;
-    size_t position = i < pk ? i : i < ck ? i - pk : 0;
-    if (column->kind != kind || column->position != position)
+    struct model_column expected = {0};
+    modeli_column_set_kind(table, &expected, i);
+    if (column->kind != expected.kind || column->position != expected.position)
         return false;
-    if (column->descending && kind != MODEL_COLUMN_CLUSTERING)
+    if (column->descending && column->kind != MODEL_COLUMN_CLUSTERING)
         return false;
-    if (i > ck && i != st)
-        return base_slice_compare(table->columns[i - 1].name, column->name) < 0;
-    return true;
+    return model_column_is_key(column) || column[-1].kind != column->kind ||
+           base_slice_compare(column[-1].name, column->name) < 0;
 }
 
 static int build_columns(struct build *b, const struct model_table *from, struct model_table *to)
@@ -413,8 +404,8 @@ static int build_dropped_columns(struct build *b, const struct model_table *from
     return BASE_OK;
 }
 
-/* Builds table->gone, sorted by id. A live column may share the id of a dropped one only if it is
- * the same column added again. */
+/* Builds table->drop_filters, sorted by id. A live column may share the id of a dropped one only if
+ * it is the same column added again. */
 static int build_drop_filters(struct build *b, struct model_table *table)
 {
     struct model_drop_filter *drop_filters =
@@ -490,7 +481,7 @@ static int check_column_names(struct build *b, const struct model_table *table)
         return no_memory(b);
     for (size_t i = 0; i < table->column_count; i++)
         names[i] = table->columns[i].name;
-    return check_unique(b, names, table->column_count, "column");
+    return check_unique(b, names, table->column_count, "duplicate column ", "");
 }
 
 static int build_table_options(struct build *b, const struct model_table_options *from,
@@ -509,48 +500,61 @@ static int build_table_options(struct build *b, const struct model_table_options
     return BASE_OK;
 }
 
-static int build_table(struct build *b, const struct model_table *from,
-                       const struct model_table **out)
+static int build_view(struct build *b, const struct model_view *from, const struct model_view **out)
 {
-    struct model_table *to = base_arena_zalloc(b->arena, sizeof *to);
-    if (!to)
+    struct model_view *to = base_arena_alloc(b->arena, sizeof *to);
+    struct model_view_condition *conditions =
+        alloc_array(b, from->condition_count, sizeof *conditions);
+    if (!to || !conditions)
         return no_memory(b);
+    for (size_t i = 0; i < from->condition_count; i++) {
+        conditions[i] = from->conditions[i];
+        BASE_TRY(copy_slice(b, from->conditions[i].value, &conditions[i].value));
+    }
+    *to = *from;
+    to->conditions = conditions;
+    *out = to;
+    return BASE_OK;
+}
+
+static int build_table(struct build *b, const struct model_table *from, struct model_table *to)
+{
     *to = *from;
     to->columns_by_id = NULL;
     to->drop_filters = NULL;
     to->views = NULL;
     to->view_count = 0;
     to->keyspace_id = b->from->id;
-    int rc = BASE_OK;
     if (!model_name_valid(from->name) || !base_slice_equal(from->keyspace, b->from->name) ||
         model_uuid_is_zero(from->id))
-        rc = base_err_set(b->err, BASE_E_INVALID, "invalid name, wrong keyspace or missing id");
-    if (rc == BASE_OK)
-        rc = copy_slice(b, from->keyspace, &to->keyspace);
-    if (rc == BASE_OK)
-        rc = copy_slice(b, from->name, &to->name);
-    if (rc == BASE_OK)
-        rc = build_columns(b, from, to);
-    if (rc == BASE_OK)
-        rc = build_dropped_columns(b, from, to);
-    if (rc == BASE_OK)
-        rc = build_column_ids(b, to);
-    if (rc == BASE_OK)
-        rc = build_indexes(b, from, to);
-    if (rc == BASE_OK)
-        rc = check_column_names(b, to);
-    if (rc == BASE_OK)
-        rc = build_table_options(b, &from->options, &to->options);
-    if (rc == BASE_OK && from->view)
-        rc = modeli_view_copy(b->arena, from->view, &to->view) == BASE_OK ? BASE_OK : no_memory(b);
-    if (rc != BASE_OK)
-        return base_err_wrap(b->err, rc, "table %.*s.%.*s", BASE_SLICE_ARG(from->keyspace),
-                             BASE_SLICE_ARG(from->name));
-    *out = to;
-    return BASE_OK;
+        return base_err_set(b->err, BASE_E_INVALID, "invalid name, wrong keyspace or missing id");
+    BASE_TRY(copy_slice(b, from->keyspace, &to->keyspace));
+    BASE_TRY(copy_slice(b, from->name, &to->name));
+    BASE_TRY(build_columns(b, from, to));
+    BASE_TRY(build_dropped_columns(b, from, to));
+    BASE_TRY(build_column_ids(b, to));
+    BASE_TRY(build_indexes(b, from, to));
+    BASE_TRY(check_column_names(b, to));
+    BASE_TRY(build_table_options(b, &from->options, &to->options));
+    return from->view ? build_view(b, from->view, &to->view) : BASE_OK;
 }
 
 /* Keyspaces and the snapshot. */
+
+/* Checks that index names are unique within the keyspace. */
+static int check_index_names(struct build *b, const struct model_keyspace *keyspace)
+{
+    size_t count = 0, n = 0;
+    for (size_t i = 0; i < keyspace->table_count; i++)
+        count += keyspace->tables[i]->index_count;
+    struct base_slice *names = base_arena_alloc(&b->scratch, (count + 1) * sizeof *names);
+    if (!names)
+        return no_memory(b);
+    for (size_t i = 0; i < keyspace->table_count; i++)
+        for (size_t k = 0; k < keyspace->tables[i]->index_count; k++)
+            names[n++] = keyspace->tables[i]->indexes[k].name;
+    return check_unique(b, names, count, "Index '", "' already exists");
+}
 
 static int build_keyspace(struct build *b, const struct model_keyspace *from,
                           struct model_keyspace *to, size_t *view_count)
@@ -559,9 +563,7 @@ static int build_keyspace(struct build *b, const struct model_keyspace *from,
         return base_err_set(b->err, BASE_E_INVALID, "invalid keyspace name %.*s",
                             BASE_SLICE_ARG(from->name));
     b->from = from;
-    to->durable_writes = from->durable_writes;
-    to->id = from->id;
-    to->grows = from->grows;
+    *to = *from;
     int rc = copy_slice(b, from->name, &to->name);
     if (rc == BASE_OK)
         rc = copy_options(b, &from->replication, &to->replication);
@@ -570,21 +572,24 @@ static int build_keyspace(struct build *b, const struct model_keyspace *from,
     if (rc != BASE_OK)
         return base_err_wrap(b->err, rc, "keyspace %.*s", BASE_SLICE_ARG(from->name));
     const struct model_table **tables = alloc_array(b, from->table_count, sizeof *tables);
-    if (!tables)
+    struct model_table *copies = alloc_array(b, from->table_count, sizeof *copies);
+    if (!tables || !copies)
         return no_memory(b);
     for (size_t i = 0; i < from->table_count; i++) {
-        if (i && base_slice_compare(from->tables[i - 1]->name, from->tables[i]->name) >= 0)
+        const struct model_table *table = from->tables[i];
+        if (i && base_slice_compare(from->tables[i - 1]->name, table->name) >= 0)
             return base_err_set(b->err, BASE_E_INVALID,
                                 "table %.*s.%.*s is duplicated or out of order",
-                                BASE_SLICE_ARG(from->name), BASE_SLICE_ARG(from->tables[i]->name));
-        rc = build_table(b, from->tables[i], &tables[i]);
+                                BASE_SLICE_ARG(from->name), BASE_SLICE_ARG(table->name));
+        tables[i] = &copies[i];
+        rc = build_table(b, table, &copies[i]);
         if (rc != BASE_OK)
-            return rc;
+            return base_err_wrap(b->err, rc, "table %.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
+                                 BASE_SLICE_ARG(table->name));
     }
     to->tables = tables;
-    to->table_count = from->table_count;
-    rc = modeli_views_attach(b->arena, to, view_count, b->err);
-    return rc == BASE_OK ? modeli_index_names_check(to, &b->scratch, b->err) : rc;
+    BASE_TRY(modeli_views_attach(b->arena, to, view_count, b->err));
+    return check_index_names(b, to);
 }
 
 static int compare_table_ids(const void *a, const void *b)
@@ -627,11 +632,11 @@ int modeli_schema_build(const struct modeli_draft *draft, struct model_schema **
         return base_err_no_memory(err, "schema");
     struct build b = {.arena = &schema->arena, .err = err};
     base_arena_init(&b.scratch);
-    int rc = BASE_OK;
     schema->epoch = draft->epoch;
     struct model_keyspace *keyspaces = alloc_array(&b, draft->keyspace_count, sizeof *keyspaces);
-    if (!keyspaces)
-        rc = no_memory(&b);
+    schema->keyspaces = keyspaces;
+    schema->keyspace_count = draft->keyspace_count;
+    int rc = keyspaces ? BASE_OK : no_memory(&b);
     for (size_t i = 0; rc == BASE_OK && i < draft->keyspace_count; i++) {
         const struct model_keyspace *from = &draft->keyspaces[i];
         if (i && base_slice_compare(draft->keyspaces[i - 1].name, from->name) >= 0)
@@ -640,11 +645,8 @@ int modeli_schema_build(const struct modeli_draft *draft, struct model_schema **
         else
             rc = build_keyspace(&b, from, &keyspaces[i], &schema->view_count);
     }
-    if (rc == BASE_OK) {
-        schema->keyspaces = keyspaces;
-        schema->keyspace_count = draft->keyspace_count;
+    if (rc == BASE_OK)
         rc = build_table_ids(&b, schema);
-    }
     base_arena_fini(&b.scratch);
     if (rc != BASE_OK)
         model_schema_release(schema);

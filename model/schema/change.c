@@ -39,7 +39,7 @@ static int no_memory(struct apply *a)
 
 /* edit_array() returns a copy of `count` items of `size` bytes, with a gap at index `at`
  * (EDIT_INSERT), without that item (EDIT_REMOVE) or unchanged. It returns NULL if out of memory. */
-enum edit { EDIT_NONE, EDIT_INSERT, EDIT_REMOVE };
+enum edit { EDIT_REMOVE = -1, EDIT_NONE = 0, EDIT_INSERT = 1 }; /* the change of the count */
 static void *edit_array(struct apply *a, const void *items, size_t count, size_t size, size_t at,
                         enum edit edit)
 {
@@ -180,13 +180,11 @@ static int apply_type(struct apply *a)
         return base_err_set(a->err, BASE_E_INVALID,
                             "schema change contains no definition of type " NAME_FMT "",
                             NAME_ARG(a));
-    BASE_TRY(drop     ? check_type_unused(a, at)
-             : create ? BASE_OK
+    if (!create)
+        BASE_TRY(drop ? check_type_unused(a, at)
                       : check_type_altered(a, ks->types[at].type, c->type_new));
-    struct model_user_type *types = edit_array(a, ks->types, ks->type_count, sizeof *types, at,
-                                               create ? EDIT_INSERT
-                                               : drop ? EDIT_REMOVE
-                                                      : EDIT_NONE);
+    struct model_user_type *types =
+        edit_array(a, ks->types, ks->type_count, sizeof *types, at, create - drop);
     if (!types)
         return no_memory(a);
     if (!drop)
@@ -198,19 +196,11 @@ static int apply_type(struct apply *a)
 
 /* Tables. */
 
-static const struct model_dropped_column *find_dropped(const struct model_table *table, uint32_t id)
-{
-    for (size_t i = 0; i < table->dropped_count; i++)
-        if (table->dropped[i].id == id)
-            return &table->dropped[i];
-    return NULL;
-}
-
 /* Returns true if `column` adds a dropped column of `from` again, compatibly and with its old
  * id. */
 static bool is_readded_column(const struct model_table *from, const struct model_column *column)
 {
-    const struct model_dropped_column *dropped_column = find_dropped(from, column->id);
+    const struct model_dropped_column *dropped_column = model_table_find_dropped(from, column->id);
     return dropped_column && base_slice_equal(dropped_column->name, column->name) &&
            dropped_column->is_static == (column->kind == MODEL_COLUMN_STATIC) &&
            model_type_is_multicell(dropped_column->type) == model_type_is_multicell(column->type);
@@ -231,14 +221,14 @@ static int check_table_altered(struct apply *a, const struct model_table *from,
     else if (to->next_column_id < from->next_column_id)
         message = "cannot reuse column ids";
     for (size_t i = 0; !message && i < from->dropped_count; i++)
-        if (!find_dropped(to, from->dropped[i].id))
+        if (!model_table_find_dropped(to, from->dropped[i].id))
             message = "cannot remove the record of a dropped column";
     for (size_t i = 0; !message && i < from->column_count; i++) {
         const struct model_column *x = &from->columns[i], *y = model_table_column_by_id(to, x->id);
         if (!y && from->view_count)
             message = "cannot drop a column from a table that has materialized views";
         else if (!y && (x->kind == MODEL_COLUMN_STATIC || x->kind == MODEL_COLUMN_REGULAR))
-            message = find_dropped(to, x->id)
+            message = model_table_find_dropped(to, x->id)
                           ? NULL
                           : "a column was removed without being recorded as dropped";
         else if (!y || y->kind != x->kind || y->position != x->position ||
@@ -314,13 +304,11 @@ static int update_views(struct apply *a, const struct model_table *old,
                         const struct model_table *updated, const struct model_table **tables,
                         size_t count)
 {
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && old->view_count && i < count; i++) {
+    for (size_t i = 0; old->view_count && i < count; i++) {
         if (!tables[i]->view || !base_uuid_equal(tables[i]->view->table_id, old->id))
             continue;
         struct model_table *view;
-        rc = modeli_view_update_from_base(&a->scratch, tables[i], updated, &view);
-        if (rc != BASE_OK)
+        if (modeli_view_update_from_base(&a->scratch, tables[i], updated, &view) != BASE_OK)
             return no_memory(a);
         if (updated->truncated_us > old->truncated_us)
             view->truncated_us = updated->truncated_us;
@@ -328,7 +316,7 @@ static int update_views(struct apply *a, const struct model_table *old,
             view->truncated_epoch = updated->truncated_epoch;
         tables[i] = view;
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Moves the table that an ALTER renames, if there is one, to the position of its new name. *at is
@@ -367,22 +355,17 @@ static int apply_table(struct apply *a)
     const struct model_table *old = found ? ks->tables[at] : NULL;
     BASE_TRY(check_table_change(a, old));
     const struct model_table **tables =
-        edit_array(a, ks->tables, ks->table_count, sizeof *tables, at,
-                   create ? EDIT_INSERT
-                   : drop ? EDIT_REMOVE
-                          : EDIT_NONE);
+        edit_array(a, ks->tables, ks->table_count, sizeof *tables, at, create - drop);
     if (!tables)
         return no_memory(a);
-    int rc = BASE_OK;
-    if (create)
-        tables[at] = c->table_new;
-    else if (!drop)
-        rc = make_updated_table(a, old, &tables[at]);
-    if (!create && !drop && rc == BASE_OK)
-        rc = update_views(a, old, tables[at], tables, ks->table_count);
     ks->tables = tables;
     ks->table_count = ks->table_count + create - drop;
-    return rc;
+    if (create)
+        tables[at] = c->table_new;
+    if (create || drop)
+        return BASE_OK;
+    BASE_TRY(make_updated_table(a, old, &tables[at]));
+    return update_views(a, old, tables[at], tables, ks->table_count);
 }
 
 bool model_schema_truncated_since(const struct model_schema *schema, uint64_t epoch)

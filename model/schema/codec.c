@@ -119,11 +119,6 @@ static void put_table_options(struct base_buf *out, const struct model_table_opt
     }
 }
 
-static bool had_index(const struct model_table *table)
-{
-    return table->next_index_id > 1;
-}
-
 static void put_indexes(struct base_buf *out, const struct model_table *table, enum format format)
 {
     base_buf_add_varint(out, table->next_index_id ? table->next_index_id : 1);
@@ -151,7 +146,19 @@ static enum format format_of_table(const struct model_table *table)
     if (table->view)
         return model_view_has_extended_conditions(table->view) ? FORMAT_VIEW_CONDITIONS
                                                                : FORMAT_VIEWS;
-    return had_index(table) ? FORMAT_INDEXED : FORMAT_PLAIN;
+    const bool had_index = table->next_index_id > 1;
+    return had_index ? FORMAT_INDEXED : FORMAT_PLAIN;
+}
+
+/* Returns the oldest format that can represent all tables of the keyspaces. */
+static enum format format_of_keyspaces(const struct model_keyspace *keyspaces, size_t count)
+{
+    enum format format = FORMAT_PLAIN;
+    for (size_t i = 0; i < count; i++)
+        for (size_t k = 0; k < keyspaces[i].table_count; k++)
+            if (format_of_table(keyspaces[i].tables[k]) > format)
+                format = format_of_table(keyspaces[i].tables[k]);
+    return format;
 }
 
 /* Encodes a view definition, or a single 0 byte if `view` is NULL. */
@@ -235,8 +242,7 @@ static void put_parts(struct base_buf *out, const struct model_change *change)
 int model_change_encode(const struct model_change *change, struct base_buf *out)
 {
     size_t start = out->len;
-    static const struct base_uuid zero_id;
-    bool has_proposal_id = !base_uuid_equal(change->proposal, zero_id);
+    bool has_proposal_id = !model_uuid_is_zero(change->proposal);
     enum format format =
         change->kind == MODEL_CHANGE_TABLE_CREATE || change->kind == MODEL_CHANGE_TABLE_ALTER
             ? format_of_table(change->table_new)
@@ -284,10 +290,7 @@ int model_change_encode(const struct model_change *change, struct base_buf *out)
 int model_schema_encode(const struct model_schema *schema, struct base_buf *out)
 {
     size_t start = out->len;
-    enum format format = FORMAT_PLAIN;
-    for (size_t i = 0; i < schema->table_count; i++)
-        if (format_of_table(schema->tables_by_id[i]) > format)
-            format = format_of_table(schema->tables_by_id[i]);
+    enum format format = format_of_keyspaces(schema->keyspaces, schema->keyspace_count);
     base_buf_add_u8(out, (uint8_t)format);
     base_buf_add_varint(out, schema->epoch);
     base_buf_add_varint(out, schema->keyspace_count);
@@ -316,43 +319,56 @@ struct decoder {
     int rc;
 };
 
-/* Records `rc` unless there is an earlier error, exhausts the input and returns false. */
-static bool fail(struct decoder *d, int rc)
+/* Records `rc` unless there is an earlier error, and exhausts the input. */
+static void fail(struct decoder *d, int rc)
 {
     if (d->rc == BASE_OK)
         d->rc = rc;
-    return base_reader_fail(&d->in);
+    base_reader_fail(&d->in);
+}
+
+/* Fails with CORRUPT unless `is_valid`. Returns whether there has been no error so far. */
+static bool require(struct decoder *d, bool is_valid)
+{
+    if (!is_valid)
+        fail(d, BASE_E_CORRUPT);
+    return d->rc == BASE_OK;
+}
+
+/* Returns a zeroed array in the arena, or fails with NOMEM and returns NULL. */
+static void *allocate(struct decoder *d, size_t count, size_t item_size)
+{
+    void *items = base_arena_zalloc(d->arena, (count ? count : 1) * item_size);
+    if (!items)
+        fail(d, BASE_E_NOMEM);
+    return items;
 }
 
 static uint8_t get_u8(struct decoder *d)
 {
     uint8_t v;
-    if (!base_get_u8(&d->in, &v))
-        fail(d, BASE_E_CORRUPT);
+    require(d, base_get_u8(&d->in, &v));
     return v;
 }
 
 static uint64_t get_varint(struct decoder *d)
 {
     uint64_t v;
-    if (!base_get_varint(&d->in, &v))
-        fail(d, BASE_E_CORRUPT);
+    require(d, base_get_varint(&d->in, &v));
     return v;
 }
 
 static uint32_t get_u32(struct decoder *d)
 {
     uint64_t v = get_varint(d);
-    if (v > UINT32_MAX)
-        fail(d, BASE_E_CORRUPT);
+    require(d, v <= UINT32_MAX);
     return (uint32_t)v;
 }
 
 static int32_t get_i32(struct decoder *d)
 {
     int64_t v = base_unzigzag(get_varint(d));
-    if (v < INT32_MIN || v > INT32_MAX)
-        fail(d, BASE_E_CORRUPT);
+    require(d, v >= INT32_MIN && v <= INT32_MAX);
     return (int32_t)v;
 }
 
@@ -360,8 +376,7 @@ static double get_double(struct decoder *d)
 {
     uint64_t bits;
     double v;
-    if (!base_get_u64le(&d->in, &bits))
-        fail(d, BASE_E_CORRUPT);
+    require(d, base_get_u64le(&d->in, &bits));
     memcpy(&v, &bits, sizeof v);
     return v;
 }
@@ -370,10 +385,8 @@ static struct base_uuid get_uuid(struct decoder *d)
 {
     struct base_uuid id = {{0}};
     struct base_slice s;
-    if (base_get_raw(&d->in, sizeof id.b, &s))
+    if (require(d, base_get_raw(&d->in, sizeof id.b, &s)))
         memcpy(id.b, s.data, sizeof id.b);
-    else
-        fail(d, BASE_E_CORRUPT);
     return id;
 }
 
@@ -381,9 +394,7 @@ static struct base_uuid get_uuid(struct decoder *d)
 static struct base_slice get_bytes(struct decoder *d)
 {
     struct base_slice s, out = {0};
-    if (!base_get_bytes(&d->in, &s))
-        fail(d, BASE_E_CORRUPT);
-    else if (base_arena_copy(d->arena, s, &out) != BASE_OK)
+    if (require(d, base_get_bytes(&d->in, &s)) && base_arena_copy(d->arena, s, &out) != BASE_OK)
         fail(d, BASE_E_NOMEM);
     return out;
 }
@@ -393,16 +404,9 @@ static struct base_slice get_bytes(struct decoder *d)
 static void *get_array(struct decoder *d, size_t size_min, size_t item_size, size_t *count)
 {
     uint64_t n = get_varint(d);
-    *count = 0;
-    if (n > base_reader_left(&d->in) / size_min) {
-        fail(d, BASE_E_CORRUPT);
-        return NULL;
-    }
-    void *items = base_arena_zalloc(d->arena, n ? (size_t)n * item_size : item_size);
-    if (!items)
-        fail(d, BASE_E_NOMEM);
-    else
-        *count = (size_t)n;
+    const bool fits = n <= base_reader_left(&d->in) / size_min;
+    void *items = require(d, fits) ? allocate(d, (size_t)n, item_size) : NULL;
+    *count = items ? (size_t)n : 0;
     return items;
 }
 
@@ -426,47 +430,27 @@ static const struct model_type *get_type(struct decoder *d, int depth)
     if (d->rc == BASE_OK && scalar)
         return scalar;
     uint8_t flags = get_u8(d);
-    if (d->rc != BASE_OK)
+    struct model_type *type = allocate(d, 1, sizeof *type);
+    if (!require(d, depth > 0 && flags <= TYPE_FROZEN))
         return placeholder;
-    struct model_type *type = base_arena_zalloc(d->arena, sizeof *type);
-    if (!type || depth == 0 || flags > TYPE_FROZEN) {
-        fail(d, type ? BASE_E_CORRUPT : BASE_E_NOMEM);
-        return placeholder;
-    }
     *type = (struct model_type){.kind = (enum model_type_kind)kind, .frozen = flags & TYPE_FROZEN};
-    size_t count = 0;
-    switch (kind) {
-    case MODEL_TYPE_UDT:
+    if (kind == MODEL_TYPE_UDT) {
         type->keyspace = get_bytes(d);
         type->name = get_bytes(d);
         return type;
-    case MODEL_TYPE_LIST:
-    case MODEL_TYPE_SET:
-        count = 1;
-        break;
-    case MODEL_TYPE_MAP:
-        count = 2;
-        break;
-    case MODEL_TYPE_VECTOR:
+    }
+    size_t count = kind == MODEL_TYPE_MAP ? 2 : 1;
+    if (kind == MODEL_TYPE_VECTOR)
         type->dimension = get_u32(d);
-        count = 1;
-        break;
-    case MODEL_TYPE_TUPLE:
+    else if (kind == MODEL_TYPE_TUPLE)
         count = get_u32(d);
-        break;
-    default:
-        fail(d, BASE_E_CORRUPT);
-    }
-    if (d->rc != BASE_OK || count > base_reader_left(&d->in)) {
-        fail(d, BASE_E_CORRUPT);
+    else
+        require(d, model_type_is_collection(type));
+    if (!require(d, count <= base_reader_left(&d->in)))
         return placeholder;
-    }
-    const struct model_type **params =
-        base_arena_zalloc(d->arena, (count ? count : 1) * sizeof *params);
-    if (!params) {
-        fail(d, BASE_E_NOMEM);
+    const struct model_type **params = allocate(d, count, sizeof *params);
+    if (!params)
         return placeholder;
-    }
     for (size_t i = 0; i < count; i++)
         params[i] = get_type(d, depth - 1);
     type->params = params;
@@ -480,19 +464,14 @@ static const struct model_type *get_fields(struct decoder *d, struct base_slice 
 {
     size_t count;
     struct base_slice *names = get_array(d, 2, sizeof *names, &count);
-    const struct model_type **params =
-        base_arena_zalloc(d->arena, (count ? count : 1) * sizeof *params);
-    struct model_type *type = base_arena_zalloc(d->arena, sizeof *type);
-    if (!params || !type) {
-        fail(d, BASE_E_NOMEM);
+    const struct model_type **params = allocate(d, count, sizeof *params);
+    struct model_type *type = allocate(d, 1, sizeof *type);
+    if (!require(d, count <= UINT32_MAX))
         return model_type_scalar(MODEL_TYPE_BLOB);
-    }
     for (size_t i = 0; i < count && d->rc == BASE_OK; i++) {
         names[i] = get_bytes(d);
         params[i] = get_type(d, MODEL_TYPE_DEPTH_MAX);
     }
-    if (count > UINT32_MAX)
-        fail(d, BASE_E_CORRUPT);
     *type = (struct model_type){.kind = MODEL_TYPE_UDT,
                                 .param_count = (uint32_t)count,
                                 .params = params,
@@ -531,23 +510,6 @@ static void get_table_options(struct decoder *d, struct model_table_options *o)
     }
 }
 
-/* Derives the kind and position of a column from its index `i`. modeli_schema_build() validates the
- * counts. */
-static void set_column_kind(const struct model_table *table, struct model_column *column, size_t i)
-{
-    size_t pk = table->partition_key_count, ck = table->clustering_count;
-    if (i < pk) {
-        column->kind = MODEL_COLUMN_PARTITION_KEY;
-        column->position = (uint32_t)i;
-    } else if (i - pk < ck) {
-        column->kind = MODEL_COLUMN_CLUSTERING;
-        column->position = (uint32_t)(i - pk);
-    } else {
-        column->kind =
-            i - pk - ck < table->static_count ? MODEL_COLUMN_STATIC : MODEL_COLUMN_REGULAR;
-    }
-}
-
 static void get_indexes(struct decoder *d, struct model_table *table)
 {
     table->next_index_id = get_u32(d);
@@ -562,8 +524,7 @@ static void get_indexes(struct decoder *d, struct model_table *table)
             indexes[i].named_options = get_u8(d);
             indexes[i].analysis = get_u8(d);
         }
-        if (indexes[i].target > MODEL_INDEX_FULL)
-            fail(d, BASE_E_CORRUPT);
+        require(d, indexes[i].target <= MODEL_INDEX_FULL);
     }
     table->indexes = indexes;
 }
@@ -571,15 +532,11 @@ static void get_indexes(struct decoder *d, struct model_table *table)
 static const struct model_view *get_view(struct decoder *d)
 {
     uint8_t is_view = get_u8(d);
-    if (is_view > 1)
-        fail(d, BASE_E_CORRUPT);
-    if (d->rc != BASE_OK || !is_view)
+    if (!require(d, is_view <= 1) || !is_view)
         return NULL;
-    struct model_view *view = base_arena_zalloc(d->arena, sizeof *view);
-    if (!view) {
-        fail(d, BASE_E_NOMEM);
+    struct model_view *view = allocate(d, 1, sizeof *view);
+    if (!view)
         return NULL;
-    }
     view->table_id = get_uuid(d);
     view->all_columns = get_u8(d) != 0;
     struct model_view_condition *conditions =
@@ -590,8 +547,7 @@ static const struct model_view *get_view(struct decoder *d)
         conditions[i].extra_column_count = extended ? get_u32(d) : 0;
         conditions[i].test = (enum model_view_operator)get_u8(d);
         conditions[i].value = get_bytes(d);
-        if (conditions[i].test > (extended ? MODEL_VIEW_CONTAINS_KEY : MODEL_VIEW_IN))
-            fail(d, BASE_E_CORRUPT);
+        require(d, conditions[i].test <= (extended ? MODEL_VIEW_CONTAINS_KEY : MODEL_VIEW_IN));
     }
     view->conditions = conditions;
     return view;
@@ -600,11 +556,9 @@ static const struct model_view *get_view(struct decoder *d)
 static const struct model_table *get_table(struct decoder *d)
 {
     static const struct model_table placeholder;
-    struct model_table *table = base_arena_zalloc(d->arena, sizeof *table);
-    if (!table) {
-        fail(d, BASE_E_NOMEM);
+    struct model_table *table = allocate(d, 1, sizeof *table);
+    if (!table)
         return &placeholder;
-    }
     table->id = get_uuid(d);
     table->keyspace = get_bytes(d);
     table->name = get_bytes(d);
@@ -619,7 +573,7 @@ static const struct model_table *get_table(struct decoder *d)
         columns[i].descending = get_u8(d) & COLUMN_DESCENDING;
         columns[i].name = get_bytes(d);
         columns[i].type = get_type(d, MODEL_TYPE_DEPTH_MAX);
-        set_column_kind(table, &columns[i], i);
+        modeli_column_set_kind(table, &columns[i], i);
     }
     table->columns = columns;
     struct model_dropped_column *dropped = get_array(d, 5, sizeof *dropped, &table->dropped_count);
@@ -647,13 +601,10 @@ static const struct model_table *get_table(struct decoder *d)
 static int end_decoding(struct decoder *d, const char *what, struct base_slice bytes,
                         struct base_err *err)
 {
-    if (d->rc == BASE_OK && base_reader_left(&d->in))
-        d->rc = BASE_E_CORRUPT;
+    require(d, base_reader_left(&d->in) == 0);
     if (d->rc == BASE_E_CORRUPT)
         return base_err_set(err, d->rc, "cannot decode %s of %zu bytes", what, bytes.len);
-    if (d->rc != BASE_OK)
-        return base_err_set(err, d->rc, "%s: %s", what, base_err_describe(d->rc));
-    return BASE_OK;
+    return base_err_explain(err, d->rc, what);
 }
 
 static void get_keyspace_options(struct decoder *d, struct model_keyspace *ks)
@@ -672,13 +623,9 @@ static int decode_change(struct base_arena *arena, struct base_slice bytes, bool
 static void get_parts(struct decoder *d, struct model_change *c)
 {
     const uint64_t count = get_varint(d);
-    if (count > MODEL_CHANGE_PARTS_MAX || count > base_reader_left(&d->in)) {
-        fail(d, BASE_E_CORRUPT);
+    if (!require(d, count <= MODEL_CHANGE_PARTS_MAX && count <= base_reader_left(&d->in)))
         return;
-    }
-    struct model_change *parts = base_arena_alloc(d->arena, ((size_t)count + 1) * sizeof *parts);
-    if (!parts)
-        fail(d, BASE_E_NOMEM);
+    struct model_change *parts = allocate(d, (size_t)count, sizeof *parts);
     for (size_t i = 0; d->rc == BASE_OK && i < count; i++) {
         const struct base_slice bytes = get_bytes(d);
         if (d->rc == BASE_OK)
@@ -693,11 +640,9 @@ static void get_change_body(struct decoder *d, struct model_change *c)
     switch (c->kind) {
     case MODEL_CHANGE_KEYSPACE_CREATE:
     case MODEL_CHANGE_KEYSPACE_ALTER: {
-        struct model_keyspace *ks = base_arena_zalloc(d->arena, sizeof *ks);
-        if (!ks) {
-            fail(d, BASE_E_NOMEM);
+        struct model_keyspace *ks = allocate(d, 1, sizeof *ks);
+        if (!ks)
             return;
-        }
         ks->name = c->keyspace;
         get_keyspace_options(d, ks);
         c->keyspace_new = ks;
@@ -744,18 +689,16 @@ static int decode_change(struct base_arena *arena, struct base_slice bytes, bool
     d.format = (enum format)((version + 1) / 2);
     struct model_change c = {0};
     if (version && version % 2 == 0) {
-        static const struct base_uuid zero_id;
         c.proposal = get_uuid(&d);
-        if (d.rc == BASE_OK && base_uuid_equal(c.proposal, zero_id))
-            d.rc = BASE_E_CORRUPT; /* a zero proposal id must be omitted */
+        require(&d, !model_uuid_is_zero(c.proposal)); /* a zero proposal id must be omitted */
     }
     c.kind = (enum model_change_kind)get_u8(&d);
     c.expected_epoch = get_varint(&d);
     c.keyspace = get_bytes(&d);
     c.name = get_bytes(&d);
-    if (is_part && c.kind != MODEL_CHANGE_TABLE_ALTER && c.kind != MODEL_CHANGE_TABLE_DROP)
-        fail(&d, BASE_E_CORRUPT);
-    if (d.rc == BASE_OK)
+    const bool may_be_part =
+        c.kind == MODEL_CHANGE_TABLE_ALTER || c.kind == MODEL_CHANGE_TABLE_DROP;
+    if (require(&d, !is_part || may_be_part))
         get_change_body(&d, &c);
     if (d.rc == BASE_OK && d.format != (c.table_new ? format_of_table(c.table_new) : FORMAT_PLAIN))
         d.rc = BASE_E_CORRUPT; /* the format must be the oldest that fits */
@@ -792,17 +735,6 @@ static void get_keyspace(struct decoder *d, struct model_keyspace *ks)
     ks->tables = tables;
 }
 
-/* Returns the oldest format that can represent all tables of the draft. */
-static enum format format_of_draft(const struct modeli_draft *draft)
-{
-    enum format format = FORMAT_PLAIN;
-    for (size_t i = 0; i < draft->keyspace_count; i++)
-        for (size_t k = 0; k < draft->keyspaces[i].table_count; k++)
-            if (format_of_table(draft->keyspaces[i].tables[k]) > format)
-                format = format_of_table(draft->keyspaces[i].tables[k]);
-    return format;
-}
-
 int model_schema_decode(struct base_slice bytes, struct model_schema **out, struct base_err *err)
 {
     struct base_arena scratch;
@@ -810,29 +742,25 @@ int model_schema_decode(struct base_slice bytes, struct model_schema **out, stru
     struct decoder d = {.in = base_reader(bytes), .arena = &scratch};
     struct modeli_draft draft = {0};
     *out = NULL;
-    int rc;
     uint8_t version = get_u8(&d);
-    if (d.rc == BASE_OK && (version < FORMAT_PLAIN || version > FORMAT_LATEST)) {
-        rc = base_err_set(err, BASE_E_VERSION,
-                          "schema: unsupported format version %u (supported: %d to %d)",
-                          (unsigned)version, FORMAT_PLAIN, FORMAT_LATEST);
-        goto out;
-    }
+    if (d.rc == BASE_OK && (version < FORMAT_PLAIN || version > FORMAT_LATEST))
+        return base_err_set(err, BASE_E_VERSION,
+                            "schema: unsupported format version %u (supported: %d to %d)",
+                            (unsigned)version, FORMAT_PLAIN, FORMAT_LATEST);
     d.format = (enum format)version;
     draft.epoch = get_varint(&d);
     struct model_keyspace *keyspaces = get_array(&d, 5, sizeof *keyspaces, &draft.keyspace_count);
     for (size_t i = 0; i < draft.keyspace_count; i++)
         get_keyspace(&d, &keyspaces[i]);
     draft.keyspaces = keyspaces;
-    if (d.rc == BASE_OK && d.format != format_of_draft(&draft))
+    if (d.rc == BASE_OK && d.format != format_of_keyspaces(keyspaces, draft.keyspace_count))
         d.rc = BASE_E_CORRUPT; /* the format must be the oldest that fits */
-    rc = end_decoding(&d, "schema", bytes, err);
+    int rc = end_decoding(&d, "schema", bytes, err);
     if (rc == BASE_OK) {
         rc = modeli_schema_build(&draft, out, err);
         if (rc == BASE_E_INVALID || rc == BASE_E_LIMIT)
             rc = base_err_wrap(err, BASE_E_CORRUPT, "stored schema");
     }
-out:
     base_arena_fini(&scratch);
     return rc;
 }

@@ -38,7 +38,7 @@ struct model_compaction {
     double tombstone_threshold;
     int64_t tombstone_compaction_interval_s;
     bool unchecked_tombstone_compaction, only_purge_repaired_tombstones;
-    int64_t provide_overlapping_tombstones; /* BASE_OVERLAPPING_* */
+    int64_t provide_overlapping_tombstones; /* MODEL_OVERLAPPING_* */
     /* Time-window and unified: */
     int64_t expired_sstable_check_frequency_s;
     bool unsafe_aggressive_sstable_expiration;
@@ -58,7 +58,7 @@ struct model_compaction {
     int64_t flush_size_override;     /* 0 if it is not set */
     int64_t max_sstables_to_compact; /* 0 or less if it is not set */
     double sstable_growth;
-    int64_t overlap_inclusion_method; /* BASE_INCLUSION_* */
+    int64_t overlap_inclusion_method; /* MODEL_INCLUSION_* */
 };
 
 /* Returns the default options of a strategy. */

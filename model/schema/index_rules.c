@@ -3,23 +3,11 @@
  * 1. Like a column id, an index id is never reused within its table, so the files of a dropped
  *    index cannot be mistaken for those of a later one. An index's column, target and analysis
  *    never change, because they determine its stored terms.
- * 2. Index names are unique within a keyspace. */
-#include "base/container/compare.h"
+ * 2. Index names are unique within a keyspace. build.c checks this. */
 #include "model/schema/index_options.h"
 #include "model/schema/schema_private.h"
 #include "model/text/analyzer.h"
 #include "model/type/key.h"
-
-bool model_index_name_valid(struct base_slice name)
-{
-    bool valid = name.len > 0 && name.len <= MODEL_INDEX_NAME_LEN_MAX;
-    for (size_t i = 0; valid && i < name.len; i++) {
-        uint8_t c = name.data[i];
-        valid =
-            (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_';
-    }
-    return valid;
-}
 
 bool model_type_has_duration(const struct model_type *type)
 {
@@ -144,28 +132,6 @@ int modeli_indexes_check(const struct model_table *table, struct base_err *err)
             return base_err_set(err, BASE_E_INVALID, "index %.*s: %s",
                                 BASE_SLICE_ARG(table->indexes[i].name), message);
     }
-    return BASE_OK;
-}
-
-int modeli_index_names_check(const struct model_keyspace *keyspace, struct base_arena *scratch,
-                             struct base_err *err)
-{
-    size_t count = 0, n = 0;
-    for (size_t i = 0; i < keyspace->table_count; i++)
-        count += keyspace->tables[i]->index_count;
-    if (count < 2)
-        return BASE_OK;
-    struct base_slice *names = base_arena_alloc(scratch, count * sizeof *names);
-    if (!names)
-        return base_err_no_memory(err, "schema");
-    for (size_t i = 0; i < keyspace->table_count; i++)
-        for (size_t k = 0; k < keyspace->tables[i]->index_count; k++)
-            names[n++] = keyspace->tables[i]->indexes[k].name;
-    qsort(names, n, sizeof *names, base_compare_slices);
-    for (size_t i = 1; i < n; i++)
-        if (base_slice_equal(names[i - 1], names[i]))
-            return base_err_set(err, BASE_E_INVALID, "Index '%.*s' already exists",
-                                BASE_SLICE_ARG(names[i]));
     return BASE_OK;
 }
 

@@ -5,7 +5,7 @@
  * and columns_by_id and tables_by_id by id. */
 #include "model/schema/schema.h"
 #include "model/schema/schema_private.h"
-#include "model/type/type.h"
+#include "model/type/kind.h"
 
 struct model_schema *model_schema_new(void)
 {
@@ -36,17 +36,22 @@ void model_schema_release(struct model_schema *schema)
     }
 }
 
+static bool is_valid_name(struct base_slice name, size_t len_max)
+{
+    bool valid = name.len > 0 && name.len <= len_max;
+    for (size_t i = 0; valid && i < name.len; i++)
+        valid = modeli_is_identifier_char(name.data[i]);
+    return valid;
+}
+
 bool model_name_valid(struct base_slice name)
 {
-    if (name.len == 0 || name.len > MODEL_NAME_LEN_MAX)
-        return false;
-    for (size_t i = 0; i < name.len; i++) {
-        uint8_t c = name.data[i];
-        if (!((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
-              c == '_'))
-            return false;
-    }
-    return true;
+    return is_valid_name(name, MODEL_NAME_LEN_MAX);
+}
+
+bool model_index_name_valid(struct base_slice name)
+{
+    return is_valid_name(name, MODEL_INDEX_NAME_LEN_MAX);
 }
 
 struct base_slice model_options_get(const struct model_options *options, const char *key)

@@ -10,7 +10,6 @@
 
 #include "base/arena.h"
 
-struct model_drop_filter;
 struct model_type;
 
 /* The filter for one dropped column. Cells with a timestamp up to ts_max are hidden. As in
@@ -273,6 +272,15 @@ const struct model_user_type *model_schema_type(const struct model_schema *schem
 const struct model_column *model_table_column(const struct model_table *table,
                                               struct base_slice name);
 const struct model_column *model_table_column_by_id(const struct model_table *table, uint32_t id);
+/* Returns the record of the column's latest DROP, or NULL. The column may have been added again. */
+static inline const struct model_dropped_column *
+model_table_find_dropped(const struct model_table *table, uint32_t id)
+{
+    for (size_t i = 0; i < table->dropped_count; i++)
+        if (table->dropped[i].id == id)
+            return &table->dropped[i];
+    return NULL;
+}
 /* Returns true if an INSERT writes a row marker, which keeps a row alive without any values. Only
  * COMPACT STORAGE tables that have non-key columns write none. */
 static inline bool model_table_writes_row_markers(const struct model_table *table)

@@ -2,14 +2,7 @@
 #ifndef MODEL_SCHEMA_SCHEMA_PRIVATE_H
 #define MODEL_SCHEMA_SCHEMA_PRIVATE_H
 
-#include "base/bytes.h"
-
-struct base_arena;
-struct model_keyspace;
-struct model_schema;
-struct model_table;
-struct model_user_type;
-struct model_view;
+#include "model/schema/schema.h"
 
 /* The unvalidated contents of a new snapshot. A draft is shallow: it may point into an older
  * snapshot, a change or decoded data. */
@@ -25,6 +18,10 @@ struct modeli_draft {
 BASE_MUST int modeli_schema_build(const struct modeli_draft *draft, struct model_schema **out,
                                   struct base_err *err);
 
+/* Derives the kind and position of a column from its index `i`. modeli_schema_build() validates the
+ * counts. */
+void modeli_column_set_kind(const struct model_table *table, struct model_column *column, size_t i);
+
 /* Binary searches by name. Each returns the index of the first item whose name is not less than
  * `name`, and sets *found if the names are equal. */
 size_t modeli_keyspace_lower_bound(const struct model_keyspace *items, size_t count,
@@ -36,17 +33,11 @@ size_t modeli_type_lower_bound(const struct model_user_type *items, size_t count
 
 /* Validates the indexes of a table whose columns are already built. Returns INVALID or LIMIT. */
 BASE_MUST int modeli_indexes_check(const struct model_table *table, struct base_err *err);
-/* Checks that index names are unique within the keyspace. Returns INVALID or NOMEM. */
-BASE_MUST int modeli_index_names_check(const struct model_keyspace *keyspace,
-                                       struct base_arena *scratch, struct base_err *err);
 /* Checks that an ALTER may replace the indexes of `from` with those of `to`. Returns NULL if it
  * may, and otherwise an error message. */
 const char *modeli_indexes_validate_alter(const struct model_table *from,
                                           const struct model_table *to);
 
-/* Deep-copies a materialized view definition into `arena`. Returns NOMEM on failure. */
-BASE_MUST int modeli_view_copy(struct base_arena *arena, const struct model_view *from,
-                               const struct model_view **out);
 /* Validates the views of a built keyspace, links each base table to its views, and adds their
  * number to *view_count. Returns INVALID or NOMEM on failure. */
 BASE_MUST int modeli_views_attach(struct base_arena *arena, const struct model_keyspace *keyspace,

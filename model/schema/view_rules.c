@@ -19,24 +19,6 @@ const struct model_column *model_view_extra_key_column(const struct model_table 
     return NULL;
 }
 
-int modeli_view_copy(struct base_arena *arena, const struct model_view *from,
-                     const struct model_view **out)
-{
-    size_t count = from->condition_count;
-    struct model_view *to = base_arena_alloc(arena, sizeof *to);
-    struct model_view_condition *conditions =
-        base_arena_alloc(arena, (count ? count : 1) * sizeof *conditions);
-    BASE_TRY(to && conditions ? BASE_OK : BASE_E_NOMEM);
-    for (size_t i = 0; i < count; i++) {
-        conditions[i] = from->conditions[i];
-        BASE_TRY(base_arena_copy(arena, from->conditions[i].value, &conditions[i].value));
-    }
-    *to = *from;
-    to->conditions = conditions;
-    *out = to;
-    return BASE_OK;
-}
-
 static bool is_containment(const struct model_view_condition *condition)
 {
     return condition->test == MODEL_VIEW_CONTAINS || condition->test == MODEL_VIEW_CONTAINS_KEY;
@@ -150,7 +132,6 @@ int modeli_views_attach(struct base_arena *arena, const struct model_keyspace *k
                         size_t *view_count, struct base_err *err)
 {
     size_t count = 0;
-    int rc = BASE_OK;
     for (size_t i = 0; i < keyspace->table_count; i++) {
         const struct model_table *view = keyspace->tables[i];
         if (!view->view)
@@ -162,10 +143,12 @@ int modeli_views_attach(struct base_arena *arena, const struct model_keyspace *k
                                 message);
         count++;
     }
-    for (size_t i = 0; count && rc == BASE_OK && i < keyspace->table_count; i++)
-        rc = attach_views(arena, keyspace, (struct model_table *)(uintptr_t)keyspace->tables[i]);
+    for (size_t i = 0; count && i < keyspace->table_count; i++)
+        if (attach_views(arena, keyspace, (struct model_table *)(uintptr_t)keyspace->tables[i]) !=
+            BASE_OK)
+            return base_err_no_memory(err, "schema");
     *view_count += count;
-    return rc == BASE_OK ? rc : base_err_no_memory(err, "schema");
+    return BASE_OK;
 }
 
 /* Inserts `column` into columns[from, count), which is sorted by name. */

@@ -93,9 +93,8 @@ int model_sql_to_column(const struct model_type *type, const struct model_sql_va
     if (!modeli_is_scalar(type) && (in->kind == MODEL_SQL_TEXT || in->kind == MODEL_SQL_JSON))
         return modeli_value_from_json(type, in->bytes, MODEL_JSON_OF_SQL, model_sql_check_value,
                                       out, err);
-    int rc = model_sql_check_value(type, in, err);
-    if (rc == BASE_OK)
-        rc = model_value_from_sql(type, in, out, err);
+    BASE_TRY(model_sql_check_value(type, in, err));
+    int rc = model_value_from_sql(type, in, out, err);
     if (rc == BASE_OK && type->kind == MODEL_TYPE_FLOAT && out->len > start)
         rc = check_float(type, in, base_slice(out->data + start, out->len - start), err);
     if (rc != BASE_OK)

@@ -7,6 +7,8 @@
 
 #include <utf8proc.h>
 
+#include "base/json.h"
+
 enum {
     CAPITAL_I_WITH_DOT = 0x130,
     COMBINING_DOT_ABOVE = 0x307,
@@ -213,22 +215,6 @@ static int put_folded(struct base_slice text, struct base_buf *out)
 
 /* The whole analysis. */
 
-static bool is_ascii(struct base_slice text)
-{
-    uint8_t bits = 0;
-    for (size_t i = 0; i < text.len; i++)
-        bits |= text.data[i];
-    return bits < 0x80;
-}
-
-static bool is_utf8(struct base_slice text)
-{
-    while (text.len)
-        if (take_code_point(&text) < 0)
-            return false;
-    return true;
-}
-
 /* Analyzes ASCII text, which only the lower case step can change. */
 static int put_ascii(unsigned analysis, struct base_slice text, struct base_buf *out)
 {
@@ -246,9 +232,9 @@ int model_analyze_text(unsigned analysis, struct base_slice text, struct base_bu
     static int (*const steps[])(struct base_slice,
                                 struct base_buf *) = {put_lower_case, put_normalized, put_folded};
     BASE_ASSERT(analysis <= MODEL_ANALYSIS_ALL);
-    if (is_ascii(text))
+    if (base_ascii_valid(text))
         return put_ascii(analysis, text, out);
-    if (!analysis || !is_utf8(text))
+    if (!analysis || !base_utf8_valid(text))
         return base_buf_put_slice(out, text);
     struct base_buf results[BASE_COUNT(steps)];
     int rc = BASE_OK;

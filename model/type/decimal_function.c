@@ -29,6 +29,11 @@ static void work_init(struct work *w, int digits)
     mpf_init2(w->sum, w->bits);
 }
 
+static void work_fini(struct work *w)
+{
+    mpf_clears(w->x, w->y, w->t, w->u, w->term, w->sum, NULL);
+}
+
 /* Returns whether `term` is zero or |term| < |sum| * 2^-bits. */
 static bool is_negligible(const struct work *w, const mpf_t term, const mpf_t sum)
 {
@@ -108,7 +113,10 @@ static int put_result(struct work *w, int digits, struct base_buf *out)
     struct base_slice all = base_slice_str(text + negative);
     if (all.len == 0)
         return base_buf_put(out, "\0\0\0\0\0", 5);
-    struct modeli_number number = {.negative = negative, .fraction = all, .exponent = exponent};
+    struct modeli_number number = {.negative = negative,
+                                   .integer_part = base_slice(NULL, 0),
+                                   .fraction = all,
+                                   .exponent = exponent};
     return modeli_decimal_put_number(out, &number);
 }
 
@@ -149,7 +157,7 @@ static int apply_function(enum model_decimal_function f, char *digits, size_t co
         mpf_clear(ln10);
     }
     int rc = put_result(&w, precision, out);
-    mpf_clears(w.x, w.y, w.t, w.u, w.term, w.sum, NULL);
+    work_fini(&w);
     return rc;
 }
 

@@ -214,7 +214,7 @@ int model_pkey_decode(struct base_slice pkey, struct base_buf *pk, struct base_e
     pk->len = start;
     if (rc == BASE_E_CORRUPT)
         return base_err_set(err, rc, "corrupt partition key (%zu bytes)", pkey.len);
-    return base_err_set(err, rc, "partition key: %s", base_err_describe(rc));
+    return base_err_explain(err, rc, "partition key");
 }
 
 /* Encodes a bigint, timestamp, int or string as a fast path around model_order_encode(). Returns

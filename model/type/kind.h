@@ -180,6 +180,10 @@ static inline bool modeli_is_digit(uint8_t c)
 {
     return c >= '0' && c <= '9';
 }
+static inline bool modeli_is_identifier_char(uint8_t c)
+{
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || modeli_is_digit(c) || c == '_';
+}
 
 /* Writes `value` with each 00 escaped as 00 FF, followed by the terminator 00 01. `p` must have
  * space for 2 * value.len + 2 bytes. Returns the end of the output. */

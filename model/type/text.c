@@ -123,6 +123,7 @@ static const char *ascii_invalid_reason(struct base_slice value)
 
 static const char *text_invalid_reason(struct base_slice value)
 {
+    /* All text passes through here, so the inline ASCII check precedes the slower one. */
     return BASE_LIKELY(base_ascii_valid(value)) || base_utf8_valid(value) ? NULL : "invalid UTF-8";
 }
 

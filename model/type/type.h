@@ -219,6 +219,11 @@ size_t model_values_sort(const struct model_type *type, struct base_slice *value
 bool model_values_contain(const struct model_type *type, const struct base_slice *sorted,
                           size_t count, struct base_slice value);
 
+/* Searches a serialized collection for a valid `wanted`. For a map, `in_values` selects its values
+ * instead of its keys. Returns 1 if it is found, 0 if not, or -1 if the collection is malformed. */
+int model_collection_search(const struct model_type *type, struct base_slice collection,
+                            bool in_values, struct base_slice wanted);
+
 /* Appends the value with its sets and maps sorted and deduplicated and its durations in their
  * shortest encoding, at every depth. Drivers do not guarantee this form. Returns INVALID if the
  * value is invalid. */

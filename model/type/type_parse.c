@@ -44,11 +44,6 @@ static bool accept_char(struct parser *p, uint8_t c)
     return true;
 }
 
-static bool is_identifier_char(uint8_t c)
-{
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || modeli_is_digit(c) || c == '_';
-}
-
 /* Parses an identifier, and folds it to lower case unless it is quoted. */
 static int parse_identifier(struct parser *p, struct base_slice *out, bool *quoted)
 {
@@ -70,7 +65,7 @@ static int parse_identifier(struct parser *p, struct base_slice *out, bool *quot
             name[len++] = c;
         }
     } else {
-        for (; p->at < p->text.len && is_identifier_char(p->text.data[p->at]); p->at++) {
+        for (; p->at < p->text.len && modeli_is_identifier_char(p->text.data[p->at]); p->at++) {
             uint8_t c = p->text.data[p->at];
             name[len++] = c >= 'A' && c <= 'Z' ? (uint8_t)(c + 32) : c;
         }

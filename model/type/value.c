@@ -195,6 +195,24 @@ int model_value_compare(const struct model_type *type, struct base_slice a, stru
                                   : compare_collections(type, a, b);
 }
 
+int model_collection_search(const struct model_type *type, struct base_slice collection,
+                            bool in_values, struct base_slice wanted)
+{
+    struct model_elements it;
+    struct base_slice element;
+    bool is_null;
+    if (!model_elements_begin(&it, type, collection))
+        return -1;
+    for (uint32_t i = 0; it.left > 0; i++) {
+        if (!model_elements_next(&it, &element, &is_null))
+            return -1;
+        if (!is_null && (type->kind != MODEL_TYPE_MAP || i % 2 == in_values) &&
+            model_value_compare(model_type_element(type, i), element, wanted) == 0)
+            return 1;
+    }
+    return 0;
+}
+
 /* Building. */
 
 int modeli_element_begin(const struct model_type *parent, struct base_buf *out)
