@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "base/container/arena_array.h"
+#include "base/container/compare.h"
 #include "model/row/cell_path.h"
 #include "model/row/merge.h"
 #include "model/row/multicell.h"
@@ -27,13 +28,6 @@ int model_condition_put_row(struct base_buf *out, enum model_condition_kind kind
     return base_buf_put_bytes(out, ckey);
 }
 
-static void put_operand(struct base_buf *out, const struct model_condition_operand *operand)
-{
-    base_buf_add_u8(out, !operand->is_null);
-    if (!operand->is_null)
-        base_buf_add_bytes(out, operand->value);
-}
-
 int model_condition_put_column(struct base_buf *out, struct base_slice ckey, uint32_t column,
                                enum model_condition_op op, enum model_condition_element element,
                                struct base_slice path, uint32_t index,
@@ -48,8 +42,11 @@ int model_condition_put_column(struct base_buf *out, struct base_slice ckey, uin
     if (element == MODEL_CONDITION_INDEX)
         base_buf_add_le32(out, index);
     base_buf_add_varint(out, operand_count);
-    for (size_t i = 0; i < operand_count; i++)
-        put_operand(out, &operands[i]);
+    for (size_t i = 0; i < operand_count; i++) {
+        base_buf_add_u8(out, !operands[i].is_null);
+        if (!operands[i].is_null)
+            base_buf_add_bytes(out, operands[i].value);
+    }
     return base_buf_end(out);
 }
 
@@ -97,9 +94,7 @@ bool model_condition_decode(struct base_reader *in, struct model_condition *out)
     uint8_t kind;
     *out = (struct model_condition){0};
     if (!base_get_u8(in, &kind) || kind < MODEL_CONDITION_EXISTS || kind > MODEL_CONDITION_FETCH ||
-        !base_get_bytes(in, &out->ckey) ||
-        (out->ckey.len &&
-         (out->ckey.len > MODEL_CKEY_LEN_MAX || out->ckey.data[out->ckey.len - 1] != MODEL_KEY_AT)))
+        !base_get_bytes(in, &out->ckey) || (out->ckey.len && !model_ckey_is_valid(out->ckey, true)))
         return base_reader_fail(in);
     out->kind = (enum model_condition_kind)kind;
     if (out->kind == MODEL_CONDITION_COLUMN && !decode_column(in, out)) {
@@ -116,14 +111,10 @@ bool model_condition_decode(struct base_reader *in, struct model_condition *out)
 static const struct model_type *compared_type(const struct model_condition *c,
                                               const struct model_type *type)
 {
-    switch (c->element) {
-    case MODEL_CONDITION_WHOLE:
+    if (c->element == MODEL_CONDITION_WHOLE)
         return type;
-    case MODEL_CONDITION_INDEX:
+    if (c->element == MODEL_CONDITION_INDEX)
         return type->kind == MODEL_TYPE_LIST ? type->params[0] : NULL;
-    case MODEL_CONDITION_PATH:
-        break;
-    }
     uint16_t field;
     if (type->kind == MODEL_TYPE_MAP)
         return type->params[1];
@@ -137,18 +128,12 @@ static const struct model_type *compared_type(const struct model_condition *c,
 static const struct model_type *operand_type(const struct model_condition *c,
                                              const struct model_type *compared)
 {
-    bool map = compared->kind == MODEL_TYPE_MAP;
-    switch (c->op) {
-    case MODEL_CONDITION_CONTAINS:
-        return map ? compared->params[1]
-               : compared->kind == MODEL_TYPE_LIST || compared->kind == MODEL_TYPE_SET
-                   ? compared->params[0]
-                   : NULL;
-    case MODEL_CONDITION_CONTAINS_KEY:
-        return map ? compared->params[0] : NULL;
-    default:
-        return compared;
-    }
+    const bool is_map = compared->kind == MODEL_TYPE_MAP;
+    if (c->op == MODEL_CONDITION_CONTAINS)
+        return model_type_is_collection(compared) ? compared->params[is_map ? 1 : 0] : NULL;
+    if (c->op == MODEL_CONDITION_CONTAINS_KEY)
+        return is_map ? compared->params[0] : NULL;
+    return compared;
 }
 
 static bool accepts_null(enum model_condition_op op)
@@ -299,8 +284,7 @@ static int find_cell(struct evaluator *eval, const struct model_condition *c,
         return report_corrupt_row(eval);
     struct model_cells it = model_cells_begin(&row);
     while ((n = model_cells_next(&it, &cell)) > 0 && cell.column <= c->column) {
-        if (cell.column < c->column ||
-            (cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION)))
+        if (cell.column < c->column || !model_cell_is_live(&cell))
             continue;
         if (c->element == MODEL_CONDITION_INDEX ? index++ == c->index
                                                 : base_slice_equal(cell.path, c->path)) {
@@ -367,48 +351,14 @@ static int find_value(struct evaluator *eval, const struct model_condition *c,
     return find_frozen_element(eval, c, type, frozen_value, value, is_null);
 }
 
-/* Evaluates CONTAINS or CONTAINS KEY on the serialized collection `value`. `*holds` must be false
- * on entry. */
-static int evaluate_contains(struct evaluator *eval, const struct model_condition *c,
-                             const struct model_type *type, struct base_slice value,
-                             struct base_slice operand, bool *holds)
-{
-    struct model_elements it;
-    struct base_slice element;
-    bool is_null, map = type->kind == MODEL_TYPE_MAP;
-    bool values = map && c->op == MODEL_CONDITION_CONTAINS;
-    if (!model_elements_begin(&it, type, value))
-        return report_corrupt_row(eval);
-    for (uint32_t i = 0; !*holds && it.left > 0; i++) {
-        if (!model_elements_next(&it, &element, &is_null))
-            return report_corrupt_row(eval);
-        if (!is_null && (!map || (i & 1) == values))
-            *holds = model_value_compare(operand_type(c, type), element, operand) == 0;
-    }
-    return BASE_OK;
-}
-
+/* Returns whether a comparison holds for a value that has the given order to its operand. */
 static bool order_satisfies(enum model_condition_op op, int order)
 {
-    switch (op) {
-    case MODEL_CONDITION_EQ:
-    case MODEL_CONDITION_IN:
-        return order == 0;
-    case MODEL_CONDITION_NE:
-        return order != 0;
-    case MODEL_CONDITION_LT:
-        return order < 0;
-    case MODEL_CONDITION_LE:
-        return order <= 0;
-    case MODEL_CONDITION_GT:
-        return order > 0;
-    case MODEL_CONDITION_GE:
-        return order >= 0;
-    case MODEL_CONDITION_CONTAINS:
-    case MODEL_CONDITION_CONTAINS_KEY:
-        break;
-    }
-    return false;
+    if (order < 0)
+        return op == MODEL_CONDITION_LT || op == MODEL_CONDITION_LE || op == MODEL_CONDITION_NE;
+    if (order > 0)
+        return op == MODEL_CONDITION_GT || op == MODEL_CONDITION_GE || op == MODEL_CONDITION_NE;
+    return op != MODEL_CONDITION_LT && op != MODEL_CONDITION_GT && op != MODEL_CONDITION_NE;
 }
 
 static int evaluate_operand(struct evaluator *eval, const struct model_condition *c,
@@ -421,8 +371,12 @@ static int evaluate_operand(struct evaluator *eval, const struct model_condition
         *holds = c->op == MODEL_CONDITION_NE ? !both : both && accepts_null(c->op);
         return BASE_OK;
     }
-    if (c->op == MODEL_CONDITION_CONTAINS || c->op == MODEL_CONDITION_CONTAINS_KEY)
-        return evaluate_contains(eval, c, type, value, operand->value, holds);
+    if (c->op == MODEL_CONDITION_CONTAINS || c->op == MODEL_CONDITION_CONTAINS_KEY) {
+        const int found =
+            model_collection_search(type, value, c->op == MODEL_CONDITION_CONTAINS, operand->value);
+        *holds = found > 0;
+        return found < 0 ? report_corrupt_row(eval) : BASE_OK;
+    }
     *holds = order_satisfies(c->op, model_value_compare(type, value, operand->value));
     return BASE_OK;
 }
@@ -454,17 +408,10 @@ static int evaluate_column(struct evaluator *eval, const struct model_condition 
 static struct base_slice find_row(const struct model_condition_row *rows, size_t row_count,
                                   struct base_slice ckey)
 {
-    for (size_t lo = 0, hi = row_count; lo < hi;) {
-        size_t mid = lo + (hi - lo) / 2;
-        int c = base_slice_compare(rows[mid].ckey, ckey);
-        if (c == 0)
-            return rows[mid].row;
-        if (c < 0)
-            lo = mid + 1;
-        else
-            hi = mid;
-    }
-    return (struct base_slice){0};
+    _Static_assert(offsetof(struct model_condition_row, ckey) == 0, "rows compare as slices");
+    const struct model_condition_row *found =
+        row_count ? bsearch(&ckey, rows, row_count, sizeof *rows, base_compare_slices) : NULL;
+    return found ? found->row : (struct base_slice){0};
 }
 
 /* Returns whether any condition refers to the row. The static row is always included. */
@@ -523,12 +470,9 @@ int model_conditions_evaluate(struct base_slice conditions, const struct model_t
             *hold = (row.len > 0) == (c.kind == MODEL_CONDITION_EXISTS);
     }
     base_buf_fini(&eval.scratch);
-    if (rc == BASE_OK && !*hold) {
-        rc = put_current_rows(conditions, rows, row_count, current);
-        if (rc != BASE_OK)
-            rc = base_err_set(err, rc, "return the current values of a failed condition: %s",
-                              base_err_describe(rc));
-    }
+    if (rc == BASE_OK && !*hold)
+        rc = base_err_explain(err, put_current_rows(conditions, rows, row_count, current),
+                              "return the current values of a failed condition");
     if (rc != BASE_OK) {
         *hold = false;
         current->len = start;
@@ -539,9 +483,8 @@ int model_conditions_evaluate(struct base_slice conditions, const struct model_t
 int model_condition_rows_append(struct model_condition_rows *rows, struct base_arena *arena,
                                 struct base_slice ckey, struct base_slice row)
 {
-    if (base_arena_array_reserve(arena, (void **)&rows->items, &rows->cap, rows->count + 1,
-                                 sizeof *rows->items) != BASE_OK)
-        return BASE_E_NOMEM;
+    BASE_TRY(base_arena_array_reserve(arena, (void **)&rows->items, &rows->cap, rows->count + 1,
+                                      sizeof *rows->items));
     rows->items[rows->count++] = (struct model_condition_row){ckey, row};
     return BASE_OK;
 }

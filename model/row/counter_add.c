@@ -10,11 +10,6 @@
 #include "base/checksum.h"
 #include "model/schema/schema.h"
 
-static int fail(struct base_err *err, int rc)
-{
-    return base_err_set(err, rc, "counters: %s", base_err_describe(rc));
-}
-
 struct base_uuid model_counters_get_shard_id(struct base_uuid counter_id,
                                              const struct model_table *table)
 {
@@ -39,32 +34,20 @@ bool model_counters_has_only_increments(const struct model_mutation *m)
     return true;
 }
 
-/* Lists the mutation's rows in key order, in an array allocated in `arena`. */
-static int list_rows(struct base_arena *arena, const struct model_mutation *m,
-                     struct model_mutation_row_part **out)
-{
-    struct base_reader rows = m->rows;
-    *out = base_arena_alloc(arena, ((size_t)m->row_count + 1) * sizeof **out);
-    if (!*out)
-        return BASE_E_NOMEM;
-    for (uint64_t i = 0; i < m->row_count; i++)
-        if (!model_mutation_next_row(&rows, &(*out)[i].ckey, &(*out)[i].row))
-            return BASE_E_CORRUPT;
-    return BASE_OK;
-}
-
 int model_counters_compute_slices(struct base_arena *arena, const struct model_mutation *m,
                                   struct model_slices *out, struct base_err *err)
 {
-    struct model_mutation_row_part *rows;
+    struct base_reader rows = m->rows;
+    struct base_slice ckey, row;
     *out = (struct model_slices){0};
-    int rc = list_rows(arena, m, &rows);
-    struct model_range *ranges =
-        rc == BASE_OK ? base_arena_alloc(arena, ((size_t)m->row_count + 1) * sizeof *ranges) : NULL;
+    struct model_range *ranges = base_arena_alloc(arena, (m->row_count + 1) * sizeof *ranges);
     if (!ranges)
-        return fail(err, rc == BASE_OK ? BASE_E_NOMEM : rc);
-    for (uint64_t i = 0; i < m->row_count; i++)
-        ranges[i] = (struct model_range){rows[i].ckey, rows[i].ckey};
+        return base_err_no_memory(err, "counters");
+    for (uint64_t i = 0; i < m->row_count; i++) {
+        if (!model_mutation_next_row(&rows, &ckey, &row))
+            return base_err_explain(err, BASE_E_CORRUPT, "counters");
+        ranges[i] = (struct model_range){ckey, ckey};
+    }
     *out = (struct model_slices){ranges, (size_t)m->row_count};
     return BASE_OK;
 }
@@ -133,19 +116,11 @@ static int add_to_row(struct counter_update *a, struct base_slice deltas, struct
     base_buf_init_in_arena(&result, a->arena, SIZE_MAX / 4);
     if (!model_row_decode(deltas, &row) || (stored.len && !model_row_decode(stored, &stored_item)))
         return BASE_E_CORRUPT;
-    int rc = model_row_begin(&b, &result, row.row_ts);
-    if (rc == BASE_OK && row.flags & MODEL_ROW_LIVENESS)
-        rc = model_row_put_liveness(&b, row.ttl, row.expires_s);
-    if (rc == BASE_OK && !model_deletion_is_none(row.deletion))
-        rc = model_row_put_deletion(&b, row.deletion);
-    if (rc == BASE_OK)
-        rc = model_row_put_originals(&b, row.originals);
-    if (rc == BASE_OK)
-        rc = put_cells(a, &b, &row, &stored_item);
-    if (rc == BASE_OK)
-        model_row_end(&b);
+    BASE_TRY(model_row_begin_like(&b, &result, &row));
+    BASE_TRY(put_cells(a, &b, &row, &stored_item));
+    model_row_end(&b);
     *out = base_buf_view(&result);
-    return rc;
+    return BASE_OK;
 }
 
 /* Partitions. */
@@ -157,34 +132,15 @@ static int add_to_rows(struct counter_update *a, struct model_mutation_row_part 
     struct model_item item = {.kind = MODEL_ITEM_END};
     if (is_stored && count)
         BASE_TRY(source->ops->next(source, &item, err));
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < count; i++) {
+    for (size_t i = 0; i < count; i++) {
         struct base_slice stored = {0};
-        while (rc == BASE_OK && item.kind != MODEL_ITEM_END &&
-               base_slice_compare(item.ckey, rows[i].ckey) < 0)
-            rc = source->ops->next(source, &item, err);
-        if (rc != BASE_OK)
-            return rc;
+        while (item.kind != MODEL_ITEM_END && base_slice_compare(item.ckey, rows[i].ckey) < 0)
+            BASE_TRY(source->ops->next(source, &item, err));
         if (item.kind == MODEL_ITEM_ROW && base_slice_equal(item.ckey, rows[i].ckey))
             stored = item.row;
-        rc = add_to_row(a, rows[i].row, stored, &rows[i].row);
-        if (rc != BASE_OK)
-            return fail(err, rc);
+        BASE_TRY(
+            base_err_explain(err, add_to_row(a, rows[i].row, stored, &rows[i].row), "counters"));
     }
-    return rc;
-}
-
-/* Lists the mutation's range deletions in an array allocated in `arena`. */
-static int list_ranges(struct base_arena *arena, const struct model_mutation *m,
-                       struct model_range_deletion **out)
-{
-    struct base_reader ranges = m->ranges;
-    *out = base_arena_alloc(arena, (size_t)(m->range_count + 1) * sizeof **out);
-    if (!*out)
-        return BASE_E_NOMEM;
-    for (uint64_t i = 0; i < m->range_count; i++)
-        if (!model_mutation_next_range(&ranges, &(*out)[i]))
-            return BASE_E_CORRUPT;
     return BASE_OK;
 }
 
@@ -194,23 +150,17 @@ int model_counters_add(const struct model_mutation *m, struct model_source *sour
 {
     struct counter_update a = {arena, host, now, m->deletion};
     struct model_partition partition;
-    struct model_mutation_row_part *rows;
-    struct model_range_deletion *ranges;
+    struct model_mutation_parts parts;
     struct base_slice static_row = {0};
     BASE_TRY(source->ops->partition(source, &partition, err));
     const bool is_stored = partition.pkey.len != 0;
-    int rc = list_rows(arena, m, &rows);
+    int rc = model_mutation_list_parts(m, 1, arena, &parts);
     if (rc == BASE_OK && m->static_row.len)
         rc = add_to_row(&a, m->static_row, is_stored ? partition.static_row : static_row,
                         &static_row);
-    if (rc == BASE_OK)
-        rc = list_ranges(arena, m, &ranges);
-    if (rc != BASE_OK)
-        return fail(err, rc);
-    rc = add_to_rows(&a, rows, (size_t)m->row_count, source, is_stored, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = model_mutation_put(out, m->table_id, m->pkey, m->deletion, static_row, ranges,
-                            (size_t)m->range_count, rows, (size_t)m->row_count);
-    return rc == BASE_OK ? rc : fail(err, rc);
+    BASE_TRY(base_err_explain(err, rc, "counters"));
+    BASE_TRY(add_to_rows(&a, parts.rows, parts.row_count, source, is_stored, err));
+    rc = model_mutation_put(out, m->table_id, m->pkey, m->deletion, static_row, parts.ranges,
+                            parts.range_count, parts.rows, parts.row_count);
+    return base_err_explain(err, rc, "counters");
 }

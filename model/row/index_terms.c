@@ -11,6 +11,7 @@
 #include <stdatomic.h>
 
 #include "model/row/cell_path.h"
+#include "model/schema/index_options.h"
 #include "model/text/analyzer.h"
 #include "model/type/key.h"
 
@@ -24,11 +25,7 @@ struct index_def {
     enum model_index_target target;
     uint8_t analysis;
     const struct model_type *type;
-};
-/* One clustering column. */
-struct component {
-    const struct model_type *type;
-    bool descending;
+    const struct model_type *term_type; /* for ENTRIES, the type of the map's values */
 };
 struct model_indexer {
     atomic_int refs;
@@ -36,11 +33,9 @@ struct model_indexer {
     struct index_def *entries; /* ascending by id */
     size_t count;
     size_t partition_key_count;
-    struct component *clustering;
-    size_t clustering_count;
-    size_t clustering_used; /* number of components up to the last indexed one */
-    bool has_key_index, has_static_index, has_regular_index,
-        has_clustering_index; /* which kinds of column have an index */
+    struct model_column *clustering;          /* only `type` and `descending` are set */
+    size_t clustering_used;                   /* number of components up to the last indexed one */
+    bool has_index[MODEL_COLUMN_REGULAR + 1]; /* which kinds of column have an index */
 };
 
 /* Construction. */
@@ -60,26 +55,15 @@ static bool add_index(struct model_indexer *ix, const struct model_table *table,
                                   .type = model_type_copy(&ix->arena, column->type)};
     if (!index_def.type)
         return false;
+    index_def.term_type = model_index_get_term_type(
+        index_def.type, index->target == MODEL_INDEX_ENTRIES ? MODEL_INDEX_VALUES : index->target);
     size_t at = ix->count++;
     for (; at > 0 && ix->entries[at - 1].id > index_def.id; at--)
         ix->entries[at] = ix->entries[at - 1];
     ix->entries[at] = index_def;
-    switch (column->kind) {
-    case MODEL_COLUMN_PARTITION_KEY:
-        ix->has_key_index = true;
-        break;
-    case MODEL_COLUMN_CLUSTERING:
-        ix->has_clustering_index = true;
-        if (column->position >= ix->clustering_used)
-            ix->clustering_used = column->position + 1;
-        break;
-    case MODEL_COLUMN_STATIC:
-        ix->has_static_index = true;
-        break;
-    case MODEL_COLUMN_REGULAR:
-        ix->has_regular_index = true;
-        break;
-    }
+    ix->has_index[column->kind] = true;
+    if (column->kind == MODEL_COLUMN_CLUSTERING && column->position >= ix->clustering_used)
+        ix->clustering_used = column->position + 1;
     return true;
 }
 
@@ -95,15 +79,14 @@ int model_indexer_new(const struct model_table *table, struct model_indexer **ou
     atomic_init(&ix->refs, 1);
     base_arena_init(&ix->arena);
     ix->partition_key_count = table->partition_key_count;
-    ix->clustering_count = table->clustering_count;
     ix->entries = base_arena_zalloc(&ix->arena, table->index_count * sizeof *ix->entries);
     ix->clustering =
         base_arena_zalloc(&ix->arena, (table->clustering_count + 1) * sizeof *ix->clustering);
     bool ok = ix->entries && ix->clustering;
     for (size_t i = 0; ok && i < table->clustering_count; i++) {
         const struct model_column *column = &table->columns[table->partition_key_count + i];
-        ix->clustering[i] =
-            (struct component){model_type_copy(&ix->arena, column->type), column->descending};
+        ix->clustering[i].type = model_type_copy(&ix->arena, column->type);
+        ix->clustering[i].descending = column->descending;
         ok = ix->clustering[i].type != NULL;
     }
     for (size_t i = 0; ok && i < table->index_count; i++)
@@ -151,7 +134,7 @@ bool model_indexer_is_partition_level(const struct model_indexer *ix, size_t ind
 
 bool model_indexer_has_key_terms(const struct model_indexer *ix)
 {
-    return ix->has_key_index;
+    return ix->has_index[MODEL_COLUMN_PARTITION_KEY];
 }
 
 /* Size limits. */
@@ -219,7 +202,7 @@ int model_index_check_row(const struct model_table *table, struct base_slice enc
     base_buf_init(&scratch, SCRATCH_LEN_MAX);
     struct model_cells it = model_cells_begin(&row);
     while (rc == BASE_OK && (more = model_cells_next(&it, &cell)) > 0)
-        if (!(cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION)))
+        if (model_cell_is_live(&cell))
             rc = check_cell(table, &cell, &scratch, err);
     base_buf_fini(&scratch);
     return more < 0 ? base_err_set(err, BASE_E_CORRUPT, "corrupt row") : rc;
@@ -253,16 +236,15 @@ static int put_component(const struct model_type *type, struct base_slice value,
 }
 
 /* Like put_component(), but applies the index's analysis first. */
-static int put_analyzed(const struct index_def *e, const struct model_type *type,
-                        struct base_slice value, struct base_buf *out)
+static int put_analyzed(const struct index_def *e, struct base_slice value, struct base_buf *out)
 {
     struct base_buf analyzed;
     if (!e->analysis)
-        return put_component(type, value, out);
+        return put_component(e->term_type, value, out);
     base_buf_init(&analyzed, SIZE_MAX);
     int rc = model_analyze_text(e->analysis, value, &analyzed);
     if (rc == BASE_OK)
-        rc = put_component(type, base_buf_view(&analyzed), out);
+        rc = put_component(e->term_type, base_buf_view(&analyzed), out);
     base_buf_fini(&analyzed);
     return rc;
 }
@@ -274,18 +256,13 @@ static struct base_slice truncate_term(struct base_slice term)
     return term;
 }
 
-static bool is_out_of_memory(int rc)
-{
-    return rc == BASE_E_NOMEM;
-}
-
 static int emit_value(const struct model_index_emit *emit, size_t index, const struct index_def *e,
-                      const struct model_type *type, struct base_slice value)
+                      struct base_slice value)
 {
     base_buf_reset(emit->scratch);
-    int rc = put_analyzed(e, type, value, emit->scratch);
+    int rc = put_analyzed(e, value, emit->scratch);
     if (rc != BASE_OK) /* the value is corrupt or too long, so no filter can match it */
-        return is_out_of_memory(rc) ? rc : BASE_OK;
+        return rc == BASE_E_NOMEM ? rc : BASE_OK;
     return emit->fn(emit->ctx, index, truncate_term(base_buf_view(emit->scratch)));
 }
 
@@ -300,8 +277,8 @@ static int emit_path(const struct model_index_emit *emit, size_t index, const st
     base_buf_init(&decoded, SCRATCH_LEN_MAX);
     int rc = model_path_get(e->type, cell, &decoded, &element, NULL);
     if (rc == BASE_OK)
-        rc = emit_value(emit, index, e, e->type->params[0], element);
-    else if (!is_out_of_memory(rc)) /* the path is corrupt, so no filter can match it */
+        rc = emit_value(emit, index, e, element);
+    else if (rc != BASE_E_NOMEM) /* the path is corrupt, so no filter can match it */
         rc = BASE_OK;
     base_buf_fini(&decoded);
     return rc;
@@ -311,29 +288,18 @@ static int emit_path(const struct model_index_emit *emit, size_t index, const st
 static int emit_cell(const struct model_index_emit *emit, size_t index, const struct index_def *e,
                      const struct model_cell *cell)
 {
-    const struct model_type *type = e->type;
-    switch (e->target) {
-    case MODEL_INDEX_VALUE:
-    case MODEL_INDEX_FULL:
-        return emit_value(emit, index, e, type, cell->value);
-    case MODEL_INDEX_VALUES:
-        if (type->kind == MODEL_TYPE_SET)
-            return emit_path(emit, index, e, cell);
-        return emit_value(emit, index, e, type->params[type->kind == MODEL_TYPE_MAP ? 1 : 0],
-                          cell->value);
-    case MODEL_INDEX_KEYS:
+    if (e->target == MODEL_INDEX_KEYS ||
+        (e->target == MODEL_INDEX_VALUES && e->type->kind == MODEL_TYPE_SET))
         return emit_path(emit, index, e, cell);
-    case MODEL_INDEX_ENTRIES: {
-        base_buf_reset(emit->scratch);
-        int rc = base_buf_put_slice(emit->scratch, cell->path);
-        if (rc == BASE_OK)
-            rc = put_component(type->params[1], cell->value, emit->scratch);
-        if (rc != BASE_OK)
-            return is_out_of_memory(rc) ? rc : BASE_OK;
-        return emit->fn(emit->ctx, index, truncate_term(base_buf_view(emit->scratch)));
-    }
-    }
-    return BASE_OK;
+    if (e->target != MODEL_INDEX_ENTRIES)
+        return emit_value(emit, index, e, cell->value);
+    base_buf_reset(emit->scratch);
+    int rc = base_buf_put_slice(emit->scratch, cell->path);
+    if (rc == BASE_OK)
+        rc = put_component(e->term_type, cell->value, emit->scratch);
+    if (rc != BASE_OK)
+        return rc == BASE_E_NOMEM ? rc : BASE_OK;
+    return emit->fn(emit->ctx, index, truncate_term(base_buf_view(emit->scratch)));
 }
 
 /* Emits the terms of the row's indexed columns of `kind`. Sets `*live` to whether the row has
@@ -348,7 +314,7 @@ static int emit_cells(const struct model_indexer *ix, enum model_column_kind kin
     while (rc == BASE_OK && (more = model_cells_next(&it, &cell)) != 0) {
         if (more < 0)
             return BASE_E_CORRUPT;
-        if (cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION))
+        if (!model_cell_is_live(&cell))
             continue;
         *live = true;
         for (size_t i = 0; i < ix->count && rc == BASE_OK; i++)
@@ -363,7 +329,7 @@ int model_indexer_emit_static_terms(const struct model_indexer *ix, struct base_
 {
     struct model_row row;
     bool live;
-    if (!ix->has_static_index || encoded.len == 0)
+    if (!ix->has_index[MODEL_COLUMN_STATIC] || encoded.len == 0)
         return BASE_OK;
     return model_row_decode(encoded, &row) ? emit_cells(ix, MODEL_COLUMN_STATIC, &row, &live, emit)
                                            : BASE_E_CORRUPT;
@@ -372,7 +338,7 @@ int model_indexer_emit_static_terms(const struct model_indexer *ix, struct base_
 int model_indexer_emit_key_terms(const struct model_indexer *ix, struct base_slice pkey,
                                  const struct model_index_emit *emit)
 {
-    if (!ix->has_key_index)
+    if (!ix->has_index[MODEL_COLUMN_PARTITION_KEY])
         return BASE_OK;
     struct base_slice inline_values[8], *values = inline_values;
     struct base_buf pk;
@@ -386,12 +352,11 @@ int model_indexer_emit_key_terms(const struct model_indexer *ix, struct base_sli
         rc = model_pk_split(base_buf_view(&pk), values, ix->partition_key_count, NULL);
     for (size_t i = 0; i < ix->count && rc == BASE_OK && emit_rc == BASE_OK; i++)
         if (ix->entries[i].kind == MODEL_COLUMN_PARTITION_KEY)
-            emit_rc = emit_value(emit, i, &ix->entries[i], ix->entries[i].type,
-                                 values[ix->entries[i].position]);
+            emit_rc = emit_value(emit, i, &ix->entries[i], values[ix->entries[i].position]);
     base_buf_fini(&pk);
     if (values != inline_values)
         free(values);
-    if (is_out_of_memory(rc)) /* a key that is invalid for this table has no terms */
+    if (rc == BASE_E_NOMEM) /* a key that is invalid for this table has no terms */
         return rc;
     return emit_rc;
 }
@@ -412,13 +377,12 @@ static int emit_clustering(const struct model_indexer *ix, struct base_slice cke
                             &empty, &position, NULL);
         if (rc != BASE_OK ||
             position != 0) { /* not a valid row key for this table, so no filter matches */
-            rc = is_out_of_memory(rc) ? rc : BASE_OK;
+            rc = rc == BASE_E_NOMEM ? rc : BASE_OK;
             break;
         }
         for (size_t i = 0; i < ix->count && rc == BASE_OK; i++)
             if (ix->entries[i].kind == MODEL_COLUMN_CLUSTERING && ix->entries[i].position == k)
-                rc = emit_value(emit, i, &ix->entries[i], ix->entries[i].type,
-                                base_buf_view(&value));
+                rc = emit_value(emit, i, &ix->entries[i], base_buf_view(&value));
     }
     base_buf_fini(&value);
     return rc;
@@ -429,12 +393,12 @@ int model_indexer_emit_row_terms(const struct model_indexer *ix, struct base_sli
 {
     struct model_row row;
     bool live;
-    if (!ix->has_regular_index && !ix->has_clustering_index)
+    if (!ix->has_index[MODEL_COLUMN_REGULAR] && !ix->has_index[MODEL_COLUMN_CLUSTERING])
         return BASE_OK;
     if (!model_row_decode(encoded, &row))
         return BASE_E_CORRUPT;
     BASE_TRY(emit_cells(ix, MODEL_COLUMN_REGULAR, &row, &live, emit));
-    if (ix->has_clustering_index && live)
+    if (ix->has_index[MODEL_COLUMN_CLUSTERING] && live)
         BASE_TRY(emit_clustering(ix, ckey, emit));
     return BASE_OK;
 }
@@ -458,18 +422,14 @@ bool model_index_bounds_same_column(const struct model_filter *a, const struct m
 
 bool model_index_supports_match(const struct model_index *index, enum model_filter_op op)
 {
-    switch (index->target) {
-    case MODEL_INDEX_VALUE:
-    case MODEL_INDEX_FULL:
-        return op == MODEL_FILTER_EQ;
-    case MODEL_INDEX_VALUES:
-        return op == MODEL_FILTER_CONTAINS;
-    case MODEL_INDEX_KEYS:
-        return op == MODEL_FILTER_CONTAINS_KEY;
-    case MODEL_INDEX_ENTRIES:
-        return op == MODEL_FILTER_ENTRY;
-    }
-    return false;
+    static const enum model_filter_op matches[] = {
+        [MODEL_INDEX_VALUE] = MODEL_FILTER_EQ,
+        [MODEL_INDEX_FULL] = MODEL_FILTER_EQ,
+        [MODEL_INDEX_VALUES] = MODEL_FILTER_CONTAINS,
+        [MODEL_INDEX_KEYS] = MODEL_FILTER_CONTAINS_KEY,
+        [MODEL_INDEX_ENTRIES] = MODEL_FILTER_ENTRY,
+    };
+    return op == matches[index->target];
 }
 
 static bool index_serves(const struct model_index *index, const struct model_type *type,
@@ -494,37 +454,15 @@ const struct model_index *model_index_find(const struct model_table *table,
     return NULL;
 }
 
-/* Appends the term that rows matching `filter` have in the index `e`. */
-static int put_lookup_term(const struct index_def *e, const struct model_filter *filter,
-                           struct base_buf *term)
-{
-    const struct model_type *type = e->type;
-    switch (e->target) {
-    case MODEL_INDEX_VALUE:
-    case MODEL_INDEX_FULL:
-        break;
-    case MODEL_INDEX_VALUES:
-        type = type->params[type->kind == MODEL_TYPE_MAP ? 1 : 0];
-        break;
-    case MODEL_INDEX_KEYS:
-        type = type->params[0];
-        break;
-    case MODEL_INDEX_ENTRIES: {
-        BASE_TRY(put_component(type->params[0], filter->element, term));
-        type = type->params[1];
-        break;
-    }
-    }
-    return put_analyzed(e, type, filter->operand, term);
-}
-
 /* Sets *out to the term of the filter's operand, in the arena. */
 static int make_term(const struct index_def *e, const struct model_filter *filter,
                      struct base_arena *arena, struct base_slice *out)
 {
     struct base_buf term;
     base_buf_init_in_arena(&term, arena, SCRATCH_LEN_MAX);
-    const int rc = put_lookup_term(e, filter, &term);
+    if (e->target == MODEL_INDEX_ENTRIES)
+        BASE_TRY(put_component(e->type->params[0], filter->element, &term));
+    const int rc = put_analyzed(e, filter->operand, &term);
     *out = truncate_term(base_buf_view(&term));
     return rc;
 }
@@ -603,7 +541,7 @@ int model_indexer_find_lookup(const struct model_indexer *ix, const struct model
         *out = (struct model_index_lookup){.index = i};
         const int rc = filter->op == MODEL_FILTER_IN ? build_term_list(e, filter, arena, out)
                                                      : build_range(e, cmd, filter, arena, out);
-        if (rc == BASE_OK || is_out_of_memory(rc)) /* an operand without a term needs a scan */
+        if (rc == BASE_OK || rc == BASE_E_NOMEM) /* an operand without a term needs a scan */
             return rc;
     }
     *out = (struct model_index_lookup){0};

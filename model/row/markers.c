@@ -27,17 +27,10 @@ static int compare_bound(const void *a, const void *b)
     return base_slice_compare(**x, **y);
 }
 
-/* Returns whether the deletion of `a` takes precedence over that of `b`. */
-static bool supersedes(const struct model_range_deletion *a, const struct model_range_deletion *b)
-{
-    return a->deletion.ts > b->deletion.ts ||
-           (a->deletion.ts == b->deletion.ts && a->deletion.local_s > b->deletion.local_s);
-}
-
 static void heap_push(struct sweep *s, const struct model_range_deletion *range)
 {
     size_t i = s->heap_count++;
-    while (i > 0 && supersedes(range, s->heap[(i - 1) / 2])) {
+    while (i > 0 && model_deletion_supersedes(range->deletion, s->heap[(i - 1) / 2]->deletion)) {
         s->heap[i] = s->heap[(i - 1) / 2];
         i = (i - 1) / 2;
     }
@@ -50,9 +43,10 @@ static void heap_pop(struct sweep *s)
     const struct model_range_deletion *last = s->heap[--s->heap_count];
     size_t i = 0, child;
     while ((child = 2 * i + 1) < s->heap_count) {
-        if (child + 1 < s->heap_count && supersedes(s->heap[child + 1], s->heap[child]))
+        if (child + 1 < s->heap_count &&
+            model_deletion_supersedes(s->heap[child + 1]->deletion, s->heap[child]->deletion))
             child++;
-        if (!supersedes(s->heap[child], last))
+        if (!model_deletion_supersedes(s->heap[child]->deletion, last->deletion))
             break;
         s->heap[i] = s->heap[child];
         i = child;

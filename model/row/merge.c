@@ -73,7 +73,7 @@ struct scratch {
 struct merge {
     struct model_source source;
     struct model_merge_options options;
-    struct input *inputs;
+    struct input *inputs;          /* the start of one allocation that holds all arrays */
     size_t input_count, input_cap; /* input_cap also applies to the arrays below */
     struct queue partitions, rows;
     struct input **active; /* the inputs that have the current partition */
@@ -306,10 +306,7 @@ static bool apply_markers(struct merge *m, struct input *const *group, size_t n)
 /* Returns the range deletion, or none if the partition deletion covers it or it can be purged. */
 static struct model_deletion get_visible_deletion(struct merge *m, struct model_deletion open)
 {
-    struct model_deletion partition_tombstone = m->partition_deletion;
-    bool supersedes =
-        open.ts > partition_tombstone.ts ||
-        (open.ts == partition_tombstone.ts && open.local_s > partition_tombstone.local_s);
+    const bool supersedes = model_deletion_supersedes(open, m->partition_deletion);
     return !supersedes || merge_can_purge(m, open) ? MODEL_DELETION_NONE : open;
 }
 
@@ -422,9 +419,7 @@ static int advance_group(struct merge *m, struct model_item *out, struct base_er
 static int next_merged(struct merge *m, struct model_item *out, struct base_err *err)
 {
     for (;;) {
-        int rc = advance_group(m, out, err);
-        if (BASE_UNLIKELY(rc != BASE_OK))
-            return rc;
+        BASE_TRY(advance_group(m, out, err));
         size_t n = m->group_count;
         if (n == 0) {
             m->at_end = true;
@@ -450,7 +445,7 @@ static int next_merged(struct merge *m, struct model_item *out, struct base_err 
             m->versions[i] = m->group[i]->item.row;
         }
         *out = (struct model_item){.kind = MODEL_ITEM_ROW, .ckey = item->ckey};
-        rc = resolve_row(m, m->versions, n, m->covering, &m->rows_scratch, &out->row);
+        int rc = resolve_row(m, m->versions, n, m->covering, &m->rows_scratch, &out->row);
         if (BASE_UNLIKELY(rc != BASE_OK))
             return merge_fail(m, report_row_error(m, rc, err), out);
         if (out->row.len || m->options.keep_empty)
@@ -508,9 +503,7 @@ static int activate_next_partition(struct merge *m, struct base_err *err)
 {
     for (size_t i = 0; i < m->active_count; i++) {
         struct input *input = m->active[i];
-        int rc = input->src->ops->partition(input->src, &input->partition, err);
-        if (BASE_UNLIKELY(rc != BASE_OK))
-            return rc;
+        BASE_TRY(input->src->ops->partition(input->src, &input->partition, err));
         if (input->partition.pkey.len && m->input_count > 1)
             queue_put(&m->partitions, input, input->partition.pkey, false);
     }
@@ -582,14 +575,11 @@ static int merge_partition(struct model_source *src, struct model_partition *out
             m->has_first = rc == BASE_OK && m->first.kind != MODEL_ITEM_END;
             empty = !m->has_first;
         }
-        if (rc != BASE_OK) {
-            m->failed = rc;
-            *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
-            return rc;
-        }
-        if (!empty)
+        if (rc == BASE_OK && !empty)
             return BASE_OK;
         *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
+        if (rc != BASE_OK)
+            return m->failed = rc;
     }
 }
 
@@ -614,11 +604,6 @@ static void merge_close(struct model_source *src)
     struct merge *m = BASE_CONTAINER(src, struct merge, source);
     close_inputs(m);
     free(m->inputs);
-    free(m->partitions.entries);
-    free(m->rows.entries);
-    free(m->active);
-    free(m->group);
-    free(m->versions);
     base_buf_fini(&m->rows_scratch.merged);
     base_buf_fini(&m->rows_scratch.purged);
     base_buf_fini(&m->static_scratch.merged);
@@ -635,19 +620,17 @@ static bool merge_reserve(struct merge *m, size_t n)
     if (n <= m->input_cap)
         return true;
     size_t cap = n < 8 ? 8 : n + n / 2;
-    void **arrays[] = {(void **)&m->inputs,       (void **)&m->partitions.entries,
-                       (void **)&m->rows.entries, (void **)&m->active,
-                       (void **)&m->group,        (void **)&m->versions};
-    const size_t sizes[] = {sizeof *m->inputs,       sizeof *m->partitions.entries,
-                            sizeof *m->rows.entries, sizeof *m->active,
-                            sizeof *m->group,        sizeof *m->versions};
-    m->input_cap = 0; /* until all allocations have succeeded */
-    for (size_t i = 0; i < BASE_COUNT(arrays); i++) {
-        free(*arrays[i]);
-        *arrays[i] = calloc(cap, sizes[i]);
-        if (!*arrays[i])
-            return false;
-    }
+    free(m->inputs);
+    m->input_cap = 0;
+    m->inputs = calloc(cap, sizeof *m->inputs + 2 * sizeof(struct entry) +
+                                2 * sizeof(struct input *) + sizeof *m->versions);
+    if (!m->inputs)
+        return false;
+    m->partitions.entries = (void *)(m->inputs + cap);
+    m->rows.entries = m->partitions.entries + cap;
+    m->active = (void *)(m->rows.entries + cap);
+    m->group = m->active + cap;
+    m->versions = (void *)(m->group + cap);
     m->input_cap = cap;
     return true;
 }

@@ -15,8 +15,7 @@ static int fail(const struct model_type *type, int rc, struct base_err *err)
     if (rc == BASE_E_CORRUPT)
         return base_err_set(err, rc, "corrupt cell of type %s",
                             modeli_format_type(type, name, sizeof name));
-    return base_err_set(err, rc, "%s value: %s", model_type_traits[type->kind]->name,
-                        base_err_describe(rc));
+    return modeli_report_error(type, rc, err);
 }
 
 #define UUID_EPOCH_TICKS INT64_C(0x01B21DD213814000) /* 1582-10-15 to 1970, in 100 ns units */
@@ -87,14 +86,11 @@ static int next_cell(struct model_cell_splitter *it, struct base_slice element,
                      struct base_err *err)
 {
     bool is_null;
-    int rc;
     switch (it->type->kind) {
     case MODEL_TYPE_SET:
         return next_path(it, element, cell, err);
     case MODEL_TYPE_MAP:
-        rc = next_path(it, element, cell, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(next_path(it, element, cell, err));
         return model_elements_next(&it->elements, &cell->value, &is_null) && !is_null
                    ? BASE_OK
                    : fail(it->type, BASE_E_CORRUPT, err);
@@ -104,9 +100,8 @@ static int next_cell(struct model_cell_splitter *it, struct base_slice element,
         return next_path(it, base_slice(list_item->b, 16), cell, err);
     default: /* UDT */
         it->path.len = 0;
-        rc = model_path_put_field((uint16_t)it->index, &it->path);
-        if (rc != BASE_OK)
-            return fail(it->type, rc, err);
+        BASE_TRY(
+            modeli_explain(it->type, model_path_put_field((uint16_t)it->index, &it->path), err));
         cell->path = base_buf_view(&it->path);
         cell->value = element;
         return BASE_OK;
@@ -163,41 +158,32 @@ static int add_key(struct model_cell_assembler *im, const struct model_cell *cel
 {
     size_t at = im->out->len;
     struct base_slice key;
-    int rc = base_buf_put(im->out, "\0\0\0\0", 4);
-    if (rc != BASE_OK)
-        return fail(im->type, rc, err);
-    rc = model_path_get(im->type, cell, im->out, &key, err);
-    if (rc == BASE_OK && im->out->len == at + 4 && key.len) { /* borrowed, so not yet appended */
-        rc = base_buf_put_slice(im->out, key);
-        if (rc != BASE_OK)
-            fail(im->type, rc, err);
-    }
-    if (rc == BASE_OK)
-        base_put_be32(im->out->data + at, (uint32_t)(im->out->len - at - 4));
-    return rc;
+    BASE_TRY(modeli_explain(im->type, base_buf_put(im->out, "\0\0\0\0", 4), err));
+    BASE_TRY(model_path_get(im->type, cell, im->out, &key, err));
+    if (im->out->len == at + 4 && key.len) /* borrowed, so not yet appended */
+        BASE_TRY(modeli_explain(im->type, base_buf_put_slice(im->out, key), err));
+    base_put_be32(im->out->data + at, (uint32_t)(im->out->len - at - 4));
+    return BASE_OK;
 }
 
 /* Appends null for each missing field before `field`. */
 static int add_nulls(struct model_cell_assembler *im, uint32_t field)
 {
-    int rc = BASE_OK;
-    for (; rc == BASE_OK && im->count < field; im->count++)
-        rc = base_buf_put(im->out, "\xff\xff\xff\xff", 4);
-    return rc;
+    for (; im->count < field; im->count++)
+        BASE_TRY(base_buf_put(im->out, "\xff\xff\xff\xff", 4));
+    return BASE_OK;
 }
 
 int model_cell_assembler_add(struct model_cell_assembler *im, const struct model_cell *cell,
                              struct base_err *err)
 {
     int rc = BASE_OK;
-    if (cell->flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION))
+    if (!model_cell_is_live(cell))
         return BASE_OK;
     switch (im->type->kind) {
     case MODEL_TYPE_SET:
     case MODEL_TYPE_MAP:
-        rc = add_key(im, cell, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(add_key(im, cell, err));
         if (im->type->kind == MODEL_TYPE_MAP)
             rc = put_length_prefixed(im->out, cell->value);
         break;
@@ -234,8 +220,7 @@ int model_cell_assembler_end(struct model_cell_assembler *im, bool *is_null, str
         base_put_be32(im->out->data + im->start, im->count);
         return BASE_OK;
     }
-    int rc = add_nulls(im, im->type->param_count);
-    return rc == BASE_OK ? rc : fail(im->type, rc, err);
+    return modeli_explain(im->type, add_nulls(im, im->type->param_count), err);
 }
 
 /* Column extraction. */
@@ -249,9 +234,7 @@ static int put_total(struct base_slice context, struct base_buf *scratch, struct
     if (!model_counter_total(context, &total))
         return base_err_set(err, BASE_E_CORRUPT, "corrupt counter");
     base_put_be64(bytes, (uint64_t)total);
-    int rc = base_buf_put(scratch, bytes, sizeof bytes);
-    if (rc != BASE_OK)
-        return base_err_set(err, rc, "counter value: %s", base_err_describe(rc));
+    BASE_TRY(base_err_explain(err, base_buf_put(scratch, bytes, sizeof bytes), "counter value"));
     *value = base_slice(scratch->data + scratch->len - sizeof bytes, sizeof bytes);
     return BASE_OK;
 }
@@ -275,7 +258,7 @@ int model_row_get_column(struct base_slice encoded, uint32_t column, const struc
     if (is_multicell)
         rc = model_cell_assembler_begin(&assembler, type, scratch, err);
     while (rc == BASE_OK && (n = model_cells_next(&it, &cell)) > 0 && cell.column <= column) {
-        if (cell.column < column || (cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION)))
+        if (cell.column < column || !model_cell_is_live(&cell))
             continue;
         if (is_multicell) {
             rc = model_cell_assembler_add(&assembler, &cell, err);

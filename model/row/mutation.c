@@ -85,44 +85,25 @@ bool model_mutation_decode(struct base_reader *in, struct model_mutation *out)
     return base_reader_fail(in);
 }
 
-/* Returns whether `ckey` has a valid length and the position of a row (`is_row`) or of a bound. Its
- * components are not decoded, because that requires the schema. */
-static bool is_valid_ckey(struct base_slice ckey, bool is_row)
-{
-    if (ckey.len == 0 || ckey.len > MODEL_CKEY_LEN_MAX)
-        return false;
-    uint8_t position = ckey.data[ckey.len - 1];
-    return is_row ? position == MODEL_KEY_AT
-                  : position == MODEL_KEY_BEFORE || position == MODEL_KEY_AFTER;
-}
-
-/* Validates a static row. As in Cassandra, it has only cells, without liveness or a row deletion.
- * It has no clustering key, so it cannot have original clustering values either. */
-static bool is_valid_static_row(struct base_slice row)
-{
-    return model_row_check(row) &&
-           !(row.data[0] & (MODEL_ROW_LIVENESS | MODEL_ROW_DELETION | MODEL_ROW_ORIGINALS));
-}
-
 bool model_mutation_check(const struct model_mutation *m)
 {
     size_t end = m->pkey.len;
     if (end < 8 + 2 || m->pkey.data[end - 2] != 0x00 || m->pkey.data[end - 1] != 0x01)
         return false;
-    if (m->static_row.len && !is_valid_static_row(m->static_row))
+    if (m->static_row.len && !model_row_check_static(m->static_row))
         return false;
     struct base_reader in = m->ranges;
     for (uint64_t i = 0; i < m->range_count; i++) {
         struct model_range_deletion range;
-        if (!model_mutation_next_range(&in, &range) || !is_valid_ckey(range.lo, false) ||
-            !is_valid_ckey(range.hi, false) || base_slice_compare(range.lo, range.hi) >= 0)
+        if (!model_mutation_next_range(&in, &range) || !model_ckey_is_valid(range.lo, false) ||
+            !model_ckey_is_valid(range.hi, false) || base_slice_compare(range.lo, range.hi) >= 0)
             return false;
     }
     in = m->rows;
     struct base_slice last = {0};
     for (uint64_t i = 0; i < m->row_count; i++) {
         struct base_slice ckey, row;
-        if (!model_mutation_next_row(&in, &ckey, &row) || !is_valid_ckey(ckey, true) ||
+        if (!model_mutation_next_row(&in, &ckey, &row) || !model_ckey_is_valid(ckey, true) ||
             !model_row_check(row) || base_slice_compare(last, ckey) >= 0)
             return false;
         last = ckey;
@@ -260,14 +241,40 @@ static int compare_ckeys(const void *a, const void *b)
     return base_slice_compare(x->ckey, y->ckey);
 }
 
-/* Sorts `rows` by ckey, merges those with equal keys and updates `*count`. */
+int model_mutation_list_parts(const struct model_mutation *all, size_t count,
+                              struct base_arena *arena, struct model_mutation_parts *out)
+{
+    *out = (struct model_mutation_parts){.deletion = MODEL_DELETION_NONE};
+    for (size_t i = 0; i < count; i++) {
+        out->deletion = model_deletion_max(out->deletion, all[i].deletion);
+        out->range_count += all[i].range_count;
+        out->row_count += all[i].row_count;
+    }
+    out->ranges = base_arena_alloc(arena, (out->range_count + 1) * sizeof *out->ranges);
+    out->rows = base_arena_alloc(arena, (out->row_count + 1) * sizeof *out->rows);
+    if (!out->ranges || !out->rows)
+        return BASE_E_NOMEM;
+    for (size_t i = 0, r = 0, n = 0; i < count; i++) {
+        struct base_reader ranges = all[i].ranges, rows = all[i].rows;
+        for (uint64_t k = 0; k < all[i].range_count; k++)
+            if (!model_mutation_next_range(&ranges, &out->ranges[r++]))
+                return BASE_E_CORRUPT;
+        for (uint64_t k = 0; k < all[i].row_count; k++, n++)
+            if (!model_mutation_next_row(&rows, &out->rows[n].ckey, &out->rows[n].row))
+                return BASE_E_CORRUPT;
+    }
+    for (size_t n = 1; n < out->row_count; n++) /* sorts at most once, and usually not at all */
+        if (compare_ckeys(&out->rows[n - 1], &out->rows[n]) > 0)
+            qsort(out->rows, out->row_count, sizeof *out->rows, compare_ckeys);
+    return BASE_OK;
+}
+
+/* Merges those of the sorted `rows` that have equal keys, and updates `*count`. */
 static int merge_rows(struct model_mutation_row_part *rows, size_t *count, struct base_arena *arena)
 {
     struct base_slice *versions = base_arena_alloc(arena, (*count + 1) * sizeof *versions);
     size_t kept = 0;
     int rc = versions ? BASE_OK : BASE_E_NOMEM;
-    if (*count)
-        qsort(rows, *count, sizeof *rows, compare_ckeys);
     for (size_t i = 0, n; rc == BASE_OK && i < *count; i += n) {
         struct base_buf merged;
         for (n = 0; i + n < *count && base_slice_equal(rows[i].ckey, rows[i + n].ckey); n++)
@@ -287,41 +294,21 @@ static int merge_rows(struct model_mutation_row_part *rows, size_t *count, struc
 int model_mutation_put_merged(struct base_buf *out, const struct model_mutation *all, size_t count,
                               struct base_arena *arena)
 {
-    struct model_deletion deletion = MODEL_DELETION_NONE;
-    struct model_mutation_row_part statics = {0};
-    size_t range_count = 0, row_count = 0, static_count = 0, r = 0, n = 0;
+    struct model_mutation_parts parts;
+    size_t static_count = 0;
     BASE_ASSERT(count > 0);
-    for (size_t i = 0; i < count; i++) {
-        deletion = model_deletion_max(deletion, all[i].deletion);
-        range_count += all[i].range_count;
-        row_count += all[i].row_count;
-    }
-    struct model_range_deletion *ranges =
-        base_arena_alloc(arena, (range_count + 1) * sizeof *ranges);
-    struct model_mutation_row_part *rows = base_arena_alloc(arena, (row_count + 1) * sizeof *rows),
-                                   *static_rows =
-                                       base_arena_alloc(arena, count * sizeof *static_rows);
-    if (!ranges || !rows || !static_rows)
+    BASE_TRY(model_mutation_list_parts(all, count, arena, &parts));
+    struct model_mutation_row_part *statics = base_arena_zalloc(arena, count * sizeof *statics);
+    if (!statics)
         return BASE_E_NOMEM;
-    for (size_t i = 0; i < count; i++) {
-        struct base_reader in_ranges = all[i].ranges, in_rows = all[i].rows;
+    for (size_t i = 0; i < count; i++)
         if (all[i].static_row.len)
-            static_rows[static_count++].row = all[i].static_row;
-        for (uint64_t k = 0; k < all[i].range_count; k++)
-            if (!model_mutation_next_range(&in_ranges, &ranges[r++]))
-                return BASE_E_CORRUPT;
-        for (uint64_t k = 0; k < all[i].row_count; k++, n++)
-            if (!model_mutation_next_row(&in_rows, &rows[n].ckey, &rows[n].row))
-                return BASE_E_CORRUPT;
-    }
-    for (size_t i = 0; i < static_count; i++)
-        static_rows[i].ckey = (struct base_slice){0};
-    BASE_TRY(merge_rows(static_rows, &static_count, arena));
-    if (static_count)
-        statics = static_rows[0];
-    BASE_TRY(merge_rows(rows, &row_count, arena));
-    return model_mutation_put(out, all->table_id, all->pkey, deletion, statics.row, ranges,
-                              range_count, rows, row_count);
+            statics[static_count++].row = all[i].static_row;
+    BASE_TRY(merge_rows(statics, &static_count, arena));
+    BASE_ASSERT(static_count <= 1);
+    BASE_TRY(merge_rows(parts.rows, &parts.row_count, arena));
+    return model_mutation_put(out, all->table_id, all->pkey, parts.deletion, statics->row,
+                              parts.ranges, parts.range_count, parts.rows, parts.row_count);
 }
 
 /* Splitting a mutation. */
@@ -375,11 +362,9 @@ static int begin_part(struct splitter *s, const struct model_row *row, bool is_f
                       const struct model_cell *first_cell, struct model_row_builder *b)
 {
     base_buf_reset(&s->row);
-    BASE_TRY(model_row_begin(b, &s->row, is_first ? row->row_ts : first_cell->ts));
-    if (is_first && (row->flags & MODEL_ROW_LIVENESS))
-        BASE_TRY(model_row_put_liveness(b, row->ttl, row->expires_s));
     if (is_first)
-        BASE_TRY(model_row_put_deletion(b, row->deletion));
+        return model_row_begin_like(b, &s->row, row);
+    BASE_TRY(model_row_begin(b, &s->row, first_cell->ts));
     return model_row_put_originals(b, row->originals);
 }
 
@@ -392,23 +377,20 @@ static int emit_row(struct splitter *s, struct base_slice ckey, struct base_slic
         return BASE_E_CORRUPT;
     struct model_cells cells = model_cells_begin(&row);
     bool has_cell = model_cells_next(&cells, &cell) > 0;
-    int rc = BASE_OK;
-    for (bool is_first = true; rc == BASE_OK && (is_first || has_cell); is_first = false) {
-        rc = begin_part(s, &row, is_first, &cell, &b);
-        while (rc == BASE_OK && has_cell) {
+    for (bool is_first = true; is_first || has_cell; is_first = false) {
+        BASE_TRY(begin_part(s, &row, is_first, &cell, &b));
+        while (has_cell) {
             const size_t used = s->row.len - b.cells_at;
             if (used &&
                 used + cell.path.len + cell.path_original.len + cell.value.len > s->size_bytes)
                 break;
-            rc = model_row_put_cell(&b, &cell);
+            BASE_TRY(model_row_put_cell(&b, &cell));
             has_cell = model_cells_next(&cells, &cell) > 0;
         }
-        if (rc == BASE_OK) {
-            model_row_end(&b);
-            rc = emit_part(s, ckey);
-        }
+        model_row_end(&b);
+        BASE_TRY(emit_part(s, ckey));
     }
-    return rc;
+    return BASE_OK;
 }
 
 int model_mutation_split(const struct model_mutation *m, size_t size_bytes,
@@ -427,5 +409,5 @@ int model_mutation_split(const struct model_mutation *m, size_t size_bytes,
         rc = model_mutation_next_row(&rows, &ckey, &row) ? emit_row(&s, ckey, row) : BASE_E_CORRUPT;
     base_buf_fini(&s.row);
     base_buf_fini(&s.mutation);
-    return rc == s.emit_rc ? rc : base_err_set(err, rc, "split a row: %s", base_err_describe(rc));
+    return rc == s.emit_rc ? rc : base_err_explain(err, rc, "split a row");
 }

@@ -75,6 +75,18 @@ BASE_MUST int model_mutation_put(struct base_buf *out, struct base_uuid table_id
                                  const struct model_range_deletion *ranges, size_t range_count,
                                  const struct model_mutation_row_part *rows, size_t row_count);
 
+/* The contents of mutations of one partition as arrays, which the caller may edit. */
+struct model_mutation_parts {
+    struct model_deletion deletion; /* the greatest partition deletion */
+    struct model_range_deletion *ranges;
+    struct model_mutation_row_part *rows; /* ascending by ckey; several may have the same */
+    size_t range_count, row_count;
+};
+/* Lists the parts of `count` mutations, except for their static rows. The arrays are allocated in
+ * `arena` and borrow from the mutations. Fails with CORRUPT or NOMEM. */
+BASE_MUST int model_mutation_list_parts(const struct model_mutation *all, size_t count,
+                                        struct base_arena *arena, struct model_mutation_parts *out);
+
 /* Appends the encoded `mutations`, adding `epoch` to each that has none yet. `epoch` is the
  * metadata epoch (not 0) under which the write was accepted. A mutation that is applied later than
  * it was accepted needs it so that a TRUNCATE in between removes the mutation. Functions that build

@@ -33,8 +33,7 @@ struct model_rows_filter {
     const struct model_column *column;
     /* The operand encoded as a cell path, for CONTAINS on a set and CONTAINS KEY on a map. For
      * ENTRY, the key. */
-    struct base_slice path;
-    struct base_buf path_buf;
+    struct base_buf path;
     struct base_arena arena;
     struct base_slice *values; /* for IN: the sorted values, in the arena */
     size_t value_count;
@@ -55,23 +54,13 @@ static bool needs_path(enum model_filter_op op, const struct model_type *type)
 
 static bool is_op_valid_for_type(enum model_filter_op op, const struct model_type *type)
 {
-    switch (op) {
-    case MODEL_FILTER_CONTAINS:
+    if (op == MODEL_FILTER_CONTAINS)
         return model_type_is_collection(type);
-    case MODEL_FILTER_CONTAINS_KEY:
+    if (op == MODEL_FILTER_CONTAINS_KEY)
         return type->kind == MODEL_TYPE_MAP;
-    case MODEL_FILTER_ENTRY:
+    if (op == MODEL_FILTER_ENTRY)
         return type->kind == MODEL_TYPE_MAP && model_type_is_multicell(type);
-    case MODEL_FILTER_IN:
-    case MODEL_FILTER_EQ:
-    case MODEL_FILTER_NE:
-    case MODEL_FILTER_LT:
-    case MODEL_FILTER_LE:
-    case MODEL_FILTER_GT:
-    case MODEL_FILTER_GE:
-        return !model_type_is_multicell(type);
-    }
-    return false;
+    return op <= MODEL_FILTER_IN && !model_type_is_multicell(type);
 }
 
 /* Returns the type of the filter's operand, or of each of its values for IN. */
@@ -123,7 +112,7 @@ static int prepare_filter(const struct model_rows *rows, const struct model_filt
     const struct model_table *table = rows->table;
     out->filter = filter;
     out->column = model_table_column_by_id(table, filter->column);
-    base_buf_init(&out->path_buf, MODEL_PATH_LEN_MAX);
+    base_buf_init(&out->path, MODEL_PATH_LEN_MAX);
     base_buf_init(&out->analyzed_operand, SCRATCH_LEN_MAX);
     base_buf_init(&out->element, SCRATCH_LEN_MAX);
     base_buf_init(&out->analyzed, SCRATCH_LEN_MAX);
@@ -143,8 +132,7 @@ static int prepare_filter(const struct model_rows *rows, const struct model_filt
     } else if (model_type_is_multicell(type) && needs_path(filter->op, type)) {
         rc = model_path_put(type,
                             filter->op == MODEL_FILTER_ENTRY ? filter->element : filter->operand,
-                            &out->path_buf, NULL, err);
-        out->path = base_buf_view(&out->path_buf);
+                            &out->path, NULL, err);
     }
     return rc == BASE_OK
                ? rc
@@ -157,7 +145,7 @@ static void free_filters(struct model_rows *rows)
         return;
     for (size_t i = 0; i < rows->cmd->filter_count && rows->filters[i].filter; i++) {
         struct model_rows_filter *f = &rows->filters[i];
-        base_buf_fini(&f->path_buf);
+        base_buf_fini(&f->path);
         base_buf_fini(&f->analyzed_operand);
         base_buf_fini(&f->element);
         base_buf_fini(&f->analyzed);
@@ -184,35 +172,6 @@ static int prepare_filters(struct model_rows *rows, struct base_err *err)
 }
 
 /* Filter evaluation. */
-
-static bool order_satisfies(enum model_filter_op op, int c)
-{
-    switch (op) {
-    case MODEL_FILTER_EQ:
-        return c == 0;
-    case MODEL_FILTER_NE:
-        return c != 0;
-    case MODEL_FILTER_LT:
-        return c < 0;
-    case MODEL_FILTER_LE:
-        return c <= 0;
-    case MODEL_FILTER_GT:
-        return c > 0;
-    case MODEL_FILTER_GE:
-        return c >= 0;
-    case MODEL_FILTER_CONTAINS:
-    case MODEL_FILTER_CONTAINS_KEY:
-    case MODEL_FILTER_ENTRY:
-    case MODEL_FILTER_IN:
-        break;
-    }
-    return false;
-}
-
-static bool is_containment(const struct model_rows_filter *f)
-{
-    return f->filter->op == MODEL_FILTER_CONTAINS || f->filter->op == MODEL_FILTER_CONTAINS_KEY;
-}
 
 /* Sets *holds to whether a value or element equals the operand, under the filter's analysis. */
 static int equals_operand(struct model_rows_filter *f, struct base_slice value, bool *holds)
@@ -253,14 +212,14 @@ static int evaluate_frozen_contains(struct model_rows_filter *f, struct base_sli
 static int evaluate_value(struct model_rows_filter *f, struct base_slice value, bool *holds)
 {
     const struct model_type *type = f->column->type;
-    if (is_containment(f))
+    if (f->filter->op == MODEL_FILTER_CONTAINS || f->filter->op == MODEL_FILTER_CONTAINS_KEY)
         return evaluate_frozen_contains(f, value, holds);
     if (f->filter->analysis)
         return equals_operand(f, value, holds);
-    *holds =
-        f->filter->op == MODEL_FILTER_IN
-            ? model_values_contain(type, f->values, f->value_count, value)
-            : order_satisfies(f->filter->op, model_value_compare(type, value, f->filter->operand));
+    *holds = f->filter->op == MODEL_FILTER_IN
+                 ? model_values_contain(type, f->values, f->value_count, value)
+                 : model_filter_accepts_order(f->filter->op,
+                                              model_value_compare(type, value, f->filter->operand));
     return BASE_OK;
 }
 
@@ -279,7 +238,7 @@ static int evaluate_counter(struct model_rows_filter *f, struct base_slice conte
 static int evaluate_element(struct model_rows_filter *f, const struct model_cell *cell, bool *holds)
 {
     struct base_slice element = cell->value;
-    *holds = f->path.len && base_slice_equal(cell->path, f->path);
+    *holds = f->path.len && base_slice_equal(cell->path, base_buf_view(&f->path));
     if (f->path.len && (f->filter->op != MODEL_FILTER_ENTRY || !*holds))
         return BASE_OK;
     if (f->filter->analysis && needs_path(f->filter->op, f->column->type)) {
@@ -303,8 +262,7 @@ static int evaluate_cells(struct model_rows_filter *f, struct base_slice encoded
     bool multicell = model_type_is_multicell(f->column->type);
     struct model_cells it = model_cells_begin(&row);
     while ((more = model_cells_next(&it, &cell)) > 0 && cell.column <= f->column->id) {
-        if (cell.column != f->column->id ||
-            (cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION)))
+        if (cell.column != f->column->id || !model_cell_is_live(&cell))
             continue;
         if (cell.flags & MODEL_CELL_COUNTER)
             return evaluate_counter(f, cell.value, holds);
@@ -470,8 +428,7 @@ static int save_last_partition(struct model_rows *rows, bool holds, struct base_
     if (rc == BASE_OK && holds)
         rc = base_buf_put_slice(&rows->last_static, rows->partition.static_row);
     rows->holds = holds && rc == BASE_OK;
-    return rc == BASE_OK ? BASE_OK
-                         : base_err_set(err, rc, "copy partition key: %s", base_err_describe(rc));
+    return base_err_explain(err, rc, "copy partition key");
 }
 
 /* Returns the held-back static row, after the next page turned out not to continue its
@@ -480,6 +437,7 @@ static int emit_held_row(struct model_rows *rows, struct model_live_row *out)
 {
     *out = (struct model_live_row){.pkey = base_buf_view(&rows->last),
                                    .static_row = base_buf_view(&rows->last_static)};
+    BASE_ASSERT(rows->last.len > 0 && rows->rows_left > 0);
     rows->holds = false;
     rows->rows_left--;
     rows->size_bytes += out->pkey.len + out->static_row.len;
@@ -508,16 +466,14 @@ static int next_partition(struct model_rows *rows, struct base_err *err)
     bool all_match = true;
     rows->in_partition = false;
     do {
-        int rc = BASE_OK;
         if (BASE_UNLIKELY(rows->more && !rows->holds && rows->partition.pkey.len &&
                           !base_slice_equal(rows->partition.pkey, base_buf_view(&rows->last))))
-            rc = save_last_partition(rows, false, err);
-        if (rc == BASE_OK)
-            rc = rows->source->ops->partition(rows->source, &rows->partition, err);
-        if (rc != BASE_OK || rows->partition.pkey.len == 0)
-            return rc;
-        if (rows->filters && (rc = evaluate_filters(rows, NULL, &all_match, err)) != BASE_OK)
-            return rc;
+            BASE_TRY(save_last_partition(rows, false, err));
+        BASE_TRY(rows->source->ops->partition(rows->source, &rows->partition, err));
+        if (rows->partition.pkey.len == 0)
+            return BASE_OK;
+        if (rows->filters)
+            BASE_TRY(evaluate_filters(rows, NULL, &all_match, err));
     } while (!all_match);
     rows->in_partition = true;
     if (BASE_UNLIKELY(rows->last.len &&
@@ -563,17 +519,15 @@ __attribute__((always_inline)) static inline int read_next(struct model_rows *ro
     const struct model_read *cmd = rows->cmd;
     int rc = BASE_OK;
     *out = (struct model_live_row){0};
-    if (BASE_UNLIKELY(cmd->filter_count && !rows->filters) &&
-        (rc = prepare_filters(rows, err)) != BASE_OK)
-        return rc;
+    if (BASE_UNLIKELY(cmd->filter_count && !rows->filters))
+        BASE_TRY(prepare_filters(rows, err));
     for (;;) {
         if (BASE_UNLIKELY(rows->rows_left == 0 || rows->size_bytes >= cmd->size_bytes_max)) {
             rows->stopped = true;
             return BASE_OK;
         }
         if (!rows->in_partition || rows->partition_rows_left == 0) {
-            if ((rc = next_partition(rows, err)) != BASE_OK)
-                return rc;
+            BASE_TRY(next_partition(rows, err));
             if (BASE_UNLIKELY(rows->holds && (rows->in_partition || !rows->more)))
                 return emit_held_row(rows, out);
             if (!rows->in_partition)
@@ -590,12 +544,11 @@ __attribute__((always_inline)) static inline int read_next(struct model_rows *ro
             return rc;
         }
         struct model_item item;
-        if ((rc = rows->source->ops->next(rows->source, &item, err)) != BASE_OK)
-            return rc;
+        BASE_TRY(rows->source->ops->next(rows->source, &item, err));
         if (BASE_LIKELY(item.kind == MODEL_ITEM_ROW)) {
             bool all_match = true;
-            if (rows->filters && (rc = evaluate_filters(rows, &item, &all_match, err)) != BASE_OK)
-                return rc;
+            if (rows->filters)
+                BASE_TRY(evaluate_filters(rows, &item, &all_match, err));
             if (all_match)
                 return emit_row(rows, item.ckey, item.row, out);
         } else if (item.kind == MODEL_ITEM_END) {
@@ -604,8 +557,8 @@ __attribute__((always_inline)) static inline int read_next(struct model_rows *ro
             rows->in_partition = false;
             if (is_static_only && !rows->more)
                 return emit_row(rows, (struct base_slice){0}, (struct base_slice){0}, out);
-            if (is_static_only && (rc = save_last_partition(rows, true, err)) != BASE_OK)
-                return rc;
+            if (is_static_only)
+                BASE_TRY(save_last_partition(rows, true, err));
         }
     }
 }
@@ -649,27 +602,20 @@ void model_rows_close(struct model_rows *rows)
 
 /* Filtering source. */
 
-/* Charges one rejected row or partition to the budget. If that exhausts it, records the position,
- * sets `stopped` and returns true. */
-static bool charge_budget(struct model_filtered *f, struct base_slice pkey, struct base_slice ckey,
-                          int *rc)
+/* Charges one rejected row or partition to the budget. If that exhausts it, records the position
+ * and sets `stopped`. `ckey` is empty for a partition. */
+static int charge_budget(struct model_filtered *f, struct base_slice ckey, struct base_err *err)
 {
     if (--f->left > 0)
-        return false;
+        return BASE_OK;
+    BASE_ASSERT(!f->stopped);
+    f->stopped = true;
     base_buf_reset(&f->pkey);
     base_buf_reset(&f->ckey);
-    *rc = base_buf_put_slice(&f->pkey, pkey);
-    if (*rc == BASE_OK)
-        *rc = base_buf_put_slice(&f->ckey, ckey);
-    f->stopped = true;
-    return true;
-}
-
-/* Sets `err` if charge_budget() could not record the position. Returns `rc`. */
-static int report_position_error(int rc, struct base_err *err)
-{
-    return rc == BASE_OK ? rc
-                         : base_err_set(err, rc, "evaluate filters: %s", base_err_describe(rc));
+    int rc = base_buf_put_slice(&f->pkey, f->rows.partition.pkey);
+    if (rc == BASE_OK)
+        rc = base_buf_put_slice(&f->ckey, ckey);
+    return base_err_explain(err, rc, "evaluate filters");
 }
 
 /* Finds the partition's next matching row. Yields END at the partition's end or when the budget is
@@ -684,8 +630,7 @@ static int find_row(struct model_filtered *f, struct model_item *out, struct bas
             return rc;
         if (out->row.len == 0) { /* the store has ended a `live_only` read at this position */
             f->left = 1;
-            charge_budget(f, f->rows.partition.pkey, out->ckey, &rc);
-            rc = report_position_error(rc, err);
+            rc = charge_budget(f, out->ckey, err);
             break;
         }
         rc = evaluate_filters(&f->rows, out, &all_match, err);
@@ -693,8 +638,8 @@ static int find_row(struct model_filtered *f, struct model_item *out, struct bas
             f->left = f->budget;
             return BASE_OK;
         }
-        if (rc == BASE_OK && charge_budget(f, f->rows.partition.pkey, out->ckey, &rc))
-            rc = report_position_error(rc, err);
+        if (rc == BASE_OK)
+            rc = charge_budget(f, out->ckey, err);
     }
     *out = (struct model_item){.kind = MODEL_ITEM_END};
     return rc;
@@ -721,9 +666,8 @@ static int filtered_partition(struct model_source *source, struct model_partitio
             *out = f->rows.partition;
             return BASE_OK;
         }
-        if (rc == BASE_OK && !f->stopped &&
-            charge_budget(f, f->rows.partition.pkey, (struct base_slice){0}, &rc))
-            rc = report_position_error(rc, err);
+        if (rc == BASE_OK && !f->stopped)
+            rc = charge_budget(f, (struct base_slice){0}, err);
     }
     return rc;
 }
@@ -784,38 +728,19 @@ void model_filtered_fini(struct model_filtered *f)
     base_buf_fini(&f->ckey);
 }
 
-static int check_operand(const struct model_filter *filter, const struct model_column *column,
+/* Validates the operands of a filter that has passed check_operator(). */
+static int check_operand(const struct model_filter *filter, const struct model_type *type,
                          struct base_err *err)
 {
-    const struct model_type *type = column->type;
-    bool map = type->kind == MODEL_TYPE_MAP;
-    switch (filter->op) {
-    case MODEL_FILTER_CONTAINS:
-        return model_value_validate(type->params[map ? 1 : 0], filter->operand, err);
-    case MODEL_FILTER_CONTAINS_KEY:
-        return model_value_validate(type->params[0], filter->operand, err);
-    case MODEL_FILTER_ENTRY: {
+    struct base_slice one;
+    if (filter->op == MODEL_FILTER_ENTRY)
         BASE_TRY(model_value_validate(type->params[0], filter->element, err));
-        return model_value_validate(type->params[1], filter->operand, err);
-    }
-    case MODEL_FILTER_IN: {
-        struct base_reader in = base_reader(filter->operand);
-        struct base_slice one;
-        while (base_reader_left(&in))
-            BASE_TRY(base_get_bytes(&in, &one)
-                         ? model_value_validate(type, one, err)
-                         : base_err_set(err, BASE_E_INVALID, "truncated list"));
-        return BASE_OK;
-    }
-    case MODEL_FILTER_EQ:
-    case MODEL_FILTER_NE:
-    case MODEL_FILTER_LT:
-    case MODEL_FILTER_LE:
-    case MODEL_FILTER_GT:
-    case MODEL_FILTER_GE:
-        return model_value_validate(type, filter->operand, err);
-    }
-    return base_err_set(err, BASE_E_INVALID, "unknown filter operator %d", (int)filter->op);
+    if (filter->op != MODEL_FILTER_IN)
+        return model_value_validate(get_operand_type(filter->op, type), filter->operand, err);
+    for (struct base_reader in = base_reader(filter->operand); base_reader_left(&in);)
+        BASE_TRY(base_get_bytes(&in, &one) ? model_value_validate(type, one, err)
+                                           : base_err_set(err, BASE_E_INVALID, "truncated list"));
+    return BASE_OK;
 }
 
 int model_filter_check(const struct model_filter *filter, const struct model_table *table,
@@ -827,7 +752,7 @@ int model_filter_check(const struct model_filter *filter, const struct model_tab
                             "filter refers to column %u, which does not exist in table %.*s",
                             filter->column, BASE_SLICE_ARG(table->name));
     BASE_TRY(check_operator(filter, column, err));
-    int rc = check_operand(filter, column, err);
+    int rc = check_operand(filter, column->type, err);
     return rc == BASE_OK
                ? rc
                : base_err_wrap(err, rc, "filter on column %.*s", BASE_SLICE_ARG(column->name));

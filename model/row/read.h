@@ -23,6 +23,16 @@ enum model_filter_op {
     MODEL_FILTER_ENTRY, /* map[element] = operand, of a map that is not frozen */
     MODEL_FILTER_IN,
 };
+/* Returns whether a comparison, EQ to GE, holds for a value that has the given order to its
+ * operand. */
+static inline bool model_filter_accepts_order(enum model_filter_op op, int order)
+{
+    if (order < 0)
+        return op == MODEL_FILTER_LT || op == MODEL_FILTER_LE || op == MODEL_FILTER_NE;
+    if (order > 0)
+        return op == MODEL_FILTER_GT || op == MODEL_FILTER_GE || op == MODEL_FILTER_NE;
+    return op == MODEL_FILTER_EQ || op == MODEL_FILTER_LE || op == MODEL_FILTER_GE;
+}
 /* A restriction on a column that is not part of the addressed key. All filters must match, and null
  * matches none. */
 struct model_filter {

@@ -81,11 +81,6 @@ static bool liveness_supersedes(const struct liveness *a, const struct liveness 
     return a->ttl < b->ttl;
 }
 
-static bool deletion_supersedes(struct model_deletion a, struct model_deletion b)
-{
-    return a.ts > b.ts || (a.ts == b.ts && a.local_s > b.local_s);
-}
-
 /* Writing a result. */
 
 /* Writes a row in canonical form. The header is deferred until the first cell or the end, because
@@ -102,15 +97,12 @@ struct emitter {
 static int emit_header(struct emitter *e, int64_t row_ts)
 {
     bool live = e->liveness.ts != MODEL_TS_NONE;
-    int rc = model_row_begin(&e->builder, e->out, live ? e->liveness.ts : row_ts);
-    if (rc == BASE_OK && live)
-        rc = model_row_put_liveness(&e->builder, e->liveness.ttl, e->liveness.expires_s);
-    if (rc == BASE_OK)
-        rc = model_row_put_deletion(&e->builder, e->deletion);
-    if (rc == BASE_OK)
-        rc = model_row_put_originals(&e->builder, e->originals);
-    e->begun = rc == BASE_OK;
-    return rc;
+    BASE_TRY(model_row_begin(&e->builder, e->out, live ? e->liveness.ts : row_ts));
+    e->begun = true;
+    if (live)
+        BASE_TRY(model_row_put_liveness(&e->builder, e->liveness.ttl, e->liveness.expires_s));
+    BASE_TRY(model_row_put_deletion(&e->builder, e->deletion));
+    return model_row_put_originals(&e->builder, e->originals);
 }
 
 static int emit_cell(struct emitter *e, const struct model_cell *cell)
@@ -157,20 +149,6 @@ struct row_merger {
     struct base_buf counter; /* partial result of a counter merge */
 };
 
-/* Compares cells in row order: by column, with the complex deletion first, then by path. */
-static inline int cell_order(const struct model_cell *a, const struct model_cell *b)
-{
-    if (a->column != b->column)
-        return a->column < b->column ? -1 : 1;
-    if (BASE_LIKELY(!((a->flags | b->flags) & (MODEL_CELL_COMPLEX_DELETION | MODEL_CELL_PATH))))
-        return 0;
-    bool a_first = a->flags & MODEL_CELL_COMPLEX_DELETION,
-         b_first = b->flags & MODEL_CELL_COMPLEX_DELETION;
-    if (a_first != b_first)
-        return a_first ? -1 : 1;
-    return base_slice_compare(a->path, b->path);
-}
-
 /* Advances to the version's next cell. Returns CORRUPT if it is malformed or out of order, which
  * would produce a wrong merge. The delta encoding already guarantees that columns ascend. */
 static int version_advance(struct version *v)
@@ -215,7 +193,7 @@ static int merge_originals(struct row_merger *m)
         const struct model_row *row = &m->versions[i].row;
         struct model_deletion strongest;
         BASE_TRY(find_newest_content(row, &strongest));
-        if (i == 0 || deletion_supersedes(strongest, best) ||
+        if (i == 0 || model_deletion_supersedes(strongest, best) ||
             (model_deletion_equal(strongest, best) &&
              base_slice_compare(row->originals, m->emitter.originals) > 0)) {
             best = strongest;
@@ -252,7 +230,7 @@ static int merge_headers(struct row_merger *m, const struct base_slice *encoded,
         flags |= v->row.flags;
     }
     m->row_deletion = covering;
-    if (deletion_supersedes(e->deletion, covering))
+    if (model_deletion_supersedes(e->deletion, covering))
         m->row_deletion = e->deletion;
     else
         e->deletion = MODEL_DELETION_NONE;
@@ -287,6 +265,7 @@ static int merge_view_rows(struct row_merger *m, const struct base_slice *encode
         if (rank >= 0)
             latest[n++] = encoded[i];
     }
+    BASE_ASSERT(n > 0);
     m->count = n;
     int rc = merge_headers(m, latest, covering);
     m->column_deletion = MODEL_DELETION_NONE; /* the row deletion applies only to the other cells */
@@ -326,7 +305,7 @@ static int merge_complex_deletion(struct row_merger *m, struct version *const *g
         const struct model_cell *cell = &group[i]->cell;
         strongest = model_deletion_max(strongest, (struct model_deletion){cell->ts, cell->local_s});
     }
-    if (!deletion_supersedes(strongest, m->row_deletion))
+    if (!model_deletion_supersedes(strongest, m->row_deletion))
         return BASE_OK;
     m->column_deletion = strongest;
     struct model_cell cell = {.column = m->column,
@@ -380,7 +359,7 @@ static int merge_cells(struct row_merger *m)
         size_t n = 1;
         group[0] = live[0];
         for (size_t i = 1; i < live_count; i++) {
-            int c = cell_order(&live[i]->cell, &group[0]->cell);
+            int c = model_cell_order(&live[i]->cell, &group[0]->cell);
             if (c < 0)
                 n = 0;
             if (c <= 0)
@@ -463,28 +442,22 @@ static int merge_in_groups(const struct base_slice *encoded, size_t n,
     base_buf_init(&next, SIZE_MAX / 2);
     int rc = BASE_OK;
     size_t at = 0;
-    while (rc == BASE_OK && n - at >= VERSIONS_MAX) {
+    for (bool is_last = false; rc == BASE_OK && !is_last;) {
+        is_last = n - at < VERSIONS_MAX;
         struct base_slice some[VERSIONS_MAX];
         size_t count = 0;
         if (so_far.len)
             some[count++] = base_buf_view(&so_far);
-        while (count < VERSIONS_MAX)
+        while (count < VERSIONS_MAX && at < n)
             some[count++] = encoded[at++];
         base_buf_reset(&next);
-        rc = merge_versions(some, count, MODEL_DELETION_NONE, &next);
+        rc = is_last ? merge_versions(some, count, covering, out)
+                     : merge_versions(some, count, MODEL_DELETION_NONE, &next);
         struct base_buf swap = so_far;
         so_far = next;
         next = swap;
     }
-    if (rc == BASE_OK) {
-        struct base_slice rest[VERSIONS_MAX];
-        size_t count = 0;
-        if (so_far.len)
-            rest[count++] = base_buf_view(&so_far);
-        while (at < n)
-            rest[count++] = encoded[at++];
-        rc = merge_versions(rest, count, covering, out);
-    }
+    BASE_ASSERT(rc != BASE_OK || at == n);
     base_buf_fini(&so_far);
     base_buf_fini(&next);
     return rc;
@@ -513,7 +486,7 @@ struct row_purger {
     struct model_deletion deletion;
     struct model_deletion column_deletion; /* shadows the current column's cells */
     uint32_t column;
-    size_t drop_filter_at; /* cursor in purge->gone; earlier entries have smaller ids */
+    size_t drop_filter_at; /* cursor in purge->drop_filters; earlier entries have smaller ids */
     bool view_row_dead;    /* the view liveness cell is dead, so drop all other cells */
     bool changed, live;
     uint32_t dead_cells; /* those that count for model_purge.tombstone_count */
@@ -575,9 +548,10 @@ static bool purge_plain_cell(struct row_purger *p, struct model_cell *cell)
         p->column_deletion = p->row.deletion;
     }
     struct model_deletion complex = {cell->ts, cell->local_s};
-    bool shadowed = cell->flags & MODEL_CELL_COMPLEX_DELETION
-                        ? !deletion_supersedes(complex, p->column_deletion) /* as in the merge */
-                        : cell->ts <= p->column_deletion.ts;
+    bool shadowed =
+        cell->flags & MODEL_CELL_COMPLEX_DELETION
+            ? !model_deletion_supersedes(complex, p->column_deletion) /* as in the merge */
+            : cell->ts <= p->column_deletion.ts;
     if (shadowed) {
         p->changed = true;
         return false;
@@ -594,7 +568,7 @@ static bool purge_plain_cell(struct row_purger *p, struct model_cell *cell)
                                     .path_original = cell->path_original};
         p->changed = true;
     }
-    if (!(cell->flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION))) {
+    if (model_cell_is_live(cell)) {
         p->live = true;
         return true;
     }

@@ -127,18 +127,6 @@ corrupt:
     return -1;
 }
 
-/* Returns whether `cell` sorts strictly after `last`. */
-static bool cell_follows(const struct model_cell *last, const struct model_cell *cell)
-{
-    if (cell->column != last->column)
-        return cell->column > last->column;
-    if (cell->flags & MODEL_CELL_COMPLEX_DELETION)
-        return false;
-    if (last->flags & MODEL_CELL_COMPLEX_DELETION)
-        return true;
-    return base_slice_compare(last->path, cell->path) < 0;
-}
-
 bool model_row_check(struct base_slice encoded)
 {
     struct model_row row;
@@ -149,7 +137,7 @@ bool model_row_check(struct base_slice encoded)
     uint8_t flags = 0;
     int more;
     for (bool first = true; (more = model_cells_next(&it, &cell)) > 0; first = false) {
-        if (!first && !cell_follows(&last, &cell))
+        if (!first && model_cell_order(&last, &cell) >= 0)
             return false;
         bool has_value =
             !(cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION | MODEL_CELL_EMPTY));
@@ -222,7 +210,7 @@ bool model_row_stats(struct base_slice encoded, struct model_row_stats *stats)
         record_timestamp(stats, cell.ts);
         if (cell.flags & MODEL_CELL_EXPIRING)
             record_ttl(stats, cell.ttl, cell.local_s);
-        if (cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION)) {
+        if (!model_cell_is_live(&cell)) {
             record_local_time(stats, cell.local_s);
             stats->tombstone_count++;
         } else if (!(cell.flags & MODEL_CELL_EXPIRING)) {

@@ -78,6 +78,11 @@ static inline bool model_deletion_equal(struct model_deletion a, struct model_de
 {
     return a.ts == b.ts && a.local_s == b.local_s;
 }
+/* Returns whether `a` takes precedence over `b`. */
+static inline bool model_deletion_supersedes(struct model_deletion a, struct model_deletion b)
+{
+    return a.ts > b.ts || (a.ts == b.ts && a.local_s > b.local_s);
+}
 /* Returns the deletion with the greater `ts`, or on a tie the greater `local_s`. */
 static inline struct model_deletion model_deletion_max(struct model_deletion a,
                                                        struct model_deletion b)
@@ -120,6 +125,25 @@ struct model_cell {
     struct base_slice path_original;
     struct base_slice value;
 };
+
+/* Returns whether the cell is not a tombstone. Expiry is not considered. */
+static inline bool model_cell_is_live(const struct model_cell *cell)
+{
+    return !(cell->flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION));
+}
+/* Compares cells in row order: by column, with the complex deletion first, then by path. */
+static inline int model_cell_order(const struct model_cell *a, const struct model_cell *b)
+{
+    if (a->column != b->column)
+        return a->column < b->column ? -1 : 1;
+    if (BASE_LIKELY(!((a->flags | b->flags) & (MODEL_CELL_COMPLEX_DELETION | MODEL_CELL_PATH))))
+        return 0;
+    bool a_first = a->flags & MODEL_CELL_COMPLEX_DELETION,
+         b_first = b->flags & MODEL_CELL_COMPLEX_DELETION;
+    if (a_first != b_first)
+        return a_first ? -1 : 1;
+    return base_slice_compare(a->path, b->path);
+}
 
 #define MODEL_ROW_HEAD_LEN 9 /* flags and row_ts, with which every row begins */
 bool model_row_decode_slow(struct base_slice encoded, struct model_row *row);
@@ -205,6 +229,13 @@ static inline bool model_cells_begin_plain(struct base_slice encoded, struct mod
  * ascending, its times are in range, its counter contexts are well formed, and its MORTAL and
  * OWN_TS flags, on which readers rely, match the cells. */
 BASE_MUST bool model_row_check(struct base_slice encoded);
+/* Validates a static row. As in Cassandra, it has only cells, without liveness or a row deletion.
+ * It has no clustering key, so it cannot have original clustering values either. */
+static inline bool model_row_check_static(struct base_slice row)
+{
+    return model_row_check(row) &&
+           !(row.data[0] & (MODEL_ROW_LIVENESS | MODEL_ROW_DELETION | MODEL_ROW_ORIGINALS));
+}
 
 /* Builder that appends a row to `out`. Call model_row_begin(); optionally put the liveness, the
  * deletion and the originals, in that order; put the cells in order; then call model_row_end(). On
@@ -225,6 +256,9 @@ BASE_MUST int model_row_begin(struct model_row_builder *b, struct base_buf *out,
 BASE_MUST int model_row_put_liveness(struct model_row_builder *b, int32_t ttl, int64_t expires_s);
 BASE_MUST int model_row_put_deletion(struct model_row_builder *b, struct model_deletion deletion);
 BASE_MUST int model_row_put_originals(struct model_row_builder *b, struct base_slice originals);
+/* Starts a row with the `row_ts`, liveness, deletion and originals of `header`, ready for cells. */
+BASE_MUST int model_row_begin_like(struct model_row_builder *b, struct base_buf *out,
+                                   const struct model_row *header);
 /* Appends a cell. The flags DEAD, EXPIRING, COMPLEX_DELETION and COUNTER are taken from
  * cell->flags. OWN_TS, EMPTY, PATH and PATH_ORIGINAL are derived from the other fields. */
 BASE_MUST int model_row_put_cell(struct model_row_builder *b, const struct model_cell *cell);

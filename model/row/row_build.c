@@ -86,13 +86,24 @@ int model_row_put_originals(struct model_row_builder *b, struct base_slice origi
     return BASE_OK;
 }
 
+int model_row_begin_like(struct model_row_builder *b, struct base_buf *out,
+                         const struct model_row *header)
+{
+    BASE_TRY(model_row_begin(b, out, header->row_ts));
+    if (header->flags & MODEL_ROW_LIVENESS)
+        BASE_TRY(model_row_put_liveness(b, header->ttl, header->expires_s));
+    if (!model_deletion_is_none(header->deletion))
+        BASE_TRY(model_row_put_deletion(b, header->deletion));
+    return header->originals.len ? model_row_put_originals(b, header->originals) : BASE_OK;
+}
+
 int model_row_put_cell(struct model_row_builder *b, const struct model_cell *cell)
 {
     BASE_ASSERT(cell->column >= b->column);
     BASE_ASSERT(cell->ts != MODEL_TS_NONE);
     BASE_ASSERT(!(cell->flags & MODEL_CELL_EXPIRING) ||
                 (cell->ttl > 0 && cell->ttl <= MODEL_TTL_MAX));
-    bool has_value = !(cell->flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION));
+    bool has_value = model_cell_is_live(cell);
     uint8_t flags = cell->flags & (MODEL_CELL_DEAD | MODEL_CELL_EXPIRING |
                                    MODEL_CELL_COMPLEX_DELETION | MODEL_CELL_COUNTER);
     if (cell->ts != b->row_ts)

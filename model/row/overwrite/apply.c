@@ -122,10 +122,8 @@ int64_t model_overwrite_find_drop_time(const struct model_table *table, uint32_t
 /* Returns whether the column was dropped and has not been added again. */
 static bool is_dropped(const struct model_table *table, uint32_t column)
 {
-    for (size_t i = 0; table && i < table->dropped_count; i++)
-        if (table->dropped[i].id == column)
-            return !model_table_column_by_id(table, column);
-    return false;
+    return table && model_table_find_dropped(table, column) &&
+           !model_table_column_by_id(table, column);
 }
 
 /* Appends the cells of `row` to `out`. Each is raised above `row_floor_us`, the tombstone and drop
@@ -181,40 +179,29 @@ static int raise_row(struct raiser *r, struct base_slice *encoded, struct base_s
     struct model_row_builder builder;
     struct base_buf visible, raised;
     base_buf_init_in_arena(&visible, r->arena, SIZE_MAX / 2);
-    int rc = r->rule->time == MODEL_OVERWRITE_LATER_OF_BOTH
-                 ? BASE_OK
-                 : modeli_reposition_list_elements(r->rule->table, encoded, stored_row, r->arena);
-    if (rc == BASE_OK)
-        rc = model_row_merge(encoded, 1, own_deletion, &visible);
+    if (r->rule->time != MODEL_OVERWRITE_LATER_OF_BOTH)
+        BASE_TRY(modeli_reposition_list_elements(r->rule->table, encoded, stored_row, r->arena));
+    BASE_TRY(model_row_merge(encoded, 1, own_deletion, &visible));
     *encoded = (struct base_slice){0};
-    if (rc != BASE_OK || visible.len == 0)
-        return rc;
+    if (visible.len == 0)
+        return BASE_OK;
     if (!model_row_decode(base_buf_view(&visible), &row) ||
         (stored_row.len &&
          !(model_row_decode(stored_row, &stored) && model_row_stats(stored_row, &stats))))
         return BASE_E_CORRUPT;
-    const struct model_deletion deletion =
-        raise_deletion(r, row.deletion, max_time(floor_us, stats.ts_max));
-    floor_us = max_time(floor_us, max_time(deletion.ts, stored.deletion.ts));
-    const bool has_row_marker = row.flags & MODEL_ROW_LIVENESS;
-    const int64_t row_ts = has_row_marker
-                               ? raise_time(r, KIND_VALUE, row.row_ts,
-                                            max_time(floor_us, model_row_liveness_ts(&stored)))
-                               : raise_time(r, KIND_DEAD_CELL, row.row_ts, floor_us);
+    struct model_row header = row;
+    header.deletion = raise_deletion(r, row.deletion, max_time(floor_us, stats.ts_max));
+    floor_us = max_time(floor_us, max_time(header.deletion.ts, stored.deletion.ts));
+    const int64_t marker_floor_us = max_time(floor_us, model_row_liveness_ts(&stored));
+    header.row_ts = row.flags & MODEL_ROW_LIVENESS
+                        ? raise_time(r, KIND_VALUE, row.row_ts, marker_floor_us)
+                        : raise_time(r, KIND_DEAD_CELL, row.row_ts, floor_us);
     base_buf_init_in_arena(&raised, r->arena, SIZE_MAX / 2);
-    rc = model_row_begin(&builder, &raised, row_ts);
-    if (rc == BASE_OK && has_row_marker)
-        rc = model_row_put_liveness(&builder, row.ttl, row.expires_s);
-    if (rc == BASE_OK && !model_deletion_is_none(deletion))
-        rc = model_row_put_deletion(&builder, deletion);
-    if (rc == BASE_OK && row.originals.len)
-        rc = model_row_put_originals(&builder, row.originals);
-    if (rc == BASE_OK)
-        rc = raise_cells(r, &row, &stored, floor_us, &builder);
-    if (rc == BASE_OK)
-        model_row_end(&builder);
+    BASE_TRY(model_row_begin_like(&builder, &raised, &header));
+    BASE_TRY(raise_cells(r, &row, &stored, floor_us, &builder));
+    model_row_end(&builder);
     *encoded = base_buf_view(&raised);
-    return rc;
+    return BASE_OK;
 }
 
 /* Returns the summary of a row, or an empty slice. Calls must have ascending keys. */
@@ -229,29 +216,21 @@ static struct base_slice find_stored_row(struct raiser *r, struct base_slice cke
 /* Appends a copy of `m` with all timestamps raised to `out`. */
 static int raise_mutation(struct raiser *r, const struct model_mutation *m, struct base_buf *out)
 {
-    struct base_reader in_ranges = m->ranges, in_rows = m->rows;
-    struct model_range_deletion *ranges =
-        base_arena_alloc(r->arena, (m->range_count + 1) * sizeof *ranges);
-    struct model_mutation_row_part *rows =
-        base_arena_alloc(r->arena, (m->row_count + 1) * sizeof *rows);
+    struct model_mutation_parts parts;
+    BASE_TRY(model_mutation_list_parts(m, 1, r->arena, &parts));
+    struct model_range_deletion *ranges = parts.ranges;
     const struct model_deletion deletion = raise_deletion(r, m->deletion, r->stored.deletion.ts);
     const int64_t partition_us = max_time(deletion.ts, r->stored.deletion.ts);
     struct base_slice static_row = m->static_row;
     size_t row_count = 0;
-    BASE_TRY(ranges && rows ? BASE_OK : BASE_E_NOMEM);
     if (static_row.len)
         BASE_TRY(raise_row(r, &static_row, r->stored.static_row, m->deletion, partition_us));
-    for (size_t i = 0; i < m->range_count; i++) {
-        struct model_range_deletion *range = &ranges[i];
-        if (!model_mutation_next_range(&in_ranges, range))
-            return BASE_E_CORRUPT;
+    for (struct model_range_deletion *range = ranges; range < ranges + m->range_count; range++)
         range->deletion =
             raise_deletion(r, range->deletion, find_deletion(&r->stored, range->lo, range->hi).ts);
-    }
     for (size_t i = 0; i < m->row_count; i++) {
-        struct model_mutation_row_part *row = &rows[row_count];
-        if (!model_mutation_next_row(&in_rows, &row->ckey, &row->row))
-            return BASE_E_CORRUPT;
+        struct model_mutation_row_part *row = &parts.rows[row_count];
+        *row = parts.rows[i];
         int64_t floor_us =
             max_time(partition_us, find_deletion(&r->stored, row->ckey, row->ckey).ts);
         for (size_t k = 0; k < m->range_count; k++)
@@ -263,7 +242,7 @@ static int raise_mutation(struct raiser *r, const struct model_mutation *m, stru
         row_count += row->row.len > 0;
     }
     return model_mutation_put(out, m->table_id, m->pkey, deletion, static_row, ranges,
-                              m->range_count, rows, row_count);
+                              m->range_count, parts.rows, row_count);
 }
 
 static bool decode_mutation(struct base_slice encoded, struct model_mutation *out)
@@ -310,7 +289,7 @@ int model_overwrite_apply(struct base_slice mutation, const struct model_overwri
         rc = raise_mutation(&r, &m, &raised);
     *out = rc == BASE_OK && !r.overflowed ? base_buf_view(&raised) : (struct base_slice){0};
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "assign write timestamps: %s", base_err_describe(rc));
+        return base_err_explain(err, rc, "assign write timestamps");
     return r.overflowed ? base_err_set(err, BASE_E_INVALID,
                                        "cannot overwrite data that has the greatest possible "
                                        "timestamp: use another key, or TRUNCATE the table")

@@ -64,18 +64,17 @@ int modeli_make_footprint_row(const struct model_table *table, struct base_slice
         if (table->columns[i].id > last_id && find_list_type(table, table->columns[i].id))
             last_id = table->columns[i].id;
     base_buf_init_in_arena(&bytes, arena, SIZE_MAX / 2);
-    int rc = model_row_begin(&builder, &bytes, 0);
-    if (rc == BASE_OK && !is_static)
-        rc = model_row_put_liveness(&builder, 0, 0);
-    for (uint32_t id = 1; rc == BASE_OK && id <= last_id; id++)
+    BASE_TRY(model_row_begin(&builder, &bytes, 0));
+    if (!is_static)
+        BASE_TRY(model_row_put_liveness(&builder, 0, 0));
+    for (uint32_t id = 1; id <= last_id; id++)
         if (extends_all ? find_list_type(table, id) != NULL
                         : modeli_extends_list(table, written, id))
-            rc = model_row_put_cell(
-                &builder, &(struct model_cell){.column = id, .path = base_slice_str("-")});
-    if (rc == BASE_OK)
-        model_row_end(&builder);
+            BASE_TRY(model_row_put_cell(
+                &builder, &(struct model_cell){.column = id, .path = base_slice_str("-")}));
+    model_row_end(&builder);
     *out = base_buf_view(&bytes);
-    return rc;
+    return BASE_OK;
 }
 
 /* Repositioning list elements. */
@@ -127,11 +126,10 @@ static int compare_paths(const void *a, const void *b)
 static int get_position(const struct model_type *list, const struct model_cell *cell,
                         struct base_arena *arena, struct base_uuid *out)
 {
-    struct base_err unused = {0};
     struct base_slice bytes;
     struct base_buf scratch;
     base_buf_init_in_arena(&scratch, arena, 2 * sizeof out->b);
-    const int rc = model_path_get(list, cell, &scratch, &bytes, &unused);
+    const int rc = model_path_get(list, cell, &scratch, &bytes, NULL);
     if (rc != BASE_OK || bytes.len != sizeof out->b)
         return rc == BASE_E_NOMEM ? rc : BASE_E_CORRUPT;
     memcpy(out->b, bytes.data, bytes.len);
@@ -142,11 +140,10 @@ static int get_position(const struct model_type *list, const struct model_cell *
 static int set_position(const struct model_type *list, struct model_cell *cell,
                         struct base_uuid position, struct base_arena *arena)
 {
-    struct base_err unused = {0};
     struct base_buf path;
     base_buf_init_in_arena(&path, arena, 4 * sizeof position.b);
     const int rc =
-        model_path_put(list, base_slice(position.b, sizeof position.b), &path, NULL, &unused);
+        model_path_put(list, base_slice(position.b, sizeof position.b), &path, NULL, NULL);
     cell->path = base_buf_view(&path);
     return rc;
 }
@@ -155,8 +152,7 @@ int model_overwrite_renumber_lists(const struct model_table *table, struct model
                                    size_t count, int64_t now_us, struct base_arena *arena,
                                    bool *is_changed)
 {
-    int rc = BASE_OK;
-    for (size_t first = 0, end; rc == BASE_OK && first < count; first = end) {
+    for (size_t first = 0, end; first < count; first = end) {
         const struct model_type *list = find_list_type(table, cells[first].column);
         struct base_uuid least, greatest;
         end = first + 1;
@@ -164,19 +160,18 @@ int model_overwrite_renumber_lists(const struct model_table *table, struct model
             continue;
         while (end < count && cells[end].column == cells[first].column)
             end++;
-        if ((rc = get_position(list, &cells[first], arena, &least)) != BASE_OK ||
-            (rc = get_position(list, &cells[end - 1], arena, &greatest)) != BASE_OK)
-            break;
+        BASE_TRY(get_position(list, &cells[first], arena, &least));
+        BASE_TRY(get_position(list, &cells[end - 1], arena, &greatest));
         if (model_list_position_ticks(greatest) / 10 <= now_us &&
             (2 * MODEL_LIST_MIDDLE_TICKS - model_list_position_ticks(least)) / 10 <= now_us)
             continue;
         *is_changed = true;
-        for (size_t i = first; rc == BASE_OK && i < end; i++) {
+        for (size_t i = first; i < end; i++) {
             const int64_t ticks = MODEL_LIST_MIDDLE_TICKS + (int64_t)(i - first);
-            rc = set_position(list, &cells[i], model_list_position(ticks, least.b + 8), arena);
+            BASE_TRY(set_position(list, &cells[i], model_list_position(ticks, least.b + 8), arena));
         }
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Moves the appended elements (step 1) after the stored ones, or the prepended ones (step -1)
@@ -186,47 +181,23 @@ static int move_past_stored(const struct model_type *list, struct cells written,
                             struct cells stored, int step, struct base_arena *arena)
 {
     struct base_uuid position;
+    BASE_ASSERT(written.count > 0 && stored.count > 0);
     BASE_TRY(get_position(list, &stored.at[step > 0 ? stored.count - 1 : 0], arena, &position));
     int64_t end_ticks = model_list_position_ticks(position);
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < written.count; i++) {
+    for (size_t i = 0; i < written.count; i++) {
         struct model_cell *cell = &written.at[step > 0 ? i : written.count - 1 - i];
         if (bsearch(cell, stored.at, stored.count, sizeof *cell, compare_paths))
             continue;
-        rc = get_position(list, cell, arena, &position);
-        if (rc != BASE_OK)
-            break;
+        BASE_TRY(get_position(list, cell, arena, &position));
         const int64_t ticks = model_list_position_ticks(position);
         if ((ticks >= MODEL_LIST_MIDDLE_TICKS) != (step > 0))
             continue;
         if (step > 0 ? ticks > end_ticks : ticks < end_ticks)
             break; /* this element and the remaining ones already lie beyond the stored ones */
         end_ticks += step;
-        rc = set_position(list, cell, model_list_position(end_ticks, position.b + 8), arena);
+        BASE_TRY(set_position(list, cell, model_list_position(end_ticks, position.b + 8), arena));
     }
-    return rc;
-}
-
-/* Encodes a row with the header of `row` and the given cells, in `arena`. */
-static int encode_row(const struct model_row *row, struct cells cells, struct base_arena *arena,
-                      struct base_slice *out)
-{
-    struct model_row_builder builder;
-    struct base_buf bytes;
-    base_buf_init_in_arena(&bytes, arena, SIZE_MAX / 2);
-    int rc = model_row_begin(&builder, &bytes, row->row_ts);
-    if (rc == BASE_OK && (row->flags & MODEL_ROW_LIVENESS))
-        rc = model_row_put_liveness(&builder, row->ttl, row->expires_s);
-    if (rc == BASE_OK && !model_deletion_is_none(row->deletion))
-        rc = model_row_put_deletion(&builder, row->deletion);
-    if (rc == BASE_OK && row->originals.len)
-        rc = model_row_put_originals(&builder, row->originals);
-    for (size_t i = 0; rc == BASE_OK && i < cells.count; i++)
-        rc = model_row_put_cell(&builder, &cells.at[i]);
-    if (rc == BASE_OK)
-        model_row_end(&builder);
-    *out = base_buf_view(&bytes);
-    return rc;
+    return BASE_OK;
 }
 
 int modeli_reposition_list_elements(const struct model_table *table, struct base_slice *row,
@@ -238,8 +209,7 @@ int modeli_reposition_list_elements(const struct model_table *table, struct base
         return BASE_OK;
     BASE_TRY(decode_cells(*row, arena, &head, &cells));
     BASE_TRY(decode_cells(stored, arena, &stored_head, &stored_cells));
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < table->column_count; i++) {
+    for (size_t i = 0; i < table->column_count; i++) {
         const struct model_column *column = &table->columns[i];
         if (!modeli_extends_list(table, *row, column->id))
             continue;
@@ -247,10 +217,17 @@ int modeli_reposition_list_elements(const struct model_table *table, struct base
                            old = find_elements(stored_cells, column->id);
         if (!written.count || !old.count)
             continue;
-        rc = move_past_stored(column->type, written, old, 1, arena);
-        if (rc == BASE_OK)
-            rc = move_past_stored(column->type, written, old, -1, arena);
+        BASE_TRY(move_past_stored(column->type, written, old, 1, arena));
+        BASE_TRY(move_past_stored(column->type, written, old, -1, arena));
         qsort(written.at, written.count, sizeof *written.at, compare_paths);
     }
-    return rc == BASE_OK ? encode_row(&head, cells, arena, row) : rc;
+    struct model_row_builder builder;
+    struct base_buf bytes;
+    base_buf_init_in_arena(&bytes, arena, SIZE_MAX / 2);
+    BASE_TRY(model_row_begin_like(&builder, &bytes, &head));
+    for (size_t i = 0; i < cells.count; i++)
+        BASE_TRY(model_row_put_cell(&builder, &cells.at[i]));
+    model_row_end(&builder);
+    *row = base_buf_view(&bytes);
+    return BASE_OK;
 }

@@ -58,32 +58,17 @@ int model_overwrite_make_footprint(const struct model_table *table, const struct
                                    struct base_slice *out)
 {
     struct base_slice static_row = {0};
-    struct model_mutation in = *m;
+    struct model_mutation_parts parts;
     struct base_buf bytes;
-    struct model_range_deletion *ranges =
-        base_arena_alloc(arena, (m->range_count + 1) * sizeof *ranges);
-    struct model_mutation_row_part *rows =
-        base_arena_alloc(arena, (m->row_count + 1) * sizeof *rows);
-    if (!ranges || !rows)
-        return BASE_E_NOMEM;
-    for (size_t i = 0; i < m->range_count; i++)
-        if (!model_mutation_next_range(&in.ranges, &ranges[i]))
-            return BASE_E_CORRUPT;
-    for (size_t i = 0; i < m->row_count; i++) {
-        if (!model_mutation_next_row(&in.rows, &rows[i].ckey, &rows[i].row))
-            return BASE_E_CORRUPT;
-        const int rc =
-            modeli_make_footprint_row(table, rows[i].row, lacks_cells, false, arena, &rows[i].row);
-        if (rc != BASE_OK)
-            return rc;
-    }
-    int rc = BASE_OK;
+    BASE_TRY(model_mutation_list_parts(m, 1, arena, &parts));
+    for (struct model_mutation_row_part *p = parts.rows; p < parts.rows + parts.row_count; p++)
+        BASE_TRY(modeli_make_footprint_row(table, p->row, lacks_cells, false, arena, &p->row));
     if (lacks_cells || m->static_row.len)
-        rc = modeli_make_footprint_row(table, m->static_row, lacks_cells, true, arena, &static_row);
+        BASE_TRY(
+            modeli_make_footprint_row(table, m->static_row, lacks_cells, true, arena, &static_row));
     base_buf_init_in_arena(&bytes, arena, SIZE_MAX / 2);
-    if (rc == BASE_OK)
-        rc = model_mutation_put(&bytes, m->table_id, m->pkey, m->deletion, static_row, ranges,
-                                m->range_count, rows, m->row_count);
+    int rc = model_mutation_put(&bytes, m->table_id, m->pkey, m->deletion, static_row, parts.ranges,
+                                parts.range_count, parts.rows, parts.row_count);
     *out = base_buf_view(&bytes);
     return rc;
 }
@@ -267,9 +252,7 @@ static int add_item(struct summary *s, const struct model_item *item)
 /* Returns `rc`, after setting a message in `err` if it is an error. */
 static int describe_failure(int rc, struct base_err *err)
 {
-    return rc == BASE_OK ? rc
-                         : base_err_set(err, rc, "read the timestamps that a write overwrites: %s",
-                                        base_err_describe(rc));
+    return base_err_explain(err, rc, "read the timestamps that a write overwrites");
 }
 
 /* Adds the stored partition's tombstone, static row, rows and range tombstones to the summary. */
