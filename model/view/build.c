@@ -63,13 +63,11 @@ static int scan_partition(struct model_view_scan *scan, struct model_view_writer
             range_deletion = item.after;
             continue;
         }
-        int rc = model_view_put_row(w, partition->pkey, item.ckey, item.row,
-                                    model_deletion_max(range_deletion, partition->deletion), err);
         scan->rows++;
-        if (rc == BASE_OK && (w->out->len >= size_bytes || scan->rows >= rows_max))
+        BASE_TRY(model_view_put_row(w, partition->pkey, item.ckey, item.row,
+                                    model_deletion_max(range_deletion, partition->deletion), err));
+        if (w->out->len >= size_bytes || scan->rows >= rows_max)
             return copy_key(&scan->ckey, item.ckey, MODEL_CKEY_LEN_MAX);
-        if (rc != BASE_OK)
-            return rc;
     }
 }
 

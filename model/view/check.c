@@ -8,36 +8,7 @@
  * never hides a later update of the view. */
 #include "model/row/mutation.h"
 #include "model/schema/schema.h"
-#include "model/type/key.h"
 #include "model/view/view_private.h"
-
-int model_view_find_base_key(const struct model_table *table, const struct model_table *view,
-                             const struct model_view_row *row, struct base_arena *arena,
-                             struct model_view_row *out, struct base_err *err)
-{
-    const size_t count = table->partition_key_count + table->clustering_count;
-    struct base_slice *view_values, *values = base_arena_alloc(arena, count * sizeof *values);
-    struct base_buf pk, pkey, ckey;
-    bool exact = true;
-    if (!values)
-        return base_err_no_memory(err, "check a materialized view");
-    BASE_TRY(modeli_view_decode_key(view, row, arena, &view_values, err));
-    for (size_t i = 0; i < count; i++)
-        values[i] =
-            view_values[model_table_column_by_id(view, table->columns[i].id) - view->columns];
-    base_buf_init_in_arena(&pk, arena, MODEL_KEY_LEN_MAX);
-    base_buf_init_in_arena(&pkey, arena, MODEL_PKEY_LEN_MAX);
-    base_buf_init_in_arena(&ckey, arena, MODEL_CKEY_LEN_MAX);
-    int rc = model_pk_compose(values, table->partition_key_count, &pk, err);
-    for (size_t i = table->partition_key_count; rc == BASE_OK && i < count; i++)
-        rc = model_ckey_put(table->columns[i].type, table->columns[i].descending, values[i], &ckey,
-                            &exact, err);
-    if (rc == BASE_OK && (model_pkey_put(base_buf_view(&pk), &pkey) != BASE_OK ||
-                          model_ckey_end(MODEL_KEY_AT, &ckey) != BASE_OK))
-        rc = base_err_no_memory(err, "check a materialized view");
-    *out = (struct model_view_row){.pkey = base_buf_view(&pkey), .ckey = base_buf_view(&ckey)};
-    return rc;
-}
 
 /* The comparison of one view row, `found`, with its base row. */
 struct comparison {

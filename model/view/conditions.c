@@ -14,10 +14,8 @@ static int compare_tuple(const struct model_column *columns, const struct base_s
     int order = 0;
     for (size_t i = 0; i < count; i++) {
         struct base_slice operand;
-        if (!base_get_bytes(operands, &operand)) {
-            operands->p = operands->end;
+        if (!base_get_bytes(operands, &operand))
             return 1;
-        }
         if (order == 0)
             order = model_value_compare(columns[i].type, values[i], operand);
     }
@@ -48,24 +46,6 @@ static bool matches_in_list(const struct model_view_condition *condition,
     return false;
 }
 
-/* Searches a frozen collection. The elements of a map alternate between keys and values. */
-static bool contains_operand(const struct model_view_condition *condition,
-                             const struct model_type *type, struct base_slice collection)
-{
-    size_t stride = type->kind == MODEL_TYPE_MAP ? 2 : 1;
-    size_t wanted = stride == 2 && condition->test == MODEL_VIEW_CONTAINS ? 1 : 0;
-    struct model_elements it;
-    struct base_slice element;
-    bool is_null;
-    if (!model_elements_begin(&it, type, collection))
-        return false;
-    for (size_t i = 0; it.left > 0 && model_elements_next(&it, &element, &is_null); i++)
-        if (i % stride == wanted && !is_null &&
-            model_value_compare(type->params[wanted], element, condition->value) == 0)
-            return true;
-    return false;
-}
-
 /* `columns` and `values` start at the condition's first column. */
 static bool evaluate_condition(const struct model_view_condition *condition,
                                const struct model_column *columns, const struct base_slice *values)
@@ -87,7 +67,9 @@ static bool evaluate_condition(const struct model_view_condition *condition,
         return matches_in_list(condition, columns, values);
     case MODEL_VIEW_CONTAINS:
     case MODEL_VIEW_CONTAINS_KEY:
-        return contains_operand(condition, columns->type, *values);
+        return model_collection_search(columns->type, *values,
+                                       condition->test == MODEL_VIEW_CONTAINS,
+                                       condition->value) > 0;
     }
     return true;
 }

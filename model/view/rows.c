@@ -25,8 +25,6 @@
 #include "model/type/key.h"
 #include "model/view/view_private.h"
 
-#include <stdlib.h>
-
 /* The local deletion time of a removal is rounded up to a multiple of this, so that replicas that
  * remove the same row at about the same time write identical bytes. */
 #define REMOVAL_GRANULARITY_S 64
@@ -90,7 +88,7 @@ static int read_clustering(struct change *c, struct base_slice row, struct base_
         BASE_TRY(model_ckey_get(columns[i].type, columns[i].descending, &in, &value, &empty,
                                 &position, c->err));
         if (position)
-            BASE_TRY(report_corrupt(c));
+            return report_corrupt(c);
         values[i] = base_buf_view(&value);
     }
     return BASE_OK;
@@ -116,49 +114,56 @@ static int read_keys(struct change *c)
     return read_clustering(c, row, c->keys + table->partition_key_count);
 }
 
-/* Returns the value of the view's key column `column`. `moving` is the value of the moving
- * column. */
-static struct base_slice get_key_value(const struct change *c, const struct model_column *column,
-                                       struct base_slice moving)
+/* Sets the keys of *out from `values`, which has one value for each key column of `table`. Sets
+ * out->originals to the clustering values as written if the key does not preserve them. */
+static int encode_key(struct change *c, const struct model_table *table,
+                      const struct base_slice *values, struct place *out)
 {
-    const struct model_column *table_column = model_table_column_by_id(c->w->table, column->id);
-    return table_column == c->moving ? moving : c->keys[table_column - c->w->table->columns];
-}
-
-/* Sets out->ckey to the view row's clustering key, and out->originals to the values as written if
- * the key does not preserve them. */
-static int put_clustering(struct change *c, struct base_slice moving, struct place *out)
-{
-    const struct model_table *view = c->view;
-    const struct model_column *columns = view->columns + view->partition_key_count;
-    struct base_buf ckey, originals;
+    const size_t first = table->partition_key_count, end = first + table->clustering_count;
+    struct base_buf pk, pkey, ckey, originals;
     bool exact = true;
-    int rc = BASE_OK;
+    base_buf_init_in_arena(&pk, c->arena, MODEL_KEY_LEN_MAX);
+    base_buf_init_in_arena(&pkey, c->arena, MODEL_PKEY_LEN_MAX);
     base_buf_init_in_arena(&ckey, c->arena, MODEL_CKEY_LEN_MAX);
     base_buf_init_in_arena(&originals, c->arena, MODEL_CKEY_LEN_MAX);
-    for (size_t i = 0; rc == BASE_OK && i < view->clustering_count; i++)
-        rc = model_ckey_put(columns[i].type, columns[i].descending,
-                            get_key_value(c, &columns[i], moving), &ckey, &exact, c->err);
-    for (size_t i = 0; rc == BASE_OK && !exact && i < view->clustering_count; i++)
-        rc = base_buf_put_bytes(&originals, get_key_value(c, &columns[i], moving));
-    if (rc == BASE_OK)
-        rc = model_ckey_end(MODEL_KEY_AT, &ckey);
+    BASE_TRY(model_pk_compose(values, first, &pk, c->err));
+    for (size_t i = first; i < end; i++)
+        BASE_TRY(model_ckey_put(table->columns[i].type, table->columns[i].descending, values[i],
+                                &ckey, &exact, c->err));
+    for (size_t i = first; !exact && i < end; i++)
+        base_buf_add_bytes(&originals, values[i]);
+    if (base_buf_end(&originals) != BASE_OK || model_ckey_end(MODEL_KEY_AT, &ckey) != BASE_OK ||
+        model_pkey_put(base_buf_view(&pk), &pkey) != BASE_OK)
+        return report_no_memory(c);
+    out->pkey = base_buf_view(&pkey);
     out->ckey = base_buf_view(&ckey);
     out->originals = base_buf_view(&originals);
-    return rc;
+    return BASE_OK;
+}
+
+/* Returns the values of the key columns of c->view, or NULL if memory is exhausted. `moving` is the
+ * value of the moving column. */
+static struct base_slice *list_key_values(const struct change *c, struct base_slice moving)
+{
+    const struct model_table *table = c->w->table;
+    const size_t count = c->view->partition_key_count + c->view->clustering_count;
+    struct base_slice *values = base_arena_alloc(c->arena, count * sizeof *values);
+    for (size_t i = 0; values && i < count; i++) {
+        const struct model_column *column = model_table_column_by_id(table, c->view->columns[i].id);
+        values[i] = column == c->moving ? moving : c->keys[column - table->columns];
+    }
+    return values;
 }
 
 /* Returns whether the view key satisfies Cassandra's limits on keys. A row whose key does not is
  * omitted from the view. */
-static bool is_key_within_limits(const struct change *c, struct base_slice moving)
+static bool is_key_within_limits(const struct model_table *view, const struct base_slice *values)
 {
-    const struct model_table *view = c->view;
     size_t partition = 0, clustering = 0;
     for (size_t i = 0; i < view->partition_key_count; i++)
-        partition += get_key_value(c, &view->columns[i], moving).len +
-                     (view->partition_key_count > 1 ? 3 : 0);
+        partition += values[i].len + (view->partition_key_count > 1 ? 3 : 0);
     for (size_t i = 0; i < view->clustering_count; i++)
-        clustering += get_key_value(c, &view->columns[view->partition_key_count + i], moving).len;
+        clustering += values[view->partition_key_count + i].len;
     return partition > 0 && partition <= MODEL_KEY_LEN_MAX && clustering <= MODEL_KEY_LEN_MAX;
 }
 
@@ -166,25 +171,13 @@ static bool is_key_within_limits(const struct change *c, struct base_slice movin
  * one. */
 static int find_view_key(struct change *c, struct base_slice moving, struct place *out)
 {
-    const struct model_table *view = c->view;
-    struct base_buf pk, pkey;
-    *out = (struct place){.exists = modeli_view_selects_row(view->view, c->w->table, c->keys) &&
-                                    is_key_within_limits(c, moving)};
-    if (!out->exists)
-        return BASE_OK;
-    struct base_slice *values =
-        base_arena_alloc(c->arena, view->partition_key_count * sizeof *values);
+    const struct base_slice *values = list_key_values(c, moving);
+    *out = (struct place){0};
     if (!values)
         return report_no_memory(c);
-    for (size_t i = 0; i < view->partition_key_count; i++)
-        values[i] = get_key_value(c, &view->columns[i], moving);
-    base_buf_init_in_arena(&pk, c->arena, MODEL_KEY_LEN_MAX);
-    base_buf_init_in_arena(&pkey, c->arena, MODEL_PKEY_LEN_MAX);
-    int rc = model_pk_compose(values, view->partition_key_count, &pk, c->err);
-    if (rc == BASE_OK && model_pkey_put(base_buf_view(&pk), &pkey) != BASE_OK)
-        rc = report_no_memory(c);
-    out->pkey = base_buf_view(&pkey);
-    return rc == BASE_OK ? put_clustering(c, moving, out) : rc;
+    out->exists = modeli_view_selects_row(c->view->view, c->w->table, c->keys) &&
+                  is_key_within_limits(c->view, values);
+    return out->exists ? encode_key(c, c->view, values, out) : BASE_OK;
 }
 
 /* Like find_view_key, but spells the clustering values as `version` of the row does. */
@@ -256,11 +249,8 @@ static int64_t get_removal_time(const struct change *c)
 /* Returns whether the cell was written before its column was dropped and added again. */
 static bool is_dropped_cell(const struct change *c, const struct model_cell *cell)
 {
-    const struct model_table *table = c->w->table;
-    for (size_t i = 0; i < table->dropped_count; i++)
-        if (table->drop_filters[i].id == cell->column)
-            return cell->ts <= table->drop_filters[i].ts_max;
-    return false;
+    const struct model_dropped_column *drop = model_table_find_dropped(c->w->table, cell->column);
+    return drop && cell->ts <= drop->dropped_us;
 }
 
 /* Finds the moving column's cell in an encoded row. Returns false if there is none. */
@@ -356,15 +346,13 @@ static int put_view_row(struct change *c, const struct place *to, const struct m
     struct written_cursor *written = open_written_cursors(c);
     if (!written)
         return report_no_memory(c);
-    bool live = !place && (head.flags & MODEL_ROW_LIVENESS);
-    int64_t row_ts = place ? place->ts : c->input->after.len ? head.row_ts : c->input->deletion.ts;
-    int rc = model_row_begin(&row, out, row_ts);
-    if (rc == BASE_OK && live)
-        rc = model_row_put_liveness(&row, head.ttl, head.expires_s);
-    if (rc == BASE_OK)
-        rc = model_row_put_deletion(&row, c->input->deletion);
-    if (rc == BASE_OK)
-        rc = model_row_put_originals(&row, to->originals);
+    struct model_row header = head;
+    header.row_ts = c->input->after.len ? head.row_ts : c->input->deletion.ts;
+    if (place)
+        header = (struct model_row){.row_ts = place->ts};
+    header.deletion = c->input->deletion;
+    header.originals = to->originals;
+    int rc = model_row_begin_like(&row, out, &header);
     if (rc == BASE_OK && place)
         rc = model_row_put_cell(&row, place);
     struct model_cells it = model_cells_begin(&head);
@@ -378,9 +366,7 @@ static int put_view_row(struct change *c, const struct place *to, const struct m
         return report_corrupt(c);
     if (rc == BASE_OK)
         model_row_end(&row);
-    return rc == BASE_OK ? rc
-                         : base_err_set(c->err, rc, "build a materialized view row: %s",
-                                        base_err_describe(rc));
+    return base_err_explain(c->err, rc, "build a materialized view row");
 }
 
 /* Appends a mutation that writes the encoded `row` under the view key `at`. Does nothing if `row`
@@ -484,18 +470,11 @@ static int remove_stale_row(struct change *c, struct base_slice version,
                                      .ts = ts,
                                      .path = order,
                                      .local_s = get_removal_time(c)};
-    base_buf_init(&out, 256 + MODEL_CKEY_LEN_MAX);
-    int rc = model_row_begin(&row, &out, ts);
-    if (rc == BASE_OK)
-        rc = model_row_put_cell(&row, &place);
-    if (rc == BASE_OK) {
-        model_row_end(&row);
-        rc = put_mutation(c, &old, base_buf_view(&out));
-    } else {
-        rc = report_no_memory(c);
-    }
-    base_buf_fini(&out);
-    return rc;
+    base_buf_init_in_arena(&out, c->arena, 256 + MODEL_CKEY_LEN_MAX);
+    if (model_row_begin(&row, &out, ts) != BASE_OK || model_row_put_cell(&row, &place) != BASE_OK)
+        return report_no_memory(c);
+    model_row_end(&row);
+    return put_mutation(c, &old, base_buf_view(&out));
 }
 
 /* Returns whether the view selects a column that the mutations wrote. */
@@ -515,18 +494,14 @@ static int find_current_view_key(struct change *c, struct model_cell *now, struc
                                  int64_t *ts, struct base_slice *order)
 {
     const bool has_cell = find_moving_cell(c, c->input->after, now);
-    int rc = BASE_OK;
     *at = (struct place){0};
     *order = (struct base_slice){0};
     if (has_cell && has_value(now))
-        rc = find_view_key(c, now->value, at);
+        BASE_TRY(find_view_key(c, now->value, at));
     /* without a cell, the row's deletion has superseded any earlier value */
     *ts = has_cell ? now->ts : c->input->deletion.ts;
-    if (rc == BASE_OK)
-        rc = encode_tie_breakers(c, has_cell ? now : NULL, order);
-    if (rc == BASE_OK && is_partitioned_by_spelling(c))
-        rc = rank_by_latest_write(c, ts, order);
-    return rc;
+    BASE_TRY(encode_tie_breakers(c, has_cell ? now : NULL, order));
+    return is_partitioned_by_spelling(c) ? rank_by_latest_write(c, ts, order) : BASE_OK;
 }
 
 /* Updates a view with a moving column. Removes the rows for superseded values of that column, then
@@ -648,17 +623,22 @@ int modeli_view_change(struct model_view_writer *w, const struct modeli_view_cha
     return rc;
 }
 
-int modeli_view_decode_key(const struct model_table *table, const struct model_view_row *row,
-                           struct base_arena *arena, struct base_slice **values,
-                           struct base_err *err)
+/* A view's key has all key columns of its base table, so the same mapping works with the roles of
+ * the two exchanged, and without a moving column. */
+int model_view_find_base_key(const struct model_table *table, const struct model_table *view,
+                             const struct model_view_row *row, struct base_arena *arena,
+                             struct model_view_row *out, struct base_err *err)
 {
-    struct model_view_writer w = {.table = table};
+    struct model_view_writer w = {.table = view};
     const struct modeli_view_change input = {
         .pkey = row->pkey, .ckey = row->ckey, .after = row->row};
-    struct change c = {.w = &w, .input = &input, .arena = arena, .err = err};
-    int rc = read_keys(&c);
-    *values = c.keys;
-    return rc;
+    struct change c = {.w = &w, .input = &input, .arena = arena, .view = table, .err = err};
+    struct place base = {0};
+    BASE_TRY(read_keys(&c));
+    const struct base_slice *values = list_key_values(&c, (struct base_slice){0});
+    BASE_TRY(values ? encode_key(&c, table, values, &base) : report_no_memory(&c));
+    *out = (struct model_view_row){.pkey = base.pkey, .ckey = base.ckey};
+    return BASE_OK;
 }
 
 int modeli_view_locate_row(struct model_view_writer *w, const struct modeli_view_change *input,

@@ -28,13 +28,6 @@ struct modeli_view_change {
 BASE_MUST int modeli_view_change(struct model_view_writer *w,
                                  const struct modeli_view_change *change, struct base_err *err);
 
-/* Sets *values to the partition key and clustering values of a row of `table`, in the order of its
- * columns. They are allocated in the arena or borrowed from the row. Returns CORRUPT or NOMEM on
- * failure. */
-BASE_MUST int modeli_view_decode_key(const struct model_table *table,
-                                     const struct model_view_row *row, struct base_arena *arena,
-                                     struct base_slice **values, struct base_err *err);
-
 /* Where a base row belongs in a view. */
 struct modeli_view_location {
     struct base_slice pkey, ckey; /* empty if the view has no row for it */

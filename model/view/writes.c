@@ -12,8 +12,6 @@
 #include "model/view/view.h"
 #include "model/view/view_private.h"
 
-#include <stdlib.h>
-
 /* Grouping mutations by partition. */
 
 /* Appends `mutation` to the entry for its partition in the hash table `slots`. A new entry is also
@@ -61,123 +59,54 @@ int model_view_find_partitions(const struct model_schema *schema, struct base_sl
     return BASE_OK;
 }
 
-/* The decoded mutations of one partition. */
-struct written {
-    struct base_arena arena;
-    struct base_slice pkey;
-    struct model_deletion deletion; /* partition deletion */
-    struct model_mutation_row_part *rows;
-    struct model_range_deletion *ranges;
-    size_t row_count, range_count;
-};
-
-/* Counts the rows and the range deletions in the mutations. */
-static int count_parts(struct base_slice mutations, size_t *rows, size_t *ranges)
+/* Decodes a sequence of mutations into an array in `arena`. */
+static int decode_mutations(struct base_arena *arena, struct base_slice mutations,
+                            struct model_mutation **all, size_t *count)
 {
     struct base_reader in = base_reader(mutations);
     struct model_mutation m;
-    *rows = *ranges = 0;
-    while (base_reader_left(&in)) {
+    for (*count = 0; base_reader_left(&in); ++*count)
         if (!model_mutation_decode(&in, &m))
             return BASE_E_CORRUPT;
-        *rows += m.row_count;
-        *ranges += m.range_count;
-    }
-    return BASE_OK;
-}
-
-static int compare_rows(const void *a, const void *b)
-{
-    return base_slice_compare(((const struct model_mutation_row_part *)a)->ckey,
-                              ((const struct model_mutation_row_part *)b)->ckey);
-}
-
-/* Decodes the mutations into *out, with the rows sorted by clustering key. */
-static int decode_mutations(struct base_slice mutations, struct written *out)
-{
-    size_t rows, ranges;
-    struct base_reader in = base_reader(mutations);
-    struct model_mutation m;
-    out->deletion = MODEL_DELETION_NONE;
-    BASE_TRY(count_parts(mutations, &rows, &ranges));
-    out->rows = base_arena_alloc(&out->arena, (rows + 1) * sizeof *out->rows);
-    out->ranges = base_arena_alloc(&out->arena, (ranges + 1) * sizeof *out->ranges);
-    if (!out->rows || !out->ranges)
-        return BASE_E_NOMEM;
-    while (base_reader_left(&in) && model_mutation_decode(&in, &m)) {
-        out->pkey = m.pkey;
-        out->deletion = model_deletion_max(out->deletion, m.deletion);
-        for (uint64_t i = 0; i < m.range_count; i++)
-            if (!model_mutation_next_range(&m.ranges, &out->ranges[out->range_count++]))
-                return BASE_E_CORRUPT;
-        for (uint64_t i = 0; i < m.row_count; i++) {
-            struct model_mutation_row_part *row = &out->rows[out->row_count++];
-            if (!model_mutation_next_row(&m.rows, &row->ckey, &row->row))
-                return BASE_E_CORRUPT;
-        }
-    }
-    if (out->row_count > 1)
-        qsort(out->rows, out->row_count, sizeof *out->rows, compare_rows);
-    return BASE_OK;
-}
-
-/* Computes the clustering slices to read before the mutations are applied. */
-
-static int find_slices(struct base_arena *arena, struct base_slice mutations,
-                       struct model_slices *out)
-{
-    struct base_reader in = base_reader(mutations);
-    struct model_mutation m;
-    size_t count = 0;
-    for (; base_reader_left(&in); count++)
-        if (!model_mutation_decode(&in, &m))
-            return BASE_E_CORRUPT;
-    struct model_mutation *all = base_arena_alloc(arena, (count + 1) * sizeof *all);
-    if (!all)
+    if (!(*all = base_arena_alloc(arena, *count * sizeof **all)))
         return BASE_E_NOMEM;
     in = base_reader(mutations);
-    for (size_t i = 0; i < count; i++)
-        if (!model_mutation_decode(&in, &all[i]))
+    for (size_t i = 0; i < *count; i++)
+        if (!model_mutation_decode(&in, &(*all)[i]))
             return BASE_E_CORRUPT;
-    return model_overwrite_find_slices(all, count, arena, out);
+    return BASE_OK;
 }
 
 int model_view_prepare_read(struct base_arena *arena, const struct model_view_partition *partition,
                             struct model_read *cmd)
 {
+    struct model_mutation *all;
+    size_t count;
     cmd->table_id = partition->table->id;
     cmd->pkey = partition->pkey;
     cmd->now_s = MODELI_VIEW_READ_TIME_S;
-    return find_slices(arena, base_buf_view(&partition->mutations), &cmd->slices);
+    BASE_TRY(decode_mutations(arena, base_buf_view(&partition->mutations), &all, &count));
+    return model_overwrite_find_slices(all, count, arena, &cmd->slices);
 }
 
 /* The state of merging a partition's old rows with the write. */
 
 struct walk {
     struct model_view_writer *w;
-    struct written written;
+    struct base_slice pkey;
+    struct model_mutation_parts written;
     struct model_marker *markers; /* bounds of the mutations' range deletions */
     /* `marker_at` and `row_at` index the next marker and the next written row. */
     size_t marker_count, marker_at, row_at;
     struct model_source *before; /* iterator over the old rows */
     /* the header of the old partition; its key is empty if there is none */
     struct model_partition partition;
-    struct model_item item;                   /* the next item from `before` */
+    struct model_item item;                   /* the next item from `before`; initially END */
     struct model_deletion old_range_deletion; /* the existing range deletion that covers `item` */
     struct base_buf after;                    /* the current row after the write */
     struct base_slice *versions;              /* scratch array for the versions of one row */
     struct base_err *err;
 };
-
-/* Reads the next old row or range tombstone marker into walk->item. */
-static int read_next_old_item(struct walk *walk)
-{
-    if (walk->partition.pkey.len == 0) {
-        walk->item = (struct model_item){.kind = MODEL_ITEM_END};
-        return BASE_OK;
-    }
-    return walk->before->ops->next(walk->before, &walk->item, walk->err);
-}
 
 /* Returns the partition or range deletion in the mutations that covers `ckey`. Keys must be passed
  * in ascending order. */
@@ -212,6 +141,7 @@ static int update_views_for_row(struct walk *walk, struct base_slice ckey, struc
     if (n == 1 && model_deletion_is_none(new_deletion))
         return BASE_OK; /* the row was read but the write does not affect it */
     first = before.len == 0;
+    BASE_ASSERT(n <= walk->written.row_count + 1);
     base_buf_reset(&walk->after);
     int rc = n > first ? model_row_merge(walk->versions + first, n - first, covering, &walk->after)
                        : BASE_OK;
@@ -221,7 +151,7 @@ static int update_views_for_row(struct walk *walk, struct base_slice ckey, struc
     if (rc != BASE_OK)
         return base_err_set(walk->err, rc, "update materialized views for a row of table %.*s: %s",
                             BASE_SLICE_ARG(walk->w->table->name), base_err_describe(rc));
-    const struct modeli_view_change change = {.pkey = walk->written.pkey,
+    const struct modeli_view_change change = {.pkey = walk->pkey,
                                               .ckey = ckey,
                                               .before = before,
                                               .after = base_buf_view(&walk->after),
@@ -236,28 +166,42 @@ static int update_views_for_row(struct walk *walk, struct base_slice ckey, struc
 /* Calls update_views_for_row() for every row that is old, written or both, in clustering order. */
 static int walk_rows(struct walk *walk)
 {
-    BASE_TRY(read_next_old_item(walk));
-    int rc = BASE_OK;
-    while (rc == BASE_OK) {
-        const struct written *w = &walk->written;
+    const struct model_mutation_parts *w = &walk->written;
+    BASE_TRY(walk->before->ops->partition(walk->before, &walk->partition, walk->err));
+    if (walk->partition.pkey.len == 0)
+        walk->partition.deletion = MODEL_DELETION_NONE;
+    else
+        BASE_TRY(walk->before->ops->next(walk->before, &walk->item, walk->err));
+    for (;;) {
         bool old = walk->item.kind != MODEL_ITEM_END, more = walk->row_at < w->row_count;
         if (!old && !more)
-            break;
-        int order = !old    ? 1
-                    : !more ? -1
-                            : base_slice_compare(walk->item.ckey, w->rows[walk->row_at].ckey);
-        if (order > 0) {
-            rc = update_views_for_row(walk, w->rows[walk->row_at].ckey, (struct base_slice){0});
+            return BASE_OK;
+        if (!old || (more && base_slice_compare(walk->item.ckey, w->rows[walk->row_at].ckey) > 0)) {
+            BASE_TRY(
+                update_views_for_row(walk, w->rows[walk->row_at].ckey, (struct base_slice){0}));
             continue;
         }
         if (walk->item.kind == MODEL_ITEM_MARKER)
             walk->old_range_deletion = walk->item.after;
         else
-            rc = update_views_for_row(walk, walk->item.ckey, walk->item.row);
-        if (rc == BASE_OK)
-            rc = read_next_old_item(walk);
+            BASE_TRY(update_views_for_row(walk, walk->item.ckey, walk->item.row));
+        BASE_TRY(walk->before->ops->next(walk->before, &walk->item, walk->err));
     }
-    return rc;
+}
+
+/* Decodes the write into the walk, whose arrays are allocated in `arena`. */
+static int prepare_walk(struct walk *walk, struct base_slice mutations, struct base_arena *arena)
+{
+    struct model_mutation_parts *written = &walk->written;
+    struct model_mutation *all;
+    size_t count;
+    BASE_TRY(decode_mutations(arena, mutations, &all, &count));
+    walk->pkey = count ? all->pkey : (struct base_slice){0};
+    BASE_TRY(model_mutation_list_parts(all, count, arena, written));
+    BASE_TRY(model_markers_normalize(arena, written->ranges, written->range_count, &walk->markers,
+                                     &walk->marker_count));
+    walk->versions = base_arena_alloc(arena, (written->row_count + 1) * sizeof *walk->versions);
+    return walk->versions ? BASE_OK : BASE_E_NOMEM;
 }
 
 int model_view_update(struct model_view_writer *w, struct base_slice mutations,
@@ -265,27 +209,15 @@ int model_view_update(struct model_view_writer *w, struct base_slice mutations,
 {
     struct walk walk = {
         .w = w, .before = before, .old_range_deletion = MODEL_DELETION_NONE, .err = err};
-    base_arena_init(&walk.written.arena);
+    struct base_arena arena;
+    base_arena_init(&arena);
     base_buf_init(&walk.after, w->out->len_max);
-    int rc = decode_mutations(mutations, &walk.written);
-    if (rc == BASE_OK)
-        rc = model_markers_normalize(&walk.written.arena, walk.written.ranges,
-                                     walk.written.range_count, &walk.markers, &walk.marker_count);
-    if (rc == BASE_OK) {
-        walk.versions = base_arena_alloc(&walk.written.arena,
-                                         (walk.written.row_count + 1) * sizeof *walk.versions);
-        rc = walk.versions ? BASE_OK : BASE_E_NOMEM;
-    }
-    if (rc != BASE_OK)
-        (void)base_err_set(err, rc, "update materialized views: %s", base_err_describe(rc));
-    if (rc == BASE_OK)
-        rc = before->ops->partition(before, &walk.partition, err);
-    if (rc == BASE_OK && walk.partition.pkey.len == 0)
-        walk.partition.deletion = MODEL_DELETION_NONE;
+    int rc = prepare_walk(&walk, mutations, &arena);
+    base_err_explain(err, rc, "update materialized views");
     if (rc == BASE_OK)
         rc = walk_rows(&walk);
     base_buf_fini(&walk.after);
-    base_arena_fini(&walk.written.arena);
+    base_arena_fini(&arena);
     return rc;
 }
 
