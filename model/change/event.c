@@ -158,6 +158,7 @@ static bool take_event(struct model_events *events, struct model_event *event)
         rest->static_row = (struct base_slice){0};
         return split_row(events, base_slice(static_ckey, 1), row, event);
     }
+    BASE_ASSERT(rest->row_count > 0);
     rest->row_count--;
     return model_mutation_next_row(&rest->rows, &ckey, &row) && split_row(events, ckey, row, event);
 }

@@ -156,8 +156,7 @@ static void put_bound(struct formatter *f, struct base_slice bound, bool is_star
     static const char *const methods[2][2] = {{"EXCL_END_BOUND", "INCL_END_BOUND"},
                                               {"EXCL_START_BOUND", "INCL_START_BOUND"}};
     base_json_open_object(&f->json, is_start ? "_range_start" : "_range_end");
-    base_json_string(&f->json, "method",
-                     base_slice_str(methods[is_start][is_inclusive(bound, is_start)]));
+    base_json_str(&f->json, "method", methods[is_start][is_inclusive(bound, is_start)]);
     base_json_open_array(&f->json, "values");
     put_clustering(f, bound, (struct base_slice){0}, put_bound_component);
     base_json_close_array(&f->json);
@@ -186,11 +185,6 @@ static bool next_cell(struct column_cells *cells, struct model_cell *cell)
     return false;
 }
 
-static bool is_live(const struct model_cell *cell)
-{
-    return !(cell->flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION));
-}
-
 /* Writes the members that say when a live cell or a row marker was written and when it expires. */
 static void put_lifetime(struct formatter *f, const struct model_cell *cell)
 {
@@ -214,11 +208,10 @@ static void put_bytes(struct formatter *f, const struct model_type *type, struct
 
 static void put_deletion_ts(struct formatter *f, int64_t ts)
 {
-    base_json_key(&f->json, "deletion_ts");
     if (ts == MODEL_TS_NONE)
-        base_json_null(&f->json, NULL);
+        base_json_null(&f->json, "deletion_ts");
     else
-        base_json_i64(&f->json, NULL, ts);
+        base_json_i64(&f->json, "deletion_ts", ts);
 }
 
 /* Writes the members that follow the value in Debezium's representation of a column. */
@@ -272,14 +265,14 @@ static void put_element(struct formatter *f, const struct model_type *type,
     base_json_key(&f->json, "key");
     put_value(f, key_type, key);
     base_json_key(&f->json, "value");
-    if (is_live(cell))
+    if (model_cell_is_live(cell))
         put_value(f, value_type, type->kind == MODEL_TYPE_SET ? key : cell->value);
     else
         base_json_null(&f->json, NULL);
-    put_deletion_ts(f, is_live(cell) ? MODEL_TS_NONE : cell->ts);
-    if (is_live(cell))
+    put_deletion_ts(f, model_cell_is_live(cell) ? MODEL_TS_NONE : cell->ts);
+    if (model_cell_is_live(cell))
         put_lifetime(f, cell);
-    if (is_live(cell) && type->kind != MODEL_TYPE_SET)
+    if (model_cell_is_live(cell) && type->kind != MODEL_TYPE_SET)
         put_bytes(f, value_type, cell->value);
     base_json_hex(&f->json, "position", cell->path);
     base_json_close_object(&f->json);
@@ -304,8 +297,7 @@ static void put_collection(struct formatter *f, struct column_cells cells)
     base_buf_reset(&f->value);
     check(f, model_cell_assembler_begin(&assembler, cells.column->type, &f->value, NULL));
     while (f->rc == BASE_OK && next_cell(&cells, &cell))
-        if (!(cell.flags & MODEL_CELL_COMPLEX_DELETION))
-            check(f, model_cell_assembler_add(&assembler, &cell, NULL));
+        check(f, model_cell_assembler_add(&assembler, &cell, NULL));
     if (f->rc == BASE_OK && check(f, model_cell_assembler_end(&assembler, &is_null, NULL)) &&
         !is_null)
         put_value(f, cells.column->type, base_buf_view(&f->value));
@@ -316,7 +308,7 @@ static void put_collection(struct formatter *f, struct column_cells cells)
 /* Returns the timestamp at which the whole column is deleted, given its first cell. */
 static int64_t get_column_deletion_ts(const struct model_cell *first)
 {
-    return is_live(first) || first->path.len ? MODEL_TS_NONE : first->ts;
+    return model_cell_is_live(first) || first->path.len ? MODEL_TS_NONE : first->ts;
 }
 
 /* Writes the value that the event's own cells give the column. */
@@ -326,7 +318,7 @@ static void put_written_value(struct formatter *f, struct column_cells cells,
     int64_t total;
     if (model_type_is_multicell(cells.column->type)) {
         put_collection(f, cells);
-    } else if (!is_live(first)) {
+    } else if (!model_cell_is_live(first)) {
         base_json_null(&f->json, NULL);
     } else if (first->flags & MODEL_CELL_COUNTER) {
         check_decoded(f, model_counter_total(first->value, &total));
@@ -370,20 +362,12 @@ static void put_detailed_column(struct formatter *f, struct column_cells cells,
     base_json_key(&f->json, "value");
     put_written_value(f, cells, first);
     put_column_state(f, get_column_deletion_ts(first));
-    if (is_live(first) && !first->path.len) {
+    if (model_cell_is_live(first) && !first->path.len) {
         put_lifetime(f, first);
         put_bytes(f, cells.column->type, first->value);
     }
     put_parts(f, cells, first);
     base_json_close_object(&f->json);
-}
-
-static int64_t get_dropped_ts(const struct model_table *table, uint32_t column)
-{
-    for (size_t i = 0; i < table->dropped_count; i++)
-        if (table->dropped[i].id == column)
-            return table->dropped[i].dropped_us;
-    return MODEL_TS_NONE;
 }
 
 /* Writes a member for each column of which the event has a visible cell. */
@@ -396,7 +380,8 @@ static void put_columns(struct formatter *f, put_column_fn *put)
         if (cell.column == previous)
             continue;
         previous = cell.column;
-        const int64_t dropped_ts = get_dropped_ts(f->table, cell.column),
+        const struct model_dropped_column *drop = model_table_find_dropped(f->table, cell.column);
+        const int64_t dropped_ts = drop ? drop->dropped_us : MODEL_TS_NONE,
                       deleted_ts = f->event->deleted_ts;
         const struct column_cells cells = {model_table_column_by_id(f->table, cell.column), before,
                                            dropped_ts > deleted_ts ? dropped_ts : deleted_ts};

@@ -23,11 +23,6 @@ static bool parse_numbers(struct parser *p, const struct model_numbers **out)
     return (*out = model_numbers_pool_parse(&p->pool, &p->in, p->row_count)) != NULL;
 }
 
-static bool parse_strings(struct parser *p, struct model_strings *out)
-{
-    return model_strings_parse(&p->in, p->row_count, &p->pool, out);
-}
-
 static bool parse_times(struct parser *p, struct model_columnar_times *out)
 {
     const struct model_numbers **vectors[] = {&out->ts, &out->ttl, &out->local_s};
@@ -58,7 +53,7 @@ static bool are_forms_valid(const struct model_numbers *forms, size_t row_count)
 {
     const uint64_t complex =
         MODEL_CELL_PATH | MODEL_CELL_PATH_ORIGINAL | MODEL_CELL_COMPLEX_DELETION;
-    for (size_t i = 0; i < (model_numbers_is_constant(forms) ? 1 : row_count); i++) {
+    for (size_t i = 0; i < (forms->is_constant ? 1 : row_count); i++) {
         const uint64_t form = model_numbers_get(forms, i);
         if (form > MODEL_COLUMNAR_ENCODED || form & complex)
             return false;
@@ -90,7 +85,7 @@ static bool parse_column(struct parser *p, const struct model_columnar *b,
     if (!parse_times(p, &column->times))
         return false;
     column->values_at = (uint32_t)(p->in.p - b->bytes.data);
-    if (!parse_strings(p, &column->values))
+    if (!model_strings_parse(&p->in, p->row_count, &p->pool, &column->values))
         return false;
     column->end_at = (uint32_t)(p->in.p - b->bytes.data);
     return true;
@@ -99,9 +94,10 @@ static bool parse_column(struct parser *p, const struct model_columnar *b,
 static bool parse_vectors(struct parser *p, struct model_columnar *b)
 {
     if (!parse_summary(&p->in, &b->summary) || !base_get_bytes(&p->in, &b->ckey_prefix) ||
-        !parse_strings(p, &b->ckeys) ||
+        !model_strings_parse(&p->in, p->row_count, &p->pool, &b->ckeys) ||
         b->ckey_prefix.len + b->ckeys.len_max >= MODEL_CKEY_LEN_MAX ||
-        !parse_numbers(p, &b->flags) || !parse_times(p, &b->times) || !parse_strings(p, &b->extras))
+        !parse_numbers(p, &b->flags) || !parse_times(p, &b->times) ||
+        !model_strings_parse(&p->in, p->row_count, &p->pool, &b->extras))
         return false;
     b->row_len_max = (size_t)HEADER_LEN_MAX + b->extras.len_max + MODEL_COLUMNAR_PADDING;
     b->is_uniform = true;
@@ -421,7 +417,7 @@ int model_columnar_decode_column(const struct model_columnar_column *column, uin
     }
     const struct model_numbers *forms = column->forms;
     BASE_TRY(model_strings_decode(&column->values, begin, end, out, scratch));
-    if (model_numbers_is_constant(forms) && forms->base != MODEL_COLUMNAR_ENCODED &&
+    if (forms->is_constant && forms->base != MODEL_COLUMNAR_ENCODED &&
         model_columnar_has_value(forms->base))
         return BASE_OK;
     for (uint32_t i = begin; i < end; i++) {
@@ -457,7 +453,7 @@ bool model_columnar_summarize(struct base_slice encoded, struct model_columnar_s
         }
         if (model_cells_next_slow(&it, &cell) <= 0)
             return false;
-        if (cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION))
+        if (!model_cell_is_live(&cell))
             s->flags |= MODEL_COLUMNAR_HAS_TOMBSTONES;
         else
             is_live = true;

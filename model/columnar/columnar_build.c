@@ -54,20 +54,19 @@ static inline void set_time(struct builder *b, enum time_kind kind, size_t i, ui
 /* Appends the forms, times and strings that have been collected, and resets the times. */
 static int put_vectors(struct builder *b)
 {
-    int rc = model_numbers_put(b->out, b->forms, b->count);
+    BASE_TRY(model_numbers_put(b->out, b->forms, b->count));
     b->numbers_count++;
-    if (rc == BASE_OK)
-        rc = base_buf_put_u8(b->out, (uint8_t)b->time_mask);
+    BASE_TRY(base_buf_put_u8(b->out, (uint8_t)b->time_mask));
     for (size_t kind = 0; kind < TIME_KINDS; kind++) {
-        if (rc == BASE_OK && b->time_mask >> kind & 1) {
+        if (b->time_mask >> kind & 1) {
             model_numbers_fill_gaps(b->times[kind], b->has_time[kind], b->count);
-            rc = model_numbers_put(b->out, b->times[kind], b->count);
+            BASE_TRY(model_numbers_put(b->out, b->times[kind], b->count));
             b->numbers_count++;
         }
         memset(b->has_time[kind], 0, b->count);
     }
     b->time_mask = 0;
-    return rc == BASE_OK ? model_strings_put(b->out, b->strings, b->count, &b->numbers_count) : rc;
+    return model_strings_put(b->out, b->strings, b->count, &b->numbers_count);
 }
 
 /* Keys and headers. */
@@ -300,12 +299,10 @@ static bool get_emptied_forms(const struct model_columnar_column *column, size_t
     return true;
 }
 
-/* Appends the bytes of `b` from *copied up to `end`, and continues at `resume`. */
-static int copy_part(const struct model_columnar *b, size_t *copied, size_t end, size_t resume,
-                     struct base_buf *out)
+/* Appends the bytes [begin, end) of `b`. */
+static int copy_part(const struct model_columnar *b, size_t begin, size_t end, struct base_buf *out)
 {
-    const size_t begin = *copied;
-    *copied = resume;
+    BASE_ASSERT(begin <= end);
     return base_buf_put(out, b->bytes.data + begin, end - begin);
 }
 
@@ -317,27 +314,22 @@ int model_columnar_project(const struct model_columnar *b, const uint32_t *ids, 
     const size_t start = out->len;
     size_t copied = 0, numbers_count = base_get_le16(b->bytes.data + 4);
     uint64_t forms[ROWS_MAX];
-    int rc = BASE_OK;
-    for (size_t k = 0; rc == BASE_OK && k < b->column_count; k++) {
+    for (size_t k = 0; k < b->column_count; k++) {
         const struct model_columnar_column *column = &b->columns[k];
         /* A constant vector has the same encoding for any number of elements. */
-        const size_t form_count = model_numbers_is_constant(column->forms) ? 1 : b->row_count;
+        const size_t form_count = column->forms->is_constant ? 1 : b->row_count;
         while (ids < ids_end && *ids < column->id)
             ids++;
         if ((ids < ids_end && *ids == column->id) || !get_emptied_forms(column, form_count, forms))
             continue;
-        rc = copy_part(b, &copied, column->forms_at, column->times_at, out);
-        if (rc == BASE_OK)
-            rc = model_numbers_put(out, forms, form_count);
-        if (rc == BASE_OK)
-            rc = copy_part(b, &copied, column->values_at, column->end_at, out);
-        if (rc == BASE_OK)
-            rc = base_buf_put(out, no_values, sizeof no_values);
+        BASE_TRY(copy_part(b, copied, column->forms_at, out));
+        BASE_TRY(model_numbers_put(out, forms, form_count));
+        BASE_TRY(copy_part(b, column->times_at, column->values_at, out));
+        BASE_TRY(base_buf_put(out, no_values, sizeof no_values));
+        copied = column->end_at;
         numbers_count -= model_strings_count_numbers(&column->values);
     }
-    if (rc == BASE_OK)
-        rc = copy_part(b, &copied, b->bytes.len, b->bytes.len, out);
-    if (rc == BASE_OK)
-        base_put_le16(out->data + start + 4, (uint16_t)numbers_count);
-    return rc;
+    BASE_TRY(copy_part(b, copied, b->bytes.len, out));
+    base_put_le16(out->data + start + 4, (uint16_t)numbers_count);
+    return BASE_OK;
 }

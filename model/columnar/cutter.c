@@ -47,9 +47,8 @@ bool model_cutter_may_begin(struct model_cutter *c, struct base_slice encoded)
 
 int model_cutter_add(struct model_cutter *c, const struct model_item *row)
 {
-    int rc = base_array_reserve((void **)&c->rows, &c->cap, c->count + 1, sizeof *c->rows);
-    if (rc != BASE_OK || (rc = base_buf_reserve(&c->bytes, row->ckey.len + row->row.len)))
-        return rc;
+    BASE_TRY(base_array_reserve((void **)&c->rows, &c->cap, c->count + 1, sizeof *c->rows));
+    BASE_TRY(base_buf_reserve(&c->bytes, row->ckey.len + row->row.len));
     uint8_t *end = c->bytes.data + c->bytes.len;
     memcpy(end, row->ckey.data, row->ckey.len);
     memcpy(end + row->ckey.len, row->row.data, row->row.len);
@@ -139,6 +138,7 @@ int model_cutter_cut(struct model_cutter *c, bool has_ended, struct base_buf *bl
         row->row.data = p + row->ckey.len;
         p += row->ckey.len + row->row.len;
     }
+    BASE_ASSERT(p == c->bytes.data + c->bytes.len);
     base_buf_reset(block);
     *count = c->count;
     if (is_too_short(c))

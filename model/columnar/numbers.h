@@ -39,11 +39,6 @@ static inline uint64_t model_numbers_get(const struct model_numbers *v, size_t i
     return v->base + v->slope * i + v->factor * residual;
 }
 
-static inline bool model_numbers_is_constant(const struct model_numbers *v)
-{
-    return v->is_constant;
-}
-
 /* Sets *span so that every number is v->base plus at most *span, modulo 2^64. Returns false if the
  * vector has a slope or the span does not fit into 64 bits. */
 static inline bool model_numbers_get_span(const struct model_numbers *v, uint64_t *span)

@@ -173,8 +173,7 @@ int model_strings_decode(const struct model_strings *vector, size_t begin, size_
     BASE_TRY(base_buf_reserve(scratch, (end - begin) * v.len_max + MODEL_COLUMNAR_PADDING));
     uint8_t *p = scratch->data;
     if (v.encoding == MODEL_STRINGS_DECIMAL && v.len_max == sizeof(double) &&
-        model_numbers_is_constant(&numbers[1]) && numbers[1].base == 0 &&
-        !model_numbers_is_constant(&numbers[0])) {
+        numbers[1].is_constant && numbers[1].base == 0 && !numbers[0].is_constant) {
         decode_exact_doubles(numbers[0], v.exponent, begin, end, p, out);
         return BASE_OK;
     }
@@ -220,7 +219,7 @@ static double get_quotient(const struct model_strings *v, int64_t integer)
 bool model_strings_get_real_bounds(const struct model_strings *v, double *least, double *greatest)
 {
     uint64_t span;
-    if (v->encoding != MODEL_STRINGS_DECIMAL || !model_numbers_is_constant(&v->numbers[1]) ||
+    if (v->encoding != MODEL_STRINGS_DECIMAL || !v->numbers[1].is_constant ||
         v->numbers[1].base != 0 || !model_numbers_get_span(v->numbers, &span))
         return false;
     const int64_t first = (int64_t)v->numbers->base, last = (int64_t)(v->numbers->base + span);

@@ -83,13 +83,11 @@ static int put_dictionary(struct base_buf *out, const struct input *in, size_t *
     }
     if (entry_count == 0)
         return BASE_OK;
-    int rc = base_buf_put_u8(out, MODEL_STRINGS_DICTIONARY);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, entry_count);
-    if (rc == BASE_OK)
-        rc = put_concatenation(out, entries, entry_count);
+    BASE_TRY(base_buf_put_u8(out, MODEL_STRINGS_DICTIONARY));
+    BASE_TRY(base_buf_put_varint(out, entry_count));
+    BASE_TRY(put_concatenation(out, entries, entry_count));
     *numbers_count = 2;
-    return rc == BASE_OK ? put_present_numbers(out, in, codes) : rc;
+    return put_present_numbers(out, in, codes);
 }
 
 /* FIXED. */
@@ -172,21 +170,18 @@ static int put_fixed(struct base_buf *out, const struct input *in, size_t *numbe
     for (size_t k = 0; k < lane_count; k++)
         memset(common + lanes[2 * k], 0, lanes[2 * k + 1]);
     const size_t start = out->len;
-    int rc = base_buf_put_u8(out, MODEL_STRINGS_FIXED);
-    if (rc == BASE_OK)
-        rc = base_buf_put_bytes(out, base_slice(common, in->first.len));
-    if (rc == BASE_OK)
-        rc = base_buf_put_u8(out, (uint8_t)lane_count);
-    if (rc == BASE_OK)
-        rc = base_buf_put(out, lanes, 2 * lane_count);
-    for (size_t k = 0; rc == BASE_OK && k < lane_count; k++)
-        rc = put_lane(out, in, lanes[2 * k], lanes[2 * k + 1]);
+    BASE_TRY(base_buf_put_u8(out, MODEL_STRINGS_FIXED));
+    BASE_TRY(base_buf_put_bytes(out, base_slice(common, in->first.len)));
+    BASE_TRY(base_buf_put_u8(out, (uint8_t)lane_count));
+    BASE_TRY(base_buf_put(out, lanes, 2 * lane_count));
+    for (size_t k = 0; k < lane_count; k++)
+        BASE_TRY(put_lane(out, in, lanes[2 * k], lanes[2 * k + 1]));
     /* Packing hides repetitions, such as those of a UUID at the start of consecutive keys. */
     if (lane_count > 1 && out->len - start > 2 * MATCH_LEN * in->count + sizeof common &&
         out->len - start > estimate_compressed_len(in))
         out->len = start;
     *numbers_count = lane_count;
-    return rc;
+    return BASE_OK;
 }
 
 /* DECIMAL. */
@@ -258,11 +253,10 @@ static int put_decimal(struct base_buf *out, const struct input *in, size_t *num
         corrections[i] = (uint64_t)get_correction(in->strings[i], integers[i], exponent);
     }
     const uint8_t header[] = {MODEL_STRINGS_DECIMAL, (uint8_t)len, (uint8_t)exponent};
-    int rc = base_buf_put(out, header, sizeof header);
-    if (rc == BASE_OK)
-        rc = put_present_numbers(out, in, integers);
+    BASE_TRY(base_buf_put(out, header, sizeof header));
+    BASE_TRY(put_present_numbers(out, in, integers));
     *numbers_count = 2;
-    return rc == BASE_OK ? put_present_numbers(out, in, corrections) : rc;
+    return put_present_numbers(out, in, corrections);
 }
 
 /* Choosing. */
@@ -307,6 +301,7 @@ int model_strings_put(struct base_buf *out, const struct base_slice *strings, si
         }
         out->len = start + best_len;
     }
+    BASE_ASSERT(best_len > 0); /* PLAIN always applies */
     *numbers_count += best_numbers_count;
     return BASE_OK;
 }

@@ -45,26 +45,23 @@ static int put_clustering_value(const struct model_column *column, struct base_s
     struct base_reader in = base_reader(ckey);
     const size_t start = out->len;
     int64_t integer;
-    int rc = BASE_OK;
     if (column->position == 0 &&
         model_ckey_first_integer(column->type, column->descending, ckey, &integer)) {
         const size_t len = column->type->kind == MODEL_TYPE_INT ? sizeof(int32_t) : sizeof integer;
-        if ((rc = base_buf_reserve(out, sizeof integer)) != BASE_OK)
-            return rc;
+        BASE_TRY(base_buf_reserve(out, sizeof integer));
         base_put_be64(out->data + start, (uint64_t)integer << (64 - 8 * len));
         out->len += len;
         return BASE_OK;
     }
-    for (const struct model_column *c = column - column->position; rc == BASE_OK && c <= column;
-         c++) {
+    for (const struct model_column *c = column - column->position; c <= column; c++) {
         uint8_t position;
         bool empty;
         out->len = start;
-        rc = model_ckey_get(c->type, c->descending, &in, out, &empty, &position, NULL);
-        if (rc == BASE_OK && position)
-            rc = BASE_E_CORRUPT;
+        BASE_TRY(model_ckey_get(c->type, c->descending, &in, out, &empty, &position, NULL));
+        if (position)
+            return BASE_E_CORRUPT;
     }
-    return rc;
+    return BASE_OK;
 }
 
 static int decode_clustering(struct model_vectors *v, const struct model_column *column,
@@ -72,16 +69,16 @@ static int decode_clustering(struct model_vectors *v, const struct model_column 
 {
     base_buf_reset(&out->scratch);
     BASE_TRY(base_buf_reserve(&out->scratch, 1)); /* an empty value must not look like null */
-    int rc = BASE_OK;
-    for (uint32_t i = 0; rc == BASE_OK && i < v->count; i++) {
+    for (uint32_t i = 0; i < v->count; i++) {
         const size_t start = out->scratch.len;
-        rc = put_clustering_value(column, model_vectors_get_ckey(v, v->rows[i]), &out->scratch);
+        BASE_TRY(
+            put_clustering_value(column, model_vectors_get_ckey(v, v->rows[i]), &out->scratch));
         out->values[v->rows[i]].len = out->scratch.len - start;
     }
     const uint8_t *p = out->scratch.data; /* the buffer no longer moves */
-    for (uint32_t i = 0; rc == BASE_OK && i < v->count; p += out->values[v->rows[i++]].len)
+    for (uint32_t i = 0; i < v->count; p += out->values[v->rows[i++]].len)
         out->values[v->rows[i]].data = p;
-    return rc;
+    return BASE_OK;
 }
 
 static int decode(struct model_vectors *v, const struct model_column *column,
@@ -192,8 +189,8 @@ static bool select_by_bounds(struct model_vectors *v, const struct model_predica
         const int order = compare_bounds(&column->values, operand);
         if (order == 0)
             return false;
-        const bool is_full = model_numbers_is_constant(column->forms) &&
-                             model_columnar_has_value(column->forms->base);
+        const bool is_full =
+            column->forms->is_constant && model_columnar_has_value(column->forms->base);
         if (order < 0 ? p->holds_below : p->holds_above)
             return is_full;
         if (!is_full &&
@@ -284,8 +281,8 @@ static int apply_command_filters(struct model_vectors *v, struct model_rows *row
             .test = test_command_filter,
             .ctx = &(struct command_filter){rows, i},
             .operand = op == MODEL_FILTER_IN ? (struct base_slice){0} : filter->operand,
-            .holds_below = op == MODEL_FILTER_LT || op == MODEL_FILTER_LE || op == MODEL_FILTER_NE,
-            .holds_above = op == MODEL_FILTER_GT || op == MODEL_FILTER_GE || op == MODEL_FILTER_NE,
+            .holds_below = model_filter_accepts_order(op, -1),
+            .holds_above = model_filter_accepts_order(op, 1),
         };
         if (predicate.column->kind == MODEL_COLUMN_REGULAR ||
             predicate.column->kind == MODEL_COLUMN_CLUSTERING)

@@ -49,17 +49,6 @@ bool model_command_names_rows(const struct model_read *cmd)
     return cmd->pkey.len > 0;
 }
 
-/* Encodes a limit as its value plus one, so that "no limit" becomes 0 and takes one byte. */
-static uint64_t encode_limit(uint64_t limit)
-{
-    return limit == UINT64_MAX ? 0 : limit + 1;
-}
-
-static uint64_t decode_limit(uint64_t v)
-{
-    return v - 1;
-}
-
 static void put_key_range(const struct model_command *r, struct base_buf *out)
 {
     if (r->cmd.pkey.len) {
@@ -92,27 +81,6 @@ static void put_filter(const struct model_filter *filter, struct base_buf *out)
         base_buf_add_bytes(out, filter->element);
 }
 
-static void put_filters(const struct model_command *r, struct base_buf *out)
-{
-    base_buf_add_varint(out, r->index_count);
-    for (size_t i = 0; i < r->index_count; i++)
-        put_filter(&r->index[i], out);
-}
-
-static void put_position(const struct model_command *r, struct base_buf *out)
-{
-    base_buf_add_bytes(out, r->after_pkey);
-    base_buf_add_bytes(out, r->after_ckey);
-    base_buf_add_varint(out, r->rows_before);
-}
-
-static void put_columns(const struct model_read *cmd, struct base_buf *out)
-{
-    base_buf_add_varint(out, cmd->column_count);
-    for (size_t i = 0; i < cmd->column_count; i++)
-        base_buf_add_varint(out, cmd->columns[i]);
-}
-
 /* Appends the optional fields, which earlier versions of the protocol do not have. */
 static void put_options(const struct model_command *r, struct base_buf *out)
 {
@@ -125,8 +93,11 @@ static void put_options(const struct model_command *r, struct base_buf *out)
     if (!options)
         return;
     base_buf_add_u8(out, (uint8_t)(options | (r->skip_paxos_wait ? OPTION_SKIP_PAXOS_WAIT : 0)));
-    if (r->is_projected)
-        put_columns(&r->cmd, out);
+    if (r->is_projected) {
+        base_buf_add_varint(out, r->cmd.column_count);
+        for (size_t i = 0; i < r->cmd.column_count; i++)
+            base_buf_add_varint(out, r->cmd.columns[i]);
+    }
 }
 
 int model_command_encode(const struct model_command *r, struct base_buf *out)
@@ -137,10 +108,10 @@ int model_command_encode(const struct model_command *r, struct base_buf *out)
                   (r->limits.count_static_only ? READ_COUNT_STATIC_ONLY : 0) |
                   (r->by_index ? READ_BY_INDEX : 0) | (r->cmd.row_keys.len ? READ_ROW_KEYS : 0) |
                   (r->count ? READ_COUNT : 0) | (r->subrange_digests ? READ_SUBRANGE_DIGESTS : 0));
+    /* A limit is encoded as its value plus one, so that "no limit" becomes 0 and takes one byte. */
     const uint64_t numbers[] = {
-        base_zigzag(r->truncated_us),      base_zigzag(r->cmd.now_s),
-        encode_limit(r->limits.rows_max),  encode_limit(r->limits.partition_rows_max),
-        encode_limit(r->limits.bytes_max), base_zigzag(r->gc_before_s),
+        base_zigzag(r->truncated_us),     base_zigzag(r->cmd.now_s), r->limits.rows_max + 1,
+        r->limits.partition_rows_max + 1, r->limits.bytes_max + 1,   base_zigzag(r->gc_before_s),
     };
     base_buf_add_u8(out, flags);
     base_buf_add(out, r->cmd.table_id.b, sizeof r->cmd.table_id.b);
@@ -148,30 +119,28 @@ int model_command_encode(const struct model_command *r, struct base_buf *out)
     put_slices(&r->cmd.slices, out);
     for (size_t i = 0; i < BASE_COUNT(numbers); i++)
         base_buf_add_varint(out, numbers[i]);
-    if (r->by_index)
-        put_filters(r, out);
+    if (r->by_index) {
+        base_buf_add_varint(out, r->index_count);
+        for (size_t i = 0; i < r->index_count; i++)
+            put_filter(&r->index[i], out);
+    }
     if (r->cmd.row_keys.len)
         base_buf_add_bytes(out, r->cmd.row_keys);
-    if (r->after_pkey.len)
-        put_position(r, out);
+    if (r->after_pkey.len) {
+        base_buf_add_bytes(out, r->after_pkey);
+        base_buf_add_bytes(out, r->after_ckey);
+        base_buf_add_varint(out, r->rows_before);
+    }
     put_options(r, out);
     return base_buf_end(out);
 }
 
 /* Decoding of untrusted input. */
 
-static bool is_valid_pkey(struct base_slice pkey)
-{
-    return pkey.len >= 10 && pkey.len <= MODEL_PKEY_LEN_MAX && model_pkey_len(pkey) == pkey.len;
-}
-
 /* Returns whether `ckey` has a valid length and ends with a position byte. */
 static bool is_valid_ckey(struct base_slice ckey)
 {
-    if (ckey.len == 0 || ckey.len > MODEL_CKEY_LEN_MAX)
-        return false;
-    uint8_t end = ckey.data[ckey.len - 1];
-    return end == MODEL_KEY_BEFORE || end == MODEL_KEY_AT || end == MODEL_KEY_AFTER;
+    return model_ckey_is_valid(ckey, true) || model_ckey_is_valid(ckey, false);
 }
 
 /* Decodes the token range and start key if `range` is set, and otherwise the partition key. */
@@ -179,7 +148,7 @@ static bool get_key_range(struct base_reader *in, bool range, struct model_read 
 {
     uint64_t after, upto;
     if (!range)
-        return base_get_bytes(in, &cmd->pkey) && is_valid_pkey(cmd->pkey);
+        return base_get_bytes(in, &cmd->pkey) && model_pkey_is_valid(cmd->pkey);
     if (!base_get_u64le(in, &after) || !base_get_u64le(in, &upto) ||
         !base_get_bytes(in, &cmd->start_pkey))
         return false;
@@ -212,11 +181,8 @@ static int get_slices(struct base_reader *in, struct base_arena *arena, struct m
     if (!ranges)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < count; i++) {
-        if (!base_get_bytes(in, &ranges[i].lo) || !base_get_bytes(in, &ranges[i].hi))
-            return BASE_E_CORRUPT;
-    }
-    for (size_t i = 0; i < count; i++) {
-        if (!is_valid_slice(ranges, i, (size_t)count))
+        if (!base_get_bytes(in, &ranges[i].lo) || !base_get_bytes(in, &ranges[i].hi) ||
+            !is_valid_slice(ranges, i, (size_t)count))
             return BASE_E_CORRUPT;
     }
     *out = (struct model_slices){ranges, (size_t)count};
@@ -233,9 +199,9 @@ static bool get_limits(struct base_reader *in, struct model_command *out)
         return false;
     out->truncated_us = base_unzigzag(truncated);
     out->cmd.now_s = base_unzigzag(now);
-    out->limits.rows_max = decode_limit(rows);
-    out->limits.partition_rows_max = decode_limit(partition_rows);
-    out->limits.bytes_max = decode_limit(bytes);
+    out->limits.rows_max = rows - 1;
+    out->limits.partition_rows_max = partition_rows - 1;
+    out->limits.bytes_max = bytes - 1;
     out->gc_before_s = base_unzigzag(gc_before);
     return out->cmd.now_s < NOW_MAX && out->cmd.now_s > -NOW_MAX && out->limits.rows_max > 0 &&
            out->limits.partition_rows_max > 0 && out->limits.bytes_max > 0;
@@ -281,7 +247,7 @@ static bool get_row_keys(struct base_reader *in, struct base_slice *out)
     struct base_reader list = base_reader(*out);
     while (base_reader_left(&list)) {
         if (!base_get_bytes(&list, &pkey) || !base_get_bytes(&list, &ckey) ||
-            !is_valid_pkey(pkey) || (ckey.len && !is_valid_ckey(ckey)))
+            !model_pkey_is_valid(pkey) || (ckey.len && !is_valid_ckey(ckey)))
             return false;
         int c = base_slice_compare(pkey_before, pkey);
         if (c > 0 || (c == 0 && base_slice_compare(ckey_before, ckey) >= 0))
@@ -297,7 +263,7 @@ static bool get_row_keys(struct base_reader *in, struct base_slice *out)
 static bool get_position(struct base_reader *in, struct model_command *out)
 {
     if (!base_get_bytes(in, &out->after_pkey) || !base_get_bytes(in, &out->after_ckey) ||
-        !base_get_varint(in, &out->rows_before) || !is_valid_pkey(out->after_pkey) ||
+        !base_get_varint(in, &out->rows_before) || !model_pkey_is_valid(out->after_pkey) ||
         (out->after_ckey.len && !is_valid_ckey(out->after_ckey)))
         return false;
     if (out->cmd.pkey.len)
@@ -386,5 +352,5 @@ int model_command_decode(struct base_slice body, struct base_arena *arena,
     if (rc == BASE_OK)
         return rc;
     *out = (struct model_command){0};
-    return base_err_set(err, rc, "decode read command: %s", base_err_describe(rc));
+    return base_err_explain(err, rc, "decode read command");
 }

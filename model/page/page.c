@@ -25,12 +25,6 @@ struct record {
     uint64_t rows, partition_rows;
 };
 
-static bool get_deletion(struct base_reader *in, bool is_present, struct model_deletion *deletion)
-{
-    *deletion = MODEL_DELETION_NONE;
-    return !is_present || model_deletion_get(in, deletion);
-}
-
 /* Decodes the next record. Returns false if it is malformed or the input is exhausted. */
 static bool get_record(struct base_reader *in, struct record *out)
 {
@@ -46,14 +40,14 @@ static bool get_record(struct base_reader *in, struct record *out)
     bool first = tag & MODEL_PAGE_DELETION, second = tag & MODEL_PAGE_STATIC;
     switch (out->tag) {
     case MODEL_PAGE_PARTITION:
-        return base_get_bytes(in, &out->pkey) && get_deletion(in, first, &out->before) &&
+        return base_get_bytes(in, &out->pkey) && (!first || model_deletion_get(in, &out->before)) &&
                (!second || (base_get_bytes(in, &out->row) && out->row.len > 0));
     case MODEL_PAGE_ROW:
     case MODEL_PAGE_BLOCK:
         return base_get_bytes(in, &out->ckey) && base_get_bytes(in, &out->row);
     case MODEL_PAGE_MARKER:
-        return base_get_bytes(in, &out->ckey) && get_deletion(in, first, &out->before) &&
-               get_deletion(in, second, &out->after);
+        return base_get_bytes(in, &out->ckey) && (!first || model_deletion_get(in, &out->before)) &&
+               (!second || model_deletion_get(in, &out->after));
     case MODEL_PAGE_END:
         return base_get_varint(in, &out->rows);
     case MODEL_PAGE_MORE:
@@ -65,17 +59,6 @@ static bool get_record(struct base_reader *in, struct record *out)
         break; /* these are flags, not record types */
     }
     return false;
-}
-
-/* Returns whether `ckey` has a valid length and is the position of a row (if `at` is set) or of a
- * range bound (otherwise). */
-static bool is_valid_ckey(struct base_slice ckey, bool at)
-{
-    if (ckey.len == 0 || ckey.len > MODEL_CKEY_LEN_MAX)
-        return false;
-    uint8_t position = ckey.data[ckey.len - 1];
-    return at ? position == MODEL_KEY_AT
-              : position == MODEL_KEY_BEFORE || position == MODEL_KEY_AFTER;
 }
 
 /* Compares two clustering keys in the direction of the read. */
@@ -115,13 +98,10 @@ static bool can_end_partition(const struct validator *c)
 /* Validates a partition record and makes it the current partition. */
 static bool check_partition(struct validator *c, const struct record *record)
 {
-    if (!can_end_partition(c) || model_pkey_len(record->pkey) != record->pkey.len ||
-        record->pkey.len == 0 || record->pkey.len > MODEL_PKEY_LEN_MAX ||
+    if (!can_end_partition(c) || !model_pkey_is_valid(record->pkey) ||
         (c->in_partition && base_slice_compare(c->pkey, record->pkey) >= 0))
         return false;
-    if (record->row.len &&
-        (!model_row_check(record->row) ||
-         (record->row.data[0] & (MODEL_ROW_LIVENESS | MODEL_ROW_DELETION | MODEL_ROW_ORIGINALS))))
+    if (record->row.len && !model_row_check_static(record->row))
         return false;
     c->in_partition = true;
     c->has_content = record->row.len || !model_deletion_is_none(record->before);
@@ -134,7 +114,7 @@ static bool check_partition(struct validator *c, const struct record *record)
 /* Validates a row or a range tombstone marker, including its order in the partition. */
 static bool check_item(struct validator *c, const struct record *record)
 {
-    if (!c->in_partition || !is_valid_ckey(record->ckey, record->tag == MODEL_PAGE_ROW) ||
+    if (!c->in_partition || !model_ckey_is_valid(record->ckey, record->tag == MODEL_PAGE_ROW) ||
         (c->ckey.len && compare_in_read_order(c->ckey, record->ckey, c->reversed) >= 0))
         return false;
     c->ckey = record->ckey;
@@ -173,12 +153,11 @@ static bool check_end(const struct validator *c, const struct record *record)
     if (record->tag == MODEL_PAGE_END)
         return true;
     int order = c->in_partition ? base_slice_compare(record->pkey, c->pkey) : 1;
-    if (model_pkey_len(record->pkey) != record->pkey.len || record->pkey.len == 0 ||
-        record->pkey.len > MODEL_PKEY_LEN_MAX || order < 0)
+    if (!model_pkey_is_valid(record->pkey) || order < 0)
         return false;
     if (!record->ckey.len)
         return true;
-    if (!is_valid_ckey(record->ckey, true) && !is_valid_ckey(record->ckey, false))
+    if (!model_ckey_is_valid(record->ckey, true) && !model_ckey_is_valid(record->ckey, false))
         return false;
     if (order > 0 || !c->ckey.len || compare_in_read_order(c->ckey, record->ckey, c->reversed) <= 0)
         return true;
@@ -199,26 +178,15 @@ int model_page_validate(struct base_slice page, bool reversed, bool allows_block
         size_t at = page.len - base_reader_left(&in);
         if (!get_record(&in, &record))
             return BASE_E_CORRUPT;
-        switch (record.tag) {
-        case MODEL_PAGE_PARTITION:
-            if (!check_partition(&c, &record))
-                return BASE_E_CORRUPT;
-            break;
-        case MODEL_PAGE_ROW:
-        case MODEL_PAGE_MARKER:
+        if (record.tag == MODEL_PAGE_ROW || record.tag == MODEL_PAGE_MARKER) {
             if (!check_item(&c, &record))
                 return BASE_E_CORRUPT;
-            break;
-        case MODEL_PAGE_BLOCK: {
-            if (!allows_blocks)
+        } else if (record.tag == MODEL_PAGE_PARTITION) {
+            if (!check_partition(&c, &record))
                 return BASE_E_CORRUPT;
-            BASE_TRY(check_block(&c, &record));
-            break;
-        }
-        case MODEL_PAGE_END:
-        case MODEL_PAGE_MORE:
-        case MODEL_PAGE_BEFORE:
-        case MODEL_PAGE_AFTER:
+        } else if (record.tag == MODEL_PAGE_BLOCK) {
+            BASE_TRY(allows_blocks ? check_block(&c, &record) : BASE_E_CORRUPT);
+        } else {
             if (!check_end(&c, &record) || base_reader_left(&in))
                 return BASE_E_CORRUPT;
             *end = (struct model_page_end){
@@ -428,10 +396,7 @@ static int page_batch(struct model_source *source, const struct model_batch_limi
     if (!model_page_block_has_rows(&s->block)) {
         if (!base_reader_left(&s->in) || *s->in.p != MODEL_PAGE_BLOCK)
             return BASE_OK;
-        const int rc =
-            get_record(&s->in, &record) ? open_block(s, &record, err) : fail_corrupt(s, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(get_record(&s->in, &record) ? open_block(s, &record, err) : fail_corrupt(s, err));
     }
     *out = model_page_block_take_batch(&s->block, limits);
     return BASE_OK;
@@ -474,12 +439,6 @@ int model_page_open_source(struct base_slice page, bool reversed, const struct m
 
 /* Resuming after a page. */
 
-/* Returns whether the range contains no position for a row or a bound. */
-static bool range_is_empty(struct base_slice lo, struct base_slice hi)
-{
-    return lo.len && hi.len && base_slice_compare(lo, hi) > 0;
-}
-
 /* Stores in `out` the parts of the command's slices that follow the bound `at` in read order. */
 static int narrow_slices(const struct model_read *cmd, struct base_slice at,
                          struct base_arena *arena, struct model_slices *out)
@@ -496,7 +455,8 @@ static int narrow_slices(const struct model_read *cmd, struct base_slice at,
             hi = at;
         /* A slice that consists of this one bound has no rows. */
         bool is_single_bound = base_slice_equal(lo, hi) && base_slice_equal(lo, at);
-        if (!is_single_bound && !range_is_empty(lo, hi))
+        bool is_empty = lo.len && hi.len && base_slice_compare(lo, hi) > 0;
+        if (!is_single_bound && !is_empty)
             ranges[count++] = (struct model_range){lo, hi};
     }
     *out = (struct model_slices){ranges, count};
@@ -535,10 +495,8 @@ int model_page_continue(const struct model_read *cmd, struct base_slice pkey,
         *partition = *cmd;
         partition->start_pkey = (struct base_slice){0};
         partition->pkey = pkey;
-        int rc = narrow_slices(cmd, make_closing_key(ckey, cmd->reversed, key), arena,
-                               &partition->slices);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(narrow_slices(cmd, make_closing_key(ckey, cmd->reversed, key), arena,
+                               &partition->slices));
         *has_partition = partition->slices.count > 0;
     }
     if (cmd->pkey.len)

@@ -232,11 +232,9 @@ static void put_partition(struct model_page_writer *w, struct partition *partiti
 {
     uint8_t *tag = w->out->data + w->out->len, *p = tag + 1;
     *tag = MODEL_PAGE_PARTITION;
-    p = base_put_varint(p, partition->pkey.len);
-    w->pkey_at = (size_t)(p - w->out->data);
+    p = base_put_bytes(p, partition->pkey);
     w->pkey_len = partition->pkey.len;
-    memcpy(p, partition->pkey.data, partition->pkey.len);
-    p += partition->pkey.len;
+    w->pkey_at = (size_t)(p - w->out->data) - w->pkey_len;
     if (!model_deletion_is_none(partition->deletion)) {
         *tag |= MODEL_PAGE_DELETION;
         p = model_deletion_put(p, partition->deletion);
@@ -278,20 +276,6 @@ static void put_item(struct model_page_writer *w, enum model_page_tag tag,
     w->ckey_len = ckey.len;
 }
 
-/* Sets `err` for a failure to reserve space for a row of `bytes` bytes, and returns `rc`. */
-static int report_reserve_error(const struct model_page_writer *w,
-                                const struct partition *partition, int rc, size_t bytes,
-                                struct base_err *err)
-{
-    return rc == BASE_E_LIMIT
-               ? base_err_set(err, rc,
-                              "a row of %zu bytes in the partition with token %lld exceeds the "
-                              "limit of %zu bytes; upgrade all nodes, or delete part of the row",
-                              bytes + partition->static_row.len,
-                              (long long)model_token_get(partition->pkey.data), w->out->len_max)
-               : base_err_set(err, rc, "encode page: %s", base_err_describe(rc));
-}
-
 /* Reserves space for an item, and for its partition record if that is not written yet. Sets
  * w->ended instead if the page ends before this item. */
 static int reserve_or_end_page(struct model_page_writer *w, const struct partition *partition,
@@ -311,7 +295,13 @@ static int reserve_or_end_page(struct model_page_writer *w, const struct partiti
         w->ended = true;
         return BASE_OK;
     }
-    return rc == BASE_OK ? rc : report_reserve_error(w, partition, rc, bytes, err);
+    if (rc != BASE_E_LIMIT)
+        return base_err_explain(err, rc, "encode page");
+    return base_err_set(err, rc,
+                        "a row of %zu bytes in the partition with token %lld exceeds the "
+                        "limit of %zu bytes; upgrade all nodes, or delete part of the row",
+                        bytes + partition->static_row.len,
+                        (long long)model_token_get(partition->pkey.data), w->out->len_max);
 }
 
 static int add_item(struct model_page_writer *w, struct partition *partition,
@@ -367,7 +357,7 @@ static int add_block(struct model_page_writer *w, struct partition *partition,
     const int rc = model_page_block_encode(batch, w->reversed, w->columns, w->column_count,
                                            &w->projected, &w->scratch);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "encode page: %s", base_err_describe(rc));
+        return base_err_explain(err, rc, "encode page");
     if (batch->block->bytes.len > w->projected.len)
         w->omitted_bytes += batch->block->bytes.len - w->projected.len;
     const struct model_item last = {.kind = MODEL_ITEM_ROW, .ckey = base_buf_view(&w->scratch)};
@@ -435,7 +425,7 @@ static int begin_partition(struct model_page_writer *w, const struct model_parti
         partition->static_row = base_buf_view(static_row);
     }
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "encode page: static row: %s", base_err_describe(rc));
+        return base_err_explain(err, rc, "encode page: static row");
     /* A large static row would leave room for one row in each page that repeats it. Such a page
      * gets as many bytes of rows again, so that reading the partition takes linear time. */
     if (partition->static_row.len >= LARGE_STATIC_BYTES && !w->has_content)
@@ -487,14 +477,12 @@ int model_page_add(struct model_page_writer *w, struct model_source *source,
     w->continued = continued;
     w->rows_before = rows_before;
     base_buf_init(&static_row, ROW_LEN_MAX);
-    for (bool first = true; !w->ended; first = false) {
+    for (bool first = true; rc == BASE_OK && !w->ended; first = false) {
         rc = source->ops->partition(source, &from, err);
         if (rc != BASE_OK || from.pkey.len == 0)
             break;
         w->partition_rows = first && base_slice_equal(from.pkey, continued) ? rows_before : 0;
         rc = add_partition(w, source, &from, &static_row, err);
-        if (rc != BASE_OK)
-            break;
     }
     base_buf_fini(&static_row);
     return rc;
@@ -579,10 +567,9 @@ int model_page_finish(struct model_page_writer *w, const struct model_page_end *
         rc = model_page_put_end(w->out, &position);
     base_buf_fini(&w->scratch);
     base_buf_fini(&w->projected);
-    if (rc == BASE_OK)
-        return rc;
-    w->out->len = w->start;
-    return base_err_set(err, rc, "encode page: %s", base_err_describe(rc));
+    if (rc != BASE_OK)
+        w->out->len = w->start;
+    return base_err_explain(err, rc, "encode page");
 }
 
 void model_page_abandon(struct model_page_writer *w)

@@ -27,24 +27,18 @@ static inline int model_row_project(const struct model_row *row,
     struct model_cell cell;
     int found = 0;
     base_buf_reset(out);
-    int rc = model_row_begin(&b, out, row->row_ts);
-    if (rc == BASE_OK && (row->flags & MODEL_ROW_LIVENESS))
-        rc = model_row_put_liveness(&b, row->ttl, row->expires_s);
-    if (rc == BASE_OK && (row->flags & MODEL_ROW_DELETION))
-        rc = model_row_put_deletion(&b, row->deletion);
-    if (rc == BASE_OK)
-        rc = model_row_put_originals(&b, row->originals);
-    while (rc == BASE_OK && (found = model_cells_next(&cells, &cell)) > 0) {
+    BASE_TRY(model_row_begin_like(&b, out, row));
+    while ((found = model_cells_next(&cells, &cell)) > 0) {
         const bool is_exempt =
             (cell.flags & MODEL_CELL_COUNTER) || cell.column == MODEL_COLUMN_VIEW_LIVENESS;
         const enum model_cell_fate fate = is_exempt ? MODEL_CELL_FATE_KEEP : choose(ctx, &cell);
         if (fate == MODEL_CELL_FATE_EMPTY)
             cell.value = cell.path_original = (struct base_slice){0};
         if (fate != MODEL_CELL_FATE_DROP)
-            rc = model_row_put_cell(&b, &cell);
+            BASE_TRY(model_row_put_cell(&b, &cell));
     }
-    if (rc != BASE_OK || found < 0)
-        return rc != BASE_OK ? rc : BASE_E_CORRUPT;
+    if (found < 0)
+        return BASE_E_CORRUPT;
     model_row_end(&b);
     return BASE_OK;
 }
