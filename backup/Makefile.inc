@@ -32,7 +32,6 @@ librepository_la_SOURCES = \
 	backup/objects/directory.c \
 	backup/objects/objects.c \
 	backup/objects/objects.h \
-	backup/objects/s3.c \
 	backup/repository/backup.h \
 	backup/repository/backup_private.h \
 	backup/repository/coverage.c \
@@ -52,7 +51,6 @@ librepository_la_SOURCES = \
 	backup/s3/errors.c \
 	backup/s3/objects.c \
 	backup/s3/request.c \
-	backup/s3/s3.h \
 	backup/s3/s3_private.h \
 	backup/s3/upload.c \
 	backup/s3/xml.c \

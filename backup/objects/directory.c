@@ -128,8 +128,7 @@ static int put_object(struct backup_objects *store, const char *key,
     return rc == BASE_OK ? sync_parent(path, err) : rc;
 }
 
-static int get_object(struct backup_objects *store, const char *key,
-                      int (*write)(void *ctx, struct base_slice bytes, struct base_err *err),
+static int get_object(struct backup_objects *store, const char *key, backup_object_write_fn *write,
                       void *ctx, struct base_err *err)
 {
     char path[PATH_SIZE];
@@ -159,7 +158,7 @@ static int get_object(struct backup_objects *store, const char *key,
 struct listing {
     char path[PATH_SIZE]; /* of the directory being read, with a final slash */
     size_t key_offset;    /* where a key begins in `path` */
-    int (*visit)(void *ctx, const struct backup_object_info *info);
+    backup_object_visit_fn *visit;
     void *ctx;
 };
 
@@ -195,8 +194,7 @@ static int list_directory(struct listing *l, struct base_err *err)
 }
 
 static int list_objects(struct backup_objects *store, const char *prefix,
-                        int (*visit)(void *ctx, const struct backup_object_info *info), void *ctx,
-                        struct base_err *err)
+                        backup_object_visit_fn *visit, void *ctx, struct base_err *err)
 {
     struct listing l = {.key_offset = strlen(get_root(store)) + 1, .visit = visit, .ctx = ctx};
     snprintf(l.path, sizeof l.path, "%s/%.*s", get_root(store), BACKUP_OBJECTS_KEY_LEN_MAX, prefix);

@@ -2,7 +2,11 @@
 #include "backup/objects/objects.h"
 
 #include <errno.h>
+#include <time.h>
 #include <unistd.h>
+
+#include "base/clock.h"
+#include "node/os/os.h"
 
 bool backup_objects_is_valid_key(const char *key)
 {
@@ -76,4 +80,17 @@ bool backupi_write_fully(int fd, struct base_slice bytes)
         done += n > 0 ? (size_t)n : 0;
     }
     return true;
+}
+
+int backup_sleep(uint64_t duration_ns, int (*check_cancelled)(struct base_err *err),
+                 struct base_err *err)
+{
+    enum { POLL_NS = 50 * 1000 * 1000 };
+    const uint64_t end_ns = base_clock_mono(node_real_clock()).ns + duration_ns;
+    for (uint64_t now_ns; (now_ns = base_clock_mono(node_real_clock()).ns) < end_ns;) {
+        BASE_TRY(check_cancelled(err));
+        const uint64_t step_ns = end_ns - now_ns < POLL_NS ? end_ns - now_ns : POLL_NS;
+        nanosleep(&(struct timespec){.tv_nsec = (long)step_ns}, NULL);
+    }
+    return check_cancelled(err);
 }

@@ -28,6 +28,9 @@ struct backup_object_input {
     void *ctx;
 };
 
+typedef int backup_object_write_fn(void *ctx, struct base_slice bytes, struct base_err *err);
+typedef int backup_object_visit_fn(void *ctx, const struct backup_object_info *info);
+
 struct backup_objects_ops {
     /* Creates or replaces an object. After a failure the key has its old contents or the new
      * ones. Returns NOSPACE if the destination is full. */
@@ -35,14 +38,12 @@ struct backup_objects_ops {
                const struct backup_object_input *input, struct base_err *err);
     /* Passes the object's bytes to `write`, each once and in order. Returns NOTFOUND if there is no
      * such object, or the error of `write`. */
-    int (*get)(struct backup_objects *store, const char *key,
-               int (*write)(void *ctx, struct base_slice bytes, struct base_err *err), void *ctx,
-               struct base_err *err);
+    int (*get)(struct backup_objects *store, const char *key, backup_object_write_fn *write,
+               void *ctx, struct base_err *err);
     /* Calls `visit`, in no particular order, for each object at any depth below `prefix`, which
      * ends in a slash. A result other than OK ends the call and is returned. */
-    int (*list)(struct backup_objects *store, const char *prefix,
-                int (*visit)(void *ctx, const struct backup_object_info *info), void *ctx,
-                struct base_err *err);
+    int (*list)(struct backup_objects *store, const char *prefix, backup_object_visit_fn *visit,
+                void *ctx, struct base_err *err);
     /* Removes an object. A missing one is not an error. */
     int (*remove)(struct backup_objects *store, const char *key, struct base_err *err);
     /* Frees the space that interrupted calls of `put` have left, at least for the keys below
@@ -68,16 +69,22 @@ BASE_MUST int backup_objects_put_bytes(struct backup_objects *store, const char 
 bool backup_objects_is_valid_key(const char *key);
 /* Returns INVALID unless the key is valid. */
 BASE_MUST int backupi_objects_check_key(const char *key, struct base_err *err);
+/* Sleeps for `duration_ns`, or until `check_cancelled` returns an error, which is the result. */
+BASE_MUST int backup_sleep(uint64_t duration_ns, int (*check_cancelled)(struct base_err *err),
+                           struct base_err *err);
 /* Writes all of `bytes` to a file descriptor, or returns false with errno set. */
 bool backupi_write_fully(int fd, struct base_slice bytes);
 
 /* Opens the store in a directory. With `creates`, a missing directory is created with mode 0700. */
 BASE_MUST int backup_objects_open_directory(const char *path, bool creates,
                                             struct backup_objects **out, struct base_err *err);
-/* Opens the store at s3://BUCKET/PREFIX. The credentials, the region and the endpoint come from the
- * AWS environment variables. Returns CONFIG if the URL is invalid or a variable is missing.
- * An error of `check_cancelled`, which any thread may call, ends a wait for the server. `remove`
- * still works afterwards, without retries. */
+/* Opens the store at s3://BUCKET or s3://BUCKET/PREFIX, without sending a request. The credentials,
+ * the region and the endpoint come from the AWS environment variables that docs/backup.md lists.
+ * Returns CONFIG if the URL or a variable is invalid, or if there are no credentials.
+ *
+ * `check_cancelled` is called about once a second during a request, by any thread, and its error
+ * ends the operation. A deletion that begins afterwards is still tried once, for five seconds, so
+ * that the caller can clean up. */
 BASE_MUST int backup_objects_open_s3(const char *url, int (*check_cancelled)(struct base_err *err),
                                      struct backup_objects **out, struct base_err *err);
 

@@ -150,14 +150,6 @@ static int read_endpoint(struct backup_s3 *s3, struct base_err *err)
     return BASE_OK;
 }
 
-static int read_ca_bundle(struct backup_s3 *s3, struct base_err *err)
-{
-    const char *path = get_variable("AWS_CA_BUNDLE");
-    if (path && !(s3->tls.ca = s3->ca_file = strdup(path)))
-        return base_err_no_memory(err, "AWS_CA_BUNDLE");
-    return BASE_OK;
-}
-
 static int read_attempts(struct backup_s3 *s3, struct base_err *err)
 {
     const char *text = get_variable("AWS_MAX_ATTEMPTS");
@@ -170,37 +162,21 @@ static int read_attempts(struct backup_s3 *s3, struct base_err *err)
     return BASE_OK;
 }
 
-int backup_s3_open(const char *url, int (*check_cancelled)(struct base_err *err),
-                   struct backup_s3 **out, struct base_err *err)
+static int read_settings(struct backup_s3 *s3, const char *url, struct base_err *err)
 {
-    struct backup_s3 *s3 = calloc(1, sizeof *s3);
-    *out = NULL;
-    if (!s3)
-        return base_err_no_memory(err, "open the bucket");
-    pthread_mutex_init(&s3->mutex, NULL);
-    s3->check_cancelled = check_cancelled;
-    int rc = parse_url(s3, url, err);
-    if (rc == BASE_OK)
-        rc = read_credentials(s3, err);
-    if (rc == BASE_OK)
-        rc = read_region(s3, err);
-    if (rc == BASE_OK)
-        rc = read_endpoint(s3, err);
-    if (rc == BASE_OK)
-        rc = read_ca_bundle(s3, err);
-    if (rc == BASE_OK)
-        rc = read_attempts(s3, err);
-    if (rc == BASE_OK)
-        *out = s3;
-    else
-        backup_s3_close(s3);
-    return rc;
+    const char *ca_file = get_variable("AWS_CA_BUNDLE");
+    BASE_TRY(parse_url(s3, url, err));
+    BASE_TRY(read_credentials(s3, err));
+    BASE_TRY(read_region(s3, err));
+    BASE_TRY(read_endpoint(s3, err));
+    if (ca_file && !(s3->tls.ca = s3->ca_file = strdup(ca_file)))
+        return base_err_no_memory(err, "AWS_CA_BUNDLE");
+    return read_attempts(s3, err);
 }
 
-void backup_s3_close(struct backup_s3 *s3)
+static void close_store(struct backup_objects *store)
 {
-    if (!s3)
-        return;
+    struct backup_s3 *s3 = BACKUPI_S3(store);
     for (size_t i = 0; i < s3->idle_count; i++)
         curl_easy_cleanup(s3->idle[i]);
     pthread_mutex_destroy(&s3->mutex);
@@ -213,4 +189,28 @@ void backup_s3_close(struct backup_s3 *s3)
     free(s3->session_token);
     free(s3->ca_file);
     free(s3);
+}
+
+int backup_objects_open_s3(const char *url, int (*check_cancelled)(struct base_err *err),
+                           struct backup_objects **out, struct base_err *err)
+{
+    static const struct backup_objects_ops ops = {.put = backupi_s3_put,
+                                                  .get = backupi_s3_get,
+                                                  .list = backupi_s3_list,
+                                                  .remove = backupi_s3_delete,
+                                                  .remove_partial = backupi_s3_abort_uploads,
+                                                  .close = close_store};
+    struct backup_s3 *s3 = calloc(1, sizeof *s3);
+    *out = NULL;
+    if (!s3)
+        return base_err_no_memory(err, "open the bucket");
+    s3->base = (struct backup_objects){.ops = &ops, .is_remote = true};
+    pthread_mutex_init(&s3->mutex, NULL);
+    s3->check_cancelled = check_cancelled;
+    const int rc = read_settings(s3, url, err);
+    if (rc == BASE_OK)
+        *out = &s3->base;
+    else
+        close_store(&s3->base);
+    return rc;
 }

@@ -7,22 +7,24 @@
 
 enum { PAGES_MAX = 100000 }; /* ends the listing of a server whose pages form a cycle */
 
-int backup_s3_get(struct backup_s3 *s3, const char *key, backup_s3_write_fn *write, void *ctx,
-                  struct base_err *err)
+int backupi_s3_get(struct backup_objects *store, const char *key, backup_object_write_fn *write,
+                   void *ctx, struct base_err *err)
 {
+    struct backup_s3 *s3 = BACKUPI_S3(store);
     const struct backupi_s3_request request = {
         .method = "GET", .key = key, .write = write, .ctx = ctx};
-    struct backupi_s3_response response;
-    const int rc = backupi_s3_send(s3, &request, &response, err);
-    base_buf_fini(&response.body);
-    return backupi_s3_wrap_error(s3, rc, "download", key, err);
+    BASE_TRY(backupi_objects_check_key(key, err));
+    return backupi_s3_wrap_error(s3, backupi_s3_send(s3, &request, NULL, err), "download", key,
+                                 err);
 }
 
-int backup_s3_delete(struct backup_s3 *s3, const char *key, struct base_err *err)
+int backupi_s3_delete(struct backup_objects *store, const char *key, struct base_err *err)
 {
+    struct backup_s3 *s3 = BACKUPI_S3(store);
     const struct backupi_s3_request request = {
         .method = "DELETE", .key = key, .is_cleanup = s3->check_cancelled(NULL) != BASE_OK};
-    return backupi_s3_wrap_error(s3, backupi_s3_send_delete(s3, &request, err), "delete", key, err);
+    BASE_TRY(backupi_objects_check_key(key, err));
+    return backupi_s3_wrap_error(s3, backupi_s3_send(s3, &request, NULL, err), "delete", key, err);
 }
 
 /* Listings. */
@@ -38,7 +40,7 @@ struct listing {
     char prefix[BACKUPI_S3_KEY_SIZE]; /* including the client's */
     struct position current, next;
     char is_truncated[8];
-    backup_s3_visit_fn *visit;
+    backup_object_visit_fn *visit;
     void *ctx;
 
     /* The current record. */
@@ -81,13 +83,12 @@ static bool parse_time(const char *text, int64_t *out)
 static int visit_object(void *ctx, struct base_err *err)
 {
     const struct listing *l = ctx;
-    const char *key;
-    uint64_t size_bytes;
-    int64_t modified_s;
-    BASE_TRY(get_record_key(l, &key, err));
-    if (!parse_size(l->size, &size_bytes) || !parse_time(l->modified, &modified_s))
+    struct backup_object_info info;
+    BASE_TRY(get_record_key(l, &info.key, err));
+    if (!parse_size(l->size, &info.size_bytes) || !parse_time(l->modified, &info.modified_s))
         return base_err_set(err, BASE_E_IO, "invalid response: an object has no size or time");
-    return l->visit(l->ctx, key, size_bytes, modified_s);
+    /* An invalid key may be that of a folder that a web console has created. */
+    return backup_objects_is_valid_key(info.key) ? l->visit(l->ctx, &info) : BASE_OK;
 }
 
 static int abort_listed_upload(void *ctx, struct base_err *err)
@@ -100,24 +101,8 @@ static int abort_listed_upload(void *ctx, struct base_err *err)
     return backupi_s3_abort_upload(l->s3, key, l->upload_id, false, err);
 }
 
-static int read_page(struct listing *l, const struct backupi_s3_request *request,
-                     const struct backupi_s3_document *document, struct base_err *err)
-{
-    struct backupi_s3_response response;
-    int rc = backupi_s3_send(l->s3, request, &response, err);
-    if (rc == BASE_OK)
-        rc = backupi_s3_parse_xml(base_buf_view(&response.body), document, err);
-    base_buf_fini(&response.body);
-    return rc;
-}
-
 static int read_object_page(struct listing *l, struct base_err *err)
 {
-    const struct backupi_s3_request request = {
-        .method = "GET",
-        .query = {{"continuation-token", unless_empty(l->current.token)},
-                  {"list-type", "2"},
-                  {"prefix", l->prefix}}};
     const struct backupi_s3_field fields[] = {
         {"IsTruncated", l->is_truncated, sizeof l->is_truncated},
         {"NextContinuationToken", l->next.token, sizeof l->next.token},
@@ -126,17 +111,17 @@ static int read_object_page(struct listing *l, struct base_err *err)
         {"Contents/LastModified", l->modified, sizeof l->modified}};
     const struct backupi_s3_document document = {
         "ListBucketResult", fields, BASE_COUNT(fields), "Contents", visit_object, l};
-    return read_page(l, &request, &document, err);
+    const struct backupi_s3_request request = {
+        .method = "GET",
+        .query = {{"continuation-token", unless_empty(l->current.token)},
+                  {"list-type", "2"},
+                  {"prefix", l->prefix}},
+        .document = &document};
+    return backupi_s3_send(l->s3, &request, NULL, err);
 }
 
 static int read_upload_page(struct listing *l, struct base_err *err)
 {
-    const struct backupi_s3_request request = {
-        .method = "GET",
-        .query = {{"key-marker", unless_empty(l->current.key)},
-                  {"prefix", l->prefix},
-                  {"upload-id-marker", unless_empty(l->current.token)},
-                  {"uploads", ""}}};
     const struct backupi_s3_field fields[] = {
         {"IsTruncated", l->is_truncated, sizeof l->is_truncated},
         {"NextKeyMarker", l->next.key, sizeof l->next.key},
@@ -145,7 +130,14 @@ static int read_upload_page(struct listing *l, struct base_err *err)
         {"Upload/UploadId", l->upload_id, sizeof l->upload_id}};
     const struct backupi_s3_document document = {
         "ListMultipartUploadsResult", fields, BASE_COUNT(fields), "Upload", abort_listed_upload, l};
-    return read_page(l, &request, &document, err);
+    const struct backupi_s3_request request = {
+        .method = "GET",
+        .query = {{"key-marker", unless_empty(l->current.key)},
+                  {"prefix", l->prefix},
+                  {"upload-id-marker", unless_empty(l->current.token)},
+                  {"uploads", ""}},
+        .document = &document};
+    return backupi_s3_send(l->s3, &request, NULL, err);
 }
 
 /* An incomplete listing is an error, because a caller may take a missing object for deleted. */
@@ -169,16 +161,18 @@ static int read_pages(struct listing *l, const char *prefix,
     return base_err_set(err, BASE_E_LIMIT, "the listing has more than %d pages", PAGES_MAX);
 }
 
-int backup_s3_list(struct backup_s3 *s3, const char *prefix, backup_s3_visit_fn *visit, void *ctx,
-                   struct base_err *err)
+int backupi_s3_list(struct backup_objects *store, const char *prefix, backup_object_visit_fn *visit,
+                    void *ctx, struct base_err *err)
 {
+    struct backup_s3 *s3 = BACKUPI_S3(store);
     struct listing l = {.s3 = s3, .visit = visit, .ctx = ctx};
     return backupi_s3_wrap_error(s3, read_pages(&l, prefix, read_object_page, err), "list", prefix,
                                  err);
 }
 
-int backup_s3_abort_uploads(struct backup_s3 *s3, const char *prefix, struct base_err *err)
+int backupi_s3_abort_uploads(struct backup_objects *store, const char *prefix, struct base_err *err)
 {
+    struct backup_s3 *s3 = BACKUPI_S3(store);
     struct listing l = {.s3 = s3};
     return backupi_s3_wrap_error(s3, read_pages(&l, prefix, read_upload_page, err),
                                  "abort the unfinished uploads in", prefix, err);

@@ -7,14 +7,14 @@
  *  4. The region and the service are given, because libcurl would guess them from the host name. */
 #include <gnutls/crypto.h>
 #include <inttypes.h>
-#include <poll.h>
 #include <stdio.h>
-#include <time.h>
 
 #include "backup/s3/s3_private.h"
+#include "base/clock.h"
 #include "base/hex.h"
 #include "config.h"
 #include "net/transfer.h"
+#include "node/os/os.h"
 
 #define MARK_HEADER "x-amz-meta-ringlet-upload"
 
@@ -27,7 +27,6 @@ enum {
     CLEANUP_TIMEOUT_MS = 5000,
     BACKOFF_FIRST_MS = 200,
     BACKOFF_MAX_MS = 20000,
-    CANCEL_CHECK_MS = 50,
 };
 
 /* The state of a request across its attempts. */
@@ -37,7 +36,7 @@ struct exchange {
     struct backupi_s3_response *response;
     struct base_err *err;
     CURL *easy;
-    struct base_buf url;
+    struct base_buf url, response_body;
     char payload_sha256[65];                   /* in hexadecimal */
     char payload_md5[25];                      /* in Base64; empty if it is not sent */
     uint64_t delivered_bytes;                  /* passed to request->write */
@@ -54,9 +53,7 @@ struct exchange {
 
 static uint64_t read_monotonic_ms(void)
 {
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+    return base_clock_mono(node_real_clock()).ns / 1000000;
 }
 
 static int check_cancelled(const struct exchange *x)
@@ -220,7 +217,7 @@ static int receive(struct exchange *x, struct base_slice bytes)
     long status = 0;
     curl_easy_getinfo(x->easy, CURLINFO_RESPONSE_CODE, &status);
     if (!x->request->write || status / 100 != 2) {
-        const int rc = base_buf_put_slice(&x->response->body, bytes);
+        const int rc = base_buf_put_slice(&x->response_body, bytes);
         if (rc == BASE_E_LIMIT)
             return base_err_set(x->err, BASE_E_IO, "the response is larger than %d MiB",
                                 RESPONSE_BYTES_MAX >> 20);
@@ -320,7 +317,7 @@ static int run_attempt(struct exchange *x, bool *is_temporary)
     x->is_delivering = x->is_stalled = *is_temporary = false;
     x->moved_bytes = 0;
     x->moved_ms = read_monotonic_ms();
-    base_buf_reset(&response->body);
+    base_buf_reset(&x->response_body);
 
     set_transfer_options(x);
     CURLcode code = build_headers(x, &headers) ? set_request_options(x) : CURLE_OUT_OF_MEMORY;
@@ -337,11 +334,11 @@ static int run_attempt(struct exchange *x, bool *is_temporary)
     if (rc == BASE_OK && code != CURLE_OK)
         rc = backupi_s3_explain_transfer(x->s3, code, detail, is_temporary, x->err);
     if (rc == BASE_OK)
-        rc = backupi_s3_check_response(x->s3, x->easy, base_buf_view(&response->body), is_temporary,
-                                       x->err);
+        rc = backupi_s3_check_response(x->s3, x->easy, base_buf_view(&x->response_body),
+                                       is_temporary, x->err);
     if (rc == BASE_OK && x->delivered_bytes && !x->is_delivering)
         rc = base_err_set(x->err, BASE_E_IO, "the server did not send the rest of the object");
-    if (rc == BASE_OK) {
+    if (rc == BASE_OK && response) {
         backupi_s3_copy_header(x->easy, "ETag", response->etag, sizeof response->etag);
         backupi_s3_copy_header(x->easy, MARK_HEADER, response->mark, sizeof response->mark);
     }
@@ -357,11 +354,9 @@ static int back_off(const struct exchange *x, unsigned failures)
     while (--failures && limit_ms < BACKOFF_MAX_MS)
         limit_ms = 2 * limit_ms < BACKOFF_MAX_MS ? 2 * limit_ms : BACKOFF_MAX_MS;
     gnutls_rnd(GNUTLS_RND_NONCE, &jitter, sizeof jitter);
-    const uint64_t end_ms = read_monotonic_ms() + limit_ms - jitter % (limit_ms / 2);
-    int rc;
-    while ((rc = check_cancelled(x)) == BASE_OK && read_monotonic_ms() < end_ms)
-        poll(NULL, 0, CANCEL_CHECK_MS);
-    return rc;
+    const uint64_t wait_ms = limit_ms - jitter % (limit_ms / 2);
+    BASE_ASSERT(!x->request->is_cleanup); /* it is tried once, and must ignore cancellation */
+    return backup_sleep(wait_ms * 1000000, x->s3->check_cancelled, x->err);
 }
 
 static int run_attempts(struct exchange *x)
@@ -376,8 +371,7 @@ static int run_attempts(struct exchange *x)
         failures = x->is_delivering ? 1 : failures + 1; /* progress restarts the count */
         if (failures == attempts_max)
             return failures == 1 ? rc : base_err_wrap(x->err, rc, "%u attempts failed", failures);
-        if ((rc = back_off(x, failures)) != BASE_OK)
-            return rc;
+        BASE_TRY(back_off(x, failures));
         base_err_clear(x->err);
     }
 }
@@ -401,35 +395,30 @@ static void release_handle(struct backup_s3 *s3, CURL *easy)
         curl_easy_cleanup(easy);
 }
 
+static int run_exchange(struct exchange *x)
+{
+    BASE_TRY(check_cancelled(x));
+    BASE_TRY(build_url(x));
+    BASE_TRY(hash_payload(x));
+    if (!(x->easy = acquire_handle(x->s3)))
+        return base_err_no_memory(x->err, "start a transfer");
+    const int rc = run_attempts(x);
+    release_handle(x->s3, x->easy);
+    return rc;
+}
+
 int backupi_s3_send(struct backup_s3 *s3, const struct backupi_s3_request *request,
                     struct backupi_s3_response *response, struct base_err *err)
 {
     struct exchange x = {.s3 = s3, .request = request, .response = response, .err = err};
-    *response = (struct backupi_s3_response){0};
-    base_buf_init(&response->body, RESPONSE_BYTES_MAX);
+    base_buf_init(&x.response_body, RESPONSE_BYTES_MAX);
     base_buf_init(&x.url, URL_LEN_MAX);
-    int rc = check_cancelled(&x);
-    if (rc == BASE_OK)
-        rc = build_url(&x);
-    if (rc == BASE_OK)
-        rc = hash_payload(&x);
-    if (rc == BASE_OK && !(x.easy = acquire_handle(s3)))
-        rc = base_err_no_memory(err, "start a transfer");
-    if (rc == BASE_OK) {
-        rc = run_attempts(&x);
-        release_handle(s3, x.easy);
-    }
+    int rc = run_exchange(&x);
+    if (rc == BASE_OK && request->document)
+        rc = backupi_s3_parse_xml(base_buf_view(&x.response_body), request->document, err);
+    base_buf_fini(&x.response_body);
     base_buf_fini(&x.url);
-    return rc;
-}
-
-int backupi_s3_send_delete(struct backup_s3 *s3, const struct backupi_s3_request *request,
-                           struct base_err *err)
-{
-    struct backupi_s3_response response;
-    const int rc = backupi_s3_send(s3, request, &response, err);
-    base_buf_fini(&response.body);
-    if (rc != BASE_E_NOTFOUND)
+    if (rc != BASE_E_NOTFOUND || strcmp(request->method, "DELETE") != 0)
         return rc;
     base_err_clear(err);
     return BASE_OK;

@@ -1,11 +1,21 @@
-/* Declarations that the files of the S3 client share. */
+/* The object store below one prefix of an S3 bucket (backup/objects/objects.h).
+ *
+ * Keys are relative to the prefix. All operations but `close` block and are thread-safe, and
+ * callbacks may call them. A request is repeated after a network error, a stall or a temporary
+ * error of the server. Error messages name the object and never contain credentials.
+ *
+ * Every operation can return these errors:
+ *  - UNAUTHORIZED: the server rejected the credentials, or its certificate is not trusted.
+ *  - CONFIG: the bucket, the region, the endpoint or this machine's clock is wrong.
+ *  - UNAVAILABLE, OVERLOADED, TIMEOUT or IO: the last attempt failed, or a response was invalid.
+ *  - The error of `check_cancelled`. */
 #ifndef BACKUP_S3_S3_PRIVATE_H
 #define BACKUP_S3_S3_PRIVATE_H
 
 #include <curl/curl.h>
 #include <pthread.h>
 
-#include "backup/s3/s3.h"
+#include "backup/objects/objects.h"
 #include "net/net.h"
 
 /* The sizes of strings include the NUL. */
@@ -20,6 +30,7 @@ enum {
 
 /* The members above `mutex` are constant, and the client owns the strings. */
 struct backup_s3 {
+    struct backup_objects base;
     char *bucket;
     char *prefix;     /* empty, or ends in a slash */
     char *bucket_url; /* without a final slash */
@@ -35,6 +46,27 @@ struct backup_s3 {
     CURL *idle[BACKUPI_S3_IDLE_HANDLES_MAX]; /* each keeps its connection open */
     size_t idle_count;
 };
+
+#define BACKUPI_S3(store) BASE_CONTAINER(store, struct backup_s3, base)
+
+/* The members of struct backup_objects_ops (upload.c, objects.c). */
+
+/* Creates or replaces an object. It holds one part in memory, which is 8 MiB or, if that is more,
+ * 1/10,000 of the object. Returns LIMIT above 5 TiB, and NOSPACE if the bucket is full. */
+int backupi_s3_put(struct backup_objects *store, const char *key,
+                   const struct backup_object_input *input, struct base_err *err);
+/* Downloads an object, and resumes after a broken connection. Returns NOTFOUND if there is no such
+ * object, and STALE if it was replaced before the download could be resumed. */
+int backupi_s3_get(struct backup_objects *store, const char *key, backup_object_write_fn *write,
+                   void *ctx, struct base_err *err);
+/* Calls `visit` for each object whose key is valid and begins with `prefix`. */
+int backupi_s3_list(struct backup_objects *store, const char *prefix, backup_object_visit_fn *visit,
+                    void *ctx, struct base_err *err);
+/* Deletes an object. A missing one is not an error. */
+int backupi_s3_delete(struct backup_objects *store, const char *key, struct base_err *err);
+/* Aborts the unfinished multipart uploads, of any client, whose keys begin with `prefix`. */
+int backupi_s3_abort_uploads(struct backup_objects *store, const char *prefix,
+                             struct base_err *err);
 
 /* Requests (request.c). */
 
@@ -53,26 +85,23 @@ struct backupi_s3_request {
      * the response. */
     const char *mark;
     /* If set, it receives the body of a successful response, and a retry resumes the download. */
-    backup_s3_write_fn *write;
+    backup_object_write_fn *write;
     void *ctx;
+    const struct backupi_s3_document *document; /* if set, the response is parsed into it */
     /* The request cleans up after a failure. It ignores cancellation and is tried once, briefly. */
     bool is_cleanup;
 };
 
 struct backupi_s3_response {
-    struct base_buf body;
     /* These strings are empty if the response does not have them. */
     char etag[BACKUPI_S3_ETAG_SIZE];
     char mark[BACKUPI_S3_CODE_SIZE];
 };
 
-/* Sends a request, with retries. Whatever the result, it initializes `response`, whose body the
- * caller frees. Returns NOTFOUND only for a missing object or upload. */
+/* Sends a request, with retries. `response` may be NULL. Returns NOTFOUND only for a missing
+ * object or upload, which is not an error for a DELETE request. */
 BASE_MUST int backupi_s3_send(struct backup_s3 *s3, const struct backupi_s3_request *request,
                               struct backupi_s3_response *response, struct base_err *err);
-/* Sends a DELETE request, for which a missing object or upload is not an error. */
-BASE_MUST int backupi_s3_send_delete(struct backup_s3 *s3, const struct backupi_s3_request *request,
-                                     struct base_err *err);
 /* Prepends "OPERATION s3://BUCKET/PREFIX/KEY" to the message unless `rc` is OK. Returns `rc`. */
 int backupi_s3_wrap_error(const struct backup_s3 *s3, int rc, const char *operation,
                           const char *key, struct base_err *err);

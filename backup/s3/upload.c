@@ -2,10 +2,10 @@
  * sent and may have to be sent again. An object that is larger than one part therefore becomes a
  * multipart upload. */
 #include <gnutls/crypto.h>
-#include <inttypes.h>
 #include <stdio.h>
 
 #include "backup/s3/s3_private.h"
+#include "base/hex.h"
 
 #define OBJECT_BYTES_MAX (UINT64_C(5) << 40)
 
@@ -14,8 +14,7 @@ enum { PART_BYTES_MIN = 8 << 20, PARTS_MAX = 10000, PART_LIST_BYTES_MAX = 16 << 
 struct upload {
     struct backup_s3 *s3;
     const char *key;
-    backup_s3_read_fn *read;
-    void *ctx;
+    const struct backup_object_input *input;
     uint64_t left_bytes; /* not yet read */
     uint8_t *part;
     size_t part_bytes;
@@ -32,18 +31,16 @@ static size_t choose_part_bytes(uint64_t size_bytes)
     return needed > PART_BYTES_MIN ? (size_t)needed : PART_BYTES_MIN;
 }
 
-/* Reads the next part and sends it as the body of `request`. The response has no body to free. */
+/* Reads the next part and sends it as the body of `request`. `response` may be NULL. */
 static int send_part(struct upload *u, struct backupi_s3_request request,
                      struct backupi_s3_response *response, struct base_err *err)
 {
     const size_t len = u->left_bytes < u->part_bytes ? (size_t)u->left_bytes : u->part_bytes;
     if (len)
-        BASE_TRY(u->read(u->ctx, u->part, len, err));
+        BASE_TRY(u->input->read(u->input->ctx, u->part, len, err));
     u->left_bytes -= len;
     request.body = base_slice(u->part, len);
-    int rc = backupi_s3_send(u->s3, &request, response, err);
-    base_buf_fini(&response->body);
-    return rc;
+    return backupi_s3_send(u->s3, &request, response, err);
 }
 
 static int begin_multipart(struct upload *u, struct base_err *err)
@@ -51,20 +48,18 @@ static int begin_multipart(struct upload *u, struct base_err *err)
     uint64_t random[2];
     if (gnutls_rnd(GNUTLS_RND_NONCE, random, sizeof random) != 0)
         return base_err_set(err, BASE_E_INTERNAL, "cannot generate a random number");
-    snprintf(u->mark, sizeof u->mark, "%016" PRIx64 "%016" PRIx64, random[0], random[1]);
-    const struct backupi_s3_request request = {
-        .method = "POST", .key = u->key, .query = {{"uploads", ""}}, .mark = u->mark};
+    base_hex_print(base_slice(random, sizeof random), u->mark);
     const struct backupi_s3_field id = {"UploadId", u->id, sizeof u->id};
     const struct backupi_s3_document document = {
         .root = "InitiateMultipartUploadResult", .fields = &id, .field_count = 1};
-    struct backupi_s3_response response;
-    int rc = backupi_s3_send(u->s3, &request, &response, err);
-    if (rc == BASE_OK)
-        rc = backupi_s3_parse_xml(base_buf_view(&response.body), &document, err);
-    if (rc == BASE_OK && !u->id[0])
-        rc = base_err_set(err, BASE_E_IO, "invalid response: it has no upload ID");
-    base_buf_fini(&response.body);
-    return rc;
+    const struct backupi_s3_request request = {.method = "POST",
+                                               .key = u->key,
+                                               .query = {{"uploads", ""}},
+                                               .mark = u->mark,
+                                               .document = &document};
+    BASE_TRY(backupi_s3_send(u->s3, &request, NULL, err));
+    return u->id[0] ? BASE_OK
+                    : base_err_set(err, BASE_E_IO, "invalid response: it has no upload ID");
 }
 
 static int upload_part(struct upload *u, unsigned number, struct base_err *err)
@@ -77,9 +72,8 @@ static int upload_part(struct upload *u, unsigned number, struct base_err *err)
     BASE_TRY(send_part(u, request, &response, err));
     if (!response.etag[0] || strpbrk(response.etag, "<>&"))
         return base_err_set(err, BASE_E_IO, "invalid response: part %u has no valid ETag", number);
-    if (base_buf_printf(&u->part_list, "<Part><PartNumber>%u</PartNumber><ETag>%s</ETag></Part>",
-                        number, response.etag) != BASE_OK)
-        return base_err_no_memory(err, "list the parts");
+    base_buf_addf(&u->part_list, "<Part><PartNumber>%u</PartNumber><ETag>%s</ETag></Part>", number,
+                  response.etag);
     return BASE_OK;
 }
 
@@ -89,24 +83,21 @@ static bool is_complete(const struct upload *u)
     const struct backupi_s3_request request = {.method = "HEAD", .key = u->key};
     struct backupi_s3_response response;
     const int rc = backupi_s3_send(u->s3, &request, &response, NULL);
-    base_buf_fini(&response.body);
     return rc == BASE_OK && strcmp(response.mark, u->mark) == 0;
 }
 
 static int complete_multipart(struct upload *u, struct base_err *err)
 {
-    if (base_buf_put_str(&u->part_list, "</CompleteMultipartUpload>") != BASE_OK)
+    const struct backupi_s3_document document = {.root = "CompleteMultipartUploadResult"};
+    base_buf_add_str(&u->part_list, "</CompleteMultipartUpload>");
+    if (base_buf_end(&u->part_list) != BASE_OK)
         return base_err_no_memory(err, "list the parts");
     const struct backupi_s3_request request = {.method = "POST",
                                                .key = u->key,
                                                .query = {{"uploadId", u->id}},
-                                               .body = base_buf_view(&u->part_list)};
-    const struct backupi_s3_document document = {.root = "CompleteMultipartUploadResult"};
-    struct backupi_s3_response response;
-    int rc = backupi_s3_send(u->s3, &request, &response, err);
-    if (rc == BASE_OK)
-        rc = backupi_s3_parse_xml(base_buf_view(&response.body), &document, err);
-    base_buf_fini(&response.body);
+                                               .body = base_buf_view(&u->part_list),
+                                               .document = &document};
+    int rc = backupi_s3_send(u->s3, &request, NULL, err);
     /* If the response to a successful attempt was lost, the next attempt finds no upload. */
     if ((rc == BASE_E_NOTFOUND || rc == BASE_E_IO) && is_complete(u)) {
         base_err_clear(err);
@@ -119,31 +110,30 @@ static int upload_multipart(struct upload *u, struct base_err *err)
 {
     BASE_TRY(begin_multipart(u, err));
     base_buf_init(&u->part_list, PART_LIST_BYTES_MAX);
+    base_buf_add_str(&u->part_list, "<CompleteMultipartUpload xmlns=\""
+                                    "http://s3.amazonaws.com/doc/2006-03-01/\">");
     int rc = BASE_OK;
-    if (base_buf_put_str(&u->part_list, "<CompleteMultipartUpload xmlns=\""
-                                        "http://s3.amazonaws.com/doc/2006-03-01/\">") != BASE_OK)
-        rc = base_err_no_memory(err, "list the parts");
     for (unsigned number = 1; rc == BASE_OK && u->left_bytes; number++)
         rc = upload_part(u, number, err);
     if (rc == BASE_OK)
         rc = complete_multipart(u, err);
-    if (rc != BASE_OK) /* if this fails too, backup_s3_abort_uploads() frees the parts later */
+    if (rc != BASE_OK) /* if this fails too, backupi_s3_abort_uploads() frees the parts later */
         (void)!backupi_s3_abort_upload(u->s3, u->key, u->id, true, NULL);
     base_buf_fini(&u->part_list);
     return rc;
 }
 
-int backup_s3_put(struct backup_s3 *s3, const char *key, uint64_t size_bytes,
-                  backup_s3_read_fn *read, void *ctx, struct base_err *err)
+int backupi_s3_put(struct backup_objects *store, const char *key,
+                   const struct backup_object_input *input, struct base_err *err)
 {
-    struct upload u = {.s3 = s3,
+    const uint64_t size_bytes = input->size_bytes;
+    struct upload u = {.s3 = BACKUPI_S3(store),
                        .key = key,
-                       .read = read,
-                       .ctx = ctx,
+                       .input = input,
                        .left_bytes = size_bytes,
                        .part_bytes = choose_part_bytes(size_bytes)};
     const bool is_multipart = size_bytes > u.part_bytes;
-    struct backupi_s3_response response;
+    BASE_TRY(backupi_objects_check_key(key, err));
     int rc;
     if (size_bytes > OBJECT_BYTES_MAX)
         rc = base_err_set(err, BASE_E_LIMIT, "the object is larger than S3's limit of 5 TiB");
@@ -152,10 +142,9 @@ int backup_s3_put(struct backup_s3 *s3, const char *key, uint64_t size_bytes,
     else if (is_multipart)
         rc = upload_multipart(&u, err);
     else
-        rc =
-            send_part(&u, (struct backupi_s3_request){.method = "PUT", .key = key}, &response, err);
+        rc = send_part(&u, (struct backupi_s3_request){.method = "PUT", .key = key}, NULL, err);
     free(u.part);
-    return backupi_s3_wrap_error(s3, rc, "upload", key, err);
+    return backupi_s3_wrap_error(u.s3, rc, "upload", key, err);
 }
 
 int backupi_s3_abort_upload(struct backup_s3 *s3, const char *key, const char *upload_id,
@@ -167,5 +156,5 @@ int backupi_s3_abort_upload(struct backup_s3 *s3, const char *key, const char *u
                                                .key = key,
                                                .query = {{"uploadId", upload_id}},
                                                .is_cleanup = is_cleanup};
-    return backupi_s3_send_delete(s3, &request, err);
+    return backupi_s3_send(s3, &request, NULL, err);
 }
