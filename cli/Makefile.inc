@@ -4,7 +4,6 @@ ringlet_CPPFLAGS = $(AM_CPPFLAGS) $(EDIT_CFLAGS) $(SQLITE_CFLAGS)
 ringlet_LDADD = libvtab.la liboffline.la librepository.la $(NODE_LIBS) $(EDIT_LIBS) $(SQLITE_LIBS) -lm
 ringlet_SOURCES = \
 	cli/backup/backup.c \
-	cli/backup/backup.h \
 	cli/backup/backup_private.h \
 	cli/backup/copy.c \
 	cli/backup/create.c \
@@ -14,10 +13,8 @@ ringlet_SOURCES = \
 	cli/backup/source.h \
 	cli/backup/store.c \
 	cli/cdc/cdc.c \
-	cli/cdc/cdc.h \
 	cli/cluster/status.c \
 	cli/cluster/cluster.c \
-	cli/cluster/cluster.h \
 	cli/cluster/cluster_private.h \
 	cli/cluster/files.c \
 	cli/cluster/run.c \
@@ -28,10 +25,9 @@ ringlet_SOURCES = \
 	cli/core/command.h \
 	cli/core/http.c \
 	cli/core/http.h \
-	cli/core/password.c \
-	cli/core/password.h \
+	cli/core/session.c \
 	cli/core/diagnostics.c \
-	cli/core/state.c \
+	cli/core/files.c \
 	cli/core/wait.c \
 	cli/core/wait.h \
 	cli/help.c \
@@ -54,14 +50,12 @@ ringlet_SOURCES = \
 	cli/shell/help.c \
 	cli/shell/query.c \
 	cli/shell/shell.c \
-	cli/shell/shell.h \
 	cli/shell/shell_private.h \
 	cli/shell/trace.c \
 	cli/sql/output.c \
 	cli/sql/progress.c \
 	cli/sql/safe.c \
 	cli/sql/sql.c \
-	cli/sql/sql.h \
 	cli/sql/sql_private.h \
 	cli/sstable.c \
 	cli/stress/connection.c \
@@ -70,7 +64,6 @@ ringlet_SOURCES = \
 	cli/stress/options.c \
 	cli/stress/statement.c \
 	cli/stress/stress.c \
-	cli/stress/stress.h \
 	cli/stress/stress_private.h \
 	cli/stress/targets.c \
 	cli/stress/value.c \

@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "cli/command_table.h"
-#include "cli/core/command.h"
 
 /* nodetool's default JMX port. It is ignored, because a Ringlet node is managed on its HTTP
  * port. */
@@ -13,68 +12,49 @@
  * authentication token or --secret-file authorizes changes. --print-port is ignored because
  * addresses always include their port. */
 enum option_kind { HOST, PORT, IGNORED_WITH_VALUE, IGNORED };
-static const struct {
-    const char *name;
-    enum option_kind option_kind;
+static const struct nodetool_option {
+    const char *short_name, *long_name;
+    enum option_kind kind;
 } nodetool_options[] = {
-    {"-h", HOST},
-    {"--host", HOST},
-    {"-p", PORT},
-    {"--port", PORT},
-    {"-u", IGNORED_WITH_VALUE},
-    {"--username", IGNORED_WITH_VALUE},
-    {"-pw", IGNORED_WITH_VALUE},
-    {"--password", IGNORED_WITH_VALUE},
-    {"-pwf", IGNORED_WITH_VALUE},
-    {"--password-file", IGNORED_WITH_VALUE},
-    {"-pp", IGNORED},
-    {"--print-port", IGNORED},
+    {"-h", "--host", HOST},
+    {"-p", "--port", PORT},
+    {"-u", "--username", IGNORED_WITH_VALUE},
+    {"-pw", "--password", IGNORED_WITH_VALUE},
+    {"-pwf", "--password-file", IGNORED_WITH_VALUE},
+    {"-pp", "--print-port", IGNORED},
 };
 
-/* Looks up `argument` in nodetool_options and returns false if it is not there. The value either
- * follows '=' or is `next`, in which case *takes_next is set. */
-static bool find_option(const char *argument, const char *next, enum option_kind *option_kind,
-                        const char **value, bool *takes_next)
+/* Returns the entry of nodetool_options that has this name, or NULL. */
+static const struct nodetool_option *find_option(struct base_slice name)
 {
-    size_t len = strcspn(argument, "=");
-    for (size_t i = 0; i < BASE_COUNT(nodetool_options); i++) {
-        if (strlen(nodetool_options[i].name) != len ||
-            strncmp(nodetool_options[i].name, argument, len) != 0)
-            continue;
-        *option_kind = nodetool_options[i].option_kind;
-        *takes_next = *option_kind != IGNORED && !argument[len];
-        *value = *takes_next ? next : argument + len + (argument[len] == '=');
-        return true;
-    }
-    return false;
+    for (size_t i = 0; i < BASE_COUNT(nodetool_options); i++)
+        if (base_slice_equal(name, base_slice_str(nodetool_options[i].short_name)) ||
+            base_slice_equal(name, base_slice_str(nodetool_options[i].long_name)))
+            return &nodetool_options[i];
+    return NULL;
 }
 
 int cli_parse_nodetool_options(struct cli_options *options, int *argc, char ***argv)
 {
     while (*argc > 0 && (*argv)[0][0] == '-') {
-        enum option_kind option_kind;
-        const char *value;
-        bool takes_next;
-        if (!find_option((*argv)[0], *argc > 1 ? (*argv)[1] : NULL, &option_kind, &value,
-                         &takes_next))
+        char *word = (*argv)[0];
+        const size_t len = strcspn(word, "=");
+        const struct nodetool_option *option = find_option(base_slice(word, len));
+        if (!option)
             return CLI_OK; /* leave it to ringlet's own option parser */
-        if (!value)
-            return cli_usage(NULL, "option %s requires a value", (*argv)[0]);
-        if (option_kind == HOST)
+        /* The value either follows '=' or is the next argument. */
+        const bool takes_next = option->kind != IGNORED && !word[len];
+        if (takes_next && *argc == 1)
+            return cli_usage(NULL, "option %s requires a value", word);
+        char *value = takes_next ? (*argv)[1] : word + len + (word[len] == '=');
+        if (option->kind == HOST)
             options->host = value;
-        if (option_kind == PORT && strcmp(value, JMX_PORT) != 0 &&
-            cli_parse_port(value, &options->port) != CLI_OK)
-            return CLI_USAGE;
-        if (option_kind == IGNORED_WITH_VALUE) /* it may be a password */
-            cli_hide_argument((*argv)[takes_next], (size_t)(value - (*argv)[takes_next]));
+        if (option->kind == PORT && strcmp(value, JMX_PORT) != 0)
+            BASE_TRY(cli_parse_port(value, &options->port));
+        if (option->kind == IGNORED_WITH_VALUE) /* it may be a password */
+            cli_hide_argument(value, 0);
         *argc -= 1 + takes_next;
         *argv += 1 + takes_next;
     }
     return CLI_OK;
-}
-
-bool cli_is_invoked_as(const char *path, const char *name)
-{
-    const char *slash = strrchr(path, '/');
-    return strcmp(slash ? slash + 1 : path, name) == 0;
 }

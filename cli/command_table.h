@@ -6,8 +6,6 @@
 #include "base/bytes.h"
 #include "cli/core/command.h"
 
-struct base_buf;
-struct base_err;
 struct node_command_flag;
 
 enum { CLI_COMMANDS_MAX = 128 };
@@ -30,17 +28,10 @@ const struct node_command_flag *cli_find_flag(const struct cli_command *command,
 /* Prints the usage, description, subcommands, flags and examples of `command` on stdout. */
 void cli_print_help(const struct cli_command *command);
 /* These implement `ringlet help`, `ringlet version`, `ringlet config` and `ringlet node`. */
-int cli_help(const struct cli_options *options, const struct cli_command *command, int argc,
-             char **argv);
-int cli_version(const struct cli_options *options, const struct cli_command *command, int argc,
-                char **argv);
-int cli_config(const struct cli_options *options, const struct cli_command *command, int argc,
-               char **argv);
-int cli_node(const struct cli_options *options, const struct cli_command *command, int argc,
-             char **argv);
-/* Returns true if the last component of `path` is `name`. Used to detect that the program was
- * invoked as nodetool or cqlsh (aliases.c). */
-bool cli_is_invoked_as(const char *path, const char *name);
+extern cli_command_fn cli_help;
+extern cli_command_fn cli_version;
+extern cli_command_fn cli_config;
+extern cli_command_fn cli_node;
 /* Consumes the leading options of Cassandra's nodetool, advancing *argc and *argv. Returns CLI_OK
  * or CLI_USAGE. */
 int cli_parse_nodetool_options(struct cli_options *options, int *argc, char ***argv);
@@ -63,10 +54,9 @@ int cli_parse_nodetool_arguments(const struct cli_command *command, int argc, ch
                                  struct cli_nodetool_arguments *out);
 
 /* Runs a nodetool command and prints its result. */
-int cli_nodetool(const struct cli_options *options, const struct cli_command *command, int argc,
-                 char **argv);
-/* Sends the nodetool command `name` to the node over HTTP and stores the response in `json`. The
- * function initializes `json`, and the caller must free it even on failure. Returns SYNTAX if the
+extern cli_command_fn cli_nodetool;
+/* Sends the nodetool command `name` to the node over HTTP and stores the response in `json`, which
+ * must be zeroed. The caller must free it even on failure. Returns SYNTAX if the
  * node finds the arguments malformed. The wait is subject to cli/core/wait.h. */
 BASE_MUST int cli_nodetool_fetch(const struct cli_options *options, const char *name, int argc,
                                  char **argv, struct base_buf *json, struct base_err *err);
@@ -76,13 +66,10 @@ BASE_MUST int cli_nodetool_show(const struct cli_options *options, const char *n
                                 struct base_slice json, bool uses_units, struct base_err *err);
 /* Runs `ringlet cluster`. The subcommand recover applies to any cluster, and the others to a
  * development cluster. */
-int cli_dispatch_cluster(const struct cli_options *options, const struct cli_command *command,
-                         int argc, char **argv);
+extern cli_command_fn cli_dispatch_cluster;
 
 /* These implement `ringlet inspect` and `ringlet sstable`. */
-int cli_inspect(const struct cli_options *options, const struct cli_command *command, int argc,
-                char **argv);
-int cli_sstable(const struct cli_options *options, const struct cli_command *command, int argc,
-                char **argv);
+extern cli_command_fn cli_inspect;
+extern cli_command_fn cli_sstable;
 
 #endif

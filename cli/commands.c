@@ -3,13 +3,7 @@
 #include <string.h>
 
 #include "admin/admin.h"
-#include "cli/backup/backup.h"
-#include "cli/cdc/cdc.h"
 #include "cli/command_table.h"
-#include "cli/core/command.h"
-#include "cli/shell/shell.h"
-#include "cli/sql/sql.h"
-#include "cli/stress/stress.h"
 #include "node/client.h"
 
 /* Help texts that several commands share. */
@@ -69,8 +63,7 @@ static const struct node_command_flag node_flags[] = {
  * has the parent's function, which receives the subcommand's name as its first argument. */
 static const struct {
     struct node_command_help help;
-    int (*run)(const struct cli_options *options, const struct cli_command *command, int argc,
-               char **argv);
+    cli_command_fn *run;
 } own_commands[] = {
     {{.name = "cluster",
       .arguments = "SUBCOMMAND [OPTIONS] [NODE …]",

@@ -8,13 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cli/backup/backup.h"
-#include "cli/cdc/cdc.h"
 #include "cli/command_table.h"
-#include "cli/core/command.h"
-#include "cli/shell/shell.h"
-#include "cli/sql/sql.h"
-#include "cli/stress/stress.h"
 #include "node/client.h"
 
 enum { TIMEOUT_S_MAX = 2000000 };
@@ -39,8 +33,7 @@ static const struct option global_options[] = {
 int cli_parse_port(const char *text, unsigned short *port)
 {
     unsigned value;
-    if (cli_parse_number(NULL, "--port", text, 1, 65535, &value) != CLI_OK)
-        return CLI_USAGE;
+    BASE_TRY(cli_parse_number(NULL, "--port", text, 1, 65535, &value));
     *port = (unsigned short)value;
     return CLI_OK;
 }
@@ -201,8 +194,7 @@ static int extract_global_options(struct cli_options *options, struct cli_comman
             return cli_unknown_option(command, word);
         } else {
             value = value ? value + 1 : option->has_arg ? take_word(&rest, &left) : NULL;
-            if (apply_global_option(options, option->val, value) != CLI_OK)
-                return CLI_USAGE;
+            BASE_TRY(apply_global_option(options, option->val, value));
         }
     }
     memmove(argv + kept, rest, (size_t)left * sizeof *argv);
@@ -279,8 +271,7 @@ static int run_command(struct cli_options *options, int argc, char **argv)
         return cli_usage(NULL, "--key requires --cert");
     if (options->timeout_s && !accepts_timeout(command))
         return cli_usage(command, "%s does not accept --timeout", command->name);
-    if (check_role_options(options, command) != CLI_OK)
-        return CLI_USAGE;
+    BASE_TRY(check_role_options(options, command));
     return command->run(options, command, argc, argv);
 }
 
@@ -306,8 +297,7 @@ static int run_arguments(struct cli_options *options, int argc, char **argv)
             return cli_version(options, NULL, 0, NULL);
         if (code == '?')
             return cli_reject_option(NULL, argv);
-        if (apply_global_option(options, code, optarg) != CLI_OK)
-            return CLI_USAGE;
+        BASE_TRY(apply_global_option(options, code, optarg));
     }
     if (has_java_property && optind < argc && find_command(options, argv[optind], &command) &&
         command.run != cli_nodetool && !options->nodetool)
@@ -320,10 +310,10 @@ int main(int argc, char **argv)
     struct cli_options options = {
         .host = "127.0.0.1", .port = 7000, .secret_file = getenv("RINGLET_SECRET_FILE")};
     reserve_standard_descriptors();
-    if (cli_is_invoked_as(argv[0], "cqlsh")) {
+    if (strcmp(basename(argv[0]), "cqlsh") == 0) {
         argv[0] = "shell";
         return flush_output(run_command(&options, argc, argv));
     }
-    options.nodetool = cli_is_invoked_as(argv[0], "nodetool");
+    options.nodetool = strcmp(basename(argv[0]), "nodetool") == 0;
     return flush_output(run_arguments(&options, argc, argv));
 }

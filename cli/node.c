@@ -1,11 +1,9 @@
 /* `ringlet node` and `ringlet config`. The first calls node_daemon_run() with command-line options
  * that override those of the configuration file. The second prints the resulting configuration. */
-#include <math.h>
 #include <stdio.h>
 
 #include "base/json.h"
 #include "cli/command_table.h"
-#include "cli/core/command.h"
 #include "cli/log.h"
 #include "node/client.h"
 #include "server/server.h"
@@ -21,13 +19,10 @@ struct arguments {
 
 /* Parses --name=value or --name value and appends it to `a`. */
 static int parse_option(const struct cli_command *command, struct arguments *a, const char *text,
-                        const char *next, bool *took_next)
+                        const char *next)
 {
     const char *equals = strchr(text, '=');
-    size_t len = strncmp(text, "--", 2) != 0 ? 0
-                 : equals                    ? (size_t)(equals - text) - 2
-                                             : strlen(text) - 2;
-    *took_next = !equals;
+    size_t len = strncmp(text, "--", 2) == 0 ? strcspn(text + 2, "=") : 0;
     if (len == 0 || len >= sizeof a->names[0])
         return cli_usage(command, "invalid argument \"%s\": expected --option=value", text);
     const char *value = equals ? equals + 1 : next;
@@ -89,12 +84,9 @@ static int parse_options(const struct cli_command *command, int argc, char **arg
 {
     config->node.dir = "ringlet-data";
     for (int i = 0; i < argc; i++) {
-        bool took_next = false;
-        if (parse_option(command, a, argv[i], i + 1 < argc ? argv[i + 1] : NULL, &took_next) !=
-                CLI_OK ||
-            extract_program_option(command, a, config) != CLI_OK)
-            return CLI_USAGE;
-        i += took_next;
+        BASE_TRY(parse_option(command, a, argv[i], i + 1 < argc ? argv[i + 1] : NULL));
+        BASE_TRY(extract_program_option(command, a, config));
+        i += !strchr(argv[i], '='); /* the next argument was the value */
     }
     config->node.options = a->options;
     config->node.option_count = a->count;
@@ -111,8 +103,7 @@ int cli_node(const struct cli_options *options, const struct cli_command *comman
     struct base_err err = {0};
     (void)options;
     cli_log_init(&log);
-    if (parse_options(command, argc, argv, &a, &config) != CLI_OK)
-        return CLI_USAGE;
+    BASE_TRY(parse_options(command, argc, argv, &a, &config));
     int rc = node_daemon_run(&config, &err);
     cli_log_flush();
     return rc == BASE_OK ? CLI_OK : cli_fail(&err);
@@ -120,35 +111,26 @@ int cli_node(const struct cli_options *options, const struct cli_command *comman
 
 /* `ringlet config`. */
 
-struct config_printer {
-    struct base_buf json_text;
-    struct base_json_writer json;
-    bool as_json;
-};
-
-/* Prints one option with its value, source, default and description, or adds it to the JSON
- * output. */
-static int print_option(void *ctx, const struct node_option_info *option)
+/* Prints one option with its value, source, default and description. */
+static int print_option(void *unused, const struct node_option_info *option)
 {
-    struct config_printer *t = ctx;
-    if (!t->as_json) {
-        printf("%s: %s  (%s%s%s)\n    %s\n", option->name, option->value, option->source,
-               strcmp(option->value, option->default_value) != 0 && option->default_value[0]
-                   ? "; default "
-                   : "",
-               strcmp(option->value, option->default_value) != 0 ? option->default_value : "",
-               option->what);
-        return BASE_OK;
-    }
-    const char *const members[][2] = {{"name", option->name},
-                                      {"value", option->value},
-                                      {"default", option->default_value},
-                                      {"source", option->source},
-                                      {"what", option->what}};
-    base_json_open_object(&t->json, NULL);
-    for (size_t i = 0; i < BASE_COUNT(members); i++)
-        base_json_str(&t->json, members[i][0], members[i][1]);
-    base_json_close_object(&t->json);
+    const char *other = strcmp(option->value, option->default_value) ? option->default_value : "";
+    (void)unused;
+    printf("%s: %s  (%s%s%s)\n    %s\n", option->name, option->value, option->source,
+           other[0] ? "; default " : "", other, option->what);
+    return BASE_OK;
+}
+
+/* Adds the same to the JSON output. */
+static int put_option(void *json, const struct node_option_info *option)
+{
+    base_json_open_object(json, NULL);
+    base_json_str(json, "name", option->name);
+    base_json_str(json, "value", option->value);
+    base_json_str(json, "default", option->default_value);
+    base_json_str(json, "source", option->source);
+    base_json_str(json, "what", option->what);
+    base_json_close_object(json);
     return BASE_OK;
 }
 
@@ -157,18 +139,19 @@ int cli_config(const struct cli_options *options, const struct cli_command *comm
 {
     static struct arguments a;
     struct node_daemon_config config = {0};
-    struct config_printer t = {.as_json = options->json};
+    struct base_buf text;
+    struct base_json_writer json;
     struct base_err err = {0};
     const char *only = argc > 0 && argv[0][0] != '-' ? argv[0] : NULL;
-    if (parse_options(command, argc - (only != NULL), argv + (only != NULL), &a, &config) != CLI_OK)
-        return CLI_USAGE;
-    base_buf_init(&t.json_text, (size_t)1 << 20);
-    base_json_writer_init(&t.json, &t.json_text);
-    base_json_open_array(&t.json, NULL);
-    int rc = node_config_list_options(&config, only, print_option, &t, &err);
-    base_json_close_array(&t.json);
-    if (rc == BASE_OK && t.as_json && (rc = base_json_finish(&t.json)) == BASE_OK)
-        printf("%.*s\n", BASE_SLICE_ARG(base_buf_view(&t.json_text)));
-    base_buf_fini(&t.json_text);
+    BASE_TRY(parse_options(command, argc - (only != NULL), argv + (only != NULL), &a, &config));
+    base_buf_init(&text, (size_t)1 << 20);
+    base_json_writer_init(&json, &text);
+    base_json_open_array(&json, NULL);
+    int rc = node_config_list_options(&config, only, options->json ? put_option : print_option,
+                                      &json, &err);
+    base_json_close_array(&json);
+    if (rc == BASE_OK && options->json && (rc = base_json_finish(&json)) == BASE_OK)
+        printf("%.*s\n", BASE_SLICE_ARG(base_buf_view(&text)));
+    base_buf_fini(&text);
     return rc == BASE_OK ? CLI_OK : cli_fail(&err);
 }

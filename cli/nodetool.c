@@ -9,7 +9,6 @@
 #include "base/arena.h"
 #include "base/json.h"
 #include "cli/command_table.h"
-#include "cli/core/command.h"
 #include "cli/core/http.h"
 #include "cli/core/wait.h"
 #include "net/net.h"
@@ -78,8 +77,8 @@ static int read_secret(const char *path, char text[NET_SECRET_LEN_MAX + 1], stru
     return rc;
 }
 
-/* Sends the command, as a POST if there is a `token`, and waits for the response. The function
- * initializes `json`. */
+/* Sends the command, as a POST if there is a `token`, and waits for the response. `json` must be
+ * zeroed. */
 static int send_command(const struct cli_options *options, const char *name, int argc, char **argv,
                         const char *token, struct base_buf *json, struct base_err *err)
 {
@@ -91,12 +90,8 @@ static int send_command(const struct cli_options *options, const char *name, int
         .token = token,
         .timeout_ms = token || options->timeout_s ? NO_TIMEOUT_MS : QUERY_TIMEOUT_MS,
         .name = name};
-    if (rc == BASE_OK) {
-        rc = cli_send_request(options, &request, json, err);
-    } else {
-        base_buf_init(json, 0);
-        base_err_set(err, rc, "the arguments are too long");
-    }
+    rc = rc == BASE_OK ? cli_send_request(options, &request, json, err)
+                       : base_err_set(err, rc, "the arguments are too long");
     base_buf_fini(&url);
     return rc;
 }
@@ -104,9 +99,8 @@ static int send_command(const struct cli_options *options, const char *name, int
 /* Returns true if the node's port accepts no connection. */
 static bool is_node_stopped(const struct cli_options *options)
 {
-    struct base_buf json;
-    struct base_err ignored = {0};
-    int rc = send_command(options, "version", 0, NULL, NULL, &json, &ignored);
+    struct base_buf json = {0};
+    int rc = send_command(options, "version", 0, NULL, NULL, &json, NULL);
     base_buf_fini(&json);
     return rc == BASE_E_UNAVAILABLE;
 }
@@ -125,14 +119,13 @@ static int find_credential(const struct cli_options *options, char token[NET_SEC
     return rc;
 }
 
-/* Sends a command that changes state in a session of the role of --username. The function
- * initializes `json`. */
+/* Sends a command that changes state in a session of the role of --username. `json` must be
+ * zeroed. */
 static int send_as_role(const struct cli_options *options, const char *name, int argc, char **argv,
                         struct base_buf *json, struct base_err *err)
 {
     char token[NET_SECRET_LEN_MAX + 1];
     struct base_buf url;
-    base_buf_init(json, 0);
     base_buf_init(&url, 400);
     int rc = cli_put_url(options, &url) == BASE_OK && base_buf_put_u8(&url, 0) == BASE_OK
                  ? cli_log_in(options, (const char *)url.data, token, err)
@@ -176,16 +169,13 @@ int cli_nodetool_fetch(const struct cli_options *options, const char *name, int 
 {
     char token[NET_SECRET_LEN_MAX + 1] = "", what[384];
     const bool post = admin_changes_state(name, (const char *const *)argv, (size_t)argc);
-    int rc = post && !options->username ? find_credential(options, token, err) : BASE_OK;
-    if (rc != BASE_OK) {
-        base_buf_init(json, RESPONSE_SIZE_MAX);
-        return rc;
-    }
+    if (post && !options->username)
+        BASE_TRY(find_credential(options, token, err));
     snprintf(what, sizeof what, "%s on %s:%u", name, options->host, options->port);
     cli_wait_begin(options, what, describe_outcome(name, post));
-    rc = post && options->username
-             ? send_as_role(options, name, argc, argv, json, err)
-             : send_command(options, name, argc, argv, post ? token : NULL, json, err);
+    int rc = post && options->username
+                 ? send_as_role(options, name, argc, argv, json, err)
+                 : send_command(options, name, argc, argv, post ? token : NULL, json, err);
     while (rc == BASE_OK && strcmp(name, "stopdaemon") == 0 && !is_node_stopped(options))
         nanosleep(&(struct timespec){.tv_nsec = STOP_POLL_NS}, NULL);
     cli_wait_end();
@@ -239,36 +229,38 @@ static int resolve_import_directories(struct cli_nodetool_arguments *arguments,
     return BASE_OK;
 }
 
+/* Runs the command on the directory of --data, or else on the node. */
+static int fetch_result(const struct cli_options *options, const char *name,
+                        struct cli_nodetool_arguments *a, struct base_arena *arena,
+                        struct base_buf *json, struct base_err *err)
+{
+    char what[384];
+    if (strcmp(name, "import") == 0)
+        BASE_TRY(resolve_import_directories(a, arena, err));
+    if (!a->dir)
+        return cli_nodetool_fetch(options, name, a->word_count, a->words, json, err);
+    snprintf(what, sizeof what, "%s of %s", name, a->dir);
+    cli_wait_begin(options, what,
+                   "the operation stops, unless another process has the directory open");
+    const int rc = run_on_directory(a->dir, name, a->word_count, a->words, json, err);
+    cli_wait_end();
+    return rc;
+}
+
 int cli_nodetool(const struct cli_options *options, const struct cli_command *command, int argc,
                  char **argv)
 {
     struct base_err err = {0};
-    struct base_buf json;
+    struct base_buf json = {0};
     struct cli_nodetool_arguments arguments;
-    int rc = cli_parse_nodetool_arguments(command, argc, argv, &arguments);
-    if (rc != CLI_OK)
-        return rc;
+    BASE_TRY(cli_parse_nodetool_arguments(command, argc, argv, &arguments));
     if (arguments.dir && options->username)
         return cli_usage(command, CLI_NO_ROLE_IN_DIRECTORY);
     struct cli_options effective = *options;
     effective.json |= arguments.json;
     struct base_arena arena;
     base_arena_init(&arena);
-    if (strcmp(command->name, "import") == 0 &&
-        (rc = resolve_import_directories(&arguments, &arena, &err)) != BASE_OK) {
-        base_buf_init(&json, 0);
-    } else if (arguments.dir) {
-        char what[384];
-        snprintf(what, sizeof what, "%s of %s", command->name, arguments.dir);
-        cli_wait_begin(&effective, what,
-                       "the operation stops, unless another process has the directory open");
-        rc = run_on_directory(arguments.dir, command->name, arguments.word_count, arguments.words,
-                              &json, &err);
-        cli_wait_end();
-    } else {
-        rc = cli_nodetool_fetch(&effective, command->name, arguments.word_count, arguments.words,
-                                &json, &err);
-    }
+    int rc = fetch_result(&effective, command->name, &arguments, &arena, &json, &err);
     const bool is_usage_error = rc == BASE_E_SYNTAX;
     if (rc == BASE_OK)
         rc = cli_nodetool_show(&effective, command->name, base_buf_view(&json),

@@ -28,8 +28,7 @@ static bool is_flag(const struct node_command_flag *flag, const char *first_name
 static int check_jobs(const struct cli_command *command, const char *name, const char *value)
 {
     unsigned jobs = 0;
-    if (cli_parse_number(command, name, value, 0, JOBS_MAX, &jobs) != CLI_OK)
-        return CLI_USAGE;
+    BASE_TRY(cli_parse_number(command, name, value, 0, JOBS_MAX, &jobs));
     if (jobs > 1)
         fprintf(stderr, "ringlet: %s %u has no effect: %s runs as one job\n", name, jobs,
                 command->name);
@@ -80,23 +79,21 @@ int cli_parse_nodetool_arguments(const struct cli_command *command, int argc, ch
                                  struct cli_nodetool_arguments *out)
 {
     struct base_err err = {0};
-    int operand_count = 0, rc = CLI_OK; /* the operands are collected at the start of argv */
+    int operand_count = 0; /* the operands are collected at the start of argv */
     bool has_separator = false, takes_value;
     *out = (struct cli_nodetool_arguments){0};
     if (argc > CLI_NODETOOL_WORDS_MAX / 2) /* --NAME=VALUE becomes two words */
         return cli_usage(command, "too many arguments (limit %d)", CLI_NODETOOL_WORDS_MAX / 2);
-    for (int i = 0; i < argc && rc == CLI_OK; i++) {
+    for (int i = 0; i < argc; i++) {
         if (!has_separator && strcmp(argv[i], "--") == 0)
             has_separator = true;
         else if (!has_separator && is_option(argv[i]))
-            rc = parse_option(command, argc, argv, &i, out);
+            BASE_TRY(parse_option(command, argc, argv, &i, out));
         else if (cli_find_flag(command, argv[i], &takes_value)) /* the node would obey it */
-            rc = cli_usage(command, "option %s must come before --", argv[i]);
+            return cli_usage(command, "option %s must come before --", argv[i]);
         else
             argv[operand_count++] = argv[i];
     }
-    if (rc != CLI_OK)
-        return rc;
     for (int i = 0; i < operand_count; i++)
         out->words[out->word_count++] = argv[i];
     if (admin_check_usage(command->name, (size_t)out->word_count, &err) == BASE_OK)

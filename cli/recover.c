@@ -8,10 +8,7 @@
 #include <unistd.h>
 
 #include "base/json.h"
-#include "cli/cluster/cluster.h"
 #include "cli/command_table.h"
-#include "cli/core/command.h"
-#include "node/client.h"
 
 enum { LOST_NODES_MAX = 256, UUID_LEN = 36 };
 
@@ -44,43 +41,25 @@ static int collect_lost_nodes(struct base_slice json, char *arguments[LOST_NODES
     return count;
 }
 
-/* Prints what recovery would lose and asks for confirmation. Fills `arguments` and *count for the
- * actual request. Returns INVALID unless the user confirms. */
-static int preview_and_confirm(const struct cli_options *options,
-                               char *arguments[LOST_NODES_MAX + 1], char (*ids)[UUID_LEN + 1],
-                               int *count, struct base_err *err)
-{
-    struct base_buf json;
-    int rc = cli_nodetool_fetch(options, "recover", 0, NULL, &json, err);
-    if (rc == BASE_OK)
-        rc = cli_nodetool_show(options, "recover", base_buf_view(&json), false, err);
-    if (rc == BASE_OK)
-        *count = collect_lost_nodes(base_buf_view(&json), arguments, ids);
-    base_buf_fini(&json);
-    fflush(stdout);
-    if (rc == BASE_OK && !isatty(STDIN_FILENO))
-        rc = base_err_set(err, BASE_E_INVALID,
-                          "cannot ask for confirmation: standard input is not a terminal; nothing "
-                          "was changed; use --yes in scripts");
-    else if (rc == BASE_OK && !confirm())
-        rc = base_err_set(err, BASE_E_INVALID, "cancelled; nothing was changed");
-    return rc;
-}
-
-static int recover(const struct cli_options *options)
+/* Prints what recovery would lose, asks for confirmation, and requests the recovery. Returns
+ * INVALID unless the user confirms. The caller frees `json`, which receives the responses. */
+static int recover(const struct cli_options *options, struct base_buf *json, struct base_err *err)
 {
     char *arguments[LOST_NODES_MAX + 1], ids[LOST_NODES_MAX][UUID_LEN + 1];
-    struct base_err err = {0};
-    struct base_buf json;
-    int count = 0, rc = preview_and_confirm(options, arguments, ids, &count, &err);
-    if (rc != BASE_OK)
-        return cli_fail(&err);
-    rc = cli_nodetool_fetch(options, "recover", count, arguments, &json, &err);
-    base_buf_fini(&json);
-    if (rc != BASE_OK)
-        return cli_fail(&err);
+    BASE_TRY(cli_nodetool_fetch(options, "recover", 0, NULL, json, err));
+    BASE_TRY(cli_nodetool_show(options, "recover", base_buf_view(json), false, err));
+    const int count = collect_lost_nodes(base_buf_view(json), arguments, ids);
+    base_buf_fini(json);
+    fflush(stdout);
+    if (!isatty(STDIN_FILENO))
+        return base_err_set(err, BASE_E_INVALID,
+                            "cannot ask for confirmation: standard input is not a terminal; "
+                            "nothing was changed; use --yes in scripts");
+    if (!confirm())
+        return base_err_set(err, BASE_E_INVALID, "cancelled; nothing was changed");
+    BASE_TRY(cli_nodetool_fetch(options, "recover", count, arguments, json, err));
     puts("Quorum recovery completed.");
-    return CLI_OK;
+    return BASE_OK;
 }
 
 int cli_dispatch_cluster(const struct cli_options *options, const struct cli_command *command,
@@ -89,8 +68,13 @@ int cli_dispatch_cluster(const struct cli_options *options, const struct cli_com
     struct cli_command nodetool_command;
     if (argc == 0 || strcmp(argv[0], "recover") != 0)
         return cli_cluster(options, command, argc, argv);
-    if (argc == 1)
-        return recover(options);
+    if (argc == 1) {
+        struct base_err err = {0};
+        struct base_buf json = {0};
+        const int rc = recover(options, &json, &err);
+        base_buf_fini(&json);
+        return rc == BASE_OK ? CLI_OK : cli_fail(&err);
+    }
     if (strcmp(argv[1], "--yes") != 0 || !cli_find_nodetool_command("recover", &nodetool_command))
         return cli_usage(command, "invalid argument \"%s\": recover accepts only --yes", argv[1]);
     return cli_nodetool(options, &nodetool_command, argc - 1, argv + 1);

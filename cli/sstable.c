@@ -3,7 +3,6 @@
 
 #include "admin/offline/offline.h"
 #include "cli/command_table.h"
-#include "cli/core/command.h"
 
 static int print(void *ctx, struct base_slice text)
 {
@@ -36,11 +35,8 @@ int cli_inspect(const struct cli_options *options, const struct cli_command *com
             return cli_unknown_option(command, argv[i]);
     for (int i = strcmp(argv[0], "--") == 0; i < argc; i++) {
         struct base_err err = {0};
-        if (admin_inspect(argv[i], options->json, print, NULL, &err) != BASE_OK) {
-            /* print the output before the error; main() checks for failure */
-            (void)!fflush(stdout);
+        if (admin_inspect(argv[i], options->json, print, NULL, &err) != BASE_OK)
             code = cli_fail(&err);
-        }
     }
     return code;
 }

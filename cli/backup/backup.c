@@ -1,6 +1,4 @@
 /* `ringlet backup`: its arguments, and the subcommands list, verify and prune. */
-#include "cli/backup/backup.h"
-
 #include <getopt.h>
 #include <limits.h>
 #include <stdio.h>

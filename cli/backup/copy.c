@@ -16,11 +16,9 @@
 #include "backup/local/copy.h"
 #include "base/checksum.h"
 #include "base/consistency.h"
-#include "cli/backup/backup.h"
 #include "cli/core/command.h"
 #include "cli/core/wait.h"
 #include "node/client.h"
-#include "server/server.h"
 
 /* The arguments and the state that the job itself does not need. */
 struct request {
@@ -28,20 +26,6 @@ struct request {
     const char *from_secret, *to_secret;
     char progress_path[CLI_STATE_PATH_MAX]; /* empty if there is no progress file */
 };
-
-static volatile sig_atomic_t interrupted;
-
-static bool is_interrupted(void *ctx)
-{
-    (void)ctx;
-    return interrupted != 0;
-}
-
-static void handle_interrupt(int signal)
-{
-    (void)signal;
-    interrupted = 1;
-}
 
 /* Source and target. */
 
@@ -67,36 +51,17 @@ static int open_side(const struct request *request, struct backup_copy_side *sid
                      const char *secret, bool must_exist, struct base_err *err)
 {
     struct node_location location;
-    struct node_config config = {
-        .dir = side->name,
-        .features = &server_features,
-        .credentials = {.secret_file = secret,
-                        .ca = request->options->cacert,
-                        .certificate = request->options->cert,
-                        .key = request->options->key,
-                        .uses_environment = true},
-    };
-    int rc;
+    struct node_config config = {.dir = side->name,
+                                 .credentials = {.secret_file = secret, .uses_environment = true}};
     if (node_is_url(base_slice_str(side->name))) {
-        rc = node_location_parse(base_slice_str(side->name), &location, err);
+        BASE_TRY(node_location_parse(base_slice_str(side->name), &location, err));
         config.location = &location;
     } else {
-        rc = check_directory(side->name, must_exist, err);
+        BASE_TRY(check_directory(side->name, must_exist, err));
     }
-    if (rc == BASE_OK)
-        rc = node_open(&config, &side->node, err);
-    if (rc == BASE_OK)
-        rc = node_session_new(side->node, &side->session, err);
-    if (rc != BASE_OK)
-        return rc;
-    node_session_on_interrupt(side->session, is_interrupted, NULL);
-    return node_wait_ready(side->session, err);
-}
-
-static void close_side(struct backup_copy_side *side)
-{
-    node_session_free(side->session);
-    node_release(side->node);
+    BASE_TRY(cli_open_session(request->options, &config, cli_is_interrupted, &side->session, err));
+    side->node = node_session_node(side->session);
+    return BASE_OK;
 }
 
 /* The progress file. */
@@ -221,8 +186,8 @@ static int run(struct backup_copy_job *job, struct base_err *err)
         fprintf(stderr, "Run the same command again to resume the copy.\n");
     else if (request->progress_path[0])
         unlink(request->progress_path);
-    close_side(&job->from);
-    close_side(&job->to);
+    node_session_free(job->from.session);
+    node_session_free(job->to.session);
     return rc;
 }
 
@@ -294,18 +259,15 @@ int cli_copy(const struct cli_options *options, const struct cli_command *comman
     struct backup_copy_job job = {.jobs = 4,
                                   .consistency = BASE_CL_LOCAL_QUORUM,
                                   .get_topology = admin_get_topology,
-                                  .is_interrupted = is_interrupted,
+                                  .is_interrupted = cli_is_interrupted,
                                   .notify = print_notice,
                                   .on_progress = isatty(STDERR_FILENO) ? show_progress : NULL,
                                   .on_table_done = print_table_result,
                                   .on_follow_done = print_follow_result,
                                   .ctx = &request};
-    int code = parse_arguments(&job, command, argc, argv);
-    if (code != CLI_OK)
-        return code;
-    struct sigaction action = {.sa_handler = handle_interrupt};
-    sigaction(SIGINT, &action, NULL);
-    sigaction(SIGTERM, &action, NULL);
+    BASE_TRY(parse_arguments(&job, command, argc, argv));
+    cli_catch_signal(SIGINT, 0);
+    cli_catch_signal(SIGTERM, 0);
     if (run(&job, &err) != BASE_OK)
         return cli_fail(&err);
     if (job.different == 0)

@@ -4,7 +4,6 @@
 #include <stdio.h>
 
 #include "admin/admin.h"
-#include "cli/backup/backup.h"
 #include "cli/backup/backup_private.h"
 
 enum { JSON_SIZE_MAX = 64 << 20 };

@@ -4,7 +4,6 @@
 
 #include "backup/local/copy.h"
 #include "cli/backup/backup_private.h"
-#include "server/server.h"
 
 #define LOCK_RETRY_NS UINT64_C(500000000)
 
@@ -74,26 +73,11 @@ static bool is_cancelled(void *ctx)
 int cli_store_open(const struct cli_store *store, const struct cli_options *options,
                    struct node_session **out, struct base_err *err)
 {
-    struct node_config config = {.dir = store->dir, .features = &server_features};
-    struct node *node;
-    *out = NULL;
+    struct node_config config = {.dir = store->dir};
     if (store->is_cluster) {
         config.dir = store->location.url;
         config.location = &store->location;
-        config.credentials = (struct node_credentials){.secret_file = options->secret_file,
-                                                       .ca = options->cacert,
-                                                       .certificate = options->cert,
-                                                       .key = options->key};
+        config.credentials.secret_file = options->secret_file;
     }
-    BASE_TRY(node_open(&config, &node, err));
-    int rc = node_session_new(node, out, err);
-    node_release(node);
-    if (rc != BASE_OK)
-        return rc;
-    node_session_on_interrupt(*out, is_cancelled, NULL);
-    if ((rc = node_wait_ready(*out, err)) != BASE_OK) {
-        node_session_free(*out);
-        *out = NULL;
-    }
-    return rc;
+    return cli_open_session(options, &config, is_cancelled, out, err);
 }

@@ -3,21 +3,18 @@
  * 1. An event is written with write(2) as soon as it is read, so no line waits in a buffer.
  * 2. The usual ways to end `tail` are successes: SIGINT, SIGTERM, and a reader that closes the
  *    pipe. */
-#include "cli/cdc/cdc.h"
-
 #include <errno.h>
 #include <getopt.h>
 #include <limits.h>
 #include <poll.h>
 #include <signal.h>
-#include <stdatomic.h>
 #include <stdio.h>
 #include <unistd.h>
 
 #include "cdc/events.h"
 #include "cli/core/command.h"
+#include "cli/core/wait.h"
 #include "node/client.h"
-#include "server/server.h"
 
 enum { POLL_INTERVAL_MS = 100, RETRY_INTERVAL_MS = 500 };
 #define LINE_LEN_MAX ((size_t)1 << 30)
@@ -27,50 +24,30 @@ struct job {
     const char *dir; /* --data, or NULL */
     struct base_slice table, cursor;
     bool stops_at_end; /* --no-follow */
-    struct node *node;
     struct node_session *session;
     struct base_buf line;
     struct base_buf resume; /* without --json, the cursor of the last event that was printed */
 };
 
-static atomic_bool is_stopping;
-
-static void handle_signal(int signal)
-{
-    (void)signal;
-    is_stopping = true;
-}
-
-static bool test_stopping(void *ctx)
-{
-    (void)ctx;
-    return is_stopping;
-}
-
 /* Opening. */
 
 static int open_directory(struct job *job, struct base_err *err)
 {
-    const struct node_config config = {.dir = job->dir, .features = &server_features};
+    struct node_config config = {.dir = job->dir};
     char store[PATH_MAX];
     snprintf(store, sizeof store, "%s/store", job->dir);
     if (access(store, F_OK) != 0) /* node_open would create it */
         return base_err_errno(err, "open data directory", store);
-    return node_open(&config, &job->node, err);
+    return cli_open_session(job->options, &config, cli_is_interrupted, &job->session, err);
 }
 
 static int open_cluster(struct job *job, struct base_err *err)
 {
     struct node_location location;
-    const struct node_config config = {
+    struct node_config config = {
         .location = &location,
-        .features = &server_features,
         .credentials = {.secret_file = cli_get_client_secret_file(job->options),
-                        .ca = job->options->cacert,
-                        .certificate = job->options->cert,
-                        .key = job->options->key,
-                        .uses_environment = true},
-    };
+                        .uses_environment = true}};
     struct base_buf url;
     base_buf_init(&url, PATH_MAX);
     int rc = cli_put_client_url(job->options, &url);
@@ -79,15 +56,9 @@ static int open_cluster(struct job *job, struct base_err *err)
     else
         rc = node_location_parse(base_buf_view(&url), &location, err);
     base_buf_fini(&url);
-    return rc == BASE_OK ? node_open(&config, &job->node, err) : rc;
-}
-
-static int open_session(struct job *job, struct base_err *err)
-{
-    BASE_TRY(job->dir ? open_directory(job, err) : open_cluster(job, err));
-    BASE_TRY(node_session_new(job->node, &job->session, err));
-    node_session_on_interrupt(job->session, test_stopping, NULL);
-    return node_wait_ready(job->session, err);
+    return rc == BASE_OK
+               ? cli_open_session(job->options, &config, cli_is_interrupted, &job->session, err)
+               : rc;
 }
 
 /* Following. */
@@ -100,12 +71,12 @@ static int write_output(struct base_slice text, struct base_err *err)
         if (count < 0 && errno == EAGAIN)
             (void)poll(&(struct pollfd){.fd = STDOUT_FILENO, .events = POLLOUT}, 1, -1);
         else if (count < 0 && errno == EPIPE)
-            is_stopping = true;
+            cli_interrupted = true;
         else if (count < 0 && errno != EINTR)
             return base_err_errno(err, "write to", "standard output");
         else if (count > 0)
             text = base_slice(text.data + count, text.len - (size_t)count);
-        if (text.len && is_stopping)
+        if (text.len && cli_interrupted)
             return BASE_E_INTERRUPTED;
     }
     return BASE_OK;
@@ -129,8 +100,8 @@ static int print_event(struct job *job, struct cdc_events *feed, struct base_err
 /* Sleeps, unless a signal arrives or the reader of standard output goes away. */
 static void pause_for(int interval_ms)
 {
-    if (!is_stopping && poll(&(struct pollfd){.fd = STDOUT_FILENO}, 1, interval_ms) > 0)
-        is_stopping = true;
+    if (!cli_interrupted && poll(&(struct pollfd){.fd = STDOUT_FILENO}, 1, interval_ms) > 0)
+        cli_interrupted = true;
 }
 
 static bool is_transient(int rc)
@@ -142,7 +113,7 @@ static bool is_transient(int rc)
 static int print_events(struct job *job, struct cdc_events *feed, struct base_err *err)
 {
     bool is_waiting = false;
-    while (!is_stopping) {
+    while (!cli_interrupted) {
         const struct model_event *event;
         int rc = cdc_events_next(feed, &event, err);
         if (is_transient(rc) && !job->stops_at_end) {
@@ -187,28 +158,26 @@ static int tail_feed(struct job *job, struct base_err *err)
 
 static int run_tail(struct job *job, struct base_err *err)
 {
-    const struct sigaction action = {.sa_handler = handle_signal, .sa_flags = (int)SA_RESETHAND};
-    sigaction(SIGINT, &action, NULL);
-    sigaction(SIGTERM, &action, NULL);
+    cli_catch_signal(SIGINT, (int)SA_RESETHAND);
+    cli_catch_signal(SIGTERM, (int)SA_RESETHAND);
     signal(SIGPIPE, SIG_IGN);
-    int rc = open_session(job, err);
+    int rc = job->dir ? open_directory(job, err) : open_cluster(job, err);
     if (rc == BASE_OK)
         rc = tail_feed(job, err);
-    return rc == BASE_E_INTERRUPTED && is_stopping ? BASE_OK : rc;
+    return rc == BASE_E_INTERRUPTED && cli_interrupted ? BASE_OK : rc;
 }
 
 /* Trimming. */
 
 static int run_trim(struct job *job, struct base_err *err)
 {
-    int rc = open_session(job, err);
-    if (rc == BASE_OK)
-        rc = cdc_events_trim(job->session, job->table, job->cursor, err);
-    if (rc == BASE_OK && job->options->json)
+    BASE_TRY(job->dir ? open_directory(job, err) : open_cluster(job, err));
+    BASE_TRY(cdc_events_trim(job->session, job->table, job->cursor, err));
+    if (job->options->json)
         puts("{\"trimmed\": true}");
-    else if (rc == BASE_OK)
+    else
         printf("Released the changes of %.*s up to the cursor\n", BASE_SLICE_ARG(job->table));
-    return rc;
+    return BASE_OK;
 }
 
 /* The command line. */
@@ -225,7 +194,6 @@ static int parse_arguments(struct job *job, const struct cli_command *command, b
                                                  {NULL, 0, NULL, 0}};
     const int operand_count = is_tail ? 1 : 2;
     int option;
-    opterr = 0;
     optind = 0;
     while ((option = getopt_long(argc, argv, "", is_tail ? tail_options : trim_options, NULL)) !=
            -1) {
@@ -263,15 +231,11 @@ int cli_cdc(const struct cli_options *options, const struct cli_command *command
         return cli_unknown_option(command, argv[0]);
     if (!is_tail && (argc == 0 || strcmp(argv[0], "trim") != 0))
         return cli_usage(command, "cdc requires the subcommand tail or trim");
-    if (parse_arguments(&job, command, is_tail, argc, argv) != CLI_OK)
-        return CLI_USAGE;
+    BASE_TRY(parse_arguments(&job, command, is_tail, argc, argv));
     base_buf_init(&job.line, LINE_LEN_MAX);
     base_buf_init(&job.resume, LINE_LEN_MAX);
     const int rc = is_tail ? run_tail(&job, &err) : run_trim(&job, &err);
-    if (job.session)
-        node_session_free(job.session);
-    if (job.node)
-        node_release(job.node);
+    node_session_free(job.session);
     base_buf_fini(&job.line);
     base_buf_fini(&job.resume);
     return rc == BASE_OK ? CLI_OK : cli_fail(&err);

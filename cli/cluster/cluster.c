@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include "base/json.h"
-#include "cli/cluster/cluster.h"
 #include "cli/cluster/cluster_private.h"
 #include "cli/core/command.h"
 #include "cli/core/wait.h"

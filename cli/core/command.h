@@ -10,9 +10,12 @@
 
 struct base_buf;
 struct base_err;
+struct cli_command;
 struct node_command_help;
+struct node_config;
+struct node_session;
 
-enum { CLI_OK = 0, CLI_FAILED = 1, CLI_USAGE = 2 };
+enum { CLI_OK = 0, CLI_FAILED = 1, CLI_USAGE = 2 }; /* exit codes; BASE_TRY serves for them too */
 
 struct cli_options {
     const char *host;
@@ -32,13 +35,40 @@ struct cli_options {
     const char *cacert, *cert, *key;
 };
 
+/* Runs a command and returns the process's exit code. If it has subcommands, argv[0] names one. */
+typedef int cli_command_fn(const struct cli_options *options, const struct cli_command *command,
+                           int argc, char **argv);
+
 struct cli_command {
     const char *name;      /* a subcommand has two words, such as "cluster create" */
     const char *arguments; /* as shown in the usage line */
     const struct node_command_help *help;
-    int (*run)(const struct cli_options *options, const struct cli_command *command, int argc,
-               char **argv);
+    cli_command_fn *run;
 };
+
+/* The commands that have a directory of their own. */
+extern cli_command_fn cli_backup;
+extern cli_command_fn cli_restore;
+extern cli_command_fn cli_copy;    /* returns CLI_FAILED if the two sides still differ */
+extern cli_command_fn cli_cdc;     /* follows and trims the change feed of a table (docs/cdc.md) */
+extern cli_command_fn cli_cluster; /* manages a development cluster on loopback addresses */
+extern cli_command_fn cli_shell;   /* returns 2 if a statement failed in a non-interactive run */
+extern cli_command_fn cli_sql;     /* runs SQL with the SQLite library that the program links */
+extern cli_command_fn cli_stress;  /* generates load as cassandra-stress does */
+
+/* Adds the program's features and TLS files to `config`, opens its directory or cluster, and waits
+ * until that is ready. The session polls `is_interrupted` with NULL. It holds the only reference to
+ * its node, so node_session_free() closes the store. */
+BASE_MUST int cli_open_session(const struct cli_options *options, struct node_config *config,
+                               bool (*is_interrupted)(void *ctx), struct node_session **out,
+                               struct base_err *err);
+
+/* Reads the first line of the file, without its line ending, as a NUL-terminated string. Fails if
+ * the file cannot be read, or with INVALID if the line is empty or too long. On failure, `password`
+ * is empty. Such a file keeps the password off the command line. */
+enum { CLI_PASSWORD_SIZE = 512 };
+BASE_MUST int cli_read_password_file(const char *path, char password[CLI_PASSWORD_SIZE],
+                                     struct base_err *err);
 
 /* cli_prepare_state_file() sets `path` to the per-user state file $XDG_STATE_HOME/ringlet/NAME (by
  * default under ~/.local/state) and creates it with mode 0600 if it is missing. Returns NOTFOUND if

@@ -7,7 +7,6 @@
 
 #include "base/json.h"
 #include "cli/core/command.h"
-#include "cli/core/password.h"
 
 enum { RESPONSE_SIZE_MAX = 64 << 20, LOGIN_TIMEOUT_MS = 30 * 1000, LOGOUT_TIMEOUT_MS = 2000 };
 
@@ -77,11 +76,9 @@ static int call_node(struct call *call, struct base_err *err)
     return rc;
 }
 
-/* Sets `err` to the message in {"error": "…"}, or to the HTTP status if there is none. Returns
- * SYNTAX for a usage error, and otherwise INVALID. */
-static int set_error_from_response(const struct call *call, struct base_err *err)
+int cli_explain_response(const struct net_http_call *call, struct base_err *err)
 {
-    const struct base_slice body = base_buf_view(&call->http.response_body);
+    const struct base_slice body = base_buf_view(&call->response_body);
     const int rc = base_slice_equal(base_json_member(body, "usage"), BASE_SLICE_LIT("true"))
                        ? BASE_E_SYNTAX
                        : BASE_E_INVALID;
@@ -90,7 +87,7 @@ static int set_error_from_response(const struct call *call, struct base_err *err
     if (base_json_get_string(body, "error", &text) == BASE_OK)
         base_err_set(err, rc, "%.*s", BASE_SLICE_ARG(base_buf_view(&text)));
     else
-        base_err_set(err, rc, "%s: HTTP status %u", call->http.url, call->http.status);
+        base_err_set(err, rc, "%s: HTTP status %u", call->url, call->status);
     base_buf_fini(&text);
     return rc;
 }
@@ -111,7 +108,7 @@ int cli_send_request(const struct cli_options *options, const struct cli_request
     base_buf_init(&call.http.response_body, RESPONSE_SIZE_MAX);
     int rc = call_node(&call, err);
     if (rc == BASE_OK && call.http.status != 200)
-        rc = set_error_from_response(&call, err);
+        rc = cli_explain_response(&call.http, err);
     *response = call.http.response_body;
     return rc;
 }
@@ -127,12 +124,11 @@ static int put_login(const struct cli_options *options, struct base_buf *body, s
     if (!password)
         return base_err_set(err, BASE_E_UNAUTHORIZED,
                             "--username requires --password-file FILE or RINGLET_PASSWORD");
-    int rc = options->password_file ? cli_read_password_file(options->password_file, from_file, err)
-                                    : BASE_OK;
-    if (rc != BASE_OK)
-        return rc;
+    if (options->password_file)
+        BASE_TRY(cli_read_password_file(options->password_file, from_file, err));
     struct base_json_writer w;
-    if ((rc = base_buf_reserve(body, body->len_max)) == BASE_OK) {
+    int rc = base_buf_reserve(body, body->len_max);
+    if (rc == BASE_OK) {
         base_json_writer_init(&w, body);
         base_json_open_object(&w, NULL);
         base_json_str(&w, "user", options->username);
@@ -178,11 +174,10 @@ void cli_log_out(const struct cli_options *options, const char *node_url, const 
 {
     char url[512];
     struct base_buf response;
-    struct base_err ignored = {0};
     snprintf(url, sizeof url, "%s/api/v1/logout", node_url);
     const struct cli_request request = {
         .url = url, .token = token, .timeout_ms = LOGOUT_TIMEOUT_MS};
-    const int rc = cli_send_request(options, &request, &response, &ignored);
+    const int rc = cli_send_request(options, &request, &response, NULL);
     (void)rc; /* the node may have stopped, and an idle session expires anyway */
     base_buf_fini(&response);
 }

@@ -22,6 +22,10 @@ struct cli_request {
 BASE_MUST int cli_send_request(const struct cli_options *options, const struct cli_request *request,
                                struct base_buf *response, struct base_err *err);
 
+/* Sets `err` to the message in {"error": "…"}, or to the HTTP status if there is none. Returns
+ * SYNTAX for a usage error, and otherwise INVALID. */
+int cli_explain_response(const struct net_http_call *call, struct base_err *err);
+
 /* Logs in to the node at `node_url`, such as "http://HOST:PORT", as the role of --username. The
  * password comes from --password-file or else RINGLET_PASSWORD. Sets `token` to that of the new
  * session, which only this node accepts, or to "" on failure. */

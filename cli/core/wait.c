@@ -100,3 +100,22 @@ void cli_limit_time(const struct cli_options *options, const char *what, const c
     sigaction(SIGALRM, &action, NULL);
     alarm(timeout_s > waited_s ? timeout_s - waited_s : 1);
 }
+
+atomic_bool cli_interrupted;
+
+static void note_interrupt(int number)
+{
+    (void)number;
+    cli_interrupted = true;
+}
+
+void cli_catch_signal(int number, int flags)
+{
+    sigaction(number, &(struct sigaction){.sa_handler = note_interrupt, .sa_flags = flags}, NULL);
+}
+
+bool cli_is_interrupted(void *unused)
+{
+    (void)unused;
+    return cli_interrupted;
+}

@@ -3,12 +3,20 @@
 #ifndef CLI_CORE_WAIT_H
 #define CLI_CORE_WAIT_H
 
+#include <stdatomic.h>
+#include <stdbool.h>
 #include <stdint.h>
 
 struct cli_options;
 
-/* Returns the monotonic time. Unlike the other functions, any thread may call it. */
+/* Returns the monotonic time. Any thread may call it. */
 uint64_t cli_now_ns(void);
+
+/* Makes the signal `number` set cli_interrupted. `flags` are those of sigaction(2). */
+void cli_catch_signal(int number, int flags);
+extern atomic_bool cli_interrupted;
+/* Returns cli_interrupted. It is the callback for sessions and connections, on any thread. */
+bool cli_is_interrupted(void *unused);
 
 /* Begins a wait for `what`, such as "repair on 10.0.0.1:7000". `outcome` is a clause that tells the
  * user whether the operation continues without this program. Both texts are copied.

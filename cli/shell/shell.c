@@ -1,10 +1,8 @@
 /* Entry point of `ringlet shell`, a CQL shell compatible with cqlsh: command-line options, the
  * connection and the input loop. See shell_private.h. */
-#include "cli/shell/shell.h"
 #include "base/consistency.h"
 #include "base/redact/redact.h"
 #include "cli/core/command.h"
-#include "cli/core/password.h"
 #include "cli/core/wait.h"
 #include "cli/shell/shell_private.h"
 #include "cli/text/format.h"

@@ -19,7 +19,6 @@
 #include "base/redact/redact.h"
 #include "cli/core/command.h"
 #include "cli/core/wait.h"
-#include "cli/sql/sql.h"
 #include "cli/sql/sql_private.h"
 #include "node/client.h"
 #include "vtab/extension.h"

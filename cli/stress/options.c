@@ -8,7 +8,6 @@
 
 #include "base/consistency.h"
 #include "cli/core/command.h"
-#include "cli/core/password.h"
 #include "cli/stress/stress_private.h"
 #include "cql/wire/wire.h"
 

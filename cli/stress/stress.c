@@ -8,7 +8,6 @@
 #include "cassandra/driver/client.h"
 #include "cli/core/command.h"
 #include "cli/core/wait.h"
-#include "cli/stress/stress.h"
 #include "cli/stress/stress_private.h"
 
 static volatile sig_atomic_t interrupted;
