@@ -570,7 +570,7 @@ static int run_input(struct cli_shell *shell, const struct arguments *a, struct 
         input.file = stdin;
     }
     cli_shell_run(shell, &input);
-    if (a->file)
+    if (input.file && input.file != stdin)
         fclose(input.file);
     return BASE_OK;
 }
