@@ -16,19 +16,13 @@
 
 enum { OUTAGE_S_MAX = 30, RECONNECT_POLL_US = 20000, RECONNECT_DELAY_MS = 500 };
 
-/* Adds or modifies the connection's epoll registration. `epoll_op` is the epoll_ctl() operation. */
-static int register_with_epoll(struct cli_stress_worker *w, struct cli_stress_connection *c,
-                               int epoll_op)
+int cli_stress_update_epoll(struct cli_stress_worker *w, struct cli_stress_connection *c,
+                            int epoll_op)
 {
     struct epoll_event e = {.events = EPOLLIN | (c->wants_write ? EPOLLOUT : 0u), .data.ptr = c};
     if (epoll_ctl(w->epoll, epoll_op, c->cql.fd, &e) == 0)
         return BASE_OK;
     return base_err_set(&w->err, BASE_E_IO, "epoll_ctl: %s", strerror(errno));
-}
-
-int cli_stress_update_epoll(struct cli_stress_worker *w, struct cli_stress_connection *c)
-{
-    return register_with_epoll(w, c, EPOLL_CTL_MOD);
 }
 
 static struct cli_stress_node *node_of(const struct cli_stress_worker *w,
@@ -61,7 +55,7 @@ static int adopt_connection(struct cli_stress_worker *w, struct cli_stress_conne
         c->free = (int16_t)i;
     }
     c->wants_write = false;
-    BASE_TRY(register_with_epoll(w, c, EPOLL_CTL_ADD));
+    BASE_TRY(cli_stress_update_epoll(w, c, EPOLL_CTL_ADD));
     w->open++;
     w->targets[c->node].open++;
     w->disconnected_ns = 0;
@@ -140,11 +134,10 @@ static bool reconnect_all(struct cli_stress_worker *w)
     bool more = false;
     for (unsigned i = 0; i < w->connection_count && !is_stopping(w); i++) {
         struct cli_stress_connection *c = &w->connections[i];
-        struct base_err err = {0};
         if (atomic_load_explicit(&c->state, memory_order_acquire) != CLI_STRESS_LOST)
             continue;
         if (cli_now_ns() >= w->targets[c->node].reconnect_at_ns) {
-            if (open_connection(w, c, &err) == BASE_OK) {
+            if (open_connection(w, c, NULL) == BASE_OK) {
                 atomic_store_explicit(&c->state, CLI_STRESS_READY, memory_order_release);
                 continue;
             }

@@ -11,18 +11,6 @@
 #include "cli/stress/stress_private.h"
 #include "cql/wire/wire.h"
 
-struct parser {
-    struct cli_stress_options *o;
-    const struct cli_command *command;
-};
-
-/* Prints a usage error saying that setting `name` requires `expected`, and returns CLI_USAGE. */
-static int report_invalid_value(struct parser *p, const char *name, const char *value,
-                                const char *expected)
-{
-    return cli_usage(p->command, "%s requires %s, not \"%s\"", name, expected, value);
-}
-
 /* Parses a non-negative number such as 12, 10k, 5m, 1.5M or 2b. */
 static bool parse_number(const char *text, double *out)
 {
@@ -52,15 +40,6 @@ static bool parse_integer(const char *text, uint64_t min, uint64_t max, uint64_t
     if (!parse_number(text, &value) || value < (double)min || value > (double)max)
         return false;
     *out = (uint64_t)value;
-    return true;
-}
-
-static bool parse_unsigned(const char *text, uint64_t min, uint64_t max, unsigned *out)
-{
-    uint64_t value;
-    if (!parse_integer(text, min, max, &value))
-        return false;
-    *out = (unsigned)value;
     return true;
 }
 
@@ -101,100 +80,40 @@ static char *copy_text(struct cli_stress_options *o, const char *text, size_t le
     return copy;
 }
 
-/* One setter for each setting. */
+/* Setters for the settings that have a syntax of their own. They return false for an invalid
+ * value. */
 
-static int set_operation_count(struct parser *p, const char *v)
+static bool set_cl(struct cli_stress_options *o, const char *v)
 {
-    return parse_integer(v, 1, 1ull << 52, &p->o->count)
-               ? CLI_OK
-               : report_invalid_value(p, "n=", v, "a number of operations");
+    o->consistency = base_consistency_parse(base_slice_str(v));
+    return o->consistency >= 0;
 }
-static int set_duration(struct parser *p, const char *v)
+static bool set_serial_cl(struct cli_stress_options *o, const char *v)
 {
-    return parse_duration(v, &p->o->duration_s)
-               ? CLI_OK
-               : report_invalid_value(p, "duration=", v, "a time such as 30s or 5m");
+    o->serial_consistency = base_consistency_parse(base_slice_str(v));
+    return o->serial_consistency == BASE_CL_SERIAL || o->serial_consistency == BASE_CL_LOCAL_SERIAL;
 }
-static int set_cl(struct parser *p, const char *v)
+static bool set_truncate(struct cli_stress_options *o, const char *v)
 {
-    p->o->consistency = base_consistency_parse(base_slice_str(v));
-    return p->o->consistency >= 0 ? CLI_OK
-                                  : report_invalid_value(p, "cl=", v, "a consistency level");
+    o->truncate = strcmp(v, "never") != 0;
+    return strcmp(v, "never") == 0 || strcmp(v, "once") == 0 || strcmp(v, "always") == 0;
 }
-static int set_serial_cl(struct parser *p, const char *v)
+static bool set_check(struct cli_stress_options *o, const char *v)
 {
-    p->o->serial_consistency = base_consistency_parse(base_slice_str(v));
-    return p->o->serial_consistency == BASE_CL_SERIAL ||
-                   p->o->serial_consistency == BASE_CL_LOCAL_SERIAL
-               ? CLI_OK
-               : report_invalid_value(p, "serial-cl=", v, "serial or local_serial");
+    o->check = strcmp(v, "true") == 0;
+    return o->check || strcmp(v, "false") == 0;
 }
-static int set_no_warmup(struct parser *p, const char *v)
-{
-    (void)v;
-    p->o->no_warmup = true;
-    return CLI_OK;
-}
-static int set_warmup(struct parser *p, const char *v)
-{
-    return parse_integer(v, 1, 1ull << 52, &p->o->warmup)
-               ? CLI_OK
-               : report_invalid_value(p, "warmup=", v, "a number of operations");
-}
-static int set_truncate(struct parser *p, const char *v)
-{
-    p->o->truncate = strcmp(v, "never") != 0;
-    return strcmp(v, "never") == 0 || strcmp(v, "once") == 0 || strcmp(v, "always") == 0
-               ? CLI_OK
-               : report_invalid_value(p, "truncate=", v, "never, once or always");
-}
-static int set_check(struct parser *p, const char *v)
-{
-    p->o->check = strcmp(v, "true") == 0;
-    return p->o->check || strcmp(v, "false") == 0
-               ? CLI_OK
-               : report_invalid_value(p, "check=", v, "true or false");
-}
-static int set_table(struct parser *p, const char *v)
+static bool set_table(struct cli_stress_options *o, const char *v)
 {
     const char *dot = strchr(v, '.');
     if (!dot || dot == v || !dot[1] || strpbrk(v, "'\""))
-        return report_invalid_value(p, "table=", v, "KEYSPACE.TABLE");
-    p->o->keyspace = copy_text(p->o, v, (size_t)(dot - v));
-    p->o->table = dot + 1;
-    return CLI_OK;
-}
-static int set_schema_file(struct parser *p, const char *v)
-{
-    p->o->schema_file = v;
-    return CLI_OK;
-}
-static int set_rows(struct parser *p, const char *v)
-{
-    return parse_integer(v, 1, 1u << 31, &p->o->rows)
-               ? CLI_OK
-               : report_invalid_value(p, "rows=", v, "a number of rows per partition");
-}
-static int set_threads(struct parser *p, const char *v)
-{
-    return parse_unsigned(v, 1, CLI_STRESS_IN_FLIGHT_MAX, &p->o->threads)
-               ? CLI_OK
-               : report_invalid_value(p, "threads=", v, "a number of requests in flight");
-}
-static int set_connections(struct parser *p, const char *v)
-{
-    return parse_unsigned(v, 1, 20000, &p->o->connections)
-               ? CLI_OK
-               : report_invalid_value(p, "connections=", v, "a number of connections");
-}
-static int set_loops(struct parser *p, const char *v)
-{
-    return parse_unsigned(v, 1, CLI_STRESS_LOOPS_MAX, &p->o->loops)
-               ? CLI_OK
-               : report_invalid_value(p, "loops=", v, "a number of event loops");
+        return false;
+    o->keyspace = copy_text(o, v, (size_t)(dot - v));
+    o->table = dot + 1;
+    return true;
 }
 /* Parses a positive rate such as 1000 or 10k/s. */
-static bool rate(const char *v, double *out)
+static bool set_rate(struct cli_stress_options *o, const char *v)
 {
     size_t len = strlen(v);
     char text[32];
@@ -203,272 +122,223 @@ static bool rate(const char *v, double *out)
     memcpy(text, v, len + 1);
     if (len > 2 && strcmp(text + len - 2, "/s") == 0)
         text[len - 2] = 0;
-    return parse_number(text, out) && *out > 0;
+    return parse_number(text, &o->rate) && o->rate > 0;
 }
-static int set_fixed(struct parser *p, const char *v)
+static bool set_fixed(struct cli_stress_options *o, const char *v)
 {
-    p->o->fixed = true;
-    return rate(v, &p->o->rate) ? CLI_OK
-                                : report_invalid_value(p, "fixed=", v, "a rate such as 1000/s");
+    o->fixed = true;
+    return set_rate(o, v);
 }
-static int set_throttle(struct parser *p, const char *v)
-{
-    return rate(v, &p->o->rate) ? CLI_OK
-                                : report_invalid_value(p, "throttle=", v, "a rate such as 1000/s");
-}
-static int set_native_port(struct parser *p, const char *v)
+static bool set_native_port(struct cli_stress_options *o, const char *v)
 {
     uint64_t value;
     if (!parse_integer(v, 1, 65535, &value))
-        return report_invalid_value(p, "native=", v, "a port");
-    p->o->port = (uint16_t)value;
-    return CLI_OK;
+        return false;
+    o->port = (uint16_t)value;
+    return true;
 }
-static int set_version(struct parser *p, const char *v)
+static bool set_password(struct cli_stress_options *o, const char *v)
 {
-    unsigned value;
-    if (!parse_unsigned(v, CQL_WIRE_VERSION_MIN, CQL_WIRE_VERSION_MAX, &value))
-        return report_invalid_value(p, "protocolVersion=", v, "3, 4 or 5");
-    p->o->version = (int)value;
-    return CLI_OK;
+    o->password = copy_text(o, v, strlen(v));
+    return true;
 }
-static int set_user(struct parser *p, const char *v)
-{
-    p->o->user = v;
-    return CLI_OK;
-}
-static int set_password(struct parser *p, const char *v)
-{
-    p->o->password = copy_text(p->o, v, strlen(v));
-    return CLI_OK;
-}
-static int set_password_file(struct parser *p, const char *v)
+static bool set_password_file(struct cli_stress_options *o, const char *v)
 {
     char password[CLI_PASSWORD_SIZE];
-    struct base_err err = {0};
-    if (cli_read_password_file(v, password, &err) != BASE_OK)
-        return report_invalid_value(p, "password-file=", v,
-                                    "a file whose first line is the password");
-    p->o->password = copy_text(p->o, password, strlen(password));
-    return CLI_OK;
+    return cli_read_password_file(v, password, NULL) == BASE_OK && set_password(o, password);
 }
-static int set_compression(struct parser *p, const char *v)
+static bool set_compression(struct cli_stress_options *o, const char *v)
 {
-    p->o->lz4 = strcmp(v, "lz4") == 0;
-    return p->o->lz4 || strcmp(v, "none") == 0
-               ? CLI_OK
-               : report_invalid_value(p, "compression=", v, "lz4 or none");
+    o->lz4 = strcmp(v, "lz4") == 0;
+    return o->lz4 || strcmp(v, "none") == 0;
 }
-static int set_replication_factor(struct parser *p, const char *v)
+static bool set_keyspace(struct cli_stress_options *o, const char *v)
 {
-    return parse_unsigned(v, 1, 100, &p->o->replication_factor)
-               ? CLI_OK
-               : report_invalid_value(p, "replication-factor=", v, "a number of replicas");
+    o->keyspace = v;
+    return *v && !strpbrk(v, "'\"");
 }
-static int set_replication(struct parser *p, const char *v)
+static bool set_seq(struct cli_stress_options *o, const char *v)
 {
-    p->o->replication = v;
-    return CLI_OK;
+    o->population = CLI_STRESS_SEQUENCE;
+    return parse_range(v, o);
 }
-static int set_keyspace(struct parser *p, const char *v)
-{
-    p->o->keyspace = v;
-    return *v && !strpbrk(v, "'\"") ? CLI_OK
-                                    : report_invalid_value(p, "keyspace=", v, "a keyspace");
-}
-static int set_columns(struct parser *p, const char *v)
-{
-    return parse_unsigned(v, 1, 60, &p->o->columns)
-               ? CLI_OK
-               : report_invalid_value(p, "n=", v, "a number of columns");
-}
-static int set_size(struct parser *p, const char *v)
-{
-    return parse_unsigned(v, 1, 16 << 20, &p->o->value_size)
-               ? CLI_OK
-               : report_invalid_value(p, "size=", v, "a number of bytes");
-}
-static int set_key_size(struct parser *p, const char *v)
-{
-    return parse_unsigned(v, 8, 65535, &p->o->key_size)
-               ? CLI_OK
-               : report_invalid_value(p, "key-size=", v, "a number of bytes, at least 8");
-}
-static int set_seq(struct parser *p, const char *v)
-{
-    p->o->population = CLI_STRESS_SEQUENCE;
-    return parse_range(v, p->o) ? CLI_OK : report_invalid_value(p, "seq=", v, "FROM..TO");
-}
-static int set_dist(struct parser *p, const char *v)
+static bool set_dist(struct cli_stress_options *o, const char *v)
 {
     size_t name = strcspn(v, "("), len = strlen(v);
     char inner[64];
     if (len < name + 2 || v[len - 1] != ')' || len - name - 2 >= sizeof inner)
-        return report_invalid_value(p, "dist=", v,
-                                    "uniform(FROM..TO), gaussian(FROM..TO) or seq(FROM..TO)");
+        return false;
     memcpy(inner, v + name + 1, len - name - 2);
     inner[len - name - 2] = 0;
     if (strncasecmp(v, "uniform", name) == 0)
-        p->o->population = CLI_STRESS_UNIFORM;
+        o->population = CLI_STRESS_UNIFORM;
     else if (strncasecmp(v, "gaussian", name) == 0)
-        p->o->population = CLI_STRESS_GAUSSIAN;
+        o->population = CLI_STRESS_GAUSSIAN;
     else if (strncasecmp(v, "seq", name) == 0)
-        p->o->population = CLI_STRESS_SEQUENCE;
+        o->population = CLI_STRESS_SEQUENCE;
     else
         name = 0;
-    return name && parse_range(inner, p->o)
-               ? CLI_OK
-               : report_invalid_value(p, "dist=", v,
-                                      "uniform(FROM..TO), gaussian(FROM..TO) or seq(FROM..TO)");
-}
-static int set_seed(struct parser *p, const char *v)
-{
-    return parse_integer(v, 0, 1ull << 52, &p->o->seed)
-               ? CLI_OK
-               : report_invalid_value(p, "seed=", v, "a number");
-}
-static int set_hdrfile(struct parser *p, const char *v)
-{
-    p->o->histogram_file = v;
-    return CLI_OK;
-}
-static int set_interval(struct parser *p, const char *v)
-{
-    return parse_duration(v, &p->o->interval_s)
-               ? CLI_OK
-               : report_invalid_value(p, "interval=", v, "seconds");
-}
-static int set_quiet(struct parser *p, const char *v)
-{
-    (void)v;
-    p->o->quiet = true;
-    return CLI_OK;
-}
-static int set_ignore_errors(struct parser *p, const char *v)
-{
-    (void)v;
-    p->o->ignore_errors = true;
-    return CLI_OK;
+    return name && parse_range(inner, o);
 }
 
-static int set_datacenter(struct parser *p, const char *v)
+static bool set_datacenter(struct cli_stress_options *o, const char *v)
 {
-    p->o->datacenter = v;
-    return *v ? CLI_OK : report_invalid_value(p, "datacenter=", v, "a data centre name");
-}
-static int set_whitelist(struct parser *p, const char *v)
-{
-    (void)v;
-    p->o->whitelist = true;
-    return CLI_OK;
+    o->datacenter = v;
+    return *v != 0;
 }
 
 /* Parses the comma-separated list that follows -node. set_pids() does the same for -pid. */
-static int set_nodes(struct parser *p, const char *v)
+static bool set_nodes(struct cli_stress_options *o, const char *v)
 {
-    p->o->node_count = 0;
-    p->o->nodes_given = true;
+    o->node_count = 0;
+    o->nodes_given = true;
     for (const char *at = v; *at;) {
         size_t len = strcspn(at, ",");
-        if (len && p->o->node_count < CLI_STRESS_NODES_MAX)
-            p->o->nodes[p->o->node_count++] = copy_text(p->o, at, len);
+        if (len && o->node_count < CLI_STRESS_NODES_MAX)
+            o->nodes[o->node_count++] = copy_text(o, at, len);
         at += len + (at[len] == ',');
     }
-    return p->o->node_count ? CLI_OK : report_invalid_value(p, "-node", v, "ADDRESS,…");
+    return o->node_count > 0;
 }
-static int set_pids(struct parser *p, const char *v)
+static bool set_pids(struct cli_stress_options *o, const char *v)
 {
     for (const char *at = v; *at;) {
         char *end;
         long pid = strtol(at, &end, 10);
         if (pid <= 0 || pid > 1 << 30 || end == at || (*end && *end != ',') ||
-            p->o->pid_count == CLI_STRESS_PIDS_MAX)
-            return report_invalid_value(p, "-pid", v, "PROCESS,…");
-        p->o->pids[p->o->pid_count++] = (int)pid;
+            o->pid_count == CLI_STRESS_PIDS_MAX)
+            return false;
+        o->pids[o->pid_count++] = (int)pid;
         at = end + (*end == ',');
     }
-    return CLI_OK;
+    return true;
 }
 
 /* Parses the weights of ratio(...) and ops(...), such as "insert=1,simple=2)". */
-static int set_weights(struct parser *p, const char *v)
+static bool set_weights(struct cli_stress_options *o, const char *v)
 {
     size_t len = strlen(v);
     if (len == 0 || v[len - 1] != ')')
-        return report_invalid_value(p, "ratio(…)", v, "NAME=WEIGHT,…");
+        return false;
     for (const char *at = v; at < v + len - 1;) {
         size_t item = strcspn(at, ",)");
         const char *equals = memchr(at, '=', item);
         char text[16];
-        struct cli_stress_weight *w = &p->o->weights[p->o->weight_count];
-        if (!equals || equals == at || p->o->weight_count == CLI_STRESS_STATEMENTS_MAX ||
+        uint64_t weight;
+        struct cli_stress_weight *w = &o->weights[o->weight_count];
+        if (!equals || equals == at || o->weight_count == CLI_STRESS_STATEMENTS_MAX ||
             (size_t)(at + item - equals) > sizeof text)
-            return report_invalid_value(p, "ratio(…)", v, "NAME=WEIGHT,…");
+            return false;
         memcpy(text, equals + 1, (size_t)(at + item - equals - 1));
         text[at + item - equals - 1] = 0;
-        w->name = copy_text(p->o, at, (size_t)(equals - at));
-        if (!parse_unsigned(text, 0, 1000000, &w->weight))
-            return report_invalid_value(p, "ratio(…)", v, "NAME=WEIGHT,…");
-        p->o->weight_count++;
+        w->name = copy_text(o, at, (size_t)(equals - at));
+        if (!parse_integer(text, 0, 1000000, &weight))
+            return false;
+        w->weight = (unsigned)weight;
+        o->weight_count++;
         at += item + 1;
     }
-    return CLI_OK;
+    return true;
 }
 
 /* Adds the query of an argument query:NAME=CQL. */
-static int set_query(struct parser *p, const char *name, size_t name_len, const char *text)
+static int add_query(struct cli_stress_options *o, const struct cli_command *command,
+                     const char *name, size_t name_len, const char *text)
 {
-    if (p->o->query_count == CLI_STRESS_STATEMENTS_MAX - 2 || name_len == 0)
-        return cli_usage(p->command, "expected query:NAME=CQL, with at most %d queries",
+    if (o->query_count == CLI_STRESS_STATEMENTS_MAX - 2 || name_len == 0)
+        return cli_usage(command, "expected query:NAME=CQL, with at most %d queries",
                          CLI_STRESS_STATEMENTS_MAX - 2);
-    p->o->queries[p->o->query_count++] =
-        (struct cli_stress_query){.name = copy_text(p->o, name, name_len), .text = text};
+    o->queries[o->query_count++] =
+        (struct cli_stress_query){.name = copy_text(o, name, name_len), .text = text};
     return CLI_OK;
 }
 
+/* The type of a setting's field. A FLAG takes no =VALUE, and OTHER has a setter instead. */
+enum kind { FLAG, TEXT, UNSIGNED, U64, SECONDS, OTHER };
+#define FIELD(name) offsetof(struct cli_stress_options, name)
+#define COUNT_MAX (UINT64_C(1) << 52)
+
 static const struct setting {
     const char *group, *name;
-    bool is_flag; /* takes no =VALUE */
-    int (*set)(struct parser *p, const char *value);
+    enum kind kind;
+    const char *expected; /* describes the valid values in an error message */
+    uint64_t min, max;    /* for UNSIGNED and U64 */
+    size_t at;
+    bool (*set)(struct cli_stress_options *o, const char *value);
 } settings[] = {
-    {"", "n", false, set_operation_count},
-    {"", "duration", false, set_duration},
-    {"", "cl", false, set_cl},
-    {"", "serial-cl", false, set_serial_cl},
-    {"", "no-warmup", true, set_no_warmup},
-    {"", "warmup", false, set_warmup},
-    {"", "truncate", false, set_truncate},
-    {"", "check", false, set_check},
-    {"", "table", false, set_table},
-    {"", "schema", false, set_schema_file},
-    {"", "rows", false, set_rows},
-    {"-rate", "threads", false, set_threads},
-    {"-rate", "connections", false, set_connections},
-    {"-rate", "loops", false, set_loops},
-    {"-rate", "fixed", false, set_fixed},
-    {"-rate", "throttle", false, set_throttle},
-    {"-node", "datacenter", false, set_datacenter},
-    {"-node", "whitelist", true, set_whitelist},
-    {"-port", "native", false, set_native_port},
-    {"-mode", "protocolVersion", false, set_version},
-    {"-mode", "user", false, set_user},
-    {"-mode", "password", false, set_password},
-    {"-mode", "password-file", false, set_password_file},
-    {"-mode", "compression", false, set_compression},
-    {"-schema", "replication-factor", false, set_replication_factor},
-    {"-schema", "replication", false, set_replication},
-    {"-schema", "keyspace", false, set_keyspace},
-    {"-col", "n", false, set_columns},
-    {"-col", "size", false, set_size},
-    {"-col", "key-size", false, set_key_size},
-    {"-pop", "seq", false, set_seq},
-    {"-pop", "dist", false, set_dist},
-    {"-pop", "seed", false, set_seed},
-    {"-log", "hdrfile", false, set_hdrfile},
-    {"-log", "interval", false, set_interval},
-    {"-log", "quiet", true, set_quiet},
-    {"-errors", "ignore", true, set_ignore_errors},
+    {"", "n", U64, "a number of operations", 1, COUNT_MAX, .at = FIELD(count)},
+    {"", "duration", SECONDS, "a time such as 30s or 5m", .at = FIELD(duration_s)},
+    {"", "cl", OTHER, "a consistency level", .set = set_cl},
+    {"", "serial-cl", OTHER, "serial or local_serial", .set = set_serial_cl},
+    {"", "no-warmup", FLAG, .at = FIELD(no_warmup)},
+    {"", "warmup", U64, "a number of operations", 1, COUNT_MAX, .at = FIELD(warmup)},
+    {"", "truncate", OTHER, "never, once or always", .set = set_truncate},
+    {"", "check", OTHER, "true or false", .set = set_check},
+    {"", "table", OTHER, "KEYSPACE.TABLE", .set = set_table},
+    {"", "schema", TEXT, .at = FIELD(schema_file)},
+    {"", "rows", U64, "a number of rows per partition", 1, 1u << 31, .at = FIELD(rows)},
+    {"-rate", "threads", UNSIGNED, "a number of requests in flight", 1, CLI_STRESS_IN_FLIGHT_MAX,
+     .at = FIELD(threads)},
+    {"-rate", "connections", UNSIGNED, "a number of connections", 1, 20000,
+     .at = FIELD(connections)},
+    {"-rate", "loops", UNSIGNED, "a number of event loops", 1, CLI_STRESS_LOOPS_MAX,
+     .at = FIELD(loops)},
+    {"-rate", "fixed", OTHER, "a rate such as 1000/s", .set = set_fixed},
+    {"-rate", "throttle", OTHER, "a rate such as 1000/s", .set = set_rate},
+    {"-node", "datacenter", OTHER, "a data centre name", .set = set_datacenter},
+    {"-node", "whitelist", FLAG, .at = FIELD(whitelist)},
+    {"-port", "native", OTHER, "a port", .set = set_native_port},
+    {"-mode", "protocolVersion", UNSIGNED, "3, 4 or 5", CQL_WIRE_VERSION_MIN, CQL_WIRE_VERSION_MAX,
+     .at = FIELD(version)},
+    {"-mode", "user", TEXT, .at = FIELD(user)},
+    {"-mode", "password", OTHER, .set = set_password},
+    {"-mode", "password-file", OTHER, "a file whose first line is the password",
+     .set = set_password_file},
+    {"-mode", "compression", OTHER, "lz4 or none", .set = set_compression},
+    {"-schema", "replication-factor", UNSIGNED, "a number of replicas", 1, 100,
+     .at = FIELD(replication_factor)},
+    {"-schema", "replication", TEXT, .at = FIELD(replication)},
+    {"-schema", "keyspace", OTHER, "a keyspace", .set = set_keyspace},
+    {"-col", "n", UNSIGNED, "a number of columns", 1, 60, .at = FIELD(columns)},
+    {"-col", "size", UNSIGNED, "a number of bytes", 1, 16 << 20, .at = FIELD(value_size)},
+    {"-col", "key-size", UNSIGNED, "a number of bytes, at least 8", 8, 65535,
+     .at = FIELD(key_size)},
+    {"-pop", "seq", OTHER, "FROM..TO", .set = set_seq},
+    {"-pop", "dist", OTHER, "uniform(FROM..TO), gaussian(FROM..TO) or seq(FROM..TO)",
+     .set = set_dist},
+    {"-pop", "seed", U64, "a number", 0, COUNT_MAX, .at = FIELD(seed)},
+    {"-log", "hdrfile", TEXT, .at = FIELD(histogram_file)},
+    {"-log", "interval", SECONDS, "seconds", .at = FIELD(interval_s)},
+    {"-log", "quiet", FLAG, .at = FIELD(quiet)},
+    {"-errors", "ignore", FLAG, .at = FIELD(ignore_errors)},
 };
+
+/* Parses `value` into the setting's field. Returns false if it is invalid. */
+static bool apply_setting(struct cli_stress_options *o, const struct setting *s, const char *value)
+{
+    void *field = (char *)o + s->at;
+    uint64_t number;
+    switch (s->kind) {
+    case FLAG:
+        *(bool *)field = true;
+        break;
+    case TEXT:
+        *(const char **)field = value;
+        break;
+    case UNSIGNED:
+        if (!parse_integer(value, s->min, s->max, &number))
+            return false;
+        *(unsigned *)field = (unsigned)number;
+        break;
+    case U64:
+        return parse_integer(value, s->min, s->max, field);
+    case SECONDS:
+        return parse_duration(value, field);
+    case OTHER:
+        return s->set(o, value);
+    }
+    return true;
+}
 
 static const struct setting *find_setting(const char *group, const char *word, size_t len,
                                           bool is_flag)
@@ -476,38 +346,46 @@ static const struct setting *find_setting(const char *group, const char *word, s
     for (size_t i = 0; i < BASE_COUNT(settings); i++) {
         const struct setting *s = &settings[i];
         if (strcmp(s->group, group) == 0 && strlen(s->name) == len &&
-            strncasecmp(s->name, word, len) == 0 && s->is_flag == is_flag)
+            strncasecmp(s->name, word, len) == 0 && (s->kind == FLAG) == is_flag)
             return s;
     }
     return NULL;
 }
 
 /* Applies one argument that is not a group name. `*group` is the current group, or "" for none. */
-static int parse_argument(struct parser *p, const char **group, char *word)
+static int parse_argument(struct cli_stress_options *o, const struct cli_command *command,
+                          const char **group, char *word)
 {
     const char *equals = strchr(word, '='), *paren = strchr(word, '(');
     if (strcmp(*group, "-pid") == 0) { /* this group has exactly one argument */
         *group = "";
-        return set_pids(p, word);
+        return set_pids(o, word) ? CLI_OK
+                                 : cli_usage(command, "-pid requires PROCESS,…, not \"%s\"", word);
     }
-    if (strcmp(*group, "-node") == 0 && !equals && !p->o->nodes_given &&
+    if (strcmp(*group, "-node") == 0 && !equals && !o->nodes_given &&
         !find_setting(*group, word, strlen(word), true))
-        return set_nodes(p, word);
+        return set_nodes(o, word)
+                   ? CLI_OK
+                   : cli_usage(command, "-node requires ADDRESS,…, not \"%s\"", word);
     if (paren && (strncmp(word, "ratio(", 6) == 0 || strncmp(word, "ops(", 4) == 0))
-        return set_weights(p, paren + 1);
+        return set_weights(o, paren + 1)
+                   ? CLI_OK
+                   : cli_usage(command, "ratio(…) requires NAME=WEIGHT,…, not \"%s\"", paren + 1);
     if (equals && strncmp(word, "query:", 6) == 0)
-        return set_query(p, word + 6, (size_t)(equals - word - 6), equals + 1);
+        return add_query(o, command, word + 6, (size_t)(equals - word - 6), equals + 1);
     size_t len = equals ? (size_t)(equals - word) : strlen(word);
     const struct setting *s = find_setting(*group, word, len, !equals);
     if (!s) /* top-level settings such as n= and cl= may also follow a group */
         s = find_setting("", word, len, !equals);
     if (!s)
-        return cli_usage(p->command, "%s%sunknown option \"%.*s\"", *group, **group ? ": " : "",
+        return cli_usage(command, "%s%sunknown option \"%.*s\"", *group, **group ? ": " : "",
                          (int)len, word);
-    int rc = s->set(p, equals ? equals + 1 : "");
+    const char *value = equals ? equals + 1 : "";
+    if (!apply_setting(o, s, value))
+        return cli_usage(command, "%s= requires %s, not \"%s\"", s->name, s->expected, value);
     if (s->set == set_password)
         cli_hide_argument(word, len + 1);
-    return rc;
+    return CLI_OK;
 }
 
 static bool is_group(const char *word)
@@ -544,8 +422,7 @@ static int finalize_options(struct cli_stress_options *o, const struct cli_comma
         o->connections = o->threads;
     if (o->loops > o->connections)
         o->loops = o->connections;
-    if (o->threads / o->connections > 32767)
-        return cli_usage(command, "too many requests in flight per connection (limit 32767)");
+    _Static_assert(CLI_STRESS_IN_FLIGHT_MAX <= INT16_MAX, "each request needs a stream id");
     if (o->no_warmup)
         o->warmup = 0;
     else if (!o->warmup && o->count)
@@ -589,7 +466,6 @@ int cli_stress_parse(struct cli_stress_options *o, const struct cli_options *glo
     o->population = strcmp(o->command, "write") == 0 || strcmp(o->command, "user") == 0
                         ? CLI_STRESS_SEQUENCE
                         : CLI_STRESS_GAUSSIAN;
-    struct parser parser = {o, command};
     const char *group = "";
     for (int i = 1; i < argc; i++) {
         if (strcmp(argv[i], "--json") == 0) {
@@ -600,9 +476,7 @@ int cli_stress_parse(struct cli_stress_options *o, const struct cli_options *glo
             group = argv[i];
             o->nodes_given = false; /* each -node takes one list */
         } else {
-            int rc = parse_argument(&parser, &group, argv[i]);
-            if (rc != CLI_OK)
-                return rc;
+            BASE_TRY(parse_argument(o, command, &group, argv[i]));
         }
     }
     return finalize_options(o, command);

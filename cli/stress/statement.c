@@ -12,47 +12,45 @@
 #include <errno.h>
 #include <strings.h>
 
-static int execute_cql(struct cass_connection *cql, const char *text, struct base_err *err)
+/* Ends the statement that has been added to `text`, and empties that. Returns a copy in the
+ * workload's arena, or NULL if memory has run out. */
+static const char *take_statement(struct cli_stress_workload *w, struct base_buf *text)
 {
-    struct base_arena arena;
-    struct cass_reply reply;
-    base_arena_init(&arena);
-    int rc = cass_simple_query(cql, &arena, text, &reply, err);
-    base_arena_fini(&arena);
-    return rc;
+    const int rc = base_buf_end(text);
+    const char *kept = rc == BASE_OK ? base_arena_strdup(&w->arena, base_buf_view(text)) : NULL;
+    base_buf_reset(text);
+    return kept;
 }
 
-static int make_default_table(const struct cli_stress_options *o, struct cass_connection *cql,
+/* Executes `text`, which is NULL if it could not be allocated. */
+static int execute_cql(struct cli_stress_workload *w, struct cass_connection *cql, const char *text,
+                       struct base_err *err)
+{
+    struct cass_reply reply;
+    return text ? cass_simple_query(cql, &w->arena, text, &reply, err)
+                : base_err_set(err, BASE_E_NOMEM, "a statement");
+}
+
+static int make_default_table(struct cli_stress_workload *w, struct cass_connection *cql,
                               struct base_err *err)
 {
+    const struct cli_stress_options *o = w->options;
     struct base_buf text;
-    base_buf_init(&text, 1 << 20);
-    int rc =
-        o->replication
-            ? base_buf_printf(&text, "CREATE KEYSPACE IF NOT EXISTS \"%s\" WITH replication = {%s}",
-                              o->keyspace, o->replication)
-            : base_buf_printf(&text,
-                              "CREATE KEYSPACE IF NOT EXISTS \"%s\" WITH replication = {'class': "
-                              "'SimpleStrategy', "
-                              "'replication_factor': '%u'}",
-                              o->keyspace, o->replication_factor);
-    if (rc == BASE_OK)
-        rc = base_buf_put_u8(&text, 0);
-    if (rc == BASE_OK)
-        rc = execute_cql(cql, (const char *)text.data, err);
-    base_buf_reset(&text);
-    if (rc == BASE_OK)
-        rc =
-            base_buf_printf(&text, "CREATE TABLE IF NOT EXISTS \"%s\".\"%s\" (key blob PRIMARY KEY",
-                            o->keyspace, o->table);
-    for (unsigned i = 0; rc == BASE_OK && i < o->columns; i++)
-        rc = base_buf_printf(&text, ", \"C%u\" blob", i);
-    if (rc == BASE_OK) /* no compression, as in cassandra-stress */
-        rc = base_buf_put(&text, ") WITH compression = {'enabled': 'false'}", 42);
-    if (rc == BASE_OK)
-        rc = execute_cql(cql, (const char *)text.data, err);
-    base_buf_fini(&text);
-    return rc;
+    base_buf_init_in_arena(&text, &w->arena, 1 << 20);
+    base_buf_addf(&text, "CREATE KEYSPACE IF NOT EXISTS \"%s\" WITH replication = ", o->keyspace);
+    if (o->replication)
+        base_buf_addf(&text, "{%s}", o->replication);
+    else
+        base_buf_addf(&text, "{'class': 'SimpleStrategy', 'replication_factor': '%u'}",
+                      o->replication_factor);
+    BASE_TRY(execute_cql(w, cql, take_statement(w, &text), err));
+    base_buf_addf(&text, "CREATE TABLE IF NOT EXISTS \"%s\".\"%s\" (key blob PRIMARY KEY",
+                  o->keyspace, o->table);
+    for (unsigned i = 0; i < o->columns; i++)
+        base_buf_addf(&text, ", \"C%u\" blob", i);
+    /* no compression, as in cassandra-stress */
+    base_buf_add_str(&text, ") WITH compression = {'enabled': 'false'}");
+    return execute_cql(w, cql, take_statement(w, &text), err);
 }
 
 static int read_file(const char *path, struct base_buf *text, struct base_err *err)
@@ -73,33 +71,22 @@ static int read_file(const char *path, struct base_buf *text, struct base_err *e
     return rc;
 }
 
-/* Executes one statement of the schema file, and prefixes any error with `path`. */
-static int execute_schema_statement(struct cass_connection *cql, const char *path,
-                                    struct base_slice statement, struct base_err *err)
-{
-    struct base_arena arena;
-    base_arena_init(&arena);
-    char *text = base_arena_strdup(&arena, statement);
-    int rc = text ? execute_cql(cql, text, err) : base_err_set(err, BASE_E_NOMEM, "a statement");
-    base_arena_fini(&arena);
-    return rc == BASE_OK ? rc : base_err_wrap(err, rc, "%s", path);
-}
-
 /* Executes a file of statements separated by semicolons. The final semicolon is optional. */
-static int run_schema_file(const char *path, struct cass_connection *cql, struct base_err *err)
+static int run_schema_file(struct cli_stress_workload *w, const char *path,
+                           struct cass_connection *cql, struct base_err *err)
 {
     struct base_buf text;
     struct base_slice statement;
     enum cli_statement_step step = CLI_STATEMENT_NONE;
-    base_buf_init(&text, 16 << 20);
-    int rc = read_file(path, &text, err);
+    base_buf_init_in_arena(&text, &w->arena, 16 << 20);
+    BASE_TRY(read_file(path, &text, err));
+    int rc = BASE_OK;
     struct base_slice rest = base_buf_view(&text);
     while (rc == BASE_OK && (step = cli_statement_next(&rest, &statement)) == CLI_STATEMENT_READY)
-        rc = execute_schema_statement(cql, path, statement, err);
+        rc = execute_cql(w, cql, base_arena_strdup(&w->arena, statement), err);
     if (rc == BASE_OK && step == CLI_STATEMENT_INCOMPLETE)
-        rc = execute_schema_statement(cql, path, rest, err);
-    base_buf_fini(&text);
-    return rc;
+        rc = execute_cql(w, cql, base_arena_strdup(&w->arena, rest), err);
+    return rc == BASE_OK ? rc : base_err_wrap(err, rc, "%s", path);
 }
 
 /* The table's columns. */
@@ -128,7 +115,6 @@ static int load_columns(const struct cli_stress_options *o, struct cass_connecti
         return base_err_set(err, BASE_E_NOTFOUND, "table %s.%s does not exist", o->keyspace,
                             o->table);
     struct base_reader rows = base_reader(reply.result.rows);
-    columns->count = 0;
     while (cql_next_row(&rows, cells, 2)) {
         if (columns->count == COLUMNS_MAX)
             return base_err_set(err, BASE_E_LIMIT, "%s.%s has more than %d columns", o->keyspace,
@@ -144,42 +130,26 @@ static int load_columns(const struct cli_stress_options *o, struct cass_connecti
     return BASE_OK;
 }
 
-/* Returns a copy of `text` in the workload's arena, or NULL if `rc` is an error or memory runs out.
- * Empties `text`. */
-static const char *copy_statement_text(struct cli_stress_workload *w, int rc, struct base_buf *text)
-{
-    char *kept = rc == BASE_OK ? base_arena_strdup(&w->arena, base_buf_view(text)) : NULL;
-    base_buf_reset(text);
-    return kept;
-}
-
 /* Builds an INSERT of all columns and a SELECT of all columns by partition key. */
 static int build_default_statements(struct cli_stress_workload *w, const struct columns *columns,
                                     const char **insert, const char **select, struct base_err *err)
 {
     const struct cli_stress_options *o = w->options;
     struct base_buf text;
-    base_buf_init(&text, 1 << 20);
-    int rc = base_buf_printf(&text, "INSERT INTO \"%s\".\"%s\" (", o->keyspace, o->table);
-    for (size_t i = 0; rc == BASE_OK && i < columns->count; i++)
-        rc = base_buf_printf(&text, "%s\"%.*s\"", i ? ", " : "",
-                             BASE_SLICE_ARG(columns->items[i].name));
-    for (size_t i = 0; rc == BASE_OK && i < columns->count; i++)
-        rc = base_buf_printf(&text, "%s?", i ? ", " : ") VALUES (");
-    if (rc == BASE_OK)
-        rc = base_buf_put_u8(&text, ')');
-    *insert = copy_statement_text(w, rc, &text);
-    rc = base_buf_printf(&text, "SELECT * FROM \"%s\".\"%s\" WHERE", o->keyspace, o->table);
-    bool first = true;
-    for (size_t i = 0; rc == BASE_OK && i < columns->count; i++) {
-        if (columns->items[i].role != CLI_STRESS_PARTITION_KEY)
-            continue;
-        rc = base_buf_printf(&text, "%s \"%.*s\" = ?", first ? "" : " AND",
-                             BASE_SLICE_ARG(columns->items[i].name));
-        first = false;
-    }
-    *select = copy_statement_text(w, rc, &text);
-    base_buf_fini(&text);
+    base_buf_init_in_arena(&text, &w->arena, 1 << 20);
+    base_buf_addf(&text, "INSERT INTO \"%s\".\"%s\" (", o->keyspace, o->table);
+    for (size_t i = 0; i < columns->count; i++)
+        base_buf_addf(&text, "%s\"%.*s\"", i ? ", " : "", BASE_SLICE_ARG(columns->items[i].name));
+    for (size_t i = 0; i < columns->count; i++)
+        base_buf_addf(&text, "%s?", i ? ", " : ") VALUES (");
+    base_buf_add_u8(&text, ')');
+    *insert = take_statement(w, &text);
+    base_buf_addf(&text, "SELECT * FROM \"%s\".\"%s\" WHERE", o->keyspace, o->table);
+    for (size_t i = 0, key_count = 0; i < columns->count; i++)
+        if (columns->items[i].role == CLI_STRESS_PARTITION_KEY)
+            base_buf_addf(&text, "%s \"%.*s\" = ?", key_count++ ? " AND" : "",
+                          BASE_SLICE_ARG(columns->items[i].name));
+    *select = take_statement(w, &text);
     return *insert && *select ? BASE_OK : base_err_set(err, BASE_E_NOMEM, "statements");
 }
 
@@ -352,39 +322,22 @@ static int add_statements(struct cli_stress_workload *w, const struct columns *c
 int cli_stress_workload_init(struct cli_stress_workload *w, const struct cli_stress_options *o,
                              struct cass_connection *cql, struct base_err *err)
 {
-    struct base_arena arena;
-    struct columns *columns = NULL;
+    struct columns columns = {0};
     bool is_user = strcmp(o->command, "user") == 0;
-    memset(w, 0, sizeof *w);
-    w->options = o;
+    *w = (struct cli_stress_workload){.options = o};
     base_arena_init(&w->arena);
-    base_arena_init(&arena);
-    int rc = BASE_OK;
     if (!is_user && strcmp(o->command, "read") != 0)
-        rc = make_default_table(o, cql, err);
+        BASE_TRY(make_default_table(w, cql, err));
     else if (o->schema_file)
-        rc = run_schema_file(o->schema_file, cql, err);
-    if (rc == BASE_OK && o->truncate) {
+        BASE_TRY(run_schema_file(w, o->schema_file, cql, err));
+    if (o->truncate) {
         char text[512];
         snprintf(text, sizeof text, "TRUNCATE \"%s\".\"%s\"", o->keyspace, o->table);
-        rc = execute_cql(cql, text, err);
+        BASE_TRY(execute_cql(w, cql, text, err));
     }
-    if (rc == BASE_OK) {
-        columns = base_arena_zalloc(&arena, sizeof *columns);
-        rc = columns ? load_columns(o, cql, &arena, columns, err)
-                     : base_err_set(err, BASE_E_NOMEM, "columns");
-    }
-    if (rc == BASE_OK)
-        rc = add_statements(w, columns, err);
-    for (size_t i = 0; rc == BASE_OK && i < w->statement_count; i++)
-        rc = prepare_statement(w, &w->statements[i], columns, cql, err);
-    base_arena_fini(&arena);
-    if (rc != BASE_OK)
-        cli_stress_workload_fini(w);
-    return rc;
-}
-
-void cli_stress_workload_fini(struct cli_stress_workload *w)
-{
-    base_arena_fini(&w->arena);
+    BASE_TRY(load_columns(o, cql, &w->arena, &columns, err));
+    BASE_TRY(add_statements(w, &columns, err));
+    for (size_t i = 0; i < w->statement_count; i++)
+        BASE_TRY(prepare_statement(w, &w->statements[i], &columns, cql, err));
+    return BASE_OK;
 }

@@ -10,14 +10,6 @@
 #include "cli/core/wait.h"
 #include "cli/stress/stress_private.h"
 
-static volatile sig_atomic_t interrupted;
-
-static void on_signal(int number)
-{
-    (void)number;
-    interrupted = 1;
-}
-
 struct result {
     struct cli_stress_counts total;
     double seconds;
@@ -119,7 +111,7 @@ static int run_phase(struct cli_stress_run *run, struct cli_stress_worker **work
     while (rc == BASE_OK && atomic_load(&run->running) > 0) {
         usleep(10000);
         ended_ns = cli_now_ns();
-        if (interrupted)
+        if (cli_interrupted)
             atomic_store(&run->stop, true);
         if ((double)(ended_ns - shown_ns) < o->interval_s * 1e9)
             continue;
@@ -132,10 +124,8 @@ static int run_phase(struct cli_stress_run *run, struct cli_stress_worker **work
         shown_ns = ended_ns;
     }
     for (unsigned i = 0; i < started; i++) {
-        struct base_err why = {0};
-        int failed = cli_stress_worker_join(workers[i], &why);
-        if (failed != BASE_OK && rc == BASE_OK)
-            rc = base_err_set(err, failed, "%s", why.text);
+        const int worker_rc = cli_stress_worker_join(workers[i], rc == BASE_OK ? err : NULL);
+        rc = rc == BASE_OK ? worker_rc : rc;
         cli_stress_worker_collect_counts(workers[i], &result->total);
     }
     result->seconds = (double)(cli_now_ns() - run->start_ns) / 1e9;
@@ -303,19 +293,17 @@ static int run_phases(struct cli_stress_run *r, struct cli_stress_worker **worke
                       struct result *result, struct base_err *err)
 {
     const struct cli_stress_options *o = r->options;
-    int rc = BASE_OK;
     if (o->warmup) {
         show_progress_header(o, "Warming up");
         r->phase = (struct cli_stress_phase){.count = o->warmup};
-        rc = run_phase(r, workers, result, err);
+        BASE_TRY(run_phase(r, workers, result, err));
         memset(&result->total, 0, sizeof result->total);
     }
-    if (rc == BASE_OK && !interrupted) {
-        show_progress_header(o, "Running");
-        r->phase = (struct cli_stress_phase){.count = o->count, .duration_s = o->duration_s};
-        rc = run_phase(r, workers, result, err);
-    }
-    return rc;
+    if (cli_interrupted)
+        return BASE_OK;
+    show_progress_header(o, "Running");
+    r->phase = (struct cli_stress_phase){.count = o->count, .duration_s = o->duration_s};
+    return run_phase(r, workers, result, err);
 }
 
 /* Creates the workers, runs the phases and prints the report. */
@@ -325,7 +313,7 @@ static int run_on_cluster(struct cli_stress_run *r, struct result *result, struc
     struct cli_stress_worker *workers[CLI_STRESS_LOOPS_MAX] = {NULL};
     int rc = BASE_OK;
     for (unsigned i = 0; rc == BASE_OK && i < o->loops; i++)
-        rc = cli_stress_worker_new(r, i, o->loops, &workers[i], err);
+        rc = cli_stress_worker_new(r, i, &workers[i], err);
     if (rc == BASE_OK)
         rc = run_phases(r, workers, result, err);
     for (unsigned i = 0; i < o->loops; i++)
@@ -340,38 +328,33 @@ static int run_on_cluster(struct cli_stress_run *r, struct result *result, struc
 }
 
 /* Sets up the workload and discovers the cluster through one contact node. */
-static int prepare_run(const struct cli_stress_options *o, struct cli_stress_workload *workload,
-                       struct cli_stress_cluster *cluster, struct result *result,
-                       struct base_err *err)
+static int prepare_run(struct cli_stress_run *r, struct result *result, struct base_err *err)
 {
     struct cass_connection contact;
-    BASE_TRY(cli_stress_open_contact_node(o, &contact, err));
+    BASE_TRY(cli_stress_open_contact_node(r->options, &contact, err));
     result->version = contact.version;
-    int rc = cli_stress_workload_init(workload, o, &contact, err);
-    if (rc == BASE_OK) {
-        rc = cli_stress_cluster_init(cluster, o, &contact, err);
-        if (rc != BASE_OK)
-            cli_stress_workload_fini(workload);
-    }
+    int rc = cli_stress_workload_init(r->workload, r->options, &contact, err);
+    if (rc == BASE_OK)
+        rc = cli_stress_cluster_init(r->cluster, r->options, &contact, err);
     cass_close(&contact);
     return rc;
 }
 
 static int run_stress(const struct cli_options *options, const struct cli_stress_options *o,
-                      struct cli_stress_workload *workload, struct result *result,
-                      struct base_err *err)
+                      struct result *result, struct base_err *err)
 {
-    struct cli_stress_cluster cluster;
-    struct cli_stress_run r = {.options = o, .workload = workload, .cluster = &cluster};
+    struct cli_stress_workload workload = {0};
+    struct cli_stress_cluster cluster = {0};
+    struct cli_stress_run r = {.options = o, .workload = &workload, .cluster = &cluster};
     cli_wait_begin(options, "the cluster to respond", "the load has not started");
-    int rc = prepare_run(o, workload, &cluster, result, err);
+    int rc = prepare_run(&r, result, err);
     cli_wait_end();
-    if (rc != BASE_OK)
-        return rc;
-    cli_limit_time(options, "the load to finish", "it has been stopped");
-    rc = run_on_cluster(&r, result, err);
-    cli_stress_cluster_fini(&cluster);
-    cli_stress_workload_fini(workload);
+    if (rc == BASE_OK) {
+        cli_limit_time(options, "the load to finish", "it has been stopped");
+        rc = run_on_cluster(&r, result, err);
+    }
+    base_arena_fini(&cluster.arena);
+    base_arena_fini(&workload.arena);
     return rc;
 }
 
@@ -379,7 +362,6 @@ int cli_stress(const struct cli_options *options, const struct cli_command *comm
                char **argv)
 {
     struct cli_stress_options o;
-    struct cli_stress_workload workload;
     struct base_err err = {0};
     int rc = cli_stress_parse(&o, options, command, argc, argv);
     if (rc != CLI_OK) {
@@ -389,10 +371,9 @@ int cli_stress(const struct cli_options *options, const struct cli_command *comm
     struct result *result = calloc(1, sizeof *result);
     BASE_ASSERT(result);
     /* A second Ctrl-C terminates the process. */
-    struct sigaction action = {.sa_handler = on_signal, .sa_flags = (int)SA_RESETHAND};
-    sigaction(SIGINT, &action, NULL);
-    sigaction(SIGTERM, &action, NULL);
-    rc = run_stress(options, &o, &workload, result, &err);
+    cli_catch_signal(SIGINT, (int)SA_RESETHAND);
+    cli_catch_signal(SIGTERM, (int)SA_RESETHAND);
+    rc = run_stress(options, &o, result, &err);
     if (rc != BASE_OK)
         rc = cli_fail(&err);
     else if (result->total.errors || result->total.wrong || result->total.missing) {

@@ -60,7 +60,7 @@ struct cli_stress_options {
     bool whitelist;         /* use only the listed nodes */
     const char *datacenter; /* NULL selects the first node's data centre */
     uint16_t port;
-    int version; /* native protocol version */
+    unsigned version; /* native protocol version */
     bool lz4;
     const char *user, *password;
     bool ssl;
@@ -133,11 +133,10 @@ struct cli_stress_workload {
     unsigned weight_sum;
 };
 /* Creates the default table or executes the schema file, as the command requires, truncates the
- * table if requested, and prepares the statements. On failure there is nothing to free. */
+ * table if requested, and prepares the statements. The caller frees w->arena in any case. */
 BASE_MUST int cli_stress_workload_init(struct cli_stress_workload *w,
                                        const struct cli_stress_options *o,
                                        struct cass_connection *cql, struct base_err *err);
-void cli_stress_workload_fini(struct cli_stress_workload *w);
 /* Prepares all statements on another connection. Returns INVALID if the node rejects one or returns
  * a different statement id. */
 BASE_MUST int cli_stress_workload_prepare(const struct cli_stress_workload *w,
@@ -188,11 +187,11 @@ BASE_MUST int cli_stress_open_contact_node(const struct cli_stress_options *o,
                                            struct cass_connection *cql, struct base_err *err);
 /* Selects the nodes that receive requests (those of the contact's data centre, or of -node
  * whitelist) and computes the keyspace's replicas for each token. If the ring cannot be read, the
- * function still succeeds, and the nodes of -node are used in rotation. */
+ * function still succeeds, and the nodes of -node are used in rotation. The caller frees
+ * cluster->arena in any case. */
 BASE_MUST int cli_stress_cluster_init(struct cli_stress_cluster *cluster,
                                       const struct cli_stress_options *o,
                                       struct cass_connection *contact, struct base_err *err);
-void cli_stress_cluster_fini(struct cli_stress_cluster *cluster);
 /* Returns the `route_len` replicas of a token, or NULL if they are unknown. */
 const uint16_t *cli_stress_find_replicas(const struct cli_stress_cluster *cluster, int64_t token);
 
@@ -229,18 +228,17 @@ struct cli_stress_run {
 };
 
 struct cli_stress_worker;
-/* Creates the worker with index `number` out of `of` workers, and opens its connections. Fails if
+/* Creates the worker with index `number` among the run's, and opens its connections. Fails if
  * it cannot open any. */
-BASE_MUST int cli_stress_worker_new(struct cli_stress_run *run, unsigned number, unsigned of,
+BASE_MUST int cli_stress_worker_new(struct cli_stress_run *run, unsigned number,
                                     struct cli_stress_worker **out, struct base_err *err);
 void cli_stress_worker_free(struct cli_stress_worker *worker);
 /* Starts a thread that executes the run's current phase. */
 BASE_MUST int cli_stress_worker_start(struct cli_stress_worker *worker, struct base_err *err);
-/* Waits for the worker's thread, if it was started, and returns its result. */
+/* Waits for the worker's thread, which must have been started, and returns its result. */
 int cli_stress_worker_join(struct cli_stress_worker *worker, struct base_err *err);
 /* Adds the worker's statistics to `into` and resets them. May be called from any thread. */
 void cli_stress_worker_collect_counts(struct cli_stress_worker *worker,
                                       struct cli_stress_counts *into);
-uint64_t cli_stress_wall_us(void);
 
 #endif

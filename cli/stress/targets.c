@@ -17,7 +17,7 @@ int cli_stress_open(const struct cli_stress_options *o, const char *host, uint16
 {
     struct cass_config config = {.host = host,
                                  .port = port,
-                                 .version = o->version,
+                                 .version = (int)o->version,
                                  .lz4 = o->lz4,
                                  .user = o->user,
                                  .password = o->password,
@@ -98,7 +98,6 @@ static int find_member_by_address(const struct cass_ring *ring, const struct cli
 static int add_node(struct cli_stress_cluster *cluster, const char *host, uint16_t port)
 {
     struct cli_stress_node *node = &cluster->nodes[cluster->node_count++];
-    memset(node, 0, sizeof *node);
     node->port = port;
     node->host = base_arena_strdup(&cluster->arena, base_slice_str(host));
     return node->host ? BASE_OK : BASE_E_NOMEM;
@@ -177,15 +176,6 @@ const uint16_t *cli_stress_find_replicas(const struct cli_stress_cluster *cluste
     return &cluster->routes[cass_ring_find_token(&cluster->ring, token) * cluster->route_len];
 }
 
-/* Uses exactly the nodes of -node, without token-aware routing. */
-static int use_listed_nodes(struct cli_stress_cluster *cluster, const struct cli_stress_options *o)
-{
-    cluster->node_count = cluster->route_len = 0;
-    for (size_t i = 0; i < o->node_count; i++)
-        BASE_TRY(add_node(cluster, o->nodes[i], o->port));
-    return BASE_OK;
-}
-
 int cli_stress_cluster_init(struct cli_stress_cluster *cluster, const struct cli_stress_options *o,
                             struct cass_connection *contact, struct base_err *err)
 {
@@ -198,30 +188,25 @@ int cli_stress_cluster_init(struct cli_stress_cluster *cluster, const struct cli
         fprintf(stderr, "ringlet: cannot load the token ring: %s\n", base_err_text(err));
         base_err_clear(err);
         cluster->ring.node_count = 0;
-        rc = BASE_OK;
+    } else {
+        BASE_TRY(rc);
+        BASE_TRY(cass_replication_load(&replication, &cluster->arena, contact, o->keyspace, err));
     }
-    if (rc == BASE_OK && has_ring)
-        rc = cass_replication_load(&replication, &cluster->arena, contact, o->keyspace, err);
     size_t capacity = cluster->ring.node_count + o->node_count;
     uint16_t *index = base_arena_alloc(&cluster->arena, capacity * sizeof *index);
     cluster->nodes = base_arena_zalloc(&cluster->arena, capacity * sizeof *cluster->nodes);
-    if (rc == BASE_OK && (!index || !cluster->nodes))
-        rc = base_err_set(err, BASE_E_NOMEM, "cannot build the node list: out of memory");
-    if (rc == BASE_OK) {
-        rc = has_ring ? choose_nodes(cluster, o, contact, index) : use_listed_nodes(cluster, o);
-        if (rc == BASE_OK && has_ring)
-            rc = make_routes(cluster, &replication, index);
-        if (rc != BASE_OK)
-            base_err_set(err, rc, "cannot build the node list");
-    }
-    if (rc == BASE_OK && cluster->node_count == 0)
-        rc = base_err_set(err, BASE_E_NOTFOUND, "no nodes found in data centre %s", o->datacenter);
+    if (!index || !cluster->nodes)
+        return base_err_no_memory(err, "cannot build the node list");
+    rc = has_ring ? choose_nodes(cluster, o, contact, index) : BASE_OK;
+    if (rc == BASE_OK && has_ring)
+        rc = make_routes(cluster, &replication, index);
+    /* Without a ring, exactly the nodes of -node are used, without token-aware routing. */
+    for (size_t i = 0; rc == BASE_OK && !has_ring && i < o->node_count; i++)
+        rc = add_node(cluster, o->nodes[i], o->port);
     if (rc != BASE_OK)
-        cli_stress_cluster_fini(cluster);
-    return rc;
-}
-
-void cli_stress_cluster_fini(struct cli_stress_cluster *cluster)
-{
-    base_arena_fini(&cluster->arena);
+        return base_err_set(err, rc, "cannot build the node list");
+    if (cluster->node_count == 0)
+        return base_err_set(err, BASE_E_NOTFOUND, "no nodes found in data centre %s",
+                            o->datacenter);
+    return BASE_OK;
 }

@@ -7,6 +7,7 @@
  *    has enough values. A letter carries 4 bits, so a text of n bytes has 16^n values. */
 #include "cli/stress/stress_private.h"
 #include "model/type/type.h"
+#include "node/client.h"
 
 uint64_t cli_stress_mix(uint64_t x)
 {
@@ -87,12 +88,10 @@ static int put_elements(const struct model_type *type, uint64_t seed, size_t siz
     uint32_t count = model_type_has_fields(type)       ? type->param_count
                      : type->kind == MODEL_TYPE_VECTOR ? type->dimension
                                                        : 1 + (uint32_t)(seed & 3);
-    bool collection = model_type_is_collection(type);
-    if (collection)
-        BASE_TRY(put_number(
-            type->kind == MODEL_TYPE_SET || type->kind == MODEL_TYPE_MAP ? 1 : count, 4, out));
     if (type->kind == MODEL_TYPE_SET || type->kind == MODEL_TYPE_MAP)
         count = 1; /* Several elements would have to be sorted to match what is read back. */
+    if (model_type_is_collection(type))
+        BASE_TRY(put_number(count, 4, out));
     for (uint32_t i = 0; i < count; i++) {
         bool by_field = model_type_has_fields(type);
         seed = cli_stress_mix(seed);
@@ -129,17 +128,10 @@ static uint64_t make_key_seed(const struct cli_stress_column *column, uint64_t n
 uint64_t cli_stress_value_seed(const struct cli_stress_column *column, uint64_t partition,
                                uint64_t row)
 {
-    switch (column->role) {
-    case CLI_STRESS_PARTITION_KEY:
+    if (column->role == CLI_STRESS_PARTITION_KEY)
         return make_key_seed(column, partition);
-    case CLI_STRESS_CLUSTERING:
+    if (column->role == CLI_STRESS_CLUSTERING)
         return make_key_seed(column, row);
-    case CLI_STRESS_REGULAR:
-    case CLI_STRESS_LIMIT:
-    case CLI_STRESS_TTL:
-    case CLI_STRESS_TIMESTAMP:
-        break;
-    }
     return cli_stress_mix(partition ^ cli_stress_mix(row ^ column->salt));
 }
 
@@ -152,7 +144,7 @@ int cli_stress_put_bind(const struct cli_stress_options *o, const struct cli_str
     case CLI_STRESS_TTL:
         return put_number(86400, 4, out);
     case CLI_STRESS_TIMESTAMP:
-        return put_number(cli_stress_wall_us(), 8, out);
+        return put_number((uint64_t)node_wall_us(), 8, out);
     case CLI_STRESS_PARTITION_KEY:
     case CLI_STRESS_CLUSTERING:
     case CLI_STRESS_REGULAR:

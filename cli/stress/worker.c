@@ -24,13 +24,6 @@
 enum { EVENTS_MAX = 64, VALUES_MAX = 64 };
 #define SECOND_NS CLI_STRESS_SECOND_NS
 
-uint64_t cli_stress_wall_us(void)
-{
-    struct timespec t;
-    clock_gettime(CLOCK_REALTIME, &t);
-    return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
-}
-
 void cli_stress_counts_add(struct cli_stress_counts *into, const struct cli_stress_counts *from)
 {
     cli_histogram_merge(&into->response, &from->response);
@@ -118,18 +111,17 @@ static int make_values(struct cli_stress_worker *w, const struct cli_stress_stat
     base_buf_reset(&w->scratch);
     if (s->bind_count > VALUES_MAX)
         return BASE_E_LIMIT;
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < s->bind_count; i++) {
-        rc = cli_stress_put_bind(w->run->options, &s->binds[i], slot->partition, slot->row,
-                                 &w->scratch);
+    for (size_t i = 0; i < s->bind_count; i++) {
+        BASE_TRY(cli_stress_put_bind(w->run->options, &s->binds[i], slot->partition, slot->row,
+                                     &w->scratch));
         ends[i] = w->scratch.len;
     }
-    for (size_t i = 0; rc == BASE_OK && i < s->bind_count; i++) {
+    for (size_t i = 0; i < s->bind_count; i++) {
         size_t begin = i ? ends[i - 1] : 0;
         values[i] = (struct cql_value){
             .state = CQL_VALUE_SET, .bytes = base_slice(w->scratch.data + begin, ends[i] - begin)};
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Returns the replicas of the partition that the bind values select, or NULL if they are
@@ -139,13 +131,12 @@ static const uint16_t *find_replicas(struct cli_stress_worker *w,
                                      const struct cql_value *values)
 {
     struct base_slice parts[VALUES_MAX];
-    struct base_err err = {0};
     if (s->pk_count == 0 || s->pk_count > VALUES_MAX || w->run->cluster->route_len == 0)
         return NULL;
     for (size_t i = 0; i < s->pk_count; i++)
         parts[i] = values[s->pk_binds[i]].bytes;
     base_buf_reset(&w->key);
-    if (model_pk_compose(parts, s->pk_count, &w->key, &err) != BASE_OK)
+    if (model_pk_compose(parts, s->pk_count, &w->key, NULL) != BASE_OK)
         return NULL; /* the node will report the invalid key */
     return cli_stress_find_replicas(w->run->cluster, model_token(base_buf_view(&w->key)));
 }
@@ -417,7 +408,7 @@ static int flush_connection(struct cli_stress_worker *w, struct cli_stress_conne
     if (wants == c->wants_write)
         return BASE_OK;
     c->wants_write = wants;
-    return cli_stress_update_epoll(w, c);
+    return cli_stress_update_epoll(w, c, EPOLL_CTL_MOD);
 }
 
 /* Reads from the socket and handles every complete response. A read error closes the connection but
@@ -437,15 +428,13 @@ static int read_responses(struct cli_stress_worker *w, struct cli_stress_connect
         enum cql_wire_step step = cass_next_message(&c->cql, &message, &w->err);
         if (step == CQL_WIRE_MORE)
             return BASE_OK;
-        rc = step == CQL_WIRE_BAD ? BASE_E_INVALID : handle_response(w, c, &message, now_ns);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(step == CQL_WIRE_BAD ? BASE_E_INVALID : handle_response(w, c, &message, now_ns));
     }
 }
 
 /* Runs one iteration of the event loop, waiting at most `wait_ns` for events. */
 
-static int round_robin(struct cli_stress_worker *w, uint64_t wait_ns)
+static int poll_connections(struct cli_stress_worker *w, uint64_t wait_ns)
 {
     struct epoll_event events[EVENTS_MAX];
     struct timespec wait = {.tv_sec = (time_t)(wait_ns / SECOND_NS),
@@ -486,7 +475,7 @@ static void *run_worker(void *arg)
             more = send_due_requests(w, &wait_ns);
         flush_connections(w);
         if (w->rc == BASE_OK && (more || w->in_flight > 0))
-            w->rc = round_robin(w, wait_ns);
+            w->rc = poll_connections(w, wait_ns);
     }
     if (w->rc != BASE_OK)
         atomic_store(&run->stop, true);
@@ -540,7 +529,7 @@ static int make_connections(struct cli_stress_worker *w)
     return BASE_OK;
 }
 
-int cli_stress_worker_new(struct cli_stress_run *run, unsigned number, unsigned of,
+int cli_stress_worker_new(struct cli_stress_run *run, unsigned number,
                           struct cli_stress_worker **out, struct base_err *err)
 {
     struct cli_stress_worker *w = calloc(1, sizeof *w);
@@ -549,8 +538,8 @@ int cli_stress_worker_new(struct cli_stress_run *run, unsigned number, unsigned 
         return base_err_set(err, BASE_E_NOMEM, "a worker");
     w->run = run;
     w->number = number;
-    w->of = of;
-    w->in_flight_max = worker_share(run->options->threads, number, of);
+    w->of = run->options->loops;
+    w->in_flight_max = worker_share(run->options->threads, number, w->of);
     base_arena_init(&w->arena);
     base_buf_init(&w->scratch, 64 << 20);
     base_buf_init(&w->key, MODEL_KEY_LEN_MAX);
@@ -597,8 +586,7 @@ int cli_stress_worker_start(struct cli_stress_worker *w, struct base_err *err)
 
 int cli_stress_worker_join(struct cli_stress_worker *w, struct base_err *err)
 {
-    if (!w->started)
-        return BASE_OK;
+    BASE_ASSERT(w->started);
     pthread_join(w->thread, NULL);
     w->started = false;
     if (w->rc != BASE_OK)

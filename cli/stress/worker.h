@@ -77,8 +77,10 @@ void cli_stress_fail_connection(struct cli_stress_worker *w, struct cli_stress_c
  * reconnect thread if needed. Call this periodically. Returns TIMEOUT if no connection has been
  * open for OUTAGE_S_MAX seconds, unless errors are ignored. */
 BASE_MUST int cli_stress_maintain_connections(struct cli_stress_worker *w);
-/* Updates the connection's epoll registration to match c->wants_write. */
-BASE_MUST int cli_stress_update_epoll(struct cli_stress_worker *w, struct cli_stress_connection *c);
+/* Adds or modifies the connection's epoll registration to match c->wants_write. `epoll_op` is the
+ * epoll_ctl() operation. */
+BASE_MUST int cli_stress_update_epoll(struct cli_stress_worker *w, struct cli_stress_connection *c,
+                                      int epoll_op);
 /* Stops the reconnect thread, and closes and frees all connections. */
 void cli_stress_disconnect(struct cli_stress_worker *w);
 

@@ -6,11 +6,6 @@
 #include "model/type/type.h"
 #include "tests/lib/ck.h"
 
-uint64_t cli_stress_wall_us(void)
-{
-    return 1700000000000000u;
-}
-
 TEST_GROUP(.timeout_s = 60);
 
 TEST(percentiles_are_never_low_and_at_most_a_128th_high)
