@@ -46,18 +46,13 @@ static void report_improper_command(struct cli_shell *shell, const struct words 
 
 /* Settings. */
 
-static void show_switch(const char *name, bool on)
-{
-    printf("%s is %s\n", name, on ? "ON" : "OFF");
-}
-
 /* Handles "NAME [ON|OFF]": prints the setting, or changes it. */
 static void handle_on_off(struct cli_shell *shell, const struct words *w, const char *name,
                           bool *value)
 {
     bool on = w->count == 2 && cli_token_is(&w->at[1], "on");
     if (w->count == 1) {
-        show_switch(name, *value);
+        printf("%s is %s\n", name, *value ? "ON" : "OFF");
     } else if (w->count != 2 || (!on && !cli_token_is(&w->at[1], "off"))) {
         report_improper_command(shell, w);
     } else if (*value == on) {
@@ -106,7 +101,6 @@ static void show_or_set_consistency(struct cli_shell *shell, const struct words 
                                     const char *name, const char *lowercase_name, bool serial,
                                     int *level)
 {
-    char upper[32];
     if (w->count == at) {
         printf("Current %s is %s.\n", lowercase_name, base_consistency_name(*level));
         return;
@@ -117,8 +111,7 @@ static void show_or_set_consistency(struct cli_shell *shell, const struct words 
         return;
     }
     *level = code;
-    snprintf(upper, sizeof upper, "%s", base_consistency_name(code));
-    printf("%s set to %s.\n", name, upper);
+    printf("%s set to %s.\n", name, base_consistency_name(code));
 }
 
 static void handle_consistency(struct cli_shell *shell, const struct words *w)
@@ -189,10 +182,9 @@ static void show_replicas(struct cli_shell *shell, const struct words *w)
         return;
     }
     base_arena_init(&arena);
-    base_buf_init(&keyspace, 65536);
-    int rc = w->count == 4 ? cli_token_identifier(&w->at[3], &keyspace)
-                           : base_buf_put(&keyspace, shell->keyspace, strlen(shell->keyspace) + 1);
-    const char *name = (const char *)keyspace.data;
+    base_buf_init_in_arena(&keyspace, &arena, 65536);
+    int rc = w->count == 4 ? cli_token_identifier(&w->at[3], &keyspace) : BASE_OK;
+    const char *name = w->count == 4 ? (const char *)keyspace.data : shell->keyspace;
     if (rc == BASE_OK)
         rc = cass_ring_load(&ring, &arena, &shell->cql, &err);
     if (rc == BASE_OK)
@@ -209,7 +201,6 @@ static void show_replicas(struct cli_shell *shell, const struct words *w)
         print_replicas(&ring, replicas,
                        cass_ring_replicas(&ring, &replication, token, replicas, ring.node_count));
     }
-    base_buf_fini(&keyspace);
     base_arena_fini(&arena);
 }
 
@@ -244,25 +235,17 @@ static void handle_show(struct cli_shell *shell, const struct words *w)
  * NULL if the token is not a string literal. */
 static char *parse_path(const struct cli_token *token)
 {
-    struct base_buf text, path;
+    struct base_buf text;
     const char *home = getenv("HOME");
-    char *out = NULL;
-    if (token->kind != CLI_TOKEN_STRING)
-        return NULL;
+    char *path = NULL;
     base_buf_init(&text, 65536);
-    base_buf_init(&path, 65536);
-    int rc = cli_token_unquote(token, &text);
-    bool is_home =
-        rc == BASE_OK && home && text.data[0] == '~' && (text.data[1] == '/' || !text.data[1]);
-    if (rc == BASE_OK && is_home)
-        rc = base_buf_printf(&path, "%s", home);
-    if (rc == BASE_OK)
-        rc = base_buf_put(&path, text.data + is_home, text.len - is_home);
-    if (rc == BASE_OK)
-        out = cli_shell_strdup(base_buf_view(&path));
+    if (token->kind == CLI_TOKEN_STRING && cli_token_unquote(token, &text) == BASE_OK) {
+        const bool is_home = home && text.data[0] == '~' && (text.data[1] == '/' || !text.data[1]);
+        if (asprintf(&path, "%s%s", is_home ? home : "", text.data + is_home) < 0)
+            path = NULL;
+    }
     base_buf_fini(&text);
-    base_buf_fini(&path);
-    return out;
+    return path;
 }
 
 /* Handles "SOURCE 'file'": executes the statements of the file. */
@@ -320,11 +303,10 @@ static void handle_capture(struct cli_shell *shell, const struct words *w)
         return;
     }
     if (w->count == 2 && cli_token_is(&w->at[1], "off")) {
-        if (!shell->capture) {
+        if (shell->capture)
+            (void)cli_shell_end_capture(shell);
+        else
             cli_shell_fail(shell, "Not currently capturing output.");
-            return;
-        }
-        (void)cli_shell_end_capture(shell);
         return;
     }
     if (shell->capture) {

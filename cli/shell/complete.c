@@ -67,27 +67,24 @@ static void offer_name(struct context *c, struct base_slice name, const char *su
     base_buf_fini(&text);
 }
 
-/* Runs a single-column query and offers each value as a name. */
-static void offer_query(struct context *c, const char *query, const char *suffix)
+/* Offers each value of `column` of a schema table as a name, followed by `suffix`. */
+static void offer_query(struct context *c, const char *column, const char *schema_table,
+                        const char *where, const char *suffix)
 {
-    struct base_arena arena;
-    struct cass_reply reply;
+    struct base_reader rows;
     struct cql_value cell;
-    base_arena_init(&arena);
-    if (!c->shell->lost &&
-        cass_simple_query(&c->shell->cql, &arena, query, &reply, NULL) == BASE_OK &&
-        reply.result.column_count == 1) {
-        struct base_reader rows = base_reader(reply.result.rows);
-        while (cql_next_row(&rows, &cell, 1))
-            offer_name(c, cell.bytes, suffix);
-    }
-    base_arena_fini(&arena);
+    if (c->shell->lost)
+        return;
+    cli_shell_select(c->shell, &c->out->arena, 1, &rows, NULL, "SELECT %s FROM %s%s", column,
+                     schema_table, where);
+    while (cql_next_row(&rows, &cell, 1))
+        offer_name(c, cell.bytes, suffix);
 }
 
 static void offer_keyspaces(struct context *c, const char *suffix)
 {
-    offer_query(c, "SELECT keyspace_name FROM system_schema.keyspaces", suffix);
-    offer_query(c, "SELECT keyspace_name FROM system_virtual_schema.keyspaces", suffix);
+    offer_query(c, "keyspace_name", "system_schema.keyspaces", "", suffix);
+    offer_query(c, "keyspace_name", "system_virtual_schema.keyspaces", "", suffix);
 }
 
 /* Offers the values of column `column` of the schema table `schema_table`, for the rows of one
@@ -95,12 +92,10 @@ static void offer_keyspaces(struct context *c, const char *suffix)
 static void offer_keyspace_objects(struct context *c, const char *column, const char *schema_table,
                                    const char *keyspace)
 {
-    char query[512];
-    if (strchr(keyspace, '\''))
-        return;
-    snprintf(query, sizeof query, "SELECT %s FROM %s WHERE keyspace_name = '%s'", column,
-             schema_table, keyspace);
-    offer_query(c, query, "");
+    char where[512];
+    snprintf(where, sizeof where, " WHERE keyspace_name = '%s'", keyspace);
+    if (!strchr(keyspace, '\''))
+        offer_query(c, column, schema_table, where, "");
 }
 
 static void offer_tables(struct context *c, const char *keyspace)
@@ -110,27 +105,13 @@ static void offer_tables(struct context *c, const char *keyspace)
     offer_keyspace_objects(c, "view_name", "system_schema.views", keyspace);
 }
 
-/* Copies the identifier in `token` to `out`. Returns false if the token is not an identifier or is
- * too long. */
-static bool copy_identifier(const struct cli_token *token, char out[256])
-{
-    struct base_buf text;
-    base_buf_init(&text, 250);
-    bool good = (token->kind == CLI_TOKEN_WORD || token->kind == CLI_TOKEN_QUOTED_NAME) &&
-                cli_token_identifier(token, &text) == BASE_OK;
-    if (good)
-        memcpy(out, text.data, text.len + 1);
-    base_buf_fini(&text);
-    return good;
-}
-
 /* Offers completions where a table name is expected. After "KEYSPACE." these are that keyspace's
  * tables; otherwise they are the current keyspace's tables and all keyspaces. */
 static void offer_table_names(struct context *c)
 {
-    char keyspace[256];
     if (c->count >= 2 && cli_token_is(&c->tokens[c->count - 1], ".")) {
-        if (copy_identifier(&c->tokens[c->count - 2], keyspace))
+        const char *keyspace = cli_token_copy_name(&c->tokens[c->count - 2], &c->out->arena);
+        if (keyspace)
             offer_tables(c, keyspace);
         return;
     }
@@ -139,35 +120,30 @@ static void offer_table_names(struct context *c)
     offer_keyspaces(c, ".");
 }
 
-/* Offers the columns of the table named after FROM, INTO, UPDATE, TABLE, COPY or ON. Returns false
+/* Offers the columns of the table named after FROM, INTO, UPDATE, TABLE, COPY or ON. Does nothing
  * if the statement names no usable table. */
-static bool offer_columns(struct context *c)
+static void offer_columns(struct context *c)
 {
     static const char *const before[] = {"from", "into", "update", "table", "copy", "on"};
     for (size_t i = 0; i + 1 < c->count; i++) {
         bool found = false;
-        char keyspace[256] = "", table[256], query[1024];
+        char where[640];
         for (size_t b = 0; b < BASE_COUNT(before); b++)
             found = found || cli_token_is(&c->tokens[i], before[b]);
-        if (!found || !copy_identifier(&c->tokens[i + 1], table))
-            continue;
-        if (i + 3 < c->count && cli_token_is(&c->tokens[i + 2], ".")) {
-            memcpy(keyspace, table, sizeof keyspace);
-            if (!copy_identifier(&c->tokens[i + 3], table))
-                continue;
-        } else if (c->shell->keyspace) {
-            snprintf(keyspace, sizeof keyspace, "%s", c->shell->keyspace);
+        const char *keyspace = c->shell->keyspace ? c->shell->keyspace : "";
+        const char *table = found ? cli_token_copy_name(&c->tokens[i + 1], &c->out->arena) : NULL;
+        if (table && i + 3 < c->count && cli_token_is(&c->tokens[i + 2], ".")) {
+            keyspace = table;
+            table = cli_token_copy_name(&c->tokens[i + 3], &c->out->arena);
         }
-        if (strchr(keyspace, '\'') || strchr(table, '\''))
-            return false;
-        snprintf(query, sizeof query,
-                 "SELECT column_name FROM system_schema.columns WHERE keyspace_name = '%s' AND "
-                 "table_name = '%s'",
-                 keyspace, table);
-        offer_query(c, query, "");
-        return true;
+        if (!table)
+            continue;
+        snprintf(where, sizeof where, " WHERE keyspace_name = '%s' AND table_name = '%s'", keyspace,
+                 table);
+        if (!strchr(keyspace, '\'') && !strchr(table, '\''))
+            offer_query(c, "column_name", "system_schema.columns", where, "");
+        return;
     }
-    return false;
 }
 
 /* Completion rules. */
@@ -176,6 +152,9 @@ static bool offer_columns(struct context *c)
     "ascii bigint blob boolean counter date decimal double duration float frozen< inet int list< " \
     "map< set< smallint text time "                                                                \
     "timestamp timeuuid tinyint tuple< uuid varchar varint vector<"
+#define DESCRIBED                                                                                  \
+    "KEYSPACES KEYSPACE TABLES TABLE TYPES TYPE FUNCTIONS AGGREGATES INDEX CLUSTER SCHEMA FULL "   \
+    "MATERIALIZED"
 #define LEVELS "ANY ONE TWO THREE QUORUM ALL LOCAL_QUORUM EACH_QUORUM SERIAL LOCAL_SERIAL LOCAL_ONE"
 
 enum names { NO_NAMES, KEYSPACES, TABLES, TYPES_OF_KEYSPACE, COLUMNS };
@@ -199,14 +178,8 @@ static const struct rule {
      "CAPTURE CLEAR CONSISTENCY COPY DESCRIBE EXIT EXPAND HELP HISTORY LOGIN PAGING SERIAL SHOW "
      "SOURCE TRACING",
      NO_NAMES},
-    {NULL, "describe",
-     "KEYSPACES KEYSPACE TABLES TABLE TYPES TYPE FUNCTIONS AGGREGATES INDEX CLUSTER SCHEMA FULL "
-     "MATERIALIZED",
-     TABLES},
-    {NULL, "desc",
-     "KEYSPACES KEYSPACE TABLES TABLE TYPES TYPE FUNCTIONS AGGREGATES INDEX CLUSTER SCHEMA FULL "
-     "MATERIALIZED",
-     TABLES},
+    {NULL, "describe", DESCRIBED, TABLES},
+    {NULL, "desc", DESCRIBED, TABLES},
     {NULL, "full", "SCHEMA", NO_NAMES},
     {"use", "use", "", KEYSPACES},
     {NULL, "if", "EXISTS NOT", COLUMNS},
@@ -254,28 +227,23 @@ static const struct rule {
     {NULL, "using", "TTL TIMESTAMP", NO_NAMES},
     {"insert", "insert", "INTO", NO_NAMES},
     {"delete", "delete", "FROM", NO_NAMES},
-};
-/* Fallback when no rule matches, selected by the statement's first word. */
-static const struct {
-    const char *first, *words;
-    bool columns;
-} fallback_rules[] = {
-    {"select", "FROM WHERE AND AS IN CONTAINS KEY ORDER GROUP BY ASC DESC LIMIT PER ALLOW", true},
-    {"insert", "VALUES ( JSON IF USING AND DEFAULT", true},
-    {"update", "USING SET WHERE AND IF IN", true},
-    {"delete", "FROM USING WHERE AND IF IN", true},
-    {"begin",
+    /* Fallbacks when no other rule matches, selected by the statement's first word. */
+    {"select", "", "FROM WHERE AND AS IN CONTAINS KEY ORDER GROUP BY ASC DESC LIMIT PER ALLOW",
+     COLUMNS},
+    {"insert", "", "VALUES ( JSON IF USING AND DEFAULT", COLUMNS},
+    {"update", "", "USING SET WHERE AND IF IN", COLUMNS},
+    {"delete", "", "FROM USING WHERE AND IF IN", COLUMNS},
+    {"begin", "",
      "BATCH INSERT UPDATE DELETE APPLY INTO VALUES SET WHERE FROM USING AND LET SELECT IF THEN END "
      "COMMIT",
-     true},
-    {"copy",
+     COLUMNS},
+    {"copy", "",
      "FROM TO WITH AND STDIN STDOUT HEADER DELIMITER QUOTE ESCAPE NULL PAGESIZE MAXROWS SKIPROWS "
      "SKIPCOLS TTL REQUESTTIMEOUT PAGETIMEOUT "
      "INGESTRATE MAXPARSEERRORS MAXINSERTERRORS ERRFILE",
-     true},
-    {"create", "PRIMARY KEY STATIC WITH AND ASC DESC USING ON " TYPES, false},
-    {"alter", "ADD DROP RENAME WITH AND TO IF " TYPES, true},
-    {"truncate", "", false},
+     COLUMNS},
+    {"create", "", "PRIMARY KEY STATIC WITH AND ASC DESC USING ON " TYPES, NO_NAMES},
+    {"alter", "", "ADD DROP RENAME WITH AND TO IF " TYPES, COLUMNS},
 };
 
 /* Returns true if the tokens before the current word end with the space-separated `words`. */
@@ -317,7 +285,7 @@ static void offer_names(struct context *c, enum names names)
     }
 }
 
-/* Offers the completions of the first matching rule, or of the fallback table. */
+/* Offers the completions of the first matching rule. */
 static void offer_completions(struct context *c)
 {
     if (c->count == 0) {
@@ -338,28 +306,17 @@ static void offer_completions(struct context *c)
             return;
         }
     }
-    for (size_t i = 0; i < BASE_COUNT(fallback_rules); i++) {
-        if (!cli_token_is(&c->tokens[0], fallback_rules[i].first))
-            continue;
-        offer_words(c, fallback_rules[i].words);
-        if (fallback_rules[i].columns)
-            offer_columns(c);
-    }
 }
 
 void cli_shell_complete(struct cli_shell *shell, struct base_slice text,
                         struct cli_completions *out)
 {
     struct base_slice statement, rest = text;
-    struct context *c = calloc(1, sizeof *c);
+    struct context *c = &(struct context){.shell = shell, .out = out};
     memset(out, 0, sizeof *out);
     base_arena_init(&out->arena);
-    if (!c)
-        return;
     while (cli_statement_next(&rest, &statement) == CLI_STATEMENT_READY)
         ;
-    c->shell = shell;
-    c->out = out;
     /* Find the partial word at the end of the text. */
     size_t at = rest.len;
     while (at > 0 &&
@@ -376,10 +333,4 @@ void cli_shell_complete(struct cli_shell *shell, struct base_slice text,
     if (!is_unterminated && c->count < TOKENS_MAX)
         offer_completions(c);
     out->prefix_len = c->prefix.len;
-    free(c);
-}
-
-void cli_completions_fini(struct cli_completions *c)
-{
-    base_arena_fini(&c->arena);
 }

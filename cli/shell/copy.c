@@ -1,6 +1,5 @@
 /* cqlsh's COPY command: parses the statement and its options, resolves the table's columns and
  * reports progress. See copy_private.h. */
-#include "cli/core/wait.h"
 #include "cli/shell/copy_private.h"
 #include "cli/shell/shell_private.h"
 #include "cli/text/statement.h"
@@ -57,20 +56,18 @@ void cli_copy_report_progress(struct cli_copy *c, uint64_t rows, bool last)
            average = (double)rows / cli_copy_elapsed_seconds(c);
     if (!last && span < c->report_s)
         return;
-    c->rate_now = c->reported_rows
-                      ? (double)(rows - c->reported_rows) / (span > 0.001 ? span : 0.001)
-                      : average;
-    if (last && rows == c->reported_rows)
-        c->rate_now = average;
+    double rate = average; /* rows per second between the last two reports */
+    if (c->reported_rows && !(last && rows == c->reported_rows))
+        rate = (double)(rows - c->reported_rows) / (span > 0.001 ? span : 0.001);
     c->reported_ns = now_ns;
     c->reported_rows = rows;
     if (last)
         cli_copy_print_status(
             c, "%sProcessed: %llu rows; Rate: %7.0f rows/s; Avg. rate: %7.0f rows/s\n",
-            isatty(STDERR_FILENO) ? "\r" : "", (unsigned long long)rows, c->rate_now, average);
+            isatty(STDERR_FILENO) ? "\r" : "", (unsigned long long)rows, rate, average);
     else if (isatty(STDERR_FILENO))
         fprintf(stderr, "\rProcessed: %llu rows; Rate: %7.0f rows/s; Avg. rate: %7.0f rows/s",
-                (unsigned long long)rows, c->rate_now, average);
+                (unsigned long long)rows, rate, average);
 }
 
 /* Options. */
@@ -79,6 +76,7 @@ void cli_copy_report_progress(struct cli_copy *c, uint64_t rows, bool last)
     "COPY uses one process and one connection, with up to MAXINFLIGHTMESSAGES rows in flight"
 /* The syntax of an option's value. FIXED marks a cqlsh option that cannot be varied here. */
 enum syntax { TEXT, CHARACTER, NUMBER, FLAG, SECONDS, BOOLSTYLE, FIXED };
+#define FIELD(name) offsetof(struct cli_copy, name)
 enum direction { BOTH, TO, FROM };
 static const struct option {
     const char *name;
@@ -89,48 +87,47 @@ static const struct option {
      * accepted values, separated by spaces, and `why` explains why others are rejected. */
     const char *words, *why;
 } options[] = {
-    {"delimiter", CHARACTER, BOTH, offsetof(struct cli_copy, dialect.delimiter), NULL, NULL},
-    {"quote", CHARACTER, BOTH, offsetof(struct cli_copy, dialect.quote), NULL, NULL},
-    {"escape", CHARACTER, BOTH, offsetof(struct cli_copy, dialect.escape), NULL, NULL},
-    {"header", FLAG, BOTH, offsetof(struct cli_copy, header), NULL, NULL},
-    {"null", TEXT, BOTH, offsetof(struct cli_copy, null), NULL, NULL},
-    {"datetimeformat", TEXT, BOTH, offsetof(struct cli_copy, date_time_format), NULL, NULL},
-    {"decimalsep", CHARACTER, BOTH, offsetof(struct cli_copy, decimal_separator), NULL, NULL},
-    {"thousandssep", TEXT, BOTH, offsetof(struct cli_copy, thousands), NULL, NULL},
+    {"delimiter", CHARACTER, BOTH, FIELD(dialect.delimiter), NULL, NULL},
+    {"quote", CHARACTER, BOTH, FIELD(dialect.quote), NULL, NULL},
+    {"escape", CHARACTER, BOTH, FIELD(dialect.escape), NULL, NULL},
+    {"header", FLAG, BOTH, FIELD(header), NULL, NULL},
+    {"null", TEXT, BOTH, FIELD(format.null), NULL, NULL},
+    {"datetimeformat", TEXT, BOTH, FIELD(format.date_time_format), NULL, NULL},
+    {"decimalsep", CHARACTER, BOTH, FIELD(format.decimal_separator), NULL, NULL},
+    {"thousandssep", TEXT, BOTH, FIELD(format.thousands), NULL, NULL},
     {"boolstyle", BOOLSTYLE, BOTH, 0, NULL, NULL},
-    {"reportfrequency", SECONDS, BOTH, offsetof(struct cli_copy, report_s), NULL, NULL},
-    {"ratefile", TEXT, BOTH, offsetof(struct cli_copy, rate_file), NULL, NULL},
-    {"maxattempts", NUMBER, BOTH, offsetof(struct cli_copy, attempts_max), NULL, NULL},
+    {"reportfrequency", SECONDS, BOTH, FIELD(report_s), NULL, NULL},
+    {"ratefile", TEXT, BOTH, FIELD(rate_file), NULL, NULL},
+    {"maxattempts", NUMBER, BOTH, FIELD(attempts_max), NULL, NULL},
     {"numprocesses", FIXED, BOTH, 0, "1", SINGLE_PROCESS_REASON},
     {"encoding", FIXED, BOTH, 0, "utf8 utf-8", "files are read and written in UTF-8"},
     {"configfile", FIXED, BOTH, 0, "", "specify options in the statement"},
-    {"pagesize", NUMBER, TO, offsetof(struct cli_copy, page_size), NULL, NULL},
-    {"pagetimeout", SECONDS, TO, offsetof(struct cli_copy, page_timeout_s), NULL, NULL},
+    {"pagesize", NUMBER, TO, FIELD(page_size), NULL, NULL},
+    {"pagetimeout", SECONDS, TO, FIELD(page_timeout_s), NULL, NULL},
     {"maxrequests", FIXED, TO, 0, "1", "pages are requested one at a time"},
-    {"begintoken", TEXT, TO, offsetof(struct cli_copy, begin_token), NULL, NULL},
-    {"endtoken", TEXT, TO, offsetof(struct cli_copy, end_token), NULL, NULL},
-    {"maxoutputsize", NUMBER, TO, offsetof(struct cli_copy, output_size_max), NULL, NULL},
-    {"floatprecision", NUMBER, TO, offsetof(struct cli_copy, float_digits), NULL, NULL},
-    {"doubleprecision", NUMBER, TO, offsetof(struct cli_copy, double_digits), NULL, NULL},
+    {"begintoken", TEXT, TO, FIELD(begin_token), NULL, NULL},
+    {"endtoken", TEXT, TO, FIELD(end_token), NULL, NULL},
+    {"maxoutputsize", NUMBER, TO, FIELD(output_size_max), NULL, NULL},
+    {"floatprecision", NUMBER, TO, FIELD(float_digits), NULL, NULL},
+    {"doubleprecision", NUMBER, TO, FIELD(double_digits), NULL, NULL},
     {"chunksize", FIXED, FROM, 0, "", SINGLE_PROCESS_REASON},
     {"minbatchsize", FIXED, FROM, 0, "1", "each row is sent in its own request"},
     {"maxbatchsize", FIXED, FROM, 0, "1", "each row is sent in its own request"},
-    {"maxbackoffattempts", NUMBER, FROM, offsetof(struct cli_copy, backoff_attempts_max), NULL,
-     NULL},
+    {"maxbackoffattempts", NUMBER, FROM, FIELD(backoff_attempts_max), NULL, NULL},
     {"maxpendingchunks", FIXED, FROM, 0, "", SINGLE_PROCESS_REASON},
-    {"requesttimeout", SECONDS, FROM, offsetof(struct cli_copy, request_timeout_s), NULL, NULL},
+    {"requesttimeout", SECONDS, FROM, FIELD(request_timeout_s), NULL, NULL},
     {"childtimeout", FIXED, FROM, 0, "", SINGLE_PROCESS_REASON},
     {"preparedstatements", FIXED, FROM, 0, "true",
      "rows are always sent with a prepared statement"},
-    {"maxinflightmessages", NUMBER, FROM, offsetof(struct cli_copy, in_flight_max), NULL, NULL},
-    {"ingestrate", NUMBER, FROM, offsetof(struct cli_copy, rate), NULL, NULL},
-    {"maxrows", NUMBER, FROM, offsetof(struct cli_copy, rows_max), NULL, NULL},
-    {"skiprows", NUMBER, FROM, offsetof(struct cli_copy, skip_rows), NULL, NULL},
-    {"skipcols", TEXT, FROM, offsetof(struct cli_copy, skip_columns), NULL, NULL},
-    {"maxparseerrors", NUMBER, FROM, offsetof(struct cli_copy, parse_errors_max), NULL, NULL},
-    {"maxinserterrors", NUMBER, FROM, offsetof(struct cli_copy, insert_errors_max), NULL, NULL},
-    {"errfile", TEXT, FROM, offsetof(struct cli_copy, error_file), NULL, NULL},
-    {"ttl", NUMBER, FROM, offsetof(struct cli_copy, ttl), NULL, NULL},
+    {"maxinflightmessages", NUMBER, FROM, FIELD(in_flight_max), NULL, NULL},
+    {"ingestrate", NUMBER, FROM, FIELD(rate), NULL, NULL},
+    {"maxrows", NUMBER, FROM, FIELD(rows_max), NULL, NULL},
+    {"skiprows", NUMBER, FROM, FIELD(skip_rows), NULL, NULL},
+    {"skipcols", TEXT, FROM, FIELD(skip_columns), NULL, NULL},
+    {"maxparseerrors", NUMBER, FROM, FIELD(parse_errors_max), NULL, NULL},
+    {"maxinserterrors", NUMBER, FROM, FIELD(insert_errors_max), NULL, NULL},
+    {"errfile", TEXT, FROM, FIELD(error_file), NULL, NULL},
+    {"ttl", NUMBER, FROM, FIELD(ttl), NULL, NULL},
 };
 
 /* Parses BOOLSTYLE, two distinct comma-separated words for true and false. */
@@ -142,10 +139,10 @@ static bool set_bool_style(struct cli_copy *c, const char *value)
     const char *false_text = comma + 1;
     while (*false_text == ' ')
         false_text++;
-    c->true_text = base_arena_strdup(&c->arena, base_slice(value, (size_t)(comma - value)));
-    c->false_text = base_arena_strdup(&c->arena, base_slice_str(false_text));
-    return c->true_text && c->false_text && *c->false_text &&
-           strcasecmp(c->true_text, c->false_text) != 0;
+    c->format.true_text = base_arena_strdup(&c->arena, base_slice(value, (size_t)(comma - value)));
+    c->format.false_text = base_arena_strdup(&c->arena, base_slice_str(false_text));
+    return c->format.true_text && c->format.false_text && *c->format.false_text &&
+           strcasecmp(c->format.true_text, c->format.false_text) != 0;
 }
 
 /* Returns true if `value` is one of the space-separated `words`, ignoring case. */
@@ -234,31 +231,12 @@ static bool parse_option(struct cli_copy *c, struct base_slice *rest)
     /* a minus sign that is a separate token */
     if (value.kind == CLI_TOKEN_SYMBOL && value.text.data[0] == '-')
         value = cli_token_next(rest);
-    base_buf_init(&text, 1 << 20);
-    const char *unquoted = cli_token_unquote(&value, &text) == BASE_OK
-                               ? base_arena_strdup(&c->arena, base_buf_view(&text))
-                               : NULL;
-    base_buf_fini(&text);
+    base_buf_init_in_arena(&text, &c->arena, 1 << 20);
+    const char *unquoted = cli_token_unquote(&value, &text) == BASE_OK ? (char *)text.data : NULL;
     if (unquoted && set_option(c, o, unquoted))
         return true;
     report_invalid_option(c, o, unquoted ? unquoted : "");
     return false;
-}
-
-/* Parses "[WITH name = value [AND ...]]". */
-static bool parse_options(struct cli_copy *c, struct base_slice rest)
-{
-    struct cli_token token = cli_token_next(&rest);
-    if (token.kind == CLI_TOKEN_END)
-        return true;
-    if (!cli_token_is(&token, "with"))
-        return false;
-    do {
-        if (!parse_option(c, &rest))
-            return false;
-        token = cli_token_next(&rest);
-    } while (cli_token_is(&token, "and"));
-    return token.kind == CLI_TOKEN_END;
 }
 
 /* Columns. */
@@ -266,11 +244,10 @@ static bool parse_options(struct cli_copy *c, struct base_slice rest)
 static const char *quote_name(struct cli_copy *c, const char *name)
 {
     struct base_buf text;
-    base_buf_init(&text, 65536);
-    int rc = model_put_quoted(&text, base_slice_str(name));
-    const char *quoted = rc == BASE_OK ? base_arena_strdup(&c->arena, base_buf_view(&text)) : NULL;
-    base_buf_fini(&text);
-    return quoted ? quoted : "\"\"";
+    base_buf_init_in_arena(&text, &c->arena, 65536);
+    base_buf_record(&text, model_put_quoted(&text, base_slice_str(name)));
+    base_buf_add_u8(&text, 0);
+    return base_buf_end(&text) == BASE_OK ? (const char *)text.data : "\"\"";
 }
 
 static int compare_columns(const void *a, const void *b)
@@ -285,25 +262,22 @@ static int compare_columns(const void *a, const void *b)
  * the others by name. */
 static bool load_columns(struct cli_copy *c, struct cli_copy_column *all, size_t *count)
 {
-    char text[1024];
-    struct cass_reply reply;
+    struct base_reader rows;
     struct cql_value cells[4];
     struct base_err err = {0};
     if (strchr(c->keyspace, '\'') || strchr(c->table, '\''))
         return false;
-    snprintf(text, sizeof text,
-             "SELECT column_name, kind, position, type FROM system_schema.columns WHERE "
-             "keyspace_name = '%s' AND table_name = '%s'",
-             c->keyspace, c->table);
-    int rc = cass_simple_query(&c->shell->cql, &c->arena, text, &reply, &err);
+    int rc = cli_shell_select(
+        c->shell, &c->arena, 4, &rows, &err,
+        "SELECT column_name, kind, position, type FROM system_schema.columns WHERE "
+        "keyspace_name = '%s' AND table_name = '%s'",
+        c->keyspace, c->table);
     if (rc != BASE_OK) {
         cli_shell_fail(c->shell, "%s", err.text);
         return false;
     }
-    struct base_reader rows = base_reader(reply.result.rows);
     *count = 0;
-    while (reply.result.column_count == 4 && *count < CLI_COPY_COLUMNS_MAX &&
-           cql_next_row(&rows, cells, 4)) {
+    while (*count < CLI_COPY_COLUMNS_MAX && cql_next_row(&rows, cells, 4)) {
         struct cli_copy_column *column = &all[(*count)++];
         bool is_key = base_slice_equal(cells[1].bytes, BASE_SLICE_LIT("partition_key"));
         column->name = base_arena_strdup(&c->arena, cells[0].bytes);
@@ -353,9 +327,8 @@ static bool choose_columns(struct cli_copy *c, const char *const *names, size_t 
         return false;
     c->keys = all;
     for (size_t i = 0; i < (name_count ? name_count : count); i++) {
-        size_t at = i;
-        for (at = name_count ? 0 : i;
-             name_count && at < count && strcmp(all[at].name, names[i]) != 0;)
+        size_t at = name_count ? 0 : i;
+        while (name_count && at < count && strcmp(all[at].name, names[i]) != 0)
             at++;
         if (at >= count) {
             cli_shell_fail(c->shell, "Invalid column name %s", names[i]);
@@ -382,18 +355,31 @@ static bool choose_columns(struct cli_copy *c, const char *const *names, size_t 
 
 /* Parsing and execution. */
 
-/* Returns the identifier in `token`, allocated in the arena, or NULL if the token is not one. */
-static const char *parse_identifier(struct cli_copy *c, const struct cli_token *token)
+/* Consumes the next token and returns true if it is `word`. */
+static bool accept_word(struct base_slice *rest, const char *word)
 {
-    struct base_buf text;
-    const char *name = NULL;
-    if (token->kind != CLI_TOKEN_WORD && token->kind != CLI_TOKEN_QUOTED_NAME)
-        return NULL;
-    base_buf_init(&text, 65536);
-    if (cli_token_identifier(token, &text) == BASE_OK)
-        name = base_arena_strdup(&c->arena, base_buf_view(&text));
-    base_buf_fini(&text);
-    return name;
+    struct base_slice after = *rest;
+    const struct cli_token token = cli_token_next(&after);
+    if (!cli_token_is(&token, word))
+        return false;
+    *rest = after;
+    return true;
+}
+
+/* Consumes a token. Returns its identifier, allocated in the arena, or NULL if it is not one. */
+static const char *parse_identifier(struct cli_copy *c, struct base_slice *rest)
+{
+    const struct cli_token token = cli_token_next(rest);
+    return cli_token_copy_name(&token, &c->arena);
+}
+
+/* Parses "[WITH name = value [AND ...]]". */
+static bool parse_options(struct cli_copy *c, struct base_slice rest)
+{
+    for (const char *word = "with"; accept_word(&rest, word); word = "and")
+        if (!parse_option(c, &rest))
+            return false;
+    return cli_token_next(&rest).kind == CLI_TOKEN_END;
 }
 
 /* Parses "COPY [keyspace.]table [(column, ...)] TO|FROM 'path'|STDIN|STDOUT". Returns false on a
@@ -402,43 +388,33 @@ static bool parse_copy(struct cli_copy *c, struct base_slice *rest, const char *
                        size_t *name_count)
 {
     struct base_buf text;
-    struct cli_token token = cli_token_next(rest);
-    token = cli_token_next(rest);
-    c->table = parse_identifier(c, &token);
+    cli_token_next(rest);
+    c->table = parse_identifier(c, rest);
     c->keyspace = c->shell->keyspace;
-    token = cli_token_next(rest);
-    if (cli_token_is(&token, ".")) {
+    if (accept_word(rest, ".")) {
         c->keyspace = c->table;
-        token = cli_token_next(rest);
-        c->table = parse_identifier(c, &token);
-        token = cli_token_next(rest);
+        c->table = parse_identifier(c, rest);
     }
     if (!c->table)
         return false;
-    if (cli_token_is(&token, "(")) {
+    if (accept_word(rest, "(")) {
         do {
-            token = cli_token_next(rest);
-            names[*name_count] = parse_identifier(c, &token);
+            names[*name_count] = parse_identifier(c, rest);
             if (!names[*name_count] || ++*name_count == CLI_COPY_COLUMNS_MAX)
                 return false;
-            token = cli_token_next(rest);
-        } while (cli_token_is(&token, ","));
-        if (!cli_token_is(&token, ")"))
+        } while (accept_word(rest, ","));
+        if (!accept_word(rest, ")"))
             return false;
-        token = cli_token_next(rest);
     }
-    c->is_export = cli_token_is(&token, "to");
-    if (!c->is_export && !cli_token_is(&token, "from"))
+    c->is_export = accept_word(rest, "to");
+    if (!c->is_export && !accept_word(rest, "from"))
         return false;
-    token = cli_token_next(rest);
-    if (cli_token_is(&token, c->is_export ? "stdout" : "stdin"))
+    if (accept_word(rest, c->is_export ? "stdout" : "stdin"))
         return true;
-    if (token.kind != CLI_TOKEN_STRING)
-        return false;
-    base_buf_init(&text, 65536);
-    if (cli_token_unquote(&token, &text) == BASE_OK)
-        c->path = base_arena_strdup(&c->arena, base_buf_view(&text));
-    base_buf_fini(&text);
+    const struct cli_token token = cli_token_next(rest);
+    base_buf_init_in_arena(&text, &c->arena, 65536);
+    if (token.kind == CLI_TOKEN_STRING && cli_token_unquote(&token, &text) == BASE_OK)
+        c->path = (const char *)text.data;
     return c->path != NULL;
 }
 
@@ -456,17 +432,13 @@ static void write_rate_file(const struct cli_copy *c, uint64_t rows)
 void cli_shell_copy(struct cli_shell *shell, struct base_slice statement)
 {
     struct cli_copy *c = calloc(1, sizeof *c);
-    const char **names = calloc(CLI_COPY_COLUMNS_MAX, sizeof *names);
+    const char *names[CLI_COPY_COLUMNS_MAX];
     size_t name_count = 0;
     struct base_slice rest = statement;
-    BASE_ASSERT(c && names);
+    BASE_ASSERT(c);
     *c = (struct cli_copy){.shell = shell,
                            .dialect = {',', '"', '\\'},
-                           .null = "",
-                           .true_text = "True",
-                           .false_text = "False",
-                           .thousands = "",
-                           .decimal_separator = '.',
+                           .format = cli_format_copy,
                            .page_size = 1000,
                            .output_size_max = -1,
                            .rows_max = -1,
@@ -498,13 +470,9 @@ void cli_shell_copy(struct cli_shell *shell, struct base_slice statement)
         c->page_timeout_s = c->page_size > 1000 ? (double)c->page_size / 100 : 10;
     if (good) {
         cli_copy_print_status(c, "\nStarting copy of %s.%s with columns [", c->keyspace, c->table);
-        bool first = true;
-        for (size_t i = 0; i < c->column_count; i++) {
-            if (c->columns[i].skip)
-                continue;
-            cli_copy_print_status(c, "%s%s", first ? "" : ", ", c->columns[i].name);
-            first = false;
-        }
+        for (size_t i = 0, count = 0; i < c->column_count; i++)
+            if (!c->columns[i].skip)
+                cli_copy_print_status(c, "%s%s", count++ ? ", " : "", c->columns[i].name);
         cli_copy_print_status(c, "].\n");
         c->started_ns = c->reported_ns = cli_now_ns();
         if (c->is_export)
@@ -515,6 +483,5 @@ void cli_shell_copy(struct cli_shell *shell, struct base_slice statement)
     }
     shell->failed = shell->failed || failed;
     base_arena_fini(&c->arena);
-    free(names);
     free(c);
 }

@@ -6,7 +6,6 @@
  * 2. After a transient error a row is retried with the same values. A counter update that may have
  *    been applied is never retried.
  * 3. Ctrl-C stops reading the input, but the import still waits for the requests in flight. */
-#include "cli/core/wait.h"
 #include "cli/shell/copy_private.h"
 #include "cli/shell/shell_private.h"
 
@@ -33,11 +32,9 @@ struct row_slot {
 /* The state of one COPY FROM. */
 struct import {
     struct cli_copy *copy;
-    struct base_arena arena;           /* holds the prepared statement */
-    struct base_arena reply;           /* holds the response being decoded */
-    struct base_slice id, metadata_id; /* ids of the prepared statement and its result metadata */
-    const struct cql_column_spec *binds;
-    size_t bind_count;
+    struct base_arena arena; /* holds the prepared statement */
+    struct base_arena reply; /* holds the response being decoded */
+    struct cql_prepared_info prepared;
     size_t *bind_columns; /* index of the file column for each bind marker */
     bool has_counter;
     struct row_slot *slots;
@@ -138,43 +135,41 @@ static void count_insert_error(struct import *im, const char *kind, const char *
 
 /* The prepared statement. */
 
-/* Builds the INSERT statement, or an UPDATE for a counter table, and fills `bind_columns`. */
-static int make_statement(struct import *im, struct base_buf *text)
+/* Builds the INSERT statement, or an UPDATE for a counter table, and fills `bind_columns`. Returns
+ * the number of bind markers. */
+static size_t put_statement(struct import *im, struct base_buf *text)
 {
     const struct cli_copy *c = im->copy;
     size_t bind = 0;
-    int rc = base_buf_printf(
-        text, im->has_counter ? "UPDATE \"%s\".\"%s\"" : "INSERT INTO \"%s\".\"%s\" (", c->keyspace,
-        c->table);
     if (!im->has_counter) {
-        for (size_t i = 0; rc == BASE_OK && i < c->column_count; i++) {
+        base_buf_addf(text, "INSERT INTO \"%s\".\"%s\" (", c->keyspace, c->table);
+        for (size_t i = 0; i < c->column_count; i++) {
             if (c->columns[i].skip)
                 continue;
-            rc = base_buf_printf(text, "%s%s", bind ? ", " : "", c->columns[i].cql);
+            base_buf_addf(text, "%s%s", bind ? ", " : "", c->columns[i].cql);
             im->bind_columns[bind++] = i;
         }
-        for (size_t i = 0; rc == BASE_OK && i < bind; i++)
-            rc = base_buf_printf(text, "%s?", i ? ", " : ") VALUES (");
-        if (rc == BASE_OK)
-            rc = base_buf_printf(text, ")");
-        if (rc == BASE_OK && c->ttl > 0)
-            rc = base_buf_printf(text, " USING TTL %lld", (long long)c->ttl);
-        return rc;
+        for (size_t i = 0; i < bind; i++)
+            base_buf_addf(text, "%s?", i ? ", " : ") VALUES (");
+        base_buf_add_u8(text, ')');
+        if (c->ttl > 0)
+            base_buf_addf(text, " USING TTL %lld", (long long)c->ttl);
+        return bind;
     }
+    base_buf_addf(text, "UPDATE \"%s\".\"%s\"", c->keyspace, c->table);
     for (int keys = 0; keys < 2; keys++) {
-        bool first = true;
-        for (size_t i = 0; rc == BASE_OK && i < c->column_count; i++) {
-            const struct cli_copy_column *column = &c->columns[i];
-            if (column->skip || (column->kind != CLI_COPY_REGULAR) != (keys == 1))
+        for (size_t i = 0, count = 0; i < c->column_count; i++) {
+            const char *name = c->columns[i].cql;
+            if (c->columns[i].skip || (c->columns[i].kind != CLI_COPY_REGULAR) != (keys == 1))
                 continue;
-            const char *before = first ? (keys ? " WHERE" : " SET") : keys ? " AND" : ",";
-            rc = keys ? base_buf_printf(text, "%s %s = ?", before, column->cql)
-                      : base_buf_printf(text, "%s %s = %s + ?", before, column->cql, column->cql);
+            if (keys)
+                base_buf_addf(text, "%s %s = ?", count++ ? " AND" : " WHERE", name);
+            else
+                base_buf_addf(text, "%s %s = %s + ?", count++ ? "," : " SET", name, name);
             im->bind_columns[bind++] = i;
-            first = false;
         }
     }
-    return rc;
+    return bind;
 }
 
 static int prepare_insert(struct import *im, struct base_err *err)
@@ -187,27 +182,18 @@ static int prepare_insert(struct import *im, struct base_err *err)
     im->bind_columns = base_arena_zalloc(&im->arena, c->column_count * sizeof *im->bind_columns);
     if (!im->bind_columns)
         return base_err_set(err, BASE_E_NOMEM, "columns");
-    base_buf_init(&text, 1 << 20);
-    int rc = make_statement(im, &text);
-    if (rc == BASE_OK)
-        rc = cass_prepare(&c->shell->cql, &im->arena, base_buf_view(&text), &reply, err);
-    base_buf_fini(&text);
-    if (rc == BASE_OK && reply.is_error)
-        rc = base_err_set(err, BASE_E_INVALID, "%.*s", BASE_SLICE_ARG(reply.error.message));
-    if (rc != BASE_OK)
-        return rc;
-    im->id = reply.result.prepared.id;
-    im->metadata_id = reply.result.prepared.result_metadata_id;
-    im->binds = reply.result.prepared.binds;
-    im->bind_count = reply.result.prepared.bind_count;
-    size_t used = 0;
-    for (size_t i = 0; i < c->column_count; i++)
-        used += !c->columns[i].skip;
-    return used == im->bind_count
+    base_buf_init_in_arena(&text, &im->arena, 1 << 20);
+    const size_t used = put_statement(im, &text);
+    BASE_TRY(base_buf_end(&text));
+    BASE_TRY(cass_prepare(&c->shell->cql, &im->arena, base_buf_view(&text), &reply, err));
+    if (reply.is_error)
+        return base_err_set(err, BASE_E_INVALID, "%.*s", BASE_SLICE_ARG(reply.error.message));
+    im->prepared = reply.result.prepared;
+    return used == im->prepared.bind_count
                ? BASE_OK
                : base_err_set(err, BASE_E_INVALID,
                               "the prepared statement has %zu bind markers, expected %zu",
-                              im->bind_count, used);
+                              im->prepared.bind_count, used);
 }
 
 static int alloc_slots(struct import *im, struct base_err *err)
@@ -216,8 +202,8 @@ static int alloc_slots(struct import *im, struct base_err *err)
     im->slot_count = wanted < 1 ? 1 : wanted > IN_FLIGHT_MAX ? IN_FLIGHT_MAX : (size_t)wanted;
     im->slots = base_arena_zalloc(&im->arena, im->slot_count * sizeof *im->slots);
     im->free_list = base_arena_alloc(&im->arena, im->slot_count * sizeof *im->free_list);
-    size_t *ends =
-        base_arena_zalloc(&im->arena, im->slot_count * (im->bind_count + 1) * sizeof *ends);
+    size_t *ends = base_arena_zalloc(&im->arena,
+                                     im->slot_count * (im->prepared.bind_count + 1) * sizeof *ends);
     if (!im->slots || !im->free_list || !ends) {
         im->slots = NULL;
         return base_err_set(err, BASE_E_NOMEM, "requests");
@@ -225,7 +211,7 @@ static int alloc_slots(struct import *im, struct base_err *err)
     for (size_t i = 0; i < im->slot_count; i++) {
         base_buf_init(&im->slots[i].values, CLI_CSV_RECORD_SIZE_MAX);
         base_buf_init(&im->slots[i].raw, CLI_CSV_RECORD_SIZE_MAX);
-        im->slots[i].ends = ends + i * (im->bind_count + 1);
+        im->slots[i].ends = ends + i * (im->prepared.bind_count + 1);
         im->free_list[im->free_count++] = (int16_t)i;
     }
     return BASE_OK;
@@ -325,18 +311,14 @@ static int read_next_record(struct import *im, bool *more, struct base_err *err)
             rc = open_next_file(im, more, err);
             if (rc != BASE_OK || !*more)
                 return rc;
-            continue;
-        }
-        if (im->expects_header) {
+        } else if (im->expects_header) {
             im->expects_header = false;
-            continue;
-        }
-        if (c->skip_rows > 0) {
+        } else if (c->skip_rows > 0) {
             c->skip_rows--;
             im->skipped++;
-            continue;
+        } else {
+            return BASE_OK;
         }
-        return BASE_OK;
     }
 }
 
@@ -358,26 +340,21 @@ static int convert_field(struct import *im, struct row_slot *f, size_t bind, str
     struct cli_copy *c = im->copy;
     const struct cli_copy_column *column = &c->columns[im->bind_columns[bind]];
     struct base_slice field = cli_csv_field(&im->record, im->bind_columns[bind]);
-    struct cli_csv_formats formats = {.decimal_separator = c->decimal_separator,
-                                      .thousands_separator = c->thousands,
-                                      .true_text = c->true_text,
-                                      .false_text = c->false_text,
-                                      .null = c->null,
-                                      .date_time_format = c->date_time_format};
-    bool null = base_slice_equal(field, base_slice_str(c->null));
+    bool null = base_slice_equal(field, base_slice_str(c->format.null));
     size_t at = f->values.len;
     f->ends[bind] = SIZE_MAX;
     if (null && column->kind != CLI_COPY_REGULAR)
         return base_err_set(err, BASE_E_INVALID,
                             "Cannot insert null value for primary key column '%s'.%s", column->name,
-                            c->null[0] ? ""
-                                       : " If you want to insert empty strings, consider using the "
-                                         "WITH NULL=<marker> option for COPY.");
+                            c->format.null[0]
+                                ? ""
+                                : " If you want to insert empty strings, consider using the "
+                                  "WITH NULL=<marker> option for COPY.");
     if (null && column->is_counter)
         field = BASE_SLICE_LIT("0");
     else if (null)
         return BASE_OK;
-    int rc = cli_csv_parse_value(&formats, im->binds[bind].type, field, &f->values, err);
+    int rc = cli_csv_parse_value(&c->format, im->prepared.binds[bind].type, field, &f->values, err);
     if (rc != BASE_OK && field.len == 0 && column->kind == CLI_COPY_REGULAR) {
         f->values.len = at;
         return BASE_OK;
@@ -396,18 +373,18 @@ static int send_row(struct import *im, int16_t index, struct base_err *err)
     struct cass_connection *cql = &im->copy->shell->cql;
     struct cql_value values[CLI_COPY_COLUMNS_MAX];
     size_t at = 0;
-    for (size_t i = 0; i < im->bind_count; i++) {
+    for (size_t i = 0; i < im->prepared.bind_count; i++) {
         bool null = f->ends[i] == SIZE_MAX;
         values[i].state = null ? CQL_VALUE_NULL : CQL_VALUE_SET;
         values[i].bytes =
             null ? (struct base_slice){0} : base_slice(f->values.data + at, f->ends[i] - at);
         at = null ? at : f->ends[i];
     }
-    struct cql_execute execute = {.id = im->id,
-                                  .result_metadata_id = im->metadata_id,
+    struct cql_execute execute = {.id = im->prepared.id,
+                                  .result_metadata_id = im->prepared.result_metadata_id,
                                   .options = {.consistency = (uint16_t)im->copy->shell->consistency,
                                               .values = values,
-                                              .value_count = im->bind_count,
+                                              .value_count = im->prepared.bind_count,
                                               .serial_consistency = CQL_SERIAL_DEFAULT}};
     int rc = cql_wire_begin(&cql->out, CQL_OPCODE_EXECUTE,
                             (int16_t)(CASS_CALL_STREAM_MAX + 1 + index), 0);
@@ -438,13 +415,12 @@ static void submit_record(struct import *im)
     if (rc == BASE_OK && im->record.count != c->column_count)
         rc = base_err_set(&err, BASE_E_INVALID, "Invalid row length %zu should be %zu",
                           im->record.count, c->column_count);
-    for (size_t i = 0; rc == BASE_OK && i < im->bind_count; i++)
+    for (size_t i = 0; rc == BASE_OK && i < im->prepared.bind_count; i++)
         rc = convert_field(im, f, i, &err);
     if (rc == BASE_OK)
         rc = send_row(im, index, &err);
     if (rc != BASE_OK) {
-        count_parse_error(im, err.text[0] ? err.text : base_err_describe(rc),
-                          base_buf_view(&f->raw));
+        count_parse_error(im, base_err_message(&err, rc), base_buf_view(&f->raw));
         return;
     }
     f->busy = true;
@@ -454,6 +430,8 @@ static void submit_record(struct import *im)
 
 static void release_slot(struct import *im, int16_t index)
 {
+    BASE_ASSERT(im->slots[index].busy);
+    BASE_ASSERT(im->in_flight + im->free_count == im->slot_count);
     im->slots[index].busy = false;
     im->free_list[im->free_count++] = index;
     im->in_flight--;
@@ -484,9 +462,7 @@ static int handle_response(struct import *im, struct cql_message *m, struct base
         release_slot(im, (int16_t)index);
         return rc;
     }
-    rc = cql_get_error(&im->reply, im->copy->shell->cql.version, m->body, &error, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(cql_get_error(&im->reply, im->copy->shell->cql.version, m->body, &error, err));
     bool overloaded = error.code == CQL_ERROR_OVERLOADED;
     int64_t attempts_max = overloaded ? im->copy->backoff_attempts_max : im->copy->attempts_max;
     if (is_retryable(im, &error) && f->attempts < attempts_max && !im->stopped) {
@@ -513,9 +489,7 @@ static int submit_rows(struct import *im, struct base_err *err)
     struct cli_copy *c = im->copy;
     double allowed = c->rate > 0 ? (double)c->rate * (cli_copy_elapsed_seconds(c) + 0.1) : 1e300;
     while (!im->at_end && !im->stopped && im->free_count > 0 && (double)im->read < allowed) {
-        bool more = true;
-        if (c->rows_max >= 0 && im->read >= (uint64_t)c->rows_max)
-            more = false;
+        bool more = c->rows_max < 0 || im->read < (uint64_t)c->rows_max;
         if (more)
             BASE_TRY(read_next_record(im, &more, err));
         if (!more) {
@@ -546,9 +520,7 @@ static int resend_due_rows(struct import *im, struct base_err *err)
  * arrived. */
 static int poll_connection(struct import *im, struct base_err *err)
 {
-    int resend_rc = resend_due_rows(im, err);
-    if (resend_rc != BASE_OK)
-        return resend_rc;
+    BASE_TRY(resend_due_rows(im, err));
     struct cass_connection *cql = &im->copy->shell->cql;
     int rc = cass_write(cql, err);
     if (rc != BASE_OK && rc != BASE_E_BUSY)
@@ -575,12 +547,15 @@ static int poll_connection(struct import *im, struct base_err *err)
  * row completes within REQUESTTIMEOUT. */
 static int import_rows(struct import *im, struct base_err *err)
 {
+    BASE_TRY(prepare_insert(im, err));
+    BASE_TRY(alloc_slots(im, err));
+    BASE_TRY(find_files(im, err));
     uint64_t last_progress_ns = cli_now_ns(), last_completed = 0;
     bool more;
     struct base_err input_err = {0};
     int input_rc = BASE_OK, rc = open_next_file(im, &more, err);
     while (rc == BASE_OK && (!(im->at_end || im->stopped) || im->in_flight > 0)) {
-        if (cli_shell_is_interrupted(im->copy->shell))
+        if (cli_interrupted)
             im->stopped = true;
         if (input_rc == BASE_OK)
             input_rc = submit_rows(im, &input_err);
@@ -647,14 +622,7 @@ void cli_copy_from(struct cli_copy *c)
     else
         snprintf(im->error_path, sizeof im->error_path, "import_%.200s_%.200s.err", c->keyspace,
                  c->table);
-    int rc = prepare_insert(im, &err);
-    if (rc == BASE_OK)
-        rc = alloc_slots(im, &err);
-    if (rc == BASE_OK)
-        rc = find_files(im, &err);
-    if (rc == BASE_OK)
-        rc = import_rows(im, &err);
-    report_import(im, rc, &err);
+    report_import(im, import_rows(im, &err), &err);
     if (im->file && !im->is_stdin)
         fclose(im->file);
     if (im->error_file)

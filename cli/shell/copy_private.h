@@ -5,6 +5,7 @@
 
 #include "base/arena.h"
 #include "cli/text/csv.h"
+#include "cli/text/format.h"
 
 struct cli_shell;
 
@@ -31,9 +32,8 @@ struct cli_copy {
     struct cli_csv_dialect dialect;
     bool header; /* the first line holds the column names */
     /* Values of the text options, which are described in help.c. */
-    const char *null, *true_text, *false_text, *date_time_format, *thousands, *skip_columns,
-        *error_file, *rate_file, *begin_token, *end_token;
-    char decimal_separator;
+    const char *skip_columns, *error_file, *rate_file, *begin_token, *end_token;
+    struct cli_format format; /* of the values, in both directions */
     /* Values of the numeric options. A negative limit means no limit. */
     int64_t page_size, output_size_max, rows_max, skip_rows, parse_errors_max, insert_errors_max,
         rate, ttl, attempts_max, backoff_attempts_max, in_flight_max;
@@ -42,7 +42,6 @@ struct cli_copy {
     /* Progress reporting: the monotonic times of the start and of the last report, and the row
      * count of that report. */
     uint64_t started_ns, reported_ns, reported_rows;
-    double rate_now; /* rows per second between the last two reports */
 };
 
 /* Prints "Processed: N rows; Rate: ..." to stderr if that is a terminal, at most once every

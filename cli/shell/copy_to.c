@@ -1,7 +1,6 @@
 /* COPY TO: reads a table page by page and writes its rows as CSV. See copy_private.h. */
 #include "cli/shell/copy_private.h"
 #include "cli/shell/shell_private.h"
-#include "cli/text/format.h"
 
 #include <errno.h>
 
@@ -66,8 +65,8 @@ static int write_header(const struct cli_copy *c, struct output *out, struct bas
 }
 
 /* Writes the rows of one page, starting a new file after every MAXOUTPUTSIZE rows. */
-static int write_rows(struct cli_copy *c, const struct cql_result_info *result,
-                      const struct cli_format *format, struct output *out, struct base_err *err)
+static int write_rows(struct cli_copy *c, const struct cql_result_info *result, struct output *out,
+                      struct base_err *err)
 {
     struct cql_value cells[CLI_COPY_COLUMNS_MAX];
     struct base_reader rows = base_reader(result->rows);
@@ -82,7 +81,7 @@ static int write_rows(struct cli_copy *c, const struct cql_result_info *result,
         for (size_t i = 0; rc == BASE_OK && i < result->column_count; i++) {
             struct cli_text text = {.out = &out->value};
             base_buf_reset(&out->value);
-            rc = cli_format_value(format, result->columns[i].type, &cells[i], &text);
+            rc = cli_format_value(&c->format, result->columns[i].type, &cells[i], &text);
             if (rc == BASE_OK)
                 rc = put_field(c, out, base_buf_view(&out->value), i == 0);
         }
@@ -99,26 +98,19 @@ static int write_rows(struct cli_copy *c, const struct cql_result_info *result,
 /* Builds the SELECT statement, restricted to the range of BEGINTOKEN and ENDTOKEN. */
 static int make_query(const struct cli_copy *c, struct base_buf *text)
 {
-    BASE_TRY(base_buf_printf(text, "SELECT "));
+    const char *const tokens[] = {c->begin_token, c->end_token};
     for (size_t i = 0; i < c->column_count; i++)
-        BASE_TRY(base_buf_printf(text, "%s%s", i ? ", " : "", c->columns[i].cql));
-    BASE_TRY(base_buf_printf(text, " FROM \"%s\".\"%s\"", c->keyspace, c->table));
-    if (!c->begin_token && !c->end_token)
-        return BASE_OK;
-    struct base_buf keys;
-    base_buf_init(&keys, 65536);
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < c->key_count; i++)
-        if (c->keys[i].kind == CLI_COPY_PARTITION_KEY)
-            rc = base_buf_printf(&keys, "%s%s", i ? ", " : "", c->keys[i].cql);
-    if (rc == BASE_OK && c->begin_token)
-        rc = base_buf_printf(text, " WHERE token(%.*s) > %s", BASE_SLICE_ARG(base_buf_view(&keys)),
-                             c->begin_token);
-    if (rc == BASE_OK && c->end_token)
-        rc = base_buf_printf(text, " %s token(%.*s) <= %s", c->begin_token ? "AND" : "WHERE",
-                             BASE_SLICE_ARG(base_buf_view(&keys)), c->end_token);
-    base_buf_fini(&keys);
-    return rc;
+        base_buf_addf(text, "%s%s", i ? ", " : "SELECT ", c->columns[i].cql);
+    base_buf_addf(text, " FROM \"%s\".\"%s\"", c->keyspace, c->table);
+    for (int is_end = 0; is_end < 2; is_end++) {
+        if (!tokens[is_end])
+            continue;
+        base_buf_addf(text, " %s token(", is_end && c->begin_token ? "AND" : "WHERE");
+        for (size_t i = 0; i < c->key_count && c->keys[i].kind == CLI_COPY_PARTITION_KEY; i++)
+            base_buf_addf(text, "%s%s", i ? ", " : "", c->keys[i].cql);
+        base_buf_addf(text, ") %s %s", is_end ? "<=" : ">", tokens[is_end]);
+    }
+    return base_buf_end(text);
 }
 
 /* Fetches one page. Retries transient errors, for up to MAXATTEMPTS attempts in total. */
@@ -153,15 +145,8 @@ static int copy_pages(struct cli_copy *c, struct output *out, struct base_err *e
     struct base_arena arena;
     struct base_buf text, paging_state_copy;
     struct cass_reply reply;
-    struct cli_format format = cli_format_copy;
-    format.float_digits = (unsigned)c->float_digits;
-    format.double_digits = (unsigned)c->double_digits;
-    format.true_text = c->true_text;
-    format.false_text = c->false_text;
-    format.null = c->null;
-    format.decimal_separator = c->decimal_separator;
-    format.thousands = c->thousands;
-    format.date_time_format = c->date_time_format;
+    c->format.float_digits = (unsigned)c->float_digits;
+    c->format.double_digits = (unsigned)c->double_digits;
     base_arena_init(&arena);
     base_buf_init(&text, 1 << 20);
     base_buf_init(&paging_state_copy, 1 << 20);
@@ -173,14 +158,14 @@ static int copy_pages(struct cli_copy *c, struct output *out, struct base_err *e
     while (rc == BASE_OK) {
         rc = fetch_page(c, &arena, &query, &reply, err);
         if (rc == BASE_OK)
-            rc = write_rows(c, &reply.result, &format, out, err);
+            rc = write_rows(c, &reply.result, out, err);
         cli_copy_report_progress(c, out->rows, false);
         if (rc != BASE_OK || !reply.result.has_more)
             break;
         base_buf_reset(&paging_state_copy);
         rc = base_buf_put_slice(&paging_state_copy, reply.result.paging_state);
         query.options.paging_state = base_buf_view(&paging_state_copy);
-        if (cli_shell_is_interrupted(c->shell))
+        if (cli_interrupted)
             rc = base_err_set(err, BASE_E_INTERRUPTED,
                               "interrupted; the file contains only the rows read so far");
     }

@@ -5,13 +5,6 @@
 #include "cli/text/statement.h"
 #include "model/type/type.h"
 
-enum { WIDTH = 80 };
-
-static void print_names(FILE *out, const struct base_slice *names, size_t count)
-{
-    cli_columnize(out, names, count, WIDTH);
-}
-
 /* Prints the result of DESCRIBE TABLES, TYPES and similar as names grouped by keyspace. Each group
  * has a heading if no keyspace is in use. The result columns are keyspace_name, type and name. */
 static void describe_list(struct cli_shell *shell, const struct cql_value *cells, size_t columns,
@@ -30,7 +23,7 @@ static void describe_list(struct cli_shell *shell, const struct cql_value *cells
                 putc('-', stdout);
             putc('\n', stdout);
         }
-        print_names(stdout, names, count);
+        cli_columnize(stdout, names, count);
         count = 0;
     }
     if (rows)
@@ -43,7 +36,7 @@ static void describe_keyspaces(const struct cql_value *cells, size_t columns, si
     for (size_t row = 0; row < rows; row++)
         names[row] = cells[row * columns + 2].bytes;
     putc('\n', stdout);
-    print_names(stdout, names, rows);
+    cli_columnize(stdout, names, rows);
     putc('\n', stdout);
 }
 
@@ -66,13 +59,9 @@ static void describe_cluster(const struct cass_reply *reply, const struct cql_va
     while (ranges.left && model_elements_next(&ranges, &token, &is_null) &&
            model_elements_next(&ranges, &list, &is_null)) {
         printf(" %39.*s  [", BASE_SLICE_ARG(token));
-        bool first = true;
-        for (bool good = model_elements_begin(&hosts, type->params[1], list); good && hosts.left;
-             first = false) {
-            good = model_elements_next(&hosts, &host, &is_null);
-            if (good)
-                printf("%s%.*s", first ? "" : ", ", BASE_SLICE_ARG(host));
-        }
+        const bool is_list = model_elements_begin(&hosts, type->params[1], list);
+        for (int i = 0; is_list && hosts.left && model_elements_next(&hosts, &host, &is_null); i++)
+            printf("%s%.*s", i ? ", " : "", BASE_SLICE_ARG(host));
         puts("]");
     }
     putc('\n', stdout);
@@ -94,14 +83,12 @@ static void show_rows(struct cli_shell *shell, struct base_arena *arena,
     }
     while (cql_next_row(&rows, cells + count * columns, columns))
         count++;
-    if (cli_token_is(object_kind, "cluster") && columns >= 3) {
-        if (count)
-            describe_cluster(reply, cells);
-        return;
-    }
     if (columns < 3)
         return;
-    if (cli_token_is(object_kind, "keyspaces")) {
+    if (cli_token_is(object_kind, "cluster")) {
+        if (count)
+            describe_cluster(reply, cells);
+    } else if (cli_token_is(object_kind, "keyspaces")) {
         describe_keyspaces(cells, columns, count, names);
     } else if (cli_token_is(object_kind, "tables") || cli_token_is(object_kind, "columnfamilies") ||
                cli_token_is(object_kind, "types") || cli_token_is(object_kind, "functions") ||

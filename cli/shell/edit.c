@@ -7,10 +7,8 @@
 #include "cli/text/statement.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <histedit.h>
 #include <signal.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 enum { HISTORY_SIZE = 1000 };
@@ -69,13 +67,11 @@ static size_t common_prefix_length(const struct cli_completions *c)
 
 static void print_completions(const struct cli_completions *c)
 {
-    struct base_slice *names = calloc(c->count, sizeof *names);
-    for (size_t i = 0; names && i < c->count; i++)
+    struct base_slice names[CLI_COMPLETIONS_MAX] = {0};
+    for (size_t i = 0; i < c->count; i++)
         names[i] = base_slice_str(c->words[i]);
     putchar('\n');
-    if (names)
-        cli_columnize(stdout, names, c->count, 80);
-    free(names);
+    cli_columnize(stdout, names, c->count);
 }
 
 /* Handles Tab. Inserts the common prefix of the completions, or lists them if that would add
@@ -110,7 +106,7 @@ static unsigned char on_complete(EditLine *line, int key)
         print_completions(&c);
         action = CC_REDISPLAY;
     }
-    cli_completions_fini(&c);
+    base_arena_fini(&c.arena);
     base_buf_fini(&text);
     return action;
 }
@@ -192,8 +188,7 @@ enum cli_edit cli_editor_read_line(struct cli_editor *e, const char *prompt,
     if (e->interrupted)
         return CLI_EDIT_INTERRUPT;
     if (!text || len <= 0)
-        return errno == EINTR && cli_shell_is_interrupted(e->shell) ? CLI_EDIT_INTERRUPT
-                                                                    : CLI_EDIT_END;
+        return errno == EINTR && cli_interrupted ? CLI_EDIT_INTERRUPT : CLI_EDIT_END;
     *line = base_slice(text, (size_t)len);
     return CLI_EDIT_LINE;
 }

@@ -4,27 +4,24 @@
 #include "cli/text/statement.h"
 
 static const struct topic {
-    const char *name, *text, *alias;
+    const char *name, *alias, *text;
 } topics[] = {
-    {"CAPTURE",
+    {"CAPTURE", NULL,
      "Appends the results of queries to a file instead of printing them.\n\n"
      "  CAPTURE '<file>'  Start appending to the file\n"
      "  CAPTURE OFF       Print results again\n"
-     "  CAPTURE           Show the current file\n",
-     NULL},
-    {"CLEAR",
+     "  CAPTURE           Show the current file\n"},
+    {"CLEAR", "CLS",
      "Clears the screen.\n\n"
      "  CLEAR\n"
-     "  CLS\n",
-     "CLS"},
-    {"CONSISTENCY",
+     "  CLS\n"},
+    {"CONSISTENCY", NULL,
      "Sets the consistency level of the following requests. The default is ONE.\n\n"
      "  CONSISTENCY <level>  Set the level\n"
      "  CONSISTENCY          Show the current level\n\n"
      "The levels are ANY, ONE, TWO, THREE, QUORUM, ALL, LOCAL_ONE, LOCAL_QUORUM and\n"
-     "EACH_QUORUM. SELECT also accepts SERIAL and LOCAL_SERIAL.\n",
-     NULL},
-    {"COPY",
+     "EACH_QUORUM. SELECT also accepts SERIAL and LOCAL_SERIAL.\n"},
+    {"COPY", NULL,
      "Exports a table to CSV, or imports CSV into a table.\n\n"
      "  COPY <table> [(<column>, ...)] TO '<file>'|STDOUT [WITH <options>];\n"
      "  COPY <table> [(<column>, ...)] FROM '<file>, ...'|STDIN [WITH <options>];\n\n"
@@ -66,9 +63,8 @@ static const struct topic {
      "The cqlsh options that distribute the work over processes and batches, such as\n"
      "NUMPROCESSES and CHUNKSIZE, are rejected unless they have no effect.\n\n"
      "Example:\n"
-     "  COPY lab.readings TO 'readings.csv' WITH HEADER = true;\n",
-     NULL},
-    {"DESCRIBE",
+     "  COPY lab.readings TO 'readings.csv' WITH HEADER = true;\n"},
+    {"DESCRIBE", "DESC",
      "Lists schema objects, or prints the CQL that creates them. DESC is a synonym.\n\n"
      "  DESCRIBE KEYSPACES                 List the keyspaces\n"
      "  DESCRIBE TABLES                    List the tables\n"
@@ -82,59 +78,48 @@ static const struct topic {
      "  DESCRIBE MATERIALIZED VIEW <view>  Print a materialized view\n"
      "  DESCRIBE <name>                    Print the object with this name\n"
      "  DESCRIBE [FULL] SCHEMA             Print all keyspaces; FULL adds system ones\n"
-     "  DESCRIBE CLUSTER                   Show the name, partitioner, snitch and ranges\n",
-     "DESC"},
-    {"EXIT",
+     "  DESCRIBE CLUSTER                   Show the name, partitioner, snitch and ranges\n"},
+    {"EXIT", "QUIT",
      "Exits the shell. Ctrl-D does the same.\n\n"
      "  EXIT\n"
-     "  QUIT\n",
-     "QUIT"},
-    {"EXPAND",
+     "  QUIT\n"},
+    {"EXPAND", NULL,
      "Prints each row vertically, with one column per line. The default is OFF.\n\n"
      "  EXPAND ON|OFF  Enable or disable vertical output\n"
-     "  EXPAND         Show the current setting\n",
-     NULL},
-    {"HELP",
+     "  EXPAND         Show the current setting\n"},
+    {"HELP", NULL,
      "Describes the shell's commands.\n\n"
      "  HELP                List the commands\n"
-     "  HELP <command> ...  Describe these commands\n",
-     NULL},
-    {"HISTORY",
+     "  HELP <command> ...  Describe these commands\n"},
+    {"HISTORY", NULL,
      "Shows the last <n> statements. The default is 50.\n\n"
-     "  HISTORY [<n>]\n",
-     NULL},
-    {"LOGIN",
+     "  HISTORY [<n>]\n"},
+    {"LOGIN", NULL,
      "Logs in as another user. The shell prompts for the password if it is omitted.\n\n"
-     "  LOGIN <user> ['<password>']\n",
-     NULL},
-    {"PAGING",
+     "  LOGIN <user> ['<password>']\n"},
+    {"PAGING", NULL,
      "Shows results one page at a time. The default is ON, with 100 rows per page.\n\n"
      "  PAGING ON|OFF  Enable or disable paging\n"
      "  PAGING <n>     Enable paging with <n> rows per page\n"
-     "  PAGING         Show the current setting\n",
-     NULL},
-    {"SERIAL",
+     "  PAGING         Show the current setting\n"},
+    {"SERIAL", NULL,
      "Sets the serial consistency level of the following lightweight transactions\n"
      "(writes with IF). The default is SERIAL.\n\n"
      "  SERIAL CONSISTENCY SERIAL|LOCAL_SERIAL  Set the level\n"
-     "  SERIAL CONSISTENCY                      Show the current level\n",
-     NULL},
-    {"SHOW",
+     "  SERIAL CONSISTENCY                      Show the current level\n"},
+    {"SHOW", NULL,
      "Shows information about the connection or the cluster.\n\n"
      "  SHOW VERSION                        Show the shell, node, CQL and protocol versions\n"
      "  SHOW HOST                           Show the node that the shell is connected to\n"
      "  SHOW SESSION <uuid>                 Show the trace with this session id\n"
-     "  SHOW REPLICAS <token> [<keyspace>]  Show the replicas of a token\n",
-     NULL},
-    {"SOURCE",
+     "  SHOW REPLICAS <token> [<keyspace>]  Show the replicas of a token\n"},
+    {"SOURCE", NULL,
      "Runs the statements in a file, and continues after errors.\n\n"
-     "  SOURCE '<file>'\n",
-     NULL},
-    {"TRACING",
+     "  SOURCE '<file>'\n"},
+    {"TRACING", NULL,
      "Prints a trace of what the nodes did for each statement. The default is OFF.\n\n"
      "  TRACING ON|OFF  Enable or disable tracing\n"
-     "  TRACING         Show the current setting\n",
-     NULL},
+     "  TRACING         Show the current setting\n"},
 };
 
 void cli_shell_help(struct cli_shell *shell, struct base_slice wanted)
@@ -145,7 +130,7 @@ void cli_shell_help(struct cli_shell *shell, struct base_slice wanted)
         for (size_t i = 0; i < BASE_COUNT(topics); i++)
             names[i] = base_slice_str(topics[i].name);
         puts("\nDocumented shell commands:\n===========================");
-        cli_columnize(stdout, names, BASE_COUNT(topics), 80);
+        cli_columnize(stdout, names, BASE_COUNT(topics));
         puts("\nType HELP <command> for details. For CQL statements, see docs/cql.md or\n"
              "https://cassandra.apache.org/doc/5.0/cassandra/reference/cql-commands/\n");
         return;

@@ -1,10 +1,9 @@
 /* Execution of CQL statements: fetches results page by page and prints rows, warnings and the
  * trace. Errors are worded as in the Python driver.
  *
- * As in cqlsh, each page is formatted separately, so a result of any size needs memory for only one
- * page. */
+ * As in cqlsh, each page is formatted separately, so a result of any size needs memory for only the
+ * first page and the current one. */
 #include <strings.h>
-#include <unistd.h>
 
 #include "base/consistency.h"
 #include "cli/shell/shell_private.h"
@@ -21,6 +20,21 @@ struct cql_query cli_shell_make_query(const struct cli_shell *shell, struct base
                     .serial_consistency = (uint16_t)shell->serial_consistency}};
 }
 
+int cli_shell_select(struct cli_shell *shell, struct base_arena *arena, size_t width,
+                     struct base_reader *rows, struct base_err *err, const char *fmt, ...)
+{
+    char text[1024];
+    struct cass_reply reply;
+    va_list ap;
+    va_start(ap, fmt);
+    vsnprintf(text, sizeof text, fmt, ap);
+    va_end(ap);
+    const int rc = cass_simple_query(&shell->cql, arena, text, &reply, err);
+    const bool has_rows = rc == BASE_OK && reply.result.column_count == width;
+    *rows = base_reader(has_rows ? reply.result.rows : BASE_SLICE_LIT(""));
+    return rc;
+}
+
 void cli_shell_print_warnings(struct cli_shell *shell, const struct cql_prefix *prefix)
 {
     if (prefix->warning_count == 0)
@@ -35,48 +49,34 @@ void cli_shell_print_warnings(struct cli_shell *shell, const struct cql_prefix *
 /* Returns the name of the Python driver's exception class for a protocol error code. */
 static const char *error_class_name(int32_t code)
 {
-    switch ((enum cql_error_number)code) {
-    case CQL_ERROR_SERVER:
-        return "ServerError";
-    case CQL_ERROR_PROTOCOL:
-        return "ProtocolException";
-    case CQL_ERROR_CREDENTIALS:
-        return "AuthenticationFailed";
-    case CQL_ERROR_UNAVAILABLE:
-        return "Unavailable";
-    case CQL_ERROR_OVERLOADED:
-        return "OverloadedErrorMessage";
-    case CQL_ERROR_BOOTSTRAPPING:
-        return "IsBootstrappingErrorMessage";
-    case CQL_ERROR_TRUNCATE:
-        return "TruncateError";
-    case CQL_ERROR_WRITE_TIMEOUT:
-        return "WriteTimeout";
-    case CQL_ERROR_READ_TIMEOUT:
-        return "ReadTimeout";
-    case CQL_ERROR_READ_FAILURE:
-        return "ReadFailure";
-    case CQL_ERROR_FUNCTION_FAILURE:
-        return "FunctionFailure";
-    case CQL_ERROR_WRITE_FAILURE:
-        return "WriteFailure";
-    case CQL_ERROR_CDC_WRITE_FAILURE:
-        return "CDCWriteFailure";
-    case CQL_ERROR_CAS_WRITE_UNKNOWN:
-        return "CasWriteUnknown";
-    case CQL_ERROR_SYNTAX:
-        return "SyntaxException";
-    case CQL_ERROR_UNAUTHORIZED:
-        return "Unauthorized";
-    case CQL_ERROR_INVALID:
-        return "InvalidRequest";
-    case CQL_ERROR_CONFIG:
-        return "ConfigurationException";
-    case CQL_ERROR_ALREADY_EXISTS:
-        return "AlreadyExists";
-    case CQL_ERROR_UNPREPARED:
-        return "PreparedQueryNotFound";
-    }
+    static const struct {
+        int32_t code;
+        const char *name;
+    } classes[] = {
+        {CQL_ERROR_SERVER, "ServerError"},
+        {CQL_ERROR_PROTOCOL, "ProtocolException"},
+        {CQL_ERROR_CREDENTIALS, "AuthenticationFailed"},
+        {CQL_ERROR_UNAVAILABLE, "Unavailable"},
+        {CQL_ERROR_OVERLOADED, "OverloadedErrorMessage"},
+        {CQL_ERROR_BOOTSTRAPPING, "IsBootstrappingErrorMessage"},
+        {CQL_ERROR_TRUNCATE, "TruncateError"},
+        {CQL_ERROR_WRITE_TIMEOUT, "WriteTimeout"},
+        {CQL_ERROR_READ_TIMEOUT, "ReadTimeout"},
+        {CQL_ERROR_READ_FAILURE, "ReadFailure"},
+        {CQL_ERROR_FUNCTION_FAILURE, "FunctionFailure"},
+        {CQL_ERROR_WRITE_FAILURE, "WriteFailure"},
+        {CQL_ERROR_CDC_WRITE_FAILURE, "CDCWriteFailure"},
+        {CQL_ERROR_CAS_WRITE_UNKNOWN, "CasWriteUnknown"},
+        {CQL_ERROR_SYNTAX, "SyntaxException"},
+        {CQL_ERROR_UNAUTHORIZED, "Unauthorized"},
+        {CQL_ERROR_INVALID, "InvalidRequest"},
+        {CQL_ERROR_CONFIG, "ConfigurationException"},
+        {CQL_ERROR_ALREADY_EXISTS, "AlreadyExists"},
+        {CQL_ERROR_UNPREPARED, "PreparedQueryNotFound"},
+    };
+    for (size_t i = 0; i < BASE_COUNT(classes); i++)
+        if (classes[i].code == code)
+            return classes[i].name;
     return "ErrorMessage";
 }
 
@@ -114,7 +114,8 @@ bool cli_shell_is_page_too_large(const struct cql_error *error)
            memcmp(error->message.data, text, strlen(text)) == 0;
 }
 
-void cli_shell_report_server_error(struct cli_shell *shell, const struct cql_error *error)
+/* Reports an error response from the server in the format of the Python driver. */
+static void report_server_error(struct cli_shell *shell, const struct cql_error *error)
 {
     char info[256];
     format_error_info(error, info);
@@ -134,6 +135,19 @@ void cli_shell_report_server_error(struct cli_shell *shell, const struct cql_err
     if (cli_shell_is_page_too_large(error))
         cli_shell_fail(shell,
                        "Run PAGING n, where n is at most the threshold, and repeat the query.");
+}
+
+/* Runs a query. Returns false after reporting a failure or an error response. */
+static bool fetch_page(struct cli_shell *shell, struct base_arena *arena,
+                       const struct cql_query *query, bool tracing, struct cass_reply *reply)
+{
+    struct base_err err = {0};
+    const int rc = cass_query(&shell->cql, arena, query, tracing, reply, &err);
+    if (rc != BASE_OK)
+        cli_shell_report_request_failure(shell, rc, &err);
+    else if (reply->is_error)
+        report_server_error(shell, &reply->error);
+    return rc == BASE_OK && !reply->is_error;
 }
 
 /* Rows. */
@@ -159,18 +173,14 @@ static const char *colour_of_column(struct base_reader kinds, struct base_slice 
 static struct base_reader query_column_kinds(struct cli_shell *shell, struct base_arena *arena,
                                              const struct cql_column_spec *spec)
 {
-    char text[256];
-    struct cass_reply reply;
-    if (!shell->colours || spec->table.len == 0 || memchr(spec->table.data, '\'', spec->table.len))
-        return base_reader((struct base_slice){0});
-    snprintf(text, sizeof text,
-             "SELECT column_name, kind FROM system_schema.columns WHERE keyspace_name = '%.*s' AND "
-             "table_name = '%.*s'",
-             BASE_SLICE_ARG(spec->keyspace), BASE_SLICE_ARG(spec->table));
-    if (cass_simple_query(&shell->cql, arena, text, &reply, NULL) != BASE_OK ||
-        reply.result.column_count != 2)
-        return base_reader((struct base_slice){0});
-    return base_reader(reply.result.rows);
+    struct base_reader rows = base_reader(BASE_SLICE_LIT(""));
+    if (shell->colours && spec->table.len && !memchr(spec->table.data, '\'', spec->table.len))
+        cli_shell_select(
+            shell, arena, 2, &rows, NULL,
+            "SELECT column_name, kind FROM system_schema.columns WHERE keyspace_name = '%.*s' AND "
+            "table_name = '%.*s'",
+            BASE_SLICE_ARG(spec->keyspace), BASE_SLICE_ARG(spec->table));
+    return rows;
 }
 
 /* Adds the header and the formatted rows of `result` to `table`. */
@@ -183,14 +193,12 @@ static int fill_table(struct cli_shell *shell, struct base_arena *arena,
     if (!cells)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < result->column_count; i++)
-        BASE_TRY(cli_table_add_name(table, result->columns[i].name,
-                                    colour_of_column(kinds, result->columns[i].name),
-                                    shell->colours));
+        cli_table_add_name(table, result->columns[i].name,
+                           colour_of_column(kinds, result->columns[i].name));
     while (cql_next_row(&rows, cells, result->column_count))
         for (size_t i = 0; i < result->column_count; i++)
-            BASE_TRY(cli_table_add_value(table, &cli_format_shell, result->columns[i].type,
-                                         &cells[i], shell->colours));
-    return BASE_OK;
+            cli_table_add_value(table, &cli_format_shell, result->columns[i].type, &cells[i]);
+    return table->rc;
 }
 
 /* Prints one page. `rows_before` is the number of rows on earlier pages, by which EXPAND numbers
@@ -201,9 +209,8 @@ static void show_page(struct cli_shell *shell, struct base_arena *arena,
     struct cli_table table;
     if (result->column_count == 0 || !result->columns)
         return;
-    int rc = cli_table_init(&table, result->column_count);
-    if (rc == BASE_OK)
-        rc = fill_table(shell, arena, result, &table);
+    cli_table_init(&table, result->column_count, shell->colours);
+    int rc = fill_table(shell, arena, result, &table);
     if (rc != BASE_OK)
         cli_shell_fail(shell, "the page is too large to show: %s", base_err_describe(rc));
     else if (shell->expand && result->row_count)
@@ -227,7 +234,7 @@ static bool prompt_next_page(struct cli_shell *shell)
     while (c != '\n' && c != EOF);
     if (c == EOF)
         clearerr(stdin);
-    return !cli_shell_is_interrupted(shell);
+    return !cli_interrupted;
 }
 
 /* Prints all pages of a result. `reply` holds the first page on entry. */
@@ -235,16 +242,13 @@ static void show_rows(struct cli_shell *shell, struct base_arena *arena, struct 
                       struct cass_reply *reply)
 {
     size_t rows = 0;
-    bool first = true;
     putc('\n', shell->out);
-    for (;;) {
-        struct base_err err = {0};
+    for (bool first = true;; first = false) {
         if (first || reply->result.row_count)
             show_page(shell, arena, &reply->result, first || shell->tty, rows);
         rows += reply->result.row_count;
-        first = false;
         fflush(shell->out);
-        if (!reply->result.has_more || cli_shell_is_interrupted(shell) || !prompt_next_page(shell))
+        if (!reply->result.has_more || cli_interrupted || !prompt_next_page(shell))
             break;
         char *state = malloc(reply->result.paging_state.len + 1); /* must survive the arena reset */
         if (!state)
@@ -252,16 +256,10 @@ static void show_rows(struct cli_shell *shell, struct base_arena *arena, struct 
         memcpy(state, reply->result.paging_state.data, reply->result.paging_state.len);
         query->options.paging_state = base_slice(state, reply->result.paging_state.len);
         base_arena_reset(arena);
-        int rc = cass_query(&shell->cql, arena, query, false, reply, &err);
+        const bool has_page = fetch_page(shell, arena, query, false, reply);
         free(state);
-        if (rc != BASE_OK) {
-            cli_shell_report_request_failure(shell, rc, &err);
+        if (!has_page)
             return;
-        }
-        if (reply->is_error) {
-            cli_shell_report_server_error(shell, &reply->error);
-            return;
-        }
     }
     if (!shell->tty)
         putc('\n', shell->out);
@@ -278,37 +276,21 @@ void cli_shell_query(struct cli_shell *shell, struct base_slice statement)
 {
     struct base_arena arena;
     struct cass_reply reply;
-    struct base_err err = {0};
     struct cql_query query = cli_shell_make_query(shell, statement);
     bool in_traces = shell->keyspace && strcmp(shell->keyspace, "system_traces") == 0;
     base_arena_init(&arena);
     bool tracing =
         shell->tracing && !in_traces && !memmem(statement.data, statement.len, "system_traces", 13);
-    int rc = cass_query(&shell->cql, &arena, &query, tracing, &reply, &err);
-    if (rc != BASE_OK) {
-        cli_shell_report_request_failure(shell, rc, &err);
-    } else if (reply.is_error) {
-        cli_shell_report_server_error(shell, &reply.error);
-    } else {
-        struct cql_prefix prefix = reply.prefix;
+    if (fetch_page(shell, &arena, &query, tracing, &reply)) {
+        const struct cql_prefix prefix = reply.prefix;
         if (reply.result.kind == CQL_RESULT_SET_KEYSPACE) {
-            free(shell->keyspace);
-            shell->keyspace = cli_shell_strdup(reply.result.keyspace);
+            cli_shell_set_string(&shell->keyspace, reply.result.keyspace);
         } else if (reply.result.kind == CQL_RESULT_ROWS &&
                    (begins_with(statement, "select") || begins_with(statement, "list"))) {
-            struct base_arena warning_arena; /* the warnings must outlive the pages */
-            base_arena_init(&warning_arena);
-            struct base_slice *warnings =
-                base_arena_alloc(&warning_arena, (prefix.warning_count + 1) * sizeof *warnings);
-            for (size_t i = 0; warnings && i < prefix.warning_count; i++)
-                if (base_arena_copy(&warning_arena, prefix.warnings[i], &warnings[i]) != BASE_OK)
-                    warnings[i] = (struct base_slice){0};
-            prefix.warnings = warnings;
-            prefix.warning_count = warnings ? prefix.warning_count : 0;
-            show_rows(shell, &arena, &query, &reply);
-            cli_shell_print_warnings(shell, &prefix);
-            prefix.warning_count = 0;
-            base_arena_fini(&warning_arena);
+            struct base_arena page_arena; /* the warnings must outlive the later pages */
+            base_arena_init(&page_arena);
+            show_rows(shell, &page_arena, &query, &reply);
+            base_arena_fini(&page_arena);
         } else if (reply.result.kind == CQL_RESULT_ROWS &&
                    reply.result.row_count) { /* result of a lightweight transaction */
             putc('\n', shell->out);

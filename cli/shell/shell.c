@@ -3,7 +3,6 @@
 #include "base/consistency.h"
 #include "base/redact/redact.h"
 #include "cli/core/command.h"
-#include "cli/core/wait.h"
 #include "cli/shell/shell_private.h"
 #include "cli/text/format.h"
 #include "cli/text/statement.h"
@@ -15,25 +14,6 @@
 #include <termios.h>
 #include <unistd.h>
 
-static volatile sig_atomic_t interrupted;
-
-static void on_interrupt(int number)
-{
-    (void)number;
-    interrupted = 1;
-}
-
-bool cli_shell_is_interrupted(const struct cli_shell *shell)
-{
-    (void)shell;
-    return interrupted != 0;
-}
-
-void cli_shell_clear_interrupt(void)
-{
-    interrupted = 0;
-}
-
 char *cli_shell_strdup(struct base_slice s)
 {
     char *copy = malloc(s.len + 1);
@@ -42,6 +22,12 @@ char *cli_shell_strdup(struct base_slice s)
         memcpy(copy, s.data, s.len);
     copy[s.len] = 0;
     return copy;
+}
+
+void cli_shell_set_string(char **string, struct base_slice s)
+{
+    free(*string);
+    *string = cli_shell_strdup(s);
 }
 
 void cli_shell_fail(struct cli_shell *shell, const char *fmt, ...)
@@ -105,46 +91,23 @@ char *cli_shell_prompt_password(const char *prompt)
 
 /* The connection. */
 
-/* Reads the cluster name and the server's versions from system.local. */
-static int query_versions(struct cli_shell *shell, struct base_err *err)
+/* Reads the cluster name and the server's versions from system.local, and selects the keyspace. */
+static int set_up_connection(struct cli_shell *shell, struct base_arena *arena,
+                             struct base_err *err)
 {
-    struct base_arena arena;
-    struct cass_reply reply;
+    struct base_reader rows;
     struct cql_value cells[3];
-    base_arena_init(&arena);
-    int rc = cass_simple_query(
-        &shell->cql, &arena,
-        "SELECT cluster_name, release_version, cql_version FROM system.local WHERE key = 'local'",
-        &reply, err);
-    struct base_reader rows =
-        rc == BASE_OK ? base_reader(reply.result.rows) : base_reader((struct base_slice){0});
-    if (rc == BASE_OK && (reply.result.column_count != 3 || !cql_next_row(&rows, cells, 3)))
-        rc = base_err_set(err, BASE_E_INVALID, "system.local returned no row");
-    if (rc == BASE_OK) {
-        free(shell->cluster_name);
-        free(shell->release_version);
-        free(shell->cql_version);
-        shell->cluster_name = cli_shell_strdup(cells[0].bytes);
-        shell->release_version = cli_shell_strdup(cells[1].bytes);
-        shell->cql_version = cli_shell_strdup(cells[2].bytes);
-    }
-    base_arena_fini(&arena);
-    return rc;
-}
-
-static int use_keyspace(struct cli_shell *shell, struct base_err *err)
-{
-    struct base_arena arena;
-    struct cass_reply reply;
-    struct base_buf text;
-    base_arena_init(&arena);
-    base_buf_init(&text, 65536);
-    int rc = base_buf_printf(&text, "USE \"%s\"%c", shell->keyspace, 0);
-    if (rc == BASE_OK)
-        rc = cass_simple_query(&shell->cql, &arena, (const char *)text.data, &reply, err);
-    base_buf_fini(&text);
-    base_arena_fini(&arena);
-    return rc;
+    BASE_TRY(cli_shell_select(
+        shell, arena, 3, &rows, err,
+        "SELECT cluster_name, release_version, cql_version FROM system.local WHERE key = 'local'"));
+    if (!cql_next_row(&rows, cells, 3))
+        return base_err_set(err, BASE_E_INVALID, "system.local returned no row");
+    cli_shell_set_string(&shell->cluster_name, cells[0].bytes);
+    cli_shell_set_string(&shell->release_version, cells[1].bytes);
+    cli_shell_set_string(&shell->cql_version, cells[2].bytes);
+    if (!shell->keyspace)
+        return BASE_OK;
+    return cli_shell_select(shell, arena, 1, &rows, err, "USE \"%s\"", shell->keyspace);
 }
 
 int cli_shell_connect(struct cli_shell *shell, struct base_err *err)
@@ -157,9 +120,10 @@ int cli_shell_connect(struct cli_shell *shell, struct base_err *err)
         return base_err_wrap(err, rc, "log in with -u and -p");
     if (rc != BASE_OK)
         return rc;
-    rc = query_versions(shell, err);
-    if (rc == BASE_OK && shell->keyspace)
-        rc = use_keyspace(shell, err);
+    struct base_arena arena;
+    base_arena_init(&arena);
+    rc = set_up_connection(shell, &arena, err);
+    base_arena_fini(&arena);
     if (rc != BASE_OK)
         cass_close(&shell->cql);
     shell->lost = rc != BASE_OK;
@@ -179,16 +143,15 @@ static bool needs_connection(struct base_slice statement)
     return true;
 }
 
-void cli_shell_execute(struct cli_shell *shell, struct base_slice statement)
+/* Executes one CQL statement or shell command, given without its semicolon. Reconnects first if the
+ * connection was lost. */
+static void execute_statement(struct cli_shell *shell, struct base_slice statement)
 {
     struct base_err err = {0};
     shell->has_syntax_error = false;
-    if (shell->lost && needs_connection(statement)) {
-        int rc = cli_shell_connect(shell, &err);
-        if (rc != BASE_OK) {
-            cli_shell_fail(shell, "not connected: %s", err.text);
-            return;
-        }
+    if (shell->lost && needs_connection(statement) && cli_shell_connect(shell, &err) != BASE_OK) {
+        cli_shell_fail(shell, "not connected: %s", err.text);
+        return;
     }
     if (!cli_shell_try_command(shell, statement))
         cli_shell_query(shell, statement);
@@ -223,10 +186,10 @@ static enum cli_edit read_next_line(struct cli_shell *shell, struct cli_shell_in
     if (input->file) {
         ssize_t n = getline(&text, &cap, input->file);
         if (n < 0) {
-            if (ferror(input->file) && !interrupted) /* a directory, or a disk error */
+            if (ferror(input->file) && !cli_interrupted) /* a directory, or a disk error */
                 cli_shell_fail(shell, "Could not read '%s': %s", input->name, strerror(errno));
             free(text);
-            return interrupted ? CLI_EDIT_INTERRUPT : CLI_EDIT_END;
+            return cli_interrupted ? CLI_EDIT_INTERRUPT : CLI_EDIT_END;
         }
         line = base_slice(text, (size_t)n);
         if (input->line == 0 && n >= 3 &&
@@ -289,23 +252,23 @@ static void run_pending_statements(struct cli_shell *shell, struct cli_shell_inp
     enum cli_statement_step step = CLI_STATEMENT_NONE;
     /* After a misplaced quote, the following statements may be the rest of a password. */
     bool add_to_history = shell->editor && !input->name;
-    while (!shell->stop && !interrupted &&
+    while (!shell->stop && !cli_interrupted &&
            (step = cli_statement_next(&rest, &statement)) == CLI_STATEMENT_READY) {
         add_to_history = add_to_history && !base_has_secret(statement);
         if (add_to_history)
             cli_editor_add_history(shell->editor, statement);
-        cli_shell_execute(shell, statement);
+        execute_statement(shell, statement);
         if (shell->has_syntax_error && base_has_secret(statement))
             skip_rest_of_line(shell, &rest);
     }
-    if (!shell->stop && !interrupted && step == CLI_STATEMENT_INCOMPLETE && at_end) {
+    if (!shell->stop && !cli_interrupted && step == CLI_STATEMENT_INCOMPLETE && at_end) {
         if (input->file || !input->name)
             cli_shell_fail(shell, "Incomplete statement at end of file");
         else /* -e needs no semicolon */
-            cli_shell_execute(shell, trim_statement(rest));
+            execute_statement(shell, trim_statement(rest));
         rest.len = 0;
     }
-    if (step == CLI_STATEMENT_NONE || shell->stop || interrupted)
+    if (step == CLI_STATEMENT_NONE || shell->stop || cli_interrupted)
         rest.len = 0;
     if (rest.len)
         memmove(input->pending.data, rest.data, rest.len);
@@ -319,18 +282,16 @@ void cli_shell_run(struct cli_shell *shell, struct cli_shell_input *input)
     base_buf_init(&input->pending, 256 << 20);
     while (!shell->stop) {
         enum cli_edit step = read_next_line(shell, input);
-        if (step == CLI_EDIT_LINE)
-            run_pending_statements(shell, input, false);
-        else if (step == CLI_EDIT_END)
-            run_pending_statements(shell, input, true);
-        bool was_interrupted = interrupted || step == CLI_EDIT_INTERRUPT;
+        if (step != CLI_EDIT_INTERRUPT)
+            run_pending_statements(shell, input, step == CLI_EDIT_END);
+        bool was_interrupted = cli_interrupted || step == CLI_EDIT_INTERRUPT;
         if (was_interrupted && input->name) { /* Ctrl-C aborts a non-interactive input */
             shell->failed = true;
             break;
         }
         if (was_interrupted) {
             base_buf_reset(&input->pending);
-            cli_shell_clear_interrupt();
+            cli_interrupted = false;
         }
         if (step == CLI_EDIT_END)
             break;
@@ -349,14 +310,16 @@ struct arguments {
     bool no_history, force_tty, colours, no_colours;
 };
 
-static bool parse_seconds_as_ms(const char *text, int *out)
+/* Parses the seconds of the option `name` into milliseconds. */
+static int set_timeout(const struct cli_command *command, const char *name, const char *text,
+                       int *out)
 {
     char *end;
     double seconds = strtod(text, &end);
     if (end == text || *end || !(seconds > 0) || seconds > 1e6)
-        return false;
+        return cli_usage(command, "%s must be a number of seconds", name);
     *out = (int)(seconds * 1000);
-    return true;
+    return CLI_OK;
 }
 
 /* Returns true if `text` is a URL, including USER:PASSWORD@HOST without a scheme. */
@@ -399,8 +362,7 @@ static int set_password_from_file(const char *path, struct cli_shell *shell)
     struct base_err err = {0};
     if (cli_read_password_file(path, password, &err) != BASE_OK)
         return cli_fail(&err);
-    free(shell->password);
-    shell->password = cli_shell_strdup(base_slice_str(password));
+    cli_shell_set_string(&shell->password, base_slice_str(password));
     explicit_bzero(password, sizeof password);
     return CLI_OK;
 }
@@ -411,27 +373,23 @@ static int apply_option(struct cli_shell *shell, struct arguments *a,
 {
     switch (option) {
     case 'e':
-        free(a->execute);
-        a->execute = cli_shell_strdup(base_slice_str(optarg));
+        cli_shell_set_string(&a->execute, base_slice_str(optarg));
         cli_hide_argument(optarg, base_find_secret(base_slice_str(optarg)));
         return CLI_OK;
     case 'f':
         a->file = optarg;
         return CLI_OK;
     case 'u':
-        free(shell->user);
-        shell->user = cli_shell_strdup(base_slice_str(optarg));
+        cli_shell_set_string(&shell->user, base_slice_str(optarg));
         return CLI_OK;
     case 'p':
-        free(shell->password);
-        shell->password = cli_shell_strdup(base_slice_str(optarg));
+        cli_shell_set_string(&shell->password, base_slice_str(optarg));
         cli_hide_argument(optarg, 0);
         return CLI_OK;
     case 'P':
         return set_password_from_file(optarg, shell);
     case 'k':
-        free(shell->keyspace);
-        shell->keyspace = cli_shell_strdup(base_slice_str(optarg));
+        cli_shell_set_string(&shell->keyspace, base_slice_str(optarg));
         return CLI_OK;
     case 'C':
         a->colours = true;
@@ -440,7 +398,6 @@ static int apply_option(struct cli_shell *shell, struct arguments *a,
         a->no_colours = true;
         return CLI_OK;
     case 't':
-    case 'T':
         a->force_tty = true;
         return CLI_OK;
     case 'H':
@@ -449,9 +406,7 @@ static int apply_option(struct cli_shell *shell, struct arguments *a,
     case 'V':
         return set_version(command, optarg, shell);
     case 'R':
-        return parse_seconds_as_ms(optarg, &shell->config.request_timeout_ms)
-                   ? CLI_OK
-                   : cli_usage(command, "--request-timeout must be a number of seconds");
+        return set_timeout(command, "--request-timeout", optarg, &shell->config.request_timeout_ms);
     case 'S':
         shell->config.ssl = true;
         return CLI_OK;
@@ -474,9 +429,7 @@ static int apply_option(struct cli_shell *shell, struct arguments *a,
                    ? CLI_OK
                    : cli_usage(command, "--encoding: only UTF-8 is supported");
     case 'O':
-        return parse_seconds_as_ms(optarg, &shell->config.connect_timeout_ms)
-                   ? CLI_OK
-                   : cli_usage(command, "--connect-timeout must be a number of seconds");
+        return set_timeout(command, "--connect-timeout", optarg, &shell->config.connect_timeout_ms);
     default:
         return cli_reject_option(command, argv);
     }
@@ -494,7 +447,7 @@ static int parse_arguments(struct cli_shell *shell, struct arguments *a,
         {"keyspace", required_argument, NULL, 'k'},
         {"color", no_argument, NULL, 'C'},
         {"no-color", no_argument, NULL, 'N'},
-        {"tty", no_argument, NULL, 'T'},
+        {"tty", no_argument, NULL, 't'},
         {"disable-history", no_argument, NULL, 'H'},
         {"protocol-version", required_argument, NULL, 'V'},
         {"request-timeout", required_argument, NULL, 'R'},
@@ -534,7 +487,7 @@ static int start_shell(struct cli_shell *shell, const struct cli_options *option
 {
     if (shell->user && !shell->password) {
         shell->password = cli_shell_prompt_password("Password: ");
-        if (!shell->password && interrupted)
+        if (!shell->password && cli_interrupted)
             return base_err_set(err, BASE_E_INTERRUPTED, "no password was given");
         if (!shell->password)
             return base_err_set(
@@ -582,8 +535,7 @@ int cli_shell(const struct cli_options *options, const struct cli_command *comma
                                          .port = 9042,
                                          .connect_timeout_ms = 5000,
                                          .request_timeout_ms = 10000,
-                                         .interrupted = cass_is_flagged,
-                                         .interrupted_ctx = (void *)&interrupted,
+                                         .interrupted = cli_is_interrupted,
                                          .ssl = options->ssl,
                                          .tls = {.certificate = options->cert,
                                                  .key = options->key,
@@ -611,8 +563,7 @@ int cli_shell(const struct cli_options *options, const struct cli_command *comma
         rc =
             cli_usage(command, "--timeout would end an interactive session; use --request-timeout");
     if (rc == CLI_OK) {
-        struct sigaction action = {.sa_handler = on_interrupt};
-        sigaction(SIGINT, &action, NULL);
+        cli_catch_signal(SIGINT, 0);
         shell.colours = a.colours || (!a.no_colours && shell.tty && isatty(STDOUT_FILENO));
         int failed = start_shell(&shell, options, &a, &err);
         if (failed == BASE_OK)

@@ -7,6 +7,7 @@
 
 #include "base/arena.h"
 #include "cassandra/driver/client.h"
+#include "cli/core/wait.h"
 #include "cli/text/table.h"
 
 #define CLI_SHELL_PAGE_SIZE 100 /* cqlsh's default, in rows */
@@ -51,29 +52,29 @@ struct cli_shell {
 /* Executes the statements of `input` until its end or EXIT. Ctrl-C also ends a non-interactive
  * input. */
 void cli_shell_run(struct cli_shell *shell, struct cli_shell_input *input);
-/* Executes one CQL statement or shell command, given without its semicolon. Reconnects first if the
- * connection was lost. */
-void cli_shell_execute(struct cli_shell *shell, struct base_slice statement);
 /* Opens a new connection, closing any existing one, and selects the current keyspace on it. */
 BASE_MUST int cli_shell_connect(struct cli_shell *shell, struct base_err *err);
 /* Prints an error to stderr and sets `shell->failed`. The message is prefixed with the file name
  * and line number if the input has them. */
 void cli_shell_fail(struct cli_shell *shell, const char *fmt, ...) BASE_PRINTF(2, 3);
-/* Reports an error response from the server in the format of the Python driver. */
-void cli_shell_report_server_error(struct cli_shell *shell, const struct cql_error *error);
 /* Reports a request that received no response. Marks the connection as lost unless `rc` is a
  * timeout or an interrupt. */
 void cli_shell_report_request_failure(struct cli_shell *shell, int rc, const struct base_err *err);
-/* Returns true if SIGINT has arrived since the interrupt flag was last cleared. */
-bool cli_shell_is_interrupted(const struct cli_shell *shell);
-void cli_shell_clear_interrupt(void);
 /* Reads a password from the terminal without echo. Returns a string that the caller must free, or
  * NULL if there is no terminal or nothing could be read. */
 char *cli_shell_prompt_password(const char *prompt);
 /* Returns a NUL-terminated copy of `s` that the caller must free. Aborts if out of memory. */
 char *cli_shell_strdup(struct base_slice s);
+/* Frees *string and replaces it with such a copy. */
+void cli_shell_set_string(char **string, struct base_slice s);
 
 /* Execution of CQL statements (query.c). */
+
+/* Formats and runs a statement for the shell's own use, as cass_simple_query() does. Sets *rows to
+ * its rows in `arena`. There are none after a failure, or unless they have `width` columns. */
+int cli_shell_select(struct cli_shell *shell, struct base_arena *arena, size_t width,
+                     struct base_reader *rows, struct base_err *err, const char *fmt, ...)
+    BASE_PRINTF(6, 7);
 
 /* Sends a CQL statement to the server and prints its rows, warnings and trace. */
 void cli_shell_query(struct cli_shell *shell, struct base_slice statement);
@@ -132,11 +133,10 @@ struct cli_completions {
     size_t prefix_len; /* bytes at the end of the text that a completion replaces */
 };
 /* Computes tab completions for the end of `text` (complete.c): keywords that fit the preceding
- * tokens, and keyspace, table and column names queried from the server. The caller must release
- * `out` with cli_completions_fini(). */
+ * tokens, and keyspace, table and column names queried from the server. The caller must free
+ * out->arena. */
 void cli_shell_complete(struct cli_shell *shell, struct base_slice text,
                         struct cli_completions *out);
-void cli_completions_fini(struct cli_completions *c);
 
 /* The COPY command (copy.c). */
 

@@ -2,6 +2,7 @@
  * prints them as a table. */
 #include "cli/shell/shell_private.h"
 #include "cli/text/format.h"
+#include "model/row/multicell.h"
 #include "model/type/type.h"
 
 #include <time.h>
@@ -11,24 +12,13 @@ enum { WAIT_MS_MAX = 10000 };
 
 /* A row of system_traces.sessions. The session is complete once its duration has been written. */
 struct session {
+    char id[37];
     bool found, complete;
     char client[64], coordinator[64];
     struct base_slice request;
     int32_t duration_us;
     int64_t started_ms;
 };
-
-/* Selects `columns` from system_traces.`table` for session `id`. */
-static int query_trace_table(struct cli_shell *shell, struct base_arena *arena, const char *columns,
-                             const char *table, struct base_uuid id, struct cass_reply *reply,
-                             struct base_err *err)
-{
-    char text[256], name[37];
-    base_uuid_print(id, name);
-    snprintf(text, sizeof text, "SELECT %s FROM system_traces.%s WHERE session_id = %s", columns,
-             table, name);
-    return cass_simple_query(&shell->cql, arena, text, reply, err);
-}
 
 static void format_inet(struct base_slice value, char out[64])
 {
@@ -40,15 +30,16 @@ static void format_inet(struct base_slice value, char out[64])
     base_buf_fini(&text);
 }
 
-static int load_session(struct cli_shell *shell, struct base_arena *arena, struct base_uuid id,
-                        struct session *s, struct base_err *err)
+static int load_session(struct cli_shell *shell, struct base_arena *arena, struct session *s,
+                        struct base_err *err)
 {
-    struct cass_reply reply;
+    struct base_reader rows;
     struct cql_value cells[5];
-    BASE_TRY(query_trace_table(shell, arena, "client, coordinator, duration, request, started_at",
-                               "sessions", id, &reply, err));
-    struct base_reader rows = base_reader(reply.result.rows);
-    s->found = reply.result.column_count == 5 && cql_next_row(&rows, cells, 5);
+    BASE_TRY(cli_shell_select(shell, arena, 5, &rows, err,
+                              "SELECT client, coordinator, duration, request, started_at FROM "
+                              "system_traces.sessions WHERE session_id = %s",
+                              s->id));
+    s->found = cql_next_row(&rows, cells, 5);
     if (!s->found)
         return BASE_OK;
     format_inet(cells[0].bytes, s->client);
@@ -70,84 +61,73 @@ static void format_time(int64_t us, char out[48])
     snprintf(out + n, 48 - n, ".%06d", (int)(us % 1000000));
 }
 
-/* Returns the time of a timeuuid in Unix microseconds. The UUID's 60-bit timestamp counts 100 ns
- * intervals since 1582-10-15. */
+/* Returns the time of a timeuuid in Unix microseconds. */
 static int64_t timeuuid_to_us(struct base_slice uuid)
 {
-    if (uuid.len != 16)
-        return 0;
-    uint64_t low = base_get_be32(uuid.data), mid = base_get_be16(uuid.data + 4),
-             high = base_get_be16(uuid.data + 6) & 0x0FFF;
-    return ((int64_t)(high << 48 | mid << 32 | low) - 0x01B21DD213814000) / 10;
+    return uuid.len == 16 ? model_list_position_ticks(*(const struct base_uuid *)uuid.data) / 10
+                          : 0;
 }
 
-static int add_row(struct cli_shell *shell, struct cli_table *table, struct base_slice activity,
-                   int64_t us, const char *source, const char *elapsed, const char *client)
+static void add_row(struct cli_table *table, struct base_slice activity, int64_t us,
+                    const char *source, const char *elapsed, const char *client)
 {
     char when[48];
     format_time(us, when);
-    BASE_TRY(cli_table_add_name(table, activity, CLI_YELLOW, shell->colours));
-    BASE_TRY(cli_table_add_name(table, base_slice_str(when), CLI_YELLOW, shell->colours));
-    BASE_TRY(cli_table_add_name(table, base_slice_str(source), CLI_YELLOW, shell->colours));
-    BASE_TRY(cli_table_add_name(table, base_slice_str(elapsed), CLI_GREEN, shell->colours));
-    return cli_table_add_name(table, base_slice_str(client), CLI_YELLOW, shell->colours);
+    cli_table_add_name(table, activity, CLI_YELLOW);
+    cli_table_add_name(table, base_slice_str(when), CLI_YELLOW);
+    cli_table_add_name(table, base_slice_str(source), CLI_YELLOW);
+    cli_table_add_name(table, base_slice_str(elapsed), CLI_GREEN);
+    cli_table_add_name(table, base_slice_str(client), CLI_YELLOW);
 }
 
 /* Adds a table row for each event of the session, and sets `*count` to the number of events. */
 static int add_events(struct cli_shell *shell, struct base_arena *arena, struct cli_table *table,
-                      struct base_uuid id, const struct session *s, size_t *count,
-                      struct base_err *err)
+                      const struct session *s, size_t *count, struct base_err *err)
 {
-    struct cass_reply reply;
+    struct base_reader rows;
     struct cql_value cells[5];
-    BASE_TRY(query_trace_table(shell, arena, "activity, event_id, source, source_elapsed, thread",
-                               "events", id, &reply, err));
-    struct base_reader rows = base_reader(reply.result.rows);
-    *count = reply.result.row_count;
-    int rc = BASE_OK;
-    while (rc == BASE_OK && reply.result.column_count == 5 && cql_next_row(&rows, cells, 5)) {
+    BASE_TRY(cli_shell_select(shell, arena, 5, &rows, err,
+                              "SELECT activity, event_id, source, source_elapsed, thread FROM "
+                              "system_traces.events WHERE session_id = %s",
+                              s->id));
+    for (*count = 0; cql_next_row(&rows, cells, 5); ++*count) {
         char source[64], elapsed[16] = "--";
         struct base_buf activity;
-        base_buf_init(&activity, 1 << 20);
+        base_buf_init_in_arena(&activity, arena, 1 << 20);
         format_inet(cells[2].bytes, source);
         if (cells[3].bytes.len == 4)
             snprintf(elapsed, sizeof elapsed, "%d", (int32_t)base_get_be32(cells[3].bytes.data));
-        rc = base_buf_printf(&activity, "%.*s [%.*s]", BASE_SLICE_ARG(cells[0].bytes),
-                             BASE_SLICE_ARG(cells[4].bytes));
-        if (rc == BASE_OK)
-            rc = add_row(shell, table, base_buf_view(&activity), timeuuid_to_us(cells[1].bytes),
-                         source, elapsed, s->client);
-        base_buf_fini(&activity);
+        BASE_TRY(base_buf_printf(&activity, "%.*s [%.*s]", BASE_SLICE_ARG(cells[0].bytes),
+                                 BASE_SLICE_ARG(cells[4].bytes)));
+        add_row(table, base_buf_view(&activity), timeuuid_to_us(cells[1].bytes), source, elapsed,
+                s->client);
     }
-    return rc;
+    return BASE_OK;
 }
 
-static int show_trace(struct cli_shell *shell, struct base_arena *arena, struct base_uuid id,
-                      const struct session *s, struct base_err *err)
+static int show_trace(struct cli_shell *shell, struct base_arena *arena, const struct session *s,
+                      struct base_err *err)
 {
     static const char *const names[] = {"activity", "timestamp", "source", "source_elapsed",
                                         "client"};
     struct cli_table table;
-    char text[37], elapsed[16];
+    char elapsed[16];
     size_t events = 0;
-    int rc = cli_table_init(&table, BASE_COUNT(names));
-    for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(names); i++)
-        rc = cli_table_add_name(&table, base_slice_str(names[i]), CLI_MAGENTA, shell->colours);
-    if (rc == BASE_OK)
-        rc = add_row(shell, &table, s->request, s->started_ms * 1000, s->coordinator, "0",
-                     s->client);
-    if (rc == BASE_OK)
-        rc = add_events(shell, arena, &table, id, s, &events, err);
+    cli_table_init(&table, BASE_COUNT(names), shell->colours);
+    for (size_t i = 0; i < BASE_COUNT(names); i++)
+        cli_table_add_name(&table, base_slice_str(names[i]), CLI_MAGENTA);
+    add_row(&table, s->request, s->started_ms * 1000, s->coordinator, "0", s->client);
+    int rc = add_events(shell, arena, &table, s, &events, err);
     snprintf(elapsed, sizeof elapsed, "%d", s->duration_us);
-    if (rc == BASE_OK && s->complete)
-        rc = add_row(shell, &table, BASE_SLICE_LIT("Request complete"),
-                     s->started_ms * 1000 + s->duration_us, s->coordinator, elapsed, s->client);
-    base_uuid_print(id, text);
+    if (s->complete)
+        add_row(&table, BASE_SLICE_LIT("Request complete"), s->started_ms * 1000 + s->duration_us,
+                s->coordinator, elapsed, s->client);
+    rc = rc == BASE_OK ? table.rc : rc;
     if (rc == BASE_OK && events == 0) {
-        cli_shell_fail(shell, "No rows for session %s found.", text);
+        cli_shell_fail(shell, "No rows for session %s found.", s->id);
     } else if (rc == BASE_OK) {
         fprintf(shell->out, "\n%sTracing session: %s%s\n\n", shell->colours ? CLI_MAGENTA : "",
-                shell->colours ? CLI_PLAIN : "", text);
+                shell->colours ? CLI_PLAIN : "", s->id);
         cli_table_print(&table, shell->out, true, shell->tty);
         putc('\n', shell->out);
     }
@@ -161,27 +141,26 @@ void cli_shell_show_trace(struct cli_shell *shell, struct base_uuid id, bool wai
     struct base_arena arena;
     struct base_err err = {0};
     struct session s = {0};
-    char text[37];
-    base_uuid_print(id, text);
+    base_uuid_print(id, s.id);
     base_arena_init(&arena);
-    int rc = load_session(shell, &arena, id, &s, &err);
-    for (int waited = 0, pause = 2; rc == BASE_OK && wait && !s.complete && waited < WAIT_MS_MAX &&
-                                    !cli_shell_is_interrupted(shell);
+    int rc = load_session(shell, &arena, &s, &err);
+    for (int waited = 0, pause = 2;
+         rc == BASE_OK && wait && !s.complete && waited < WAIT_MS_MAX && !cli_interrupted;
          pause = pause * 2 < WAIT_MS_MAX - waited ? pause * 2 : WAIT_MS_MAX - waited) {
         usleep((unsigned)pause * 1000);
         waited += pause;
         base_arena_reset(&arena);
-        rc = load_session(shell, &arena, id, &s, &err);
+        rc = load_session(shell, &arena, &s, &err);
     }
     if (rc == BASE_OK && !s.found)
-        cli_shell_fail(shell, "Session %s wasn't found.", text);
-    else if (rc == BASE_OK && wait && !s.complete && !cli_shell_is_interrupted(shell))
+        cli_shell_fail(shell, "Session %s wasn't found.", s.id);
+    else if (rc == BASE_OK && wait && !s.complete && !cli_interrupted)
         fprintf(
             shell->out,
             "Statement trace did not complete within %d seconds; trace data may be incomplete.\n",
             WAIT_MS_MAX / 1000);
     if (rc == BASE_OK && s.found)
-        rc = show_trace(shell, &arena, id, &s, &err);
+        rc = show_trace(shell, &arena, &s, &err);
     if (rc != BASE_OK)
         cli_shell_fail(shell, "Unable to fetch query trace: %s", err.text);
     base_arena_fini(&arena);

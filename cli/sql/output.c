@@ -48,7 +48,8 @@ static int collect_column_names(struct result_printer *printer)
         base_arena_zalloc(&printer->arena, (size_t)printer->column_count * sizeof *printer->names);
     const char **redacted =
         base_arena_alloc(&printer->arena, (size_t)printer->column_count * sizeof *redacted);
-    BASE_TRY(printer->names && redacted ? BASE_OK : BASE_E_NOMEM);
+    if (!printer->names || !redacted)
+        return BASE_E_NOMEM;
     for (int i = 0; i < printer->column_count; i++) {
         const char *name = sqlite3_column_name(printer->statement, i);
         if (!name || !(redacted[i] = base_redact_statement(&printer->arena, base_slice_str(name))))
@@ -83,16 +84,17 @@ static int get_column_text(struct result_printer *printer, int column, struct ba
 
 /* Table output. */
 
-static int add_cell(struct result_printer *printer, struct cli_table *table, int column)
+static void add_cell(struct result_printer *printer, struct cli_table *table, int column)
 {
     struct base_slice text = BASE_SLICE_LIT("null");
-    int type = sqlite3_column_type(printer->statement, column),
-        rc = type == SQLITE_NULL ? BASE_OK : get_column_text(printer, column, &text);
+    int type = sqlite3_column_type(printer->statement, column);
+    if (type != SQLITE_NULL && table->rc == BASE_OK)
+        table->rc = get_column_text(printer, column, &text);
     const char *colour = type == SQLITE_NULL   ? CLI_RED
                          : type == SQLITE_TEXT ? CLI_YELLOW
                          : type == SQLITE_BLOB ? CLI_MAGENTA
                                                : CLI_GREEN;
-    return rc == BASE_OK ? cli_table_add_name(table, text, colour, printer->sql->colours) : rc;
+    cli_table_add_name(table, text, colour);
 }
 
 /* Prints up to PAGE_ROWS rows, starting at the current one. On return `*row` is true if more rows
@@ -100,33 +102,32 @@ static int add_cell(struct result_printer *printer, struct cli_table *table, int
 static int show_page(struct result_printer *printer, bool first, bool *row, struct base_err *err)
 {
     struct cli_table table;
-    int rc = cli_table_init(&table, (size_t)printer->column_count);
-    for (int i = 0; i < printer->column_count && rc == BASE_OK; i++)
-        rc = cli_table_add_name(&table, printer->names[i], CLI_MAGENTA, printer->sql->colours);
-    for (int n = 0; n < PAGE_ROWS && *row && rc == BASE_OK; n++) {
-        for (int i = 0; i < printer->column_count && rc == BASE_OK; i++)
-            rc = add_cell(printer, &table, i);
-        if (rc == BASE_OK && (rc = step_statement(printer, row, err)) != BASE_OK) {
-            cli_table_fini(&table);
-            return rc;
-        }
+    int rc = BASE_OK;
+    cli_table_init(&table, (size_t)printer->column_count, printer->sql->colours);
+    for (int i = 0; i < printer->column_count; i++)
+        cli_table_add_name(&table, printer->names[i], CLI_MAGENTA);
+    for (int n = 0; n < PAGE_ROWS && *row && table.rc == BASE_OK; n++) {
+        for (int i = 0; i < printer->column_count; i++)
+            add_cell(printer, &table, i);
+        if (table.rc == BASE_OK)
+            rc = step_statement(printer, row, err); /* a failure clears *row */
     }
+    if (table.rc != BASE_OK)
+        rc = base_err_set(err, table.rc, "format row: %s", base_err_describe(table.rc));
     if (rc == BASE_OK) {
         cli_sql_progress_pause();
         cli_table_print(&table, stdout, first, false);
     }
     cli_table_fini(&table);
-    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "format row: %s", base_err_describe(rc));
+    return rc;
 }
 
 static int show_table(struct result_printer *printer, struct base_err *err)
 {
-    bool row = false, first = true;
+    bool row = false;
     BASE_TRY(step_statement(printer, &row, err));
-    while (first || row) {
+    for (bool first = true; first || row; first = false)
         BASE_TRY(show_page(printer, first, &row, err));
-        first = false;
-    }
     printf("\n(%" PRIu64 " row%s%s)\n", printer->sql->row_count,
            printer->sql->row_count == 1 ? "" : "s", printer->more ? "; more rows not shown" : "");
     return BASE_OK;

@@ -15,7 +15,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/arena.h"
 #include "base/redact/redact.h"
 #include "cli/core/command.h"
 #include "cli/core/wait.h"
@@ -152,16 +151,6 @@ static int run_file(struct cli_sql *sql, FILE *file, const char *name, struct ba
 
 /* Opening the cluster or data directory. */
 
-/* Returns "name=value", an argument for ringlet_connect(), or NULL if out of memory. */
-static const char *argument(struct base_arena *arena, const char *name, const char *value)
-{
-    size_t len = strlen(name) + strlen(value) + 2;
-    char *text = base_arena_alloc(arena, len);
-    if (text)
-        snprintf(text, len, "%s=%s", name, value);
-    return text;
-}
-
 /* Calls ringlet_connect() with the URL `target` and the secret and TLS options. */
 static int connect_to_url(struct cli_sql *sql, const struct cli_options *options,
                           const char *target, struct base_err *err)
@@ -177,21 +166,16 @@ static int connect_to_url(struct cli_sql *sql, const struct cli_options *options
         {"cacert", options->cacert},
         {"cert", options->cert},
         {"key", options->key}};
-    static const char *const texts[] = {
-        "SELECT ringlet_connect(?1)", "SELECT ringlet_connect(?1, ?2)",
-        "SELECT ringlet_connect(?1, ?2, ?3)", "SELECT ringlet_connect(?1, ?2, ?3, ?4)",
-        "SELECT ringlet_connect(?1, ?2, ?3, ?4, ?5)"};
-    struct base_arena arena;
+    char text[160] = "SELECT ringlet_connect(?";
     const char *values[1 + BASE_COUNT(given)] = {target};
-    int count = 1, rc = BASE_OK;
-    base_arena_init(&arena);
-    for (size_t i = 0; i < BASE_COUNT(given) && rc == BASE_OK; i++)
-        if (given[i][1] && !(values[count++] = argument(&arena, given[i][0], given[i][1])))
-            rc = base_err_no_memory(err, NULL);
-    if (rc == BASE_OK)
-        rc = run_internal_query(sql, texts[count - 1], values, count, NULL, err);
-    base_arena_fini(&arena);
-    return rc;
+    int count = 1;
+    for (size_t i = 0; i < BASE_COUNT(given); i++) {
+        if (given[i][1]) {
+            snprintf(text + strlen(text), sizeof text - strlen(text), ", '%s=' || ?", given[i][0]);
+            values[count++] = given[i][1];
+        }
+    }
+    return run_internal_query(sql, strcat(text, ")"), values, count, NULL, err);
 }
 
 /* Opens `target`, which is a URL, a data directory, or NULL for the node at --host and --port. */
@@ -266,7 +250,6 @@ static int parse_arguments(struct cli_sql *sql, struct arguments *a,
                                             {NULL, 0, NULL, 0}};
     char **words = argv - 1, *end; /* getopt skips the first element, the program name */
     int option;
-    opterr = 0;
     optind = 0;
     while ((option = getopt_long(argc + 1, words, "e:f:k:", options, NULL)) != -1) {
         if (option == 'e')
@@ -331,8 +314,7 @@ int cli_sql(const struct cli_options *options, const struct cli_command *command
                           .colours = isatty(STDOUT_FILENO) && !options->json};
     struct arguments a = {0};
     struct base_err err = {0};
-    if (parse_arguments(&sql, &a, command, argc, argv) != CLI_OK)
-        return CLI_USAGE;
+    BASE_TRY(parse_arguments(&sql, &a, command, argc, argv));
     int rc = open_db(&sql, &err);
     cli_wait_begin(options, "the cluster or data directory to open", "no statement was run");
     if (rc == BASE_OK)

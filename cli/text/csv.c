@@ -51,8 +51,8 @@ static int read_quoted(const struct cli_csv_dialect *d, FILE *file, struct cli_c
                        struct base_err *err)
 {
     uint64_t start_line = record->lines + 1;
-    for (int c, rc = BASE_OK; rc == BASE_OK;) {
-        c = getc_unlocked(file);
+    for (;;) {
+        int c = getc_unlocked(file);
         if (c == EOF)
             return base_err_set(err, BASE_E_SYNTAX, "line %llu: unterminated quoted field",
                                 (unsigned long long)start_line);
@@ -69,11 +69,8 @@ static int read_quoted(const struct cli_csv_dialect *d, FILE *file, struct cli_c
             }
         }
         record->lines += c == '\n';
-        rc = put_char(record, c, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(put_char(record, c, err));
     }
-    return BASE_OK;
 }
 
 int cli_csv_read(const struct cli_csv_dialect *d, FILE *file, struct cli_csv_record *record,
@@ -83,7 +80,7 @@ int cli_csv_read(const struct cli_csv_dialect *d, FILE *file, struct cli_csv_rec
     base_buf_reset(&record->text);
     record->count = 0;
     *more = true;
-    for (int rc = BASE_OK;;) {
+    for (;;) {
         int c = getc_unlocked(file);
         if (c == EOF && ferror(file))
             return base_err_set(err, BASE_E_IO, "line %llu: %s",
@@ -105,19 +102,17 @@ int cli_csv_read(const struct cli_csv_dialect *d, FILE *file, struct cli_csv_rec
             return end_field(record, err);
         }
         if (c == d->delimiter) {
-            rc = end_field(record, err);
+            BASE_TRY(end_field(record, err));
             at_start = true;
         } else if (c == d->quote && at_start) {
-            rc = read_quoted(d, file, record, err);
+            BASE_TRY(read_quoted(d, file, record, err));
             at_start = false;
         } else {
             if (c == d->escape && d->escape != d->quote && (c = getc_unlocked(file)) == EOF)
                 continue;
-            rc = put_char(record, c, err);
+            BASE_TRY(put_char(record, c, err));
             at_start = false;
         }
-        if (rc != BASE_OK)
-            return rc;
     }
 }
 

@@ -6,6 +6,7 @@
 
 #include "base/bytes.h"
 
+struct cli_format;
 struct model_type;
 
 enum { CLI_CSV_FIELDS_MAX = 10000, CLI_CSV_RECORD_SIZE_MAX = 256 << 20 };
@@ -35,17 +36,11 @@ BASE_MUST int cli_csv_read(const struct cli_csv_dialect *dialect, FILE *file,
 BASE_MUST int cli_csv_put(const struct cli_csv_dialect *dialect, struct base_slice field,
                           bool first, struct base_buf *out);
 
-struct cli_csv_formats {                /* text formats of values */
-    char decimal_separator;             /* 0 if there is none */
-    const char *thousands_separator;    /* NULL or "" if there is none */
-    const char *true_text, *false_text; /* true and false, matched in any case */
-    const char *null;                   /* text for null inside a tuple or UDT */
-    const char *date_time_format;       /* strptime() format; NULL for the CQL formats */
-};
 /* Parses `field` as a value of `type` and appends the serialized value to `out`. Accepts what COPY
- * TO writes. Returns BASE_E_INVALID, with the reason in `err`, for a malformed field. */
-BASE_MUST int cli_csv_parse_value(const struct cli_csv_formats *forms,
-                                  const struct model_type *type, struct base_slice field,
-                                  struct base_buf *out, struct base_err *err);
+ * TO writes with `format`, whose words for true and false match in any case. Returns
+ * BASE_E_INVALID, with the reason in `err`, for a malformed field. */
+BASE_MUST int cli_csv_parse_value(const struct cli_format *format, const struct model_type *type,
+                                  struct base_slice field, struct base_buf *out,
+                                  struct base_err *err);
 
 #endif

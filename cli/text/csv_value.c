@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include "cli/text/csv.h"
+#include "cli/text/format.h"
 #include "model/type/type.h"
 
 static struct base_slice trim(struct base_slice s)
@@ -27,18 +28,18 @@ static int parse_literal(const struct model_type *type, struct base_slice text,
 }
 
 /* Parses a number after removing thousands separators and normalizing the decimal separator. */
-static int parse_number(const struct cli_csv_formats *f, const struct model_type *type,
+static int parse_number(const struct cli_format *f, const struct model_type *type,
                         struct base_slice text, struct base_buf *out, struct base_err *err)
 {
     char normalized[1024];
     size_t n = 0;
-    const size_t separator_len = f->thousands_separator ? strlen(f->thousands_separator) : 0;
+    const size_t separator_len = f->thousands ? strlen(f->thousands) : 0;
     if ((!separator_len && f->decimal_separator == '.') || text.len >= sizeof normalized)
         return parse_literal(type, text, out, err);
     for (size_t i = 0; i < text.len; i++) {
         char c = (char)text.data[i];
         if (separator_len && separator_len <= text.len - i &&
-            memcmp(text.data + i, f->thousands_separator, separator_len) == 0) {
+            memcmp(text.data + i, f->thousands, separator_len) == 0) {
             i += separator_len - 1;
             continue;
         }
@@ -47,8 +48,8 @@ static int parse_number(const struct cli_csv_formats *f, const struct model_type
     return parse_literal(type, base_slice(normalized, n), out, err);
 }
 
-static int parse_boolean(const struct cli_csv_formats *f, struct base_slice text,
-                         struct base_buf *out, struct base_err *err)
+static int parse_boolean(const struct cli_format *f, struct base_slice text, struct base_buf *out,
+                         struct base_err *err)
 {
     if (base_slice_equal_nocase(text, base_slice_str(f->true_text)))
         return base_buf_put_u8(out, 1);
@@ -67,7 +68,7 @@ static int put_timestamp_ms(int64_t ms, struct base_buf *out)
 
 /* Parses a timestamp in DATETIMEFORMAT, as milliseconds since the epoch, or as a CQL literal, in
  * that order. */
-static int parse_timestamp(const struct cli_csv_formats *f, const struct model_type *type,
+static int parse_timestamp(const struct cli_format *f, const struct model_type *type,
                            struct base_slice text, struct base_buf *out, struct base_err *err)
 {
     char copy[128];
@@ -135,23 +136,21 @@ static bool next_item(struct base_slice *rest, uint8_t separator, struct base_sl
     return true;
 }
 
-static bool is_null(const struct cli_csv_formats *f, struct base_slice item)
+static bool is_null(const struct cli_format *f, struct base_slice item)
 {
     return base_slice_equal_nocase(item, BASE_SLICE_LIT("null")) ||
            base_slice_equal(item, BASE_SLICE_LIT("None")) ||
            base_slice_equal(item, base_slice_str(f->null));
 }
 
-/* Parses an element, quoted or not, and appends it. If `with_length` is true, a 4-byte length
- * precedes it. */
-static int put_item(const struct cli_csv_formats *f, const struct model_type *type,
-                    struct base_slice item, bool with_length, struct base_buf *out,
-                    struct base_err *err)
+/* Parses an element, quoted or not, and appends it. A 4-byte length precedes it. */
+static int put_item(const struct cli_format *f, const struct model_type *type,
+                    struct base_slice item, struct base_buf *out, struct base_err *err)
 {
     struct base_buf unquoted;
     size_t at = out->len;
     base_buf_init(&unquoted, CLI_CSV_RECORD_SIZE_MAX);
-    int rc = with_length ? base_buf_put(out, "\0\0\0", 4) : BASE_OK;
+    int rc = base_buf_put(out, "\0\0\0", 4);
     if (item.len >= 2 && item.data[0] == '\'' && item.data[item.len - 1] == '\'') {
         for (size_t i = 1; rc == BASE_OK && i + 1 < item.len; i++) {
             rc = base_buf_put_u8(&unquoted, item.data[i]);
@@ -161,14 +160,14 @@ static int put_item(const struct cli_csv_formats *f, const struct model_type *ty
     }
     if (rc == BASE_OK)
         rc = cli_csv_parse_value(f, type, item, out, err);
-    if (rc == BASE_OK && with_length)
+    if (rc == BASE_OK)
         base_put_be32(out->data + at, (uint32_t)(out->len - at - 4));
     base_buf_fini(&unquoted);
     return rc;
 }
 
 /* Parses the text between the brackets of a tuple or UDT. Missing fields become null. */
-static int parse_fields(const struct cli_csv_formats *f, const struct model_type *type,
+static int parse_fields(const struct cli_format *f, const struct model_type *type,
                         struct base_slice inside, struct base_buf *out, struct base_err *err)
 {
     struct base_slice item, name, rest = inside, texts[256];
@@ -201,7 +200,7 @@ static int parse_fields(const struct cli_csv_formats *f, const struct model_type
         if (texts[i].len == 0 || is_null(f, texts[i]))
             BASE_TRY(base_buf_put(out, "\xff\xff\xff\xff", 4));
         else
-            BASE_TRY(put_item(f, type->params[i], texts[i], true, out, err));
+            BASE_TRY(put_item(f, type->params[i], texts[i], out, err));
     }
     return BASE_OK;
 }
@@ -216,7 +215,7 @@ static int parse_vector(const struct model_type *type, struct base_slice text, s
 }
 
 /* Parses the text between the brackets of a list, set or map. */
-static int parse_elements(const struct cli_csv_formats *f, const struct model_type *type,
+static int parse_elements(const struct cli_format *f, const struct model_type *type,
                           struct base_slice inside, struct base_buf *out, struct base_err *err)
 {
     struct base_buf raw;
@@ -230,11 +229,11 @@ static int parse_elements(const struct cli_csv_formats *f, const struct model_ty
                 rc = base_err_set(err, BASE_E_INVALID, "invalid map entry: expected key: value");
                 break;
             }
-            rc = put_item(f, type->params[0], key, true, &raw, err);
+            rc = put_item(f, type->params[0], key, &raw, err);
             item = trim(item);
         }
         if (rc == BASE_OK)
-            rc = put_item(f, type->params[type->kind == MODEL_TYPE_MAP], item, true, &raw, err);
+            rc = put_item(f, type->params[type->kind == MODEL_TYPE_MAP], item, &raw, err);
         count++;
     }
     if (rc == BASE_OK) {
@@ -247,7 +246,7 @@ static int parse_elements(const struct cli_csv_formats *f, const struct model_ty
 }
 
 /* Parses a collection, vector, tuple or UDT, including its brackets. */
-static int parse_collection(const struct cli_csv_formats *f, const struct model_type *type,
+static int parse_collection(const struct cli_format *f, const struct model_type *type,
                             struct base_slice text, struct base_buf *out, struct base_err *err)
 {
     static const char pairs[] = "[]{}()";
@@ -263,14 +262,14 @@ static int parse_collection(const struct cli_csv_formats *f, const struct model_
                                        : parse_elements(f, type, inside, out, err);
 }
 
-int cli_csv_parse_value(const struct cli_csv_formats *f, const struct model_type *type,
+int cli_csv_parse_value(const struct cli_format *f, const struct model_type *type,
                         struct base_slice field, struct base_buf *out, struct base_err *err)
 {
-    struct base_slice text = model_type_is_textual(type) ? field : trim(field);
     if (model_type_is_textual(type)) {
-        BASE_TRY(model_value_validate(type, text, err));
-        return base_buf_put_slice(out, text);
+        BASE_TRY(model_value_validate(type, field, err));
+        return base_buf_put_slice(out, field);
     }
+    const struct base_slice text = trim(field);
     if (type->kind == MODEL_TYPE_BLOB || type->kind == MODEL_TYPE_CUSTOM)
         return parse_blob(text, out, err);
     if (type->kind == MODEL_TYPE_BOOLEAN)

@@ -108,21 +108,22 @@ size_t cli_format_width(struct base_slice text)
     return width;
 }
 
-int cli_format_put(struct cli_text *out, const char *colour, struct base_slice text)
+/* Appends `text` in `colour` (NULL for none) and adds its width to `out->width`. */
+static int put_text(struct cli_text *out, const char *colour, struct base_slice text)
 {
     bool coloured = out->colours && colour && text.len;
-    int rc = coloured ? base_buf_put_slice(out->out, base_slice_str(colour)) : BASE_OK;
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(out->out, text);
-    if (rc == BASE_OK && coloured)
-        rc = base_buf_put(out->out, CLI_PLAIN, sizeof CLI_PLAIN - 1);
+    if (coloured)
+        base_buf_add_str(out->out, colour);
+    base_buf_add_slice(out->out, text);
+    if (coloured)
+        base_buf_add_str(out->out, CLI_PLAIN);
     out->width += cli_format_width(text);
-    return rc;
+    return base_buf_end(out->out);
 }
 
 static int put_str(struct cli_text *out, const char *colour, const char *text)
 {
-    return cli_format_put(out, colour, base_slice_str(text));
+    return put_text(out, colour, base_slice_str(text));
 }
 
 /* Appends `text`, escaping control characters, invalid UTF-8 and backslashes. If `quote` is true,
@@ -149,7 +150,7 @@ static int put_escaped(struct cli_text *out, const char *colour, struct base_sli
     if (rc == BASE_OK && quote)
         rc = base_buf_put_u8(&escaped, '\'');
     if (rc == BASE_OK)
-        rc = cli_format_put(out, colour, base_buf_view(&escaped));
+        rc = put_text(out, colour, base_buf_view(&escaped));
     base_buf_fini(&escaped);
     return rc;
 }
@@ -161,7 +162,7 @@ static int put_quoted(struct cli_text *out, struct base_slice text)
     for (size_t i = 0, from = 0; i <= text.len; i++) {
         if (i < text.len && text.data[i] != '\'')
             continue;
-        BASE_TRY(cli_format_put(out, NULL, base_slice(text.data + from, i - from)));
+        BASE_TRY(put_text(out, NULL, base_slice(text.data + from, i - from)));
         BASE_TRY(put_str(out, NULL, i < text.len ? "''" : "'"));
         from = i + 1;
     }
@@ -175,7 +176,9 @@ int cli_format_name(struct base_slice name, const char *colour, struct cli_text 
 
 /* Numbers and times. */
 
-void cli_format_float(double value, unsigned digits, char text[64])
+/* Formats a floating-point number as cqlsh does with Python's '%.*g'. If no exponent is needed,
+ * `digits` is the precision after the decimal point. */
+static void format_float(double value, unsigned digits, char text[64])
 {
     int precision = (int)digits;
     if (isnan(value)) {
@@ -208,7 +211,7 @@ static int put_number(const struct cli_format *f, const char *text, struct cli_t
             n += (size_t)snprintf(localized + n, sizeof localized - n, "%s", f->thousands);
         localized[n++] = text[i] == '.' ? f->decimal_separator : text[i];
     }
-    return cli_format_put(out, CLI_GREEN, base_slice(localized, n));
+    return put_text(out, CLI_GREEN, base_slice(localized, n));
 }
 
 /* Converts days since 1970-01-01 to a date in the proleptic Gregorian calendar. */
@@ -254,7 +257,7 @@ static int put_strftime(const char *format, const struct tm *tm, unsigned ms,
     size_t len = (size_t)snprintf(text, 2, "%s", quote_mark);
     len += strftime(text + len, sizeof text - 2, expanded, tm);
     len += (size_t)snprintf(text + len, 2, "%s", quote_mark);
-    return cli_format_put(out, CLI_GREEN, base_slice(text, len));
+    return put_text(out, CLI_GREEN, base_slice(text, len));
 }
 
 /* Appends a timestamp, given in Unix milliseconds, in UTC. Encloses it in single quotes if `quote`
@@ -309,7 +312,7 @@ static int put_blob(struct base_slice value, struct cli_text *out)
     base_buf_init(&text, SIZE_MAX / 4);
     int rc = base_hex_put(&text, "0x", value);
     if (rc == BASE_OK)
-        rc = cli_format_put(out, CLI_DARK_MAGENTA, base_buf_view(&text));
+        rc = put_text(out, CLI_DARK_MAGENTA, base_buf_view(&text));
     base_buf_fini(&text);
     return rc;
 }
@@ -327,7 +330,7 @@ static int put_literal(const struct cli_format *f, const struct model_type *type
     if (rc == BASE_OK)
         rc = base_buf_put_u8(&text, quote ? '\'' : 0);
     if (rc == BASE_OK && quote)
-        rc = cli_format_put(out, CLI_GREEN, base_buf_view(&text));
+        rc = put_text(out, CLI_GREEN, base_buf_view(&text));
     else if (rc == BASE_OK && model_type_is_number(type))
         rc = put_number(f, (const char *)text.data, out);
     else if (rc == BASE_OK)
@@ -341,10 +344,15 @@ static int put_literal(const struct cli_format *f, const struct model_type *type
 static int put_value(const struct cli_format *f, const struct model_type *type,
                      struct base_slice value, bool is_nested, struct cli_text *out);
 
-static int put_item(const struct cli_format *f, const struct model_type *type,
-                    struct base_slice value, bool is_null, struct cli_text *out)
+/* Appends the next element, or null for a field missing from the value. */
+static int put_next_element(const struct cli_format *f, const struct model_type *type,
+                            struct model_elements *it, struct cli_text *out)
 {
-    return is_null ? put_str(out, CLI_RED, f->null) : put_value(f, type, value, true, out);
+    struct base_slice element;
+    bool is_null;
+    if (!it->left || !model_elements_next(it, &element, &is_null) || is_null)
+        return put_str(out, CLI_RED, f->null);
+    return put_value(f, type, element, true, out);
 }
 
 /* Appends a list, set, map, vector, tuple or UDT in its brackets. */
@@ -358,33 +366,24 @@ static int put_collection(const struct cli_format *f, const struct model_type *t
                            : kind == MODEL_TYPE_TUPLE                           ? "()"
                                                                                 : "{}";
     struct model_elements it;
-    struct base_slice element = {0};
     if (!model_elements_begin(&it, type, value))
         return put_blob(value, out);
     uint32_t count = has_fields ? type->param_count : is_map ? it.left / 2 : it.left;
-    BASE_TRY(cli_format_put(out, CLI_BLUE, base_slice(brackets, 1)));
-    int rc = BASE_OK;
-    for (uint32_t i = 0; rc == BASE_OK && i < count; i++) {
-        bool is_null = true; /* stays true for a field missing from the value */
+    BASE_TRY(put_text(out, CLI_BLUE, base_slice(brackets, 1)));
+    for (uint32_t i = 0; i < count; i++) {
         if (i)
-            rc = put_str(out, CLI_BLUE, ", ");
-        if (rc == BASE_OK && kind == MODEL_TYPE_UDT)
-            rc = put_escaped(out, CLI_YELLOW, type->field_names[i], false);
-        if (rc == BASE_OK && kind == MODEL_TYPE_UDT)
-            rc = put_str(out, CLI_BLUE, ": ");
-        if (it.left && !model_elements_next(&it, &element, &is_null))
-            is_null = true;
-        if (rc == BASE_OK)
-            rc = put_item(f, type->params[has_fields ? i : 0], element, is_null, out);
-        if (rc != BASE_OK || !is_map)
-            continue;
-        if (!model_elements_next(&it, &element, &is_null))
-            is_null = true;
-        rc = put_str(out, CLI_BLUE, ": ");
-        if (rc == BASE_OK)
-            rc = put_item(f, type->params[1], element, is_null, out);
+            BASE_TRY(put_str(out, CLI_BLUE, ", "));
+        if (kind == MODEL_TYPE_UDT) {
+            BASE_TRY(put_escaped(out, CLI_YELLOW, type->field_names[i], false));
+            BASE_TRY(put_str(out, CLI_BLUE, ": "));
+        }
+        BASE_TRY(put_next_element(f, type->params[has_fields ? i : 0], &it, out));
+        if (is_map) {
+            BASE_TRY(put_str(out, CLI_BLUE, ": "));
+            BASE_TRY(put_next_element(f, type->params[1], &it, out));
+        }
     }
-    return rc == BASE_OK ? cli_format_put(out, CLI_BLUE, base_slice(brackets + 1, 1)) : rc;
+    return put_text(out, CLI_BLUE, base_slice(brackets + 1, 1));
 }
 
 /* Appends a value that is_printable() has accepted. `is_nested` is true for an element of an
@@ -395,7 +394,7 @@ static int put_value(const struct cli_format *f, const struct model_type *type,
     char text[64];
     if (model_type_is_textual(type)) {
         if (f->raw_text)
-            return is_nested ? put_quoted(out, value) : cli_format_put(out, CLI_YELLOW, value);
+            return is_nested ? put_quoted(out, value) : put_text(out, CLI_YELLOW, value);
         return put_escaped(out, CLI_YELLOW, value, is_nested);
     }
     if (type->kind == MODEL_TYPE_BLOB || type->kind == MODEL_TYPE_CUSTOM)
@@ -406,10 +405,10 @@ static int put_value(const struct cli_format *f, const struct model_type *type,
     case MODEL_TYPE_BOOLEAN:
         return put_str(out, CLI_GREEN, value.data[0] ? f->true_text : f->false_text);
     case MODEL_TYPE_FLOAT:
-        cli_format_float((double)model_float_get(value), f->float_digits, text);
+        format_float((double)model_float_get(value), f->float_digits, text);
         return put_number(f, text, out);
     case MODEL_TYPE_DOUBLE:
-        cli_format_float(model_double_get(value), f->double_digits, text);
+        format_float(model_double_get(value), f->double_digits, text);
         return put_number(f, text, out);
     case MODEL_TYPE_TIMESTAMP:
         return put_timestamp(f, (int64_t)base_get_be64(value.data), is_nested, out);

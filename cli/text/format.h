@@ -27,7 +27,7 @@ struct cli_text {
 #define CLI_PLAIN "\033[0m"
 
 struct cli_format {
-    unsigned float_digits, double_digits; /* precision passed to cli_format_float() */
+    unsigned float_digits, double_digits; /* precision as in cqlsh's '%.*g' */
     bool milliseconds; /* print three fractional digits in timestamps instead of six */
     const char *true_text, *false_text; /* text of true and false */
     const char *null;                   /* text of a null, also inside a tuple or UDT */
@@ -47,12 +47,7 @@ BASE_MUST int cli_format_value(const struct cli_format *format, const struct mod
                                const struct cql_value *value, struct cli_text *out);
 /* Appends a name, such as a column name, with control characters escaped. */
 BASE_MUST int cli_format_name(struct base_slice name, const char *colour, struct cli_text *out);
-/* Appends `text` in `colour` (NULL for none) and adds its width to `out->width`. */
-BASE_MUST int cli_format_put(struct cli_text *out, const char *colour, struct base_slice text);
 /* Returns the number of terminal columns that UTF-8 text occupies. */
 size_t cli_format_width(struct base_slice text);
-/* Formats a floating-point number as cqlsh does with Python's '%.*g'. If no exponent is needed,
- * `digits` is the precision after the decimal point. `text` must hold at least 64 bytes. */
-void cli_format_float(double value, unsigned digits, char text[64]);
 
 #endif

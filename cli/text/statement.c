@@ -134,6 +134,14 @@ int cli_token_identifier(const struct cli_token *token, struct base_buf *out)
     return BASE_OK;
 }
 
+const char *cli_token_copy_name(const struct cli_token *token, struct base_arena *arena)
+{
+    struct base_buf text;
+    const bool is_name = token->kind == CLI_TOKEN_WORD || token->kind == CLI_TOKEN_QUOTED_NAME;
+    base_buf_init_in_arena(&text, arena, 65536);
+    return is_name && cli_token_identifier(token, &text) == BASE_OK ? (char *)text.data : NULL;
+}
+
 bool cli_statement_is_shell_command(struct base_slice word)
 {
     static const char *const words[] = {"capture",  "clear",   "cls",    "consistency", "desc",

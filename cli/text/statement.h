@@ -29,6 +29,8 @@ bool cli_token_is(const struct cli_token *token, const char *word);
 BASE_MUST int cli_token_unquote(const struct cli_token *token, struct base_buf *out);
 /* Appends the token like cli_token_unquote(), but converts an unquoted word to lower case. */
 BASE_MUST int cli_token_identifier(const struct cli_token *token, struct base_buf *out);
+/* Returns that text in `arena`, or NULL if the token is not an identifier or is too long. */
+const char *cli_token_copy_name(const struct cli_token *token, struct base_arena *arena);
 
 enum cli_statement_step { CLI_STATEMENT_READY, CLI_STATEMENT_INCOMPLETE, CLI_STATEMENT_NONE };
 /* Finds the first statement in `rest`. Returns

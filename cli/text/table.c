@@ -5,16 +5,14 @@
 #include "cli/text/format.h"
 #include "cli/text/table.h"
 
-enum { TABLE_SIZE_MAX = 1 << 30 };
+enum { TABLE_SIZE_MAX = 1 << 30, LIST_WIDTH = 80 };
 
-int cli_table_init(struct cli_table *table, size_t column_count)
+void cli_table_init(struct cli_table *table, size_t column_count, bool colours)
 {
     BASE_ASSERT(column_count > 0);
-    memset(table, 0, sizeof *table);
+    *table = (struct cli_table){.column_count = column_count, .colours = colours};
     base_arena_init(&table->arena);
     base_buf_init(&table->scratch, TABLE_SIZE_MAX);
-    table->column_count = column_count;
-    return BASE_OK;
 }
 
 void cli_table_fini(struct cli_table *table)
@@ -24,33 +22,34 @@ void cli_table_fini(struct cli_table *table)
     free(table->cells);
 }
 
-int cli_table_add(struct cli_table *table, struct base_slice text, size_t width)
+/* Moves the scratch buffer's text, which may contain colour codes, to a new cell. `width` is its
+ * display width. */
+static int add_cell(struct cli_table *table, size_t width)
 {
     BASE_TRY(base_array_reserve((void **)&table->cells, &table->cell_cap, table->cell_count + 1,
                                 sizeof *table->cells));
     struct cli_cell *cell = &table->cells[table->cell_count];
-    int rc = base_arena_copy(&table->arena, text, &cell->text);
+    int rc = base_arena_copy(&table->arena, base_buf_view(&table->scratch), &cell->text);
+    base_buf_reset(&table->scratch);
     cell->width = width;
     table->cell_count += rc == BASE_OK;
     return rc;
 }
 
-int cli_table_add_value(struct cli_table *table, const struct cli_format *format,
-                        const struct model_type *type, const struct cql_value *value, bool colours)
+void cli_table_add_value(struct cli_table *table, const struct cli_format *format,
+                         const struct model_type *type, const struct cql_value *value)
 {
-    struct cli_text text = {.out = &table->scratch, .colours = colours};
-    base_buf_reset(&table->scratch);
-    BASE_TRY(cli_format_value(format, type, value, &text));
-    return cli_table_add(table, base_buf_view(&table->scratch), text.width);
+    struct cli_text text = {.out = &table->scratch, .colours = table->colours};
+    if (table->rc == BASE_OK &&
+        (table->rc = cli_format_value(format, type, value, &text)) == BASE_OK)
+        table->rc = add_cell(table, text.width);
 }
 
-int cli_table_add_name(struct cli_table *table, struct base_slice name, const char *colour,
-                       bool colours)
+void cli_table_add_name(struct cli_table *table, struct base_slice name, const char *colour)
 {
-    struct cli_text text = {.out = &table->scratch, .colours = colours};
-    base_buf_reset(&table->scratch);
-    BASE_TRY(cli_format_name(name, colour, &text));
-    return cli_table_add(table, base_buf_view(&table->scratch), text.width);
+    struct cli_text text = {.out = &table->scratch, .colours = table->colours};
+    if (table->rc == BASE_OK && (table->rc = cli_format_name(name, colour, &text)) == BASE_OK)
+        table->rc = add_cell(table, text.width);
 }
 
 static void put_repeated(FILE *out, char c, size_t count)
@@ -82,6 +81,7 @@ static void print_header(const struct cli_table *table, const size_t *widths, FI
 
 void cli_table_print(const struct cli_table *table, FILE *out, bool with_header, bool blank_line)
 {
+    BASE_ASSERT(table->rc == BASE_OK);
     size_t rows = table->cell_count / table->column_count;
     size_t *widths = calloc(table->column_count, sizeof *widths);
     if (!widths)
@@ -145,22 +145,22 @@ static size_t width_of_column(const struct base_slice *names, size_t count, size
     return widest;
 }
 
-static bool columns_fit(const struct base_slice *names, size_t count, size_t rows, size_t width)
+static bool columns_fit(const struct base_slice *names, size_t count, size_t rows)
 {
     size_t total = 0, columns = (count + rows - 1) / rows;
     for (size_t c = 0; c < columns; c++)
         total += width_of_column(names, count, rows, c) + (c ? 2 : 0);
-    return total <= width;
+    return total <= LIST_WIDTH;
 }
 
-void cli_columnize(FILE *out, const struct base_slice *names, size_t count, size_t width)
+void cli_columnize(FILE *out, const struct base_slice *names, size_t count)
 {
     size_t rows = 1;
     if (count == 0) {
         fputs("<empty>\n", out);
         return;
     }
-    while (rows < count && !columns_fit(names, count, rows, width))
+    while (rows < count && !columns_fit(names, count, rows))
         rows++;
     for (size_t row = 0; row < rows; row++) {
         for (size_t i = row, column = 0; i < count; i += rows, column++) {

@@ -118,7 +118,7 @@ TEST(values_look_as_in_cqlsh_and_come_back_from_csv)
         {"vector<float, 3>", "[1.5, 2.25, -3]", NULL, NULL},
         {"set<int>", "{}", NULL, NULL},
     };
-    const struct cli_csv_formats forms = {
+    const struct cli_format forms = {
         .decimal_separator = '.', .true_text = "True", .false_text = "False", .null = ""};
     struct base_err err = {0};
     for (size_t i = 0; i < BASE_COUNT(cases); i++) {
@@ -169,7 +169,7 @@ TEST(fields_that_are_no_value_are_refused)
         {"ascii", "\xC3\xA9"},
         {"set<int>", "[1}"},
     };
-    const struct cli_csv_formats forms = {
+    const struct cli_format forms = {
         .decimal_separator = '.', .true_text = "True", .false_text = "False", .null = ""};
     struct base_err err = {0};
     for (size_t i = 0; i < BASE_COUNT(cases); i++) {
@@ -184,12 +184,12 @@ TEST(fields_that_are_no_value_are_refused)
 
 TEST(separators_and_styles_are_read_and_written)
 {
-    const struct cli_csv_formats forms = {.decimal_separator = ',',
-                                          .thousands_separator = ".",
-                                          .true_text = "ja",
-                                          .false_text = "nein",
-                                          .null = "",
-                                          .date_time_format = "%d.%m.%Y %H:%M"};
+    const struct cli_format forms = {.decimal_separator = ',',
+                                     .thousands = ".",
+                                     .true_text = "ja",
+                                     .false_text = "nein",
+                                     .null = "",
+                                     .date_time_format = "%d.%m.%Y %H:%M"};
     struct cli_format format = cli_format_copy;
     struct base_err err = {0};
     format.decimal_separator = ',';
