@@ -17,9 +17,7 @@ ringlet_SOURCES = \
 	cli/cluster/cluster.c \
 	cli/cluster/cluster_private.h \
 	cli/cluster/files.c \
-	cli/cluster/run.c \
 	cli/cluster/process.c \
-	cli/cluster/show.c \
 	cli/command_table.h \
 	cli/commands.c \
 	cli/core/command.h \

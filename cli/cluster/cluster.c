@@ -64,8 +64,7 @@ static int check_names(const struct job *job)
 }
 
 /* Prints a progress message on stdout unless --json was given. */
-static void print_progress(const struct job *job, const char *fmt, ...) BASE_PRINTF(2, 3);
-static void print_progress(const struct job *job, const char *fmt, ...)
+static BASE_PRINTF(2, 3) void print_progress(const struct job *job, const char *fmt, ...)
 {
     va_list ap;
     va_start(ap, fmt);
@@ -121,10 +120,9 @@ static int plan_dcs(struct cli_cluster *cluster, const char *dcs, struct base_er
     }
 }
 
-/* Fills in job->cluster from the options of create. Touches no files. */
-static int plan_cluster(const struct job *job)
+/* Fills in `cluster` from the options of create. Touches no files. */
+static int plan_cluster(const struct job *job, struct cli_cluster *cluster)
 {
-    struct cli_cluster *cluster = job->cluster;
     const char *base = strrchr(cluster->dir, '/');
     if (job->dcs) {
         BASE_TRY(plan_dcs(cluster, job->dcs, job->err));
@@ -156,7 +154,7 @@ static enum cli_node_state get_stable_state(const struct job *job,
     for (unsigned waited_ms = 0; state == CLI_NODE_RUNNING && waited_ms < EXIT_TIMEOUT_MS &&
                                  cli_cluster_is_stopping(job->cluster, node);
          waited_ms += EXIT_POLL_MS) {
-        cli_sleep_ms(EXIT_POLL_MS);
+        usleep(EXIT_POLL_MS * 1000);
         state = cli_cluster_get_node_state(job->cluster, node, pid);
     }
     return state;
@@ -176,8 +174,7 @@ static int start_nodes(const struct job *job)
     for (size_t i = 0; i < cluster->node_count; i++)
         if (is_selected(job, &cluster->nodes[i]))
             BASE_TRY(cli_cluster_make_node(cluster, &cluster->nodes[i], job->err));
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < cluster->node_count; i++) {
+    for (size_t i = 0; i < cluster->node_count; i++) {
         struct cli_cluster_node *node = &cluster->nodes[i];
         if (!is_selected(job, node))
             continue;
@@ -190,31 +187,24 @@ static int start_nodes(const struct job *job)
                            node->name, node->name);
             break;
         case CLI_NODE_FOREIGN:
-            rc = base_err_set(
+            return base_err_set(
                 job->err, BASE_E_BUSY,
                 "the data directory of %s is in use by process %ld, which is not a ringlet node",
                 node->name, (long)pid);
-            break;
         case CLI_NODE_STOPPED:
-            rc = cli_cluster_spawn(cluster, node, job->err);
+            BASE_TRY(cli_cluster_spawn(cluster, node, job->err));
             started++;
             break;
         }
     }
-    if (rc == BASE_OK)
-        rc = cli_cluster_wait_ready(cluster, job->err);
-    if (rc == BASE_OK && started == 0)
+    BASE_TRY(cli_cluster_wait_ready(cluster, job->err));
+    if (started == 0)
         print_progress(job, "%s already running\n", chosen == 1 ? "the node is" : "all nodes are");
-    else if (rc == BASE_OK)
+    else
         print_progress(job, "%zu node%s started in %.2f s, data in %s\n", started,
                        started == 1 ? "" : "s", (double)(node_wall_us() - begin_us) / 1e6,
                        cluster->dir);
-    return rc;
-}
-
-static int run_start(const struct job *job)
-{
-    return start_nodes(job);
+    return BASE_OK;
 }
 
 /* Prints suggested next steps, including a CREATE KEYSPACE statement that uses --rf. */
@@ -287,65 +277,51 @@ static int check_matches_existing(const struct job *job, const struct cli_cluste
 
 /* Builds the plan and checks that its options agree. For a new cluster, also chooses or checks the
  * ports. Requires the lock. */
-static int build_and_check_plan(const struct job *planned)
+static int build_and_check_plan(const struct job *job, struct cli_cluster *cluster)
 {
-    struct cli_cluster *cluster = planned->cluster;
-    BASE_TRY(plan_cluster(planned));
-    if (planned->any_port && !cli_cluster_exists(cluster))
-        return cli_cluster_choose_port(cluster, planned->err);
+    BASE_TRY(plan_cluster(job, cluster));
+    if (job->any_port && !cli_cluster_exists(cluster))
+        return cli_cluster_choose_port(cluster, job->err);
     for (size_t i = 0; !cli_cluster_exists(cluster) && i < cluster->node_count; i++)
-        BASE_TRY(cli_cluster_check_port(cluster, &cluster->nodes[i], planned->err));
+        BASE_TRY(cli_cluster_check_port(cluster, &cluster->nodes[i], job->err));
     return BASE_OK;
+}
+
+/* Locks the directory, and saves the plan or checks that the existing cluster matches it. */
+static int save_or_check_plan(const struct job *job)
+{
+    struct cli_cluster *cluster = job->cluster;
+    BASE_TRY(cli_cluster_make_dir(cluster, job->err));
+    BASE_TRY(cli_cluster_lock(cluster, job->err));
+    if (cluster->is_temporary && cli_cluster_exists(cluster))
+        return base_err_set(job->err, BASE_E_EXISTS,
+                            "%s already contains a cluster, which \"run\" would delete on exit; "
+                            "specify a new --dir, or omit the option",
+                            cluster->dir);
+    BASE_ASSERT(cluster->node_count == 0); /* `run` deletes the nodes that it finds here */
+    struct cli_cluster wanted = *cluster;
+    int rc = build_and_check_plan(job, &wanted);
+    if (rc != BASE_OK && !cli_cluster_exists(cluster)) { /* leave nothing behind */
+        char leftover[256];
+        struct base_err ignored = {0};
+        if (cli_cluster_remove(cluster, leftover, &ignored) != BASE_OK)
+            fprintf(stderr, "ringlet: %s\n", ignored.text);
+    }
+    BASE_TRY(rc);
+    if ((rc = cli_cluster_load(cluster, job->err)) != BASE_E_NOTFOUND)
+        return rc == BASE_OK ? check_matches_existing(job, &wanted) : rc;
+    base_err_clear(job->err);
+    *cluster = wanted;
+    return cli_cluster_save(cluster, job->err);
 }
 
 /* Creates the cluster, or checks that an existing one matches the options, and starts its nodes. */
 static int run_create(const struct job *job)
 {
-    struct cli_cluster *cluster = job->cluster;
-    struct cli_cluster *wanted = calloc(1, sizeof *wanted);
-    if (!wanted)
-        return base_err_no_memory(job->err, NULL);
-    struct job planned = *job;
-    cli_cluster_init(wanted, job->dir);
-    planned.cluster = wanted;
-    int rc = cli_cluster_make_dir(wanted, job->err);
-    snprintf(cluster->dir, sizeof cluster->dir, "%s", wanted->dir);
-    if (rc == BASE_OK)
-        rc = cli_cluster_lock(cluster, job->err);
-    if (rc == BASE_OK && cluster->is_temporary && cli_cluster_exists(cluster))
-        rc = base_err_set(job->err, BASE_E_EXISTS,
-                          "%s already contains a cluster, which \"run\" would delete on exit; "
-                          "specify a new --dir, or omit the option",
-                          cluster->dir);
-    if (rc == BASE_OK) {
-        rc = build_and_check_plan(&planned);
-        if (rc != BASE_OK && !cli_cluster_exists(cluster)) { /* leave nothing behind */
-            char leftover[256];
-            struct base_err ignored = {0};
-            if (cli_cluster_remove(cluster, leftover, &ignored) != BASE_OK)
-                fprintf(stderr, "ringlet: %s\n", ignored.text);
-        }
-    }
-    if (rc == BASE_OK) {
-        rc = cli_cluster_load(cluster, job->err);
-        if (rc == BASE_OK) {
-            rc = check_matches_existing(job, wanted);
-        } else if (rc == BASE_E_NOTFOUND) {
-            base_err_clear(job->err);
-            wanted->lock_fd = cluster->lock_fd;
-            wanted->is_temporary = cluster->is_temporary;
-            wanted->stdin_is_pipe = cluster->stdin_is_pipe;
-            wanted->signal_fd = cluster->signal_fd;
-            *cluster = *wanted;
-            rc = cli_cluster_save(cluster, job->err);
-        }
-    }
-    if (rc == BASE_OK)
-        rc = start_nodes(job);
-    if (rc == BASE_OK)
-        print_next_steps(job);
-    free(wanted);
-    return rc;
+    BASE_TRY(save_or_check_plan(job));
+    BASE_TRY(start_nodes(job));
+    print_next_steps(job);
+    return BASE_OK;
 }
 
 /* Stopping. */
@@ -356,19 +332,17 @@ static int stop_nodes(const struct job *job, int first)
 {
     struct cli_cluster *cluster = job->cluster;
     bool was_signalled[CLI_CLUSTER_NODES_MAX] = {false};
-    pid_t pid;
     for (size_t i = 0; i < cluster->node_count; i++) {
         const struct cli_cluster_node *node = &cluster->nodes[i];
         if (!is_selected(job, node) ||
-            cli_cluster_get_node_state(cluster, node, &pid) == CLI_NODE_STOPPED)
+            cli_cluster_get_node_state(cluster, node, NULL) == CLI_NODE_STOPPED)
             continue;
         was_signalled[i] = true;
         BASE_TRY(cli_cluster_signal(cluster, node, first, job->err));
         if (first != SIGKILL) /* a paused node must resume to handle the signal */
             BASE_TRY(cli_cluster_signal(cluster, node, SIGCONT, job->err));
     }
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < cluster->node_count; i++) {
+    for (size_t i = 0; i < cluster->node_count; i++) {
         const struct cli_cluster_node *node = &cluster->nodes[i];
         if (!was_signalled[i])
             continue;
@@ -376,23 +350,21 @@ static int stop_nodes(const struct job *job, int first)
                                             first == SIGKILL ? KILL_TIMEOUT_MS : STOP_TIMEOUT_MS);
         bool forced = !ended && first != SIGKILL;
         if (forced) {
-            rc = cli_cluster_signal(cluster, node, SIGKILL, job->err);
-            ended = rc == BASE_OK &&
-                    cli_cluster_wait_state(cluster, node, CLI_NODE_STOPPED, KILL_TIMEOUT_MS);
+            BASE_TRY(cli_cluster_signal(cluster, node, SIGKILL, job->err));
+            ended = cli_cluster_wait_state(cluster, node, CLI_NODE_STOPPED, KILL_TIMEOUT_MS);
         }
+        if (!ended)
+            return base_err_set(job->err, BASE_E_TIMEOUT, "timed out waiting for %s to exit",
+                                node->name);
         /* a killed node cannot remove the authentication token that it published */
-        if (ended && (forced || first == SIGKILL))
+        if (forced || first == SIGKILL)
             net_token_unregister_path(node->address, cluster->port);
-        if (rc == BASE_OK && !ended)
-            rc = base_err_set(job->err, BASE_E_TIMEOUT, "timed out waiting for %s to exit",
-                              node->name);
-        else if (rc == BASE_OK)
-            print_progress(job, "%s %s\n", node->name,
-                           forced             ? "did not exit within 30 s and was killed"
-                           : first == SIGKILL ? "killed"
-                                              : "stopped");
+        print_progress(job, "%s %s\n", node->name,
+                       forced             ? "did not exit within 30 s and was killed"
+                       : first == SIGKILL ? "killed"
+                                          : "stopped");
     }
-    return rc;
+    return BASE_OK;
 }
 
 static int run_stop(const struct job *job)
@@ -408,18 +380,16 @@ static int run_kill(const struct job *job)
 static int run_destroy(const struct job *job)
 {
     char leftover[256];
-    struct job all = *job;
-    all.name_count = 0;
-    int rc = stop_nodes(&all, SIGKILL); /* the data will be deleted, so do not flush it */
-    if (rc == BASE_OK)
-        rc = cli_cluster_remove(job->cluster, leftover, job->err);
-    if (rc == BASE_OK && leftover[0])
+    BASE_ASSERT(job->name_count == 0);
+    BASE_TRY(stop_nodes(job, SIGKILL)); /* the data will be deleted, so do not flush it */
+    BASE_TRY(cli_cluster_remove(job->cluster, leftover, job->err));
+    if (leftover[0])
         print_progress(job, "removed the cluster; kept %s because it contains %s\n",
                        job->cluster->dir, leftover);
-    else if (rc == BASE_OK)
+    else
         print_progress(job, "removed %s\n", job->cluster->dir);
-    job->cluster->node_count = rc == BASE_OK ? 0 : job->cluster->node_count;
-    return rc;
+    job->cluster->node_count = 0;
+    return BASE_OK;
 }
 
 /* Pausing. */
@@ -427,13 +397,12 @@ static int run_destroy(const struct job *job)
 static int set_paused(const struct job *job, bool paused)
 {
     struct cli_cluster *cluster = job->cluster;
-    pid_t pid;
     for (size_t i = 0; i < cluster->node_count; i++) {
         const struct cli_cluster_node *node = &cluster->nodes[i];
         enum cli_node_state wanted = paused ? CLI_NODE_PAUSED : CLI_NODE_RUNNING;
         if (!is_selected(job, node))
             continue;
-        if (cli_cluster_get_node_state(cluster, node, &pid) == CLI_NODE_STOPPED)
+        if (cli_cluster_get_node_state(cluster, node, NULL) == CLI_NODE_STOPPED)
             return base_err_set(job->err, BASE_E_INVALID,
                                 "%s is not running; to start it, run: ringlet cluster start %s",
                                 node->name, node->name);
@@ -464,10 +433,6 @@ static int run_add(const struct job *job)
     struct cli_cluster *cluster = job->cluster;
     unsigned number = 0, rack = 1;
     const char *dc = job->dcs ? job->dcs : cluster->nodes[0].dc;
-    if (job->name_count)
-        return base_err_set(
-            job->err, BASE_E_INVALID,
-            "ringlet cluster add does not accept a node name; the name is assigned automatically");
     if (!is_valid_dc_name(dc, strlen(dc)))
         return base_err_set(job->err, BASE_E_INVALID,
                             "add --dc requires the name of one data centre, not \"%s\"", dc);
@@ -533,19 +498,18 @@ static int remove_from_ring(const struct job *job, const struct cli_cluster_node
         if (ring_status[0] == 'D' || waited_ms > DOWN_TIMEOUT_MS)
             return cli_cluster_run_nodetool(cluster, reporter, "removenode", node->address,
                                             job->err);
-        cli_sleep_ms(POLL_MS);
+        usleep(POLL_MS * 1000);
     }
 }
 
 static int run_remove(const struct job *job)
 {
     struct cli_cluster *cluster = job->cluster;
-    pid_t pid;
     for (size_t i = cluster->node_count; i-- > 0;) {
         struct cli_cluster_node *node = &cluster->nodes[i];
         if (!is_selected(job, node))
             continue;
-        enum cli_node_state state = cli_cluster_get_node_state(cluster, node, &pid);
+        enum cli_node_state state = cli_cluster_get_node_state(cluster, node, NULL);
         if (state == CLI_NODE_PAUSED || state == CLI_NODE_FOREIGN)
             return base_err_set(job->err, BASE_E_BUSY, "%s is %s", node->name,
                                 cli_node_state_name(state));
@@ -563,11 +527,11 @@ static int run_status(const struct job *job)
 {
     const struct cli_cluster *cluster = job->cluster;
     struct cli_cluster_status_report report;
-    cli_cluster_status_report(cluster, &report);
     if (job->json) {
-        cli_cluster_show_json(cluster, &report);
+        cli_cluster_show_json(cluster);
         return BASE_OK;
     }
+    cli_cluster_status_report(cluster, &report);
     printf("Cluster: %s, port %u, in %s\n", cluster->name, cluster->port, cluster->dir);
     printf("%-8s %-12s %8s  %-8s %-6s %-14s %s\n", "Node", "Address", "Process", "State", "Status",
            "Data centre", "Rack");
@@ -590,14 +554,6 @@ static int run_status(const struct job *job)
     return BASE_OK;
 }
 
-/* Fetches the current status of the nodes and prints the cluster as JSON. */
-static void print_status_json(const struct cli_cluster *cluster)
-{
-    struct cli_cluster_status_report report;
-    cli_cluster_status_report(cluster, &report);
-    cli_cluster_show_json(cluster, &report);
-}
-
 /* Implements `run`: creates the cluster, waits until the command should exit, and destroys it. */
 static int run_temporary_cluster(const struct job *job)
 {
@@ -608,23 +564,21 @@ static int run_temporary_cluster(const struct job *job)
     if (rc == BASE_OK) {
         signal(SIGCHLD, SIG_IGN); /* a node that is killed must not become a zombie */
         if (job->json)
-            print_status_json(cluster);
+            cli_cluster_show_json(cluster);
         fflush(stdout);
         cli_cluster_unlock(cluster); /* allow kill, start, add and the rest on this cluster */
         while (!cli_cluster_wait_for_shutdown(cluster, POLL_MS) && cli_cluster_exists(cluster))
             ;
-        struct base_err load_err = {0};
         if (!cli_cluster_exists(cluster)) /* destroyed by another command */
             return BASE_OK;
         rc = cli_cluster_lock(cluster, job->err);
-        if (rc != BASE_OK || cli_cluster_load(cluster, &load_err) != BASE_OK)
+        if (rc != BASE_OK || cli_cluster_load(cluster, NULL) != BASE_OK)
             return rc;
     }
     if (cluster->node_count == 0) /* nothing was created */
         return rc;
-    struct base_err err = {0};
     struct job ending = *job;
-    ending.err = rc == BASE_OK ? job->err : &err; /* report only the first error */
+    ending.err = rc == BASE_OK ? job->err : NULL; /* report only the first error */
     int ended = run_destroy(&ending);
     return rc == BASE_OK ? ended : rc;
 }
@@ -647,7 +601,7 @@ static const struct {
 } subcommands[] = {
     {"create", NO_NODE, true, true, run_create, STARTING},
     {"run", NO_NODE, true, false, run_temporary_cluster, NULL, NULL},
-    {"start", NODES_OPTIONAL, false, true, run_start, STARTING},
+    {"start", NODES_OPTIONAL, false, true, start_nodes, STARTING},
     {"stop", NODES_OPTIONAL, false, true, run_stop, "the nodes to exit",
      "signalled nodes continue to stop; " REPEATABLE},
     {"status", NO_NODE, false, false, run_status, "the nodes to respond", "nothing was changed"},
@@ -677,11 +631,11 @@ static int parse_setting(struct job *job, const char *text)
                              managed_options[i]);
     struct base_buf all;
     base_buf_init(&all, sizeof job->settings - 1);
-    int rc = base_buf_printf(&all, "%s%.*s: ", job->settings, (int)len, text);
-    if (rc == BASE_OK) /* a JSON string is a YAML string */
-        rc = base_json_put_string(&all, base_slice_str(equals + 1));
-    if (rc == BASE_OK)
-        rc = base_buf_put_u8(&all, '\n');
+    base_buf_addf(&all, "%s%.*s: ", job->settings, (int)len, text);
+    /* a JSON string is a YAML string */
+    base_buf_record(&all, base_json_put_string(&all, base_slice_str(equals + 1)));
+    base_buf_add_u8(&all, '\n');
+    const int rc = base_buf_end(&all);
     snprintf(job->settings, sizeof job->settings, "%.*s", BASE_SLICE_ARG(base_buf_view(&all)));
     base_buf_fini(&all);
     return rc == BASE_OK
@@ -700,7 +654,6 @@ static int parse_arguments(struct job *job, int argc, char **argv)
     };
     int option, rc = CLI_OK;
     optind = 0; /* reset getopt, which main() has already used */
-    opterr = 0;
     while (rc == CLI_OK && (option = getopt_long(argc, argv, "n:", long_options, NULL)) != -1) {
         switch (option) {
         case 'd':
@@ -749,7 +702,7 @@ static int run_subcommand(struct job *job, size_t which)
     }
     BASE_TRY(subcommands[which].run(job));
     if (job->json && subcommands[which].modifies_cluster)
-        print_status_json(job->cluster);
+        cli_cluster_show_json(job->cluster);
     return BASE_OK;
 }
 
@@ -773,9 +726,7 @@ int cli_cluster(const struct cli_options *options, const struct cli_command *com
         which++;
     if (which == BASE_COUNT(subcommands))
         return cli_usage(command, "unknown command \"cluster %s\"", argv[0]);
-    int rc = parse_arguments(&job, argc, argv);
-    if (rc != CLI_OK)
-        return rc;
+    BASE_TRY(parse_arguments(&job, argc, argv));
     if (subcommands[which].names == NO_NODE && job.name_count)
         return cli_usage(command, "cluster %s does not accept a NODE argument", argv[0]);
     if (subcommands[which].names == NODES_REQUIRED && !job.name_count)
@@ -786,25 +737,20 @@ int cli_cluster(const struct cli_options *options, const struct cli_command *com
                          "-n, --rf, --any-port and --set are only valid with create and run");
     if (!subcommands[which].creates_cluster && subcommands[which].run != run_add && job.dcs)
         return cli_usage(command, "--dc is only valid with create, run and add");
-    job.cluster = malloc(sizeof *job.cluster);
-    if (!job.cluster) {
-        base_err_no_memory(&err, NULL);
+    char dir[CLI_CLUSTER_PATH_MAX] = "ringlet-cluster";
+    if (!job.dir && subcommands[which].run == run_temporary_cluster &&
+        make_temporary_dir(dir, &err) != BASE_OK)
         return cli_fail(&err);
-    }
-    char temporary[CLI_CLUSTER_PATH_MAX] = "";
-    if (!job.dir && subcommands[which].run == run_temporary_cluster)
-        rc = make_temporary_dir(temporary, &err);
-    job.dir = !job.dir ? (temporary[0] ? temporary : "ringlet-cluster") : job.dir;
-    cli_cluster_init(job.cluster, job.dir);
-    job.cluster->ready_timeout_s = options->timeout_s;
+    struct cli_cluster cluster = {
+        .ready_timeout_s = options->timeout_s, .lock_fd = -1, .port_fd = -1, .signal_fd = -1};
+    snprintf(cluster.dir, sizeof cluster.dir, "%s", job.dir ? job.dir : dir);
+    job.cluster = &cluster;
     if (subcommands[which].waits_for)
         cli_wait_begin(options, subcommands[which].waits_for, subcommands[which].outcome);
-    if (rc == BASE_OK)
-        rc = run_subcommand(&job, which);
+    const int rc = run_subcommand(&job, which);
     if (subcommands[which].waits_for)
         cli_wait_end();
     cli_cluster_unlock(job.cluster);
-    free(job.cluster);
     if (rc == BASE_E_SYNTAX && job.dcs) /* --dc is parsed when the cluster is planned */
         return cli_usage(command, "%s", err.text);
     return rc == BASE_OK ? CLI_OK : cli_fail(&err);

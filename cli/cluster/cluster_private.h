@@ -44,7 +44,7 @@ struct cli_cluster {
     unsigned ready_timeout_s; /* the limit of cli_cluster_wait_ready(); 0 selects 120 s */
     int lock_fd;              /* DIR/lock, or -1 if it is not held */
     int port_fd;              /* socket that reserves the port against other commands, or -1 */
-    /* State of `ringlet cluster run` (run.c). If `is_temporary` is set, the nodes exit with this
+    /* State of `ringlet cluster run` (process.c). If `is_temporary` is set, the nodes exit with this
      * process. `stdin_is_pipe` means that standard input is a pipe or socket, whose closing ends
      * the cluster. */
     bool is_temporary, stdin_is_pipe;
@@ -53,7 +53,6 @@ struct cli_cluster {
 
 /* Files (files.c). */
 
-void cli_cluster_init(struct cli_cluster *cluster, const char *dir);
 /* Reads DIR/cluster.json. Returns NOTFOUND if DIR holds no cluster, and INVALID or CORRUPT if the
  * file is malformed. */
 BASE_MUST int cli_cluster_load(struct cli_cluster *cluster, struct base_err *err);
@@ -79,9 +78,10 @@ BASE_MUST int cli_cluster_remove_node(struct cli_cluster *cluster, size_t index,
 BASE_MUST int cli_cluster_remove(struct cli_cluster *cluster, char leftover[256],
                                  struct base_err *err);
 /* Sets `path` to DIR/nodeN/NAME, or to "" if that is too long, which cli_cluster_make_dir() rules
- * out. */
-void cli_cluster_node_path(const struct cli_cluster *cluster, const struct cli_cluster_node *node,
-                           const char *name, char path[CLI_CLUSTER_PATH_MAX]);
+ * out. Returns `path`. */
+const char *cli_cluster_node_path(const struct cli_cluster *cluster,
+                                  const struct cli_cluster_node *node, const char *name,
+                                  char path[CLI_CLUSTER_PATH_MAX]);
 /* Returns true if the node has ever opened its data directory. */
 bool cli_cluster_has_data(const struct cli_cluster *cluster, const struct cli_cluster_node *node);
 
@@ -95,8 +95,8 @@ enum cli_node_state {
     CLI_NODE_FOREIGN,
 };
 const char *cli_node_state_name(enum cli_node_state state);
-/* Returns the node's state. Sets *pid to the process that holds its data directory, or 0 if none
- * does. */
+/* Returns the node's state. Unless `pid` is NULL, sets *pid to the process that holds its data
+ * directory, or 0 if none does. */
 enum cli_node_state cli_cluster_get_node_state(const struct cli_cluster *cluster,
                                                const struct cli_cluster_node *node, pid_t *pid);
 /* Starts `ringlet node` in the background and sets node->child. Does not wait for it to be
@@ -117,15 +117,8 @@ bool cli_cluster_wait_state(const struct cli_cluster *cluster, const struct cli_
 /* Prints the last lines that the node has logged since its start on stderr, prefixed with its
  * name. */
 void cli_cluster_show_log(const struct cli_cluster *cluster, const struct cli_cluster_node *node);
-void cli_sleep_ms(int ms);
 
-/* cli_cluster_show_json() (show.c) prints one line of JSON on stdout, with the cluster's ports and
- * its nodes as reported in `report`. */
-struct cli_cluster_status_report;
-void cli_cluster_show_json(const struct cli_cluster *cluster,
-                           const struct cli_cluster_status_report *report);
-
-/* Clusters that last only as long as the command (run.c). */
+/* Clusters that last only as long as the command (process.c). */
 
 /* Ties the cluster's lifetime to this process, so that nodes started afterwards die with it. From
  * then on, only cli_cluster_wait_for_shutdown() observes SIGINT, SIGTERM, SIGHUP and, if standard
@@ -137,8 +130,8 @@ bool cli_cluster_wait_for_shutdown(const struct cli_cluster *cluster, int ms);
 
 /* HTTP requests to the nodes, and port selection (status.c). */
 
-/* Runs a nodetool command on `node`. `argument` may be NULL. Returns INVALID if the node rejects
- * the command. */
+/* Runs a nodetool command on `node`. `argument` may be NULL. Returns INVALID or SYNTAX if the node
+ * rejects the command. */
 BASE_MUST int cli_cluster_run_nodetool(const struct cli_cluster *cluster,
                                        const struct cli_cluster_node *node, const char *command,
                                        const char *argument, struct base_err *err);
@@ -161,6 +154,8 @@ struct cli_cluster_status_report {
 };
 void cli_cluster_status_report(const struct cli_cluster *cluster,
                                struct cli_cluster_status_report *report);
+/* Fetches that report, and prints one line of JSON on stdout with the cluster's ports and nodes. */
+void cli_cluster_show_json(const struct cli_cluster *cluster);
 /* Returns true if the node is draining or does not respond, which may also mean that it is still
  * starting. */
 bool cli_cluster_is_stopping(const struct cli_cluster *cluster,

@@ -20,26 +20,22 @@
 
 enum { FILE_SIZE_MAX = 1 << 20, SEEDS_MAX = 3 };
 
-void cli_cluster_init(struct cli_cluster *cluster, const char *dir)
-{
-    *cluster = (struct cli_cluster){.lock_fd = -1, .port_fd = -1, .signal_fd = -1};
-    snprintf(cluster->dir, sizeof cluster->dir, "%s", dir);
-}
-
-/* Sets `path` to DIR/NAME. */
-static void make_cluster_path(const struct cli_cluster *cluster, const char *name,
-                              char path[CLI_CLUSTER_PATH_MAX])
+/* Sets `path` to DIR/NAME, and returns it. */
+static const char *make_cluster_path(const struct cli_cluster *cluster, const char *name,
+                                     char path[CLI_CLUSTER_PATH_MAX])
 {
     if (snprintf(path, CLI_CLUSTER_PATH_MAX, "%s/%s", cluster->dir, name) >= CLI_CLUSTER_PATH_MAX)
         path[0] = 0; /* the empty path names no file */
+    return path;
 }
 
-void cli_cluster_node_path(const struct cli_cluster *cluster, const struct cli_cluster_node *node,
-                           const char *name, char path[CLI_CLUSTER_PATH_MAX])
+const char *cli_cluster_node_path(const struct cli_cluster *cluster,
+                                  const struct cli_cluster_node *node, const char *name,
+                                  char path[CLI_CLUSTER_PATH_MAX])
 {
     char relative_path[64];
     snprintf(relative_path, sizeof relative_path, "%s%s%s", node->name, name[0] ? "/" : "", name);
-    make_cluster_path(cluster, relative_path, path);
+    return make_cluster_path(cluster, relative_path, path);
 }
 
 static bool exists(const char *path)
@@ -48,21 +44,24 @@ static bool exists(const char *path)
     return lstat(path, &st) == 0;
 }
 
-/* Replaces the file atomically by renaming a temporary file. */
-static int write_file(const char *path, const void *data, size_t len, mode_t mode,
-                      struct base_err *err)
+/* Ends the series of adds to `text`, and replaces the file atomically by renaming a temporary
+ * file. */
+static int write_file(const char *path, struct base_buf *text, struct base_err *err)
 {
     char temporary[CLI_CLUSTER_PATH_MAX];
+    int rc = base_buf_end(text);
+    if (rc != BASE_OK)
+        return base_err_set(err, rc, "write %s: %s", path, base_err_describe(rc));
     if (snprintf(temporary, sizeof temporary, "%s.new", path) >= (int)sizeof temporary)
         return base_err_set(err, BASE_E_LIMIT, "%s: the path is too long", path);
-    int fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, mode);
+    int fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
     if (fd < 0)
         return base_err_errno(err, "write", path);
-    bool ok = write(fd, data, len) == (ssize_t)len;
+    bool ok = write(fd, text->data, text->len) == (ssize_t)text->len;
     ok = close(fd) == 0 && ok;
     if (ok && rename(temporary, path) == 0)
         return BASE_OK;
-    int rc = base_err_errno(err, "write", path);
+    rc = base_err_errno(err, "write", path);
     unlink(temporary);
     return rc;
 }
@@ -93,14 +92,9 @@ int cli_cluster_save(const struct cli_cluster *cluster, struct base_err *err)
     }
     base_json_close_array(&json);
     base_json_close_object(&json);
-    int rc = base_json_finish(&json);
-    if (rc == BASE_OK)
-        rc = base_buf_put_u8(&text, '\n');
-    make_cluster_path(cluster, "cluster.json", path);
-    if (rc != BASE_OK)
-        base_err_set(err, rc, "write %s: %s", path, base_err_describe(rc));
-    else
-        rc = write_file(path, text.data, text.len, 0600, err);
+    base_buf_record(&text, base_json_finish(&json));
+    base_buf_add_u8(&text, '\n');
+    const int rc = write_file(make_cluster_path(cluster, "cluster.json", path), &text, err);
     base_buf_fini(&text);
     return rc;
 }
@@ -217,22 +211,23 @@ int cli_cluster_load(struct cli_cluster *cluster, struct base_err *err)
 bool cli_cluster_exists(const struct cli_cluster *cluster)
 {
     char path[CLI_CLUSTER_PATH_MAX];
-    make_cluster_path(cluster, "cluster.json", path);
-    return exists(path);
+    return exists(make_cluster_path(cluster, "cluster.json", path));
 }
 
-/* Returns true if the directory contains nothing except the lock file. */
-static bool is_dir_empty(const char *path)
+/* Returns true if the directory contains nothing except `ignored`. Sets `other` to the name of
+ * another entry, or to "". */
+static bool is_dir_empty(const char *path, const char *ignored, char other[256])
 {
     DIR *dir = opendir(path);
-    bool empty = dir != NULL;
-    const struct dirent *entry;
-    while (empty && (entry = readdir(dir)))
-        empty = strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0 ||
-                strcmp(entry->d_name, "lock") == 0;
-    if (dir)
-        closedir(dir);
-    return empty;
+    other[0] = 0;
+    if (!dir)
+        return false;
+    for (const struct dirent *entry; !other[0] && (entry = readdir(dir));)
+        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0 &&
+            strcmp(entry->d_name, ignored) != 0)
+            snprintf(other, 256, "%s", entry->d_name);
+    closedir(dir);
+    return !other[0];
 }
 
 int cli_cluster_make_dir(struct cli_cluster *cluster, struct base_err *err)
@@ -247,7 +242,7 @@ int cli_cluster_make_dir(struct cli_cluster *cluster, struct base_err *err)
     snprintf(cluster->dir, sizeof cluster->dir, "%s", real);
     if (cli_cluster_exists(cluster))
         return BASE_OK;
-    if (!is_dir_empty(cluster->dir))
+    if (!is_dir_empty(cluster->dir, "lock", (char[256]){0}))
         return base_err_set(err, BASE_E_EXISTS,
                             "%s is not empty and does not contain a cluster; specify a new or "
                             "empty directory with --dir",
@@ -313,12 +308,11 @@ static void put_seeds(const struct cli_cluster *cluster, const struct cli_cluste
 
 /* Writes the node's ringlet.yaml. */
 static int make_configuration(const struct cli_cluster *cluster,
-                              const struct cli_cluster_node *node, struct base_err *err)
+                              const struct cli_cluster_node *node, const char *path,
+                              struct base_err *err)
 {
-    char path[CLI_CLUSTER_PATH_MAX];
     struct base_buf text;
     base_buf_init(&text, FILE_SIZE_MAX);
-    cli_cluster_node_path(cluster, node, "ringlet.yaml", path);
     base_buf_addf(
         &text,
         "# %s, made by ringlet cluster. Options: docs/operations.md\ncluster_name: ", node->name);
@@ -338,11 +332,7 @@ static int make_configuration(const struct cli_cluster *cluster,
     if (!strstr(cluster->settings, "auto_snapshot:"))
         base_buf_addf(&text, "\nauto_snapshot: false");
     base_buf_addf(&text, "\n%s", cluster->settings);
-    int rc = base_buf_end(&text);
-    if (rc != BASE_OK)
-        base_err_set(err, rc, "write %s: %s", path, base_err_describe(rc));
-    else
-        rc = write_file(path, text.data, text.len, 0600, err);
+    const int rc = write_file(path, &text, err);
     base_buf_fini(&text);
     return rc;
 }
@@ -351,20 +341,15 @@ int cli_cluster_make_node(const struct cli_cluster *cluster, const struct cli_cl
                           struct base_err *err)
 {
     char path[CLI_CLUSTER_PATH_MAX];
-    make_cluster_path(cluster, "secret", path);
-    int rc = BASE_OK;
-    if (!exists(path)) {
+    if (!exists(make_cluster_path(cluster, "secret", path))) {
         uint8_t bytes[NET_TOKEN_BYTES];
         node_random(bytes, sizeof bytes);
-        rc = net_token_write(path, bytes, err);
+        BASE_TRY(net_token_write(path, bytes, err));
     }
-    cli_cluster_node_path(cluster, node, "", path);
-    if (rc == BASE_OK && mkdir(path, 0700) != 0 && errno != EEXIST)
-        rc = base_err_errno(err, "create", path);
+    if (mkdir(cli_cluster_node_path(cluster, node, "", path), 0700) != 0 && errno != EEXIST)
+        return base_err_errno(err, "create", path);
     cli_cluster_node_path(cluster, node, "ringlet.yaml", path);
-    if (rc == BASE_OK && !exists(path))
-        rc = make_configuration(cluster, node, err);
-    return rc;
+    return exists(path) ? BASE_OK : make_configuration(cluster, node, path, err);
 }
 
 bool cli_cluster_has_data(const struct cli_cluster *cluster, const struct cli_cluster_node *node)
@@ -399,8 +384,7 @@ int cli_cluster_remove_node(struct cli_cluster *cluster, size_t index, struct ba
 {
     BASE_ASSERT(index < cluster->node_count && cluster->lock_fd >= 0);
     char path[CLI_CLUSTER_PATH_MAX];
-    cli_cluster_node_path(cluster, &cluster->nodes[index], "", path);
-    remove_tree(AT_FDCWD, path);
+    remove_tree(AT_FDCWD, cli_cluster_node_path(cluster, &cluster->nodes[index], "", path));
     if (exists(path))
         return base_err_errno(err, "remove", path);
     memmove(&cluster->nodes[index], &cluster->nodes[index + 1],
@@ -416,26 +400,17 @@ int cli_cluster_remove(struct cli_cluster *cluster, char leftover[256], struct b
     BASE_ASSERT(cluster->lock_fd >= 0);
     leftover[0] = 0;
     for (size_t i = 0; i < cluster->node_count; i++) {
-        cli_cluster_node_path(cluster, &cluster->nodes[i], "", path);
-        remove_tree(AT_FDCWD, path);
+        remove_tree(AT_FDCWD, cli_cluster_node_path(cluster, &cluster->nodes[i], "", path));
         if (exists(path))
             return base_err_errno(err, "remove", path);
     }
-    for (size_t i = 0; i < BASE_COUNT(files); i++) {
-        make_cluster_path(cluster, files[i], path);
-        if (unlink(path) != 0 && errno != ENOENT)
+    for (size_t i = 0; i < BASE_COUNT(files); i++)
+        if (unlink(make_cluster_path(cluster, files[i], path)) != 0 && errno != ENOENT)
             return base_err_errno(err, "remove", path);
-    }
     if (rmdir(cluster->dir) == 0)
         return BASE_OK;
     int saved = errno;
-    DIR *dir = opendir(cluster->dir);
-    const struct dirent *entry;
-    while (dir && (entry = readdir(dir)) && !leftover[0])
-        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
-            snprintf(leftover, 256, "%s", entry->d_name);
-    if (dir)
-        closedir(dir);
+    (void)is_dir_empty(cluster->dir, "", leftover);
     errno = saved;
     return leftover[0] ? BASE_OK : base_err_errno(err, "remove", cluster->dir);
 }

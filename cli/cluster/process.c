@@ -9,15 +9,14 @@
 #include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <math.h>
 #include <poll.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/signalfd.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -28,24 +27,13 @@
 
 enum { LOG_LINES = 12, LOG_TAIL = 4096 };
 
-void cli_sleep_ms(int ms)
-{
-    poll(NULL, 0, ms);
-}
-
 const char *cli_node_state_name(enum cli_node_state state)
 {
-    switch (state) {
-    case CLI_NODE_STOPPED:
-        return "stopped";
-    case CLI_NODE_RUNNING:
-        return "running";
-    case CLI_NODE_PAUSED:
-        return "paused";
-    case CLI_NODE_FOREIGN:
-        return "in-use";
-    }
-    return "?";
+    static const char *const names[] = {[CLI_NODE_STOPPED] = "stopped",
+                                        [CLI_NODE_RUNNING] = "running",
+                                        [CLI_NODE_PAUSED] = "paused",
+                                        [CLI_NODE_FOREIGN] = "in-use"};
+    return names[state];
 }
 
 /* Identifying processes. */
@@ -99,12 +87,14 @@ static char read_process_state(pid_t pid)
 enum cli_node_state cli_cluster_get_node_state(const struct cli_cluster *cluster,
                                                const struct cli_cluster_node *node, pid_t *pid)
 {
-    *pid = find_lock_holder(cluster, node);
-    if (*pid == 0)
+    const pid_t holder = find_lock_holder(cluster, node);
+    if (pid)
+        *pid = holder;
+    if (holder == 0)
         return CLI_NODE_STOPPED;
-    if (!is_ringlet(*pid))
+    if (!is_ringlet(holder))
         return CLI_NODE_FOREIGN;
-    return read_process_state(*pid) == 'T' ? CLI_NODE_PAUSED : CLI_NODE_RUNNING;
+    return read_process_state(holder) == 'T' ? CLI_NODE_PAUSED : CLI_NODE_RUNNING;
 }
 
 /* Starting. */
@@ -227,19 +217,12 @@ int cli_cluster_signal(const struct cli_cluster *cluster, const struct cli_clust
                        int signal, struct base_err *err)
 {
     pid_t pid;
-    switch (cli_cluster_get_node_state(cluster, node, &pid)) {
-    case CLI_NODE_STOPPED:
-        return BASE_OK;
-    case CLI_NODE_FOREIGN:
+    if (cli_cluster_get_node_state(cluster, node, &pid) == CLI_NODE_FOREIGN)
         return base_err_set(err, BASE_E_BUSY,
                             "the data directory of %s is in use by process %ld, which is not a "
                             "ringlet node; stop that process manually",
                             node->name, (long)pid);
-    case CLI_NODE_RUNNING:
-    case CLI_NODE_PAUSED:
-        break;
-    }
-    if (kill(pid, signal) != 0 && errno != ESRCH)
+    if (pid > 0 && kill(pid, signal) != 0 && errno != ESRCH)
         return base_err_set(err, base_err_from_errno(errno), "signal %s (process %ld): %s",
                             node->name, (long)pid, strerror(errno));
     return BASE_OK;
@@ -248,12 +231,57 @@ int cli_cluster_signal(const struct cli_cluster *cluster, const struct cli_clust
 bool cli_cluster_wait_state(const struct cli_cluster *cluster, const struct cli_cluster_node *node,
                             enum cli_node_state wanted, unsigned timeout_ms)
 {
-    pid_t pid;
-    for (unsigned waited = 0; cli_cluster_get_node_state(cluster, node, &pid) != wanted;
+    for (unsigned waited = 0; cli_cluster_get_node_state(cluster, node, NULL) != wanted;
          waited += 5) {
         if (waited >= timeout_ms)
             return false;
-        cli_sleep_ms(5);
+        usleep(5000);
     }
     return true;
+}
+
+/* Lifetime of `ringlet cluster run`, whose cluster lasts only as long as the command.
+ *
+ * A test that is killed must leave no nodes behind. The parent process therefore holds a pipe to
+ * the command's standard input, which the kernel closes however the parent exits. If the command
+ * itself is killed, its nodes die with it. */
+
+int cli_cluster_bind_lifetime(struct cli_cluster *cluster, struct base_err *err)
+{
+    BASE_ASSERT(!cluster->is_temporary);
+    sigset_t shutdown_signals;
+    struct stat st;
+    sigemptyset(&shutdown_signals);
+    sigaddset(&shutdown_signals, SIGINT);
+    sigaddset(&shutdown_signals, SIGTERM);
+    sigaddset(&shutdown_signals, SIGHUP);
+    if (sigprocmask(SIG_BLOCK, &shutdown_signals, NULL) != 0 ||
+        (cluster->signal_fd = signalfd(-1, &shutdown_signals, SFD_CLOEXEC)) < 0)
+        return base_err_set(err, base_err_from_errno(errno), "wait for signals: %s",
+                            strerror(errno));
+    signal(SIGPIPE, SIG_IGN); /* cleanup must finish even if stdout has no reader */
+    /* A terminal, a file or /dev/null does not indicate whether the parent is alive. */
+    cluster->stdin_is_pipe =
+        fstat(STDIN_FILENO, &st) == 0 && (S_ISFIFO(st.st_mode) || S_ISSOCK(st.st_mode));
+    cluster->is_temporary = true;
+    return BASE_OK;
+}
+
+/* Discards pending input. Returns true at end of file or on a permanent error. */
+static bool is_closed(int fd)
+{
+    char ignored[256];
+    ssize_t n = read(fd, ignored, sizeof ignored);
+    return n == 0 || (n < 0 && errno != EINTR && errno != EAGAIN);
+}
+
+bool cli_cluster_wait_for_shutdown(const struct cli_cluster *cluster, int ms)
+{
+    struct pollfd watched[] = {
+        {.fd = cluster->signal_fd, .events = POLLIN},
+        {.fd = cluster->stdin_is_pipe ? STDIN_FILENO : -1, .events = POLLIN},
+    };
+    if (poll(watched, BASE_COUNT(watched), ms) <= 0)
+        return false;
+    return watched[0].revents || (watched[1].revents && is_closed(STDIN_FILENO));
 }

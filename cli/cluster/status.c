@@ -11,14 +11,14 @@
 
 #include "base/json.h"
 #include "cli/cluster/cluster_private.h"
-#include "net/net.h"
+#include "cli/core/http.h"
 #include "node/client.h"
 
 enum { RESPONSE_SIZE_MAX = 16 << 20, QUERY_TIMEOUT_MS = 2000, READY_TIMEOUT_S = 120 };
 enum { COMMAND_TIMEOUT_MS = INT32_MAX }; /* a command may have to stream data */
 
-/* Sends a GET request and stores the response body in `response_body`, which the caller has
- * initialized. */
+/* Sends a GET request and stores the response body in `response_body`, which the caller frees even
+ * after a failure. */
 static int http_get(const struct cli_cluster *cluster, const struct cli_cluster_node *node,
                     const char *path, struct base_buf *response_body, unsigned *status,
                     struct base_err *err)
@@ -28,8 +28,8 @@ static int http_get(const struct cli_cluster *cluster, const struct cli_cluster_
     struct net_http_call call = {.method = "GET",
                                  .url = url,
                                  .timeout_ms = QUERY_TIMEOUT_MS,
-                                 .body_size_max = RESPONSE_SIZE_MAX,
-                                 .response_body = *response_body};
+                                 .body_size_max = RESPONSE_SIZE_MAX};
+    base_buf_init(&call.response_body, RESPONSE_SIZE_MAX);
     int rc = net_http_fetch(&call, err);
     *response_body = call.response_body;
     *status = call.status;
@@ -48,15 +48,10 @@ int cli_cluster_run_nodetool(const struct cli_cluster *cluster, const struct cli
                                  .token = token,
                                  .timeout_ms = COMMAND_TIMEOUT_MS,
                                  .body_size_max = RESPONSE_SIZE_MAX};
-    struct base_buf text;
     base_buf_init(&call.response_body, RESPONSE_SIZE_MAX);
-    base_buf_init(&text, BASE_ERR_TEXT_SIZE);
     int rc = net_http_fetch(&call, err);
     if (rc == BASE_OK && call.status != 200)
-        rc = base_json_get_string(base_buf_view(&call.response_body), "error", &text) == BASE_OK
-                 ? base_err_set(err, BASE_E_INVALID, "%.*s", BASE_SLICE_ARG(base_buf_view(&text)))
-                 : base_err_set(err, BASE_E_INVALID, "%s: HTTP status %u", url, call.status);
-    base_buf_fini(&text);
+        rc = cli_explain_response(&call, err);
     base_buf_fini(&call.response_body);
     return rc;
 }
@@ -144,7 +139,6 @@ int cli_cluster_check_port(const struct cli_cluster *cluster, const struct cli_c
     if (errnum != EADDRINUSE)
         return base_err_set(err, base_err_from_errno(errnum), "%s cannot listen on %s:%u: %s",
                             node->name, node->address, cluster->port, strerror(errnum));
-    base_buf_init(&response_body, RESPONSE_SIZE_MAX);
     base_buf_init(&dir, CLI_CLUSTER_PATH_MAX);
     int rc = http_get(cluster, node, "/api/v1/info", &response_body, &status, NULL);
     struct base_slice pid = base_json_member(base_buf_view(&response_body), "process_id");
@@ -197,7 +191,6 @@ static bool fetch_status(const struct cli_cluster *cluster, const struct cli_clu
 {
     struct base_buf response_body;
     unsigned status = 0;
-    base_buf_init(&response_body, RESPONSE_SIZE_MAX);
     bool ok = http_get(cluster, node, "/api/v1/status", &response_body, &status, NULL) == BASE_OK &&
               status == 200 && parse_status(cluster, base_buf_view(&response_body), ring_status);
     base_buf_fini(&response_body);
@@ -207,10 +200,9 @@ static bool fetch_status(const struct cli_cluster *cluster, const struct cli_clu
 void cli_cluster_status_report(const struct cli_cluster *cluster,
                                struct cli_cluster_status_report *report)
 {
-    pid_t pid;
     *report = (struct cli_cluster_status_report){.reporter = ""};
     for (size_t i = 0; i < cluster->node_count && !report->reporter[0]; i++)
-        if (cli_cluster_get_node_state(cluster, &cluster->nodes[i], &pid) == CLI_NODE_RUNNING &&
+        if (cli_cluster_get_node_state(cluster, &cluster->nodes[i], NULL) == CLI_NODE_RUNNING &&
             fetch_status(cluster, &cluster->nodes[i], report->ring_status))
             snprintf(report->reporter, sizeof report->reporter, "%s", cluster->nodes[i].name);
 }
@@ -228,7 +220,6 @@ bool cli_cluster_is_stopping(const struct cli_cluster *cluster, const struct cli
 {
     struct base_buf response_body;
     unsigned status = 0;
-    base_buf_init(&response_body, RESPONSE_SIZE_MAX);
     int rc = http_get(cluster, node, "/readyz", &response_body, &status, NULL);
     bool is_stopping = rc != BASE_OK || has_state(&response_body, "\"drained\"");
     base_buf_fini(&response_body);
@@ -247,7 +238,6 @@ static bool is_ready(const struct cli_cluster *cluster, size_t at, const bool *i
     struct base_buf response_body;
     struct base_err err = {0};
     unsigned status = 0;
-    base_buf_init(&response_body, RESPONSE_SIZE_MAX);
     int rc = http_get(cluster, node, "/readyz", &response_body, &status, &err);
     /* The only running member of a larger cluster is isolated, and has nothing to wait for. If
      * others run, the check of their status below fails instead. */
@@ -295,8 +285,7 @@ static int check_children(struct cli_cluster *cluster, struct base_err *err)
             continue;
         /* The child may have lost the data directory to a process started by an interrupted create.
          * The node is running in that case. */
-        pid_t pid;
-        if (cli_cluster_get_node_state(cluster, &cluster->nodes[i], &pid) == CLI_NODE_RUNNING)
+        if (cli_cluster_get_node_state(cluster, &cluster->nodes[i], NULL) == CLI_NODE_RUNNING)
             continue;
         end_progress();
         cli_cluster_show_log(cluster, &cluster->nodes[i]);
@@ -317,7 +306,7 @@ static int poll_interval_ms(int64_t spent_us)
     return ms < 20 ? 20 : ms > 1000 ? 1000 : (int)ms;
 }
 
-int cli_cluster_wait_ready(struct cli_cluster *cluster, struct base_err *err)
+static int poll_until_ready(struct cli_cluster *cluster, struct base_err *err)
 {
     bool is_running[CLI_CLUSTER_NODES_MAX], ready[CLI_CLUSTER_NODES_MAX] = {false};
     char reason[512] = "";
@@ -328,10 +317,9 @@ int cli_cluster_wait_ready(struct cli_cluster *cluster, struct base_err *err)
         size_t wanted = 0, count = 0;
         BASE_TRY(check_children(cluster, err));
         for (size_t i = 0; i < cluster->node_count; i++) {
-            pid_t pid;
             is_running[i] =
                 cluster->nodes[i].child != 0 ||
-                cli_cluster_get_node_state(cluster, &cluster->nodes[i], &pid) == CLI_NODE_RUNNING;
+                cli_cluster_get_node_state(cluster, &cluster->nodes[i], NULL) == CLI_NODE_RUNNING;
             wanted += is_running[i];
         }
         for (size_t i = 0; i < cluster->node_count; i++) {
@@ -341,19 +329,59 @@ int cli_cluster_wait_ready(struct cli_cluster *cluster, struct base_err *err)
         }
         spent_us = node_wall_us() - begin_us;
         if (count == wanted)
-            break;
-        if (spent_us > timeout_s * INT64_C(1000000)) {
-            end_progress();
+            return BASE_OK;
+        if (spent_us > timeout_s * INT64_C(1000000))
             return base_err_set(err, BASE_E_TIMEOUT,
                                 "timed out after %u s with %zu of %zu nodes ready: %s", timeout_s,
                                 count, wanted, reason);
-        }
         show_progress(count, wanted, (unsigned)(spent_us / 1000000));
-        if (cli_cluster_wait_for_shutdown(cluster, poll_interval_ms(spent_us))) {
-            end_progress();
+        if (cli_cluster_wait_for_shutdown(cluster, poll_interval_ms(spent_us)))
             return base_err_set(err, BASE_E_STOPPED, "stopped before all nodes were ready");
-        }
     }
+}
+
+int cli_cluster_wait_ready(struct cli_cluster *cluster, struct base_err *err)
+{
+    const int rc = poll_until_ready(cluster, err);
     end_progress();
-    return BASE_OK;
+    return rc;
+}
+
+/* Output for scripts. */
+
+void cli_cluster_show_json(const struct cli_cluster *cluster)
+{
+    struct cli_cluster_status_report report;
+    struct base_json_writer json;
+    struct base_buf text;
+    cli_cluster_status_report(cluster, &report);
+    base_buf_init(&text, 1 << 20);
+    base_json_writer_init(&json, &text);
+    base_json_open_object(&json, NULL);
+    base_json_str(&json, "name", cluster->name);
+    base_json_str(&json, "directory", cluster->dir);
+    base_json_u64(&json, "port", cluster->port);
+    base_json_u64(&json, "native_transport_port", cli_cluster_cql_port(cluster));
+    base_json_open_array(&json, "nodes");
+    for (size_t i = 0; i < cluster->node_count; i++) {
+        const struct cli_cluster_node *node = &cluster->nodes[i];
+        char address[48];
+        pid_t pid;
+        enum cli_node_state state = cli_cluster_get_node_state(cluster, node, &pid);
+        snprintf(address, sizeof address, "%s:%u", node->address, cluster->port);
+        base_json_open_object(&json, NULL);
+        base_json_str(&json, "name", node->name);
+        base_json_str(&json, "address", address);
+        base_json_str(&json, "state", cli_node_state_name(state));
+        base_json_str(&json, "code", report.ring_status[i]);
+        base_json_str(&json, "dc", node->dc);
+        base_json_str(&json, "rack", node->rack);
+        base_json_i64(&json, "process_id", pid);
+        base_json_close_object(&json);
+    }
+    base_json_close_array(&json);
+    base_json_close_object(&json);
+    if (base_json_finish(&json) == BASE_OK)
+        printf("%.*s\n", BASE_SLICE_ARG(base_buf_view(&text)));
+    base_buf_fini(&text);
 }
