@@ -2,7 +2,7 @@
 #ifndef ADMIN_ADMIN_H
 #define ADMIN_ADMIN_H
 
-#include "backup/local/replication.h"
+#include "backup/backup.h"
 #include "node/client.h"
 
 /* Who may use a command or a route of the HTTP API. The node's token and the cluster secret satisfy

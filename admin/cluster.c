@@ -10,7 +10,7 @@
 
 #include "admin/admin.h"
 #include "admin/admin_private.h"
-#include "backup/local/replication.h"
+#include "backup/backup.h"
 #include "config.h"
 #include "lsm/lsm.h"
 #include "model/type/key.h"

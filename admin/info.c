@@ -5,7 +5,7 @@
 
 #include "admin/admin_private.h"
 #include "admin/render/render.h"
-#include "backup/local/checkpoint.h"
+#include "backup/backup.h"
 #include "config.h"
 #include "lsm/lsm.h"
 #include "node/client.h"

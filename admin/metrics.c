@@ -7,7 +7,7 @@
 
 #include "admin/admin.h"
 #include "admin/metrics.h"
-#include "backup/local/checkpoint.h"
+#include "backup/backup.h"
 #include "config.h"
 #include "lsm/cdc/changes.h"
 #include "lsm/fence.h"

@@ -1,15 +1,16 @@
 /* The commands snapshot, listsnapshots, clearsnapshot, import and refresh, and their text output
  * (backup/local/snapshots.h). DROP waits for them only during a flush. */
-#include "backup/local/snapshots.h"
-
 #include <stdio.h>
 
 #include "admin/admin_private.h"
 #include "admin/render/render.h"
+#include "backup/backup.h"
 #include "lsm/lsm.h"
 #include "node/cluster/cluster.h"
 #include "node/config/option.h"
+#include "node/core/backups.h"
 #include "node/core/core.h"
+#include "node/os/os.h"
 
 #define TTL_MIN_NS (60 * SECOND) /* as in Cassandra */
 

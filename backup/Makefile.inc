@@ -1,8 +1,9 @@
 # backup/: snapshots, backups and restores
 noinst_LTLIBRARIES += libbackup.la
 libbackup_la_SOURCES = \
-	backup/local/backup.c \
-	backup/local/backup.h \
+	backup/backup.h \
+	backup/local/shared.c \
+	backup/local/shared.h \
 	backup/local/checkpoint.c \
 	backup/local/checkpoint.h \
 	backup/local/copy.c \
@@ -32,7 +33,7 @@ librepository_la_SOURCES = \
 	backup/objects/directory.c \
 	backup/objects/objects.c \
 	backup/objects/objects.h \
-	backup/repository/backup.h \
+	backup/repository/repository.h \
 	backup/repository/backup_private.h \
 	backup/repository/coverage.c \
 	backup/repository/create.c \
@@ -41,7 +42,6 @@ librepository_la_SOURCES = \
 	backup/repository/prune.c \
 	backup/repository/repository.c \
 	backup/repository/verify.c \
-	backup/repository/write.h \
 	backup/restore/fetch.c \
 	backup/restore/read.c \
 	backup/restore/restore.h \
@@ -54,6 +54,10 @@ librepository_la_SOURCES = \
 	backup/s3/s3_private.h \
 	backup/s3/upload.c \
 	backup/s3/xml.c \
+	backup/source/members.c \
+	backup/source/source.h \
+	backup/source/source_private.h \
+	backup/source/steps.c \
 	backup/target/names.c \
 	backup/target/replication.c \
 	backup/target/roles.c \

@@ -6,11 +6,8 @@ ringlet_SOURCES = \
 	cli/backup/backup.c \
 	cli/backup/backup_private.h \
 	cli/backup/copy.c \
-	cli/backup/create.c \
 	cli/backup/progress.c \
 	cli/backup/restore.c \
-	cli/backup/source.c \
-	cli/backup/source.h \
 	cli/backup/store.c \
 	cli/cdc/cdc.c \
 	cli/cluster/status.c \

@@ -23,8 +23,5 @@ BASE_MUST int admin_inspect(const char *path, bool json,
 /* Returns the number of members of the cluster that a data directory belongs to, or 0 if it belongs
  * to none or its catalog cannot be read. */
 size_t admin_count_members(const char *dir);
-/* Opens a regular file of a data directory for reading, and returns CONFIG if any component of its
- * path is a symbolic link. The caller closes *fd, which is -1 after an error. */
-BASE_MUST int admin_open_file(const char *path, int *fd, struct base_err *err);
 
 #endif

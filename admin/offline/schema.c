@@ -39,11 +39,6 @@ int admini_resolve_argument(const char *path, char out[NODEI_PATH_LEN_MAX], stru
     return BASE_OK;
 }
 
-int admin_open_file(const char *path, int *fd, struct base_err *err)
-{
-    return nodei_open_file(path, O_RDONLY, fd, err);
-}
-
 size_t admin_count_members(const char *dir)
 {
     char resolved[NODEI_PATH_LEN_MAX], file[NODEI_PATH_LEN_MAX + 32];

@@ -10,7 +10,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 
-#include "backup/local/backup.h"
+#include "backup/local/shared.h"
 #include "base/fs.h"
 #include "base/json.h"
 #include "base/log.h"

@@ -1,15 +1,12 @@
-/* Loading saved rows into a live table, for `import` and for restores (docs/decisions/0065). cli/
- * may include this header. */
+/* Loading saved rows into a live table, for `import` and for restores (docs/decisions/0065). */
 #ifndef BACKUP_LOCAL_LOAD_H
 #define BACKUP_LOCAL_LOAD_H
 
 #include "base/bytes.h"
 
 struct base_err;
-struct model_keyspace;
 struct model_source;
 struct model_table;
-struct cql_resource;
 struct node_session;
 
 #define BACKUP_LOAD_MISSED_REPLICA_TEXT                                                            \

@@ -12,7 +12,7 @@
 
 #include <stdio.h>
 
-#include "backup/local/backup.h"
+#include "backup/local/shared.h"
 #include "backup/local/snapshot_files.h"
 #include "base/container/listing.h"
 #include "base/fs.h"

@@ -5,12 +5,22 @@
 #ifndef BACKUP_LOCAL_SNAPSHOTS_H
 #define BACKUP_LOCAL_SNAPSHOTS_H
 
+#include <limits.h>
+
 #include "backup/local/load.h"
-#include "node/core/backups.h"
-#include "node/os/os.h"
 
 struct base_json_writer;
-struct node_session;
+struct model_schema;
+struct node;
+struct nodei_snapshot_list;
+struct nodei_table_snapshot;
+
+/* shared.c */
+
+/* Sets node->backups, and removes what has expired. The store and the executor must be open. */
+BASE_MUST int backup_local_open(struct node *node, struct base_err *err);
+/* Frees node->backups, which may be NULL. The executor must be closed. */
+void backup_local_close(struct node *node);
 
 /* snapshots.c */
 
@@ -57,9 +67,9 @@ bool backupi_snapshots_sweep(struct node *node);
  * it. The directory need not exist. A path that is too long becomes the empty string. */
 const char *backup_snapshot_get_path(const struct node *node,
                                      const struct nodei_table_snapshot *snapshot,
-                                     char path[NODEI_PATH_LEN_MAX]);
+                                     char path[PATH_MAX]);
 const char *backup_table_get_path(const struct node *node, const struct model_table *table,
-                                  char path[NODEI_PATH_LEN_MAX]);
+                                  char path[PATH_MAX]);
 
 /* snapshot_files.c. Times are milliseconds since 1970, and their text is that of ISO 8601. */
 

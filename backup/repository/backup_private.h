@@ -4,9 +4,7 @@
 
 #include <pthread.h>
 
-#include "backup/repository/backup.h"
-
-struct backup_lock;
+#include "backup/repository/repository.h"
 
 #define BACKUPI_MANIFESTS_PREFIX "backups/"
 #define BACKUPI_FILES_PREFIX "files/"

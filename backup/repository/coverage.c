@@ -1,10 +1,10 @@
-/* Which token ranges the nodes of a backup own, and whether they are enough (backup.h).
+/* Which token ranges the nodes of a backup own, and whether they are enough (repository.h).
  *
  * A write is acknowledged only when it meets its consistency level in the read set of its range,
  * even while the range is moving (ring/members.h). The read sets therefore decide. */
 #include <stdio.h>
 
-#include "backup/repository/backup.h"
+#include "backup/repository/repository.h"
 #include "model/schema/schema.h"
 #include "ring/members.h"
 

@@ -1,4 +1,4 @@
-/* Creating a backup (write.h).
+/* Creating a backup (repository.h).
  *
  * 1. The manifest is stored last, and only while the lock has kept prune out.
  * 2. A file's checksum sidecar is stored after the file. A file is reused only if both exist, so an
@@ -14,7 +14,6 @@
 #include <xxhash.h>
 
 #include "backup/repository/backup_private.h"
-#include "backup/repository/write.h"
 #include "base/checksum.h"
 #include "base/clock.h"
 #include "lsm/inspect/checksums.h"

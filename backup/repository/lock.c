@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include "backup/repository/backup_private.h"
-#include "backup/repository/write.h"
 #include "base/checksum.h"
 #include "base/clock.h"
 #include "node/os/os.h"

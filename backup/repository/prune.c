@@ -1,7 +1,6 @@
-/* Pruning backups (write.h). All decisions are made first. The manifests are then removed before
+/* Pruning backups (repository.h). All decisions are made first. The manifests are then removed before
  * any file, so that no backup is ever incomplete. */
 #include "backup/repository/backup_private.h"
-#include "backup/repository/write.h"
 #include "base/clock.h"
 #include "node/os/os.h"
 

@@ -1,4 +1,4 @@
-/* Reading a repository: its keys, manifests and files (backup.h). */
+/* Reading a repository: its keys, manifests and files (repository.h). */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>

@@ -1,6 +1,5 @@
-/* Verifying backups (write.h). */
+/* Verifying backups (repository.h). */
 #include "backup/repository/backup_private.h"
-#include "backup/repository/write.h"
 
 struct verifier {
     struct backup_objects *store;

@@ -6,7 +6,7 @@
 #ifndef BACKUP_RESTORE_RESTORE_H
 #define BACKUP_RESTORE_RESTORE_H
 
-#include "backup/repository/backup.h"
+#include "backup/repository/repository.h"
 
 struct model_source;
 struct model_table;

@@ -6,6 +6,8 @@
 
 #include "backup/target/target_private.h"
 #include "model/row/merge.h"
+#include "node/core/core.h"
+#include "node/core/features.h"
 
 struct restore {
     const struct backup_target *target;
@@ -43,7 +45,7 @@ static int fetch_files(struct restore *r, struct base_err *err)
     int rc = r->is_copy ? backup_restore_open_copy(&input, r->target->name, &r->files, err)
                         : backup_restore_open(&input, r->request.work_dir, r->target->name,
                                               &r->files, err);
-    r->target->begin_phase(r->target->ctx, "fetching", 0);
+    r->target->begin_phase("fetching", 0);
     if (rc == BASE_OK)
         rc = backup_restore_fetch(r->files, err);
     if (rc == BASE_E_NOSPACE && !r->is_copy)
@@ -110,7 +112,14 @@ static int load_table(struct restore *r, struct backup_target_table *t, struct b
 /* Makes the rows of a directory survive a power failure. A cluster relies on its replicas. */
 static int flush_target(struct restore *r, struct base_err *err)
 {
-    return r->target->is_cluster ? BASE_OK : r->target->flush(r->session, err);
+    struct node *node = r->session->node;
+    struct base_buf result;
+    if (r->target->is_cluster)
+        return BASE_OK;
+    base_buf_init(&result, SIZE_MAX);
+    const int rc = node->features->run_admin(node, r->session, "flush", NULL, 0, &result, err);
+    base_buf_fini(&result);
+    return rc;
 }
 
 static void close_target(struct restore *r)
@@ -250,7 +259,7 @@ static int write_target(struct restore *r, struct base_err *err)
     for (size_t i = 0; i < s->table_count; i++)
         total_bytes += backup_restore_get_size(r->files, s->tables[i].from);
     int rc = backupi_create_schema(r->session, s, err);
-    r->target->begin_phase(r->target->ctx, "loading", total_bytes);
+    r->target->begin_phase("loading", total_bytes);
     if (rc == BASE_OK && !s->may_overwrite)
         rc = write_roles(r, err);
     if (rc == BASE_OK)

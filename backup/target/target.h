@@ -4,7 +4,7 @@
 #define BACKUP_TARGET_TARGET_H
 
 #include "backup/local/replication.h"
-#include "backup/repository/backup.h"
+#include "backup/repository/repository.h"
 
 #define BACKUP_STORE_SUFFIX "-ringlet" /* of the data directory beside a database file */
 #define BACKUP_NAME_FMT "%.*s.%.*s"
@@ -16,11 +16,10 @@ struct backup_target {
     bool is_cluster;
     /* Opens the target, or `staged_dir` if that is not NULL. Freeing the session closes it. */
     int (*open)(void *ctx, const char *staged_dir, struct node_session **out, struct base_err *err);
-    int (*flush)(struct node_session *session, struct base_err *err);
     backup_topology_fn *get_topology;
     int (*check_cancelled)(struct base_err *err); /* thread-safe; `err` may be NULL */
     struct backup_meter *meter;                   /* counts the bytes of the current phase */
-    void (*begin_phase)(void *ctx, const char *verb, uint64_t total_bytes);
+    void (*begin_phase)(const char *verb, uint64_t total_bytes);
     void (*warn)(void *ctx, const char *text);
     void *ctx;
 };

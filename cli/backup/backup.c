@@ -1,16 +1,26 @@
-/* `ringlet backup`: its arguments, and the subcommands list, verify and prune. */
+/* `ringlet backup`: the arguments and the output of create, list, verify and prune. */
+#include <errno.h>
 #include <getopt.h>
 #include <limits.h>
 #include <stdio.h>
 
-#include "backup/repository/write.h"
+#include "admin/offline/offline.h"
 #include "cli/backup/backup_private.h"
+#include "cli/core/http.h"
 
-enum { JSON_SIZE_MAX = 256 << 20, KEEP_MAX = 1000000, AGE_MAX = 1000000000 };
+enum { KEEP_MAX = 1000000, AGE_MAX = 1000000000 };
+
+struct request {
+    struct cli_backup_job job;
+    const char *source, *dest;
+    bool is_full;
+    struct backup_prune prune; /* its `ids` also serve verify */
+};
 
 /* Subcommands. */
 
-void cli_backup_put_summary(struct base_json_writer *json, const struct backup_summary *b)
+/* Adds the members that describe a backup to the open object of `json`. */
+static void put_summary(struct base_json_writer *json, const struct backup_summary *b)
 {
     char time[32];
     base_json_str(json, "id", b->id);
@@ -24,6 +34,120 @@ void cli_backup_put_summary(struct base_json_writer *json, const struct backup_s
     base_json_u64(json, "nodes", b->node_count);
     base_json_u64(json, "members", b->member_count);
     base_json_u64(json, "total_bytes", b->size_bytes);
+}
+
+static void report_warning(void *job, const char *text)
+{
+    cli_backup_print_notice("warning: %s", text);
+    base_json_str(&((struct cli_backup_job *)job)->json, NULL, text);
+}
+
+static int log_in(void *job, const char *url, char *token, struct base_err *err)
+{
+    return cli_log_in(((struct cli_backup_job *)job)->options, url, token, err);
+}
+
+static void log_out(void *job, const char *url, const char *token)
+{
+    cli_log_out(((struct cli_backup_job *)job)->options, url, token);
+}
+
+/* Opens a source's directory. Returns INVALID for that of a member of a larger cluster. */
+static int open_directory(const struct cli_store *store, const struct cli_options *options,
+                          struct node_session **out, struct base_err *err)
+{
+    const char *dir = store->dir;
+    char path[PATH_MAX + 16];
+    if (options->username)
+        return base_err_set(err, BASE_E_INVALID, CLI_NO_ROLE_IN_DIRECTORY);
+    snprintf(path, sizeof path, "%s/store", dir);
+    if (access(path, F_OK) != 0) /* opening would create it */
+        return errno == ENOENT
+                   ? base_err_set(err, BASE_E_NOTFOUND, "%s is not a data directory", dir)
+                   : base_err_errno(err, "open", path);
+    const size_t member_count = admin_count_members(dir);
+    if (member_count > 1)
+        return base_err_set(err, BASE_E_INVALID,
+                            "%s belongs to one of the %zu members of a cluster; back up the whole "
+                            "cluster with `ringlet backup create http://HOST:PORT DEST`",
+                            dir, member_count);
+    return cli_store_open(store, options, out, err);
+}
+
+static void report_creation(struct cli_backup_job *job, const struct backup_source *source)
+{
+    const struct backup_summary b = backup_summarize(source->backup);
+    char total[16], sent[16], reused[16];
+    put_summary(&job->json, &b);
+    base_json_u64(&job->json, "sent_bytes", source->copy.sent_bytes);
+    base_json_u64(&job->json, "reused_bytes", source->copy.reused_bytes);
+    base_json_open_array(&job->json, "missing_nodes");
+    for (size_t i = 0; i < source->member_count; i++)
+        if (source->members[i].is_left_out)
+            base_json_str(&job->json, NULL, source->members[i].name);
+    base_json_close_array(&job->json);
+    if (job->options->json)
+        return;
+    printf("created backup %s of ", b.id);
+    if (b.member_count > 1)
+        printf("%zu of the %zu nodes of ", b.node_count, b.member_count);
+    printf("%s: %s, of which %s were sent and %s reused\n", b.source,
+           cli_backup_format_size(b.size_bytes, total),
+           cli_backup_format_size(source->copy.sent_bytes, sent),
+           cli_backup_format_size(source->copy.reused_bytes, reused));
+}
+
+static int save_source(struct request *r, struct backup_source *source, bool is_database,
+                       struct base_err *err)
+{
+    struct cli_backup_job *job = &r->job;
+    BASE_TRY(backup_source_open(source, err));
+    base_json_open_array(&job->json, "warnings");
+    if (is_database)
+        report_warning(
+            job, "the backup has only Ringlet's tables, not the SQLite database file; name the "
+                 "-ringlet directory to avoid this warning, or copy both with ringlet_backup()");
+    int rc = backup_objects_open(r->dest, true, cli_backup_check_cancelled, &job->dest, err);
+    if (rc == BASE_OK)
+        rc = cli_backup_lock(job, BACKUP_LOCK_CREATE, err);
+    if (rc == BASE_OK)
+        rc = backup_source_save(source, job->dest, job->lock, r->is_full, err);
+    cli_progress_end();
+    backup_lock_release(job->lock); /* prune need not wait while the source closes */
+    job->lock = NULL;
+    base_json_close_array(&job->json);
+    if (rc == BASE_OK)
+        report_creation(job, source);
+    return rc;
+}
+
+static int create_backup(struct request *r, struct base_err *err)
+{
+    const struct cli_options *o = r->job.options;
+    const struct net_tls_config tls = {.certificate = o->cert, .key = o->key, .ca = o->cacert};
+    struct cli_store store;
+    struct backup_source source = {.dir = store.dir,
+                                   .location = &store.location,
+                                   .tls = &tls,
+                                   .secret_file = o->secret_file,
+                                   .log_in = o->username ? log_in : NULL,
+                                   .log_out = o->username ? log_out : NULL,
+                                   .check_cancelled = cli_backup_check_cancelled,
+                                   .meter = &cli_progress_meter,
+                                   .begin_phase = cli_progress_begin,
+                                   .warn = report_warning,
+                                   .ctx = &r->job};
+    BASE_TRY(cli_store_parse(r->source, &store, err));
+    if (!node_is_url(base_slice_str(r->dest)) && strncmp(r->dest, "s3:", 3) != 0) {
+        BASE_TRY(backup_check_directory_name(r->dest, r->dest, err));
+        BASE_TRY(backup_check_path(r->dest, err));
+    }
+    if (!store.is_cluster)
+        BASE_TRY(open_directory(&store, o, &source.session, err));
+    const int rc = save_source(r, &source, store.is_database, err);
+    backup_source_close(&source);
+    node_session_free(source.session);
+    return rc;
 }
 
 static void print_table(const struct backup_summary *all, size_t count)
@@ -41,24 +165,24 @@ static void print_table(const struct backup_summary *all, size_t count)
     }
 }
 
-static int list_backups(const struct cli_backup_request *request, struct backup_objects *dest,
-                        struct base_json_writer *json, struct base_err *err)
+static int list_backups(struct request *r, struct base_err *err)
 {
+    struct base_json_writer *json = &r->job.json;
     struct base_arena arena;
     struct backup_summary *all;
     size_t count, bad_count = 0;
     base_arena_init(&arena);
-    int rc = backup_list(dest, &arena, &all, &count, err);
+    int rc = backup_list(r->job.dest, &arena, &all, &count, err);
     if (rc == BASE_OK) {
         base_json_open_array(json, "backups");
         for (size_t i = 0; i < count; i++) {
             base_json_open_object(json, NULL);
-            cli_backup_put_summary(json, &all[i]);
+            put_summary(json, &all[i]);
             base_json_close_object(json);
             bad_count += all[i].error != NULL;
         }
         base_json_close_array(json);
-        if (!request->options->json)
+        if (!r->job.options->json)
             print_table(all, count);
     }
     if (bad_count > 0)
@@ -67,40 +191,31 @@ static int list_backups(const struct cli_backup_request *request, struct backup_
     return rc;
 }
 
-/* Where the callbacks of verify and prune report to. */
-struct output {
-    const struct cli_backup_request *request;
-    struct base_json_writer *json; /* an open array */
-};
-
 static void report_problem(void *ctx, const char *id, const char *text)
 {
-    const struct output *out = ctx;
-    if (!out->request->options->json) {
+    struct request *r = ctx;
+    if (!r->job.options->json) {
         cli_backup_print_notice("%s", text);
         return;
     }
-    base_json_open_object(out->json, NULL);
-    base_json_str(out->json, "id", id);
-    base_json_str(out->json, "error", text);
-    base_json_close_object(out->json);
+    base_json_open_object(&r->job.json, NULL);
+    base_json_str(&r->job.json, "id", id);
+    base_json_str(&r->job.json, "error", text);
+    base_json_close_object(&r->job.json);
 }
 
-static int verify_backups(const struct cli_backup_request *request, struct backup_objects *dest,
-                          struct base_json_writer *json, struct base_err *err)
+static int verify_backups(struct request *r, struct base_err *err)
 {
+    struct base_json_writer *json = &r->job.json;
     char size[16];
-    struct cli_progress progress;
-    struct output out = {request, json};
-    struct backup_verify verify = {.report = report_problem, .ctx = &out, .meter = &progress.meter};
+    struct backup_verify verify = {
+        .report = report_problem, .ctx = r, .meter = &cli_progress_meter};
     base_json_open_array(json, "problems");
-    struct backup_lock *lock;
-    int rc = cli_backup_lock_for_reading(dest, &lock, err);
-    cli_progress_begin(&progress, "verifying", 0, request->bytes_per_s);
+    int rc = cli_backup_lock_for_reading(&r->job, err);
+    cli_progress_begin("verifying", 0);
     if (rc == BASE_OK)
-        rc = backup_verify(dest, request->id_count ? request->ids[0] : NULL, &verify, err);
-    cli_progress_end(&progress);
-    backup_lock_release(lock);
+        rc = backup_verify(r->job.dest, r->prune.id_count ? r->prune.ids[0] : NULL, &verify, err);
+    cli_progress_end();
     base_json_close_array(json);
     if (rc != BASE_OK)
         return rc;
@@ -112,7 +227,7 @@ static int verify_backups(const struct cli_backup_request *request, struct backu
                             "damaged backups: %zu of %zu; run `ringlet backup create --full`, so "
                             "that new backups do not reuse the damaged files",
                             verify.bad_count, verify.backup_count);
-    if (!request->options->json)
+    if (!r->job.options->json)
         printf("verified %zu backup%s (%s)\n", verify.backup_count,
                verify.backup_count == 1 ? "" : "s",
                cli_backup_format_size(verify.read_bytes, size));
@@ -121,38 +236,31 @@ static int verify_backups(const struct cli_backup_request *request, struct backu
 
 static void report_removal(void *ctx, const struct backup_summary *backup)
 {
-    const struct output *out = ctx;
-    base_json_str(out->json, NULL, backup->id);
-    if (!out->request->options->json)
-        printf("%s backup %s\n", out->request->is_dry_run ? "would remove" : "removed", backup->id);
+    struct request *r = ctx;
+    base_json_str(&r->job.json, NULL, backup->id);
+    if (!r->job.options->json)
+        printf("%s backup %s\n", r->prune.is_dry_run ? "would remove" : "removed", backup->id);
 }
 
-static int prune_backups(const struct cli_backup_request *request, struct backup_objects *dest,
-                         struct base_json_writer *json, struct base_err *err)
+static int prune_backups(struct request *r, struct base_err *err)
 {
+    struct base_json_writer *json = &r->job.json;
     char size[16];
-    struct cli_progress progress;
-    struct output out = {request, json};
-    struct backup_prune prune = {.keep = request->keep,
-                                 .older_than_s = request->older_than_s,
-                                 .ids = request->ids,
-                                 .id_count = request->id_count,
-                                 .is_forced = request->is_forced,
-                                 .is_dry_run = request->is_dry_run,
-                                 .report = report_removal,
-                                 .ctx = &out,
-                                 .meter = &progress.meter};
+    struct backup_prune prune = r->prune;
+    prune.report = report_removal;
+    prune.ctx = r;
+    prune.meter = &cli_progress_meter;
     base_json_open_array(json, "removed");
-    cli_progress_begin(&progress, "removing", 0, 0);
-    const int rc = backup_prune(dest, &prune, err);
-    cli_progress_end(&progress);
+    cli_progress_begin("removing", 0);
+    const int rc = backup_prune(r->job.dest, &prune, err);
+    cli_progress_end();
     base_json_close_array(json);
     if (rc != BASE_OK)
         return rc;
     base_json_u64(json, "kept", prune.kept_count);
     base_json_u64(json, "freed_bytes", prune.freed_bytes);
     base_json_bool(json, "dry_run", prune.is_dry_run);
-    if (!request->options->json)
+    if (!r->job.options->json)
         printf(prune.is_dry_run ? "would keep %zu backup%s and free %s\n"
                                 : "kept %zu backup%s and freed %s\n",
                prune.kept_count, prune.kept_count == 1 ? "" : "s",
@@ -164,11 +272,9 @@ static const struct subcommand {
     const char *name;
     const char *options; /* the values of its entries in `long_options` */
     int operand_count_min, operand_count_max;
-    /* NULL for create, which opens the destination only when the source has proved usable. */
-    int (*run)(const struct cli_backup_request *request, struct backup_objects *dest,
-               struct base_json_writer *json, struct base_err *err);
+    int (*run)(struct request *r, struct base_err *err);
 } subcommands[] = {
-    {"create", "Ft", 2, 2, NULL},
+    {"create", "Ft", 2, 2, create_backup},
     {"list", "", 1, 1, list_backups},
     {"verify", "t", 1, 2, verify_backups},
     {"prune", "konf", 1, INT_MAX, prune_backups},
@@ -194,7 +300,7 @@ static int parse_age(const struct cli_command *command, const char *text, int64_
 
 /* Parses the arguments that follow the subcommand's name, argv[0]. */
 static int parse_arguments(const struct cli_command *command, const struct subcommand *subcommand,
-                           int argc, char **argv, struct cli_backup_request *out)
+                           int argc, char **argv, struct request *out)
 {
     static const struct option long_options[] = {
         {"full", no_argument, NULL, 'F'},
@@ -205,77 +311,49 @@ static int parse_arguments(const struct cli_command *command, const struct subco
         {"force", no_argument, NULL, 'f'},
         {NULL, 0, NULL, 0},
     };
-    int rc = CLI_OK;
     optind = 0;
-    for (int code, index;
-         rc == CLI_OK && (code = getopt_long(argc, argv, "", long_options, &index)) != -1;) {
+    for (int code, index; (code = getopt_long(argc, argv, "", long_options, &index)) != -1;) {
         if (code == '?')
-            rc = cli_reject_option(command, argv);
-        else if (!strchr(subcommand->options, code))
-            rc = cli_usage(command, "%s has no option --%s", command->name,
-                           long_options[index].name);
-        else if (code == 't')
-            rc = cli_backup_parse_throttle(command, optarg, &out->bytes_per_s);
+            return cli_reject_option(command, argv);
+        if (!strchr(subcommand->options, code))
+            return cli_usage(command, "%s has no option --%s", command->name,
+                             long_options[index].name);
+        if (code == 't')
+            BASE_TRY(cli_backup_parse_throttle(command, optarg));
         else if (code == 'k')
-            rc = cli_parse_number(command, "--keep", optarg, 1, KEEP_MAX, &out->keep);
+            BASE_TRY(cli_parse_number(command, "--keep", optarg, 1, KEEP_MAX, &out->prune.keep));
         else if (code == 'o')
-            rc = parse_age(command, optarg, &out->older_than_s);
+            BASE_TRY(parse_age(command, optarg, &out->prune.older_than_s));
         out->is_full |= code == 'F';
-        out->is_dry_run |= code == 'n';
-        out->is_forced |= code == 'f';
+        out->prune.is_dry_run |= code == 'n';
+        out->prune.is_forced |= code == 'f';
     }
-    if (rc != CLI_OK)
-        return rc;
     if (argc - optind < subcommand->operand_count_min)
         return cli_usage(command, "missing argument");
     if (argc - optind > subcommand->operand_count_max)
         return cli_usage(command, "too many arguments");
-    if (!subcommand->run)
+    if (subcommand->run == create_backup)
         out->source = argv[optind++];
     out->dest = argv[optind++];
-    out->ids = (const char *const *)argv + optind;
-    out->id_count = (size_t)(argc - optind);
+    out->prune.ids = (const char *const *)argv + optind;
+    out->prune.id_count = (size_t)(argc - optind);
     return CLI_OK;
-}
-
-/* Runs the subcommand. With --json it prints one object, which has "error" after a failure. */
-static int run_subcommand(const struct subcommand *subcommand,
-                          const struct cli_backup_request *request)
-{
-    struct base_err err = {0};
-    struct backup_objects *dest = NULL;
-    struct base_json_writer json;
-    struct base_buf text;
-    base_buf_init(&text, JSON_SIZE_MAX);
-    base_json_writer_init(&json, &text);
-    base_json_open_object(&json, NULL);
-    cli_backup_catch_signals(request->options);
-    int rc = subcommand->run ? backup_objects_open(request->dest, false, cli_backup_check_cancelled,
-                                                   &dest, &err)
-                             : cli_backup_create(request, &json, &err);
-    if (dest)
-        rc = subcommand->run(request, dest, &json, &err);
-    backup_objects_close(dest);
-    if (rc != BASE_OK)
-        base_json_str(&json, "error", base_err_message(&err, rc));
-    base_json_close_object(&json);
-    if (request->options->json) {
-        const int print_rc = cli_backup_print_json(&json, rc == BASE_OK ? &err : NULL);
-        rc = rc == BASE_OK ? print_rc : rc;
-    }
-    base_buf_fini(&text);
-    return rc == BASE_OK ? CLI_OK : cli_fail(&err);
 }
 
 int cli_backup(const struct cli_options *options, const struct cli_command *command, int argc,
                char **argv)
 {
-    struct cli_backup_request request = {.options = options};
+    struct request r = {0};
+    struct base_err err = {0};
     for (size_t i = 0; argc > 0 && i < BASE_COUNT(subcommands); i++) {
         if (strcmp(argv[0], subcommands[i].name) != 0)
             continue;
-        const int rc = parse_arguments(command, &subcommands[i], argc, argv, &request);
-        return rc == CLI_OK ? run_subcommand(&subcommands[i], &request) : rc;
+        BASE_TRY(parse_arguments(command, &subcommands[i], argc, argv, &r));
+        cli_backup_begin(&r.job, options);
+        int rc = BASE_OK;
+        if (!r.source) /* create opens the destination only when the source has proved usable */
+            rc = backup_objects_open(r.dest, false, cli_backup_check_cancelled, &r.job.dest, &err);
+        return cli_backup_end(&r.job, rc == BASE_OK ? subcommands[i].run(&r, &err) : rc, &err);
     }
     return cli_usage(command, "expected create, list, verify or prune");
 }

@@ -12,8 +12,7 @@
 #include <unistd.h>
 
 #include "admin/admin.h"
-#include "backup/copy/copy.h"
-#include "backup/local/copy.h"
+#include "backup/backup.h"
 #include "base/checksum.h"
 #include "base/consistency.h"
 #include "cli/core/command.h"

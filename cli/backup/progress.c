@@ -1,4 +1,5 @@
 /* Cancellation, progress, throttling and output (backup_private.h). */
+#include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -8,12 +9,12 @@
 #include "cli/core/wait.h"
 
 #define SECOND_NS UINT64_C(1000000000)
-#define POLL_NS (SECOND_NS / 20)
+#define JSON_SIZE_MAX (256 << 20)
 #define REDRAW_NS (SECOND_NS / 5)
 #define BURST_NS (SECOND_NS / 10) /* how much unused time a throttled transfer may make up for */
 #define ERASE_LINE "\r\033[K"
 
-/* Cancellation. */
+/* The life of a command. */
 
 static atomic_int caught_signal;
 
@@ -22,7 +23,7 @@ static void on_signal(int number)
     caught_signal = number;
 }
 
-void cli_backup_catch_signals(const struct cli_options *options)
+void cli_backup_begin(struct cli_backup_job *job, const struct cli_options *options)
 {
     static const int numbers[] = {SIGINT, SIGTERM, SIGHUP, SIGALRM};
     const struct sigaction action = {.sa_handler = on_signal,
@@ -35,6 +36,26 @@ void cli_backup_catch_signals(const struct cli_options *options)
     }
     signal(SIGXFSZ, SIG_IGN); /* a file size limit is then reported like a full disk */
     alarm(options->timeout_s);
+    *job = (struct cli_backup_job){.options = options};
+    base_buf_init(&job->text, JSON_SIZE_MAX);
+    base_json_writer_init(&job->json, &job->text);
+    base_json_open_object(&job->json, NULL);
+}
+
+int cli_backup_end(struct cli_backup_job *job, int rc, struct base_err *err)
+{
+    backup_lock_release(job->lock);
+    backup_objects_close(job->dest);
+    if (rc != BASE_OK)
+        base_json_str(&job->json, "error", base_err_message(err, rc));
+    base_json_close_object(&job->json);
+    const int json_rc = base_json_finish(&job->json);
+    if (job->options->json && json_rc == BASE_OK)
+        printf("%.*s\n", BASE_SLICE_ARG(job->text));
+    else if (job->options->json && rc == BASE_OK)
+        rc = base_err_set(err, json_rc, "print the result: %s", base_err_describe(json_rc));
+    base_buf_fini(&job->text);
+    return rc == BASE_OK ? CLI_OK : cli_fail(err);
 }
 
 int cli_backup_check_cancelled(struct base_err *err)
@@ -45,77 +66,71 @@ int cli_backup_check_cancelled(struct base_err *err)
                                       number == SIGALRM ? "--timeout has expired" : "interrupted");
 }
 
-int cli_backup_sleep(uint64_t duration_ns, struct base_err *err)
-{
-    const uint64_t end_ns = cli_now_ns() + duration_ns;
-    for (uint64_t now_ns; !caught_signal && (now_ns = cli_now_ns()) < end_ns;) {
-        const uint64_t step_ns = end_ns - now_ns < POLL_NS ? end_ns - now_ns : POLL_NS;
-        nanosleep(&(struct timespec){.tv_nsec = (long)step_ns}, NULL);
-    }
-    return cli_backup_check_cancelled(err);
-}
-
 /* Progress. */
 
-static void show_progress(const struct cli_progress *p, uint64_t now_ns)
+static struct {
+    const char *verb;
+    uint64_t total_bytes, bytes_per_s;
+    pthread_mutex_t mutex; /* protects the members below */
+    uint64_t done_bytes, began_ns, shown_ns;
+    uint64_t due_ns; /* when the rate allows the bytes so far to have been transferred */
+} phase = {.mutex = PTHREAD_MUTEX_INITIALIZER};
+
+static void show_progress(uint64_t now_ns)
 {
     char done[16], total[16], rate[16];
-    const double elapsed_s = (double)(now_ns - p->began_ns) / 1e9;
-    fprintf(stderr, ERASE_LINE "%s: %s of %s, %s/s", p->verb,
-            cli_backup_format_size(p->done_bytes, done),
-            cli_backup_format_size(p->total_bytes, total),
-            cli_backup_format_size((uint64_t)((double)p->done_bytes / elapsed_s), rate));
+    const double elapsed_s = (double)(now_ns - phase.began_ns) / 1e9;
+    fprintf(stderr, ERASE_LINE "%s: %s of %s, %s/s", phase.verb,
+            cli_backup_format_size(phase.done_bytes, done),
+            cli_backup_format_size(phase.total_bytes, total),
+            cli_backup_format_size((uint64_t)((double)phase.done_bytes / elapsed_s), rate));
 }
 
 static int advance(struct backup_meter *meter, uint64_t bytes, struct base_err *err)
 {
-    struct cli_progress *p = BASE_CONTAINER(meter, struct cli_progress, meter);
-    pthread_mutex_lock(&p->mutex);
+    (void)meter;
+    pthread_mutex_lock(&phase.mutex);
     const uint64_t now_ns = cli_now_ns();
-    p->done_bytes += bytes;
-    if (p->bytes_per_s > 0) {
-        if (p->due_ns + BURST_NS < now_ns)
-            p->due_ns = now_ns - BURST_NS;
-        p->due_ns += (uint64_t)((double)bytes * 1e9 / (double)p->bytes_per_s);
+    phase.done_bytes += bytes;
+    if (phase.bytes_per_s > 0) {
+        if (phase.due_ns + BURST_NS < now_ns)
+            phase.due_ns = now_ns - BURST_NS;
+        phase.due_ns += (uint64_t)((double)bytes * 1e9 / (double)phase.bytes_per_s);
     }
-    const uint64_t wait_ns = p->due_ns > now_ns ? p->due_ns - now_ns : 0;
-    if (now_ns - p->shown_ns >= REDRAW_NS) {
-        p->shown_ns = now_ns;
+    const uint64_t wait_ns = phase.due_ns > now_ns ? phase.due_ns - now_ns : 0;
+    if (now_ns - phase.shown_ns >= REDRAW_NS) {
+        phase.shown_ns = now_ns;
         if (isatty(STDERR_FILENO))
-            show_progress(p, now_ns);
+            show_progress(now_ns);
     }
-    pthread_mutex_unlock(&p->mutex);
-    return cli_backup_sleep(wait_ns, err);
+    pthread_mutex_unlock(&phase.mutex);
+    return backup_sleep(wait_ns, cli_backup_check_cancelled, err);
 }
 
 static void expect(struct backup_meter *meter, uint64_t total_bytes)
 {
-    BASE_CONTAINER(meter, struct cli_progress, meter)->total_bytes = total_bytes;
+    (void)meter;
+    phase.total_bytes = total_bytes;
 }
 
-void cli_progress_begin(struct cli_progress *progress, const char *verb, uint64_t total_bytes,
-                        uint64_t bytes_per_s)
+struct backup_meter cli_progress_meter = {advance, expect};
+
+void cli_progress_begin(const char *verb, uint64_t total_bytes)
 {
-    const uint64_t now_ns = cli_now_ns();
-    *progress = (struct cli_progress){.meter = {advance, expect},
-                                      .verb = verb,
-                                      .total_bytes = total_bytes,
-                                      .bytes_per_s = bytes_per_s,
-                                      .began_ns = now_ns,
-                                      .shown_ns = now_ns,
-                                      .due_ns = now_ns};
-    pthread_mutex_init(&progress->mutex, NULL);
+    cli_progress_end();
+    phase.verb = verb;
+    phase.total_bytes = total_bytes;
+    phase.done_bytes = 0;
+    phase.began_ns = phase.shown_ns = phase.due_ns = cli_now_ns();
 }
 
-void cli_progress_end(struct cli_progress *progress)
+void cli_progress_end(void)
 {
     if (isatty(STDERR_FILENO))
         fputs(ERASE_LINE, stderr);
-    pthread_mutex_destroy(&progress->mutex);
 }
 
-int cli_backup_parse_throttle(const struct cli_command *command, const char *text,
-                              uint64_t *bytes_per_s)
+int cli_backup_parse_throttle(const struct cli_command *command, const char *text)
 {
     char *end;
     const double mib = strtod(text, &end);
@@ -124,7 +139,7 @@ int cli_backup_parse_throttle(const struct cli_command *command, const char *tex
                          "--throttle must be 0 or a number of MiB per second from 0.01 to 1000000, "
                          "not \"%s\"",
                          text);
-    *bytes_per_s = (uint64_t)(mib * (1 << 20));
+    phase.bytes_per_s = (uint64_t)(mib * (1 << 20));
     return CLI_OK;
 }
 
@@ -162,14 +177,4 @@ const char *cli_backup_format_time(int64_t time_us, char text[32])
     if (!gmtime_r(&seconds, &tm) || strftime(text, 32, "%Y-%m-%dT%H:%M:%SZ", &tm) == 0)
         text[0] = 0;
     return text;
-}
-
-int cli_backup_print_json(struct base_json_writer *json, struct base_err *err)
-{
-    const int rc = base_json_finish(json);
-    if (rc == BASE_OK)
-        printf("%.*s\n", BASE_SLICE_ARG(*json->out));
-    base_buf_fini(json->out);
-    return rc == BASE_OK ? rc
-                         : base_err_set(err, rc, "print the result: %s", base_err_describe(rc));
 }

@@ -6,35 +6,22 @@
 #include "admin/admin.h"
 #include "cli/backup/backup_private.h"
 
-enum { JSON_SIZE_MAX = 64 << 20 };
-
 struct restore {
-    const struct cli_options *options;
+    struct cli_backup_job job; /* its JSON is in the array `warnings` while the restore runs */
     const char *dest_name, *target_name, *backup_id;
-    uint64_t bytes_per_s;
     struct backup_target_request request;
     struct backup_target_result result;
     struct cli_store target;
-    struct backup_lock *lock; /* NULL if DEST cannot be written */
-    struct cli_progress progress;
     struct base_arena arena;
-    struct base_json_writer json; /* in the array `warnings` while the restore runs */
 };
 
 /* The callbacks of struct backup_target. */
 
-static void begin_phase(void *restore, const char *verb, uint64_t total_bytes)
-{
-    struct restore *r = restore;
-    cli_progress_end(&r->progress);
-    cli_progress_begin(&r->progress, verb, total_bytes, r->bytes_per_s);
-}
-
 static void report_warning(void *restore, const char *text)
 {
     struct restore *r = restore;
-    base_json_str(&r->json, NULL, text);
-    if (!r->options->json)
+    base_json_str(&r->job.json, NULL, text);
+    if (!r->job.options->json)
         cli_backup_print_notice("warning: %s", text);
 }
 
@@ -46,16 +33,7 @@ static int open_store(void *restore, const char *staged_dir, struct node_session
     const struct cli_store *store = staged_dir ? &staged : &r->target;
     if (staged_dir)
         BASE_TRY(cli_store_parse(staged_dir, &staged, err));
-    return cli_store_open(store, r->options, out, err);
-}
-
-static int flush_store(struct node_session *session, struct base_err *err)
-{
-    struct base_buf result;
-    base_buf_init(&result, JSON_SIZE_MAX);
-    const int rc = admin_run(node_session_node(session), session, "flush", NULL, 0, &result, err);
-    base_buf_fini(&result);
-    return rc;
+    return cli_store_open(store, r->job.options, out, err);
 }
 
 /* The command. */
@@ -65,19 +43,19 @@ static int run_restore(struct restore *r, struct base_err *err)
     struct backup_target_request *q = &r->request;
     BASE_TRY(cli_store_parse(r->target_name, &r->target, err));
     BASE_TRY(
-        backup_objects_open(r->dest_name, false, cli_backup_check_cancelled, &q->repository, err));
-    BASE_TRY(cli_backup_lock_for_reading(q->repository, &r->lock, err));
+        backup_objects_open(r->dest_name, false, cli_backup_check_cancelled, &r->job.dest, err));
+    q->repository = r->job.dest;
+    BASE_TRY(cli_backup_lock_for_reading(&r->job, err));
     BASE_TRY(r->backup_id ? backup_load(q->repository, r->backup_id, &q->backup, err)
                           : backup_load_newest(q->repository, &q->backup, err));
     const struct backup_target target = {.name = r->target.is_cluster ? r->target.location.url
                                                                       : r->target.dir,
                                          .is_cluster = r->target.is_cluster,
                                          .open = open_store,
-                                         .flush = flush_store,
                                          .get_topology = admin_get_topology,
                                          .check_cancelled = cli_backup_check_cancelled,
-                                         .meter = &r->progress.meter,
-                                         .begin_phase = begin_phase,
+                                         .meter = &cli_progress_meter,
+                                         .begin_phase = cli_progress_begin,
                                          .warn = report_warning,
                                          .ctx = r};
     return backup_target_restore(&target, q, &r->arena, &r->result, err);
@@ -85,7 +63,7 @@ static int run_restore(struct restore *r, struct base_err *err)
 
 static void put_result(struct restore *r)
 {
-    struct base_json_writer *json = &r->json;
+    struct base_json_writer *json = &r->job.json;
     char text[2 * MODEL_NAME_LEN_MAX + 2];
     base_json_str(json, "id", r->request.backup->id);
     base_json_str(json, "taken_at", cli_backup_format_time(r->request.backup->taken_us, text));
@@ -132,11 +110,9 @@ static int parse_arguments(const struct cli_command *command, int argc, char **a
     };
     struct backup_target_request *out = &r->request;
     const char *temporary = getenv("TMPDIR");
-    int rc = CLI_OK;
     out->work_dir = temporary && temporary[0] ? temporary : "/var/tmp";
     optind = 0;
-    for (int code;
-         rc == CLI_OK && (code = getopt_long(argc, argv, "", long_options, NULL)) != -1;) {
+    for (int code; (code = getopt_long(argc, argv, "", long_options, NULL)) != -1;) {
         if (code == 'b')
             r->backup_id = optarg;
         else if (code == 'a')
@@ -148,12 +124,10 @@ static int parse_arguments(const struct cli_command *command, int argc, char **a
         else if (code == 'w')
             out->work_dir = optarg;
         else if (code == 't')
-            rc = cli_backup_parse_throttle(command, optarg, &r->bytes_per_s);
+            BASE_TRY(cli_backup_parse_throttle(command, optarg));
         else
-            rc = cli_reject_option(command, argv);
+            return cli_reject_option(command, argv);
     }
-    if (rc != CLI_OK)
-        return rc;
     if (argc - optind < 2)
         return cli_usage(command, "missing argument");
     r->dest_name = argv[optind++];
@@ -168,38 +142,21 @@ static int parse_arguments(const struct cli_command *command, int argc, char **a
 int cli_restore(const struct cli_options *options, const struct cli_command *command, int argc,
                 char **argv)
 {
-    struct restore r = {.options = options};
+    struct restore r = {0};
     struct base_err err = {0};
-    struct base_buf text;
-    int rc = parse_arguments(command, argc + 1, argv - 1, &r);
-    if (rc != CLI_OK)
-        return rc;
-    cli_backup_catch_signals(options);
+    BASE_TRY(parse_arguments(command, argc + 1, argv - 1, &r));
+    cli_backup_begin(&r.job, options);
     base_arena_init(&r.arena);
-    base_buf_init(&text, JSON_SIZE_MAX);
-    base_json_writer_init(&r.json, &text);
-    base_json_open_object(&r.json, NULL);
-    base_json_open_array(&r.json, "warnings");
-    cli_progress_begin(&r.progress, "starting", 0, 0);
-    rc = run_restore(&r, &err);
-    cli_progress_end(&r.progress);
-    base_json_close_array(&r.json);
-    if (rc == BASE_OK) {
+    base_json_open_array(&r.job.json, "warnings");
+    cli_progress_begin("starting", 0);
+    const int rc = run_restore(&r, &err);
+    cli_progress_end();
+    base_json_close_array(&r.job.json);
+    if (rc == BASE_OK && options->json)
         put_result(&r);
-    } else {
-        base_json_str(&r.json, "error", base_err_message(&err, rc));
-    }
-    base_json_close_object(&r.json);
-    if (options->json) {
-        const int print_rc = cli_backup_print_json(&r.json, rc == BASE_OK ? &err : NULL);
-        rc = rc == BASE_OK ? print_rc : rc;
-    } else if (rc == BASE_OK) {
+    else if (rc == BASE_OK)
         print_result(&r);
-    }
-    base_buf_fini(&text);
     base_arena_fini(&r.arena);
     backup_free(r.request.backup);
-    backup_lock_release(r.lock);
-    backup_objects_close(r.request.repository);
-    return rc == BASE_OK ? CLI_OK : cli_fail(&err);
+    return cli_backup_end(&r.job, rc, &err);
 }

@@ -2,39 +2,32 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-#include "backup/local/copy.h"
 #include "cli/backup/backup_private.h"
 
 #define LOCK_RETRY_NS UINT64_C(500000000)
 
-int cli_backup_lock(struct backup_objects *dest, enum backup_lock_kind kind,
-                    struct backup_lock **out, struct base_err *err)
+int cli_backup_lock(struct cli_backup_job *job, enum backup_lock_kind kind, struct base_err *err)
 {
     struct base_err cause = {0};
     for (bool is_first = true;; is_first = false) {
-        int rc = backup_lock_acquire(dest, kind, out, &cause);
+        int rc = backup_lock_acquire(job->dest, kind, &job->lock, &cause);
         if (rc == BASE_E_BUSY && is_first)
             cli_backup_print_notice("waiting, because %s", cause.text);
-        if (rc != BASE_E_BUSY || (rc = cli_backup_sleep(LOCK_RETRY_NS, &cause)) != BASE_OK) {
+        if (rc != BASE_E_BUSY ||
+            (rc = backup_sleep(LOCK_RETRY_NS, cli_backup_check_cancelled, &cause)) != BASE_OK) {
             base_err_copy(err, &cause);
             return rc;
         }
     }
 }
 
-int cli_backup_lock_for_reading(struct backup_objects *dest, struct backup_lock **out,
-                                struct base_err *err)
+int cli_backup_lock_for_reading(struct cli_backup_job *job, struct base_err *err)
 {
     struct base_err cause = {0};
-    *out = NULL;
-    int rc = backup_check_repository(dest, &cause);
-    if (rc == BASE_E_NOTFOUND) /* the caller reports which backup is missing */
-        return BASE_OK;
-    if (rc != BASE_OK) {
-        base_err_copy(err, &cause);
-        return rc;
-    }
-    rc = cli_backup_lock(dest, BACKUP_LOCK_READ, out, &cause);
+    int rc = backup_check_repository(job->dest, err);
+    if (rc != BASE_OK) /* the caller reports which backup is missing */
+        return rc == BASE_E_NOTFOUND ? BASE_OK : rc;
+    rc = cli_backup_lock(job, BACKUP_LOCK_READ, &cause);
     if (rc != BASE_OK && (rc = cli_backup_check_cancelled(err)) == BASE_OK)
         cli_backup_print_notice("reading without a lock, so do not run prune meanwhile: %s",
                                 cause.text);

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 #include "admin/admin.h"
-#include "backup/local/checkpoint.h"
+#include "backup/backup.h"
 #include "base/health/degraded.h"
 #include "base/json.h"
 #include "node/client.h"

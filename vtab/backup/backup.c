@@ -7,7 +7,7 @@
 #include "vtab/backup/backup.h"
 
 #include "admin/admin.h"
-#include "backup/local/copy.h"
+#include "backup/backup.h"
 #include "base/json.h"
 #include "model/schema/schema.h"
 #include "node/client.h"

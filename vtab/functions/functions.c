@@ -16,7 +16,7 @@
 #include "config.h"
 
 #include "admin/admin.h"
-#include "backup/local/copy.h"
+#include "backup/backup.h"
 #include "base/consistency.h"
 #include "cdc/events.h"
 #include "cql/cql.h"

@@ -10,7 +10,7 @@
  *    parent opened. Any use of that fails, and at the end it is abandoned instead of closed.
  * 3. Links live as long as the host. Only their nodes are opened and closed. */
 #include "admin/admin.h"
-#include "backup/local/copy.h"
+#include "backup/backup.h"
 #include "base/consistency.h"
 #include "model/schema/schema.h"
 #include "server/server.h"

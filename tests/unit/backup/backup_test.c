@@ -10,7 +10,6 @@
 #include <unistd.h>
 
 #include "backup/repository/backup_private.h"
-#include "backup/repository/write.h"
 #include "base/checksum.h"
 #include "model/schema/schema.h"
 #include "node/os/os.h"

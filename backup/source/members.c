@@ -1,17 +1,17 @@
 /* The nodes that are backed up (source.h). */
-#include "cli/backup/source.h"
+#include "backup/source/source_private.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
+#include <unistd.h>
 
-#include "admin/admin.h"
-#include "admin/offline/offline.h"
-#include "backup/repository/write.h"
-#include "cli/core/http.h"
+#include "base/json.h"
 #include "net/net.h"
+#include "node/core/core.h"
+#include "node/core/features.h"
 
 enum {
     RESPONSE_SIZE_MAX = 64 << 20,
@@ -29,6 +29,7 @@ struct http {
     struct net_loop *loop;
     struct net_http_client *client;
     struct net_timer poll;
+    int (*check_cancelled)(struct base_err *err);
     size_t pending_count;
 };
 
@@ -53,14 +54,9 @@ struct reader {
     uint64_t piece_offset;
 };
 
-struct cli_source {
-    const struct cli_store *store;
-    const struct cli_options *options;
-    struct node_session *session; /* for a directory */
+struct backupi_connections {
     struct http http;
-    struct cli_member *members;
-    struct endpoint *endpoints; /* of `members` */
-    size_t member_count;
+    struct endpoint *endpoints; /* of the source's `members` */
     struct reader readers[BACKUP_WORKERS];
 };
 
@@ -69,8 +65,7 @@ struct cli_source {
 static void close_http(struct http *http)
 {
     net_http_client_free(http->client);
-    if (http->loop)
-        net_loop_free(http->loop);
+    net_loop_free(http->loop);
     *http = (struct http){0};
 }
 
@@ -84,14 +79,14 @@ static void on_done(struct net_http_call *call)
 static void on_poll(struct net_timer *timer)
 {
     struct http *http = BASE_CONTAINER(timer, struct http, poll);
-    if (cli_backup_check_cancelled(NULL) != BASE_OK)
+    if (http->check_cancelled(NULL) != BASE_OK)
         net_loop_stop(http->loop);
     else
         net_loop_arm(http->loop, timer, POLL_NS);
 }
 
 /* Starts a request for r->url, which is a POST if there is a token. */
-static int start_request(const struct cli_source *s, struct http *http, struct request *r,
+static int start_request(const struct backup_source *s, struct http *http, struct request *r,
                          const char *token, uint32_t timeout_ms, struct base_err *err)
 {
     if (!http->loop)
@@ -100,16 +95,16 @@ static int start_request(const struct cli_source *s, struct http *http, struct r
         BASE_TRY(net_http_client_new(http->loop, &http->client, err));
     if (r->call.response_body.len_max == 0)
         base_buf_init(&r->call.response_body, RESPONSE_SIZE_MAX);
+    http->check_cancelled = s->check_cancelled;
     r->http = http;
-    r->call = (struct net_http_call){
-        .method = token ? "POST" : "GET",
-        .url = r->url,
-        .token = token,
-        .tls = {.certificate = s->options->cert, .key = s->options->key, .ca = s->options->cacert},
-        .timeout_ms = timeout_ms,
-        .body_size_max = RESPONSE_SIZE_MAX,
-        .done = on_done,
-        .response_body = r->call.response_body};
+    r->call = (struct net_http_call){.method = token ? "POST" : "GET",
+                                     .url = r->url,
+                                     .token = token,
+                                     .tls = *s->tls,
+                                     .timeout_ms = timeout_ms,
+                                     .body_size_max = RESPONSE_SIZE_MAX,
+                                     .done = on_done,
+                                     .response_body = r->call.response_body};
     int rc = net_http_client_start(http->client, &r->call, err);
     http->pending_count += rc == BASE_OK;
     return rc;
@@ -126,7 +121,7 @@ static int wait_for_requests(struct http *http, bool ignores_cancellation, struc
     int rc = net_loop_run(http->loop, err);
     net_loop_disarm(http->loop, &http->poll);
     if (rc == BASE_OK && http->pending_count > 0)
-        rc = cli_backup_check_cancelled(err);
+        rc = http->check_cancelled(err);
     if (rc != BASE_OK)
         close_http(http);
     return rc;
@@ -160,7 +155,7 @@ static int get_outcome(const struct request *r, struct base_err *err)
     return rc;
 }
 
-static int perform_request(const struct cli_source *s, struct http *http, struct request *r,
+static int perform_request(const struct backup_source *s, struct http *http, struct request *r,
                            const char *token, uint32_t timeout_ms, struct base_err *err)
 {
     BASE_TRY(start_request(s, http, r, token, timeout_ms, err));
@@ -170,11 +165,11 @@ static int perform_request(const struct cli_source *s, struct http *http, struct
 
 /* Opening. */
 
-static int allocate_members(struct cli_source *s, size_t count, struct base_err *err)
+static int allocate_members(struct backup_source *s, size_t count, struct base_err *err)
 {
     s->members = calloc(count, sizeof *s->members);
-    s->endpoints = calloc(count, sizeof *s->endpoints);
-    if (!s->members || !s->endpoints)
+    s->connections->endpoints = calloc(count, sizeof *s->connections->endpoints);
+    if (!s->members || !s->connections->endpoints)
         return base_err_no_memory(err, "open the source");
     s->member_count = count;
     for (size_t i = 0; i < count; i++)
@@ -182,20 +177,20 @@ static int allocate_members(struct cli_source *s, size_t count, struct base_err 
     return BASE_OK;
 }
 
-static void format_url(const struct cli_source *s, const struct node_endpoint *at, char url[96])
+static void format_url(const struct backup_source *s, const struct node_endpoint *at, char url[96])
 {
     const bool is_v6 = strchr(at->host, ':') != NULL;
-    snprintf(url, 96, "http%s://%s%s%s:%u", s->store->location.tls ? "s" : "", is_v6 ? "[" : "",
-             at->host, is_v6 ? "]" : "", at->port);
+    snprintf(url, 96, "http%s://%s%s%s:%u", s->location->tls ? "s" : "", is_v6 ? "[" : "", at->host,
+             is_v6 ? "]" : "", at->port);
 }
 
-static int find_token(const struct cli_source *s, const struct node_endpoint *at, char *token,
+static int find_token(const struct backup_source *s, const struct node_endpoint *at, char *token,
                       struct base_err *err)
 {
     struct net_secrets secrets;
-    if (!s->options->secret_file)
+    if (!s->secret_file)
         return net_token_find(at->host, at->port, token, err);
-    BASE_TRY(net_secrets_read(s->options->secret_file, &secrets, err));
+    BASE_TRY(net_secrets_read(s->secret_file, &secrets, err));
     snprintf(token, NET_SECRET_LEN_MAX + 1, "%.*s", (int)secrets.len[0],
              (const char *)secrets.text[0]);
     return BASE_OK;
@@ -209,8 +204,8 @@ static bool is_down(struct base_slice entry)
 
 /* A node's token disappears when the node stops, which the other members may not have noticed yet.
  * Replaces the member's error about its token if the member is down or does not respond. */
-static void explain_missing_token(struct cli_source *s, struct cli_member *m, struct endpoint *e,
-                                  struct base_slice entry)
+static void explain_missing_token(struct backup_source *s, struct backup_member *m,
+                                  struct endpoint *e, struct base_slice entry)
 {
     struct base_err cause = {0};
     if (is_down(entry)) {
@@ -218,18 +213,19 @@ static void explain_missing_token(struct cli_source *s, struct cli_member *m, st
         return;
     }
     snprintf(e->request.url, sizeof e->request.url, "%s/api/v1/status", e->url);
-    if (perform_request(s, &s->http, &e->request, NULL, STATUS_TIMEOUT_MS, &cause) != BASE_OK &&
+    if (perform_request(s, &s->connections->http, &e->request, NULL, STATUS_TIMEOUT_MS, &cause) !=
+            BASE_OK &&
         e->request.call.rc != BASE_OK)
         m->rc = base_err_set(&m->err, BASE_E_UNAVAILABLE, "it cannot be reached: %s", cause.text);
 }
 
 /* Sets up a member from its entry in the result of `status`. The contact point is reached as the
  * user named it, because its own address may be behind a port mapping. */
-static void set_up_member(struct cli_source *s, size_t index, struct base_slice entry,
+static void set_up_member(struct backup_source *s, size_t index, struct base_slice entry,
                           const struct node_endpoint *contact)
 {
-    struct cli_member *m = &s->members[index];
-    struct endpoint *e = &s->endpoints[index];
+    struct backup_member *m = &s->members[index];
+    struct endpoint *e = &s->connections->endpoints[index];
     struct node_endpoint at = *contact;
     struct base_buf address;
     base_buf_init(&address, sizeof e->name - 1);
@@ -240,15 +236,15 @@ static void set_up_member(struct cli_source *s, size_t index, struct base_slice 
     if (!base_slice_equal(base_json_member(entry, "self"), BASE_SLICE_LIT("true")))
         m->rc = net_address_parse(e->name, at.host, &at.port, &m->err);
     format_url(s, &at, e->url);
-    if (m->rc == BASE_OK && s->options->username && !is_down(entry))
-        m->rc = cli_log_in(s->options, e->url, e->token, &m->err);
+    if (m->rc == BASE_OK && s->log_in && !is_down(entry))
+        m->rc = s->log_in(s->ctx, e->url, e->token, &m->err);
     else if (m->rc == BASE_OK &&
-             (s->options->username || (m->rc = find_token(s, &at, e->token, &m->err)) != BASE_OK))
+             (s->log_in || (m->rc = find_token(s, &at, e->token, &m->err)) != BASE_OK))
         explain_missing_token(s, m, e, entry);
     m->is_left_out = m->rc != BASE_OK;
 }
 
-static int read_members(struct cli_source *s, struct base_slice status,
+static int read_members(struct backup_source *s, struct base_slice status,
                         const struct node_endpoint *contact, struct base_err *err)
 {
     const struct base_slice nodes = base_json_member(status, "nodes");
@@ -268,16 +264,16 @@ static int read_members(struct cli_source *s, struct base_slice status,
     return rc;
 }
 
-static int open_cluster(struct cli_source *s, struct base_err *err)
+static int open_cluster(struct backup_source *s, struct base_err *err)
 {
-    const struct node_location *location = &s->store->location;
+    const struct node_location *location = s->location;
     struct request r = {0};
     char url[96];
     int rc = BASE_E_UNAVAILABLE;
     for (size_t i = 0; i < location->endpoint_count && !s->members; i++) {
         format_url(s, &location->endpoints[i], url);
         snprintf(r.url, sizeof r.url, "%s/api/v1/status", url);
-        rc = perform_request(s, &s->http, &r, NULL, STATUS_TIMEOUT_MS, err);
+        rc = perform_request(s, &s->connections->http, &r, NULL, STATUS_TIMEOUT_MS, err);
         if (rc == BASE_OK)
             rc =
                 read_members(s, base_buf_view(&r.call.response_body), &location->endpoints[i], err);
@@ -289,107 +285,64 @@ static int open_cluster(struct cli_source *s, struct base_err *err)
     return rc;
 }
 
-static int open_directory(struct cli_source *s, struct base_err *err)
+int backup_source_open(struct backup_source *s, struct base_err *err)
 {
-    const char *dir = s->store->dir;
-    char path[PATH_MAX + 16];
-    if (s->options->username)
-        return base_err_set(err, BASE_E_INVALID, CLI_NO_ROLE_IN_DIRECTORY);
-    snprintf(path, sizeof path, "%s/store", dir);
-    if (access(path, F_OK) != 0) /* opening would create it */
-        return errno == ENOENT
-                   ? base_err_set(err, BASE_E_NOTFOUND, "%s is not a data directory", dir)
-                   : base_err_errno(err, "open", path);
-    const size_t member_count = admin_count_members(dir);
-    if (member_count > 1)
-        return base_err_set(err, BASE_E_INVALID,
-                            "%s belongs to one of the %zu members of a cluster; back up the whole "
-                            "cluster with `ringlet backup create http://HOST:PORT DEST`",
-                            dir, member_count);
-    int rc = cli_store_open(s->store, s->options, &s->session, err);
-    if (rc == BASE_OK && (rc = allocate_members(s, 1, err)) == BASE_OK)
-        s->members[0].name = cli_source_get_name(s);
-    return rc;
-}
-
-int cli_source_open(const struct cli_store *store, const struct cli_options *options,
-                    struct cli_source **out, struct base_err *err)
-{
-    struct cli_source *s = calloc(1, sizeof *s);
-    *out = NULL;
-    if (!s)
+    if (!(s->connections = calloc(1, sizeof *s->connections)))
         return base_err_no_memory(err, "open the source");
-    s->store = store;
-    s->options = options;
-    for (size_t i = 0; i < BASE_COUNT(s->readers); i++)
-        s->readers[i].fd = -1;
-    const int rc = store->is_cluster ? open_cluster(s, err) : open_directory(s, err);
-    if (rc == BASE_OK)
-        *out = s;
-    else
-        cli_source_close(s);
-    return rc;
+    for (size_t i = 0; i < BACKUP_WORKERS; i++)
+        s->connections->readers[i].fd = -1;
+    if (!s->session)
+        return open_cluster(s, err);
+    BASE_TRY(allocate_members(s, 1, err));
+    s->members[0].name = node_dir(s->session->node);
+    return BASE_OK;
 }
 
-void cli_source_close(struct cli_source *source)
+void backup_source_close(struct backup_source *source)
 {
-    if (!source)
+    if (!source->connections)
         return;
-    for (size_t i = 0; i < BASE_COUNT(source->readers); i++) {
-        struct reader *reader = &source->readers[i];
+    for (size_t i = 0; i < BACKUP_WORKERS; i++) {
+        struct reader *reader = &source->connections->readers[i];
         if (reader->fd >= 0)
             close(reader->fd);
         close_http(&reader->http);
         base_buf_fini(&reader->request.call.response_body);
     }
-    close_http(&source->http);
+    close_http(&source->connections->http);
     for (size_t i = 0; i < source->member_count; i++) {
-        if (source->options->username && source->endpoints[i].token[0])
-            cli_log_out(source->options, source->endpoints[i].url, source->endpoints[i].token);
+        struct endpoint *e = &source->connections->endpoints[i];
+        if (source->log_out && e->token[0])
+            source->log_out(source->ctx, e->url, e->token);
         base_buf_fini(&source->members[i].response);
-        base_buf_fini(&source->endpoints[i].request.call.response_body);
+        base_buf_fini(&e->request.call.response_body);
     }
-    if (source->session)
-        node_session_free(source->session);
+    backup_free(source->backup);
     free(source->members);
-    free(source->endpoints);
-    free(source);
-}
-
-const char *cli_source_get_name(const struct cli_source *source)
-{
-    return source->session ? node_dir(node_session_node(source->session))
-                           : source->store->location.url;
-}
-
-struct cli_member *cli_source_get_members(struct cli_source *source, size_t *count)
-{
-    *count = source->member_count;
-    return source->members;
+    free(source->connections->endpoints);
+    free(source->connections);
 }
 
 /* Commands. */
 
-static bool is_recipient(const struct cli_member *m, const struct cli_source_command *command)
+static bool is_recipient(const struct backup_member *m, const struct backupi_command *command)
 {
     return command->is_for_left_out ? m->is_left_out && m->has_begun : !m->is_left_out;
 }
 
-static void run_on_directory(struct cli_source *s, const struct cli_source_command *command)
+static void run_on_directory(struct backup_source *s, const struct backupi_command *command)
 {
-    struct cli_member *m = &s->members[0];
+    struct backup_member *m = &s->members[0];
     size_t count = 0;
     while (count < BASE_COUNT(command->args) && command->args[count])
         count++;
     base_buf_reset(&m->response);
-    m->rc = command->ignores_cancellation
-                ? admin_run(node_session_node(s->session), NULL, command->name, command->args,
-                            count, &m->response, &m->err)
-                : admin_run(node_session_node(s->session), s->session, command->name, command->args,
-                            count, &m->response, &m->err);
+    struct node *node = s->session->node;
+    m->rc = node->features->run_admin(node, command->ignores_cancellation ? NULL : s->session,
+                                      command->name, command->args, count, &m->response, &m->err);
 }
 
-static int run_on_cluster(struct cli_source *s, const struct cli_source_command *command,
+static int run_on_cluster(struct backup_source *s, const struct backupi_command *command,
                           struct base_err *err)
 {
     char query[256] = "";
@@ -399,19 +352,20 @@ static int run_on_cluster(struct cli_source *s, const struct cli_source_command 
         snprintf(query + len, sizeof query - len, "%s%s", i ? "," : "?args=", command->args[i]);
     }
     for (size_t i = 0; rc == BASE_OK && i < s->member_count; i++) {
-        struct endpoint *e = &s->endpoints[i];
+        struct endpoint *e = &s->connections->endpoints[i];
         snprintf(e->request.url, sizeof e->request.url, "%.95s/api/v1/%s%s", e->url, command->name,
                  query);
         if (is_recipient(&s->members[i], command))
-            rc = start_request(s, &s->http, &e->request, e->token, command->timeout_ms, err);
+            rc = start_request(s, &s->connections->http, &e->request, e->token, command->timeout_ms,
+                               err);
     }
     if (rc == BASE_OK)
-        rc = wait_for_requests(&s->http, command->ignores_cancellation, err);
+        rc = wait_for_requests(&s->connections->http, command->ignores_cancellation, err);
     else
-        close_http(&s->http);
+        close_http(&s->connections->http);
     for (size_t i = 0; rc == BASE_OK && i < s->member_count; i++) {
-        struct cli_member *m = &s->members[i];
-        struct request *r = &s->endpoints[i].request;
+        struct backup_member *m = &s->members[i];
+        struct request *r = &s->connections->endpoints[i].request;
         if (!is_recipient(m, command))
             continue;
         m->rc = get_outcome(r, &m->err);
@@ -422,30 +376,31 @@ static int run_on_cluster(struct cli_source *s, const struct cli_source_command 
     return rc;
 }
 
-int cli_source_run(struct cli_source *source, const struct cli_source_command *command,
-                   struct base_err *err)
+int backupi_source_run(struct backup_source *source, const struct backupi_command *command,
+                       struct base_err *err)
 {
     if (!source->session)
         BASE_TRY(run_on_cluster(source, command, err));
     else if (is_recipient(&source->members[0], command))
         run_on_directory(source, command);
-    return !command->ignores_cancellation ? cli_backup_check_cancelled(err) : BASE_OK;
+    return !command->ignores_cancellation ? source->check_cancelled(err) : BASE_OK;
 }
 
 /* Files. */
 
-static int read_from_directory(struct cli_source *s, struct reader *reader, const char *id,
+static int read_from_directory(struct backup_source *s, struct reader *reader,
                                const struct backup_file *file, uint64_t offset, uint8_t *buf,
                                size_t len, struct base_err *err)
 {
     if (reader->file != file) {
         char path[2 * PATH_MAX];
-        snprintf(path, sizeof path, "%s/checkpoints/%s/%s", s->members[0].name, id, file->path);
+        snprintf(path, sizeof path, "%s/checkpoints/%s/%s", s->members[0].name, s->backup->id,
+                 file->path);
         if (reader->fd >= 0)
             close(reader->fd);
         reader->fd = -1;
         reader->file = NULL;
-        BASE_TRY(admin_open_file(path, &reader->fd, err));
+        BASE_TRY(nodei_open_file(path, O_RDONLY, &reader->fd, err));
         reader->file = file;
         (void)posix_fadvise(reader->fd, 0, 0, POSIX_FADV_SEQUENTIAL);
     }
@@ -459,46 +414,46 @@ static int read_from_directory(struct cli_source *s, struct reader *reader, cons
 }
 
 /* Fetches the piece that begins at `offset`. A timeout is not retried, because the node hangs. */
-static int fetch_piece(struct cli_source *s, struct reader *reader, const char *member_name,
-                       const char *id, const struct backup_file *file, uint64_t offset,
-                       struct base_err *err)
+static int fetch_piece(struct backup_source *s, struct reader *reader, const char *member_name,
+                       const struct backup_file *file, uint64_t offset, struct base_err *err)
 {
     struct request *r = &reader->request;
-    const struct endpoint *e = s->endpoints;
+    const struct endpoint *e = s->connections->endpoints;
     while (strcmp(e->name, member_name) != 0)
         e++;
     const uint64_t left = file->size_bytes - offset, len = left < PIECE_SIZE ? left : PIECE_SIZE;
     snprintf(r->url, sizeof r->url, "%.95s/api/v1/checkpoint-file?args=%s,%s,%" PRIu64 ",%" PRIu64,
-             e->url, id, file->path, offset, len);
+             e->url, s->backup->id, file->path, offset, len);
     reader->piece_offset = offset;
     for (unsigned tries = 1;; tries++) {
         int rc = perform_request(s, &reader->http, r, e->token, PIECE_TIMEOUT_MS, err);
         if (rc == BASE_OK && r->call.response_body.len != len)
             return base_err_set(err, BASE_E_IO, "it is truncated");
-        if ((rc != BASE_E_IO && rc != BASE_E_UNAVAILABLE) || tries == PIECE_TRIES ||
-            (rc = cli_backup_sleep((uint64_t)PIECE_RETRY_NS * tries, err)) != BASE_OK)
+        if ((rc != BASE_E_IO && rc != BASE_E_UNAVAILABLE) || tries == PIECE_TRIES)
             return rc;
+        BASE_TRY(backup_sleep((uint64_t)PIECE_RETRY_NS * tries, s->check_cancelled, err));
     }
 }
 
-int cli_source_read(struct cli_source *source, size_t worker, const char *member_name,
-                    const char *id, const struct backup_file *file, uint64_t offset, void *buf,
-                    size_t len, struct base_err *err)
+int backupi_source_read(void *ctx, size_t worker, const struct backup_node *node,
+                        const struct backup_file *file, uint64_t offset, void *buf, size_t len,
+                        struct base_err *err)
 {
-    struct reader *reader = &source->readers[worker];
+    struct backup_source *source = ctx;
+    BASE_ASSERT(worker < BACKUP_WORKERS);
+    struct reader *reader = &source->connections->readers[worker];
     const struct base_buf *piece = &reader->request.call.response_body;
     if (source->session)
-        return read_from_directory(source, reader, id, file, offset, buf, len, err);
+        return read_from_directory(source, reader, file, offset, buf, len, err);
     for (size_t done = 0; done < len;) {
         const uint64_t at = offset + done;
         if (reader->file != file || at < reader->piece_offset ||
             at >= reader->piece_offset + piece->len) {
             /* One request suffices for a small file, in whatever order it is read. */
-            const int rc = fetch_piece(source, reader, member_name, id, file,
-                                       file->size_bytes <= PIECE_SIZE ? 0 : at, err);
-            reader->file = rc == BASE_OK ? file : NULL;
-            if (rc != BASE_OK)
-                return rc;
+            reader->file = NULL;
+            BASE_TRY(fetch_piece(source, reader, node->name, file,
+                                 file->size_bytes <= PIECE_SIZE ? 0 : at, err));
+            reader->file = file;
         }
         const size_t skip = (size_t)(at - reader->piece_offset);
         const size_t n = piece->len - skip < len - done ? piece->len - skip : len - done;

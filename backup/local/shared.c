@@ -1,5 +1,5 @@
-/* The lifecycle of node->backups, and the job that removes what has expired (backup.h). */
-#include "backup/local/backup.h"
+/* The lifecycle of node->backups, and the job that removes what has expired (shared.h). */
+#include "backup/local/shared.h"
 
 #include "backup/local/checkpoint.h"
 #include "backup/local/snapshots.h"

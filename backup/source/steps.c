@@ -1,0 +1,266 @@
+/* `ringlet backup create`: takes checkpoints of one instant on all nodes, and copies them
+ * (docs/decisions/0065). A checkpoint has the ID of its backup. */
+#include <stdio.h>
+
+#include "backup/source/source_private.h"
+#include "backup/target/target.h"
+#include "base/clock.h"
+#include "base/json.h"
+
+#define MILLISECOND_NS UINT64_C(1000000)
+#define RENEW_NS (60000 * MILLISECOND_NS)
+enum {
+    ATTEMPTS_MAX = 10,
+    BACKOFF_FIRST_MS = 50,
+    BACKOFF_MAX_MS = 4000,
+    HOLD_TIMEOUT_MS = 900, /* less than the time for which the other nodes hold their writes */
+    HOLD_TIMEOUTS_MAX = 3, /* a node that is too slow this often is left out */
+    PROBE_TIMEOUT_MS = 5000,
+    FLUSH_TIMEOUT_MS = 60 * 1000,
+    WRITE_TIMEOUT_MS = 300 * 1000, /* half of a checkpoint's lease */
+};
+
+static size_t count_present(const struct backup_source *s)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < s->member_count; i++)
+        count += !s->members[i].is_left_out;
+    return count;
+}
+
+static int run_step(struct backup_source *s, const char *step, const char *flag,
+                    uint32_t timeout_ms, struct base_err *err)
+{
+    const struct backupi_command command = {
+        .name = "checkpoint", .args = {step, s->backup->id, flag}, .timeout_ms = timeout_ms};
+    return backupi_source_run(s, &command, err);
+}
+
+/* Taking the checkpoints. */
+
+/* Leaves out the members that do not respond promptly, before they can make others hold their
+ * writes in vain. Ending the checkpoint serves as the probe: it opens the connection, tests the
+ * credential and the release, and cleans up after a failed attempt. */
+static int probe_members(struct backup_source *s, struct base_err *err)
+{
+    BASE_TRY(run_step(s, "end", NULL, PROBE_TIMEOUT_MS, err));
+    for (size_t i = 0; i < s->member_count; i++) {
+        struct backup_member *m = &s->members[i];
+        if (m->is_left_out)
+            continue;
+        if (m->rc == BASE_E_NOTFOUND)
+            base_err_set(&m->err, BASE_E_VERSION, "it runs a release without backups; upgrade it");
+        else if (m->rc == BASE_E_READONLY)
+            base_err_set(&m->err, m->rc,
+                         "this user may not write to it; run the command as the user who owns it");
+        else if (m->rc == BASE_OK && m->timeout_count >= HOLD_TIMEOUTS_MAX)
+            m->rc = base_err_set(&m->err, BASE_E_TIMEOUT,
+                                 "it took over %d ms to begin a checkpoint, %d times",
+                                 HOLD_TIMEOUT_MS, HOLD_TIMEOUTS_MAX);
+        m->is_left_out = m->rc != BASE_OK;
+    }
+    return BASE_OK;
+}
+
+/* Leaves out the members whose step has failed permanently. Returns BUSY if another attempt is
+ * worth making. NOTFOUND, UNKNOWN and CLOSED mean that a node restarted, or a directory changed
+ * owner. */
+static int check_step(struct backup_source *s, bool retries_timeouts, struct base_err *err)
+{
+    int rc = BASE_OK;
+    for (size_t i = 0; i < s->member_count; i++) {
+        struct backup_member *m = &s->members[i];
+        if (m->is_left_out || m->rc == BASE_OK)
+            continue;
+        if (m->rc == BASE_E_BUSY || m->rc == BASE_E_NOTFOUND || m->rc == BASE_E_UNKNOWN ||
+            m->rc == BASE_E_CLOSED || (m->rc == BASE_E_TIMEOUT && retries_timeouts))
+            rc = base_err_set(err, BASE_E_BUSY, "%s: %s", m->name, m->err.text);
+        else
+            m->is_left_out = true;
+    }
+    return rc;
+}
+
+static int check_epochs(const struct backup_source *s, struct base_err *err)
+{
+    const struct backup_member *first = NULL;
+    for (size_t i = 0; i < s->member_count; i++) {
+        const struct backup_member *m = &s->members[i];
+        if (m->is_left_out)
+            continue;
+        first = first ? first : m;
+        if (!base_slice_equal(base_json_member(base_buf_view(&m->response), "epoch"),
+                              base_json_member(base_buf_view(&first->response), "epoch")))
+            return base_err_set(err, BASE_E_BUSY, "%s and %s have different metadata epochs",
+                                first->name, m->name);
+    }
+    return BASE_OK;
+}
+
+/* Makes one attempt, and returns BUSY if another may succeed. Writes may then still be held. */
+static int try_checkpoints(struct backup_source *s, struct base_err *err)
+{
+    const bool holds = count_present(s) > 1;
+    int rc = holds ? run_step(s, "begin", "--hold", HOLD_TIMEOUT_MS, err)
+                   : run_step(s, "begin", NULL, WRITE_TIMEOUT_MS, err);
+    for (size_t i = 0; i < s->member_count; i++) {
+        struct backup_member *m = &s->members[i];
+        m->timeout_count += m->rc == BASE_E_TIMEOUT;
+        m->has_begun = m->has_begun || !m->is_left_out;
+    }
+    BASE_TRY(rc);
+    BASE_TRY(check_step(s, holds, err));
+    BASE_TRY(check_epochs(s, err));
+    if (holds) {
+        BASE_TRY(run_step(s, "resume", NULL, PROBE_TIMEOUT_MS, err));
+        BASE_TRY(check_step(s, true, err));
+    }
+    s->renewed_ns = base_clock_mono(node_real_clock()).ns;
+    BASE_TRY(run_step(s, "write", NULL, WRITE_TIMEOUT_MS, err));
+    BASE_TRY(check_step(s, false, err));
+    for (size_t i = 0; rc == BASE_OK && i < s->member_count; i++) {
+        const struct backup_member *m = &s->members[i];
+        if (!m->is_left_out)
+            rc = backup_add_node(s->backup, m->name, base_buf_view(&m->response), err);
+    }
+    return rc == BASE_E_STALE ? BASE_E_BUSY : rc;
+}
+
+/* Replaces s->backup with one that has a new ID. */
+static int begin_backup(struct backup_source *s, struct backup_objects *dest, struct base_err *err)
+{
+    backup_free(s->backup);
+    return backup_new(dest, s->session ? s->members[0].name : s->location->url, &s->backup, err);
+}
+
+static int take_checkpoints(struct backup_source *s, struct backup_objects *dest,
+                            struct base_err *err)
+{
+    /* Flushing only makes the next backup smaller, so its failures do not matter. */
+    static const struct backupi_command flush = {.name = "flush", .timeout_ms = FLUSH_TIMEOUT_MS};
+    BASE_TRY(begin_backup(s, dest, err));
+    BASE_TRY(probe_members(s, err));
+    BASE_TRY(backupi_source_run(s, &flush, err));
+    BASE_TRY(probe_members(s, err));
+    uint64_t backoff_ms = BACKOFF_FIRST_MS;
+    int rc;
+    for (int attempt = 1; (rc = try_checkpoints(s, err)) == BASE_E_BUSY; attempt++) {
+        if (attempt == ATTEMPTS_MAX)
+            return base_err_wrap(err, rc, "take checkpoints (%d attempts)", attempt);
+        BASE_TRY(probe_members(s, err));
+        BASE_TRY(backup_sleep(backoff_ms * MILLISECOND_NS, s->check_cancelled, err));
+        BASE_TRY(begin_backup(s, dest, err));
+        backoff_ms = 2 * backoff_ms < BACKOFF_MAX_MS ? 2 * backoff_ms : BACKOFF_MAX_MS;
+    }
+    if (rc == BASE_OK && count_present(s) == 0)
+        rc = base_err_set(err, BASE_E_UNAVAILABLE, "cannot back up %s: %s", s->members[0].name,
+                          s->members[0].err.text);
+    return rc;
+}
+
+/* Warnings. */
+
+static void warn_of_member(struct backup_source *s, const struct backup_member *m)
+{
+    char text[2 * BASE_ERR_TEXT_SIZE];
+    snprintf(text, sizeof text, "%.100s is not in the backup: %s", m->name, m->err.text);
+    s->warn(s->ctx, text);
+}
+
+/* Tells the members the time of the backup, which their own clocks might misstate. Returns false if
+ * one has refused the step, as release 0.3.0 does. */
+static bool record_time(struct backup_source *s)
+{
+    char seconds[24];
+    snprintf(seconds, sizeof seconds, "%lld", (long long)(s->backup->taken_us / 1000000));
+    const struct backupi_command record = {.name = "checkpoint",
+                                           .args = {"record", seconds},
+                                           .timeout_ms = 2 * PROBE_TIMEOUT_MS,
+                                           .ignores_cancellation = true};
+    bool is_recorded = backupi_source_run(s, &record, NULL) == BASE_OK;
+    for (const struct backup_member *m = s->members; m < s->members + s->member_count; m++)
+        is_recorded &= m->is_left_out || (m->rc != BASE_E_SYNTAX && m->rc != BASE_E_INVALID);
+    return is_recorded;
+}
+
+static void end_checkpoints(struct backup_source *s, bool is_backed_up)
+{
+    const struct backupi_command end = {
+        .name = "checkpoint",
+        .args = {"end", s->backup->id, is_backed_up && !record_time(s) ? "--backed-up" : NULL},
+        .timeout_ms = 2 * PROBE_TIMEOUT_MS,
+        .ignores_cancellation = true};
+    /* A member that was left out because of a corrupt file or a full disk still responds. Its
+     * checkpoint would pin disk space and count toward its limit until the lease ends. */
+    const struct backupi_command discard = {.name = "checkpoint",
+                                            .args = {"end", s->backup->id},
+                                            .timeout_ms = PROBE_TIMEOUT_MS,
+                                            .ignores_cancellation = true,
+                                            .is_for_left_out = true};
+    char text[2 * BASE_ERR_TEXT_SIZE];
+    if (backupi_source_run(s, &end, NULL) != BASE_OK ||
+        backupi_source_run(s, &discard, NULL) != BASE_OK)
+        return;
+    for (size_t i = 0; is_backed_up && i < s->member_count; i++) {
+        const struct backup_member *m = &s->members[i];
+        if (m->is_left_out || m->rc == BASE_OK)
+            continue;
+        snprintf(text, sizeof text, "%.100s may keep its checkpoint for ten more minutes: %s",
+                 m->name, m->err.text);
+        s->warn(s->ctx, text);
+    }
+}
+
+/* Copying. */
+
+/* A failure needs no handling here, because reading from that node will fail too. */
+static void renew_checkpoints(void *ctx)
+{
+    struct backup_source *s = ctx;
+    if (base_clock_mono(node_real_clock()).ns - s->renewed_ns < RENEW_NS)
+        return;
+    s->renewed_ns = base_clock_mono(node_real_clock()).ns;
+    (void)run_step(s, "renew", NULL, PROBE_TIMEOUT_MS, NULL);
+}
+
+static void drop_member(void *ctx, const struct backup_node *node, const struct base_err *cause)
+{
+    struct backup_source *s = ctx;
+    for (struct backup_member *m = s->members; m < s->members + s->member_count; m++) {
+        if (strcmp(m->name, node->name) == 0) {
+            m->is_left_out = true;
+            base_err_copy(&m->err, cause);
+            warn_of_member(s, m);
+        }
+    }
+}
+
+int backup_source_save(struct backup_source *s, struct backup_objects *dest,
+                       struct backup_lock *lock, bool is_full, struct base_err *err)
+{
+    BASE_ASSERT(s->member_count > 0);
+    s->copy = (struct backup_copy){.read = backupi_source_read,
+                                   .tick = renew_checkpoints,
+                                   .drop = drop_member,
+                                   .ctx = s,
+                                   .meter = s->meter,
+                                   .is_full = is_full};
+    int rc = take_checkpoints(s, dest, err);
+    if (rc == BASE_OK) {
+        for (size_t i = 0; i < s->member_count; i++)
+            if (s->members[i].is_left_out)
+                warn_of_member(s, &s->members[i]);
+        if (s->session)
+            backup_warn_of_uncommitted(s->dir, s->backup, s->warn, s->ctx);
+        s->begin_phase("copying", 0);
+        rc = backup_write(dest, lock, s->backup, &s->copy, err);
+    }
+    if (rc == BASE_OK) /* the backup exists, so only the warnings matter */
+        (void)!backup_check_coverage(s->backup, s->warn, s->ctx, NULL);
+    for (size_t i = 0; rc == BASE_OK && i < s->backup->schema->table_count; i++)
+        if (!s->backup->schema->tables_by_id[i]->view)
+            backup_warn_if_incomplete(s->backup->schema->tables_by_id[i], s->warn, s->ctx);
+    if (s->backup)
+        end_checkpoints(s, rc == BASE_OK);
+    return rc;
+}
