@@ -110,12 +110,6 @@ static const struct model_table *find_table(struct admini_call *call, struct bas
     return table;
 }
 
-/* Returns an error while a cluster member is starting or stopping. */
-static int check_ready(struct admini_call *call)
-{
-    return call->node->cluster ? nodei_cluster_check_ready(call->node, call->err) : BASE_OK;
-}
-
 /* The snapshot command. */
 
 /* The tables of a snapshot. `ids` has space for all tables of the schema. */
@@ -199,15 +193,6 @@ static int flush_tables(struct admini_call *call, const struct selection *select
     return rc;
 }
 
-static int parse_ttl(struct admini_call *call, const char *text, uint64_t *ns)
-{
-    BASE_TRY(parse_duration(call, "--ttl", text, ns));
-    if (*ns < TTL_MIN_NS)
-        return base_err_set(call->err, BASE_E_SYNTAX,
-                            "ttl for snapshot must be at least 60 seconds");
-    return BASE_OK;
-}
-
 int admini_snapshot(struct admini_call *call)
 {
     char default_tag[24];
@@ -228,7 +213,9 @@ int admini_snapshot(struct admini_call *call)
              (long long)(base_clock_wall(call->node->clock).us / 1000));
     int rc = parse_arguments(call, options, &keyspaces);
     if (rc == BASE_OK && ttl)
-        rc = parse_ttl(call, ttl, &request.ttl_ns);
+        rc = parse_duration(call, "--ttl", ttl, &request.ttl_ns);
+    if (rc == BASE_OK && ttl && request.ttl_ns < TTL_MIN_NS)
+        rc = base_err_set(call->err, BASE_E_SYNTAX, "ttl for snapshot must be at least 60 seconds");
     if (rc == BASE_OK)
         rc = select_tables(call, &keyspaces, table, list, &selection);
     if (rc == BASE_OK && !skip_flush)
@@ -473,7 +460,8 @@ static bool is_import_wanted(void *ctx)
 static int begin_import(struct admini_call *call, const char *const *names,
                         struct backup_import *import)
 {
-    BASE_TRY(check_ready(call));
+    if (call->node->cluster) /* a member may be starting or stopping */
+        BASE_TRY(nodei_cluster_check_ready(call->node, call->err));
     *import = (struct backup_import){
         .table = find_table(call, base_slice_str(names[0]), base_slice_str(names[1])),
         .keep_going = is_import_wanted,

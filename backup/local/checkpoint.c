@@ -51,12 +51,6 @@ static int get_path(const struct node *node, const char *id, char path[NODEI_PAT
     return BASE_OK;
 }
 
-static const char *join(char out[NODEI_PATH_LEN_MAX], const char *dir, const char *name)
-{
-    snprintf(out, NODEI_PATH_LEN_MAX, "%.*s/%.100s", NODEI_PATH_LEN_MAX - 128, dir, name);
-    return out;
-}
-
 static int report_missing(const char *id, struct base_err *err)
 {
     return base_err_set(err, BASE_E_NOTFOUND,
@@ -97,6 +91,7 @@ static void free_checkpoint(struct backup_checkpoint *c)
 {
     if (!c)
         return;
+    BASE_ASSERT(!c->holds_writes);
     lsm_snapshot_close(c->snapshot);
     base_buf_fini(&c->catalog);
     free(c);
@@ -137,7 +132,7 @@ static int sweep_directory(void *ctx, const char *name)
     struct base_err err = {0};
     char path[NODEI_PATH_LEN_MAX];
     struct stat st;
-    if (lstat(join(path, s->root, name), &st) != 0)
+    if (lstat(backupi_join_path(path, s->root, name), &st) != 0)
         return 0;
     const int64_t age_s = base_clock_wall_s(node_real_clock()) - st.st_mtime;
     if (llabs(age_s) <= BACKUPI_CHECKPOINT_LEASE_S)
@@ -151,8 +146,8 @@ static int sweep_directory(void *ctx, const char *name)
 static size_t sweep_directories(struct node *node)
 {
     struct directory_sweep s = {.node = node};
-    (void)!base_fs_list(node->fs, join(s.root, node->dir, BACKUP_CHECKPOINTS_DIR), sweep_directory,
-                        &s, NULL); /* the directory need not exist */
+    (void)!base_fs_list(node->fs, backupi_join_path(s.root, node->dir, BACKUP_CHECKPOINTS_DIR),
+                        sweep_directory, &s, NULL); /* the directory need not exist */
     return s.remaining;
 }
 
@@ -196,15 +191,14 @@ static int admit(struct node *node, const struct backup_checkpoint *c, bool hold
 static int pin_state(struct node *node, struct backup_checkpoint *c, bool holds_writes,
                      struct base_err *err)
 {
-    int rc = cat_export(node->catalog, &c->catalog, err);
-    if (rc == BASE_OK && holds_writes && node->cluster)
-        rc = nodei_run_on_loop(node, hold_writes, node, err);
-    else if (rc == BASE_OK && holds_writes)
+    BASE_TRY(cat_export(node->catalog, &c->catalog, err));
+    if (holds_writes && node->cluster)
+        BASE_TRY(nodei_run_on_loop(node, hold_writes, node, err));
+    else if (holds_writes)
         hold_writes(node, NULL);
-    c->holds_writes = rc == BASE_OK && holds_writes;
+    c->holds_writes = holds_writes;
     c->expires_ns = base_clock_mono(node->clock).ns + PENDING_NS;
-    if (rc == BASE_OK)
-        rc = lsm_snapshot_open(node->store, NULL, 0, &c->snapshot, err);
+    int rc = lsm_snapshot_open(node->store, NULL, 0, &c->snapshot, err);
     if (rc == BASE_OK)
         rc = lsm_snapshot_check_complete(c->snapshot, err);
     if (rc != BASE_OK)
@@ -282,7 +276,7 @@ static int list_file(const struct file_list *list, const char *name)
 {
     char path[NODEI_PATH_LEN_MAX], tag[40];
     struct stat st;
-    if (lstat(join(path, list->dir, name), &st) != 0)
+    if (lstat(backupi_join_path(path, list->dir, name), &st) != 0)
         return base_err_set(list->err, base_err_from_errno(errno), "cannot examine %s", path);
     base_json_open_object(list->json, NULL);
     base_json_str(list->json, "path", name);
@@ -299,7 +293,7 @@ static int list_file(const struct file_list *list, const char *name)
 static int list_store_file(void *list, const char *name)
 {
     char path[NODEI_PATH_LEN_MAX];
-    return list_file(list, join(path, "store", name));
+    return list_file(list, backupi_join_path(path, "store", name));
 }
 
 /* Writes the members of the description that come from the checkpoint's catalog. */
@@ -337,7 +331,7 @@ static int write_catalog(const struct backup_checkpoint *c, const char *dir,
 {
     char path[NODEI_PATH_LEN_MAX];
     struct cat_catalog *catalog;
-    BASE_TRY(cat_open_lmdb(join(path, dir, "catalog"), &catalog, err));
+    BASE_TRY(cat_open_lmdb(backupi_join_path(path, dir, "catalog"), &catalog, err));
     int rc = cat_import(catalog, base_buf_view(&c->catalog), err);
     if (rc == BASE_OK)
         rc = cat_local_put_i64(catalog, NODEI_TIMESTAMP_FLOOR_KEY, c->taken_us, err);
@@ -347,53 +341,32 @@ static int write_catalog(const struct backup_checkpoint *c, const char *dir,
     return rc;
 }
 
-/* Creates the empty LOCK file that marks a data directory. */
-static int create_lock_file(struct node *node, const char *dir, struct base_err *err)
-{
-    char path[NODEI_PATH_LEN_MAX];
-    struct base_file *file;
-    const int rc = base_fs_open(node->fs, join(path, dir, "LOCK"),
-                                BASE_OPEN_WRITE | BASE_OPEN_CREATE, &file, err);
-    base_file_close(file);
-    return rc;
-}
-
-static void describe_node(const struct node *node, const struct backup_checkpoint *c,
-                          const char *dir, struct base_json_writer *json)
-{
-    char host_id[37];
-    base_uuid_print(node->identity.host_id, host_id);
-    base_json_str(json, "directory", dir);
-    base_json_str(json, "cluster_name", node->identity.cluster_name);
-    base_json_str(json, "host_id", host_id);
-    base_json_i64(json, "taken_us", c->taken_us);
-}
-
 static int write_directory(struct node *node, const struct backup_checkpoint *c, const char *dir,
                            struct base_json_writer *json, struct base_err *err)
 {
     char path[NODEI_PATH_LEN_MAX];
-    int rc = base_fs_mkdir(node->fs, join(path, node->dir, BACKUP_CHECKPOINTS_DIR), err);
-    if (rc == BASE_OK)
-        rc = base_fs_mkdir(node->fs, dir, err);
-    if (rc == BASE_OK)
-        rc = base_fs_mkdir(node->fs, join(path, dir, "store"), err);
+    char host_id[37];
+    BASE_TRY(
+        base_fs_mkdir(node->fs, backupi_join_path(path, node->dir, BACKUP_CHECKPOINTS_DIR), err));
+    BASE_TRY(base_fs_mkdir(node->fs, dir, err));
+    BASE_TRY(base_fs_mkdir(node->fs, backupi_join_path(path, dir, "store"), err));
+    base_uuid_print(node->identity.host_id, host_id);
     base_json_open_object(json, NULL);
-    describe_node(node, c, dir, json);
-    if (rc == BASE_OK)
-        rc = write_catalog(c, dir, json, err);
+    base_json_str(json, "directory", dir);
+    base_json_str(json, "cluster_name", node->identity.cluster_name);
+    base_json_str(json, "host_id", host_id);
+    base_json_i64(json, "taken_us", c->taken_us);
+    BASE_TRY(write_catalog(c, dir, json, err));
     base_json_open_array(json, "files");
     struct file_list list = {dir, json, err};
     const struct lsm_snapshot_target target = {.dir = path, .visit = list_store_file, .ctx = &list};
-    if (rc == BASE_OK)
-        rc = lsm_snapshot_save_store(c->snapshot, &target, err);
-    if (rc == BASE_OK)
-        rc = list_file(&list, "catalog/data.mdb");
-    if (rc == BASE_OK && (rc = create_lock_file(node, dir, err)) == BASE_OK)
-        rc = list_file(&list, "LOCK");
+    BASE_TRY(lsm_snapshot_save_store(c->snapshot, &target, err));
+    BASE_TRY(list_file(&list, "catalog/data.mdb"));
+    BASE_TRY(backupi_create_lock_file(node->fs, dir, err));
+    BASE_TRY(list_file(&list, "LOCK"));
     base_json_close_array(json);
     base_json_close_object(json);
-    return rc;
+    return BASE_OK;
 }
 
 int backup_checkpoint_write(struct node *node, const char *id, struct base_json_writer *json,
@@ -421,14 +394,13 @@ int backup_checkpoint_read(struct node *node, const char *id, const char *name, 
                            size_t len, struct base_buf *out, struct base_err *err)
 {
     char dir[NODEI_PATH_LEN_MAX], path[NODEI_PATH_LEN_MAX];
-    int fd, rc = get_path(node, id, dir, err);
-    if (rc != BASE_OK)
-        return rc;
+    int fd, rc;
+    BASE_TRY(get_path(node, id, dir, err));
     if (!name[0] || name[0] == '/' || strlen(name) > 100 || strstr(name, ".."))
         return base_err_set(err, BASE_E_SYNTAX, "invalid path of a file in a checkpoint");
     if (base_buf_reserve(out, len) != BASE_OK)
         return base_err_no_memory(err, "read a checkpoint");
-    if ((rc = nodei_open_file(join(path, dir, name), O_RDONLY, &fd, err)) != BASE_OK)
+    if ((rc = nodei_open_file(backupi_join_path(path, dir, name), O_RDONLY, &fd, err)) != BASE_OK)
         return rc == BASE_E_NOTFOUND && access(dir, F_OK) != 0 ? report_missing(id, err) : rc;
     for (ssize_t n; len > 0 && (n = pread(fd, out->data + out->len, len, (off_t)offset)) != 0;) {
         if (n < 0) {

@@ -31,7 +31,7 @@ BASE_MUST int backup_checkpoint_begin(struct node *node, const char *id, bool ho
 BASE_MUST int backup_checkpoint_resume(struct node *node, const char *id, struct base_err *err);
 /* Creates the directory of a checkpoint that began within the last minute, and writes its
  * description (docs/formats/backup.md) as a JSON object. Returns NOTFOUND if there is no such
- * checkpoint. After a failure the checkpoint is gone. */
+ * checkpoint. After a failure the checkpoint is gone, and the object may be unfinished. */
 BASE_MUST int backup_checkpoint_write(struct node *node, const char *id,
                                       struct base_json_writer *json, struct base_err *err);
 /* Appends a piece of a file of a written checkpoint to `out`: `len` bytes from `offset`, or fewer

@@ -52,12 +52,11 @@ static int resolve_future_path(const char *path, char out[PATH_SIZE], struct bas
 {
     char next[PATH_SIZE];
     BASE_TRY(nodei_resolve_path(path[0] == '/' ? "/" : ".", true, out, err));
-    int rc = BASE_OK;
-    while (rc == BASE_OK && *(path += strspn(path, "/"))) {
+    while (*(path += strspn(path, "/"))) {
         const struct base_slice name = base_slice(path, strcspn(path, "/"));
         path += name.len;
-        rc = format_path(next, out, "/", name, err);
-        if (rc != BASE_OK || base_slice_equal(name, BASE_SLICE_LIT(".")))
+        BASE_TRY(format_path(next, out, "/", name, err));
+        if (base_slice_equal(name, BASE_SLICE_LIT(".")))
             continue;
         if (base_slice_equal(name, BASE_SLICE_LIT(".."))) {
             char *slash = strrchr(out, '/');
@@ -66,7 +65,7 @@ static int resolve_future_path(const char *path, char out[PATH_SIZE], struct bas
             snprintf(out, PATH_SIZE, "%s", next);
         }
     }
-    return rc;
+    return BASE_OK;
 }
 
 static bool is_data_directory(const char *path)
@@ -184,13 +183,12 @@ int backup_store_copy_begin(struct backup_store_copy *c, uint64_t *epoch, struct
 {
     end_checkpoint(c, NULL);
     base_uuid_print(nodei_uuid_v4(node_real_random()), c->checkpoint);
-    int rc = nodei_remove_tree(c->staged_file, err);
-    if (rc == BASE_OK)
-        rc = nodei_remove_tree(c->staged_dir, err);
-    if (rc == BASE_OK)
-        rc = run_step(c, "begin", NULL, err);
-    *epoch = rc == BASE_OK ? get_number(base_buf_view(&c->response), "epoch") : 0;
-    return rc;
+    *epoch = 0;
+    BASE_TRY(nodei_remove_tree(c->staged_file, err));
+    BASE_TRY(nodei_remove_tree(c->staged_dir, err));
+    BASE_TRY(run_step(c, "begin", NULL, err));
+    *epoch = get_number(base_buf_view(&c->response), "epoch");
+    return BASE_OK;
 }
 
 /* Opening and closing. */
@@ -220,7 +218,8 @@ static int set_paths(struct backup_store_copy *c, const char *file, const char *
     BASE_TRY(format_path(c->dir, c->file, "", base_slice_str(dir_suffix), err));
     BASE_TRY(format_path(c->staging, c->file, "", BASE_SLICE_LIT("-partial"), err));
     BASE_TRY(format_path(c->staged_file, c->staging, "/", BASE_SLICE_LIT("copied-file"), err));
-    return format_path(c->staged_dir, c->staging, "/", BASE_SLICE_LIT("copied-store"), err);
+    BASE_TRY(format_path(c->staged_dir, c->staging, "/", BASE_SLICE_LIT("copied-store"), err));
+    return backup_check_path(c->file, err);
 }
 
 static int lock_staging(struct backup_store_copy *c, struct base_err *err)
@@ -249,8 +248,6 @@ int backup_store_copy_open(struct node_session *session, const char *file, const
     c->staging_fd = -1;
     base_buf_init(&c->response, SIZE_MAX);
     int rc = set_paths(c, file, dir_suffix, err);
-    if (rc == BASE_OK)
-        rc = backup_check_path(c->file, err);
     if (rc == BASE_OK)
         rc = lock_staging(c, err);
     if (rc == BASE_OK)
@@ -361,11 +358,11 @@ static int for_each_directory(struct backup_store_copy *c,
 {
     static const char *const names[] = {"", "/catalog", "/store", "/store/sst"};
     char path[PATH_SIZE];
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(names); i++)
-        if ((rc = format_path(path, c->staged_dir, "", base_slice_str(names[i]), err)) == BASE_OK)
-            rc = apply(c->fs, path, err);
-    return rc;
+    for (size_t i = 0; i < BASE_COUNT(names); i++) {
+        BASE_TRY(format_path(path, c->staged_dir, "", base_slice_str(names[i]), err));
+        BASE_TRY(apply(c->fs, path, err));
+    }
+    return BASE_OK;
 }
 
 static int copy_checkpoint(struct backup_store_copy *c, struct base_slice description,

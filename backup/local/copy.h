@@ -1,4 +1,4 @@
-/* Copying a standalone store while it is in use, for ringlet_backup(). 
+/* Copying a standalone store while it is in use, for ringlet_backup().
  *
  * A copy consists of a file, which the caller writes, and a data directory. Both are prepared in
  * the directory FILE-partial and renamed when they are durable. Call the functions in this order,

@@ -76,11 +76,10 @@ static int open_sstables(struct base_fs *fs, struct saved_table *saved, struct b
     int rc;
     base_json_walk_begin(&walk, saved->schema.files);
     while ((rc = base_json_walk_next(&walk, &has_more, err)) == BASE_OK && has_more)
-        if ((rc = open_sstable(fs, saved, &walk.first, err)) != BASE_OK)
-            return rc;
-    if (rc == BASE_OK)
-        rc = base_fs_list(fs, saved->dir, count_sstable, &present_count, err);
-    if (rc == BASE_OK && present_count != saved->sstable_count)
+        BASE_TRY(open_sstable(fs, saved, &walk.first, err));
+    BASE_TRY(rc);
+    BASE_TRY(base_fs_list(fs, saved->dir, count_sstable, &present_count, err));
+    if (present_count != saved->sstable_count)
         return base_err_set(err, BASE_E_INVALID,
                             "%s has %zu SSTables, but its snapshot lists %zu; keep each snapshot "
                             "in a directory of its own",
@@ -96,18 +95,16 @@ static int open_snapshot(struct base_fs *fs, struct backup_import *import, const
     if (rc == BASE_OK)
         rc = backupi_snapshot_read_schema(fs, saved->dir, &saved->schema, err);
     if (rc == BASE_E_NOTFOUND)
-        rc = base_err_set(err, BASE_E_INVALID,
-                          "the directory does not hold all files of a Ringlet snapshot (%s); "
-                          "`listsnapshots --json` shows the directories",
-                          base_err_text(err));
-    if (rc == BASE_OK)
-        rc = backup_load_check_tables(saved->schema.table, import->table, err);
-    if (rc == BASE_OK)
-        rc = open_sstables(fs, saved, err);
-    for (size_t i = 0; rc == BASE_OK && !import->skips_verification && i < saved->sstable_count;
-         i++)
-        rc = lsm_sstable_verify(saved->sstables[i], &wait, err);
-    return rc;
+        return base_err_set(err, BASE_E_INVALID,
+                            "the directory does not hold all files of a Ringlet snapshot (%s); "
+                            "`listsnapshots --json` shows the directories",
+                            base_err_text(err));
+    BASE_TRY(rc);
+    BASE_TRY(backup_load_check_tables(saved->schema.table, import->table, err));
+    BASE_TRY(open_sstables(fs, saved, err));
+    for (size_t i = 0; !import->skips_verification && i < saved->sstable_count; i++)
+        BASE_TRY(lsm_sstable_verify(saved->sstables[i], &wait, err));
+    return BASE_OK;
 }
 
 /* Refuses data that later writes could not change. Lowering its timestamps, as a restore does,

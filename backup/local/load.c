@@ -398,11 +398,10 @@ static int add_to_transaction(struct loader *l, const struct batch *batch)
         BASE_TRY(commit(l)); /* a row is too large for the transaction's buffer */
         return write_and_wait(l, batch);
     }
-    int rc = node_txn_begin(l->session, l->err);
-    if (rc == BASE_OK)
-        rc = node_write(l->session, l->load->to, &spec, NULL, l->err);
+    BASE_TRY(node_txn_begin(l->session, l->err));
+    BASE_TRY(node_write(l->session, l->load->to, &spec, NULL, l->err));
     l->uncommitted_size += spec.mutations.len;
-    return rc == BASE_OK && l->uncommitted_size >= COMMIT_SIZE ? commit(l) : rc;
+    return l->uncommitted_size >= COMMIT_SIZE ? commit(l) : BASE_OK;
 }
 
 static void signal_batch(struct node_async_write *write)
@@ -438,6 +437,7 @@ static int send_batch(struct loader *l)
     int rc;
     if (batch->count == 0)
         return BASE_OK;
+    BASE_ASSERT(!batch->is_in_flight);
     if (node->cluster) {
         batch->write =
             (struct node_async_write){.spec = describe_batch(l, batch), .done = signal_batch};
@@ -466,17 +466,13 @@ static int add_mutation(void *ctx, struct base_slice mutation)
 {
     struct loader *l = ctx;
     struct batch *batch = &l->batches[l->current];
-    int rc = base_buf_put_slice(&batch->mutations, mutation);
-    if (rc != BASE_OK)
-        return describe_failure(l, rc);
+    BASE_TRY(describe_failure(l, base_buf_put_slice(&batch->mutations, mutation)));
     batch->count++;
     l->total_bytes += mutation.len;
     if (batch->mutations.len >= l->batch_size ||
         (l->load->to->options.transactional && batch->count >= TRANSACTION_MUTATIONS_MAX))
-        rc = send_batch(l);
-    return rc == BASE_OK && l->total_bytes - l->reported_bytes >= PROGRESS_BYTES
-               ? report_progress(l)
-               : rc;
+        BASE_TRY(send_batch(l));
+    return l->total_bytes - l->reported_bytes >= PROGRESS_BYTES ? report_progress(l) : BASE_OK;
 }
 
 /* Moves the collected parts to the batches as one mutation, or as several if a row is large. */
@@ -558,20 +554,19 @@ static int load_partition(struct loader *l, struct model_source *source)
 static int load_partitions(struct loader *l, struct model_source *source)
 {
     BASE_TRY(describe_failure(l, map_columns(l)));
-    int rc = BASE_OK;
-    while (rc == BASE_OK &&
-           (rc = source->ops->partition(source, &l->partition, l->err)) == BASE_OK &&
-           l->partition.pkey.len)
-        rc = load_partition(l, source);
-    if (rc == BASE_OK)
-        rc = send_batch(l);
-    for (size_t i = 0; rc == BASE_OK && i < BATCH_COUNT; i++)
-        rc = finish_batch(l, &l->batches[i]);
-    if (rc == BASE_OK)
-        rc = commit(l);
-    if (rc == BASE_OK && l->load->progress) /* it is too late to cancel */
+    for (;;) {
+        BASE_TRY(source->ops->partition(source, &l->partition, l->err));
+        if (!l->partition.pkey.len)
+            break;
+        BASE_TRY(load_partition(l, source));
+    }
+    BASE_TRY(send_batch(l));
+    for (size_t i = 0; i < BATCH_COUNT; i++)
+        BASE_TRY(finish_batch(l, &l->batches[i]));
+    BASE_TRY(commit(l));
+    if (l->load->progress) /* it is too late to cancel */
         l->load->progress(l->load->ctx, l->total_rows, l->total_bytes);
-    return rc;
+    return BASE_OK;
 }
 
 static void init_loader(struct loader *l)

@@ -3,6 +3,7 @@
 
 #include "backup/local/checkpoint.h"
 #include "backup/local/snapshots.h"
+#include "base/fs.h"
 #include "node/core/core.h"
 
 /* Removes what has expired, and returns whether anything remains that will expire later. */
@@ -74,4 +75,29 @@ void backup_local_close(struct node *node)
     free(node->backups->snapshots.items);
     free(node->backups);
     node->backups = NULL;
+}
+
+/* Files. */
+
+const char *backupi_join_path(char path[NODEI_PATH_LEN_MAX], const char *dir, const char *name)
+{
+    const size_t dir_len = strlen(dir), name_len = strlen(name);
+    if (dir_len == 0 || dir_len + 1 + name_len >= NODEI_PATH_LEN_MAX) {
+        path[0] = 0;
+        return path;
+    }
+    memmove(path, dir, dir_len);
+    path[dir_len] = '/';
+    memcpy(path + dir_len + 1, name, name_len + 1);
+    return path;
+}
+
+int backupi_create_lock_file(struct base_fs *fs, const char *dir, struct base_err *err)
+{
+    char path[NODEI_PATH_LEN_MAX];
+    struct base_file *file;
+    backupi_join_path(path, dir, "LOCK");
+    BASE_TRY(base_fs_open(fs, path, BASE_OPEN_WRITE | BASE_OPEN_CREATE, &file, err));
+    base_file_close(file);
+    return BASE_OK;
 }

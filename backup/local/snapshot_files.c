@@ -19,19 +19,6 @@ enum { SCHEMA_FORMAT_WITHOUT_FILES = 1, SCHEMA_FORMAT = 2, CHECKSUM_SIZE = 8, DI
 
 /* Names and whole files. */
 
-const char *backupi_join_path(char path[NODEI_PATH_LEN_MAX], const char *dir, const char *name)
-{
-    const size_t dir_len = strlen(dir), name_len = strlen(name);
-    if (dir_len == 0 || dir_len + 1 + name_len >= NODEI_PATH_LEN_MAX) {
-        path[0] = 0;
-        return path;
-    }
-    memmove(path, dir, dir_len);
-    path[dir_len] = '/';
-    memcpy(path + dir_len + 1, name, name_len + 1);
-    return path;
-}
-
 /* Returns true if `rest` is `extension`, with or without a digest before it. The names of release
  * 0.3.0 have no digests. */
 static bool has_extension(const char *rest, const char *extension)
@@ -78,10 +65,9 @@ static int write_file(struct base_fs *fs, const char *dir, const char *name, int
     if (encode_rc != BASE_OK)
         return base_err_set(err, encode_rc, "cannot encode %s: %s", name,
                             base_err_describe(encode_rc));
-    int rc = base_fs_open(fs, backupi_join_path(path, dir, name),
-                          BASE_OPEN_WRITE | BASE_OPEN_CREATE | BASE_OPEN_EXCLUSIVE, &file, err);
-    if (rc == BASE_OK)
-        rc = base_file_write(file, 0, bytes->data, bytes->len, err);
+    BASE_TRY(base_fs_open(fs, backupi_join_path(path, dir, name),
+                          BASE_OPEN_WRITE | BASE_OPEN_CREATE | BASE_OPEN_EXCLUSIVE, &file, err));
+    int rc = base_file_write(file, 0, bytes->data, bytes->len, err);
     if (rc == BASE_OK)
         rc = base_file_sync(file, err);
     base_file_close(file);
@@ -96,9 +82,8 @@ static int read_file(struct base_fs *fs, const char *path, struct base_buf *byte
     struct base_file *file;
     uint64_t size = 0;
     base_buf_init(bytes, FILE_SIZE_MAX);
-    int rc = base_fs_open(fs, path, BASE_OPEN_READ, &file, err);
-    if (rc == BASE_OK)
-        rc = base_file_size(file, &size, err);
+    BASE_TRY(base_fs_open(fs, path, BASE_OPEN_READ, &file, err));
+    int rc = base_file_size(file, &size, err);
     if (rc == BASE_OK && (size == 0 || size > FILE_SIZE_MAX))
         rc = base_err_set(err, BASE_E_CORRUPT, "%s is empty or too large", path);
     if (rc == BASE_OK && base_buf_reserve(bytes, (size_t)size) != BASE_OK)
@@ -112,8 +97,8 @@ static int read_file(struct base_fs *fs, const char *path, struct base_buf *byte
 /* The schema file. */
 
 /* Appends the token ranges for which the node serves reads in the keyspace. */
-static int encode_owned_ranges(const struct backupi_snapshot_origin *origin,
-                               const struct model_keyspace *keyspace, struct base_buf *out)
+static void add_owned_ranges(const struct backupi_snapshot_origin *origin,
+                             const struct model_keyspace *keyspace, struct base_buf *out)
 {
     const struct base_uuid host_id = origin->node->identity.host_id;
     struct ring_placement *placement = NULL;
@@ -128,14 +113,13 @@ static int encode_owned_ranges(const struct backupi_snapshot_origin *origin,
         rc = BASE_E_NOMEM;
     if (placement && bounds)
         count = ring_placement_get_read_ranges(placement, host_id, bounds);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, count);
+    base_buf_add_varint(out, count);
     for (size_t i = 0; rc == BASE_OK && i < 2 * count; i++)
-        rc = base_buf_put_le64(out, (uint64_t)bounds[i]);
+        base_buf_add_le64(out, (uint64_t)bounds[i]);
     if (bounds != all)
         free(bounds);
     ring_placement_release(placement);
-    return rc;
+    base_buf_record(out, rc);
 }
 
 /* Appends a schema that has only the table, the base table of a view, and the keyspace's types. */
@@ -165,7 +149,7 @@ static int encode_schema(const struct backupi_snapshot_origin *origin,
 {
     base_buf_add_u8(out, SCHEMA_FORMAT);
     base_buf_add(out, table->id.b, sizeof table->id.b);
-    base_buf_record(out, encode_owned_ranges(origin, keyspace, out));
+    add_owned_ranges(origin, keyspace, out);
     base_buf_add_bytes(out, files);
     base_buf_record(out, encode_definition(origin->schema, keyspace, table, out));
     BASE_TRY(base_buf_end(out));
@@ -259,17 +243,18 @@ int backupi_snapshot_read_schema(struct base_fs *fs, const char *dir,
     char path[NODEI_PATH_LEN_MAX];
     struct schema_search search = {0};
     *out = (struct backupi_snapshot_schema){0};
-    int rc = base_fs_list(fs, dir, note_schema_file, &search, err);
-    if (rc == BASE_OK && search.count == 0)
-        rc = base_err_set(err, BASE_E_NOTFOUND, "%s has no schema-*.bin", dir);
-    if (rc == BASE_OK && search.count > 1)
-        rc = base_err_set(err, BASE_E_INVALID,
-                          "%s has the files of %zu snapshots; keep each snapshot in a directory of "
-                          "its own",
-                          dir, search.count);
-    if (rc == BASE_OK)
-        rc = read_file(fs, backupi_join_path(path, dir, search.name), &out->bytes, err);
-    if (rc == BASE_OK && (rc = decode_schema(base_buf_view(&out->bytes), out)) != BASE_OK)
+    BASE_TRY(base_fs_list(fs, dir, note_schema_file, &search, err));
+    if (search.count == 0)
+        return base_err_set(err, BASE_E_NOTFOUND, "%s has no schema-*.bin", dir);
+    if (search.count > 1)
+        return base_err_set(
+            err, BASE_E_INVALID,
+            "%s has the files of %zu snapshots; keep each snapshot in a directory of "
+            "its own",
+            dir, search.count);
+    BASE_TRY(read_file(fs, backupi_join_path(path, dir, search.name), &out->bytes, err));
+    const int rc = decode_schema(base_buf_view(&out->bytes), out);
+    if (rc != BASE_OK)
         base_err_set(err, rc, "cannot decode %s: %s", path,
                      rc == BASE_E_VERSION ? "a newer release has written it"
                                           : base_err_describe(rc));
@@ -278,8 +263,7 @@ int backupi_snapshot_read_schema(struct base_fs *fs, const char *dir,
 
 void backupi_snapshot_schema_fini(struct backupi_snapshot_schema *schema)
 {
-    if (schema->schema)
-        model_schema_release(schema->schema);
+    model_schema_release(schema->schema);
     free(schema->bounds);
     base_buf_fini(&schema->bytes);
 }

@@ -3,19 +3,14 @@
 #ifndef BACKUP_LOCAL_SNAPSHOT_FILES_H
 #define BACKUP_LOCAL_SNAPSHOT_FILES_H
 
-#include "model/schema/schema.h"
-#include "node/os/os.h"
+#include "backup/local/shared.h"
 
 struct lsm_snapshot;
-struct node;
 struct ring_state;
 
 #define BACKUPI_SNAPSHOT_MANIFEST "manifest.json"
 #define BACKUPI_SNAPSHOT_NAME_SIZE 48 /* holds the name of any file of a snapshot */
 
-/* Writes DIR/NAME to `path`, which may be `dir`, and returns it. The result is the empty string,
- * which names no file, if it is too long or `dir` is empty. */
-const char *backupi_join_path(char path[NODEI_PATH_LEN_MAX], const char *dir, const char *name);
 bool backupi_is_sstable_name(const char *name);
 /* Returns true for the names of all files that a snapshot has. */
 bool backupi_is_snapshot_file_name(const char *name);

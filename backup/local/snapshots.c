@@ -12,7 +12,6 @@
 
 #include <stdio.h>
 
-#include "backup/local/shared.h"
 #include "backup/local/snapshot_files.h"
 #include "base/container/listing.h"
 #include "base/fs.h"
@@ -96,16 +95,6 @@ const char *backup_table_get_path(const struct node *node, const struct model_ta
     return get_path_prefix(node, &s, PATH_LEVELS - 2, path);
 }
 
-/* Writes the path of the snapshot's entry in SCRATCH_DIR or READY_DIR. */
-static const char *get_entry_path(const struct node *node, const char *dir,
-                                  const struct nodei_table_snapshot *s,
-                                  char path[NODEI_PATH_LEN_MAX])
-{
-    char name[ENTRY_NAME_SIZE];
-    snprintf(name, sizeof name, "%s.%s-%s.%s", s->keyspace, s->table, s->table_id, s->tag);
-    return backupi_join_path(path, backupi_join_path(path, node->dir, dir), name);
-}
-
 /* Directories. */
 
 /* Creates a directory, unless it exists, that the user who owns the data directory can use. */
@@ -133,17 +122,6 @@ static int make_scratch(const struct node *node, struct base_err *err)
     return make_directory(node, backupi_join_path(path, node->dir, SCRATCH_DIR), err);
 }
 
-/* Lists `path`. If that is no directory, it has no names. */
-static int list_directory(const struct node *node, const char *path, struct base_listing *out,
-                          struct base_err *err)
-{
-    struct stat st;
-    *out = (struct base_listing){0};
-    if (lstat(path, &st) != 0 || !S_ISDIR(st.st_mode))
-        return BASE_OK;
-    return base_listing_read(node->fs, path, out, err);
-}
-
 /* Listing. */
 
 /* A file that the store does not share. */
@@ -152,20 +130,39 @@ struct own_file {
     uint64_t size;
 };
 
+struct scan;
+/* Receives the entry `name` of the directory `dir`. */
+typedef int visit_fn(struct scan *scan, const char *dir, const char *name);
+
 struct scan {
     const struct node *node;
-    /* Called for each directory data/KEYSPACE/TABLE-ID. */
-    int (*visit_table)(struct scan *scan, const char *keyspace_path, const char *keyspace,
-                       const char *table_dir);
+    visit_fn *visit_table;            /* called for each directory data/KEYSPACE/TABLE-ID */
+    const char *keyspace, *table_dir; /* the names of the directories that are being visited */
+    struct nodei_table_snapshot current;
     struct nodei_snapshot_list list;
     struct own_file *files;
     size_t file_count, file_capacity;
     struct base_err *err;
 };
 
-static int measure_file(struct scan *scan, const char *dir, const char *name,
-                        struct nodei_table_snapshot *s)
+/* Visits the entries of PARENT/NAME. If that is no directory, it has none. */
+static int visit_directory(struct scan *scan, const char *parent, const char *name, visit_fn *visit)
 {
+    char dir[NODEI_PATH_LEN_MAX];
+    struct base_listing entries;
+    struct stat st;
+    if (lstat(backupi_join_path(dir, parent, name), &st) != 0 || !S_ISDIR(st.st_mode))
+        return BASE_OK;
+    int rc = base_listing_read(scan->node->fs, dir, &entries, scan->err);
+    for (const char *entry; rc == BASE_OK && (entry = base_listing_next(&entries));)
+        rc = visit(scan, dir, entry);
+    base_listing_fini(&entries);
+    return rc;
+}
+
+static int measure_file(struct scan *scan, const char *dir, const char *name)
+{
+    struct nodei_table_snapshot *s = &scan->current;
     char path[NODEI_PATH_LEN_MAX], live_name[ENTRY_NAME_SIZE];
     struct stat st, live;
     if (lstat(backupi_join_path(path, dir, name), &st) != 0)
@@ -193,90 +190,64 @@ static int append_snapshot(struct nodei_snapshot_list *list, const struct nodei_
     return BASE_OK;
 }
 
-/* Reads the times and sizes of `s`. A snapshot without a readable manifest has no times, but is
- * still listed, so that it can be removed. */
-static int examine_snapshot(struct scan *scan, struct nodei_table_snapshot *s)
+/* Reads the times and sizes of scan->current, which is in the directory `parent`. A snapshot
+ * without a readable manifest has no times, but is still listed, so that it can be removed. */
+static int examine_snapshot(struct scan *scan, const char *parent)
 {
     char dir[NODEI_PATH_LEN_MAX];
     struct backupi_snapshot_manifest manifest;
-    struct base_listing files;
-    backup_snapshot_get_path(scan->node, s, dir);
+    backupi_join_path(dir, parent, scan->current.tag);
     if (backupi_snapshot_read_manifest(scan->node->fs, dir, &manifest, NULL) == BASE_OK) {
-        s->created_ms = manifest.created_ms;
-        s->expires_ms = manifest.expires_ms;
+        scan->current.created_ms = manifest.created_ms;
+        scan->current.expires_ms = manifest.expires_ms;
     }
     base_buf_fini(&manifest.text);
-    int rc = list_directory(scan->node, dir, &files, scan->err);
-    for (const char *name; rc == BASE_OK && (name = base_listing_next(&files));)
-        rc = measure_file(scan, dir, name, s);
-    base_listing_fini(&files);
-    return rc;
+    return visit_directory(scan, parent, scan->current.tag, measure_file);
 }
 
-static int scan_table(struct scan *scan, const char *keyspace_path, const char *keyspace,
-                      const char *table_dir)
+static int scan_snapshot(struct scan *scan, const char *dir, const char *tag)
+{
+    if (!parse_names(base_slice_str(scan->keyspace), base_slice_str(scan->table_dir), tag,
+                     &scan->current))
+        return BASE_OK;
+    BASE_TRY(examine_snapshot(scan, dir));
+    return append_snapshot(&scan->list, &scan->current, scan->err);
+}
+
+static int scan_table(struct scan *scan, const char *dir, const char *name)
 {
     char path[NODEI_PATH_LEN_MAX];
-    struct nodei_table_snapshot s;
-    struct base_listing tags;
-    backupi_join_path(path, backupi_join_path(path, keyspace_path, table_dir), SNAPSHOTS_DIR);
-    int rc = list_directory(scan->node, path, &tags, scan->err);
-    for (const char *tag; rc == BASE_OK && (tag = base_listing_next(&tags));)
-        if (parse_names(base_slice_str(keyspace), base_slice_str(table_dir), tag, &s) &&
-            (rc = examine_snapshot(scan, &s)) == BASE_OK)
-            rc = append_snapshot(&scan->list, &s, scan->err);
-    base_listing_fini(&tags);
-    return rc;
+    scan->table_dir = name;
+    return visit_directory(scan, backupi_join_path(path, dir, name), SNAPSHOTS_DIR, scan_snapshot);
 }
 
-static int scan_keyspace(struct scan *scan, const char *root, const char *keyspace)
+static int scan_keyspace(struct scan *scan, const char *dir, const char *name)
 {
-    char path[NODEI_PATH_LEN_MAX];
-    struct base_listing tables;
-    int rc =
-        list_directory(scan->node, backupi_join_path(path, root, keyspace), &tables, scan->err);
-    for (const char *name; rc == BASE_OK && (name = base_listing_next(&tables));)
-        rc = scan->visit_table(scan, path, keyspace, name);
-    base_listing_fini(&tables);
-    return rc;
+    scan->keyspace = name;
+    return name[0] == '.' ? BASE_OK : visit_directory(scan, dir, name, scan->visit_table);
 }
 
-static int scan_keyspaces(struct scan *scan)
+static int refuse_copied_file(struct scan *scan, const char *dir, const char *name)
 {
-    char root[NODEI_PATH_LEN_MAX];
-    struct base_listing keyspaces;
-    backupi_join_path(root, scan->node->dir, DATA_DIR);
-    int rc = list_directory(scan->node, root, &keyspaces, scan->err);
-    for (const char *name; rc == BASE_OK && (name = base_listing_next(&keyspaces));)
-        rc = name[0] == '.' ? BASE_OK : scan_keyspace(scan, root, name);
-    base_listing_fini(&keyspaces);
-    return rc;
+    if (!backupi_is_snapshot_file_name(name))
+        return BASE_OK;
+    return base_err_set(scan->err, BASE_E_CONFIG,
+                        "a node does not load the files of a snapshot when it starts; move "
+                        "them out of the data directory, start the node, and run `ringlet "
+                        "import`: %s/%s",
+                        dir, name);
 }
 
-static int refuse_copied_files(struct scan *scan, const char *keyspace_path, const char *keyspace,
-                               const char *table_dir)
+static int refuse_copied_files(struct scan *scan, const char *dir, const char *name)
 {
-    char path[NODEI_PATH_LEN_MAX];
-    struct base_listing files;
-    (void)keyspace;
-    backupi_join_path(path, keyspace_path, table_dir);
-    int rc = list_directory(scan->node, path, &files, scan->err);
-    for (const char *name; rc == BASE_OK && (name = base_listing_next(&files));)
-        if (backupi_is_snapshot_file_name(name))
-            rc = base_err_set(scan->err, BASE_E_CONFIG,
-                              "a node does not load the files of a snapshot when it starts; move "
-                              "them out of the data directory, start the node, and run `ringlet "
-                              "import`: %s/%s",
-                              path, name);
-    base_listing_fini(&files);
-    return rc;
+    return visit_directory(scan, dir, name, refuse_copied_file);
 }
 
 int backup_snapshots_check_none_copied(const struct node *node, struct base_err *err)
 {
     struct scan scan = {.node = node, .visit_table = refuse_copied_files, .err = err};
     /* A directory that cannot be listed is no reason to stay down. */
-    if (scan_keyspaces(&scan) == BASE_E_CONFIG)
+    if (visit_directory(&scan, node->dir, DATA_DIR, scan_keyspace) == BASE_E_CONFIG)
         return BASE_E_CONFIG;
     base_err_clear(err);
     return BASE_OK;
@@ -302,7 +273,7 @@ static int scan_snapshots(const struct node *node, struct nodei_snapshot_list *o
                           uint64_t *true_size_bytes, struct base_err *err)
 {
     struct scan scan = {.node = node, .visit_table = scan_table, .err = err};
-    const int rc = scan_keyspaces(&scan);
+    const int rc = visit_directory(&scan, node->dir, DATA_DIR, scan_keyspace);
     if (scan.list.count)
         qsort(scan.list.items, scan.list.count, sizeof *scan.list.items, compare_snapshots);
     if (scan.file_count)
@@ -356,26 +327,26 @@ int backup_snapshots_list(struct node *node, struct nodei_snapshot_list *out,
 /* Creating. */
 
 /* Durably moves one entry of READY_DIR into place, and adds it to the list in memory. */
-static int publish_snapshot(struct node *node, struct nodei_table_snapshot *s, struct base_err *err)
+static int publish_snapshot(struct scan *scan, const char *dir, const char *name)
 {
     char from[NODEI_PATH_LEN_MAX], to[NODEI_PATH_LEN_MAX];
-    struct scan scan = {.node = node, .err = err};
-    int rc = BASE_OK;
-    for (size_t levels = 2; rc == BASE_OK && levels < PATH_LEVELS; levels++)
-        rc = make_directory(node, get_path_prefix(node, s, levels, to), err);
-    for (size_t levels = 0; rc == BASE_OK && levels < PATH_LEVELS - 1; levels++)
-        rc = base_fs_sync_dir(node->fs, get_path_prefix(node, s, levels, to), err);
-    if (rc == BASE_OK)
-        rc = base_fs_rename(node->fs, get_entry_path(node, READY_DIR, s, from),
-                            backup_snapshot_get_path(node, s, to), err);
-    if (rc == BASE_OK)
-        rc = base_fs_sync_dir(node->fs, get_path_prefix(node, s, PATH_LEVELS - 1, to), err);
-    if (rc == BASE_OK)
-        rc = examine_snapshot(&scan, s);
-    free(scan.files);
+    const struct node *node = scan->node;
+    struct nodei_table_snapshot *s = &scan->current;
+    const char *first = strchr(name, '.'), *second = first ? strchr(first + 1, '.') : NULL;
+    if (!second || !parse_names(base_slice(name, (size_t)(first - name)),
+                                base_slice(first + 1, (size_t)(second - first - 1)), second + 1, s))
+        return BASE_OK;
+    for (size_t levels = 2; levels < PATH_LEVELS; levels++)
+        BASE_TRY(make_directory(node, get_path_prefix(node, s, levels, to), scan->err));
+    for (size_t levels = 0; levels < PATH_LEVELS - 1; levels++)
+        BASE_TRY(base_fs_sync_dir(node->fs, get_path_prefix(node, s, levels, to), scan->err));
+    BASE_TRY(base_fs_rename(node->fs, backupi_join_path(from, dir, name),
+                            backup_snapshot_get_path(node, s, to), scan->err));
+    const char *parent = get_path_prefix(node, s, PATH_LEVELS - 1, to);
+    BASE_TRY(base_fs_sync_dir(node->fs, parent, scan->err));
+    BASE_TRY(examine_snapshot(scan, parent));
     pthread_mutex_lock(&node->backups->list_mutex);
-    if (rc == BASE_OK)
-        rc = append_snapshot(&node->backups->snapshots, s, err);
+    const int rc = append_snapshot(&node->backups->snapshots, s, scan->err);
     pthread_mutex_unlock(&node->backups->list_mutex);
     return rc;
 }
@@ -384,17 +355,10 @@ static int publish_snapshot(struct node *node, struct nodei_table_snapshot *s, s
 static int publish_ready_snapshots(struct node *node, struct base_err *err)
 {
     char path[NODEI_PATH_LEN_MAX];
-    struct base_listing entries;
-    struct nodei_table_snapshot s;
-    int rc = list_directory(node, backupi_join_path(path, node->dir, READY_DIR), &entries, err);
-    for (const char *name; rc == BASE_OK && (name = base_listing_next(&entries));) {
-        const char *first = strchr(name, '.'), *second = first ? strchr(first + 1, '.') : NULL;
-        if (second &&
-            parse_names(base_slice(name, (size_t)(first - name)),
-                        base_slice(first + 1, (size_t)(second - first - 1)), second + 1, &s))
-            rc = publish_snapshot(node, &s, err);
-    }
-    base_listing_fini(&entries);
+    struct scan scan = {.node = node, .err = err};
+    const int rc = visit_directory(&scan, node->dir, READY_DIR, publish_snapshot);
+    free(scan.files);
+    backupi_join_path(path, node->dir, READY_DIR);
     return rc == BASE_OK ? nodei_guarded_fs_remove_tree(&node->guard, path, err) : rc;
 }
 
@@ -405,7 +369,7 @@ struct new_snapshot {
 };
 
 static int stage_snapshot(const struct backupi_snapshot_origin *origin,
-                          const struct new_snapshot *s, struct base_err *err)
+                          const struct new_snapshot *s, const char *scratch, struct base_err *err)
 {
     char path[NODEI_PATH_LEN_MAX];
     struct stat st;
@@ -416,13 +380,16 @@ static int stage_snapshot(const struct backupi_snapshot_origin *origin,
                             s->names.tag, s->names.keyspace, s->names.table);
     if (!path[0])
         return base_err_set(err, BASE_E_LIMIT, "the path of the data directory is too long");
-    BASE_TRY(make_directory(origin->node,
-                            get_entry_path(origin->node, SCRATCH_DIR, &s->names, path), err));
+    char name[ENTRY_NAME_SIZE];
+    snprintf(name, sizeof name, "%s.%s-%s.%s", s->names.keyspace, s->names.table, s->names.table_id,
+             s->names.tag);
+    BASE_TRY(make_directory(origin->node, backupi_join_path(path, scratch, name), err));
     return backupi_snapshot_write_files(origin, s->table, path, err);
 }
 
 static int write_snapshots(const struct backupi_snapshot_origin *origin,
-                           const struct new_snapshot *snapshots, size_t count, struct base_err *err)
+                           const struct new_snapshot *snapshots, size_t count,
+                           struct base_err *warning, struct base_err *err)
 {
     struct node *node = origin->node;
     char scratch[NODEI_PATH_LEN_MAX], ready[NODEI_PATH_LEN_MAX];
@@ -432,7 +399,7 @@ static int write_snapshots(const struct backupi_snapshot_origin *origin,
     if (rc == BASE_OK)
         rc = publish_ready_snapshots(node, err); /* those that an earlier failure has left */
     for (size_t i = 0; rc == BASE_OK && i < count; i++)
-        rc = stage_snapshot(origin, &snapshots[i], err);
+        rc = stage_snapshot(origin, &snapshots[i], scratch, err);
     if (rc == BASE_OK)
         rc = base_fs_sync_dir(node->fs, scratch, err);
     if (rc == BASE_OK)
@@ -444,6 +411,9 @@ static int write_snapshots(const struct backupi_snapshot_origin *origin,
     pthread_mutex_unlock(&node->backups->snapshots_mutex);
     if (origin->expires_ms)
         backupi_schedule_sweep(node);
+    if (rc == BASE_OK && lsm_snapshot_check_complete(origin->pinned, warning) != BASE_OK)
+        base_logf(node->log, BASE_LOG_WARN, "a new snapshot may lack rows: %s",
+                  base_err_text(warning));
     return rc;
 }
 
@@ -480,14 +450,6 @@ static void unpin_tables(struct backupi_snapshot_origin *origin)
     ring_state_release(origin->ring);
 }
 
-static void warn_if_incomplete(const struct backupi_snapshot_origin *origin,
-                               struct base_err *warning)
-{
-    if (lsm_snapshot_check_complete(origin->pinned, warning) != BASE_OK)
-        base_logf(origin->node->log, BASE_LOG_WARN, "a new snapshot may lack rows: %s",
-                  base_err_text(warning));
-}
-
 int backup_snapshots_create(struct node *node, const struct backup_snapshot_request *request,
                             struct base_err *warning, struct base_err *err)
 {
@@ -516,9 +478,7 @@ int backup_snapshots_create(struct node *node, const struct backup_snapshot_requ
         rc = pin_tables(&origin, snapshots, request->table_count, err);
     pthread_mutex_unlock(&node->ddl_mutex);
     if (rc == BASE_OK)
-        rc = write_snapshots(&origin, snapshots, request->table_count, err);
-    if (rc == BASE_OK)
-        warn_if_incomplete(&origin, warning);
+        rc = write_snapshots(&origin, snapshots, request->table_count, warning, err);
     unpin_tables(&origin);
     model_schema_release(schema);
     free(snapshots);
@@ -559,9 +519,7 @@ int backupi_snapshots_save_tables(struct node *node, const struct model_table *c
     }
     int rc = pin_tables(&origin, snapshots, count, err);
     if (rc == BASE_OK)
-        rc = write_snapshots(&origin, snapshots, count, err);
-    if (rc == BASE_OK)
-        warn_if_incomplete(&origin, &warning);
+        rc = write_snapshots(&origin, snapshots, count, &warning, err);
     for (size_t i = 0; rc == BASE_OK && i < count; i++)
         base_logf(node->log, BASE_LOG_INFO, "saved table %s.%s in the snapshot %s",
                   snapshots[i].names.keyspace, snapshots[i].names.table,

@@ -9,6 +9,8 @@
 #include "base/checksum.h"
 #include "base/fs.h"
 #include "node/client.h"
+#include "node/core/backups.h"
+#include "node/os/os.h"
 #include "tests/lib/ck.h"
 #include "tests/unit/node/node_fixture.h"
 
