@@ -112,7 +112,7 @@ static int add_sstables(struct fetcher *f, size_t index)
         if (has_prefix(&node->files[i], MANIFEST_PREFIX))
             rc = lsm_records_visit(
                 node_posix_fs(),
-                backupi_restore_join(path, f->restore->nodes[index].dir, node->files[i].path),
+                backupi_join_path(path, f->restore->nodes[index].dir, node->files[i].path),
                 &visitor, f->err);
     if (rc != BASE_OK)
         base_err_set(f->err, rc, "read the list of SSTables of %s: %s", node->name,
@@ -159,7 +159,7 @@ static int run_job(struct fetcher *f, const struct job *job, struct base_err *er
     BASE_TRY(backup_fetch(r->input.store, r->input.backup, node, job->file, dir, &f->meter, err));
     if (r->target[0] || !has_prefix(job->file, SSTABLE_PREFIX))
         return BASE_OK;
-    int rc = verify_sstable(f, backupi_restore_join(path, dir, job->file->path), err);
+    int rc = verify_sstable(f, backupi_join_path(path, dir, job->file->path), err);
     return rc == BASE_OK ? rc
                          : base_err_wrap(err, rc, "backup %s: file %s of %s", r->input.backup->id,
                                          job->file->path, node->name);
@@ -241,7 +241,7 @@ int backup_restore_find_newest_write(const struct backup_restore *r, int64_t *ou
         struct lsm_sstable_info info;
         if (!has_prefix(file, SSTABLE_PREFIX) || !strstr(file->path, ".sst"))
             continue;
-        backupi_restore_join(path, r->nodes->dir, file->path);
+        backupi_join_path(path, r->nodes->dir, file->path);
         BASE_TRY(lsm_sstable_open_file(node_posix_fs(), path, &sst, err));
         lsm_sstable_get_info(sst, &info);
         lsm_sstable_close(sst);

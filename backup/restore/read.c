@@ -108,19 +108,14 @@ static int open_node(struct backup_restore *r, size_t index, struct base_err *er
 {
     struct backupi_staged_node *node = &r->nodes[index];
     char path[NODEI_PATH_LEN_MAX];
-    int rc = open_store(r, backupi_restore_join(path, node->dir, "store"), true, &node->store, err);
-    for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(backupi_internal_tables); i++)
-        rc = open_table(node->store, *backupi_internal_tables[i].id,
-                        backupi_internal_tables[i].name, err);
-    for (size_t i = 0; rc == BASE_OK && !r->target[0] && i < r->input.table_count; i++)
-        rc = open_user_table(node->store, r->input.tables[i], err);
-    if (rc == BASE_OK)
-        rc = lsm_replay(node->store, err);
-    if (rc == BASE_OK)
-        rc = find_owned_ranges(r, index, err);
-    return rc == BASE_OK ? rc
-                         : base_err_wrap(err, rc, "backup %s: node %s", r->input.backup->id,
-                                         r->input.backup->nodes[index].name);
+    BASE_TRY(open_store(r, backupi_join_path(path, node->dir, "store"), true, &node->store, err));
+    for (size_t i = 0; i < BASE_COUNT(backupi_internal_tables); i++)
+        BASE_TRY(open_table(node->store, *backupi_internal_tables[i].id,
+                            backupi_internal_tables[i].name, err));
+    for (size_t i = 0; !r->target[0] && i < r->input.table_count; i++)
+        BASE_TRY(open_user_table(node->store, r->input.tables[i], err));
+    BASE_TRY(lsm_replay(node->store, err));
+    return find_owned_ranges(r, index, err);
 }
 
 static void close_store(struct lsm_store **store)
@@ -169,7 +164,7 @@ static int store_mutation(void *restore, const struct model_table *table,
     int rc = r->input.meter->advance(r->input.meter, 0, err);
     if (rc != BASE_OK || !backupi_restore_is_selected(r, table->id))
         return rc;
-    if (!r->recovered && (rc = open_store(r, backupi_restore_join(path, r->staging, "recovered"),
+    if (!r->recovered && (rc = open_store(r, backupi_join_path(path, r->staging, "recovered"),
                                           false, &r->recovered, err)) == BASE_OK)
         rc = lsm_replay(r->recovered, err);
     if (rc == BASE_OK && !lsm_table_find(r->recovered, table->id))
@@ -228,9 +223,12 @@ static int recover_mutations(struct backup_restore *r, struct base_err *err)
 
 int backup_restore_recover(struct backup_restore *r, uint64_t *count, struct base_err *err)
 {
+    BASE_ASSERT(!r->executor);
     int rc = node_executor_open(&r->executor, err);
     for (size_t i = 0; rc == BASE_OK && i < r->input.backup->node_count; i++)
-        rc = open_node(r, i, err);
+        if ((rc = open_node(r, i, err)) != BASE_OK)
+            base_err_wrap(err, rc, "backup %s: node %s", r->input.backup->id,
+                          r->input.backup->nodes[i].name);
     if (rc == BASE_OK && r->input.backup->ring)
         rc = recover_mutations(r, err);
     *count = r->recovered_count;

@@ -21,22 +21,22 @@ struct backup_restore_input {
     size_t table_count;
     /* Observes the fetching and the reading, and can end both. */
     struct backup_meter *meter;
+    const char *target;
+    const char *work_dir; /* NULL for a copy */
 };
 
-/* Returns whether backup_restore_open_copy() accepts `dir`: it is missing, holds only a node's
+/* Returns whether a copy accepts `dir`: it is missing, holds only a node's
  * configuration, or was left by an interrupted copy. */
 bool backup_restore_can_copy_to(const char *dir);
-/* Opens a restore that copies all files of the backup's only node to the data directory `dir`. No
- * node can open that directory before backup_restore_publish(). Returns BUSY if another restore is
- * writing to it, and EXISTS if it has become a data directory. */
-BASE_MUST int backup_restore_open_copy(const struct backup_restore_input *input, const char *dir,
-                                       struct backup_restore **out, struct base_err *err);
-/* Opens a restore that needs only the files of input->tables. It stages them in a private directory
+/* Opens a restore. A copy takes all files of the backup's only node to the data directory `target`.
+ * No node can open that directory before backup_restore_publish(). Returns BUSY if another restore
+ * is writing to it, and EXISTS if it has become a data directory.
+ *
+ * Any other restore needs only the files of input->tables. It stages them in a private directory
  * below `work_dir`, whose name depends on `target`, and removes what a killed process has left
  * there. Returns BUSY if another restore is using that directory. */
-BASE_MUST int backup_restore_open(const struct backup_restore_input *input, const char *work_dir,
-                                  const char *target, struct backup_restore **out,
-                                  struct base_err *err);
+BASE_MUST int backup_restore_open(const struct backup_restore_input *input,
+                                  struct backup_restore **out, struct base_err *err);
 /* Removes the staged files, and a directory that an unpublished copy has created. All sources must
  * be closed. Accepts NULL. */
 void backup_restore_close(struct backup_restore *restore);

@@ -5,8 +5,8 @@
 #ifndef BACKUP_RESTORE_RESTORE_PRIVATE_H
 #define BACKUP_RESTORE_RESTORE_PRIVATE_H
 
+#include "backup/local/shared.h"
 #include "backup/restore/restore.h"
-#include "node/os/os.h"
 
 struct lsm_store;
 
@@ -17,15 +17,15 @@ struct backupi_ranges {
 };
 
 struct backupi_staged_node {
-    char *dir;
+    char dir[NODEI_PATH_LEN_MAX];
     struct lsm_store *store;      /* read-only; NULL until the recovery */
     struct backupi_ranges *owned; /* for each keyspace of the backup's schema */
 };
 
 struct backup_restore {
     struct backup_restore_input input;
-    bool *is_selected; /* for each entry of tables_by_id in the backup's schema */
-    char staging[NODEI_PATH_LEN_MAX];
+    bool *is_selected;                 /* for each entry of tables_by_id in the backup's schema */
+    char staging[NODEI_PATH_LEN_MAX];  /* its length leaves space for all names below it */
     int staging_fd;                    /* holds a lock on `staging`, or is -1 */
     struct backupi_staged_node *nodes; /* of input.backup->nodes */
 
@@ -39,14 +39,8 @@ struct backup_restore {
     uint64_t recovered_count;
 };
 
-/* Writes DIR/NAME to `out` and returns it. The length of `staging` leaves space for all names. */
-const char *backupi_restore_join(char out[NODEI_PATH_LEN_MAX], const char *dir, const char *name);
 /* Returns whether the table with this ID is one of input.tables. */
 bool backupi_restore_is_selected(const struct backup_restore *restore, struct base_uuid table_id);
-/* Syncs a file or directory of a copy. If the caller is root, it first gives it to the owning user
- * of the target. */
-BASE_MUST int backupi_restore_sync(const struct backup_restore *restore, const char *path,
-                                   struct base_err *err);
 
 /* The tables that the recovery reads (read.c). */
 struct backupi_internal_table {

@@ -21,12 +21,6 @@ enum { DIR_LEN_MAX = NODEI_PATH_LEN_MAX - 512 };
 /* The entries that publishing moves. A store without its catalog cannot be opened. */
 static const char *const moved_names[] = {"store", "catalog"};
 
-const char *backupi_restore_join(char out[NODEI_PATH_LEN_MAX], const char *dir, const char *name)
-{
-    snprintf(out, NODEI_PATH_LEN_MAX, "%.*s/%.250s", NODEI_PATH_LEN_MAX - 256, dir, name);
-    return out;
-}
-
 /* The selected tables. */
 
 static int compare_id_with_table(const void *id, const void *table)
@@ -90,16 +84,18 @@ static int resolve_directory(const char *dir, char out[NODEI_PATH_LEN_MAX], stru
                : BASE_OK;
 }
 
-struct removal {
+/* The context of a visit to the entries of `dir`. */
+struct tree {
+    const struct backup_restore *restore;
     const char *dir;
     struct base_err *err;
 };
 
 static int remove_entry(void *ctx, const char *name)
 {
-    const struct removal *removal = ctx;
+    const struct tree *tree = ctx;
     char path[NODEI_PATH_LEN_MAX];
-    return nodei_remove_tree(backupi_restore_join(path, removal->dir, name), removal->err);
+    return nodei_remove_tree(backupi_join_path(path, tree->dir, name), tree->err);
 }
 
 /* Creates, locks and empties r->staging. Its name is predictable, and its parent may be writable
@@ -125,7 +121,7 @@ static int claim_staging(struct backup_restore *r, struct base_err *err)
     }
     r->staging_fd = fd;
     return base_fs_list(node_posix_fs(), r->staging, remove_entry,
-                        &(struct removal){r->staging, err}, err);
+                        &(struct tree){r, r->staging, err}, err);
 }
 
 static int create_node_directories(struct backup_restore *r, struct base_err *err)
@@ -134,73 +130,31 @@ static int create_node_directories(struct backup_restore *r, struct base_err *er
     char path[NODEI_PATH_LEN_MAX], index[24];
     for (size_t i = 0; i < r->input.backup->node_count; i++) {
         snprintf(index, sizeof index, "%zu", i);
-        if (!(r->nodes[i].dir = strdup(backupi_restore_join(path, r->staging, index))))
-            return base_err_no_memory(err, "begin the restore");
+        backupi_join_path(r->nodes[i].dir, r->staging, index);
         for (size_t k = 0; k < BASE_COUNT(names); k++)
-            if (mkdir(backupi_restore_join(path, r->nodes[i].dir, names[k]), 0700) != 0)
+            if (mkdir(backupi_join_path(path, r->nodes[i].dir, names[k]), 0700) != 0)
                 return base_err_errno(err, "create directory", path);
     }
     return BASE_OK;
 }
 
-static struct backup_restore *allocate_restore(const struct backup_restore_input *input)
-{
-    struct backup_restore *r = calloc(1, sizeof *r);
-    if (!r)
-        return NULL;
-    r->input = *input;
-    r->staging_fd = -1;
-    r->nodes = calloc(input->backup->node_count, sizeof *r->nodes);
-    r->is_selected = calloc(input->backup->schema->table_count + 1, sizeof *r->is_selected);
-    if (!r->nodes || !r->is_selected) {
-        backup_restore_close(r);
-        return NULL;
-    }
-    for (size_t i = 0; i < input->table_count; i++) {
-        bool *is_selected = find_selection(r, input->tables[i]->id);
-        BASE_ASSERT(is_selected);
-        *is_selected = true;
-    }
-    return r;
-}
-
-/* Completes the opening of `r`, which has succeeded so far if `rc` is OK. */
-static int finish_opening(struct backup_restore *r, int rc, struct backup_restore **out,
-                          struct base_err *err)
-{
-    if (rc == BASE_OK)
-        rc = create_node_directories(r, err);
-    if (rc == BASE_OK)
-        *out = r;
-    else
-        backup_restore_close(r);
-    return rc;
-}
-
-int backup_restore_open(const struct backup_restore_input *input, const char *work_dir,
-                        const char *target, struct backup_restore **out, struct base_err *err)
+static int claim_work_dir(struct backup_restore *r, struct base_err *err)
 {
     char parent[NODEI_PATH_LEN_MAX], path[NODEI_PATH_LEN_MAX], name[48];
-    struct backup_restore *r = allocate_restore(input);
-    *out = NULL;
-    if (!r)
-        return base_err_no_memory(err, "begin the restore");
+    const char *target = r->input.target;
     if (nodei_resolve_path(target, true, path, NULL) == BASE_OK) /* it is not a URL */
         target = path;
     snprintf(name, sizeof name, "ringlet-restore-%016" PRIx64,
              base_checksum_seeded(target, strlen(target), geteuid()));
-    int rc = resolve_directory(work_dir, parent, err);
-    if (rc == BASE_OK) {
-        backupi_restore_join(r->staging, parent, name);
-        rc = claim_staging(r, err);
-    }
-    return finish_opening(r, rc, out, err);
+    BASE_TRY(resolve_directory(r->input.work_dir, parent, err));
+    backupi_join_path(r->staging, parent, name);
+    return claim_staging(r, err);
 }
 
 static int remove_moved_entries(const struct backup_restore *r, struct base_err *err)
 {
     for (size_t i = BASE_COUNT(moved_names); i-- > 0;)
-        BASE_TRY(remove_entry(&(struct removal){r->target, err}, moved_names[i]));
+        BASE_TRY(remove_entry(&(struct tree){r, r->target, err}, moved_names[i]));
     return BASE_OK;
 }
 
@@ -212,34 +166,69 @@ static int check_target_is_new(const struct backup_restore *r, struct base_err *
                               "another process has begun to use %s; repeat the restore", r->target);
 }
 
+/* Syncs a file or directory of a copy. If the caller is root, it first gives it to the owning user
+ * of the target. */
+static int sync_path(const struct backup_restore *r, const char *path, struct base_err *err)
+{
+    const struct stat *like = &r->target_stat;
+    const int fd = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0)
+        return base_err_errno(err, "open", path);
+    const int rc = geteuid() == 0 && like->st_uid != 0 && fchown(fd, like->st_uid, like->st_gid)
+                       ? base_err_errno(err, "change the owner of", path)
+                   : fsync(fd) != 0 ? base_err_errno(err, "sync", path)
+                                    : BASE_OK;
+    close(fd);
+    return rc;
+}
+
 static int claim_target(struct backup_restore *r, struct base_err *err)
 {
+    BASE_ASSERT(r->input.backup->node_count == 1);
+    BASE_TRY(resolve_directory(r->input.target, r->target, err));
     r->has_created_target = mkdir(r->target, 0700) == 0;
     if (!r->has_created_target && errno != EEXIST)
         return base_err_errno(err, "create directory", r->target);
     if (stat(r->target, &r->target_stat) != 0)
         return base_err_errno(err, "examine", r->target);
-    backupi_restore_join(r->staging, r->target, STAGING_NAME);
+    backupi_join_path(r->staging, r->target, STAGING_NAME);
     BASE_TRY(check_target_is_new(r, err));
     BASE_TRY(claim_staging(r, err));
     /* from now on, no node can claim the target */
     BASE_TRY(check_target_is_new(r, err));
     BASE_TRY(remove_moved_entries(r, err));
-    return backupi_restore_sync(r, r->target, err);
+    return sync_path(r, r->target, err);
 }
 
-int backup_restore_open_copy(const struct backup_restore_input *input, const char *dir,
-                             struct backup_restore **out, struct base_err *err)
+static int set_up_restore(struct backup_restore *r, struct base_err *err)
 {
-    BASE_ASSERT(input->backup->node_count == 1);
-    struct backup_restore *r = allocate_restore(input);
+    r->nodes = calloc(r->input.backup->node_count, sizeof *r->nodes);
+    r->is_selected = calloc(r->input.backup->schema->table_count + 1, sizeof *r->is_selected);
+    if (!r->nodes || !r->is_selected)
+        return base_err_no_memory(err, "begin the restore");
+    for (size_t i = 0; i < r->input.table_count; i++) {
+        bool *is_selected = find_selection(r, r->input.tables[i]->id);
+        BASE_ASSERT(is_selected);
+        *is_selected = true;
+    }
+    BASE_TRY(r->input.work_dir ? claim_work_dir(r, err) : claim_target(r, err));
+    return create_node_directories(r, err);
+}
+
+int backup_restore_open(const struct backup_restore_input *input, struct backup_restore **out,
+                        struct base_err *err)
+{
+    struct backup_restore *r = malloc(sizeof *r);
     *out = NULL;
     if (!r)
         return base_err_no_memory(err, "begin the restore");
-    int rc = resolve_directory(dir, r->target, err);
+    *r = (struct backup_restore){.input = *input, .staging_fd = -1};
+    const int rc = set_up_restore(r, err);
     if (rc == BASE_OK)
-        rc = claim_target(r, err);
-    return finish_opening(r, rc, out, err);
+        *out = r;
+    else
+        backup_restore_close(r);
+    return rc;
 }
 
 void backup_restore_close(struct backup_restore *r)
@@ -256,8 +245,6 @@ void backup_restore_close(struct backup_restore *r)
     }
     if (is_failed_copy && r->has_created_target)
         (void)rmdir(r->target);
-    for (size_t i = 0; r->nodes && i < r->input.backup->node_count; i++)
-        free(r->nodes[i].dir);
     free(r->nodes);
     free(r->is_selected);
     free(r);
@@ -270,52 +257,28 @@ const char *backup_restore_get_staged_dir(const struct backup_restore *r)
     return r->nodes[0].dir;
 }
 
-int backupi_restore_sync(const struct backup_restore *r, const char *path, struct base_err *err)
-{
-    const struct stat *like = &r->target_stat;
-    const int fd = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
-    if (fd < 0)
-        return base_err_errno(err, "open", path);
-    const int rc = geteuid() == 0 && like->st_uid != 0 && fchown(fd, like->st_uid, like->st_gid)
-                       ? base_err_errno(err, "change the owner of", path)
-                   : fsync(fd) != 0 ? base_err_errno(err, "sync", path)
-                                    : BASE_OK;
-    close(fd);
-    return rc;
-}
-
-struct tree {
-    const struct backup_restore *restore;
-    const char *dir;
-    struct base_err *err;
-};
-
-/* Applies backupi_restore_sync() to an entry and to everything below it. */
+/* Applies sync_path() to an entry and to everything below it. */
 static int sync_entry(void *ctx, const char *name)
 {
     const struct tree *tree = ctx;
     char path[NODEI_PATH_LEN_MAX];
     struct stat st;
-    if (lstat(backupi_restore_join(path, tree->dir, name), &st) != 0)
+    if (lstat(backupi_join_path(path, tree->dir, name), &st) != 0)
         return base_err_errno(tree->err, "examine", path);
     if (S_ISDIR(st.st_mode))
         BASE_TRY(base_fs_list(node_posix_fs(), path, sync_entry,
                               &(struct tree){tree->restore, path, tree->err}, tree->err));
-    return backupi_restore_sync(tree->restore, path, tree->err);
+    return sync_path(tree->restore, path, tree->err);
 }
 
 /* Creates the LOCK file, which marks a data directory, and makes the target's name durable. */
 static int mark_data_directory(const struct backup_restore *r, struct base_err *err)
 {
     char path[NODEI_PATH_LEN_MAX];
-    struct base_file *file;
-    int rc = base_fs_open(node_posix_fs(), backupi_restore_join(path, r->target, "LOCK"),
-                          BASE_OPEN_WRITE | BASE_OPEN_CREATE, &file, err);
-    base_file_close(file);
-    if (rc == BASE_OK)
-        rc = backupi_restore_sync(r, r->target, err);
-    if (rc != BASE_OK || !r->has_created_target)
-        return rc;
+    BASE_TRY(backupi_create_lock_file(node_posix_fs(), r->target, err));
+    BASE_TRY(sync_path(r, r->target, err));
+    if (!r->has_created_target)
+        return BASE_OK;
     const int parent_len = (int)(strrchr(r->target, '/') - r->target);
     snprintf(path, sizeof path, "%.*s", parent_len ? parent_len : 1, r->target);
     return base_fs_sync_dir(node_posix_fs(), path, err);
@@ -325,19 +288,19 @@ int backup_restore_publish(struct backup_restore *r, struct base_err *err)
 {
     char from[NODEI_PATH_LEN_MAX], to[NODEI_PATH_LEN_MAX];
     BASE_ASSERT(r->target[0]);
+    BASE_ASSERT(r->staging_fd >= 0);
     backupi_restore_close_stores(r);
-    int rc = check_target_is_new(r, err);
-    if (rc == BASE_OK && chmod(r->target, 0700) != 0)
-        rc = base_err_errno(err, "restrict the permissions of", r->target);
-    for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(moved_names); i++)
-        if ((rc = sync_entry(&(struct tree){r, r->nodes[0].dir, err}, moved_names[i])) == BASE_OK)
-            rc = base_fs_rename(node_posix_fs(),
-                                backupi_restore_join(from, r->nodes[0].dir, moved_names[i]),
-                                backupi_restore_join(to, r->target, moved_names[i]), err);
-    if (rc == BASE_OK)
-        rc = backupi_restore_sync(r, r->target, err);
-    if (rc == BASE_OK)
-        rc = nodei_remove_tree(r->staging, err);
-    r->is_published = rc == BASE_OK;
-    return rc == BASE_OK ? mark_data_directory(r, err) : rc;
+    BASE_TRY(check_target_is_new(r, err));
+    if (chmod(r->target, 0700) != 0)
+        return base_err_errno(err, "restrict the permissions of", r->target);
+    for (size_t i = 0; i < BASE_COUNT(moved_names); i++) {
+        BASE_TRY(sync_entry(&(struct tree){r, r->nodes[0].dir, err}, moved_names[i]));
+        BASE_TRY(base_fs_rename(node_posix_fs(),
+                                backupi_join_path(from, r->nodes[0].dir, moved_names[i]),
+                                backupi_join_path(to, r->target, moved_names[i]), err));
+    }
+    BASE_TRY(sync_path(r, r->target, err));
+    BASE_TRY(nodei_remove_tree(r->staging, err));
+    r->is_published = true;
+    return mark_data_directory(r, err);
 }

@@ -172,7 +172,8 @@ static const struct backupi_registry_record *find_definition(const struct backup
     return NULL;
 }
 
-void backupi_warn_if_unused(const struct backupi_selection *s, const struct backup_target_table *t)
+/* Warns if an owned table gets a name that no definition in the database file has. */
+static void warn_if_unused(const struct backupi_selection *s, const struct backup_target_table *t)
 {
     if (!s->has_database || !node_is_owned_table(t->from) || find_definition(s, t))
         return;
@@ -270,9 +271,11 @@ int backupi_identify_table(const struct backupi_selection *s, struct backup_targ
     return BASE_OK;
 }
 
-void backupi_warn_of_successors(const struct backupi_selection *s,
-                                const struct backup_target_table *t,
-                                const struct model_schema *target)
+/* Warns if the definition that owned the table may have been created again, so that it uses a table
+ * of another name. Different names in SQL can have the same stem, so the user has to decide. */
+static void warn_of_successors(const struct backupi_selection *s,
+                               const struct backup_target_table *t,
+                               const struct model_schema *target)
 {
     const struct base_slice stem = node_get_name_stem(t->from);
     if (!stem.len || !base_slice_equal(t->name, t->from->name))
@@ -292,10 +295,13 @@ void backupi_warn_of_successors(const struct backupi_selection *s,
     }
 }
 
-void backupi_warn_of_migrations(const struct backupi_selection *s,
-                                const struct backup_target_table *t,
-                                const struct model_schema *target)
+void backupi_warn_of_definitions(const struct backupi_selection *s,
+                                 const struct backup_target_table *t,
+                                 const struct model_schema *target)
 {
+    warn_if_unused(s, t);
+    warn_of_successors(s, t, target);
+    /* The table may replace one with another SQL definition or default TTL. */
     const struct model_table *old = model_schema_table(target, t->keyspace, t->name);
     if (!old || t->state != BACKUP_TARGET_REPLACED ||
         (old->options.default_time_to_live_s == t->from->options.default_time_to_live_s &&

@@ -115,7 +115,27 @@ static int get_table(const struct editor *e, const struct backup_target_table *t
 
 /* Changing the schema. */
 
-static int simulate_statement(struct editor *e, struct model_schema **after)
+/* Takes the target's new schema if `rc`, the result of a change, is OK. Returns `rc`. */
+static int reload_schema(struct editor *e, int rc)
+{
+    BASE_ASSERT(!e->is_dry_run);
+    if (rc == BASE_OK) {
+        model_schema_release(e->schema);
+        e->schema = node_schema(node_session_node(e->session));
+    }
+    return rc;
+}
+
+static int simulate_change(struct editor *e, const struct model_change *change)
+{
+    struct model_schema *after;
+    BASE_TRY(model_schema_apply(e->schema, change, &after, e->err));
+    model_schema_release(e->schema);
+    e->schema = after;
+    return BASE_OK;
+}
+
+static int simulate_statement(struct editor *e)
 {
     struct cql_context context = {.schema = e->schema,
                                   .now_us = node_wall_us(),
@@ -123,52 +143,27 @@ static int simulate_statement(struct editor *e, struct model_schema **after)
                                   .centre_count = e->topology.dc_count};
     struct cql_statement *statement;
     struct cql_ddl ddl = {0};
-    struct base_arena arena;
-    base_arena_init(&arena);
     node_random(&context.new_id, sizeof context.new_id);
-    int rc = cql_parse(&arena, base_buf_view(&e->text), &statement, e->err);
-    if (rc == BASE_OK)
-        rc = cql_analyze_ddl(&arena, statement, &context, &ddl, e->err);
-    if (rc == BASE_OK && ddl.nothing)
-        *after = model_schema_acquire(e->schema);
-    else if (rc == BASE_OK)
-        rc = model_schema_apply(e->schema, &ddl.change, after, e->err);
-    base_arena_fini(&arena);
-    return rc;
-}
-
-static int execute_statement(struct editor *e, struct model_schema **after)
-{
-    struct base_buf result;
-    base_buf_init(&result, TEXT_SIZE_MAX);
-    const int rc = node_cql(e->session, base_buf_view(&e->text), &result, e->err);
-    base_buf_fini(&result);
-    if (rc == BASE_OK)
-        *after = node_schema(node_session_node(e->session));
-    return rc;
-}
-
-/* Makes `after` the target's schema if `rc` is OK, and returns `rc`. */
-static int adopt_schema(struct editor *e, struct model_schema *after, int rc)
-{
-    if (rc == BASE_OK) {
-        model_schema_release(e->schema);
-        e->schema = after;
-    }
-    return rc;
+    BASE_TRY(cql_parse(&e->arena, base_buf_view(&e->text), &statement, e->err));
+    BASE_TRY(cql_analyze_ddl(&e->arena, statement, &context, &ddl, e->err));
+    return ddl.nothing ? BASE_OK : simulate_change(e, &ddl.change);
 }
 
 /* Runs and clears e->text. `rc` is the result of composing it. */
 static int run_statement(struct editor *e, int rc)
 {
-    struct model_schema *after = NULL;
+    struct base_buf result;
     if (rc != BASE_OK)
         return base_err_set(e->err, rc, "compose a statement: %s", base_err_describe(rc));
-    rc = e->ignores_cancellation ? BASE_OK : e->target->check_cancelled(e->err);
-    if (rc == BASE_OK)
-        rc = e->is_dry_run ? simulate_statement(e, &after) : execute_statement(e, &after);
+    if (!e->ignores_cancellation)
+        BASE_TRY(e->target->check_cancelled(e->err));
+    base_buf_init_in_arena(&result, &e->arena, TEXT_SIZE_MAX);
+    if (e->is_dry_run)
+        rc = simulate_statement(e);
+    else
+        rc = reload_schema(e, node_cql(e->session, base_buf_view(&e->text), &result, e->err));
     base_buf_reset(&e->text);
-    return adopt_schema(e, after, rc);
+    return rc;
 }
 
 /* Returns `type` with its user types moved to `keyspace`, or NULL if memory runs out. */
@@ -230,7 +225,6 @@ static int stage_definition(struct editor *e, struct model_table *table)
 /* Creates a table or view of the backup, which already has its name in the target. */
 static int add_definition(struct editor *e, struct model_table table)
 {
-    struct model_schema *after = NULL;
     struct model_column *columns =
         base_arena_alloc(&e->arena, table.column_count * sizeof *columns);
     bool has_memory = columns != NULL;
@@ -239,22 +233,19 @@ static int add_definition(struct editor *e, struct model_table table)
         has_memory = (columns[i].type = move_type(e, columns[i].type, table.keyspace)) != NULL;
     }
     table.columns = columns;
-    has_memory = has_memory && (!e->is_staging || stage_definition(e, &table) == BASE_OK);
-    int rc = has_memory ? e->target->check_cancelled(e->err) : base_err_no_memory(e->err, NULL);
-    if (rc == BASE_OK && e->is_dry_run) {
-        const struct model_change change = {.kind = MODEL_CHANGE_TABLE_CREATE,
-                                            .expected_epoch = e->schema->epoch,
-                                            .keyspace = table.keyspace,
-                                            .name = table.name,
-                                            .table_new = &table};
-        node_random(&table.id, sizeof table.id);
-        table.truncated_epoch = 0;
-        rc = model_schema_apply(e->schema, &change, &after, e->err);
-    } else if (rc == BASE_OK &&
-               (rc = backup_load_create_table(e->session, &table, e->err)) == BASE_OK) {
-        after = node_schema(node_session_node(e->session));
-    }
-    return adopt_schema(e, after, rc);
+    if (!has_memory || (e->is_staging && stage_definition(e, &table) != BASE_OK))
+        return base_err_no_memory(e->err, NULL);
+    BASE_TRY(e->target->check_cancelled(e->err));
+    if (!e->is_dry_run)
+        return reload_schema(e, backup_load_create_table(e->session, &table, e->err));
+    const struct model_change change = {.kind = MODEL_CHANGE_TABLE_CREATE,
+                                        .expected_epoch = e->schema->epoch,
+                                        .keyspace = table.keyspace,
+                                        .name = table.name,
+                                        .table_new = &table};
+    node_random(&table.id, sizeof table.id);
+    table.truncated_epoch = 0;
+    return simulate_change(e, &change);
 }
 
 /* Begins a statement such as DROP TABLE. Names of tables need no escaping. */
@@ -442,10 +433,8 @@ static int add_keyspace(struct editor *e, const struct backupi_target_keyspace *
         return run_statement(e, cql_describe_keyspace(&keyspace, &e->text));
     node_random(&keyspace.id, sizeof keyspace.id);
     keyspace.id = needs_id ? make_successor_id(keyspace.id, k->from) : (struct base_uuid){{0}};
-    int rc = e->target->check_cancelled(e->err);
-    if (rc == BASE_OK)
-        rc = auth_create_keyspace(e->session, &keyspace, e->err);
-    return adopt_schema(e, rc == BASE_OK ? node_schema(node_session_node(e->session)) : NULL, rc);
+    BASE_TRY(e->target->check_cancelled(e->err));
+    return reload_schema(e, auth_create_keyspace(e->session, &keyspace, e->err));
 }
 
 static int create_keyspace(struct editor *e, const struct backupi_target_keyspace *k)
@@ -583,18 +572,18 @@ static int create_view(struct editor *e, const struct backup_target_table *t,
 {
     char text[2 * MODEL_INDEX_NAME_LEN_MAX];
     const struct model_table *table;
-    int rc = get_table(e, t, &table);
+    BASE_TRY(get_table(e, t, &table));
     view.keyspace = t->keyspace;
     view.name = derive_name(t, view.name, text);
-    if (rc == BASE_OK && view.name.len > MODEL_NAME_LEN_MAX)
+    if (view.name.len > MODEL_NAME_LEN_MAX)
         return base_err_set(e->err, BASE_E_INVALID,
                             "the name of its view %.*s is too long; give --as a shorter name",
                             BASE_SLICE_ARG(view.name));
-    for (size_t i = 0; rc == BASE_OK && i < table->view_count; i++)
+    for (size_t i = 0; i < table->view_count; i++)
         if (base_slice_equal(table->views[i]->name, view.name))
             return BASE_OK;
-    if (rc != BASE_OK || (!e->is_staging && (rc = check_view_name(e, &view)) != BASE_OK))
-        return rc;
+    if (!e->is_staging)
+        BASE_TRY(check_view_name(e, &view));
     if (!has_same_columns(table, renamed))
         return run_statement(e, cql_describe_view(&view, renamed, &e->text));
     struct model_view definition = *view.view;
@@ -607,6 +596,7 @@ static int create_view(struct editor *e, const struct backup_target_table *t,
 
 static int drop_table(struct editor *e, const struct backup_target_table *t)
 {
+    BASE_ASSERT(e->is_dry_run || e->is_staging); /* only the final replacement drops user data */
     for (const struct model_table *table; (table = find_table(e, t)) != NULL;) {
         const struct model_table *next = table->view_count ? table->views[0] : table;
         BASE_TRY(run_statement(
@@ -653,10 +643,8 @@ static int prepare_table(struct editor *e, const struct backup_target_table *t,
 
 static void warn_of_removal(const struct editor *e, const char *kind, struct base_slice name)
 {
-    char text[128 + MODEL_INDEX_NAME_LEN_MAX];
-    snprintf(text, sizeof text, "the %s %.*s is not in the backup, so --overwrite drops it", kind,
-             BASE_SLICE_ARG(name));
-    e->target->warn(e->target->ctx, text);
+    backupi_warn(e->selection, "the %s %.*s is not in the backup, so --overwrite drops it", kind,
+                 BASE_SLICE_ARG(name));
 }
 
 /* Warns of the indexes and views of the table that `renamed` replaces, unless it has them too. */
@@ -688,23 +676,20 @@ static int create_table(struct editor *e, const struct backup_target_table *t)
     const struct model_table *table;
     if (t->state == BACKUP_TARGET_LOADED)
         return BASE_OK;
-    if (!e->is_dry_run) {
-        backupi_warn_if_unused(e->selection, t);
-        backupi_warn_of_successors(e->selection, t, e->schema);
-        backupi_warn_of_migrations(e->selection, t, e->schema);
-    }
-    int rc = rename_table(e, t, &renamed);
-    if (rc == BASE_OK && !e->is_dry_run && t->state == BACKUP_TARGET_REPLACED)
+    if (!e->is_dry_run)
+        backupi_warn_of_definitions(e->selection, t, e->schema);
+    BASE_TRY(rename_table(e, t, &renamed));
+    if (!e->is_dry_run && t->state == BACKUP_TARGET_REPLACED)
         warn_of_later_objects(e, t, &renamed);
-    if (rc == BASE_OK && t->state != BACKUP_TARGET_LOADING)
-        rc = prepare_table(e, t, renamed);
-    if (rc == BASE_OK && (rc = get_table(e, t, &table)) == BASE_OK)
-        rc = check_rows_fit(e, t, table);
-    for (size_t i = 0; rc == BASE_OK && i < renamed.index_count; i++)
-        rc = create_index(e, t, &renamed, &renamed.indexes[i]);
-    for (size_t i = 0; rc == BASE_OK && i < renamed.view_count; i++)
-        rc = create_view(e, t, &renamed, *renamed.views[i]);
-    return rc;
+    if (t->state != BACKUP_TARGET_LOADING)
+        BASE_TRY(prepare_table(e, t, renamed));
+    BASE_TRY(get_table(e, t, &table));
+    BASE_TRY(check_rows_fit(e, t, table));
+    for (size_t i = 0; i < renamed.index_count; i++)
+        BASE_TRY(create_index(e, t, &renamed, &renamed.indexes[i]));
+    for (size_t i = 0; i < renamed.view_count; i++)
+        BASE_TRY(create_view(e, t, &renamed, *renamed.views[i]));
+    return BASE_OK;
 }
 
 /* Drops the tables that are in the way, and truncates the empty ones, whose tombstones would hide

@@ -127,24 +127,26 @@ static int apply_new_name(struct backupi_selection *s, const char *text, struct 
     return BASE_OK;
 }
 
-int backupi_select(const struct backup_set *backup, char *const *names, size_t name_count,
-                   const char *new_name, struct base_arena *arena, struct backupi_selection *s,
-                   struct base_err *err)
+int backupi_select(const struct backup_target *target, const struct backup_target_request *q,
+                   struct base_arena *arena, struct backupi_selection *s, struct base_err *err)
 {
-    const struct model_schema *schema = backup->schema;
+    const struct model_schema *schema = q->backup->schema;
     *s = (struct backupi_selection){
-        .backup = backup,
-        .has_new_name = new_name != NULL,
+        .target = target,
+        .backup = q->backup,
+        .may_overwrite = q->may_overwrite,
+        .has_new_name = q->new_name != NULL,
         .keyspaces = base_arena_alloc(arena, (schema->keyspace_count + 1) * sizeof *s->keyspaces),
         .tables = base_arena_alloc(arena, (schema->table_count + 1) * sizeof *s->tables)};
-    BASE_TRY(s->keyspaces && s->tables ? BASE_OK : base_err_no_memory(err, "select the tables"));
-    for (size_t i = 0; name_count == 0 && i < schema->keyspace_count; i++)
+    if (!s->keyspaces || !s->tables)
+        return base_err_no_memory(err, "select the tables");
+    for (size_t i = 0; q->name_count == 0 && i < schema->keyspace_count; i++)
         if (!model_keyspace_is_diagnostic(schema->keyspaces[i].name))
             add_keyspace(s, &schema->keyspaces[i], NULL);
-    for (size_t i = 0; i < name_count; i++)
-        BASE_TRY(add_name(s, names[i], err));
-    if (new_name)
-        BASE_TRY(apply_new_name(s, new_name, err));
+    for (size_t i = 0; i < q->name_count; i++)
+        BASE_TRY(add_name(s, q->names[i], err));
+    if (q->new_name)
+        BASE_TRY(apply_new_name(s, q->new_name, err));
     for (size_t i = 0; i < s->table_count; i++) {
         const struct backup_target_table *t = &s->tables[i];
         s->hash = base_checksum_seeded(&t->from->id, sizeof t->from->id, s->hash);

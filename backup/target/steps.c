@@ -31,8 +31,12 @@ static int fetch_files(struct restore *r, struct base_err *err)
     const struct backupi_selection *s = &r->selection;
     const struct model_table **tables =
         base_arena_alloc(r->arena, (s->table_count + 2) * sizeof *tables);
-    struct backup_restore_input input = {r->request.repository, r->request.backup, tables, 0,
-                                         r->target->meter};
+    struct backup_restore_input input = {.store = r->request.repository,
+                                         .backup = r->request.backup,
+                                         .tables = tables,
+                                         .meter = r->target->meter,
+                                         .target = r->target->name,
+                                         .work_dir = r->is_copy ? NULL : r->request.work_dir};
     if (!tables)
         return base_err_no_memory(err, "select the tables");
     for (size_t i = 0; i < s->table_count; i++)
@@ -42,9 +46,7 @@ static int fetch_files(struct restore *r, struct base_err *err)
         tables[input.table_count++] = s->roles;
     if (s->grants)
         tables[input.table_count++] = s->grants;
-    int rc = r->is_copy ? backup_restore_open_copy(&input, r->target->name, &r->files, err)
-                        : backup_restore_open(&input, r->request.work_dir, r->target->name,
-                                              &r->files, err);
+    int rc = backup_restore_open(&input, &r->files, err);
     r->target->begin_phase("fetching", 0);
     if (rc == BASE_OK)
         rc = backup_restore_fetch(r->files, err);
@@ -124,8 +126,7 @@ static int flush_target(struct restore *r, struct base_err *err)
 
 static void close_target(struct restore *r)
 {
-    if (r->session)
-        node_session_free(r->session);
+    node_session_free(r->session);
     r->session = NULL;
 }
 
@@ -215,13 +216,14 @@ static int write_roles(struct restore *r, struct base_err *err)
 static int load_tables(struct restore *r, struct base_err *err)
 {
     struct backupi_selection *s = &r->selection;
-    int rc = BASE_OK;
-    for (struct backup_target_table *t = s->tables; rc == BASE_OK && t < s->tables + s->table_count;
-         t++)
-        if (t->state != BACKUP_TARGET_LOADED && (rc = load_table(r, t, err)) == BASE_OK &&
-            (rc = flush_target(r, err)) == BASE_OK)
-            rc = backupi_mark_loaded(r->session, s, t, err);
-    return rc;
+    for (struct backup_target_table *t = s->tables; t < s->tables + s->table_count; t++) {
+        if (t->state == BACKUP_TARGET_LOADED)
+            continue;
+        BASE_TRY(load_table(r, t, err));
+        BASE_TRY(flush_target(r, err));
+        BASE_TRY(backupi_mark_loaded(r->session, s, t, err));
+    }
+    return BASE_OK;
 }
 
 /* Cleans up after a staged restore has failed with `rc`, and says what the target has. If the
@@ -285,37 +287,29 @@ static int write_target(struct restore *r, struct base_err *err)
 static int restore_by_load(struct restore *r, struct base_err *err)
 {
     const struct backupi_selection *s = &r->selection;
-    int rc = backupi_follow_renames(&r->selection, err);
+    BASE_TRY(backupi_follow_renames(&r->selection, err));
     /* The first check spares the fetching if the target is unsuitable. Opening would create a new
      * directory, so that waits until the backup is verified. */
-    if (rc == BASE_OK && (r->target->is_cluster || !backup_restore_can_copy_to(r->target->name)))
-        rc = check_target(r, err);
-    if (rc == BASE_OK)
-        rc = fetch_files(r, err);
-    if (rc == BASE_OK)
-        rc = check_target(r, err);
-    if (rc == BASE_OK && s->roles && !s->may_overwrite)
-        rc = backupi_check_roles(r->session, r->files, s, err);
-    if (rc == BASE_OK && (rc = write_target(r, err)) == BASE_OK && r->notes.has_missed_replica)
+    if (r->target->is_cluster || !backup_restore_can_copy_to(r->target->name))
+        BASE_TRY(check_target(r, err));
+    BASE_TRY(fetch_files(r, err));
+    BASE_TRY(check_target(r, err));
+    if (s->roles && !s->may_overwrite)
+        BASE_TRY(backupi_check_roles(r->session, r->files, s, err));
+    BASE_TRY(write_target(r, err));
+    if (r->notes.has_missed_replica)
         backupi_warn(&r->selection, BACKUP_LOAD_MISSED_REPLICA_TEXT);
-    return rc;
+    return BASE_OK;
 }
 
 static int run_restore(struct restore *r, struct base_err *err)
 {
     const struct backup_target_request *q = &r->request;
-    int rc = backup_check_coverage(q->backup, r->target->warn, r->target->ctx, err);
-    if (rc == BASE_OK)
-        rc = backupi_select(q->backup, q->names, q->name_count, q->new_name, r->arena,
-                            &r->selection, err);
-    r->selection.target = r->target;
-    if (rc == BASE_OK)
-        rc = backupi_read_registry(r->arena, &r->selection, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(backup_check_coverage(q->backup, r->target->warn, r->target->ctx, err));
+    BASE_TRY(backupi_select(r->target, q, r->arena, &r->selection, err));
+    BASE_TRY(backupi_read_registry(r->arena, &r->selection, err));
     for (size_t i = 0; i < r->selection.table_count; i++)
         backup_warn_if_incomplete(r->selection.tables[i].from, r->target->warn, r->target->ctx);
-    r->selection.may_overwrite = q->may_overwrite;
     r->is_copy = q->backup->member_count == 1 && q->name_count == 0 && !r->target->is_cluster &&
                  backup_restore_can_copy_to(r->target->name) && !r->selection.may_repeat_drop;
     return r->is_copy ? restore_by_copy(r, err) : restore_by_load(r, err);

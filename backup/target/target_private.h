@@ -38,10 +38,10 @@ struct backupi_selection {
      * the same ID again. */
     bool may_repeat_drop;
 };
-/* Selects the keyspaces and tables in `names`, or everything if there are none. `new_name` is NULL,
- * or the value of --as if there is one name. *out borrows from the arguments and from `arena`. */
-BASE_MUST int backupi_select(const struct backup_set *backup, char *const *names, size_t name_count,
-                             const char *new_name, struct base_arena *arena,
+/* Selects the keyspaces and tables in request->names, or everything if there are none. A new name
+ * requires exactly one name. *out borrows from the arguments and from `arena`. */
+BASE_MUST int backupi_select(const struct backup_target *target,
+                             const struct backup_target_request *request, struct base_arena *arena,
                              struct backupi_selection *out, struct base_err *err);
 /* Passes a warning to s->target. The text may contain up to eight names. */
 void backupi_warn(const struct backupi_selection *s, const char *fmt, ...) BASE_PRINTF(2, 3);
@@ -62,18 +62,10 @@ BASE_MUST int backupi_follow_renames(struct backupi_selection *selection, struct
 BASE_MUST int backupi_identify_table(const struct backupi_selection *selection,
                                      struct backup_target_table *table,
                                      const struct model_schema *target, struct base_err *err);
-/* Warns if an owned table gets a name that no definition in the database file has. */
-void backupi_warn_if_unused(const struct backupi_selection *selection,
-                            const struct backup_target_table *table);
-/* Warns if the definition that owned the table may have been created again, so that it uses a table
- * of another name. Different names in SQL can have the same stem, so the user has to decide. */
-void backupi_warn_of_successors(const struct backupi_selection *selection,
-                                const struct backup_target_table *t,
-                                const struct model_schema *target);
-/* Warns if the table replaces one with another SQL definition or default TTL. */
-void backupi_warn_of_migrations(const struct backupi_selection *s,
-                                const struct backup_target_table *t,
-                                const struct model_schema *target);
+/* Warns if the definitions in SQL may not find the restored table as they expect it. */
+void backupi_warn_of_definitions(const struct backupi_selection *selection,
+                                 const struct backup_target_table *table,
+                                 const struct model_schema *target);
 
 /* Replication (replication.c). */
 
