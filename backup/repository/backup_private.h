@@ -10,6 +10,7 @@
 #define BACKUPI_FILES_PREFIX "files/"
 #define BACKUPI_LOCKS_PREFIX "locks/"
 enum {
+    BACKUPI_STACK_SIZE = 2 << 20,
     BACKUPI_KEY_SIZE = BACKUP_OBJECTS_KEY_LEN_MAX + 1,
     BACKUPI_MANIFEST_SIZE_MAX = 256 << 20, /* about two million files */
 };
@@ -64,7 +65,5 @@ BASE_MUST int backupi_checkpoint_decode(struct base_slice text, struct backup_se
 BASE_MUST int backupi_lock_check(struct backup_lock *lock, struct base_err *err);
 /* Initializes a condition variable whose timeouts refer to CLOCK_MONOTONIC. */
 void backupi_init_monotonic_cond(pthread_cond_t *cond);
-BASE_MUST int backupi_start_thread(pthread_t *thread, void *(*run)(void *ctx), void *ctx,
-                                   struct base_err *err);
 
 #endif

@@ -16,6 +16,7 @@
 #include "backup/repository/backup_private.h"
 #include "base/checksum.h"
 #include "base/clock.h"
+#include "base/container/compare.h"
 #include "lsm/inspect/checksums.h"
 #include "node/os/os.h"
 #include "ring/members.h"
@@ -194,9 +195,8 @@ static int plan_node(struct copier *c, size_t index, uint64_t *bytes, struct bas
 /* Sending the largest files first lets the workers finish together, and mixes the nodes. */
 static int compare_transfers(const void *a, const void *b)
 {
-    const uint64_t x = ((const struct transfer *)a)->file->size_bytes,
-                   y = ((const struct transfer *)b)->file->size_bytes;
-    return (x < y) - (x > y);
+    const struct transfer *x = a, *y = b;
+    return base_compare_u64(&y->file->size_bytes, &x->file->size_bytes);
 }
 
 static int read_at(void *worker, uint64_t offset, void *buf, size_t len, struct base_err *err)
@@ -272,6 +272,7 @@ static int send_file(struct worker *w, const struct transfer *t, struct base_err
 static bool drop_node(struct copier *c, size_t index, struct base_err *cause)
 {
     struct base_err coverage = {0};
+    BASE_ASSERT(!c->nodes[index].is_dropped);
     if (c->remaining.node_count == 1)
         return false;
     base_err_copy(&c->nodes[index].cause, cause);
@@ -332,7 +333,8 @@ static int run_workers(struct copier *c, struct base_err *err)
     while (rc == BASE_OK && count < wanted_count) {
         struct worker *w = &workers[count];
         *w = (struct worker){.copier = c, .index = count, .hash = XXH3_createState()};
-        rc = w->hash ? backupi_start_thread(&w->thread, run_worker, w, err)
+        rc = w->hash ? nodei_thread_start(&w->thread, "ringlet-backup", BACKUPI_STACK_SIZE,
+                                          run_worker, w, err)
                      : base_err_no_memory(err, "copy the files");
         if (rc == BASE_OK)
             count++;
@@ -385,17 +387,14 @@ static int copy_files(struct copier *c, struct base_err *err)
         return base_err_no_memory(err, "plan the backup");
     c->remaining = *b;
     c->remaining.nodes = memcpy(nodes, b->nodes, b->node_count * sizeof *nodes);
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < b->node_count; i++)
-        rc = plan_node(c, i, &bytes, err);
-    if (rc != BASE_OK)
-        return rc;
+    for (size_t i = 0; i < b->node_count; i++)
+        BASE_TRY(plan_node(c, i, &bytes, err));
     if (c->transfer_count > 0)
         qsort(c->transfers, c->transfer_count, sizeof *c->transfers, compare_transfers);
     c->copy->meter->expect(c->copy->meter, bytes);
-    if ((rc = run_workers(c, err)) == BASE_OK)
-        finish_copy(c);
-    return rc;
+    BASE_TRY(run_workers(c, err));
+    finish_copy(c);
+    return BASE_OK;
 }
 
 static int write_manifest(struct backup_objects *store, struct backup_lock *lock,
@@ -422,11 +421,10 @@ int backup_write(struct backup_objects *store, struct backup_lock *lock, struct 
 {
     struct copier c = {.store = store, .backup = backup, .copy = copy};
     backup->taken_us = choose_time(backup);
+    BASE_TRY(backup_check_coverage(backup, NULL, NULL, err));
     pthread_mutex_init(&c.mutex, NULL);
     backupi_init_monotonic_cond(&c.finished);
-    int rc = backup_check_coverage(backup, NULL, NULL, err);
-    if (rc == BASE_OK)
-        rc = copy_files(&c, err);
+    int rc = copy_files(&c, err);
     if (rc == BASE_OK)
         rc = write_manifest(store, lock, backup, err);
     free(c.transfers);

@@ -158,7 +158,8 @@ int backup_lock_acquire(struct backup_objects *store, enum backup_lock_kind kind
     if (rc == BASE_OK)
         rc = check_other_locks(lock, err);
     if (rc == BASE_OK)
-        rc = backupi_start_thread(&lock->renewer, renew_lock, lock, err);
+        rc = nodei_thread_start(&lock->renewer, "ringlet-backup", BACKUPI_STACK_SIZE, renew_lock,
+                                lock, err);
     if (rc == BASE_OK)
         *out = lock;
     else
@@ -187,10 +188,4 @@ void backupi_init_monotonic_cond(pthread_cond_t *cond)
     pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
     pthread_cond_init(cond, &attributes);
     pthread_condattr_destroy(&attributes);
-}
-
-int backupi_start_thread(pthread_t *thread, void *(*run)(void *ctx), void *ctx,
-                         struct base_err *err)
-{
-    return nodei_thread_start(thread, "ringlet-backup", 2 << 20, run, ctx, err);
 }

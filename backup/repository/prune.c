@@ -1,5 +1,5 @@
-/* Pruning backups (repository.h). All decisions are made first. The manifests are then removed before
- * any file, so that no backup is ever incomplete. */
+/* Pruning backups (repository.h). All decisions are made first. The manifests are then removed
+ * before any file, so that no backup is ever incomplete. */
 #include "backup/repository/backup_private.h"
 #include "base/clock.h"
 #include "node/os/os.h"
@@ -135,6 +135,7 @@ static int remove_selected(struct pruner *p, struct base_err *err)
 {
     char key[BACKUPI_KEY_SIZE];
     uint64_t bytes = 0;
+    BASE_ASSERT(!p->lock == p->prune->is_dry_run);
     int rc = BASE_OK;
     for (size_t i = 0; i < p->files.count; i++)
         bytes += p->is_used[i] ? 0 : p->files.objects[i].size_bytes;
@@ -155,12 +156,11 @@ static int remove_selected(struct pruner *p, struct base_err *err)
 int backup_prune(struct backup_objects *store, struct backup_prune *prune, struct base_err *err)
 {
     struct pruner p = {.store = store, .prune = prune};
-    int rc = backup_check_repository(store, err);
-    if (rc == BASE_OK && !prune->is_dry_run)
-        rc = backup_lock_acquire(store, BACKUP_LOCK_PRUNE, &p.lock, err);
-    if (rc != BASE_OK)
-        return rc;
-    if ((rc = plan_removals(&p, err)) == BASE_OK)
+    BASE_TRY(backup_check_repository(store, err));
+    if (!prune->is_dry_run)
+        BASE_TRY(backup_lock_acquire(store, BACKUP_LOCK_PRUNE, &p.lock, err));
+    int rc = plan_removals(&p, err);
+    if (rc == BASE_OK)
         rc = remove_selected(&p, err);
     backupi_listing_fini(&p.files);
     backup_lock_release(p.lock);

@@ -449,8 +449,8 @@ int backupi_source_read(void *ctx, size_t worker, const struct backup_node *node
         const uint64_t at = offset + done;
         if (reader->file != file || at < reader->piece_offset ||
             at >= reader->piece_offset + piece->len) {
-            /* One request suffices for a small file, in whatever order it is read. */
             reader->file = NULL;
+            /* One request suffices for a small file, in whatever order it is read. */
             BASE_TRY(fetch_piece(source, reader, node->name, file,
                                  file->size_bytes <= PIECE_SIZE ? 0 : at, err));
             reader->file = file;
