@@ -161,17 +161,16 @@ static int put_tombstone(const struct column_copy *c, const struct model_cell *e
 static int replace_column(const struct column_copy *c)
 {
     bool needed = !c->overwrite;
-    int rc = BASE_OK;
     for (struct cursor s = open_cursor(c->source); s.valid && !needed; advance(&s))
         needed = backupi_cell_needs_write(&s.cell, NULL, c->overwrite);
     if (!needed)
         return BASE_OK;
     if (c->pair->is_multicell)
-        rc = put_tombstone(c, NULL,
-                           backupi_row_write_time(c->copy, c->overwrite, c->source->oldest) - 1);
-    for (struct cursor s = open_cursor(c->source); rc == BASE_OK && s.valid; advance(&s))
-        rc = put_value(c, s.cell);
-    return rc;
+        BASE_TRY(put_tombstone(
+            c, NULL, backupi_row_write_time(c->copy, c->overwrite, c->source->oldest) - 1));
+    for (struct cursor s = open_cursor(c->source); s.valid; advance(&s))
+        BASE_TRY(put_value(c, s.cell));
+    return BASE_OK;
 }
 
 /* Deletes, at the floor, a column that only the target has, if any of its cells must go. */
@@ -187,21 +186,20 @@ static int delete_column(const struct column_copy *c)
 static int merge_by_path(const struct column_copy *c)
 {
     struct cursor s = open_cursor(c->source), t = open_cursor(c->target);
-    int rc = BASE_OK;
-    while (rc == BASE_OK && (s.valid || t.valid)) {
+    while (s.valid || t.valid) {
         const int order =
             s.valid && t.valid ? base_slice_compare(s.cell.path, t.cell.path) : t.valid - s.valid;
         if (order <= 0 &&
             backupi_cell_needs_write(&s.cell, order == 0 ? &t.cell : NULL, c->overwrite))
-            rc = put_value(c, s.cell);
+            BASE_TRY(put_value(c, s.cell));
         else if (order > 0 && backupi_cell_needs_delete(&t.cell, c->overwrite))
-            rc = put_tombstone(c, &t.cell, c->overwrite->floor);
+            BASE_TRY(put_tombstone(c, &t.cell, c->overwrite->floor));
         if (order <= 0)
             advance(&s);
         if (order >= 0)
             advance(&t);
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Advances both cursors over the list elements that the target can keep. Returns true if `t` stops
@@ -265,14 +263,13 @@ static int merge_list(const struct column_copy *c)
         return BASE_OK;
     while (last.left)
         advance(&last);
-    int rc = BASE_OK;
-    for (; rc == BASE_OK && find_surplus_element(&s, &t, c->overwrite); advance(&t))
-        rc = put_tombstone(c, &t.cell, t.cell.ts > floor ? t.cell.ts : floor);
-    if (rc == BASE_OK && s.valid)
-        rc = skip_past_element(c, &last.cell);
-    for (; rc == BASE_OK && s.valid; advance(&s))
-        rc = put_value(c, s.cell);
-    return rc;
+    for (; find_surplus_element(&s, &t, c->overwrite); advance(&t))
+        BASE_TRY(put_tombstone(c, &t.cell, t.cell.ts > floor ? t.cell.ts : floor));
+    if (s.valid)
+        BASE_TRY(skip_past_element(c, &last.cell));
+    for (; s.valid; advance(&s))
+        BASE_TRY(put_value(c, s.cell));
+    return BASE_OK;
 }
 
 int backupi_column_copy(struct backupi_row_copy *copy, const struct backupi_column_pair *pair,

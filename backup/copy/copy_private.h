@@ -10,7 +10,6 @@
 #include "backup/copy/copy.h"
 #include "model/row/row.h"
 
-struct model_live_row;
 struct model_read;
 struct node_read;
 
@@ -31,22 +30,10 @@ void backupi_copy_indexes(const struct backup_copy_job *job, const struct model_
 BASE_MUST int backupi_copy_find_target_table(const struct model_schema *schema,
                                              const struct model_table *table,
                                              const struct model_table **out, struct base_err *err);
-/* Warns if SQL sees the columns of the two tables in different orders. */
-void backupi_copy_check_column_order(const struct backup_copy_job *job,
-                                     const struct model_table *source,
-                                     const struct model_table *target);
-/* Stores the SQL definition of `source` with a target that has none. Warns if the target
- * cannot store it or has another. */
-void backupi_copy_definition(const struct backup_copy_job *job, const struct model_table *source,
-                             const struct model_table *target);
-/* Warns if `target` has a table that may belong to the same SQL name as `source`. */
-void backupi_copy_check_namesakes(const struct backup_copy_job *job,
-                                  const struct model_schema *target,
-                                  const struct model_table *source);
-/* Warns if the two tables have different default TTLs. */
-void backupi_copy_check_default_ttl(const struct backup_copy_job *job,
-                                    const struct model_table *source,
-                                    const struct model_table *target);
+/* Copies the SQL definition of `source` to `target`, a table of `schema`, and warns of differences
+ * between the two that applications would notice. */
+void backupi_copy_definition(const struct backup_copy_job *job, const struct model_schema *schema,
+                             const struct model_table *source, const struct model_table *target);
 
 /* CQL conveys an expiry as the remaining TTL in whole seconds, so a copy can expire later than its
  * original by the rounding and the latency. Expiries within this many seconds count as equal. */
@@ -111,12 +98,11 @@ BASE_MUST int backupi_row_copy_delete(struct backupi_row_copy *copy, struct base
                                       struct base_slice ckey,
                                       struct backupi_row_overwrite *overwrite, struct base_buf *out,
                                       bool *put, struct base_err *err);
-/* Adds a checksum of the row's key and values to *sum. Write times are ignored, so rows with equal
- * values have equal checksums on both sides. `statics` includes the static columns. */
-BASE_MUST int backupi_row_add_checksum(const struct model_table *table,
-                                       const struct model_live_row *live, bool statics,
-                                       struct base_buf *scratch, uint64_t *sum,
-                                       struct base_err *err);
+/* Sets *sum to a checksum of the row's key and values. Write times are ignored, so rows with equal
+ * values have equal checksums on both sides. An empty `ckey` denotes the static row. */
+BASE_MUST int backupi_row_checksum(const struct model_table *table, struct base_slice pkey,
+                                   struct base_slice ckey, struct base_slice row,
+                                   struct base_buf *scratch, uint64_t *sum, struct base_err *err);
 
 /* Cells of one column (column.c). */
 /* Returns true if `source` must be written. `target` is the cell with the same path, or NULL.

@@ -9,11 +9,6 @@
 #include "model/type/key.h"
 #include "node/client.h"
 
-struct side {
-    struct node_read *read;
-    struct model_live_row live; /* the next row; pkey is empty at the end */
-};
-
 /* Consecutive target rows to be deleted. They get one range tombstone instead of one tombstone
  * each. */
 struct deletion_run {
@@ -25,7 +20,6 @@ struct deletion_run {
 
 struct comparison {
     struct backupi_copy_worker *w;
-    struct side from, to;
     struct base_slice pkey;    /* the current partition; points into w->scratch */
     bool is_target_only;       /* only the target has this partition */
     bool is_partition_deleted; /* a partition tombstone dated just before the run has been queued */
@@ -42,23 +36,13 @@ static int compare_keys(const struct model_live_row *a, const struct model_live_
     return c ? c : base_slice_compare(a->ckey, b->ckey);
 }
 
-/* Computes the checksum of the values of a row, or of the static row if `ckey` is empty. */
-static int checksum_row(struct comparison *c, const struct model_table *table,
-                        struct base_slice ckey, struct base_slice row, uint64_t *sum)
-{
-    struct model_live_row live = {.pkey = c->pkey, .ckey = ckey};
-    *(ckey.len ? &live.row : &live.static_row) = row;
-    *sum = 0;
-    return backupi_row_add_checksum(table, &live, !ckey.len, &c->values, sum, c->err);
-}
-
 /* Counts a differing row and adds it to the pass's checksum, which shows whether two passes found
  * the same differences. */
 static int count_difference(struct comparison *c, const struct model_table *table,
                             struct base_slice ckey, struct base_slice row)
 {
     uint64_t sum;
-    int rc = checksum_row(c, table, ckey, row, &sum);
+    int rc = backupi_row_checksum(table, c->pkey, ckey, row, &c->values, &sum, c->err);
     c->w->copy->sum += sum;
     c->w->different++;
     return rc;
@@ -70,15 +54,15 @@ static int count_mismatch(struct comparison *c, struct base_slice ckey, struct b
 {
     struct backup_table_copy *copy = c->w->copy;
     uint64_t source, target;
-    int rc = checksum_row(c, copy->source, ckey, row, &source);
-    if (rc == BASE_OK)
-        rc = checksum_row(c, copy->target, ckey, target_row, &target);
-    if (rc == BASE_OK && row.len && target_row.len && source == target)
+    BASE_TRY(backupi_row_checksum(copy->source, c->pkey, ckey, row, &c->values, &source, c->err));
+    BASE_TRY(
+        backupi_row_checksum(copy->target, c->pkey, ckey, target_row, &c->values, &target, c->err));
+    if (row.len && target_row.len && source == target)
         copy->time_mismatches++;
     else
         copy->value_mismatches++;
     c->w->different++;
-    return rc;
+    return BASE_OK;
 }
 
 /* Returns the rules for overwriting the target's row `target_row`, including its floor. */
@@ -122,32 +106,31 @@ static int append_difference(struct comparison *c, struct base_slice ckey, struc
     struct backupi_row_overwrite overwrite = make_overwrite_rules(c, ckey, target_row);
     const size_t at = w->mutations.len;
     bool put;
-    int rc =
-        backupi_row_copy_put(&w->row, c->pkey, ckey, row, &overwrite, &w->mutations, &put, c->err);
+    BASE_TRY(
+        backupi_row_copy_put(&w->row, c->pkey, ckey, row, &overwrite, &w->mutations, &put, c->err));
     if (overwrite.has_later_time && copy->target->options.transactional &&
         node_is_foreign(copy->job->to.node)) {
         w->row.caveats[BACKUP_CAVEAT_COMMIT_TIMES]++;
         overwrite.has_later_time = false;
     }
-    if (rc == BASE_OK && copy->work == BACKUP_COPY_CHECK) {
+    if (copy->work == BACKUP_COPY_CHECK) {
         w->mutations.len = at;
         return put || overwrite.kept || overwrite.has_later_time
                    ? count_mismatch(c, ckey, row, target_row)
                    : BASE_OK;
     }
-    if (rc == BASE_OK && put)
-        rc = raise_if_repeated(c, ckey, row, &overwrite, at, &put);
-    copy->kept += rc == BASE_OK && overwrite.kept;
+    if (put)
+        BASE_TRY(raise_if_repeated(c, ckey, row, &overwrite, at, &put));
+    copy->kept += overwrite.kept;
     w->row.caveats[BACKUP_CAVEAT_LATER_WRITE_TIMES] += overwrite.has_later_time && copy->deletes;
-    if (rc != BASE_OK || !put)
-        return rc;
+    if (!put)
+        return BASE_OK;
     copy->changed++;
-    rc = row.len ? count_difference(c, copy->source, ckey, row)
-                 : count_difference(c, copy->target, ckey, target_row);
-    if (rc == BASE_OK)
-        rc = backupi_written_record(copy->job->written, copy->target, c->pkey, ckey,
-                                    w->row.written_us, c->err);
-    return rc == BASE_OK ? backupi_copy_count_mutation(w, c->err) : rc;
+    BASE_TRY(row.len ? count_difference(c, copy->source, ckey, row)
+                     : count_difference(c, copy->target, ckey, target_row));
+    BASE_TRY(backupi_written_record(copy->job->written, copy->target, c->pkey, ckey,
+                                    w->row.written_us, c->err));
+    return backupi_copy_count_mutation(w, c->err);
 }
 
 /* Queues the pending deletion of consecutive rows, as a range tombstone if there are several. */
@@ -214,24 +197,24 @@ static int delete_row(struct comparison *c, const struct model_live_row *live)
     /* This run wrote the row, so its deletion needs a timestamp of its own. */
     const bool was_written_by_copy = overwrite.floor >= copy->job->began_us;
     bool put;
-    int rc = was_written_by_copy ? end_deletion_run(c) : BASE_OK;
+    if (was_written_by_copy)
+        BASE_TRY(end_deletion_run(c));
     const size_t at = w->mutations.len;
-    if (rc == BASE_OK)
-        rc = backupi_row_copy_delete(&w->row, c->pkey, live->ckey, &overwrite, &w->mutations, &put,
-                                     c->err);
-    if (rc == BASE_OK && copy->work == BACKUP_COPY_CHECK) {
+    BASE_TRY(backupi_row_copy_delete(&w->row, c->pkey, live->ckey, &overwrite, &w->mutations, &put,
+                                     c->err));
+    if (copy->work == BACKUP_COPY_CHECK) {
         w->mutations.len = at;
         return put || overwrite.kept
                    ? count_mismatch(c, live->ckey, (struct base_slice){0}, live->row)
                    : BASE_OK;
     }
-    copy->kept += rc == BASE_OK && overwrite.kept;
-    if (rc != BASE_OK || !put)
-        return rc;
+    copy->kept += overwrite.kept;
+    if (!put)
+        return BASE_OK;
     copy->deleted++;
-    rc = count_difference(c, copy->target, live->ckey, live->row);
-    if (rc != BASE_OK || was_written_by_copy)
-        return rc == BASE_OK ? backupi_copy_count_mutation(w, c->err) : rc;
+    BASE_TRY(count_difference(c, copy->target, live->ckey, live->row));
+    if (was_written_by_copy)
+        return backupi_copy_count_mutation(w, c->err);
     if (!c->is_target_only)
         return c->deletion_run.is_possible ? extend_deletion_run(c, live->ckey, at)
                                            : backupi_copy_count_mutation(w, c->err);
@@ -267,27 +250,27 @@ static int enter_partition(struct comparison *c, const struct model_live_row *fr
 /* Reads both sides in step, and handles each row that either of them has. */
 static int compare_all(struct comparison *c)
 {
-    struct model_live_row *from = &c->from.live, *to = &c->to.live;
-    BASE_TRY(node_read_next(c->from.read, from, c->err));
-    BASE_TRY(node_read_next(c->to.read, to, c->err));
-    int rc = BASE_OK;
-    while (rc == BASE_OK && (from->pkey.len || to->pkey.len)) {
-        const int order = compare_keys(from, to);
-        rc = enter_partition(c, from, to);
-        if (rc == BASE_OK && order <= 0)
-            rc = end_deletion_run(c);
-        if (rc == BASE_OK && order <= 0 && from->ckey.len)
-            rc = append_difference(c, from->ckey, from->row,
-                                   order == 0 ? to->row : (struct base_slice){0});
-        else if (rc == BASE_OK && order > 0 && to->ckey.len && c->w->copy->deletes)
-            rc = delete_row(c, to);
-        c->w->copy->rows += order <= 0;
-        if (rc == BASE_OK && order <= 0)
-            rc = node_read_next(c->from.read, from, c->err);
-        if (rc == BASE_OK && order >= 0)
-            rc = node_read_next(c->to.read, to, c->err);
+    struct backupi_copy_worker *w = c->w;
+    struct model_live_row from = {0}, to = {0}; /* the next rows; pkey is empty at the end */
+    BASE_TRY(node_read_next(w->read_from, &from, c->err));
+    BASE_TRY(node_read_next(w->read_to, &to, c->err));
+    while (from.pkey.len || to.pkey.len) {
+        const int order = compare_keys(&from, &to);
+        BASE_TRY(enter_partition(c, &from, &to));
+        if (order <= 0) {
+            BASE_TRY(end_deletion_run(c));
+            if (from.ckey.len)
+                BASE_TRY(append_difference(c, from.ckey, from.row,
+                                           order == 0 ? to.row : (struct base_slice){0}));
+            w->copy->rows++;
+            BASE_TRY(node_read_next(w->read_from, &from, c->err));
+        } else if (to.ckey.len && w->copy->deletes) {
+            BASE_TRY(delete_row(c, &to));
+        }
+        if (order >= 0)
+            BASE_TRY(node_read_next(w->read_to, &to, c->err));
     }
-    return rc == BASE_OK ? end_deletion_run(c) : rc;
+    return end_deletion_run(c);
 }
 
 /* Returns true if the table has clustering columns and they all sort in the same direction. */
@@ -313,8 +296,6 @@ int backupi_copy_differences(struct backupi_copy_worker *w, const struct model_r
     base_buf_init(&c.deletion_run.last, SIZE_MAX / 2);
     if (rc == BASE_OK)
         rc = node_read_open(w->to, copy->target, to, copy->job->consistency, &w->read_to, err);
-    c.from.read = w->read_from;
-    c.to.read = w->read_to;
     if (rc == BASE_OK)
         rc = compare_all(&c);
     node_read_close(w->read_from);

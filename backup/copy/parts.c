@@ -22,8 +22,9 @@
 struct pool { /* state shared by the workers; `next` is the next part to claim */
     struct backup_table_copy *copy;
     pthread_mutex_t mutex;
-    unsigned next, working;
-    int rc; /* the first error */
+    unsigned next;
+    atomic_uint working; /* threads that have not finished */
+    int rc;              /* the first error */
     struct base_err *err;
 };
 
@@ -217,9 +218,7 @@ static void *work(void *ctx)
         finish_part(pool, part, rc, &err);
     }
     close_worker(&w);
-    pthread_mutex_lock(&pool->mutex);
     pool->working--;
-    pthread_mutex_unlock(&pool->mutex);
     return NULL;
 }
 
@@ -230,9 +229,7 @@ static void wait_for_workers(struct pool *pool)
     const int64_t began_us = node_wall_us();
     for (unsigned working = 1; working;) {
         usleep(PROGRESS_INTERVAL_US);
-        pthread_mutex_lock(&pool->mutex);
         working = pool->working;
-        pthread_mutex_unlock(&pool->mutex);
         if (copy->job->on_progress)
             copy->job->on_progress(copy, (double)(node_wall_us() - began_us) / 1e6, !working);
     }
@@ -243,6 +240,7 @@ int backupi_copy_parts(struct backup_table_copy *copy, struct base_err *err)
     struct pool pool = {.copy = copy, .mutex = PTHREAD_MUTEX_INITIALIZER, .err = err};
     pthread_t threads[BACKUP_COPY_JOBS_MAX];
     unsigned count = 0;
+    BASE_ASSERT(copy->job->jobs <= BACKUP_COPY_JOBS_MAX);
     copy->rows = 0;
     copy->parts_done = 0;
     copy->different = 0;
@@ -253,9 +251,7 @@ int backupi_copy_parts(struct backup_table_copy *copy, struct base_err *err)
     while (count < copy->job->jobs &&
            (errnum = pthread_create(&threads[count], NULL, work, &pool)) == 0)
         count++;
-    pthread_mutex_lock(&pool.mutex);
     pool.working -= copy->job->jobs - count;
-    pthread_mutex_unlock(&pool.mutex);
     if (count == 0)
         return node_report_thread_failure("copy", errnum, err);
     wait_for_workers(&pool);

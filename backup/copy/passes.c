@@ -125,10 +125,7 @@ static int copy_table(struct backup_copy_job *job, const struct model_table *sou
     }
     int rc = backupi_copy_find_target_table(schema, source, &copy.target, err);
     if (rc == BASE_OK && pass->number == 1) {
-        backupi_copy_check_column_order(job, source, copy.target);
-        backupi_copy_definition(job, source, copy.target);
-        backupi_copy_check_default_ttl(job, source, copy.target);
-        backupi_copy_check_namesakes(job, schema, source);
+        backupi_copy_definition(job, schema, source, copy.target);
         read_progress_file(job, &copy);
         copy.state = job->state;
     }

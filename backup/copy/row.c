@@ -13,7 +13,6 @@
 #include "base/checksum.h"
 #include "model/row/multicell.h"
 #include "model/row/mutation.h"
-#include "model/row/read.h"
 #include "model/type/type.h"
 #include "node/client.h"
 
@@ -228,20 +227,18 @@ static int put_row(struct backupi_row_copy *copy, struct base_slice encoded,
     struct model_row_builder out;
     base_buf_reset(&copy->row);
     copy->written_us = MODEL_TS_NONE;
-    int rc = put_row_marker(copy, rows, overwrite, &out, differs);
-    if (rc == BASE_OK)
-        rc = model_row_put_originals(&out, rows->source.originals);
+    BASE_TRY(put_row_marker(copy, rows, overwrite, &out, differs));
+    BASE_TRY(model_row_put_originals(&out, rows->source.originals));
     const size_t head_len = copy->row.len;
-    for (size_t i = 0; rc == BASE_OK && i < copy->pair_count; i++) {
+    for (size_t i = 0; i < copy->pair_count; i++) {
         const struct backupi_column_pair *pair = &copy->pairs[i];
-        rc = pair->type->kind == MODEL_TYPE_COUNTER
-                 ? put_counter(copy, pair, encoded, overwrite, &out)
-                 : backupi_column_copy(copy, pair, overwrite, &out);
+        BASE_TRY(pair->type->kind == MODEL_TYPE_COUNTER
+                     ? put_counter(copy, pair, encoded, overwrite, &out)
+                     : backupi_column_copy(copy, pair, overwrite, &out));
     }
     *differs |= copy->row.len > head_len;
-    if (rc == BASE_OK)
-        model_row_end(&out);
-    return rc;
+    model_row_end(&out);
+    return BASE_OK;
 }
 
 static int put_mutation(const struct backupi_row_copy *copy, struct base_slice pkey,
@@ -317,25 +314,22 @@ int backupi_row_copy_delete(struct backupi_row_copy *copy, struct base_slice pke
     return rc == BASE_OK ? rc : base_err_set(err, rc, "delete row: %s", base_err_describe(rc));
 }
 
-int backupi_row_add_checksum(const struct model_table *table, const struct model_live_row *live,
-                             bool statics, struct base_buf *scratch, uint64_t *sum,
-                             struct base_err *err)
+int backupi_row_checksum(const struct model_table *table, struct base_slice pkey,
+                         struct base_slice ckey, struct base_slice row, struct base_buf *scratch,
+                         uint64_t *sum, struct base_err *err)
 {
-    int rc = BASE_OK;
-    for (uint32_t i = 0; rc == BASE_OK && i < table->column_count; i++) {
+    *sum = base_checksum(pkey.data, pkey.len) * 31 + base_checksum(ckey.data, ckey.len);
+    for (uint32_t i = 0; row.len && i < table->column_count; i++) {
         const struct model_column *column = &table->columns[i];
-        bool is_static = column->kind == MODEL_COLUMN_STATIC;
-        struct base_slice value, encoded = is_static ? live->static_row : live->row;
+        struct base_slice value;
         bool is_null;
-        if (column->kind < MODEL_COLUMN_STATIC || (is_static && !statics) || !encoded.len)
+        if (column->kind != (ckey.len ? MODEL_COLUMN_REGULAR : MODEL_COLUMN_STATIC))
             continue;
         base_buf_reset(scratch);
-        rc =
-            model_row_get_column(encoded, column->id, column->type, scratch, &value, &is_null, err);
-        if (rc == BASE_OK && !is_null)
+        BASE_TRY(
+            model_row_get_column(row, column->id, column->type, scratch, &value, &is_null, err));
+        if (!is_null)
             *sum += base_checksum(value.data, value.len) * (2 * i + 3);
     }
-    *sum += base_checksum(live->pkey.data, live->pkey.len) * 31 +
-            base_checksum(live->ckey.data, live->ckey.len);
-    return rc;
+    return BASE_OK;
 }

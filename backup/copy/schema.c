@@ -2,7 +2,6 @@
  * prints for the source. */
 #include "auth/auth.h"
 #include "backup/copy/copy_private.h"
-#include "backup/local/load.h"
 #include "cql/cql.h"
 #include "cql/ddl/describe.h"
 #include "model/schema/sql_definition.h"
@@ -56,8 +55,7 @@ static int check_names(const struct backup_copy_side *from, const struct model_s
         bool found = false;
         for (size_t k = 0; k < schema->keyspace_count; k++) {
             const struct model_keyspace *keyspace = &schema->keyspaces[k];
-            found |= strcmp(names->items[i], "") != 0 &&
-                     base_slice_equal(base_slice_str(names->items[i]), keyspace->name);
+            found |= base_slice_equal(base_slice_str(names->items[i]), keyspace->name);
             for (size_t t = 0; t < keyspace->table_count; t++)
                 found |= matches_name(names->items[i], keyspace->name, keyspace->tables[t]->name);
         }
@@ -143,7 +141,7 @@ static int add_keyspace(const struct backup_copy_job *job, const struct model_ke
                         struct base_buf *text, struct base_err *err)
 {
     struct model_keyspace keyspace = *source;
-    struct backup_topology origin, topology;
+    struct backup_topology origin = {0}, topology;
     struct base_arena arena;
     base_arena_init(&arena);
     int rc = job->get_topology(job->from.session, &arena, &origin, err);
@@ -268,9 +266,9 @@ static void report_declared_order(const struct backup_copy_job *job,
         job->notify("%s%.*s", i ? ", " : "", BASE_SLICE_ARG(get_declared_name(table, i)));
 }
 
-void backupi_copy_check_column_order(const struct backup_copy_job *job,
-                                     const struct model_table *source,
-                                     const struct model_table *target)
+/* Warns if SQL sees the columns of the two tables in different orders. */
+static void check_column_order(const struct backup_copy_job *job, const struct model_table *source,
+                               const struct model_table *target)
 {
     bool same = true;
     for (size_t i = 0; i < source->column_count && same; i++)
@@ -285,7 +283,9 @@ void backupi_copy_check_column_order(const struct backup_copy_job *job,
     job->notify("); name the columns in every SQL INSERT and SELECT\n");
 }
 
-void backupi_copy_definition(const struct backup_copy_job *job, const struct model_table *source,
+/* Stores the SQL definition of `source` with a target that has none. Warns if the target
+ * cannot store it or has another. */
+static void store_definition(const struct backup_copy_job *job, const struct model_table *source,
                              const struct model_table *target)
 {
     const struct base_slice wanted = model_table_get_sql_definition(source),
@@ -307,9 +307,9 @@ void backupi_copy_definition(const struct backup_copy_job *job, const struct mod
                     base_err_message(&err, rc), BASE_SLICE_ARG(wanted));
 }
 
-void backupi_copy_check_namesakes(const struct backup_copy_job *job,
-                                  const struct model_schema *target,
-                                  const struct model_table *source)
+/* Warns if `target` has a table that may belong to the same SQL name as `source`. */
+static void check_namesakes(const struct backup_copy_job *job, const struct model_schema *target,
+                            const struct model_table *source)
 {
     const struct base_slice stem = node_get_name_stem(source);
     for (size_t i = 0; stem.len && i < target->table_count; i++) {
@@ -323,10 +323,11 @@ void backupi_copy_check_namesakes(const struct backup_copy_job *job,
     }
 }
 
-void backupi_copy_check_default_ttl(const struct backup_copy_job *job,
-                                    const struct model_table *source,
-                                    const struct model_table *target)
+void backupi_copy_definition(const struct backup_copy_job *job, const struct model_schema *schema,
+                             const struct model_table *source, const struct model_table *target)
 {
+    check_column_order(job, source, target);
+    store_definition(job, source, target);
     const long wanted = source->options.default_time_to_live_s,
                found = target->options.default_time_to_live_s;
     if (found != wanted)
@@ -334,4 +335,5 @@ void backupi_copy_check_default_ttl(const struct backup_copy_job *job,
                     "applies to new rows there; change it with ALTER TABLE\n",
                     BASE_SLICE_ARG(source->keyspace), BASE_SLICE_ARG(source->name), job->to.name,
                     found, wanted);
+    check_namesakes(job, schema, source);
 }
