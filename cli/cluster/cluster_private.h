@@ -44,9 +44,9 @@ struct cli_cluster {
     unsigned ready_timeout_s; /* the limit of cli_cluster_wait_ready(); 0 selects 120 s */
     int lock_fd;              /* DIR/lock, or -1 if it is not held */
     int port_fd;              /* socket that reserves the port against other commands, or -1 */
-    /* State of `ringlet cluster run` (process.c). If `is_temporary` is set, the nodes exit with this
-     * process. `stdin_is_pipe` means that standard input is a pipe or socket, whose closing ends
-     * the cluster. */
+    /* State of `ringlet cluster run` (process.c). If `is_temporary` is set, the nodes exit with
+     * this process. `stdin_is_pipe` means that standard input is a pipe or socket, whose closing
+     * ends the cluster. */
     bool is_temporary, stdin_is_pipe;
     int signal_fd; /* signalfd for SIGINT, SIGTERM and SIGHUP, or -1 */
 };

@@ -4,24 +4,27 @@
 #include "cli/text/statement.h"
 
 static const struct topic {
-    const char *name, *alias, *text;
+    const char *name, *text, *alias;
 } topics[] = {
-    {"CAPTURE", NULL,
+    {"CAPTURE",
      "Appends the results of queries to a file instead of printing them.\n\n"
      "  CAPTURE '<file>'  Start appending to the file\n"
      "  CAPTURE OFF       Print results again\n"
-     "  CAPTURE           Show the current file\n"},
-    {"CLEAR", "CLS",
+     "  CAPTURE           Show the current file\n",
+     NULL},
+    {"CLEAR",
      "Clears the screen.\n\n"
      "  CLEAR\n"
-     "  CLS\n"},
-    {"CONSISTENCY", NULL,
+     "  CLS\n",
+     "CLS"},
+    {"CONSISTENCY",
      "Sets the consistency level of the following requests. The default is ONE.\n\n"
      "  CONSISTENCY <level>  Set the level\n"
      "  CONSISTENCY          Show the current level\n\n"
      "The levels are ANY, ONE, TWO, THREE, QUORUM, ALL, LOCAL_ONE, LOCAL_QUORUM and\n"
-     "EACH_QUORUM. SELECT also accepts SERIAL and LOCAL_SERIAL.\n"},
-    {"COPY", NULL,
+     "EACH_QUORUM. SELECT also accepts SERIAL and LOCAL_SERIAL.\n",
+     NULL},
+    {"COPY",
      "Exports a table to CSV, or imports CSV into a table.\n\n"
      "  COPY <table> [(<column>, ...)] TO '<file>'|STDOUT [WITH <options>];\n"
      "  COPY <table> [(<column>, ...)] FROM '<file>, ...'|STDIN [WITH <options>];\n\n"
@@ -63,8 +66,9 @@ static const struct topic {
      "The cqlsh options that distribute the work over processes and batches, such as\n"
      "NUMPROCESSES and CHUNKSIZE, are rejected unless they have no effect.\n\n"
      "Example:\n"
-     "  COPY lab.readings TO 'readings.csv' WITH HEADER = true;\n"},
-    {"DESCRIBE", "DESC",
+     "  COPY lab.readings TO 'readings.csv' WITH HEADER = true;\n",
+     NULL},
+    {"DESCRIBE",
      "Lists schema objects, or prints the CQL that creates them. DESC is a synonym.\n\n"
      "  DESCRIBE KEYSPACES                 List the keyspaces\n"
      "  DESCRIBE TABLES                    List the tables\n"
@@ -78,48 +82,59 @@ static const struct topic {
      "  DESCRIBE MATERIALIZED VIEW <view>  Print a materialized view\n"
      "  DESCRIBE <name>                    Print the object with this name\n"
      "  DESCRIBE [FULL] SCHEMA             Print all keyspaces; FULL adds system ones\n"
-     "  DESCRIBE CLUSTER                   Show the name, partitioner, snitch and ranges\n"},
-    {"EXIT", "QUIT",
+     "  DESCRIBE CLUSTER                   Show the name, partitioner, snitch and ranges\n",
+     "DESC"},
+    {"EXIT",
      "Exits the shell. Ctrl-D does the same.\n\n"
      "  EXIT\n"
-     "  QUIT\n"},
-    {"EXPAND", NULL,
+     "  QUIT\n",
+     "QUIT"},
+    {"EXPAND",
      "Prints each row vertically, with one column per line. The default is OFF.\n\n"
      "  EXPAND ON|OFF  Enable or disable vertical output\n"
-     "  EXPAND         Show the current setting\n"},
-    {"HELP", NULL,
+     "  EXPAND         Show the current setting\n",
+     NULL},
+    {"HELP",
      "Describes the shell's commands.\n\n"
      "  HELP                List the commands\n"
-     "  HELP <command> ...  Describe these commands\n"},
-    {"HISTORY", NULL,
+     "  HELP <command> ...  Describe these commands\n",
+     NULL},
+    {"HISTORY",
      "Shows the last <n> statements. The default is 50.\n\n"
-     "  HISTORY [<n>]\n"},
-    {"LOGIN", NULL,
+     "  HISTORY [<n>]\n",
+     NULL},
+    {"LOGIN",
      "Logs in as another user. The shell prompts for the password if it is omitted.\n\n"
-     "  LOGIN <user> ['<password>']\n"},
-    {"PAGING", NULL,
+     "  LOGIN <user> ['<password>']\n",
+     NULL},
+    {"PAGING",
      "Shows results one page at a time. The default is ON, with 100 rows per page.\n\n"
      "  PAGING ON|OFF  Enable or disable paging\n"
      "  PAGING <n>     Enable paging with <n> rows per page\n"
-     "  PAGING         Show the current setting\n"},
-    {"SERIAL", NULL,
+     "  PAGING         Show the current setting\n",
+     NULL},
+    {"SERIAL",
      "Sets the serial consistency level of the following lightweight transactions\n"
      "(writes with IF). The default is SERIAL.\n\n"
      "  SERIAL CONSISTENCY SERIAL|LOCAL_SERIAL  Set the level\n"
-     "  SERIAL CONSISTENCY                      Show the current level\n"},
-    {"SHOW", NULL,
+     "  SERIAL CONSISTENCY                      Show the current level\n",
+     NULL},
+    {"SHOW",
      "Shows information about the connection or the cluster.\n\n"
      "  SHOW VERSION                        Show the shell, node, CQL and protocol versions\n"
      "  SHOW HOST                           Show the node that the shell is connected to\n"
      "  SHOW SESSION <uuid>                 Show the trace with this session id\n"
-     "  SHOW REPLICAS <token> [<keyspace>]  Show the replicas of a token\n"},
-    {"SOURCE", NULL,
+     "  SHOW REPLICAS <token> [<keyspace>]  Show the replicas of a token\n",
+     NULL},
+    {"SOURCE",
      "Runs the statements in a file, and continues after errors.\n\n"
-     "  SOURCE '<file>'\n"},
-    {"TRACING", NULL,
+     "  SOURCE '<file>'\n",
+     NULL},
+    {"TRACING",
      "Prints a trace of what the nodes did for each statement. The default is OFF.\n\n"
      "  TRACING ON|OFF  Enable or disable tracing\n"
-     "  TRACING         Show the current setting\n"},
+     "  TRACING         Show the current setting\n",
+     NULL},
 };
 
 void cli_shell_help(struct cli_shell *shell, struct base_slice wanted)
