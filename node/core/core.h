@@ -225,7 +225,7 @@ struct node {
     struct base_executor *executor;
     struct cat_catalog *catalog;
     struct lsm_store *store;
-    struct nodei_backups *backups; /* backup/local/backup.h; set in the owner */
+    struct nodei_backups *backups; /* backup/local/shared.h; set in the owner */
     struct nodei_history *history; /* node/conflict/; set once the process has been the owner */
     struct cat_identity identity;
     struct base_mono_ns started;
