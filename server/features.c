@@ -3,9 +3,7 @@
 
 #include "admin/admin.h"
 #include "auth/auth.h"
-#include "backup/local/backup.h"
-#include "backup/local/checkpoint.h"
-#include "backup/local/snapshots.h"
+#include "backup/backup.h"
 #include "cassandra/cassandra.h"
 #include "node/query/guardrails.h"
 #include "node/query/query.h"

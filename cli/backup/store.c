@@ -2,40 +2,32 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-#include "backup/local/copy.h"
 #include "cli/backup/backup_private.h"
-#include "server/server.h"
 
 #define LOCK_RETRY_NS UINT64_C(500000000)
 
-int cli_backup_lock(struct backup_objects *dest, enum backup_lock_kind kind,
-                    struct backup_lock **out, struct base_err *err)
+int cli_backup_lock(struct cli_backup_job *job, enum backup_lock_kind kind, struct base_err *err)
 {
     struct base_err cause = {0};
     for (bool is_first = true;; is_first = false) {
-        int rc = backup_lock_acquire(dest, kind, out, &cause);
+        int rc = backup_lock_acquire(job->dest, kind, &job->lock, &cause);
         if (rc == BASE_E_BUSY && is_first)
             cli_backup_print_notice("waiting, because %s", cause.text);
-        if (rc != BASE_E_BUSY || (rc = cli_backup_sleep(LOCK_RETRY_NS, &cause)) != BASE_OK) {
+        if (rc != BASE_E_BUSY ||
+            (rc = backup_sleep(LOCK_RETRY_NS, cli_backup_check_cancelled, &cause)) != BASE_OK) {
             base_err_copy(err, &cause);
             return rc;
         }
     }
 }
 
-int cli_backup_lock_for_reading(struct backup_objects *dest, struct backup_lock **out,
-                                struct base_err *err)
+int cli_backup_lock_for_reading(struct cli_backup_job *job, struct base_err *err)
 {
     struct base_err cause = {0};
-    *out = NULL;
-    int rc = backup_check_repository(dest, &cause);
-    if (rc == BASE_E_NOTFOUND) /* the caller reports which backup is missing */
-        return BASE_OK;
-    if (rc != BASE_OK) {
-        base_err_copy(err, &cause);
-        return rc;
-    }
-    rc = cli_backup_lock(dest, BACKUP_LOCK_READ, out, &cause);
+    int rc = backup_check_repository(job->dest, err);
+    if (rc != BASE_OK) /* without a repository, the caller reports which backup is missing */
+        return rc == BASE_E_NOTFOUND ? BASE_OK : rc;
+    rc = cli_backup_lock(job, BACKUP_LOCK_READ, &cause);
     if (rc != BASE_OK && (rc = cli_backup_check_cancelled(err)) == BASE_OK)
         cli_backup_print_notice("reading without a lock, so do not run prune meanwhile: %s",
                                 cause.text);
@@ -74,26 +66,11 @@ static bool is_cancelled(void *ctx)
 int cli_store_open(const struct cli_store *store, const struct cli_options *options,
                    struct node_session **out, struct base_err *err)
 {
-    struct node_config config = {.dir = store->dir, .features = &server_features};
-    struct node *node;
-    *out = NULL;
+    struct node_config config = {.dir = store->dir};
     if (store->is_cluster) {
         config.dir = store->location.url;
         config.location = &store->location;
-        config.credentials = (struct node_credentials){.secret_file = options->secret_file,
-                                                       .ca = options->cacert,
-                                                       .certificate = options->cert,
-                                                       .key = options->key};
+        config.credentials.secret_file = options->secret_file;
     }
-    BASE_TRY(node_open(&config, &node, err));
-    int rc = node_session_new(node, out, err);
-    node_release(node);
-    if (rc != BASE_OK)
-        return rc;
-    node_session_on_interrupt(*out, is_cancelled, NULL);
-    if ((rc = node_wait_ready(*out, err)) != BASE_OK) {
-        node_session_free(*out);
-        *out = NULL;
-    }
-    return rc;
+    return cli_open_session(options, &config, is_cancelled, out, err);
 }

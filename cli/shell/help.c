@@ -145,7 +145,7 @@ void cli_shell_help(struct cli_shell *shell, struct base_slice wanted)
         for (size_t i = 0; i < BASE_COUNT(topics); i++)
             names[i] = base_slice_str(topics[i].name);
         puts("\nDocumented shell commands:\n===========================");
-        cli_columnize(stdout, names, BASE_COUNT(topics), 80);
+        cli_columnize(stdout, names, BASE_COUNT(topics));
         puts("\nType HELP <command> for details. For CQL statements, see docs/cql.md or\n"
              "https://cassandra.apache.org/doc/5.0/cassandra/reference/cql-commands/\n");
         return;

@@ -15,7 +15,7 @@
 #include "config.h"
 
 #include "admin/admin.h"
-#include "backup/local/copy.h"
+#include "backup/backup.h"
 #include "base/consistency.h"
 #include "cdc/cdc.h"
 #include "cql/cql.h"
