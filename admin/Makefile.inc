@@ -13,7 +13,6 @@ libadmin_la_SOURCES = \
 	admin/members.c \
 	admin/metric_help.c \
 	admin/metrics.c \
-	admin/metrics.h \
 	admin/metrics_cluster.c \
 	admin/recover.c \
 	admin/repair.c \

@@ -1,7 +1,9 @@
-/* The public API of admin/: the nodetool commands, metrics, and the placement of replicas. */
+/* The public API of admin/: the nodetool commands, metrics, the placement of replicas, and the
+ * offline tools, which only the program links. */
 #ifndef ADMIN_ADMIN_H
 #define ADMIN_ADMIN_H
 
+#include "admin/offline/offline.h"
 #include "backup/local/replication.h"
 #include "node/client.h"
 
@@ -64,6 +66,9 @@ BASE_MUST int admin_render(const char *command, struct base_slice json, bool use
 int admin_metrics(struct node *node,
                   int (*each)(void *ctx, const char *name, const char *labels, double value),
                   void *ctx);
+/* Returns the one-line HELP text of a metric family, or NULL if the family is unknown. `name` must
+ * start with "ringlet_". */
+const char *admin_metric_help(const char *name);
 
 /* Asks the session's store or cluster for its topology, which is allocated in `arena`. Over
  * cassandra://, no member counts as down. Blocks, and returns the errors of the request. */

@@ -205,4 +205,21 @@ int admini_statushandoff(struct admini_call *call);
 int admini_tpstats(struct admini_call *call);
 int admini_truncatehints(struct admini_call *call);
 
+/* The state of one pass over the metrics. After `each` returns nonzero, `rc` holds that result and
+ * no more samples are reported. */
+struct admini_metrics {
+    int (*each)(void *ctx, const char *name, const char *labels, double value);
+    void *ctx;
+    int rc;
+};
+/* Reports one sample to m->each, unless an earlier call has failed. */
+void admini_metric_emit(struct admini_metrics *m, const char *name, const char *labels,
+                        double value);
+/* Writes label="value" to `out` and returns its length. The value is escaped as Prometheus requires
+ * and truncated to fit. */
+size_t admini_metric_format_label(char *out, size_t size, const char *label,
+                                  struct base_slice value);
+/* Reports the cluster metrics. Reports nothing on a standalone node. */
+BASE_MUST int admini_metrics_emit_cluster(struct admini_metrics *m, struct node *node);
+
 #endif

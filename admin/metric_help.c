@@ -3,7 +3,7 @@
  *
  * A "fence" is a token range of a table that is blocked for reads because this node may have lost
  * data in it. The node "heals" a fence by fetching the range again from other replicas. */
-#include "admin/metrics.h"
+#include "admin/admin.h"
 
 #include <stdlib.h>
 

@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 #include "admin/admin.h"
-#include "admin/metrics.h"
+#include "admin/admin_private.h"
 #include "backup/local/checkpoint.h"
 #include "config.h"
 #include "lsm/cdc/changes.h"

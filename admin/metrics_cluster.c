@@ -7,7 +7,6 @@
 #include <unistd.h>
 
 #include "admin/admin_private.h"
-#include "admin/metrics.h"
 #include "auth/audit/audit.h"
 #include "auth/auth.h"
 #include "node/cluster/certificates.h"

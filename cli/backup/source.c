@@ -8,7 +8,6 @@
 #include <stdio.h>
 
 #include "admin/admin.h"
-#include "admin/offline/offline.h"
 #include "backup/repository/write.h"
 #include "cli/core/http.h"
 #include "net/net.h"

@@ -5,7 +5,6 @@
 #include <stdio.h>
 
 #include "admin/admin.h"
-#include "admin/metrics.h"
 #include "net/net.h"
 #include "node/client.h"
 #include "node/core/core.h"
