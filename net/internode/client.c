@@ -99,7 +99,8 @@ void neti_lane_report_unanswered(struct neti_lane *lane, struct neti_outbound_re
 /* Frees the queued requests whose deadline has passed, without calling any callback. */
 static void drop_expired(struct neti_lane *lane, uint64_t now_ns)
 {
-    for (uint64_t left = lane->queue_count; left > 0; left--) {
+    /* The count includes any requests that requeue_for_new_session() has detached. */
+    for (uint64_t left = lane->queue_count; left > 0 && lane->queue.first; left--) {
         struct neti_outbound_request *q = neti_lane_dequeue(lane);
         if (q->deadline_ns <= now_ns) {
             lane->peer->internode->stats.expired++;
