@@ -527,9 +527,9 @@ static void put_schema_versions(struct admini_call *call)
 static void put_datacenters(struct admini_call *call)
 {
     base_json_open_object(&call->json, "datacenters");
+    /* The members are sorted by data centre. */
     for (size_t first = 0, end = 0; first < call->cluster.member_count; first = end) {
-        const struct base_slice dc =
-            call->cluster.members[first].dc; /* the members are sorted by it */
+        const struct base_slice dc = call->cluster.members[first].dc;
         uint64_t down = 0;
         while (end < call->cluster.member_count &&
                base_slice_equal(call->cluster.members[end].dc, dc))

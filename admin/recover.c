@@ -43,8 +43,8 @@ static void put_keyspace_loss(struct admini_call *call, const struct model_keysp
     base_json_close_object(&call->json);
 }
 
-/* Writes the result. `snapshot` is the membership before the recovery. "done" is false after a dry
- * run. */
+/* Writes the result. call->cluster is the membership before the recovery. "done" is false after a
+ * dry run. */
 static void put_result(struct admini_call *call, const struct repl_quorum_recovery *quorum_recovery)
 {
     admini_put_bool(call, "done", !quorum_recovery->dry);
