@@ -102,22 +102,22 @@ void admini_show_info(struct admini_renderer *l, struct base_slice json)
                                  "invalid response: block_cache or commitlog is missing");
         return;
     }
-    admini_put_line(l, "ID", base_json_member(json, "id"));
+    admini_put_members(l, json, "ID                     : {id}\n");
     admini_put(l, "%-23s: %s\n", "Gossip active",
                admini_is_true(json, "gossip_active") ? "true" : "false");
-    admini_put_line(l, "Cluster", base_json_member(json, "cluster_name"));
-    admini_put_line(l, "Data directory", base_json_member(json, "data_directory"));
-    admini_put_line(l, "Process", base_json_member(json, "process_id"));
-    admini_put(l, "%-23s: %s\n", "Load", admini_get_size(json, "load_bytes").text);
-    admini_put_line(l, "Generation No", base_json_member(json, "generation"));
-    admini_put_line(l, "Uptime (seconds)", base_json_member(json, "uptime_seconds"));
-    admini_put(l, "%-23s: %s\n", "Memory (resident)", admini_get_size(json, "resident_bytes").text);
-    admini_put(l, "%-23s: %s\n", "Memtables", admini_get_size(json, "memtable_bytes").text);
-    admini_put_line(l, "Data Center", base_json_member(json, "data_center"));
-    admini_put_line(l, "Rack", base_json_member(json, "rack"));
-    admini_put_line(l, "Schema epoch", base_json_member(json, "schema_epoch"));
-    admini_put(l, "%-23s: %.0f (%.0f SSTable%s)\n", "Tables", admini_get_number(json, "tables"),
-               ADMINI_COUNT_ARG(json, "sstables"));
+    admini_put_members(l, json,
+                       "Cluster                : {cluster_name}\n"
+                       "Data directory         : {data_directory}\n"
+                       "Process                : {process_id}\n"
+                       "Load                   : {load_bytes:size}\n"
+                       "Generation No          : {generation}\n"
+                       "Uptime (seconds)       : {uptime_seconds}\n"
+                       "Memory (resident)      : {resident_bytes:size}\n"
+                       "Memtables              : {memtable_bytes:size}\n"
+                       "Data Center            : {data_center}\n"
+                       "Rack                   : {rack}\n"
+                       "Schema epoch           : {schema_epoch}\n"
+                       "Tables                 : {tables:#} ({sstables:#} SSTable{sstables:s})\n");
     show_caches(l, json);
     admini_put(
         l, "%-23s: entries %.0f, size %s, capacity %s, %.0f hits, %.0f requests, %.3f hit rate\n",
@@ -125,9 +125,10 @@ void admini_show_info(struct admini_renderer *l, struct base_slice json)
         admini_get_size(cache, "size_bytes").text, admini_get_size(cache, "capacity_bytes").text,
         admini_get_number(cache, "hits"), admini_get_number(cache, "requests"),
         admini_get_number(cache, "hit_rate"));
-    admini_put(l, "%-23s: %s in %.0f segment%s, %.0f record%s, %.0f sync%s\n", "Commit Log",
-               admini_get_size(log, "size_bytes").text, ADMINI_COUNT_ARG(log, "segments"),
-               ADMINI_COUNT_ARG(log, "records"), ADMINI_COUNT_ARG(log, "syncs"));
+    admini_put_members(
+        l, log,
+        "Commit Log             : {size_bytes:size} in {segments:#} segment{segments:s}, "
+        "{records:#} record{records:s}, {syncs:#} sync{syncs:s}\n");
     show_last_backup(l, json);
     if (admini_is_true(json, "disk_full"))
         admini_put(l, "%-23s: FULL; operations that need space are retried until it is available\n",
@@ -141,9 +142,7 @@ void admini_show_info(struct admini_renderer *l, struct base_slice json)
 static int invalidate_cache(struct admini_call *call, enum lsm_cache which)
 {
     lsm_cache_invalidate(call->node->store, which);
-    base_json_open_object(&call->json, NULL);
     put_cache(call, which);
-    base_json_close_object(&call->json);
     return BASE_OK;
 }
 
@@ -175,12 +174,10 @@ int admini_setcachecapacity(struct admini_call *call)
                                 "invalid capacity \"%s\": expected a number of MiB from 0 to %d",
                                 text, CACHE_MIB_MAX);
     }
-    base_json_open_object(&call->json, NULL);
     for (enum lsm_cache which = 0; which < LSM_CACHE_COUNT; which++) {
         lsm_cache_set_capacity(call->node->store, which, (uint64_t)mib[which] << 20);
         put_cache(call, which);
     }
-    base_json_close_object(&call->json);
     return BASE_OK;
 }
 
@@ -217,11 +214,8 @@ int admini_info(struct admini_call *call)
 {
     struct node *node = call->node;
     struct lsm_stats s;
-    char id[37];
     lsm_get_stats(node->store, &s);
-    base_uuid_print(node->identity.host_id, id);
-    base_json_open_object(&call->json, NULL);
-    admini_put_str(call, "id", id);
+    admini_put_uuid(call, "id", node->identity.host_id);
     admini_put_str(call, "cluster_name", node->identity.cluster_name);
     admini_put_str(call, "release_version", PACKAGE_VERSION);
     admini_put_str(call, "data_directory", node->dir);
@@ -249,7 +243,6 @@ int admini_info(struct admini_call *call)
     base_json_open_object(&call->json, "options");
     int rc = nodei_settings_each(&node->settings, put_option, call);
     base_json_close_object(&call->json);
-    base_json_close_object(&call->json);
     return rc;
 }
 
@@ -257,11 +250,9 @@ int admini_info(struct admini_call *call)
  * that this node supports. */
 int admini_version(struct admini_call *call)
 {
-    base_json_open_object(&call->json, NULL);
     admini_put_str(call, "release_version", PACKAGE_VERSION);
     admini_put_u64(call, "format_version", call->node->identity.format_version);
     admini_put_u64(call, "messages_least", nodei_versions().least);
     admini_put_u64(call, "messages_greatest", nodei_versions().greatest);
-    base_json_close_object(&call->json);
     return BASE_OK;
 }
