@@ -200,7 +200,7 @@ static int run_command(struct admini_call *call, const struct admini_command *co
             base_json_close_object(&call->json);
         rc = base_json_finish(&call->json);
         if (rc != BASE_OK)
-            base_err_set(call->err, rc, "cannot encode the response: %s", base_err_describe(rc));
+            base_err_explain(call->err, rc, "cannot encode the response");
     }
     if (rc != BASE_OK)
         json->len = start;

@@ -209,8 +209,7 @@ int admini_netstats(struct admini_call *call)
     base_json_close_array(&peers.json);
     int rc = base_json_finish(&peers.json);
     if (rc != BASE_OK)
-        return base_err_set(call->err, rc, "cannot encode the list of peers: %s",
-                            base_err_describe(rc));
+        return base_err_explain(call->err, rc, "cannot encode the list of peers");
     admini_put_str(call, "mode", get_operation_mode(&call->cluster, call->node->identity.host_id));
     admini_put_str(call, "mode_reason", call->cluster.stage_text);
     put_streams(call);

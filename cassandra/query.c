@@ -29,9 +29,7 @@ static int copy_result(const struct cass_reply *reply, struct cql_exec *exec)
         rc = base_buf_put_slice(&result->rows, info->rows);
     if (rc == BASE_OK && info->has_more)
         rc = base_buf_put_slice(&result->paging_state, info->paging_state);
-    return rc == BASE_OK
-               ? rc
-               : base_err_set(&exec->err, rc, "cannot copy the result: %s", base_err_describe(rc));
+    return base_err_explain(&exec->err, rc, "cannot copy the result");
 }
 
 /* Passes on the server's warnings, as far as the list and memory allow. */

@@ -208,7 +208,7 @@ static int encode_row(struct cassi_page *rows, const struct cql_value *cells,
         at += item->times ? 3 : 1;
     }
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "cannot convert a row: %s", base_err_describe(rc));
+        return base_err_explain(err, rc, "cannot convert a row");
     model_row_end(&row);
     return BASE_OK;
 }
@@ -216,9 +216,7 @@ static int encode_row(struct cassi_page *rows, const struct cql_value *cells,
 /* Describes a failure to append to the page in *err. Returns `rc`, which may be OK. */
 static int report_page_error(int rc, struct base_err *err)
 {
-    return rc == BASE_OK
-               ? rc
-               : base_err_set(err, rc, "cannot build a result page: %s", base_err_describe(rc));
+    return base_err_explain(err, rc, "cannot build a result page");
 }
 
 /* Appends one result row to the page, after a partition header if its partition key differs from

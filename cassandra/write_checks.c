@@ -402,8 +402,7 @@ static int check_data_size(const struct node_session *session, const struct mode
         return BASE_OK;
     int rc = measure_merged(session, schema, limits->is_ringlet, tally);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "cannot compute the size of the transaction: %s",
-                            base_err_describe(rc));
+        return base_err_explain(err, rc, "cannot compute the size of the transaction");
     if (tally->data_size <= limits->data_size_max)
         return BASE_OK;
     return base_err_set(err, BASE_E_LIMIT,

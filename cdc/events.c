@@ -282,7 +282,7 @@ int cdc_events_put_cursor(struct cdc_events *feed, struct base_buf *out, struct 
 {
     const uint64_t count = model_events_has_next(&feed->rest) ? feed->rest.count : UINT64_MAX;
     const int rc = cdci_merge_put_cursor(feed->merge, count, out);
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "format cursor: %s", base_err_describe(rc));
+    return base_err_explain(err, rc, "format cursor");
 }
 
 int cdc_events_format(struct cdc_events *feed, enum model_event_form form, struct base_buf *out,

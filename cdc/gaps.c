@@ -176,7 +176,7 @@ static int add_new_logs(struct cdci_cursor *cursor, const struct cdci_survey *su
         const int rc =
             cdci_cursor_find(cursor, entry.key) ? BASE_OK : cdci_cursor_add(cursor, entry);
         if (rc != BASE_OK)
-            return base_err_set(err, rc, "cannot track another log: %s", base_err_describe(rc));
+            return base_err_explain(err, rc, "cannot track another log");
     }
     return BASE_OK;
 }

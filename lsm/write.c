@@ -713,7 +713,7 @@ static int put_effect(struct lsm_table *table, struct lsm_overlay *overlay,
     cmd.now_s = 0; /* so that nothing expires and no tombstone is purged */
     int rc = model_overwrite_find_slices(m, 1, &arena, &cmd.slices);
     rc = rc == BASE_OK ? lsm_overlay_read(overlay, &cmd, &own, err)
-                       : base_err_set(err, rc, "capture changes: %s", base_err_describe(rc));
+                       : base_err_explain(err, rc, "capture changes");
     if (rc == BASE_OK)
         rc = lsm_read(table, &cmd, true, &own, own ? 1 : 0, NULL, &merged, err);
     if (rc == BASE_OK) {

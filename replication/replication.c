@@ -387,7 +387,7 @@ int repl_open(const struct repl_config *config, const struct repl_ports *ports,
     repli_event_begin(repl);
     int rc = copy_config(repl, config);
     if (rc != BASE_OK)
-        rc = base_err_set(err, rc, "cluster: %s", base_err_describe(rc));
+        rc = base_err_explain(err, rc, "cluster");
     if (rc == BASE_OK)
         rc = repli_check_cluster_version(repl, err);
     repl->initial = initial;

@@ -723,7 +723,7 @@ static int make_snapshot(struct ringi_transition *step, const struct ring_member
     base_arena_fini(&step->scratch);
     if (rc != BASE_OK) {
         ring_state_release(next);
-        return base_err_set(err, rc, "topology change: %s", base_err_describe(rc));
+        return base_err_explain(err, rc, "topology change");
     }
     *out = next;
     return BASE_OK;

@@ -64,8 +64,7 @@ static void put_cql(struct admini_line *line, struct base_buf *cql)
 static int print_cql(struct admini_inspect *in, int rc, struct base_buf *cql)
 {
     if (rc != BASE_OK)
-        return base_err_set(in->err, rc, "cannot format a definition as CQL: %s",
-                            base_err_describe(rc));
+        return base_err_explain(in->err, rc, "cannot format a definition as CQL");
     admini_line_begin(&in->rows.line, "schema");
     put_cql(&in->rows.line, cql);
     base_buf_reset(cql);

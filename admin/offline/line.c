@@ -99,11 +99,9 @@ int admini_line_end(struct admini_line *line, struct base_err *err)
     if (rc == BASE_OK)
         rc = base_buf_put_u8(&line->text, '\n');
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "cannot format an output line: %s", base_err_describe(rc));
+        return base_err_explain(err, rc, "cannot format an output line");
     rc = line->printer->print(line->printer->ctx, base_buf_view(&line->text));
-    return rc == BASE_OK
-               ? BASE_OK
-               : base_err_set(err, rc, "cannot write the output: %s", base_err_describe(rc));
+    return base_err_explain(err, rc, "cannot write the output");
 }
 
 void admini_line_open_object(struct admini_line *line, const char *name)

@@ -154,7 +154,7 @@ static int end_deletion_run(struct comparison *c)
     }
     deletion_run->count = 0;
     return rc == BASE_OK ? backupi_copy_count_mutation(w, c->err)
-                         : base_err_set(c->err, rc, "delete range: %s", base_err_describe(rc));
+                         : base_err_explain(c->err, rc, "delete range");
 }
 
 /* Adds a row to the pending run of deletions. Its deletion is at offset `at` of w->mutations. */
@@ -184,7 +184,7 @@ static int delete_partition(struct comparison *c)
     int rc = model_mutation_put(&w->mutations, w->copy->target->id, c->pkey, before,
                                 (struct base_slice){0}, NULL, 0, NULL, 0);
     return rc == BASE_OK ? backupi_copy_count_mutation(w, c->err)
-                         : base_err_set(c->err, rc, "delete partition: %s", base_err_describe(rc));
+                         : base_err_explain(c->err, rc, "delete partition");
 }
 
 /* Deletes a row that only the target has, as part of a range or partition tombstone where possible.

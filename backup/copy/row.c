@@ -268,7 +268,7 @@ int backupi_row_copy_put(struct backupi_row_copy *copy, struct base_slice pkey,
     int rc = put_row(copy, encoded, &rows, overwrite, put);
     if (rc == BASE_OK && *put)
         rc = put_mutation(copy, pkey, ckey, out);
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "copy row: %s", base_err_describe(rc));
+    return base_err_explain(err, rc, "copy row");
 }
 
 /* Returns true if the target's row is about to expire. Its original may have expired already. */
@@ -311,7 +311,7 @@ int backupi_row_copy_delete(struct backupi_row_copy *copy, struct base_slice pke
         model_row_end(&builder);
         rc = put_mutation(copy, pkey, ckey, out);
     }
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "delete row: %s", base_err_describe(rc));
+    return base_err_explain(err, rc, "delete row");
 }
 
 int backupi_row_checksum(const struct model_table *table, struct base_slice pkey,

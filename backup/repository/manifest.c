@@ -276,6 +276,5 @@ int backupi_manifest_encode(const struct backup_set *backup, struct base_buf *ou
             out, "{\"format\":%d,\"checksum\":\"%016" PRIx64 "\",\"backup\":%.*s}\n",
             FORMAT_VERSION, base_checksum(body.data, body.len), BASE_SLICE_ARG(body));
     base_buf_fini(&body);
-    return rc == BASE_OK ? rc
-                         : base_err_set(err, rc, "encode the manifest: %s", base_err_describe(rc));
+    return base_err_explain(err, rc, "encode the manifest");
 }

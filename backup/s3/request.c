@@ -121,8 +121,7 @@ static int build_url(struct exchange *x)
     }
     base_buf_add_u8(&x->url, 0);
     const int rc = base_buf_end(&x->url);
-    return rc == BASE_OK ? rc
-                         : base_err_set(x->err, rc, "build the URL: %s", base_err_describe(rc));
+    return base_err_explain(x->err, rc, "build the URL");
 }
 
 /* The signature covers the SHA-256. An upload also has an MD5, which buckets with Object Lock

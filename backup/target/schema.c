@@ -154,7 +154,7 @@ static int run_statement(struct editor *e, int rc)
 {
     struct base_buf result;
     if (rc != BASE_OK)
-        return base_err_set(e->err, rc, "compose a statement: %s", base_err_describe(rc));
+        return base_err_explain(e->err, rc, "compose a statement");
     if (!e->ignores_cancellation)
         BASE_TRY(e->target->check_cancelled(e->err));
     base_buf_init_in_arena(&result, &e->arena, TEXT_SIZE_MAX);

@@ -4,7 +4,7 @@
 #include <limits.h>
 #include <stdio.h>
 
-#include "admin/offline/offline.h"
+#include "admin/admin.h"
 #include "cli/backup/backup_private.h"
 #include "cli/core/http.h"
 

@@ -52,7 +52,7 @@ static int open_cluster(struct job *job, struct base_err *err)
     base_buf_init(&url, PATH_MAX);
     int rc = cli_put_client_url(job->options, &url);
     if (rc != BASE_OK)
-        base_err_set(err, rc, "build the node's URL: %s", base_err_describe(rc));
+        base_err_explain(err, rc, "build the node's URL");
     else
         rc = node_location_parse(base_buf_view(&url), &location, err);
     base_buf_fini(&url);

@@ -137,9 +137,7 @@ static int put_login(const struct cli_options *options, struct base_buf *body, s
         rc = base_json_finish(&w);
     }
     explicit_bzero(from_file, sizeof from_file);
-    return rc == BASE_OK ? rc
-                         : base_err_set(err, rc, "encode the role and its password: %s",
-                                        base_err_describe(rc));
+    return base_err_explain(err, rc, "encode the role and its password");
 }
 
 int cli_log_in(const struct cli_options *options, const char *node_url,

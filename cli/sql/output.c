@@ -203,7 +203,7 @@ static int show_rows(struct result_printer *printer, struct base_buf *line, stru
             break;
         rc = put_row(printer, line);
         if (rc != BASE_OK)
-            base_err_set(err, rc, "format row: %s", base_err_describe(rc));
+            base_err_explain(err, rc, "format row");
         else if (fputs(comma, stdout) >= 0)
             flush_line(line);
     }

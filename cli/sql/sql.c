@@ -198,7 +198,7 @@ static int open_location(struct cli_sql *sql, const struct cli_options *options,
     if (rc == BASE_OK)
         rc = base_buf_put_u8(&url, 0);
     if (rc != BASE_OK)
-        rc = base_err_set(err, rc, "build the node's URL: %s", base_err_describe(rc));
+        rc = base_err_explain(err, rc, "build the node's URL");
     else
         rc = connect_to_url(sql, options, (const char *)url.data, err);
     base_buf_fini(&url);

@@ -43,8 +43,7 @@ static int put_cell(struct describe *d, int rc)
     if (rc == BASE_OK)
         rc = cqli_put_value(&d->out->rows, &cell);
     base_buf_reset(&d->text);
-    return rc == BASE_OK ? BASE_OK
-                         : base_err_set(d->err, rc, "DESCRIBE: %s", base_err_describe(rc));
+    return base_err_explain(d->err, rc, "DESCRIBE");
 }
 
 /* Starts a row by writing its keyspace_name, type and name cells. */

@@ -94,9 +94,7 @@ static int put_references(struct cqli_transaction_run *run, struct cqli_eval *ev
         rc = cqli_put_value(&result->rows, &value);
     }
     result->row_count = 1;
-    return rc == BASE_OK ? rc
-                         : base_err_set(eval->err, rc, "build the transaction result: %s",
-                                        base_err_describe(rc));
+    return base_err_explain(eval->err, rc, "build the transaction result");
 }
 
 static int make_result(struct cqli_transaction_run *run, struct cqli_eval *eval)

@@ -155,7 +155,7 @@ static int decompress_body(struct cql_wire_in *in, struct cql_message *message,
     base_buf_reset(&in->plain);
     int rc = base_buf_reserve(&in->plain, len ? len : 1);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "decompress: %s", base_err_describe(rc));
+        return base_err_explain(err, rc, "decompress");
     if (base_decompress(in->compression == CQL_WIRE_LZ4 ? BASE_COMPRESS_LZ4 : BASE_COMPRESS_SNAPPY,
                         body, in->plain.data, len) != BASE_OK)
         return base_err_set(err, BASE_E_INVALID, "Compressed body is corrupt");
@@ -287,7 +287,7 @@ static int assemble(struct cql_wire_in *in, const struct segment *s, struct base
     size_t len = s->plain_len ? s->plain_len : s->payload.len;
     int rc = base_buf_reserve(&in->assembly, len);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "segment: %s", base_err_describe(rc));
+        return base_err_explain(err, rc, "segment");
     uint8_t *to = in->assembly.data + in->assembly.len;
     if (!s->plain_len && len)
         memcpy(to, s->payload.data, len);

@@ -12,7 +12,7 @@ static int put_change(struct base_buf *out, uint64_t previous, const struct lsm_
 {
     const int rc = base_buf_reserve(out, LSMI_CHANGE_OVERHEAD_MAX + change->bytes.len);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "hand over changes: %s", base_err_describe(rc));
+        return base_err_explain(err, rc, "hand over changes");
     lsmi_change_put(out, previous, change);
     return BASE_OK;
 }

@@ -151,8 +151,7 @@ static int filter_row(struct lsmi_shadow_filter *f, struct base_slice other_vers
         rc = model_row_merge(row, 1, covering, &f->remaining);
         *row = base_buf_view(&f->remaining);
     }
-    return rc == BASE_OK ? rc
-                         : base_err_set(err, rc, "remove shadowed data: %s", base_err_describe(rc));
+    return base_err_explain(err, rc, "remove shadowed data");
 }
 
 int lsmi_shadow_filter_row(struct lsmi_shadow_filter *f, struct base_slice ckey,

@@ -29,7 +29,7 @@ struct lsmi_window_split {
 
 static int fail(int rc, struct base_err *err)
 {
-    return base_err_set(err, rc, "split by time window: %s", base_err_describe(rc));
+    return base_err_explain(err, rc, "split by time window");
 }
 
 /* Returns the index of the writer for this timestamp. */

@@ -103,7 +103,7 @@ static int spill_runs(struct lsmi_index_build *b, struct base_err *err);
 static int end_row(struct lsmi_index_build *b, int rc, struct base_err *err)
 {
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "index build: %s", base_err_describe(rc));
+        return base_err_explain(err, rc, "index build");
     return memory_used(b) > b->config.memory_max ? spill_runs(b, err) : BASE_OK;
 }
 

@@ -305,7 +305,7 @@ int lsmi_mt_batch_add(struct lsmi_mt_batch *batch, const struct model_mutation *
                          : BASE_E_NOMEM;
     if (rc != BASE_OK) {
         undo_partial_mutation(batch->shard, batch->seq + 1, m);
-        return base_err_set(err, rc, "memtable: %s", base_err_describe(rc));
+        return base_err_explain(err, rc, "memtable");
     }
     batch->seq++;
     return BASE_OK;

@@ -800,8 +800,7 @@ int nodei_schema_append(struct node *node, const struct repl_meta_op *op, struct
     base_buf_init(&ring, NODEI_CHANGE_SIZE_MAX);
     int rc = ring_state_encode(op->ring_after, &ring);
     if (rc != BASE_OK)
-        rc = base_err_set(err, rc, "cannot encode the cluster membership: %s",
-                          base_err_describe(rc));
+        rc = base_err_explain(err, rc, "cannot encode the cluster membership");
     pthread_mutex_lock(&node->ddl_mutex);
     const bool is_published = node->schema->epoch == op->epoch; /* by an earlier attempt */
     struct model_schema *before = model_schema_acquire(node->schema);

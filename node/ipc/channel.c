@@ -310,7 +310,7 @@ int nodei_channel_receive(struct nodei_channel *channel, struct base_buf *out,
                                 "message is larger than the shared memory buffer");
         int rc = base_buf_put(out, area->bytes, len);
         if (rc != BASE_OK)
-            return base_err_set(err, rc, "cannot receive a message: %s", base_err_describe(rc));
+            return base_err_explain(err, rc, "cannot receive a message");
         if (!more)
             return BASE_OK;
         area->len = area->more = 0;

@@ -310,7 +310,7 @@ static int change_at_owner(struct node *node, const struct model_change *change,
     const struct base_slice parts[] = {{&what, 1}, base_buf_view(&request)};
     rc = rc == BASE_OK
              ? nodei_call_owner(node, NULL, parts, BASE_COUNT(parts), false, &response, &body, err)
-             : base_err_set(err, rc, "schema change: %s", base_err_describe(rc));
+             : base_err_explain(err, rc, "schema change");
     base_buf_fini(&request);
     base_buf_fini(&response);
     return rc;
@@ -339,7 +339,7 @@ static int put_reads(const struct model_transaction *t, struct base_buf *out, st
             rc = base_buf_put_bytes(out, base_buf_view(&one));
     }
     base_buf_fini(&one);
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "transaction: %s", base_err_describe(rc));
+    return base_err_explain(err, rc, "transaction");
 }
 
 /* Consumes the next page of the response and opens read->rows on it. */
@@ -533,7 +533,7 @@ static int request_page(struct nodei_pages *pages, struct base_err *err)
     if (rc == BASE_OK)
         rc = model_command_encode(&p->command, &p->request);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "read: %s", base_err_describe(rc));
+        return base_err_explain(err, rc, "read");
     p->part = base_buf_view(&p->request);
     p->call = (struct nodei_ipc_call){
         .node = p->session->node, .session = p->session, .parts = &p->part, .count = 1};
@@ -551,7 +551,7 @@ static int advance_command(struct owner_pages *p, const struct model_page_end *e
     if (rc == BASE_OK)
         rc = base_buf_put_slice(&p->after, end->ckey);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "read: %s", base_err_describe(rc));
+        return base_err_explain(err, rc, "read");
     p->command.after_pkey = base_slice(p->after.data, end->pkey.len);
     p->command.after_ckey = base_slice(p->after.data + end->pkey.len, end->ckey.len);
     p->command.rows_before = end->partition_rows;

@@ -219,7 +219,7 @@ static int begin_commit(struct nodei_handler *handler, struct base_reader *in, s
                        ? nodei_read_set_decode(in, &handler->arena, &session->reads)
                        : BASE_E_CORRUPT;
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "commit: read set: %s", base_err_describe(rc));
+        return base_err_explain(err, rc, "commit: read set");
     session->is_committing = true;
     session->txn.has_given_timestamps = has_given_timestamps;
     return session->reads.is_guarded && handler->backend->evaluates_remotely
@@ -235,7 +235,7 @@ static int handle_get_schema(struct nodei_handler *handler, struct base_buf *out
     struct model_schema *schema = node_schema(handler->node);
     int rc = model_schema_encode(schema, out);
     model_schema_release(schema);
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "schema: %s", base_err_describe(rc));
+    return base_err_explain(err, rc, "schema");
 }
 
 static int handle_schema_change(struct nodei_handler *handler, struct base_reader *in,

@@ -247,7 +247,7 @@ static int retain_write_bytes(struct repl_write *write, const struct model_write
     base_buf_init_shared(&bytes, SIZE_MAX / 2);
     int rc = base_buf_reserve(&bytes, spec->mutations.len + spec->condition.len);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "write: %s", base_err_describe(rc));
+        return base_err_explain(err, rc, "write");
     rc = base_buf_put_slice(&bytes, spec->mutations);
     write->spec.mutations = base_buf_view(&bytes);
     if (rc == BASE_OK)

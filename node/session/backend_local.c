@@ -765,7 +765,7 @@ static int apply_change(struct node *node, const struct model_change *change,
     base_buf_init(&entry, NODEI_CHANGE_SIZE_MAX);
     int rc = model_change_encode(change, &entry);
     if (rc != BASE_OK)
-        base_err_set(err, rc, "schema change: %s", base_err_describe(rc));
+        base_err_explain(err, rc, "schema change");
     if (rc == BASE_OK && (rc = nodei_history_begin(node, NULL, &write, err)) == BASE_OK) {
         rc = nodei_schema_apply_change(node, change, base_buf_view(&entry), (struct base_slice){0},
                                        after, err);

@@ -15,9 +15,7 @@
 
 static int describe_failure(int rc, struct base_err *err)
 {
-    return rc == BASE_OK
-               ? rc
-               : base_err_set(err, rc, "assign write timestamps: %s", base_err_describe(rc));
+    return base_err_explain(err, rc, "assign write timestamps");
 }
 
 /* Reserves the two consecutive timestamps that a commit uses, and returns the later one

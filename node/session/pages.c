@@ -69,7 +69,7 @@ static int copy_partition_header(struct nodei_pages *pages, struct model_partiti
         rc = base_buf_put_slice(&pages->static_row, partition->static_row);
     partition->pkey = base_buf_view(&pages->pkey);
     partition->static_row = base_buf_view(&pages->static_row);
-    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "read: %s", base_err_describe(rc));
+    return base_err_explain(err, rc, "read");
 }
 
 /* Advances to the next partition, fetching as many pages as necessary. */

@@ -41,7 +41,7 @@ static int add_updates(struct node_session *session, const struct model_view_par
     w->table = partition->table;
     int rc = model_view_prepare_read(arena, partition, &cmd);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "materialized views: %s", base_err_describe(rc));
+        return base_err_explain(err, rc, "materialized views");
     BASE_TRY(open_source(session, &cmd, &before, err));
     rc = model_view_update(w, base_buf_view(&partition->mutations), before, err);
     before->ops->close(before);
@@ -65,7 +65,7 @@ int nodei_write_with_views(struct node_session *session, const struct model_writ
     if (rc == BASE_OK)
         rc = model_view_find_partitions(schema, spec->mutations, &arena, &partition);
     if (rc != BASE_OK)
-        (void)base_err_set(err, rc, "materialized views: %s", base_err_describe(rc));
+        (void)base_err_explain(err, rc, "materialized views");
     for (; rc == BASE_OK && partition; partition = partition->next)
         rc = add_updates(session, partition, &arena, &w, err);
     if (rc == BASE_OK)

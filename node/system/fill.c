@@ -55,7 +55,7 @@ static void note_failure(struct nodei_fill *fill, int rc)
         return;
     fill->rc = rc;
     if (base_err_code(fill->err) != rc) /* the failure has no message yet */
-        base_err_set(fill->err, rc, "system table: %s", base_err_describe(rc));
+        base_err_explain(fill->err, rc, "system table");
 }
 
 /* Values. */

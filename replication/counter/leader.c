@@ -399,7 +399,7 @@ static int prepare_round_read(struct round *r, struct base_err *err)
 {
     int rc = merge_updates(r);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "counters: %s", base_err_describe(rc));
+        return base_err_explain(err, rc, "counters");
     r->cmd = MODEL_READ_INIT;
     r->cmd.table_id = r->updates->table_id;
     r->cmd.pkey = r->updates->pkey;

@@ -206,7 +206,7 @@ int repli_change_encode(struct repl *repl, const struct model_change *change,
         return base_err_set(err, rc, "the change is larger than %zu MiB",
                             REPLI_PROPOSAL_SIZE_MAX >> 20);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "cannot encode the schema change: %s", base_err_describe(rc));
+        return base_err_explain(err, rc, "cannot encode the schema change");
     BASE_TRY(repli_entry_apply(repl->schema, repl->ring, base_buf_view(entry), &applied, err));
     repli_applied_fini(&applied);
     return BASE_OK;

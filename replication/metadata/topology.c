@@ -29,8 +29,7 @@ void repli_topology_propose(struct repl *repl, struct repli_topology_proposal *t
         repli_change_submit(repl, &t->change);
         return;
     }
-    t->change.outcome.rc =
-        base_err_set(&t->change.outcome.err, rc, "membership change: %s", base_err_describe(rc));
+    t->change.outcome.rc = base_err_explain(&t->change.outcome.err, rc, "membership change");
     on_change_done(&t->change);
 }
 

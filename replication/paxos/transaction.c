@@ -906,7 +906,7 @@ static int admit_client_transaction(struct repl *repl, struct repl_transaction *
         rc = put_footprints(t, spec);
     if (rc != BASE_OK) {
         transaction_free(repl, t);
-        return base_err_set(err, rc, "transaction: %s", base_err_describe(rc));
+        return base_err_explain(err, rc, "transaction");
     }
     *out = t;
     return rc;

@@ -275,7 +275,7 @@ static void page_finish(struct repli_range *range, bool more, uint64_t partition
     }
     int rc = model_page_put_end(&range->out, &all);
     if (rc != BASE_OK)
-        base_err_set(&range->result.err, rc, "read: %s", base_err_describe(rc));
+        base_err_explain(&range->result.err, rc, "read");
     page_end(range, rc, more);
 }
 
@@ -468,7 +468,7 @@ static void emit_head_slot(struct repli_range *range)
     if (rc == BASE_OK)
         rc = append_fetched_page(range, f);
     if (rc != BASE_OK) {
-        base_err_set(&range->result.err, rc, "read: %s", base_err_describe(rc));
+        base_err_explain(&range->result.err, rc, "read");
         page_end(range, rc, false);
         return;
     }

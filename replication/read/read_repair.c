@@ -311,7 +311,7 @@ int repli_repair_compute_difference(struct base_uuid table_id, bool reversed,
     base_buf_fini(&d.ranges);
     base_buf_fini(&d.missing_rows);
     base_buf_fini(&d.rows);
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "read repair: %s", base_err_describe(rc));
+    return base_err_explain(err, rc, "read repair");
 }
 
 int repli_diff_page(struct base_uuid table_id, bool reversed, struct base_slice page,

@@ -238,7 +238,7 @@ static int compare_pages(struct repli_fetch *f)
     base_buf_init(&surplus, REPLI_BODY_SIZE_MAX);
     rc = put_difference(f, false, &surplus, &surplus_count);
     if (rc == BASE_OK && (rc = put_deletions(r, base_buf_view(&surplus))) != BASE_OK)
-        base_err_set(&f->err, rc, "compare the replicas' rows: %s", base_err_describe(rc));
+        base_err_explain(&f->err, rc, "compare the replicas' rows");
     base_buf_fini(&surplus);
     return rc;
 }

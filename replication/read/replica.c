@@ -429,7 +429,7 @@ static int prepare_read(struct repl *repl, struct repli_replica_read *r, struct 
         rc = model_page_continue(&request->cmd, request->after_pkey, request->after_ckey, &r->arena,
                                  &r->partition, &r->has_partition, &r->range, &r->has_range);
     if (rc != BASE_OK)
-        return base_err_set(&r->err, rc, "read: %s", base_err_describe(rc));
+        return base_err_explain(&r->err, rc, "read");
     struct model_page_limits limits = request->limits;
     if (limits.bytes_max > REPLI_READ_BYTES_MAX)
         limits.bytes_max = REPLI_READ_BYTES_MAX;

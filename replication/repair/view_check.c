@@ -164,7 +164,7 @@ static int start_lookup(struct repli_view_check *c, const struct model_item *ite
     if (rc == BASE_OK)
         rc = base_arena_copy(&c->arena, item->ckey, &lookup->view_row.ckey);
     if (rc != BASE_OK)
-        return base_err_set(&c->err, rc, "read a row of the view: %s", base_err_describe(rc));
+        return base_err_explain(&c->err, rc, "read a row of the view");
     lookup->view_row.row = base_buf_view(&live);
     BASE_TRY(model_view_find_base_key(w->table, w->only, &lookup->view_row, &c->arena,
                                       &lookup->base, &c->err));

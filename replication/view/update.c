@@ -285,8 +285,7 @@ static enum repl_progress write_with_updates(struct repl *repl, struct view_writ
         rc = put_local_updates(repl, w);
     if (rc == BASE_OK)
         return submit_group(repl, w, base_buf_view(&w->group));
-    w->store_op.rc =
-        base_err_set(&w->store_op.err, rc, "materialized views: %s", base_err_describe(rc));
+    w->store_op.rc = base_err_explain(&w->store_op.err, rc, "materialized views");
     return REPL_DONE;
 }
 
@@ -476,7 +475,7 @@ static enum repl_progress submit_with_views(struct repl *repl, struct repl_store
     }
     int rc = enqueue_group(repl, op, &w);
     if (rc != BASE_OK) {
-        op->rc = base_err_set(&op->err, rc, "materialized views: %s", base_err_describe(rc));
+        op->rc = base_err_explain(&op->err, rc, "materialized views");
         return REPL_DONE;
     }
     if (!w)

@@ -134,7 +134,7 @@ static void complete_write(struct repl *repl, struct repli_write_op *op, int rc,
     if (outcome->repeat_safe)
         repli_write_set_error_message(repl, op, outcome, rc);
     else if (rc != BASE_OK && outcome->err.code == BASE_OK)
-        (void)base_err_set(&outcome->err, rc, "write: %s", base_err_describe(rc));
+        (void)base_err_explain(&outcome->err, rc, "write");
     if (op->is_counter_leader) {
         outcome->write_type = REPL_WRITE_COUNTER;
         outcome->repeat_safe = false;
@@ -587,7 +587,7 @@ void repli_write_refuse(struct repl *repl, struct repl_write *write, int rc)
 {
     BASE_ASSERT(rc != BASE_OK);
     if (write->outcome.err.code == BASE_OK)
-        (void)base_err_set(&write->outcome.err, rc, "write: %s", base_err_describe(rc));
+        (void)base_err_explain(&write->outcome.err, rc, "write");
     write->outcome.rc = rc;
     repl->stats.write_unavailables += rc == BASE_E_UNAVAILABLE;
     write->done(write);

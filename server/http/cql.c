@@ -274,9 +274,7 @@ static int put_result(struct request *r, const struct cql_result *result, struct
     }
     base_json_close_object(&w);
     const int rc = base_json_finish(&w);
-    return rc == BASE_OK
-               ? BASE_OK
-               : base_err_set(err, rc, "cannot encode the response: %s", base_err_describe(rc));
+    return base_err_explain(err, rc, "cannot encode the response");
 }
 
 /* Runs the statement. An untraced request that presented the token or the cluster secret runs as an

@@ -157,7 +157,7 @@ void serveri_http_metrics(struct serveri_call *call)
     if (rc == BASE_OK) {
         net_http_respond(call->request, 200, "text/plain; version=0.0.4", base_buf_view(&e.text));
     } else {
-        base_err_set(&call->err, rc, "metrics: %s", base_err_describe(rc));
+        base_err_explain(&call->err, rc, "metrics");
         net_http_respond_error(call->request, &call->err);
     }
     base_buf_fini(&e.text);

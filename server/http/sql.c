@@ -261,9 +261,7 @@ static int put_results(struct base_slice lines, struct base_buf *json, struct ba
     }
     if (rc == BASE_OK)
         rc = base_buf_put_str(json, "]}");
-    return rc == BASE_OK
-               ? BASE_OK
-               : base_err_set(err, rc, "cannot encode the response: %s", base_err_describe(rc));
+    return base_err_explain(err, rc, "cannot encode the response");
 }
 
 int serveri_http_sql(struct serveri_call *call)

@@ -48,9 +48,7 @@ static void finish_request(struct serveri_native_request *r, size_t row_count, i
 
 static int report_encoding_error(int rc, struct base_err *err)
 {
-    return rc == BASE_OK
-               ? rc
-               : base_err_set(err, rc, "cannot encode the response: %s", base_err_describe(rc));
+    return base_err_explain(err, rc, "cannot encode the response");
 }
 
 static int put_schema(struct serveri_native_request *r)

@@ -22,7 +22,7 @@ static int join_arguments(struct base_arena *arena, int argc, const char *const 
     }
     int rc = base_buf_end(&joined);
     *out = joined.len ? base_buf_view(&joined) : BASE_SLICE_LIT("");
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "arguments: %s", base_err_describe(rc));
+    return base_err_explain(err, rc, "arguments");
 }
 
 /* Parses an argument that consists only of a table name, such as "lab.readings" or "readings".

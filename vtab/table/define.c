@@ -288,7 +288,7 @@ int vtabi_declare_table(struct vtabi_table *table, struct base_err *err)
     if (rc == BASE_OK && sqlite3_declare_vtab(table->host->db, (const char *)sql.data) != SQLITE_OK)
         rc = base_err_set(err, BASE_E_INVALID, "%s", sqlite3_errmsg(table->host->db));
     else if (rc != BASE_OK)
-        rc = base_err_set(err, rc, "cannot build the table declaration: %s", base_err_describe(rc));
+        rc = base_err_explain(err, rc, "cannot build the table declaration");
     base_buf_fini(&sql);
     return rc == BASE_OK ? set_allow_filtering_name(table, err) : rc;
 }
