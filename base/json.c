@@ -150,16 +150,18 @@ static int scan_value(struct base_json_reader *r, struct base_json_token *token,
         token->text = base_slice(r->p++, 1);
         return open_level(r, c == '{', err);
     }
-    finish_value(r);
     if (c == '"')
-        return scan_string(r, BASE_JSON_STRING, token, err);
-    if (c == '-' || (c >= '0' && c <= '9'))
-        return scan_number(r, token, err);
-    if (c == 't')
-        return scan_literal(r, "true", BASE_JSON_TRUE, token, err);
-    if (c == 'f')
-        return scan_literal(r, "false", BASE_JSON_FALSE, token, err);
-    return scan_literal(r, "null", BASE_JSON_NULL, token, err);
+        BASE_TRY(scan_string(r, BASE_JSON_STRING, token, err));
+    else if (c == '-' || (c >= '0' && c <= '9'))
+        BASE_TRY(scan_number(r, token, err));
+    else if (c == 't')
+        BASE_TRY(scan_literal(r, "true", BASE_JSON_TRUE, token, err));
+    else if (c == 'f')
+        BASE_TRY(scan_literal(r, "false", BASE_JSON_FALSE, token, err));
+    else /* this also reports any character that cannot start a value */
+        BASE_TRY(scan_literal(r, "null", BASE_JSON_NULL, token, err));
+    finish_value(r);
+    return BASE_OK;
 }
 
 /* Scans a member name and the colon after it. */
