@@ -199,7 +199,7 @@ static bool get_limits(struct base_reader *in, struct model_command *out)
         return false;
     out->truncated_us = base_unzigzag(truncated);
     out->cmd.now_s = base_unzigzag(now);
-    out->limits.rows_max = rows - 1;
+    out->limits.rows_max = rows - 1; /* 0 wraps around to "no limit" */
     out->limits.partition_rows_max = partition_rows - 1;
     out->limits.bytes_max = bytes - 1;
     out->gc_before_s = base_unzigzag(gc_before);

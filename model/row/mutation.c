@@ -263,9 +263,11 @@ int model_mutation_list_parts(const struct model_mutation *all, size_t count,
             if (!model_mutation_next_row(&rows, &out->rows[n].ckey, &out->rows[n].row))
                 return BASE_E_CORRUPT;
     }
-    for (size_t n = 1; n < out->row_count; n++) /* sorts at most once, and usually not at all */
-        if (compare_ckeys(&out->rows[n - 1], &out->rows[n]) > 0)
-            qsort(out->rows, out->row_count, sizeof *out->rows, compare_ckeys);
+    bool is_sorted = true;
+    for (size_t n = 1; is_sorted && n < out->row_count; n++)
+        is_sorted = compare_ckeys(&out->rows[n - 1], &out->rows[n]) <= 0;
+    if (!is_sorted)
+        qsort(out->rows, out->row_count, sizeof *out->rows, compare_ckeys);
     return BASE_OK;
 }
 

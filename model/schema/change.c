@@ -39,7 +39,7 @@ static int no_memory(struct apply *a)
 
 /* edit_array() returns a copy of `count` items of `size` bytes, with a gap at index `at`
  * (EDIT_INSERT), without that item (EDIT_REMOVE) or unchanged. It returns NULL if out of memory. */
-enum edit { EDIT_REMOVE = -1, EDIT_NONE = 0, EDIT_INSERT = 1 }; /* the change of the count */
+enum edit { EDIT_NONE, EDIT_INSERT, EDIT_REMOVE };
 static void *edit_array(struct apply *a, const void *items, size_t count, size_t size, size_t at,
                         enum edit edit)
 {
@@ -183,8 +183,9 @@ static int apply_type(struct apply *a)
     if (!create)
         BASE_TRY(drop ? check_type_unused(a, at)
                       : check_type_altered(a, ks->types[at].type, c->type_new));
+    const enum edit edit = create ? EDIT_INSERT : drop ? EDIT_REMOVE : EDIT_NONE;
     struct model_user_type *types =
-        edit_array(a, ks->types, ks->type_count, sizeof *types, at, create - drop);
+        edit_array(a, ks->types, ks->type_count, sizeof *types, at, edit);
     if (!types)
         return no_memory(a);
     if (!drop)
@@ -354,8 +355,9 @@ static int apply_table(struct apply *a)
         BASE_TRY(move_renamed_table(a, &at, &found));
     const struct model_table *old = found ? ks->tables[at] : NULL;
     BASE_TRY(check_table_change(a, old));
+    const enum edit edit = create ? EDIT_INSERT : drop ? EDIT_REMOVE : EDIT_NONE;
     const struct model_table **tables =
-        edit_array(a, ks->tables, ks->table_count, sizeof *tables, at, create - drop);
+        edit_array(a, ks->tables, ks->table_count, sizeof *tables, at, edit);
     if (!tables)
         return no_memory(a);
     ks->tables = tables;

@@ -430,8 +430,10 @@ static const struct model_type *get_type(struct decoder *d, int depth)
     if (d->rc == BASE_OK && scalar)
         return scalar;
     uint8_t flags = get_u8(d);
-    struct model_type *type = allocate(d, 1, sizeof *type);
     if (!require(d, depth > 0 && flags <= TYPE_FROZEN))
+        return placeholder;
+    struct model_type *type = allocate(d, 1, sizeof *type);
+    if (!type)
         return placeholder;
     *type = (struct model_type){.kind = (enum model_type_kind)kind, .frozen = flags & TYPE_FROZEN};
     if (kind == MODEL_TYPE_UDT) {

@@ -34,8 +34,14 @@ int32_t model_gc_get_grace_s(const struct model_table_options *options)
 
 int64_t model_gc_get_repair_limit_s(const struct model_table_options *options, int64_t repaired_s)
 {
-    const enum model_tombstone_gc mode = model_tombstone_gc(options);
-    if (mode == MODEL_TOMBSTONE_GC_REPAIR)
+    switch (model_tombstone_gc(options)) {
+    case MODEL_TOMBSTONE_GC_REPAIR:
         return repaired_s;
-    return mode == MODEL_TOMBSTONE_GC_DISABLED ? INT64_MIN : INT64_MAX;
+    case MODEL_TOMBSTONE_GC_TIMEOUT:
+    case MODEL_TOMBSTONE_GC_IMMEDIATE:
+        return INT64_MAX;
+    case MODEL_TOMBSTONE_GC_DISABLED:
+        break;
+    }
+    return INT64_MIN;
 }

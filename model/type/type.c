@@ -85,10 +85,13 @@ static bool is_reserved(struct base_slice name)
 int modeli_put_quoted(struct base_buf *out, uint8_t quote, struct base_slice text)
 {
     BASE_TRY(base_buf_put_u8(out, quote));
-    for (size_t i = 0; i < text.len; i++) {
-        BASE_TRY(base_buf_put_u8(out, text.data[i]));
-        if (text.data[i] == quote)
+    while (text.len) {
+        const uint8_t *found = memchr(text.data, quote, text.len);
+        const size_t len = found ? (size_t)(found - text.data) + 1 : text.len;
+        BASE_TRY(base_buf_put(out, text.data, len));
+        if (found)
             BASE_TRY(base_buf_put_u8(out, quote));
+        text = base_slice(text.data + len, text.len - len);
     }
     return base_buf_put_u8(out, quote);
 }

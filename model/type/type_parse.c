@@ -255,6 +255,7 @@ static int parse_one(struct parser *p, const struct model_type **out)
             return parse_tuple(p, out);
         if (base_slice_equal(name, BASE_SLICE_LIT("vector")))
             return parse_vector(p, out);
+        /* The kinds of list, map and set are consecutive. */
         for (enum model_type_kind kind = MODEL_TYPE_LIST; kind <= MODEL_TYPE_SET; kind++)
             if (base_slice_equal(name, base_slice_str(model_type_traits[kind]->name)))
                 return parse_collection(p, kind, out);
