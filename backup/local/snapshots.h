@@ -15,7 +15,7 @@ struct node;
 struct nodei_snapshot_list;
 struct nodei_table_snapshot;
 
-/* shared.c */
+/* shared.c. The node calls these two itself when it opens and closes its store. */
 
 /* Sets node->backups, and removes what has expired. The store and the executor must be open. */
 BASE_MUST int backup_local_open(struct node *node, struct base_err *err);

@@ -21,8 +21,8 @@ struct backup_restore_input {
     size_t table_count;
     /* Observes the fetching and the reading, and can end both. */
     struct backup_meter *meter;
-    const char *target;
-    const char *work_dir; /* NULL for a copy */
+    const char *target;   /* a data directory, or a cluster's URL */
+    const char *work_dir; /* NULL makes the restore a copy */
 };
 
 /* Returns whether a copy accepts `dir`: it is missing, holds only a node's

@@ -1,6 +1,6 @@
 /* Creating a backup of a source (docs/decisions/0065): the members of a cluster, which are reached
  * over HTTP, or the owner of one data directory. The functions block, and call back on the caller's
- * thread. */
+ * thread, except that workers also use `check_cancelled` and `meter`. */
 #ifndef BACKUP_SOURCE_SOURCE_H
 #define BACKUP_SOURCE_SOURCE_H
 
@@ -25,7 +25,7 @@ struct backup_source {
     const struct net_tls_config *tls;
     const char *secret_file; /* if NULL, the token that each node has published is used */
     /* If set, these begin and end a role's session on the node at `url`, and no other credential is
- * used. `token` has room for NET_SECRET_LEN_MAX bytes and a NUL. */
+     * used. `token` has room for NET_SECRET_LEN_MAX bytes and a NUL. */
     int (*log_in)(void *ctx, const char *url, char *token, struct base_err *err);
     void (*log_out)(void *ctx, const char *url, const char *token);
     int (*check_cancelled)(struct base_err *err); /* thread-safe; `err` may be NULL */

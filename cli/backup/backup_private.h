@@ -13,7 +13,7 @@
 struct cli_backup_job {
     const struct cli_options *options;
     struct backup_objects *dest;  /* NULL until it is open */
-    struct backup_lock *lock;     /* NULL until then, and if DEST cannot be written */
+    struct backup_lock *lock;     /* NULL while DEST is not locked */
     struct base_json_writer json; /* writes the members of the result to `text` */
     struct base_buf text;
 };
@@ -33,7 +33,7 @@ BASE_MUST int cli_backup_check_cancelled(struct base_err *err);
 extern struct backup_meter cli_progress_meter;
 /* Ends any earlier phase, and begins one such as "copying". No thread may be using the meter. */
 void cli_progress_begin(const char *verb, uint64_t total_bytes);
-/* Ends the phase and erases its line. */
+/* Ends the phase, if there is one, and erases its line. */
 void cli_progress_end(void);
 /* Sets the rate from --throttle, in MiB/s; 0 means no limit. Returns CLI_OK, or prints an error
  * and returns CLI_USAGE. */

@@ -69,7 +69,7 @@ int cli_backup_check_cancelled(struct base_err *err)
 /* Progress. */
 
 static struct {
-    const char *verb;
+    const char *verb; /* NULL between phases */
     uint64_t total_bytes, bytes_per_s;
     pthread_mutex_t mutex; /* protects the members below */
     uint64_t done_bytes, began_ns, shown_ns;
@@ -126,8 +126,9 @@ void cli_progress_begin(const char *verb, uint64_t total_bytes)
 
 void cli_progress_end(void)
 {
-    if (isatty(STDERR_FILENO))
+    if (phase.verb && isatty(STDERR_FILENO))
         fputs(ERASE_LINE, stderr);
+    phase.verb = NULL;
 }
 
 int cli_backup_parse_throttle(const struct cli_command *command, const char *text)

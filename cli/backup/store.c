@@ -25,8 +25,11 @@ int cli_backup_lock_for_reading(struct cli_backup_job *job, struct base_err *err
 {
     struct base_err cause = {0};
     int rc = backup_check_repository(job->dest, err);
-    if (rc != BASE_OK) /* without a repository, the caller reports which backup is missing */
-        return rc == BASE_E_NOTFOUND ? BASE_OK : rc;
+    if (rc == BASE_E_NOTFOUND) { /* the caller reports which backup is missing */
+        base_err_clear(err);
+        return BASE_OK;
+    }
+    BASE_TRY(rc);
     rc = cli_backup_lock(job, BACKUP_LOCK_READ, &cause);
     if (rc != BASE_OK && (rc = cli_backup_check_cancelled(err)) == BASE_OK)
         cli_backup_print_notice("reading without a lock, so do not run prune meanwhile: %s",

@@ -71,7 +71,8 @@ void cli_shell_set_string(char **string, struct base_slice s);
 /* Execution of CQL statements (query.c). */
 
 /* Formats and runs a statement for the shell's own use, as cass_simple_query() does. Sets *rows to
- * its rows in `arena`. There are none after a failure, or unless they have `width` columns. */
+ * its rows in `arena`. There are none after a failure, or unless they have `width` columns. The
+ * statement is truncated to 1,023 bytes. */
 int cli_shell_select(struct cli_shell *shell, struct base_arena *arena, size_t width,
                      struct base_reader *rows, struct base_err *err, const char *fmt, ...)
     BASE_PRINTF(6, 7);

@@ -37,8 +37,9 @@ BASE_MUST int cli_csv_put(const struct cli_csv_dialect *dialect, struct base_sli
                           bool first, struct base_buf *out);
 
 /* Parses `field` as a value of `type` and appends the serialized value to `out`. Accepts what COPY
- * TO writes with `format`, whose words for true and false match in any case. Returns
- * BASE_E_INVALID, with the reason in `err`, for a malformed field. */
+ * TO writes with `format`, whose words for true and false match in any case, and whose
+ * `date_time_format` is passed to strptime(). Returns BASE_E_INVALID, with the reason in `err`, for
+ * a malformed field. */
 BASE_MUST int cli_csv_parse_value(const struct cli_format *format, const struct model_type *type,
                                   struct base_slice field, struct base_buf *out,
                                   struct base_err *err);

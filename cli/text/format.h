@@ -27,7 +27,7 @@ struct cli_text {
 #define CLI_PLAIN "\033[0m"
 
 struct cli_format {
-    unsigned float_digits, double_digits; /* precision as in cqlsh's '%.*g' */
+    unsigned float_digits, double_digits; /* decimal places, or all digits with an exponent */
     bool milliseconds; /* print three fractional digits in timestamps instead of six */
     const char *true_text, *false_text; /* text of true and false */
     const char *null;                   /* text of a null, also inside a tuple or UDT */
