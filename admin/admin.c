@@ -44,6 +44,13 @@ void admini_put_double(struct admini_call *call, const char *key, double value)
     base_json_double(&call->json, key, value);
 }
 
+void admini_put_uuid(struct admini_call *call, const char *key, struct base_uuid value)
+{
+    char text[37];
+    base_uuid_print(value, text);
+    admini_put_str(call, key, text);
+}
+
 void admini_put_ratio(struct admini_call *call, const char *key, uint64_t part, uint64_t whole)
 {
     admini_put_double(call, key, whole ? (double)part / (double)whole : 0.0);
@@ -116,7 +123,7 @@ static int put_help(struct base_json_writer *w, const struct node_command_help *
     int rc = base_buf_printf(&text, "%s\n", help->description);
     for (const struct node_command_flag *f = help->flags; rc == BASE_OK && f && f->syntax; f++)
         rc = base_buf_printf(&text, "  %s: %s\n", f->syntax, f->text);
-    base_json_string(w, NULL, base_buf_view(&text));
+    base_json_string(w, "help", base_buf_view(&text));
     base_buf_fini(&text);
     return rc;
 }
@@ -130,25 +137,15 @@ int admin_list_commands(struct base_buf *json, struct base_err *err)
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < admini_command_count; i++) {
         const struct admini_command *command = &admini_commands[i];
-        const struct {
-            const char *key, *text;
-        } texts[] = {{"name", command->about.name},
-                     {"arguments", command->about.arguments},
-                     {"summary", command->about.summary}};
-        const struct {
-            const char *key;
-            unsigned flag;
-        } flags[] = {{"changes", CHANGES_STATE},
-                     {"local", NEEDS_STORE},
-                     {"long", LONG_RUNNING},
-                     {"final", IRREVERSIBLE}};
         base_json_open_object(&w, NULL);
-        for (size_t k = 0; k < BASE_COUNT(texts); k++)
-            base_json_str(&w, texts[k].key, texts[k].text);
-        base_json_key(&w, "help");
+        base_json_str(&w, "name", command->about.name);
+        base_json_str(&w, "arguments", command->about.arguments);
+        base_json_str(&w, "summary", command->about.summary);
         rc = put_help(&w, &command->about);
-        for (size_t k = 0; k < BASE_COUNT(flags); k++)
-            base_json_bool(&w, flags[k].key, command->flags & flags[k].flag);
+        base_json_bool(&w, "changes", command->flags & CHANGES_STATE);
+        base_json_bool(&w, "local", command->flags & NEEDS_STORE);
+        base_json_bool(&w, "long", command->flags & LONG_RUNNING);
+        base_json_bool(&w, "final", command->flags & IRREVERSIBLE);
         base_json_close_object(&w);
     }
     base_json_close_array(&w);
@@ -185,7 +182,10 @@ static int run_command(struct admini_call *call, const struct admini_command *co
                        struct base_buf *json)
 {
     size_t start = json->len;
+    base_arena_init(&call->arena);
     base_json_writer_init(&call->json, json);
+    if (!(command->flags & WRITES_ROOT))
+        base_json_open_object(&call->json, NULL);
     if (command->flags & USES_TABLES)
         nodei_enter_store(call->session);
     call->schema = node_schema(call->node);
@@ -193,7 +193,11 @@ static int run_command(struct admini_call *call, const struct admini_command *co
     if (command->flags & USES_TABLES)
         nodei_leave_store(call->session);
     model_schema_release(call->schema);
+    admini_snapshot_close(&call->cluster);
+    base_arena_fini(&call->arena);
     if (rc == BASE_OK) {
+        if (!(command->flags & WRITES_ROOT))
+            base_json_close_object(&call->json);
         rc = base_json_finish(&call->json);
         if (rc != BASE_OK)
             base_err_set(call->err, rc, "cannot encode the response: %s", base_err_describe(rc));

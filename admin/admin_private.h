@@ -3,8 +3,10 @@
 #ifndef ADMIN_ADMIN_PRIVATE_H
 #define ADMIN_ADMIN_PRIVATE_H
 
+#include "base/arena.h"
 #include "base/health/degraded.h"
 #include "base/json.h"
+#include "net/internode/internode.h"
 #include "replication/core/ports.h"
 
 struct model_keyspace;
@@ -14,30 +16,6 @@ struct lsm_table;
 struct node;
 struct node_session;
 struct ring_state;
-
-/* The context of one command invocation. The command writes its result to `json`. */
-struct admini_call {
-    struct node *node;
-    struct node_session *session;      /* internal session that exists for this command only */
-    const struct node_session *caller; /* checked for interrupts; may be NULL */
-    struct model_schema *schema;       /* holds a reference for the duration of the command */
-    const char *const *args;           /* the words after the command's name */
-    size_t arg_count;
-    struct base_json_writer json;
-    struct base_err *err;
-};
-
-/* Each of these functions writes one key and its value to the open JSON object. */
-void admini_put_u64(struct admini_call *call, const char *key, uint64_t value);
-void admini_put_str(struct admini_call *call, const char *key, const char *value);
-void admini_put_slice(struct admini_call *call, const char *key, struct base_slice value);
-void admini_put_bool(struct admini_call *call, const char *key, bool value);
-void admini_put_double(struct admini_call *call, const char *key, double value);
-/* Writes part / whole, or 0 if `whole` is 0. */
-void admini_put_ratio(struct admini_call *call, const char *key, uint64_t part, uint64_t whole);
-/* Returns the named keyspace. If there is none, sets BASE_E_NOTFOUND in call->err and returns
- * NULL. */
-const struct model_keyspace *admini_find_keyspace(struct admini_call *call, struct base_slice name);
 
 /* One member of the cluster in a `admini_snapshot`. */
 struct admini_member {
@@ -51,6 +29,7 @@ struct admini_member {
     /* highest version of messages and metadata log entries that the member supports */
     unsigned version;
     struct repl_peer_info info; /* gossip state; for this node, load_bytes is the current value */
+    uint64_t down_ns;           /* how long it has been down, or 0 */
     size_t ring_index;          /* index in ring->members */
 };
 /* A snapshot of the cluster as this node sees it, copied on the event loop's thread and read on the
@@ -62,39 +41,65 @@ struct admini_snapshot {
     struct admini_member *members; /* sorted by data centre, then address (natural order) */
     size_t *ring_to_sorted;        /* maps an index in ring->members to one in `members` */
     size_t member_count;
-    /* this node's metadata log epoch, and the monotonic time of the snapshot */
-    uint64_t epoch, now_ns;
+    uint64_t epoch;        /* this node's metadata log epoch */
     unsigned version;      /* messaging version that all members support */
     enum repl_stage stage; /* this node's lifecycle state, such as starting, joining or drained */
     char stage_text[256];  /* explains `stage` to the operator */
     struct base_degraded degraded; /* this node's degraded states */
     bool hints_enabled, hints_paused;
     struct repl_stats stats;
+    struct net_internode_stats internode;
     struct repl_streaming_stats streaming;
     struct repl_stream streams[64]; /* any further streams are omitted */
     size_t stream_count;
     char own_address[80]; /* storage for the member's address on a standalone node */
 };
-/* Takes a snapshot of the cluster. The caller releases it with admini_snapshot_close(), which is
- * also safe after a failure. */
+/* Takes a snapshot of the cluster. The caller releases it with admini_snapshot_close(), also
+ * after a failure. */
 BASE_MUST int admini_snapshot_open(struct node *node, struct admini_snapshot *snapshot,
                                    struct base_err *err);
 void admini_snapshot_close(struct admini_snapshot *snapshot); /* also accepts a zeroed snapshot */
-/* The meaning of the values that admini_snapshot_get_ownership() returns. */
-enum admini_ownership {
-    ADMINI_OWNS_TOKENS,    /* share of the token ring; there is no user keyspace */
-    ADMINI_OWNS_EFFECTIVE, /* effective ownership, which includes replication */
-    ADMINI_OWNS_UNKNOWN,   /* keyspaces differ in replication, and none was named */
-};
-/* Sets owns[i] to the share of the data, from 0 to 1, that member i of the snapshot owns in
- * `keyspace`, and sets *kind to the meaning of these values. If `keyspace` is NULL, uses the
- * replication that all user keyspaces have in common; if they differ, every share is NaN. */
-BASE_MUST int admini_snapshot_get_ownership(const struct admini_snapshot *snapshot,
-                                            const struct model_schema *schema,
-                                            const struct model_keyspace *keyspace, double *owns,
-                                            enum admini_ownership *kind, struct base_err *err);
 
-/* data_loss.c. A admini_loss is the data that one keyspace loses when some members are permanently
+/* The context of one command invocation. The command writes the members of its result to `json`, in
+ * which the dispatcher has opened an object. The dispatcher discards that output if the command
+ * fails, and releases `cluster` and `arena` in either case, so a command may return at any
+ * point. */
+struct admini_call {
+    struct node *node;
+    struct node_session *session;      /* internal session that exists for this command only */
+    const struct node_session *caller; /* checked for interrupts; may be NULL */
+    struct model_schema *schema;       /* holds a reference for the duration of the command */
+    const char *const *args;           /* the words after the command's name */
+    size_t arg_count;
+    struct admini_snapshot cluster; /* empty until admini_read_cluster() */
+    struct base_arena arena;
+    struct base_json_writer json;
+    struct base_err *err;
+};
+
+/* Each of these functions writes one key and its value to the open JSON object. */
+void admini_put_u64(struct admini_call *call, const char *key, uint64_t value);
+void admini_put_str(struct admini_call *call, const char *key, const char *value);
+void admini_put_slice(struct admini_call *call, const char *key, struct base_slice value);
+void admini_put_bool(struct admini_call *call, const char *key, bool value);
+void admini_put_double(struct admini_call *call, const char *key, double value);
+void admini_put_uuid(struct admini_call *call, const char *key, struct base_uuid value);
+/* Writes part / whole, or 0 if `whole` is 0. */
+void admini_put_ratio(struct admini_call *call, const char *key, uint64_t part, uint64_t whole);
+/* Returns the named keyspace. If there is none, sets BASE_E_NOTFOUND in call->err and returns
+ * NULL. */
+const struct model_keyspace *admini_find_keyspace(struct admini_call *call, struct base_slice name);
+/* Replaces call->cluster with a current snapshot. */
+BASE_MUST int admini_read_cluster(struct admini_call *call);
+/* Does the same, but returns INVALID on a standalone node. */
+BASE_MUST int admini_read_ring(struct admini_call *call);
+
+static inline bool admini_is_option(const char *arg, const char *short_name, const char *long_name)
+{
+    return strcmp(arg, short_name) == 0 || strcmp(arg, long_name) == 0;
+}
+
+/* data_loss.c. An admini_loss is the data that one keyspace loses when some members are permanently
  * lost. */
 struct admini_loss {
     double share; /* fraction of the keyspace's rows whose replicas are all lost */
@@ -117,13 +122,20 @@ int admini_scrub(struct admini_call *call);
 int admini_verify(struct admini_call *call);
 /* tables.c. Here and below, a function that is named after a nodetool command runs that command. It
  * writes the result to call->json and returns BASE_OK, or sets call->err and returns its code. */
-/* Callback of admini_each_table(). `stored` is the table's handle in the local store. Only a
+/* A list of tables in the call's arena. `stored` is the table's handle in the local store. Only a
  * command whose flags in commands.c make DROP wait for it may use that handle. */
-typedef int (*admini_table_fn)(struct admini_call *call, const struct model_table *table,
-                               struct lsm_table *stored, void *ctx);
-/* Calls `fn` for each table that the arguments name: none (all tables), KEYSPACE [TABLE …] or
- * KEYSPACE.TABLE. Returns the first error, or NOTFOUND for an unknown name. */
-BASE_MUST int admini_each_table(struct admini_call *call, admini_table_fn fn, void *ctx);
+struct admini_tables {
+    struct admini_table {
+        const struct model_table *table;
+        struct lsm_table *stored;
+    } * items;
+    size_t count, cap;
+};
+/* Lists the tables that `names` select: none (all tables), KEYSPACE [TABLE …] or KEYSPACE.TABLE.
+ * Returns NOMEM, or NOTFOUND for an unknown name, so a misspelt name fails before anything
+ * changes. */
+BASE_MUST int admini_select_tables(struct admini_call *call, const char *const *names,
+                                   size_t name_count, struct admini_tables *out);
 int admini_cleanup(struct admini_call *call);
 int admini_compact(struct admini_call *call);
 int admini_disableautocompaction(struct admini_call *call);

@@ -28,9 +28,17 @@
 /* The arguments and the result of copy_cluster_state(). */
 struct snapshot_task {
     struct admini_snapshot *snapshot;
+    struct node *node;
     struct base_uuid self;
-    int rc;
 };
+
+static bool allocate_members(struct admini_snapshot *snapshot, size_t count)
+{
+    snapshot->members = calloc(count + 1, sizeof *snapshot->members);
+    snapshot->ring_to_sorted = calloc(count + 1, sizeof *snapshot->ring_to_sorted);
+    snapshot->member_count = count;
+    return snapshot->members && snapshot->ring_to_sorted;
+}
 
 static void copy_members(struct admini_snapshot *snapshot, const struct ring_state *ring,
                          struct base_uuid self)
@@ -53,20 +61,17 @@ static void copy_members(struct admini_snapshot *snapshot, const struct ring_sta
             .ring_index = i,
         };
     }
-    snapshot->member_count = ring->member_count;
 }
 
-/* Copies the cluster state into the snapshot. Runs on the event loop's thread. */
+/* Copies the cluster state into the snapshot, whose `ring` stays NULL if memory is exhausted. Runs
+ * on the event loop's thread. */
 static void copy_cluster_state(void *ctx, struct repl *repl)
 {
     struct snapshot_task *snapshot_task = ctx;
     struct admini_snapshot *snapshot = snapshot_task->snapshot;
     struct ring_state *ring = repl_ring(repl);
-    snapshot->members = calloc(ring->member_count + 1, sizeof *snapshot->members);
-    if (!snapshot->members) {
-        snapshot_task->rc = BASE_E_NOMEM;
+    if (!allocate_members(snapshot, ring->member_count))
         return;
-    }
     snapshot->ring = ring_state_acquire(ring);
     copy_members(snapshot, ring, snapshot_task->self);
     for (size_t i = 0; i < ring->member_count; i++)
@@ -79,24 +84,21 @@ static void copy_cluster_state(void *ctx, struct repl *repl)
     snapshot->hints_enabled = repl_hints_enabled(repl);
     snapshot->hints_paused = repl_hints_paused(repl);
     snapshot->stats = *repl_get_stats(repl);
+    net_internode_get_stats(nodei_internode(snapshot_task->node), &snapshot->internode);
     repl_streaming_get(repl, &snapshot->streaming);
     snapshot->stream_count =
         repl_streams_get(repl, snapshot->streams, BASE_COUNT(snapshot->streams));
 }
 
 /* Fills the snapshot for a standalone node, which is its only member. */
-static int fill_standalone_snapshot(struct node *node, struct admini_snapshot *snapshot)
+static void fill_standalone_snapshot(struct node *node, struct admini_snapshot *snapshot)
 {
-    snapshot->members = calloc(1, sizeof *snapshot->members);
-    if (!snapshot->members)
-        return BASE_E_NOMEM;
     snapshot->stage = REPL_MEMBER;
     if (!node->coordinator_only)
         lsm_report_degraded(node->store, &snapshot->degraded);
     snapshot->epoch = node_schema_epoch(node);
     snapshot->version = nodei_versions().greatest;
     nodei_listen_address(node, snapshot->own_address, sizeof snapshot->own_address);
-    snapshot->member_count = 1;
     snapshot->members[0] = (struct admini_member){
         .host_id = node->identity.host_id,
         .address = base_slice_str(snapshot->own_address),
@@ -109,7 +111,6 @@ static int fill_standalone_snapshot(struct node *node, struct admini_snapshot *s
                  .generation = node->identity.generation,
                  .epoch = snapshot->epoch},
     };
-    return BASE_OK;
 }
 
 /* Compares in natural order, in which a run of digits counts as a number: 127.0.0.2 sorts before
@@ -146,73 +147,73 @@ static int compare_members(const void *a, const void *b)
 }
 
 /* Sorts the members for display, and builds the map from ring indexes to sorted positions. */
-static int sort_members(struct admini_snapshot *snapshot)
+static void sort_members(struct admini_snapshot *snapshot)
 {
-    snapshot->ring_to_sorted = calloc(snapshot->member_count + 1, sizeof *snapshot->ring_to_sorted);
-    if (!snapshot->ring_to_sorted)
-        return BASE_E_NOMEM;
     qsort(snapshot->members, snapshot->member_count, sizeof *snapshot->members, compare_members);
     for (size_t i = 0; i < snapshot->member_count; i++)
         snapshot->ring_to_sorted[snapshot->members[i].ring_index] = i;
-    return BASE_OK;
 }
 
 int admini_snapshot_open(struct node *node, struct admini_snapshot *snapshot, struct base_err *err)
 {
     *snapshot = (struct admini_snapshot){.clustered = nodei_is_clustered(node)};
-    snapshot->now_ns = base_clock_mono(node_real_clock()).ns;
-    struct snapshot_task snapshot_task = {.snapshot = snapshot};
-    int rc = BASE_OK;
+    const uint64_t now_ns = base_clock_mono(node_real_clock()).ns;
+    struct snapshot_task snapshot_task = {.snapshot = snapshot, .node = node};
     if (!node->coordinator_only)
         snapshot_task.self = node->identity.host_id;
     if (snapshot->clustered) {
-        rc = nodei_run_on_loop(node, copy_cluster_state, &snapshot_task, err);
-        if (rc == BASE_OK && snapshot_task.rc != BASE_OK)
-            rc = base_err_set(err, snapshot_task.rc, "cannot read the cluster state: %s",
-                              base_err_describe(snapshot_task.rc));
+        BASE_TRY(nodei_run_on_loop(node, copy_cluster_state, &snapshot_task, err));
+        if (!snapshot->ring)
+            return base_err_no_memory(err, "cannot read the cluster state");
+    } else if (allocate_members(snapshot, 1)) {
+        fill_standalone_snapshot(node, snapshot);
     } else {
-        rc = fill_standalone_snapshot(node, snapshot);
-        if (rc != BASE_OK)
-            base_err_set(err, rc, "%s", base_err_describe(rc));
+        return base_err_no_memory(err, NULL);
     }
-    if (rc == BASE_OK && (rc = sort_members(snapshot)) != BASE_OK)
-        base_err_set(err, rc, "%s", base_err_describe(rc));
-    for (size_t i = 0; rc == BASE_OK && !node->coordinator_only && i < snapshot->member_count;
-         i++) {
+    sort_members(snapshot);
+    for (size_t i = 0; i < snapshot->member_count; i++) {
         struct lsm_stats stats;
-        if (!snapshot->members[i].self)
+        const uint64_t since_ns = snapshot->members[i].info.down_since_ns;
+        snapshot->members[i].down_ns = since_ns && now_ns > since_ns ? now_ns - since_ns : 0;
+        if (node->coordinator_only || !snapshot->members[i].self)
             continue;
         snapshot->members[i].info.epoch = snapshot->epoch;
         lsm_get_stats(node->store, &stats);
         /* This is the same measure of load that gossip reports for other members. */
         snapshot->members[i].info.load_bytes = stats.disk_bytes + stats.memtable_bytes;
     }
-    if (rc != BASE_OK)
-        admini_snapshot_close(snapshot);
-    return rc;
+    return BASE_OK;
 }
 
 void admini_snapshot_close(struct admini_snapshot *snapshot)
 {
-    if (snapshot->ring)
-        ring_state_release(snapshot->ring);
+    ring_state_release(snapshot->ring);
     free(snapshot->members);
     free(snapshot->ring_to_sorted);
-    snapshot->ring = NULL;
-    snapshot->members = NULL;
-    snapshot->ring_to_sorted = NULL;
-    snapshot->member_count = 0;
+}
+
+int admini_read_cluster(struct admini_call *call)
+{
+    admini_snapshot_close(&call->cluster);
+    return admini_snapshot_open(call->node, &call->cluster, call->err);
 }
 
 /* Ownership. */
+
+/* The meaning of the "Owns" column. */
+enum ownership {
+    OWNS_TOKENS,    /* share of the token ring; there is no user keyspace */
+    OWNS_EFFECTIVE, /* effective ownership, which includes replication */
+    OWNS_UNKNOWN,   /* keyspaces differ in replication, and none was named */
+};
 
 /* Returns the replication options that the "Owns" column refers to: those of `keyspace`, or else
  * those that all user keyspaces share. Returns NULL if there are none; `kind` gives the reason. */
 static const struct model_options *common_replication(const struct model_schema *schema,
                                                       const struct model_keyspace *keyspace,
-                                                      enum admini_ownership *kind)
+                                                      enum ownership *kind)
 {
-    *kind = ADMINI_OWNS_EFFECTIVE;
+    *kind = OWNS_EFFECTIVE;
     if (keyspace)
         return &keyspace->replication;
     const struct model_options *common = NULL;
@@ -222,38 +223,24 @@ static const struct model_options *common_replication(const struct model_schema 
             memcmp(schema->keyspaces[i].name.data, "system_", 7) == 0)
             continue; /* like nodetool, consider only user keyspaces */
         if (common && !model_options_equal(common, own)) {
-            *kind = ADMINI_OWNS_UNKNOWN;
+            *kind = OWNS_UNKNOWN;
             return NULL;
         }
         common = own;
     }
     if (!common)
-        *kind = ADMINI_OWNS_TOKENS;
+        *kind = OWNS_TOKENS;
     return common;
 }
 
-int admini_snapshot_get_ownership(const struct admini_snapshot *snapshot,
-                                  const struct model_schema *schema,
-                                  const struct model_keyspace *keyspace, double *owns,
-                                  enum admini_ownership *kind, struct base_err *err)
+/* Returns the share of the data, from 0 to 1, that a member owns in `placement`, or its share of
+ * the token ring if that is NULL. `ring` is NULL on a standalone node. */
+static double get_ownership(const struct ring_state *ring, const struct ring_placement *placement,
+                            struct base_uuid host_id)
 {
-    const struct model_options *replication = common_replication(schema, keyspace, kind);
-    struct ring_placement *placement = NULL;
-    for (size_t i = 0; i < snapshot->member_count; i++)
-        owns[i] = *kind == ADMINI_OWNS_UNKNOWN ? (double)NAN : snapshot->ring ? 0 : 1;
-    if (!snapshot->ring || snapshot->ring->ring_count == 0 || *kind == ADMINI_OWNS_UNKNOWN)
-        return BASE_OK;
-    if (replication)
-        BASE_TRY(ring_placement_new(snapshot->ring,
-                                    keyspace ? keyspace->name : (struct base_slice){0}, replication,
-                                    snapshot->members[0].host_id, &placement, err));
-    for (size_t i = 0; i < snapshot->member_count; i++)
-        owns[i] = placement ? ring_placement_get_ownership(placement, snapshot->members[i].host_id)
-                            : ring_get_ownership(snapshot->ring->ring, snapshot->ring->ring_count,
-                                                 snapshot->members[i].host_id);
     if (placement)
-        ring_placement_release(placement);
-    return BASE_OK;
+        return ring_placement_get_ownership(placement, host_id);
+    return ring ? ring_get_ownership(ring->ring, ring->ring_count, host_id) : 1;
 }
 
 /* Versions and clocks. */
@@ -272,34 +259,34 @@ static void put_clock_offset(struct admini_call *call, const struct admini_membe
 
 /* Writes the messaging version of each member, and the features of this release that remain
  * disabled until all members support them. */
-static void put_messaging_versions(struct admini_call *call, const struct admini_snapshot *snapshot)
+static void put_messaging_versions(struct admini_call *call)
 {
     const unsigned greatest = nodei_versions().greatest;
     char text[512];
-    admini_put_u64(call, "messages_version", snapshot->version);
+    admini_put_u64(call, "messages_version", call->cluster.version);
     base_json_open_object(&call->json, "messages_versions");
-    for (unsigned version = snapshot->version; version <= UINT8_MAX; version++) {
+    for (unsigned version = call->cluster.version; version <= UINT8_MAX; version++) {
         bool first = true;
-        for (size_t i = 0; i < snapshot->member_count; i++) {
-            if (snapshot->members[i].version != version)
+        for (size_t i = 0; i < call->cluster.member_count; i++) {
+            if (call->cluster.members[i].version != version)
                 continue;
             if (first) {
                 snprintf(text, sizeof text, "%u", version);
                 base_json_open_array(&call->json, text);
             }
             first = false;
-            base_json_string(&call->json, NULL, snapshot->members[i].address);
+            base_json_string(&call->json, NULL, call->cluster.members[i].address);
         }
         if (!first)
             base_json_close_array(&call->json);
     }
     base_json_close_object(&call->json);
     base_json_open_array(&call->json, "features_waiting");
-    for (size_t i = 0; snapshot->ring && i < REPL_FEATURE_COUNT; i++) {
+    for (size_t i = 0; call->cluster.ring && i < REPL_FEATURE_COUNT; i++) {
         const struct repl_feature_info *feature = &repl_features[i];
-        if (feature->version > greatest || feature->version <= snapshot->version)
+        if (feature->version > greatest || feature->version <= call->cluster.version)
             continue;
-        repl_list_members_below_version(snapshot->ring, feature->version, text, sizeof text);
+        repl_list_members_below_version(call->cluster.ring, feature->version, text, sizeof text);
         base_json_open_object(&call->json, NULL);
         admini_put_str(call, "name", feature->name);
         admini_put_u64(call, "messages_version", feature->version);
@@ -314,10 +301,9 @@ static void put_messaging_versions(struct admini_call *call, const struct admini
 /* Writes a member's degraded states, which are the health problems listed in
  * base/health/degraded.h. Detailed causes are known only for this node. The states of a member that
  * is down are omitted, because they are out of date. */
-static void put_degraded(struct admini_call *call, const struct admini_snapshot *snapshot,
-                         const struct admini_member *member)
+static void put_degraded(struct admini_call *call, const struct admini_member *member)
 {
-    const uint32_t states = member->self         ? snapshot->degraded.states
+    const uint32_t states = member->self         ? call->cluster.degraded.states
                             : member->info.alive ? member->info.degraded
                                                  : 0;
     if (!states)
@@ -330,7 +316,7 @@ static void put_degraded(struct admini_call *call, const struct admini_snapshot 
         base_json_open_object(&call->json, NULL);
         admini_put_str(call, "state", info->name);
         admini_put_str(call, "cause",
-                       member->self ? snapshot->degraded.causes[state] : info->cause);
+                       member->self ? call->cluster.degraded.causes[state] : info->cause);
         admini_put_str(call, "remedy", info->remedy);
         admini_put_bool(call, "ready", info->ready_code == BASE_OK);
         base_json_close_object(&call->json);
@@ -339,34 +325,26 @@ static void put_degraded(struct admini_call *call, const struct admini_snapshot 
 }
 
 /* Writes one row of the status output. The key "left_out" means excluded from repair. */
-static void put_member(struct admini_call *call, const struct admini_snapshot *snapshot,
-                       const struct admini_member *member, double owns)
+static void put_member(struct admini_call *call, const struct admini_member *member, double owns)
 {
-    char id[37], code[3] = {member->info.alive ? 'U' : 'D',
-                            member->joining   ? 'J'
-                            : member->leaving ? 'L'
-                                              : 'N',
-                            0};
-    base_uuid_print(member->host_id, id);
+    const char *state = member->joining ? "Joining" : member->leaving ? "Leaving" : "Normal";
+    const char code[] = {member->info.alive ? 'U' : 'D', state[0], 0};
     base_json_open_object(&call->json, NULL);
     admini_put_slice(call, "datacenter", member->dc);
     admini_put_slice(call, "rack", member->rack);
     admini_put_slice(call, "address", member->address);
     admini_put_str(call, "code", code);
     admini_put_str(call, "status", member->info.alive ? "Up" : "Down");
-    admini_put_str(call, "state",
-                   member->joining   ? "Joining"
-                   : member->leaving ? "Leaving"
-                                     : "Normal");
+    admini_put_str(call, "state", state);
     admini_put_u64(call, "load_bytes", member->info.load_bytes);
     admini_put_u64(call, "tokens", member->token_count);
     admini_put_double(call, "owns", owns); /* NaN is written as null */
-    admini_put_str(call, "host_id", id);
+    admini_put_uuid(call, "host_id", member->host_id);
     admini_put_u64(call, "epoch", member->info.epoch);
     admini_put_bool(call, "voter", member->voter);
     admini_put_u64(call, "messages_version", member->version);
     put_clock_offset(call, member);
-    put_degraded(call, snapshot, member);
+    put_degraded(call, member);
     admini_put_bool(call, "left_out", member->excluded);
     admini_put_bool(call, "self", member->self);
     base_json_close_object(&call->json);
@@ -374,100 +352,96 @@ static void put_member(struct admini_call *call, const struct admini_snapshot *s
 
 /* Returns the cluster name, preferably from the cluster metadata, because the settings of a
  * coordinator-only node do not have it. */
-static struct base_slice cluster_name(const struct admini_call *call,
-                                      const struct admini_snapshot *snapshot)
+static struct base_slice cluster_name(const struct admini_call *call)
 {
-    return snapshot->ring && snapshot->ring->cluster_name.len
-               ? snapshot->ring->cluster_name
+    return call->cluster.ring && call->cluster.ring->cluster_name.len
+               ? call->cluster.ring->cluster_name
                : base_slice_str(call->node->settings.cluster_name);
 }
 
 /* Formats the schema version of a metadata log epoch as the UUID that system.local and drivers
  * show. */
-static void format_schema_version(const struct admini_call *call,
-                                  const struct admini_snapshot *snapshot, uint64_t epoch,
-                                  char text[37])
+static void format_schema_version(const struct admini_call *call, uint64_t epoch, char text[37])
 {
     char name[RING_CLUSTER_NAME_LEN_MAX + 1];
-    snprintf(name, sizeof name, "%.*s", BASE_SLICE_ARG(cluster_name(call, snapshot)));
+    snprintf(name, sizeof name, "%.*s", BASE_SLICE_ARG(cluster_name(call)));
     base_uuid_print(nodei_schema_version(name, epoch), text);
 }
 
-/* Opens the result object and writes the cluster's members to it. Leaves the object open. */
-static int put_members(struct admini_call *call, const struct admini_snapshot *snapshot)
+/* Writes the cluster's members, with their ownership in the named keyspace or in all. */
+static int put_members(struct admini_call *call)
 {
-    static const char *const kinds[] = {[ADMINI_OWNS_TOKENS] = "tokens",
-                                        [ADMINI_OWNS_EFFECTIVE] = "effective",
-                                        [ADMINI_OWNS_UNKNOWN] = "unknown"};
+    static const char *const kinds[] = {
+        [OWNS_TOKENS] = "tokens", [OWNS_EFFECTIVE] = "effective", [OWNS_UNKNOWN] = "unknown"};
     const struct model_keyspace *keyspace = NULL;
-    enum admini_ownership kind;
+    enum ownership kind;
     if (call->arg_count && !(keyspace = admini_find_keyspace(call, base_slice_str(call->args[0]))))
         return BASE_E_NOTFOUND;
-    double *owns = calloc(snapshot->member_count + 1, sizeof *owns);
-    if (!owns)
-        return base_err_no_memory(call->err, NULL);
-    int rc =
-        admini_snapshot_get_ownership(snapshot, call->schema, keyspace, owns, &kind, call->err);
-    base_json_open_object(&call->json, NULL);
-    admini_put_slice(call, "cluster_name", cluster_name(call, snapshot));
-    admini_put_u64(call, "epoch", snapshot->epoch);
+    const struct model_options *replication = common_replication(call->schema, keyspace, &kind);
+    struct ring_placement *placement = NULL;
+    if (replication && call->cluster.ring && call->cluster.ring->ring_count)
+        BASE_TRY(ring_placement_new(call->cluster.ring,
+                                    keyspace ? keyspace->name : (struct base_slice){0}, replication,
+                                    call->cluster.members[0].host_id, &placement, call->err));
+    admini_put_slice(call, "cluster_name", cluster_name(call));
+    admini_put_u64(call, "epoch", call->cluster.epoch);
     if (keyspace)
         admini_put_slice(call, "keyspace", keyspace->name);
     admini_put_str(call, "ownership", kinds[kind]);
     base_json_open_array(&call->json, "nodes");
-    for (size_t i = 0; rc == BASE_OK && i < snapshot->member_count; i++)
-        put_member(call, snapshot, &snapshot->members[i], owns[i]);
+    for (size_t i = 0; i < call->cluster.member_count; i++) {
+        const double owns =
+            get_ownership(call->cluster.ring, placement, call->cluster.members[i].host_id);
+        put_member(call, &call->cluster.members[i], kind == OWNS_UNKNOWN ? (double)NAN : owns);
+    }
     base_json_close_array(&call->json);
-    free(owns);
-    return rc;
+    ring_placement_release(placement);
+    return BASE_OK;
 }
 
 /* Writes the time of the last repair and, if a repair is overdue, the members that are down. These
  * block repair and therefore the purging of tombstones. */
-static void put_repair_blockers(struct admini_call *call, const struct admini_snapshot *snapshot)
+static void put_repair_blockers(struct admini_call *call)
 {
-    int64_t repaired_s = snapshot->ring ? ring_repaired_s(snapshot->ring) : 0;
+    int64_t repaired_s = call->cluster.ring ? ring_repaired_s(call->cluster.ring) : 0;
     uint64_t interval_s = call->node->settings.repair_interval_ns / 1000000000;
     int64_t age_s = base_clock_wall_s(call->node->clock) - repaired_s;
     admini_put_u64(call, "repaired_at", repaired_s > 0 ? (uint64_t)repaired_s : 0);
     base_json_open_array(&call->json, "repair_waits_for");
-    for (size_t i = 0; i < snapshot->member_count; i++) {
-        const struct admini_member *m = &snapshot->members[i];
+    for (size_t i = 0; i < call->cluster.member_count; i++) {
+        const struct admini_member *m = &call->cluster.members[i];
         if (!interval_s || m->info.alive || !m->token_count || m->excluded ||
             age_s < (int64_t)interval_s)
             continue;
         base_json_open_object(&call->json, NULL);
         admini_put_slice(call, "address", m->address);
-        admini_put_u64(call, "down_seconds",
-                       m->info.down_since_ns && snapshot->now_ns > m->info.down_since_ns
-                           ? (snapshot->now_ns - m->info.down_since_ns) / 1000000000
-                           : 0);
+        admini_put_u64(call, "down_seconds", m->down_ns / 1000000000);
         base_json_close_object(&call->json);
     }
     base_json_close_array(&call->json);
 }
 
 /* Writes a warning for each keyspace with one replica, or only for the named one. */
-static int put_warnings(struct admini_call *call, const struct admini_snapshot *snapshot)
+static int put_warnings(struct admini_call *call)
 {
     struct backup_topology topology = {
-        .dcs = calloc(snapshot->member_count + 1, sizeof *topology.dcs)};
+        .dcs = base_arena_zalloc(&call->arena, call->cluster.member_count * sizeof *topology.dcs)};
     struct base_buf text;
     if (!topology.dcs)
         return base_err_no_memory(call->err, NULL);
-    for (size_t i = 0; i < snapshot->member_count; i++)
-        if (!snapshot->members[i].leaving)
-            backup_topology_add(&topology, snapshot->members[i].dc, false);
-    base_buf_init(&text, SIZE_MAX / 2);
+    for (size_t i = 0; i < call->cluster.member_count; i++)
+        if (!call->cluster.members[i].leaving)
+            backup_topology_add(&topology, call->cluster.members[i].dc, false);
+    base_buf_init_in_arena(&text, &call->arena, SIZE_MAX / 2);
     base_json_open_array(&call->json, "warnings");
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < call->schema->keyspace_count; i++) {
+    for (size_t i = 0; i < call->schema->keyspace_count; i++) {
         const struct model_keyspace *keyspace = &call->schema->keyspaces[i];
         if (call->arg_count && !base_slice_equal(keyspace->name, base_slice_str(call->args[0])))
             continue;
         base_buf_reset(&text);
-        rc = backup_replication_put_warning(keyspace, &topology, &text);
-        if (rc != BASE_OK || !text.len)
+        if (backup_replication_put_warning(keyspace, &topology, &text) != BASE_OK)
+            return base_err_no_memory(call->err, NULL);
+        if (!text.len)
             continue;
         base_json_open_object(&call->json, NULL);
         admini_put_slice(call, "keyspace", keyspace->name);
@@ -475,61 +449,45 @@ static int put_warnings(struct admini_call *call, const struct admini_snapshot *
         base_json_close_object(&call->json);
     }
     base_json_close_array(&call->json);
-    base_buf_fini(&text);
-    free(topology.dcs);
-    return rc == BASE_OK ? rc : base_err_no_memory(call->err, NULL);
+    return BASE_OK;
 }
 
 int admini_status(struct admini_call *call)
 {
-    struct admini_snapshot snapshot;
-    int rc = admini_snapshot_open(call->node, &snapshot, call->err);
-    if (rc == BASE_OK)
-        rc = put_members(call, &snapshot);
-    if (rc == BASE_OK) {
-        put_repair_blockers(call, &snapshot);
-        rc = put_warnings(call, &snapshot);
-        base_json_close_object(&call->json);
-    }
-    admini_snapshot_close(&snapshot);
-    return rc;
+    BASE_TRY(admini_read_cluster(call));
+    BASE_TRY(put_members(call));
+    put_repair_blockers(call);
+    return put_warnings(call);
 }
 
 int admini_ring(struct admini_call *call)
 {
-    struct admini_snapshot snapshot;
-    int rc = admini_snapshot_open(call->node, &snapshot, call->err);
-    if (rc == BASE_OK)
-        rc = put_members(call, &snapshot);
-    if (rc == BASE_OK) {
-        base_json_open_array(&call->json, "ring");
-        for (size_t i = 0; snapshot.ring && i < snapshot.ring->ring_count; i++) {
-            size_t position = snapshot.ring_to_sorted[snapshot.ring->ring_members[i]];
-            const struct admini_member *primary = &snapshot.members[position];
-            base_json_open_object(&call->json, NULL);
-            base_json_i64(&call->json, "token", snapshot.ring->ring[i].token);
-            admini_put_u64(call, "node", position); /* index in the "nodes" array */
-            admini_put_slice(call, "address", primary->address);
-            admini_put_slice(call, "datacenter", primary->dc);
-            base_json_close_object(&call->json);
-        }
-        base_json_close_array(&call->json);
+    BASE_TRY(admini_read_cluster(call));
+    BASE_TRY(put_members(call));
+    base_json_open_array(&call->json, "ring");
+    for (size_t i = 0; call->cluster.ring && i < call->cluster.ring->ring_count; i++) {
+        size_t position = call->cluster.ring_to_sorted[call->cluster.ring->ring_members[i]];
+        const struct admini_member *primary = &call->cluster.members[position];
+        base_json_open_object(&call->json, NULL);
+        base_json_i64(&call->json, "token", call->cluster.ring->ring[i].token);
+        admini_put_u64(call, "node", position); /* index in the "nodes" array */
+        admini_put_slice(call, "address", primary->address);
+        admini_put_slice(call, "datacenter", primary->dc);
         base_json_close_object(&call->json);
     }
-    admini_snapshot_close(&snapshot);
-    return rc;
+    base_json_close_array(&call->json);
+    return BASE_OK;
 }
 
 /* The describecluster command. */
 
 /* Writes the addresses of the live members that are at `epoch`. If `alive` is false, writes those
  * of all members that are down, whatever their last reported epoch. */
-static void put_addresses_at_epoch(struct admini_call *call, const struct admini_snapshot *snapshot,
-                                   uint64_t epoch, bool alive)
+static void put_addresses_at_epoch(struct admini_call *call, uint64_t epoch, bool alive)
 {
     base_json_open_array(&call->json, NULL);
-    for (size_t i = 0; i < snapshot->member_count; i++) {
-        const struct admini_member *m = &snapshot->members[i];
+    for (size_t i = 0; i < call->cluster.member_count; i++) {
+        const struct admini_member *m = &call->cluster.members[i];
         if (m->info.alive == alive && (!alive || m->info.epoch == epoch))
             base_json_string(&call->json, NULL, m->address);
     }
@@ -537,51 +495,48 @@ static void put_addresses_at_epoch(struct admini_call *call, const struct admini
 }
 
 /* Writes an object that maps each schema version to the addresses of the members that have it. */
-static void put_schema_versions(struct admini_call *call, const struct admini_snapshot *snapshot)
+static void put_schema_versions(struct admini_call *call)
 {
     size_t down = 0;
     char text[37];
     base_json_open_object(&call->json, "schema_versions");
-    for (size_t i = 0; i < snapshot->member_count; i++) {
-        const struct admini_member *m = &snapshot->members[i];
+    for (size_t i = 0; i < call->cluster.member_count; i++) {
+        const struct admini_member *m = &call->cluster.members[i];
         bool first = m->info.alive;
         for (size_t k = 0; k < i; k++)
-            first = first && !(snapshot->members[k].info.alive &&
-                               snapshot->members[k].info.epoch == m->info.epoch);
+            first = first && !(call->cluster.members[k].info.alive &&
+                               call->cluster.members[k].info.epoch == m->info.epoch);
         down += !m->info.alive;
         if (!first)
             continue;
-        format_schema_version(call, snapshot, m->info.epoch, text);
+        format_schema_version(call, m->info.epoch, text);
         /* Epoch 0 means that the member has not reported its epoch yet. A coordinator-only node
          * never receives these reports. */
-        base_json_key(&call->json, snapshot->clustered && m->info.epoch == 0 ? "UNKNOWN" : text);
-        put_addresses_at_epoch(call, snapshot, m->info.epoch, true);
+        base_json_key(&call->json,
+                      call->cluster.clustered && m->info.epoch == 0 ? "UNKNOWN" : text);
+        put_addresses_at_epoch(call, m->info.epoch, true);
     }
     if (down) {
         base_json_key(&call->json, "UNREACHABLE");
-        put_addresses_at_epoch(call, snapshot, 0, false);
+        put_addresses_at_epoch(call, 0, false);
     }
     base_json_close_object(&call->json);
 }
 
 /* Writes the number of members in each data centre, and how many of them are down. */
-static void put_datacenters(struct admini_call *call, const struct admini_snapshot *snapshot)
+static void put_datacenters(struct admini_call *call)
 {
     base_json_open_object(&call->json, "datacenters");
-    for (size_t i = 0; i < snapshot->member_count; i++) {
-        uint64_t nodes = 0, down = 0;
-        bool first = true;
-        for (size_t k = 0; k < snapshot->member_count; k++) {
-            bool same = base_slice_equal(snapshot->members[k].dc, snapshot->members[i].dc);
-            first = first && !(same && k < i);
-            nodes += same;
-            down += same && !snapshot->members[k].info.alive;
-        }
-        if (!first)
-            continue;
-        base_json_key_slice(&call->json, snapshot->members[i].dc);
+    /* The members are sorted by data centre. */
+    for (size_t first = 0, end = 0; first < call->cluster.member_count; first = end) {
+        const struct base_slice dc = call->cluster.members[first].dc;
+        uint64_t down = 0;
+        while (end < call->cluster.member_count &&
+               base_slice_equal(call->cluster.members[end].dc, dc))
+            down += !call->cluster.members[end++].info.alive;
+        base_json_key_slice(&call->json, dc);
         base_json_open_object(&call->json, NULL);
-        admini_put_u64(call, "nodes", nodes);
+        admini_put_u64(call, "nodes", end - first);
         admini_put_u64(call, "down", down);
         base_json_close_object(&call->json);
     }
@@ -606,32 +561,28 @@ static void put_keyspaces(struct admini_call *call)
 
 int admini_describecluster(struct admini_call *call)
 {
-    struct admini_snapshot snapshot;
     uint64_t live = 0, joining = 0, leaving = 0;
-    BASE_TRY(admini_snapshot_open(call->node, &snapshot, call->err));
-    for (size_t i = 0; i < snapshot.member_count; i++) {
-        live += snapshot.members[i].info.alive;
-        joining += snapshot.members[i].joining;
-        leaving += snapshot.members[i].leaving;
+    BASE_TRY(admini_read_cluster(call));
+    for (size_t i = 0; i < call->cluster.member_count; i++) {
+        live += call->cluster.members[i].info.alive;
+        joining += call->cluster.members[i].joining;
+        leaving += call->cluster.members[i].leaving;
     }
-    base_json_open_object(&call->json, NULL);
-    admini_put_slice(call, "name", cluster_name(call, &snapshot));
+    admini_put_slice(call, "name", cluster_name(call));
     admini_put_str(call, "snitch",
                    nodei_snitch_class(&call->node->settings) + strlen(NODEI_SNITCH_PACKAGE));
-    admini_put_bool(call, "dynamic_snitch", snapshot.clustered);
+    admini_put_bool(call, "dynamic_snitch", call->cluster.clustered);
     admini_put_str(call, "partitioner", "org.apache.cassandra.dht.Murmur3Partitioner");
-    admini_put_u64(call, "epoch", snapshot.epoch);
-    put_messaging_versions(call, &snapshot);
-    put_schema_versions(call, &snapshot);
+    admini_put_u64(call, "epoch", call->cluster.epoch);
+    put_messaging_versions(call);
+    put_schema_versions(call);
     admini_put_u64(call, "live", live);
     admini_put_u64(call, "joining", joining);
     admini_put_u64(call, "leaving", leaving);
-    admini_put_u64(call, "unreachable", snapshot.member_count - live);
-    put_datacenters(call, &snapshot);
+    admini_put_u64(call, "unreachable", call->cluster.member_count - live);
+    put_datacenters(call);
     admini_put_str(call, "release_version", PACKAGE_VERSION);
     put_keyspaces(call);
-    base_json_close_object(&call->json);
-    admini_snapshot_close(&snapshot);
     return BASE_OK;
 }
 
@@ -639,15 +590,11 @@ int admini_describecluster(struct admini_call *call)
 
 int admini_gossipinfo(struct admini_call *call)
 {
-    struct admini_snapshot snapshot;
     char text[37];
-    BASE_TRY(admini_snapshot_open(call->node, &snapshot, call->err));
+    BASE_TRY(admini_read_cluster(call));
     base_json_open_array(&call->json, NULL);
-    for (size_t i = 0; i < snapshot.member_count; i++) {
-        const struct admini_member *m = &snapshot.members[i];
-        uint64_t down_ns = m->info.down_since_ns && snapshot.now_ns > m->info.down_since_ns
-                               ? snapshot.now_ns - m->info.down_since_ns
-                               : 0;
+    for (size_t i = 0; i < call->cluster.member_count; i++) {
+        const struct admini_member *m = &call->cluster.members[i];
         base_json_open_object(&call->json, NULL);
         admini_put_slice(call, "address", m->address);
         admini_put_u64(call, "generation", m->info.generation);
@@ -655,15 +602,14 @@ int admini_gossipinfo(struct admini_call *call)
         admini_put_str(call, "status", m->joining ? "JOINING" : m->leaving ? "LEAVING" : "NORMAL");
         admini_put_bool(call, "alive", m->info.alive);
         admini_put_double(call, "phi", m->info.phi);
-        admini_put_u64(call, "down_seconds", down_ns / 1000000000u);
+        admini_put_u64(call, "down_seconds", m->down_ns / 1000000000);
         admini_put_u64(call, "load_bytes", m->info.load_bytes);
         admini_put_u64(call, "epoch", m->info.epoch);
-        format_schema_version(call, &snapshot, m->info.epoch, text);
+        format_schema_version(call, m->info.epoch, text);
         admini_put_str(call, "schema", text);
         admini_put_slice(call, "datacenter", m->dc);
         admini_put_slice(call, "rack", m->rack);
-        base_uuid_print(m->host_id, text);
-        admini_put_str(call, "host_id", text);
+        admini_put_uuid(call, "host_id", m->host_id);
         admini_put_u64(call, "tokens", m->token_count);
         admini_put_double(call, "latency_ms", m->info.latency_ms);
         admini_put_u64(call, "messages_version", m->version);
@@ -673,7 +619,6 @@ int admini_gossipinfo(struct admini_call *call)
         base_json_close_object(&call->json);
     }
     base_json_close_array(&call->json);
-    admini_snapshot_close(&snapshot);
     return BASE_OK;
 }
 
@@ -708,23 +653,17 @@ static int serialize_key(struct admini_call *call, const struct model_table *tab
                          const char *const *parts, struct base_buf *pk)
 {
     struct base_slice values[KEY_PARTS_MAX];
-    size_t ends[KEY_PARTS_MAX], count = table->partition_key_count;
-    struct base_buf bytes;
-    int rc = BASE_OK;
-    base_buf_init(&bytes, 1 << 20);
-    for (size_t i = 0; rc == BASE_OK && i < count; i++) {
+    for (size_t i = 0; i < table->partition_key_count; i++) {
         struct model_sql_value value = {.kind = MODEL_SQL_TEXT, .bytes = base_slice_str(parts[i])};
-        rc = model_value_from_sql(table->columns[i].type, &value, &bytes, call->err);
+        struct base_buf bytes;
+        base_buf_init_in_arena(&bytes, &call->arena, 1 << 20);
+        int rc = model_value_from_sql(table->columns[i].type, &value, &bytes, call->err);
         if (rc != BASE_OK)
-            base_err_wrap(call->err, rc, "column %.*s", BASE_SLICE_ARG(table->columns[i].name));
-        ends[i] = bytes.len;
+            return base_err_wrap(call->err, rc, "column %.*s",
+                                 BASE_SLICE_ARG(table->columns[i].name));
+        values[i] = bytes.len ? base_buf_view(&bytes) : BASE_SLICE_LIT("");
     }
-    for (size_t i = 0, at = 0; rc == BASE_OK && i < count; at = ends[i++])
-        values[i] = base_slice(bytes.data + at, ends[i] - at);
-    if (rc == BASE_OK)
-        rc = model_pk_compose(values, count, pk, call->err);
-    base_buf_fini(&bytes);
-    return rc;
+    return model_pk_compose(values, table->partition_key_count, pk, call->err);
 }
 
 /* Computes the token of the partition key that follows the KEYSPACE and TABLE arguments. */
@@ -733,33 +672,27 @@ static int compute_token_of_args(struct admini_call *call, const struct model_ta
 {
     const char *parts[KEY_PARTS_MAX];
     size_t count = call->arg_count - 2;
-    char *text = NULL;
     struct base_buf pk;
-    base_buf_init(&pk, 1 << 20);
-    int rc = BASE_OK;
+    base_buf_init_in_arena(&pk, &call->arena, 1 << 20);
     if (table->partition_key_count > KEY_PARTS_MAX || count > KEY_PARTS_MAX)
         return base_err_set(call->err, BASE_E_LIMIT, "partition key has more than %d columns",
                             KEY_PARTS_MAX);
     memcpy(parts, call->args + 2, count * sizeof parts[0]);
     if (count == 1 && table->partition_key_count > 1) {
-        text = strdup(parts[0]);
+        char *text = base_arena_strdup(&call->arena, base_slice_str(parts[0]));
         if (!text)
             return base_err_no_memory(call->err, NULL);
         count = split_key(text, parts);
     }
     if (count != table->partition_key_count)
-        rc = base_err_set(
+        return base_err_set(
             call->err, BASE_E_INVALID,
             "the partition key of %.*s.%.*s has %zu column%s, not %zu (a:b, or one argument each)",
             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name),
             table->partition_key_count, table->partition_key_count == 1 ? "" : "s", count);
-    if (rc == BASE_OK)
-        rc = serialize_key(call, table, parts, &pk);
-    if (rc == BASE_OK)
-        *token = model_token(base_buf_view(&pk));
-    base_buf_fini(&pk);
-    free(text);
-    return rc;
+    BASE_TRY(serialize_key(call, table, parts, &pk));
+    *token = model_token(base_buf_view(&pk));
+    return BASE_OK;
 }
 
 /* Writes the addresses of the token's replicas in ring order, starting with the nearest. */
@@ -792,22 +725,16 @@ int admini_getendpoints(struct admini_call *call)
     const struct model_keyspace *keyspace = admini_find_keyspace(call, names[0]);
     const struct model_table *table =
         keyspace ? model_schema_table(call->schema, names[0], names[1]) : NULL;
-    struct admini_snapshot snapshot;
     int64_t token = 0;
     if (!table)
         return keyspace ? base_err_set(call->err, BASE_E_NOTFOUND, "table %s.%s does not exist",
                                        call->args[0], call->args[1])
                         : BASE_E_NOTFOUND;
     BASE_TRY(compute_token_of_args(call, table, &token));
-    BASE_TRY(admini_snapshot_open(call->node, &snapshot, call->err));
-    base_json_open_object(&call->json, NULL);
+    BASE_TRY(admini_read_cluster(call));
     base_json_i64(&call->json, "token", token);
     base_json_key(&call->json, "endpoints");
-    int rc = put_endpoints(&snapshot, keyspace, token, &call->json, call->err);
-    if (rc == BASE_OK)
-        base_json_close_object(&call->json);
-    admini_snapshot_close(&snapshot);
-    return rc;
+    return put_endpoints(&call->cluster, keyspace, token, &call->json, call->err);
 }
 
 int admin_endpoints(struct node *node, const struct model_schema *schema,
@@ -824,9 +751,10 @@ int admin_endpoints(struct node *node, const struct model_schema *schema,
         return base_err_set(
             err, BASE_E_INVALID,
             "%s: cannot list replicas over this connection; use the cluster's nodetool", node->dir);
-    BASE_TRY(admini_snapshot_open(node, &snapshot, err));
     base_json_writer_init(&writer, json);
-    int rc = put_endpoints(&snapshot, keyspace, token, &writer, err);
+    int rc = admini_snapshot_open(node, &snapshot, err);
+    if (rc == BASE_OK)
+        rc = put_endpoints(&snapshot, keyspace, token, &writer, err);
     if (rc == BASE_OK)
         rc = base_json_finish(&writer);
     admini_snapshot_close(&snapshot);

@@ -21,6 +21,7 @@
  * and has `CHANGES_STATE`. Its read-only forms (above) are for anyone. */
 #define FOR_ANYONE 256u
 #define FOR_SUPERUSER 512u
+#define WRITES_ROOT 1024u /* opens and closes the outermost JSON array or object itself */
 
 struct admini_command {
     struct node_command_help about; /* texts for `ringlet help` and the man page */

@@ -141,9 +141,7 @@ void admini_show_info(struct admini_renderer *l, struct base_slice json)
 static int invalidate_cache(struct admini_call *call, enum lsm_cache which)
 {
     lsm_cache_invalidate(call->node->store, which);
-    base_json_open_object(&call->json, NULL);
     put_cache(call, which);
-    base_json_close_object(&call->json);
     return BASE_OK;
 }
 
@@ -175,12 +173,10 @@ int admini_setcachecapacity(struct admini_call *call)
                                 "invalid capacity \"%s\": expected a number of MiB from 0 to %d",
                                 text, CACHE_MIB_MAX);
     }
-    base_json_open_object(&call->json, NULL);
     for (enum lsm_cache which = 0; which < LSM_CACHE_COUNT; which++) {
         lsm_cache_set_capacity(call->node->store, which, (uint64_t)mib[which] << 20);
         put_cache(call, which);
     }
-    base_json_close_object(&call->json);
     return BASE_OK;
 }
 
@@ -217,11 +213,8 @@ int admini_info(struct admini_call *call)
 {
     struct node *node = call->node;
     struct lsm_stats s;
-    char id[37];
     lsm_get_stats(node->store, &s);
-    base_uuid_print(node->identity.host_id, id);
-    base_json_open_object(&call->json, NULL);
-    admini_put_str(call, "id", id);
+    admini_put_uuid(call, "id", node->identity.host_id);
     admini_put_str(call, "cluster_name", node->identity.cluster_name);
     admini_put_str(call, "release_version", PACKAGE_VERSION);
     admini_put_str(call, "data_directory", node->dir);
@@ -249,7 +242,6 @@ int admini_info(struct admini_call *call)
     base_json_open_object(&call->json, "options");
     int rc = nodei_settings_each(&node->settings, put_option, call);
     base_json_close_object(&call->json);
-    base_json_close_object(&call->json);
     return rc;
 }
 
@@ -257,11 +249,9 @@ int admini_info(struct admini_call *call)
  * that this node supports. */
 int admini_version(struct admini_call *call)
 {
-    base_json_open_object(&call->json, NULL);
     admini_put_str(call, "release_version", PACKAGE_VERSION);
     admini_put_u64(call, "format_version", call->node->identity.format_version);
     admini_put_u64(call, "messages_least", nodei_versions().least);
     admini_put_u64(call, "messages_greatest", nodei_versions().greatest);
-    base_json_close_object(&call->json);
     return BASE_OK;
 }

@@ -19,12 +19,10 @@ static void sleep_poll_interval(void)
     nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
 }
 
-/* Takes a snapshot of the cluster, and fails on a standalone node. The caller closes the snapshot
- * in either case. */
-static int open_snapshot(struct admini_call *call, struct admini_snapshot *snapshot)
+int admini_read_ring(struct admini_call *call)
 {
-    BASE_TRY(admini_snapshot_open(call->node, snapshot, call->err));
-    if (!snapshot->clustered || !snapshot->ring)
+    BASE_TRY(admini_read_cluster(call));
+    if (!call->cluster.ring)
         return base_err_set(call->err, BASE_E_INVALID,
                             "this node is standalone and does not belong to a cluster");
     return BASE_OK;
@@ -59,8 +57,7 @@ static bool is_loss_tolerated(const struct model_keyspace *keyspace)
 /* Returns BASE_E_INVALID if removing `leaving` would leave a keyspace with fewer members than its
  * replication factor. A keyspace whose replication follows the size of the cluster (`grows`) needs
  * only one. */
-static int check_enough_replicas(struct admini_call *call, const struct admini_snapshot *snapshot,
-                                 const struct ring_member *leaving)
+static int check_enough_replicas(struct admini_call *call, const struct ring_member *leaving)
 {
     for (size_t k = 0; k < call->schema->keyspace_count; k++) {
         const struct model_keyspace *keyspace = &call->schema->keyspaces[k];
@@ -68,9 +65,9 @@ static int check_enough_replicas(struct admini_call *call, const struct admini_s
             continue;
         bool simple = base_slice_equal(model_options_get(&keyspace->replication, "class"),
                                        BASE_SLICE_LIT("SimpleStrategy"));
-        unsigned remaining = 0, rf = get_replication_factor(snapshot, keyspace, leaving->dc);
-        for (size_t i = 0; i < snapshot->ring->member_count; i++) {
-            const struct ring_member *m = &snapshot->ring->members[i];
+        unsigned remaining = 0, rf = get_replication_factor(&call->cluster, keyspace, leaving->dc);
+        for (size_t i = 0; i < call->cluster.ring->member_count; i++) {
+            const struct ring_member *m = &call->cluster.ring->members[i];
             remaining +=
                 m != leaving && m->token_count && (simple || base_slice_equal(m->dc, leaving->dc));
         }
@@ -91,25 +88,20 @@ static int propose_topology_change(struct admini_call *call, enum ring_change_ki
 {
     const struct ring_change what = {.kind = kind, .host_id = host_id};
     struct base_buf bytes;
-    base_buf_init(&bytes, 4096);
-    int rc = ring_change_encode(&what, &bytes);
-    if (rc != BASE_OK)
+    base_buf_init_in_arena(&bytes, &call->arena, 4096);
+    if (ring_change_encode(&what, &bytes) != BASE_OK)
         return base_err_no_memory(call->err, "membership change");
     for (int tries = 0; tries < TRIES_MAX; tries++) {
-        struct admini_snapshot snapshot;
-        rc = open_snapshot(call, &snapshot);
+        BASE_TRY(admini_read_ring(call));
         struct model_change change = {.kind = MODEL_CHANGE_TOPOLOGY,
-                                      .expected_epoch = snapshot.epoch,
+                                      .expected_epoch = call->cluster.epoch,
                                       .topology = base_buf_view(&bytes)};
-        admini_snapshot_close(&snapshot);
-        if (rc == BASE_OK)
-            rc = call->node->backend->change(call->node, &change, call->err);
+        int rc = call->node->backend->change(call->node, &change, call->err);
         if (rc != BASE_E_STALE)
-            break;
+            return rc;
         sleep_poll_interval();
     }
-    base_buf_fini(&bytes);
-    return rc;
+    return BASE_E_STALE;
 }
 
 /* Blocks until the member has left the ring, which happens once its data has reached the new
@@ -118,16 +110,13 @@ static int propose_topology_change(struct admini_call *call, enum ring_change_ki
 static int wait_until_removed(struct admini_call *call, struct base_uuid host_id)
 {
     for (;;) {
-        struct admini_snapshot snapshot;
-        int rc = open_snapshot(call, &snapshot);
-        bool gone = rc == BASE_OK && ring_member_find(snapshot.ring, host_id) < 0;
-        if (rc == BASE_OK && !gone && snapshot.stage == REPL_DRAINED)
-            rc = base_err_set(call->err, BASE_E_CLOSED,
-                              "this node was drained or stopped before it had left the cluster; "
-                              "it continues to leave when it is started again");
-        admini_snapshot_close(&snapshot);
-        if (rc != BASE_OK || gone)
-            return rc;
+        BASE_TRY(admini_read_ring(call));
+        if (ring_member_find(call->cluster.ring, host_id) < 0)
+            return BASE_OK;
+        if (call->cluster.stage == REPL_DRAINED)
+            return base_err_set(call->err, BASE_E_CLOSED,
+                                "this node was drained or stopped before it had left the cluster; "
+                                "it continues to leave when it is started again");
         sleep_poll_interval();
     }
 }
@@ -158,46 +147,31 @@ static int parse_arguments(struct admini_call *call, const char **name, bool *fo
                : BASE_OK;
 }
 
-/* Writes `what` as the command's result if `rc` is BASE_OK. Returns `rc`. */
-static int put_result(struct admini_call *call, const char *what, int rc)
-{
-    if (rc != BASE_OK)
-        return rc;
-    base_json_open_object(&call->json, NULL);
-    admini_put_str(call, "result", what);
-    base_json_close_object(&call->json);
-    return BASE_OK;
-}
-
 int admini_decommission(struct admini_call *call)
 {
-    struct admini_snapshot snapshot;
     struct base_uuid self = call->node->identity.host_id;
     bool force;
     BASE_TRY(parse_arguments(call, NULL, &force));
-    int rc = open_snapshot(call, &snapshot);
-    int member = rc == BASE_OK ? ring_member_find(snapshot.ring, self) : 0;
-    if (rc == BASE_OK && member < 0)
-        rc = base_err_set(call->err, BASE_E_INVALID, "this node is not a member of the cluster");
-    bool is_leaving = rc == BASE_OK && snapshot.ring->members[member].state == RING_MEMBER_LEAVING;
-    if (rc == BASE_OK && !is_leaving && !force)
-        rc = check_enough_replicas(call, &snapshot, &snapshot.ring->members[member]);
-    admini_snapshot_close(&snapshot);
-    if (rc == BASE_OK && !is_leaving)
-        rc = propose_topology_change(call, RING_CHANGE_LEAVE, self);
-    if (rc == BASE_OK)
-        rc = wait_until_removed(call, self);
-    return put_result(call, "this node has left the cluster and is shutting down", rc);
+    BASE_TRY(admini_read_ring(call));
+    int member = ring_member_find(call->cluster.ring, self);
+    if (member < 0)
+        return base_err_set(call->err, BASE_E_INVALID, "this node is not a member of the cluster");
+    if (call->cluster.ring->members[member].state != RING_MEMBER_LEAVING) {
+        if (!force)
+            BASE_TRY(check_enough_replicas(call, &call->cluster.ring->members[member]));
+        BASE_TRY(propose_topology_change(call, RING_CHANGE_LEAVE, self));
+    }
+    admini_put_str(call, "result", "this node has left the cluster and is shutting down");
+    return wait_until_removed(call, self);
 }
 
 /* Returns BASE_E_INVALID if the member is the only replica of some rows, so that the operator has
  * to accept their loss explicitly. */
-static int check_no_data_loss(struct admini_call *call, const struct admini_snapshot *snapshot,
-                              struct base_uuid host_id, const char *name)
+static int check_no_data_loss(struct admini_call *call, struct base_uuid host_id, const char *name)
 {
     for (size_t k = 0; k < call->schema->keyspace_count; k++) {
         const struct model_keyspace *keyspace = &call->schema->keyspaces[k];
-        double share = admini_estimate_loss(snapshot->ring, keyspace, &host_id, 1).share;
+        double share = admini_estimate_loss(call->cluster.ring, keyspace, &host_id, 1).share;
         if (share > 0 && !is_loss_tolerated(keyspace))
             return base_err_set(call->err, BASE_E_INVALID,
                                 "%.1f%% of the rows of keyspace %.*s have no replica other than %s "
@@ -207,96 +181,73 @@ static int check_no_data_loss(struct admini_call *call, const struct admini_snap
     return BASE_OK;
 }
 
-/* Builds the success message of a removal, which lists the keyspaces that may have lost data. */
-static void format_removal_message(const struct admini_call *call,
-                                   const struct admini_snapshot *snapshot, struct base_uuid host_id,
-                                   struct base_buf *text)
+/* Writes the success message of a removal, which lists the keyspaces that may have lost data. */
+static void put_removal_message(struct admini_call *call, struct base_uuid host_id)
 {
-    int rc = base_buf_printf(text, "the node has been removed from the cluster; other members take "
-                                   "over its ranges (see netstats)");
+    struct base_buf text;
+    base_buf_init_in_arena(&text, &call->arena, 1 << 20);
+    base_buf_addf(&text, "the node has been removed from the cluster; other members take "
+                         "over its ranges (see netstats)");
     bool any = false;
-    for (size_t k = 0; rc == BASE_OK && k < call->schema->keyspace_count; k++) {
+    for (size_t k = 0; k < call->schema->keyspace_count; k++) {
         const struct model_keyspace *keyspace = &call->schema->keyspaces[k];
-        struct admini_loss loss = admini_estimate_loss(snapshot->ring, keyspace, &host_id, 1);
+        struct admini_loss loss = admini_estimate_loss(call->cluster.ring, keyspace, &host_id, 1);
         if ((!loss.one && loss.share <= 0) || is_loss_tolerated(keyspace))
             continue;
-        rc = base_buf_printf(text, "%s%.*s%s",
-                             any ? ", "
-                                 : ". Writes that only the removed node had acknowledged (at ONE) "
-                                   "are lost in these keyspaces: ",
-                             BASE_SLICE_ARG(keyspace->name),
-                             loss.share > 0 ? " (where rows without another replica are lost too)"
-                                            : "");
+        base_buf_addf(&text, "%s%.*s%s",
+                      any ? ", "
+                          : ". Writes that only the removed node had acknowledged (at ONE) "
+                            "are lost in these keyspaces: ",
+                      BASE_SLICE_ARG(keyspace->name),
+                      loss.share > 0 ? " (where rows without another replica are lost too)" : "");
         any = true;
     }
-    if (rc != BASE_OK || base_buf_put_u8(text, 0) != BASE_OK)
-        base_buf_reset(text); /* out of memory; the removal proceeds anyway */
+    if (base_buf_end(&text) == BASE_OK)
+        admini_put_slice(call, "result", base_buf_view(&text));
+    else /* out of memory; the removal proceeds anyway */
+        admini_put_str(call, "result", "the node has been removed from the cluster");
 }
 
 int admini_exclude_from_repair(struct admini_call *call, const char *name)
 {
-    struct admini_snapshot snapshot;
-    int rc = open_snapshot(call, &snapshot),
-        member = rc == BASE_OK ? ring_member_find_by_name(snapshot.ring, name) : -1;
-    if (rc == BASE_OK && member < 0)
-        rc = base_err_set(call->err, BASE_E_NOTFOUND,
-                          "--without: %s is not a member of the cluster", name);
-    if (rc != BASE_OK) {
-        admini_snapshot_close(&snapshot);
-        return rc;
-    }
-    const struct admini_member *m = &snapshot.members[snapshot.ring_to_sorted[member]];
-    struct base_uuid host_id = m->host_id;
-    bool is_excluded = m->excluded;
+    BASE_TRY(admini_read_ring(call));
+    int member = ring_member_find_by_name(call->cluster.ring, name);
+    if (member < 0)
+        return base_err_set(call->err, BASE_E_NOTFOUND,
+                            "--without: %s is not a member of the cluster", name);
+    const struct admini_member *m = &call->cluster.members[call->cluster.ring_to_sorted[member]];
     if (m->info.alive)
-        rc = base_err_set(call->err, BASE_E_INVALID,
-                          "--without: %s is up and cannot be excluded from repair", name);
-    admini_snapshot_close(&snapshot);
-    return rc == BASE_OK && !is_excluded
-               ? propose_topology_change(call, RING_CHANGE_EXCLUDE, host_id)
-               : rc;
+        return base_err_set(call->err, BASE_E_INVALID,
+                            "--without: %s is up and cannot be excluded from repair", name);
+    return m->excluded ? BASE_OK : propose_topology_change(call, RING_CHANGE_EXCLUDE, m->host_id);
 }
 
 /* Removes the member that the arguments name. `is_assassinate` selects assassinate, which skips the
  * checks for liveness, remaining replicas and data loss. */
 static int remove_member(struct admini_call *call, bool is_assassinate)
 {
-    struct base_buf text;
     const char *name = NULL;
     bool force;
-    struct admini_snapshot snapshot;
-    struct base_uuid host_id = {{0}};
     BASE_TRY(parse_arguments(call, &name, &force));
     if (!is_assassinate && strcmp(name, "status") == 0)
         return base_err_set(call->err, BASE_E_SYNTAX, "status does not accept --force");
-    int rc = open_snapshot(call, &snapshot);
-    int member = rc == BASE_OK ? ring_member_find_by_name(snapshot.ring, name) : 0;
-    if (rc == BASE_OK && member < 0)
-        rc = base_err_set(call->err, BASE_E_NOTFOUND,
-                          "%s is not a member of the cluster; see `ringlet status`", name);
-    if (rc == BASE_OK)
-        host_id = snapshot.ring->members[member].host_id;
-    for (size_t i = 0; rc == BASE_OK && !is_assassinate && i < snapshot.member_count; i++)
-        if (snapshot.members[i].ring_index == (size_t)member && snapshot.members[i].info.alive)
-            rc = base_err_set(call->err, BASE_E_INVALID,
-                              "cannot remove %s: it is up; run `ringlet decommission` on it to "
-                              "stream its rows to other members",
-                              name);
-    if (rc == BASE_OK && !is_assassinate && !force)
-        rc = check_enough_replicas(call, &snapshot, &snapshot.ring->members[member]);
-    if (rc == BASE_OK && !is_assassinate && !force)
-        rc = check_no_data_loss(call, &snapshot, host_id, name);
-    base_buf_init(&text, 1 << 20);
-    if (rc == BASE_OK)
-        format_removal_message(call, &snapshot, host_id, &text);
-    admini_snapshot_close(&snapshot);
-    if (rc == BASE_OK)
-        rc = propose_topology_change(call, RING_CHANGE_REMOVE, host_id);
-    rc = put_result(
-        call, text.len ? (const char *)text.data : "the node has been removed from the cluster",
-        rc);
-    base_buf_fini(&text);
-    return rc;
+    BASE_TRY(admini_read_ring(call));
+    int member = ring_member_find_by_name(call->cluster.ring, name);
+    if (member < 0)
+        return base_err_set(call->err, BASE_E_NOTFOUND,
+                            "%s is not a member of the cluster; see `ringlet status`", name);
+    const struct admini_member *m = &call->cluster.members[call->cluster.ring_to_sorted[member]];
+    if (!is_assassinate && m->info.alive)
+        return base_err_set(call->err, BASE_E_INVALID,
+                            "cannot remove %s: it is up; run `ringlet decommission` on it to "
+                            "stream its rows to other members",
+                            name);
+    if (!is_assassinate && !force) {
+        BASE_TRY(check_enough_replicas(call, &call->cluster.ring->members[member]));
+        BASE_TRY(check_no_data_loss(call, m->host_id, name));
+    }
+    put_removal_message(call, m->host_id);
+    return propose_topology_change(call, RING_CHANGE_REMOVE, m->host_id);
 }
 
 /* Returns true if the member with this ring index has yet to stream a range that is short of
@@ -316,17 +267,13 @@ static bool is_restoring_replicas(const struct ring_state *ring, size_t member)
  * the missing replicas are the only trace of a removal. */
 static int put_removal_status(struct admini_call *call)
 {
-    struct admini_snapshot snapshot;
-    int rc = open_snapshot(call, &snapshot);
-    base_json_open_object(&call->json, NULL);
+    BASE_TRY(admini_read_ring(call));
     base_json_open_array(&call->json, "waiting_for");
-    for (size_t i = 0; rc == BASE_OK && i < snapshot.ring->member_count; i++)
-        if (is_restoring_replicas(snapshot.ring, i))
-            base_json_string(&call->json, NULL, snapshot.ring->members[i].address);
+    for (size_t i = 0; i < call->cluster.ring->member_count; i++)
+        if (is_restoring_replicas(call->cluster.ring, i))
+            base_json_string(&call->json, NULL, call->cluster.ring->members[i].address);
     base_json_close_array(&call->json);
-    base_json_close_object(&call->json);
-    admini_snapshot_close(&snapshot);
-    return rc;
+    return BASE_OK;
 }
 
 int admini_removenode(struct admini_call *call)

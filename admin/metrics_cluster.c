@@ -20,28 +20,25 @@
  * 15 seconds. */
 enum { BUCKET_STEP = 3, EXPORTED_BUCKETS = 87, LABEL_LEN_MAX = 256 };
 
-struct request_kind {
-    const char *name;
-    size_t latency; /* offset of the latency histogram in struct repl_stats */
-};
-static const struct request_kind kinds[] = {
-    {"read", offsetof(struct repl_stats, read_latency)},
-    {"range", offsetof(struct repl_stats, range_latency)},
-    {"write", offsetof(struct repl_stats, write_latency)},
-    {"conditional", offsetof(struct repl_stats, conditional_latency)},
-};
-
-static const struct base_histogram *get_latency_histogram(const struct repl_stats *stats,
-                                                          const struct request_kind *kind)
+static void put_count(struct admini_metrics *m, const char *name, uint64_t value)
 {
-    return (const struct base_histogram *)(const void *)((const char *)stats + kind->latency);
+    admini_metric_emit(m, name, "", (double)value);
 }
 
 static void put_latencies(struct admini_metrics *m, const struct repl_stats *stats)
 {
+    const struct {
+        const char *name;
+        const struct base_histogram *latency;
+    } kinds[] = {
+        {"read", &stats->read_latency},
+        {"range", &stats->range_latency},
+        {"write", &stats->write_latency},
+        {"conditional", &stats->conditional_latency},
+    };
     char labels[LABEL_LEN_MAX];
     for (size_t k = 0; k < BASE_COUNT(kinds); k++) {
-        const struct base_histogram *h = get_latency_histogram(stats, &kinds[k]);
+        const struct base_histogram *h = kinds[k].latency;
         uint64_t sum = 0;
         for (size_t i = 0; i < EXPORTED_BUCKETS; i++) {
             sum += h->counts[i];
@@ -57,12 +54,12 @@ static void put_latencies(struct admini_metrics *m, const struct repl_stats *sta
     for (size_t k = 0; k < BASE_COUNT(kinds); k++) {
         snprintf(labels, sizeof labels, "type=\"%s\"", kinds[k].name);
         admini_metric_emit(m, "ringlet_request_latency_seconds_sum", labels,
-                           (double)get_latency_histogram(stats, &kinds[k])->sum / 1e6);
+                           (double)kinds[k].latency->sum / 1e6);
     }
     for (size_t k = 0; k < BASE_COUNT(kinds); k++) {
         snprintf(labels, sizeof labels, "type=\"%s\"", kinds[k].name);
         admini_metric_emit(m, "ringlet_request_latency_seconds_count", labels,
-                           (double)get_latency_histogram(stats, &kinds[k])->count);
+                           (double)kinds[k].latency->count);
     }
 }
 
@@ -88,93 +85,72 @@ static void put_counters(struct admini_metrics *m, const struct repl_stats *s)
         admini_metric_emit(m, errors[i].name, "type=\"read\"", (double)errors[i].read);
         admini_metric_emit(m, errors[i].name, "type=\"write\"", (double)errors[i].write);
     }
-    const struct {
-        const char *name;
-        uint64_t value;
-    } others[] = {
-        {"ringlet_requests_overloaded_total", s->overloaded},
-        {"ringlet_requests_in_flight", s->requests_in_flight},
-        {"ringlet_requests_in_flight_bytes", s->requests_in_flight_bytes},
-        {"ringlet_digest_mismatches_total", s->digest_mismatches},
-        {"ringlet_read_repairs_total", s->read_repairs},
-        {"ringlet_repaired_ranges_total", s->repaired_ranges},
-        {"ringlet_fences_healed_total", s->fences_healed},
-        {"ringlet_refetch_bytes_total", s->refetch_bytes},
-        {"ringlet_refetch_failures_total", s->refetch_failures},
-        {"ringlet_repair_failures_total", s->repair_failures},
-        {"ringlet_repair_compared_bytes_total", s->repair_bytes},
-        {"ringlet_speculative_retries_total", s->speculative_retries},
-        {"ringlet_short_reads_total", s->short_reads},
-        {"ringlet_hints_bytes", s->hints_bytes},
-        {"ringlet_hints_created_total", s->hints_created},
-        {"ringlet_hints_dispatched_total", s->hints_dispatched},
-        {"ringlet_hints_failed_total", s->hints_failed},
-        {"ringlet_hints_expired_total", s->hints_expired},
-        {"ringlet_hints_refused_total", s->hints_refused},
-        {"ringlet_batches_kept", s->batches_kept},
-        {"ringlet_batches_replayed_total", s->batches_replayed},
-        {"ringlet_gossip_rounds_total", s->gossip_rounds},
-        {"ringlet_gossip_bytes_total", s->gossip_bytes},
-        {"ringlet_messages_sent_total", s->messages_sent},
-        {"ringlet_messages_received_total", s->messages_received},
-        {"ringlet_messages_expired_total", s->messages_expired},
-        {"ringlet_messages_stale_total", s->stale_epochs},
-        {"ringlet_metadata_proposals_total", s->metadata_proposals},
-        {"ringlet_metadata_conflicts_total", s->metadata_conflicts},
-        {"ringlet_metadata_fetches_total", s->metadata_fetches},
-        {"ringlet_metadata_checkpoints_total", s->metadata_checkpoints},
-    };
-    for (size_t i = 0; i < BASE_COUNT(others); i++)
-        admini_metric_emit(m, others[i].name, "", (double)others[i].value);
+    put_count(m, "ringlet_requests_overloaded_total", s->overloaded);
+    put_count(m, "ringlet_requests_in_flight", s->requests_in_flight);
+    put_count(m, "ringlet_requests_in_flight_bytes", s->requests_in_flight_bytes);
+    put_count(m, "ringlet_digest_mismatches_total", s->digest_mismatches);
+    put_count(m, "ringlet_read_repairs_total", s->read_repairs);
+    put_count(m, "ringlet_repaired_ranges_total", s->repaired_ranges);
+    put_count(m, "ringlet_fences_healed_total", s->fences_healed);
+    put_count(m, "ringlet_refetch_bytes_total", s->refetch_bytes);
+    put_count(m, "ringlet_refetch_failures_total", s->refetch_failures);
+    put_count(m, "ringlet_repair_failures_total", s->repair_failures);
+    put_count(m, "ringlet_repair_compared_bytes_total", s->repair_bytes);
+    put_count(m, "ringlet_speculative_retries_total", s->speculative_retries);
+    put_count(m, "ringlet_short_reads_total", s->short_reads);
+    put_count(m, "ringlet_hints_bytes", s->hints_bytes);
+    put_count(m, "ringlet_hints_created_total", s->hints_created);
+    put_count(m, "ringlet_hints_dispatched_total", s->hints_dispatched);
+    put_count(m, "ringlet_hints_failed_total", s->hints_failed);
+    put_count(m, "ringlet_hints_expired_total", s->hints_expired);
+    put_count(m, "ringlet_hints_refused_total", s->hints_refused);
+    put_count(m, "ringlet_batches_kept", s->batches_kept);
+    put_count(m, "ringlet_batches_replayed_total", s->batches_replayed);
+    put_count(m, "ringlet_gossip_rounds_total", s->gossip_rounds);
+    put_count(m, "ringlet_gossip_bytes_total", s->gossip_bytes);
+    put_count(m, "ringlet_messages_sent_total", s->messages_sent);
+    put_count(m, "ringlet_messages_received_total", s->messages_received);
+    put_count(m, "ringlet_messages_expired_total", s->messages_expired);
+    put_count(m, "ringlet_messages_stale_total", s->stale_epochs);
+    put_count(m, "ringlet_metadata_proposals_total", s->metadata_proposals);
+    put_count(m, "ringlet_metadata_conflicts_total", s->metadata_conflicts);
+    put_count(m, "ringlet_metadata_fetches_total", s->metadata_fetches);
+    put_count(m, "ringlet_metadata_checkpoints_total", s->metadata_checkpoints);
 }
 
 static void put_internode(struct admini_metrics *m, const struct net_internode_stats *s)
 {
-    const struct {
-        const char *name;
-        uint64_t value;
-    } values[] = {
-        {"ringlet_internode_posts_sent_total", s->posts_sent},
-        {"ringlet_internode_frames_sent_total", s->frames_sent},
-        {"ringlet_internode_frames_received_total", s->frames_received},
-        {"ringlet_internode_bytes_sent_total", s->bytes_sent},
-        {"ringlet_internode_bytes_received_total", s->bytes_received},
-        {"ringlet_internode_hellos_total", s->hellos},
-        {"ringlet_internode_refused_total", s->refused},
-        {"ringlet_internode_undelivered_total", s->undelivered},
-        {"ringlet_internode_overloaded_total", s->overloaded},
-        {"ringlet_internode_expired_total", s->expired},
-        {"ringlet_internode_queued_bytes", s->queued_bytes},
-        {"ringlet_internode_inbound_bytes", s->inbound_bytes},
-    };
-    for (size_t i = 0; i < BASE_COUNT(values); i++)
-        admini_metric_emit(m, values[i].name, "", (double)values[i].value);
+    put_count(m, "ringlet_internode_posts_sent_total", s->posts_sent);
+    put_count(m, "ringlet_internode_frames_sent_total", s->frames_sent);
+    put_count(m, "ringlet_internode_frames_received_total", s->frames_received);
+    put_count(m, "ringlet_internode_bytes_sent_total", s->bytes_sent);
+    put_count(m, "ringlet_internode_bytes_received_total", s->bytes_received);
+    put_count(m, "ringlet_internode_hellos_total", s->hellos);
+    put_count(m, "ringlet_internode_refused_total", s->refused);
+    put_count(m, "ringlet_internode_undelivered_total", s->undelivered);
+    put_count(m, "ringlet_internode_overloaded_total", s->overloaded);
+    put_count(m, "ringlet_internode_expired_total", s->expired);
+    put_count(m, "ringlet_internode_queued_bytes", s->queued_bytes);
+    put_count(m, "ringlet_internode_inbound_bytes", s->inbound_bytes);
 }
 
 static void put_native(struct admini_metrics *m, const struct nodei_native_stats *s)
 {
-    const struct {
-        const char *name;
-        uint64_t value;
-    } values[] = {
-        {"ringlet_native_connections", s->connections},
-        {"ringlet_native_connections_total", s->connections_total},
-        {"ringlet_native_connections_refused_total", s->connections_refused},
-        {"ringlet_native_connections_timed_out_total", s->connections_timed_out},
-        {"ringlet_native_requests_total", s->requests},
-        {"ringlet_native_errors_total", s->errors},
-        {"ringlet_native_overloaded_total", s->overloaded},
-        {"ringlet_native_paused_total", s->paused},
-        {"ringlet_native_in_flight_bytes", s->in_flight_bytes},
-        {"ringlet_native_response_bytes", s->response_bytes},
-        {"ringlet_native_read_bytes", s->read_bytes},
-        {"ringlet_native_reads_waiting", s->reads_waiting},
-        {"ringlet_prepared_statements", s->prepared},
-        {"ringlet_prepared_statements_bytes", s->prepared_bytes},
-        {"ringlet_prepared_statements_evicted_total", s->prepared_evicted},
-    };
-    for (size_t i = 0; i < BASE_COUNT(values); i++)
-        admini_metric_emit(m, values[i].name, "", (double)values[i].value);
+    put_count(m, "ringlet_native_connections", s->connections);
+    put_count(m, "ringlet_native_connections_total", s->connections_total);
+    put_count(m, "ringlet_native_connections_refused_total", s->connections_refused);
+    put_count(m, "ringlet_native_connections_timed_out_total", s->connections_timed_out);
+    put_count(m, "ringlet_native_requests_total", s->requests);
+    put_count(m, "ringlet_native_errors_total", s->errors);
+    put_count(m, "ringlet_native_overloaded_total", s->overloaded);
+    put_count(m, "ringlet_native_paused_total", s->paused);
+    put_count(m, "ringlet_native_in_flight_bytes", s->in_flight_bytes);
+    put_count(m, "ringlet_native_response_bytes", s->response_bytes);
+    put_count(m, "ringlet_native_read_bytes", s->read_bytes);
+    put_count(m, "ringlet_native_reads_waiting", s->reads_waiting);
+    put_count(m, "ringlet_prepared_statements", s->prepared);
+    put_count(m, "ringlet_prepared_statements_bytes", s->prepared_bytes);
+    put_count(m, "ringlet_prepared_statements_evicted_total", s->prepared_evicted);
 }
 
 static void put_failed_logins(struct admini_metrics *m, const uint64_t counts[AUTH_LOGIN_METHODS])
@@ -205,52 +181,25 @@ static void put_stages(struct admini_metrics *m, struct node *node)
     }
 }
 
-static double peer_up(const struct admini_member *member)
-{
-    return member->info.alive;
-}
-
-static double peer_phi(const struct admini_member *member)
-{
-    return member->info.phi;
-}
-
-static double peer_latency(const struct admini_member *member)
-{
-    return member->info.latency_ms / 1000;
-}
-
-static double peer_hints_bytes(const struct admini_member *member)
-{
-    return (double)member->info.hints_bytes;
-}
-
-static double peer_clock_offset(const struct admini_member *member)
-{
-    return (double)member->info.clock_ahead_us / 1e6;
-}
-
 static void put_peers(struct admini_metrics *m, const struct admini_snapshot *view)
 {
-    static const struct {
-        const char *name;
-        double (*value)(const struct admini_member *member);
-    } values[] = {{"ringlet_peer_up", peer_up},
-                  {"ringlet_peer_phi", peer_phi},
-                  {"ringlet_peer_latency_seconds", peer_latency},
-                  {"ringlet_peer_clock_offset_seconds", peer_clock_offset},
-                  {"ringlet_peer_hints_bytes", peer_hints_bytes}};
+    static const char *const names[] = {
+        "ringlet_peer_up", "ringlet_peer_phi", "ringlet_peer_latency_seconds",
+        "ringlet_peer_clock_offset_seconds", "ringlet_peer_hints_bytes"};
     char labels[LABEL_LEN_MAX];
-    for (size_t k = 0; k < BASE_COUNT(values); k++) {
+    for (size_t k = 0; k < BASE_COUNT(names); k++) {
         for (size_t i = 0; i < view->member_count; i++) {
             const struct admini_member *member = &view->members[i];
+            const double values[BASE_COUNT(names)] = {
+                member->info.alive, member->info.phi, member->info.latency_ms / 1000,
+                (double)member->info.clock_ahead_us / 1e6, (double)member->info.hints_bytes};
             if (member->self)
                 continue;
             size_t at =
                 admini_metric_format_label(labels, sizeof labels / 2, "peer", member->address);
             labels[at++] = ',';
             admini_metric_format_label(labels + at, sizeof labels - at, "dc", member->dc);
-            admini_metric_emit(m, values[k].name, labels, values[k].value(member));
+            admini_metric_emit(m, names[k], labels, values[k]);
         }
     }
 }
@@ -299,10 +248,10 @@ static void put_audit_log(struct admini_metrics *m, struct auth_audit *audit)
         return;
     auth_audit_get_stats(audit, &stats);
     admini_metric_emit(m, "ringlet_audit_enabled", "", auth_audit_is_enabled(audit));
-    admini_metric_emit(m, "ringlet_audit_queued_bytes", "", (double)stats.queued_bytes);
-    admini_metric_emit(m, "ringlet_audit_records_dropped_total", "", (double)stats.dropped);
-    admini_metric_emit(m, "ringlet_audit_records_written_total", "", (double)stats.written);
-    admini_metric_emit(m, "ringlet_audit_requests_refused_total", "", (double)stats.refused);
+    put_count(m, "ringlet_audit_queued_bytes", stats.queued_bytes);
+    put_count(m, "ringlet_audit_records_dropped_total", stats.dropped);
+    put_count(m, "ringlet_audit_records_written_total", stats.written);
+    put_count(m, "ringlet_audit_requests_refused_total", stats.refused);
 }
 
 /* Reports the membership, epoch, clock and hinted handoff gauges. */
@@ -311,21 +260,20 @@ static void put_cluster_gauges(struct admini_metrics *m, const struct admini_sna
     uint64_t alive = 0, joining = 0, down_ns = 0;
     double clock = 0;
     for (size_t i = 0; i < view->member_count; i++) {
-        uint64_t since_ns = view->members[i].info.down_since_ns;
         if (view->members[i].self)
             clock = (double)view->members[i].info.clock_ahead_us / 1e6;
-        if (since_ns && view->now_ns > since_ns && view->now_ns - since_ns > down_ns)
-            down_ns = view->now_ns - since_ns;
+        if (view->members[i].down_ns > down_ns)
+            down_ns = view->members[i].down_ns;
         alive += view->members[i].info.alive;
         joining += view->members[i].joining;
     }
     admini_metric_emit(m, "ringlet_serving", "", view->stage == REPL_MEMBER);
-    admini_metric_emit(m, "ringlet_metadata_epoch", "", (double)view->epoch);
+    put_count(m, "ringlet_metadata_epoch", view->epoch);
     admini_metric_emit(m, "ringlet_messages_version", "", view->version);
     admini_metric_emit(m, "ringlet_clock_offset_seconds", "", clock);
-    admini_metric_emit(m, "ringlet_members", "", (double)view->member_count);
-    admini_metric_emit(m, "ringlet_members_alive", "", (double)alive);
-    admini_metric_emit(m, "ringlet_members_joining", "", (double)joining);
+    put_count(m, "ringlet_members", view->member_count);
+    put_count(m, "ringlet_members_alive", alive);
+    put_count(m, "ringlet_members_joining", joining);
     admini_metric_emit(m, "ringlet_repaired_timestamp_seconds", "",
                        view->ring ? (double)ring_repaired_s(view->ring) : 0);
     /* The member that has been down the longest holds up repair. */
@@ -337,7 +285,6 @@ static void put_cluster_gauges(struct admini_metrics *m, const struct admini_sna
 /* The statistics that copy_loop_stats() copies on the event loop's thread. */
 struct loop_stats {
     struct node *node;
-    struct net_internode_stats net;
     struct nodei_native_stats native;
     uint64_t failed_logins[AUTH_LOGIN_METHODS];
     struct net_tls_status certificates[NODEI_LISTENER_COUNT];
@@ -347,7 +294,6 @@ static void copy_loop_stats(void *ctx, struct repl *repl)
 {
     struct loop_stats *loop_stats = ctx;
     (void)repl;
-    net_internode_get_stats(nodei_internode(loop_stats->node), &loop_stats->net);
     if (loop_stats->node->cluster->view)
         loop_stats->node->cluster->view->get_stats(loop_stats->node->cluster, &loop_stats->native);
     for (enum auth_login_method i = 0; i < AUTH_LOGIN_METHODS; i++)
@@ -371,7 +317,7 @@ int admini_metrics_emit_cluster(struct admini_metrics *m, struct node *node)
         put_certificates(m, loop_stats.certificates);
         put_counters(m, &view.stats);
         put_latencies(m, &view.stats);
-        put_internode(m, &loop_stats.net);
+        put_internode(m, &view.internode);
         if (!node->coordinator_only) {
             put_native(m, &loop_stats.native);
             put_failed_logins(m, loop_stats.failed_logins);

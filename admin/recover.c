@@ -28,13 +28,12 @@ struct recover_call {
 
 /* Writes the share of the keyspace's rows that are lost, and the consistency levels at which
  * acknowledged writes may be lost. */
-static void put_keyspace_loss(struct admini_call *call, const struct admini_snapshot *snapshot,
-                              const struct model_keyspace *keyspace,
+static void put_keyspace_loss(struct admini_call *call, const struct model_keyspace *keyspace,
                               const struct repl_quorum_recovery *quorum_recovery)
 {
     char levels[64];
-    struct admini_loss loss = admini_estimate_loss(snapshot->ring, keyspace, quorum_recovery->lost,
-                                                   quorum_recovery->lost_count);
+    struct admini_loss loss = admini_estimate_loss(
+        call->cluster.ring, keyspace, quorum_recovery->lost, quorum_recovery->lost_count);
     snprintf(levels, sizeof levels, "%s%s%s%s", loss.one ? "ONE" : "", loss.two ? ", TWO" : "",
              loss.three ? ", THREE" : "", loss.quorum ? ", QUORUM" : "");
     base_json_open_object(&call->json, NULL);
@@ -44,36 +43,31 @@ static void put_keyspace_loss(struct admini_call *call, const struct admini_snap
     base_json_close_object(&call->json);
 }
 
-/* Writes the result. `snapshot` is the membership before the recovery. "done" is false after a dry
- * run. */
-static void put_result(struct admini_call *call, const struct admini_snapshot *snapshot,
-                       const struct repl_quorum_recovery *quorum_recovery)
+/* Writes the result. call->cluster is the membership before the recovery. "done" is false after a
+ * dry run. */
+static void put_result(struct admini_call *call, const struct repl_quorum_recovery *quorum_recovery)
 {
-    base_json_open_object(&call->json, NULL);
     admini_put_bool(call, "done", !quorum_recovery->dry);
-    admini_put_u64(call, "epoch", snapshot->epoch);
+    admini_put_u64(call, "epoch", call->cluster.epoch);
     for (int lost = 0; lost < 2; lost++) {
         base_json_open_array(&call->json, lost ? "lost" : "living");
-        for (size_t i = 0; i < snapshot->member_count; i++) {
-            const struct admini_member *m = &snapshot->members[i];
-            char id[37];
+        for (size_t i = 0; i < call->cluster.member_count; i++) {
+            const struct admini_member *m = &call->cluster.members[i];
             if (admini_hosts_contain(quorum_recovery->lost, quorum_recovery->lost_count,
                                      m->host_id) != lost)
                 continue;
-            base_uuid_print(m->host_id, id);
             base_json_open_object(&call->json, NULL);
             admini_put_slice(call, "address", m->address);
             admini_put_slice(call, "dc", m->dc);
-            admini_put_str(call, "host_id", id);
+            admini_put_uuid(call, "host_id", m->host_id);
             base_json_close_object(&call->json);
         }
         base_json_close_array(&call->json);
     }
     base_json_open_array(&call->json, "keyspaces");
     for (size_t i = 0; i < call->schema->keyspace_count; i++)
-        put_keyspace_loss(call, snapshot, &call->schema->keyspaces[i], quorum_recovery);
+        put_keyspace_loss(call, &call->schema->keyspaces[i], quorum_recovery);
     base_json_close_array(&call->json);
-    base_json_close_object(&call->json);
 }
 
 /* The command. */
@@ -109,26 +103,19 @@ static void start_recovery(void *ctx, struct repl *repl)
 int admini_recover(struct admini_call *call)
 {
     struct recover_call r = {.quorum_recovery = {.done = on_recovery_done, .ctx = &r}};
-    struct admini_snapshot snapshot;
     atomic_init(&r.is_done, false);
-    int rc = admini_snapshot_open(call->node, &snapshot, call->err);
-    if (rc == BASE_OK && (!snapshot.clustered || !snapshot.ring))
-        rc = base_err_set(call->err, BASE_E_INVALID,
-                          "this node is standalone and does not belong to a cluster");
-    if (rc == BASE_OK)
-        rc = parse_arguments(call, &r);
-    if (rc == BASE_OK)
-        rc = nodei_run_on_loop(call->node, start_recovery, &r, call->err);
+    BASE_TRY(admini_read_ring(call));
+    BASE_TRY(parse_arguments(call, &r));
+    BASE_TRY(nodei_run_on_loop(call->node, start_recovery, &r, call->err));
     /* Stopping the node also ends the recovery, so this loop terminates. */
-    while (rc == BASE_OK && !atomic_load(&r.is_done))
+    while (!atomic_load(&r.is_done))
         nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
-    if (rc == BASE_OK && r.quorum_recovery.outcome.rc != BASE_OK)
-        rc = base_err_set(call->err, r.quorum_recovery.outcome.rc, "%s",
-                          r.quorum_recovery.outcome.err.text);
-    if (rc == BASE_OK)
-        put_result(call, &snapshot, &r.quorum_recovery);
+    const int rc = r.quorum_recovery.outcome.rc;
+    if (rc != BASE_OK)
+        base_err_set(call->err, rc, "%s", r.quorum_recovery.outcome.err.text);
+    else
+        put_result(call, &r.quorum_recovery);
     free(r.quorum_recovery.lost);
-    admini_snapshot_close(&snapshot);
     return rc;
 }
 

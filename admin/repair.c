@@ -35,11 +35,6 @@ struct repair_call {
 
 /* Argument parsing. */
 
-static bool is_option(const char *arg, const char *short_name, const char *long_name)
-{
-    return strcmp(arg, short_name) == 0 || strcmp(arg, long_name) == 0;
-}
-
 /* Parses argument `i`, which is the value of the option before it, as a decimal integer. */
 static int parse_number(struct admini_call *call, size_t i, int64_t *out)
 {
@@ -84,19 +79,19 @@ static int parse_arguments(struct admini_call *call, struct repair_call *r)
 {
     for (size_t i = 0; i < call->arg_count; i++) {
         const char *arg = call->args[i];
-        if (is_option(arg, "-pr", "--partitioner-range"))
+        if (admini_is_option(arg, "-pr", "--partitioner-range"))
             r->repair.primary = true;
-        else if (is_option(arg, "-full", "--full"))
+        else if (admini_is_option(arg, "-full", "--full"))
             r->repair.full = true;
-        else if (is_option(arg, "-seq", "--sequential"))
+        else if (admini_is_option(arg, "-seq", "--sequential"))
             ; /* ranges are always repaired sequentially */
-        else if (is_option(arg, "-dc", "--in-dc"))
+        else if (admini_is_option(arg, "-dc", "--in-dc"))
             BASE_TRY(add_dc(call, r, ++i));
-        else if (is_option(arg, "-local", "--in-local-dc"))
+        else if (admini_is_option(arg, "-local", "--in-local-dc"))
             r->local_dc = true;
-        else if (is_option(arg, "-st", "--start-token"))
+        else if (admini_is_option(arg, "-st", "--start-token"))
             BASE_TRY(parse_number(call, ++i, &r->repair.after));
-        else if (is_option(arg, "-et", "--end-token"))
+        else if (admini_is_option(arg, "-et", "--end-token"))
             BASE_TRY(parse_number(call, ++i, &r->repair.upto));
         else if (strcmp(arg, "--without") == 0)
             r->excluded_host = ++i < call->arg_count ? call->args[i] : "";
@@ -172,11 +167,9 @@ int admini_repair(struct admini_call *call)
         BASE_TRY(admini_exclude_from_repair(call, r.excluded_host));
     BASE_TRY(run_job(call, &r, "repair", start_repair));
     const struct repl_repair *repair = &r.repair;
-    base_json_open_object(&call->json, NULL);
     admini_put_u64(call, "ranges", repair->ranges);
     admini_put_u64(call, "compared_bytes", repair->bytes_compared);
     admini_put_u64(call, "differences", repair->repaired);
-    base_json_close_object(&call->json);
     return BASE_OK;
 }
 
@@ -193,7 +186,7 @@ static int parse_rebuild_arguments(struct admini_call *call, struct repair_call 
 {
     for (size_t i = 0; i < call->arg_count; i++) {
         const char *arg = call->args[i];
-        if (is_option(arg, "-ks", "--keyspace") && i + 1 < call->arg_count) {
+        if (admini_is_option(arg, "-ks", "--keyspace") && i + 1 < call->arg_count) {
             r->repair.keyspace = base_slice_str(call->args[++i]);
             if (!admini_find_keyspace(call, r->repair.keyspace))
                 return BASE_E_NOTFOUND;
@@ -218,10 +211,8 @@ int admini_rebuild(struct admini_call *call)
     struct repair_call r = {.repair = {.after = INT64_MIN, .upto = INT64_MAX, .dcs = r.dcs}};
     BASE_TRY(parse_rebuild_arguments(call, &r));
     BASE_TRY(run_job(call, &r, "rebuild", start_rebuild));
-    base_json_open_object(&call->json, NULL);
     admini_put_u64(call, "ranges", r.repair.ranges);
     admini_put_u64(call, "received_bytes", r.repair.bytes_compared);
-    base_json_close_object(&call->json);
     return BASE_OK;
 }
 

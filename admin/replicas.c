@@ -71,16 +71,15 @@ void admin_replicas_close(struct admin_replicas *replicas)
 /* Returns the number of the range's replicas that count towards the consistency level. If `out` is
  * not NULL, also appends their addresses to it. */
 static unsigned put_members(const struct ring_placement *placement, const struct ring_range *range,
-                            const struct repl_read_requirement *need, struct base_buf *out, int *rc)
+                            const struct repl_read_requirement *need, struct base_buf *out)
 {
     unsigned count = 0;
     for (uint16_t i = 0; i < range->read.count; i++) {
         const struct ring_member *member = &placement->state->members[range->read.members[i]];
         if (need->dc.len && !base_slice_equal(member->dc, need->dc))
             continue;
-        if (out && *rc == BASE_OK)
-            *rc =
-                base_buf_printf(out, "%s%.*s", count ? ", " : "", BASE_SLICE_ARG(member->address));
+        if (out)
+            base_buf_addf(out, "%s%.*s", count ? ", " : "", BASE_SLICE_ARG(member->address));
         count++;
     }
     return count;
@@ -91,17 +90,17 @@ int admin_replicas_describe(const struct admin_replicas *replicas, int consisten
 {
     const struct ring_placement *placement = replicas->placement;
     const struct repl_read_requirement *need = &replicas->needs[consistency];
-    int rc = BASE_OK;
     BASE_ASSERT(consistency >= BASE_CL_ANY && consistency <= BASE_CL_LOCAL_ONE);
     if (need->count == 0)
         return BASE_OK;
     const struct ring_range *range = ring_placement_find(placement, token ? *token : 0);
-    unsigned count = put_members(placement, range, need, NULL, &rc);
+    unsigned count = put_members(placement, range, need, NULL);
     if (!token)
         return base_buf_printf(out, " asks %u of the %u replicas of each partition", need->count,
                                count);
-    rc = need->count < count ? base_buf_printf(out, " asks %u of ", need->count)
-                             : base_buf_put_str(out, " asks ");
-    (void)put_members(placement, range, need, out, &rc);
-    return rc;
+    base_buf_add_str(out, " asks ");
+    if (need->count < count)
+        base_buf_addf(out, "%u of ", need->count);
+    (void)put_members(placement, range, need, out);
+    return base_buf_end(out);
 }

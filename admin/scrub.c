@@ -22,7 +22,7 @@ struct progress {
     struct admini_call *call;
     struct base_slice keyspace, table; /* the names of the current table */
     struct lsm_verify_report report;
-    uint64_t tables, ranges; /* numbers of tables processed and of fenced or lost ranges written */
+    uint64_t ranges; /* number of fenced or lost ranges written */
 };
 
 static void put_range(struct progress *progress, int64_t first, int64_t last)
@@ -50,43 +50,31 @@ static bool is_caller_waiting(void *ctx, double fraction)
 }
 
 /* Verifies one table and writes all of its fenced ranges. */
-static int verify_table(struct admini_call *call, const struct model_table *table,
-                        struct lsm_table *stored, void *ctx)
+static int verify_table(struct progress *progress, struct base_uuid table_id)
 {
-    struct progress *progress = ctx;
+    struct admini_call *call = progress->call;
     struct repl_fence *fences = NULL;
     size_t count = 0;
-    (void)stored;
-    progress->keyspace = table->keyspace;
-    progress->table = table->name;
-    progress->tables++;
-    int rc = lsm_verify(call->node->store, table->id, &(struct lsm_wait){is_caller_waiting, call},
+    int rc = lsm_verify(call->node->store, table_id, &(struct lsm_wait){is_caller_waiting, call},
                         &progress->report, call->err);
     if (rc == BASE_OK && nodei_list_fences(call->node->store, &fences, &count) != BASE_OK)
         rc = base_err_no_memory(call->err, "list fences");
     for (size_t i = 0; i < count; i++)
-        if (base_uuid_equal(fences[i].table_id, table->id))
+        if (base_uuid_equal(fences[i].table_id, table_id))
             put_range(progress, fences[i].first, fences[i].last);
     free(fences);
-    return rc == BASE_E_NOTFOUND ? BASE_OK : rc; /* the table was dropped concurrently */
+    return rc;
 }
 
-static int scrub_table(struct admini_call *call, const struct model_table *table,
-                       struct lsm_table *stored, void *ctx)
+static int scrub_table(struct progress *progress, struct base_uuid table_id)
 {
-    struct progress *progress = ctx;
-    (void)stored;
-    progress->keyspace = table->keyspace;
-    progress->table = table->name;
-    progress->tables++;
-    int rc = lsm_scrub(call->node->store, table->id, NULL, &progress->report, put_lost_range,
-                       progress, call->err);
-    return rc == BASE_E_NOTFOUND ? BASE_OK : rc;
+    return lsm_scrub(progress->call->node->store, table_id, NULL, &progress->report, put_lost_range,
+                     progress, progress->call->err);
 }
 
 /* Scrubs the node-local tables of a standalone store. A running member must recover them by itself
  * (decision 47): lifting a fence on its Paxos state would let it vote too early. */
-static int scrub_local_tables(struct admini_call *call, struct progress *progress)
+static int scrub_local_tables(struct progress *progress)
 {
     static const struct {
         const struct base_uuid *id;
@@ -99,17 +87,8 @@ static int scrub_local_tables(struct admini_call *call, struct progress *progres
     progress->keyspace = BASE_SLICE_LIT("system");
     for (size_t i = 0; i < BASE_COUNT(tables); i++) {
         progress->table = base_slice_str(tables[i].name);
-        BASE_TRY(lsm_scrub(call->node->store, *tables[i].id, NULL, &progress->report,
-                           put_lost_range, progress, call->err));
+        BASE_TRY(scrub_table(progress, *tables[i].id));
     }
-    return BASE_OK;
-}
-
-/* Does nothing. Iterating with this callback only checks that the named tables exist. */
-static int skip_table(struct admini_call *call, const struct model_table *table,
-                      struct lsm_table *stored, void *ctx)
-{
-    (void)call, (void)table, (void)stored, (void)ctx;
     return BASE_OK;
 }
 
@@ -130,27 +109,33 @@ static int skip_options(struct admini_call *call, const char *const *accepted)
 }
 
 /* Runs `fn` on the named tables, and writes the ranges that it reports, under `ranges_key`, and the
- * totals. `options` lists the accepted options. Leaves the JSON object open. */
-static int process_tables(struct admini_call *call, const char *const *options, admini_table_fn fn,
+ * totals. `options` lists the accepted options. */
+static int process_tables(struct admini_call *call, const char *const *options,
+                          int (*fn)(struct progress *progress, struct base_uuid table_id),
                           const char *ranges_key, struct progress *progress)
 {
+    struct admini_tables tables;
     BASE_TRY(skip_options(call, options));
     /* a misspelt name must fail before any loss is accepted */
-    BASE_TRY(admini_each_table(call, skip_table, NULL));
-    base_json_open_object(&call->json, NULL);
+    BASE_TRY(admini_select_tables(call, call->args, call->arg_count, &tables));
     base_json_open_array(&call->json, ranges_key);
-    int rc = admini_each_table(call, fn, progress);
-    if (rc == BASE_OK && fn == scrub_table && call->arg_count == 0 &&
-        !nodei_is_clustered(call->node))
-        rc = scrub_local_tables(call, progress);
+    for (size_t i = 0; i < tables.count; i++) {
+        progress->keyspace = tables.items[i].table->keyspace;
+        progress->table = tables.items[i].table->name;
+        int rc = fn(progress, tables.items[i].table->id);
+        if (rc != BASE_OK && rc != BASE_E_NOTFOUND) /* the table may be dropped concurrently */
+            return rc;
+    }
+    if (fn == scrub_table && call->arg_count == 0 && !nodei_is_clustered(call->node))
+        BASE_TRY(scrub_local_tables(progress));
     base_json_close_array(&call->json);
-    admini_put_u64(call, "tables", progress->tables);
+    admini_put_u64(call, "tables", tables.count);
     admini_put_u64(call, "sstables", progress->report.sstables);
     admini_put_u64(call, "index_files", progress->report.index_files);
     admini_put_u64(call, "bytes", progress->report.bytes);
     admini_put_u64(call, "corrupt_sstables", progress->report.corrupt_sstables);
     admini_put_u64(call, "corrupt_index_files", progress->report.corrupt_index_files);
-    return rc;
+    return BASE_OK;
 }
 
 int admini_verify(struct admini_call *call)
@@ -161,7 +146,6 @@ int admini_verify(struct admini_call *call)
     admini_put_bool(call, "ok",
                     !progress.ranges && !progress.report.corrupt_sstables &&
                         !progress.report.corrupt_index_files);
-    base_json_close_object(&call->json);
     return BASE_OK;
 }
 
@@ -172,12 +156,9 @@ int admini_scrub(struct admini_call *call)
     int rc = process_tables(call, options, scrub_table, "lost_ranges", &progress);
     if (rc != BASE_OK && progress.ranges)
         base_err_wrap(call->err, rc, "stopped after some ranges were lost (the log lists them)");
-    if (rc != BASE_OK)
-        return rc;
-    if (progress.ranges)
+    else if (progress.ranges)
         admini_put_str(call, "warning", LOSS_WARNING);
-    base_json_close_object(&call->json);
-    return BASE_OK;
+    return rc;
 }
 
 /* Text output. */

@@ -15,9 +15,7 @@
 
 static int put_running(struct admini_call *call, bool is_running)
 {
-    base_json_open_object(&call->json, NULL);
     admini_put_bool(call, "running", is_running);
-    base_json_close_object(&call->json);
     return BASE_OK;
 }
 
@@ -118,9 +116,7 @@ int admini_gettraceprobability(struct admini_call *call)
 {
     struct probability_task task = {.node = call->node};
     BASE_TRY(nodei_run_on_loop(call->node, get_probability, &task, call->err));
-    base_json_open_object(&call->json, NULL);
     admini_put_double(call, "trace_probability", task.probability);
-    base_json_close_object(&call->json);
     return BASE_OK;
 }
 
@@ -156,9 +152,7 @@ int admini_stopdaemon(struct admini_call *call)
                             "this node is embedded in an application, not run by `ringlet node`; "
                             "stop the application instead");
     kill(getpid(), SIGTERM);
-    base_json_open_object(&call->json, NULL);
     admini_put_str(call, "result", "the node is shutting down");
-    base_json_close_object(&call->json);
     return BASE_OK;
 }
 
@@ -175,14 +169,12 @@ int admini_getlogginglevels(struct admini_call *call)
 {
     if (!call->node->log)
         return report_missing_log(call);
-    base_json_open_object(&call->json, NULL);
     for (size_t i = 0; i < BASE_LOGGER_COUNT; i++) {
         char name[32];
         const char *level = base_log_explicit_level(call->node->log, i, name);
         if (level)
             admini_put_str(call, name, level);
     }
-    base_json_close_object(&call->json);
     return BASE_OK;
 }
 

@@ -39,12 +39,11 @@ static void put_histogram(struct admini_call *call, const char *name,
     base_json_close_object(&call->json);
 }
 
-static int put_table_histograms(struct admini_call *call, const struct model_table *table,
-                                struct lsm_table *stored, void *ctx)
+static void put_table_histograms(struct admini_call *call, const struct model_table *table,
+                                 struct lsm_table *stored)
 {
     struct lsm_latencies latencies;
     struct base_histogram partition_sizes, cell_counts;
-    (void)ctx;
     lsm_table_get_histograms(stored, &latencies, &partition_sizes, &cell_counts);
     base_json_open_object(&call->json, NULL);
     admini_put_slice(call, "keyspace", table->keyspace);
@@ -55,17 +54,17 @@ static int put_table_histograms(struct admini_call *call, const struct model_tab
     put_histogram(call, "partition_size_bytes", &partition_sizes, 0, 1);
     put_histogram(call, "cell_count", &cell_counts, 1, 1);
     base_json_close_object(&call->json);
-    return BASE_OK;
 }
 
 int admini_tablehistograms(struct admini_call *call)
 {
-    base_json_open_object(&call->json, NULL);
+    struct admini_tables tables;
+    BASE_TRY(admini_select_tables(call, call->args, call->arg_count, &tables));
     base_json_open_array(&call->json, "tables");
-    const int rc = admini_each_table(call, put_table_histograms, NULL);
+    for (size_t i = 0; i < tables.count; i++)
+        put_table_histograms(call, tables.items[i].table, tables.items[i].stored);
     base_json_close_array(&call->json);
-    base_json_close_object(&call->json);
-    return rc;
+    return BASE_OK;
 }
 
 static void show_table_histograms(struct admini_renderer *l, struct base_slice table)
@@ -148,11 +147,6 @@ static int parse_samplers(const char *list, unsigned *kinds, struct base_err *er
     return BASE_OK;
 }
 
-static bool is_option(const char *arg, const char *short_name, const char *long_name)
-{
-    return strcmp(arg, short_name) == 0 || strcmp(arg, long_name) == 0;
-}
-
 static int parse_top_request(const struct admini_call *call, struct top_request *r)
 {
     const char *operands[3];
@@ -162,14 +156,14 @@ static int parse_top_request(const struct admini_call *call, struct top_request 
     for (size_t i = 0; i < call->arg_count && rc == BASE_OK; i++) {
         const char *arg = call->args[i];
         const bool has_value = i + 1 < call->arg_count;
-        if (is_option(arg, "-t", "--stop"))
+        if (admini_is_option(arg, "-t", "--stop"))
             r->stops = true;
-        else if (has_value && is_option(arg, "-a", "--samplers"))
+        else if (has_value && admini_is_option(arg, "-a", "--samplers"))
             rc = parse_samplers(call->args[++i], &r->kinds, call->err);
-        else if (has_value && is_option(arg, "-k", "--top-count"))
+        else if (has_value && admini_is_option(arg, "-k", "--top-count"))
             rc = parse_number(arg, call->args[++i], LSM_SAMPLE_CAPACITY_MAX, &r->top_count,
                               call->err);
-        else if (has_value && is_option(arg, "-s", "--capacity"))
+        else if (has_value && admini_is_option(arg, "-s", "--capacity"))
             rc = parse_number(arg, call->args[++i], LSM_SAMPLE_CAPACITY_MAX, &r->capacity,
                               call->err);
         else if (arg[0] != '-' && count < BASE_COUNT(operands))
@@ -188,27 +182,22 @@ static int parse_top_request(const struct admini_call *call, struct top_request 
     return rc;
 }
 
-/* Appends the table's id to the struct base_buf at `ids`. */
-static int append_table_id(struct admini_call *call, const struct model_table *table,
-                           struct lsm_table *stored, void *ids)
-{
-    (void)stored;
-    return base_buf_put(ids, &table->id, sizeof table->id) == BASE_OK
-               ? BASE_OK
-               : base_err_no_memory(call->err, NULL);
-}
-
-/* Appends the ids of the requested tables to `ids`, or none if all are requested. */
-static int find_tables(struct admini_call *call, const struct top_request *r, struct base_buf *ids)
+/* Restricts the sample to the tables of the requested keyspace, or to the requested table. */
+static int find_tables(struct admini_call *call, const struct top_request *r,
+                       struct lsm_sample *sample)
 {
     const char *names[] = {r->keyspace, r->table};
-    struct admini_call named = *call;
-    named.args = names;
-    named.arg_count = r->table ? 2 : 1;
-    if (r->keyspace)
-        BASE_TRY(admini_each_table(&named, append_table_id, ids));
-    if (r->keyspace && ids->len == 0)
+    struct admini_tables tables;
+    BASE_TRY(admini_select_tables(call, names, r->table ? 2 : 1, &tables));
+    if (tables.count == 0)
         return base_err_set(call->err, BASE_E_NOTFOUND, "keyspace %s has no tables", r->keyspace);
+    struct base_uuid *ids = base_arena_alloc(&call->arena, tables.count * sizeof *ids);
+    if (!ids)
+        return base_err_no_memory(call->err, NULL);
+    for (size_t i = 0; i < tables.count; i++)
+        ids[i] = tables.items[i].table->id;
+    sample->tables = ids;
+    sample->table_count = tables.count;
     return BASE_OK;
 }
 
@@ -257,23 +246,20 @@ static int run_sampling(struct admini_call *call, struct lsm_sample *sample, uin
 }
 
 /* Appends the partition key as getendpoints takes it, with colons between its columns. */
-static int put_key_text(const struct model_table *table, struct base_slice pkey,
-                        struct base_buf *out)
+static int put_key_text(struct base_arena *arena, const struct model_table *table,
+                        struct base_slice pkey, struct base_buf *out)
 {
     struct base_buf key;
-    struct base_slice *values = calloc(table->partition_key_count, sizeof *values);
-    base_buf_init(&key, pkey.len);
-    int rc = values ? model_pkey_decode(pkey, &key, NULL) : BASE_E_NOMEM;
-    if (rc == BASE_OK)
-        rc = model_pk_split(base_buf_view(&key), values, table->partition_key_count, NULL);
-    for (size_t i = 0; rc == BASE_OK && i < table->partition_key_count; i++) {
-        rc = i ? base_buf_put_u8(out, ':') : BASE_OK;
-        if (rc == BASE_OK)
-            rc = model_value_to_text(table->columns[i].type, values[i], out, NULL);
+    struct base_slice *values =
+        base_arena_zalloc(arena, table->partition_key_count * sizeof *values);
+    base_buf_init_in_arena(&key, arena, pkey.len);
+    BASE_TRY(values ? model_pkey_decode(pkey, &key, NULL) : BASE_E_NOMEM);
+    BASE_TRY(model_pk_split(base_buf_view(&key), values, table->partition_key_count, NULL));
+    for (size_t i = 0; i < table->partition_key_count; i++) {
+        BASE_TRY(base_buf_put_str(out, i ? ":" : ""));
+        BASE_TRY(model_value_to_text(table->columns[i].type, values[i], out, NULL));
     }
-    base_buf_fini(&key);
-    free(values);
-    return rc;
+    return BASE_OK;
 }
 
 /* Writes one result. A key that cannot be shown, because it is too long, is replaced by its
@@ -287,7 +273,7 @@ static void put_partition(struct admini_call *call, const struct model_table *ta
     admini_put_slice(call, "keyspace", table->keyspace);
     admini_put_slice(call, "table", table->name);
     if (p->pkey_len <= sizeof p->pkey &&
-        put_key_text(table, base_slice(p->pkey, p->pkey_len), &text) == BASE_OK) {
+        put_key_text(&call->arena, table, base_slice(p->pkey, p->pkey_len), &text) == BASE_OK) {
         admini_put_slice(call, "partition", base_buf_view(&text));
     } else {
         char token[40];
@@ -306,7 +292,6 @@ static void put_sample(struct admini_call *call, const struct lsm_sample *sample
                        uint64_t top_count)
 {
     struct model_schema *schema = node_schema(call->node);
-    base_json_open_object(&call->json, NULL);
     for (int kind = 0; kind < LSM_ACCESS_KINDS; kind++) {
         if (!sample->partitions[kind])
             continue;
@@ -320,7 +305,6 @@ static void put_sample(struct admini_call *call, const struct lsm_sample *sample
         }
         base_json_close_array(&call->json);
     }
-    base_json_close_object(&call->json);
     model_schema_release(schema);
 }
 
@@ -329,29 +313,20 @@ int admini_toppartitions(struct admini_call *call)
     struct top_request r;
     BASE_TRY(parse_top_request(call, &r));
     if (r.stops) {
-        base_json_open_object(&call->json, NULL);
         admini_put_bool(call, "stopped", lsm_sampler_cancel(lsm_get_sampler(call->node->store)));
-        base_json_close_object(&call->json);
         return BASE_OK;
     }
-    struct base_buf ids;
-    base_buf_init(&ids, SIZE_MAX / 2);
-    int rc = find_tables(call, &r, &ids);
-    struct lsm_sample sample = {.tables = (const struct base_uuid *)(const void *)ids.data,
-                                .table_count = ids.len / sizeof *sample.tables,
-                                .capacity = (size_t)r.capacity};
-    for (int kind = 0; kind < LSM_ACCESS_KINDS && rc == BASE_OK; kind++)
-        if ((r.kinds >> kind & 1) &&
-            !(sample.partitions[kind] = calloc(sample.capacity, sizeof **sample.partitions)))
-            rc = base_err_no_memory(call->err, NULL);
-    if (rc == BASE_OK)
-        rc = run_sampling(call, &sample, r.duration_ms);
-    if (rc == BASE_OK)
-        put_sample(call, &sample, r.top_count);
+    struct lsm_sample sample = {.capacity = (size_t)r.capacity};
+    const size_t size = sample.capacity * sizeof **sample.partitions;
+    if (r.keyspace)
+        BASE_TRY(find_tables(call, &r, &sample));
     for (int kind = 0; kind < LSM_ACCESS_KINDS; kind++)
-        free(sample.partitions[kind]);
-    base_buf_fini(&ids);
-    return rc;
+        if ((r.kinds >> kind & 1) &&
+            !(sample.partitions[kind] = base_arena_zalloc(&call->arena, size)))
+            return base_err_no_memory(call->err, NULL);
+    BASE_TRY(run_sampling(call, &sample, r.duration_ms));
+    put_sample(call, &sample, r.top_count);
+    return BASE_OK;
 }
 
 /* Returns the length of a JSON string's text, with its escapes and without its quotes. */

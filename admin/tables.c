@@ -6,6 +6,7 @@
 #include <strings.h>
 
 #include "admin/admin_private.h"
+#include "base/container/arena_array.h"
 #include "lsm/fence.h"
 #include "lsm/index/admin.h"
 #include "lsm/lsm.h"
@@ -13,116 +14,86 @@
 #include "node/core/core.h"
 #include "replication/replication.h"
 
-/* Iteration over the tables that the arguments name. */
+/* Selection of the tables that the arguments name. */
 
-static int for_each_table_in(struct admini_call *call, const struct model_keyspace *keyspace,
-                             admini_table_fn fn, void *ctx)
+static int add_table(struct admini_call *call, struct admini_table table, struct admini_tables *out)
+{
+    if (base_arena_array_reserve(&call->arena, (void **)&out->items, &out->cap, out->count + 1,
+                                 sizeof table) != BASE_OK)
+        return base_err_no_memory(call->err, NULL);
+    out->items[out->count++] = table;
+    return BASE_OK;
+}
+
+static int add_keyspace(struct admini_call *call, const struct model_keyspace *keyspace,
+                        struct admini_tables *out)
 {
     for (size_t i = 0; i < keyspace->table_count; i++) {
         struct lsm_table *stored = lsm_table_find(call->node->store, keyspace->tables[i]->id);
         if (stored)
-            BASE_TRY(fn(call, keyspace->tables[i], stored, ctx));
+            BASE_TRY(add_table(call, (struct admini_table){keyspace->tables[i], stored}, out));
     }
     return BASE_OK;
 }
 
-static int with_table(struct admini_call *call, struct base_slice keyspace, struct base_slice name,
-                      admini_table_fn fn, void *ctx)
+static int add_named_table(struct admini_call *call, struct base_slice keyspace,
+                           struct base_slice name, struct admini_tables *out)
 {
     const struct model_table *table = model_schema_table(call->schema, keyspace, name);
     struct lsm_table *stored = table ? lsm_table_find(call->node->store, table->id) : NULL;
     if (!stored)
         return base_err_set(call->err, BASE_E_NOTFOUND, "table %.*s.%.*s does not exist",
                             BASE_SLICE_ARG(keyspace), BASE_SLICE_ARG(name));
-    return fn(call, table, stored, ctx);
+    return add_table(call, (struct admini_table){table, stored}, out);
 }
 
-int admini_each_table(struct admini_call *call, admini_table_fn fn, void *ctx)
+int admini_select_tables(struct admini_call *call, const char *const *names, size_t name_count,
+                         struct admini_tables *out)
 {
-    if (call->arg_count == 0) {
+    *out = (struct admini_tables){0};
+    if (name_count == 0) {
         for (size_t k = 0; k < call->schema->keyspace_count; k++)
-            BASE_TRY(for_each_table_in(call, &call->schema->keyspaces[k], fn, ctx));
+            BASE_TRY(add_keyspace(call, &call->schema->keyspaces[k], out));
         return BASE_OK;
     }
-    const char *dot = strchr(call->args[0], '.');
-    if (dot && call->arg_count == 1)
-        return with_table(call, base_slice(call->args[0], (size_t)(dot - call->args[0])),
-                          base_slice_str(dot + 1), fn, ctx);
-    const struct model_keyspace *keyspace =
-        admini_find_keyspace(call, base_slice_str(call->args[0]));
+    const char *dot = strchr(names[0], '.');
+    if (dot && name_count == 1)
+        return add_named_table(call, base_slice(names[0], (size_t)(dot - names[0])),
+                               base_slice_str(dot + 1), out);
+    const struct model_keyspace *keyspace = admini_find_keyspace(call, base_slice_str(names[0]));
     if (!keyspace)
         return BASE_E_NOTFOUND;
-    if (call->arg_count == 1)
-        return for_each_table_in(call, keyspace, fn, ctx);
-    for (size_t i = 1; i < call->arg_count; i++)
-        BASE_TRY(with_table(call, keyspace->name, base_slice_str(call->args[i]), fn, ctx));
+    if (name_count == 1)
+        return add_keyspace(call, keyspace, out);
+    for (size_t i = 1; i < name_count; i++)
+        BASE_TRY(add_named_table(call, keyspace->name, base_slice_str(names[i]), out));
     return BASE_OK;
+}
+
+/* Returns the sums of the statistics that the commands report for several tables together. */
+static struct lsm_table_stats sum_stats(const struct admini_tables *tables)
+{
+    struct lsm_table_stats sum = {0};
+    for (size_t i = 0; i < tables->count; i++) {
+        struct lsm_table_stats stats;
+        lsm_table_get_stats(tables->items[i].stored, &stats);
+        sum.reads += stats.reads;
+        sum.writes += stats.writes;
+        sum.sstable_count += stats.sstable_count;
+        sum.disk_bytes += stats.disk_bytes;
+        sum.batched_major_compactions += stats.batched_major_compactions;
+    }
+    return sum;
 }
 
 /* The flush, compact, cleanup, garbagecollect and upgradesstables commands. */
 
 /* The options of one such command. */
 struct maintenance {
-    struct lsm_wait wait;
+    enum { FLUSH, COMPACT, CLEANUP, COLLECT_GARBAGE, UPGRADE } kind;
     enum model_overlapping granularity; /* for garbagecollect */
     bool all;                           /* for upgradesstables */
 };
-
-struct totals {
-    uint64_t tables, sstables, bytes;
-    uint64_t batched_major_compactions;
-};
-
-static int flush_table(struct admini_call *call, const struct model_table *table,
-                       struct lsm_table *stored, void *ctx)
-{
-    (void)table, (void)ctx;
-    return lsm_flush(call->node->store, stored, NULL, call->err);
-}
-
-static int compact_table(struct admini_call *call, const struct model_table *table,
-                         struct lsm_table *stored, void *ctx)
-{
-    (void)table;
-    return lsm_compact(call->node->store, stored, &((struct maintenance *)ctx)->wait, call->err);
-}
-
-static int cleanup_table(struct admini_call *call, const struct model_table *table,
-                         struct lsm_table *stored, void *ctx)
-{
-    (void)table;
-    return lsm_cleanup(call->node->store, stored, &((struct maintenance *)ctx)->wait, call->err);
-}
-
-static int collect_garbage(struct admini_call *call, const struct model_table *table,
-                           struct lsm_table *stored, void *ctx)
-{
-    (void)table;
-    const struct maintenance *m = ctx;
-    return lsm_collect_garbage(stored, m->granularity, &m->wait, call->err);
-}
-
-static int upgrade_table(struct admini_call *call, const struct model_table *table,
-                         struct lsm_table *stored, void *ctx)
-{
-    (void)table;
-    const struct maintenance *m = ctx;
-    return lsm_upgrade_sstables(stored, m->all, &m->wait, call->err);
-}
-
-static int add_to_totals(struct admini_call *call, const struct model_table *table,
-                         struct lsm_table *stored, void *ctx)
-{
-    (void)call, (void)table;
-    struct totals *totals = ctx;
-    struct lsm_table_stats stats;
-    lsm_table_get_stats(stored, &stats);
-    totals->tables++;
-    totals->sstables += stats.sstable_count;
-    totals->bytes += stats.disk_bytes;
-    totals->batched_major_compactions += stats.batched_major_compactions;
-    return BASE_OK;
-}
 
 static bool is_node_running(void *ctx, double fraction)
 {
@@ -130,54 +101,68 @@ static bool is_node_running(void *ctx, double fraction)
     return !atomic_load(&((struct node *)ctx)->is_stopping);
 }
 
-static int report_shutdown(struct admini_call *call)
+/* Returns `rc`, or CLOSED if it is an interrupt that a shutdown has caused. */
+static int explain_interrupt(struct admini_call *call, int rc)
 {
+    if (rc != BASE_E_INTERRUPTED || is_node_running(call->node, 0))
+        return rc;
     return base_err_set(call->err, BASE_E_CLOSED,
                         "stopped because the node is shutting down; run it again to finish");
 }
 
-/* Runs `fn` on the named tables, and writes the number of tables, and the number and size of their
- * SSTables before and after. */
-static int run_maintenance(struct admini_call *call, admini_table_fn fn, struct maintenance m)
+static int maintain_table(struct admini_call *call, struct lsm_table *stored, struct maintenance m)
 {
-    struct totals before = {0}, after = {0};
-    m.wait = (struct lsm_wait){is_node_running, call->node};
-    int rc = admini_each_table(call, add_to_totals, &before);
-    if (rc == BASE_OK)
-        rc = admini_each_table(call, fn, &m);
-    if (rc == BASE_E_INTERRUPTED && !is_node_running(call->node, 0))
-        return report_shutdown(call);
-    if (rc == BASE_OK)
-        rc = admini_each_table(call, add_to_totals, &after);
-    if (rc != BASE_OK)
-        return rc;
-    base_json_open_object(&call->json, NULL);
-    admini_put_u64(call, "tables", before.tables);
-    admini_put_u64(call, "sstables_before", before.sstables);
-    admini_put_u64(call, "sstables_after", after.sstables);
-    if (fn == collect_garbage || fn == upgrade_table) {
-        admini_put_u64(call, "bytes_before", before.bytes);
-        admini_put_u64(call, "bytes_after", after.bytes);
+    const struct lsm_wait wait = {is_node_running, call->node};
+    switch (m.kind) {
+    case FLUSH:
+        return lsm_flush(call->node->store, stored, NULL, call->err);
+    case COMPACT:
+        return lsm_compact(call->node->store, stored, &wait, call->err);
+    case CLEANUP:
+        return lsm_cleanup(call->node->store, stored, &wait, call->err);
+    case COLLECT_GARBAGE:
+        return lsm_collect_garbage(stored, m.granularity, &wait, call->err);
+    case UPGRADE:
+        return lsm_upgrade_sstables(stored, m.all, &wait, call->err);
     }
-    if (fn == compact_table && after.batched_major_compactions > before.batched_major_compactions)
+    return BASE_E_INTERNAL;
+}
+
+/* Runs `m` on the named tables, and writes the number of tables, and the number and size of their
+ * SSTables before and after. */
+static int run_maintenance(struct admini_call *call, struct maintenance m)
+{
+    struct admini_tables tables;
+    BASE_TRY(admini_select_tables(call, call->args, call->arg_count, &tables));
+    const struct lsm_table_stats before = sum_stats(&tables);
+    for (size_t i = 0; i < tables.count; i++)
+        BASE_TRY(explain_interrupt(call, maintain_table(call, tables.items[i].stored, m)));
+    const struct lsm_table_stats after = sum_stats(&tables);
+    admini_put_u64(call, "tables", tables.count);
+    admini_put_u64(call, "sstables_before", before.sstable_count);
+    admini_put_u64(call, "sstables_after", after.sstable_count);
+    if (m.kind == COLLECT_GARBAGE || m.kind == UPGRADE) {
+        admini_put_u64(call, "bytes_before", before.disk_bytes);
+        admini_put_u64(call, "bytes_after", after.disk_bytes);
+    }
+    if (m.kind == COMPACT && after.batched_major_compactions > before.batched_major_compactions)
         admini_put_bool(call, "lacked_space", true);
-    base_json_close_object(&call->json);
     return BASE_OK;
 }
 
 int admini_flush(struct admini_call *call)
 {
-    return run_maintenance(call, flush_table, (struct maintenance){0});
+    return run_maintenance(call, (struct maintenance){.kind = FLUSH});
 }
 
 int admini_compact(struct admini_call *call)
 {
-    return run_maintenance(call, compact_table, (struct maintenance){0});
+    return run_maintenance(call, (struct maintenance){.kind = COMPACT});
 }
 
 int admini_cleanup(struct admini_call *call)
 {
-    return run_maintenance(call, cleanup_table, (struct maintenance){0});
+    return run_maintenance(call, (struct maintenance){.kind = CLEANUP});
 }
 
 /* Consumes the next argument and returns it. */
@@ -190,14 +175,13 @@ static const char *take_argument(struct admini_call *call)
 /* Consumes the next argument if it is this option, and returns whether it was. */
 static bool take_option(struct admini_call *call, const char *short_name, const char *long_name)
 {
-    return call->arg_count &&
-           (strcmp(call->args[0], short_name) == 0 || strcmp(call->args[0], long_name) == 0) &&
+    return call->arg_count && admini_is_option(call->args[0], short_name, long_name) &&
            take_argument(call);
 }
 
 int admini_garbagecollect(struct admini_call *call)
 {
-    struct maintenance m = {.granularity = MODEL_OVERLAPPING_ROW};
+    struct maintenance m = {.kind = COLLECT_GARBAGE, .granularity = MODEL_OVERLAPPING_ROW};
     if (take_option(call, "-g", "--granularity")) {
         const char *value = call->arg_count ? take_argument(call) : "";
         if (strcasecmp(value, "CELL") == 0)
@@ -206,13 +190,13 @@ int admini_garbagecollect(struct admini_call *call)
             return base_err_set(call->err, BASE_E_SYNTAX,
                                 "invalid granularity \"%s\": expected ROW or CELL", value);
     }
-    return run_maintenance(call, collect_garbage, m);
+    return run_maintenance(call, m);
 }
 
 int admini_upgradesstables(struct admini_call *call)
 {
     const bool all = take_option(call, "-a", "--include-all-sstables");
-    return run_maintenance(call, upgrade_table, (struct maintenance){.all = all});
+    return run_maintenance(call, (struct maintenance){.kind = UPGRADE, .all = all});
 }
 
 /* The rebuild_index command. */
@@ -253,41 +237,26 @@ static void add_file_size(void *ctx, const struct lsm_index_file *file)
 }
 
 /* Writes the number of indexes and SSTables, and the size of the indexes after the rebuild. */
-static int rebuild_indexes(struct admini_call *call, const struct model_table *table,
-                           struct lsm_table *stored, void *ctx)
-{
-    uint32_t *ids = ctx;
-    size_t count;
-    int rc = find_index_ids(call, table, ids, &count);
-    if (rc == BASE_OK)
-        rc = lsm_index_rebuild(stored, ids, count,
-                               &(struct lsm_wait){should_continue_rebuild, call}, call->err);
-    if (rc == BASE_E_INTERRUPTED && !is_node_running(call->node, 0))
-        return report_shutdown(call);
-    if (rc != BASE_OK)
-        return rc;
-    struct lsm_table_stats stats;
-    uint64_t bytes = 0;
-    lsm_table_get_stats(stored, &stats);
-    for (size_t i = 0; i < count; i++)
-        lsm_index_list_files(stored, ids[i], add_file_size, &bytes);
-    base_json_open_object(&call->json, NULL);
-    admini_put_u64(call, "indexes", count);
-    admini_put_u64(call, "sstables", stats.sstable_count);
-    admini_put_u64(call, "bytes", bytes);
-    base_json_close_object(&call->json);
-    return BASE_OK;
-}
-
 int admini_rebuild_index(struct admini_call *call)
 {
     const struct base_slice keyspace = base_slice_str(take_argument(call));
-    const struct base_slice table = base_slice_str(take_argument(call));
-    uint32_t *ids = calloc(call->arg_count, sizeof *ids);
-    int rc = ids ? with_table(call, keyspace, table, rebuild_indexes, ids)
-                 : base_err_no_memory(call->err, "list the indexes");
-    free(ids);
-    return rc;
+    const struct lsm_wait wait = {should_continue_rebuild, call};
+    struct admini_tables tables = {0};
+    size_t count;
+    BASE_TRY(add_named_table(call, keyspace, base_slice_str(take_argument(call)), &tables));
+    struct lsm_table *stored = tables.items[0].stored;
+    uint32_t *ids = base_arena_alloc(&call->arena, call->arg_count * sizeof *ids);
+    if (!ids)
+        return base_err_no_memory(call->err, "list the indexes");
+    BASE_TRY(find_index_ids(call, tables.items[0].table, ids, &count));
+    BASE_TRY(explain_interrupt(call, lsm_index_rebuild(stored, ids, count, &wait, call->err)));
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < count; i++)
+        lsm_index_list_files(stored, ids[i], add_file_size, &bytes);
+    admini_put_u64(call, "indexes", count);
+    admini_put_u64(call, "sstables", sum_stats(&tables).sstable_count);
+    admini_put_u64(call, "bytes", bytes);
+    return BASE_OK;
 }
 
 /* The stop command. */
@@ -349,54 +318,36 @@ int admini_stop(struct admini_call *call)
                           "cannot stop %s: no rebuild_index is running, and queries need the "
                           "result of any other build; drop the index instead",
                           name);
-    if (rc != BASE_OK)
-        return rc;
-    base_json_open_object(&call->json, NULL);
     if (!is_verify)
         admini_put_u64(call, "stopped", count);
-    base_json_close_object(&call->json);
-    return BASE_OK;
+    return rc;
 }
 
 /* The commands for automatic compaction and its throughput. */
 
-struct auto_compaction {
-    uint64_t tables, enabled;
-    bool lists_tables;
-};
-
-static int put_auto_compaction(struct admini_call *call, const struct model_table *table,
-                               struct lsm_table *stored, void *ctx)
-{
-    struct auto_compaction *status = ctx;
-    const bool is_enabled = lsm_table_get_auto_compaction(stored);
-    status->tables++;
-    status->enabled += is_enabled;
-    if (status->lists_tables) {
-        base_json_open_object(&call->json, NULL);
-        admini_put_slice(call, "keyspace", table->keyspace);
-        admini_put_slice(call, "table", table->name);
-        admini_put_bool(call, "running", is_enabled);
-        base_json_close_object(&call->json);
-    }
-    return BASE_OK;
-}
-
 static int report_auto_compaction(struct admini_call *call, bool lists_tables)
 {
-    struct auto_compaction status = {.lists_tables = lists_tables};
-    base_json_open_object(&call->json, NULL);
-    if (status.lists_tables)
+    struct admini_tables tables;
+    size_t enabled = 0;
+    BASE_TRY(admini_select_tables(call, call->args, call->arg_count, &tables));
+    if (lists_tables)
         base_json_open_array(&call->json, "tables");
-    int rc = admini_each_table(call, put_auto_compaction, &status);
-    if (status.lists_tables)
+    for (size_t i = 0; i < tables.count; i++) {
+        const bool is_enabled = lsm_table_get_auto_compaction(tables.items[i].stored);
+        enabled += is_enabled;
+        if (lists_tables) {
+            base_json_open_object(&call->json, NULL);
+            admini_put_slice(call, "keyspace", tables.items[i].table->keyspace);
+            admini_put_slice(call, "table", tables.items[i].table->name);
+            admini_put_bool(call, "running", is_enabled);
+            base_json_close_object(&call->json);
+        }
+    }
+    if (lists_tables)
         base_json_close_array(&call->json);
-    admini_put_str(call, "status",
-                   status.enabled == status.tables ? "running"
-                   : status.enabled                ? "partially running"
-                                                   : "not running");
-    base_json_close_object(&call->json);
-    return rc;
+    const char *otherwise = enabled ? "partially running" : "not running";
+    admini_put_str(call, "status", enabled == tables.count ? "running" : otherwise);
+    return BASE_OK;
 }
 
 int admini_statusautocompaction(struct admini_call *call)
@@ -404,20 +355,12 @@ int admini_statusautocompaction(struct admini_call *call)
     return report_auto_compaction(call, take_option(call, "-a", "--all"));
 }
 
-static int set_table_auto_compaction(struct admini_call *call, const struct model_table *table,
-                                     struct lsm_table *stored, void *ctx)
-{
-    (void)call, (void)table;
-    lsm_table_set_auto_compaction(stored, *(const bool *)ctx);
-    return BASE_OK;
-}
-
 static int set_auto_compaction(struct admini_call *call, bool is_enabled)
 {
-    struct totals totals = {0};
-    /* A misspelt name must fail before anything changes. */
-    BASE_TRY(admini_each_table(call, add_to_totals, &totals));
-    BASE_TRY(admini_each_table(call, set_table_auto_compaction, &is_enabled));
+    struct admini_tables tables;
+    BASE_TRY(admini_select_tables(call, call->args, call->arg_count, &tables));
+    for (size_t i = 0; i < tables.count; i++)
+        lsm_table_set_auto_compaction(tables.items[i].stored, is_enabled);
     return report_auto_compaction(call, false);
 }
 
@@ -433,9 +376,7 @@ int admini_disableautocompaction(struct admini_call *call)
 
 static int report_throughput(struct admini_call *call)
 {
-    base_json_open_object(&call->json, NULL);
     admini_put_u64(call, "compaction_bytes_per_second", lsm_get_compaction_rate(call->node->store));
-    base_json_close_object(&call->json);
     return BASE_OK;
 }
 
@@ -490,10 +431,9 @@ static void put_indexes(struct admini_call *call, const struct model_table *tabl
     admini_put_u64(call, "space_used_by_secondary_indexes", space);
 }
 
-static int put_table(struct admini_call *call, const struct model_table *table,
-                     struct lsm_table *stored, void *ctx)
+static void put_table(struct admini_call *call, const struct model_table *table,
+                      struct lsm_table *stored)
 {
-    (void)ctx;
     struct lsm_table_stats s;
     lsm_table_get_stats(stored, &s);
     base_json_key_slice(&call->json, table->name);
@@ -527,22 +467,6 @@ static int put_table(struct admini_call *call, const struct model_table *table,
     admini_put_u64(call, "fenced_ranges", s.fence_count);
     put_indexes(call, table, stored);
     base_json_close_object(&call->json);
-    return BASE_OK;
-}
-
-/* Adds the table's reads, writes and disk usage to the lsm_table_stats at `ctx`. */
-static int add_counts(struct admini_call *call, const struct model_table *table,
-                      struct lsm_table *stored, void *ctx)
-{
-    (void)call;
-    (void)table;
-    struct lsm_table_stats s;
-    struct lsm_table_stats *sum = ctx;
-    lsm_table_get_stats(stored, &s);
-    sum->reads += s.reads;
-    sum->writes += s.writes;
-    sum->disk_bytes += s.disk_bytes;
-    return BASE_OK;
 }
 
 /* Writes the statistics of a keyspace and its tables. If `only` is not empty, lists only the table
@@ -550,48 +474,48 @@ static int add_counts(struct admini_call *call, const struct model_table *table,
 static int put_keyspace(struct admini_call *call, const struct model_keyspace *keyspace,
                         struct base_slice only)
 {
-    struct lsm_table_stats sum = {0};
-    int rc = for_each_table_in(call, keyspace, add_counts, &sum);
+    struct admini_tables tables = {0};
+    BASE_TRY(add_keyspace(call, keyspace, &tables));
+    const struct lsm_table_stats sum = sum_stats(&tables);
+    if (only.len) {
+        tables.count = 0;
+        BASE_TRY(add_named_table(call, keyspace->name, only, &tables));
+    }
     base_json_key_slice(&call->json, keyspace->name);
     base_json_open_object(&call->json, NULL);
     admini_put_u64(call, "read_count", sum.reads);
     admini_put_u64(call, "write_count", sum.writes);
     admini_put_u64(call, "space_used_total", sum.disk_bytes);
     base_json_open_object(&call->json, "tables");
-    if (rc == BASE_OK)
-        rc = only.len ? with_table(call, keyspace->name, only, put_table, NULL)
-                      : for_each_table_in(call, keyspace, put_table, NULL);
+    for (size_t i = 0; i < tables.count; i++)
+        put_table(call, tables.items[i].table, tables.items[i].stored);
     base_json_close_object(&call->json);
     base_json_close_object(&call->json);
-    return rc;
+    return BASE_OK;
 }
 
 /* Usage: tablestats [keyspace | keyspace.table] … */
 int admini_tablestats(struct admini_call *call)
 {
-    int rc = BASE_OK;
-    base_json_open_object(&call->json, NULL);
     admini_put_u64(call, "total_number_of_tables", call->schema->table_count);
-    for (size_t k = 0; call->arg_count == 0 && k < call->schema->keyspace_count && rc == BASE_OK;
-         k++)
-        rc = put_keyspace(call, &call->schema->keyspaces[k], (struct base_slice){0});
-    for (size_t i = 0; i < call->arg_count && rc == BASE_OK; i++) {
+    for (size_t k = 0; call->arg_count == 0 && k < call->schema->keyspace_count; k++)
+        BASE_TRY(put_keyspace(call, &call->schema->keyspaces[k], (struct base_slice){0}));
+    for (size_t i = 0; i < call->arg_count; i++) {
         const char *arg = call->args[i], *dot = strchr(arg, '.');
         struct base_slice name = base_slice(arg, dot ? (size_t)(dot - arg) : strlen(arg));
         const struct model_keyspace *keyspace = admini_find_keyspace(call, name);
         if (!keyspace)
             return BASE_E_NOTFOUND;
-        rc = put_keyspace(call, keyspace, dot ? base_slice_str(dot + 1) : (struct base_slice){0});
+        BASE_TRY(put_keyspace(call, keyspace, base_slice_str(dot ? dot + 1 : "")));
     }
-    base_json_close_object(&call->json);
-    return rc;
+    return BASE_OK;
 }
 
 /* The compactionstats command. */
 
-/* Writes the table's running tasks and adds their number to the uint64_t at `ctx`. */
-static int put_tasks(struct admini_call *call, const struct model_table *table,
-                     struct lsm_table *stored, void *ctx)
+/* Writes the table's running tasks and returns their number. */
+static size_t put_tasks(struct admini_call *call, const struct model_table *table,
+                        struct lsm_table *stored)
 {
     static const char *const kinds[] = {[LSM_TASK_COMPACTION] = "Compaction",
                                         [LSM_TASK_INDEX_BUILD] = "Secondary index build",
@@ -604,7 +528,6 @@ static int put_tasks(struct admini_call *call, const struct model_table *table,
                                         [LSM_TASK_REQUIRED_COMPACTION] = "Compaction"};
     struct lsm_task tasks[LSM_TASKS_MAX];
     size_t count = lsm_table_get_tasks(stored, tasks);
-    *(uint64_t *)ctx += count;
     for (size_t i = 0; i < count; i++) {
         base_json_open_object(&call->json, NULL);
         admini_put_str(call, "kind", kinds[tasks[i].kind]);
@@ -616,7 +539,7 @@ static int put_tasks(struct admini_call *call, const struct model_table *table,
         admini_put_u64(call, "sstables", tasks[i].sstables);
         base_json_close_object(&call->json);
     }
-    return BASE_OK;
+    return count;
 }
 
 /* Reports the running compactions, index builds and verifications, with their progress. */
@@ -624,21 +547,24 @@ int admini_compactionstats(struct admini_call *call)
 {
     uint64_t count = 0;
     struct lsm_stats s;
-    base_json_open_object(&call->json, NULL);
+    struct admini_tables tables;
+    BASE_TRY(admini_select_tables(call, NULL, 0, &tables));
     base_json_open_array(&call->json, "tasks");
-    int rc = admini_each_table(call, put_tasks, &count);
+    for (size_t i = 0; i < tables.count; i++)
+        count += put_tasks(call, tables.items[i].table, tables.items[i].stored);
     base_json_close_array(&call->json);
     lsm_get_stats(call->node->store, &s);
     admini_put_u64(call, "concurrent_tasks", count);
     admini_put_u64(call, "compactions_completed", s.compactions);
     admini_put_u64(call, "data_compacted", s.compacted_bytes_read);
-    base_json_close_object(&call->json);
-    return rc;
+    return BASE_OK;
 }
 
 int admini_flush_all(struct admini_call *call)
 {
-    struct admini_call all = *call;
-    all.arg_count = 0;
-    return admini_each_table(&all, flush_table, NULL);
+    struct admini_tables tables;
+    BASE_TRY(admini_select_tables(call, NULL, 0, &tables));
+    for (size_t i = 0; i < tables.count; i++)
+        BASE_TRY(lsm_flush(call->node->store, tables.items[i].stored, NULL, call->err));
+    return BASE_OK;
 }

@@ -33,27 +33,21 @@ int admini_viewbuildstatus(struct admini_call *call)
     const struct model_table *view = find_view(call);
     struct base_buf rows;
     char text[TEXT_MAX];
-    int rc = view ? BASE_OK : BASE_E_NOTFOUND;
-    if (rc != BASE_OK)
-        return rc;
-    base_buf_init(&rows, RESULT_MAX);
+    if (!view)
+        return BASE_E_NOTFOUND;
+    base_buf_init_in_arena(&rows, &call->arena, RESULT_MAX);
     snprintf(
         text, sizeof text,
         "SELECT host_id, status FROM system_distributed.view_build_status WHERE keyspace_name = "
         "'%.*s' AND view_name = '%.*s'",
         BASE_SLICE_ARG(view->keyspace), BASE_SLICE_ARG(view->name));
     if (call->node->cluster) /* on a standalone node, a view that exists is already built */
-        rc = node_cql(call->session, base_slice_str(text), &rows, call->err);
-    if (rc == BASE_OK) {
-        base_json_open_object(&call->json, NULL);
-        admini_put_slice(call, "keyspace", view->keyspace);
-        admini_put_slice(call, "view", view->name);
-        base_json_raw(&call->json, "hosts", rows.len ? base_buf_view(&rows) : BASE_SLICE_LIT("[]"));
-        admini_put_bool(call, "alone", !call->node->cluster);
-        base_json_close_object(&call->json);
-    }
-    base_buf_fini(&rows);
-    return rc;
+        BASE_TRY(node_cql(call->session, base_slice_str(text), &rows, call->err));
+    admini_put_slice(call, "keyspace", view->keyspace);
+    admini_put_slice(call, "view", view->name);
+    base_json_raw(&call->json, "hosts", rows.len ? base_buf_view(&rows) : BASE_SLICE_LIT("[]"));
+    admini_put_bool(call, "alone", !call->node->cluster);
+    return BASE_OK;
 }
 
 void admini_show_viewbuildstatus(struct admini_renderer *l, struct base_slice json)

@@ -29,24 +29,11 @@ static void put_pool(struct admini_call *call, const struct nodei_stage_stats *p
     base_json_close_object(&call->json);
 }
 
-/* The internode statistics, which count dropped messages by reason. */
-struct drops {
-    struct node *node;
-    struct net_internode_stats net;
-};
-
-static void copy_internode_stats(void *ctx, struct repl *repl)
+static void put_drops(struct admini_call *call)
 {
-    struct drops *drops = ctx;
-    (void)repl;
-    net_internode_get_stats(nodei_internode(drops->node), &drops->net);
-}
-
-static void put_drops(struct admini_call *call, const struct admini_snapshot *snapshot,
-                      const struct net_internode_stats *net)
-{
+    const struct net_internode_stats *net = &call->cluster.internode;
     base_json_open_object(&call->json, "dropped");
-    admini_put_u64(call, "expired", snapshot->stats.messages_expired + net->expired);
+    admini_put_u64(call, "expired", call->cluster.stats.messages_expired + net->expired);
     admini_put_u64(call, "undelivered", net->undelivered);
     admini_put_u64(call, "queue_full", net->overloaded);
     admini_put_u64(call, "refused", net->refused);
@@ -55,16 +42,11 @@ static void put_drops(struct admini_call *call, const struct admini_snapshot *sn
 
 int admini_tpstats(struct admini_call *call)
 {
-    struct drops drops = {.node = call->node};
     struct nodei_stage_stats pool;
-    struct admini_snapshot snapshot;
-    int rc = admini_snapshot_open(call->node, &snapshot, call->err);
-    if (rc == BASE_OK && snapshot.clustered)
-        rc = nodei_run_on_loop(call->node, copy_internode_stats, &drops, call->err);
-    const struct repl_stats *s = &snapshot.stats;
-    base_json_open_object(&call->json, NULL);
+    BASE_TRY(admini_read_cluster(call));
+    const struct repl_stats *s = &call->cluster.stats;
     base_json_open_array(&call->json, "pools");
-    if (rc == BASE_OK && snapshot.clustered) {
+    if (call->cluster.clustered) {
         pool = (struct nodei_stage_stats){.name = "ClientRequest",
                                           .active = s->requests_in_flight,
                                           .completed = s->reads + s->range_reads + s->writes +
@@ -77,16 +59,13 @@ int admini_tpstats(struct admini_call *call)
             put_pool(call, &pool, 0);
         }
     }
-    for (int i = 0; i < BASE_LANE_COUNT && rc == BASE_OK && !call->node->coordinator_only; i++) {
+    for (int i = 0; i < BASE_LANE_COUNT && !call->node->coordinator_only; i++) {
         nodei_get_lane_stats(call->node, i, &pool);
         put_pool(call, &pool, 0);
     }
     base_json_close_array(&call->json);
-    if (rc == BASE_OK)
-        put_drops(call, &snapshot, &drops.net);
-    base_json_close_object(&call->json);
-    admini_snapshot_close(&snapshot);
-    return rc;
+    put_drops(call);
+    return BASE_OK;
 }
 
 /* The netstats command. */
@@ -94,7 +73,6 @@ int admini_tpstats(struct admini_call *call)
 /* The internode statistics that copy_peer_stats() collects on the event loop's thread. */
 struct peers {
     struct node *node;
-    struct net_internode_stats net;
     struct base_json_writer json; /* writes the "peers" array to `text` */
     struct base_buf text;
     /* message counts of all peers, by connection type (lane) */
@@ -132,42 +110,30 @@ static int put_peer(void *ctx, const struct net_internode_peer_stats *peer)
 static void copy_peer_stats(void *ctx, struct repl *repl)
 {
     struct peers *peers = ctx;
-    const struct net_internode *internode = nodei_internode(peers->node);
     (void)repl;
-    net_internode_get_stats(internode, &peers->net);
-    net_internode_each_peer(internode, put_peer, peers);
+    net_internode_each_peer(nodei_internode(peers->node), put_peer, peers);
 }
 
 /* Returns the node's operation mode as netstats shows it. */
 static const char *get_operation_mode(const struct admini_snapshot *snapshot, struct base_uuid self)
 {
+    static const char *const modes[] = {
+        [REPL_STARTING] = "STARTING", [REPL_JOINING] = "JOINING", [REPL_MEMBER] = "NORMAL",
+        [REPL_REFUSED] = "REFUSED",   [REPL_DRAINED] = "DRAINED", [REPL_LEFT] = "DECOMMISSIONED",
+    };
+    BASE_ASSERT(snapshot->stage < BASE_COUNT(modes));
     int member = snapshot->ring ? ring_member_find(snapshot->ring, self) : -1;
     if (snapshot->stage == REPL_MEMBER && member >= 0 &&
         snapshot->ring->members[member].state == RING_MEMBER_LEAVING)
         return "LEAVING";
-    switch (snapshot->stage) {
-    case REPL_STARTING:
-        return "STARTING";
-    case REPL_JOINING:
-        return "JOINING";
-    case REPL_MEMBER:
-        return "NORMAL";
-    case REPL_REFUSED:
-        return "REFUSED";
-    case REPL_DRAINED:
-        return "DRAINED";
-    case REPL_LEFT:
-        return "DECOMMISSIONED";
-    }
-    return "?";
+    return modes[snapshot->stage];
 }
 
-static void put_traffic(struct admini_call *call, const struct admini_snapshot *snapshot,
-                        const struct peers *peers)
+static void put_traffic(struct admini_call *call, const struct peers *peers)
 {
     base_json_open_object(&call->json, "read_repair");
-    admini_put_u64(call, "attempted", snapshot->stats.digest_mismatches);
-    admini_put_u64(call, "blocking", snapshot->stats.read_repairs);
+    admini_put_u64(call, "attempted", call->cluster.stats.digest_mismatches);
+    admini_put_u64(call, "blocking", call->cluster.stats.read_repairs);
     base_json_close_object(&call->json);
     base_json_open_array(&call->json, "pools");
     for (int i = 0; i < NET_INTERNODE_LANES; i++) {
@@ -179,32 +145,29 @@ static void put_traffic(struct admini_call *call, const struct admini_snapshot *
         base_json_close_object(&call->json);
     }
     base_json_close_array(&call->json);
-    admini_put_u64(call, "posts_sent", peers->net.posts_sent);
-    admini_put_u64(call, "frames_sent", peers->net.frames_sent);
-    admini_put_u64(call, "frames_received", peers->net.frames_received);
-    admini_put_u64(call, "bytes_sent", peers->net.bytes_sent);
-    admini_put_u64(call, "bytes_received", peers->net.bytes_received);
+    admini_put_u64(call, "posts_sent", call->cluster.internode.posts_sent);
+    admini_put_u64(call, "frames_sent", call->cluster.internode.frames_sent);
+    admini_put_u64(call, "frames_received", call->cluster.internode.frames_received);
+    admini_put_u64(call, "bytes_sent", call->cluster.internode.bytes_sent);
+    admini_put_u64(call, "bytes_received", call->cluster.internode.bytes_received);
     base_json_raw(&call->json, "peers", base_buf_view(&peers->text));
 }
 
 /* Writes the progress of one incoming or outgoing stream session, which transfers whole SSTable
  * blocks of one table. */
-static void put_stream(struct admini_call *call, const struct admini_snapshot *snapshot,
-                       const struct repl_stream *stream)
+static void put_stream(struct admini_call *call, const struct repl_stream *stream)
 {
     struct model_schema *schema = node_schema(call->node);
     const struct model_table *table = model_schema_table_by_id(schema, stream->table_id);
-    int peer = snapshot->ring ? ring_member_find(snapshot->ring, stream->peer) : -1;
-    char name[2 * MODEL_NAME_LEN_MAX + 2] = "?", address[RING_ADDRESS_LEN_MAX + 1] = "?";
+    int peer = call->cluster.ring ? ring_member_find(call->cluster.ring, stream->peer) : -1;
+    char name[2 * MODEL_NAME_LEN_MAX + 2] = "?";
     if (table)
         snprintf(name, sizeof name, "%.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
                  BASE_SLICE_ARG(table->name));
-    if (peer >= 0)
-        snprintf(address, sizeof address, "%.*s",
-                 BASE_SLICE_ARG(snapshot->ring->members[peer].address));
     base_json_open_object(&call->json, NULL);
     admini_put_str(call, "direction", stream->sends ? "out" : "in");
-    admini_put_str(call, "peer", address);
+    admini_put_slice(call, "peer",
+                     peer < 0 ? BASE_SLICE_LIT("?") : call->cluster.ring->members[peer].address);
     admini_put_str(call, "table", name);
     admini_put_u64(call, "files", stream->files);
     admini_put_u64(call, "files_done", stream->files_done);
@@ -216,20 +179,20 @@ static void put_stream(struct admini_call *call, const struct admini_snapshot *s
 
 /* Writes the pending ranges, both of this node and of the whole cluster, and the stream
  * sessions. */
-static void put_streams(struct admini_call *call, const struct admini_snapshot *snapshot)
+static void put_streams(struct admini_call *call)
 {
     uint64_t moving = 0;
-    for (size_t g = 0; snapshot->ring && g < snapshot->ring->moves_count; g++)
-        moving += snapshot->ring->moves[g].count * snapshot->ring->moves[g].keyspace_count;
+    for (size_t g = 0; call->cluster.ring && g < call->cluster.ring->moves_count; g++)
+        moving += call->cluster.ring->moves[g].count * call->cluster.ring->moves[g].keyspace_count;
     base_json_open_object(&call->json, "streams");
     admini_put_u64(call, "ranges_moving", moving);
-    admini_put_u64(call, "ranges_left", snapshot->streaming.ranges_left);
-    admini_put_u64(call, "ranges_received", snapshot->streaming.ranges_copied);
-    admini_put_u64(call, "bytes_received", snapshot->streaming.bytes_received);
-    admini_put_u64(call, "bytes_sent", snapshot->streaming.bytes_sent);
+    admini_put_u64(call, "ranges_left", call->cluster.streaming.ranges_left);
+    admini_put_u64(call, "ranges_received", call->cluster.streaming.ranges_copied);
+    admini_put_u64(call, "bytes_received", call->cluster.streaming.bytes_received);
+    admini_put_u64(call, "bytes_sent", call->cluster.streaming.bytes_sent);
     base_json_open_array(&call->json, "files");
-    for (size_t i = 0; i < snapshot->stream_count; i++)
-        put_stream(call, snapshot, &snapshot->streams[i]);
+    for (size_t i = 0; i < call->cluster.stream_count; i++)
+        put_stream(call, &call->cluster.streams[i]);
     base_json_close_array(&call->json);
     base_json_close_object(&call->json);
 }
@@ -237,27 +200,22 @@ static void put_streams(struct admini_call *call, const struct admini_snapshot *
 int admini_netstats(struct admini_call *call)
 {
     struct peers peers = {.node = call->node};
-    struct admini_snapshot snapshot;
-    base_buf_init(&peers.text, 16 << 20);
+    base_buf_init_in_arena(&peers.text, &call->arena, 16 << 20);
     base_json_writer_init(&peers.json, &peers.text);
     base_json_open_array(&peers.json, NULL);
-    int rc = admini_snapshot_open(call->node, &snapshot, call->err);
-    if (rc == BASE_OK && snapshot.clustered)
-        rc = nodei_run_on_loop(call->node, copy_peer_stats, &peers, call->err);
+    BASE_TRY(admini_read_cluster(call));
+    if (call->cluster.clustered)
+        BASE_TRY(nodei_run_on_loop(call->node, copy_peer_stats, &peers, call->err));
     base_json_close_array(&peers.json);
-    if (rc == BASE_OK && (rc = base_json_finish(&peers.json)) != BASE_OK)
-        base_err_set(call->err, rc, "cannot encode the list of peers: %s", base_err_describe(rc));
-    if (rc == BASE_OK) {
-        base_json_open_object(&call->json, NULL);
-        admini_put_str(call, "mode", get_operation_mode(&snapshot, call->node->identity.host_id));
-        admini_put_str(call, "mode_reason", snapshot.stage_text);
-        put_streams(call, &snapshot);
-        put_traffic(call, &snapshot, &peers);
-        base_json_close_object(&call->json);
-    }
-    base_buf_fini(&peers.text);
-    admini_snapshot_close(&snapshot);
-    return rc;
+    int rc = base_json_finish(&peers.json);
+    if (rc != BASE_OK)
+        return base_err_set(call->err, rc, "cannot encode the list of peers: %s",
+                            base_err_describe(rc));
+    admini_put_str(call, "mode", get_operation_mode(&call->cluster, call->node->identity.host_id));
+    admini_put_str(call, "mode_reason", call->cluster.stage_text);
+    put_streams(call);
+    put_traffic(call, &peers);
+    return BASE_OK;
 }
 
 /* The proxyhistograms command. */
@@ -292,8 +250,7 @@ static void put_histogram(struct admini_call *call, const char *name,
                   {"98%", 0.98}, {"99%", 0.99}, {"min", 0}};
     base_json_open_object(&call->json, name);
     for (size_t i = 0; i < BASE_COUNT(points); i++)
-        admini_put_u64(call, points[i].name,
-                       h->count ? base_histogram_percentile(h, points[i].p) : 0);
+        admini_put_u64(call, points[i].name, base_histogram_percentile(h, points[i].p));
     admini_put_u64(call, "max", h->max);
     admini_put_u64(call, "count", h->count);
     admini_put_ratio(call, "mean", h->sum, h->count);
@@ -303,22 +260,18 @@ static void put_histogram(struct admini_call *call, const char *name,
 
 int admini_proxyhistograms(struct admini_call *call)
 {
-    struct admini_snapshot snapshot;
-    BASE_TRY(admini_snapshot_open(call->node, &snapshot, call->err));
-    base_json_open_object(&call->json, NULL);
-    put_histogram(call, "read", &snapshot.stats.read_latency);
-    put_histogram(call, "write", &snapshot.stats.write_latency);
-    put_histogram(call, "range", &snapshot.stats.range_latency);
-    put_histogram(call, "cas_write", &snapshot.stats.conditional_latency);
+    const struct repl_stats *s = &call->cluster.stats;
+    BASE_TRY(admini_read_cluster(call));
+    put_histogram(call, "read", &s->read_latency);
+    put_histogram(call, "write", &s->write_latency);
+    put_histogram(call, "range", &s->range_latency);
+    put_histogram(call, "cas_write", &s->conditional_latency);
     base_json_open_object(&call->json, "errors");
-    admini_put_u64(call, "timeouts", snapshot.stats.read_timeouts + snapshot.stats.write_timeouts);
-    admini_put_u64(call, "unavailables",
-                   snapshot.stats.read_unavailables + snapshot.stats.write_unavailables);
-    admini_put_u64(call, "failures", snapshot.stats.read_failures + snapshot.stats.write_failures);
-    admini_put_u64(call, "overloaded", snapshot.stats.overloaded);
+    admini_put_u64(call, "timeouts", s->read_timeouts + s->write_timeouts);
+    admini_put_u64(call, "unavailables", s->read_unavailables + s->write_unavailables);
+    admini_put_u64(call, "failures", s->read_failures + s->write_failures);
+    admini_put_u64(call, "overloaded", s->overloaded);
     base_json_close_object(&call->json);
-    base_json_close_object(&call->json);
-    admini_snapshot_close(&snapshot);
     return BASE_OK;
 }
 
@@ -326,34 +279,27 @@ int admini_proxyhistograms(struct admini_call *call)
 
 int admini_statushandoff(struct admini_call *call)
 {
-    struct admini_snapshot snapshot;
     uint64_t count = 0;
-    BASE_TRY(admini_snapshot_open(call->node, &snapshot, call->err));
-    for (size_t i = 0; i < snapshot.member_count; i++)
-        count += snapshot.members[i].info.hint_count;
-    base_json_open_object(&call->json, NULL);
-    admini_put_bool(call, "running", snapshot.clustered && snapshot.hints_enabled);
-    admini_put_bool(call, "paused", snapshot.hints_paused);
+    BASE_TRY(admini_read_cluster(call));
+    for (size_t i = 0; i < call->cluster.member_count; i++)
+        count += call->cluster.members[i].info.hint_count;
+    admini_put_bool(call, "running", call->cluster.clustered && call->cluster.hints_enabled);
+    admini_put_bool(call, "paused", call->cluster.hints_paused);
     admini_put_u64(call, "hints", count);
-    admini_put_u64(call, "hints_bytes", snapshot.stats.hints_bytes);
-    base_json_close_object(&call->json);
-    admini_snapshot_close(&snapshot);
+    admini_put_u64(call, "hints_bytes", call->cluster.stats.hints_bytes);
     return BASE_OK;
 }
 
 int admini_listpendinghints(struct admini_call *call)
 {
-    struct admini_snapshot snapshot;
-    char id[37];
-    BASE_TRY(admini_snapshot_open(call->node, &snapshot, call->err));
+    BASE_TRY(admini_read_cluster(call));
     base_json_open_array(&call->json, NULL);
-    for (size_t i = 0; i < snapshot.member_count; i++) {
-        const struct admini_member *m = &snapshot.members[i];
+    for (size_t i = 0; i < call->cluster.member_count; i++) {
+        const struct admini_member *m = &call->cluster.members[i];
         if (m->info.hint_count == 0)
             continue;
-        base_uuid_print(m->host_id, id);
         base_json_open_object(&call->json, NULL);
-        admini_put_str(call, "host_id", id);
+        admini_put_uuid(call, "host_id", m->host_id);
         admini_put_slice(call, "address", m->address);
         admini_put_slice(call, "rack", m->rack);
         admini_put_slice(call, "datacenter", m->dc);
@@ -363,7 +309,6 @@ int admini_listpendinghints(struct admini_call *call)
         base_json_close_object(&call->json);
     }
     base_json_close_array(&call->json);
-    admini_snapshot_close(&snapshot);
     return BASE_OK;
 }
 
@@ -383,9 +328,7 @@ int admini_getstreamthroughput(struct admini_call *call)
 {
     uint64_t rate = 0;
     BASE_TRY(nodei_run_on_loop(call->node, get_stream_rate, &rate, call->err));
-    base_json_open_object(&call->json, NULL);
     admini_put_u64(call, "stream_bytes_per_second", rate);
-    base_json_close_object(&call->json);
     return BASE_OK;
 }
 
@@ -466,9 +409,7 @@ int admini_truncatehints(struct admini_call *call)
     if (t.unknown)
         return base_err_set(call->err, BASE_E_NOTFOUND,
                             "%s is not a member of the cluster; see `ringlet status`", t.unknown);
-    base_json_open_object(&call->json, NULL);
     admini_put_u64(call, "hosts", t.hosts);
-    base_json_close_object(&call->json);
     return BASE_OK;
 }
 
@@ -492,26 +433,20 @@ static void check_idle(void *ctx, struct repl *repl)
 int admini_drain(struct admini_call *call)
 {
     bool idle = false;
-    int rc = nodei_run_on_loop(call->node, start_drain, NULL, call->err);
-    for (int i = 0; rc == BASE_OK && !idle && i < DRAIN_POLLS_MAX; i++) {
-        rc = nodei_run_on_loop(call->node, check_idle, &idle, call->err);
-        if (rc == BASE_OK && !idle)
+    BASE_TRY(nodei_run_on_loop(call->node, start_drain, NULL, call->err));
+    for (int i = 0; !idle && i < DRAIN_POLLS_MAX; i++) {
+        BASE_TRY(nodei_run_on_loop(call->node, check_idle, &idle, call->err));
+        if (!idle)
             nanosleep(&(struct timespec){.tv_nsec = DRAIN_POLL_NS}, NULL);
     }
-    if (rc == BASE_OK) {
-        nodei_enter_store(call->session);
-        model_schema_release(call->schema);
-        /* the schema may have changed before nodei_enter_store() */
-        call->schema = node_schema(call->node);
-        rc = admini_flush_all(call);
-        lsm_save_caches(call->node->store);
-        nodei_leave_store(call->session);
-    }
-    if (rc != BASE_OK)
-        return rc;
-    base_json_open_object(&call->json, NULL);
+    nodei_enter_store(call->session);
+    model_schema_release(call->schema);
+    /* the schema may have changed before nodei_enter_store() */
+    call->schema = node_schema(call->node);
+    int rc = admini_flush_all(call);
+    lsm_save_caches(call->node->store);
+    nodei_leave_store(call->session);
     admini_put_bool(call, "drained", true);
     admini_put_bool(call, "idle", idle);
-    base_json_close_object(&call->json);
-    return BASE_OK;
+    return rc;
 }
