@@ -102,22 +102,22 @@ void admini_show_info(struct admini_renderer *l, struct base_slice json)
                                  "invalid response: block_cache or commitlog is missing");
         return;
     }
-    admini_put_line(l, "ID", base_json_member(json, "id"));
+    admini_put_members(l, json, "ID                     : {id}\n");
     admini_put(l, "%-23s: %s\n", "Gossip active",
                admini_is_true(json, "gossip_active") ? "true" : "false");
-    admini_put_line(l, "Cluster", base_json_member(json, "cluster_name"));
-    admini_put_line(l, "Data directory", base_json_member(json, "data_directory"));
-    admini_put_line(l, "Process", base_json_member(json, "process_id"));
-    admini_put(l, "%-23s: %s\n", "Load", admini_get_size(json, "load_bytes").text);
-    admini_put_line(l, "Generation No", base_json_member(json, "generation"));
-    admini_put_line(l, "Uptime (seconds)", base_json_member(json, "uptime_seconds"));
-    admini_put(l, "%-23s: %s\n", "Memory (resident)", admini_get_size(json, "resident_bytes").text);
-    admini_put(l, "%-23s: %s\n", "Memtables", admini_get_size(json, "memtable_bytes").text);
-    admini_put_line(l, "Data Center", base_json_member(json, "data_center"));
-    admini_put_line(l, "Rack", base_json_member(json, "rack"));
-    admini_put_line(l, "Schema epoch", base_json_member(json, "schema_epoch"));
-    admini_put(l, "%-23s: %.0f (%.0f SSTable%s)\n", "Tables", admini_get_number(json, "tables"),
-               ADMINI_COUNT_ARG(json, "sstables"));
+    admini_put_members(l, json,
+                       "Cluster                : {cluster_name}\n"
+                       "Data directory         : {data_directory}\n"
+                       "Process                : {process_id}\n"
+                       "Load                   : {load_bytes:size}\n"
+                       "Generation No          : {generation}\n"
+                       "Uptime (seconds)       : {uptime_seconds}\n"
+                       "Memory (resident)      : {resident_bytes:size}\n"
+                       "Memtables              : {memtable_bytes:size}\n"
+                       "Data Center            : {data_center}\n"
+                       "Rack                   : {rack}\n"
+                       "Schema epoch           : {schema_epoch}\n"
+                       "Tables                 : {tables:#} ({sstables:#} SSTable{sstables:s})\n");
     show_caches(l, json);
     admini_put(
         l, "%-23s: entries %.0f, size %s, capacity %s, %.0f hits, %.0f requests, %.3f hit rate\n",
@@ -125,9 +125,10 @@ void admini_show_info(struct admini_renderer *l, struct base_slice json)
         admini_get_size(cache, "size_bytes").text, admini_get_size(cache, "capacity_bytes").text,
         admini_get_number(cache, "hits"), admini_get_number(cache, "requests"),
         admini_get_number(cache, "hit_rate"));
-    admini_put(l, "%-23s: %s in %.0f segment%s, %.0f record%s, %.0f sync%s\n", "Commit Log",
-               admini_get_size(log, "size_bytes").text, ADMINI_COUNT_ARG(log, "segments"),
-               ADMINI_COUNT_ARG(log, "records"), ADMINI_COUNT_ARG(log, "syncs"));
+    admini_put_members(
+        l, log,
+        "Commit Log             : {size_bytes:size} in {segments:#} segment{segments:s}, "
+        "{records:#} record{records:s}, {syncs:#} sync{syncs:s}\n");
     show_last_backup(l, json);
     if (admini_is_true(json, "disk_full"))
         admini_put(l, "%-23s: FULL; operations that need space are retried until it is available\n",

@@ -283,16 +283,6 @@ int admini_removenode(struct admini_call *call)
                : put_removal_status(call);
 }
 
-static void put_addresses(struct admini_renderer *l, struct base_slice array)
-{
-    struct base_json_walk address;
-    base_json_walk_begin(&address, array);
-    for (bool first = true; admini_next_member(l, &address); first = false) {
-        admini_put(l, "%s/", first ? "" : ",");
-        admini_put_scalar(l, address.value);
-    }
-}
-
 void admini_show_removenode(struct admini_renderer *l, struct base_slice json)
 {
     const struct base_slice members = base_json_member(json, "waiting_for");
@@ -303,7 +293,11 @@ void admini_show_removenode(struct admini_renderer *l, struct base_slice json)
     } else {
         admini_put(
             l, "RemovalStatus: Restoring replicas. Waiting for replication confirmation from [");
-        put_addresses(l, members);
+        size_t count = 0;
+        ADMINI_FOREACH (l, address, members) {
+            admini_put(l, "%s/", count++ ? "," : "");
+            admini_put_scalar(l, address.value);
+        }
         admini_put(l, "].\n");
     }
 }

@@ -142,10 +142,9 @@ void admini_show_recover(struct admini_renderer *l, struct base_slice json)
         "can only join as a new node:\n",
         done ? "are" : "would be");
     show_members(l, base_json_member(json, "lost"));
-    admini_put(l,
-               "Data lost with these nodes:\n"
-               "  schema and membership changes after epoch %.0f that only they had received\n",
-               admini_get_number(json, "epoch"));
+    admini_put_members(l, json,
+                       "Data lost with these nodes:\n  schema and membership changes after epoch "
+                       "{epoch:#} that only they had received\n");
     ADMINI_FOREACH (l, k, base_json_member(json, "keyspaces")) {
         double share = admini_get_number(k.value, "rows_lost");
         struct base_slice levels = base_json_member(k.value, "writes_at_risk");

@@ -175,9 +175,9 @@ int admini_repair(struct admini_call *call)
 
 void admini_show_repair(struct admini_renderer *l, struct base_slice json)
 {
-    admini_put(l, "repaired %.0f range%s: %s compared, %.0f difference%s repaired\n",
-               ADMINI_COUNT_ARG(json, "ranges"), admini_get_size(json, "compared_bytes").text,
-               ADMINI_COUNT_ARG(json, "differences"));
+    admini_put_members(l, json,
+                       "repaired {ranges:#} range{ranges:s}: {compared_bytes:size} compared, "
+                       "{differences:#} difference{differences:s} repaired\n");
 }
 
 /* The rebuild command. */
@@ -218,8 +218,8 @@ int admini_rebuild(struct admini_call *call)
 
 void admini_show_rebuild(struct admini_renderer *l, struct base_slice json)
 {
-    admini_put(l, "rebuilt %.0f range%s: %s received\n", ADMINI_COUNT_ARG(json, "ranges"),
-               admini_get_size(json, "received_bytes").text);
+    admini_put_members(l, json,
+                       "rebuilt {ranges:#} range{ranges:s}: {received_bytes:size} received\n");
 }
 
 /* The repair_admin command. */

@@ -364,8 +364,7 @@ static void show_partitions(struct admini_renderer *l, struct base_slice list)
                    name_width - get_text_len(walk.value, "keyspace") - 1,
                    TEXT_ARG(walk.value, "table"));
         admini_put(l, "%-*.*s", key_width, TEXT_ARG(walk.value, "partition"));
-        admini_put(l, " %10.0f %10.0f\n", admini_get_number(walk.value, "count"),
-                   admini_get_number(walk.value, "error"));
+        admini_put_members(l, walk.value, " {count:#10} {error:#10}\n");
     }
 }
 

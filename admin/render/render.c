@@ -106,17 +106,31 @@ void admini_put_column(struct admini_renderer *l, size_t width, struct base_slic
         admini_put(l, " ");
 }
 
+/* Appends the text of the placeholder {key:format}. */
+static void put_member(struct admini_renderer *l, struct base_slice object, const char *key,
+                       const char *format)
+{
+    if (format[0] == '#')
+        admini_put(l, "%*.0f", atoi(format + 1), admini_get_number(object, key));
+    else if (strcmp(format, "s") == 0)
+        admini_put(l, "%s", admini_get_number(object, key) == 1 ? "" : "s");
+    else if (strcmp(format, "size") == 0)
+        admini_put(l, "%s", admini_get_size(object, key).text);
+    else if (strcmp(format, "address") == 0)
+        admini_put(l, "%s", admini_get_address(object, key).text);
+    else
+        admini_put_column(l, strtoul(format, NULL, 10), base_json_member(object, key));
+}
+
 void admini_put_members(struct admini_renderer *l, struct base_slice object, const char *pattern)
 {
     for (const char *open; (open = strchr(pattern, '{'));) {
-        char key[32];
-        const char *name = open + 1, *close = strchr(name, '}');
-        const size_t len = strcspn(name, ":}");
-        BASE_ASSERT(close && len < sizeof key);
-        snprintf(key, sizeof key, "%.*s", (int)len, name);
-        const size_t width = name[len] == ':' ? strtoul(name + len + 1, NULL, 10) : 0;
+        char key[32], format[8] = "";
+        const char *close = strchr(open, '}');
+        const int fields = sscanf(open, "{%31[^:}]:%7[^}]", key, format);
+        BASE_ASSERT(close && fields >= 1);
         admini_put(l, "%.*s", (int)(open - pattern), pattern);
-        admini_put_column(l, width, base_json_member(object, key));
+        put_member(l, object, key, format);
         pattern = close + 1;
     }
     admini_put(l, "%s", pattern);
@@ -260,14 +274,7 @@ void admini_show_tablestats(struct admini_renderer *l, struct base_slice json)
     admini_put(l, "----------------\n");
 }
 
-/* The info command. */
-
-void admini_put_line(struct admini_renderer *l, const char *label, struct base_slice value)
-{
-    admini_put(l, "%-23s: ", label);
-    admini_put_scalar(l, value);
-    admini_put(l, "\n");
-}
+/* Sizes. */
 
 struct admini_text admini_format_size(double bytes)
 {
@@ -320,10 +327,10 @@ void admini_show_rebuild_index(struct admini_renderer *l, struct base_slice json
 
 void admini_show_rewrite(struct admini_renderer *l, struct base_slice json)
 {
-    admini_put(l, "processed %.0f table%s: %s in %.0f SSTable%s before, %s in %.0f now\n",
-               ADMINI_COUNT_ARG(json, "tables"), admini_get_size(json, "bytes_before").text,
-               ADMINI_COUNT_ARG(json, "sstables_before"), admini_get_size(json, "bytes_after").text,
-               admini_get_number(json, "sstables_after"));
+    admini_put_members(
+        l, json,
+        "processed {tables:#} table{tables:s}: {bytes_before:size} in {sstables_before:#} "
+        "SSTable{sstables_before:s} before, {bytes_after:size} in {sstables_after:#} now\n");
 }
 
 void admini_show_autocompaction(struct admini_renderer *l, struct base_slice json)
@@ -350,9 +357,9 @@ void admini_show_compactionthroughput(struct admini_renderer *l, struct base_sli
 void admini_show_compactionstats(struct admini_renderer *l, struct base_slice json)
 {
     struct base_json_walk task;
-    admini_put(l, "concurrent compactors %10.0f\n", admini_get_number(json, "concurrent_tasks"));
-    admini_put(l, "compactions completed %10.0f\n",
-               admini_get_number(json, "compactions_completed"));
+    admini_put_members(l, json,
+                       "concurrent compactors {concurrent_tasks:#10}\ncompactions completed "
+                       "{compactions_completed:#10}\n");
     admini_put(l, "data compacted %23s\n",
                format_bytes(l, admini_get_number(json, "data_compacted"), " bytes").text);
     base_json_walk_begin(&task, base_json_member(json, "tasks"));

@@ -20,8 +20,11 @@ void admini_put(struct admini_renderer *l, const char *fmt, ...) BASE_PRINTF(2, 
 void admini_put_scalar(struct admini_renderer *l, struct base_slice value);
 /* Appends a JSON scalar, left-aligned in a column of `width` characters. */
 void admini_put_column(struct admini_renderer *l, size_t width, struct base_slice value);
-/* Appends `pattern`, a literal in which {key} stands for that scalar member of `object`, and
- * {key:20} for the same in a column of 20 characters. */
+/* Appends `pattern`, a literal in which a placeholder stands for a member of `object`:
+ *   {key}, {key:20}             the scalar; the same, left-aligned in a column of 20 characters
+ *   {key:#}, {key:#10}          the whole number, or 0 if it is missing; the same, right-aligned
+ *   {key:s}                     the plural suffix for that number
+ *   {key:size}, {key:address}   the text of admini_get_size() or admini_get_address() */
 void admini_put_members(struct admini_renderer *l, struct base_slice object, const char *pattern);
 /* Appends `prefix` and the unescaped key of the walk's current member. */
 void admini_put_key(struct admini_renderer *l, const char *prefix,
@@ -57,9 +60,6 @@ struct admini_text admini_format_address(struct base_slice json_string);
 /* These functions do the same for the member `key` of a JSON object. */
 struct admini_text admini_get_size(struct base_slice object, const char *key);
 struct admini_text admini_get_address(struct base_slice object, const char *key);
-
-/* Appends a line with a label and a scalar, as in the output of info. */
-void admini_put_line(struct admini_renderer *l, const char *label, struct base_slice value);
 
 /* Formatters for the commands' results. The table of commands refers to them. */
 void admini_show_auditlog(struct admini_renderer *l, struct base_slice json);

@@ -32,13 +32,14 @@ static struct widths measure_columns(struct admini_renderer *l, struct base_slic
 }
 
 /* Formats the node's ownership as a percentage, or as "?" if it is null or missing. */
-static void format_ownership(struct base_slice node, int decimals, char *text, size_t size)
+static struct admini_text format_ownership(struct base_slice node, int decimals)
 {
+    struct admini_text out = {"?"};
     struct base_slice owns = base_json_member(node, "owns");
-    if (owns.len == 0 || owns.data[0] == 'n')
-        snprintf(text, size, "?");
-    else
-        snprintf(text, size, "%.*f%%", decimals, 100 * admini_get_number(node, "owns"));
+    if (owns.len && owns.data[0] != 'n')
+        snprintf(out.text, sizeof out.text, "%.*f%%", decimals,
+                 100 * admini_get_number(node, "owns"));
+    return out;
 }
 
 /* Calls `each` once per data centre, in order of first appearance in `nodes`. */
@@ -81,13 +82,12 @@ struct table {
 
 static void put_status_row(struct admini_renderer *l, const struct table *t, struct base_slice node)
 {
-    char owns[16];
     const struct admini_text address = admini_get_address(node, "address");
     const struct admini_text load = admini_get_size(node, "load_bytes");
-    format_ownership(node, 1, owns, sizeof owns);
+    const struct admini_text owns = format_ownership(node, 1);
     admini_put_members(l, node, "{code}");
     admini_put(l, "  %-*s  %-*s  %-6.0f  %-*s  ", (int)t->w.address, address.text, (int)t->w.load,
-               load.text, admini_get_number(node, "tokens"), t->effective ? 16 : 6, owns);
+               load.text, admini_get_number(node, "tokens"), t->effective ? 16 : 6, owns.text);
     admini_put_members(l, node, "{host_id:36}  {rack}\n");
 }
 
@@ -124,11 +124,9 @@ static void put_excluded_members(struct admini_renderer *l, struct base_slice no
     ADMINI_FOREACH (l, node, nodes) {
         if (!admini_is_true(node.value, "left_out"))
             continue;
-        const struct admini_text address = admini_get_address(node.value, "address");
-        admini_put(l,
-                   "Note: %s is excluded from repair; all its rows will be streamed again when it "
-                   "returns\n",
-                   address.text);
+        admini_put_members(l, node.value,
+                           "Note: {address:address} is excluded from repair; all its rows will be "
+                           "streamed again when it returns\n");
     }
 }
 
@@ -138,11 +136,10 @@ static void put_down_leaving_members(struct admini_renderer *l, struct base_slic
     ADMINI_FOREACH (l, node, nodes) {
         if (!base_slice_equal(base_json_member(node.value, "code"), BASE_SLICE_LIT("\"DL\"")))
             continue;
-        const struct admini_text address = admini_get_address(node.value, "address");
-        admini_put(l,
-                   "Note: %s is leaving but is down; ranges with fewer than two other replicas are "
-                   "waiting for it. If it is permanently lost, run `removenode %s`\n",
-                   address.text, address.text);
+        admini_put_members(l, node.value,
+                           "Note: {address:address} is leaving but is down; ranges with fewer than "
+                           "two other replicas are waiting for it. If it is permanently lost, run "
+                           "`removenode {address:address}`\n");
     }
 }
 
@@ -166,9 +163,8 @@ static void put_degraded(struct admini_renderer *l, struct base_slice nodes)
         struct base_slice states = base_json_member(node.value, "degraded");
         if (states.len == 0)
             continue;
-        const struct admini_text address = admini_get_address(node.value, "address");
         ADMINI_FOREACH (l, state, states) {
-            admini_put(l, "Degraded: %s: ", address.text);
+            admini_put_members(l, node.value, "Degraded: {address:address}: ");
             admini_put_members(l, state.value, "{state}: {cause}. {remedy}\n");
         }
     }
@@ -189,12 +185,11 @@ static void put_repair_blockers(struct admini_renderer *l, struct base_slice jso
     if (waits_for.len == 0) /* older nodes do not report this */
         return;
     ADMINI_FOREACH (l, member, waits_for) {
-        const struct admini_text address = admini_get_address(member.value, "address");
-        admini_put(l,
-                   "Note: tombstones are kept until %s, down for %.0f s, has been repaired. If it "
-                   "will stay down, run `repair --without %s`; if it is permanently lost, run "
-                   "`removenode` or start a node with --replace\n",
-                   address.text, admini_get_number(member.value, "down_seconds"), address.text);
+        admini_put_members(
+            l, member.value,
+            "Note: tombstones are kept until {address:address}, down for {down_seconds:#} s, has "
+            "been repaired. If it will stay down, run `repair --without {address:address}`; if it "
+            "is permanently lost, run `removenode` or start a node with --replace\n");
     }
 }
 
@@ -223,15 +218,14 @@ void admini_show_status(struct admini_renderer *l, struct base_slice json)
 static void put_ring_row(struct admini_renderer *l, const struct table *t, struct base_slice node,
                          struct base_slice token)
 {
-    char owns[16];
     const struct admini_text address = admini_get_address(node, "address");
     const struct admini_text load = admini_get_size(node, "load_bytes");
-    format_ownership(node, 2, owns, sizeof owns);
+    const struct admini_text owns = format_ownership(node, 2);
     admini_put(l, "%-*s  ", (int)t->w.address, address.text);
     admini_put_column(l, t->w.rack, base_json_member(node, "rack"));
     admini_put_members(l, node, "  {status:6}  {state:7}");
-    admini_put(l, "  %-*s  %-*s  %.*s\n", (int)t->w.load, load.text, t->effective ? 16 : 8, owns,
-               BASE_SLICE_ARG(token));
+    admini_put(l, "  %-*s  %-*s  %.*s\n", (int)t->w.load, load.text, t->effective ? 16 : 8,
+               owns.text, BASE_SLICE_ARG(token));
 }
 
 static void put_ring_datacenter(struct admini_renderer *l, struct base_slice dc, void *ctx)
@@ -267,16 +261,15 @@ static void put_ring_datacenter(struct admini_renderer *l, struct base_slice dc,
 void admini_show_ring(struct admini_renderer *l, struct base_slice json)
 {
     struct table t = make_table(l, json);
-    struct base_json_walk node;
     size_t count = 0;
-    for (base_json_walk_begin(&node, t.nodes); admini_next_member(l, &node); count++)
-        continue;
+    ADMINI_FOREACH (l, node, t.nodes)
+        count++;
     t.rows = calloc(count + 1, sizeof *t.rows);
     if (!t.rows) {
         l->rc = BASE_E_NOMEM;
         return;
     }
-    for (base_json_walk_begin(&node, t.nodes); t.row_count < count && admini_next_member(l, &node);)
+    ADMINI_FOREACH (l, node, t.nodes)
         t.rows[t.row_count++] = node.value;
     each_datacenter(l, t.nodes, &t, put_ring_datacenter);
     put_ownership_note(l, json);
@@ -285,16 +278,17 @@ void admini_show_ring(struct admini_renderer *l, struct base_slice json)
 
 /* The describecluster, gossipinfo and getendpoints commands. */
 
-/* Prints an array of addresses as "[a, b, c]". */
-static void put_addresses(struct admini_renderer *l, struct base_slice array)
+/* Prints each member of `groups`, which is an array of addresses, as "key: [a, b, c]". */
+static void put_address_groups(struct admini_renderer *l, struct base_slice groups)
 {
-    const char *before = "[";
-    ADMINI_FOREACH (l, walk, array) {
-        const struct admini_text address = admini_format_address(walk.value);
-        admini_put(l, "%s%s", before, address.text);
-        before = ", ";
+    ADMINI_FOREACH (l, group, groups) {
+        size_t count = 0;
+        admini_put_key(l, "\t\t", &group);
+        admini_put(l, ": [");
+        ADMINI_FOREACH (l, walk, group.value)
+            admini_put(l, "%s%s", count++ ? ", " : "", admini_format_address(walk.value).text);
+        admini_put(l, "]\n");
     }
-    admini_put(l, "%s]\n", before[0] == '[' ? "[" : "");
 }
 
 static void put_replications(struct admini_renderer *l, struct base_slice keyspaces)
@@ -320,21 +314,15 @@ static void put_replications(struct admini_renderer *l, struct base_slice keyspa
 static void put_messaging_versions(struct admini_renderer *l, struct base_slice json)
 {
     struct base_slice versions = base_json_member(json, "messages_versions");
-    struct base_json_walk walk;
     size_t count = 0;
     if (!versions.len) /* nodes older than 0.2.0 do not report this */
         return;
     admini_put_members(l, json, "\tMessages version: {messages_version}\n");
-    for (base_json_walk_begin(&walk, versions); admini_next_member(l, &walk); count++)
-        continue;
-    base_json_walk_begin(&walk, versions);
-    while (count > 1 && admini_next_member(l, &walk)) {
-        admini_put_key(l, "\t\t", &walk);
-        admini_put(l, ": ");
-        put_addresses(l, walk.value);
-    }
-    base_json_walk_begin(&walk, base_json_member(json, "features_waiting"));
-    while (admini_next_member(l, &walk)) {
+    ADMINI_FOREACH (l, walk, versions)
+        count++;
+    if (count > 1)
+        put_address_groups(l, versions);
+    ADMINI_FOREACH (l, walk, base_json_member(json, "features_waiting")) {
         admini_put_members(
             l, walk.value,
             "\tWaiting until all members are upgraded: {name} (lacking: {lacking})\n");
@@ -344,28 +332,20 @@ static void put_messaging_versions(struct admini_renderer *l, struct base_slice 
 void admini_show_describecluster(struct admini_renderer *l, struct base_slice json)
 {
     admini_put(l, "Cluster Information:\n");
-    admini_put_members(l, json, "\tName: {name}\n");
-    admini_put_members(l, json, "\tSnitch: {snitch}\n");
+    admini_put_members(l, json, "\tName: {name}\n\tSnitch: {snitch}\n");
     admini_put(l, "\tDynamicEndPointSnitch: %s\n",
                admini_is_true(json, "dynamic_snitch") ? "enabled" : "disabled");
-    admini_put_members(l, json, "\tPartitioner: {partitioner}\n");
-    admini_put_members(l, json, "\tEpoch: {epoch}\n");
+    admini_put_members(l, json, "\tPartitioner: {partitioner}\n\tEpoch: {epoch}\n");
     put_messaging_versions(l, json);
     admini_put(l, "\tSchema versions:\n");
-    ADMINI_FOREACH (l, walk, base_json_member(json, "schema_versions")) {
-        admini_put_key(l, "\t\t", &walk);
-        admini_put(l, ": ");
-        put_addresses(l, walk.value);
-    }
-    admini_put(l,
-               "\nStats for all nodes:\n\tLive: %.0f\n\tJoining: %.0f\n\tMoving: 0\n\tLeaving: "
-               "%.0f\n\tUnreachable: %.0f\n\nData Centers:\n",
-               admini_get_number(json, "live"), admini_get_number(json, "joining"),
-               admini_get_number(json, "leaving"), admini_get_number(json, "unreachable"));
+    put_address_groups(l, base_json_member(json, "schema_versions"));
+    admini_put_members(
+        l, json,
+        "\nStats for all nodes:\n\tLive: {live:#}\n\tJoining: {joining:#}\n\tMoving: 0\n\tLeaving: "
+        "{leaving:#}\n\tUnreachable: {unreachable:#}\n\nData Centers:\n");
     ADMINI_FOREACH (l, walk, base_json_member(json, "datacenters")) {
         admini_put_key(l, "\t", &walk);
-        admini_put(l, " #Nodes: %.0f #Down: %.0f\n", admini_get_number(walk.value, "nodes"),
-                   admini_get_number(walk.value, "down"));
+        admini_put_members(l, walk.value, " #Nodes: {nodes:#} #Down: {down:#}\n");
     }
     admini_put(l, "\nKeyspaces:\n");
     put_replications(l, base_json_member(json, "keyspaces"));
@@ -373,42 +353,25 @@ void admini_show_describecluster(struct admini_renderer *l, struct base_slice js
 
 void admini_show_gossipinfo(struct admini_renderer *l, struct base_slice json)
 {
-    static const char *const fields[][2] = {
-        {"STATUS", "status"},
-        {"LOAD", "load_bytes"},
-        {"SCHEMA", "schema"},
-        {"EPOCH", "epoch"},
-        {"DC", "datacenter"},
-        {"RACK", "rack"},
-        {"HOST_ID", "host_id"},
-        {"TOKENS", "tokens"},
-        {"ALIVE", "alive"},
-        {"PHI", "phi"},
-        {"LATENCY_MS", "latency_ms"},
-        {"MESSAGES_VERSION", "messages_version"},
-        {"CLOCK_OFFSET_SECONDS", "clock_offset_seconds"},
-        {"HINTS", "hint_count"},
-        {"HINTS_BYTES", "hints_bytes"},
-    };
     ADMINI_FOREACH (l, node, json) {
-        const struct admini_text address = admini_get_address(node.value, "address");
-        admini_put(l, "/%s\n", address.text);
-        admini_put_members(l, node.value, "  generation:{generation}\n");
-        admini_put_members(l, node.value, "  heartbeat:{heartbeat}\n");
-        for (size_t i = 0; i < BASE_COUNT(fields); i++) {
-            admini_put(l, "  %s:", fields[i][0]);
-            admini_put_scalar(l, base_json_member(node.value, fields[i][1]));
-            admini_put(l, "\n");
-        }
+        admini_put_members(
+            l, node.value,
+            "/{address:address}\n  generation:{generation}\n  heartbeat:{heartbeat}\n");
+        admini_put_members(
+            l, node.value,
+            "  STATUS:{status}\n  LOAD:{load_bytes}\n  SCHEMA:{schema}\n"
+            "  EPOCH:{epoch}\n  DC:{datacenter}\n  RACK:{rack}\n  HOST_ID:{host_id}\n"
+            "  TOKENS:{tokens}\n  ALIVE:{alive}\n  PHI:{phi}\n"
+            "  LATENCY_MS:{latency_ms}\n  MESSAGES_VERSION:{messages_version}\n"
+            "  CLOCK_OFFSET_SECONDS:{clock_offset_seconds}\n"
+            "  HINTS:{hint_count}\n  HINTS_BYTES:{hints_bytes}\n");
     }
 }
 
 void admini_show_getendpoints(struct admini_renderer *l, struct base_slice json)
 {
-    ADMINI_FOREACH (l, walk, base_json_member(json, "endpoints")) {
-        const struct admini_text address = admini_format_address(walk.value);
-        admini_put(l, "%s\n", address.text);
-    }
+    ADMINI_FOREACH (l, walk, base_json_member(json, "endpoints"))
+        admini_put(l, "%s\n", admini_format_address(walk.value).text);
 }
 
 /* The tpstats, netstats and proxyhistograms commands. */
@@ -418,14 +381,10 @@ void admini_show_tpstats(struct admini_renderer *l, struct base_slice json)
     admini_put(l, "%-30s %10s %10s %14s %17s %8s %12s\n", "Pool Name", "Active", "Pending",
                "Completed", "All time blocked", "Threads", "Max threads");
     ADMINI_FOREACH (l, walk, base_json_member(json, "pools")) {
-        admini_put_members(l, walk.value, "{name:30}");
-        admini_put(l, " %10.0f %10.0f %14.0f %17.0f", admini_get_number(walk.value, "active"),
-                   admini_get_number(walk.value, "pending"),
-                   admini_get_number(walk.value, "completed"),
-                   admini_get_number(walk.value, "blocked"));
+        admini_put_members(l, walk.value,
+                           "{name:30} {active:#10} {pending:#10} {completed:#14} {blocked:#17}");
         if (base_json_member(walk.value, "threads").len) /* older releases do not report them */
-            admini_put(l, " %8.0f %12.0f", admini_get_number(walk.value, "threads"),
-                       admini_get_number(walk.value, "max_threads"));
+            admini_put_members(l, walk.value, " {threads:#8} {max_threads:#12}");
         admini_put(l, "\n");
     }
     admini_put(l, "\n%-30s %10s\n", "Messages dropped", "Count");
@@ -456,41 +415,35 @@ static void show_stream(struct admini_renderer *l, struct base_slice stream)
 
 void admini_show_netstats(struct admini_renderer *l, struct base_slice json)
 {
-    struct base_json_walk walk;
     struct base_slice repair = base_json_member(json, "read_repair");
     admini_put_members(l, json, "Mode: {mode}\n");
     struct base_slice streams = base_json_member(json, "streams");
     if (admini_get_number(streams, "ranges_left") > 0)
-        admini_put(l, "Receiving %.0f range%s; %.0f already received, %s\n",
-                   ADMINI_COUNT_ARG(streams, "ranges_left"),
-                   admini_get_number(streams, "ranges_received"),
-                   admini_get_size(streams, "bytes_received").text);
+        admini_put_members(l, streams,
+                           "Receiving {ranges_left:#} range{ranges_left:s}; {ranges_received:#} "
+                           "already received, {bytes_received:size}\n");
     else if (admini_get_number(streams, "ranges_moving") > 0)
-        admini_put(l, "Streaming %.0f range%s between other nodes\n",
-                   ADMINI_COUNT_ARG(streams, "ranges_moving"));
+        admini_put_members(
+            l, streams, "Streaming {ranges_moving:#} range{ranges_moving:s} between other nodes\n");
     else
         admini_put(l, "Not sending any streams.\n");
     struct base_slice files = base_json_member(streams, "files");
-    base_json_walk_begin(&walk, files);
-    while (files.len && admini_next_member(l, &walk)) /* older nodes do not report files */
-        show_stream(l, walk.value);
-    admini_put(l, "Read Repair Statistics:\nMismatches: %.0f\nRepaired (blocking): %.0f\n",
-               admini_get_number(repair, "attempted"), admini_get_number(repair, "blocking"));
+    if (files.len) /* older nodes do not report files */
+        ADMINI_FOREACH (l, walk, files)
+            show_stream(l, walk.value);
+    admini_put_members(
+        l, repair,
+        "Read Repair Statistics:\nMismatches: {attempted:#}\nRepaired (blocking): {blocking:#}\n");
     admini_put(l, "%-24s %10s %10s %14s %10s\n", "Pool Name", "Active", "Pending", "Completed",
                "Dropped");
-    base_json_walk_begin(&walk, base_json_member(json, "pools"));
-    while (admini_next_member(l, &walk)) {
-        admini_put_members(l, walk.value, "{name:24}");
-        admini_put(
-            l, " %10s %10.0f %14.0f %10.0f\n", "n/a", admini_get_number(walk.value, "pending"),
-            admini_get_number(walk.value, "completed"), admini_get_number(walk.value, "dropped"));
+    ADMINI_FOREACH (l, walk, base_json_member(json, "pools")) {
+        admini_put_members(l, walk.value,
+                           "{name:24}        n/a {pending:#10} {completed:#14} {dropped:#10}\n");
     }
-    admini_put(l, "Sent: %s, %.0f messages in %.0f requests; received: %s, %.0f messages\n",
-               admini_get_size(json, "bytes_sent").text, admini_get_number(json, "frames_sent"),
-               admini_get_number(json, "posts_sent"), admini_get_size(json, "bytes_received").text,
-               admini_get_number(json, "frames_received"));
-    base_json_walk_begin(&walk, base_json_member(json, "peers"));
-    while (admini_next_member(l, &walk)) {
+    admini_put_members(l, json,
+                       "Sent: {bytes_sent:size}, {frames_sent:#} messages in {posts_sent:#} "
+                       "requests; received: {bytes_received:size}, {frames_received:#} messages\n");
+    ADMINI_FOREACH (l, walk, base_json_member(json, "peers")) {
         const struct admini_text address = admini_get_address(walk.value, "address");
         admini_put(l, "/%-23s %10s %10.0f %14.0f %10.0f\n", address.text,
                    admini_is_true(walk.value, "connected") ? "connected" : "-",
@@ -564,9 +517,8 @@ void admini_show_listpendinghints(struct admini_renderer *l, struct base_slice j
         const struct admini_text address = admini_get_address(walk.value, "address");
         admini_put_members(l, walk.value, "{host_id:36}");
         admini_put(l, " %-16s ", address.text);
-        admini_put_members(l, walk.value, "{rack:11}{datacenter:15}{status:6}");
-        admini_put(l, " %11.0f %12.0f\n", admini_get_number(walk.value, "hints"),
-                   admini_get_number(walk.value, "hints_bytes"));
+        admini_put_members(l, walk.value,
+                           "{rack:11}{datacenter:15}{status:6} {hints:#11} {hints_bytes:#12}\n");
     }
     if (!any)
         admini_put(l, "This node does not have any pending hints\n");
@@ -582,5 +534,5 @@ void admini_show_drain(struct admini_renderer *l, struct base_slice json)
 
 void admini_show_truncatehints(struct admini_renderer *l, struct base_slice json)
 {
-    admini_put(l, "hints for %.0f host%s are being removed\n", ADMINI_COUNT_ARG(json, "hosts"));
+    admini_put_members(l, json, "hints for {hosts:#} host{hosts:s} are being removed\n");
 }
