@@ -32,7 +32,7 @@ int admini_inspect_report_corruption(struct admini_inspect *in, const char *wher
 
 int admini_inspect_report_if_corrupt(struct admini_inspect *in, int rc, const char *where)
 {
-    if (rc != BASE_E_CORRUPT && rc != BASE_E_VERSION)
+    if (in->stops_at_corruption || (rc != BASE_E_CORRUPT && rc != BASE_E_VERSION))
         return rc;
     struct base_err what = {0};
     base_err_copy(&what, in->err);
@@ -157,10 +157,9 @@ static int print_lines(struct admini_inspect *in)
     enum { TEXT_MAX = 1 << 20 };
     struct base_file *file;
     size_t got = 0;
-    int rc = base_fs_open(node_posix_fs(), in->path, BASE_OPEN_READ, &file, in->err);
-    char *text = rc == BASE_OK ? malloc(TEXT_MAX) : NULL;
-    if (rc == BASE_OK)
-        rc = text ? base_file_read(file, 0, text, TEXT_MAX, &got, in->err)
+    BASE_TRY(base_fs_open(node_posix_fs(), in->path, BASE_OPEN_READ, &file, in->err));
+    char *text = malloc(TEXT_MAX);
+    int rc = text ? base_file_read(file, 0, text, TEXT_MAX, &got, in->err)
                   : base_err_no_memory(in->err, in->path);
     for (size_t at = 0; at < got && rc == BASE_OK;) {
         const char *end = memchr(text + at, '\n', got - at);
@@ -175,12 +174,6 @@ static int print_lines(struct admini_inspect *in)
     return rc;
 }
 
-static int print_nothing(struct admini_inspect *in)
-{
-    (void)in;
-    return BASE_OK;
-}
-
 static int print_unknown(struct admini_inspect *in)
 {
     return admini_inspect_report_corruption(in, "start and end of file",
@@ -192,22 +185,22 @@ static int print_unknown(struct admini_inspect *in)
 static const struct kind {
     const char *name;
     bool (*matches)(const struct file_sample *file_sample); /* NULL matches any file */
-    int (*print)(struct admini_inspect *in);
+    int (*print)(struct admini_inspect *in); /* NULL if the contents are not printed */
 } kinds[] = {
-    {"blank", is_blank, print_nothing}, /* preallocated or empty */
+    {"blank", is_blank, NULL}, /* preallocated or empty */
     {"commitlog", is_commitlog_segment, admini_inspect_records},
     {"manifest", is_manifest, admini_inspect_records},
-    {"saved_cache_keys", is_saved_cache_keys, print_nothing},
-    {"change_log", is_change_log_file, print_nothing},
+    {"saved_cache_keys", is_saved_cache_keys, NULL},
+    {"change_log", is_change_log_file, NULL},
     {"sstable", is_sstable, admini_inspect_sstable},
     {"catalog", is_catalog, admini_inspect_catalog},
-    {"catalog_readers", is_lmdb_lock_file, print_nothing},
+    {"catalog_readers", is_lmdb_lock_file, NULL},
     {"current_manifest", is_current_manifest_file, print_lines},
     {"owner", is_owner_lock_file, print_lines},
-    {"token", is_auth_token_file, print_nothing}, /* the secret is never printed */
+    {"token", is_auth_token_file, NULL}, /* the secret is never printed */
     {"options", is_text, print_lines},
-    {"progress", is_progress_file, print_nothing},
-    {"timestamp_limit", is_timestamp_limit, print_nothing},
+    {"progress", is_progress_file, NULL},
+    {"timestamp_limit", is_timestamp_limit, NULL},
     {"unknown", NULL, print_unknown},
 };
 
@@ -249,7 +242,7 @@ static int inspect_file(struct admini_inspect *in, const char *path, bool in_ful
     admini_line_str(&in->rows.line, "kind", kind->name);
     admini_line_u64(&in->rows.line, "size", size);
     BASE_TRY(admini_line_end(&in->rows.line, in->err));
-    if (in_full)
+    if (in_full && kind->print)
         BASE_TRY(admini_inspect_report_if_corrupt(in, kind->print(in), "start or end of file"));
     return BASE_OK;
 }
@@ -305,8 +298,7 @@ int admin_inspect(const char *argument, bool json, int (*print)(void *ctx, struc
     int rc =
         admini_is_directory(path) ? inspect_directory(&in, path, 3) : inspect_file(&in, path, true);
     admini_rows_fini(&in.rows);
-    if (schema)
-        model_schema_release(schema);
+    model_schema_release(schema);
     if (rc == BASE_OK && in.corruption_count)
         rc = base_err_set(err, BASE_E_CORRUPT, "%s: corrupt in %zu %s", path, in.corruption_count,
                           in.corruption_count == 1 ? "place" : "places");

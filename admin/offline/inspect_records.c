@@ -57,8 +57,7 @@ static int print_edit(struct records_printer *r, struct base_slice payload)
     };
     struct admini_line *line = &r->in->rows.line;
     struct base_reader in = base_reader(payload);
-    int rc = BASE_OK;
-    while (base_reader_left(&in) && rc == BASE_OK) {
+    while (base_reader_left(&in)) {
         struct lsm_edit edit;
         if (!lsm_edit_next(&in, &edit))
             return base_err_set(r->in->err, BASE_E_CORRUPT, "malformed manifest edit");
@@ -66,6 +65,7 @@ static int print_edit(struct records_printer *r, struct base_slice payload)
         switch (edit.kind) {
         case LSM_EDIT_ADD:
         case LSM_EDIT_REMOVE:
+        case LSM_EDIT_REPAIRED:
             admini_line_u64(line, "sstable", edit.number);
             break;
         case LSM_EDIT_FLUSHED:
@@ -74,9 +74,6 @@ static int print_edit(struct records_printer *r, struct base_slice payload)
             break;
         case LSM_EDIT_NEXT_ID:
             admini_line_u64(line, "id", edit.number);
-            break;
-        case LSM_EDIT_REPAIRED:
-            admini_line_u64(line, "sstable", edit.number);
             break;
         case LSM_EDIT_FENCE:
         case LSM_EDIT_BOUNDS:
@@ -96,9 +93,9 @@ static int print_edit(struct records_printer *r, struct base_slice payload)
             edit.kind == LSM_EDIT_DROP || edit.kind == LSM_EDIT_FENCE ||
             edit.kind == LSM_EDIT_UNFENCE)
             admini_rows_put_table(&r->in->rows, edit.table);
-        rc = admini_line_end(line, r->in->err);
+        BASE_TRY(admini_line_end(line, r->in->err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 static int print_record(void *ctx, uint64_t offset, const struct lsm_record *record)

@@ -19,73 +19,76 @@ struct sstable_printer {
 
 /* Statistics. */
 
-size_t admini_sstable_list_statistics(const struct lsm_sstable_info *info, char ids[3][37],
-                                      struct admini_statistic out[ADMINI_STATISTICS_MAX])
+void admini_sstable_put_statistics(struct admini_line *line, const struct lsm_sstable_info *info,
+                                   bool uses_labels)
 {
+    char ids[3][37], number[32];
     base_uuid_print(info->table_id, ids[0]);
     base_uuid_print(info->host_id, ids[1]);
     base_uuid_print(info->pending_repair, ids[2]);
     const char *compressor = base_compressor_name((enum base_compressor)info->compressor);
-    const struct admini_statistic members[] = {
-        {"table", "Table", ADMINI_TEXT, 0, 0, info->table_name},
-        {"table_id", "Table id", ADMINI_TEXT, 0, 0, ids[0]},
-        {"originating_host_id", "Originating host id", ADMINI_TEXT, 0, 0, ids[1]},
-        {"format_version", "Format version", ADMINI_U64, info->format_version, 0, NULL},
-        {"id", "Id", ADMINI_U64, info->id, 0, NULL},
-        {"level", "SSTable Level", ADMINI_U64, info->level, 0, NULL},
-        {"file_size", "File size", ADMINI_U64, info->file_size, 0, NULL},
-        {"data_size_uncompressed", "Data size uncompressed", ADMINI_U64,
-         info->data_bytes_uncompressed, 0, NULL},
-        {"compressor", "Compressor", ADMINI_TEXT, 0, 0, compressor ? compressor : "unknown"},
-        {"blocks", "Blocks", ADMINI_U64, info->block_count, 0, NULL},
-        {"columnar_blocks", "Columnar blocks", ADMINI_U64, info->columnar_block_count, 0, NULL},
-        {"index_size", "Index size", ADMINI_U64, info->index_bytes, 0, NULL},
-        {"bloom_filter_size", "Bloom filter size", ADMINI_U64, info->filter_bytes, 0, NULL},
-        {"partitions", "Partitions", ADMINI_U64, info->partition_count, 0, NULL},
-        {"rows", "Rows", ADMINI_U64, info->row_count, 0, NULL},
-        {"cells", "Cells", ADMINI_U64, info->cell_count, 0, NULL},
-        {"tombstones", "Tombstones", ADMINI_U64, info->tombstone_count, 0, NULL},
-        {"range_tombstone_bounds", "Range tombstone bounds", ADMINI_U64, info->marker_count, 0,
-         NULL},
-        {"partition_size_max", "Largest partition", ADMINI_U64, info->partition_size_max, 0, NULL},
-        {"first_token", "First token", ADMINI_I64, 0, info->token_min, NULL},
-        {"last_token", "Last token", ADMINI_I64, 0, info->token_max, NULL},
-        {"minimum_timestamp", "Minimum timestamp", ADMINI_I64, 0, info->ts_min, NULL},
-        {"maximum_timestamp", "Maximum timestamp", ADMINI_I64, 0, info->ts_max, NULL},
-        {"minimum_local_deletion_time", "SSTable min local deletion time", ADMINI_I64, 0,
-         info->local_s_min, NULL},
-        {"maximum_local_deletion_time", "SSTable max local deletion time", ADMINI_I64, 0,
-         info->local_s_max, NULL},
-        {"ttl_max", "TTL max", ADMINI_I64, 0, info->ttl_max, NULL},
-        {"commitlog_from", "Commit log from", ADMINI_U64, info->commitlog_from, 0, NULL},
-        {"commitlog_upto", "Commit log upto", ADMINI_U64, info->commitlog_upto, 0, NULL},
-        {"repaired_at_ms", "Repaired at", ADMINI_I64, 0, info->repaired_at_ms, NULL},
-        {"pending_repair", "Pending repair", ADMINI_TEXT, 0, 0, ids[2]},
+    const struct statistic {
+        const char *key, *label; /* the name in structured output, and the one in plain text */
+        uint64_t u64;            /* each statistic sets one of these three */
+        int64_t i64;
+        const char *text;
+    } members[] = {
+        {"table", "Table", .text = info->table_name},
+        {"table_id", "Table id", .text = ids[0]},
+        {"originating_host_id", "Originating host id", .text = ids[1]},
+        {"format_version", "Format version", .u64 = info->format_version},
+        {"id", "Id", .u64 = info->id},
+        {"level", "SSTable Level", .u64 = info->level},
+        {"file_size", "File size", .u64 = info->file_size},
+        {"data_size_uncompressed", "Data size uncompressed", .u64 = info->data_bytes_uncompressed},
+        {"compressor", "Compressor", .text = compressor ? compressor : "unknown"},
+        {"blocks", "Blocks", .u64 = info->block_count},
+        {"columnar_blocks", "Columnar blocks", .u64 = info->columnar_block_count},
+        {"index_size", "Index size", .u64 = info->index_bytes},
+        {"bloom_filter_size", "Bloom filter size", .u64 = info->filter_bytes},
+        {"partitions", "Partitions", .u64 = info->partition_count},
+        {"rows", "Rows", .u64 = info->row_count},
+        {"cells", "Cells", .u64 = info->cell_count},
+        {"tombstones", "Tombstones", .u64 = info->tombstone_count},
+        {"range_tombstone_bounds", "Range tombstone bounds", .u64 = info->marker_count},
+        {"partition_size_max", "Largest partition", .u64 = info->partition_size_max},
+        {"first_token", "First token", .i64 = info->token_min},
+        {"last_token", "Last token", .i64 = info->token_max},
+        {"minimum_timestamp", "Minimum timestamp", .i64 = info->ts_min},
+        {"maximum_timestamp", "Maximum timestamp", .i64 = info->ts_max},
+        {"minimum_local_deletion_time", "SSTable min local deletion time",
+         .i64 = info->local_s_min},
+        {"maximum_local_deletion_time", "SSTable max local deletion time",
+         .i64 = info->local_s_max},
+        {"ttl_max", "TTL max", .i64 = info->ttl_max},
+        {"commitlog_from", "Commit log from", .u64 = info->commitlog_from},
+        {"commitlog_upto", "Commit log upto", .u64 = info->commitlog_upto},
+        {"repaired_at_ms", "Repaired at", .i64 = info->repaired_at_ms},
+        {"pending_repair", "Pending repair", .text = ids[2]},
     };
-    memcpy(out, members, sizeof members);
-    return BASE_COUNT(members);
+    for (const struct statistic *m = members; m < members + BASE_COUNT(members); m++) {
+        if (m->i64)
+            snprintf(number, sizeof number, "%" PRId64, m->i64);
+        else
+            snprintf(number, sizeof number, "%" PRIu64, m->u64);
+        if (uses_labels)
+            admini_line_printf(line, "%s: %s\n", m->label, m->text ? m->text : number);
+        else if (m->text)
+            admini_line_str(line, m->key, m->text);
+        else
+            admini_line_scalar(line, m->key, number);
+    }
 }
 
 static int print_info(void *ctx, const struct lsm_sstable_info *info, bool is_index)
 {
     struct sstable_printer *s = ctx;
     struct admini_line *line = &s->in->rows.line;
-    struct admini_statistic statistics[ADMINI_STATISTICS_MAX];
-    char ids[3][37];
-    size_t n = admini_sstable_list_statistics(info, ids, statistics);
     admini_rows_set_table(&s->in->rows, info->table_id);
     s->is_index = is_index;
     s->index_id = info->level;
     admini_line_begin(line, is_index ? "index" : "sstable");
-    for (size_t i = 0; i < n; i++) {
-        const struct admini_statistic *statistic = &statistics[i];
-        if (statistic->kind == ADMINI_U64)
-            admini_line_u64(line, statistic->key, statistic->u64);
-        else if (statistic->kind == ADMINI_I64)
-            admini_line_i64(line, statistic->key, statistic->i64);
-        else
-            admini_line_str(line, statistic->key, statistic->text);
-    }
+    admini_sstable_put_statistics(line, info, false);
     return admini_line_end(line, s->in->err);
 }
 
@@ -226,44 +229,21 @@ int admini_inspect_sstable(struct admini_inspect *in)
 
 /* `ringlet sstable dump`, which prints only the data. */
 
-struct dump {
-    struct admini_rows rows;
-    struct base_err *err;
-};
-
 static int dump_info(void *ctx, const struct lsm_sstable_info *info, bool is_index)
 {
-    struct dump *d = ctx;
-    admini_rows_set_table(&d->rows, info->table_id);
+    struct sstable_printer *s = ctx;
+    admini_rows_set_table(&s->in->rows, info->table_id);
     return is_index
-               ? base_err_set(d->err, BASE_E_INVALID,
+               ? base_err_set(s->in->err, BASE_E_INVALID,
                               "an index file contains no rows; use `ringlet inspect` to view it")
                : BASE_OK;
 }
 
-static int dump_partition(void *ctx, const struct model_partition *partition, bool continued)
+int admini_sstable_dump(struct admini_inspect *in)
 {
-    struct dump *d = ctx;
-    if (!continued)
-        return admini_rows_begin_partition(&d->rows, partition, d->err);
-    d->rows.partition = *partition;
-    return BASE_OK;
-}
-
-static int dump_item(void *ctx, const struct model_item *item)
-{
-    struct dump *d = ctx;
-    return admini_rows_print_item(&d->rows, item, d->err);
-}
-
-int admini_sstable_dump(const char *path, const struct model_schema *schema,
-                        const struct admini_printer *printer, struct base_err *err)
-{
-    struct dump d = {.err = err};
+    struct sstable_printer s = {.in = in};
     const struct lsm_sstable_visitor visitor = {
-        .info = dump_info, .partition = dump_partition, .item = dump_item, .ctx = &d};
-    admini_rows_init(&d.rows, schema, printer, true);
-    int rc = lsm_sstable_visit(node_posix_fs(), path, &visitor, err);
-    admini_rows_fini(&d.rows);
-    return rc;
+        .info = dump_info, .partition = print_partition, .item = print_item, .ctx = &s};
+    in->stops_at_corruption = true;
+    return lsm_sstable_visit(node_posix_fs(), in->path, &visitor, in->err);
 }

@@ -81,12 +81,12 @@ void admini_line_begin(struct admini_line *line, const char *type)
     line->is_after_label = line->omits_next_name = false;
     line->is_list = 0;
     line->has_member = 1;
-    if (line->is_json) {
+    if (line->is_json)
         base_json_open_object(&line->json, NULL);
+    if (type && line->is_json)
         admini_line_str(line, "type", type);
-    } else {
+    else if (type)
         put_str(line, type);
-    }
 }
 
 int admini_line_end(struct admini_line *line, struct base_err *err)
@@ -122,6 +122,7 @@ void admini_line_close_object(struct admini_line *line)
         base_json_close_object(&line->json);
         return;
     }
+    BASE_ASSERT(line->depth > 0);
     line->depth--;
     if (!(line->is_list & UINT64_C(1) << line->depth))
         put_str(line, ")");
@@ -152,8 +153,17 @@ void admini_line_close_list(struct admini_line *line)
 
 /* Members. */
 
-/* Adds a scalar that is spelled the same in text and in JSON. */
-static void put_scalar(struct admini_line *line, const char *name, const char *text)
+void admini_line_printf(struct admini_line *line, const char *fmt, ...)
+{
+    va_list ap;
+    BASE_ASSERT(!line->is_json);
+    va_start(ap, fmt);
+    if (line->json.rc == BASE_OK)
+        line->json.rc = base_buf_vprintf(&line->text, fmt, ap);
+    va_end(ap);
+}
+
+void admini_line_scalar(struct admini_line *line, const char *name, const char *text)
 {
     if (line->is_json) {
         base_json_raw(&line->json, name, base_slice_str(text));
@@ -167,19 +177,19 @@ void admini_line_u64(struct admini_line *line, const char *name, uint64_t value)
 {
     char text[32];
     snprintf(text, sizeof text, "%" PRIu64, value);
-    put_scalar(line, name, text);
+    admini_line_scalar(line, name, text);
 }
 
 void admini_line_i64(struct admini_line *line, const char *name, int64_t value)
 {
     char text[32];
     snprintf(text, sizeof text, "%" PRId64, value);
-    put_scalar(line, name, text);
+    admini_line_scalar(line, name, text);
 }
 
 void admini_line_flag(struct admini_line *line, const char *name)
 {
-    put_scalar(line, name, "true");
+    admini_line_scalar(line, name, "true");
 }
 
 void admini_line_text(struct admini_line *line, const char *name, struct base_slice text)

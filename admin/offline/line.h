@@ -35,7 +35,7 @@ struct admini_line {
 void admini_line_init(struct admini_line *line, const struct admini_printer *printer, bool is_json);
 void admini_line_fini(struct admini_line *line);
 
-/* Starts a line of the given type, discarding any unfinished one. */
+/* Starts a line of the given type, which may be NULL, discarding any unfinished one. */
 void admini_line_begin(struct admini_line *line, const char *type);
 /* Prints the line. Returns LIMIT, NOMEM or the printer's error on failure, and sets `err`. */
 BASE_MUST int admini_line_end(struct admini_line *line, struct base_err *err);
@@ -46,6 +46,10 @@ void admini_line_close_object(struct admini_line *line);
 void admini_line_open_list(struct admini_line *line, const char *name);
 void admini_line_close_list(struct admini_line *line);
 
+/* Appends free text to a line in text mode. */
+void admini_line_printf(struct admini_line *line, const char *fmt, ...) BASE_PRINTF(2, 3);
+/* Adds a scalar that is spelled the same in text and in JSON. */
+void admini_line_scalar(struct admini_line *line, const char *name, const char *text);
 void admini_line_u64(struct admini_line *line, const char *name, uint64_t value);
 void admini_line_i64(struct admini_line *line, const char *name, int64_t value);
 void admini_line_flag(struct admini_line *line, const char *name); /* adds the value true */

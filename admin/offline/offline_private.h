@@ -8,11 +8,12 @@
 struct model_schema;
 struct lsm_sstable_info;
 
-/* State of `ringlet inspect`. */
+/* State of `ringlet inspect` or `ringlet sstable`. */
 struct admini_inspect {
     struct admini_rows rows; /* all output goes through rows.line */
     const char *path;        /* the file being printed */
     size_t corruption_count;
+    bool stops_at_corruption; /* admini_inspect_report_if_corrupt() returns every error */
     struct base_err *err;
 };
 /* Prints a DAMAGED line and counts it. Inspection continues, and the command fails at the end.
@@ -31,24 +32,13 @@ BASE_MUST int admini_inspect_sstable(struct admini_inspect *in);
 /* Prints the catalog file at in->path. */
 BASE_MUST int admini_inspect_catalog(struct admini_inspect *in);
 
-/* Prints an SSTable as one JSON object per line, covering partition tombstones, static rows, rows
- * and range tombstone bounds. Stops with an error at the first corruption. `schema` may be NULL. */
-BASE_MUST int admini_sstable_dump(const char *path, const struct model_schema *schema,
-                                  const struct admini_printer *printer, struct base_err *err);
-
-/* One statistic of an SSTable. All commands that print statistics share this representation. */
-struct admini_statistic {
-    const char *key, *label; /* the name in structured output, and the one in plain text */
-    enum { ADMINI_U64, ADMINI_I64, ADMINI_TEXT } kind;
-    uint64_t u64;
-    int64_t i64;
-    const char *text; /* borrowed from the SSTable info or from `ids` */
-};
-enum { ADMINI_STATISTICS_MAX = 40 };
-/* Fills `out` with the statistics in `info` and returns their number. `ids` receives the text of
- * the UUIDs, to which `out` points. */
-size_t admini_sstable_list_statistics(const struct lsm_sstable_info *info, char ids[3][37],
-                                      struct admini_statistic out[ADMINI_STATISTICS_MAX]);
+/* Prints the data of the SSTable at in->path, covering partition tombstones, static rows, rows and
+ * range tombstone bounds. Stops with an error at the first corruption. */
+BASE_MUST int admini_sstable_dump(struct admini_inspect *in);
+/* Adds the statistics of an SSTable to the line, as members or, with `uses_labels`, as free text of
+ * the form "Label: value". */
+void admini_sstable_put_statistics(struct admini_line *line, const struct lsm_sstable_info *info,
+                                   bool uses_labels);
 
 /* Resolves the symbolic links among the directories in a path from the command line, because the
  * file system layer does not follow links. A path that has no links is copied unchanged. */

@@ -269,12 +269,11 @@ static int print_deferred_mutations(struct admini_rows *r, const struct model_ro
     admini_line_u64(&r->line, "mutations", count);
     if (cell.flags & MODEL_CELL_EXPIRING)
         put_expiry(r, cell.ttl, cell.local_s);
-    int rc = admini_line_end(&r->line, err);
+    BASE_TRY(admini_line_end(&r->line, err));
     /* Save the table and partition. The copy shares the buffers with `r`. */
     struct admini_rows outer = *r;
     r->is_in_deferred_mutation = true;
-    if (rc == BASE_OK)
-        rc = admini_rows_print_mutations(r, base_slice(in.p, base_reader_left(&in)), err);
+    int rc = admini_rows_print_mutations(r, base_slice(in.p, base_reader_left(&in)), err);
     r->is_in_deferred_mutation = false;
     r->table = outer.table;
     r->table_id = outer.table_id;

@@ -9,30 +9,18 @@
 #include "admin/offline/offline.h"
 #include "admin/offline/offline_private.h"
 #include "base/fs.h"
-#include "base/json.h"
 #include "lsm/lsm.h"
 #include "model/schema/schema.h"
 #include "node/os/os.h"
 
-#define OUTPUT_SIZE_MAX (1u << 20)
-
 struct tool {
     struct model_schema *schema; /* NULL if unknown */
-    struct admini_printer printer;
-    bool json;
-    size_t file_count, corrupt_count;
-    struct base_err *err;
+    struct admini_inspect in;
+    size_t file_count;
+    struct base_buf names; /* an array of struct file_name, while a directory is processed */
     bool includes_indexes; /* also process index files */
 };
 typedef int (*file_fn)(struct tool *tool, const char *path);
-
-static int print(struct tool *tool, struct base_slice text)
-{
-    int rc = tool->printer.print(tool->printer.ctx, text);
-    return rc == BASE_OK
-               ? BASE_OK
-               : base_err_set(tool->err, rc, "cannot write the output: %s", base_err_describe(rc));
-}
 
 /* Selecting files. */
 
@@ -55,19 +43,14 @@ struct file_name {
     char name[56];
 };
 
-struct file_list {
-    struct base_buf names;
-    bool includes_indexes;
-};
-
 static int collect_file_name(void *ctx, const char *name)
 {
-    struct file_list *list = ctx;
+    struct tool *tool = ctx;
     struct file_name entry = {0};
-    if (!parse_name(name, list->includes_indexes, &entry.id) || strlen(name) >= sizeof entry.name)
+    if (!parse_name(name, tool->includes_indexes, &entry.id) || strlen(name) >= sizeof entry.name)
         return BASE_OK;
     strcpy(entry.name, name);
-    return base_buf_put(&list->names, &entry, sizeof entry);
+    return base_buf_put(&tool->names, &entry, sizeof entry);
 }
 
 static int compare_file_ids(const void *a, const void *b)
@@ -87,24 +70,23 @@ static int process_file(struct tool *tool, const char *path, file_fn fn)
  * `includes_indexes` is set. */
 static int process_directory(struct tool *tool, const char *dir, file_fn fn)
 {
-    struct file_list list = {.includes_indexes = tool->includes_indexes};
     char path[NODEI_PATH_LEN_MAX];
-    base_buf_init(&list.names, 64u << 20);
-    int rc = base_fs_list(node_posix_fs(), dir, collect_file_name, &list, tool->err);
-    size_t n = list.names.len / sizeof(struct file_name);
-    struct file_name *files = (struct file_name *)(void *)list.names.data;
+    base_buf_init(&tool->names, 64u << 20);
+    int rc = base_fs_list(node_posix_fs(), dir, collect_file_name, tool, tool->in.err);
+    size_t n = tool->names.len / sizeof(struct file_name);
+    struct file_name *files = (struct file_name *)(void *)tool->names.data;
     if (n)
         qsort(files, n, sizeof *files, compare_file_ids);
     for (size_t i = 0; i < n && rc == BASE_OK; i++) {
         int len = snprintf(path, sizeof path, "%s/%s", dir, files[i].name);
         if (len < 0 || len >= (int)sizeof path)
-            rc = base_err_set(tool->err, BASE_E_LIMIT, "%s: the path is too long", dir);
+            rc = base_err_set(tool->in.err, BASE_E_LIMIT, "%s: the path is too long", dir);
         else
             rc = process_file(tool, path, fn);
         if (rc == BASE_E_NOTFOUND) /* a running node has removed it by compaction */
             rc = BASE_OK;
     }
-    base_buf_fini(&list.names);
+    base_buf_fini(&tool->names);
     return rc;
 }
 
@@ -123,9 +105,11 @@ static int process_argument(struct tool *tool, const char *argument, file_fn fn)
     const char *const subdirectories[] = {"/store/sst", "/sst", ""};
     struct stat st;
     if (stat(argument, &st) != 0)
-        return base_err_set(tool->err, BASE_E_NOTFOUND, "%s: no such file or directory", argument);
-    BASE_TRY(admini_resolve_argument(argument, path, tool->err));
+        return base_err_set(tool->in.err, BASE_E_NOTFOUND, "%s: no such file or directory",
+                            argument);
+    BASE_TRY(admini_resolve_argument(argument, path, tool->in.err));
     tool->schema = admini_load_enclosing_schema(path);
+    tool->in.rows.schema = tool->schema;
     if (!S_ISDIR(st.st_mode))
         return process_file(tool, path, fn);
     for (size_t i = 0; i < BASE_COUNT(subdirectories); i++) {
@@ -134,7 +118,7 @@ static int process_argument(struct tool *tool, const char *argument, file_fn fn)
         BASE_TRY(process_directory(tool, dir, fn));
         if (tool->file_count == 0 &&
             subdirectories[i][0] == 0) /* a mistyped path must not look like success */
-            return base_err_set(tool->err, BASE_E_NOTFOUND,
+            return base_err_set(tool->in.err, BASE_E_NOTFOUND,
                                 "%s contains no SSTables; specify a data directory "
                                 "(DATABASE-FILE-ringlet) or an .sst file",
                                 path);
@@ -145,59 +129,21 @@ static int process_argument(struct tool *tool, const char *argument, file_fn fn)
 
 /* Metadata. */
 
-static void put_statistic_json(struct base_json_writer *json, const struct admini_statistic *m)
-{
-    base_json_key(json, m->key);
-    if (m->kind == ADMINI_U64)
-        base_json_u64(json, NULL, m->u64);
-    else if (m->kind == ADMINI_I64)
-        base_json_i64(json, NULL, m->i64);
-    else
-        base_json_str(json, NULL, m->text);
-}
-
-static int put_statistic_text(struct base_buf *out, const struct admini_statistic *m)
-{
-    if (m->kind == ADMINI_U64)
-        return base_buf_printf(out, "%s: %" PRIu64 "\n", m->label, m->u64);
-    if (m->kind == ADMINI_I64)
-        return base_buf_printf(out, "%s: %" PRId64 "\n", m->label, m->i64);
-    return base_buf_printf(out, "%s: %s\n", m->label, m->text);
-}
-
 static int print_file_metadata(struct tool *tool, const char *path)
 {
     struct lsm_sstable_info info;
-    struct admini_statistic members[ADMINI_STATISTICS_MAX];
-    char ids[3][37];
-    struct base_buf out;
-    struct base_json_writer json;
+    struct admini_line *line = &tool->in.rows.line;
     struct lsm_sstable *sst;
-    BASE_TRY(lsm_sstable_open_file(node_posix_fs(), path, &sst, tool->err));
+    BASE_TRY(lsm_sstable_open_file(node_posix_fs(), path, &sst, tool->in.err));
     lsm_sstable_get_info(sst, &info);
     lsm_sstable_close(sst);
-    size_t n = admini_sstable_list_statistics(&info, ids, members);
-    base_buf_init(&out, OUTPUT_SIZE_MAX);
-    int rc = BASE_OK;
-    if (tool->json) {
-        base_json_writer_init(&json, &out);
-        base_json_open_object(&json, NULL);
-        base_json_str(&json, "file", path);
-        for (size_t i = 0; i < n; i++)
-            put_statistic_json(&json, &members[i]);
-        base_json_close_object(&json);
-        rc = base_json_finish(&json);
-    } else {
-        rc = base_buf_printf(&out, "SSTable: %s\n", path);
-        for (size_t i = 0; i < n && rc == BASE_OK; i++)
-            rc = put_statistic_text(&out, &members[i]);
-    }
-    if (rc == BASE_OK)
-        rc = base_buf_put_u8(&out, '\n');
-    rc = rc == BASE_OK ? print(tool, base_buf_view(&out))
-                       : base_err_set(tool->err, rc, "%s", base_err_describe(rc));
-    base_buf_fini(&out);
-    return rc;
+    admini_line_begin(line, NULL);
+    if (line->is_json)
+        admini_line_str(line, "file", path);
+    else
+        admini_line_printf(line, "SSTable: %s\n", path);
+    admini_sstable_put_statistics(line, &info, !line->is_json);
+    return admini_line_end(line, tool->in.err);
 }
 
 /* Verify and dump. */
@@ -207,32 +153,21 @@ static int print_verify_result(struct tool *tool, const char *path,
                                const struct lsm_sstable_info *info,
                                const struct base_err *corruption)
 {
-    struct base_buf out;
-    base_buf_init(&out, OUTPUT_SIZE_MAX);
-    int rc;
-    if (tool->json) {
-        struct base_json_writer json;
-        base_json_writer_init(&json, &out);
-        base_json_open_object(&json, NULL);
-        base_json_str(&json, "file", path);
-        base_json_bool(&json, "ok", !corruption);
+    struct admini_line *line = &tool->in.rows.line;
+    admini_line_begin(line, NULL);
+    if (line->is_json) {
+        admini_line_str(line, "file", path);
+        admini_line_scalar(line, "ok", corruption ? "false" : "true");
         if (corruption)
-            base_json_str(&json, "error", base_err_text(corruption));
-        base_json_close_object(&json);
-        rc = base_json_finish(&json);
-        if (rc == BASE_OK)
-            rc = base_buf_put_u8(&out, '\n');
+            admini_line_str(line, "error", base_err_text(corruption));
     } else if (corruption) {
-        rc = base_buf_printf(&out, "%s: DAMAGED: %s\n", path, base_err_text(corruption));
+        admini_line_printf(line, "%s: DAMAGED: %s", path, base_err_text(corruption));
     } else {
-        rc = base_buf_printf(
-            &out, "%s: ok, %" PRIu64 " partitions, %" PRIu64 " rows, %" PRIu64 " bytes\n", path,
-            info->partition_count, info->row_count, info->file_size);
+        admini_line_printf(line,
+                           "%s: ok, %" PRIu64 " partitions, %" PRIu64 " rows, %" PRIu64 " bytes",
+                           path, info->partition_count, info->row_count, info->file_size);
     }
-    rc = rc == BASE_OK ? print(tool, base_buf_view(&out))
-                       : base_err_set(tool->err, rc, "%s", base_err_describe(rc));
-    base_buf_fini(&out);
-    return rc;
+    return admini_line_end(line, tool->in.err);
 }
 
 /* Verifies one file and prints the result. Corruption is only counted here, so that the remaining
@@ -249,15 +184,16 @@ static int verify_file(struct tool *tool, const char *path)
         lsm_sstable_close(sst);
     }
     if (rc != BASE_OK && rc != BASE_E_CORRUPT && rc != BASE_E_VERSION)
-        return base_err_set(tool->err, rc, "%s", corruption.text);
-    tool->corrupt_count += rc != BASE_OK;
+        return base_err_set(tool->in.err, rc, "%s", corruption.text);
+    tool->in.corruption_count += rc != BASE_OK;
     return print_verify_result(tool, path, &info, rc == BASE_OK ? NULL : &corruption);
 }
 
 static int dump_file(struct tool *tool, const char *path)
 {
-    int rc = admini_sstable_dump(path, tool->schema, &tool->printer, tool->err);
-    return rc == BASE_OK ? BASE_OK : base_err_wrap(tool->err, rc, "%s", path);
+    tool->in.path = path;
+    int rc = admini_sstable_dump(&tool->in);
+    return rc == BASE_OK ? BASE_OK : base_err_wrap(tool->in.err, rc, "%s", path);
 }
 
 int admin_sstable_command(const char *command, const char *path, bool json,
@@ -269,7 +205,8 @@ int admin_sstable_command(const char *command, const char *path, bool json,
         file_fn fn;
     } commands[] = {
         {"dump", dump_file}, {"metadata", print_file_metadata}, {"verify", verify_file}};
-    struct tool tool = {.printer = {print_fn, ctx}, .json = json, .err = err};
+    const struct admini_printer printer = {print_fn, ctx};
+    struct tool tool = {.in.err = err};
     file_fn fn = NULL;
     for (size_t i = 0; i < BASE_COUNT(commands); i++)
         if (strcmp(command, commands[i].name) == 0)
@@ -280,11 +217,12 @@ int admin_sstable_command(const char *command, const char *path, bool json,
         return base_err_set(err, BASE_E_NOTFOUND,
                             "unknown command \"sstable %s\"; expected dump, metadata or verify",
                             command);
+    admini_rows_init(&tool.in.rows, NULL, &printer, json || fn == dump_file);
     int rc = process_argument(&tool, path, fn);
-    if (tool.schema)
-        model_schema_release(tool.schema);
-    if (rc == BASE_OK && tool.corrupt_count)
+    admini_rows_fini(&tool.in.rows);
+    model_schema_release(tool.schema);
+    if (rc == BASE_OK && tool.in.corruption_count)
         rc = base_err_set(err, BASE_E_CORRUPT, "%zu of %zu SSTables are corrupt",
-                          tool.corrupt_count, tool.file_count);
+                          tool.in.corruption_count, tool.file_count);
     return rc;
 }
