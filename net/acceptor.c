@@ -3,6 +3,7 @@
  * When the process has run out of descriptors or memory, the listening socket stays readable. The
  * acceptor then stops watching it for ACCEPT_PAUSE_NS, so that the loop does not spin, and resumes
  * by a timer. Clients wait in the socket's backlog meanwhile. */
+#include <arpa/inet.h>
 #include <errno.h>
 
 #include "net/fork.h"
@@ -10,6 +11,46 @@
 
 enum { ACCEPTS_PER_ITERATION = 64 };
 #define ACCEPT_PAUSE_NS UINT64_C(100000000)
+
+uint16_t neti_address_print(const struct sockaddr *address, char host[64])
+{
+    const union neti_address *a = (const void *)address;
+    const bool is_v4 = address->sa_family == AF_INET;
+    inet_ntop(address->sa_family, is_v4 ? (const void *)&a->v4.sin_addr : &a->v6.sin6_addr, host,
+              64);
+    return ntohs(is_v4 ? a->v4.sin_port : a->v6.sin6_port);
+}
+
+int neti_listen(const char *host, uint16_t *port, int backlog, const char *port_hint, int *out,
+                struct base_err *err)
+{
+    union neti_address address = {.v4 = {.sin_family = AF_INET, .sin_port = htons(*port)}};
+    socklen_t len = sizeof address.v4;
+    *out = -1;
+    if (inet_pton(AF_INET, host, &address.v4.sin_addr) != 1) {
+        address.v6 = (struct sockaddr_in6){.sin6_family = AF_INET6, .sin6_port = htons(*port)};
+        len = sizeof address.v6;
+        if (inet_pton(AF_INET6, host, &address.v6.sin6_addr) != 1)
+            return base_err_set(err, BASE_E_CONFIG, "listen on %s: not a numeric address", host);
+    }
+    int fd = net_socket(address.any.sa_family, SOCK_STREAM | SOCK_NONBLOCK), on = 1;
+    if (fd < 0)
+        return base_err_set(err, BASE_E_IO, "listen on %s:%u: %s", host, *port, strerror(errno));
+    setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+    if (bind(fd, &address.any, len) != 0 || listen(fd, backlog) != 0 ||
+        getsockname(fd, &address.any, &len) != 0) {
+        bool taken = errno == EADDRINUSE, hint = taken && port_hint;
+        int rc = errno == EADDRNOTAVAIL ? BASE_E_CONFIG : BASE_E_IO;
+        rc =
+            base_err_set(err, taken ? BASE_E_BUSY : rc, "listen on %s:%u: %s%s%s%s", host, *port,
+                         strerror(errno), hint ? " (" : "", hint ? port_hint : "", hint ? ")" : "");
+        close(fd);
+        return rc;
+    }
+    *out = fd;
+    *port = ntohs(address.any.sa_family == AF_INET ? address.v4.sin_port : address.v6.sin6_port);
+    return BASE_OK;
+}
 
 static void pause_accepting(struct neti_acceptor *acceptor)
 {
@@ -57,6 +98,7 @@ static void on_readable(struct net_watch *watch, int events)
 int neti_acceptor_start(struct neti_acceptor *acceptor, struct net_loop *loop, int fd,
                         struct base_err *err)
 {
+    BASE_ASSERT(!acceptor->loop);
     acceptor->loop = loop;
     acceptor->watch = (struct net_watch){.fd = fd, .ready = on_readable};
     acceptor->resume.fired = resume_accepting;

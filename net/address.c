@@ -42,17 +42,6 @@ bad:
         "invalid address \"%s\": expected HOST:PORT, such as 127.0.0.1:7000 or [::1]:7000", text);
 }
 
-bool net_address_is_loopback(const char *host)
-{
-    struct in_addr v4;
-    struct in6_addr v6;
-    if (inet_pton(AF_INET, host, &v4) == 1)
-        return (ntohl(v4.s_addr) >> 24) == 127;
-    if (inet_pton(AF_INET6, host, &v6) == 1)
-        return IN6_IS_ADDR_LOOPBACK(&v6) || (IN6_IS_ADDR_V4MAPPED(&v6) && v6.s6_addr[12] == 127);
-    return strcmp(host, "localhost") == 0;
-}
-
 /* Parses a numeric address as IPv6. IPv4 addresses become IPv4-mapped ones. */
 static bool parse_as_ipv6(const char *host, struct in6_addr *out)
 {
@@ -65,6 +54,14 @@ static bool parse_as_ipv6(const char *host, struct in6_addr *out)
     out->s6_addr[10] = out->s6_addr[11] = 0xff;
     memcpy(out->s6_addr + 12, &v4, 4);
     return true;
+}
+
+bool net_address_is_loopback(const char *host)
+{
+    struct in6_addr v6;
+    if (!parse_as_ipv6(host, &v6))
+        return strcmp(host, "localhost") == 0;
+    return IN6_IS_ADDR_LOOPBACK(&v6) || (IN6_IS_ADDR_V4MAPPED(&v6) && v6.s6_addr[12] == 127);
 }
 
 bool net_address_is_numeric(const char *host)

@@ -9,13 +9,11 @@
  *  3. Accepting pauses when the process runs out of descriptors, so that the loop does not spin. */
 #include "net/byte_stream.h"
 
-#include <arpa/inet.h>
 #include <errno.h>
 #include <netinet/tcp.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "net/fork.h"
 #include "net/net_private.h"
 
 enum { BACKLOG = 1024, TLS_FIRST_BYTE = 0x16 };
@@ -41,69 +39,17 @@ struct net_stream_tls {
 
 /* Listening. */
 
-static int make_address(const char *host, uint16_t port, union neti_address *out, socklen_t *len,
-                        struct base_err *err)
-{
-    memset(out, 0, sizeof *out);
-    if (inet_pton(AF_INET, host, &out->v4.sin_addr) == 1) {
-        out->v4.sin_family = AF_INET;
-        out->v4.sin_port = htons(port);
-        *len = sizeof out->v4;
-        return BASE_OK;
-    }
-    if (inet_pton(AF_INET6, host, &out->v6.sin6_addr) == 1) {
-        out->v6.sin6_family = AF_INET6;
-        out->v6.sin6_port = htons(port);
-        *len = sizeof out->v6;
-        return BASE_OK;
-    }
-    return base_err_set(err, BASE_E_CONFIG, "listen on %s: not a numeric address", host);
-}
-
-/* Opens a non-blocking listening socket. Returns it in *out and its port in *port. */
-static int listen_on(const struct net_stream_server_config *config, int *out, uint16_t *port,
-                     struct base_err *err)
-{
-    union neti_address address;
-    socklen_t len;
-    int on = 1, rc = make_address(config->host, config->port, &address, &len, err);
-    *out = -1;
-    if (rc != BASE_OK)
-        return rc;
-    int fd = net_socket(address.any.sa_family, SOCK_STREAM | SOCK_NONBLOCK);
-    if (fd < 0)
-        return base_err_set(err, BASE_E_IO, "listen on %s:%u: %s", config->host, config->port,
-                            strerror(errno));
-    setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
-    if (bind(fd, &address.any, len) != 0 || listen(fd, BACKLOG) != 0 ||
-        getsockname(fd, &address.any, &len) != 0) {
-        bool taken = errno == EADDRINUSE, hint = taken && config->port_hint;
-        rc = base_err_set(err,
-                          taken                    ? BASE_E_BUSY
-                          : errno == EADDRNOTAVAIL ? BASE_E_CONFIG
-                                                   : BASE_E_IO,
-                          "listen on %s:%u: %s%s%s%s", config->host, config->port, strerror(errno),
-                          hint ? " (" : "", hint ? config->port_hint : "", hint ? ")" : "");
-        close(fd);
-        return rc;
-    }
-    *out = fd;
-    *port = ntohs(address.any.sa_family == AF_INET ? address.v4.sin_port : address.v6.sin6_port);
-    return BASE_OK;
-}
-
 int net_stream_probe(const struct net_stream_server_config *config, struct base_err *err)
 {
-    uint16_t port;
-    int fd, rc = listen_on(config, &fd, &port, err);
-    if (rc != BASE_OK)
-        return rc;
+    uint16_t port = config->port;
+    int fd;
+    BASE_TRY(neti_listen(config->host, &port, BACKLOG, config->port_hint, &fd, err));
     close(fd);
     struct net_tls *tls = NULL;
     if (config->tls.certificate)
-        rc = neti_tls_open(&config->tls, &tls, err);
+        BASE_TRY(neti_tls_open(&config->tls, &tls, err));
     neti_tls_close(tls);
-    return rc;
+    return BASE_OK;
 }
 
 /* GnuTLS callback that supplies the server's certificate and key. */
@@ -144,12 +90,10 @@ int net_stream_server_open(struct net_loop *loop, const struct net_stream_server
     server->loop = loop;
     server->config = *config;
     server->acceptor.accepted = on_accepted;
-    int fd = -1;
+    server->port = config->port;
     int rc = config->tls.certificate ? open_tls(server, err) : BASE_OK;
     if (rc == BASE_OK)
-        rc = listen_on(config, &fd, &server->port, err);
-    if (rc == BASE_OK)
-        rc = neti_acceptor_start(&server->acceptor, loop, fd, err);
+        rc = net_stream_server_resume(server, err);
     if (rc != BASE_OK) {
         net_stream_server_close(server);
         return rc;
@@ -166,11 +110,9 @@ void net_stream_server_stop(struct net_stream_server *server)
 int net_stream_server_resume(struct net_stream_server *server, struct base_err *err)
 {
     int fd;
-    BASE_ASSERT(!server->acceptor.loop);
-    server->config.port = server->port;
-    int rc = listen_on(&server->config, &fd, &server->port, err);
-    if (rc == BASE_OK)
-        rc = neti_acceptor_start(&server->acceptor, server->loop, fd, err);
+    BASE_TRY(neti_listen(server->config.host, &server->port, BACKLOG, server->config.port_hint, &fd,
+                         err));
+    int rc = neti_acceptor_start(&server->acceptor, server->loop, fd, err);
     if (rc != BASE_OK)
         net_stream_server_stop(server);
     return rc;
@@ -327,13 +269,7 @@ static void on_accepted(struct neti_acceptor *acceptor, int fd, const union neti
     (void)len;
     struct net_stream_peer peer = {.port = 0};
     int on = 1;
-    if (from->any.sa_family == AF_INET) {
-        inet_ntop(AF_INET, &from->v4.sin_addr, peer.address, sizeof peer.address);
-        peer.port = ntohs(from->v4.sin_port);
-    } else {
-        inet_ntop(AF_INET6, &from->v6.sin6_addr, peer.address, sizeof peer.address);
-        peer.port = ntohs(from->v6.sin6_port);
-    }
+    peer.port = neti_address_print(&from->any, peer.address);
     struct net_stream *stream = server->config.accepted(server->config.ctx, &peer);
     if (!stream) {
         close(fd);
@@ -385,7 +321,7 @@ ssize_t net_stream_read(struct net_stream *stream, void *out, size_t size)
 static ssize_t write_tls(struct net_stream_tls *tls, const struct iovec *pieces, int count)
 {
     size_t total = 0;
-    for (int i = 0; i < count;) {
+    for (int i = 0; i < count; i++) {
         size_t at = 0;
         while (at < pieces[i].iov_len) {
             ssize_t n =
@@ -404,7 +340,6 @@ static ssize_t write_tls(struct net_stream_tls *tls, const struct iovec *pieces,
             total += (size_t)n;
         }
         BASE_ASSERT(at == pieces[i].iov_len);
-        i++;
     }
     return (ssize_t)total;
 }

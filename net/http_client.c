@@ -17,8 +17,8 @@ struct net_http_client {
     struct net_loop *loop;
     CURLM *multi;
     struct net_timer timer;
-    struct net_http_exchange *exchanges; /* in flight */
-    struct neti_transfer *unwatched;     /* transfers whose socket is not watched as it must be */
+    LIST_HEAD(, net_http_exchange) exchanges; /* in flight */
+    struct neti_transfer *unwatched; /* transfers whose socket is not watched as it must be */
     struct net_hook fail_unwatched;
 };
 
@@ -30,7 +30,7 @@ struct net_http_exchange {
     struct curl_slist *headers;
     char message[CURL_ERROR_SIZE]; /* libcurl's error buffer */
     bool too_large;                /* the response body exceeded its limit or could not be stored */
-    struct net_http_exchange *next, **prev;
+    LIST_ENTRY(net_http_exchange) link;
 };
 
 /* A socket that the loop watches for libcurl. */
@@ -309,9 +309,7 @@ void neti_transfer_set_defaults(CURL *easy)
 
 static void exchange_free(struct net_http_exchange *x)
 {
-    *x->prev = x->next;
-    if (x->next)
-        x->next->prev = x->prev;
+    LIST_REMOVE(x, link);
     neti_transfer_cancel(x->client, &x->transfer);
     curl_easy_cleanup(x->transfer.easy);
     curl_slist_free_all(x->headers);
@@ -425,11 +423,7 @@ int net_http_client_start(struct net_http_client *client, struct net_http_call *
     call->status = 0;
     call->exchange = x;
     base_buf_reset(&call->response_body);
-    x->next = client->exchanges;
-    x->prev = &client->exchanges;
-    if (x->next)
-        x->next->prev = &x->next;
-    client->exchanges = x;
+    LIST_INSERT_HEAD(&client->exchanges, x, link);
     if (set_options(x) != BASE_OK || neti_transfer_start(client, &x->transfer) != BASE_OK) {
         exchange_free(x);
         return fail_call(call, BASE_E_INVALID, "libcurl rejected the request", err);
@@ -465,8 +459,8 @@ void net_http_client_free(struct net_http_client *client)
 {
     if (!client)
         return;
-    while (client->exchanges)
-        exchange_free(client->exchanges);
+    while (!LIST_EMPTY(&client->exchanges))
+        exchange_free(LIST_FIRST(&client->exchanges));
     curl_multi_cleanup(client->multi);
     net_loop_disarm(client->loop, &client->timer);
     net_loop_cancel_hook(client->loop, &client->fail_unwatched);
@@ -488,14 +482,11 @@ int net_http_fetch(struct net_http_call *call, struct base_err *err)
 {
     struct net_http_client *client = NULL;
     struct fetch fetch = {.call = *call};
-    int rc = net_loop_new(&fetch.loop, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = net_http_client_new(fetch.loop, &client, err);
-    if (rc != BASE_OK)
-        goto out;
+    BASE_TRY(net_loop_new(&fetch.loop, err));
     fetch.call.done = on_fetched;
-    rc = net_http_client_start(client, &fetch.call, err);
+    int rc = net_http_client_new(fetch.loop, &client, err);
+    if (rc == BASE_OK)
+        rc = net_http_client_start(client, &fetch.call, err);
     if (rc == BASE_OK)
         rc = net_loop_run(fetch.loop, err);
     if (rc == BASE_OK && fetch.call.rc != BASE_OK)
@@ -503,7 +494,6 @@ int net_http_fetch(struct net_http_call *call, struct base_err *err)
     call->rc = rc;
     call->status = fetch.call.status;
     call->response_body = fetch.call.response_body;
-out:
     net_http_client_free(client);
     net_loop_free(fetch.loop);
     return rc;

@@ -28,6 +28,8 @@ void neti_connections_init(struct neti_connections *tracker, struct net_loop *lo
                                          .unauthenticated_timeout_ns =
                                              unauthenticated_timeout_s * UINT64_C(1000000000),
                                          .timer = {.fired = on_idle_timer}};
+    for (size_t i = 0; i < NET_HTTP_KINDS; i++)
+        TAILQ_INIT(&tracker->lists[i]);
     tracker->slots[NET_HTTP_UNAUTHENTICATED] = slots / 4;
     tracker->slots[NET_HTTP_AUTHENTICATED] = tracker->slots[NET_HTTP_PEER] = slots * 3 / 8;
 }
@@ -35,7 +37,7 @@ void neti_connections_init(struct neti_connections *tracker, struct net_loop *lo
 void neti_connections_fini(struct neti_connections *tracker)
 {
     for (size_t i = 0; i < NET_HTTP_KINDS; i++)
-        BASE_ASSERT(!tracker->lists[i].first);
+        BASE_ASSERT(!TAILQ_FIRST(&tracker->lists[i]));
     net_loop_disarm(tracker->loop, &tracker->timer);
 }
 
@@ -43,18 +45,16 @@ void neti_connections_fini(struct neti_connections *tracker)
 
 static void remove_from_lru(struct neti_connections *tracker, struct neti_connection *c)
 {
-    struct neti_connection_list *list = &tracker->lists[c->kind];
     if (!c->is_in_lru)
         return;
-    *(c->prev ? &c->prev->next : &list->first) = c->next;
-    *(c->next ? &c->next->prev : &list->last) = c->prev;
-    c->prev = c->next = NULL;
+    TAILQ_REMOVE(&tracker->lists[c->kind], c, lru_link);
     c->is_in_lru = false;
 }
 
 /* Evicts a connection by shutting down its socket (invariant 3). */
 static void evict_connection(struct neti_connections *tracker, struct neti_connection *c)
 {
+    BASE_ASSERT(c->is_in_lru && !c->is_evicted);
     remove_from_lru(tracker, c);
     c->is_evicted = true;
     tracker->counts[c->kind]--;
@@ -81,7 +81,7 @@ static void evict_idle(struct neti_connections *tracker)
     for (int kind = 0; kind < NET_HTTP_KINDS; kind++) {
         struct neti_connection *first;
         uint64_t timeout_ns = 0;
-        while ((first = tracker->lists[kind].first) &&
+        while ((first = TAILQ_FIRST(&tracker->lists[kind])) &&
                (timeout_ns = get_idle_timeout_ns(tracker, kind)) &&
                now - first->since_ns >= timeout_ns)
             evict_connection(tracker, first);
@@ -96,14 +96,10 @@ static void evict_idle(struct neti_connections *tracker)
  * overdue. */
 static void append_to_lru(struct neti_connections *tracker, struct neti_connection *c)
 {
-    struct neti_connection_list *list = &tracker->lists[c->kind];
     if (c->is_evicted)
         return;
     c->since_ns = net_loop_now(tracker->loop).ns;
-    c->prev = list->last;
-    c->next = NULL;
-    *(c->prev ? &c->prev->next : &list->first) = c;
-    list->last = c;
+    TAILQ_INSERT_TAIL(&tracker->lists[c->kind], c, lru_link);
     c->is_in_lru = true;
     if (!tracker->timer.armed || is_over_quota(tracker, c->kind))
         evict_idle(tracker);
@@ -119,9 +115,9 @@ bool neti_connections_drain(struct neti_connections *tracker)
     const uint64_t now = net_loop_now(tracker->loop).ns;
     unsigned left = 0;
     for (size_t kind = 0; kind < NET_HTTP_KINDS; kind++) {
-        for (struct neti_connection *c = tracker->lists[kind].first, *next; c; c = next) {
+        for (struct neti_connection *c = TAILQ_FIRST(&tracker->lists[kind]), *next; c; c = next) {
             char byte;
-            next = c->next;
+            next = TAILQ_NEXT(c, lru_link);
             if (!c->request_started && now - c->since_ns >= DRAIN_GRACE_NS &&
                 recv(c->fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT) <= 0)
                 evict_connection(tracker, c);

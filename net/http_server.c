@@ -14,8 +14,6 @@
  *    resumes, and is closed, once the exchange has ended and the handler has released that. */
 #include "net/net_private.h"
 
-#include <arpa/inet.h>
-#include <errno.h>
 #include <microhttpd.h>
 #include <stdio.h>
 #include <strings.h>
@@ -24,9 +22,9 @@
 
 #include "base/json.h"
 #include "net/duplex.h"
-#include "net/fork.h"
 
 enum {
+    BACKLOG = 128,
     STREAM_BLOCK_SIZE = 16384,
     CLOSING_MAX = 256 /* extra slots for connections that are shut down but not yet closed */
 };
@@ -348,19 +346,17 @@ static void dispatch_request(struct net_http_request *request)
         neti_connection_set_busy(&request->server->connections, tracked, true);
     request->dispatched = true;
     account_body_memory(request, 0); /* from here on, the handler must limit memory use */
-    if (request->overloaded) {
+    if (request->overloaded)
         base_err_set(&err, BASE_E_OVERLOADED, "too many requests are being received");
-        net_http_respond_error(request, &err);
-    } else if (request->rejection_reason) {
+    else if (request->rejection_reason)
         base_err_set(&err, BASE_E_UNAUTHORIZED, "%s", request->rejection_reason);
-        net_http_respond_error(request, &err);
-    } else if (request->body_too_large) {
+    else if (request->body_too_large)
         base_err_set(&err, BASE_E_LIMIT, "the request body is larger than %zu bytes",
                      request->body.len_max);
+    if (err.code != BASE_OK)
         net_http_respond_error(request, &err);
-    } else {
+    else
         request->server->config.handle(request->server->config.ctx, request);
-    }
 }
 
 /* libmicrohttpd's request callback. It is called for the headers, for each part of the body, at the
@@ -498,46 +494,6 @@ static void put_duplex_response(struct net_http_request *request, unsigned statu
 
 /* Opening and closing. */
 
-static int listen_on(const char *host, uint16_t port, int *out, uint16_t *out_port,
-                     struct base_err *err)
-{
-    union neti_address address;
-    socklen_t len;
-    memset(&address, 0, sizeof address);
-    if (inet_pton(AF_INET, host, &address.v4.sin_addr) == 1) {
-        address.v4.sin_family = AF_INET;
-        address.v4.sin_port = htons(port);
-        len = sizeof address.v4;
-    } else if (inet_pton(AF_INET6, host, &address.v6.sin6_addr) == 1) {
-        address.v6.sin6_family = AF_INET6;
-        address.v6.sin6_port = htons(port);
-        len = sizeof address.v6;
-    } else {
-        return base_err_set(err, BASE_E_CONFIG, "listen on %s: not a numeric address", host);
-    }
-    int fd = net_socket(address.any.sa_family, SOCK_STREAM | SOCK_NONBLOCK), on = 1;
-    if (fd < 0)
-        return base_err_set(err, BASE_E_IO, "listen on %s:%u: %s", host, port, strerror(errno));
-    setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
-    if (bind(fd, &address.any, len) != 0 || listen(fd, 128) != 0 ||
-        getsockname(fd, &address.any, &len) != 0) {
-        int code = errno == EADDRINUSE      ? BASE_E_BUSY
-                   : errno == EADDRNOTAVAIL ? BASE_E_CONFIG
-                                            : BASE_E_IO;
-        int rc =
-            base_err_set(err, code, "listen on %s:%u: %s%s", host, port, strerror(errno),
-                         errno == EADDRINUSE
-                             ? " (is another node running? Choose a port with --listen HOST:PORT)"
-                             : "");
-        close(fd);
-        return rc;
-    }
-    *out = fd;
-    *out_port =
-        ntohs(address.any.sa_family == AF_INET ? address.v4.sin_port : address.v6.sin6_port);
-    return BASE_OK;
-}
-
 static void add_connection(struct neti_acceptor *acceptor, int fd, const union neti_address *from,
                            socklen_t len)
 {
@@ -553,32 +509,16 @@ static bool is_full(struct neti_acceptor *acceptor)
                ->num_connections >= server->config.connections_max + CLOSING_MAX;
 }
 
-int net_http_server_open(struct net_loop *loop, const struct net_http_server_config *config,
-                         struct net_http_server **out, struct base_err *err)
+static int start_server(struct net_http_server *server, struct base_err *err)
 {
-    int fd = -1, rc;
-    *out = NULL;
-    struct net_http_server *server = calloc(1, sizeof *server);
-    if (!server)
-        return base_err_no_memory(err, "HTTP server");
-    server->loop = loop;
-    server->config = *config;
-    snprintf(server->host, sizeof server->host, "%s", config->host);
-    snprintf(server->extra_host, sizeof server->extra_host, "%s",
-             config->extra_host ? config->extra_host : "");
-    server->watch.ready = on_ready;
-    server->timer.fired = on_timer;
-    server->hook.run = on_hook;
-    server->acceptor = (struct neti_acceptor){.accepted = add_connection, .is_full = is_full};
-    if (config->tls.certificate) {
-        rc = neti_tls_open(&config->tls, &server->tls, err);
-        if (rc != BASE_OK)
-            goto out;
-    }
-    rc = listen_on(server->host, config->port, &fd, &server->port, err);
-    if (rc != BASE_OK)
-        goto out;
-    neti_connections_init(&server->connections, loop, config->connections_max,
+    const struct net_http_server_config *config = &server->config;
+    int fd;
+    if (config->tls.certificate)
+        BASE_TRY(neti_tls_open(&config->tls, &server->tls, err));
+    BASE_TRY(neti_listen(server->host, &server->port, BACKLOG,
+                         "is another node running? Choose a port with --listen HOST:PORT", &fd,
+                         err));
+    neti_connections_init(&server->connections, server->loop, config->connections_max,
                           config->unauthenticated_timeout_s);
     const struct MHD_OptionItem tls_options[] = {
         {MHD_OPTION_HTTPS_CERT_CALLBACK2, 0, (void *)(uintptr_t)on_certificate},
@@ -594,17 +534,34 @@ int net_http_server_open(struct net_loop *loop, const struct net_http_server_con
         MHD_OPTION_CONNECTION_TIMEOUT, config->idle_timeout_s, MHD_OPTION_NOTIFY_CONNECTION,
         on_connection, server, MHD_OPTION_NOTIFY_COMPLETED, on_completed, server, MHD_OPTION_END);
     if (!server->daemon) {
-        rc = base_err_set(err, BASE_E_IO,
-                          "cannot start the HTTP server on %s:%u: libmicrohttpd failed to start",
-                          config->host, config->port);
         close(fd);
-        goto out;
+        return base_err_set(err, BASE_E_IO,
+                            "cannot start the HTTP server on %s:%u: libmicrohttpd failed to start",
+                            config->host, config->port);
     }
     server->watch.fd = MHD_get_daemon_info(server->daemon, MHD_DAEMON_INFO_EPOLL_FD)->epoll_fd;
-    rc = neti_acceptor_start(&server->acceptor, loop, fd, err);
-    if (rc == BASE_OK)
-        rc = net_loop_watch(loop, &server->watch, NET_READABLE, err);
-out:
+    BASE_TRY(neti_acceptor_start(&server->acceptor, server->loop, fd, err));
+    return net_loop_watch(server->loop, &server->watch, NET_READABLE, err);
+}
+
+int net_http_server_open(struct net_loop *loop, const struct net_http_server_config *config,
+                         struct net_http_server **out, struct base_err *err)
+{
+    *out = NULL;
+    struct net_http_server *server = calloc(1, sizeof *server);
+    if (!server)
+        return base_err_no_memory(err, "HTTP server");
+    server->loop = loop;
+    server->config = *config;
+    snprintf(server->host, sizeof server->host, "%s", config->host);
+    snprintf(server->extra_host, sizeof server->extra_host, "%s",
+             config->extra_host ? config->extra_host : "");
+    server->watch.ready = on_ready;
+    server->timer.fired = on_timer;
+    server->hook.run = on_hook;
+    server->acceptor = (struct neti_acceptor){.accepted = add_connection, .is_full = is_full};
+    server->port = config->port;
+    int rc = start_server(server, err);
     if (rc != BASE_OK) {
         neti_acceptor_stop(&server->acceptor);
         if (server->daemon)
@@ -705,13 +662,9 @@ void net_http_get_client_address(const struct net_http_request *request, char ho
 {
     const union MHD_ConnectionInfo *info =
         MHD_get_connection_info(request->connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS);
-    const struct sockaddr *from = info ? info->client_addr : NULL;
     host[0] = 0;
-    if (from && from->sa_family == AF_INET)
-        inet_ntop(AF_INET, &((const struct sockaddr_in *)(const void *)from)->sin_addr, host, 64);
-    else if (from && from->sa_family == AF_INET6)
-        inet_ntop(AF_INET6, &((const struct sockaddr_in6 *)(const void *)from)->sin6_addr, host,
-                  64);
+    if (info && info->client_addr)
+        neti_address_print(info->client_addr, host);
 }
 
 struct base_mono_ns net_http_get_arrival_time(const struct net_http_request *request)
@@ -721,9 +674,9 @@ struct base_mono_ns net_http_get_arrival_time(const struct net_http_request *req
 
 /* Sets the response, with `caching` as its Cache-Control header, and resumes the connection.
  * `response` is NULL if it could not be allocated. */
-static void set_response_with_caching(struct net_http_request *request, unsigned status,
-                                      const char *content_type, const char *caching,
-                                      struct MHD_Response *response)
+static void set_response(struct net_http_request *request, unsigned status,
+                         const char *content_type, const char *caching,
+                         struct MHD_Response *response)
 {
     BASE_ASSERT(request->status == 0 && !request->duplex);
     request->response = response;
@@ -738,12 +691,6 @@ static void set_response_with_caching(struct net_http_request *request, unsigned
     resume(request);
 }
 
-static void set_response(struct net_http_request *request, unsigned status,
-                         const char *content_type, struct MHD_Response *response)
-{
-    set_response_with_caching(request, status, content_type, "no-store", response);
-}
-
 void net_http_respond(struct net_http_request *request, unsigned status, const char *content_type,
                       struct base_slice body)
 {
@@ -751,7 +698,7 @@ void net_http_respond(struct net_http_request *request, unsigned status, const c
         put_duplex_response(request, status, body, true);
         return;
     }
-    set_response(request, status, content_type,
+    set_response(request, status, content_type, "no-store",
                  MHD_create_response_from_buffer(body.len, (void *)(uintptr_t)body.data,
                                                  MHD_RESPMEM_MUST_COPY));
 }
@@ -792,8 +739,7 @@ void net_http_respond_file(struct net_http_request *request, const struct net_ht
         if (!is_not_modified)
             MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_ENCODING, "gzip");
     }
-    set_response_with_caching(request, is_not_modified ? 304 : 200, file->content_type, "no-cache",
-                              response);
+    set_response(request, is_not_modified ? 304 : 200, file->content_type, "no-cache", response);
 }
 
 /* Streaming responses. */
@@ -838,7 +784,7 @@ int net_http_stream_begin(struct net_http_request *request, unsigned status,
     if (request->duplex)
         put_duplex_response(request, status, (struct base_slice){0}, false);
     else
-        set_response(request, status, content_type, response);
+        set_response(request, status, content_type, "no-store", response);
     return BASE_OK;
 }
 

@@ -22,6 +22,12 @@ union neti_address {
     struct sockaddr_in v4;
     struct sockaddr_in6 v6;
 };
+/* Writes the numeric form of an IPv4 or IPv6 address to `host`, and returns its port. */
+uint16_t neti_address_print(const struct sockaddr *address, char host[64]);
+/* Opens a non-blocking listening socket on *port, or on any free port if that is 0. Returns it in
+ * *out and its port in *port. `port_hint`, which may be NULL, is added to the message of BUSY. */
+BASE_MUST int neti_listen(const char *host, uint16_t *port, int backlog, const char *port_hint,
+                          int *out, struct base_err *err);
 /* Accepts connections from a listening socket. The caller zeroes it and sets the callbacks before
  * neti_acceptor_start(). It is used on the loop's thread. */
 struct neti_acceptor {
@@ -49,7 +55,7 @@ void neti_loop_record_accept_error(struct net_loop *loop, int errnum);
 /* The tracking state of one HTTP connection. */
 struct neti_connection {
     struct neti_tls_connection *link; /* NULL for a plain connection */
-    struct neti_connection *prev, *next;
+    TAILQ_ENTRY(neti_connection) lru_link;
     int fd, kind; /* `kind` is an enum net_http_kind */
     /* `is_in_lru`: it is in its class's LRU list, so no request is being handled. `is_evicted`: its
      * socket has been shut down and it no longer counts against the quota. */
@@ -58,14 +64,11 @@ struct neti_connection {
     uint64_t since_ns;     /* time of the last activity: connect, body data or end of a request */
     size_t received_bytes; /* body bytes received since then */
 };
-struct neti_connection_list {
-    struct neti_connection *first, *last;
-};
 /* Tracks the connections of one HTTP server and enforces the quota of each connection class. */
 struct neti_connections {
     struct net_loop *loop;
     /* evictable connections, longest idle first */
-    struct neti_connection_list lists[NET_HTTP_KINDS];
+    TAILQ_HEAD(, neti_connection) lists[NET_HTTP_KINDS];
     /* open connections and quota of each class */
     unsigned counts[NET_HTTP_KINDS], slots[NET_HTTP_KINDS];
     uint64_t unauthenticated_timeout_ns; /* idle timeout of unauthenticated connections; 0: none */

@@ -4,7 +4,6 @@
 #include "net/net.h"
 #include "net/tls.h"
 
-#include <arpa/inet.h>
 #include <errno.h>
 #include <gnutls/gnutls.h>
 #include <gnutls/x509.h>
@@ -71,7 +70,6 @@ int net_tls_client_open(int fd, const char *host, const struct net_tls_config *c
                         struct net_tls_client **out, struct base_err *err)
 {
     struct net_tls_client *c = calloc(1, sizeof *c);
-    unsigned char address[16];
     *out = NULL;
     if (!c || gnutls_certificate_allocate_credentials(&c->credentials) != 0) {
         free(c);
@@ -89,9 +87,7 @@ int net_tls_client_open(int fd, const char *host, const struct net_tls_config *c
         net_tls_client_close(c);
         return rc;
     }
-    bool is_name =
-        inet_pton(AF_INET, host, address) != 1 && inet_pton(AF_INET6, host, address) != 1;
-    if (is_name)
+    if (!net_address_is_numeric(host))
         gnutls_server_name_set(c->session, GNUTLS_NAME_DNS, host, strlen(host));
     /* GnuTLS keeps the pointer, so `host` must outlive the session. */
     gnutls_session_set_verify_cert(c->session, host, 0);

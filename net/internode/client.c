@@ -65,12 +65,13 @@ struct neti_outbound_request *neti_lane_dequeue(struct neti_lane *lane)
     return q;
 }
 
-void neti_lane_account_request(struct neti_lane *lane, const struct neti_outbound_request *q)
+void neti_lane_enqueue(struct neti_lane *lane, struct neti_outbound_request *q)
 {
     size_t size = queued_size(q);
     lane->queue_bytes += size;
     lane->queue_count++;
     lane->peer->internode->stats.queued_bytes += size;
+    neti_queue_append(&lane->queue, q);
 }
 
 void neti_lane_report_undelivered(struct neti_lane *lane, struct neti_outbound_request *q)
@@ -98,22 +99,16 @@ void neti_lane_report_unanswered(struct neti_lane *lane, struct neti_outbound_re
 /* Frees the queued requests whose deadline has passed, without calling any callback. */
 static void drop_expired(struct neti_lane *lane, uint64_t now_ns)
 {
-    struct neti_queue kept;
-    neti_queue_init(&kept);
-    while (lane->queue.first) {
+    /* The count includes any requests that requeue_for_new_session() has detached. */
+    for (uint64_t left = lane->queue_count; left > 0 && lane->queue.first; left--) {
         struct neti_outbound_request *q = neti_lane_dequeue(lane);
         if (q->deadline_ns <= now_ns) {
             lane->peer->internode->stats.expired++;
             lane->dropped++;
             neti_outbound_request_free(q);
         } else {
-            neti_queue_append(&kept, q);
+            neti_lane_enqueue(lane, q);
         }
-    }
-    while (kept.first) {
-        struct neti_outbound_request *q = neti_queue_pop(&kept);
-        neti_lane_account_request(lane, q);
-        neti_queue_append(&lane->queue, q);
     }
 }
 
@@ -124,17 +119,12 @@ static void fail_queues(struct neti_peer *peer)
         struct neti_lane *lane = &peer->lanes[i];
         /* Detach the queue first, because on_undelivered may send new requests to this peer. Those
          * must wait for the next handshake instead of failing in this loop. */
-        struct neti_queue failed = lane->queue;
-        if (!failed.first)
-            continue;
-        for (struct neti_outbound_request *q = failed.first; q; q = q->next)
-            peer->internode->stats.queued_bytes -= queued_size(q);
-        neti_queue_init(&lane->queue);
-        lane->queue_bytes = lane->queue_count = 0;
-        for (struct neti_outbound_request *q = failed.first, *next; q; q = next) {
-            next = q->next;
-            neti_lane_report_undelivered(lane, q);
-        }
+        struct neti_queue failed;
+        neti_queue_init(&failed);
+        while (lane->queue.first)
+            neti_queue_append(&failed, neti_lane_dequeue(lane));
+        while (failed.first)
+            neti_lane_report_undelivered(lane, neti_queue_pop(&failed));
     }
 }
 
@@ -232,40 +222,30 @@ static void on_hello_done(struct neti_transfer *transfer, CURLcode code)
     neti_peer_schedule_flush(peer);
 }
 
-/* Obtains the credential for the peer and sends the hello. If that fails, the queued requests are
- * reported as undelivered. */
-static void start_handshake(struct neti_peer *peer)
+/* Obtains the credential for the peer and sends the hello. */
+static int start_handshake(struct neti_peer *peer, struct base_err *err)
 {
     struct net_internode *internode = peer->internode;
     const struct net_internode_config *config = &internode->config;
     struct neti_credential *credential = &peer->hello.credential;
-    struct base_err err = {0};
     bool is_secret = false;
     BASE_ASSERT(!peer->transfer.active && !peer->session);
-    int rc = config->credential(config->ctx, peer->host, peer->port, credential->bytes,
-                                &credential->len, &is_secret, &err);
-    if (rc != BASE_OK)
-        goto out;
+    BASE_TRY(config->credential(config->ctx, peer->host, peer->port, credential->bytes,
+                                &credential->len, &is_secret, err));
     credential->kind = is_secret         ? NETI_KIND_SECRET
                        : credential->len ? NETI_KIND_TOKEN
                                          : NETI_KIND_CERTIFICATE;
-    if (credential->kind == NETI_KIND_CERTIFICATE && !config->tls.certificate) {
-        rc = base_err_set(&err, BASE_E_UNAUTHORIZED,
-                          "cannot authenticate the handshake: no cluster secret, token or "
-                          "certificate is configured");
-        goto out;
-    }
-    rc = neti_hello_begin(&peer->hello, config, &err);
-    if (rc != BASE_OK)
-        goto out;
+    if (credential->kind == NETI_KIND_CERTIFICATE && !config->tls.certificate)
+        return base_err_set(err, BASE_E_UNAUTHORIZED,
+                            "cannot authenticate the handshake: no cluster secret, token or "
+                            "certificate is configured");
+    BASE_TRY(neti_hello_begin(&peer->hello, config, err));
     if (!peer->transfer.easy) {
         peer->transfer.easy = neti_transfer_new_handle();
         if (!peer->transfer.easy ||
             neti_peer_configure_transfer(&peer->transfer, peer, peer->hello_url, peer->message) !=
-                BASE_OK) {
-            rc = base_err_no_memory(&err, NULL);
-            goto out;
-        }
+                BASE_OK)
+            return base_err_no_memory(err, NULL);
         curl_easy_setopt(peer->transfer.easy, CURLOPT_WRITEFUNCTION, on_hello_body);
         curl_easy_setopt(peer->transfer.easy, CURLOPT_WRITEDATA, peer);
         curl_easy_setopt(peer->transfer.easy, CURLOPT_TIMEOUT_MS,
@@ -276,14 +256,8 @@ static void start_handshake(struct neti_peer *peer)
     peer->message[0] = 0;
     base_buf_reset(&peer->response_body);
     internode->stats.hellos++;
-    rc = neti_transfer_start(internode->http, &peer->transfer);
-    if (rc != BASE_OK)
-        base_err_set(&err, rc, "%s", base_err_describe(rc));
-out:
-    if (rc != BASE_OK) {
-        peer->rejected = false;
-        fail_handshake(peer, &err);
-    }
+    int rc = neti_transfer_start(internode->http, &peer->transfer);
+    return rc == BASE_OK ? rc : base_err_set(err, rc, "%s", base_err_describe(rc));
 }
 
 /* Flushing. */
@@ -292,9 +266,9 @@ out:
 static uint64_t get_batch_delay_ns(const struct neti_lane *lane, uint64_t now_ns)
 {
     const struct net_internode_config *config = &lane->peer->internode->config;
-    if (!lane->in_flight || lane->queue_bytes >= config->gather_bytes)
+    if (LIST_EMPTY(&lane->in_flight) || lane->queue_bytes >= config->gather_bytes)
         return 0;
-    uint64_t age_ns = now_ns - lane->in_flight->started_ns; /* of the newest POST */
+    uint64_t age_ns = now_ns - LIST_FIRST(&lane->in_flight)->started_ns; /* of the newest POST */
     return age_ns < BATCH_DELAY_NS ? BATCH_DELAY_NS - age_ns : 0;
 }
 
@@ -310,7 +284,7 @@ static bool flush_lane(struct neti_lane *lane, uint64_t now_ns, uint64_t *wait_n
             sent = true;
             continue;
         }
-        if (wait == 0 && lane->queue.first && !lane->in_flight)
+        if (wait == 0 && lane->queue.first && LIST_EMPTY(&lane->in_flight))
             wait = BATCH_DELAY_NS; /* out of memory; retry later */
         if (wait > 0 && wait < *wait_ns)
             *wait_ns = wait;
@@ -329,7 +303,11 @@ static bool flush_peer(struct neti_peer *peer, uint64_t now_ns, uint64_t *wait_n
     if (!waiting || peer->transfer.active)
         return false;
     if (!peer->session) {
-        start_handshake(peer);
+        struct base_err err = {0};
+        if (start_handshake(peer, &err) != BASE_OK) {
+            peer->rejected = false;
+            fail_handshake(peer, &err);
+        }
         return true;
     }
     for (int i = 0; i < NET_INTERNODE_LANES && peer->session; i++)
@@ -402,10 +380,9 @@ static void peer_free(struct neti_peer *peer)
     for (int i = 0; i < NET_INTERNODE_LANES; i++) {
         struct neti_lane *lane = &peer->lanes[i];
         neti_duplex_client_close(&lane->duplex);
-        if (lane->duplex.transfer.easy)
-            curl_easy_cleanup(lane->duplex.transfer.easy);
-        while (lane->in_flight) {
-            struct neti_post *post = lane->in_flight;
+        curl_easy_cleanup(lane->duplex.transfer.easy);
+        while (!LIST_EMPTY(&lane->in_flight)) {
+            struct neti_post *post = LIST_FIRST(&lane->in_flight);
             neti_transfer_cancel(internode->http, &post->transfer);
             while (post->frames.first)
                 neti_outbound_request_free(neti_queue_pop(&post->frames));
@@ -418,17 +395,13 @@ static void peer_free(struct neti_peer *peer)
             neti_post_free(post);
         }
     }
-    if (peer->transfer.easy)
-        curl_easy_cleanup(peer->transfer.easy);
+    curl_easy_cleanup(peer->transfer.easy);
     neti_hello_erase_credential(&peer->hello);
     neti_session_release(peer->session);
     base_buf_fini(&peer->response_body);
     curl_slist_free_all(peer->headers);
     curl_slist_free_all(peer->duplex_headers);
     free(peer->address);
-    free(peer->hello_url);
-    free(peer->messages_url);
-    free(peer->duplex_url);
     free(peer);
 }
 
@@ -456,7 +429,7 @@ static bool is_idle(const struct neti_peer *peer, uint64_t now_ns)
     bool busy =
         peer->pending || peer->transfer.active || now_ns - peer->used_ns < NETI_PEER_IDLE_NS;
     for (int i = 0; i < NET_INTERNODE_LANES; i++)
-        busy = busy || peer->lanes[i].queue.first || peer->lanes[i].in_flight;
+        busy = busy || peer->lanes[i].queue.first || peer->lanes[i].in_flight_count;
     return !busy;
 }
 
@@ -474,22 +447,13 @@ void neti_peers_evict_idle(struct net_internode *internode, uint64_t now_ns)
     }
 }
 
-static char *make_url(const struct net_internode *internode, const struct neti_peer *peer,
-                      const char *path)
+static void format_url(const struct neti_peer *peer, const char *path, char url[NETI_URL_SIZE])
 {
-    struct base_buf url;
-    char *text = NULL;
-    size_t len;
-    const struct net_internode_config *config = &internode->config;
+    const struct net_internode_config *config = &peer->internode->config;
     bool v6 = strchr(peer->host, ':') != NULL,
          https = config->https || config->tls.certificate || config->tls.ca;
-    base_buf_init(&url, 256);
-    if (base_buf_printf(&url, "%s://%s%s%s:%u/internode/v1/%s", https ? "https" : "http",
-                        v6 ? "[" : "", peer->host, v6 ? "]" : "", peer->port, path) == BASE_OK &&
-        base_buf_put_u8(&url, 0) == BASE_OK)
-        base_buf_take(&url, (uint8_t **)&text, &len);
-    base_buf_fini(&url);
-    return text;
+    snprintf(url, NETI_URL_SIZE, "%s://%s%.63s%s:%u/internode/v1/%s", https ? "https" : "http",
+             v6 ? "[" : "", peer->host, v6 ? "]" : "", peer->port, path);
 }
 
 static bool append_header(struct curl_slist **headers, const char *line)
@@ -507,7 +471,7 @@ static bool append_common_headers(struct curl_slist **headers)
 }
 
 static int peer_init(struct neti_peer *peer, struct net_internode *internode,
-                     struct base_slice address, struct base_err *err)
+                     struct base_slice address)
 {
     peer->internode = internode;
     peer->transfer.done = on_hello_done;
@@ -520,14 +484,14 @@ static int peer_init(struct neti_peer *peer, struct net_internode *internode,
     peer->address = strndup((const char *)address.data, address.len);
     if (!peer->address)
         return BASE_E_NOMEM;
-    BASE_TRY(net_address_parse(peer->address, peer->host, &peer->port, err));
+    BASE_TRY(net_address_parse(peer->address, peer->host, &peer->port, NULL));
     if (!append_common_headers(&peer->headers) || !append_common_headers(&peer->duplex_headers) ||
         !append_header(&peer->duplex_headers, "Transfer-Encoding: chunked"))
         return BASE_E_NOMEM;
-    peer->hello_url = make_url(internode, peer, "hello");
-    peer->messages_url = make_url(internode, peer, "messages");
-    peer->duplex_url = make_url(internode, peer, "duplex");
-    return peer->hello_url && peer->messages_url && peer->duplex_url ? BASE_OK : BASE_E_NOMEM;
+    format_url(peer, "hello", peer->hello_url);
+    format_url(peer, "messages", peer->messages_url);
+    format_url(peer, "duplex", peer->duplex_url);
+    return BASE_OK;
 }
 
 /* Returns the peer with this address, creating it if necessary. Fails with NOMEM or INVALID. */
@@ -538,10 +502,9 @@ static int get_or_create_peer(struct net_internode *internode, struct base_slice
     if (*out)
         return BASE_OK;
     struct neti_peer *peer = calloc(1, sizeof *peer);
-    struct base_err err = {0};
     if (!peer)
         return BASE_E_NOMEM;
-    int rc = peer_init(peer, internode, address, &err);
+    int rc = peer_init(peer, internode, address);
     if (rc != BASE_OK) {
         peer_free(peer);
         return rc;
@@ -586,8 +549,7 @@ int net_internode_send(struct net_internode *internode, struct base_slice addres
     }
     peer->compress = compress;
     peer->used_ns = now_ns;
-    neti_lane_account_request(lane, q);
-    neti_queue_append(&lane->queue, q);
+    neti_lane_enqueue(lane, q);
     neti_peer_schedule_flush(peer);
     return BASE_OK;
 }

@@ -73,15 +73,6 @@ static int copy_string(const char **string, char **owned)
     return *owned ? BASE_OK : BASE_E_NOMEM;
 }
 
-/* Replaces *bytes with a copy that is stored in `owned`. */
-static int copy_bytes(struct base_slice *bytes, struct base_buf *owned)
-{
-    base_buf_reset(owned);
-    int rc = base_buf_put_slice(owned, *bytes);
-    *bytes = rc == BASE_OK ? base_buf_view(owned) : (struct base_slice){0};
-    return rc;
-}
-
 static int check_config(const struct net_internode_config *config, struct base_err *err)
 {
     BASE_ASSERT(config->loop && config->random && config->credential);
@@ -109,12 +100,13 @@ int net_internode_open(const struct net_internode_config *config, struct net_int
         return base_err_no_memory(err, "internode");
     struct net_internode_config *own = &internode->config;
     *own = *config;
-    base_buf_init(&internode->token, NET_CREDENTIAL_LEN_MAX);
+    if (own->token.len)
+        own->token.data = memcpy(internode->token, own->token.data, own->token.len);
     neti_sessions_init(&internode->sessions);
     internode->flush.run = on_flush;
     internode->batch_timer.fired = on_batch_timer;
     internode->reply_timer.fired = on_reply_timer;
-    int rc = copy_bytes(&own->token, &internode->token);
+    int rc = BASE_OK;
     const char **strings[] = {&own->cluster_name, &own->tls.certificate, &own->tls.key,
                               &own->tls.ca};
     _Static_assert(BASE_COUNT(strings) == BASE_COUNT(internode->strings),
@@ -141,16 +133,13 @@ void net_internode_close(struct net_internode *internode)
     if (!internode)
         return;
     neti_inbound_posts_flush(internode); /* send the last replies */
-    BASE_ASSERT(!internode->inbound_posts);
-    if (internode->http) {
-        neti_peers_free(internode);
-        net_http_client_free(internode->http);
-    }
+    BASE_ASSERT(internode->inbound_post_count == 0);
+    neti_peers_free(internode);
+    net_http_client_free(internode->http);
     net_loop_cancel_hook(internode->config.loop, &internode->flush);
     net_loop_disarm(internode->config.loop, &internode->batch_timer);
     net_loop_disarm(internode->config.loop, &internode->reply_timer);
     neti_sessions_fini(&internode->sessions);
-    base_buf_fini(&internode->token);
     for (size_t i = 0; i < BASE_COUNT(internode->strings); i++)
         free(internode->strings[i]);
     free(internode);

@@ -29,6 +29,7 @@ enum {
     NETI_CHUNK_HEADER = 48,         /* header size of a response chunk */
     NETI_REPLAY_WINDOW_SIZE = 8192, /* how far the sequence numbers of a lane may be reordered */
     NETI_HELLO_SIZE_MAX = 1024,
+    NETI_URL_SIZE = 128, /* enough for the longest host name and path */
     NETI_PEER_EVICTION_THRESHOLD =
         64,                   /* above this count, peers idle for NETI_PEER_IDLE_NS are evicted */
     NETI_SESSIONS_MAX = 1024, /* limit on sessions whose client has proven that it has the key */
@@ -206,9 +207,10 @@ struct neti_post {
     /* Respectively: the last chunk arrived, the peer sent an authenticated 503, and the response
      * was invalid. */
     bool ended, refused, is_invalid;
-    size_t pending_replies;         /* requests that still expect a reply */
-    char message[CURL_ERROR_SIZE];  /* libcurl's error buffer */
-    struct neti_post *next, **prev; /* list of POSTs in flight, newest first */
+    size_t pending_replies;        /* requests that still expect a reply */
+    char message[CURL_ERROR_SIZE]; /* libcurl's error buffer */
+    LIST_ENTRY(neti_post) link;    /* in the lane's `in_flight` */
+    struct neti_post *next;        /* in the lane's `idle` */
 };
 
 /* The outbound state of one connection type of a peer. */
@@ -218,8 +220,8 @@ struct neti_lane {
     struct neti_queue queue;
     size_t queue_bytes;
     uint64_t queue_count;
-    struct neti_post *in_flight; /* POSTs in flight, newest first */
-    struct neti_post *idle;      /* pooled POSTs, linked by `next` */
+    LIST_HEAD(, neti_post) in_flight; /* POSTs in flight, newest first */
+    struct neti_post *idle;           /* pooled POSTs, linked by `next` */
     unsigned in_flight_count;
     uint64_t completed, dropped; /* replies received, and requests dropped, in total */
     struct neti_duplex_client duplex;
@@ -238,7 +240,7 @@ struct neti_peer {
     bool pending;
     uint64_t used_ns; /* when a message was last queued for it */
     char *address;
-    char *hello_url, *messages_url, *duplex_url;
+    char hello_url[NETI_URL_SIZE], messages_url[NETI_URL_SIZE], duplex_url[NETI_URL_SIZE];
     char host[64];
     uint16_t port;
     bool compress;     /* compress POSTs; set by the latest send */
@@ -282,8 +284,7 @@ static inline struct neti_outbound_request *neti_queue_pop(struct neti_queue *qu
 void neti_outbound_request_free(struct neti_outbound_request *q);
 /* Removes and returns the first request of the lane's queue, which must not be empty. */
 struct neti_outbound_request *neti_lane_dequeue(struct neti_lane *lane);
-/* Adds `q` to the lane's counters. The caller then appends it to the queue. */
-void neti_lane_account_request(struct neti_lane *lane, const struct neti_outbound_request *q);
+void neti_lane_enqueue(struct neti_lane *lane, struct neti_outbound_request *q);
 /* Free `q` and, unless it is one-way, call on_undelivered or on_unanswered, respectively. */
 void neti_lane_report_undelivered(struct neti_lane *lane, struct neti_outbound_request *q);
 void neti_lane_report_unanswered(struct neti_lane *lane, struct neti_outbound_request *q);
@@ -303,7 +304,7 @@ struct neti_inbound_post;
 
 struct net_internode {
     struct net_internode_config config; /* its strings and token are private copies */
-    struct base_buf token;
+    uint8_t token[NET_CREDENTIAL_LEN_MAX];
     char *strings[4]; /* cluster name, certificate, key, ca */
     struct net_http_client *http;
     struct net_hook flush;        /* sends requests and replies at the end of the loop iteration */
@@ -314,8 +315,8 @@ struct net_internode {
     struct neti_peer *pending;               /* peers to flush, linked by `next_pending` */
     bool has_new_peer;                       /* a peer has been added since the last flush */
     struct neti_sessions sessions;
-    struct neti_inbound_post *inbound_posts; /* inbound POSTs with dispatched messages */
-    struct neti_inbound_post *ready;         /* inbound POSTs with replies to send */
+    size_t inbound_post_count;       /* inbound POSTs with dispatched messages */
+    struct neti_inbound_post *ready; /* inbound POSTs with replies to send */
     struct net_internode_stats stats;
     /* Time of the last neti_warn_rate_limited() log line, and the number suppressed since. */
     uint64_t last_warning_ns, suppressed_warnings;

@@ -138,7 +138,6 @@ static void set_credential(struct neti_credential *credential, enum neti_credent
 {
     static const char none[] = "by certificate";
     credential->kind = kind;
-    credential->len = 0;
     if (kind == NETI_KIND_CERTIFICATE)
         bytes = BASE_SLICE_LIT(none);
     BASE_ASSERT(bytes.len <= sizeof credential->bytes);
@@ -149,12 +148,23 @@ static void set_credential(struct neti_credential *credential, enum neti_credent
 
 /* Sessions. */
 
-static struct neti_session *session_new(void)
+/* Returns the session that a hello and its response establish, with one reference, or NULL if
+ * memory is exhausted. `peer_bytes` is whichever of the two the peer has sent. */
+static struct neti_session *session_new(const struct neti_credential *credential,
+                                        struct base_slice hello, struct base_slice response_body,
+                                        const uint8_t *peer_bytes, uint8_t version)
 {
     struct neti_session *session = calloc(1, sizeof *session);
-    if (session)
-        session->refs = 1;
-    return session;
+    if (!session)
+        return NULL;
+    session->refs = 1;
+    session->version = version;
+    memcpy(session->id, response_body.data + 24, NETI_SESSION_ID_LEN);
+    memcpy(session->peer.b, peer_bytes + 8, 16);
+    if (derive_session_keys(session, credential, hello, response_body))
+        return session;
+    neti_session_release(session);
+    return NULL;
 }
 
 void neti_session_release(struct neti_session *session)
@@ -216,52 +226,42 @@ int neti_hello_begin(struct neti_hello *hello, const struct net_internode_config
     return BASE_OK;
 }
 
-int neti_hello_end(struct neti_hello *hello, const struct net_internode_config *config,
-                   struct base_slice response_body, struct neti_session **out, struct base_err *err)
+static int accept_response(struct neti_hello *hello, const struct net_internode_config *config,
+                           struct base_slice response_body, struct neti_session **out,
+                           struct base_err *err)
 {
     uint8_t mac[NETI_MAC_LEN];
     struct base_slice request = base_slice(hello->request, hello->request_len);
-    struct neti_session *session = NULL;
     uint8_t version;
-    int rc = BASE_OK;
     *out = NULL;
-    if (response_body.len > 0 && response_body.data[0] != NETI_VERSION) {
-        rc = base_err_set(err, BASE_E_VERSION,
-                          "handshake: unsupported response version %u (expected %u)",
-                          response_body.data[0], NETI_VERSION);
-        goto out;
-    }
-    if (response_body.len < RESPONSE_LEN) {
-        rc = base_err_set(err, BASE_E_CORRUPT, "handshake: truncated response (%zu bytes)",
-                          response_body.len);
-        goto out;
-    }
+    if (response_body.len > 0 && response_body.data[0] != NETI_VERSION)
+        return base_err_set(err, BASE_E_VERSION,
+                            "handshake: unsupported response version %u (expected %u)",
+                            response_body.data[0], NETI_VERSION);
+    if (response_body.len < RESPONSE_LEN)
+        return base_err_set(err, BASE_E_CORRUPT, "handshake: truncated response (%zu bytes)",
+                            response_body.len);
     if (!hello_mac(&hello->credential, "server", request,
                    base_slice(response_body.data, response_body.len - NETI_MAC_LEN), mac) ||
         gnutls_memcmp(mac, response_body.data + response_body.len - NETI_MAC_LEN, NETI_MAC_LEN) !=
-            0) {
-        rc = base_err_set(err, BASE_E_UNAUTHORIZED,
-                          "handshake: the response does not prove that the peer has the %s",
-                          hello->credential.kind == NETI_KIND_SECRET ? "cluster secret" : "token");
-        goto out;
-    }
-    rc = negotiate_version(config, response_body.data, &version, err);
-    if (rc != BASE_OK)
-        goto out;
-    session = session_new();
-    if (!session || !derive_session_keys(session, &hello->credential, request, response_body)) {
-        rc = base_err_no_memory(err, "handshake");
-        goto out;
-    }
-    memcpy(session->id, response_body.data + 24, NETI_SESSION_ID_LEN);
-    memcpy(session->peer.b, response_body.data + 8, 16);
-    session->version = version;
-    session->accepts_duplex =
+            0)
+        return base_err_set(err, BASE_E_UNAUTHORIZED,
+                            "handshake: the response does not prove that the peer has the %s",
+                            hello->credential.kind == NETI_KIND_SECRET ? "cluster secret"
+                                                                       : "token");
+    BASE_TRY(negotiate_version(config, response_body.data, &version, err));
+    *out = session_new(&hello->credential, request, response_body, response_body.data, version);
+    if (!*out)
+        return base_err_no_memory(err, "handshake");
+    (*out)->accepts_duplex =
         response_body.len > RESPONSE_LEN && (response_body.data[FEATURES_AT] & FEATURE_DUPLEX);
-    *out = session;
-out:
-    if (rc != BASE_OK)
-        neti_session_release(session);
+    return BASE_OK;
+}
+
+int neti_hello_end(struct neti_hello *hello, const struct net_internode_config *config,
+                   struct base_slice response_body, struct neti_session **out, struct base_err *err)
+{
+    int rc = accept_response(hello, config, response_body, out, err);
     neti_hello_erase_credential(hello);
     return rc;
 }
@@ -453,23 +453,16 @@ int neti_hello_respond(struct neti_sessions *sessions, const struct net_internod
     base_put_le32(p + 4, config->generation);
     memcpy(p + 8, config->host_id.b, 16);
     config->random->ops->fill(config->random, p + 24, NETI_SESSION_ID_LEN + NETI_NONCE_LEN);
-    session = session_new();
     rc = base_buf_put(response_body, p, signed_len + NETI_MAC_LEN);
-    if (rc == BASE_OK &&
-        (!session ||
-         !hello_mac(&credential, "server", request, base_slice(p, signed_len),
-                    response_body->data + signed_len) ||
-         !derive_session_keys(session, &credential, request, base_buf_view(response_body))))
-        rc = BASE_E_NOMEM;
-    if (rc != BASE_OK) {
-        neti_session_release(session);
+    if (rc == BASE_OK && hello_mac(&credential, "server", request, base_slice(p, signed_len),
+                                   response_body->data + signed_len))
+        session =
+            session_new(&credential, request, base_buf_view(response_body), request.data, version);
+    if (!session) {
         base_buf_reset(response_body);
-        rc = base_err_set(err, rc, "handshake: out of memory");
+        rc = base_err_set(err, rc == BASE_OK ? BASE_E_NOMEM : rc, "handshake: out of memory");
         goto out;
     }
-    memcpy(session->id, p + 24, NETI_SESSION_ID_LEN);
-    memcpy(session->peer.b, request.data + 8, 16);
-    session->version = version;
     session->used_ns = now_ns;
     session->table = sessions;
     base_hash_insert(&sessions->by_id, &session->by_id, base_get_le64(session->id));

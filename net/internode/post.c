@@ -123,8 +123,7 @@ static size_t on_body(char *data, size_t one, size_t len, void *ctx)
 
 void neti_post_free(struct neti_post *post)
 {
-    if (post->transfer.easy)
-        curl_easy_cleanup(post->transfer.easy);
+    curl_easy_cleanup(post->transfer.easy);
     base_buf_fini(&post->body);
     base_buf_fini(&post->in);
     free(post);
@@ -167,9 +166,7 @@ void neti_post_recycle(struct neti_post *post)
 {
     struct neti_lane *lane = post->lane;
     size_t kept_max = 4 * lane->peer->internode->config.gather_bytes;
-    *post->prev = post->next;
-    if (post->next)
-        post->next->prev = post->prev;
+    LIST_REMOVE(post, link);
     lane->in_flight_count--;
     neti_session_release(post->session);
     post->session = NULL;
@@ -197,8 +194,7 @@ static void requeue_for_new_session(struct neti_post *post)
             continue;
         }
         q->was_requeued = true;
-        neti_lane_account_request(lane, q);
-        neti_queue_append(&lane->queue, q);
+        neti_lane_enqueue(lane, q);
     }
     /* Append the requests that were already queued. Message order is not guaranteed. */
     if (old.first) {
@@ -289,8 +285,8 @@ static void open_duplex(struct neti_lane *lane)
 {
     struct neti_peer *peer = lane->peer;
     struct neti_duplex_client *duplex = &lane->duplex;
-    if (duplex->transfer.easy)
-        curl_easy_cleanup(duplex->transfer.easy);
+    BASE_ASSERT(duplex->state == NETI_DUPLEX_CLOSED);
+    curl_easy_cleanup(duplex->transfer.easy);
     *duplex = (struct neti_duplex_client){.loop = peer->internode->config.loop,
                                           .http = peer->internode->http,
                                           .on_body = on_duplex_body,
@@ -422,11 +418,7 @@ bool neti_post_send(struct neti_lane *lane, uint64_t now_ns)
     post->session = peer->session;
     post->session->refs++;
     post->started_ns = now_ns;
-    post->next = lane->in_flight;
-    post->prev = &lane->in_flight;
-    if (post->next)
-        post->next->prev = &post->next;
-    lane->in_flight = post;
+    LIST_INSERT_HEAD(&lane->in_flight, post, link);
     lane->in_flight_count++;
     internode->stats.posts_sent++;
     internode->stats.bytes_sent += post->body.len;

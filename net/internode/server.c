@@ -47,7 +47,7 @@ struct neti_inbound_post {
     uint64_t sent_ns; /* when the last chunk was sent */
     /* a streaming response has begun; the POST is in the list of POSTs to flush */
     bool streaming, is_flush_scheduled;
-    struct neti_inbound_post *next, **prev, *next_ready;
+    struct neti_inbound_post *next_ready;
 };
 
 static const char content_type[] = "application/octet-stream";
@@ -66,9 +66,7 @@ static void inbound_post_free(struct neti_inbound_post *post)
     BASE_ASSERT(post->unreleased == 0 && !post->request && !post->is_flush_scheduled);
     BASE_ASSERT(post->internode->stats.inbound_bytes >= post->bytes);
     post->internode->stats.inbound_bytes -= post->bytes;
-    *post->prev = post->next;
-    if (post->next)
-        post->next->prev = post->prev;
+    post->internode->inbound_post_count--;
     neti_session_release(post->session);
     base_buf_fini(&post->body);
     base_buf_fini(&post->raw);
@@ -106,12 +104,6 @@ static int begin_chunk(struct base_buf *chunk)
     return base_buf_put(chunk, space, sizeof space);
 }
 
-static int seal_chunk(struct neti_inbound_post *post, unsigned flags)
-{
-    return neti_chunk_seal(&post->chunk, post->session, post->lane, post->sequence,
-                           post->chunk_number++, flags, post->lz4);
-}
-
 /* Aborts the response after an allocation failure. The final chunk is missing, so the peer can
  * detect that the response is incomplete. */
 static void abort_response(struct neti_inbound_post *post)
@@ -130,7 +122,8 @@ static void send_chunk(struct neti_inbound_post *post, bool end)
     struct net_http_request *request = post->request;
     if (post->chunk.len == 0 && begin_chunk(&post->chunk) != BASE_OK)
         goto nomem;
-    if (seal_chunk(post, end ? NETI_CHUNK_END : 0) != BASE_OK)
+    if (neti_chunk_seal(&post->chunk, post->session, post->lane, post->sequence,
+                        post->chunk_number++, end ? NETI_CHUNK_END : 0, post->lz4) != BASE_OK)
         goto nomem;
     post->internode->stats.bytes_sent += post->chunk.len;
     if (end && !post->streaming) { /* common case: one write, no chunked encoding */
@@ -318,14 +311,8 @@ static struct neti_inbound_post *inbound_post_new(struct net_internode *internod
     post->lane = body->lane;
     post->sequence = body->sequence;
     post->lz4 = (body->flags & NETI_BODY_WANTS_LZ4) != 0;
-    base_buf_init(&post->body, 0);
-    base_buf_init(&post->raw, 0);
     base_buf_init(&post->chunk, internode->config.body_size_max + NETI_CHUNK_HEADER);
-    post->next = internode->inbound_posts;
-    post->prev = &internode->inbound_posts;
-    if (post->next)
-        post->next->prev = &post->next;
-    internode->inbound_posts = post;
+    internode->inbound_post_count++;
     return post;
 }
 
