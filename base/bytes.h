@@ -409,6 +409,16 @@ static inline bool base_uuid_equal(struct base_uuid a, struct base_uuid b)
 {
     return memcmp(a.b, b.b, 16) == 0;
 }
+/* Reads the 16 bytes of a UUID. */
+BASE_MUST static inline bool base_get_uuid(struct base_reader *r, struct base_uuid *id)
+{
+    struct base_slice s;
+    *id = (struct base_uuid){{0}};
+    if (!base_get_raw(r, sizeof id->b, &s))
+        return false;
+    memcpy(id->b, s.data, sizeof id->b);
+    return true;
+}
 /* Writes the 36-character 8-4-4-4-12 form and a NUL to `text`, which must hold 37 bytes. */
 void base_uuid_print(struct base_uuid id, char *text);
 /* Parses the 8-4-4-4-12 form. Returns false if `text` is malformed. */
