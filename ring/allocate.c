@@ -26,8 +26,6 @@
  *  3. The scoring work is bounded: in a large ring only a sample of ranges, spread over the whole
  *     ring, is scored. Setup and token insertion are not bounded. If one rack has only a few of
  *     many members, each search for replicas must follow the ring a long way to reach that rack. */
-#include "ring/members.h"
-#include "ring/ring.h"
 #include "ring/ring_private.h"
 
 enum {
@@ -49,6 +47,7 @@ struct list { /* a range's replicas */
  * `primaries` and `replica_lists` have one element per entry. A walk follows the ring from an entry
  * to find the replicas of its range. */
 struct allocator {
+    struct base_arena arena; /* owns all arrays */
     size_t entry_count;
     int64_t *tokens;            /* the data centre's ring, ascending */
     uint16_t *primaries;        /* the member that has each token */
@@ -359,56 +358,31 @@ static void choose_token(struct allocator *a, const struct ring_state *state, si
 
 /* Setup. */
 
-static void allocator_fini(struct allocator *a)
-{
-    free(a->tokens);
-    free(a->primaries);
-    free(a->replica_lists);
-    free(a->racks);
-    free(a->weights);
-    free(a->loads);
-    free(a->owned);
-    free(a->delta);
-    free(a->member_seen);
-    free(a->rack_seen);
-}
-
 /* Allocates the arrays for `entries` tokens and `members` members, both counts including the new
- * member. Returns NOMEM on failure, with nothing left to free. */
+ * member. Returns NOMEM on failure. The caller frees a->arena in either case. */
 static int allocator_init(struct allocator *a, size_t entries, size_t members)
 {
     *a = (struct allocator){.member_count = members};
-    a->tokens = calloc(entries, sizeof *a->tokens);
-    a->primaries = calloc(entries, sizeof *a->primaries);
-    a->replica_lists = calloc(entries, sizeof *a->replica_lists);
-    a->racks = calloc(members, sizeof *a->racks);
-    a->weights = calloc(members, sizeof *a->weights);
-    a->loads = calloc(members, sizeof *a->loads);
-    a->owned = calloc(members, sizeof *a->owned);
-    a->delta = calloc(members, sizeof *a->delta);
-    a->member_seen = calloc(members, sizeof *a->member_seen);
-    a->rack_seen = calloc(members, sizeof *a->rack_seen);
+    a->tokens = base_arena_zalloc(&a->arena, entries * sizeof *a->tokens);
+    a->primaries = base_arena_zalloc(&a->arena, entries * sizeof *a->primaries);
+    a->replica_lists = base_arena_zalloc(&a->arena, entries * sizeof *a->replica_lists);
+    a->racks = base_arena_zalloc(&a->arena, members * sizeof *a->racks);
+    a->weights = base_arena_zalloc(&a->arena, members * sizeof *a->weights);
+    a->loads = base_arena_zalloc(&a->arena, members * sizeof *a->loads);
+    a->owned = base_arena_zalloc(&a->arena, members * sizeof *a->owned);
+    a->delta = base_arena_zalloc(&a->arena, members * sizeof *a->delta);
+    a->member_seen = base_arena_zalloc(&a->arena, members * sizeof *a->member_seen);
+    a->rack_seen = base_arena_zalloc(&a->arena, members * sizeof *a->rack_seen);
     if (a->tokens && a->primaries && a->replica_lists && a->racks && a->weights && a->loads &&
         a->owned && a->delta && a->member_seen && a->rack_seen)
         return BASE_OK;
-    allocator_fini(a);
     return BASE_E_NOMEM;
 }
 
-struct owned {
-    int64_t token;
-    uint16_t member;
-};
 struct rack_member {
     struct base_slice rack;
     uint16_t member;
 };
-
-static int compare_tokens(const void *a, const void *b)
-{
-    const struct owned *x = a, *y = b;
-    return (x->token > y->token) - (x->token < y->token);
-}
 
 static int compare_racks(const void *a, const void *b)
 {
@@ -420,7 +394,7 @@ static int compare_racks(const void *a, const void *b)
 static int number_racks(struct allocator *a, const struct ring_state *state, struct base_slice dc,
                         struct base_slice rack)
 {
-    struct rack_member *all = malloc(a->member_count * sizeof *all);
+    struct rack_member *all = base_arena_alloc(&a->arena, a->member_count * sizeof *all);
     uint16_t member = 0;
     unsigned same_rack_count = 0;
     if (!all)
@@ -439,7 +413,6 @@ static int number_racks(struct allocator *a, const struct ring_state *state, str
         a->rack_count += i == 0 || compare_racks(&all[i - 1], &all[i]) != 0;
         a->racks[all[i].member] = (uint16_t)(a->rack_count - 1);
     }
-    free(all);
     unsigned members = (unsigned)a->member_count,
              others_racks = a->rack_count - (same_rack_count == 0);
     unsigned repeats = a->rf > a->rack_count ? a->rf - a->rack_count : 0;
@@ -453,29 +426,23 @@ static int number_racks(struct allocator *a, const struct ring_state *state, str
 /* Builds the data centre's ring with its replica lists and loads. Returns NOMEM on failure. */
 static int build_dc_ring(struct allocator *a, const struct ring_state *state, struct base_slice dc)
 {
-    size_t entries = 0;
     uint16_t member = 0;
-    for (size_t i = 0; i < state->member_count; i++)
-        entries += has_tokens_in_dc(&state->members[i], dc) ? state->members[i].token_count : 0;
-    struct owned *all = malloc(entries * sizeof *all);
-    if (!all)
+    uint16_t *numbers = base_arena_alloc(&a->arena, state->member_count * sizeof *numbers);
+    if (!numbers)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < state->member_count; i++) {
-        const struct ring_member *m = &state->members[i];
-        if (!has_tokens_in_dc(m, dc))
+        numbers[i] = has_tokens_in_dc(&state->members[i], dc) ? member : UINT16_MAX;
+        if (numbers[i] != UINT16_MAX)
+            a->weights[member++] = state->members[i].token_count;
+    }
+    BASE_ASSERT((size_t)member + 1 == a->member_count);
+    for (size_t i = 0; i < state->ring_count; i++) {
+        if (numbers[state->ring_members[i]] == UINT16_MAX)
             continue;
-        for (size_t k = 0; k < m->token_count; k++)
-            all[a->entry_count++] = (struct owned){m->tokens[k], member};
-        a->weights[member++] = m->token_count;
+        a->tokens[a->entry_count] = state->ring[i].token;
+        a->primaries[a->entry_count++] = numbers[state->ring_members[i]];
     }
-    BASE_ASSERT(a->entry_count == entries && (size_t)member + 1 == a->member_count);
-    qsort(all, entries, sizeof *all, compare_tokens);
-    for (size_t i = 0; i < entries; i++) {
-        a->tokens[i] = all[i].token;
-        a->primaries[i] = all[i].member;
-    }
-    free(all);
-    for (size_t i = 0; i < entries; i++) {
+    for (size_t i = 0; i < a->entry_count; i++) {
         struct list list;
         find_replicas(a, i, SIZE_MAX, &list);
         replace_replicas(a, i, &list);
@@ -508,14 +475,14 @@ static int allocate_balanced(const struct ring_state *state, struct base_slice d
 {
     struct allocator a;
     int rc = allocator_init(&a, entries + count, members + 1);
-    if (rc != BASE_OK)
-        return rc;
     a.rf = rf < RF_MAX ? rf : RF_MAX;
-    rc = number_racks(&a, state, dc, rack);
+    if (rc == BASE_OK)
+        rc = number_racks(&a, state, dc, rack);
     if (rc == BASE_OK)
         rc = build_dc_ring(&a, state, dc);
     if (rc != BASE_OK)
         goto out;
+    BASE_ASSERT(a.entry_count == entries);
     a.weight = entries + count;
     for (size_t i = 0; i < count; i++) {
         a.new_token_count = (uint32_t)(i + 1);
@@ -525,7 +492,7 @@ static int allocate_balanced(const struct ring_state *state, struct base_slice d
         if (a.primaries[i] == members)
             tokens[k++] = a.tokens[i];
 out:
-    allocator_fini(&a);
+    base_arena_fini(&a.arena);
     return rc;
 }
 

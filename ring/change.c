@@ -14,8 +14,6 @@
  *  3. A rejected change has no effect: the state is unchanged and no new snapshot is returned. */
 #include <limits.h>
 
-#include "ring/members.h"
-#include "ring/ring.h"
 #include "ring/ring_private.h"
 
 enum { FORMAT_VERSION = 2, FORMAT_WITHOUT_HOST_VERSION = 1, KIND_COUNT = RING_CHANGE_REBUILD + 1 };
@@ -69,7 +67,7 @@ static bool spans_valid(const struct ring_change *c)
 static const char *validate_change(const struct ring_change *c)
 {
     unsigned field_mask = fields_by_kind[c->kind];
-    if (ringi_uuid_is_zero(c->host_id))
+    if (model_uuid_is_zero(c->host_id))
         return "the host id is zero";
     if (field_mask & HAS_LOCATION && !ring_address_is_valid(c->address))
         return "the address is not HOST:PORT";
@@ -78,9 +76,9 @@ static const char *validate_change(const struct ring_change *c)
     if (field_mask & HAS_TOKENS && !ringi_tokens_valid(c->tokens, c->token_count))
         return "the token list is empty, too long or unsorted";
     if (field_mask & HAS_CLUSTER &&
-        (ringi_uuid_is_zero(c->cluster_id) || !ringi_cluster_name_valid(c->cluster_name)))
+        (model_uuid_is_zero(c->cluster_id) || !ringi_cluster_name_valid(c->cluster_name)))
         return "the cluster has no id or no name";
-    if (field_mask & HAS_OTHER_HOST && ringi_uuid_is_zero(c->other))
+    if (field_mask & HAS_OTHER_HOST && model_uuid_is_zero(c->other))
         return "the id of the replaced host is zero";
     if (field_mask & HAS_REPAIR && !ringi_time_valid(c->repaired_s))
         return "invalid repair time";
@@ -104,8 +102,10 @@ static void put_spans(const struct ring_change *c, struct base_buf *out)
     }
 }
 
-static void put_change(const struct ring_change *c, struct base_buf *out)
+int ring_change_encode(const struct ring_change *c, struct base_buf *out)
 {
+    size_t before = out->len;
+    BASE_ASSERT(is_valid_kind(c->kind));
     unsigned field_mask = fields_by_kind[c->kind];
     base_buf_add_u8(out, FORMAT_VERSION);
     base_buf_add_u8(out, (uint8_t)c->kind);
@@ -134,13 +134,6 @@ static void put_change(const struct ring_change *c, struct base_buf *out)
         base_buf_add_varint(out, c->since);
     if (field_mask & HAS_SPANS)
         put_spans(c, out);
-}
-
-int ring_change_encode(const struct ring_change *change, struct base_buf *out)
-{
-    size_t before = out->len;
-    BASE_ASSERT(is_valid_kind(change->kind));
-    put_change(change, out);
     return base_buf_end_or_undo(out, before);
 }
 
@@ -171,45 +164,43 @@ static int get_change(struct base_reader *in, struct base_arena *arena, struct r
 {
     uint8_t version, kind;
     uint64_t repaired = 0;
-    struct base_slice s;
     if (!base_get_u8(in, &version) || version < FORMAT_WITHOUT_HOST_VERSION ||
         !base_get_u8(in, &kind))
         return BASE_E_CORRUPT;
     if (version > FORMAT_VERSION || kind >= KIND_COUNT)
         return BASE_E_VERSION;
-    if (!is_valid_kind(kind) || !ringi_get_uuid(in, &c->host_id))
+    if (!is_valid_kind(kind) || !base_get_uuid(in, &c->host_id))
         return BASE_E_CORRUPT;
     unsigned field_mask = fields_by_kind[kind];
-    int rc = BASE_OK;
     c->kind = (enum ring_change_kind)kind;
     if (field_mask & HAS_CLUSTER) {
-        if (!ringi_get_uuid(in, &c->cluster_id) || !base_get_bytes(in, &s))
+        if (!base_get_uuid(in, &c->cluster_id))
             return BASE_E_CORRUPT;
-        rc = base_arena_copy(arena, s, &c->cluster_name);
+        BASE_TRY(ringi_get_text(in, arena, &c->cluster_name));
     }
     if (field_mask & HAS_LOCATION) {
-        struct base_slice *const fields[] = {&c->address, &c->dc, &c->rack};
-        for (size_t i = 0; i < BASE_COUNT(fields) && rc == BASE_OK; i++)
-            rc = base_get_bytes(in, &s) ? base_arena_copy(arena, s, fields[i]) : BASE_E_CORRUPT;
-        if (rc == BASE_OK && version > FORMAT_WITHOUT_HOST_VERSION && !base_get_u8(in, &c->version))
-            rc = BASE_E_CORRUPT;
+        BASE_TRY(ringi_get_text(in, arena, &c->address));
+        BASE_TRY(ringi_get_text(in, arena, &c->dc));
+        BASE_TRY(ringi_get_text(in, arena, &c->rack));
+        if (version > FORMAT_WITHOUT_HOST_VERSION && !base_get_u8(in, &c->version))
+            return BASE_E_CORRUPT;
     }
-    if (rc == BASE_OK && field_mask & HAS_TOKENS)
-        rc = ringi_get_tokens(in, arena, &c->tokens, &c->token_count);
-    if (rc == BASE_OK && field_mask & HAS_OTHER_HOST && !ringi_get_uuid(in, &c->other))
-        rc = BASE_E_CORRUPT;
-    if (rc == BASE_OK && field_mask & HAS_REPAIR &&
+    if (field_mask & HAS_TOKENS)
+        BASE_TRY(ringi_get_tokens(in, arena, &c->tokens, &c->token_count));
+    if (field_mask & HAS_OTHER_HOST && !base_get_uuid(in, &c->other))
+        return BASE_E_CORRUPT;
+    if (field_mask & HAS_REPAIR &&
         (!base_get_u64le(in, &repaired) || !base_get_varint(in, &c->since)))
-        rc = BASE_E_CORRUPT;
+        return BASE_E_CORRUPT;
     c->repaired_s = (int64_t)repaired;
-    if (rc == BASE_OK && field_mask & HAS_LOST_HOSTS)
-        rc = ringi_get_recovery(in, arena, c);
-    if (rc == BASE_OK && field_mask & HAS_SPANS)
-        rc = get_spans(in, arena, c);
+    if (field_mask & HAS_LOST_HOSTS)
+        BASE_TRY(ringi_get_recovery(in, arena, c));
+    if (field_mask & HAS_SPANS)
+        BASE_TRY(get_spans(in, arena, c));
     if (kind == RING_CHANGE_REMOVE && base_reader_left(in) &&
         (!base_get_varint(in, &c->since) || !c->since))
-        rc = BASE_E_CORRUPT;
-    return rc == BASE_OK && base_reader_left(in) ? BASE_E_CORRUPT : rc;
+        return BASE_E_CORRUPT;
+    return base_reader_left(in) ? BASE_E_CORRUPT : BASE_OK;
 }
 
 int ring_change_decode(struct base_arena *arena, struct base_slice bytes, struct ring_change *out,
@@ -313,21 +304,18 @@ static int check_join(const struct ring_state *state, const struct ring_change *
     base_uuid_print(c->host_id, text);
     if (ring_member_find(state, c->host_id) >= 0)
         return base_err_set(err, BASE_E_EXISTS, "host %s is already a member", text);
-    int rc = check_cluster_version(state, c, err);
-    if (rc == BASE_OK && c->kind == RING_CHANGE_REPLACE)
-        rc = find_member(state, c->other, &other, err);
-    if (rc == BASE_OK)
-        rc = check_address_free(state, c->address, other, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(check_cluster_version(state, c, err));
+    if (c->kind == RING_CHANGE_REPLACE)
+        BASE_TRY(find_member(state, c->other, &other, err));
+    BASE_TRY(check_address_free(state, c->address, other, err));
     if (other >= 0 && state->members[other].state != RING_MEMBER_NORMAL &&
         !state->members[other].excluded)
         return base_err_set(
             err, BASE_E_INVALID,
             "cannot replace a member that is %s; remove it, then join as a new node",
             state->members[other].state == RING_MEMBER_JOINING ? "joining" : "leaving");
-    if (other >= 0 && (rc = check_not_last_member(state, other, err)) != BASE_OK)
-        return rc;
+    if (other >= 0)
+        BASE_TRY(check_not_last_member(state, other, err));
     if (state->member_count >= RING_MEMBERS_MAX)
         return base_err_set(err, BASE_E_LIMIT, "the cluster already has the maximum of %d members",
                             RING_MEMBERS_MAX);
@@ -494,6 +482,7 @@ static int copy_members(const struct ring_state *state, const struct ring_member
 /* Returns the members as a mutable array. This is safe because `next` is not shared yet. */
 static struct ring_member *mutable_members(struct ring_state *next)
 {
+    BASE_ASSERT(next->refs == 1);
     return (struct ring_member *)next->members;
 }
 
@@ -646,37 +635,33 @@ static void choose_voters(struct ring_state *next)
 }
 
 /* Promotes JOINING members that lack no data, drops departed members, and adds voters. */
-static int update_member_states(struct ring_state *next)
+static int update_member_states(struct ring_state *next, struct base_arena *scratch)
 {
     struct ring_member *members = mutable_members(next);
     size_t count = next->member_count;
-    bool *involved = calloc(count + 1, sizeof *involved), *lacks = calloc(count + 1, sizeof *lacks);
-    uint16_t *map = malloc((count + 1) * sizeof *map);
-    int rc = involved && lacks && map ? BASE_OK : BASE_E_NOMEM;
-    for (size_t g = 0; rc == BASE_OK && g < next->moves_count; g++)
+    bool *involved = base_arena_zalloc(scratch, count * sizeof *involved);
+    bool *lacks = base_arena_zalloc(scratch, count * sizeof *lacks);
+    uint16_t *map = base_arena_alloc(scratch, count * sizeof *map);
+    if (!involved || !lacks || !map)
+        return BASE_E_NOMEM;
+    for (size_t g = 0; g < next->moves_count; g++)
         for (size_t i = 0; i < next->moves[g].count; i++) {
             const struct ring_move *move = &next->moves[g].moves[i];
             mark_members(&move->from, involved);
             mark_members(&move->to, involved);
             mark_members(&move->lacking, lacks);
         }
-    for (size_t i = 0; rc == BASE_OK && i < count; i++)
+    for (size_t i = 0; i < count; i++)
         if (members[i].state == RING_MEMBER_JOINING && !lacks[i])
             set_member_normal(next, &members[i]);
-    if (rc == BASE_OK) {
-        drop_members(next, involved, map);
-        choose_voters(next);
-    }
-    free(involved);
-    free(lacks);
-    free(map);
-    return rc;
+    drop_members(next, involved, map);
+    choose_voters(next);
+    return BASE_OK;
 }
 
 /* Builds the members, ring and pending ranges of step->next. `new_member` is added unless it is
- * NULL. Fills `map` with the new index of each old member. */
-static int fill_snapshot(struct ringi_transition *step, const struct ring_member *new_member,
-                         uint16_t *map)
+ * NULL. Fills step->map with the new index of each old member. */
+static int fill_snapshot(struct ringi_transition *step, const struct ring_member *new_member)
 {
     const struct ring_state *state = step->before;
     const struct ring_change *c = step->change;
@@ -684,24 +669,21 @@ static int fill_snapshot(struct ringi_transition *step, const struct ring_member
     struct base_slice name =
         c && c->kind == RING_CHANGE_FORM ? c->cluster_name : state->cluster_name;
     bool distinct = true;
-    int rc = copy_members(state, new_member, next, map);
-    if (rc == BASE_OK && c && (!new_member || c->kind == RING_CHANGE_REPLACE))
+    BASE_TRY(copy_members(state, new_member, next, step->map));
+    if (c && (!new_member || c->kind == RING_CHANGE_REPLACE))
         apply_member_change(next, c);
-    if (rc == BASE_OK && c && c->kind == RING_CHANGE_ADDRESS)
-        rc = base_arena_copy(&next->arena, c->address,
-                             &mutable_members(next)[ring_member_find(next, c->host_id)].address);
-    if (rc == BASE_OK)
-        rc = step->may_change_placement ? ringi_build_ring(next, &distinct)
-                                        : copy_ring(state, map, next);
-    if (rc == BASE_OK && name.len)
-        rc = base_arena_copy(&next->arena, name, &next->cluster_name);
+    if (c && c->kind == RING_CHANGE_ADDRESS)
+        BASE_TRY(
+            base_arena_copy(&next->arena, c->address,
+                            &mutable_members(next)[ring_member_find(next, c->host_id)].address));
+    BASE_TRY(step->may_change_placement ? ringi_build_ring(next, &distinct)
+                                        : copy_ring(state, step->map, next));
+    if (name.len)
+        BASE_TRY(base_arena_copy(&next->arena, name, &next->cluster_name));
     BASE_ASSERT(distinct); /* checked by check_join() */
-    if (rc == BASE_OK)
-        rc = ringi_compute_moves(step);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(ringi_compute_moves(step));
     reset_repair_times(step);
-    return update_member_states(next);
+    return update_member_states(next, &step->scratch);
 }
 
 /* Returns whether the change, which may be NULL, removes a member whose change logs a feed needs.
@@ -726,8 +708,9 @@ static int make_snapshot(struct ringi_transition *step, const struct ring_member
 {
     const struct ring_change *c = step->change;
     struct ring_state *next = ring_state_new();
-    uint16_t *map = malloc((step->before->member_count + 1) * sizeof *map);
-    int rc = next && map ? BASE_OK : BASE_E_NOMEM;
+    base_arena_init(&step->scratch);
+    step->map = base_arena_alloc(&step->scratch, step->before->member_count * sizeof *step->map);
+    int rc = next && step->map ? BASE_OK : BASE_E_NOMEM;
     if (rc == BASE_OK) {
         next->epoch = epoch;
         next->cluster_id =
@@ -735,10 +718,9 @@ static int make_snapshot(struct ringi_transition *step, const struct ring_member
         next->former_member_count =
             step->before->former_member_count + loses_member(step->before, c);
         step->next = next;
-        step->map = map;
-        rc = fill_snapshot(step, new_member, map);
+        rc = fill_snapshot(step, new_member);
     }
-    free(map);
+    base_arena_fini(&step->scratch);
     if (rc != BASE_OK) {
         ring_state_release(next);
         return base_err_set(err, rc, "topology change: %s", base_err_describe(rc));

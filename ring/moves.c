@@ -28,8 +28,7 @@
  *  6. The placement epoch advances when a move gets another target, even if the same members
  *     receive the writes. A write that was planned earlier does not wait for a quorum of the new
  *     target, whose members could miss it both as a write and in the data that they stream. */
-#include "model/schema/schema.h"
-#include "ring/members.h"
+#include "base/container/arena_array.h"
 #include "ring/ring_private.h"
 
 /* The message version that introduced invariant 5. Older releases compute moves without that rule.
@@ -209,7 +208,7 @@ struct keyspace_moves {
 
 /* The working state for computing the moves of one transition between snapshots. */
 struct move_builder {
-    const struct ringi_transition *step;
+    struct ringi_transition *step;
     /* Indexes of the change's host, the member that is permanently removed, and the member that is
      * excluded from repair. Each is UINT16_MAX if there is none. */
     uint16_t change_host, removed, excluded;
@@ -220,12 +219,13 @@ struct move_builder {
     struct keyspace_moves *keyspace_moves; /* receives the moves of the current keyspace */
 };
 
-static int move_builder_init(struct move_builder *m, const struct ringi_transition *step)
+static int move_builder_init(struct move_builder *m, struct ringi_transition *step)
 {
     struct set_builder *const builders[] = {&m->from,        &m->to,           &m->lacking,
                                             &m->previous_to, &m->old_read_set, &m->old_write_set};
     const size_t cap = 2 * step->next->member_count + 1;
-    uint16_t *memory = malloc(BASE_COUNT(builders) * cap * sizeof *memory);
+    uint16_t *memory =
+        base_arena_alloc(&step->scratch, BASE_COUNT(builders) * cap * sizeof *memory);
     *m = (struct move_builder){
         .step = step, .change_host = UINT16_MAX, .removed = UINT16_MAX, .excluded = UINT16_MAX};
     if (!memory)
@@ -243,11 +243,6 @@ static int move_builder_init(struct move_builder *m, const struct ringi_transiti
             m->excluded = m->change_host;
     }
     return BASE_OK;
-}
-
-static void move_builder_fini(struct move_builder *m)
-{
-    free(m->from.members);
 }
 
 /* Translates a set of the old snapshot to the new member indexes, omitting the removed member. */
@@ -445,23 +440,21 @@ static int append_move(struct move_builder *m, int64_t after, int64_t upto, uint
     struct ring_move *last =
         keyspace_moves->count ? &keyspace_moves->moves[keyspace_moves->count - 1] : NULL;
     struct base_arena *arena = &m->step->next->arena;
+    BASE_ASSERT(after < upto && (!last || last->upto <= after));
     if (last && last->upto == after && last->since == since &&
         same_order(&last->from, &m->from.set) && same_order(&last->to, &m->to.set) &&
         same_order(&last->lacking, &m->lacking.set)) {
         last->upto = upto;
         return BASE_OK;
     }
-    BASE_TRY(base_array_reserve((void **)&keyspace_moves->moves, &keyspace_moves->cap,
-                                keyspace_moves->count + 1, sizeof *keyspace_moves->moves));
-    struct ring_move *move = &keyspace_moves->moves[keyspace_moves->count];
+    BASE_TRY(base_arena_array_reserve(&m->step->scratch, (void **)&keyspace_moves->moves,
+                                      &keyspace_moves->cap, keyspace_moves->count + 1,
+                                      sizeof *keyspace_moves->moves));
+    struct ring_move *move = &keyspace_moves->moves[keyspace_moves->count++];
     *move = (struct ring_move){.after = after, .upto = upto, .since = since};
-    int rc = copy_set(arena, &m->from.set, &move->from);
-    if (rc == BASE_OK)
-        rc = copy_set(arena, &m->to.set, &move->to);
-    if (rc == BASE_OK)
-        rc = copy_set(arena, &m->lacking.set, &move->lacking);
-    keyspace_moves->count += rc == BASE_OK;
-    return rc;
+    BASE_TRY(copy_set(arena, &m->from.set, &move->from));
+    BASE_TRY(copy_set(arena, &m->to.set, &move->to));
+    return copy_set(arena, &m->lacking.set, &move->lacking);
 }
 
 /* Computes a keyspace's moves range by range. The ring is split at the boundaries of both
@@ -666,21 +659,15 @@ int ringi_compute_moves(struct ringi_transition *step)
 {
     size_t count = step->schema_after ? step->schema_after->keyspace_count : 0;
     struct move_builder m;
-    struct keyspace_moves *all = calloc(count + 1, sizeof *all);
-    struct move_inputs *inputs = calloc(count + 1, sizeof *inputs);
-    int rc = move_builder_init(&m, step);
-    if (rc == BASE_OK)
-        rc = all && inputs ? compute_all_moves(&m, inputs, all, count) : BASE_E_NOMEM;
-    if (rc == BASE_OK)
-        rc = store_move_groups(step, all, count);
+    struct keyspace_moves *all = base_arena_zalloc(&step->scratch, count * sizeof *all);
+    struct move_inputs *inputs = base_arena_zalloc(&step->scratch, count * sizeof *inputs);
+    if (!all || !inputs)
+        return BASE_E_NOMEM;
+    BASE_TRY(move_builder_init(&m, step));
+    BASE_TRY(compute_all_moves(&m, inputs, all, count));
     step->next->placement_epoch = step->before->placement_epoch;
-    for (size_t i = 0; all && i < count; i++) {
+    for (size_t i = 0; i < count; i++)
         if (all[i].changes_replicas)
             step->next->placement_epoch = step->next->epoch;
-        free(all[i].moves);
-    }
-    free(all);
-    free(inputs);
-    move_builder_fini(&m);
-    return rc;
+    return store_move_groups(step, all, count);
 }

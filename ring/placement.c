@@ -17,9 +17,6 @@
  *
  * To add a strategy, add to `strategies` its name and a function that either sets the factors in a
  * `struct walk` or builds the ranges itself. */
-#include "model/schema/schema.h"
-#include "ring/members.h"
-#include "ring/ring.h"
 #include "ring/ring_private.h"
 
 enum { FACTOR_MAX = RING_MEMBERS_MAX };
@@ -42,8 +39,6 @@ struct walk {
     uint16_t *member_dc, *member_rack; /* per member; rack numbers are unique across data centres */
     uint32_t *member_seen, *rack_seen; /* number of the last walk that chose each */
     uint32_t walk_number;              /* sequence number of the current walk */
-    /* If false, all members count as one data centre, each in a rack of its own. */
-    bool by_dc;
 };
 
 /* Options. */
@@ -85,32 +80,22 @@ static int compare_racks(const void *a, const void *b)
     return c ? c : (x->member > y->member) - (x->member < y->member);
 }
 
-static void walk_fini(struct walk *w)
-{
-    free(w->dcs);
-    free(w->member_dc);
-    free(w->member_rack);
-    free(w->member_seen);
-    free(w->rack_seen);
-}
-
 /* Numbers the data centres and racks of the members that own tokens. All factors start at 0.
- * Returns NOMEM on failure. */
-static int walk_init(struct walk *w, const struct ring_state *state, bool by_dc)
+ * Unless `by_dc` is set, all members count as one data centre, each in a rack of its own. Returns
+ * NOMEM on failure. */
+static int walk_init(struct walk *w, struct base_arena *scratch, const struct ring_state *state,
+                     bool by_dc)
 {
     size_t count = state->member_count, holder_count = 0, racks = 0;
-    *w = (struct walk){.state = state, .by_dc = by_dc};
-    struct rack *all = calloc(count + 1, sizeof *all);
-    w->dcs = calloc(count + 1, sizeof *w->dcs);
-    w->member_dc = calloc(count + 1, sizeof *w->member_dc);
-    w->member_rack = calloc(count + 1, sizeof *w->member_rack);
-    w->member_seen = calloc(count + 1, sizeof *w->member_seen);
-    w->rack_seen = calloc(count + 1, sizeof *w->rack_seen);
-    if (!all || !w->dcs || !w->member_dc || !w->member_rack || !w->member_seen || !w->rack_seen) {
-        free(all);
-        walk_fini(w);
+    *w = (struct walk){.state = state};
+    struct rack *all = base_arena_zalloc(scratch, count * sizeof *all);
+    w->dcs = base_arena_zalloc(scratch, count * sizeof *w->dcs);
+    w->member_dc = base_arena_zalloc(scratch, count * sizeof *w->member_dc);
+    w->member_rack = base_arena_zalloc(scratch, count * sizeof *w->member_rack);
+    w->member_seen = base_arena_zalloc(scratch, count * sizeof *w->member_seen);
+    w->rack_seen = base_arena_zalloc(scratch, count * sizeof *w->rack_seen);
+    if (!all || !w->dcs || !w->member_dc || !w->member_rack || !w->member_seen || !w->rack_seen)
         return BASE_E_NOMEM;
-    }
     for (size_t i = 0; i < count; i++)
         if (state->members[i].token_count)
             all[holder_count++] =
@@ -128,7 +113,6 @@ static int walk_init(struct walk *w, const struct ring_state *state, bool by_dc)
         w->member_dc[all[i].member] = (uint16_t)(w->dc_count - 1);
         w->member_rack[all[i].member] = (uint16_t)(racks - 1);
     }
-    free(all);
     return BASE_OK;
 }
 
@@ -201,23 +185,26 @@ static int build_ranges(struct ring_placement *p, struct walk *w)
 
 /* Strategies. */
 
+struct strategy_args {
+    const struct model_options *options;
+    struct base_uuid local;
+    struct base_arena scratch; /* freed when the placement is complete */
+    struct base_err *err;
+};
+
 /* SimpleStrategy: `replication_factor` replicas per range, regardless of data centre and rack. */
-static int build_simple(struct ring_placement *p, const struct model_options *options,
-                        struct base_uuid local, struct base_err *err)
+static int build_simple(struct ring_placement *p, struct strategy_args *args)
 {
     struct walk w;
     unsigned rf;
-    (void)local;
-    struct base_slice text = model_options_get(options, "replication_factor");
+    struct base_slice text = model_options_get(args->options, "replication_factor");
     if (!text.data || !parse_factor(text, &rf))
-        return invalid_factor_error(err, BASE_SLICE_LIT("replication_factor"), text);
-    BASE_TRY(walk_init(&w, p->state, false));
+        return invalid_factor_error(args->err, BASE_SLICE_LIT("replication_factor"), text);
+    BASE_TRY(walk_init(&w, &args->scratch, p->state, false));
     for (size_t d = 0; d < w.dc_count; d++)
         w.dcs[d].rf = rf;
     p->rf_total = rf;
-    int rc = build_ranges(p, &w);
-    walk_fini(&w);
-    return rc;
+    return build_ranges(p, &w);
 }
 
 /* Records the replication factor of a data centre, unless it is 0. */
@@ -274,18 +261,13 @@ static int set_dc_factors(struct ring_placement *p, struct walk *w,
     return rc;
 }
 
-static int build_network_topology(struct ring_placement *p, const struct model_options *options,
-                                  struct base_uuid local, struct base_err *err)
+static int build_network_topology(struct ring_placement *p, struct strategy_args *args)
 {
     struct walk w;
-    (void)local;
-    BASE_TRY(walk_init(&w, p->state, true));
+    BASE_TRY(walk_init(&w, &args->scratch, p->state, true));
     p->per_dc = true;
-    int rc = set_dc_factors(p, &w, options, err);
-    if (rc == BASE_OK)
-        rc = build_ranges(p, &w);
-    walk_fini(&w);
-    return rc;
+    BASE_TRY(set_dc_factors(p, &w, args->options, args->err));
+    return build_ranges(p, &w);
 }
 
 /* Gives the placement a single range that covers all tokens, with these replicas. */
@@ -302,12 +284,9 @@ static int build_single_range(struct ring_placement *p, const uint16_t *members,
 }
 
 /* LocalStrategy: the member `local` is the only replica. There is none if it is not a member. */
-static int build_local(struct ring_placement *p, const struct model_options *options,
-                       struct base_uuid local, struct base_err *err)
+static int build_local(struct ring_placement *p, struct strategy_args *args)
 {
-    (void)options;
-    (void)err;
-    int member = ring_member_find(p->state, local);
+    int member = ring_member_find(p->state, args->local);
     uint16_t *members = base_arena_alloc(&p->arena, sizeof *members);
     if (!members)
         return BASE_E_NOMEM;
@@ -317,12 +296,9 @@ static int build_local(struct ring_placement *p, const struct model_options *opt
 }
 
 /* EverywhereStrategy: every member that owns tokens is a replica of all tokens. */
-static int build_everywhere(struct ring_placement *p, const struct model_options *options,
-                            struct base_uuid local, struct base_err *err)
+static int build_everywhere(struct ring_placement *p, struct strategy_args *args)
 {
-    (void)options;
-    (void)local;
-    (void)err;
+    (void)args;
     uint16_t count = 0,
              *members = base_arena_alloc(&p->arena, (p->state->member_count + 1) * sizeof *members);
     if (!members)
@@ -336,8 +312,7 @@ static int build_everywhere(struct ring_placement *p, const struct model_options
 
 static const struct {
     const char *name;
-    int (*make)(struct ring_placement *p, const struct model_options *options,
-                struct base_uuid local, struct base_err *err);
+    int (*make)(struct ring_placement *p, struct strategy_args *args);
 } strategies[] = {
     {"SimpleStrategy", build_simple},
     {"NetworkTopologyStrategy", build_network_topology},
@@ -417,7 +392,9 @@ int ring_placement_new(struct ring_state *state, struct base_slice keyspace,
     base_arena_init(&p->arena);
     p->refs = 1;
     p->state = ring_state_acquire(state);
-    int rc = strategies[k].make(p, replication, local, err);
+    struct strategy_args args = {.options = replication, .local = local, .err = err};
+    int rc = strategies[k].make(p, &args);
+    base_arena_fini(&args.scratch);
     if (rc == BASE_OK && moves)
         rc = overlay_moves(p, moves);
     if (rc == BASE_E_NOMEM)
@@ -519,9 +496,8 @@ double ring_placement_get_ownership(const struct ring_placement *placement,
     int64_t before = INT64_MIN;
     for (size_t i = 0; i < placement->range_count && member >= 0; i++) {
         const struct ring_range *range = &placement->ranges[i];
-        for (uint16_t k = 0; k < range->read.count; k++)
-            if (range->read.members[k] == member)
-                owned += (uint64_t)range->upto - (uint64_t)before;
+        if (ring_set_has(&range->read, member))
+            owned += (uint64_t)range->upto - (uint64_t)before;
         before = range->upto;
     }
     return (double)owned / (double)UINT64_MAX;

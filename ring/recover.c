@@ -6,7 +6,6 @@
  * the change's `since`, which has a higher group number in its high bits (see ring_group()). The
  * snapshot's `placement_epoch` is set to that epoch, so all requests planned at earlier epochs are
  * rejected. */
-#include "ring/members.h"
 #include "ring/ring_private.h"
 
 static int compare_uuids(struct base_uuid a, struct base_uuid b)
@@ -19,7 +18,7 @@ bool ringi_is_recovery_valid(const struct ring_change *c)
     if (c->host_count == 0 || c->host_count > RING_LOST_MAX || ring_group(c->since) == 0)
         return false;
     for (size_t i = 0; i < c->host_count; i++)
-        if (ringi_uuid_is_zero(c->hosts[i]) || compare_uuids(c->hosts[i], c->host_id) == 0 ||
+        if (model_uuid_is_zero(c->hosts[i]) || compare_uuids(c->hosts[i], c->host_id) == 0 ||
             (i && compare_uuids(c->hosts[i - 1], c->hosts[i]) >= 0))
             return false;
     return true;
@@ -43,7 +42,7 @@ int ringi_get_recovery(struct base_reader *in, struct base_arena *arena, struct 
     if (!hosts)
         return BASE_E_NOMEM;
     for (uint64_t i = 0; i < count; i++)
-        if (!ringi_get_uuid(in, &hosts[i]))
+        if (!base_get_uuid(in, &hosts[i]))
             return BASE_E_CORRUPT;
     c->hosts = hosts;
     c->host_count = (size_t)count;
@@ -71,18 +70,13 @@ int ringi_apply_recovery(const struct ring_state *state, const struct ring_chang
                          struct base_err *err)
 {
     struct ring_state *before = ring_state_acquire((struct ring_state *)state), *next = NULL;
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < c->host_count; i++) {
+    BASE_ASSERT(c->host_count > 0);
+    for (size_t i = 0; i < c->host_count; i++) {
         const struct ring_change removal = {.kind = RING_CHANGE_REMOVE, .host_id = c->hosts[i]};
-        rc = ring_state_apply(before, &removal, c->since, schema, &next, err);
-        if (rc != BASE_OK)
-            break;
+        int rc = ring_state_apply(before, &removal, c->since, schema, &next, err);
         ring_state_release(before);
+        BASE_TRY(rc);
         before = next;
-    }
-    if (rc != BASE_OK) {
-        ring_state_release(before);
-        return rc;
     }
     /* The last removal created this snapshot and no other thread has seen it, so it may still be
      * modified. */

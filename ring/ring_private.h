@@ -2,29 +2,19 @@
 #ifndef RING_RING_PRIVATE_H
 #define RING_RING_PRIVATE_H
 
-#include "base/bytes.h"
-
-struct base_arena;
-struct base_err;
-struct model_schema;
-struct ring_change;
-struct ring_member;
-struct ring_token_entry;
-struct ring_set;
-struct ring_state;
+#include "model/schema/schema.h"
+#include "ring/members.h"
+#include "ring/ring.h"
 
 /* Return true for a valid data centre or rack name, and for a valid cluster name. */
 bool ringi_name_valid(struct base_slice name);
 bool ringi_cluster_name_valid(struct base_slice name);
 /* Returns true for 1 to RING_TOKENS_MAX strictly ascending tokens, none of them INT64_MIN. */
 bool ringi_tokens_valid(const int64_t *tokens, size_t count);
-bool ringi_uuid_is_zero(struct base_uuid id);
 static inline bool ringi_time_valid(int64_t s) /* seconds since 1970 */
 {
     return s >= 0 && s < (int64_t)1 << 40;
 }
-/* Validates one member in isolation. Returns a message for the user, or NULL if it is valid. */
-const char *ringi_validate_member(const struct ring_member *member);
 
 /* Deep-copies a member into `arena`. Returns NOMEM on failure. */
 BASE_MUST int ringi_member_copy(struct base_arena *arena, const struct ring_member *from,
@@ -32,8 +22,9 @@ BASE_MUST int ringi_member_copy(struct base_arena *arena, const struct ring_memb
 /* Builds state->ring from the members' tokens. Sets *distinct to false if a token occurs twice.
  * Returns NOMEM on failure. */
 BASE_MUST int ringi_build_ring(struct ring_state *state, bool *distinct);
-/* Decodes 16 bytes. Returns false if the input is truncated. */
-BASE_MUST bool ringi_get_uuid(struct base_reader *in, struct base_uuid *id);
+/* Decodes a length and that many bytes into `arena`. Returns CORRUPT or NOMEM on failure. */
+BASE_MUST int ringi_get_text(struct base_reader *in, struct base_arena *arena,
+                             struct base_slice *out);
 /* Decodes a count, which may be 0, and that many tokens, without validating their values. Returns
  * CORRUPT or NOMEM on failure. */
 BASE_MUST int ringi_get_tokens(struct base_reader *in, struct base_arena *arena,
@@ -79,7 +70,8 @@ const char *ringi_find_exclusion_blocker(const struct ring_state *state, uint16_
 struct ringi_transition { /* the transition from one snapshot to the next */
     const struct ring_state *before;
     struct ring_state *next;          /* its epoch, members and ring are already set */
-    const uint16_t *map;              /* the index in `next` of each member of `before` */
+    struct base_arena scratch;        /* freed when `next` is complete */
+    uint16_t *map;                    /* the index in `next` of each member of `before` */
     const struct ring_change *change; /* NULL for a schema change */
     const struct model_schema *schema_before, *schema_after;
     /* True if the change may alter tokens or members, so that placements must be recomputed even

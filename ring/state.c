@@ -21,8 +21,6 @@
 #include "base/checksum.h"
 #include "base/container/compare.h"
 #include "base/json.h"
-#include "ring/members.h"
-#include "ring/ring.h"
 #include "ring/ring_private.h"
 
 enum {
@@ -186,11 +184,6 @@ int64_t ring_repaired_s(const struct ring_state *state)
 
 /* Validation of members. */
 
-bool ringi_uuid_is_zero(struct base_uuid id)
-{
-    return base_uuid_equal(id, (struct base_uuid){{0}});
-}
-
 /* Returns true for 1 to `len_max` bytes of UTF-8 without ASCII control characters. */
 static bool text_valid(struct base_slice text, size_t len_max)
 {
@@ -240,9 +233,10 @@ bool ringi_tokens_valid(const int64_t *tokens, size_t count)
     return true;
 }
 
-const char *ringi_validate_member(const struct ring_member *m)
+/* Validates one member in isolation. Returns a message for the user, or NULL if it is valid. */
+static const char *validate_member(const struct ring_member *m)
 {
-    if (ringi_uuid_is_zero(m->host_id))
+    if (model_uuid_is_zero(m->host_id))
         return "host id is zero";
     if (m->state < RING_MEMBER_JOINING || m->state > RING_MEMBER_LEAVING)
         return "invalid state";
@@ -294,10 +288,10 @@ static int validate_membership(const struct ring_state *state, const char **prob
         *problem = "the cluster has no voters";
     else if (voters > RING_VOTERS_MAX)
         *problem = "the cluster has too many voters";
-    else if (count && (ringi_uuid_is_zero(state->cluster_id) ||
+    else if (count && (model_uuid_is_zero(state->cluster_id) ||
                        !ringi_cluster_name_valid(state->cluster_name)))
         *problem = "the cluster has no id or no name";
-    else if (!count && (!ringi_uuid_is_zero(state->cluster_id) || state->cluster_name.len))
+    else if (!count && (!model_uuid_is_zero(state->cluster_id) || state->cluster_name.len))
         *problem = "the cluster has an id or name but no members";
     return BASE_OK;
 }
@@ -334,40 +328,34 @@ int ringi_build_ring(struct ring_state *state, bool *distinct)
     size_t count = 0, at = 0;
     for (size_t i = 0; i < state->member_count; i++)
         count += state->members[i].token_count;
-    struct member_token *all = malloc((count + 1) * sizeof *all);
     struct ring_token_entry *ring = base_arena_alloc(&state->arena, (count + 1) * sizeof *ring);
     uint16_t *members = base_arena_alloc(&state->arena, (count + 1) * sizeof *members);
-    int rc = all && ring && members ? BASE_OK : BASE_E_NOMEM;
+    struct member_token *all = ring && members ? malloc((count + 1) * sizeof *all) : NULL;
     *distinct = true;
-    for (size_t i = 0; rc == BASE_OK && i < state->member_count; i++)
+    if (!all)
+        return BASE_E_NOMEM;
+    for (size_t i = 0; i < state->member_count; i++)
         for (size_t k = 0; k < state->members[i].token_count; k++)
             all[at++] = (struct member_token){state->members[i].tokens[k], (uint16_t)i};
-    if (rc == BASE_OK)
-        qsort(all, count, sizeof *all, compare_tokens);
-    for (size_t i = 0; rc == BASE_OK && i < count; i++) {
+    qsort(all, count, sizeof *all, compare_tokens);
+    for (size_t i = 0; i < count; i++) {
         *distinct &= i == 0 || all[i].token != all[i - 1].token;
         ring[i] = (struct ring_token_entry){all[i].token, state->members[all[i].member].host_id};
         members[i] = all[i].member;
     }
-    if (rc == BASE_OK) {
-        state->ring = ring;
-        state->ring_members = members;
-        state->ring_count = count;
-    }
+    state->ring = ring;
+    state->ring_members = members;
+    state->ring_count = count;
     free(all);
-    return rc;
+    return BASE_OK;
 }
 
 /* Encoding and decoding. */
 
-bool ringi_get_uuid(struct base_reader *in, struct base_uuid *id)
+int ringi_get_text(struct base_reader *in, struct base_arena *arena, struct base_slice *out)
 {
     struct base_slice s;
-    *id = (struct base_uuid){{0}};
-    if (!base_get_raw(in, sizeof id->b, &s))
-        return false;
-    memcpy(id->b, s.data, sizeof id->b);
-    return true;
+    return base_get_bytes(in, &s) ? base_arena_copy(arena, s, out) : BASE_E_CORRUPT;
 }
 
 void ringi_add_tokens(struct base_buf *out, const int64_t *tokens, size_t count)
@@ -381,20 +369,17 @@ int ringi_get_tokens(struct base_reader *in, struct base_arena *arena, const int
                      size_t *count)
 {
     uint64_t wanted;
+    struct base_slice bytes;
     *tokens = NULL;
     *count = 0;
     if (!base_get_varint(in, &wanted) || wanted > RING_TOKENS_MAX ||
-        base_reader_left(in) < wanted * sizeof **tokens)
+        !base_get_raw(in, wanted * sizeof **tokens, &bytes))
         return BASE_E_CORRUPT;
     int64_t *copy = base_arena_alloc(arena, (size_t)(wanted ? wanted : 1) * sizeof *copy);
     if (!copy)
         return BASE_E_NOMEM;
-    for (uint64_t i = 0; i < wanted; i++) {
-        uint64_t token;
-        if (!base_get_u64le(in, &token))
-            return BASE_E_CORRUPT;
-        copy[i] = (int64_t)token;
-    }
+    for (uint64_t i = 0; i < wanted; i++)
+        copy[i] = (int64_t)base_get_le64(bytes.data + i * sizeof *copy);
     *tokens = copy;
     *count = (size_t)wanted;
     return BASE_OK;
@@ -474,32 +459,25 @@ static int get_member(struct base_reader *in, uint8_t version, struct base_arena
 {
     uint8_t member_state, flags;
     uint64_t repaired = 0;
-    struct base_slice address, dc, rack;
     size_t token_count;
-    if (!ringi_get_uuid(in, &out->host_id) || !base_get_u8(in, &member_state) ||
-        !base_get_u8(in, &flags) || (flags & ~(FLAG_VOTER | FLAG_GONE | FLAG_EXCLUDED)) ||
-        !base_get_bytes(in, &address) || !base_get_bytes(in, &dc) || !base_get_bytes(in, &rack))
+    if (!base_get_uuid(in, &out->host_id) || !base_get_u8(in, &member_state) ||
+        !base_get_u8(in, &flags) || (flags & ~(FLAG_VOTER | FLAG_GONE | FLAG_EXCLUDED)))
         return BASE_E_CORRUPT;
     out->state = (enum ring_member_state)member_state;
     out->voter = flags & FLAG_VOTER;
     out->gone = flags & FLAG_GONE;
     out->excluded = flags & FLAG_EXCLUDED;
-    int rc = ringi_get_tokens(in, arena, &out->tokens, &token_count);
-    if (rc == BASE_OK && version > VERSION_WITHOUT_REPAIRS && !base_get_u64le(in, &repaired))
-        rc = BASE_E_CORRUPT;
-    out->repaired_s = (int64_t)repaired;
-    out->version = 1;
-    if (rc == BASE_OK && version > VERSION_WITHOUT_MEMBER_VERSION &&
-        !base_get_u8(in, &out->version))
-        rc = BASE_E_CORRUPT;
-    if (rc == BASE_OK)
-        rc = base_arena_copy(arena, address, &out->address);
-    if (rc == BASE_OK)
-        rc = base_arena_copy(arena, dc, &out->dc);
-    if (rc == BASE_OK)
-        rc = base_arena_copy(arena, rack, &out->rack);
+    BASE_TRY(ringi_get_text(in, arena, &out->address));
+    BASE_TRY(ringi_get_text(in, arena, &out->dc));
+    BASE_TRY(ringi_get_text(in, arena, &out->rack));
+    BASE_TRY(ringi_get_tokens(in, arena, &out->tokens, &token_count));
     out->token_count = (uint32_t)token_count;
-    return rc;
+    out->version = 1;
+    if ((version > VERSION_WITHOUT_REPAIRS && !base_get_u64le(in, &repaired)) ||
+        (version > VERSION_WITHOUT_MEMBER_VERSION && !base_get_u8(in, &out->version)))
+        return BASE_E_CORRUPT;
+    out->repaired_s = (int64_t)repaired;
+    return BASE_OK;
 }
 
 /* Decodes the members and validates each one in isolation. */
@@ -518,8 +496,7 @@ static int get_members(struct base_reader *in, uint8_t version, struct ring_stat
         return base_err_no_memory(err, "ring");
     for (size_t i = 0; i < count; i++) {
         int rc = get_member(in, version, &state->arena, &members[i]);
-        const char *problem =
-            rc == BASE_OK ? ringi_validate_member(&members[i]) : "malformed record";
+        const char *problem = rc == BASE_OK ? validate_member(&members[i]) : "malformed record";
         if (rc == BASE_E_NOMEM)
             return base_err_set(err, rc, "ring: out of memory");
         if (problem)
@@ -552,15 +529,14 @@ static int get_set(struct base_reader *in, struct ring_state *state, struct ring
 static int get_move(struct base_reader *in, struct ring_state *state, struct ring_move *out)
 {
     uint64_t after, upto;
-    struct ring_set *const sets[] = {&out->from, &out->to, &out->lacking};
     if (!base_get_u64le(in, &after) || !base_get_u64le(in, &upto) ||
         !base_get_varint(in, &out->since) || out->since > state->epoch)
         return BASE_E_CORRUPT;
     out->after = (int64_t)after;
     out->upto = (int64_t)upto;
-    for (size_t i = 0; i < BASE_COUNT(sets); i++)
-        BASE_TRY(get_set(in, state, sets[i]));
-    return BASE_OK;
+    BASE_TRY(get_set(in, state, &out->from));
+    BASE_TRY(get_set(in, state, &out->to));
+    return get_set(in, state, &out->lacking);
 }
 
 /* Decodes one group of moves: the pending ranges that a set of keyspaces share. */
@@ -568,7 +544,6 @@ static int get_move_group(struct base_reader *in, struct ring_state *state, stru
 {
     enum { MOVE_SIZE_MIN = 2 * 8 + 4 };
     uint64_t names, count;
-    struct base_slice name;
     if (!base_get_varint(in, &names) || names > base_reader_left(in))
         return BASE_E_CORRUPT;
     struct base_slice *keyspaces =
@@ -576,18 +551,16 @@ static int get_move_group(struct base_reader *in, struct ring_state *state, stru
     if (!keyspaces)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < names; i++)
-        BASE_TRY(base_get_bytes(in, &name) ? base_arena_copy(&state->arena, name, &keyspaces[i])
-                                           : BASE_E_CORRUPT);
+        BASE_TRY(ringi_get_text(in, &state->arena, &keyspaces[i]));
     if (!base_get_varint(in, &count) || count > base_reader_left(in) / MOVE_SIZE_MIN)
         return BASE_E_CORRUPT;
     struct ring_move *moves = base_arena_zalloc(&state->arena, (size_t)(count + 1) * sizeof *moves);
     if (!moves)
         return BASE_E_NOMEM;
-    int rc = BASE_OK;
-    for (size_t i = 0; i < count && rc == BASE_OK; i++)
-        rc = get_move(in, state, &moves[i]);
+    for (size_t i = 0; i < count; i++)
+        BASE_TRY(get_move(in, state, &moves[i]));
     *out = (struct ring_moves){keyspaces, (size_t)names, moves, (size_t)count};
-    return rc;
+    return BASE_OK;
 }
 
 /* Returns true if all member indexes in the set are in range. */
@@ -627,25 +600,20 @@ static bool moves_valid(const struct ring_state *state)
 
 /* Decodes and validates the pending ranges and `placement_epoch`, the last epoch at which a read
  * set or write set changed. */
-static int get_all_moves(struct base_reader *in, struct ring_state *state, struct base_err *err)
+static int get_all_moves(struct base_reader *in, struct ring_state *state)
 {
     uint64_t count;
-    int rc = base_get_varint(in, &state->placement_epoch) && base_get_varint(in, &count) &&
-                     count <= base_reader_left(in)
-                 ? BASE_OK
-                 : BASE_E_CORRUPT;
-    if (rc == BASE_OK) {
-        struct ring_moves *moves =
-            base_arena_zalloc(&state->arena, (size_t)(count + 1) * sizeof *moves);
-        rc = moves ? BASE_OK : BASE_E_NOMEM;
-        state->moves = moves;
-        for (; rc == BASE_OK && state->moves_count < count; state->moves_count++)
-            rc = get_move_group(in, state, &moves[state->moves_count]);
-    }
-    if (rc == BASE_OK && (!moves_valid(state) || state->placement_epoch > state->epoch))
-        rc = BASE_E_CORRUPT;
-    return rc == BASE_OK ? rc
-                         : base_err_set(err, rc, "ring: pending ranges: %s", base_err_describe(rc));
+    if (!base_get_varint(in, &state->placement_epoch) || !base_get_varint(in, &count) ||
+        count > base_reader_left(in))
+        return BASE_E_CORRUPT;
+    struct ring_moves *moves =
+        base_arena_zalloc(&state->arena, (size_t)(count + 1) * sizeof *moves);
+    if (!moves)
+        return BASE_E_NOMEM;
+    state->moves = moves;
+    for (; state->moves_count < count; state->moves_count++)
+        BASE_TRY(get_move_group(in, state, &moves[state->moves_count]));
+    return moves_valid(state) && state->placement_epoch <= state->epoch ? BASE_OK : BASE_E_CORRUPT;
 }
 
 /* Decodes the hashes of the last metadata log entries. */
@@ -667,55 +635,45 @@ static int get_history(struct base_reader *in, struct ring_state *state, struct 
     return BASE_OK;
 }
 
-int ring_state_decode(struct base_slice bytes, struct ring_state **out, struct base_err *err)
+static int decode_state(struct base_slice bytes, struct ring_state *state, struct base_err *err)
 {
     struct base_reader in = base_reader(bytes);
     struct base_slice name;
     uint8_t version;
     const char *problem = NULL;
     bool distinct;
+    if (!base_get_u8(&in, &version) || version < VERSION_WITHOUT_MOVES || version > VERSION)
+        return base_err_set(err, version > VERSION ? BASE_E_VERSION : BASE_E_CORRUPT,
+                            "ring: unsupported version %u (this program supports %d to %d)",
+                            version, VERSION_WITHOUT_MOVES, VERSION);
+    if (!base_get_varint(&in, &state->epoch) || !base_get_uuid(&in, &state->cluster_id) ||
+        !base_get_bytes(&in, &name))
+        return base_err_set(err, BASE_E_CORRUPT, "ring: truncated data");
+    BASE_TRY(get_members(&in, version, state, err));
+    int rc = version > VERSION_WITHOUT_MOVES ? get_all_moves(&in, state) : BASE_OK;
+    if (rc != BASE_OK)
+        return base_err_set(err, rc, "ring: pending ranges: %s", base_err_describe(rc));
+    if (version > VERSION_WITHOUT_HISTORY)
+        BASE_TRY(get_history(&in, state, err));
+    if (version > VERSION_WITHOUT_LOSSES &&
+        (!base_get_varint(&in, &state->former_member_count) || !state->former_member_count))
+        return base_err_set(err, BASE_E_CORRUPT, "ring: the number of former members is malformed");
+    if ((name.len && base_arena_copy(&state->arena, name, &state->cluster_name) != BASE_OK) ||
+        validate_membership(state, &problem) != BASE_OK ||
+        ringi_build_ring(state, &distinct) != BASE_OK)
+        return base_err_no_memory(err, "ring");
+    if (!problem && !distinct)
+        problem = "two members have the same token";
+    if (!problem && base_reader_left(&in))
+        problem = "unexpected trailing data";
+    return problem ? base_err_set(err, BASE_E_CORRUPT, "ring: %s", problem) : BASE_OK;
+}
+
+int ring_state_decode(struct base_slice bytes, struct ring_state **out, struct base_err *err)
+{
     *out = NULL;
     struct ring_state *state = ring_state_new();
-    if (!state)
-        return base_err_no_memory(err, "ring");
-    int rc = BASE_E_CORRUPT;
-    if (!base_get_u8(&in, &version) || version < VERSION_WITHOUT_MOVES || version > VERSION) {
-        rc = version > VERSION ? BASE_E_VERSION : rc;
-        base_err_set(err, rc, "ring: unsupported version %u (this program supports %d to %d)",
-                     version, VERSION_WITHOUT_MOVES, VERSION);
-        goto out;
-    }
-    if (!base_get_varint(&in, &state->epoch) || !ringi_get_uuid(&in, &state->cluster_id) ||
-        !base_get_bytes(&in, &name)) {
-        base_err_set(err, rc, "ring: truncated data");
-        goto out;
-    }
-    rc = get_members(&in, version, state, err);
-    if (rc == BASE_OK && version != VERSION_WITHOUT_MOVES)
-        rc = get_all_moves(&in, state, err);
-    if (rc == BASE_OK && version > VERSION_WITHOUT_HISTORY)
-        rc = get_history(&in, state, err);
-    if (rc == BASE_OK && version > VERSION_WITHOUT_LOSSES &&
-        (!base_get_varint(&in, &state->former_member_count) || !state->former_member_count))
-        rc = base_err_set(err, BASE_E_CORRUPT, "ring: the number of former members is malformed");
-    if (rc != BASE_OK)
-        goto out;
-    rc = name.len ? base_arena_copy(&state->arena, name, &state->cluster_name) : BASE_OK;
-    if (rc == BASE_OK)
-        rc = validate_membership(state, &problem);
-    if (rc == BASE_OK)
-        rc = ringi_build_ring(state, &distinct);
-    if (rc != BASE_OK) {
-        base_err_set(err, rc, "ring: out of memory");
-        goto out;
-    }
-    problem = problem                 ? problem
-              : !distinct             ? "two members have the same token"
-              : base_reader_left(&in) ? "unexpected trailing data"
-                                      : NULL;
-    if (problem)
-        rc = base_err_set(err, BASE_E_CORRUPT, "ring: %s", problem);
-out:
+    int rc = state ? decode_state(bytes, state, err) : base_err_no_memory(err, "ring");
     if (rc == BASE_OK)
         *out = state;
     else
@@ -734,19 +692,14 @@ static bool ring_matches_members(const struct ring_state *state)
         count += state->members[i].token_count;
     if (count != state->ring_count || (count && !ring_check(state->ring, count)))
         return false;
-    for (size_t i = 0; i < count; i++) {
-        const struct ring_member *m = &state->members[state->ring_members[i]];
-        size_t low = 0, high = m->token_count;
-        while (low < high) {
-            size_t mid = low + (high - low) / 2;
-            if (m->tokens[mid] < state->ring[i].token)
-                low = mid + 1;
-            else
-                high = mid;
+    for (size_t i = 0; i < state->member_count; i++) {
+        const struct ring_member *m = &state->members[i];
+        for (size_t k = 0; k < m->token_count; k++) {
+            const struct ring_token_entry *entry = ring_lookup(state->ring, count, m->tokens[k]);
+            if (entry->token != m->tokens[k] || !base_uuid_equal(entry->host, m->host_id) ||
+                state->ring_members[entry - state->ring] != i)
+                return false;
         }
-        if (!base_uuid_equal(m->host_id, state->ring[i].host) || low == m->token_count ||
-            m->tokens[low] != state->ring[i].token)
-            return false;
     }
     return true;
 }
@@ -755,7 +708,7 @@ bool ring_state_check(const struct ring_state *state)
 {
     const char *problem;
     for (size_t i = 0; i < state->member_count; i++)
-        if (ringi_validate_member(&state->members[i]))
+        if (validate_member(&state->members[i]))
             return false;
     return __atomic_load_n(&state->refs, __ATOMIC_RELAXED) > 0 &&
            validate_membership(state, &problem) == BASE_OK && !problem && moves_valid(state) &&
