@@ -249,10 +249,9 @@ static int set_dc_factors(struct ring_placement *p, struct walk *w,
         size_t i = 0;
         while (i < options->count && !base_slice_equal(options->items[i].key, w->dcs[d].name))
             i++;
-        if (i < options->count) {
-            bool parsed = parse_factor(options->items[i].value, &w->dcs[d].rf);
-            BASE_ASSERT(parsed); /* validated above */
-        } else if (has_default_rf) {
+        /* Every factor is valid, but a data centre may be named like the option `class`. */
+        bool is_named = i < options->count && parse_factor(options->items[i].value, &w->dcs[d].rf);
+        if (!is_named && has_default_rf) {
             w->dcs[d].rf = default_rf;
             rc = add_dc_factor(p, w->dcs[d].name, default_rf);
         }

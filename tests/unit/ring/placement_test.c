@@ -357,3 +357,15 @@ TEST(random_clusters)
         setup();
     }
 }
+
+/* The option `class` is not the factor of a data centre of that name. */
+TEST(data_centre_named_class)
+{
+    struct ring_placement *p;
+    add_allocated(&state, 1, "dc1", "r1", 4, 1);
+    add_allocated(&state, 2, "class", "r1", 4, 1);
+    ck_ok(place(state, WORDS("class", "NetworkTopologyStrategy", "dc1", "1"), host(1), &p, &err),
+          err);
+    ck_assert_uint_eq(p->ranges[0].read.count, 1);
+    ring_placement_release(p);
+}
