@@ -15,7 +15,6 @@
  *     that is the same as if the request had arrived just before the crash. */
 #include "base/log.h"
 #include "replication/metadata/metadata_private.h"
-#include "replication/replication.h"
 
 #define RECORD_VERSION 1
 #define WAITING_MAX 256 /* queued requests; more are refused as OVERLOADED */
@@ -47,13 +46,11 @@ int repli_ballot_put(struct base_buf *out, const struct repli_ballot *ballot)
 bool repli_ballot_get(struct base_reader *in, struct repli_ballot *ballot)
 {
     uint64_t generation;
-    struct base_slice host_id;
     *ballot = (struct repli_ballot){0};
     if (!base_get_varint(in, &ballot->round) || !base_get_varint(in, &generation) ||
-        !base_get_raw(in, sizeof ballot->host_id.b, &host_id) || generation > UINT32_MAX)
+        !base_get_uuid(in, &ballot->host_id) || generation > UINT32_MAX)
         return false;
     ballot->generation = (uint32_t)generation;
-    memcpy(ballot->host_id.b, host_id.data, sizeof ballot->host_id.b);
     return true;
 }
 
@@ -74,24 +71,16 @@ static int record_encode(const struct repli_acceptor_record *record, struct base
 static int record_decode(struct base_slice bytes, struct repli_acceptor_record *record)
 {
     struct base_reader in = base_reader(bytes);
-    struct base_slice cluster_id, value;
+    struct base_slice value;
     uint8_t version;
     if (!base_get_u8(&in, &version) || version != RECORD_VERSION ||
-        !base_get_raw(&in, sizeof record->cluster_id.b, &cluster_id) ||
-        !base_get_varint(&in, &record->epoch) || !repli_ballot_get(&in, &record->promised) ||
-        !repli_ballot_get(&in, &record->accepted) || !base_get_bytes(&in, &value) ||
-        base_reader_left(&in) || repli_ballot_compare(&record->accepted, &record->promised) > 0 ||
+        !base_get_uuid(&in, &record->cluster_id) || !base_get_varint(&in, &record->epoch) ||
+        !repli_ballot_get(&in, &record->promised) || !repli_ballot_get(&in, &record->accepted) ||
+        !base_get_bytes(&in, &value) || base_reader_left(&in) ||
+        repli_ballot_compare(&record->accepted, &record->promised) > 0 ||
         (record->accepted.round == 0) != (value.len == 0))
         return BASE_E_CORRUPT;
-    memcpy(record->cluster_id.b, cluster_id.data, sizeof record->cluster_id.b);
     return base_buf_put_slice(&record->value, value);
-}
-
-static void record_clear(struct repli_acceptor_record *record)
-{
-    record->epoch = 0;
-    record->promised = record->accepted = (struct repli_ballot){0};
-    base_buf_reset(&record->value);
 }
 
 /* Clears the ballots and value in `now` unless they refer to the next entry (invariant 3). */
@@ -99,8 +88,11 @@ static void record_clear_if_stale(struct repl *repl)
 {
     struct repli_acceptor_record *now = &acceptor_of(repl)->now;
     BASE_ASSERT(!acceptor_of(repl)->is_writing);
-    if (now->epoch != repl_epoch(repl) + 1)
-        record_clear(now);
+    if (now->epoch == repl_epoch(repl) + 1)
+        return;
+    now->epoch = 0;
+    now->promised = now->accepted = (struct repli_ballot){0};
+    base_buf_reset(&now->value);
 }
 
 /* Requests. */
@@ -115,18 +107,13 @@ struct repli_acceptor_request *repli_acceptor_request_new(enum repli_acceptor_ki
     return request;
 }
 
-static void request_free(struct repli_acceptor_request *request)
-{
-    base_buf_fini(&request->value);
-    free(request);
-}
-
 /* Delivers the response, and frees the request. */
 static void respond(struct repl *repl, struct repli_acceptor_request *request,
                     const struct repli_acceptor_response *response)
 {
     request->responded(repl, request, response);
-    request_free(request);
+    base_buf_fini(&request->value);
+    free(request);
 }
 
 static void refuse(struct repl *repl, struct repli_acceptor_request *request, int rc,
@@ -142,13 +129,10 @@ static void refuse(struct repl *repl, struct repli_acceptor_request *request, in
 /* Removes and returns the first queued request. */
 static struct repli_acceptor_request *dequeue(struct repli_acceptor *a)
 {
-    struct repli_acceptor_request *request = a->first;
+    struct repli_acceptor_request *request = STAILQ_FIRST(&a->queue);
     BASE_ASSERT(request && a->waiting > 0);
-    a->first = request->next;
-    if (!a->first)
-        a->last = &a->first;
+    STAILQ_REMOVE_HEAD(&a->queue, link);
     a->waiting--;
-    request->next = NULL;
     return request;
 }
 
@@ -269,12 +253,13 @@ static int record_build_next(struct repl *repl, const struct repli_acceptor_requ
 static void finish_put(struct repl *repl)
 {
     struct repli_acceptor *a = acceptor_of(repl);
+    BASE_ASSERT(a->is_writing && a->waiting > 0);
     a->is_writing = false;
     repl->meta_ops--;
     if (a->put.rc != BASE_OK) {
         base_logf(repl->ports.log, BASE_LOG_WARN,
                   "metadata: cannot persist a vote, rejecting the request: %s",
-                  a->put.err.text[0] ? a->put.err.text : base_err_describe(a->put.rc));
+                  base_err_message(&a->put.err, a->put.rc));
         refuse(repl, dequeue(a), BASE_E_STOPPED, "cannot persist the vote");
         return;
     }
@@ -282,9 +267,9 @@ static void finish_put(struct repl *repl)
     a->now = a->written;
     a->written = old;
     record_clear_if_stale(repl);
-    bool votes =
-        a->first->kind == REPLI_ACCEPTOR_PREPARE || a->first->kind == REPLI_ACCEPTOR_ACCEPT;
-    if (votes && (a->first->epoch <= repl_epoch(repl) || repl->metadata->learner.current))
+    const struct repli_acceptor_request *first = STAILQ_FIRST(&a->queue);
+    bool votes = first->kind == REPLI_ACCEPTOR_PREPARE || first->kind == REPLI_ACCEPTOR_ACCEPT;
+    if (votes && (first->epoch <= repl_epoch(repl) || repl->metadata->learner.current))
         refuse(repl, dequeue(a), BASE_E_STALE, "the entry is already decided");
     else
         grant_first(repl);
@@ -303,7 +288,7 @@ static void put_done(struct repl_meta_op *op)
 static bool process_first(struct repl *repl)
 {
     struct repli_acceptor *a = acceptor_of(repl);
-    struct repli_acceptor_request *request = a->first;
+    struct repli_acceptor_request *request = STAILQ_FIRST(&a->queue);
     const char *text;
     if (request->in && repli_is_expired(repl, request->in)) {
         refuse(repl, dequeue(a), BASE_E_TIMEOUT, "the request has expired");
@@ -342,11 +327,11 @@ void repli_acceptor_process_queue(struct repl *repl)
     if (a->is_processing)
         return;
     a->is_processing = true;
-    while (a->first && !a->is_writing && !repl->metadata->learner.current && process_first(repl))
+    while (a->waiting && !a->is_writing && !repl->metadata->learner.current && process_first(repl))
         ;
     /* If the learner's write of the next entry keeps failing, invariant 4 would block the queued
      * requests indefinitely. Refuse them instead. */
-    while (a->first && !a->is_writing && repli_learner_get_failure(repl))
+    while (a->waiting && !a->is_writing && repli_learner_get_failure(repl))
         refuse(repl, dequeue(a), BASE_E_STOPPED, repli_learner_get_failure(repl));
     a->is_processing = false;
 }
@@ -354,14 +339,13 @@ void repli_acceptor_process_queue(struct repl *repl)
 void repli_acceptor_submit(struct repl *repl, struct repli_acceptor_request *request)
 {
     struct repli_acceptor *a = acceptor_of(repl);
-    BASE_ASSERT(request->responded && !request->next);
+    BASE_ASSERT(request->responded);
     BASE_ASSERT(request->kind != REPLI_ACCEPTOR_ACCEPT || request->value.len > 0);
     if (a->waiting >= WAITING_MAX) {
         refuse(repl, request, BASE_E_OVERLOADED, "too many proposals are queued on this node");
         return;
     }
-    *a->last = request;
-    a->last = &request->next;
+    STAILQ_INSERT_TAIL(&a->queue, request, link);
     a->waiting++;
     repli_acceptor_process_queue(repl);
 }
@@ -369,7 +353,7 @@ void repli_acceptor_submit(struct repl *repl, struct repli_acceptor_request *req
 bool repli_acceptor_is_fresh(const struct repl *repl)
 {
     const struct repli_acceptor *a = acceptor_of(repl);
-    return !a->is_writing && !a->first &&
+    return !a->is_writing && !a->waiting &&
            (a->now.epoch != repl_epoch(repl) + 1 || a->now.accepted.round == 0);
 }
 
@@ -385,46 +369,34 @@ struct base_uuid repli_acceptor_get_followed_cluster(const struct repl *repl)
 
 /* Requests from peers. */
 
-static void reply_granted(struct repl *repl, struct repl_inbound *in,
-                          const struct repli_acceptor_request *request,
-                          const struct repli_acceptor_response *response)
-{
-    struct base_buf body;
-    base_buf_init(&body, REPLI_ACCEPTOR_RECORD_SIZE_MAX);
-    int rc = BASE_OK;
-    if (request->kind == REPLI_ACCEPTOR_PREPARE)
-        rc = repli_ballot_put(&body, &response->accepted);
-    if (rc == BASE_OK && request->kind == REPLI_ACCEPTOR_PREPARE)
-        rc = base_buf_put_bytes(&body, response->value);
-    if (rc == BASE_OK)
-        repli_reply(repl, in, base_buf_view(&body));
-    else
-        repli_drop(repl, in);
-    base_buf_fini(&body);
-}
-
 /* Sends the acceptor's response to the peer that made the request. A BUSY response carries the
  * promised ballot, so that the proposer can choose a higher one. */
 static void respond_to_peer(struct repl *repl, struct repli_acceptor_request *request,
                             const struct repli_acceptor_response *response)
 {
-    struct repl_inbound *in = request->in;
-    if (response->rc == BASE_OK) {
-        reply_granted(repl, in, request, response);
-        return;
+    struct base_buf body;
+    base_buf_init(&body, REPLI_ACCEPTOR_RECORD_SIZE_MAX);
+    if (response->rc == BASE_E_BUSY) {
+        base_buf_record(&body, repli_ballot_put(&body, &response->promised));
+    } else if (response->rc == BASE_OK && request->kind == REPLI_ACCEPTOR_PREPARE) {
+        base_buf_record(&body, repli_ballot_put(&body, &response->accepted));
+        base_buf_add_bytes(&body, response->value);
     }
-    struct base_buf detail;
-    base_buf_init(&detail, 64);
-    if (response->rc == BASE_E_BUSY && repli_ballot_put(&detail, &response->promised) != BASE_OK)
-        base_buf_reset(&detail);
-    repli_reply_failure(repl, in, response->rc, base_buf_view(&detail), response->text);
-    base_buf_fini(&detail);
+    const int rc = base_buf_end_or_undo(&body, 0);
+    if (response->rc != BASE_OK)
+        repli_reply_failure(repl, request->in, response->rc, base_buf_view(&body), response->text);
+    else if (rc == BASE_OK)
+        repli_reply(repl, request->in, base_buf_view(&body));
+    else
+        repli_drop(repl, request->in);
+    base_buf_fini(&body);
 }
 
 void repli_acceptor_handle(struct repl *repl, struct repl_inbound *in)
 {
     struct base_reader reader = base_reader(in->message.body);
-    struct base_slice cluster_id, value = {0};
+    struct base_uuid cluster_id;
+    struct base_slice value = {0};
     bool accepts = in->message.verb == REPL_VERB_META_ACCEPT;
     struct repli_acceptor_request *request =
         repli_acceptor_request_new(accepts ? REPLI_ACCEPTOR_ACCEPT : REPLI_ACCEPTOR_PREPARE);
@@ -434,19 +406,13 @@ void repli_acceptor_handle(struct repl *repl, struct repl_inbound *in)
     }
     request->in = in;
     request->responded = respond_to_peer;
-    int rc = base_get_raw(&reader, 16, &cluster_id) && base_get_varint(&reader, &request->epoch) &&
-                     repli_ballot_get(&reader, &request->ballot) &&
-                     (!accepts || base_get_bytes(&reader, &value)) && !base_reader_left(&reader) &&
-                     request->ballot.round > 0 && (value.len > 0) == accepts
-                 ? BASE_OK
-                 : BASE_E_CORRUPT;
-    struct base_uuid id;
-    if (rc == BASE_OK)
-        memcpy(id.b, cluster_id.data, sizeof id.b);
-    if (rc == BASE_OK && !repli_cluster_is_ours(repl, id))
-        rc = BASE_E_INVALID;
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(&request->value, value);
+    int rc = BASE_E_CORRUPT;
+    if (base_get_uuid(&reader, &cluster_id) && base_get_varint(&reader, &request->epoch) &&
+        repli_ballot_get(&reader, &request->ballot) &&
+        (!accepts || base_get_bytes(&reader, &value)) && !base_reader_left(&reader) &&
+        request->ballot.round > 0 && (value.len > 0) == accepts)
+        rc = repli_cluster_is_ours(repl, cluster_id) ? base_buf_put_slice(&request->value, value)
+                                                     : BASE_E_INVALID;
     if (rc == BASE_OK)
         repli_acceptor_submit(repl, request);
     else
@@ -460,7 +426,7 @@ void repli_acceptor_handle(struct repl *repl, struct repl_inbound *in)
 int repli_acceptor_open(struct repl *repl, struct base_slice record, struct base_err *err)
 {
     struct repli_acceptor *a = acceptor_of(repl);
-    a->last = &a->first;
+    STAILQ_INIT(&a->queue);
     base_buf_init(&a->now.value, REPLI_PROPOSAL_SIZE_MAX);
     base_buf_init(&a->written.value, REPLI_PROPOSAL_SIZE_MAX);
     base_buf_init(&a->bytes, REPLI_ACCEPTOR_RECORD_SIZE_MAX);
@@ -482,7 +448,7 @@ void repli_acceptor_close(struct repl *repl)
 {
     struct repli_acceptor *a = acceptor_of(repl);
     BASE_ASSERT(!a->is_writing);
-    while (a->first)
+    while (a->waiting)
         refuse(repl, dequeue(a), BASE_E_CLOSED, "this node is shutting down");
     base_buf_fini(&a->now.value);
     base_buf_fini(&a->written.value);

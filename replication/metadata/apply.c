@@ -1,7 +1,6 @@
 /* The state transition function of the metadata log. It computes the next schema and ring as a pure
  * function of the previous snapshots and one entry. */
 #include "replication/metadata/metadata_private.h"
-#include "replication/replication.h"
 
 /* The cluster versions that changed the effect of entries. A joining node replays entries from
  * before them, and must compute the same state as the members did at the time. */
@@ -59,10 +58,8 @@ int repli_entry_apply(const struct model_schema *schema, const struct ring_state
 
 void repli_applied_fini(struct repli_applied *applied)
 {
-    if (applied->schema)
-        model_schema_release(applied->schema);
-    if (applied->ring)
-        ring_state_release(applied->ring);
+    model_schema_release(applied->schema);
+    ring_state_release(applied->ring);
     base_arena_fini(&applied->arena);
     *applied = (struct repli_applied){0};
 }

@@ -26,9 +26,7 @@
  *     counts as failed, and grants no lease. */
 #include "base/log.h"
 #include "replication/gossip/gossip.h"
-#include "replication/metadata/metadata.h"
 #include "replication/metadata/metadata_private.h"
-#include "replication/replication.h"
 
 #include <stdio.h>
 
@@ -51,7 +49,7 @@ struct forwarded_change {
     struct base_buf entry;
     uint64_t deadline_ns;
     unsigned tries; /* META_PROPOSE requests sent */
-    struct forwarded_change *next;
+    LIST_ENTRY(forwarded_change) link;
 };
 struct repli_coordinator_only {
     size_t contact;              /* index of the current contact: seeds, then members */
@@ -81,7 +79,7 @@ struct repli_coordinator_only {
     bool has_met_other_cluster;
     bool has_unknown_dc;          /* no member is in the configured data centre */
     bool alive[RING_MEMBERS_MAX]; /* indexed like the ring's members */
-    struct forwarded_change *changes;
+    LIST_HEAD(, forwarded_change) changes;
     /* storage for the location that is adopted from the contact if none is configured */
     uint8_t dc[RING_NAME_LEN_MAX], rack[RING_NAME_LEN_MAX];
     char text[600]; /* status text for repl_stage_text() */
@@ -144,10 +142,7 @@ static void finish_change(struct forwarded_change *forwarded)
 {
     struct repl *repl = forwarded->repl;
     struct repl_change *change = forwarded->change;
-    struct forwarded_change **at = &repl->coordinator_only->changes;
-    while (*at != forwarded)
-        at = &(*at)->next;
-    *at = forwarded->next;
+    LIST_REMOVE(forwarded, link);
     repli_call_cancel(repl, &forwarded->call);
     repli_timer_disarm(repl, &forwarded->timer);
     base_buf_fini(&forwarded->entry);
@@ -160,13 +155,14 @@ static void finish_change(struct forwarded_change *forwarded)
 /* Completes the changes whose outcome is known and whose epoch this node has reached. */
 static void complete_reached_changes(struct repl *repl)
 {
-    for (struct forwarded_change *forwarded = repl->coordinator_only->changes; forwarded;) {
+    struct repli_coordinator_only *node = repl->coordinator_only;
+    for (struct forwarded_change *forwarded = LIST_FIRST(&node->changes); forwarded;) {
         if (repli_timer_is_armed(&forwarded->timer) &&
             forwarded->change->epoch <= repl_epoch(repl)) {
             finish_change(forwarded);
-            forwarded = repl->coordinator_only->changes; /* `done` may have modified the list */
+            forwarded = LIST_FIRST(&node->changes); /* `done` may have modified the list */
         } else {
-            forwarded = forwarded->next;
+            forwarded = LIST_NEXT(forwarded, link);
         }
     }
 }
@@ -315,12 +311,8 @@ static bool apply_entries(struct repl *repl, struct base_reader *in)
         if (epoch != repl_epoch(repl) + 1 ||
             repli_entry_apply(repl->schema, repl->ring, entry, &applied, NULL) != BASE_OK)
             return false;
-        struct model_schema *schema = applied.schema;
-        struct ring_state *ring = applied.ring;
-        applied.schema = NULL;
-        applied.ring = NULL;
+        publish(repl, model_schema_acquire(applied.schema), ring_state_acquire(applied.ring));
         repli_applied_fini(&applied);
-        publish(repl, schema, ring);
     }
     return true;
 }
@@ -383,6 +375,23 @@ static void on_fetch_response(struct repl *repl, struct repli_call *call, int rc
     schedule_request(repl);
 }
 
+/* Records that the cluster has reached `epoch`, and fetches the missing entries from a contact. */
+static void catch_up(struct repl *repl, uint64_t epoch)
+{
+    struct repli_coordinator_only *node = repl->coordinator_only;
+    if (epoch > node->target_epoch)
+        node->target_epoch = epoch;
+    if (node->ready)
+        schedule_request(repl);
+}
+
+/* Returns the member's last reported liveness, or false if `host_id` is not a member. */
+static bool is_alive(const struct repl *repl, struct base_uuid host_id)
+{
+    int member = ring_member_find(repl->ring, host_id);
+    return member >= 0 && repl->coordinator_only->alive[member];
+}
+
 static bool are_all_members_alive(const struct repl *repl)
 {
     for (size_t i = 0; i < repl->ring->member_count; i++)
@@ -433,7 +442,7 @@ static bool lists_only_unknown_members(const struct repl *repl, struct base_slic
 static void reject_liveness_report(struct repl *repl, const struct base_message *reply)
 {
     if (reply->epoch > repl_epoch(repl)) {
-        repli_coordinator_only_catch_up(repl, reply->epoch);
+        catch_up(repl, reply->epoch);
     } else {
         repli_coordinator_only_record_other_cluster(repl);
         record_attempt(repl, false, reply);
@@ -648,25 +657,9 @@ static void coordinator_only_on_undelivered(struct repl *repl, struct base_uuid 
 {
     struct repli_coordinator_only *node = repl->coordinator_only;
     if (!node || repl->client_requests == 0 || are_all_members_alive(repl) ||
-        !repli_coordinator_only_is_alive(repl, host_id) ||
-        repli_now(repl) - node->sweep_began_ns < WAIT_MIN_NS)
+        !is_alive(repl, host_id) || repli_now(repl) - node->sweep_began_ns < WAIT_MIN_NS)
         return;
     (void)repli_coordinator_only_await_liveness(repl, repli_now(repl));
-}
-
-void repli_coordinator_only_catch_up(struct repl *repl, uint64_t epoch)
-{
-    struct repli_coordinator_only *node = repl->coordinator_only;
-    if (epoch > node->target_epoch)
-        node->target_epoch = epoch;
-    if (node->ready)
-        schedule_request(repl);
-}
-
-bool repli_coordinator_only_is_alive(const struct repl *repl, struct base_uuid host_id)
-{
-    int member = ring_member_find(repl->ring, host_id);
-    return member >= 0 && repl->coordinator_only->alive[member];
 }
 
 enum repl_stage repli_coordinator_only_stage(const struct repl *repl)
@@ -712,7 +705,7 @@ static void change_await_epoch(struct forwarded_change *forwarded, uint64_t epoc
     }
     forwarded->timer.fired = deadline_passed;
     repli_timer_arm(repl, &forwarded->timer, forwarded->deadline_ns);
-    repli_coordinator_only_catch_up(repl, epoch);
+    catch_up(repl, epoch);
 }
 
 /* Handles the contact's response to META_PROPOSE. If the contact certainly proposed nothing, the
@@ -809,8 +802,7 @@ void repli_coordinator_only_change_start(struct repl *repl, struct repl_change *
     forwarded->deadline_ns =
         repli_now(repl) +
         (change->timeout_ns ? change->timeout_ns : repl->config.metadata_timeout_ns);
-    forwarded->next = node->changes;
-    node->changes = forwarded;
+    LIST_INSERT_HEAD(&node->changes, forwarded, link);
     change->state = forwarded;
     change->epoch = 0;
     repl->client_requests++;
@@ -826,7 +818,7 @@ static int coordinator_only_open(struct repl *repl, struct base_err *err)
     struct repli_coordinator_only *node = repl->coordinator_only = calloc(1, sizeof *node);
     if (!node)
         return base_err_no_memory(err, "cluster");
-    repl->is_alive = repli_coordinator_only_is_alive;
+    repl->is_alive = is_alive;
     node->timer.fired = backoff_fired;
     node->poll.fired = poll_fired;
     repli_incoming_init(&node->incoming);
@@ -836,9 +828,8 @@ static int coordinator_only_open(struct repl *repl, struct base_err *err)
 
 static void coordinator_only_start(struct repl *repl)
 {
-    if (!repli_is_coordinator_only(repl))
-        return;
-    send_next_request(repl);
+    if (repli_is_coordinator_only(repl))
+        send_next_request(repl);
 }
 
 static void coordinator_only_close(struct repl *repl)
@@ -846,8 +837,8 @@ static void coordinator_only_close(struct repl *repl)
     struct repli_coordinator_only *node = repl->coordinator_only;
     if (!node)
         return;
-    while (node->changes) {
-        struct forwarded_change *forwarded = node->changes;
+    while (!LIST_EMPTY(&node->changes)) {
+        struct forwarded_change *forwarded = LIST_FIRST(&node->changes);
         if (!repli_timer_is_armed(&forwarded->timer)) {
             static const char message[] =
                 "this node is shutting down; the change may still take effect";
@@ -869,7 +860,7 @@ static void coordinator_only_on_peer_epoch(struct repl *repl, struct base_uuid p
 {
     (void)peer_id;
     if (repli_is_coordinator_only(repl) && epoch > repl_epoch(repl))
-        repli_coordinator_only_catch_up(repl, epoch);
+        catch_up(repl, epoch);
 }
 
 const struct repli_subsystem repli_coordinator_only_subsystem = {

@@ -23,9 +23,6 @@
 #include "base/log.h"
 #include "replication/core/addresses.h"
 #include "replication/metadata/join_private.h"
-#include "replication/metadata/metadata.h"
-#include "replication/metadata/metadata_private.h"
-#include "replication/replication.h"
 
 #include <stdio.h>
 
@@ -38,10 +35,6 @@
 #define RESPONSE_MAX_AGE_NS UINT64_C(3000000000)
 #define INTERVAL_MIN_NS UINT64_C(50000000)
 #define INTERVAL_MAX_NS UINT64_C(1000000000)
-
-static const struct base_uuid zero_id;
-
-enum { EXTRA_SEEDS = REPL_RESOLVED_SEEDS_MAX + 1 }; /* slots after the configured seeds */
 
 static struct repli_discovery *get_discovery(const struct repl *repl)
 {
@@ -74,18 +67,15 @@ int repli_seed_card_put(struct base_buf *out, const struct repli_seed_card *card
 bool repli_seed_card_get(struct base_slice body, struct repli_seed_card *card)
 {
     struct base_reader in = base_reader(body);
-    struct base_slice cluster_id;
     uint8_t may_form;
     *card = (struct repli_seed_card){0};
-    if (!base_get_raw(&in, sizeof card->cluster_id.b, &cluster_id) ||
-        !base_get_bytes(&in, &card->cluster_name) || !base_get_bytes(&in, &card->address) ||
-        !base_get_u8(&in, &may_form) || base_reader_left(&in) || may_form > 1 ||
-        card->cluster_name.len > RING_NAME_LEN_MAX * 4 ||
+    if (!base_get_uuid(&in, &card->cluster_id) || !base_get_bytes(&in, &card->cluster_name) ||
+        !base_get_bytes(&in, &card->address) || !base_get_u8(&in, &may_form) ||
+        base_reader_left(&in) || may_form > 1 || card->cluster_name.len > RING_NAME_LEN_MAX * 4 ||
         card->address.len > RING_ADDRESS_LEN_MAX) {
         *card = (struct repli_seed_card){0};
         return false;
     }
-    memcpy(card->cluster_id.b, cluster_id.data, sizeof card->cluster_id.b);
     card->may_form = may_form;
     return true;
 }
@@ -102,33 +92,38 @@ static bool is_first_seed(const struct repl *repl)
 static bool may_form(const struct repl *repl)
 {
     return repl->ring->member_count == 0 && !repl->config.replace.len &&
-           base_uuid_equal(repli_acceptor_get_followed_cluster(repl), zero_id) &&
-           is_first_seed(repl);
+           model_uuid_is_zero(repli_acceptor_get_followed_cluster(repl)) && is_first_seed(repl);
 }
 
 struct repli_seed_card repli_seed_card_get_own(const struct repl *repl)
 {
     bool member = repl->ring->member_count > 0;
     return (struct repli_seed_card){
-        .cluster_id = member ? repl->ring->cluster_id : zero_id,
+        .cluster_id = member ? repl->ring->cluster_id : (struct base_uuid){{0}},
         .cluster_name = member ? repl->ring->cluster_name : repl->config.cluster_name,
         .address = repl->own_address,
         .may_form = may_form(repl),
     };
 }
 
-int repli_seed_query(struct repl *repl, struct repli_call *call, struct base_slice address,
-                     uint64_t timeout_ns)
+int repli_seed_query_peer(struct repl *repl, struct repli_call *call, struct repli_peer peer,
+                          uint64_t timeout_ns)
 {
     struct repli_seed_card own = repli_seed_card_get_own(repl);
     struct base_buf body;
     base_buf_init(&body, 1024);
     int rc = repli_seed_card_put(&body, &own);
     if (rc == BASE_OK)
-        repli_call_start(repl, call, (struct repli_peer){.address = address}, REPL_LANE_GOSSIP,
-                         REPL_VERB_META_SEED, base_buf_view(&body), timeout_ns);
+        repli_call_start(repl, call, peer, REPL_LANE_GOSSIP, REPL_VERB_META_SEED,
+                         base_buf_view(&body), timeout_ns);
     base_buf_fini(&body);
     return rc;
+}
+
+int repli_seed_query(struct repl *repl, struct repli_call *call, struct base_slice address,
+                     uint64_t timeout_ns)
+{
+    return repli_seed_query_peer(repl, call, (struct repli_peer){.address = address}, timeout_ns);
 }
 
 /* Handles the card of another node that is in no cluster, and yields to it if required (invariant
@@ -172,7 +167,7 @@ void repli_seed_handle(struct repl *repl, struct repl_inbound *in)
                   "cluster: the node at %.*s has the same host id as this node: one of them uses a "
                   "copy of the other's data directory",
                   BASE_SLICE_ARG(card.address));
-    if (base_uuid_equal(card.cluster_id, zero_id))
+    if (model_uuid_is_zero(card.cluster_id))
         yield_to_founder(repl, in->message.sender, &card);
     base_buf_init(&body, 1024);
     if (repli_seed_card_put(&body, &own) == BASE_OK)
@@ -215,12 +210,11 @@ static void follow_cluster(struct repl *repl, const struct base_message *reply,
     discovery->peer =
         (struct repli_peer){reply->sender, base_slice(discovery->peer_address, card->address.len)};
     discovery->peer_epoch = reply->epoch;
-    discovery->cluster_id = card->cluster_id;
     if (base_uuid_equal(before, card->cluster_id)) {
         fetch_log(repl);
         return;
     }
-    if (!base_uuid_equal(before, zero_id)) {
+    if (!model_uuid_is_zero(before)) {
         repli_join_refuse(repl,
                           "this data directory contains part of the metadata log of a cluster that "
                           "%.*s does not belong to; start with an empty data directory",
@@ -253,7 +247,7 @@ static bool is_searching(const struct repl *repl)
  * node's. */
 static bool is_rival_cluster(const struct repl *repl, const struct repli_seed_card *card)
 {
-    return !base_uuid_equal(card->cluster_id, zero_id) &&
+    return !model_uuid_is_zero(card->cluster_id) &&
            !repli_cluster_is_ours(repl, card->cluster_id) &&
            base_slice_equal(card->cluster_name, repl->config.cluster_name);
 }
@@ -378,17 +372,13 @@ static void on_seed_response(struct repl *repl, struct repli_call *call, int rc,
         seed->state = seed < get_discovery(repl)->seeds + get_discovery(repl)->count
                           ? REPLI_SEED_SELF
                           : REPLI_SEED_EMPTY;
-        if (!base_slice_equal(card.address, repl->own_address))
-            repli_join_refuse(repl,
-                              "this node's host id is in use at %.*s: this data directory is a "
-                              "copy of that node's",
-                              BASE_SLICE_ARG(card.address));
+        (void)repli_join_refuse_if_copy(repl, rc, reply);
     } else if (!base_slice_equal(card.cluster_name, repl->config.cluster_name)) {
         repli_join_refuse(
             repl, "seed %.*s belongs to cluster \"%.*s\", but this node is configured for \"%.*s\"",
             BASE_SLICE_ARG(card.address), BASE_SLICE_ARG(card.cluster_name),
             BASE_SLICE_ARG(repl->config.cluster_name));
-    } else if (!base_uuid_equal(card.cluster_id, zero_id)) {
+    } else if (!model_uuid_is_zero(card.cluster_id)) {
         follow_cluster(repl, reply, &card);
     } else {
         seed->state = REPLI_SEED_EMPTY;
@@ -412,7 +402,7 @@ static void query_seeds(struct repl *repl)
     for (size_t i = 0; i < repli_seed_count(repl); i++)
         query_seed(repl, &discovery->seeds[i], repli_seed_address(repl, i));
     if (discovery->founder_address[0]) /* the node that this one yields to need not be a seed */
-        query_seed(repl, &discovery->seeds[discovery->count + EXTRA_SEEDS - 1],
+        query_seed(repl, &discovery->seeds[BASE_COUNT(discovery->seeds) - 1],
                    base_slice_str(discovery->founder_address));
 }
 
@@ -461,27 +451,16 @@ void repli_discovery_stop(struct repl *repl)
 {
     struct repli_discovery *discovery = get_discovery(repl);
     repli_timer_disarm(repl, &discovery->timer);
-    for (size_t i = 0; discovery->seeds && i < discovery->count + EXTRA_SEEDS; i++)
+    for (size_t i = 0; i < BASE_COUNT(discovery->seeds); i++)
         repli_call_cancel(repl, &discovery->seeds[i].call);
 }
 
-int repli_discovery_open(struct repl *repl)
+void repli_discovery_open(struct repl *repl)
 {
     struct repli_discovery *discovery = get_discovery(repl);
     discovery->count =
         repl->config.seed_count < REPLI_SEEDS_MAX ? repl->config.seed_count : REPLI_SEEDS_MAX;
-    discovery->seeds = calloc(discovery->count + EXTRA_SEEDS, sizeof *discovery->seeds);
-    if (!discovery->seeds)
-        return BASE_E_NOMEM;
     for (size_t i = 0; i < discovery->count; i++)
         if (base_slice_equal(repl->config.seeds[i], repl->own_address))
             discovery->seeds[i].state = REPLI_SEED_SELF;
-    return BASE_OK;
-}
-
-void repli_discovery_close(struct repl *repl)
-{
-    repli_discovery_stop(repl);
-    free(get_discovery(repl)->seeds);
-    get_discovery(repl)->seeds = NULL;
 }

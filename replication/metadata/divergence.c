@@ -17,8 +17,6 @@
 #include "base/log.h"
 #include "replication/gossip/gossip.h"
 #include "replication/metadata/join_private.h"
-#include "replication/metadata/metadata_private.h"
-#include "replication/replication.h"
 
 #include <stdio.h>
 

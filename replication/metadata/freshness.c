@@ -5,9 +5,7 @@
  * node that has not been current once since it started gets no such allowance. */
 #include "base/health/degraded.h"
 #include "replication/gossip/gossip.h"
-#include "replication/metadata/metadata.h"
 #include "replication/metadata/metadata_private.h"
-#include "replication/replication.h"
 
 #define LAG_GRACE_NS UINT64_C(3000000000)
 /* Shorter than the time that a schema change waits for a silent member (schema_agreement.c). */

@@ -24,9 +24,6 @@
 #include "replication/core/addresses.h"
 #include "replication/gossip/gossip.h"
 #include "replication/metadata/join_private.h"
-#include "replication/metadata/metadata.h"
-#include "replication/metadata/metadata_private.h"
-#include "replication/replication.h"
 
 #include <stdio.h>
 
@@ -38,12 +35,6 @@
 #define CATCH_UP_NS UINT64_C(3000000000) /* maximum wait for catch-up after a restart */
 #define CATCH_UP_POLL_NS UINT64_C(5000000)
 #define JOIN_RF 3u /* replication factor for which token allocation balances */
-
-static const struct base_uuid zero_id;
-
-/* Takes the next action of the state machine, depending on how the ring lists this node. Does
- * nothing while a topology proposal is pending. */
-static void run_step(struct repl *repl);
 
 /* Stages. */
 
@@ -82,7 +73,7 @@ static void cancel_pending_work(struct repl *repl)
     repli_call_cancel(repl, &j->seed_poll_call);
     for (size_t i = 0; i < REPLI_CATCH_UP_CALLS_MAX; i++)
         repli_call_cancel(repl, &j->catch_up_calls[i]);
-    for (size_t i = 0; j->seed_calls && i < j->discovery.count; i++)
+    for (size_t i = 0; i < j->discovery.count; i++)
         repli_call_cancel(repl, &j->seed_calls[i]);
     repli_topology_close(repl, &j->topology);
 }
@@ -166,12 +157,6 @@ const char *repl_stage_text(const struct repl *repl)
     return objection ? objection : repli_coordinator_only_stage_text(repl);
 }
 
-static void timer_fired(struct repl *repl, struct repli_timer *timer)
-{
-    (void)timer;
-    run_step(repl);
-}
-
 void repli_join_step_after(struct repl *repl, uint64_t after_ns)
 {
     struct repli_timer *timer = &repl->join->timer;
@@ -203,19 +188,14 @@ static void on_epoch_poll_response(struct repl *repl, struct repli_call *call, i
 static void poll_member_epoch(struct repl *repl)
 {
     struct repli_join *j = repl->join;
-    struct repli_seed_card own = repli_seed_card_get_own(repl);
     size_t n = repl->ring->member_count;
-    struct base_buf body;
     if (j->epoch_poll_call.pending || n == 0)
         return;
-    base_buf_init(&body, 1024);
     j->epoch_poll_call.done = on_epoch_poll_response;
-    if (repli_seed_card_put(&body, &own) == BASE_OK)
-        repli_call_start(repl, &j->epoch_poll_call,
-                         repli_member_peer(repl, (size_t)(base_random_u64(repl->ports.random) % n)),
-                         REPL_LANE_GOSSIP, REPL_VERB_META_SEED, base_buf_view(&body),
-                         CHECK_TIMEOUT_NS);
-    base_buf_fini(&body);
+    repli_seed_query_peer(
+        repl, &j->epoch_poll_call,
+        repli_member_peer(repl, (size_t)(base_random_u64(repl->ports.random) % n)),
+        CHECK_TIMEOUT_NS);
 }
 
 /* Handles the response to poll_seed_epoch(). If the seed is in this node's cluster, fetches the
@@ -289,18 +269,22 @@ void repli_join_propose(struct repl *repl, const struct ring_change *what)
     repli_topology_propose(repl, &j->topology, what);
 }
 
+static struct ring_change describe_self(const struct repl *repl, enum ring_change_kind kind)
+{
+    return (struct ring_change){.kind = kind,
+                                .host_id = repl->config.host_id,
+                                .address = repl->own_address,
+                                .dc = repl->config.dc,
+                                .rack = repl->config.rack,
+                                .version = repl->config.versions.greatest};
+}
+
 /* Proposes a change for this node, with its address, location and tokens as `kind` requires. */
 static void propose_own_change(struct repl *repl, enum ring_change_kind kind)
 {
     struct repli_join *j = repl->join;
-    struct ring_change change = {.kind = kind, .host_id = repl->config.host_id};
+    struct ring_change change = describe_self(repl, kind);
     struct base_err err = {0};
-    if (kind == RING_CHANGE_FORM || kind == RING_CHANGE_JOIN || kind == RING_CHANGE_ADDRESS) {
-        change.address = repl->own_address;
-        change.dc = repl->config.dc;
-        change.rack = repl->config.rack;
-        change.version = repl->config.versions.greatest;
-    }
     if (kind == RING_CHANGE_FORM) {
         repl->ports.random->ops->fill(repl->ports.random, change.cluster_id.b,
                                       sizeof change.cluster_id.b);
@@ -445,13 +429,9 @@ static void replace(struct repl *repl)
         if (!j->loss_logged)
             warn_of_loss(repl, (uint16_t)other);
         j->loss_logged = true;
-        repli_join_propose(repl, &(struct ring_change){.kind = RING_CHANGE_REPLACE,
-                                                       .host_id = repl->config.host_id,
-                                                       .address = repl->own_address,
-                                                       .dc = repl->config.dc,
-                                                       .rack = repl->config.rack,
-                                                       .version = repl->config.versions.greatest,
-                                                       .other = ring->members[other].host_id});
+        struct ring_change change = describe_self(repl, RING_CHANGE_REPLACE);
+        change.other = ring->members[other].host_id;
+        repli_join_propose(repl, &change);
     } else if (repli_now(repl) - j->replace_since_ns < REPLACE_WAIT_NS) {
         repli_join_step_after(repl, RETRY_NS);
     } else {
@@ -527,8 +507,7 @@ static void step_as_non_member(struct repl *repl)
     }
 }
 
-/* Refuses this node, and returns true, if the reply came from another address with this host ID. */
-static bool refuse_if_copy(struct repl *repl, int rc, const struct base_message *reply)
+bool repli_join_refuse_if_copy(struct repl *repl, int rc, const struct base_message *reply)
 {
     struct repli_seed_card card;
     if (rc != BASE_OK || !repli_is_self(repl, reply->sender) ||
@@ -546,7 +525,7 @@ static void on_old_address_response(struct repl *repl, struct repli_call *call, 
 {
     (void)call;
     struct repli_join *j = repl->join;
-    if (refuse_if_copy(repl, rc, reply))
+    if (repli_join_refuse_if_copy(repl, rc, reply))
         return;
     /* The check passes if another node responds, nothing listens, or CHECKS_MAX attempts fail. */
     if (rc == BASE_OK || rc == BASE_E_UNAVAILABLE || ++j->checks >= CHECKS_MAX) {
@@ -571,7 +550,7 @@ static void on_seed_response(struct repl *repl, struct repli_call *call, int rc,
                              const struct base_message *reply)
 {
     (void)call;
-    if (!refuse_if_copy(repl, rc, reply))
+    if (!repli_join_refuse_if_copy(repl, rc, reply))
         repli_join_step_after(repl, 0);
 }
 
@@ -615,22 +594,16 @@ static void on_catch_up_response(struct repl *repl, struct repli_call *call, int
 static void query_member_epochs(struct repl *repl)
 {
     struct repli_join *j = repl->join;
-    struct repli_seed_card own = repli_seed_card_get_own(repl);
-    struct base_buf body;
     size_t n = 0;
-    base_buf_init(&body, 1024);
-    int rc = repli_seed_card_put(&body, &own);
-    for (int voters = 1; rc == BASE_OK && voters >= 0; voters--)
+    for (int voters = 1; voters >= 0; voters--)
         for (size_t i = 0; i < repl->ring->member_count && n < REPLI_CATCH_UP_CALLS_MAX; i++) {
             const struct ring_member *m = &repl->ring->members[i];
             if (m->voter != voters || repli_is_self(repl, m->host_id))
                 continue;
             j->catch_up_calls[n].done = on_catch_up_response;
-            repli_call_start(repl, &j->catch_up_calls[n++], repli_member_peer(repl, i),
-                             REPL_LANE_GOSSIP, REPL_VERB_META_SEED, base_buf_view(&body),
-                             CHECK_TIMEOUT_NS);
+            repli_seed_query_peer(repl, &j->catch_up_calls[n++], repli_member_peer(repl, i),
+                                  CHECK_TIMEOUT_NS);
         }
-    base_buf_fini(&body);
 }
 
 static bool has_live_peer(const struct repl *repl)
@@ -742,8 +715,11 @@ static bool was_full_member(const struct repli_join *j)
            (j->phase == REPLI_JOIN_COPYING && !j->is_bootstrapping);
 }
 
-static void run_step(struct repl *repl)
+/* Takes the next action of the state machine, depending on how the ring lists this node. Does
+ * nothing while a topology proposal is pending. */
+static void run_step(struct repl *repl, struct repli_timer *timer)
 {
+    (void)timer;
     struct repli_join *j = repl->join;
     struct ring_state *ring = repl->ring;
     int self = repli_self_index(repl);
@@ -758,7 +734,7 @@ static void run_step(struct repl *repl)
                           "configured for \"%.*s\"",
                           BASE_SLICE_ARG(ring->cluster_name),
                           BASE_SLICE_ARG(repl->config.cluster_name));
-    else if (!base_uuid_equal(followed, zero_id) && !base_uuid_equal(followed, ring->cluster_id))
+    else if (!model_uuid_is_zero(followed) && !base_uuid_equal(followed, ring->cluster_id))
         repli_join_refuse(repl, "the fetched metadata log belongs to another cluster");
     else if (self >= 0 && ring->members[self].gone && !was_full_member(j))
         await_removal(repl);
@@ -791,14 +767,10 @@ static int join_open(struct repl *repl, struct base_err *err)
     if (!j)
         return base_err_no_memory(err, "cluster");
     j->topology.done = on_proposal_done;
-    j->timer.fired = timer_fired;
+    j->timer.fired = run_step;
     j->tokens = calloc(repl->config.num_tokens + 1, sizeof *j->tokens);
-    int rc = j->tokens ? repli_discovery_open(repl) : BASE_E_NOMEM;
-    if (rc == BASE_OK) {
-        j->seed_calls = calloc(j->discovery.count + 1, sizeof *j->seed_calls);
-        rc = j->seed_calls ? BASE_OK : BASE_E_NOMEM;
-    }
-    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "cluster: out of memory");
+    repli_discovery_open(repl);
+    return j->tokens ? BASE_OK : base_err_no_memory(err, "cluster");
 }
 
 static void join_start(struct repl *repl)
@@ -813,7 +785,7 @@ static void join_start(struct repl *repl)
     }
     repli_join_schedule_monitor(repl);
     if (repl->ring->member_count > 0)
-        run_step(repl);
+        run_step(repl, NULL);
     else
         repli_discovery_begin(repl);
 }
@@ -825,9 +797,7 @@ static void join_close(struct repl *repl)
         return;
     cancel_pending_work(repl);
     repli_timer_disarm(repl, &j->monitor_timer);
-    repli_discovery_close(repl);
     free(j->tokens);
-    free(j->seed_calls);
     free(j);
     repl->join = NULL;
 }

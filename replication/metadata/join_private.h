@@ -4,9 +4,7 @@
 #ifndef REPLICATION_METADATA_JOIN_PRIVATE_H
 #define REPLICATION_METADATA_JOIN_PRIVATE_H
 
-#include "replication/core/core.h"
-#include "replication/metadata/metadata.h"
-#include "ring/members.h"
+#include "replication/metadata/metadata_private.h"
 
 #define REPLI_SEEDS_MAX 64
 #define REPLI_CATCH_UP_CALLS_MAX 8
@@ -45,6 +43,9 @@ struct base_slice repli_seed_address(const struct repl *repl, size_t index);
  * started. */
 BASE_MUST int repli_seed_query(struct repl *repl, struct repli_call *call,
                                struct base_slice address, uint64_t timeout_ns);
+/* Does the same for a peer whose host ID may be known. */
+int repli_seed_query_peer(struct repl *repl, struct repli_call *call, struct repli_peer peer,
+                          uint64_t timeout_ns);
 
 /* What is known about a seed: it has not responded (SILENT), is in no cluster (EMPTY), is this node
  * (SELF), or rejects this node's credentials (REJECTS). */
@@ -58,7 +59,7 @@ struct repli_seed {
 /* The state of cluster discovery. */
 struct repli_discovery {
     /* indexed like repli_seed_address(); the last slot is for `founder_address` */
-    struct repli_seed *seeds;
+    struct repli_seed seeds[REPLI_SEEDS_MAX + REPL_RESOLVED_SEEDS_MAX + 1];
     size_t count;             /* number of configured seeds */
     struct repli_timer timer; /* starts the next round of META_SEED requests */
     uint64_t began_ns;
@@ -72,8 +73,7 @@ struct repli_discovery {
      * that observation expires (0: none seen). */
     char rival_address[RING_ADDRESS_LEN_MAX + 1];
     uint64_t rival_until_ns;
-    struct base_uuid cluster_id;                    /* the cluster that was found, or zero */
-    struct repli_peer peer;                         /* the node through which it was found */
+    struct repli_peer peer;                         /* the node through which a cluster was found */
     uint8_t peer_address[RING_ADDRESS_LEN_MAX + 1]; /* storage for the address in `peer` */
     uint64_t peer_epoch; /* the epoch of `peer` when the cluster was found */
     bool following;      /* the ID of that cluster is being made durable */
@@ -108,7 +108,7 @@ struct repli_join {
     unsigned checks;                                 /* failed attempts of `check_call` */
     /* One META_SEED request per seed. A cluster's only member sends them to find out whether
      * another process has its host ID, which would mean that its data directory is a copy. */
-    struct repli_call *seed_calls;
+    struct repli_call seed_calls[REPLI_SEEDS_MAX];
     bool seeds_queried; /* `seed_calls` have been sent */
     /* State of membership_monitor.c. */
     struct repli_timer monitor_timer;
@@ -116,12 +116,11 @@ struct repli_join {
     uint64_t dead_since_ns;           /* when that node was first seen dead */
 };
 /* Cluster discovery (discovery.c). */
-BASE_MUST int repli_discovery_open(struct repl *repl);
+void repli_discovery_open(struct repl *repl);
 /* Starts querying the seeds. May form the cluster before it returns. */
 void repli_discovery_begin(struct repl *repl);
 /* Cancels the timer and the pending requests of discovery. */
 void repli_discovery_stop(struct repl *repl);
-void repli_discovery_close(struct repl *repl);
 /* Handles META_SEED by replying with this node's card. */
 void repli_seed_handle(struct repl *repl, struct repl_inbound *in);
 /* Returns this node's card. Its slices are borrowed from `repl`. */
@@ -138,6 +137,8 @@ void repli_discovery_note_rival(struct repl *repl, const struct repli_seed_card 
 void repli_discovery_report_degraded(const struct repl *repl, struct base_degraded *report);
 /* Returns an error with the cause and remedy of `second_cluster` while that state holds. */
 BASE_MUST int repli_discovery_check_no_rival(const struct repl *repl, struct base_err *err);
+/* Refuses this node, and returns true, if the reply came from another address with this host ID. */
+bool repli_join_refuse_if_copy(struct repl *repl, int rc, const struct base_message *reply);
 /* Returns true if this node is a member and is not suspected of being a copy of a running one. */
 bool repli_join_owns_host_id(const struct repl *repl);
 /* Arms or disarms the timer of membership_monitor.c. Call when the ring has changed. */

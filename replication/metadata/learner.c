@@ -24,9 +24,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "replication/gossip/gossip.h"
-#include "replication/metadata/metadata.h"
 #include "replication/metadata/metadata_private.h"
-#include "replication/replication.h"
 
 #include <stdio.h>
 
@@ -63,6 +61,7 @@ static void chosen_entry_free(struct repli_chosen_entry *learned)
 static struct repli_chosen_entry *queue_pop(struct repli_learner *l)
 {
     struct repli_chosen_entry *first = l->queue;
+    BASE_ASSERT(l->queue_count > 0 && l->queue_bytes >= first->entry.len);
     l->queue = first->next;
     l->queue_count--;
     l->queue_bytes -= first->entry.len;
@@ -138,8 +137,7 @@ static void schedule_retry(struct repl *repl)
     struct repli_learner *l = learner_of(repl);
     snprintf(l->failure, sizeof l->failure, "cannot persist %s %llu: %.180s",
              l->append.kind == REPL_META_INSTALL ? "the metadata at epoch" : "metadata entry",
-             (unsigned long long)l->current->epoch,
-             l->append.err.text[0] ? l->append.err.text : base_err_describe(l->append.rc));
+             (unsigned long long)l->current->epoch, base_err_message(&l->append.err, l->append.rc));
     if (l->failures++ == 0)
         base_logf(repl->ports.log, BASE_LOG_ERROR, "%s; retrying until it succeeds", l->failure);
     const uint64_t wait_ns = WAIT_MIN_NS * l->failures;
@@ -166,10 +164,8 @@ static void finish_append(struct repl *repl)
                   (unsigned long long)current->epoch);
     l->failures = 0;
     l->current = NULL;
-    struct model_schema *schema = l->applied.schema;
-    struct ring_state *ring = l->applied.ring;
-    l->applied.schema = NULL;
-    l->applied.ring = NULL;
+    struct model_schema *schema = model_schema_acquire(l->applied.schema);
+    struct ring_state *ring = ring_state_acquire(l->applied.ring);
     repli_applied_fini(&l->applied);
     base_trace(repl->ports.log, "entry %llu: applied", (unsigned long long)current->epoch);
     if (!current->entry.len)
@@ -183,6 +179,7 @@ static void finish_append(struct repl *repl)
 static void submit_append(struct repl *repl)
 {
     struct repli_learner *l = learner_of(repl);
+    BASE_ASSERT(l->current && !l->is_appending);
     l->is_appending = true;
     repl->meta_ops++;
     base_err_clear(&l->append.err);
@@ -325,10 +322,8 @@ static void discard_snapshot(struct repli_learner *l)
 {
     repli_incoming_reset(&l->incoming);
     l->needs_snapshot = false;
-    if (l->schema)
-        model_schema_release(l->schema);
-    if (l->ring)
-        ring_state_release(l->ring);
+    model_schema_release(l->schema);
+    ring_state_release(l->ring);
     l->schema = NULL;
     l->ring = NULL;
 }
@@ -357,10 +352,8 @@ static bool begin_install(struct repl *repl)
     base_buf_init(&l->current->entry, 0);
     l->current->epoch = epoch;
     base_arena_init(&l->applied.arena);
-    l->applied.schema = l->schema;
-    l->applied.ring = l->ring;
-    l->schema = NULL;
-    l->ring = NULL;
+    l->applied.schema = model_schema_acquire(l->schema);
+    l->applied.ring = ring_state_acquire(l->ring);
     discard_snapshot(l);
     l->append = (struct repl_meta_op){
         .kind = REPL_META_INSTALL,
@@ -488,33 +481,31 @@ static int receive_piece(struct repl *repl, struct base_reader *in)
         l->needs_snapshot ? repli_incoming_add_piece(&l->incoming, in) : REPLI_PIECE_BAD;
     if (piece == REPLI_PIECE_MORE)
         return 1;
-    int rc = BASE_E_CORRUPT;
-    bool useful = piece == REPLI_PIECE_COMPLETE && l->incoming.epoch > repl_epoch(repl);
-    if (useful) {
-        rc = repli_incoming_decode(&l->incoming, get_cluster_id(repl), &l->schema, &l->ring, &err);
-        if (rc == BASE_E_VERSION)
-            stop_for_newer_version(repl, err.text);
-        else if (rc != BASE_OK)
-            base_logf(repl->ports.log, BASE_LOG_WARN,
-                      "metadata: cannot load the checkpoint at epoch %llu: %s",
-                      (unsigned long long)l->incoming.epoch, err.text);
+    if (piece == REPLI_PIECE_BAD) {
+        repli_incoming_reset(&l->incoming);
+        return -1;
     }
+    if (l->incoming.epoch <= repl_epoch(repl)) {
+        discard_snapshot(l);
+        return 0;
+    }
+    int rc = repli_incoming_decode(&l->incoming, get_cluster_id(repl), &l->schema, &l->ring, &err);
+    if (rc == BASE_E_VERSION)
+        stop_for_newer_version(repl, err.text);
+    else if (rc != BASE_OK)
+        base_logf(repl->ports.log, BASE_LOG_WARN,
+                  "metadata: cannot load the checkpoint at epoch %llu: %s",
+                  (unsigned long long)l->incoming.epoch, err.text);
     if (rc == BASE_OK && is_excluded_by_recovery(repl, l->ring)) {
         discard_snapshot(l);
         repli_join_handle_exclusion(repl);
         return 0;
     }
-    if (rc == BASE_OK) {
-        repli_incoming_reset(&l->incoming);
-        l->needs_snapshot = false;
-        return 1;
-    }
-    if (useful || piece == REPLI_PIECE_BAD) { /* another peer's copy may be intact */
-        repli_incoming_reset(&l->incoming);
-        return -1;
-    }
-    discard_snapshot(l);
-    return 0;
+    repli_incoming_reset(&l->incoming);
+    if (rc != BASE_OK)
+        return -1; /* another peer's copy may be intact */
+    l->needs_snapshot = false;
+    return 1;
 }
 
 /* Consumes a META_FETCH response. Returns a positive value on progress, 0 if it had nothing new,
@@ -663,21 +654,7 @@ struct repli_fetch_request {
     struct repl_inbound *in;
     struct repl_meta_op op;
     struct base_buf body;
-    struct repli_fetch_request *next;
 };
-
-static void fetch_request_free(struct repli_fetch_request *request)
-{
-    struct repli_learner *l = learner_of(request->repl);
-    struct repli_fetch_request **at = &l->serving;
-    while (*at != request)
-        at = &(*at)->next;
-    *at = request->next;
-    l->serving_count--;
-    request->repl->meta_ops--;
-    base_buf_fini(&request->body);
-    free(request);
-}
 
 static void finish_serving(struct repli_fetch_request *request)
 {
@@ -690,7 +667,10 @@ static void finish_serving(struct repli_fetch_request *request)
     else
         repli_reply_failure(repl, request->in, request->op.rc, (struct base_slice){0},
                             request->op.err.text);
-    fetch_request_free(request);
+    learner_of(repl)->serving_count--;
+    repl->meta_ops--;
+    base_buf_fini(&request->body);
+    free(request);
 }
 
 static void on_log_read_done(struct repl_meta_op *op)
@@ -732,8 +712,6 @@ static void serve_entries(struct repl *repl, struct repl_inbound *in, uint64_t a
     }
     request->repl = repl;
     request->in = in;
-    request->next = l->serving;
-    l->serving = request;
     l->serving_count++;
     repl->meta_ops++;
     base_buf_init(&request->body, PAGE_BYTES + 2 * REPLI_PROPOSAL_SIZE_MAX - ((size_t)1 << 20));
@@ -755,12 +733,10 @@ static void serve_entries(struct repl *repl, struct repl_inbound *in, uint64_t a
 void repli_fetch_handle(struct repl *repl, struct repl_inbound *in)
 {
     struct base_reader reader = base_reader(in->message.body);
-    struct base_slice raw;
     struct base_uuid cluster_id;
-    static const struct base_uuid unknown;
     uint64_t after, bytes_max, epoch = 0, offset = 0;
     uint8_t flags;
-    if (!base_get_raw(&reader, sizeof cluster_id.b, &raw) || !base_get_varint(&reader, &after) ||
+    if (!base_get_uuid(&reader, &cluster_id) || !base_get_varint(&reader, &after) ||
         !base_get_varint(&reader, &bytes_max) || !base_get_u8(&reader, &flags) ||
         ((flags & REPLI_FETCH_PIECE) &&
          (!base_get_varint(&reader, &epoch) || !base_get_varint(&reader, &offset))) ||
@@ -769,8 +745,7 @@ void repli_fetch_handle(struct repl *repl, struct repl_inbound *in)
                             base_err_describe(BASE_E_CORRUPT));
         return;
     }
-    memcpy(cluster_id.b, raw.data, sizeof cluster_id.b);
-    if (!base_uuid_equal(cluster_id, unknown) && !repli_cluster_is_ours(repl, cluster_id))
+    if (!model_uuid_is_zero(cluster_id) && !repli_cluster_is_ours(repl, cluster_id))
         repli_reply_failure(repl, in, BASE_E_INVALID, (struct base_slice){0},
                             "this node belongs to another cluster");
     else if ((flags & REPLI_FETCH_PIECE) && repl->ring->member_count == 0)
@@ -797,7 +772,7 @@ void repli_learner_close(struct repl *repl)
 {
     struct repli_learner *l = learner_of(repl);
     BASE_ASSERT(!l->is_appending);
-    BASE_ASSERT(!l->serving);
+    BASE_ASSERT(l->serving_count == 0);
     if (l->current) {
         repli_applied_fini(&l->applied);
         chosen_entry_free(l->current);
@@ -805,7 +780,6 @@ void repli_learner_close(struct repl *repl)
     while (l->queue)
         chosen_entry_free(queue_pop(l));
     discard_snapshot(l);
-    base_buf_fini(&l->incoming.bytes);
     repli_snapshot_close(repl, &l->snapshot);
     repli_call_cancel(repl, &l->call);
     repli_timer_disarm(repl, &l->wait);

@@ -18,8 +18,6 @@
 #include "replication/core/addresses.h"
 #include "replication/gossip/gossip.h"
 #include "replication/metadata/join_private.h"
-#include "replication/metadata/metadata_private.h"
-#include "replication/replication.h"
 
 #define PROBES_MAX 4 /* recorded addresses that one round tries */
 #define CALLS_MAX (2 * (REPLI_SEEDS_MAX + REPL_RESOLVED_SEEDS_MAX))
@@ -69,7 +67,7 @@ static void schedule_round(struct repl *repl)
 {
     struct repli_locator *l = repl->locator;
     uint64_t interval = repl->config.gossip_interval_ns;
-    if (!repl->started || repl->closing ||
+    if (!l || !repl->started || repl->closing ||
         (repl->ring->member_count < 2 && !is_sole_member_with_seeds(repl)))
         return;
     uint64_t due =
@@ -154,11 +152,10 @@ static bool process_body(struct repl *repl, const struct base_message *message)
     while (base_reader_left(&in)) {
         struct base_uuid host_id;
         uint64_t generation;
-        if (!base_get_raw(&in, sizeof host_id.b, &bytes) || !base_get_varint(&in, &generation) ||
+        if (!base_get_uuid(&in, &host_id) || !base_get_varint(&in, &generation) ||
             generation > UINT32_MAX || !base_get_bytes(&in, &address) ||
             !ring_address_is_valid(address))
             return false;
-        memcpy(host_id.b, bytes.data, sizeof host_id.b);
         int member = ring_member_find(repl->ring, host_id);
         if (member >= 0)
             learn_route(repl, &repl->ring->members[member], (uint32_t)generation, address,
@@ -195,8 +192,8 @@ static void send_locate(struct repl *repl, struct repli_peer peer, const struct 
     struct repli_call *call = repl->locator->calls, *end = call + CALLS_MAX;
     while (call < end && call->pending)
         call++;
-    if (call == end || (base_uuid_equal(peer.host_id, (struct base_uuid){{0}}) &&
-                        base_slice_equal(peer.address, repl->own_address)))
+    if (call == end ||
+        (model_uuid_is_zero(peer.host_id) && base_slice_equal(peer.address, repl->own_address)))
         return;
     call->done = on_locate_response;
     repli_call_start(repl, call, peer, REPL_LANE_GOSSIP, REPL_VERB_LOCATE, base_buf_view(body),
@@ -274,12 +271,6 @@ static void round_fired(struct repl *repl, struct repli_timer *timer)
 
 /* The subsystem. */
 
-static void locator_schedule(struct repl *repl)
-{
-    if (repl->locator)
-        schedule_round(repl);
-}
-
 static int locator_open(struct repl *repl, struct base_err *err)
 {
     if (repli_is_coordinator_only(repl))
@@ -306,8 +297,8 @@ static void locator_close(struct repl *repl)
 
 const struct repli_subsystem repli_locator_subsystem = {
     .open = locator_open,
-    .start = locator_schedule,
+    .start = schedule_round,
     .close = locator_close,
     .handle = locator_handle,
-    .on_epoch = locator_schedule,
+    .on_epoch = schedule_round,
 };

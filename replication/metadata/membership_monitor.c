@@ -9,7 +9,6 @@
 #include "base/log.h"
 #include "replication/gossip/gossip.h"
 #include "replication/metadata/join_private.h"
-#include "replication/replication.h"
 
 #define JOIN_CHECK_INTERVAL_NS UINT64_C(4000000000)
 #define JOINING_DEAD_NS UINT64_C(30000000000)
@@ -17,8 +16,6 @@
 #define BLOCKING_DEAD_NS UINT64_C(2000000000)
 #define VOTER_CHECK_INTERVAL_NS UINT64_C(60000000000) /* interval between checks of the voters */
 #define VOTER_DEAD_NS UINT64_C(600000000000)
-
-static const struct base_uuid zero_id;
 
 /* Returns the first JOINING member that is down, or zero. Members marked `excluded` are ignored.
  * They are not new nodes: they were down when the others repaired without them, and are JOINING
@@ -30,7 +27,7 @@ static struct base_uuid find_dead_joining_node(const struct repl *repl)
         if (m->state == RING_MEMBER_JOINING && !m->excluded && !repl_is_alive(repl, m->host_id))
             return m->host_id;
     }
-    return zero_id;
+    return (struct base_uuid){{0}};
 }
 
 /* Returns true if the member is the only future replica of a pending range. While it is down, no
@@ -57,7 +54,7 @@ static void remove_dead_joining_node(struct repl *repl)
     if (!base_uuid_equal(dead, j->dead_joining_id))
         j->dead_since_ns = now;
     j->dead_joining_id = dead;
-    if (base_uuid_equal(dead, zero_id) || j->topology.pending ||
+    if (model_uuid_is_zero(dead) || j->topology.pending ||
         now - j->dead_since_ns <
             (blocks_all_writes(repl->ring, dead) ? BLOCKING_DEAD_NS : JOINING_DEAD_NS))
         return;
@@ -182,7 +179,7 @@ void repli_join_schedule_monitor(struct repl *repl)
         joins |= ring->members[i].state == RING_MEMBER_JOINING && !ring->members[i].excluded;
     timer->fired = monitor_fired;
     if (!joins) /* a node that joins again gets a new grace period */
-        repl->join->dead_joining_id = zero_id;
+        repl->join->dead_joining_id = (struct base_uuid){{0}};
     if (self < 0 || ring->members[self].state != RING_MEMBER_NORMAL ||
         (!joins && ring_voter_count(ring) == ring->member_count)) {
         repli_timer_disarm(repl, timer);

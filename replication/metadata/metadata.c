@@ -13,14 +13,11 @@
  *  2. All waiting proposals compete for the next entry. When that entry is applied, each ends as OK
  *     or STALE.
  *  3. Every proposal has a deadline timer and ends exactly once. */
-#include "replication/metadata/metadata.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "model/schema/guardrails.h"
 #include "replication/gossip/gossip.h"
 #include "replication/metadata/join_private.h"
-#include "replication/metadata/metadata_private.h"
-#include "replication/replication.h"
 
 #include <stdio.h>
 
@@ -40,8 +37,12 @@ bool repli_cluster_is_ours(const struct repl *repl, struct base_uuid cluster_id)
 
 /* Proposals. */
 
-static void proposal_free(struct repli_proposal *proposal)
+/* Frees a proposal that has begun and is no longer queued. */
+static void proposal_free(struct repl *repl, struct repli_proposal *proposal)
 {
+    repli_timer_disarm(repl, &proposal->timer);
+    repl->client_requests--;
+    proposal->change->state = NULL;
     base_buf_fini(&proposal->entry);
     free(proposal);
 }
@@ -52,10 +53,7 @@ static void proposal_free(struct repli_proposal *proposal)
 static void proposal_finish(struct repl *repl, struct repli_proposal *proposal)
 {
     struct repl_change *change = proposal->change;
-    repli_timer_disarm(repl, &proposal->timer);
-    repl->client_requests--;
-    proposal_free(proposal);
-    change->state = NULL;
+    proposal_free(repl, proposal);
     if (change->outcome.rc != BASE_OK || !change->agreed || !repli_agreement_begin(repl, change))
         change->done(change);
 }
@@ -65,6 +63,13 @@ static void outcome_set(struct repl_change *change, int rc, const char *text)
     change->outcome = (struct repl_outcome){.rc = rc};
     if (rc != BASE_OK)
         base_err_set(&change->outcome.err, rc, "%s", text);
+}
+
+/* Completes a change that has not been proposed. */
+static void reject_change(struct repl_change *change, int rc, const char *text)
+{
+    outcome_set(change, rc, text);
+    change->done(change);
 }
 
 /* Removes the proposal from the queue, and cancels the current round if it was the active one. */
@@ -183,7 +188,6 @@ void repli_metadata_stop(struct repl *repl, enum base_log_level level, const cha
 int repli_change_encode(struct repl *repl, const struct model_change *change,
                         struct base_buf *entry, struct base_err *err)
 {
-    static const struct base_uuid zero_id;
     struct repli_applied applied;
     struct model_change proposed = *change;
     if (change->expected_epoch != repl_epoch(repl))
@@ -192,7 +196,7 @@ int repli_change_encode(struct repl *repl, const struct model_change *change,
             "the schema changed concurrently: expected epoch %llu, current epoch is %llu",
             (unsigned long long)change->expected_epoch, (unsigned long long)repl_epoch(repl));
     BASE_TRY(repli_check_change_supported(repl, change, err));
-    if (base_uuid_equal(proposed.proposal, zero_id)) {
+    if (model_uuid_is_zero(proposed.proposal)) {
         repl->ports.random->ops->fill(repl->ports.random, proposed.proposal.b,
                                       sizeof proposed.proposal.b);
         proposed.proposal.b[0] |= 1; /* never zero */
@@ -203,10 +207,9 @@ int repli_change_encode(struct repl *repl, const struct model_change *change,
                             REPLI_PROPOSAL_SIZE_MAX >> 20);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "cannot encode the schema change: %s", base_err_describe(rc));
-    rc = repli_entry_apply(repl->schema, repl->ring, base_buf_view(entry), &applied, err);
-    if (rc == BASE_OK)
-        repli_applied_fini(&applied);
-    return rc;
+    BASE_TRY(repli_entry_apply(repl->schema, repl->ring, base_buf_view(entry), &applied, err));
+    repli_applied_fini(&applied);
+    return BASE_OK;
 }
 
 /* Checks that this node may propose `change` now, and encodes it into `entry`. */
@@ -242,7 +245,6 @@ static void proposal_begin(struct repl *repl, struct repli_proposal *proposal,
 {
     struct repli_proposer *p = proposer_of(repl);
     change->state = proposal;
-    proposal->repl = repl;
     proposal->change = change;
     proposal->epoch = repl_epoch(repl) + 1;
     proposal->began_ns = repli_now(repl);
@@ -280,9 +282,9 @@ void repli_change_submit(struct repl *repl, struct repl_change *change)
         rc = prepare_entry(repl, change->change, &proposal->entry, &err);
     if (rc != BASE_OK) {
         if (proposal)
-            proposal_free(proposal);
-        outcome_set(change, rc, err.text);
-        change->done(change);
+            base_buf_fini(&proposal->entry);
+        free(proposal);
+        reject_change(change, rc, err.text);
         return;
     }
     proposal_begin(repl, proposal, change);
@@ -314,10 +316,7 @@ void repli_change_cancel(struct repl *repl, struct repl_change *change)
     if (!proposal)
         return;
     proposal_unlink(repl, proposal);
-    repli_timer_disarm(repl, &proposal->timer);
-    repl->client_requests--;
-    proposal_free(proposal);
-    change->state = NULL;
+    proposal_free(repl, proposal);
     repli_proposer_start_if_idle(repl);
 }
 
@@ -325,16 +324,14 @@ void repl_change_start(struct repl *repl, struct repl_change *change)
 {
     repli_event_begin(repl);
     if (repl->closing || repl->draining) {
-        outcome_set(change, BASE_E_CLOSED, "this node is shutting down");
-        change->done(change);
+        reject_change(change, BASE_E_CLOSED, "this node is shutting down");
     } else if (repli_is_coordinator_only(repl)) {
         repli_coordinator_only_change_start(repl, change);
     } else if (repl_stage(repl) != REPL_MEMBER) {
         char text[600];
         snprintf(text, sizeof text, "this node is not (yet) a member of a cluster: %s",
                  repl_stage_text(repl));
-        outcome_set(change, BASE_E_UNAVAILABLE, text);
-        change->done(change);
+        reject_change(change, BASE_E_UNAVAILABLE, text);
     } else {
         repli_change_submit(repl, change);
     }
@@ -350,18 +347,7 @@ struct repli_forwarded_proposal {
     struct base_arena arena;
     struct model_change decoded;
     struct repl_change change;
-    struct repli_forwarded_proposal *next;
 };
-
-static void forwarded_proposal_free(struct repli_forwarded_proposal *forwarded)
-{
-    struct repli_forwarded_proposal **at = &forwarded->repl->metadata->serving;
-    while (*at != forwarded)
-        at = &(*at)->next;
-    *at = forwarded->next;
-    base_arena_fini(&forwarded->arena);
-    free(forwarded);
-}
 
 static void on_forwarded_change_done(struct repl_change *change)
 {
@@ -373,7 +359,9 @@ static void on_forwarded_change_done(struct repl_change *change)
     else
         repli_reply_failure(forwarded->repl, forwarded->in, change->outcome.rc,
                             (struct base_slice){0}, change->outcome.err.text);
-    forwarded_proposal_free(forwarded);
+    forwarded->repl->metadata->serving_count--;
+    base_arena_fini(&forwarded->arena);
+    free(forwarded);
 }
 
 /* Returns true if this request was received before, and otherwise records it. A duplicate must not
@@ -393,14 +381,6 @@ static bool check_duplicate(struct repl *repl, const struct base_message *messag
     return false;
 }
 
-static bool decode_proposal(const struct base_message *message, uint64_t *generation,
-                            struct base_slice *entry)
-{
-    struct base_reader reader = base_reader(message->body);
-    return base_get_varint(&reader, generation) && base_get_bytes(&reader, entry) &&
-           !base_reader_left(&reader);
-}
-
 /* Handles META_PROPOSE: proposes a coordinator-only node's schema change, and replies when it has
  * completed. */
 static void handle_propose(struct repl *repl, struct repl_inbound *in)
@@ -409,7 +389,9 @@ static void handle_propose(struct repl *repl, struct repl_inbound *in)
     struct base_slice entry;
     struct base_err err = {0};
     uint64_t generation;
-    if (!decode_proposal(&in->message, &generation, &entry)) {
+    struct base_reader reader = base_reader(in->message.body);
+    if (!base_get_varint(&reader, &generation) || !base_get_bytes(&reader, &entry) ||
+        base_reader_left(&reader)) {
         repli_reply_failure(repl, in, BASE_E_CORRUPT, none, base_err_describe(BASE_E_CORRUPT));
         return;
     }
@@ -422,11 +404,8 @@ static void handle_propose(struct repl *repl, struct repl_inbound *in)
         repli_drop(repl, in);
         return;
     }
-    size_t serving = 0;
-    for (const struct repli_forwarded_proposal *s = repl->metadata->serving; s; s = s->next)
-        serving++;
     struct repli_forwarded_proposal *forwarded =
-        serving < SERVING_MAX ? calloc(1, sizeof *forwarded) : NULL;
+        repl->metadata->serving_count < SERVING_MAX ? calloc(1, sizeof *forwarded) : NULL;
     if (!forwarded) {
         repli_reply_failure(repl, in, BASE_E_OVERLOADED, none,
                             "too many changes are queued on this node");
@@ -434,8 +413,7 @@ static void handle_propose(struct repl *repl, struct repl_inbound *in)
     }
     forwarded->repl = repl;
     forwarded->in = in;
-    forwarded->next = repl->metadata->serving;
-    repl->metadata->serving = forwarded;
+    repl->metadata->serving_count++;
     base_arena_init(&forwarded->arena);
     int rc = model_change_decode(&forwarded->arena, entry, &forwarded->decoded, &err);
     if (rc == BASE_OK && repl->draining)
@@ -445,11 +423,6 @@ static void handle_propose(struct repl *repl, struct repl_inbound *in)
                           repl_stage_text(repl));
     if (rc == BASE_OK && forwarded->decoded.kind == MODEL_CHANGE_TOPOLOGY)
         rc = base_err_set(&err, BASE_E_INVALID, "only a member can propose a membership change");
-    if (rc != BASE_OK) {
-        repli_reply_failure(repl, in, rc, none, err.text);
-        forwarded_proposal_free(forwarded);
-        return;
-    }
     uint64_t now = repli_now(repl);
     forwarded->change = (struct repl_change){
         .change = &forwarded->decoded,
@@ -458,7 +431,10 @@ static void handle_propose(struct repl *repl, struct repl_inbound *in)
         .done = on_forwarded_change_done,
         .ctx = forwarded,
     };
-    repli_change_submit(repl, &forwarded->change);
+    if (rc == BASE_OK)
+        repli_change_submit(repl, &forwarded->change);
+    else
+        reject_change(&forwarded->change, rc, err.text);
 }
 
 /* Requests from peers. */
@@ -467,12 +443,11 @@ static void handle_propose(struct repl *repl, struct repl_inbound *in)
 static void handle_learn(struct repl *repl, struct repl_inbound *in)
 {
     struct base_reader reader = base_reader(in->message.body);
-    struct base_slice cluster_id, entry;
+    struct base_slice entry;
     struct base_uuid id;
     uint64_t epoch;
-    if (base_get_raw(&reader, sizeof id.b, &cluster_id) &&
-        repl_entry_get(&reader, &epoch, &entry) && entry.len && !base_reader_left(&reader)) {
-        memcpy(id.b, cluster_id.data, sizeof id.b);
+    if (base_get_uuid(&reader, &id) && repl_entry_get(&reader, &epoch, &entry) && entry.len &&
+        !base_reader_left(&reader)) {
         /* The message header has the hash of the last entry that the sender has applied. The
          * learner compares it with the local predecessor of the new entry, to detect diverged logs.
          * That works only if the sender's last entry is that predecessor. If it is another one,

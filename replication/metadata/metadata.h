@@ -82,11 +82,8 @@ const char *repli_divergence_get_refusal_reason(const struct repl *repl);
 
 /* Coordinator-only nodes (coordinator_only.c) own no tokens and take no part in gossip. They get
  * the metadata, and liveness reports that say which members are up, from a member called the
- * contact.
- *
- * This function records that the cluster has reached `epoch`, and fetches the missing entries from
- * a contact. */
-void repli_coordinator_only_catch_up(struct repl *repl, uint64_t epoch);
+ * contact. */
+
 /* Returns true while a liveness report that was requested at or after `since_ns` is awaited, and
  * requests one if necessary. Returns false once it has arrived, with the log entries up to its
  * epoch, or every contact has failed. Always returns false on a member. */
@@ -114,8 +111,6 @@ BASE_MUST int repli_coordinator_only_check_contacts(struct repl *repl, bool *is_
 enum repl_stage repli_coordinator_only_stage(const struct repl *repl);
 /* Returns a description of that stage for the operator. The text is borrowed. */
 const char *repli_coordinator_only_stage_text(const struct repl *repl);
-/* Returns the member's last reported liveness, or false if `host_id` is not a member. */
-bool repli_coordinator_only_is_alive(const struct repl *repl, struct base_uuid host_id);
 
 extern const struct repli_subsystem repli_coordinator_only_subsystem;
 

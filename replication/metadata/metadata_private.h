@@ -16,10 +16,12 @@
 #ifndef REPLICATION_METADATA_METADATA_PRIVATE_H
 #define REPLICATION_METADATA_METADATA_PRIVATE_H
 
-#include <math.h>
+#include <sys/queue.h>
 
 #include "base/log.h"
 #include "replication/core/core.h"
+#include "replication/metadata/metadata.h"
+#include "replication/replication.h"
 #include "ring/members.h"
 
 /* A frame is limited to 16 MiB, and a promise carries one entry. */
@@ -71,7 +73,7 @@ struct repli_acceptor_request {
     uint64_t tag;            /* for a local request: the proposer's `tag` */
     void (*responded)(struct repl *repl, struct repli_acceptor_request *request,
                       const struct repli_acceptor_response *response);
-    struct repli_acceptor_request *next;
+    STAILQ_ENTRY(repli_acceptor_request) link;
 };
 /* The state that the acceptor stores on disk. */
 struct repli_acceptor_record {
@@ -89,7 +91,7 @@ struct repli_acceptor {
     /* `put` is pending; the queue is being processed (a guard against recursion) */
     bool is_writing, is_processing;
     /* The queue of requests. A pending `put` belongs to the first. */
-    struct repli_acceptor_request *first, **last;
+    STAILQ_HEAD(, repli_acceptor_request) queue;
     size_t waiting; /* number of queued requests */
 };
 /* Restores the acceptor from its stored `record`, which may be empty. Returns CORRUPT if the record
@@ -128,7 +130,7 @@ struct repli_applied {
 BASE_MUST int repli_entry_apply(const struct model_schema *schema, const struct ring_state *ring,
                                 struct base_slice entry, struct repli_applied *out,
                                 struct base_err *err);
-/* Releases the arena and any snapshots that the caller has not taken. */
+/* Releases the arena and the references to the snapshots. */
 void repli_applied_fini(struct repli_applied *applied);
 
 /* Metadata snapshots (snapshot.c): the serialized schema and ring of one epoch, sent in pieces. */
@@ -179,7 +181,6 @@ struct repli_chosen_entry {
     struct base_buf entry;
     struct repli_chosen_entry *next;
 };
-struct repli_fetch_request; /* a META_FETCH that is being served from the log */
 struct repli_learner {
     struct repli_chosen_entry *queue; /* in ascending epoch order, all beyond the current epoch */
     size_t queue_count, queue_bytes;
@@ -215,8 +216,7 @@ struct repli_learner {
     struct ring_state *ring;
     /* Serving META_FETCH. */
     struct repli_snapshot snapshot;
-    struct repli_fetch_request *serving; /* the peers' requests whose entries are being read */
-    size_t serving_count;
+    size_t serving_count; /* the peers' requests whose entries are being read */
 };
 void repli_learner_open(struct repl *repl);
 void repli_learner_close(struct repl *repl);
@@ -239,7 +239,6 @@ BASE_MUST int repli_fetch_request_put(struct base_buf *out, struct base_uuid clu
 /* The proposer (proposer.c). */
 
 struct repli_proposal { /* one client change; stored in its repl_change's `state` */
-    struct repl *repl;
     struct repl_change *change;
     struct base_buf
         entry;      /* empty for a recovery round; see repli_metadata_start_recovery_round() */
@@ -344,7 +343,6 @@ bool repli_agreement_reject_truncate(struct repl *repl, struct repl_change *chan
 /* Ends all waits for schema agreement immediately and calls their `done` callbacks. */
 void repli_agreements_close(struct repl *repl);
 
-struct repli_forwarded_proposal; /* a change proposed on behalf of a coordinator-only node */
 /* The state of a running quorum recovery (quorum_recovery.c). */
 struct repli_quorum_recovery;
 /* Stores in `acceptors` the members that must all agree if proposing `change` starts or resumes a
@@ -373,12 +371,11 @@ struct repli_metadata {
     struct repli_freshness freshness;
     struct repl_change recovery; /* placeholder change for recovery rounds; has no client */
     struct repli_timer epoch_check_timer; /* periodically compares the epoch with those in gossip */
-    /* changes that are being proposed for coordinator-only nodes */
-    struct repli_forwarded_proposal *serving;
+    size_t serving_count; /* changes that are being proposed for coordinator-only nodes */
     struct repli_proposal_message_id
         proposed[REPLI_PROPOSED_MAX]; /* ring buffer of the latest requests */
     size_t proposed_next;
-    struct repli_agreement *agreements; /* committed changes that wait for schema agreement */
+    LIST_HEAD(, repli_agreement) agreements; /* committed changes that wait for schema agreement */
     struct repli_quorum_recovery *quorum_recovery; /* in progress, or NULL */
     /* An epoch whose entry is known not to be a RECOVER, or 0. This node is no longer in doubt
      * about that entry (repli_quorum_recovery_in_doubt()). */

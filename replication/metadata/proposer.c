@@ -25,9 +25,7 @@
  *     time out. A failed round is followed by a randomized exponential backoff. */
 #include "base/clock.h"
 #include "base/log.h"
-#include "replication/metadata/metadata.h"
 #include "replication/metadata/metadata_private.h"
-#include "replication/replication.h"
 
 #include <stdio.h>
 

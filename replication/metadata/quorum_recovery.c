@@ -24,9 +24,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "replication/gossip/gossip.h"
-#include "replication/metadata/metadata.h"
 #include "replication/metadata/metadata_private.h"
-#include "replication/replication.h"
 
 #include <stdio.h>
 
@@ -38,7 +36,6 @@
 
 struct probe {
     struct repli_call call;
-    struct repli_quorum_recovery *quorum_recovery;
     struct base_uuid host_id;
     unsigned attempts; /* ECHOs sent */
     bool is_alive;
@@ -70,17 +67,6 @@ static void discard_probes(struct repli_quorum_recovery *r)
     r->count = r->pending = r->lost_count = 0;
 }
 
-static void recovery_free(struct repli_quorum_recovery *r)
-{
-    struct repl *repl = r->repl;
-    discard_probes(r);
-    repli_timer_disarm(repl, &r->timer);
-    repli_topology_close(repl, &r->topology);
-    repl->metadata->quorum_recovery = NULL;
-    repl->client_requests--;
-    free(r);
-}
-
 /* Frees the recovery and calls the client's `done`. The outcome must already be set. */
 static void finish(struct repli_quorum_recovery *r)
 {
@@ -88,7 +74,12 @@ static void finish(struct repli_quorum_recovery *r)
     client->lost = r->lost;
     client->lost_count = r->lost_count;
     r->lost = NULL;
-    recovery_free(r);
+    discard_probes(r);
+    repli_timer_disarm(r->repl, &r->timer);
+    repli_topology_close(r->repl, &r->topology);
+    r->repl->metadata->quorum_recovery = NULL;
+    r->repl->client_requests--;
+    free(r);
     client->done(client);
 }
 
@@ -225,28 +216,21 @@ static bool is_confirmed_lost(const struct repli_quorum_recovery *r, struct base
            contains(r->client->expected, r->client->expected_count, host_id);
 }
 
-/* Fills `lost` with the members that did not respond. Call after all probes have ended. */
-static int find_lost(struct repli_quorum_recovery *r)
-{
-    r->lost = calloc(r->count + 1, sizeof *r->lost);
-    if (!r->lost)
-        return BASE_E_NOMEM;
-    for (size_t i = 0; i < r->count; i++)
-        if (!r->probes[i].is_alive)
-            r->lost[r->lost_count++] = r->probes[i].host_id;
-    return BASE_OK;
-}
-
-/* Validates the probe results, and proposes RECOVER unless this is a dry run. */
+/* Fills `lost` with the members that did not respond, validates that result, and proposes RECOVER
+ * unless this is a dry run. Call after all probes have ended. */
 static void validate_and_propose(struct repli_quorum_recovery *r)
 {
     struct repl *repl = r->repl;
     char text[256];
     size_t voters = ring_voter_count(repl->ring), live = 0;
-    if (find_lost(r) != BASE_OK) {
+    r->lost = calloc(r->count + 1, sizeof *r->lost);
+    if (!r->lost) {
         fail(r, BASE_E_NOMEM, "out of memory");
         return;
     }
+    for (size_t i = 0; i < r->count; i++)
+        if (!r->probes[i].is_alive)
+            r->lost[r->lost_count++] = r->probes[i].host_id;
     for (size_t i = 0; i < repl->ring->member_count; i++)
         live += repl->ring->members[i].voter &&
                 !contains(r->lost, r->lost_count, repl->ring->members[i].host_id);
@@ -317,15 +301,11 @@ static void advance_recovery(struct repl *repl, struct repli_timer *timer)
         probe_all(r);
 }
 
-static void on_probe_response(struct repl *repl, struct repli_call *call, int rc,
-                              const struct base_message *reply);
-
 static void probe_member(struct repl *repl, struct probe *probe)
 {
     static const struct base_slice none;
     int member = ring_member_find(repl->ring, probe->host_id);
     probe->attempts++;
-    probe->call.done = on_probe_response;
     if (member >= 0)
         repli_call_start(repl, &probe->call, repli_member_peer(repl, (size_t)member),
                          REPL_LANE_GOSSIP, REPL_VERB_ECHO, none, PROBE_TIMEOUT_NS);
@@ -335,7 +315,7 @@ static void on_probe_response(struct repl *repl, struct repli_call *call, int rc
                               const struct base_message *reply)
 {
     struct probe *probe = BASE_CONTAINER(call, struct probe, call);
-    struct repli_quorum_recovery *r = probe->quorum_recovery;
+    struct repli_quorum_recovery *r = repl->metadata->quorum_recovery;
     if (rc == BASE_E_TIMEOUT && !reply && probe->attempts < PROBES_MAX) {
         probe_member(repl, probe);
         if (probe->call.pending)
@@ -364,7 +344,7 @@ static void probe_all(struct repli_quorum_recovery *r)
         if (repli_is_self(repl, peer.host_id))
             continue;
         struct probe *probe = &r->probes[r->count++];
-        *probe = (struct probe){.quorum_recovery = r, .host_id = peer.host_id};
+        *probe = (struct probe){.call.done = on_probe_response, .host_id = peer.host_id};
         r->pending++;
         probe_member(repl, probe);
     }

@@ -13,7 +13,6 @@
 #include "base/log.h"
 #include "replication/core/addresses.h"
 #include "replication/metadata/join_private.h"
-#include "replication/replication.h"
 
 #include <stdio.h>
 

@@ -15,7 +15,6 @@
 #include "base/consistency.h"
 #include "model/schema/schema.h"
 #include "replication/metadata/metadata_private.h"
-#include "replication/replication.h"
 #include "ring/members.h"
 
 #define WAIT_NS UINT64_C(1000000000)
@@ -41,7 +40,7 @@ struct repli_agreement {
     uint64_t deadline_ns;
     size_t pending; /* outstanding RPCs, plus one for the lease timer */
     struct repli_timer lease_timer;
-    struct repli_agreement *next;
+    LIST_ENTRY(repli_agreement) link;
     size_t count;
     struct probe probes[];
 };
@@ -171,10 +170,7 @@ static void agreement_end(struct repli_agreement *agreement)
 {
     struct repl *repl = agreement->repl;
     struct repl_change *change = agreement->change;
-    struct repli_agreement **at = &repl->metadata->agreements;
-    while (*at != agreement)
-        at = &(*at)->next;
-    *at = agreement->next;
+    LIST_REMOVE(agreement, link);
     for (size_t i = 0; i < agreement->count; i++)
         repli_call_cancel(repl, &agreement->probes[i].call);
     repli_timer_disarm(repl, &agreement->lease_timer);
@@ -258,8 +254,7 @@ bool repli_agreement_begin(struct repl *repl, struct repl_change *change)
     agreement->lease_timer.fired = leases_expired;
     if (has_leases)
         repli_timer_arm(repl, &agreement->lease_timer, lease_end_ns);
-    agreement->next = repl->metadata->agreements;
-    repl->metadata->agreements = agreement;
+    LIST_INSERT_HEAD(&repl->metadata->agreements, agreement, link);
     repl->client_requests++;
     for (size_t i = 0, n = 0; i < repl->ring->member_count; i++) {
         if (!needs_probe(repl, i))
@@ -276,6 +271,6 @@ bool repli_agreement_begin(struct repl *repl, struct repl_change *change)
 
 void repli_agreements_close(struct repl *repl)
 {
-    while (repl->metadata->agreements)
-        agreement_end(repl->metadata->agreements);
+    while (!LIST_EMPTY(&repl->metadata->agreements))
+        agreement_end(LIST_FIRST(&repl->metadata->agreements));
 }

@@ -12,24 +12,22 @@
  *     the buffer holds no more than was received, and at most REPL_SNAPSHOT_SIZE_MAX bytes. */
 #include "base/checksum.h"
 #include "replication/metadata/metadata_private.h"
-#include "replication/replication.h"
 
 #define EXPIRY_NS UINT64_C(10000000000)
 
 /* Serving. */
 
 /* Frees the cached snapshot. */
-static void expiry(struct repli_snapshot *snapshot)
+static void discard_snapshot(struct repli_snapshot *snapshot)
 {
     base_buf_fini(&snapshot->bytes);
-    base_buf_init(&snapshot->bytes, REPL_SNAPSHOT_SIZE_MAX);
     snapshot->epoch = snapshot->digest = 0;
 }
 
 static void expiry_fired(struct repl *repl, struct repli_timer *timer)
 {
     (void)repl;
-    expiry(BASE_CONTAINER(timer, struct repli_snapshot, expiry));
+    discard_snapshot(BASE_CONTAINER(timer, struct repli_snapshot, expiry));
 }
 
 void repli_snapshot_open(struct repli_snapshot *snapshot)
@@ -49,7 +47,7 @@ void repli_snapshot_close(struct repl *repl, struct repli_snapshot *snapshot)
 static int build_snapshot(struct repl *repl, struct repli_snapshot *snapshot)
 {
     struct base_buf part;
-    expiry(snapshot);
+    discard_snapshot(snapshot);
     base_buf_init(&part, REPL_SNAPSHOT_SIZE_MAX);
     int rc = model_schema_encode(repl->schema, &part);
     if (rc == BASE_OK)
@@ -61,7 +59,7 @@ static int build_snapshot(struct repl *repl, struct repli_snapshot *snapshot)
         rc = base_buf_put_bytes(&snapshot->bytes, base_buf_view(&part));
     base_buf_fini(&part);
     if (rc != BASE_OK) {
-        expiry(snapshot);
+        discard_snapshot(snapshot);
         return rc;
     }
     snapshot->epoch = repl_epoch(repl);
@@ -148,7 +146,6 @@ int repli_incoming_decode(const struct repli_incoming_snapshot *incoming,
                           struct base_uuid cluster_id, struct model_schema **schema,
                           struct ring_state **ring, struct base_err *err)
 {
-    static const struct base_uuid any_cluster;
     struct base_reader in = base_reader(base_buf_view(&incoming->bytes));
     struct base_slice schema_bytes, ring_bytes;
     *schema = NULL;
@@ -162,15 +159,13 @@ int repli_incoming_decode(const struct repli_incoming_snapshot *incoming,
     if (rc == BASE_OK && ((*schema)->epoch != incoming->epoch ||
                           (*ring)->epoch != incoming->epoch || (*ring)->member_count == 0))
         rc = base_err_set(err, BASE_E_CORRUPT, "checkpoint has an inconsistent schema or ring");
-    if (rc == BASE_OK && !base_uuid_equal(cluster_id, any_cluster) &&
+    if (rc == BASE_OK && !model_uuid_is_zero(cluster_id) &&
         !base_uuid_equal((*ring)->cluster_id, cluster_id))
         rc = base_err_set(err, BASE_E_INVALID, "checkpoint belongs to another cluster");
     if (rc == BASE_OK)
         return BASE_OK;
-    if (*schema)
-        model_schema_release(*schema);
-    if (*ring)
-        ring_state_release(*ring);
+    model_schema_release(*schema);
+    ring_state_release(*ring);
     *schema = NULL;
     *ring = NULL;
     return rc;

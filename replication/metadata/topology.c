@@ -1,8 +1,6 @@
 /* Topology changes that a node proposes on its own initiative. Wraps a ring change in a metadata
  * log proposal. */
-#include "replication/metadata/metadata.h"
 #include "replication/metadata/metadata_private.h"
-#include "replication/replication.h"
 
 #define CHANGE_SIZE_MAX ((size_t)4 << 20)
 
