@@ -178,10 +178,6 @@ BASE_MUST int repl_require_feature(const struct repl *repl, enum repl_feature fe
 size_t repl_list_members_below_version(const struct ring_state *ring, unsigned version, char *text,
                                        size_t size);
 
-/* Returns how far the local clock is ahead of the cluster time (the median of the live members'
- * clocks), in microseconds. */
-int64_t repl_clock_ahead_us(const struct repl *repl);
-
 /* Fills `out` with the status of the member at index `member` of repl_ring(). */
 void repl_peer_get(const struct repl *repl, size_t member, struct repl_peer_info *out);
 void repl_streaming_get(const struct repl *repl, struct repl_streaming_stats *out);

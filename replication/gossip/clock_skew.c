@@ -291,8 +291,3 @@ int repli_clocks_check_writable(const struct repl *repl, struct base_err *err)
         (double)magnitude(ahead_us) / 1e6, ahead_us > 0 ? "ahead of" : "behind",
         (double)fail_us / 1e6);
 }
-
-int64_t repl_clock_ahead_us(const struct repl *repl)
-{
-    return repl->clock_ahead_us;
-}

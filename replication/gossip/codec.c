@@ -36,12 +36,13 @@ const struct repli_gossip_state *repli_gossip_state_at(const struct repli_gossip
     return gossip->peers[at]->self ? &gossip->own : &gossip->peers[at]->state;
 }
 
-int repli_gossip_put_header(struct repli_gossip *gossip, struct base_buf *body,
-                            enum repli_gossip_format form, struct repli_gossip_cursor *cursor)
+int repli_gossip_put_header(struct repli_gossip *gossip, enum repli_gossip_format form,
+                            struct repli_gossip_cursor *cursor)
 {
     *cursor = (struct repli_gossip_cursor){.form = form};
-    int rc = base_buf_put_u8(body, (uint8_t)form);
-    return rc ? rc : base_buf_put_le64(body, gossip->list_hash);
+    base_buf_reset(&gossip->body);
+    BASE_TRY(base_buf_put_u8(&gossip->body, (uint8_t)form));
+    return base_buf_put_le64(&gossip->body, gossip->list_hash);
 }
 
 bool repli_gossip_get_header(const struct repli_gossip *gossip, struct base_reader *in,
@@ -81,11 +82,9 @@ static bool get_member_ref(const struct repli_gossip *gossip, struct base_reader
 {
     *at = gossip->count;
     if (cursor->form == REPLI_GOSSIP_BY_ID) {
-        struct base_slice bytes;
         struct base_uuid host_id;
-        if (!base_get_raw(in, sizeof host_id.b, &bytes))
+        if (!base_get_uuid(in, &host_id))
             return false;
-        memcpy(host_id.b, bytes.data, sizeof host_id.b);
         *at = repli_gossip_find(gossip, host_id);
         return true;
     }
@@ -230,9 +229,11 @@ bool repli_gossip_get_digest(const struct repli_gossip *gossip, struct base_read
     return cursor->next++ < gossip->count && get_version(in, out);
 }
 
-int repli_gossip_put_liveness(const struct repl *repl, struct base_buf *body)
+void repli_liveness_handle(struct repl *repl, struct repl_inbound *in)
 {
     const struct repli_gossip *gossip = repl->gossip;
+    struct base_buf *body = &repl->gossip->body;
+    base_buf_reset(body);
     base_buf_add_varint(body, gossip->count);
     for (size_t i = 0; i < gossip->count; i++) {
         const struct repli_gossip_peer *peer = gossip->peers[i];
@@ -240,7 +241,11 @@ int repli_gossip_put_liveness(const struct repl *repl, struct base_buf *body)
         base_buf_add_u8(body, repli_gossip_is_alive(repl, peer->host_id));
         base_buf_add_varint(body, (uint64_t)(repli_snitch_latency_ms(repl, peer->host_id) * 1000));
     }
-    return base_buf_end(body);
+    int rc = base_buf_end(body);
+    if (rc == BASE_OK)
+        repli_reply(repl, in, base_buf_view(body));
+    else
+        repli_reply_failure(repl, in, rc, (struct base_slice){0}, base_err_describe(rc));
 }
 
 bool repli_liveness_begin(struct base_slice body, struct base_reader *in, size_t *count)
@@ -256,13 +261,11 @@ bool repli_liveness_begin(struct base_slice body, struct base_reader *in, size_t
 
 bool repli_liveness_next(struct base_reader *in, struct repli_liveness *out)
 {
-    struct base_slice host_id;
     uint8_t alive;
     *out = (struct repli_liveness){0};
-    if (!base_get_raw(in, sizeof out->host_id.b, &host_id) || !base_get_u8(in, &alive) ||
-        alive > 1 || !base_get_varint(in, &out->latency_us))
+    if (!base_get_uuid(in, &out->host_id) || !base_get_u8(in, &alive) || alive > 1 ||
+        !base_get_varint(in, &out->latency_us))
         return false;
-    memcpy(out->host_id.b, host_id.data, sizeof out->host_id.b);
     out->alive = alive;
     return true;
 }

@@ -178,37 +178,20 @@ static void request_echo(struct repl *repl, struct repli_gossip_peer *peer, bool
         return;
     }
     peer->queued = true;
-    peer->queue_next = NULL;
-    *gossip->queue_end = peer;
-    gossip->queue_end = &peer->queue_next;
+    TAILQ_INSERT_TAIL(&gossip->queue, peer, queue_link);
 }
 
 /* Sends queued ECHOs while fewer than ECHOES_MAX are in flight. */
 static void send_queued_echoes(struct repl *repl)
 {
     struct repli_gossip *gossip = repl->gossip;
-    while (gossip->queue && gossip->echo_count < ECHOES_MAX) {
-        struct repli_gossip_peer *peer = gossip->queue;
-        gossip->queue = peer->queue_next;
-        if (!gossip->queue)
-            gossip->queue_end = &gossip->queue;
+    while (!TAILQ_EMPTY(&gossip->queue) && gossip->echo_count < ECHOES_MAX) {
+        struct repli_gossip_peer *peer = TAILQ_FIRST(&gossip->queue);
+        TAILQ_REMOVE(&gossip->queue, peer, queue_link);
         peer->queued = false;
         if (!peer->alive && !peer->state.shutdown && !peer->call.pending)
             send_echo(repl, peer);
     }
-}
-
-static void remove_from_echo_queue(struct repli_gossip *gossip, struct repli_gossip_peer *peer)
-{
-    struct repli_gossip_peer **at = &gossip->queue;
-    while (peer->queued && *at != peer)
-        at = &(*at)->queue_next;
-    if (!peer->queued)
-        return;
-    *at = peer->queue_next;
-    if (!*at)
-        gossip->queue_end = at;
-    peer->queued = false;
 }
 
 /* Applying received states. */
@@ -260,13 +243,8 @@ static void apply_state(struct repl *repl, struct repli_gossip_peer *peer,
                BASE_SLICE_ARG(peer_address(repl, peer).address), (unsigned)stored->generation,
                (unsigned long long)stored->version, stored->shutdown ? ", shut down" : "");
     bool moved = entry->has_detail && is_different_endpoint(&stored->native, &entry->state.native);
-    if (entry->has_detail) {
-        stored->detail_version = entry->state.detail_version;
-        stored->epoch = entry->state.epoch;
-        stored->load_bytes = entry->state.load_bytes;
-        stored->degraded = entry->state.degraded;
-        stored->native = entry->state.native;
-    }
+    if (entry->has_detail)
+        *stored = entry->state;
     if (restarted)
         repli_phi_reset(&peer->phi);
     repli_phi_record_heartbeat(&peer->phi, repli_now(repl));
@@ -333,9 +311,8 @@ static void send_syn(struct repl *repl, struct repli_gossip_peer *peer)
                BASE_SLICE_ARG(peer_address(repl, peer).address));
     cancel_peer_call(repl, peer);
     peer->syn_ns = repli_now(repl);
-    base_buf_reset(&gossip->body);
     int rc = repli_gossip_put_header(
-        gossip, &gossip->body, peer->by_id ? REPLI_GOSSIP_BY_ID : REPLI_GOSSIP_BY_INDEX, &cursor);
+        gossip, peer->by_id ? REPLI_GOSSIP_BY_ID : REPLI_GOSSIP_BY_INDEX, &cursor);
     if (rc == BASE_OK)
         rc = base_buf_put_u8(&gossip->body, self < gossip->count);
     if (rc == BASE_OK && self < gossip->count)
@@ -365,8 +342,7 @@ static void on_ack(struct repl *repl, struct repli_gossip_peer *peer,
     }
     if (cursor.form == REPLI_GOSSIP_BY_INDEX)
         peer->by_id = false;
-    base_buf_reset(&gossip->body);
-    if (repli_gossip_put_header(gossip, &gossip->body, cursor.form, &response_cursor) != BASE_OK)
+    if (repli_gossip_put_header(gossip, cursor.form, &response_cursor) != BASE_OK)
         return;
     size_t head_len = gossip->body.len;
     gossip->ack_sender = peer;
@@ -436,19 +412,18 @@ static void call_done(struct repl *repl, struct repli_call *call, int rc,
 }
 
 /* Compares the digests of a syn with the local states. Appends to the ack each state that is newer
- * here, and a request for each one that is newer at the sender. */
+ * here, and a request for each one that is newer at the sender. Returns CORRUPT if a digest is
+ * malformed. */
 static int compare_digests(struct repl *repl, struct base_reader *in,
                            struct repli_gossip_cursor *cursor, struct base_buf *ack,
-                           struct repli_gossip_cursor *ack_cursor, bool *malformed)
+                           struct repli_gossip_cursor *ack_cursor)
 {
     struct repli_gossip *gossip = repl->gossip;
-    *malformed = false;
     while (base_reader_left(in)) {
         struct repli_gossip_state remote;
         size_t at;
-        *malformed = !repli_gossip_get_digest(gossip, in, cursor, &at, &remote);
-        if (*malformed)
-            return BASE_OK;
+        if (!repli_gossip_get_digest(gossip, in, cursor, &at, &remote))
+            return BASE_E_CORRUPT;
         if (at == gossip->count || at < ack_cursor->next)
             continue;
         const struct repli_gossip_state *local = repli_gossip_state_at(gossip, at);
@@ -462,47 +437,42 @@ static int compare_digests(struct repl *repl, struct base_reader *in,
     return BASE_OK;
 }
 
-/* Applies the sender's own state from a syn, and replies with an ack built by compare_digests(). If
- * the syn names members by index into a different member list, the ack only asks for a retry with
- * host IDs. */
-static void handle_syn(struct repl *repl, struct repl_inbound *in)
+/* Applies the sender's own state from a syn, and builds an ack with compare_digests(). If the syn
+ * names members by index into a different member list, the ack only asks for a retry with host
+ * IDs. */
+static int build_ack(struct repl *repl, struct base_reader syn)
 {
     struct repli_gossip *gossip = repl->gossip;
-    struct base_reader reader = base_reader(in->message.body);
     struct repli_gossip_cursor cursor, ack_cursor;
     struct repli_gossip_entry entry;
-    bool is_decodable, malformed = true;
+    bool is_decodable;
     uint8_t has_self;
-    int rc = BASE_OK;
-    base_buf_reset(&gossip->body);
-    if (!repli_gossip_get_header(gossip, &reader, &cursor, &is_decodable))
-        goto out;
-    malformed = false;
-    if (!is_decodable) {
-        rc = repli_gossip_put_header(gossip, &gossip->body, REPLI_GOSSIP_MISMATCH, &ack_cursor);
-        goto out;
-    }
+    if (!repli_gossip_get_header(gossip, &syn, &cursor, &is_decodable))
+        return BASE_E_CORRUPT;
+    if (!is_decodable)
+        return repli_gossip_put_header(gossip, REPLI_GOSSIP_MISMATCH, &ack_cursor);
     struct repli_gossip_cursor digests = cursor;
-    malformed = !base_get_u8(&reader, &has_self) || has_self > 1 ||
-                (has_self && !repli_gossip_get_entry(gossip, &reader, &cursor, &entry));
-    if (!malformed && has_self && entry.peer && !entry.wanted)
+    if (!base_get_u8(&syn, &has_self) || has_self > 1 ||
+        (has_self && !repli_gossip_get_entry(gossip, &syn, &cursor, &entry)))
+        return BASE_E_CORRUPT;
+    if (has_self && entry.peer && !entry.wanted)
         apply_state(repl, entry.peer, &entry);
-    if (!malformed)
-        rc = repli_gossip_put_header(gossip, &gossip->body,
-                                     cursor.same_list ? REPLI_GOSSIP_BY_INDEX : REPLI_GOSSIP_BY_ID,
-                                     &ack_cursor);
-    if (!malformed && rc == BASE_OK)
-        rc = compare_digests(repl, &reader, &digests, &gossip->body, &ack_cursor, &malformed);
-out:
-    if (malformed)
-        repli_reply_failure(repl, in, BASE_E_CORRUPT, (struct base_slice){0},
-                            "gossip: malformed digests");
-    else if (rc != BASE_OK)
-        repli_reply_failure(repl, in, rc, (struct base_slice){0}, base_err_describe(rc));
-    else {
-        repl->stats.gossip_bytes += gossip->body.len;
-        repli_reply(repl, in, base_buf_view(&gossip->body));
+    BASE_TRY(repli_gossip_put_header(
+        gossip, cursor.same_list ? REPLI_GOSSIP_BY_INDEX : REPLI_GOSSIP_BY_ID, &ack_cursor));
+    return compare_digests(repl, &syn, &digests, &gossip->body, &ack_cursor);
+}
+
+static void handle_syn(struct repl *repl, struct repl_inbound *in)
+{
+    const int rc = build_ack(repl, base_reader(in->message.body));
+    if (rc != BASE_OK) {
+        repli_reply_failure(repl, in, rc, (struct base_slice){0},
+                            rc == BASE_E_CORRUPT ? "gossip: malformed digests"
+                                                 : base_err_describe(rc));
+        return;
     }
+    repl->stats.gossip_bytes += repl->gossip->body.len;
+    repli_reply(repl, in, base_buf_view(&repl->gossip->body));
 }
 
 static void handle_ack2(struct repl *repl, struct repl_inbound *in)
@@ -682,7 +652,8 @@ static bool matches_ring(const struct repl *repl)
 static void peer_free(struct repl *repl, struct repli_gossip_peer *peer)
 {
     cancel_peer_call(repl, peer);
-    remove_from_echo_queue(repl->gossip, peer);
+    if (peer->queued)
+        TAILQ_REMOVE(&repl->gossip->queue, peer, queue_link);
     repli_phi_fini(&peer->phi);
     free(peer);
 }
@@ -790,15 +761,14 @@ void repli_gossip_on_epoch(struct repl *repl)
 
 static int gossip_open(struct repl *repl, struct base_err *err)
 {
-    if (!repli_is_coordinator_only(repl))
-        repl->is_alive = repli_gossip_is_alive;
     if (repli_is_coordinator_only(repl))
         return BASE_OK;
+    repl->is_alive = repli_gossip_is_alive;
     struct repli_gossip *gossip = calloc(1, sizeof *gossip);
     if (!gossip)
         return base_err_no_memory(err, "gossip");
     repl->gossip = gossip;
-    gossip->queue_end = &gossip->queue;
+    TAILQ_INIT(&gossip->queue);
     gossip->round.fired = round_fired;
     gossip->fast_rounds_left = FAST_ROUNDS;
     gossip->own.generation = repl->config.generation ? repl->config.generation : 1;
@@ -831,7 +801,7 @@ static void gossip_close(struct repl *repl)
     repli_timer_disarm(repl, &gossip->round);
     for (size_t i = 0; i < gossip->count; i++)
         peer_free(repl, gossip->peers[i]);
-    BASE_ASSERT(gossip->echo_count == 0 && !gossip->queue);
+    BASE_ASSERT(gossip->echo_count == 0 && TAILQ_EMPTY(&gossip->queue));
     free(gossip->peers);
     base_buf_fini(&gossip->body);
     free(gossip);
@@ -852,8 +822,7 @@ static void announce_shutdown(struct repl *repl)
     gossip->own.shutdown = true;
     repli_gossip_bump_own_version(repl);
     repli_timer_disarm(repl, &gossip->round);
-    base_buf_reset(&gossip->body);
-    if (repli_gossip_put_header(gossip, &gossip->body, REPLI_GOSSIP_BY_ID, &cursor) != BASE_OK ||
+    if (repli_gossip_put_header(gossip, REPLI_GOSSIP_BY_ID, &cursor) != BASE_OK ||
         repli_gossip_put_state(gossip, &gossip->body, &cursor, self, &no_state) != BASE_OK)
         return; /* out of memory; the peers' failure detectors will notice */
     size_t notified = 0, first = (size_t)(base_random_u64(repl->ports.random) % gossip->count);

@@ -3,7 +3,7 @@
 #ifndef REPLICATION_GOSSIP_GOSSIP_PRIVATE_H
 #define REPLICATION_GOSSIP_GOSSIP_PRIVATE_H
 
-#include <math.h>
+#include <sys/queue.h>
 
 #include "replication/core/core.h"
 #include "replication/gossip/failure_detector.h"
@@ -52,7 +52,7 @@ struct repli_gossip_peer {
     uint8_t echo_attempts; /* number of unanswered ECHOs */
     uint64_t syn_ns;       /* when the last syn was sent */
     uint64_t suspect_ns, down_since_ns;
-    struct repli_gossip_peer *queue_next; /* link in the ECHO queue */
+    TAILQ_ENTRY(repli_gossip_peer) queue_link; /* link in the ECHO queue */
 };
 struct repli_gossip {
     /* this node has just started, and may not have reached its peers' epoch yet */
@@ -71,8 +71,8 @@ struct repli_gossip {
     uint64_t startup_end_ns; /* end of the startup period in which peers are presumed alive */
     /* Remaining fast rounds, which contact the members that have not been heard from. */
     unsigned fast_rounds_left;
-    size_t echo_count;                            /* ECHOs in flight */
-    struct repli_gossip_peer *queue, **queue_end; /* peers that wait for an ECHO to be sent */
+    size_t echo_count;                     /* ECHOs in flight */
+    TAILQ_HEAD(, repli_gossip_peer) queue; /* peers that wait for an ECHO to be sent */
     /* The peer whose ack is being processed, or NULL. The ack proves that it is alive, so it needs
      * no ECHO. */
     const struct repli_gossip_peer *ack_sender;
@@ -111,9 +111,9 @@ struct repli_gossip_cursor {
      * 1. */
     size_t next;
 };
-/* Appends the header (the format and the hash of the member list) and initializes `cursor`. */
-BASE_MUST int repli_gossip_put_header(struct repli_gossip *gossip, struct base_buf *body,
-                                      enum repli_gossip_format form,
+/* Empties gossip->body, appends the header (the format and the hash of the member list) and
+ * initializes `cursor`. */
+BASE_MUST int repli_gossip_put_header(struct repli_gossip *gossip, enum repli_gossip_format form,
                                       struct repli_gossip_cursor *cursor);
 /* Decodes the header. Returns false if it is malformed or has an unknown format. Sets *is_decodable
  * if the entries can be decoded: they are by host ID, or by index into the same member list. */
@@ -173,9 +173,7 @@ bool repli_gossip_is_reply_awaited(const struct repl *repl, const struct repli_g
 /* Sends this node's state to all live peers at once if the cluster is small (gossip.c). */
 void repli_gossip_announce(struct repl *repl);
 
-/* Encode the reply to a LIVENESS request, and handle such a request. */
-
-BASE_MUST int repli_gossip_put_liveness(const struct repl *repl, struct base_buf *body);
+/* Handles a LIVENESS request (codec.c). */
 void repli_liveness_handle(struct repl *repl, struct repl_inbound *in);
 
 #endif

@@ -147,17 +147,6 @@ void repli_gossip_bump_own_version(struct repl *repl)
     own->epoch = repl_epoch(repl);
 }
 
-void repli_liveness_handle(struct repl *repl, struct repl_inbound *in)
-{
-    struct base_buf *body = &repl->gossip->body;
-    base_buf_reset(body);
-    int rc = repli_gossip_put_liveness(repl, body);
-    if (rc == BASE_OK)
-        repli_reply(repl, in, base_buf_view(body));
-    else
-        repli_reply_failure(repl, in, rc, (struct base_slice){0}, base_err_describe(rc));
-}
-
 bool repli_gossip_is_reply_awaited(const struct repl *repl, const struct repli_gossip_peer *peer)
 {
     return peer->call.pending && repli_now(repl) - peer->call.sent_ns <

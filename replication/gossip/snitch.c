@@ -41,7 +41,7 @@ struct entry {
 
 struct repli_snitch {
     struct entry *entries;
-    uint16_t *scratch; /* `count` elements, for sorting */
+    uint16_t scratch[RING_MEMBERS_MAX]; /* for sorting */
     size_t count;
     struct base_histogram recent; /* latencies of all peers; halved periodically */
     uint64_t halve_at_ns;
@@ -63,12 +63,8 @@ static bool rebuild_entries(struct repl *repl, struct repli_snitch *snitch)
 {
     const struct ring_state *ring = repl->ring;
     struct entry *entries = calloc(ring->member_count + 1, sizeof *entries);
-    uint16_t *scratch = calloc(ring->member_count + 1, sizeof *scratch);
-    if (!entries || !scratch) {
-        free(entries);
-        free(scratch);
+    if (!entries)
         return false;
-    }
     for (size_t i = 0, old = 0; i < ring->member_count; i++) {
         struct base_uuid host_id = ring->members[i].host_id;
         while (old < snitch->count &&
@@ -80,9 +76,7 @@ static bool rebuild_entries(struct repl *repl, struct repli_snitch *snitch)
         entries[i].class = class_of(repl, &ring->members[i]);
     }
     free(snitch->entries);
-    free(snitch->scratch);
     snitch->entries = entries;
-    snitch->scratch = scratch;
     snitch->count = ring->member_count;
     return true;
 }
@@ -101,7 +95,6 @@ static void snitch_close(struct repl *repl)
     if (!repl->snitch)
         return;
     free(repl->snitch->entries);
-    free(repl->snitch->scratch);
     free(repl->snitch);
     repl->snitch = NULL;
 }
@@ -227,7 +220,7 @@ static uint64_t score_ns(const struct repl *repl, struct entry *entry)
 
 static void sort_by_class(const struct repl *repl, uint16_t *members, size_t count)
 {
-    const struct repli_snitch *snitch = repl->snitch;
+    struct repli_snitch *snitch = repl->snitch;
     size_t n = 0;
     for (uint8_t class = 0; class < CLASSES; class ++)
         for (size_t i = 0; i < count; i++)

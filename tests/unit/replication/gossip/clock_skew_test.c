@@ -102,7 +102,7 @@ TEST(coordinator_only_node_detects_skew)
         ck_assert(may_write(3));
         cluster_run(&lw.w, 2 * CLUSTER_S);
     }
-    ck_assert_int_lt(llabs(repl_clock_ahead_us(lw.w.nodes[3].repl)), 10 * MS);
+    ck_assert_int_lt(llabs(lw.w.nodes[3].repl->clock_ahead_us), 10 * MS);
     sim_clock_jump_wall(&lw.w.nodes[3].clock, -30 * SECOND);
     (void)may_write(3);
     cluster_run(&lw.w, 2 * CLUSTER_S);
