@@ -99,17 +99,20 @@ void neti_lane_report_unanswered(struct neti_lane *lane, struct neti_outbound_re
 /* Frees the queued requests whose deadline has passed, without calling any callback. */
 static void drop_expired(struct neti_lane *lane, uint64_t now_ns)
 {
-    /* The count includes any requests that requeue_for_new_session() has detached. */
-    for (uint64_t left = lane->queue_count; left > 0 && lane->queue.first; left--) {
+    struct neti_queue kept;
+    neti_queue_init(&kept);
+    while (lane->queue.first) {
         struct neti_outbound_request *q = neti_lane_dequeue(lane);
         if (q->deadline_ns <= now_ns) {
             lane->peer->internode->stats.expired++;
             lane->dropped++;
             neti_outbound_request_free(q);
         } else {
-            neti_lane_enqueue(lane, q);
+            neti_queue_append(&kept, q);
         }
     }
+    while (kept.first)
+        neti_lane_enqueue(lane, neti_queue_pop(&kept));
 }
 
 /* Reports all requests queued for this peer as undelivered. */
