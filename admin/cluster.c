@@ -25,7 +25,7 @@
 
 /* The cluster snapshot. */
 
-/* The arguments and the result of copy_cluster_state(). */
+/* The arguments of copy_cluster_state(). */
 struct snapshot_task {
     struct admini_snapshot *snapshot;
     struct node *node;

@@ -82,7 +82,7 @@ static int check_enough_replicas(struct admini_call *call, const struct ring_mem
 }
 
 /* Proposes a topology change at the current epoch. Retries if another change is committed first,
- * for at most TRIES_MAX attempts. */
+ * for at most TRIES_MAX attempts. Replaces call->cluster. */
 static int propose_topology_change(struct admini_call *call, enum ring_change_kind kind,
                                    struct base_uuid host_id)
 {

@@ -180,25 +180,52 @@ static void put_stages(struct admini_metrics *m, struct node *node)
     }
 }
 
+static double peer_up(const struct admini_member *member)
+{
+    return member->info.alive;
+}
+
+static double peer_phi(const struct admini_member *member)
+{
+    return member->info.phi;
+}
+
+static double peer_latency(const struct admini_member *member)
+{
+    return member->info.latency_ms / 1000;
+}
+
+static double peer_hints_bytes(const struct admini_member *member)
+{
+    return (double)member->info.hints_bytes;
+}
+
+static double peer_clock_offset(const struct admini_member *member)
+{
+    return (double)member->info.clock_ahead_us / 1e6;
+}
+
 static void put_peers(struct admini_metrics *m, const struct admini_snapshot *view)
 {
-    static const char *const names[] = {
-        "ringlet_peer_up", "ringlet_peer_phi", "ringlet_peer_latency_seconds",
-        "ringlet_peer_clock_offset_seconds", "ringlet_peer_hints_bytes"};
+    static const struct {
+        const char *name;
+        double (*value)(const struct admini_member *member);
+    } values[] = {{"ringlet_peer_up", peer_up},
+                  {"ringlet_peer_phi", peer_phi},
+                  {"ringlet_peer_latency_seconds", peer_latency},
+                  {"ringlet_peer_clock_offset_seconds", peer_clock_offset},
+                  {"ringlet_peer_hints_bytes", peer_hints_bytes}};
     char labels[LABEL_LEN_MAX];
-    for (size_t k = 0; k < BASE_COUNT(names); k++) {
+    for (size_t k = 0; k < BASE_COUNT(values); k++) {
         for (size_t i = 0; i < view->member_count; i++) {
             const struct admini_member *member = &view->members[i];
-            const double values[BASE_COUNT(names)] = {
-                member->info.alive, member->info.phi, member->info.latency_ms / 1000,
-                (double)member->info.clock_ahead_us / 1e6, (double)member->info.hints_bytes};
             if (member->self)
                 continue;
             size_t at =
                 admini_metric_format_label(labels, sizeof labels / 2, "peer", member->address);
             labels[at++] = ',';
             admini_metric_format_label(labels + at, sizeof labels - at, "dc", member->dc);
-            admini_metric_emit(m, names[k], labels, values[k]);
+            admini_metric_emit(m, values[k].name, labels, values[k].value(member));
         }
     }
 }

@@ -21,7 +21,8 @@ struct admini_inspect {
 BASE_MUST int admini_inspect_report_corruption(struct admini_inspect *in, const char *where,
                                                const char *what);
 /* If `rc` is CORRUPT or VERSION, reports in->err with admini_inspect_report_corruption() and clears
- * it, so that inspection can continue. Returns any other `rc` unchanged. */
+ * it, so that inspection can continue. Returns any other `rc` unchanged, and every `rc` if
+ * in->stops_at_corruption is set. */
 BASE_MUST int admini_inspect_report_if_corrupt(struct admini_inspect *in, int rc,
                                                const char *where);
 
