@@ -1,6 +1,6 @@
 /* Gossip protocol and liveness decisions (Cassandra: Gossiper, FailureDetector).
  *
- * Once per gossip_interval a node increments its version and exchanges states with one live member,
+ * Once per gossip interval a node increments its version and exchanges states with one live member,
  * and occasionally with a dead member and a seed. The syn carries the sender's state and the
  * generation and version of every member. The ack returns newer states and requests outdated ones,
  * which the ack2 supplies. Schema and membership are distributed by the metadata log; gossip
