@@ -7,6 +7,7 @@
 #include "cql/cql.h"
 #include "cql/expr/expr.h"
 #include "cql/function/function.h"
+#include "model/type/kind.h"
 #include "model/type/type.h"
 #include "tests/unit/cql/parse/script.h"
 
