@@ -214,6 +214,22 @@ static int parse_vector(const struct model_type *type, struct base_slice text, s
     return model_value_from_sql(type, &value, out, err);
 }
 
+/* Takes the key from the front of a map entry. Returns false if no value follows it. COPY TO writes
+ * a time without quotes, so its two colons belong to the key. */
+static bool take_key(const struct model_type *type, struct base_slice *entry,
+                     struct base_slice *key)
+{
+    if (!next_item(entry, ':', key))
+        return false;
+    struct base_slice after = *entry, minutes, seconds;
+    if (type->kind == MODEL_TYPE_TIME && key->len == 2 && next_item(&after, ':', &minutes) &&
+        minutes.data == entry->data && next_item(&after, ':', &seconds) && after.len) {
+        key->len = (size_t)(seconds.data + seconds.len - key->data);
+        *entry = after;
+    }
+    return entry->len > 0;
+}
+
 /* Parses the text between the brackets of a list, set or map. */
 static int parse_elements(const struct cli_format *f, const struct model_type *type,
                           struct base_slice inside, struct base_buf *out, struct base_err *err)
@@ -225,7 +241,7 @@ static int parse_elements(const struct cli_format *f, const struct model_type *t
     int rc = base_buf_put(&raw, "\0\0\0", 4);
     while (rc == BASE_OK && next_item(&rest, ',', &item)) {
         if (type->kind == MODEL_TYPE_MAP) {
-            if (!next_item(&item, ':', &key) || item.len == 0) {
+            if (!take_key(type->params[0], &item, &key)) {
                 rc = base_err_set(err, BASE_E_INVALID, "invalid map entry: expected key: value");
                 break;
             }
