@@ -202,9 +202,9 @@ static void pass_fail(struct repl *repl, struct repli_hint_pass *pass)
 /* Delivering one message's worth of hints. */
 
 /* Returns true if the mutation can be sent to `host` only, and false if it must be written to all
- * current replicas. */
+ * current replicas. `is_from_replay` says that such a write has created the hint. */
 static bool can_send_to_host(struct repl *repl, const struct repli_hint_host *host, int member,
-                             const struct model_mutation *m)
+                             const struct model_mutation *m, bool is_from_replay)
 {
     const struct model_table *table = model_schema_table_by_id(repl->schema, m->table_id);
     const struct ring_placement *placement =
@@ -217,8 +217,10 @@ static bool can_send_to_host(struct repl *repl, const struct repli_hint_host *ho
     if (!repl_is_alive(repl, host->host_id))
         return false;
     /* The range is moving. A new replica may already have streamed this row from the host, and
-     * would miss a mutation that is sent only to the host. */
-    if (range->move)
+     * would miss a mutation that is sent only to the host. A replay has already given the new
+     * replica the mutation or a hint of its own. Repeating it would multiply the hints for as long
+     * as two replicas time out. */
+    if (range->move && !is_from_replay)
         return false;
     return ring_set_has(&range->write, member);
 }
@@ -236,13 +238,15 @@ static int route_hint(struct repl *repl, struct repli_hint_pass *pass, struct ba
         base_logf(repl->ports.log, BASE_LOG_ERROR, "hints: discarding a corrupt hint");
         return BASE_OK;
     }
+    /* Only a replay stores a time that differs from the hint's key (repli_write_replay()). */
+    const bool is_from_replay = created_us != pass->step_upto_us;
     struct base_reader in = base_reader(mutations);
     int rc = BASE_OK;
     struct model_mutation m;
     struct base_slice bytes;
     while (rc == BASE_OK && repli_deferred_next(repl, &in, created_us, now_s, &m, &bytes)) {
         bool to_host = pass->step_upto_us >= repl->hints->placement_changed_us &&
-                       can_send_to_host(repl, pass->host, member, &m);
+                       can_send_to_host(repl, pass->host, member, &m, is_from_replay);
         rc = base_buf_put_slice(to_host ? &pass->send : &pass->rewrite, bytes);
         pass->rewrite_count += !to_host;
         if (!to_host && created_us < pass->rewrite_deferred_us)

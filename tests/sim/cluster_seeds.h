@@ -112,6 +112,8 @@ static const uint64_t storage_regressions[] = {
     /* A recovering acceptor waited forever for the completion of a value that only it held
      * (replication/paxos/recovery.c). */
     1028,
+    /* Hints for a moving range multiplied (replication/write/hint_dispatch.c). */
+    1589,
 };
 
 #endif
