@@ -18,7 +18,10 @@
  *  3. A pass has one step in flight: a read, a message or a write (or both), a deletion, or its
  *     timer.
  *  4. A failed pass is retried with exponential backoff. Delivery to a dead host resumes when it
- *     comes back. */
+ *     comes back.
+ *  5. A pass writes a mutation to the current replicas only once. Such a write leaves a hint for
+ *     each replica that times out, so the copies would otherwise multiply with every pass. */
+#include "base/checksum.h"
 #include "base/consistency.h"
 #include "base/log.h"
 #include "model/row/mutation.h"
@@ -35,6 +38,13 @@
 #define MESSAGE_BYTES (64u * 1024u)
 #define RETRY_MIN_NS (UINT64_C(1) * 1000000000u)
 #define RETRY_MAX_NS (UINT64_C(60) * 1000000000u)
+#define REWRITTEN_MAX (256u * 1024u) /* digests that a pass remembers, in about 12 MiB */
+
+/* A mutation that the pass has routed to all current replicas. */
+struct rewritten {
+    struct base_hash_entry entry;
+    uint8_t digest[BASE_DIGEST_LEN];
+};
 
 struct repli_hint_pass {
     struct repli_hint_host *host;
@@ -63,6 +73,8 @@ struct repli_hint_pass {
     unsigned in_flight; /* the step's pending message and write: 0 to 2 */
     int step_rc;
     /* Progress of the pass. */
+    struct base_hash_table rewritten; /* of struct rewritten, which are in `arena` */
+    struct base_arena arena;
     uint64_t done_hints, done_bytes; /* completed, but in the host's totals until deleted */
     /* Creation times of the last hint completed and the last one deleted, or INT64_MIN. */
     int64_t done_upto_us, deleted_upto_us;
@@ -99,6 +111,8 @@ void repli_hint_pass_close(struct repl *repl, struct repli_hint_host *host)
     base_buf_fini(&pass->send);
     base_buf_fini(&pass->rewrite);
     base_buf_fini(&pass->deletion);
+    base_hash_fini(&pass->rewritten);
+    base_arena_fini(&pass->arena);
     pass->host->pass = NULL;
     repl->hints->passes--;
     free(pass);
@@ -202,9 +216,9 @@ static void pass_fail(struct repl *repl, struct repli_hint_pass *pass)
 /* Delivering one message's worth of hints. */
 
 /* Returns true if the mutation can be sent to `host` only, and false if it must be written to all
- * current replicas. `is_from_replay` says that such a write has created the hint. */
+ * current replicas. */
 static bool can_send_to_host(struct repl *repl, const struct repli_hint_host *host, int member,
-                             const struct model_mutation *m, bool is_from_replay)
+                             const struct model_mutation *m)
 {
     const struct model_table *table = model_schema_table_by_id(repl->schema, m->table_id);
     const struct ring_placement *placement =
@@ -217,12 +231,30 @@ static bool can_send_to_host(struct repl *repl, const struct repli_hint_host *ho
     if (!repl_is_alive(repl, host->host_id))
         return false;
     /* The range is moving. A new replica may already have streamed this row from the host, and
-     * would miss a mutation that is sent only to the host. A replay has already given the new
-     * replica the mutation or a hint of its own. Repeating it would multiply the hints for as long
-     * as two replicas time out. */
-    if (range->move && !is_from_replay)
+     * would miss a mutation that is sent only to the host. */
+    if (range->move)
         return false;
     return ring_set_has(&range->write, member);
+}
+
+/* Remembers a mutation for invariant 5, if there is memory. Returns false if the pass has seen it
+ * before. Its step then has succeeded or is the current one, because a failure ends the pass. */
+static bool note_rewritten(struct repli_hint_pass *pass, struct base_slice mutation)
+{
+    uint8_t digest[BASE_DIGEST_LEN];
+    base_digest(mutation.data, mutation.len, digest);
+    const uint64_t hash = base_get_be64(digest);
+    BASE_HASH_FOREACH_MATCH (struct rewritten, seen, &pass->rewritten, hash, entry)
+        if (memcmp(seen->digest, digest, sizeof digest) == 0)
+            return false;
+    struct rewritten *added = pass->rewritten.count < REWRITTEN_MAX
+                                  ? base_arena_alloc(&pass->arena, sizeof *added)
+                                  : NULL;
+    if (added) {
+        memcpy(added->digest, digest, sizeof digest);
+        base_hash_insert(&pass->rewritten, &added->entry, hash);
+    }
+    return true;
 }
 
 /* Appends each of a hint's mutations to pass->send (for the host) or pass->rewrite (for the current
@@ -238,20 +270,20 @@ static int route_hint(struct repl *repl, struct repli_hint_pass *pass, struct ba
         base_logf(repl->ports.log, BASE_LOG_ERROR, "hints: discarding a corrupt hint");
         return BASE_OK;
     }
-    /* Only a replay stores a time that differs from the hint's key (repli_write_replay()). */
-    const bool is_from_replay = created_us != pass->step_upto_us;
     struct base_reader in = base_reader(mutations);
     int rc = BASE_OK;
     struct model_mutation m;
     struct base_slice bytes;
     while (rc == BASE_OK && repli_deferred_next(repl, &in, created_us, now_s, &m, &bytes)) {
         bool to_host = pass->step_upto_us >= repl->hints->placement_changed_us &&
-                       can_send_to_host(repl, pass->host, member, &m, is_from_replay);
+                       can_send_to_host(repl, pass->host, member, &m);
+        written++;
+        if (!to_host && !note_rewritten(pass, bytes))
+            continue;
         rc = base_buf_put_slice(to_host ? &pass->send : &pass->rewrite, bytes);
         pass->rewrite_count += !to_host;
         if (!to_host && created_us < pass->rewrite_deferred_us)
             pass->rewrite_deferred_us = created_us;
-        written++;
     }
     if (rc == BASE_OK && written == 0)
         repl->stats.hints_expired++;
@@ -361,7 +393,7 @@ static void pass_step(struct repl *repl, struct repli_hint_pass *pass)
         }
         if (pass->send.len + pass->rewrite.len > 0)
             break;
-        record_step_progress(repl, pass); /* all of these hints are obsolete */
+        record_step_progress(repl, pass); /* all of these hints are obsolete or repeated */
     }
     uint64_t bytes = pass->send.len + pass->rewrite.len, rate = repl->config.hint_dispatch_bytes_s;
     /* The delay is at least 1 ns, so that the next step starts from the timer. Otherwise steps that
@@ -472,6 +504,7 @@ void repli_hint_dispatch(struct repl *repl, struct repli_hint_host *host)
     pass->arrivals = host->arrivals;
     pass->done_upto_us = pass->deleted_upto_us = INT64_MIN;
     pass->timer.fired = pass_resume;
+    base_arena_init(&pass->arena);
     base_buf_init(&pass->page, SIZE_MAX);
     base_buf_init(&pass->send, SIZE_MAX);
     base_buf_init(&pass->rewrite, SIZE_MAX);
