@@ -363,8 +363,9 @@ static void check_quiet(struct cluster_world *w)
 static void check_inbounds(struct cluster_world *w)
 {
     size_t kept = 0;
-    for (int tries = 0; tries < 20;
-         tries++) { /* Gossip may be in flight at any one moment, but not at all of them. */
+    /* Gossip may be in flight at any one moment, but not at all of them. A late CALL_BACK is kept
+     * until the call to its sender's former address has timed out. */
+    for (int tries = 0; tries < 100; tries++) {
         kept = 0;
         for (size_t i = 0; i < w->node_count; i++)
             kept += w->nodes[i].inbound_count;
