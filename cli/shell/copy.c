@@ -450,8 +450,8 @@ void cli_shell_copy(struct cli_shell *shell, struct base_slice statement)
                            .backoff_attempts_max = 12,
                            .request_timeout_s = 60,
                            .in_flight_max = 512,
-                           .float_digits = 5,
-                           .double_digits = 12,
+                           .float_digits = CLI_DIGITS_EXACT,
+                           .double_digits = CLI_DIGITS_EXACT,
                            .report_s = 0.25};
     base_arena_init(&c->arena);
     bool failed = shell->failed, good = false;

@@ -197,6 +197,19 @@ static void format_float(double value, unsigned digits, char text[64])
     snprintf(text, 64, "%.*g", precision, value);
 }
 
+/* Formats a float or a double with the format's digits. An exact number begins with the digits of
+ * cqlsh's COPY, so it looks the same wherever cqlsh loses nothing. */
+static void format_real(const struct cli_format *f, double value, bool is_float, char text[64])
+{
+    unsigned digits = is_float ? f->float_digits : f->double_digits;
+    const bool is_exact = digits == CLI_DIGITS_EXACT && isfinite(value);
+    if (is_exact)
+        digits = is_float ? cli_format_copy.float_digits : cli_format_copy.double_digits;
+    do
+        format_float(value, digits++, text);
+    while (is_exact && (is_float ? (double)strtof(text, NULL) : strtod(text, NULL)) != value);
+}
+
 /* Appends a number, applying the format's thousands separator and decimal separator. */
 static int put_number(const struct cli_format *f, const char *text, struct cli_text *out)
 {
@@ -405,10 +418,10 @@ static int put_value(const struct cli_format *f, const struct model_type *type,
     case MODEL_TYPE_BOOLEAN:
         return put_str(out, CLI_GREEN, value.data[0] ? f->true_text : f->false_text);
     case MODEL_TYPE_FLOAT:
-        format_float((double)model_float_get(value), f->float_digits, text);
+        format_real(f, (double)model_float_get(value), true, text);
         return put_number(f, text, out);
     case MODEL_TYPE_DOUBLE:
-        format_float(model_double_get(value), f->double_digits, text);
+        format_real(f, model_double_get(value), false, text);
         return put_number(f, text, out);
     case MODEL_TYPE_TIMESTAMP:
         return put_timestamp(f, (int64_t)base_get_be64(value.data), is_nested, out);

@@ -26,6 +26,9 @@ struct cli_text {
 #define CLI_DARK_MAGENTA "\033[0;35m"
 #define CLI_PLAIN "\033[0m"
 
+/* As float_digits or double_digits, this selects as many digits as preserve the value. */
+#define CLI_DIGITS_EXACT UINT32_MAX
+
 struct cli_format {
     unsigned float_digits, double_digits; /* decimal places, or all digits with an exponent */
     bool milliseconds; /* print three fractional digits in timestamps instead of six */
