@@ -179,6 +179,17 @@ void base_shared_release(struct base_shared *shared)
 
 bool base_get_varint_slow(struct base_reader *r, uint64_t *v)
 {
+    const uint64_t continues = UINT64_C(0x8080808080808080);
+    uint64_t word = base_reader_left(r) >= sizeof word ? base_get_le64(r->p) : continues;
+    const uint64_t stops = ~word & continues;
+    if (stops) { /* The varint ends within the word. Its groups of 7 bits are joined in pairs. */
+        r->p += (unsigned)__builtin_ctzll(stops) / 8 + 1;
+        word &= stops ^ (stops - 1);
+        word = (word & 0x007f007f007f007f) | (word & 0x7f007f007f007f00) >> 1;
+        word = (word & 0x00003fff00003fff) | (word & 0x3fff00003fff0000) >> 2;
+        *v = (uint32_t)word | word >> 32 << 28;
+        return true;
+    }
     uint64_t value = 0;
     *v = 0;
     for (unsigned shift = 0; shift < 70; shift += 7) {

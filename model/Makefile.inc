@@ -4,6 +4,7 @@ libmodel_la_SOURCES = \
 	model/change/event.c \
 	model/change/event.h \
 	model/change/format.c \
+	model/columnar/batch.c \
 	model/columnar/columnar.c \
 	model/columnar/columnar.h \
 	model/columnar/columnar_build.c \
@@ -51,6 +52,8 @@ libmodel_la_SOURCES = \
 	model/row/row.c \
 	model/row/row.h \
 	model/row/row_build.c \
+	model/row/simple.c \
+	model/row/simple.h \
 	model/row/transaction.c \
 	model/row/transaction.h \
 	model/row/overwrite/apply.c \

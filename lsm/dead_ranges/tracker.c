@@ -205,11 +205,14 @@ void lsmi_dead_tracker_observe_batch(struct lsmi_dead_tracker *t, const struct m
     const bool reversed = t->cmd->reversed;
     t->has_row = true;
     base_buf_reset(&t->end);
-    if (base_buf_reserve(&t->end, model_columnar_get_ckey_capacity(batch->block)) != BASE_OK ||
-        base_buf_put_slice(&t->end, batch->block->ckey_prefix) != BASE_OK ||
-        !lsmi_position_set(&t->gap_start,
-                           model_columnar_get_ckey(
-                               batch->block, reversed ? batch->begin : batch->end - 1, t->end.data),
-                           reversed ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER))
+    struct base_slice last = {0};
+    if (!batch->block)
+        last = batch->rows[batch->end - 1].ckey;
+    else if (base_buf_reserve(&t->end, model_columnar_get_ckey_capacity(batch->block)) == BASE_OK &&
+             base_buf_put_slice(&t->end, batch->block->ckey_prefix) == BASE_OK)
+        last = model_columnar_get_ckey(batch->block, reversed ? batch->begin : batch->end - 1,
+                                       t->end.data);
+    if (!last.len ||
+        !lsmi_position_set(&t->gap_start, last, reversed ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER))
         lsmi_dead_tracker_end(t);
 }

@@ -182,9 +182,7 @@ struct lsmi_mt_source {
     uint32_t row_count; /* Like `part_count`, for the partition's tree of rows and `row_cursor`. */
     bool page_more;     /* the slice may have rows after this page */
     unsigned page_at, page_count;
-    struct {
-        struct base_slice ckey, row;
-    } page[LSMI_PAGE_ROWS];
+    struct model_keyed_row page[LSMI_PAGE_ROWS];
 };
 /* Opens a source for `cmd` on the memtable's current state. Returns false if the memtable has no
  * data for the command, in which case the source need not be closed. `src` must be zeroed before

@@ -17,7 +17,10 @@
 #include "lsm/memtable/memtable.h"
 
 #include "model/row/read.h"
+#include "model/row/simple.h"
 #include "model/type/key.h"
+
+enum { BATCH_ROWS_MIN = 4 }; /* fewer rows do not repay the cost of setting up a batch */
 
 /* Returns the newest version of the chain that is visible at `seq`, or NULL. */
 static const struct lsmi_row_version *find_visible_version(const struct lsmi_row_version *version,
@@ -71,10 +74,11 @@ static void page_fill_forward(struct lsmi_mt_source *src, struct model_range ran
         lsmi_btree_seek(rows, range.lo, &src->row_cursor);
     else if (src->row_count != rows->count && lsmi_btree_seek(rows, last, &src->row_cursor))
         lsmi_btree_next(&src->row_cursor);
-    if (last.len) /* The read is long, and the rows lie in the order of their writes. */
-        lsmi_btree_prefetch(&src->row_cursor);
     src->page_more = false;
     for (;;) {
+        /* The read is long, and the rows lie in the order of their writes. */
+        if (last.len && (src->page_count == 0 || src->row_cursor.at == 0))
+            lsmi_btree_prefetch(&src->row_cursor);
         struct lsmi_mt_row *row = (void *)lsmi_btree_get_current(&src->row_cursor);
         if (!row || (range.hi.len && base_slice_compare(lsmi_btree_key(&row->item), range.hi) > 0))
             return;
@@ -127,6 +131,8 @@ static void page_fill(struct lsmi_mt_source *src, bool first)
         last = src->page[src->page_count - 1].ckey;
     src->page_at = src->page_count = 0;
     unsigned cap = first ? LSMI_PAGE_ROWS_FIRST : LSMI_PAGE_ROWS;
+    if (src->cmd->row_limit > cap && src->cmd->row_limit <= LSMI_PAGE_ROWS)
+        cap = (unsigned)src->cmd->row_limit;
     if (src->cmd->reversed)
         page_fill_reverse(src, *get_current_slice(src), cap, last);
     else
@@ -293,6 +299,54 @@ static int source_next(struct model_source *base, struct model_item *out, struct
     }
 }
 
+/* Returns how many of the page's next `count` rows precede `ckey` in reading order. */
+static size_t count_rows_before(const struct lsmi_mt_source *src, size_t count,
+                                struct base_slice ckey)
+{
+    size_t from = 0;
+    while (from < count) {
+        const size_t mid = (from + count) / 2;
+        const int order = base_slice_compare(src->page[src->page_at + mid].ckey, ckey);
+        if (src->cmd->reversed ? order > 0 : order < 0)
+            from = mid + 1;
+        else
+            count = mid;
+    }
+    return from;
+}
+
+/* Returns the simple rows that come next in the page, up to the next marker. */
+static int source_batch(struct model_source *base, const struct model_batch_limits *limits,
+                        struct model_batch *out, struct base_err *err)
+{
+    struct lsmi_mt_source *src = BASE_CONTAINER(base, struct lsmi_mt_source, source);
+    (void)err;
+    *out = (struct model_batch){0};
+    if (!limits->accepts_rows || !limits->purge || limits->wants_dead ||
+        src->state != LSMI_MT_SLICE_INSIDE)
+        return BASE_OK;
+    if (src->page_at == src->page_count && src->page_more) {
+        shard_lock(src);
+        page_fill(src, false);
+        shard_unlock(src);
+    }
+    const size_t left = src->page_count - src->page_at,
+                 wanted = left < limits->rows_max ? left : (size_t)limits->rows_max;
+    if (wanted < BATCH_ROWS_MIN && !src->page_more)
+        return BASE_OK;
+    const struct model_marker *marker = marker_peek(src);
+    size_t count = marker ? count_rows_before(src, wanted, marker->ckey) : wanted;
+    if (limits->ckey.len)
+        count = count_rows_before(src, count, limits->ckey);
+    count = model_simple_count(src->page + src->page_at, count, limits);
+    if (count < BATCH_ROWS_MIN && count < wanted)
+        return BASE_OK;
+    *out = (struct model_batch){
+        .rows = src->page + src->page_at, .end = (uint32_t)count, .is_interrupted = count < wanted};
+    src->page_at += out->end;
+    return BASE_OK;
+}
+
 /* Partitions. */
 
 /* Loads the partition's tombstones, static row and first page of rows. The caller holds the shard's
@@ -422,8 +476,10 @@ static void source_close(struct model_source *base)
     src->exhausted = true;
 }
 
-static const struct model_source_ops source_ops = {
-    .partition = source_partition, .next = source_next, .close = source_close};
+static const struct model_source_ops source_ops = {.partition = source_partition,
+                                                   .next = source_next,
+                                                   .close = source_close,
+                                                   .batch = source_batch};
 
 void lsmi_memtable_take_snapshot(struct lsmi_memtable *mt, uint64_t seq[LSMI_SHARDS_MAX])
 {

@@ -148,7 +148,9 @@ static int read_next_batch(struct model_source *base, const struct model_batch_l
     if (rc != BASE_OK || out->begin == out->end)
         return rc;
     lsmi_dead_tracker_observe_batch(&s->tracker, out);
-    atomic_fetch_add_explicit(&s->store->batch_rows, out->end - out->begin, memory_order_relaxed);
+    if (out->block)
+        atomic_fetch_add_explicit(&s->store->batch_rows, out->end - out->begin,
+                                  memory_order_relaxed);
     return BASE_OK;
 }
 

@@ -139,6 +139,7 @@ int model_columnar_parse(struct base_slice bytes, struct model_columnar **out)
     b->row_count = (uint32_t)p.row_count;
     b->column_count = (uint32_t)column_count;
     b->size = size;
+    b->marks = (struct model_columnar_marks){.valid_before_s = INT64_MIN, .dead_from_s = INT64_MAX};
     p.pool.next = (void *)(b->columns + column_count);
     p.pool.end = p.pool.next + numbers_count;
     if (!parse_vectors(&p, b)) {
@@ -270,16 +271,12 @@ struct row_times {
     uint64_t ts, ttl, expires_s; /* the last two are 0 without a TTL */
 };
 
-static inline uint64_t get_or_zero(const struct model_numbers *v, uint32_t i)
-{
-    return v ? model_numbers_get(v, i) : 0;
-}
-
 static uint8_t *write_cell_times(uint8_t *p, const struct model_columnar_times *times, uint32_t i,
                                  uint64_t form, const struct row_times *row)
 {
-    const uint64_t age = form & MODEL_CELL_OWN_TS ? get_or_zero(times->ts, i) : 0;
-    const uint64_t ttl = form & MODEL_CELL_EXPIRING ? row->ttl + get_or_zero(times->ttl, i) : 0;
+    const uint64_t age = form & MODEL_CELL_OWN_TS ? model_numbers_get_or_zero(times->ts, i) : 0;
+    const uint64_t ttl =
+        form & MODEL_CELL_EXPIRING ? row->ttl + model_numbers_get_or_zero(times->ttl, i) : 0;
     if (form & MODEL_CELL_OWN_TS)
         p = base_put_varint(p, base_zigzag((int64_t)age));
     if (form & MODEL_CELL_EXPIRING)
@@ -288,7 +285,7 @@ static uint8_t *write_cell_times(uint8_t *p, const struct model_columnar_times *
         const uint64_t predicted = form & MODEL_CELL_EXPIRING && row->ttl
                                        ? row->expires_s
                                        : model_columnar_predict_local_s(row->ts - age, ttl);
-        p = base_put_varint(p, predicted + get_or_zero(times->local_s, i));
+        p = base_put_varint(p, predicted + model_numbers_get_or_zero(times->local_s, i));
     }
     return p;
 }
@@ -329,14 +326,14 @@ static uint8_t *write_uniform_cells(uint8_t *p, const struct model_columnar *b, 
 
 struct base_slice model_columnar_get_row(const struct model_columnar *b, uint32_t i, uint8_t *out)
 {
-    struct row_times row = {.ts = get_or_zero(b->times.ts, i)};
+    struct row_times row = {.ts = model_numbers_get_or_zero(b->times.ts, i)};
     uint8_t *p = out + MODEL_ROW_HEAD_LEN;
     out[0] = (uint8_t)model_numbers_get(b->flags, i);
     base_put_le64(out + 1, row.ts);
     if (out[0] & MODEL_ROW_LIVENESS_TTL) {
-        row.ttl = get_or_zero(b->times.ttl, i);
-        row.expires_s =
-            model_columnar_predict_local_s(row.ts, row.ttl) + get_or_zero(b->times.local_s, i);
+        row.ttl = model_numbers_get_or_zero(b->times.ttl, i);
+        row.expires_s = model_columnar_predict_local_s(row.ts, row.ttl) +
+                        model_numbers_get_or_zero(b->times.local_s, i);
         p = base_put_varint(base_put_varint(p, row.ttl), row.expires_s);
     }
     if (out[0] & (MODEL_ROW_DELETION | MODEL_ROW_ORIGINALS | MODEL_ROW_LATER))
@@ -353,48 +350,6 @@ struct base_slice model_columnar_get_row(const struct model_columnar *b, uint32_
         previous_id = c->id;
     }
     return (struct base_slice){out, (size_t)(p - out)};
-}
-
-/* Batches. */
-
-/* Returns whether the summary shows that all rows are live and keep their values. */
-static bool is_unaffected(const struct model_columnar *b, const struct model_batch_limits *limits)
-{
-    const struct model_columnar_summary *summary = &b->summary;
-    const struct model_purge *purge = limits->purge;
-    if (summary->flags & MODEL_COLUMNAR_IRREGULAR || summary->ts_min <= limits->deleted_ts ||
-        (limits->excludes_tombstones && summary->flags & MODEL_COLUMNAR_HAS_TOMBSTONES))
-        return false;
-    if (!purge)
-        return true;
-    for (size_t i = 0; i < purge->drop_filter_count; i++) {
-        const struct model_drop_filter *dropped = &purge->drop_filters[i];
-        if ((!dropped->is_readded || summary->ts_min <= dropped->ts_max) &&
-            model_columnar_find_column(b, dropped->id))
-            return false;
-    }
-    return summary->expires_s > purge->now_s;
-}
-
-struct model_batch model_columnar_get_batch(const struct model_columnar *b, uint32_t begin,
-                                            uint32_t end, bool reversed,
-                                            const struct model_batch_limits *limits)
-{
-    if (limits->ckey.len && reversed) {
-        const uint32_t first = model_columnar_find_row(b, limits->ckey, true);
-        begin = first > begin ? first : begin;
-    } else if (limits->ckey.len) {
-        const uint32_t stop = model_columnar_find_row(b, limits->ckey, false);
-        end = stop < end ? stop : end;
-    }
-    if (begin >= end || !is_unaffected(b, limits))
-        return (struct model_batch){0};
-    const uint32_t count =
-        end - begin < limits->rows_max ? end - begin : (uint32_t)limits->rows_max;
-    if (limits->is_large && count < b->row_count / 4)
-        return (struct model_batch){0};
-    return reversed ? (struct model_batch){b, end - count, end}
-                    : (struct model_batch){b, begin, begin + count};
 }
 
 /* Columns. */
@@ -498,6 +453,8 @@ int model_columnar_verify(const struct model_columnar *b)
         const struct model_strings *values = &b->columns[k].values;
         ok = (values->encoding != MODEL_STRINGS_DECIMAL && values->lane_count != 1) ||
              has_true_bounds(values->numbers, b->row_count);
+        if (ok && values->encoding == MODEL_STRINGS_DECIMAL)
+            ok = has_true_bounds(&values->numbers[1], b->row_count);
     }
     return ok && summary.flags == b->summary.flags && summary.ts_min == b->summary.ts_min &&
                    summary.expires_s == b->summary.expires_s

@@ -10,6 +10,8 @@
 #include "model/columnar/strings.h"
 #include "model/row/merge.h"
 
+#include <stdatomic.h>
+
 enum model_columnar_flag {
     /* Some row needs more than its values to be understood: it is not live, or has a row deletion
      * that covers some of its own data, originals, extension data or a view liveness cell. */
@@ -49,7 +51,15 @@ struct model_columnar_column {
     uint32_t forms_at, times_at, values_at, end_at;
 };
 
-/* A parsed block. It is immutable, so any number of threads may read it. */
+/* What readers have learned about the rows of a block. Only batch.c uses it. */
+struct model_columnar_marks {
+    _Atomic uint64_t
+        rows[MODEL_COLUMNAR_ROWS_MAX / 64]; /* a bit for each row that needs the merge */
+    _Atomic int64_t valid_before_s; /* until then, the other rows are regular and unexpired */
+    _Atomic int64_t dead_from_s;    /* from then on no row is live; INT64_MAX if unknown */
+};
+
+/* A parsed block. Only its marks change, and any number of threads may read it. */
 struct model_columnar {
     struct base_slice bytes;          /* the encoded block */
     uint32_t row_count, column_count; /* 1 to MODEL_COLUMNAR_ROWS_MAX rows */
@@ -63,7 +73,8 @@ struct model_columnar {
     struct model_strings ckeys;    /* after the prefix, and without the position byte */
     const struct model_numbers *flags;
     struct model_columnar_times times;
-    struct model_strings extras;            /* what a row has between its TTL and its cells */
+    struct model_strings extras; /* what a row has between its TTL and its cells */
+    struct model_columnar_marks marks;
     struct model_columnar_column columns[]; /* ascending by id */
 };
 

@@ -39,6 +39,12 @@ static inline uint64_t model_numbers_get(const struct model_numbers *v, size_t i
     return v->base + v->slope * i + v->factor * residual;
 }
 
+/* Like model_numbers_get(), for a vector that is NULL if all its numbers are zero. */
+static inline uint64_t model_numbers_get_or_zero(const struct model_numbers *v, size_t i)
+{
+    return v ? model_numbers_get(v, i) : 0;
+}
+
 /* Sets *span so that every number is v->base plus at most *span, modulo 2^64. Returns false if the
  * vector has a slope or the span does not fit into 64 bits. */
 static inline bool model_numbers_get_span(const struct model_numbers *v, uint64_t *span)

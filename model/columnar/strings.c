@@ -218,12 +218,27 @@ static double get_quotient(const struct model_strings *v, int64_t integer)
 
 bool model_strings_get_real_bounds(const struct model_strings *v, double *least, double *greatest)
 {
-    uint64_t span;
-    if (v->encoding != MODEL_STRINGS_DECIMAL || !v->numbers[1].is_constant ||
-        v->numbers[1].base != 0 || !model_numbers_get_span(v->numbers, &span))
+    enum { CORRECTION_MAX = 1 << 16 }; /* far too small to double a float */
+    uint64_t span, corrections_span;
+    if (v->encoding != MODEL_STRINGS_DECIMAL || !model_numbers_get_span(v->numbers, &span) ||
+        !model_numbers_get_span(&v->numbers[1], &corrections_span))
+        return false;
+    const int64_t correction = (int64_t)v->numbers[1].base;
+    if (corrections_span > CORRECTION_MAX || correction < -CORRECTION_MAX ||
+        correction > CORRECTION_MAX)
         return false;
     const int64_t first = (int64_t)v->numbers->base, last = (int64_t)(v->numbers->base + span);
     *least = get_quotient(v, first);
     *greatest = get_quotient(v, last);
-    return first <= last;
+    if (correction == 0 && corrections_span == 0)
+        return first <= last;
+    /* Arithmetic, such as 0.1 + 0.2, leaves values that miss their decimals by a few units in the
+     * last place. A negative correction would turn zero into a NaN. */
+    const double units = (double)llabs(correction) + (double)corrections_span;
+    const double epsilon = v->len_max == sizeof(float) ? (double)FLT_EPSILON : DBL_EPSILON;
+    const double magnitude = *greatest > -*least ? *greatest : -*least;
+    const double margin = 4 * units * epsilon * magnitude + (double)FLT_MIN;
+    *least -= margin;
+    *greatest += margin;
+    return first <= last && (correction >= 0 || first > 0 || last < 0);
 }

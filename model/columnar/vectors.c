@@ -2,6 +2,7 @@
 #include "model/columnar/vectors.h"
 
 #include "model/columnar/columnar.h"
+#include "model/row/simple.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"
 
@@ -11,6 +12,7 @@ void model_vectors_init(struct model_vectors *v, const struct model_table *table
 {
     *v = (struct model_vectors){.table = table};
     base_buf_init(&v->ckey, SCRATCH_LEN_MAX);
+    base_buf_init(&v->cells, SCRATCH_LEN_MAX);
 }
 
 void model_vectors_fini(struct model_vectors *v)
@@ -22,6 +24,7 @@ void model_vectors_fini(struct model_vectors *v)
     free(v->columns);
     free(v->rows);
     base_buf_fini(&v->ckey);
+    base_buf_fini(&v->cells);
     *v = (struct model_vectors){0};
 }
 
@@ -35,7 +38,8 @@ bool model_vectors_supports(const struct model_column *column)
 
 struct base_slice model_vectors_get_ckey(struct model_vectors *v, uint32_t row)
 {
-    return model_columnar_get_ckey(v->batch.block, row, v->ckey.data);
+    return v->batch.block ? model_columnar_get_ckey(v->batch.block, row, v->ckey.data)
+                          : v->batch.rows[row].ckey;
 }
 
 /* Appends the value of a clustering column in `ckey` to `out`. */
@@ -81,6 +85,30 @@ static int decode_clustering(struct model_vectors *v, const struct model_column 
     return BASE_OK;
 }
 
+/* Decodes a regular column of a batch without a block. Reaching a cell means passing those before
+ * it, so all columns are decoded together as soon as a second one is needed. */
+static int decode_cells(struct model_vectors *v, uint32_t id, struct base_slice *out)
+{
+    const size_t count = v->batch.end, column_size = count * sizeof *out;
+    if (!v->has_decoded_cells) {
+        v->has_decoded_cells = true;
+        base_buf_reset(&v->cells);
+        model_simple_get_values(v->batch.rows, count, id, 1, out);
+        return BASE_OK;
+    }
+    if (v->cells.len == 0) {
+        uint32_t id_count = 0;
+        for (size_t i = 0; i < v->table->column_count; i++)
+            if (v->table->columns[i].id >= id_count)
+                id_count = v->table->columns[i].id + 1;
+        BASE_TRY(base_buf_reserve(&v->cells, id_count * column_size));
+        v->cells.len = id_count * column_size;
+        model_simple_get_values(v->batch.rows, count, 0, id_count, (void *)v->cells.data);
+    }
+    memcpy(out, v->cells.data + id * column_size, column_size);
+    return BASE_OK;
+}
+
 static int decode(struct model_vectors *v, const struct model_column *column,
                   struct model_vector *out)
 {
@@ -92,6 +120,8 @@ static int decode(struct model_vectors *v, const struct model_column *column,
     }
     if (column->kind == MODEL_COLUMN_CLUSTERING)
         return decode_clustering(v, column, out);
+    if (!batch->block)
+        return decode_cells(v, column->id, out->values);
     return model_columnar_decode_column(model_columnar_find_column(batch->block, column->id),
                                         batch->begin, batch->end, out->values + batch->begin,
                                         &out->scratch);
@@ -206,7 +236,8 @@ int model_vectors_select(struct model_vectors *v, const struct model_predicate *
 {
     const struct number operand = get_operand(p);
     const struct base_slice *values;
-    if (p->column->kind == MODEL_COLUMN_REGULAR && select_by_bounds(v, p, operand))
+    if (p->column->kind == MODEL_COLUMN_REGULAR && v->batch.block &&
+        select_by_bounds(v, p, operand))
         return BASE_OK;
     BASE_TRY(model_vectors_get_column(v, p->column, &values, err));
     struct base_slice tested = {0}; /* equal entries of a dictionary have the same address */
@@ -241,11 +272,14 @@ static int begin_batch(struct model_vectors *v, bool reversed, struct base_err *
     if (!v->rows)
         v->rows = malloc(MODEL_COLUMNAR_ROWS_MAX * sizeof *v->rows);
     base_buf_reset(&v->ckey);
-    if (!v->columns || !v->rows ||
-        base_buf_reserve(&v->ckey, model_columnar_get_ckey_capacity(batch.block)) != BASE_OK ||
-        base_buf_put_slice(&v->ckey, batch.block->ckey_prefix) != BASE_OK)
+    if (!v->columns || !v->rows)
+        return base_err_no_memory(err, "read");
+    if (batch.block &&
+        (base_buf_reserve(&v->ckey, model_columnar_get_ckey_capacity(batch.block)) != BASE_OK ||
+         base_buf_put_slice(&v->ckey, batch.block->ckey_prefix) != BASE_OK))
         return base_err_no_memory(err, "read");
     v->number++;
+    v->has_decoded_cells = false;
     v->count = batch.end - batch.begin;
     /* The inner loop has a constant length, so that the compiler vectorizes it. */
     enum { RUN = 16 };
@@ -314,7 +348,7 @@ __attribute__((noinline)) static int read_row_or_batch(struct model_vectors *v,
         if (v->batch.begin == v->batch.end)
             return BASE_OK;
         BASE_ASSERT(v->table == rows->table);
-        int rc = begin_batch(v, rows->cmd->reversed, err);
+        int rc = begin_batch(v, rows->cmd->reversed && v->batch.block, err);
         if (rc == BASE_OK)
             rc = apply_command_filters(v, rows, err);
         if (rc != BASE_OK) {

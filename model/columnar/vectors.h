@@ -1,7 +1,7 @@
 /* The consumer's side of batches (struct model_batch): reads a struct model_rows a batch at a time,
  * applies filters to whole columns, and decodes each column when it is first used.
  *
- * Rows of a batch are identified by their index in its block. Batches provide clustering and
+ * Rows of a batch are identified by their index in its block or array. Batches provide clustering and
  * regular columns, but no timestamps or TTLs. The partition key and the static row are those of the
  * struct model_live_row that accompanies the batch. */
 #ifndef MODEL_COLUMNAR_VECTORS_H
@@ -27,6 +27,10 @@ struct model_vectors {
     uint32_t count;
     struct model_vector *columns; /* indexed like table->columns; NULL before the first batch */
     struct base_buf ckey;
+    /* For a batch without a block: whether a regular column has been decoded, and the values of all
+     * columns as model_simple_get_values() stores them, or nothing. */
+    bool has_decoded_cells;
+    struct base_buf cells;
 };
 
 /* Initializes the struct without allocating. It may be moved, and reused for any number of reads of

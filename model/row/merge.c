@@ -18,10 +18,14 @@
  *  3. Expiry and purging are applied only to merged content.
  *  4. Nothing is allocated in the steady state, because arrays and scratch buffers only grow. */
 #include "model/row/merge.h"
+#include "model/row/simple.h"
 #include "model/type/key.h"
 
 #define ROW_LEN_MAX ((size_t)1 << 30)
 #define ROW_NEEDS_PURGE (MODEL_ROW_MORTAL | MODEL_ROW_DELETION | MODEL_ROW_LIVENESS_TTL)
+
+/* The merge tries to skip dead rows after this many in a row, and then at this interval. */
+enum { DEAD_RUN_MIN = 2, DEAD_RUN_INTERVAL = 32 };
 
 const struct model_slices model_slices_all = {.ranges = &(const struct model_range){{0}, {0}},
                                               .count = 1};
@@ -80,6 +84,7 @@ struct merge {
     size_t active_count;
     struct input **group; /* inputs of the last returned item, not yet advanced */
     size_t group_count;
+    struct input *batch_input;   /* supplied the last batch of this partition; or NULL */
     struct base_slice *versions; /* the versions of the row being reconciled */
     struct scratch rows_scratch, static_scratch;
     struct base_slice pkey;
@@ -197,7 +202,8 @@ static int resolve_row_slow(struct merge *m, const struct base_slice *versions, 
             return BASE_OK;
         row = base_buf_view(&scratch->merged);
     }
-    if ((row.data[0] & ROW_NEEDS_PURGE) || m->options.purge.drop_filter_count) {
+    if (((row.data[0] & ROW_NEEDS_PURGE) || m->options.purge.drop_filter_count) &&
+        !model_simple_is_intact(row, &m->options.purge)) {
         struct model_purge purge = m->options.purge;
         purge.live_only = !m->options.keep_tombstones;
         if (purge.live_only && m->options.tombstones)
@@ -349,11 +355,60 @@ static bool build_marker(struct merge *m, struct model_deletion previous_open,
     return true;
 }
 
+/* Returns whether `key` comes before all keys in the queue of rows. */
+static bool precedes_queue(const struct merge *m, struct base_slice key)
+{
+    if (m->rows.count == 0)
+        return true;
+    const int c = base_slice_compare(key, m->rows.entries[m->rows.count - 1].key);
+    return m->options.reversed ? c > 0 : c < 0;
+}
+
+/* Asks the only input of `group` for a batch. Its rows need no merging as long as they precede the
+ * next key of every other input, because no other version of them exists and `covering` cannot
+ * change. */
+static int request_batch(struct merge *m, struct model_batch_limits limits, struct model_batch *out,
+                         struct base_err *err)
+{
+    struct model_source *input = m->group[0]->src;
+    if (!input->ops->batch)
+        return BASE_OK;
+    limits.purge = &m->options.purge;
+    limits.excludes_tombstones |= m->options.tombstones != NULL;
+    if (m->covering.ts > limits.deleted_ts)
+        limits.deleted_ts = m->covering.ts;
+    if (m->rows.count && !(limits.ckey.len && precedes_queue(m, limits.ckey)))
+        limits.ckey = m->rows.entries[m->rows.count - 1].key;
+    return m->failed = input->ops->batch(input, &limits, out, err);
+}
+
+/* Skips the dead rows that follow a dropped row in its input, unless the reader needs or counts
+ * tombstones. */
+static int skip_dead_rows(struct merge *m, struct model_item *out, struct base_err *err)
+{
+    const struct model_batch_limits limits = {
+        .deleted_ts = MODEL_TS_NONE, .rows_max = UINT64_MAX, .wants_dead = true};
+    if (m->group_count != 1 || m->options.keep_tombstones || m->options.tombstones)
+        return BASE_OK;
+    for (;;) {
+        struct model_batch dead = {0};
+        const int rc = request_batch(m, limits, &dead, err);
+        if (rc != BASE_OK)
+            return merge_fail(m, rc, out);
+        if (dead.begin == dead.end)
+            return BASE_OK;
+        if (m->options.dropped) {
+            m->options.dropped->count += dead.end - dead.begin;
+            m->options.dropped->depends_on_time = true;
+        }
+    }
+}
+
 /* Returns the next item of a partition that only one input has. Rows are decoded only if needed. */
 static int next_single(struct merge *m, struct model_item *out, struct base_err *err)
 {
     struct input *input = m->active[0];
-    for (;;) {
+    for (size_t dead_run = 0;;) {
         int rc = input->src->ops->next(input->src, out, err);
         if (BASE_UNLIKELY(rc != BASE_OK))
             return merge_fail(m, rc, out);
@@ -366,6 +421,8 @@ static int next_single(struct merge *m, struct model_item *out, struct base_err 
                 return merge_fail(m, report_row_error(m, rc, err), out);
             if (out->row.len || m->options.keep_empty)
                 return BASE_OK;
+            if (++dead_run % DEAD_RUN_INTERVAL == DEAD_RUN_MIN)
+                BASE_TRY(skip_dead_rows(m, out, err));
         } else if (out->kind == MODEL_ITEM_MARKER) {
             struct model_deletion previous_open = m->open;
             input->item = *out;
@@ -385,13 +442,15 @@ static int next_single(struct merge *m, struct model_item *out, struct base_err 
     }
 }
 
-/* Returns whether `key` comes before all keys in the queue of rows. */
-static bool precedes_queue(const struct merge *m, struct base_slice key)
+/* Queues an input that has been advanced, unless its partition has ended. */
+static inline int queue_item(struct merge *m, struct input *input, struct model_item *out,
+                             struct base_err *err)
 {
-    if (m->rows.count == 0)
-        return true;
-    const int c = base_slice_compare(key, m->rows.entries[m->rows.count - 1].key);
-    return m->options.reversed ? c > 0 : c < 0;
+    if (input->item.kind != MODEL_ITEM_END)
+        queue_put(&m->rows, input, input->item.ckey, m->options.reversed);
+    else if (!model_deletion_is_none(input->open))
+        return merge_error(m, out, err, BASE_E_CORRUPT, "unterminated range tombstone");
+    return BASE_OK;
 }
 
 /* Advances the inputs of the last returned item, and makes `group` the inputs that have the next
@@ -406,10 +465,7 @@ static int advance_group(struct merge *m, struct model_item *out, struct base_er
         if (m->group_count == 1 && input->item.kind == MODEL_ITEM_ROW &&
             precedes_queue(m, input->item.ckey))
             return BASE_OK;
-        if (input->item.kind != MODEL_ITEM_END)
-            queue_put(&m->rows, input, input->item.ckey, m->options.reversed);
-        else if (!model_deletion_is_none(input->open))
-            return merge_error(m, out, err, BASE_E_CORRUPT, "unterminated range tombstone");
+        BASE_TRY(queue_item(m, input, out, err));
     }
     m->group_count = queue_take(&m->rows, m->group);
     return BASE_OK;
@@ -418,7 +474,7 @@ static int advance_group(struct merge *m, struct model_item *out, struct base_er
 /* Returns the next item of a partition that several inputs have. */
 static int next_merged(struct merge *m, struct model_item *out, struct base_err *err)
 {
-    for (;;) {
+    for (size_t dead_run = 0;;) {
         BASE_TRY(advance_group(m, out, err));
         size_t n = m->group_count;
         if (n == 0) {
@@ -450,6 +506,8 @@ static int next_merged(struct merge *m, struct model_item *out, struct base_err 
             return merge_fail(m, report_row_error(m, rc, err), out);
         if (out->row.len || m->options.keep_empty)
             return BASE_OK;
+        if (++dead_run % DEAD_RUN_INTERVAL == DEAD_RUN_MIN)
+            BASE_TRY(skip_dead_rows(m, out, err));
     }
 }
 
@@ -472,27 +530,41 @@ static int merge_next(struct model_source *src, struct model_item *out, struct b
     return m->active_count == 1 ? next_single(m, out, err) : next_merged(m, out, err);
 }
 
-/* Passes the request to the input that produced the last item. Its rows need no merging as long as
- * they precede the next key of every other input, because no other version of them exists and
- * `covering` cannot change. */
+/* If `group` has the input that supplied the last batch, advances and queues its other inputs, so
+ * that batches resume directly after a row with several versions. */
+static int reduce_group(struct merge *m, struct base_err *err)
+{
+    struct model_item ignored;
+    size_t at = 0;
+    while (at < m->group_count && m->group[at] != m->batch_input)
+        at++;
+    if (at == m->group_count)
+        return BASE_OK;
+    m->group[at] = m->group[0];
+    m->group[0] = m->batch_input;
+    while (m->group_count > 1) {
+        struct input *input = m->group[--m->group_count];
+        BASE_TRY(m->failed = input->src->ops->next(input->src, &input->item, err));
+        BASE_TRY(queue_item(m, input, &ignored, err));
+    }
+    return BASE_OK;
+}
+
+/* Passes the request to an input of the last item. */
 static int merge_batch(struct model_source *src, const struct model_batch_limits *limits,
                        struct model_batch *out, struct base_err *err)
 {
     struct merge *m = BASE_CONTAINER(src, struct merge, source);
     *out = (struct model_batch){0};
-    if (m->failed || m->at_end || m->has_first || m->group_count != 1 || limits->purge)
+    if (m->failed || m->at_end || m->has_first || limits->purge)
         return BASE_OK;
-    struct model_source *input = m->group[0]->src;
-    if (!input->ops->batch)
-        return BASE_OK;
-    struct model_batch_limits tighter = *limits;
-    tighter.purge = &m->options.purge;
-    tighter.excludes_tombstones |= m->options.tombstones != NULL;
-    if (m->covering.ts > tighter.deleted_ts)
-        tighter.deleted_ts = m->covering.ts;
-    if (m->rows.count && !(limits->ckey.len && precedes_queue(m, limits->ckey)))
-        tighter.ckey = m->rows.entries[m->rows.count - 1].key;
-    return m->failed = input->ops->batch(input, &tighter, out, err);
+    if (m->group_count > 1)
+        BASE_TRY(reduce_group(m, err));
+    if (m->group_count == 1)
+        BASE_TRY(request_batch(m, *limits, out, err));
+    if (out->begin < out->end)
+        m->batch_input = m->group[0];
+    return BASE_OK;
 }
 
 /* Partitions. */
@@ -538,6 +610,7 @@ static int enter_partition(struct merge *m, struct model_partition *out, struct 
     m->purgeable_known = m->has_first = m->at_end = false;
     m->rows.count = 0;
     m->group_count = 0;
+    m->batch_input = NULL;
     for (size_t i = 0; i < m->active_count; i++) {
         struct input *input = m->active[i];
         m->partition_deletion =

@@ -47,6 +47,10 @@ struct model_partition {
     struct base_slice static_row;   /* encoded, or empty */
 };
 
+struct model_keyed_row {
+    struct base_slice ckey, row;
+};
+
 /* Consecutive rows of a partition in columnar form: the rows [begin, end) of a block
  * (model/columnar/columnar.h). A reversed source yields them from the last to the first. Each is a
  * live row whose cells hold exactly the values that the merge would have returned. Its dead cells
@@ -54,6 +58,10 @@ struct model_partition {
 struct model_batch {
     const struct model_columnar *block;
     uint32_t begin, end;
+    /* If `block` is NULL, the batch is rows[0, end), which are simple (model/row/simple.h) and in
+     * reading order. They are no more than a block can have. */
+    const struct model_keyed_row *rows;
+    bool is_interrupted; /* a hint that the next item cannot be in a batch */
 };
 /* What a batch must satisfy. Each layer between the consumer and a block may tighten the limits. */
 struct model_batch_limits {
@@ -63,6 +71,10 @@ struct model_batch_limits {
     uint64_t rows_max;
     bool excludes_tombstones; /* no cell is dead, because the reader counts such cells */
     bool is_large;            /* the batch has at least a quarter of its block's rows */
+    bool accepts_rows;        /* the batch need not have a block */
+    /* Inverts the request: `deleted_ts` and `purge` leave nothing live of any row of the batch. Only
+     * the merge asks for such rows, in order to skip them. */
+    bool wants_dead;
 };
 
 struct model_source {

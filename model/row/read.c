@@ -489,8 +489,8 @@ static int next_partition(struct model_rows *rows, struct base_err *err)
 /* Asks the source for a batch within the command's limits, and decides when to ask again. */
 static int request_batch(struct model_rows *rows, struct model_batch *batch, struct base_err *err)
 {
-    struct model_batch_limits limits = {.deleted_ts = MODEL_TS_NONE,
-                                        .rows_max = rows->batch_rows_max};
+    struct model_batch_limits limits = {
+        .deleted_ts = MODEL_TS_NONE, .rows_max = rows->batch_rows_max, .accepts_rows = true};
     int rc = BASE_OK;
     if (rows->rows_left < limits.rows_max)
         limits.rows_max = rows->rows_left;
@@ -504,6 +504,7 @@ static int request_batch(struct model_rows *rows, struct model_batch *batch, str
         rows->batch_wait = rows->batch_backoff - 1;
         rows->batch_backoff *= rows->batch_backoff < BATCH_BACKOFF_MAX ? 2 : 1;
     } else {
+        rows->batch_wait = batch->is_interrupted;
         rows->batch_backoff = 1;
         rows->batch_rows_max *= rows->batch_rows_max < BATCH_ROWS_MAX ? BATCH_GROWTH : 1;
     }

@@ -645,7 +645,8 @@ static bool reader_error(struct world *w, struct reader *r, int rc)
  * difference. */
 static int read_batch(struct world *w, struct reader *r, size_t *n)
 {
-    const struct model_batch_limits limits = {.deleted_ts = MODEL_TS_NONE, .rows_max = *n};
+    const struct model_batch_limits limits = {
+        .deleted_ts = MODEL_TS_NONE, .rows_max = *n, .accepts_rows = true};
     const struct model_purge purge = {.now_s = INT64_MIN, .live_only = true};
     struct model_batch batch;
     const int rc = r->source->ops->batch(r->source, &limits, &batch, &w->err);
@@ -653,18 +654,21 @@ static int read_batch(struct world *w, struct reader *r, size_t *n)
         return rc;
     const struct model_columnar *block = batch.block;
     const uint32_t count = batch.end - batch.begin;
-    uint8_t *key = malloc(model_columnar_get_ckey_capacity(block)),
-            *row = malloc(block->row_len_max);
+    uint8_t *key = malloc(block ? model_columnar_get_ckey_capacity(block) : 1),
+            *row = malloc(block ? block->row_len_max : 1);
     struct base_buf live;
     BASE_ASSERT(key && row && count <= *n);
     base_buf_init(&live, SIZE_MAX);
-    memcpy(key, block->ckey_prefix.data, block->ckey_prefix.len);
+    if (block)
+        memcpy(key, block->ckey_prefix.data, block->ckey_prefix.len);
     for (uint32_t k = 0; k < count; k++) {
         const uint32_t i = r->cmd.reversed ? batch.end - 1 - k : batch.begin + k;
+        const struct base_slice encoded =
+            block ? model_columnar_get_row(block, i, row) : batch.rows[k].row;
         base_buf_reset(&live);
-        WORLD_OK(w,
-                 model_row_purge(model_columnar_get_row(block, i, row), &purge, &live, NULL, NULL));
-        compare(w, r, model_columnar_get_ckey(block, i, key), base_buf_view(&live));
+        WORLD_OK(w, model_row_purge(encoded, &purge, &live, NULL, NULL));
+        compare(w, r, block ? model_columnar_get_ckey(block, i, key) : batch.rows[k].ckey,
+                base_buf_view(&live));
     }
     base_buf_fini(&live);
     free(key);

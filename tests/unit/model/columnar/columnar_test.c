@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "model/columnar/columnar.h"
+#include "model/row/simple.h"
 #include "model/type/key.h"
 #include "tests/lib/ck.h"
 #include "tests/unit/model/row/row_lib.h"
@@ -96,7 +97,7 @@ static double get_real(struct base_slice s)
     return s.len == 8 ? value : narrow;
 }
 
-enum style { INTEGERS, DECIMALS, ODD_DECIMALS, WORDS, PATTERNS, NOISE, STYLES };
+enum style { INTEGERS, DECIMALS, SUMS, ODD_DECIMALS, WORDS, PATTERNS, NOISE, STYLES };
 
 /* Writes a value. The values of one vector share `style` and `shape`, a random number. */
 static size_t make_value(struct rng *rng, enum style style, uint64_t shape, uint8_t *out)
@@ -114,6 +115,8 @@ static size_t make_value(struct rng *rng, enum style style, uint64_t shape, uint
         return integer_len;
     case DECIMALS:
         return put_real(out, decimal, real_len);
+    case SUMS: /* some miss their decimals in the last place */
+        return put_real(out, decimal + ((double)(shape >> 32 & 3) - 1) * 1100.1, real_len);
     case ODD_DECIMALS:
         return put_real(out, below(rng, 30) ? decimal : oddities[(shape >> 32) % 5 + below(rng, 3)],
                         real_len);
@@ -289,6 +292,85 @@ TEST(rows_are_returned_exactly)
         free(key);
         free(b);
     }
+    base_buf_fini(&scratch);
+}
+
+/* Returns whether the merge agrees that row i may be in a batch under `limits`. */
+static bool belongs_in_batch(uint32_t i, const struct model_batch_limits *limits)
+{
+    const struct model_purge timeless = {.now_s = INT64_MIN, .live_only = true};
+    const struct base_slice row = block.items[i].row;
+    struct base_buf merged, expected, actual;
+    bool is_live = false;
+    base_buf_init(&merged, LEN_MAX);
+    base_buf_init(&expected, LEN_MAX);
+    base_buf_init(&actual, LEN_MAX);
+    BASE_ASSERT(!model_row_merge(&row, 1, (struct model_deletion){limits->deleted_ts, 0}, &merged));
+    BASE_ASSERT(!merged.len ||
+                !model_row_purge(base_buf_view(&merged), limits->purge, &expected, NULL, &is_live));
+    BASE_ASSERT(!model_row_purge(row, &timeless, &actual, NULL, NULL));
+    const bool is_whole =
+        is_live && base_slice_equal(base_buf_view(&expected), base_buf_view(&actual));
+    base_buf_fini(&merged);
+    base_buf_fini(&expected);
+    base_buf_fini(&actual);
+    return limits->wants_dead ? !is_live : is_whole;
+}
+
+/* Returns whether the simple row i has the values that the block has. */
+static bool has_simple_values(const struct model_columnar *b, uint32_t i, struct base_buf *scratch)
+{
+    struct base_slice values[8], expected;
+    model_simple_get_values(&(struct model_keyed_row){.row = block.items[i].row}, 1, 0,
+                            BASE_COUNT(values), values);
+    for (uint32_t id = 0; id < BASE_COUNT(values); id++)
+        if (model_columnar_decode_column(model_columnar_find_column(b, id), i, i + 1, &expected,
+                                         scratch) ||
+            !expected.data != !values[id].data || !base_slice_equal(expected, values[id]))
+            return false;
+    return true;
+}
+
+/* The readers of a block come in no order of time, and share its marks. */
+TEST(batches_agree_with_the_merge)
+{
+    struct rng rng = rng_seeded(6);
+    struct base_buf scratch;
+    size_t counts[2] = {0}, simple_count = 0; /* rows of irregular blocks, by `wants_dead` */
+    base_buf_init(&scratch, LEN_MAX);
+    for (int round = 0; round < 1500; round++) {
+        struct model_columnar *b;
+        make_random_block(&rng, 1 + below(&rng, round % 10 ? 20 : 200));
+        ck_assert_int_eq(model_columnar_parse(base_buf_view(&block.encoded), &b), 0);
+        bool ok = true;
+        for (int read = 0; read < 30; read++) {
+            struct model_row_stats near = MODEL_ROW_STATS_INIT;
+            const uint32_t begin = below(&rng, b->row_count),
+                           end = begin + 1 + below(&rng, b->row_count - begin);
+            ok &= model_row_stats(block.items[below(&rng, b->row_count)].row, &near);
+            const struct model_purge purge = {.now_s = near.local_s_min - below(&rng, 2),
+                                              .live_only = true};
+            const struct model_batch_limits limits = {.deleted_ts = below(&rng, 4) ? MODEL_TS_NONE
+                                                                                   : near.ts_min,
+                                                      .purge = &purge,
+                                                      .rows_max = ROWS_MAX,
+                                                      .wants_dead = below(&rng, 2)};
+            const struct model_batch batch =
+                model_columnar_get_batch(b, begin, end, below(&rng, 2), &limits);
+            for (uint32_t i = batch.begin; i < batch.end; i++)
+                ok &= belongs_in_batch(i, &limits);
+            if (b->summary.flags & MODEL_COLUMNAR_IRREGULAR)
+                counts[limits.wants_dead] += batch.end - batch.begin;
+            const struct model_keyed_row row = {.row = block.items[begin].row};
+            if (!limits.wants_dead && model_simple_count(&row, 1, &limits)) {
+                ok &= belongs_in_batch(begin, &limits) && has_simple_values(b, begin, &scratch);
+                simple_count++;
+            }
+        }
+        ck_assert_msg(ok, "round %d", round);
+        free(b);
+    }
+    ck_assert(counts[false] > 500 && counts[true] > 500 && simple_count > 500);
     base_buf_fini(&scratch);
 }
 
