@@ -29,6 +29,8 @@ libmodel_la_SOURCES = \
 	model/page/page.h \
 	model/page/page_write.c \
 	model/page/projection.h \
+	model/page/row_hash.c \
+	model/page/row_hash.h \
 	model/row/cell_path.c \
 	model/row/cell_path.h \
 	model/row/condition.c \

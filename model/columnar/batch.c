@@ -191,7 +191,7 @@ struct model_batch model_columnar_get_batch(const struct model_columnar *b, uint
                             reversed};
     const uint32_t count =
         limits->wants_dead ? count_dead(b, run, limits) : count_live(b, run, limits);
-    if (count == 0 || (limits->is_large && count < b->row_count / 4))
+    if (count == 0 || (limits->is_large && count < b->row_count / 16))
         return (struct model_batch){0};
     return (struct model_batch){.block = b,
                                 .begin = reversed ? end - count : begin,

@@ -8,14 +8,16 @@ int model_page_block_encode(const struct model_batch *batch, bool reversed, cons
                             struct base_buf *last_ckey)
 {
     const struct model_columnar *b = batch->block;
-    base_buf_reset(payload);
     base_buf_reset(last_ckey);
     BASE_TRY(base_buf_reserve(last_ckey, model_columnar_get_ckey_capacity(b)));
     BASE_TRY(base_buf_put_slice(last_ckey, b->ckey_prefix));
-    BASE_TRY(base_buf_put_varint(payload, batch->begin));
-    BASE_TRY(base_buf_put_varint(payload, batch->end));
     last_ckey->len =
         model_columnar_get_ckey(b, reversed ? batch->begin : batch->end - 1, last_ckey->data).len;
+    if (!payload)
+        return BASE_OK;
+    base_buf_reset(payload);
+    BASE_TRY(base_buf_put_varint(payload, batch->begin));
+    BASE_TRY(base_buf_put_varint(payload, batch->end));
     return columns ? model_columnar_project(b, columns, column_count, payload)
                    : base_buf_put_slice(payload, b->bytes);
 }

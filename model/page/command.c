@@ -25,7 +25,8 @@ enum {
     OPTION_LIVE_ONLY = 0x01,
     OPTION_SKIP_PAXOS_WAIT = 0x02,
     OPTION_COLUMNS = 0x04,
-    OPTION_BLOCKS_SHIFT = 3, /* the remaining bits hold an enum model_page_blocks */
+    OPTION_BLOCKS_SHIFT = 3, /* two bits hold an enum model_page_blocks */
+    OPTION_CONTENT_DIGEST = 0x20,
 };
 #define NOW_MAX ((int64_t)1 << 40) /* seconds */
 #define SHORT_READ_ROWS 100 /* so few rows do not repay the cost of copying and parsing a block */
@@ -84,9 +85,9 @@ static void put_filter(const struct model_filter *filter, struct base_buf *out)
 /* Appends the optional fields, which earlier versions of the protocol do not have. */
 static void put_options(const struct model_command *r, struct base_buf *out)
 {
-    const int options = (r->cmd.live_only ? OPTION_LIVE_ONLY : 0) |
-                        (r->is_projected ? OPTION_COLUMNS : 0) |
-                        (int)r->blocks << OPTION_BLOCKS_SHIFT;
+    const int options =
+        (r->cmd.live_only ? OPTION_LIVE_ONLY : 0) | (r->is_projected ? OPTION_COLUMNS : 0) |
+        (r->has_content_digest ? OPTION_CONTENT_DIGEST : 0) | (int)r->blocks << OPTION_BLOCKS_SHIFT;
     if (!r->cmd.unrepaired_s && !r->skip_paxos_wait && !options)
         return;
     base_buf_add_varint(out, base_zigzag(r->cmd.unrepaired_s));
@@ -308,10 +309,14 @@ static int get_options(struct base_reader *in, struct base_arena *arena, struct 
     out->cmd.live_only = options & OPTION_LIVE_ONLY;
     out->skip_paxos_wait = options & OPTION_SKIP_PAXOS_WAIT;
     out->is_projected = options & OPTION_COLUMNS;
+    out->has_content_digest = options & OPTION_CONTENT_DIGEST;
+    options &= (uint8_t)~OPTION_CONTENT_DIGEST;
     if (unrepaired || options >> OPTION_BLOCKS_SHIFT > MODEL_PAGE_BLOCKS_ANY ||
         !(options & ~OPTION_SKIP_PAXOS_WAIT) || (out->cmd.live_only && !out->cmd.pkey.len))
         return BASE_E_CORRUPT;
     out->blocks = (enum model_page_blocks)(options >> OPTION_BLOCKS_SHIFT);
+    if (out->has_content_digest && (!out->blocks || out->by_index || out->subrange_digests))
+        return BASE_E_CORRUPT;
     if (out->is_projected)
         BASE_TRY(get_columns(in, arena, &out->cmd));
     return base_reader_left(in) ? BASE_E_CORRUPT : BASE_OK;

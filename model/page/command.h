@@ -36,6 +36,9 @@ struct model_command {
     /* Return only the values of cmd.columns (model_page_project()). Decoding such a command also
      * sets cmd.omits_values. Not allowed with cmd.unrepaired_s. */
     bool is_projected;
+    /* The digest is a content digest (model_page_hash_content()), and also follows a page. This
+     * requires `blocks`, and is not allowed with `by_index` or `subrange_digests`. */
+    bool has_content_digest;
     /* The columnar blocks that the page may contain (model_page_allow_blocks()). None are allowed
      * with cmd.unrepaired_s. */
     enum model_page_blocks blocks;
@@ -44,7 +47,7 @@ struct model_command {
     size_t index_count;
 };
 /* Returns the blocks that suit the reader of request->cmd, which reads `table`, and pages within
- * request->limits. The caller must not use the result if it compares or merges pages. */
+ * request->limits. The caller must not use the result if it merges pages or compares their bytes. */
 enum model_page_blocks model_command_choose_blocks(const struct model_command *request,
                                                    const struct model_table *table);
 /* Returns whether `cmd` selects only rows of one partition by their whole keys, or only its static

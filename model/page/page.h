@@ -5,7 +5,8 @@
  *
  * The same command over the same data at the same `now` yields byte-identical pages that end at the
  * same position. The digest of a page is therefore a digest of the data that was read. The
- * exception is a page with columnar blocks (model_page_allow_blocks()), which is never compared.
+ * exception is a page with columnar blocks (model_page_allow_blocks()), which is compared by its
+ * content digest (model_page_hash_content()).
  *
  * A partition that continues in the next page starts again there, with its deletion and its static
  * row. If earlier pages had live rows of it and nothing else is left of it, it does not appear
@@ -63,6 +64,13 @@ struct model_page_end {
     uint64_t block_rows; /* rows in columnar blocks; set by model_page_validate() */
 };
 
+/* Whether a writer computes a content digest, and what it then writes. */
+enum model_page_hashing {
+    MODEL_PAGE_HASHING_NONE,
+    MODEL_PAGE_HASHING_APPEND, /* the page, followed by its content digest */
+    MODEL_PAGE_HASHING_ONLY,   /* only the content digest */
+};
+
 /* Writes a page from one or more consecutive sources. The caller allocates it. */
 struct model_page_writer {
     struct base_buf *out;
@@ -97,6 +105,10 @@ struct model_page_writer {
     size_t marker_at; /* offset in `out` of the last item if it is a marker, else 0 */
     struct model_deletion marker_closes; /* the range tombstone that this marker closes */
     struct model_deletion open; /* the range tombstone open at the last position, as written */
+    enum model_page_hashing hashing;
+    /* With hashing: the sums of the items' hashes and nominal sizes, and the hash of the last
+     * partition record. */
+    uint64_t hash, nominal_size, partition_hash;
 };
 /* Starts a page at the end of `out`. It must be ended with model_page_finish() or
  * model_page_abandon(). */
@@ -117,8 +129,13 @@ void model_page_project(struct model_page_writer *w, const uint32_t *columns, si
  * batches again. Call this directly after model_page_begin(). The source must be a merge at the
  * page's `now_s`, so that its batches have nothing expired. Such a page has the same live rows and
  * values as any other, but its bytes and its end depend on the layout of files. It must not be
- * compared with other pages, merged with other data or stored. */
+ * merged with other data or stored. */
 void model_page_allow_blocks(struct model_page_writer *w, enum model_page_blocks blocks);
+/* Makes model_page_finish() write a content digest of MODEL_PAGE_DIGEST_LEN bytes
+ * (docs/formats/digest.md). Call this directly after model_page_begin(). The byte limit then
+ * applies to the nominal sizes of the items, so neither the digest nor the page's end depends on
+ * which rows the source has in columnar blocks. */
+void model_page_hash_content(struct model_page_writer *w, enum model_page_hashing hashing);
 /* Appends the contents of `source` until it is exhausted or a limit is reached. The source must be
  * merged but not filtered, keep tombstones and run in the page's direction. It is not closed.
  * Expired cells become tombstones, and tombstones older than `gc_before_s` are dropped.

@@ -11,11 +11,15 @@
  *  3. No range tombstone is open at the end of a page. Either a closing marker directly follows the
  *     last row, or the last marker is rewritten to close it.
  *  4. The closing marker and the end record always fit, because each item leaves enough free space
- *     for them, including the copies of its keys. */
+ *     for them, including the copies of its keys.
+ *  5. With hashing, a batch adds the same hashes and ends the page at the same row as its rows would
+ *     one by one. If only the digest is wanted, records have keys but no rows. */
+#include "base/checksum.h"
 #include "model/columnar/columnar.h"
 #include "model/page/block.h"
 #include "model/page/page.h"
 #include "model/page/projection.h"
+#include "model/page/row_hash.h"
 #include "model/row/read.h"
 #include "model/type/key.h"
 
@@ -24,6 +28,9 @@
 /* One row must not end a projected page. That would cause a digest mismatch with a replica whose
  * source has omitted the values already, and all replicas would then send the whole row. */
 #define OMITTED_ROW_BYTES_MAX (MODEL_PAGE_OMITTED_BYTES_MAX / 16)
+/* With hashing, smaller omissions are not counted, because another replica may have the row in a
+ * columnar block. The row limit bounds the work for such rows. */
+#define HASHED_OMISSION_BYTES_MIN 2048
 #define LARGE_ROW_BYTES ((size_t)4 << 20)
 #define LARGE_STATIC_BYTES ((size_t)64 << 10)
 #define BATCH_BACKOFF_MAX 32 /* the most items between two requests for a batch */
@@ -57,6 +64,12 @@ void model_page_allow_blocks(struct model_page_writer *w, enum model_page_blocks
     BASE_ASSERT(!w->has_content);
     w->blocks = blocks;
     w->batch_wait = w->batch_backoff = 1;
+}
+
+void model_page_hash_content(struct model_page_writer *w, enum model_page_hashing hashing)
+{
+    BASE_ASSERT(!w->has_content);
+    w->hashing = hashing;
 }
 
 bool model_page_counts_static_only(const struct model_read *cmd)
@@ -128,12 +141,23 @@ static int close_open_tombstone(struct model_page_writer *w)
 
 /* Limits. */
 
+static bool reaches_byte_limit(const struct model_page_writer *w, uint64_t size)
+{
+    return size >= w->free_bytes && size - w->free_bytes >= w->limits.bytes_max;
+}
+
+/* Records that a row of `len` bytes takes only `kept` bytes in the page. */
+static void count_omitted_bytes(struct model_page_writer *w, uint64_t len, uint64_t kept)
+{
+    const uint64_t omitted = len > kept ? len - kept : 0;
+    w->omitted_bytes += omitted < OMITTED_ROW_BYTES_MAX ? omitted : OMITTED_ROW_BYTES_MAX;
+}
+
 static bool is_full(const struct model_page_writer *w)
 {
-    const size_t len = w->out->len - w->start;
     return w->has_content &&
            (w->rows >= w->limits.rows_max ||
-            (len >= w->free_bytes && len - w->free_bytes >= w->limits.bytes_max) ||
+            reaches_byte_limit(w, w->hashing ? w->nominal_size : w->out->len - w->start) ||
             w->omitted_bytes >= MODEL_PAGE_OMITTED_BYTES_MAX);
 }
 
@@ -197,8 +221,6 @@ static int project_row(struct model_page_writer *w, struct base_slice *encoded)
     struct projection projection = {w->columns, w->columns + w->column_count,
                                     is_uniform ? MODEL_CELL_FATE_DROP : MODEL_CELL_FATE_EMPTY};
     BASE_TRY(model_row_project(&row, choose_fate, &projection, &w->projected));
-    const size_t omitted = encoded->len > w->projected.len ? encoded->len - w->projected.len : 0;
-    w->omitted_bytes += omitted < OMITTED_ROW_BYTES_MAX ? omitted : OMITTED_ROW_BYTES_MAX;
     *encoded = base_buf_view(&w->projected);
     return BASE_OK;
 }
@@ -208,7 +230,12 @@ static int prepare_row(struct model_page_writer *w, struct base_slice row, struc
                        bool *live)
 {
     BASE_TRY(canonicalize_row(w, row, out, live));
-    return w->columns && out->len ? project_row(w, out) : BASE_OK;
+    const size_t len = out->len;
+    if (w->columns && len) {
+        BASE_TRY(project_row(w, out));
+        count_omitted_bytes(w, len, out->len);
+    }
+    return BASE_OK;
 }
 
 /* Returns `deletion`, or none if it is old enough to be purged. */
@@ -226,6 +253,14 @@ struct partition {
     struct model_deletion deletion;
     bool written, static_live;
 };
+
+/* Returns the nominal size that the page has once the partition record is written. */
+static uint64_t get_nominal_size(const struct model_page_writer *w,
+                                 const struct partition *partition)
+{
+    return w->nominal_size +
+           (partition->written ? 0 : partition->pkey.len + partition->static_row.len);
+}
 
 /* Writes the partition record. The caller must have reserved the space. */
 static void put_partition(struct model_page_writer *w, struct partition *partition)
@@ -246,7 +281,19 @@ static void put_partition(struct model_page_writer *w, struct partition *partiti
     w->out->len = (size_t)(p - w->out->data);
     w->ckey_len = 0;
     w->marker_at = 0;
+    if (w->hashing) {
+        w->partition_hash = base_checksum(tag, (size_t)(p - tag));
+        w->hash += w->partition_hash;
+        w->nominal_size = get_nominal_size(w, partition);
+    }
     partition->written = w->has_content = true;
+}
+
+/* Adds an item of the last partition to the content digest. */
+static void add_hash(struct model_page_writer *w, struct model_row_hash item)
+{
+    w->hash += model_hash_mix(w->partition_hash, item.hash);
+    w->nominal_size += item.size;
 }
 
 /* Writes a record of type `tag` and makes item->ckey the last position. `row` is the row or the
@@ -260,6 +307,9 @@ static void put_item(struct model_page_writer *w, enum model_page_tag tag,
         w->marker_at = at;
         w->marker_closes = w->reversed ? item->after : item->before;
         w->open = w->reversed ? item->before : item->after;
+        const size_t len = w->out->len - at;
+        if (w->hashing)
+            add_hash(w, (struct model_row_hash){base_checksum(w->out->data + at, len), len});
     } else {
         uint8_t *p = w->out->data + at;
         *p++ = (uint8_t)tag;
@@ -308,6 +358,8 @@ static int add_item(struct model_page_writer *w, struct partition *partition,
                     enum model_page_tag tag, const struct model_item *item, struct base_slice row,
                     struct base_err *err)
 {
+    if (w->hashing == MODEL_PAGE_HASHING_ONLY)
+        row.len = 0;
     BASE_TRY(reserve_or_end_page(w, partition, item->ckey.len, row.len, err));
     if (w->ended)
         return BASE_OK;
@@ -337,10 +389,11 @@ static int request_batch(struct model_page_writer *w, struct model_source *sourc
         .deleted_ts = MODEL_TS_NONE,
         .rows_max = rows_left < partition_rows_left ? rows_left : partition_rows_left,
         .excludes_tombstones = w->blocks == MODEL_PAGE_BLOCKS_WITHOUT_TOMBSTONES,
-        .is_large = true};
-    const int rc = source->ops->batch && !is_full(w)
-                       ? source->ops->batch(source, &limits, batch, err)
-                       : BASE_OK;
+        .is_large = w->hashing != MODEL_PAGE_HASHING_ONLY};
+    /* A block can be much larger than the nominal size of its batch, which a row cannot. */
+    const bool has_room = !is_full(w) && !reaches_byte_limit(w, w->out->len - w->start);
+    const int rc =
+        source->ops->batch && has_room ? source->ops->batch(source, &limits, batch, err) : BASE_OK;
     if (batch->begin < batch->end) {
         w->batch_backoff = 1;
     } else {
@@ -354,14 +407,71 @@ static int request_batch(struct model_page_writer *w, struct model_source *sourc
 static int add_block(struct model_page_writer *w, struct partition *partition,
                      const struct model_batch *batch, struct base_err *err)
 {
-    const int rc = model_page_block_encode(batch, w->reversed, w->columns, w->column_count,
-                                           &w->projected, &w->scratch);
+    const int rc = model_page_block_encode(
+        batch, w->reversed, w->columns, w->column_count,
+        w->hashing == MODEL_PAGE_HASHING_ONLY ? NULL : &w->projected, &w->scratch);
     if (rc != BASE_OK)
         return base_err_explain(err, rc, "encode page");
-    if (batch->block->bytes.len > w->projected.len)
+    if (!w->hashing && batch->block->bytes.len > w->projected.len)
         w->omitted_bytes += batch->block->bytes.len - w->projected.len;
     const struct model_item last = {.kind = MODEL_ITEM_ROW, .ckey = base_buf_view(&w->scratch)};
     return add_item(w, partition, MODEL_PAGE_BLOCK, &last, base_buf_view(&w->projected), err);
+}
+
+static struct model_row_hasher make_hasher(const struct model_page_writer *w,
+                                           const struct partition *partition)
+{
+    return (struct model_row_hasher){w->columns, w->column_count, w->purge.gc_before_s,
+                                     model_deletion_max(partition->deletion, w->open)};
+}
+
+/* Adds a batch to the page and its content digest. If the byte limit falls inside the batch, the
+ * function shortens the batch and sets *is_cut, and the caller must end the page. */
+static int add_hashed_block(struct model_page_writer *w, struct partition *partition,
+                            struct model_batch *batch, bool *is_cut, struct base_err *err)
+{
+    const struct model_row_hasher hasher = make_hasher(w, partition);
+    struct model_row_hash rows[MODEL_COLUMNAR_ROWS_MAX];
+    const int rc = model_hash_batch(&hasher, batch, &w->scratch, rows);
+    if (rc != BASE_OK)
+        return base_err_explain(err, rc, "encode page");
+    uint64_t size = get_nominal_size(w, partition);
+    uint32_t left = batch->end - batch->begin;
+    do
+        size += rows[w->reversed ? batch->begin + left - 1 : batch->end - left].size;
+    while (--left > 0 && !reaches_byte_limit(w, size));
+    *is_cut = left > 0;
+    if (w->reversed)
+        batch->begin += left;
+    else
+        batch->end -= left;
+    BASE_TRY(add_block(w, partition, batch, err));
+    if (w->ended)
+        return BASE_OK;
+    uint64_t sum = 0;
+    for (uint32_t i = batch->begin; i < batch->end; i++)
+        sum += model_hash_mix(w->partition_hash, rows[i].hash);
+    w->hash += sum;
+    w->nominal_size = size;
+    return BASE_OK;
+}
+
+/* Works like prepare_row(), and also hashes the row if anything is left of it. */
+static int prepare_hashed_row(struct model_page_writer *w, const struct partition *partition,
+                              const struct model_item *item, struct base_slice *out, bool *live,
+                              struct model_row_hash *hash)
+{
+    const struct model_row_hasher hasher = make_hasher(w, partition);
+    BASE_TRY(canonicalize_row(w, item->row, out, live));
+    if (!out->len)
+        return BASE_OK;
+    if (!model_hash_row(&hasher, item->ckey, *out, hash))
+        return BASE_E_CORRUPT;
+    if (!w->columns)
+        return BASE_OK;
+    if (out->len >= hash->size + HASHED_OMISSION_BYTES_MIN)
+        count_omitted_bytes(w, out->len, hash->size);
+    return w->hashing == MODEL_PAGE_HASHING_ONLY ? BASE_OK : project_row(w, out);
 }
 
 /* Adds a row or a marker, unless nothing is left of it or the page ends before it. Sets *live if it
@@ -373,10 +483,17 @@ static int add_row_or_marker(struct model_page_writer *w, struct partition *part
     if (item->kind == MODEL_ITEM_MARKER)
         return purge_marker(w, item) ? add_item(w, partition, MODEL_PAGE_MARKER, item, row, err)
                                      : BASE_OK;
-    const int rc = prepare_row(w, item->row, &row, live);
+    struct model_row_hash hash = {0};
+    const int rc = w->hashing ? prepare_hashed_row(w, partition, item, &row, live, &hash)
+                              : prepare_row(w, item->row, &row, live);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "encode page: cannot read a row");
-    return row.len ? add_item(w, partition, MODEL_PAGE_ROW, item, row, err) : BASE_OK;
+    if (!row.len)
+        return BASE_OK;
+    BASE_TRY(add_item(w, partition, MODEL_PAGE_ROW, item, row, err));
+    if (w->hashing && !w->ended)
+        add_hash(w, hash);
+    return BASE_OK;
 }
 
 /* Adds the rows and markers of the current partition until it ends or a limit is reached. */
@@ -386,10 +503,11 @@ static int add_items(struct model_page_writer *w, struct model_source *source,
     for (;;) {
         struct model_batch batch = {0};
         struct model_item item;
-        bool live = false;
+        bool live = false, is_cut = false;
         int rc = w->blocks && w->batch_wait == 0 ? request_batch(w, source, &batch, err) : BASE_OK;
         if (rc == BASE_OK && batch.begin < batch.end) {
-            rc = add_block(w, partition, &batch, err);
+            rc = w->hashing ? add_hashed_block(w, partition, &batch, &is_cut, err)
+                            : add_block(w, partition, &batch, err);
         } else if (rc == BASE_OK) {
             w->batch_wait -= w->batch_wait > 0;
             rc = source->ops->next(source, &item, err);
@@ -402,6 +520,9 @@ static int add_items(struct model_page_writer *w, struct model_source *source,
         const uint32_t live_count = batch.end - batch.begin + live;
         w->rows += live_count;
         w->partition_rows += live_count;
+        w->ended = is_cut;
+        if (is_cut)
+            return BASE_OK;
         if (w->partition_rows >= w->limits.partition_rows_max) /* skip the rest of the partition */
             return close_open_tombstone(w);
     }
@@ -534,6 +655,16 @@ int model_page_put_end(struct base_buf *out, const struct model_page_end *end)
     return BASE_OK;
 }
 
+/* Writes the content digest of a page whose end record begins at the offset `end_at`. */
+static int put_content_digest(struct model_page_writer *w, size_t end_at)
+{
+    const uint64_t end_hash = base_checksum(w->out->data + end_at, w->out->len - end_at);
+    if (w->hashing == MODEL_PAGE_HASHING_ONLY)
+        w->out->len = w->start;
+    BASE_TRY(base_buf_put_le64(w->out, w->hash));
+    return base_buf_put_le64(w->out, end_hash);
+}
+
 int model_page_finish(struct model_page_writer *w, const struct model_page_end *end,
                       struct base_err *err)
 {
@@ -563,8 +694,11 @@ int model_page_finish(struct model_page_writer *w, const struct model_page_end *
         position.ckey = last_ckey(w);
         position.partition_rows = w->partition_rows;
     }
+    const size_t end_at = w->out->len;
     if (rc == BASE_OK)
         rc = model_page_put_end(w->out, &position);
+    if (rc == BASE_OK && w->hashing)
+        rc = put_content_digest(w, end_at);
     base_buf_fini(&w->scratch);
     base_buf_fini(&w->projected);
     if (rc != BASE_OK)

@@ -31,6 +31,7 @@
 
 #define INTERRUPT_POLL_NS 20000000L
 #define PAGE_ROWS 5000
+#define BLOCK_PAGE_ROWS 32000 /* after a page that had much of its data in columnar blocks */
 #define READS_AHEAD 16
 #define CHANGE_RETRY_NS 1000000u
 #define REPEAT_TIME_MIN_NS 100000000u /* a write with less time left is not repeated */
@@ -522,6 +523,9 @@ static void run_first_page_task(struct net_task *task)
 static void run_next_page_task(struct net_task *task)
 {
     struct cluster_pages *p = BASE_CONTAINER(task, struct cluster_pages, next_task);
+    if (p->read.page_rows_max >= PAGE_ROWS)
+        p->read.page_rows_max =
+            p->read.block_rows > PAGE_ROWS / 4 * 3 ? BLOCK_PAGE_ROWS : PAGE_ROWS;
     repl_read_next(p->cluster->repl, &p->read);
 }
 

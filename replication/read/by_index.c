@@ -91,6 +91,11 @@ int repli_select_replica_filters(struct repli_fetch *f)
     return BASE_OK;
 }
 
+bool repli_uses_index(const struct repli_fetch *f)
+{
+    return count_lookups(f->table, &f->request.cmd) > 0;
+}
+
 bool repli_needs_index_choice(const struct repli_fetch *f)
 {
     return f->index_choice == SIZE_MAX && f->required > 1 && f->member_count &&

@@ -262,7 +262,7 @@ static void start_partition_fetch(struct read_state *s)
     };
     /* Pages of several replicas are merged, so they need their tombstones. */
     f->request.cmd.live_only &= f->required == 1;
-    repli_choose_page_form(f, s->rows_min);
+    repli_choose_page_form(f);
     f->index_choice = s->index_choice;
     f->deadline_ns = s->deadline_ns;
     f->lane = REPL_LANE_POINT;

@@ -20,7 +20,7 @@
  * The page from FIRST is reused in FULL, because it shows that replica's data at a time during this
  * read. This does not work if a per-partition limit made the replica skip rows, or if an index
  * omitted rows that do not match there but shadow or complete another replica's matching rows, or
- * if the page has the values of only some columns (projection.c). All replicas are then read again
+ * if the page has the values of only some columns or has columnar blocks (projection.c). All replicas are then read again
  * without these restrictions.
  *
  * Invariants:
@@ -120,6 +120,23 @@ static bool is_page_in_bounds(const struct repli_fetch *f, const struct model_pa
     return !r->after_pkey.len || model_page_end_compare(&after, end, r->cmd.reversed) < 0;
 }
 
+/* Validates the response in c->page, and moves the content digest at its end, if one was requested,
+ * to c->digest. Fails with CORRUPT or NOMEM. */
+static int accept_page(struct repli_contact *c)
+{
+    const struct model_command *request = &c->fetch->request;
+    c->has_digest = request->has_content_digest;
+    if (c->has_digest) {
+        if (c->page.len < sizeof c->digest)
+            return BASE_E_CORRUPT;
+        c->page.len -= sizeof c->digest;
+        memcpy(c->digest, c->page.data + c->page.len, sizeof c->digest);
+    }
+    BASE_TRY(model_page_validate(base_buf_view(&c->page), request->cmd.reversed,
+                                 request->blocks != MODEL_PAGE_BLOCKS_NONE, &c->end));
+    return is_page_in_bounds(c->fetch, &c->end) ? BASE_OK : BASE_E_CORRUPT;
+}
+
 /* Validates a replica's response and stores it: index counts, subrange digests, a digest or a
  * page. */
 static void on_contact_response(struct repli_contact *c, struct base_slice body)
@@ -141,16 +158,12 @@ static void on_contact_response(struct repli_contact *c, struct base_slice body)
         memcpy(c->digest, body.data, sizeof c->digest);
         c->has_digest = true;
     } else {
-        int rc = model_page_validate(body, f->request.cmd.reversed,
-                                     f->request.blocks != MODEL_PAGE_BLOCKS_NONE, &c->end);
-        if (rc == BASE_OK && !is_page_in_bounds(f, &c->end))
-            rc = BASE_E_CORRUPT;
+        const int rc = accept_page(c);
         if (rc != BASE_OK) {
             mark_contact_failed(c, rc, rc == BASE_E_CORRUPT ? "malformed page" : NULL);
             return;
         }
         c->has_page = true;
-        c->has_digest = false;
         f->data_present = true;
     }
     c->state = REPLI_CONTACT_RESPONDED;
@@ -357,6 +370,8 @@ static void finish_with_page(struct repli_fetch *f, struct base_buf *from,
     f->page = *from;
     *from = swap;
     f->end = end;
+    /* Once at most one more such page is suspect, finding the difference again costs little. */
+    f->suspect_rows = f->suspect_rows / 2 > end.rows ? f->suspect_rows - end.rows : 0;
     repli_compare_end(f);
     finish(f, BASE_OK);
 }
@@ -433,7 +448,7 @@ static void begin_full_read(struct repli_fetch *f)
     repli_timer_disarm(f->repl, &f->speculation);
     f->is_speculation_due = false;
     f->request.limits.partition_rows_max = UINT64_MAX;
-    f->request.is_projected = false;
+    f->request.is_projected = f->request.has_content_digest = false;
     f->request.blocks = MODEL_PAGE_BLOCKS_NONE;
     request_pages(f, is_incomplete, false);
 }
@@ -701,9 +716,13 @@ static void step_requests(struct repli_fetch *f)
     struct repli_contact *page = f->contacts;
     while (page->state != REPLI_CONTACT_RESPONDED || !page->has_page)
         page = page->next;
-    if (repli_pages_equal(f, page))
+    if (repli_pages_equal(f, page)) {
         finish_with_page(f, &page->page, page->end);
-    else if (f->repair_bytes && repli_compare_begin(f, page))
+        return;
+    }
+    if (f->request.is_projected || f->request.has_content_digest)
+        f->suspect_rows = page->end.rows;
+    if (f->repair_bytes && repli_compare_begin(f, page))
         request_subrange_digests(f);
     else
         begin_full_read(f);

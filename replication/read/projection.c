@@ -5,18 +5,28 @@
  * merged, so read repair cannot write a value that was omitted (fetch.c).
  *
  * This file also decides whether a page may contain columnar blocks (docs/decisions/0068). Replicas
- * with equal data have different blocks, so that is possible only if one response is enough. */
+ * with equal data have different blocks, so they compare content digests (docs/decisions/0092). */
 #include "replication/read/read_private.h"
+#include "replication/replication.h"
 
-void repli_choose_page_form(struct repli_fetch *f, uint64_t rows_min)
+/* Returns whether the replicas can compare pages with blocks, and the read may yield any. */
+static bool can_compare_blocks(const struct repli_fetch *f)
+{
+    return repl_has_feature(f->repl, REPL_FEATURE_CONTENT_DIGESTS) &&
+           !model_command_names_rows(&f->request.cmd) && !repli_uses_index(f);
+}
+
+void repli_choose_page_form(struct repli_fetch *f)
 {
     struct model_read *cmd = &f->request.cmd;
-    if (f->required == 1)
+    /* The rest of a page that differed is read in complete pages. These may cover far fewer rows
+     * than a projected one, so the same difference would be found again for each of them. */
+    if (f->suspect_rows > 0)
+        return;
+    if (f->required == 1 || can_compare_blocks(f))
         f->request.blocks = model_command_choose_blocks(&f->request, f->table);
-    /* After a mismatch, the rest of the read is not projected. A complete page may cover far fewer
-     * rows than a projected one, so the same difference would be found again for each of them. */
-    const bool has_differed = rows_min > 1;
-    f->request.is_projected = cmd->columns && !has_differed &&
+    f->request.has_content_digest = f->required > 1 && f->request.blocks != MODEL_PAGE_BLOCKS_NONE;
+    f->request.is_projected = cmd->columns &&
                               base_array_reserve((void **)&f->columns, &f->column_cap,
                                                  cmd->column_count + cmd->filter_count + 1,
                                                  sizeof *f->columns) == BASE_OK &&

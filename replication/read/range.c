@@ -363,7 +363,7 @@ static int start_slot_fetch(struct slot *slot)
     };
     f->request.cmd.token_after = slot->after;
     f->request.cmd.token_upto = slot->upto;
-    repli_choose_page_form(f, range->rows_min);
+    repli_choose_page_form(f);
     f->index_choice = range->index_choice;
     f->request.after_pkey = slot->position.pkey;
     f->request.after_ckey = slot->position.ckey;

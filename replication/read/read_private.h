@@ -208,6 +208,9 @@ struct repli_fetch {
     bool is_stepping, needs_step, is_speculation_due;
     int failure_rank, failure_rc; /* the most informative failure; its text is in `err` */
     struct repli_fetch *next;
+    /* The live rows of a projected or columnar page that differed, less those that this fetch has
+     * since returned in complete pages. The count is kept from one page to the next. */
+    uint64_t suspect_rows;
 };
 struct repli_fetch *
 repli_fetch_acquire(struct repl *repl); /* returns NULL if memory is exhausted */
@@ -265,14 +268,15 @@ void repli_compare_end(struct repli_fetch *fetch); /* adjusts `end` to the origi
 
 /* Restricts the request of a fetch that is about to start to the columns that its command lists or
  * filters, if that omits any and the cluster supports it (projection.c). Also allows columnar
- * blocks if one response is enough and the reader takes batches. `rows_min` is the read's
- * latest result of repli_grow_row_limit(). If memory is exhausted, all columns are requested. */
-void repli_choose_page_form(struct repli_fetch *fetch, uint64_t rows_min);
+ * blocks if the reader takes batches. If memory is exhausted, all columns are requested. */
+void repli_choose_page_form(struct repli_fetch *fetch);
 
 /* Selects the filters that the replicas evaluate (by_index.c). Sets `request.by_index` and
  * `request.index`, and raises the page's row limit if filters remain for the consumer. Returns
  * NOMEM on failure. */
 BASE_MUST int repli_select_replica_filters(struct repli_fetch *fetch);
+/* Returns whether the replicas will answer the fetch's command from an index. */
+bool repli_uses_index(const struct repli_fetch *fetch);
 /* Returns whether several indexes could serve the read and the best one is yet to be chosen. */
 bool repli_needs_index_choice(const struct repli_fetch *fetch);
 /* Encodes into `body` a request for the match count of each filter that has an index. */

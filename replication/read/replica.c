@@ -189,7 +189,9 @@ static int end_page(struct repli_replica_read *r, const struct model_filtered *s
     }
     r->writing = false;
     BASE_TRY(model_page_finish(&r->writer, stopped ? &end : NULL, err));
-    if (r->request.digest)
+    if (r->writer.hashing == MODEL_PAGE_HASHING_ONLY)
+        memcpy(r->digest, r->page.data, sizeof r->digest);
+    else if (r->request.digest)
         model_page_digest(base_buf_view(&r->page), r->digest);
     return r->request.subrange_digests ? write_subrange_digests(r, err) : BASE_OK;
 }
@@ -448,14 +450,12 @@ static int prepare_read(struct repl *repl, struct repli_replica_read *r, struct 
     if (request->is_projected)
         model_page_project(&r->writer, request->cmd.columns, request->cmd.column_count);
     model_page_allow_blocks(&r->writer, request->blocks);
+    if (request->has_content_digest)
+        model_page_hash_content(&r->writer, request->digest ? MODEL_PAGE_HASHING_ONLY
+                                                            : MODEL_PAGE_HASHING_APPEND);
     r->writing = true;
-    if (r->has_partition || r->has_range)
-        return BASE_OK;
-    r->writing = false; /* nothing is left to read, so the page is empty */
-    rc = model_page_finish(&r->writer, NULL, &r->err);
-    if (rc == BASE_OK && request->digest)
-        model_page_digest(base_buf_view(&r->page), r->digest);
-    return rc;
+    /* If nothing is left to read, the page is empty. */
+    return r->has_partition || r->has_range ? BASE_OK : end_page(r, NULL, &r->err);
 }
 
 enum repl_progress repli_replica_read_start(struct repl *repl, struct base_slice body, bool salvage,

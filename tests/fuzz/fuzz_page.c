@@ -51,7 +51,7 @@ static size_t walk(struct base_slice page, bool reversed, const struct model_pag
     return n;
 }
 
-/* Copies a page that may have columnar blocks. Unless a row is malformed, the copy must be
+/* Copies and hashes a page that may have columnar blocks. Unless a row is malformed, the copy must be
  * valid. */
 static void copy_blocks(struct base_slice page, bool reversed, enum model_page_blocks blocks)
 {
@@ -65,12 +65,13 @@ static void copy_blocks(struct base_slice page, bool reversed, enum model_page_b
     model_page_begin(&w, reversed, 1000, INT64_MIN, &MODEL_PAGE_LIMITS_NONE, &out);
     model_page_project(&w, columns, BASE_COUNT(columns));
     model_page_allow_blocks(&w, blocks);
+    model_page_hash_content(&w, MODEL_PAGE_HASHING_APPEND);
     const int rc = model_page_add(&w, source, (struct base_slice){0}, 0, NULL);
     require(rc == BASE_OK || rc == BASE_E_CORRUPT);
     if (rc == BASE_OK)
         require(model_page_finish(&w, NULL, NULL) == BASE_OK &&
-                model_page_validate(base_buf_view(&out), reversed, blocks != MODEL_PAGE_BLOCKS_NONE,
-                                    &end) == BASE_OK);
+                model_page_validate(base_slice(out.data, out.len - MODEL_PAGE_DIGEST_LEN), reversed,
+                                    blocks != MODEL_PAGE_BLOCKS_NONE, &end) == BASE_OK);
     else
         model_page_abandon(&w);
     source->ops->close(source);

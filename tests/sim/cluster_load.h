@@ -177,7 +177,8 @@ struct cl_load {
     uint64_t next_value, outcomes[32];                   /* outcomes: counts by error code */
     uint64_t applied_changes[MODEL_CHANGE_TOPOLOGY + 1]; /* log entries by kind */
     uint64_t truncations, drops, creates, alters, index_changes, index_reads, index_finds;
-    uint64_t block_rows; /* rows that clients have received in columnar blocks */
+    uint64_t block_rows;          /* rows that clients have received in columnar blocks */
+    uint64_t compared_block_rows; /* those on which several replicas had to agree */
 };
 
 void cl_options_draw(struct cl_options *o, struct rng *rng, const struct cluster_options *world);

@@ -428,6 +428,7 @@ static bool see_page(struct cl_client *c)
         end.block_rows != c->read.block_rows)
         cluster_fail(c->load->w, "a damaged page");
     c->load->block_rows += end.block_rows;
+    c->load->compared_block_rows += c->read.outcome.required > 1 ? end.block_rows : 0;
     CL_OK(model_page_open_source(c->read.page, c->cmd.reversed, NULL, &page, &err));
     c->pages++;
     if (!see_stream(c, page))

@@ -69,6 +69,7 @@ static void record_coverage(const struct cl_load *load, const struct cf_faults *
     cb_record_feature(mix, "coordinator-only node", w->options.coordinator_only_count > 0);
     cb_record_feature(mix, "reads by index", load->index_finds > 0);
     cb_record_feature(mix, "blocks in pages", load->block_rows > 0);
+    cb_record_feature(mix, "content digests", load->compared_block_rows > 0);
     cb_record_feature(mix, "ALTER TABLE", load->applied_changes[MODEL_CHANGE_TABLE_ALTER] > 0);
     cb_record_feature(mix, "DROP TABLE or VIEW",
                       load->applied_changes[MODEL_CHANGE_TABLE_DROP] > 0);

@@ -3,6 +3,7 @@ c_tests += \
 	tests/unit/model/change/event_test \
 	tests/unit/model/columnar/columnar_test \
 	tests/unit/model/page/block_test \
+	tests/unit/model/page/digest_test \
 	tests/unit/model/page/page_test \
 	tests/unit/model/row/condition_test \
 	tests/unit/model/row/counter_add_test \

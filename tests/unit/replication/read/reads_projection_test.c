@@ -39,18 +39,20 @@ TEST_LOOP(other_values_are_omitted_and_rows_stay_live, 0, 4)
     rw_fini(&world);
 }
 
-TEST_LOOP(blocks_need_one_response, 0, 2)
+TEST_LOOP(comparing_blocks_needs_version_5, 0, 3)
 {
     rw_init(&world, &three, 1);
+    world.nodes[0].repl->version = _i == 2 ? 5 : 4;
     struct repli_fetch fetch = {
         .repl = world.nodes[0].repl,
         .request = {.cmd = rw_command(&world, 0), .limits = MODEL_PAGE_LIMITS_NONE},
         .table = world.table,
         .required = _i ? 2 : 1};
     fetch.request.cmd.takes_batches = true;
-    repli_choose_page_form(&fetch, 1);
+    repli_choose_page_form(&fetch);
+    ck_assert(fetch.request.has_content_digest == (_i == 2));
     ck_assert_int_eq(fetch.request.blocks,
-                     _i == 0 ? MODEL_PAGE_BLOCKS_ANY : MODEL_PAGE_BLOCKS_NONE);
+                     _i != 1 ? MODEL_PAGE_BLOCKS_ANY : MODEL_PAGE_BLOCKS_NONE);
     rw_fini(&world);
 }
 
@@ -124,6 +126,8 @@ TEST(random_reads_match_the_complete_rows)
                                             .operand = values[below(&rng, 3)]};
         struct rw_result r;
         rw_init(&world, &options, rng_u64(&rng));
+        for (size_t i = 0; i < world.count; i++)
+            world.nodes[i].repl->version = repl_features[REPL_FEATURE_CONTENT_DIGESTS].version;
         write_random_mutations(&rng, below(&rng, 2));
         struct model_read cmd =
             rw_command(&world, below(&rng, 2) ? below(&rng, LIB_PARTITIONS) : LIB_PARTITIONS);
@@ -134,8 +138,10 @@ TEST(random_reads_match_the_complete_rows)
         cmd.reversed = below(&rng, 2);
         cmd.now_s = below(&rng, 2) ? 45 : 0; /* before any cell expires, or after all have */
         cmd.row_limit = below(&rng, 3) ? UINT64_MAX : 1 + below(&rng, 6);
+        cmd.takes_batches = below(&rng, 2); /* large pages then have content digests */
+        const uint64_t page_rows = cmd.takes_batches ? 1000 : 1 + below(&rng, 20);
         rw_expect(&world, 7, &cmd, &text);
-        rw_read(&world, below(&rng, 3), &cmd, BASE_CL_QUORUM, 1 + below(&rng, 20), &r);
+        rw_read(&world, below(&rng, 3), &cmd, BASE_CL_QUORUM, page_rows, &r);
         shortened += r.text.len < text.len;
         remove_other_columns((char *)text.data, &cmd);
         remove_other_columns((char *)r.text.data, &cmd);
