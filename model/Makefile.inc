@@ -12,6 +12,8 @@ libmodel_la_SOURCES = \
 	model/columnar/cutter.h \
 	model/columnar/numbers.c \
 	model/columnar/numbers.h \
+	model/columnar/span_columns.c \
+	model/columnar/span_columns.h \
 	model/columnar/strings.c \
 	model/columnar/strings.h \
 	model/columnar/strings_build.c \
@@ -40,6 +42,8 @@ libmodel_la_SOURCES = \
 	model/row/counter_add.h \
 	model/row/index_terms.c \
 	model/row/index_terms.h \
+	model/row/lookahead.c \
+	model/row/lookahead.h \
 	model/row/markers.c \
 	model/row/merge.c \
 	model/row/merge.h \
@@ -56,6 +60,8 @@ libmodel_la_SOURCES = \
 	model/row/row_build.c \
 	model/row/simple.c \
 	model/row/simple.h \
+	model/row/span.c \
+	model/row/span.h \
 	model/row/transaction.c \
 	model/row/transaction.h \
 	model/row/overwrite/apply.c \

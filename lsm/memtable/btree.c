@@ -399,6 +399,20 @@ void lsmi_btree_prefetch(const struct lsmi_btree_cursor *cursor)
     }
 }
 
+size_t lsmi_btree_list_following(const struct lsmi_btree_cursor *cursor,
+                                 struct lsmi_btree_item **out, size_t max)
+{
+    size_t count = 0, at = cursor->at + 1;
+    for (const struct lsmi_btree_node *leaf = cursor->leaf; leaf && count < max;
+         leaf = leaf->next) {
+        __builtin_prefetch(leaf->next);
+        while (at < leaf->count && count < max)
+            out[count++] = node_items(leaf)[at++];
+        at = 0;
+    }
+    return count;
+}
+
 bool lsmi_btree_prev(struct lsmi_btree_cursor *cursor)
 {
     if (cursor->at > 0) {

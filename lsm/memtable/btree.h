@@ -73,6 +73,9 @@ struct lsmi_btree_item *lsmi_btree_get_current(const struct lsmi_btree_cursor *c
 void lsmi_btree_next(struct lsmi_btree_cursor *cursor);
 /* Starts loading the current item and the later items of its leaf into the processor's cache. */
 void lsmi_btree_prefetch(const struct lsmi_btree_cursor *cursor);
+/* Stores up to `max` of the items after the current one in `out`, and returns their number. */
+size_t lsmi_btree_list_following(const struct lsmi_btree_cursor *cursor,
+                                 struct lsmi_btree_item **out, size_t max);
 /* Moves to the previous item. Returns false if there is none. */
 bool lsmi_btree_prev(struct lsmi_btree_cursor *cursor);
 

@@ -18,6 +18,7 @@
 
 #include "model/row/read.h"
 #include "model/row/simple.h"
+#include "model/row/span.h"
 #include "model/type/key.h"
 
 enum { BATCH_ROWS_MIN = 4 }; /* fewer rows do not repay the cost of setting up a batch */
@@ -469,6 +470,83 @@ static int source_partition(struct model_source *base, struct model_partition *o
     return BASE_OK;
 }
 
+/* Appends a row unless it has no visible version. `key` has the key of its partition. */
+static inline void gather_row(const struct lsmi_mt_row *row, uint64_t seq,
+                              const struct model_entry *key, struct model_entries *list)
+{
+    const struct lsmi_row_version *version = find_visible_version(row->head, seq);
+    if (!version)
+        return;
+    model_entry_set_row(&list->items[list->count++], key, lsmi_btree_key(&row->item),
+                        base_slice(version->bytes, version->len),
+                        model_entry_flags_are_permanent(version->bytes[0]));
+    list->size_bytes += version->len;
+}
+
+/* Appends the entries of a partition. Returns false if it must be read item by item. */
+static bool gather_partition(const struct lsmi_mt_partition *part, uint64_t seq,
+                             struct model_entries *list)
+{
+    const struct model_entry key = {.token = base_get_be64(part->key),
+                                    .key = part->key + sizeof key.token,
+                                    .key_len = part->item.key_len - (uint32_t)sizeof key.token};
+    if (part->rows.count > MODEL_NARROW_ROWS_MAX ||
+        part->rows.count >= list->count_max - list->count)
+        return false;
+    if (part->extra) {
+        if (part->extra->static_row || part->extra->ranges)
+            return false;
+        const struct lsmi_row_version *deletion = find_visible_version(part->extra->deletion, seq);
+        if (deletion) {
+            list->items[list->count] = key;
+            list->items[list->count++].row = deletion->bytes;
+        }
+    }
+    if (part->rows.height == 0) {
+        if (part->rows.root)
+            gather_row(part->rows.root, seq, &key, list);
+        return true;
+    }
+    struct lsmi_btree_cursor at;
+    lsmi_btree_seek(&part->rows, (struct base_slice){0}, &at);
+    for (const void *row; (row = lsmi_btree_get_current(&at)) != NULL; lsmi_btree_next(&at))
+        gather_row(row, seq, &key, list);
+    return true;
+}
+
+/* Gathers within the current shard. Partitions lie in the order of their writes, so they are
+ * prefetched, each with the first row that follows it. */
+static int source_gather(struct model_source *base, struct model_entries *list,
+                         struct base_err *err)
+{
+    enum { DISTANCE = 8 };
+    struct lsmi_mt_source *src = BASE_CONTAINER(base, struct lsmi_mt_source, source);
+    const struct lsmi_btree *tree = &src->mt->shards[src->shard].partitions;
+    struct lsmi_btree_item *items[MODEL_SPAN_ROWS_MAX];
+    (void)err;
+    if (model_entries_are_full(list))
+        return BASE_OK;
+    shard_lock(src);
+    if (src->part_count != tree->count)
+        lsmi_btree_seek(tree, src->head.pkey, &src->part_cursor);
+    const size_t count =
+        lsmi_btree_list_following(&src->part_cursor, items, list->count_max - list->count);
+    for (size_t i = 0, fetched = 0; i < count && !model_entries_are_full(list); i++) {
+        for (; fetched < count && fetched < i + DISTANCE; fetched++)
+            for (uintptr_t offset = 0; offset < 3 * 64; offset += 64)
+                __builtin_prefetch((const void *)((uintptr_t)items[fetched] + offset));
+        struct lsmi_mt_partition *part = (void *)items[i];
+        if (model_token_get(part->key) > src->cmd->token_upto ||
+            !gather_partition(part, src->seq[src->shard], list))
+            break;
+        src->part = part;
+    }
+    src->head.pkey = lsmi_btree_key(&src->part->item);
+    src->part_count = 0; /* the cursor has not moved, so its next use must seek */
+    shard_unlock(src);
+    return BASE_OK;
+}
+
 static void source_close(struct model_source *base)
 {
     struct lsmi_mt_source *src = BASE_CONTAINER(base, struct lsmi_mt_source, source);
@@ -479,7 +557,8 @@ static void source_close(struct model_source *base)
 static const struct model_source_ops source_ops = {.partition = source_partition,
                                                    .next = source_next,
                                                    .close = source_close,
-                                                   .batch = source_batch};
+                                                   .batch = source_batch,
+                                                   .gather = source_gather};
 
 void lsmi_memtable_take_snapshot(struct lsmi_memtable *mt, uint64_t seq[LSMI_SHARDS_MAX])
 {

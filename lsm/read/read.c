@@ -18,6 +18,7 @@
 #include "lsm/read/read_private.h"
 #include "lsm/sstable/format.h"
 #include "lsm/store_private.h"
+#include "model/row/span.h"
 #include "model/type/key.h"
 
 enum { DEAD_ITEMS_MAX = 10000 }; /* dead rows and markers that end a `live_only` read */
@@ -154,6 +155,14 @@ static int read_next_batch(struct model_source *base, const struct model_batch_l
     return BASE_OK;
 }
 
+static int read_next_span(struct model_source *base, uint32_t rows_max, struct model_span *out,
+                          struct base_err *err)
+{
+    struct lsmi_read *s = BASE_CONTAINER(base, struct lsmi_read, source);
+    *out = (struct model_span){0};
+    return s->version && !s->indexed ? s->merge->ops->span(s->merge, rows_max, out, err) : BASE_OK;
+}
+
 static void read_close(struct model_source *base)
 {
     struct lsmi_read *s = BASE_CONTAINER(base, struct lsmi_read, source);
@@ -179,6 +188,7 @@ static void read_close(struct model_source *base)
 static const struct model_source_ops read_ops = {.partition = read_next_partition,
                                                  .next = read_next_item,
                                                  .close = read_close,
+                                                 .span = read_next_span,
                                                  .batch = read_next_batch};
 
 void lsm_read_release_pins(struct model_source *source)

@@ -12,7 +12,9 @@
 #include "lsm/sstable/block.h"
 
 #include "lsm/sstable/block_layout.h"
-#include "model/row/merge.h"
+#include "model/row/span.h"
+
+enum { PREFETCH_BYTES_MAX = 8192 };
 
 static uint32_t get_offset(const struct lsmi_block *b, const uint8_t *offsets, uint32_t i)
 {
@@ -428,6 +430,123 @@ int lsmi_block_copy_first_key(const struct lsmi_block *b, struct base_buf *key)
     lsmi_block_get_item(b, head.row_begin, ckey, head.ckey_prefix.len, &item);
     BASE_ASSERT(item.ckey.data == ckey);
     key->len += item.ckey.len;
+    return BASE_OK;
+}
+
+/* Gathering. The block's prefix has at most four bytes here, so it and the head lie within the
+ * token, and the record has the rest of the key in one piece. */
+
+/* Returns an entry that has only the key of a partition. `high` is the part of its token that is in
+ * the prefix. */
+static inline struct model_entry get_key_entry(uint64_t high, uint32_t prefix_len, uint32_t head,
+                                               const uint8_t *rest, uint32_t suffix_len)
+{
+    return (struct model_entry){.token = high | ((uint64_t)head << 32 | base_get_be32(rest)) >>
+                                                    8 * prefix_len,
+                                .key = rest + LSMI_HEAD_LEN - prefix_len,
+                                .key_len = prefix_len + suffix_len - 8};
+}
+
+/* Gathers the partitions [i, end) of a block with LSMI_SHAPE_SINGLE_ROWS and 16-bit offsets, as far
+ * as their keys' lengths take one byte. Returns the next partition. A count of permanent rows never
+ * touches their memory. */
+__attribute__((noinline)) static uint32_t gather_single_rows(const struct lsmi_block *b, size_t i,
+                                                             size_t end, uint64_t high,
+                                                             bool prefetches,
+                                                             struct model_entry *restrict out)
+{
+    const uint32_t prefix_len = (uint32_t)b->prefix.len;
+    const bool are_permanent = b->shape & LSMI_SHAPE_PERMANENT;
+    for (; i < end; i++, out++) {
+        const uint8_t *record = b->bytes + base_get_le16(b->keys.offsets + 2 * i);
+        if (*record >= 0x80)
+            break;
+        const uint32_t suffix_len = *record >> 1;
+        const uint8_t *ckey = record + 1 + suffix_len - LSMI_HEAD_LEN + (i < 0x80 ? 1 : 2);
+        if (*ckey >= 0x80)
+            break;
+        const uint32_t row_at = base_get_le16(b->rows.offsets + 2 * i) + 1u;
+        const uint32_t row_end = base_get_le16(b->rows.offsets + 2 * i + 2);
+        const struct model_entry key = get_key_entry(
+            high, prefix_len, load_head(&b->keys, (uint32_t)i), record + 1, suffix_len);
+        model_entry_set_row(out, &key, base_slice(ckey + 1, *ckey),
+                            base_slice(b->bytes + row_at, row_end - row_at),
+                            are_permanent || model_entry_flags_are_permanent(b->bytes[row_at]));
+        if (prefetches)
+            __builtin_prefetch(b->bytes + row_end, 0, 2);
+    }
+    return (uint32_t)i;
+}
+
+/* Appends the rows of a partition without markers. `key` is its result of get_key_entry(). */
+static int gather_rows(const struct lsmi_block *b, const struct lsmi_block_partition *p,
+                       const struct model_entry *key, struct model_entries *list)
+{
+    for (uint32_t row = p->row_begin; row < p->row_end; row++) {
+        const struct record r = get_record(b, &b->rows, row);
+        struct base_slice ckey = {p->ckey_prefix.data, p->ckey_prefix.len + r.suffix_len};
+        if (r.suffix_len) {
+            uint8_t *at = base_arena_alloc_aligned(&list->arena, ckey.len + LSMI_HEAD_LEN, 1);
+            if (!at)
+                return BASE_E_NOMEM;
+            list->size_bytes += ckey.len;
+            ckey.data = at;
+            at = lsmi_put_raw(at, p->ckey_prefix.data, p->ckey_prefix.len);
+            at = lsmi_put_raw(at, b->rows.heads + (size_t)row * LSMI_HEAD_LEN, LSMI_HEAD_LEN);
+            lsmi_put_raw(at, r.rest, rest_len(r.suffix_len));
+        }
+        model_entry_set_row(&list->items[list->count++], key, ckey, body_of(&r),
+                            model_entry_flags_are_permanent(*r.body));
+    }
+    return BASE_OK;
+}
+
+int lsmi_block_gather(const struct lsmi_block *b, uint32_t *part, int64_t token_upto,
+                      bool prefetches, struct model_entries *list)
+{
+    uint32_t end = b->keys.count - lsmi_block_continues(b);
+    const uint32_t prefix_len = (uint32_t)b->prefix.len, room = list->count_max - list->count;
+    if (b->columnar || prefix_len > LSMI_HEAD_LEN)
+        return BASE_OK;
+    if (token_upto < INT64_MAX) {
+        uint8_t token[8];
+        bool equal;
+        model_token_put(token, token_upto + 1);
+        const uint32_t past = lsmi_block_find_partition(b, base_slice(token, sizeof token), &equal);
+        end = past < end ? past : end;
+    }
+    const uint32_t used =
+        b->shape & LSMI_SHAPE_PERMANENT ? get_offset(b, b->keys.offsets, b->keys.count) : b->size;
+    for (uint32_t at = 0; *part == 0 && at < used && at < PREFETCH_BYTES_MAX; at += 64)
+        __builtin_prefetch(b->bytes + at);
+    const uint64_t high = base_get_be64(b->prefix.data) & ~(UINT64_MAX >> 8 * prefix_len);
+    if ((b->shape & LSMI_SHAPE_SINGLE_ROWS) && !b->wide) {
+        const uint32_t first = *part;
+        *part = gather_single_rows(b, first, first + room < end ? first + room : end, high,
+                                   prefetches, list->items + list->count);
+        list->count += *part - first;
+    }
+    for (; *part < end; ++*part) {
+        const struct record r = get_record(b, &b->keys, *part);
+        struct lsmi_block_partition p;
+        struct base_reader in = {r.body, r.end};
+        uint64_t row_begin;
+        if (r.flag_bit || !base_get_varint(&in, &row_begin) ||
+            !base_get_bytes(&in, &p.ckey_prefix)) {
+            lsmi_block_get_partition(b, *part, &p);
+        } else {
+            p.row_begin = (uint32_t)row_begin;
+            p.row_end = *part + 1 < b->keys.count ? row_begin_of(b, *part + 1) : b->rows.count;
+        }
+        if ((r.flag_bit && (p.continued || p.has_markers || p.static_row.len)) ||
+            p.row_end - p.row_begin >= list->count_max - list->count)
+            break;
+        const struct model_entry key =
+            get_key_entry(high, prefix_len, load_head(&b->keys, *part), r.rest, r.suffix_len);
+        if (r.flag_bit)
+            BASE_TRY(model_entries_add_deletion(list, &key, p.deletion));
+        BASE_TRY(gather_rows(b, &p, &key, list));
+    }
     return BASE_OK;
 }
 

@@ -20,6 +20,7 @@
 #include "model/row/row.h"
 #include "model/type/key.h"
 
+struct model_entries;
 struct model_item;
 
 /* A sorted array of key suffixes that follow a common prefix. */
@@ -32,6 +33,13 @@ struct lsmi_keys {
 
 enum lsmi_block_kind { LSMI_BLOCK_DATA = 1, LSMI_BLOCK_INDEX = 2, LSMI_BLOCK_COLUMNAR = 3 };
 
+/* Properties of a whole row block, which are found while it is unpacked. */
+enum lsmi_block_shape {
+    /* Each partition consists of one row, whose ckey is the partition's ckey prefix. */
+    LSMI_SHAPE_SINGLE_ROWS = 0x01,
+    LSMI_SHAPE_PERMANENT = 0x02, /* in addition, all rows are permanent (struct model_entry) */
+};
+
 /* A block in memory. It is immutable once parsed and is freed with its last reference. */
 struct lsmi_block {
     _Atomic uint32_t refs;
@@ -41,6 +49,7 @@ struct lsmi_block {
     /* Set by lsmi_block_unpack and lsmi_block_parse_index: */
     bool wide;             /* offsets are u32 */
     uint8_t flags;         /* block flags, as defined in block_layout.h */
+    uint8_t shape;         /* row blocks: enum lsmi_block_shape */
     uint32_t level;        /* index blocks: 1 points to data blocks */
     struct lsmi_keys keys; /* partition keys (data block) or separators (index block) */
     /* Data blocks: the clustering keys (ckeys) of the rows and range tombstone markers of all
@@ -150,6 +159,13 @@ BASE_MUST int lsmi_block_begin_items(const struct lsmi_block *b,
  * earlier block, its first ckey. A seek to that key leads to the block. The limit of `key` must
  * allow for the pkey and lsmi_block_item_capacity() more bytes. */
 BASE_MUST int lsmi_block_copy_first_key(const struct lsmi_block *b, struct base_buf *key);
+
+/* Appends the partitions from *part on to `list`, and advances *part past them. It may stop at any
+ * partition, and does at one that is incomplete, has a static row or markers, does not fit, or has
+ * a token above `token_upto`. The entries borrow from the block. `prefetches` specifies that their
+ * cells will be read. Fails with NOMEM. */
+BASE_MUST int lsmi_block_gather(const struct lsmi_block *b, uint32_t *part, int64_t token_upto,
+                                bool prefetches, struct model_entries *list);
 
 /* Returns the last child whose separator is <= key, or 0 if all separators are greater. */
 uint32_t lsmi_index_find(const struct lsmi_block *b, struct base_slice key);

@@ -17,6 +17,7 @@
  *     the packed bytes can expand, and the records must fill it exactly. */
 #include "lsm/sstable/block.h"
 #include "lsm/sstable/block_layout.h"
+#include "model/row/span.h"
 
 struct unpack {
     /* from the header: the two counts, and the unpacked size in bytes */
@@ -427,6 +428,24 @@ static bool put_all_rows(struct unpack *u)
     return u->suffixes == u->bodies_begin && u->at == u->memory + u->size;
 }
 
+static bool is_constant(const struct lsmi_column *c, uint64_t value)
+{
+    return c->width == 0 && c->least == value;
+}
+
+static uint8_t get_shape(const struct unpack *u)
+{
+    if (!is_constant(&u->columns[LSMI_COLUMN_ROWS], 1) ||
+        !is_constant(&u->columns[LSMI_COLUMN_EXTRA_LEN], 0) ||
+        !is_constant(&u->columns[LSMI_COLUMN_SUFFIX_LEN], 0))
+        return 0;
+    const struct lsmi_column *flags = &u->columns[LSMI_COLUMN_FLAGS];
+    for (uint64_t i = 0; i < (flags->width ? u->rows : 1); i++)
+        if (!model_entry_flags_are_permanent((uint8_t)lsmi_column_get(flags, i)))
+            return LSMI_SHAPE_SINGLE_ROWS;
+    return LSMI_SHAPE_SINGLE_ROWS | LSMI_SHAPE_PERMANENT;
+}
+
 /* Parses the columnar data block in b->bytes. Fails with CORRUPT or NOMEM. */
 static int parse_columnar(struct lsmi_block *b)
 {
@@ -483,6 +502,7 @@ int lsmi_block_unpack(struct base_slice packed, struct lsmi_block **spare, struc
         return BASE_E_CORRUPT;
     }
     b->wide = u.wide;
+    b->shape = get_shape(&u);
     b->expanded_size = b->size;
     b->flags = u.flags;
     b->prefix = prefix;

@@ -18,6 +18,7 @@
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/outline.h"
 #include "model/row/read.h"
+#include "model/row/span.h"
 
 enum { KEY_CAPACITY_MIN = 4096 }; /* base_array_grow() doubles it */
 
@@ -522,6 +523,43 @@ static int source_partition(struct model_source *src, struct model_partition *ou
     return BASE_OK;
 }
 
+static void unpin_block(void *block)
+{
+    lsmi_block_unpin(block);
+}
+
+/* Leaves c->part just before the next partition, which is UINT32_MAX at the start of a block. */
+static int source_gather(struct model_source *src, struct model_entries *list, struct base_err *err)
+{
+    struct lsmi_sst_cursor *c = to_sst_source(src)->cursor;
+    BASE_ASSERT(c->state == LSMI_SST_PARTITION && !continues_in_next_block(c));
+    list->unpin = unpin_block;
+    while (!model_entries_are_full(list)) {
+        uint32_t part = c->part + 1;
+        if (part == c->data->keys.count) {
+            bool moved = false;
+            const int rc = range_continues(c) ? lsmi_cursor_move(c, 1, &moved, err) : BASE_OK;
+            if (!moved)
+                return record_failure(c, rc);
+            part = 0;
+        }
+        const uint32_t first = part;
+        const int rc =
+            lsmi_block_gather(c->data, &part, c->cmd->token_upto, c->cmd->column_count > 0, list);
+        if (rc)
+            return record_failure(c, fail_no_memory(c, rc, err));
+        if (part > first) {
+            lsmi_block_pin(c->data);
+            list->pins[list->pin_count++] = c->data;
+            list->size_bytes += c->data->size;
+        }
+        c->part = part - 1;
+        if (part < c->data->keys.count)
+            break;
+    }
+    return BASE_OK;
+}
+
 /* Opening and closing. */
 
 static void source_close(struct model_source *src)
@@ -535,6 +573,7 @@ static void source_close(struct model_source *src)
 static const struct model_source_ops source_ops = {.partition = source_partition,
                                                    .next = source_next,
                                                    .close = source_close,
+                                                   .gather = source_gather,
                                                    .batch = source_batch};
 static int init_source(struct lsmi_sst_source *src, struct lsm_sstable *sst,
                        const struct model_read *cmd, bool scan, struct base_err *err)

@@ -2,11 +2,13 @@
 #include "model/columnar/vectors.h"
 
 #include "model/columnar/columnar.h"
+#include "model/columnar/span_columns.h"
 #include "model/row/simple.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"
 
 #define SCRATCH_LEN_MAX ((size_t)1 << 30)
+#define LAZY_COLUMNS_MAX 3 /* columns of a span that are decoded one by one */
 
 void model_vectors_init(struct model_vectors *v, const struct model_table *table)
 {
@@ -34,10 +36,18 @@ bool model_vectors_supports(const struct model_column *column)
            (!model_type_is_multicell(column->type) && column->type->kind != MODEL_TYPE_COUNTER);
 }
 
+bool model_vectors_has_column(const struct model_vectors *v, const struct model_column *column)
+{
+    return v->span.count || column->kind == MODEL_COLUMN_REGULAR ||
+           column->kind == MODEL_COLUMN_CLUSTERING;
+}
+
 /* Decoding. */
 
 struct base_slice model_vectors_get_ckey(struct model_vectors *v, uint32_t row)
 {
+    if (v->span.count)
+        return base_slice(v->span.rows[row]->ckey, v->span.rows[row]->ckey_len);
     return v->batch.block ? model_columnar_get_ckey(v->batch.block, row, v->ckey.data)
                           : v->batch.rows[row].ckey;
 }
@@ -75,8 +85,12 @@ static int decode_clustering(struct model_vectors *v, const struct model_column 
     BASE_TRY(base_buf_reserve(&out->scratch, 1)); /* an empty value must not look like null */
     for (uint32_t i = 0; i < v->count; i++) {
         const size_t start = out->scratch.len;
-        BASE_TRY(
-            put_clustering_value(column, model_vectors_get_ckey(v, v->rows[i]), &out->scratch));
+        const struct model_entry *entry = v->span.count ? v->span.rows[v->rows[i]] : NULL;
+        if (entry && !entry->is_permanent && (*entry->row & MODEL_ROW_ORIGINALS))
+            BASE_TRY(modeli_span_put_original(entry, column->position, &out->scratch));
+        else
+            BASE_TRY(
+                put_clustering_value(column, model_vectors_get_ckey(v, v->rows[i]), &out->scratch));
         out->values[v->rows[i]].len = out->scratch.len - start;
     }
     const uint8_t *p = out->scratch.data; /* the buffer no longer moves */
@@ -118,6 +132,10 @@ static int decode(struct model_vectors *v, const struct model_column *column,
         if (!(out->values = malloc(MODEL_COLUMNAR_ROWS_MAX * sizeof *out->values)))
             return BASE_E_NOMEM;
     }
+    if (column->kind == MODEL_COLUMN_PARTITION_KEY)
+        return modeli_span_decode_key(v, column, out);
+    if (v->span.count && column->kind != MODEL_COLUMN_CLUSTERING)
+        return model_span_get_cells(&v->span, column->id, v->rows, v->count, out->values);
     if (column->kind == MODEL_COLUMN_CLUSTERING)
         return decode_clustering(v, column, out);
     if (!batch->block)
@@ -134,10 +152,27 @@ static int fail_column(const struct model_vectors *v, const struct model_column 
                         BASE_SLICE_ARG(v->table->name), base_err_describe(rc));
 }
 
+/* Decodes the regular columns that the command requests, in the order of their cells. In another
+ * order, the work for a span would grow with the square of their number. */
+static int decode_requested_columns(struct model_vectors *v, struct base_err *err)
+{
+    for (size_t i = 0; i < v->span_cmd->column_count; i++) {
+        const struct model_column *column =
+            model_table_column_by_id(v->table, v->span_cmd->columns[i]);
+        const struct base_slice *values;
+        if (column && column->kind == MODEL_COLUMN_REGULAR)
+            BASE_TRY(model_vectors_get_column(v, column, &values, err));
+    }
+    return BASE_OK;
+}
+
 int model_vectors_get_column(struct model_vectors *v, const struct model_column *column,
                              const struct base_slice **values, struct base_err *err)
 {
     struct model_vector *vector = &v->columns[column - v->table->columns];
+    if (v->span.count && vector->number != v->number && column->kind == MODEL_COLUMN_REGULAR &&
+        v->span_column_count++ == LAZY_COLUMNS_MAX)
+        BASE_TRY(decode_requested_columns(v, err));
     const int rc = vector->number == v->number ? BASE_OK : decode(v, column, vector);
     *values = vector->values;
     if (rc != BASE_OK)
@@ -231,6 +266,21 @@ static bool select_by_bounds(struct model_vectors *v, const struct model_predica
     return true;
 }
 
+/* Deselects the texts that differ from the operand in their length or their first or last byte. */
+static void deselect_unequal_texts(struct model_vectors *v, const struct base_slice *values,
+                                   struct base_slice operand)
+{
+    const size_t last = operand.len - 1;
+    uint16_t *kept = v->rows;
+    for (const uint16_t *row = v->rows, *end = row + v->count; row < end; row++) {
+        const struct base_slice value = values[*row];
+        *kept = *row;
+        if (value.len == operand.len)
+            kept += (value.data[0] == operand.data[0]) & (value.data[last] == operand.data[last]);
+    }
+    v->count = (uint32_t)(kept - v->rows);
+}
+
 int model_vectors_select(struct model_vectors *v, const struct model_predicate *p,
                          struct base_err *err)
 {
@@ -240,6 +290,9 @@ int model_vectors_select(struct model_vectors *v, const struct model_predicate *
         select_by_bounds(v, p, operand))
         return BASE_OK;
     BASE_TRY(model_vectors_get_column(v, p->column, &values, err));
+    if (p->column->type->kind == MODEL_TYPE_TEXT && p->operand.len && !p->holds_below &&
+        !p->holds_above)
+        deselect_unequal_texts(v, values, p->operand);
     struct base_slice tested = {0}; /* equal entries of a dictionary have the same address */
     bool tested_holds = false;
     uint16_t *kept = v->rows;
@@ -314,12 +367,12 @@ static int apply_command_filters(struct model_vectors *v, struct model_rows *row
             .column = model_table_column_by_id(v->table, filter->column),
             .test = test_command_filter,
             .ctx = &(struct command_filter){rows, i},
-            .operand = op == MODEL_FILTER_IN ? (struct base_slice){0} : filter->operand,
+            .operand = op == MODEL_FILTER_IN || filter->analysis ? (struct base_slice){0}
+                                                                 : filter->operand,
             .holds_below = model_filter_accepts_order(op, -1),
             .holds_above = model_filter_accepts_order(op, 1),
         };
-        if (predicate.column->kind == MODEL_COLUMN_REGULAR ||
-            predicate.column->kind == MODEL_COLUMN_CLUSTERING)
+        if (model_vectors_has_column(v, predicate.column))
             BASE_TRY(model_vectors_select(v, &predicate, err));
     }
     return BASE_OK;
@@ -360,10 +413,48 @@ __attribute__((noinline)) static int read_row_or_batch(struct model_vectors *v,
     return BASE_OK;
 }
 
+/* Makes v->span the current batch, and selects the rows that pass the command's filters. */
+static int begin_span(struct model_vectors *v, struct model_rows *rows, struct model_live_row *out,
+                      struct base_err *err)
+{
+    _Static_assert((int)MODEL_SPAN_ROWS_MAX <= (int)MODEL_COLUMNAR_ROWS_MAX, "a span must fit");
+    v->batch = (struct model_batch){.end = v->span.count};
+    v->span_cmd = rows->cmd;
+    v->span_column_count = 0;
+    BASE_TRY(begin_batch(v, false, err));
+    if (model_entry_put_pkey(v->span.rows[0], &v->ckey) != BASE_OK)
+        return base_err_no_memory(err, "read");
+    out->pkey = base_buf_view(&v->ckey);
+    BASE_TRY(apply_command_filters(v, rows, err));
+    rows->rows_left -= v->count;
+    return BASE_OK;
+}
+
+__attribute__((noinline)) static int read_with_spans(struct model_vectors *v,
+                                                     struct model_rows *rows,
+                                                     struct model_live_row *out,
+                                                     struct base_err *err)
+{
+    int rc;
+    if (model_rows_supports_spans(rows) && model_vectors_supports_filters(rows->table, rows->cmd))
+        rows->span = &v->span;
+    do {
+        v->span.count = 0;
+        rc = read_row_or_batch(v, rows, out, err);
+        if (rc == BASE_OK && v->span.count && (rc = begin_span(v, rows, out, err)) != BASE_OK)
+            v->count = 0;
+    } while (rc == BASE_OK && v->span.count && v->count == 0);
+    rows->span = NULL;
+    return rc;
+}
+
 int model_vectors_next(struct model_vectors *v, struct model_rows *rows, struct model_live_row *out,
                        struct base_err *err)
 {
-    v->count = 0;
+    v->count = v->span.count = 0;
+    if (v->accepts_spans && rows->partition_rows_seen <= MODEL_NARROW_ROWS_MAX &&
+        rows->source->ops->span)
+        return read_with_spans(v, rows, out, err);
     /* With filters, one call may pass many rows, so it must be able to switch to batches. */
     if (rows->batch_wait == 0 || rows->cmd->filter_count)
         return read_row_or_batch(v, rows, out, err);

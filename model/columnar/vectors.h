@@ -8,6 +8,7 @@
 #define MODEL_COLUMNAR_VECTORS_H
 
 #include "model/row/read.h"
+#include "model/row/span.h"
 
 struct model_column;
 
@@ -21,7 +22,14 @@ struct model_vector {
 struct model_vectors {
     const struct model_table *table;
     struct model_batch batch;
-    uint64_t number; /* counts the batches */
+    /* A consumer that sets `accepts_spans` may get a span (model/row/span.h) as a batch, in which
+     * case span.count is not 0. Its vectors provide all columns. The accompanying row has only the
+     * pkey of its first row. */
+    bool accepts_spans;
+    struct model_span span;
+    const struct model_read *span_cmd;
+    uint32_t span_column_count; /* regular columns that have been decoded for the span */
+    uint64_t number;            /* counts the batches */
     /* The selected rows of the batch, in reading order. `count` is 0 if there is no batch. */
     uint16_t *rows;
     uint32_t count;
@@ -50,7 +58,10 @@ bool model_vectors_supports_filters(const struct model_table *table, const struc
 BASE_MUST int model_vectors_next(struct model_vectors *v, struct model_rows *rows,
                                  struct model_live_row *out, struct base_err *err);
 
-/* Sets *values to the values of a clustering column or a supported regular column, which are valid
+/* Returns whether the current batch has a vector for the column. Otherwise the column's value is in
+ * the accompanying row. */
+bool model_vectors_has_column(const struct model_vectors *v, const struct model_column *column);
+/* Sets *values to the values of such a column, if it is supported. They are valid
  * for the selected rows of the current batch. Fails with CORRUPT, NOMEM or LIMIT. */
 BASE_MUST int model_vectors_get_column(struct model_vectors *v, const struct model_column *column,
                                        const struct base_slice **values, struct base_err *err);
@@ -64,9 +75,9 @@ struct model_predicate {
     /* Defines the condition. Returns a BASE_E_* code. */
     int (*test)(const void *ctx, struct base_slice value, bool *holds);
     const void *ctx;
-    /* If `operand` is not empty, `test` yields `holds_below` for every number that is less than it,
+    /* If `operand` is not empty, `test` yields `holds_below` for every number or text that is less than it,
      * and `holds_above` for every greater one. Those are then decided without a call, often for a
-     * whole block. Equal numbers, NaN and values of other types are always passed to `test`. */
+     * whole block. Equal values, NaN and values of other types are always passed to `test`. */
     struct base_slice operand;
     bool holds_below, holds_above;
 };

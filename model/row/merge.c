@@ -18,6 +18,7 @@
  *  3. Expiry and purging are applied only to merged content.
  *  4. Nothing is allocated in the steady state, because arrays and scratch buffers only grow. */
 #include "model/row/merge.h"
+#include "model/row/lookahead.h"
 #include "model/row/simple.h"
 #include "model/type/key.h"
 
@@ -96,7 +97,8 @@ struct merge {
     bool at_end;          /* the partition has no more items */
     bool purgeable_known; /* `purgeable_ts` has been fetched for the current partition */
     int64_t purgeable_ts;
-    int failed; /* the error that ended the merge, or BASE_OK */
+    int failed;                      /* the error that ended the merge, or BASE_OK */
+    struct model_span_merger *spans; /* if not NULL, the inputs are its lookaheads */
 };
 
 /* Priority queue. */
@@ -656,6 +658,48 @@ static int merge_partition(struct model_source *src, struct model_partition *out
     }
 }
 
+/* Spans. */
+
+/* Puts a lookahead in front of every input. */
+static int begin_spans(struct merge *m, struct base_err *err)
+{
+    if (!(m->spans = model_span_merger_new(m->input_count, &m->options.purge)))
+        return base_err_no_memory(err, "merge");
+    for (size_t i = 0; i < m->input_count; i++) {
+        struct model_lookahead *lookahead = model_span_merger_get_input(m->spans, i);
+        model_lookahead_init(lookahead, m->inputs[i].src, &m->inputs[i].partition);
+        m->inputs[i].src = &lookahead->source;
+    }
+    return BASE_OK;
+}
+
+/* The active inputs leave the current partition, and the others give back the one that they have
+ * queued. All become active, so that merge_partition() advances them. */
+static int merge_span(struct model_source *src, uint32_t rows_max, struct model_span *out,
+                      struct base_err *err)
+{
+    struct merge *m = BASE_CONTAINER(src, struct merge, source);
+    const struct model_merge_options *options = &m->options;
+    *out = (struct model_span){0};
+    if (m->failed || options->keep_tombstones || options->keep_empty || options->tombstones)
+        return BASE_OK;
+    if (!m->spans)
+        BASE_TRY(m->failed = begin_spans(m, err));
+    for (size_t i = 0; i < m->active_count; i++) {
+        struct model_lookahead *active =
+            BASE_CONTAINER(m->active[i]->src, struct model_lookahead, source);
+        BASE_TRY(m->failed = model_lookahead_skip_partition(active, err));
+    }
+    for (size_t i = 0; i < m->input_count; i++) {
+        model_lookahead_unread_partition(model_span_merger_get_input(m->spans, i));
+        m->active[i] = &m->inputs[i];
+    }
+    m->active_count = m->input_count;
+    m->partitions.count = 0;
+    m->at_end = true;
+    return m->failed = model_span_merger_next(m->spans, rows_max, out, err);
+}
+
 /* Opening and closing. */
 
 static void close_sources(struct model_source *const *sources, size_t n)
@@ -668,6 +712,9 @@ static void close_inputs(struct merge *m)
 {
     for (size_t i = 0; i < m->input_count; i++)
         m->inputs[i].src->ops->close(m->inputs[i].src);
+    if (m->spans)
+        model_span_merger_free(m->spans);
+    m->spans = NULL;
     m->input_count = m->active_count = m->group_count = 0;
     m->partitions.count = m->rows.count = 0;
 }
@@ -684,8 +731,11 @@ static void merge_close(struct model_source *src)
     free(m);
 }
 
-static const struct model_source_ops merge_ops = {
-    .partition = merge_partition, .next = merge_next, .close = merge_close, .batch = merge_batch};
+static const struct model_source_ops merge_ops = {.partition = merge_partition,
+                                                  .next = merge_next,
+                                                  .close = merge_close,
+                                                  .batch = merge_batch,
+                                                  .span = merge_span};
 
 /* Ensures that every array has capacity for `n` inputs. The arrays must be empty. */
 static bool merge_reserve(struct merge *m, size_t n)

@@ -30,7 +30,9 @@
 
 struct base_arena;
 struct model_columnar;
+struct model_entries;
 struct model_source_ops;
+struct model_span;
 
 enum model_item_kind { MODEL_ITEM_END, MODEL_ITEM_ROW, MODEL_ITEM_MARKER };
 
@@ -93,6 +95,16 @@ struct model_source_ops {
      * consumes nothing. NULL if the source has no batches. */
     int (*batch)(struct model_source *src, const struct model_batch_limits *limits,
                  struct model_batch *out, struct base_err *err);
+    /* The next two operations may be NULL. They are only for the reads that model/row/span.h names,
+     * and leave the source between partitions.
+     *
+     * After next() has returned END, gather() consumes any number of whole partitions without static
+     * rows or markers, and appends their entries to `list` within its limits. */
+    int (*gather)(struct model_source *src, struct model_entries *list, struct base_err *err);
+    /* Skips the rest of the current partition and returns some of the following ones, or refuses.
+     * `rows_max` is 1 to MODEL_SPAN_ROWS_MAX. The span is valid until the next call. */
+    int (*span)(struct model_source *src, uint32_t rows_max, struct model_span *out,
+                struct base_err *err);
 };
 
 /* Slices of a partition. */

@@ -9,6 +9,7 @@
 #include "model/row/read.h"
 
 #include "model/row/cell_path.h"
+#include "model/row/span.h"
 #include "model/schema/schema.h"
 #include "model/text/analyzer.h"
 #include "model/type/key.h"
@@ -26,6 +27,14 @@ enum {
     BATCH_FIRST_ROWS = 16,
     BATCH_GROWTH = 8,
     BATCH_ROWS_MAX = 1024,
+};
+
+/* Spans adapt in the same way, but their waits count partitions. */
+enum {
+    SPAN_FIRST_WAIT = 3,
+    SPAN_BACKOFF_MAX = 64,
+    SPAN_ROWS_MIN = 4,
+    SPAN_FIRST_ROWS = 2 * MODEL_NARROW_ROWS_MAX,
 };
 
 struct model_rows_filter {
@@ -404,6 +413,8 @@ void model_rows_open(struct model_rows *rows, const struct model_read *cmd,
                                 .rows_left = cmd->row_limit,
                                 .batch_wait = cmd->row_limit == UINT64_MAX ? BATCH_FIRST_WAIT
                                                                            : BATCH_LIMITED_WAIT,
+                                .span_wait = SPAN_FIRST_WAIT,
+                                .span_rows_max = SPAN_FIRST_ROWS,
                                 .batch_backoff = BATCH_FIRST_BACKOFF,
                                 .batch_rows_max = BATCH_FIRST_ROWS};
     base_buf_init(&rows->scratch, SCRATCH_LEN_MAX);
@@ -511,6 +522,39 @@ static int request_batch(struct model_rows *rows, struct model_batch *batch, str
     return rc;
 }
 
+bool model_rows_supports_spans(const struct model_rows *rows)
+{
+    const struct model_read *cmd = rows->cmd;
+    return rows->source->ops->span && !cmd->pkey.len && !cmd->reversed && !rows->table->view &&
+           cmd->slices.count == 1 && !cmd->slices.ranges[0].lo.len &&
+           !cmd->slices.ranges[0].hi.len && cmd->partition_row_limit == UINT64_MAX &&
+           cmd->size_bytes_max == UINT64_MAX && !rows->more && !rows->last.len;
+}
+
+/* Asks the source for a span with live rows if one is due, and decides when to ask again. */
+static int request_span(struct model_rows *rows, struct base_err *err)
+{
+    struct model_span *span = rows->span;
+    if (rows->partition_rows_seen > MODEL_NARROW_ROWS_MAX || rows->rows_left < SPAN_ROWS_MIN)
+        return BASE_OK;
+    while (rows->span_wait == 0) {
+        const uint64_t rows_max =
+            rows->rows_left < rows->span_rows_max ? rows->rows_left : rows->span_rows_max;
+        BASE_TRY(rows->source->ops->span(rows->source, (uint32_t)rows_max, span, err));
+        if (span->consumed_count >= SPAN_ROWS_MIN) {
+            rows->span_backoff = 0;
+            rows->span_rows_max *= rows->span_rows_max < MODEL_SPAN_ROWS_MAX ? 2 : 1;
+        } else if (span->consumed_count == 0) {
+            rows->span_backoff += rows->span_backoff < SPAN_BACKOFF_MAX;
+            rows->span_wait = rows->span_backoff;
+        }
+        if (span->count)
+            return BASE_OK;
+    }
+    rows->span_wait--;
+    return BASE_OK;
+}
+
 /* Implements model_rows_next() if `batch` is NULL, and otherwise model_rows_next_or_batch(). */
 __attribute__((always_inline)) static inline int read_next(struct model_rows *rows,
                                                            struct model_live_row *out,
@@ -528,6 +572,8 @@ __attribute__((always_inline)) static inline int read_next(struct model_rows *ro
             return BASE_OK;
         }
         if (!rows->in_partition || rows->partition_rows_left == 0) {
+            if (rows->span && ((rc = request_span(rows, err)) != BASE_OK || rows->span->count))
+                return rc;
             BASE_TRY(next_partition(rows, err));
             if (BASE_UNLIKELY(rows->holds && (rows->in_partition || !rows->more)))
                 return emit_held_row(rows, out);

@@ -163,6 +163,11 @@ struct model_rows {
     struct base_buf scratch;
     /* If `more` is set, the partition that the next page may continue, or empty. */
     struct base_buf last, last_static;
+    /* While this is set, a call that would begin a partition may instead store a span here and
+     * return no row. The caller applies all filters to it, and subtracts from `rows_left`. */
+    struct model_span *span;
+    /* A span is requested after `span_wait` more narrow partitions. The others are as for batches. */
+    uint32_t span_wait, span_backoff, span_rows_max;
 };
 /* Initializes the iterator and takes ownership of `merged`. `table` and `cmd` must outlive it. The
  * struct may be opened again after model_rows_close(). */
@@ -186,6 +191,8 @@ void model_rows_close(struct model_rows *rows);
 BASE_MUST int model_rows_next_or_batch(struct model_rows *rows, struct model_live_row *out,
                                        struct model_batch *batch, struct base_err *err);
 void model_rows_count_batch(struct model_rows *rows, uint32_t count);
+/* Returns whether the command and the source allow rows->span to be set. */
+bool model_rows_supports_spans(const struct model_rows *rows);
 /* Evaluates cmd->filters[index] on a serialized value. Fails with CORRUPT, NOMEM or LIMIT. */
 BASE_MUST int model_rows_test_value(struct model_rows *rows, size_t index, struct base_slice value,
                                     bool *holds);

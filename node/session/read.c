@@ -84,13 +84,27 @@ static int poll_batch(struct model_source *src, const struct model_batch_limits 
     return rc;
 }
 
+static int poll_span(struct model_source *src, uint32_t rows_max, struct model_span *out,
+                     struct base_err *err)
+{
+    struct node_read *read = BASE_CONTAINER(src, struct node_read, poll);
+    struct model_source *source = read->stream.source;
+    *out = (struct model_span){0};
+    if (poll_interrupt(read, ITEMS_PER_BATCH))
+        return report_interrupt(err);
+    return source->ops->span ? source->ops->span(source, rows_max, out, err) : BASE_OK;
+}
+
 static void ignore_close(struct model_source *src)
 {
     (void)src; /* the node_read owns the stream */
 }
 
-static const struct model_source_ops poll_ops = {
-    .partition = poll_partition, .next = poll_next, .close = ignore_close, .batch = poll_batch};
+static const struct model_source_ops poll_ops = {.partition = poll_partition,
+                                                 .next = poll_next,
+                                                 .close = ignore_close,
+                                                 .batch = poll_batch,
+                                                 .span = poll_span};
 
 /* Opening, reading and closing. */
 

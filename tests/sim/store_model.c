@@ -32,7 +32,7 @@ struct run {
     uint64_t flushes, compactions, expired; /* of stores that are closed by now */
 };
 
-static uint64_t batch_rows;                  /* of all seeds */
+static uint64_t batch_rows, span_rows;       /* of all seeds */
 static uint64_t cache_hits[LSM_CACHE_COUNT]; /* of all seeds */
 static uint64_t omitted_values;
 
@@ -503,6 +503,7 @@ static uint64_t run_seed(uint64_t seed, uint64_t ops, enum canary canary, bool h
     WORLD_OK(w, world_close(w, 0, &w->err));
     uint64_t hash = w->trace.hash;
     batch_rows += w->batch_rows;
+    span_rows += w->span_rows;
     for (size_t i = 0; i < LSM_CACHE_COUNT; i++)
         cache_hits[i] += w->cache_hits[i];
     omitted_values += w->omitted_values;
@@ -545,10 +546,10 @@ int main(int argc, char **argv)
         fclose(a.trace);
     printf("cache hits: keys %" PRIu64 " rows %" PRIu64 " counters %" PRIu64 "\n",
            cache_hits[LSM_CACHE_KEY], cache_hits[LSM_CACHE_ROW], cache_hits[LSM_CACHE_COUNTER]);
-    printf("rows in batches: %" PRIu64 "\n", batch_rows);
+    printf("rows in batches: %" PRIu64 ", in spans: %" PRIu64 "\n", batch_rows, span_rows);
     const bool is_thorough = a.runs >= 20 && a.ops >= 4000 && !a.canary;
-    if (batch_rows == 0 && is_thorough) {
-        fprintf(stderr, "FAILED: no read returned a batch, so batches were not tested\n");
+    if ((batch_rows == 0 || span_rows == 0) && is_thorough) {
+        fprintf(stderr, "FAILED: batches or spans were not tested\n");
         return 1;
     }
     if (is_thorough && !columnar_census_has(CENSUS_ALL & ~CENSUS_COUNTERS))

@@ -15,6 +15,7 @@
 #include "lsm/lsm.h"
 #include "model/columnar/columnar.h"
 #include "model/row/read.h"
+#include "model/row/span.h"
 #include "tests/lib/draw_caches.h"
 #include "tests/lib/draw_strategy.h"
 
@@ -678,6 +679,62 @@ static int read_batch(struct world *w, struct reader *r, size_t *n)
     return BASE_OK;
 }
 
+/* Compares the merged versions of a span's row with the model, and then the span's values of the
+ * generator's plain columns with that row. */
+static void compare_span_row(struct world *w, struct reader *r, const struct model_span *span,
+                             uint16_t i)
+{
+    struct base_slice versions[MODEL_SPAN_ROWS_MAX], values[MODEL_SPAN_ROWS_MAX];
+    const struct base_slice ckey = {span->rows[i]->ckey, span->rows[i]->ckey_len};
+    struct base_buf merged, live;
+    struct model_row row;
+    size_t count = 0;
+    for (const struct model_entry *entry = span->rows[i]; entry; entry = entry->other)
+        versions[count++] = base_slice(entry->row, entry->row_len);
+    base_buf_init(&merged, SIZE_MAX);
+    base_buf_init(&live, SIZE_MAX);
+    base_buf_reset(&r->pkey_buf);
+    WORLD_OK(w, model_entry_put_pkey(span->rows[i], &r->pkey_buf));
+    r->pkey = base_buf_view(&r->pkey_buf);
+    WORLD_OK(w, model_row_merge(versions, count, MODEL_DELETION_NONE, &merged));
+    WORLD_OK(w, model_row_purge(base_buf_view(&merged), span->purge, &live, NULL, NULL));
+    if (!model_row_decode(base_buf_view(&live), &row))
+        differ(w, r, "a span has a dead row", ckey, NULL);
+    compare(w, r, ckey, base_buf_view(&live));
+    for (uint32_t k = 0; k < 4; k++) {
+        const uint32_t column = 10 + (k + i) % 4;
+        struct model_cells it = model_cells_begin(&row);
+        struct model_cell cell;
+        while (model_cells_next(&it, &cell) > 0 && cell.column != column)
+            continue;
+        WORLD_OK(w, model_span_get_cells(span, column, &i, 1, values));
+        if ((cell.column == column) != (values[i].data != NULL) ||
+            !base_slice_equal(cell.value, values[i]))
+            differ(w, r, "a span has a wrong value", ckey, NULL);
+    }
+    base_buf_fini(&merged);
+    base_buf_fini(&live);
+}
+
+/* Reads spans if the command allows them, and subtracts the number of their rows from *n. */
+static int read_spans(struct world *w, struct reader *r, size_t *n)
+{
+    static const struct model_table table;
+    const struct model_rows rows = {.cmd = &r->cmd, .table = &table, .source = r->source};
+    struct model_span span = {.consumed_count = 1};
+    while (span.consumed_count && *n > 1 && (w->op + r->at) % 5 &&
+           model_rows_supports_spans(&rows)) {
+        const size_t rows_max = (size_t)MODEL_SPAN_ROWS_MAX >> (w->op + r->at) % 8;
+        BASE_TRY(r->source->ops->span(r->source, (uint32_t)(rows_max < *n ? rows_max : *n - 1),
+                                      &span, &w->err));
+        for (uint16_t i = 0; i < span.count; i++)
+            compare_span_row(w, r, &span, i);
+        *n -= span.count;
+        w->span_rows += span.count;
+    }
+    return BASE_OK;
+}
+
 bool reader_step(struct world *w, struct reader *r, size_t n)
 {
     struct model_partition partition;
@@ -686,7 +743,8 @@ bool reader_step(struct world *w, struct reader *r, size_t n)
         int rc;
         base_err_clear(&w->err);
         if (!r->in_partition) {
-            if ((rc = r->source->ops->partition(r->source, &partition, &w->err)) != BASE_OK)
+            if ((rc = read_spans(w, r, &n)) != BASE_OK ||
+                (rc = r->source->ops->partition(r->source, &partition, &w->err)) != BASE_OK)
                 return reader_error(w, r, rc);
             if (partition.pkey.len == 0) {
                 if (r->at != r->expected.count)

@@ -98,6 +98,7 @@ struct world {
     enum world_end { WORLD_CLOSED, WORLD_KILLED, WORLD_POWER_LOST } ended;
     struct view view;
     struct base_buf scratch;
+    uint64_t span_rows;  /* rows that readers have received in spans */
     uint64_t batch_rows; /* rows that readers have received in batches */
     struct model_source *reuse;
     uint64_t cache_hits[LSM_CACHE_COUNT]; /* of the stores that are closed by now */

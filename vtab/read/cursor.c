@@ -601,7 +601,8 @@ static bool can_use_batches(const struct cursor *c)
 {
     return c->cmd.omits_values && c->row.projection.supports_batches && !c->notes_values &&
            c->plan.kind != VTABI_PLAN_KEY && c->visited_rows_max == UINT64_MAX &&
-           c->plan.prefix_count < c->binding->table->clustering_count;
+           (c->row.vectors.accepts_spans ||
+            c->plan.prefix_count < c->binding->table->clustering_count);
 }
 
 /* SQLite wants more rows than expected. If the current read is limited, arranges for it to be
@@ -744,6 +745,7 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
         c->cmd.values = c->plan.kind == VTABI_PLAN_PARTITION && !c->notes_values;
         c->cmd.precedes_deletion = is_range_of_delete(c);
         choose_columns(c);
+        c->row.vectors.accepts_spans = c->plan.kind == VTABI_PLAN_SCAN && c->is_standalone;
         c->cmd.takes_batches = c->accepts_batches = can_use_batches(c);
         c->cmd.slices = model_slices_all;
         rc = parse_filter_arguments(c, argc, argv, &err);

@@ -448,8 +448,7 @@ int vtabi_filters_select(const struct vtabi_filter *filters, size_t count, struc
     for (size_t i = 0; i < count && row->vectors.count; i++) {
         const struct model_column *column = row->binding->columns[filters[i].column];
         bool match = true;
-        if (!column || column->kind == MODEL_COLUMN_PARTITION_KEY ||
-            column->kind == MODEL_COLUMN_STATIC)
+        if (!column || !model_vectors_has_column(&row->vectors, column))
             BASE_TRY(vtabi_filters_match(&filters[i], 1, row, &match, err));
         else if (!filters[i].ignored)
             BASE_TRY(select_in_vector(&filters[i], column, &row->vectors, err));

@@ -6,7 +6,7 @@
  *    number.
  * 3. Static and regular columns share the slot array, because no column is both.
  * 4. If the row belongs to a batch, its clustering and regular values come from the batch's
- *    vectors. */
+ *    vectors. In a span, all its values do. */
 #include "vtab/read/read.h"
 #include "vtab/sqlite/time.h"
 
@@ -255,8 +255,7 @@ static int get_cell_value(struct vtabi_row *row, const struct model_column *colu
 
 static bool is_in_vectors(const struct vtabi_row *row, const struct model_column *column)
 {
-    return row->vectors.count &&
-           (column->kind == MODEL_COLUMN_REGULAR || column->kind == MODEL_COLUMN_CLUSTERING);
+    return row->vectors.count && model_vectors_has_column(&row->vectors, column);
 }
 
 int vtabi_row_get_value(struct vtabi_row *row, const struct model_column *column,
@@ -498,7 +497,9 @@ int vtabi_row_put_key(struct vtabi_row *row, struct base_buf *out, struct base_e
     const struct model_table *table = row->binding->table;
     const struct base_slice ckey =
         row->vectors.count ? model_vectors_get_ckey(&row->vectors, row->batch_row) : row->live.ckey;
-    BASE_TRY(base_buf_put_slice(out, row->live.pkey));
+    BASE_TRY(row->vectors.count && row->vectors.span.count
+                 ? model_entry_put_pkey(row->vectors.span.rows[row->batch_row], out)
+                 : base_buf_put_slice(out, row->live.pkey));
     for (size_t i = 0; row->live.values && i < table->clustering_count; i++) {
         const struct model_column *column = &table->columns[table->partition_key_count + i];
         bool exact;

@@ -1,0 +1,88 @@
+/* Decoding the key columns of a span (span_columns.h). model/type/key.h has their encoding. */
+#include "model/columnar/span_columns.h"
+
+#include "model/schema/schema.h"
+
+enum { TERMINATOR_LEN = 2 };
+
+/* Writes the serialized partition key of an entry to `out` and returns its end, or NULL if the key
+ * is malformed. */
+static inline uint8_t *unescape_key(const struct model_entry *entry, uint8_t *out)
+{
+    const uint32_t ones = 0x01010101;
+    if (entry->key_len < TERMINATOR_LEN)
+        return NULL;
+    const uint8_t *p = entry->key, *const end = p + entry->key_len - TERMINATOR_LEN;
+    while (p < end) {
+        if (*p == 0) {
+            if (p[1] != 0xff)
+                return NULL;
+            *out++ = 0;
+            p += 2;
+            continue;
+        }
+        const uint32_t word = end - p >= 4 ? base_get_le32(p) : 0;
+        if ((word - ones) & ~word & ones << 7) { /* one of its bytes is zero */
+            *out++ = *p++;
+        } else {
+            base_put_le32(out, word);
+            out += sizeof word;
+            p += sizeof word;
+        }
+    }
+    return base_get_be16(end) == 1 ? out : NULL;
+}
+
+/* Replaces a composite key with one of its components. Returns false if it is malformed. */
+static bool select_component(struct base_slice *key, size_t position)
+{
+    struct base_reader in = base_reader(*key);
+    struct base_slice len;
+    uint8_t end;
+    for (size_t i = 0; i <= position; i++)
+        if (!base_get_raw(&in, 2, &len) || !base_get_raw(&in, base_get_be16(len.data), key) ||
+            !base_get_u8(&in, &end) || end != 0)
+            return false;
+    key->data = in.p - 1 - key->len; /* an empty value must not look like null */
+    return true;
+}
+
+int modeli_span_decode_key(const struct model_vectors *v, const struct model_column *column,
+                           struct model_vector *out)
+{
+    struct model_entry *const *entries = v->span.rows;
+    struct base_slice *values = out->values;
+    const uint16_t *const last = v->rows + v->count;
+    const bool is_composite = v->table->partition_key_count > 1;
+    size_t size = 0;
+    for (const uint16_t *row = v->rows; row < last; row++) {
+        size += entries[*row]->key_len;
+        __builtin_prefetch(entries[*row]->key);
+    }
+    base_buf_reset(&out->scratch);
+    BASE_TRY(base_buf_reserve(&out->scratch, size));
+    uint8_t *at = out->scratch.data;
+    for (const uint16_t *row = v->rows; row < last; row++) {
+        uint8_t *end = unescape_key(entries[*row], at);
+        if (!end)
+            return BASE_E_CORRUPT;
+        values[*row] = base_slice(at, (size_t)(end - at));
+        if (is_composite && !select_component(&values[*row], column->position))
+            return BASE_E_CORRUPT;
+        at = end;
+    }
+    return BASE_OK;
+}
+
+int modeli_span_put_original(const struct model_entry *entry, size_t position, struct base_buf *out)
+{
+    struct model_row row;
+    struct base_slice value;
+    if (!model_row_decode(base_slice(entry->row, entry->row_len), &row))
+        return BASE_E_CORRUPT;
+    struct base_reader in = base_reader(row.originals);
+    for (size_t i = 0; i <= position; i++)
+        if (!base_get_bytes(&in, &value))
+            return BASE_E_CORRUPT;
+    return base_buf_put_slice(out, value);
+}
