@@ -18,8 +18,12 @@ int model_page_block_encode(const struct model_batch *batch, bool reversed, cons
     base_buf_reset(payload);
     BASE_TRY(base_buf_put_varint(payload, batch->begin));
     BASE_TRY(base_buf_put_varint(payload, batch->end));
-    return columns ? model_columnar_project(b, columns, column_count, payload)
-                   : base_buf_put_slice(payload, b->bytes);
+    /* Projecting a block that is not uniform takes time for each of its cells, and a page may have
+     * many batches of one block. */
+    const bool is_worth_projecting = b->is_uniform || batch->end - batch->begin > b->row_count / 2;
+    return columns && is_worth_projecting
+               ? model_columnar_project(b, columns, column_count, payload)
+               : base_buf_put_slice(payload, b->bytes);
 }
 
 void model_page_block_close(struct model_page_block *b)

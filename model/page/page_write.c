@@ -391,7 +391,7 @@ static int request_batch(struct model_page_writer *w, struct model_source *sourc
         .excludes_tombstones = w->blocks == MODEL_PAGE_BLOCKS_WITHOUT_TOMBSTONES,
         .is_large = w->hashing != MODEL_PAGE_HASHING_ONLY};
     /* A block can be much larger than the nominal size of its batch, which a row cannot. */
-    const bool has_room = !is_full(w) && !reaches_byte_limit(w, w->out->len - w->start);
+    const bool has_room = !is_full(w) && !reaches_byte_limit(w, (w->out->len - w->start) / 2);
     const int rc =
         source->ops->batch && has_room ? source->ops->batch(source, &limits, batch, err) : BASE_OK;
     if (batch->begin < batch->end) {

@@ -24,6 +24,8 @@ static inline uint64_t get_number(const uint8_t *bytes, size_t len)
 {
     if (len == WORD_LEN)
         return base_get_be64(bytes);
+    if (len >= 4) /* two loads, which overlap */
+        return (uint64_t)base_get_be32(bytes) << 8 * (len - 4) | base_get_be32(bytes + len - 4);
     uint64_t number = 0;
     for (size_t i = 0; i < len; i++)
         number = number << 8 | bytes[i];
@@ -141,9 +143,19 @@ bool model_hash_row(const struct model_row_hasher *h, struct base_slice ckey,
     if (row.originals.len)
         sum.hash += model_hash_mix(get_seed(PART_ORIGINALS), reduce_string(row.originals));
     sum.size += row.originals.len;
+    const bool are_plain_cells_usual = row.flags & MODEL_ROW_LIVENESS && !row.ttl;
     struct model_cells it = model_cells_begin(&row);
     for (size_t cursor = 0; base_reader_left(&it.reader);) {
-        if (model_cells_next(&it, &cell) <= 0)
+        struct base_slice plain;
+        if (are_plain_cells_usual && model_cells_next_plain(&it, &plain)) {
+            sum.size += CELL_SIZE;
+            if (is_requested(h, it.column, &cursor)) {
+                sum.hash += model_hash_mix(get_cell_seed(it.column, 0), reduce_string(plain));
+                sum.size += plain.len;
+            }
+            continue;
+        }
+        if (model_cells_next_slow(&it, &cell) <= 0)
             return false;
         const struct times t = {(uint64_t)cell.ts, (uint64_t)cell.ttl, (uint64_t)cell.local_s};
         const bool has_value =

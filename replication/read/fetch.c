@@ -370,8 +370,7 @@ static void finish_with_page(struct repli_fetch *f, struct base_buf *from,
     f->page = *from;
     *from = swap;
     f->end = end;
-    /* Once at most one more such page is suspect, finding the difference again costs little. */
-    f->suspect_rows = f->suspect_rows / 2 > end.rows ? f->suspect_rows - end.rows : 0;
+    repli_record_page_form(f);
     repli_compare_end(f);
     finish(f, BASE_OK);
 }

@@ -75,7 +75,7 @@ struct repli_fetch *repli_fetch_acquire(struct repl *repl)
     if (f) {
         repl->reads->fetches = f->next;
         f->next = NULL;
-        f->suspect_rows = 0;
+        f->suspect_rows = f->row_page_count = 0;
         return f;
     }
     f = calloc(1, sizeof *f);

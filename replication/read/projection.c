@@ -9,10 +9,15 @@
 #include "replication/read/read_private.h"
 #include "replication/replication.h"
 
+/* A content digest of rows costs more than a digest of their bytes, so this many pages go without
+ * one after a page that had no blocks. */
+#define ROW_PAGES 3
+
 /* Returns whether the replicas can compare pages with blocks, and the read may yield any. */
 static bool can_compare_blocks(const struct repli_fetch *f)
 {
     return repl_has_feature(f->repl, REPL_FEATURE_CONTENT_DIGESTS) &&
+           f->table->clustering_count > 0 && f->row_page_count == 0 &&
            !model_command_names_rows(&f->request.cmd) && !repli_uses_index(f);
 }
 
@@ -31,4 +36,14 @@ void repli_choose_page_form(struct repli_fetch *f)
                                                  cmd->column_count + cmd->filter_count + 1,
                                                  sizeof *f->columns) == BASE_OK &&
                               model_read_project(cmd, f->table, f->columns);
+}
+
+void repli_record_page_form(struct repli_fetch *f)
+{
+    /* Once at most one more such page is suspect, finding the difference again costs little. */
+    f->suspect_rows = f->suspect_rows / 2 > f->end.rows ? f->suspect_rows - f->end.rows : 0;
+    if (f->request.has_content_digest && f->end.block_rows == 0)
+        f->row_page_count = ROW_PAGES;
+    else if (f->row_page_count > 0)
+        f->row_page_count--;
 }

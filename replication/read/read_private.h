@@ -211,6 +211,8 @@ struct repli_fetch {
     /* The live rows of a projected or columnar page that differed, less those that this fetch has
      * since returned in complete pages. The count is kept from one page to the next. */
     uint64_t suspect_rows;
+    /* The pages that are still to be requested without blocks, because one had none. */
+    unsigned row_page_count;
 };
 struct repli_fetch *
 repli_fetch_acquire(struct repl *repl); /* returns NULL if memory is exhausted */
@@ -270,6 +272,8 @@ void repli_compare_end(struct repli_fetch *fetch); /* adjusts `end` to the origi
  * filters, if that omits any and the cluster supports it (projection.c). Also allows columnar
  * blocks if the reader takes batches. If memory is exhausted, all columns are requested. */
 void repli_choose_page_form(struct repli_fetch *fetch);
+/* Records the result of a successful fetch for the choice of its next page's form. */
+void repli_record_page_form(struct repli_fetch *fetch);
 
 /* Selects the filters that the replicas evaluate (by_index.c). Sets `request.by_index` and
  * `request.index`, and raises the page's row limit if filters remain for the consumer. Returns
