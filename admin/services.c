@@ -265,6 +265,8 @@ int admini_enableauditlog(struct admini_call *call)
     BASE_TRY(get_audit_log(call, &audit));
     for (size_t i = 0; i < call->arg_count; i++)
         BASE_TRY(apply_audit_flag(call, &i, &settings));
+    if (settings.audit.queue_size_max == UINT64_MAX) /* auto */
+        settings.audit.queue_size_max = call->node->settings.audit.queue_size_max;
     BASE_TRY(auth_audit_enable(audit, &settings.audit, call->err));
     return admini_getauditlog(call);
 }

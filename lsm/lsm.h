@@ -80,6 +80,12 @@ struct lsm_options {
      * repaired, flushed or compacted, and lsm_write returns READONLY. Another process may write
      * meanwhile; see lsm_catch_up. */
     bool read_only;
+    /* The compactions and index builds that may be in progress at once, because each holds memory.
+     * Others wait their turn. The default, 0, is no limit. */
+    unsigned compactions_max;
+    /* Limit in bytes for the loaded Bloom filters and index roots. Reads do without the filters
+     * beyond it, and a new filter has at most half of it. The default, 0, is no limit. */
+    uint64_t filter_size_max;
 };
 void lsm_options_init(struct lsm_options *options); /* sets the defaults */
 

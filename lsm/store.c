@@ -83,6 +83,7 @@ struct lsmi_sst_params lsmi_sstable_params(struct lsm_table *table,
         .bloom_fp_chance = desc->bloom_fp_chance,
         .written_s = base_clock_wall_s(store->options.clock),
         .size_watch = store->options.size_watch,
+        .filter_size_max = store->options.filter_size_max / 2,
     };
 }
 
@@ -224,6 +225,7 @@ static void store_free(struct lsm_store *store)
     lsmi_dead_cache_free(store->dead_ranges);
     pthread_mutex_destroy(&store->transfers_lock);
     pthread_mutex_destroy(&store->fence_lock);
+    pthread_mutex_destroy(&store->queue_lock);
     pthread_mutex_destroy(&store->timer.lock);
     pthread_mutex_destroy(&store->throttle.lock);
     pthread_mutex_destroy(&store->choose_lock);
@@ -250,6 +252,8 @@ static struct lsm_store *store_new(const struct lsm_options *options)
     pthread_mutex_init(&store->choose_lock, NULL);
     lsmi_sampler_init(&store->sampler);
     pthread_mutex_init(&store->fence_lock, NULL);
+    pthread_mutex_init(&store->queue_lock, NULL);
+    TAILQ_INIT(&store->compaction_queue);
     pthread_mutex_init(&store->unapplied_lock, NULL);
     base_buf_init(&store->unapplied, SIZE_MAX / 2);
     lsmi_flush_randomize_threshold(store);
@@ -279,6 +283,7 @@ static struct lsm_store *store_new(const struct lsm_options *options)
         return NULL;
     }
     store->options.dir = store->dir;
+    lsmi_cache_limit_filters(store->cache, options->filter_size_max);
     return store;
 }
 

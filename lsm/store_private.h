@@ -22,6 +22,7 @@
 #include <math.h>
 #include <pthread.h>
 #include <stdatomic.h>
+#include <sys/queue.h>
 
 #include "base/arena.h"
 #include "base/container/hash_table.h"
@@ -133,6 +134,9 @@ struct lsmi_table_job {
     double fraction;              /* progress of the current item */
     uint64_t failures;            /* number of failed steps since the table was opened */
     struct base_err err;          /* the last failure */
+    /* Only the job's steps use this flag. While it is set, the job is in store->compaction_queue. */
+    bool is_queued;
+    TAILQ_ENTRY(lsmi_table_job) in_queue;
 };
 
 /* The job that writes a table's immutable memtables to SSTables (lsm/jobs/flush.c). */
@@ -364,6 +368,10 @@ struct lsm_store {
     void *fences_ctx;
     struct lsm_scrubber_stats scrubber;
     _Atomic uint64_t cancellations; /* calls of lsm_scrubber_cancel */
+    /* The compaction and index jobs that have or want a work item, in order of arrival. The first
+     * options.compactions_max of them may run. The lock is a leaf lock. */
+    pthread_mutex_t queue_lock;
+    TAILQ_HEAD(, lsmi_table_job) compaction_queue;
 };
 
 /* Returns the time, in seconds since 1970, before which tombstones may be purged (table.c). */

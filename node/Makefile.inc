@@ -36,6 +36,7 @@ libnode_la_SOURCES = \
 	node/config/config.h \
 	node/config/location.c \
 	node/config/location.h \
+	node/config/memory_limit.c \
 	node/config/option.h \
 	node/config/option_table.c \
 	node/config/options.c \
@@ -91,6 +92,7 @@ libnode_la_SOURCES = \
 	node/os/file_cache.h \
 	node/os/guarded_fs.c \
 	node/os/guarded_fs.h \
+	node/os/memory.c \
 	node/os/os.h \
 	node/os/paths.c \
 	node/os/permissions.c \

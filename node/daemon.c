@@ -14,10 +14,13 @@
 #include "node/node_private.h"
 #include "node/os/os.h"
 
+#define TRIM_PERIOD_NS UINT64_C(15000000000)
+
 struct daemon {
     struct node *node;
     struct net_loop *loop;
     struct net_watch signals;
+    struct net_timer trim;
     struct net_task ready; /* posted to the main thread when the node first becomes a member */
     bool is_stopping;
     bool was_ready; /* accessed only on the cluster thread */
@@ -71,6 +74,13 @@ static void on_membership_change(void *ctx, int stage)
         net_loop_stop(d->loop);
 }
 
+/* Without this timer, resident memory creeps towards the sum of the peaks of all malloc arenas. */
+static void on_trim(struct net_timer *timer)
+{
+    nodei_release_free_memory();
+    net_loop_arm(BASE_CONTAINER(timer, struct daemon, trim)->loop, timer, TRIM_PERIOD_NS);
+}
+
 /* Raises the limit on open files to the hard limit, because every client needs a descriptor. */
 static void raise_open_file_limit(void)
 {
@@ -83,7 +93,7 @@ static void raise_open_file_limit(void)
 
 int node_daemon_run(const struct node_daemon_config *config, struct base_err *err)
 {
-    struct daemon d = {.signals.fd = -1, .ready.run = on_ready};
+    struct daemon d = {.signals.fd = -1, .ready.run = on_ready, .trim.fired = on_trim};
     struct nodei_daemon hooks = {config->config_file, config->listen, config->program,
                                  on_membership_change, &d};
     char rejection[512] = "";
@@ -97,7 +107,9 @@ int node_daemon_run(const struct node_daemon_config *config, struct base_err *er
         base_logf(config->node.log, BASE_LOG_INFO, "serving %s://%s, data in %s",
                   d.node->settings.internode_encryption ? "https" : "http",
                   nodei_cluster_address(d.node), node_dir(d.node));
+        on_trim(&d.trim);
         rc = net_loop_run(d.loop, err);
+        net_loop_disarm(d.loop, &d.trim);
         nodei_cluster_get_refusal(d.node, rejection, sizeof rejection);
         base_logf(config->node.log, BASE_LOG_INFO, "draining");
         nodei_notify_supervisor("STOPPING=1\nSTATUS=draining");

@@ -39,6 +39,8 @@
 
 /* Replaying up to this much at the next start is cheaper than flushing it now. */
 #define CLOSE_FLUSH_OVER_BYTES (4u << 20)
+/* A flush and two compactions may sort index keys at once, in half of the background memory. */
+#define INDEX_BUILD_DIVISOR 6
 
 #define OWNER_WAIT_NS UINT64_C(10000000000) /* timeout for the lock holder to respond */
 #define OWNER_POLL_US 1000
@@ -123,6 +125,9 @@ static int open_store(struct node *node, struct base_err *err)
         options.commitlog_segment_size = 1u << 20;
     options.commitlog_total_size = s->commitlog_total_space;
     options.memtable_size_max = s->memtable_space;
+    options.compactions_max = nodei_settings_get_pool_sizes(s, nodei_count_cpus()).compactions;
+    if (options.index_build_size_max > s->background_memory / INDEX_BUILD_DIVISOR)
+        options.index_build_size_max = s->background_memory / INDEX_BUILD_DIVISOR;
     options.compaction_rate_bytes_s = s->compaction_throughput;
     options.size_watch = node->guardrails.size_watch.report ? &node->guardrails.size_watch : NULL;
     if (getenv("RINGLET_TEST_COLUMNAR")) /* the tests of SQL have few rows in a partition */

@@ -35,8 +35,10 @@ static int read_partition(struct model_source *source, struct model_partition *o
     *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
     for (; chain->current; chain->current = chain->current->next) {
         struct lsm_sstable *sst = chain->current->sst;
-        if (!chain->is_open)
+        if (!chain->is_open) {
             BASE_TRY(lsmi_sst_source_init_scan(&chain->file, sst, &chain->parent->all, err));
+            lsmi_sst_source_share_read_ahead(&chain->file, chain->parent->chain_count);
+        }
         chain->is_open = true;
         BASE_TRY(chain->file.source.ops->partition(&chain->file.source, out, err));
         if (out->pkey.len > 0)

@@ -111,6 +111,8 @@ static uint64_t count_lines_needed(const struct lsmi_bloom_builder *b, uint64_t 
                                    uint64_t multiple)
 {
     double wanted = ceil(bits_per_key(b->fp_chance) * (double)count / LINE_BITS / (double)multiple);
+    if (b->size_max)
+        wanted = fmin(wanted, (double)(b->size_max / LSMI_BLOOM_LINE / multiple));
     return multiple * (uint64_t)fmax(1, fmin(wanted, (double)(LINES_MAX / multiple)));
 }
 
@@ -139,7 +141,7 @@ static int allocate_filter(struct lsmi_bloom_builder *b, uint64_t lines)
 {
     double probes = round(-log2(b->fp_chance));
     b->section_len = LSMI_BLOOM_HEADER + lines * LSMI_BLOOM_LINE;
-    b->section = calloc(1, b->section_len);
+    b->section = calloc(1, b->section_len + LSMI_BLOOM_SLACK);
     if (!b->section)
         return BASE_E_NOMEM;
     const double probes_max = LSMI_BLOOM_PROBES_MAX;

@@ -34,7 +34,11 @@ struct lsmi_bloom_builder {
     size_t token_cap;
     uint8_t *section;
     size_t section_len;
+    /* If the caller sets this, a filter that would have more bytes gives up accuracy instead. */
+    uint64_t size_max;
 };
+/* The builder's `section` is followed by this many spare bytes, so it can be framed in place. */
+enum { LSMI_BLOOM_SLACK = 16 };
 void lsmi_bloom_builder_init(struct lsmi_bloom_builder *b, double fp_chance, uint64_t count_hint);
 void lsmi_bloom_builder_fini(struct lsmi_bloom_builder *b);
 /* Fails with NOMEM. */

@@ -3,7 +3,7 @@
  *
  * Keys arrive in row order and must be written in term order. They are buffered in memory up to a
  * limit, beyond which they are sorted and spilled as a run in SSTable format. At the end, a
- * compaction merges the runs in steps. Memory use is thus bounded for any SSTable size, and each
+ * compaction merges the runs in steps, and in several passes if there are many. Memory use is thus bounded for any SSTable size, and each
  * key is written only once if all keys fit in memory.
  *
  * Invariants:
@@ -21,7 +21,10 @@
 #include "lsm/sstable/sink.h"
 #include "model/row/index_terms.h"
 
-enum { PATH_MAX_ = 4096, RUNS_MAX = 4096 };
+enum { PATH_MAX_ = 4096 };
+/* A merge takes as many runs as fit into the memory limit at RUN_MEMORY bytes each, and at least
+ * FAN_IN_MIN. */
+enum { RUN_MEMORY = 32 << 10, FAN_IN_MIN = 4 };
 
 /* A buffered index key: the encoded term (the indexed value), followed by the key of a row that
  * contains it. */
@@ -41,9 +44,10 @@ struct index_state {
     uint32_t id;
     const struct record **records; /* the keys buffered since the last run was spilled */
     size_t count, cap;
-    unsigned run_count;
+    unsigned first_run, run_count; /* the runs from `first_run` to `run_count` - 1 remain */
+    unsigned merged_count;         /* the first of them are the inputs of `merge` */
     struct lsmi_compaction *merge; /* merge of the runs, while in progress */
-    struct lsm_sstable **runs;     /* the `run_count` spilled runs, opened for the merge */
+    struct lsm_sstable **runs;     /* its `merged_count` inputs */
     bool has_final_name;           /* the file has its final name */
 };
 struct lsmi_index_build {
@@ -263,9 +267,6 @@ static int spill_runs(struct lsmi_index_build *b, struct base_err *err)
         struct index_state *index_state = &b->indexes[i];
         if (index_state->count == 0)
             continue;
-        if (index_state->run_count == RUNS_MAX)
-            return base_err_set(err, BASE_E_LIMIT, "index build: too many sorted runs (limit %d)",
-                                RUNS_MAX);
         char path[PATH_MAX_];
         get_run_path(b, index_state, index_state->run_count, path);
         rc = write_buffered_keys(b, index_state, path, err);
@@ -277,41 +278,48 @@ static int spill_runs(struct lsmi_index_build *b, struct base_err *err)
 
 /* Finishing. */
 
-/* Closes the merge and its runs, and deletes the run files. */
-static void remove_runs(struct lsmi_index_build *b, struct index_state *index_state)
+/* Closes the merge and its runs, and deletes the files of the runs before number `end`. */
+static void remove_runs(struct lsmi_index_build *b, struct index_state *index_state, unsigned end)
 {
     char path[PATH_MAX_];
     lsmi_compaction_close(index_state->merge);
     index_state->merge = NULL;
-    for (unsigned i = 0; i < index_state->run_count; i++) {
-        if (index_state->runs)
-            lsmi_sst_release(index_state->runs[i]);
-        get_run_path(b, index_state, i, path);
+    while (index_state->merged_count)
+        lsmi_sst_release(index_state->runs[--index_state->merged_count]);
+    for (; index_state->first_run < end; index_state->first_run++) {
+        get_run_path(b, index_state, index_state->first_run, path);
         /* On failure, the file is deleted when the store is next opened. */
         (void)!base_fs_remove(b->config.sst.fs, path, NULL);
     }
-    index_state->run_count = 0;
     free(index_state->runs);
     index_state->runs = NULL;
 }
 
-/* Opens the index's runs and starts the compaction that merges them into the component. */
+/* Starts the compaction that merges all of the index's runs into the component or, if there are too many, the first ones into a further run. */
 static int merge_open(struct lsmi_index_build *b, struct index_state *index_state,
                       struct base_err *err)
 {
     char path[PATH_MAX_];
-    index_state->runs = calloc(index_state->run_count, sizeof(struct lsm_sstable *));
+    const unsigned fan_in = FAN_IN_MIN + (unsigned)(b->config.memory_max / RUN_MEMORY);
+    const unsigned left = index_state->run_count - index_state->first_run;
+    /* The pass before the last one rewrites no more runs than it must. */
+    const unsigned count = left <= fan_in ? left : left < 2 * fan_in ? left - fan_in + 1 : fan_in;
+    index_state->runs = calloc(count, sizeof(struct lsm_sstable *));
     if (!index_state->runs)
         return base_err_no_memory(err, "index build");
-    for (unsigned i = 0; i < index_state->run_count; i++) {
-        get_run_path(b, index_state, i, path);
+    index_state->merged_count = count;
+    for (unsigned i = 0; i < count; i++) {
+        get_run_path(b, index_state, index_state->first_run + i, path);
         BASE_TRY(lsmi_sst_open(b->config.sst.fs, path, NULL, &index_state->runs[i], err));
     }
-    get_temporary_path(b, index_state, path);
+    if (count < left)
+        get_run_path(b, index_state, index_state->run_count++, path);
+    else
+        get_temporary_path(b, index_state, path);
     struct lsmi_compaction_config config = {
         .out = make_sstable_params(b, index_state, path, 0),
         .inputs = index_state->runs,
-        .input_count = index_state->run_count,
+        .input_count = count,
         .now_s = INT64_MIN,
         .gc_before_s = INT64_MIN,
     };
@@ -334,9 +342,11 @@ static int finish_index(struct lsmi_index_build *b, struct index_state *index_st
     if (!index_state->merge)
         BASE_TRY(merge_open(b, index_state, err));
     struct lsm_sstable_info info;
-    BASE_TRY(lsmi_compaction_step(index_state->merge, step_bytes, written, &info, err));
-    if (*written)
-        remove_runs(b, index_state);
+    bool is_merged;
+    BASE_TRY(lsmi_compaction_step(index_state->merge, step_bytes, &is_merged, &info, err));
+    if (is_merged)
+        remove_runs(b, index_state, index_state->first_run + index_state->merged_count);
+    *written = index_state->first_run == index_state->run_count;
     return BASE_OK;
 }
 
@@ -438,7 +448,7 @@ int lsmi_index_build_attach(struct lsmi_index_build *b, struct lsm_sstable *sst,
 static void remove_files(struct lsmi_index_build *b, struct index_state *index_state)
 {
     char path[PATH_MAX_];
-    remove_runs(b, index_state);
+    remove_runs(b, index_state, index_state->run_count);
     if (!index_state->wanted || b->keep)
         return;
     if (index_state->has_final_name && b->config.existing &&

@@ -77,12 +77,43 @@ static void charge_throttle(struct lsmi_table_job *job)
     }
 }
 
+/* Returns whether the job may pick a work item. If not, it keeps its place in the queue. Flushes
+ * need no turn, because the size of the memtables bounds their memory. */
+static bool take_turn(struct lsmi_table_job *job)
+{
+    struct lsm_store *store = job->table->store;
+    if (job->ops->lane != BASE_LANE_COMPACT || !store->options.compactions_max)
+        return true;
+    pthread_mutex_lock(&store->queue_lock);
+    if (!job->is_queued)
+        TAILQ_INSERT_TAIL(&store->compaction_queue, job, in_queue);
+    job->is_queued = true;
+    const struct lsmi_table_job *at = TAILQ_FIRST(&store->compaction_queue);
+    for (unsigned place = 1; at != job && place < store->options.compactions_max; place++)
+        at = TAILQ_NEXT(at, in_queue);
+    pthread_mutex_unlock(&store->queue_lock);
+    return at == job;
+}
+
+/* Takes the job out of the queue, unless it has a work item. */
+static void end_turn(struct lsmi_table_job *job)
+{
+    struct lsm_store *store = job->table->store;
+    if (!job->is_queued || job->phase != LSMI_PICK)
+        return;
+    pthread_mutex_lock(&store->queue_lock);
+    TAILQ_REMOVE(&store->compaction_queue, job, in_queue);
+    pthread_mutex_unlock(&store->queue_lock);
+    job->is_queued = false;
+}
+
 /* Ends the job, unless it was requested again in the meantime and `force` is false. */
 static enum base_step job_end(struct lsmi_table_job *job, bool force)
 {
     struct lsm_table *table = job->table;
     struct lsm_store *store = table->store;
     job->ops->reset(table);
+    end_turn(job);
     pthread_mutex_lock(&table->lock);
     BASE_ASSERT(job->posted && job->phase == LSMI_PICK);
     bool ends = force || table->dropped || job->stopped || !job->again;
@@ -117,7 +148,12 @@ static enum base_step job_step(struct base_job *base)
         return job_end(job, true);
     if (is_abandoned) {
         job->ops->reset(table);
+        end_turn(job);
         return BASE_STEP_AGAIN;
+    }
+    if (was_picking && !take_turn(job)) {
+        base->delay_ns = LSMI_WAIT_NS;
+        return BASE_STEP_WAIT;
     }
     if ((base->delay_ns = throttle_delay_ns(job)) > 0)
         return BASE_STEP_WAIT;
@@ -126,8 +162,10 @@ static enum base_step job_step(struct base_job *base)
     base_err_clear(&err);
     if (job->ops->steps[job->phase](table, &err) != BASE_OK) {
         note_failure(job, &err);
+        end_turn(job);
         return BASE_STEP_AGAIN;
     }
+    end_turn(job);
     if (was_picking)
         job->charged_bytes = 0;
     else if (was_copying && job->phase != LSMI_PICK && job->ops->bytes_moved)

@@ -65,6 +65,7 @@ struct lsmi_cache {
     _Atomic size_t part_capacities[LSMI_PART_COUNT]; /* bytes; at most size_bytes_max */
     _Atomic int64_t charged;    /* bytes of other memory, from lsmi_cache_charge() */
     _Atomic uint64_t next_file; /* next file number to assign */
+    uint64_t charged_max;       /* lsmi_cache_limit_filters() */
 };
 
 static uint64_t hash_of(uint64_t file, uint64_t offset)
@@ -338,6 +339,26 @@ void lsmi_cache_offer(struct lsmi_cache *cache, enum lsmi_cache_part part, struc
 void lsmi_cache_charge(struct lsmi_cache *cache, int64_t bytes)
 {
     atomic_fetch_add_explicit(&cache->charged, bytes, memory_order_relaxed);
+}
+
+void lsmi_cache_limit_filters(struct lsmi_cache *cache, uint64_t bytes)
+{
+    cache->charged_max = bytes;
+}
+
+bool lsmi_cache_reserve_filter(struct lsmi_cache *cache, int64_t bytes)
+{
+    int64_t charged = atomic_load_explicit(&cache->charged, memory_order_relaxed);
+    do {
+        if (cache->charged_max && (uint64_t)(charged + bytes) > cache->charged_max)
+            return false;
+    } while (!atomic_compare_exchange_weak(&cache->charged, &charged, charged + bytes));
+    for (struct shard *s = cache->shards; s < cache->shards + cache->shard_count; s++) {
+        pthread_mutex_lock(&s->lock);
+        evict_until_fits(s, ALL_PARTS, shard_limit(cache), 0);
+        pthread_mutex_unlock(&s->lock);
+    }
+    return true;
 }
 
 void lsmi_cache_evict_file(struct lsmi_cache *cache, uint64_t file)

@@ -14,6 +14,7 @@
 enum {
     WINDOW_MIN = 64 * 1024, /* read-ahead sizes in bytes */
     WINDOW_MAX = 256 * 1024,
+    MERGE_WINDOWS_MAX = 2 << 20,       /* of all inputs of a merge together */
     BLOCKS_BEFORE_READ_AHEAD = 2,      /* consecutive blocks after which WINDOW_MIN is read ahead */
     BLOCKS_BEFORE_MAX_READ_AHEAD = 32, /* consecutive blocks after which WINDOW_MAX is read ahead */
     SPARE_MAX = 64 * 1024,             /* largest block that is kept for reuse */
@@ -49,6 +50,7 @@ void lsmi_cursor_attach(struct lsmi_sst_cursor *c, struct lsm_sstable *sst, bool
     BASE_ASSERT(!c->sst && !c->data && !c->static_block);
     c->sst = lsmi_sst_acquire(sst);
     c->scan = scan;
+    c->read_ahead_max = WINDOW_MAX;
     c->spares_cache = false;
     c->needed_columns = UINT64_MAX;
     c->run = 0;
@@ -112,11 +114,17 @@ static bool is_in_window(const struct lsmi_sst_cursor *c, uint64_t offset, uint3
     return c->window_len && offset >= c->window_at && offset + len <= c->window_at + c->window_len;
 }
 
+void lsmi_sst_source_share_read_ahead(struct lsmi_sst_source *src, size_t count)
+{
+    if (count > MERGE_WINDOWS_MAX / WINDOW_MAX)
+        src->cursor->read_ahead_max = MERGE_WINDOWS_MAX / count;
+}
+
 /* Returns the read-ahead size in bytes, which grows with the number of consecutive blocks read. */
 static size_t get_read_ahead_size(const struct lsmi_sst_cursor *c)
 {
     if (c->scan)
-        return WINDOW_MAX;
+        return c->read_ahead_max;
     if (c->run < BLOCKS_BEFORE_READ_AHEAD)
         return 0;
     return c->run < BLOCKS_BEFORE_MAX_READ_AHEAD ? WINDOW_MIN : WINDOW_MAX;

@@ -5,7 +5,7 @@
  *  1. Nothing from the file is used until its checksum and structure have been verified. A failure
  *     is reported as CORRUPT with the file, section and offset.
  *  2. The filter is loaded on first use without a lock. If two threads load it concurrently, the
- *     first to publish it wins, and it never changes afterwards. An unreadable filter only makes
+ *     first to publish it wins, and it never changes afterwards. A filter that is unreadable or does not fit into memory only makes
  *     reads slower.
  *  3. The file is closed, and removed if marked, only when the last reference is released. */
 
@@ -157,12 +157,16 @@ static int read_section(struct lsm_sstable *sst, const char *section, uint64_t o
                    : fail_no_memory(sst, section, err);
     if (!rc)
         problem = lsmi_frame_open(base_slice(bytes, len), sst->footer.salt, offset, &frame);
+    *out_len = frame.size;
+    if (!rc && !problem && frame.compressor == BASE_COMPRESS_NONE) {
+        *out = bytes; /* a frame begins with its payload */
+        return BASE_OK;
+    }
     if (!rc && !problem && !(*out = malloc((size_t)frame.size + 1)))
         rc = fail_no_memory(sst, section, err);
     if (*out)
         problem = lsmi_frame_decompress(&frame, *out);
     free(bytes);
-    *out_len = frame.size;
     return problem ? lsmi_sst_fail_corrupt(sst, section, offset, problem, err) : rc;
 }
 
@@ -424,13 +428,16 @@ int lsmi_sst_read_filter(struct lsm_sstable *sst, struct lsmi_filter **out, stru
     return rc;
 }
 
-/* Returns the filter, loading it on first use. Returns NULL only if out of memory. */
+/* Returns the filter, loading it on first use. Returns NULL if there is no memory for it. */
 static const struct lsmi_filter *get_or_load_filter(struct lsm_sstable *sst)
 {
     struct lsmi_filter *filter = atomic_load_explicit(&sst->filter, memory_order_acquire),
                        *expected = NULL;
     if (BASE_LIKELY(filter != NULL))
         return filter;
+    const int64_t charge = sst->cache ? (int64_t)sst->footer.filter_len : 0;
+    if (charge && !lsmi_cache_reserve_filter(sst->cache, charge))
+        return NULL;
     struct base_err cause;
     base_err_clear(&cause);
     int rc = lsmi_sst_read_filter(sst, &filter, &cause);
@@ -440,15 +447,14 @@ static const struct lsmi_filter *get_or_load_filter(struct lsm_sstable *sst)
      * correct, because each block has its own checksum. */
     if (rc)
         filter = calloc(1, sizeof *filter);
-    if (!filter)
-        return NULL;
-    if (!atomic_compare_exchange_strong(&sst->filter, &expected, filter)) {
-        lsmi_filter_free(filter);
-        return expected;
-    }
-    if (sst->cache && filter->bytes)
-        lsmi_cache_charge(sst->cache, (int64_t)sst->footer.filter_len);
-    return filter;
+    const bool is_published =
+        filter && atomic_compare_exchange_strong(&sst->filter, &expected, filter);
+    if (charge && !(is_published && filter->bytes))
+        lsmi_cache_charge(sst->cache, -charge);
+    if (is_published)
+        return filter;
+    lsmi_filter_free(filter);
+    return expected;
 }
 
 void lsmi_sst_prefetch_filter(const struct lsm_sstable *sst, struct base_slice pkey)

@@ -77,6 +77,9 @@ struct lsmi_cache_stats {
 };
 /* Creates a sharded, thread-safe block cache. Returns NULL if out of memory. */
 struct lsmi_cache *lsmi_cache_new(size_t size_bytes_max);
+/* Stops SSTables from loading a filter that would bring the filters and index roots to more than
+ * `bytes`; 0 is no limit. Call it before the cache is shared. */
+void lsmi_cache_limit_filters(struct lsmi_cache *cache, uint64_t bytes);
 void lsmi_cache_free(struct lsmi_cache *cache); /* no block may still be pinned */
 void lsmi_cache_get_stats(struct lsmi_cache *cache, struct lsmi_cache_stats *stats);
 
@@ -105,6 +108,7 @@ struct lsmi_sst_params {
     struct base_uuid pending_repair;
     int64_t written_s, purged_before_s;        /* see struct lsm_expiry_stats */
     const struct model_size_watch *size_watch; /* see struct lsm_options; may be NULL */
+    uint64_t filter_size_max;                  /* see struct lsmi_bloom_builder */
 };
 struct lsmi_sst_writer;
 /* Creates an SSTable file and its writer. Pass it normalized input in key order, calling

@@ -733,6 +733,7 @@ int lsmi_sst_writer_open(const struct lsmi_sst_params *params, struct lsmi_sst_w
     lsmi_outliner_init(&w->outliner);
     model_cutter_init(&w->cutter, params->columnar, w->block_size);
     lsmi_bloom_builder_init(&w->bloom, params->bloom_fp_chance, params->partition_count_hint);
+    w->bloom.size_max = params->filter_size_max;
     struct base_buf *bufs[] = {&w->raw,        &w->packed,      &w->last_key,    &w->pkey,
                                &w->static_row, &w->ckey,        &w->pkey_min,    &w->key,
                                &w->separators, &w->row_keys[0], &w->row_keys[1], &w->columnar};
@@ -787,18 +788,31 @@ static int encode_histograms(const struct lsmi_stats_collector *count, struct ba
     return BASE_OK;
 }
 
-static int write_filter_and_metadata(struct lsmi_sst_writer *w, struct base_err *err)
+/* The filter may be large, so it is framed in place instead of being copied. */
+static int write_filter(struct lsmi_sst_writer *w, struct base_err *err)
 {
+    _Static_assert((int)LSMI_BLOOM_SLACK >= (int)LSMI_FRAME_TRAILER, "the trailer must fit");
     struct base_slice filter;
-    uint32_t len;
     int rc = lsmi_bloom_builder_finish(&w->bloom, &filter);
+    const size_t size = filter.len + LSMI_BLOOM_SLACK;
+    struct base_buf frame = {
+        .data = w->bloom.section, .len = filter.len, .cap = size, .len_max = size};
+    if (filter.len > INT32_MAX)
+        rc = BASE_E_LIMIT;
+    else if (filter.len)
+        rc = lsmi_frame_append_trailer(&frame, 0, BASE_COMPRESS_NONE, (uint32_t)filter.len,
+                                       w->footer.salt, w->offset);
     if (rc)
         return fail_write(w, rc, "Bloom filter", err);
     w->footer.filter_offset = w->offset;
-    if (filter.len) {
-        BASE_TRY(append_frame(w, filter, BASE_COMPRESS_NONE, &len, err));
-        w->footer.filter_len = len;
-    }
+    w->footer.filter_len = frame.len;
+    return append(w, base_buf_view(&frame), err);
+}
+
+static int write_metadata(struct lsmi_sst_writer *w, struct base_err *err)
+{
+    uint32_t len = 0;
+    int rc;
     struct lsmi_metadata m = {.info = w->info, .pkey_min = base_buf_view(&w->pkey_min)};
     char needs[LSMI_FEATURES_LEN_MAX];
     m.needs = lsmi_features_encode(m.info.features, needs);
@@ -825,7 +839,8 @@ int lsmi_sst_writer_finish(struct lsmi_sst_writer *w, struct lsm_sstable_info *i
     BASE_ASSERT(w->cutter.count == 0 && lsmi_builder_is_empty(&w->block));
     lsmi_collector_finish(&w->count);
     BASE_TRY(write_index(w, err));
-    BASE_TRY(write_filter_and_metadata(w, err));
+    BASE_TRY(write_filter(w, err));
+    BASE_TRY(write_metadata(w, err));
     uint8_t footer[LSMI_FOOTER_LEN];
     lsmi_footer_encode(&w->footer, w->offset, footer);
     BASE_TRY(append(w, base_slice(footer, sizeof footer), err));

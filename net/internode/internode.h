@@ -75,7 +75,7 @@ struct net_internode_config {
      * OVERLOADED. */
     size_t queue_bytes_max;
     /* Limit on the outstanding requests from all peers, by default 64 MiB. Beyond it, POSTs get
-     * status 503. */
+     * status 503. One POST counts for at most half of it. */
     size_t inbound_bytes_max;
     size_t gather_bytes;         /* target batch size; default 64 KiB */
     unsigned posts_max;          /* POSTs in flight per lane of a peer; default 8 */

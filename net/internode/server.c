@@ -54,6 +54,14 @@ static const char content_type[] = "application/octet-stream";
 
 /* Completing a POST. */
 
+/* Returns what a request body of `bytes` counts for, so that one with a large row is neither refused
+ * forever nor shuts out all others. */
+static size_t get_body_cost(const struct net_internode *internode, size_t bytes)
+{
+    const size_t cost_max = internode->config.inbound_bytes_max / 2;
+    return bytes < cost_max ? bytes : cost_max;
+}
+
 /* Charges `bytes` against inbound_bytes_max until the POST is freed. */
 static void account_bytes(struct neti_inbound_post *post, size_t bytes)
 {
@@ -420,7 +428,8 @@ static void handle_messages(struct net_internode *internode, struct net_http_req
     internode->stats.bytes_received += bytes.len;
     bool is_overloaded =
         internode->rejects_inbound || rc == BASE_E_NOMEM ||
-        internode->stats.inbound_bytes + bytes.len + body.raw_size > config->inbound_bytes_max;
+        internode->stats.inbound_bytes + get_body_cost(internode, bytes.len + body.raw_size) >=
+            config->inbound_bytes_max;
     struct neti_inbound_post *post =
         is_overloaded ? NULL : inbound_post_new(internode, session, &body);
     if (!post) {
@@ -430,7 +439,7 @@ static void handle_messages(struct net_internode *internode, struct net_http_req
     net_http_take_body(request, &post->body);
     rc = neti_payload_decompress(body.payload, (body.flags & NETI_BODY_LZ4) != 0, body.raw_size,
                                  &post->raw, &frames, &err);
-    account_bytes(post, post->body.len + post->raw.len);
+    account_bytes(post, get_body_cost(internode, post->body.len + post->raw.len));
     if (rc == BASE_OK)
         rc = decode_frames(post, frames, &err);
     if (rc != BASE_OK) {

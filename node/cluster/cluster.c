@@ -557,6 +557,7 @@ static int open_internode(struct nodei_cluster *cluster, struct base_err *err)
     config.tls = nodei_cluster_get_tls_config(&node->settings);
     config.https = node->settings.internode_encryption;
     config.queue_bytes_max = node->settings.internode_queue_size;
+    config.inbound_bytes_max = node->settings.internode_inbound_size;
     config.accepts_duplex = true;
     config.is_peer = is_peer;
     config.on_request = on_request;

@@ -8,6 +8,7 @@
 #define MIB (1024 * KIB)
 #define GIB (1024 * MIB)
 #define TIB (1024 * GIB)
+#define NODEI_MEMORY_LIMIT_MIN (64 * MIB)
 #define MS 1000000ull
 #define SECOND (1000 * MS)
 
@@ -53,6 +54,9 @@ bool nodei_parse_size(const char *text, uint64_t *bytes);
 bool nodei_parse_duration(const char *text, uint64_t *ns);
 
 struct nodei_settings;
+/* Returns the option that is stored in `field`, a member of `settings`. */
+const struct nodei_option *nodei_find_option_of(const struct nodei_settings *settings,
+                                                const void *field);
 /* Returns true if `name` is the option's name or alias. */
 bool nodei_option_has_name(const struct nodei_option *o, const char *name);
 /* Writes the value as text in the form that sets it, but without the credentials of a URL. */

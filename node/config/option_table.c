@@ -121,7 +121,7 @@ const struct nodei_option nodei_options[] = {
      1 * MIB, 16 * TIB, "16GiB", NULL,
      "Maximum total size of the audit log's files. The oldest are deleted."},
     {"audit_logging_options.max_queue_weight", NULL, NODEI_KIND_SIZE, FIELD(audit.queue_size_max),
-     4 * KIB, 16 * GIB, "256MiB", NULL,
+     4 * KIB, 16 * GIB, "auto", auto_words,
      "Maximum size of the audit records that wait in memory for the disk."},
     {"audit_logging_options.roll_cycle", NULL, NODEI_KIND_WORD, FIELD(audit.roll_cycle), 0, 15,
      "HOURLY", nodei_roll_cycle_names,
@@ -220,7 +220,7 @@ const struct nodei_option nodei_options[] = {
     {"concurrent_compactors", NULL, NODEI_KIND_NUMBER, FIELD(concurrent_compactors), 0,
      NODE_LANE_THREADS_MAX, "0", NULL,
      "Maximum number of threads for compactions and index builds. A table runs one compaction at a "
-     "time. `0` selects half of the CPUs, from 2 to 8."},
+     "time. `0` selects half of the CPUs, from 2 to 8, as far as `memory_limit` allows."},
     {"concurrent_reads", NULL, NODEI_KIND_NUMBER, FIELD(concurrent_reads), 0, 4096, "0", NULL,
      "Maximum number of short reads that a cluster member runs at once. Scans and reads of large "
      "partitions have a pool of their own, with at most one thread for each CPU. `0` selects 8 for "
@@ -269,10 +269,10 @@ const struct nodei_option nodei_options[] = {
      snitch_words,
      "Source of the data centre and rack. The default uses `dc` and `rack`; the others are "
      "`SimpleSnitch`, `Ec2Snitch` and `Ec2MultiRegionSnitch`."},
-    {"file_cache_size", NULL, NODEI_KIND_SIZE, FIELD(file_cache_size), 1 * MIB, 16 * TIB, "512MiB",
-     NULL,
-     "Size of the cache of decompressed blocks, indexes and filters; at most an eighth of the "
-     "machine's memory. Allocated only as data is read."},
+    {"file_cache_size", NULL, NODEI_KIND_SIZE, FIELD(file_cache_size), 1 * MIB, 16 * TIB, "auto",
+     auto_words,
+     "Size of the cache of decompressed blocks, indexes and filters. Allocated only as data is "
+     "read."},
     {"hinted_handoff_enabled", NULL, NODEI_KIND_WORD, FIELD(hinted_handoff_enabled), 0, 1, "true",
      bool_words, "Whether to store hints for replicas that are down."},
     {"hinted_handoff_throttle", NULL, NODEI_KIND_SIZE, FIELD(hint_throttle), 1 * KIB, 1 * TIB,
@@ -281,7 +281,7 @@ const struct nodei_option nodei_options[] = {
                     "Guardrail on the number of combinations of the IN restrictions on the "
                     "partition key or on the clustering key."),
     {"internode_application_send_queue_capacity", NULL, NODEI_KIND_SIZE,
-     FIELD(internode_queue_size), 1 * MIB, 1 * GIB, "16MiB", NULL,
+     FIELD(internode_queue_size), 1 * MIB, 1 * GIB, "auto", auto_words,
      "Maximum size of the messages queued for one peer. Further messages are dropped and counted."},
     {"internode_compression", NULL, NODEI_KIND_WORD, FIELD(internode_compression), 0, 2, "dc",
      compression_words,
@@ -312,12 +312,16 @@ const struct nodei_option nodei_options[] = {
     {"maximum_timestamp_warn_threshold", NULL, NODEI_KIND_DURATION, FIELD(ts_ahead_warn_ns), 0,
      36500ull * 86400 * SECOND, "0ms", NULL,
      "Like `maximum_timestamp_fail_threshold`, but only warns."},
+    {"memory_limit", NULL, NODEI_KIND_SIZE, FIELD(memory_limit), NODEI_MEMORY_LIMIT_MIN, 16 * TIB,
+     "auto", auto_words,
+     "Memory of the node or embedded store, at least 64 MiB. The sizes that are `auto` are derived "
+     "from it. `auto` selects a quarter of the machine's memory or of the cgroup's limit."},
     {"memtable_flush_writers", NULL, NODEI_KIND_NUMBER, FIELD(memtable_flush_writers), 0,
      NODE_LANE_THREADS_MAX, "0", NULL,
      "Maximum number of tables that are flushed at once. `0` selects a quarter of the CPUs, from 2 "
-     "to 4."},
+     "to 4, as far as `memory_limit` allows."},
     {"memtable_heap_space", "memtable_space", NODEI_KIND_SIZE, FIELD(memtable_space), 1 * MIB,
-     1 * TIB, "64MiB", NULL,
+     1 * TIB, "auto", auto_words,
      "Maximum total size of all memtables. Writers wait at the limit. Alias: `memtable_space`."},
     {"metadata_log_entries", NULL, NODEI_KIND_NUMBER, FIELD(metadata_log_entries), 16, 1000000,
      "1000", NULL,
@@ -344,12 +348,11 @@ const struct nodei_option nodei_options[] = {
      64 * KIB, 256 * MIB, "16MiB", NULL,
      "Maximum size of a message from a CQL client. Larger messages are rejected."},
     {"native_transport_max_read_data_in_flight", NULL, NODEI_KIND_SIZE, FIELD(native_read_data_max),
-     1 * MIB, 1 * TIB, "128MiB", NULL,
+     1 * MIB, 1 * TIB, "auto", auto_words,
      "Maximum size of the replica pages held by reads of CQL clients. At the limit, reads wait and "
-     "clients are served in turn. The defaults of this limit and of the total request and response "
-     "limits are capped at a 64th of the machine's memory."},
+     "clients are served in turn."},
     {"native_transport_max_request_data_in_flight", NULL, NODEI_KIND_SIZE,
-     FIELD(native_transport_max_request_data), 1 * MIB, 1 * TIB, "128MiB", NULL,
+     FIELD(native_transport_max_request_data), 1 * MIB, 1 * TIB, "auto", auto_words,
      "Maximum size of the incoming messages and running requests of CQL clients. At the limit, the "
      "node stops reading from clients, or returns Overloaded to clients that set "
      "THROW_ON_OVERLOAD."},
@@ -358,7 +361,7 @@ const struct nodei_option nodei_options[] = {
      "Limit on in-flight request data from one client address. `0MiB` means half of the total "
      "limit. At least 128 KiB; a message larger than the limit is never accepted."},
     {"native_transport_max_response_data_in_flight", NULL, NODEI_KIND_SIZE,
-     FIELD(native_response_data_max), 1 * MIB, 1 * TIB, "256MiB", NULL,
+     FIELD(native_response_data_max), 1 * MIB, 1 * TIB, "auto", auto_words,
      "Maximum size of the responses being built or not yet read by clients. At the limit, pages "
      "end early, unpaged results are rejected and the node stops reading requests."},
     {"native_transport_max_response_data_in_flight_per_ip", NULL, NODEI_KIND_SIZE,
@@ -385,7 +388,7 @@ const struct nodei_option nodei_options[] = {
     {"phi_convict_threshold", NULL, NODEI_KIND_NUMBER, FIELD(phi_convict_threshold), 5, 16, "8",
      NULL, "Suspicion level (phi) at which the failure detector marks a node as down."},
     {"prepared_statements_cache_size", NULL, NODEI_KIND_SIZE, FIELD(prepared_statements_size),
-     64 * KIB, 1 * TIB, "10MiB", NULL,
+     64 * KIB, 1 * TIB, "auto", auto_words,
      "Size of the prepared statement cache. The least recently used statements are evicted first."},
     {"rack", NULL, NODEI_KIND_TEXT, TEXT_FIELD(rack), 0, 0, "rack1", NULL, "Rack of this node."},
     {"range_request_timeout", NULL, NODEI_KIND_DURATION, FIELD(range_request_timeout_ns), 10 * MS,
@@ -411,7 +414,7 @@ const struct nodei_option nodei_options[] = {
      "How often the keys of the row cache are saved; they are also saved at shutdown. `0` disables "
      "saving and loading."},
     {"row_cache_size", NULL, NODEI_KIND_SIZE, FIELD(caches[LSM_CACHE_ROW].size_max), 0, 16 * TIB,
-     "64MiB", NULL,
+     "auto", auto_words,
      "Size of the row cache, which only tables with `rows_per_partition` in their `caching` option "
      "use. Allocated only as data is read."},
     {"rpc_address", NULL, NODEI_KIND_TEXT, TEXT_FIELD(rpc_address), 0, 0, "", NULL,
@@ -464,7 +467,7 @@ const struct nodei_option nodei_options[] = {
      INT32_MAX, "1000", NULL,
      "Like `tombstone_failure_threshold`, but the client receives a warning."},
     {"transaction_size_max", NULL, NODEI_KIND_SIZE, FIELD(transaction_size_max), 1 * KIB, 1 * GIB,
-     "64MiB", NULL,
+     "auto", auto_words,
      "Maximum size of the writes that one transaction keeps in memory. In a standalone store, a "
      "larger transaction continues in temporary files."},
     {"unlogged_batch_across_partitions_warn_threshold", NULL, NODEI_KIND_NUMBER,
@@ -508,6 +511,7 @@ const struct nodei_safe_option nodei_safe_options[] = {
     {"key_cache_size", 0},
     {"maximum_timestamp_fail_threshold", 0},
     {"maximum_timestamp_warn_threshold", 0},
+    {"memory_limit", 2 * GIB},
     {"memtable_flush_writers", 8},
     {"memtable_heap_space", 1 * GIB},
     {"minimum_timestamp_fail_threshold", 0},

@@ -3,7 +3,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <strings.h>
-#include <unistd.h>
 
 #include "base/redact/redact.h"
 #include "model/schema/guardrails.h"
@@ -318,7 +317,8 @@ static bool is_safe(const struct nodei_settings *settings, const struct nodei_op
     for (size_t i = 0; o && i < nodei_safe_option_count; i++) {
         const struct nodei_safe_option *safe = &nodei_safe_options[i];
         if (strcmp(safe->name, o->name) == 0)
-            return !safe->max || get_number(settings, o) <= safe->max;
+            return !safe->max || get_number(settings, o) <= safe->max ||
+                   get_number(settings, o) == UINT64_MAX; /* auto */
     }
     return false;
 }
@@ -343,26 +343,10 @@ void nodei_settings_init(struct nodei_settings *settings)
         int rc = nodei_settings_set(settings, nodei_options[i].name, nodei_options[i].value, NULL);
         BASE_ASSERT(rc == BASE_OK); /* the table's defaults are valid */
     }
-    /* Cassandra's file_cache_size is the smaller of 512 MiB and a fraction of its heap. An embedded
-     * library has no heap of its own, so an eighth of the machine's memory is used instead. The
-     * cache allocates memory only as data is read. */
-    long pages = sysconf(_SC_PHYS_PAGES), page_size = sysconf(_SC_PAGESIZE);
-    uint64_t eighth =
-        pages > 0 && page_size > 0 ? (uint64_t)pages * (uint64_t)page_size / 8 : 64 * MIB;
-    if (settings->file_cache_size > eighth)
-        settings->file_cache_size = eighth > 8 * MIB ? eighth / MIB * MIB : 8 * MIB;
-    /* On small machines, also scale down the memory that clients can make the node hold. */
-    uint64_t client_limit = eighth / 8 > 8 * MIB ? eighth / 8 / MIB * MIB : 8 * MIB;
-    uint64_t *const held[] = {&settings->native_read_data_max, &settings->native_response_data_max,
-                              &settings->native_transport_max_request_data};
-    for (size_t i = 0; i < BASE_COUNT(held); i++)
-        if (*held[i] > client_limit)
-            *held[i] = client_limit;
 }
 
-/* Returns the option that is stored in `field`, a member of `settings`. */
-static const struct nodei_option *find_option_of(const struct nodei_settings *settings,
-                                                 const void *field)
+const struct nodei_option *nodei_find_option_of(const struct nodei_settings *settings,
+                                                const void *field)
 {
     const struct nodei_option *o = nodei_options;
     while ((const char *)settings + o->offset != field) {
@@ -380,7 +364,7 @@ int nodei_settings_check_guardrails(const struct nodei_settings *settings, struc
         char warn_text[32], fail_text[32];
         if (*warn == MODEL_GUARD_OFF || *warn <= *fail)
             continue;
-        const struct nodei_option *o = find_option_of(settings, warn);
+        const struct nodei_option *o = nodei_find_option_of(settings, warn);
         print_number(o, *warn, warn_text, sizeof warn_text);
         print_number(o, *fail, fail_text, sizeof fail_text);
         return base_err_set(
@@ -406,7 +390,8 @@ int nodei_settings_check_equal(const struct nodei_settings *open,
         char a[NODEI_OPTION_TEXT_SIZE], b[NODEI_OPTION_TEXT_SIZE];
         nodei_option_print(open, &nodei_options[i], a, sizeof a);
         nodei_option_print(wanted, &nodei_options[i], b, sizeof b);
-        if (strcmp(a, b) != 0)
+        const bool accepts_any = nodei_options[i].kind == NODEI_KIND_SIZE && strcmp(b, "auto") == 0;
+        if (!accepts_any && strcmp(a, b) != 0)
             return base_err_set(err, BASE_E_CONFIG,
                                 "the directory is already open with %s = %s, not %s",
                                 nodei_options[i].name, a, b);

@@ -5,10 +5,13 @@
 #include "node/config/option.h"
 #include "node/config/settings.h"
 #include "node/config/snitch.h"
+#include "node/os/os.h"
 
 /* The largest transaction in a cluster, in bytes. There a COMMIT is one logged batch, which is
  * stored whole in the batchlog of two more nodes. */
 #define CLUSTER_TRANSACTION_MAX (16u << 20)
+/* The memory that a large flush, compaction or index build needs. */
+#define JOB_MEMORY (24 * MIB)
 
 /* `of` holds the source that last changed each option, indexed like nodei_options. `before` holds
  * the values after the previous source. */
@@ -51,7 +54,7 @@ static int resolve_client(const struct node_config *config, struct nodei_setting
     for (size_t i = 0; i < config->option_count; i++)
         BASE_TRY(
             nodei_settings_set(settings, config->options[i].name, config->options[i].value, err));
-    return BASE_OK;
+    return nodei_settings_divide_memory(settings, true, nodei_get_available_memory(), err);
 }
 
 /* Later sources override earlier ones: defaults, the directory's ringlet.yaml,
@@ -86,6 +89,8 @@ int nodei_settings_resolve(const struct node_config *config, const struct nodei_
         BASE_TRY(nodei_settings_set(settings, "listen", daemon->listen, err));
     note_source(sources, settings, "command line");
     settings->is_cluster_member = settings->is_cluster_member || daemon;
+    BASE_TRY(nodei_settings_divide_memory(settings, settings->is_cluster_member,
+                                          nodei_get_available_memory(), err));
     if (settings->is_cluster_member && settings->transaction_size_max > CLUSTER_TRANSACTION_MAX)
         settings->transaction_size_max = CLUSTER_TRANSACTION_MAX;
     nodei_settings_finish(settings);
@@ -94,26 +99,36 @@ int nodei_settings_resolve(const struct node_config *config, const struct nodei_
     return BASE_OK;
 }
 
+static unsigned clamp(unsigned n, unsigned min, unsigned max)
+{
+    return n < min ? min : n > max ? max : n;
+}
+
 /* Returns `configured`, or if that is 0, `automatic` within the bounds. */
 static unsigned choose_pool_size(uint64_t configured, unsigned automatic, unsigned min,
                                  unsigned max)
 {
-    if (configured)
-        return (unsigned)configured;
-    return automatic < min ? min : automatic > max ? max : automatic;
+    return configured ? (unsigned)configured : clamp(automatic, min, max);
 }
 
 /* Short reads mostly wait for the disk, so they have many threads for each CPU. The other work is
- * limited by the CPU, and further threads would only delay the event loop. */
+ * limited by the CPU, and further threads would only delay the event loop. Memory limits it
+ * too, because the allocator retains for each thread what its largest job has used. */
 struct nodei_pool_sizes nodei_settings_get_pool_sizes(const struct nodei_settings *settings,
                                                       unsigned cpu_count)
 {
     const unsigned reads = choose_pool_size(settings->concurrent_reads, 8 * cpu_count, 32, 128);
-    return (struct nodei_pool_sizes){
+    const unsigned jobs = (unsigned)(settings->background_memory / JOB_MEMORY);
+    struct nodei_pool_sizes sizes = {
         .reads = reads,
         .long_reads = reads < cpu_count ? reads : cpu_count,
-        .compactors = choose_pool_size(settings->concurrent_compactors, cpu_count / 2, 2, 8),
-        .flush_writers = choose_pool_size(settings->memtable_flush_writers, cpu_count / 4, 2, 4)};
+        .compactors = choose_pool_size(settings->concurrent_compactors, jobs / 2, 1,
+                                       clamp(cpu_count / 2, 2, 8)),
+        .flush_writers = choose_pool_size(settings->memtable_flush_writers, jobs / 2, 1,
+                                          clamp(cpu_count / 4, 2, 4))};
+    /* There are at least two, so that one long compaction does not hold up all other tables. */
+    sizes.compactions = clamp(jobs, sizes.compactors + 1, UINT32_MAX);
+    return sizes;
 }
 
 int node_config_check_option(const struct node_option *option, struct base_err *err)

@@ -84,6 +84,10 @@ struct nodei_settings {
     /* The EC2 snitches (snitch.h): */
     char ec2_metadata_url[256], dc_suffix[32];
     uint64_t ec2_metadata_type, ec2_naming_scheme, ec2_token_ttl_s, ec2_timeout_ns;
+    uint64_t memory_limit;
+    /* The shares of memory_limit that have no option, in bytes: for flushes, compactions and index
+     * builds; for loaded Bloom filters; and for the requests of peers. */
+    uint64_t background_memory, filter_memory, internode_inbound_size;
 };
 void nodei_settings_init(struct nodei_settings *settings); /* sets every option to its default */
 /* Parses `value` and sets the option. Returns CONFIG if the name is unknown (the message suggests
@@ -109,13 +113,20 @@ unsigned nodei_settings_forbidden_changes(const struct nodei_settings *settings)
 /* The largest numbers of threads in the worker pools. Each is at least 1. */
 struct nodei_pool_sizes {
     unsigned reads, long_reads, compactors, flush_writers;
+    unsigned compactions; /* the compactions and index builds that take turns on the compactors */
 };
-/* Returns the configured pool sizes, or the defaults for a machine with `cpu_count` CPUs. */
+/* Returns the configured pool sizes, or the defaults for a machine with `cpu_count` CPUs. The
+ * memory must have been divided. */
 struct nodei_pool_sizes nodei_settings_get_pool_sizes(const struct nodei_settings *settings,
                                                       unsigned cpu_count);
 /* Returns CONFIG if a guardrail's warning threshold is above its failure threshold. */
 BASE_MUST int nodei_settings_check_guardrails(const struct nodei_settings *settings,
                                               struct base_err *err);
+/* Replaces memory_limit and each size that is `auto` by a number of bytes (memory_limit.c).
+ * `available` is the memory that the process may use, and `in_cluster` is true for members and
+ * clients. Returns CONFIG if the sizes that were set do not fit into a limit that was set. */
+BASE_MUST int nodei_settings_divide_memory(struct nodei_settings *settings, bool in_cluster,
+                                           uint64_t available, struct base_err *err);
 /* Derives rpc_address from listen_address if it was not set. Call it after setting all options. */
 void nodei_settings_finish(struct nodei_settings *settings);
 /* Applies every option of a YAML file. Returns NOTFOUND if the file does not exist. `settings` is

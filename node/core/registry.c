@@ -238,6 +238,8 @@ static int start_node(struct node *node, const struct node_config *config,
 {
     int rc =
         nodei_settings_resolve(config, daemon, &node->settings, &node->options_given, NULL, err);
+    if (rc == BASE_OK && daemon)
+        nodei_configure_allocator(node->settings.memory_limit);
     if (rc == BASE_OK) {
         nodei_log_unimplemented_options(config->log, &node->settings);
         rc = nodei_snitch_locate(&node->settings, config->log, err);

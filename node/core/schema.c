@@ -186,6 +186,7 @@ void nodei_store_options_init(struct node *node, const char *dir, struct lsm_opt
     options->executor = node->executor;
     options->log = node->log;
     options->cache_size_max = node->settings.file_cache_size;
+    options->filter_size_max = node->settings.filter_memory;
     memcpy(options->caches, node->settings.caches, sizeof options->caches);
 }
 

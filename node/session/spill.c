@@ -22,7 +22,7 @@
 #define SAVEPOINTS_MAX 100
 /* A transaction that reads spills at transaction_size_max divided by this. */
 #define READER_DIVISOR 4
-#define CACHE_SIZE (32u << 20)
+#define CACHE_SIZE_MIN (1u << 20)
 
 struct lsm_spill *nodei_spill_new(const struct node *node)
 {
@@ -31,8 +31,12 @@ struct lsm_spill *nodei_spill_new(const struct node *node)
     if (!dir)
         return NULL;
     snprintf(dir, size, "%s/store", node->dir);
+    const size_t cache_size = node->settings.transaction_size_max / 2;
     const struct lsm_spill_options options = {
-        .fs = node->fs, .random = node->random, .store_dir = dir, .cache_size_max = CACHE_SIZE};
+        .fs = node->fs,
+        .random = node->random,
+        .store_dir = dir,
+        .cache_size_max = cache_size > CACHE_SIZE_MIN ? cache_size : CACHE_SIZE_MIN};
     struct lsm_spill *spill = lsm_spill_new(&options);
     free(dir);
     return spill;

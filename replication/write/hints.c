@@ -25,6 +25,8 @@
 
 /* Limit on the bytes of hints held in memory while they wait for the store. */
 #define PENDING_BYTES_MAX (UINT64_C(32) << 20)
+/* Between this and the maximum, the limit is half of requests_max_bytes. */
+#define PENDING_BYTES_MIN (UINT64_C(4) << 20)
 #define EXPIRY_CHECK_NS (UINT64_C(60) * 1000000000u)
 #define SCAN_RETRY_NS (UINT64_C(5) * 1000000000u)
 #define DISPATCH_DELAY_NS (UINT64_C(1) * 1000000000u)
@@ -240,9 +242,11 @@ static int check_put(struct repl *repl, struct base_slice mutations, size_t muta
         return BASE_E_INVALID;
     if (repl->stats.hints_bytes + hints->pending_bytes + size > repl->config.hints_size_max)
         return BASE_E_LIMIT;
-    return hints->pending_bytes + size > PENDING_BYTES_MAX && hints->pending_bytes > 0
-               ? BASE_E_OVERLOADED
-               : BASE_OK;
+    const uint64_t pending = hints->pending_bytes + size;
+    const bool is_full =
+        pending > PENDING_BYTES_MAX ||
+        (pending > PENDING_BYTES_MIN && pending > repl->config.requests_max_bytes / 2);
+    return is_full && hints->pending_bytes > 0 ? BASE_E_OVERLOADED : BASE_OK;
 }
 
 /* Starts writing a hint to the local store. `done` is called only if this returns OK. */

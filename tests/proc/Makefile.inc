@@ -65,6 +65,7 @@ slow_script_tests += \
 	tests/proc/index_admin_test \
 	tests/proc/large_row_test \
 	tests/proc/left_out_test \
+	tests/proc/memory_test \
 	tests/proc/recover_test \
 	tests/proc/restore_model_test \
 	tests/proc/restore_test \
@@ -93,6 +94,7 @@ EXTRA_DIST += \
 	tests/proc/foreign.cassandra \
 	tests/proc/foreign.expected \
 	tests/proc/guardrails.cassandra \
+	tests/proc/memory_workloads.py \
 	tests/proc/multiprocess_test \
 	tests/proc/native.py \
 	tests/proc/security \

@@ -53,6 +53,8 @@ void world_options_draw(struct world_options *o, uint64_t seed, bool draws_strat
     o->lsm.sync = rng_chance(&rng, 50) ? LSM_SYNC_BATCH : LSM_SYNC_PERIODIC;
     o->lsm.sync_period_ns = (uint64_t)rng_between(&rng, 1, 50) * 1000000;
     o->lsm.memtable_size_max = memtables[rng_below(&rng, BASE_COUNT(memtables))];
+    o->lsm.compactions_max = (unsigned)(seed % 3);
+    o->lsm.filter_size_max = seed % 4 == 1 ? 4096 : 0;
     o->lsm.commitlog_segment_size = segments[rng_below(&rng, BASE_COUNT(segments))];
     o->lsm.commitlog_total_size = o->lsm.commitlog_segment_size * (uint64_t)rng_between(&rng, 2, 8);
     o->lsm.cache_size_max = caches[rng_below(&rng, BASE_COUNT(caches))];

@@ -43,6 +43,7 @@ OPTIONS = {
     "commitlog_sync_period": "100ms",
     "concurrent_reads": "4",
     "file_cache_size": "1MiB",
+    "memory_limit": "128MiB",
     "memtable_heap_space": "4MiB",
     "metadata_log_entries": "32",
     "prepared_statements_cache_size": "1MiB",

@@ -30,6 +30,7 @@ static void setup(void)
     fs = sim_fs_new(1);
     sim_clock_init(&sim_clock, 0);
     nodei_settings_init(&settings);
+    ck_assert_int_eq(nodei_settings_divide_memory(&settings, true, 64ull << 30, NULL), BASE_OK);
     base_buf_init(&contents, SIZE_MAX);
 }
 

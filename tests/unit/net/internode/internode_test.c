@@ -331,7 +331,7 @@ TEST(overloaded_queue)
 TEST(overloaded_receiver)
 {
     peer_close(&b);
-    b.config.inbound_bytes_max = 5000;
+    b.config.inbound_bytes_max = 1500; /* less than one request */
     peer_open(&b);
     b.mode = PEER_HOLD;
     ck_assert_int_eq(peer_send(&a, b.address, 1, 0, 1, 2000, PEER_TIMEOUT_MS), BASE_OK);

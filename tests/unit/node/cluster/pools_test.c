@@ -173,6 +173,7 @@ TEST(defaults_follow_the_machine)
 {
     static struct nodei_settings settings;
     nodei_settings_init(&settings);
+    ck_assert_int_eq(nodei_settings_divide_memory(&settings, true, 16ull << 30, NULL), BASE_OK);
     const struct nodei_pool_sizes small = nodei_settings_get_pool_sizes(&settings, 1),
                                   large = nodei_settings_get_pool_sizes(&settings, 256);
     ck_assert(small.reads == 32 && small.compactors == 2 && small.flush_writers == 2);

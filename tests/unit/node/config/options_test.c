@@ -8,6 +8,7 @@
 #include "lsm/lsm.h"
 #include "net/net.h"
 #include "node/core/core.h"
+#include "node/os/os.h"
 #include "tests/lib/ck.h"
 
 static struct nodei_settings settings;
@@ -30,11 +31,11 @@ TEST_GROUP(.setup = setup);
 
 TEST(defaults)
 {
+    ck_assert_int_eq(nodei_settings_divide_memory(&settings, false, 8ull << 30, &err), BASE_OK);
     ck_assert_str_eq(settings.cluster_name, "Test Cluster");
     ck_assert_uint_eq(settings.memtable_space, 64u << 20);
-    /* or an eighth of the machine's memory */
-    ck_assert_uint_le(settings.file_cache_size, 512u << 20);
-    ck_assert_uint_ge(settings.file_cache_size, 8u << 20);
+    ck_assert_uint_eq(settings.memory_limit, 2u << 30);
+    ck_assert_uint_eq(settings.file_cache_size, 512u << 20);
     ck_assert_uint_eq(settings.commitlog_sync, LSM_SYNC_PERIODIC);
     ck_assert_uint_eq(settings.commitlog_sync_period_ns, 10000000);
     ck_assert_uint_eq(settings.transaction_size_max, 64u << 20);
@@ -213,7 +214,7 @@ TEST(cassandras_own_file)
              getenv("srcdir") ? getenv("srcdir") : "..");
     ck_assert_msg(nodei_settings_load(&settings, name, &err) == 0, "%s", err.text);
     ck_assert_uint_eq(settings.commitlog_sync_period_ns, 10000000000);
-    ck_assert_uint_eq(settings.prepared_statements_size, 10u << 20); /* empty in that file */
+    ck_assert_uint_eq(settings.prepared_statements_size, UINT64_MAX); /* empty in that file */
     ck_assert_str_eq(settings.seeds, "127.0.0.1:7000");
     ck_assert_ptr_nonnull(strstr(settings.ignored, "column_index_cache_size"));
     ck_assert_ptr_nonnull(strstr(settings.ignored, "client_encryption_options.keystore, "));
@@ -353,6 +354,73 @@ TEST(accepted_protocols_is_a_list)
     ck_assert_int_eq(load("client_encryption_options: {accepted_protocols: []}"), BASE_E_CONFIG);
     refused("server_encryption_options.accepted_protocols", "TLSv1.2,TLSv1.1",
             "invalid value \"TLSv1.1\"; expected one of");
+}
+
+static int set_again(void *copy, const char *name, const char *value)
+{
+    return nodei_settings_set(copy, name, value, &err);
+}
+
+static int divide(uint64_t limit, uint64_t cache, bool in_cluster)
+{
+    nodei_settings_init(&settings);
+    settings.memory_limit = limit;
+    settings.file_cache_size = cache;
+    return nodei_settings_divide_memory(&settings, in_cluster, 100u << 20, &err);
+}
+
+TEST_LOOP(derived_sizes_are_valid_and_fit, 0, 2)
+{
+    for (uint64_t limit = 64u << 20; limit < 16ull << 40; limit += limit / 2) {
+        ck_assert_int_eq(divide(limit, UINT64_MAX, _i), BASE_OK);
+        const uint64_t sum = settings.file_cache_size + settings.memtable_space +
+                             settings.background_memory + settings.caches[LSM_CACHE_ROW].size_max;
+        ck_assert(sum < limit && sum > limit / 3);
+        struct nodei_settings copy = settings;
+        ck_assert_msg(nodei_settings_each(&settings, set_again, &copy) == BASE_OK, "%s", err.text);
+    }
+}
+
+TEST_LOOP(sizes_must_fit_into_a_limit_that_is_set, 0, 2)
+{
+    uint64_t enough;
+    refused("memory_limit", "63MiB", "between 64MiB and");
+    ck_assert_int_eq(divide(UINT64_MAX, 1u << 30, _i), BASE_OK);
+    ck_assert_uint_eq(settings.memory_limit, 64u << 20);
+    ck_assert_int_eq(divide(128u << 20, 1u << 30, _i), BASE_E_CONFIG);
+    ck_assert_ptr_nonnull(strstr(err.text, "file_cache_size = 1GiB"));
+    enough = strtoull(strstr(err.text, "it to ") + 6, NULL, 10);
+    ck_assert_int_eq(divide((enough - 2) << 20, 1u << 30, _i), BASE_E_CONFIG);
+    ck_assert_int_eq(divide(enough << 20, 1u << 30, _i), BASE_OK);
+    ck_assert_uint_eq(settings.file_cache_size, 1u << 30);
+    ck_assert_uint_le(settings.memtable_space, 10u << 20);
+}
+
+TEST(cgroup_limits)
+{
+    static const struct {
+        const char *change;
+        uint64_t limit;
+    } steps[] = {
+        {"mkdir -p a/b memory/c", UINT64_MAX},
+        {"echo 0::/a/b >self; echo max >a/b/memory.max", UINT64_MAX},
+        {"echo 900 >a/memory.max", 900},
+        {"echo 800 >a/b/memory.high", 800},
+        {"echo 0::/ >self; echo 1000 >memory.max", 1000},
+        {"echo 4:memory:/docker/x >>self; echo 700 >memory/memory.limit_in_bytes", 700},
+        {"echo 3:cpu:/c >self; echo junk >>self; echo 600 >memory/c/memory.limit_in_bytes",
+         UINT64_MAX},
+        {"echo 4:memory:/c >>self", 600},
+    };
+    char dir[] = "/tmp/ringlet-cgroup-XXXXXX", self[64], command[256];
+    ck_assert_ptr_nonnull(mkdtemp(dir));
+    snprintf(self, sizeof self, "%s/self", dir);
+    for (size_t i = 0; i < BASE_COUNT(steps); i++) {
+        snprintf(command, sizeof command, "set -e; cd %s; %s", dir, steps[i].change);
+        ck_assert_int_eq(system(command), 0);
+        ck_assert_uint_eq(nodei_read_cgroup_memory_limit(self, dir), steps[i].limit);
+    }
+    ck_assert_int_eq(nodei_remove_tree(dir, &err), BASE_OK);
 }
 
 TEST(listen_is_address_and_port)
