@@ -284,6 +284,8 @@ static int open_matching_sources(struct lsmi_read *s, const struct model_read *c
         BASE_TRY(lsmi_sst_source_init_lazy(s->sstables[used], version->sstables[i], cmd, err));
         s->sources[s->source_count++] = &s->sstables[used++]->source;
     }
+    for (size_t i = 0; !cmd->pkey.len && i < used; i++)
+        lsmi_sst_source_share_read_ahead(s->sstables[i], used);
     return BASE_OK;
 }
 

@@ -127,7 +127,9 @@ static size_t get_read_ahead_size(const struct lsmi_sst_cursor *c)
         return c->read_ahead_max;
     if (c->run < BLOCKS_BEFORE_READ_AHEAD)
         return 0;
-    return c->run < BLOCKS_BEFORE_MAX_READ_AHEAD ? WINDOW_MIN : WINDOW_MAX;
+    return c->run < BLOCKS_BEFORE_MAX_READ_AHEAD && c->read_ahead_max > WINDOW_MIN
+               ? WINDOW_MIN
+               : c->read_ahead_max;
 }
 
 /* Returns true if the outline of child i of the index block can stand in for that child. */

@@ -40,7 +40,7 @@ struct lsmi_sst_cursor {
     struct lsmi_block *spare;                         /* unused block kept for reuse, or NULL */
     uint8_t *window;                                  /* raw bytes read from the file */
     size_t window_cap, window_len;
-    size_t read_ahead_max;  /* bytes, if `scan` is set */
+    size_t read_ahead_max;  /* bytes */
     uint64_t window_at;     /* file offset of `window` */
     struct base_buf target; /* the key to seek to */
 

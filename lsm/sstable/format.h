@@ -314,7 +314,7 @@ bool lsmi_sst_writer_is_empty(const struct lsmi_sst_writer *w);
  * start. Used by compaction, verification and tools. */
 BASE_MUST int lsmi_sst_source_init_scan(struct lsmi_sst_source *src, struct lsm_sstable *sst,
                                         const struct model_read *cmd, struct base_err *err);
-/* Limits the read-ahead of such a source, which is one of `count` inputs of a merge. */
+/* Limits the read-ahead of a source that is one of `count` inputs of a merge. The source must be open and not deferred. */
 void lsmi_sst_source_share_read_ahead(struct lsmi_sst_source *src, size_t count);
 /* Returns the source's byte offset in the data section, for progress reporting. */
 uint64_t lsmi_sst_source_position(const struct lsmi_sst_source *src);
