@@ -27,23 +27,27 @@ def get_cpu_seconds(pid):
         return sum(map(int, file.read().rsplit(")", 1)[1].split()[11:13])) / os.sysconf("SC_CLK_TCK")
 
 
-def run_embedded(limit, count, batch):
+def run_embedded(limit, count, batch, name_size=40):
+    polling_cpu = 0  # depends on the load of the machine, so it is left out
+
     def end(phase):
-        return phase, take_peak_mib(), time.process_time()
+        return phase, take_peak_mib(), time.process_time() - polling_cpu
 
     with temporary_directory() as directory, contextlib.closing(connect(directory + "/a.db")) as db:
         rows(db, "SELECT ringlet_open(?, ?)", directory + "/a.db-ringlet", f"memory_limit={limit}")
         db.execute("CREATE VIRTUAL TABLE t USING ringlet(id bigint PRIMARY KEY, name text, score int, allow_filtering=1)")
         for first in range(0, count, batch):
-            rows(db, NUMBERS + "INSERT INTO t(id, name, score) SELECT i, hex(randomblob(20)), i % 100000 FROM n",
-                 first, min(first + batch, count))
+            rows(db, NUMBERS + "INSERT INTO t(id, name, score) SELECT i, hex(randomblob(?)), i % 100000 FROM n",
+                 first, min(first + batch, count), name_size // 2)
         yield end("load")
         cql(db, "CREATE INDEX by_score ON t (score)")
+        polling_cpu -= time.thread_time()
         wait_until("the index", lambda: "by_score" in cql(db, 'SELECT * FROM system."IndexInfo"'), TIMEOUT)
+        polling_cpu += time.thread_time()
         yield end("index")
         rows(db, "SELECT ringlet_nodetool('flush'), ringlet_nodetool('compact')")
         yield end("compact")
-        assert rows(db, "SELECT sum(id), sum(length(name)) FROM t") == [(count * (count - 1) // 2, 40 * count)]
+        assert rows(db, "SELECT sum(id), sum(length(name)) FROM t") == [(count * (count - 1) // 2, name_size * count)]
         yield end("scan")
         assert rows(db, NUMBERS + "SELECT count(name) FROM n CROSS JOIN t ON id = i", 0, count // 50) == [(count // 50,)]
         assert sorted(rows(db, "SELECT id FROM t WHERE score = 7")) == [(i,) for i in range(7, count, 100000)]
@@ -82,7 +86,7 @@ def run_cluster(limit, count, value_size):
         yield end("load")
         two = cluster.add(*options)
         two.spawn()
-        wait_until("the bootstrap", two.is_ready, TIMEOUT)
+        wait_until("the bootstrap", lambda: two.is_ready() or time.sleep(0.5), TIMEOUT)
         cluster.wait_up()
         yield end("bootstrap")
         yield end("repair", run("repair", "-full", "k"))
