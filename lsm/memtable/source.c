@@ -63,6 +63,7 @@ static void page_add(struct lsmi_mt_source *src, struct lsmi_mt_row *row)
     src->page[src->page_count].ckey = lsmi_btree_key(&row->item);
     src->page[src->page_count].row = base_slice(version->bytes, version->len);
     src->page_count++;
+    __builtin_prefetch(version->bytes + version->len - 1);
 }
 
 /* Fills the page with up to `cap` rows of `range` that follow the key `last`, or from the start of
@@ -78,7 +79,7 @@ static void page_fill_forward(struct lsmi_mt_source *src, struct model_range ran
     src->page_more = false;
     for (;;) {
         /* The read is long, and the rows lie in the order of their writes. */
-        if (last.len && (src->page_count == 0 || src->row_cursor.at == 0))
+        if (cap == LSMI_PAGE_ROWS && (src->page_count == 0 || src->row_cursor.at == 0))
             lsmi_btree_prefetch(&src->row_cursor);
         struct lsmi_mt_row *row = (void *)lsmi_btree_get_current(&src->row_cursor);
         if (!row || (range.hi.len && base_slice_compare(lsmi_btree_key(&row->item), range.hi) > 0))
@@ -124,16 +125,24 @@ static void page_fill_reverse(struct lsmi_mt_source *src, struct model_range ran
     }
 }
 
+/* Returns the number of rows for the next page. Each may cost a cache miss, and a read with a small
+ * limit needs only the first if another source has the rows that it returns. */
+static unsigned get_page_capacity(const struct lsmi_mt_source *src, bool first)
+{
+    const uint64_t limit = src->cmd->row_limit;
+    if (limit < LSMI_PAGE_ROWS_FIRST || limit > LSMI_PAGE_ROWS)
+        return first ? LSMI_PAGE_ROWS_FIRST : LSMI_PAGE_ROWS;
+    return first ? 1 : src->page_count == 1 ? (unsigned)limit : LSMI_PAGE_ROWS;
+}
+
 /* Loads the slice's first page if `first` is true, and otherwise the next page. */
 static void page_fill(struct lsmi_mt_source *src, bool first)
 {
     struct base_slice last = {0};
     if (!first)
         last = src->page[src->page_count - 1].ckey;
+    const unsigned cap = get_page_capacity(src, first);
     src->page_at = src->page_count = 0;
-    unsigned cap = first ? LSMI_PAGE_ROWS_FIRST : LSMI_PAGE_ROWS;
-    if (src->cmd->row_limit > cap && src->cmd->row_limit <= LSMI_PAGE_ROWS)
-        cap = (unsigned)src->cmd->row_limit;
     if (src->cmd->reversed)
         page_fill_reverse(src, *get_current_slice(src), cap, last);
     else

@@ -143,7 +143,7 @@ static int read_next_batch(struct model_source *base, const struct model_batch_l
 {
     struct lsmi_read *s = BASE_CONTAINER(base, struct lsmi_read, source);
     *out = (struct model_batch){0};
-    if (!s->version || s->indexed || !lsmi_dead_tracker_allows_batch(&s->tracker))
+    if (!s->version || s->indexed || !lsmi_dead_tracker_allows_batch(&s->tracker, limits))
         return BASE_OK;
     const int rc = s->merge->ops->batch(s->merge, limits, out, err);
     if (rc != BASE_OK || out->begin == out->end)

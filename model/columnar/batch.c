@@ -176,8 +176,8 @@ struct model_batch model_columnar_get_batch(const struct model_columnar *b, uint
                                             uint32_t end, bool reversed,
                                             const struct model_batch_limits *limits)
 {
-    const uint32_t wanted =
-        end - begin < limits->rows_max ? end - begin : (uint32_t)limits->rows_max;
+    const uint32_t offered = end - begin;
+    const uint32_t wanted = offered < limits->rows_max ? offered : (uint32_t)limits->rows_max;
     if (limits->ckey.len && reversed) {
         const uint32_t first = model_columnar_find_row(b, limits->ckey, true);
         begin = first > begin ? first : begin;
@@ -185,16 +185,18 @@ struct model_batch model_columnar_get_batch(const struct model_columnar *b, uint
         const uint32_t stop = model_columnar_find_row(b, limits->ckey, false);
         end = stop < end ? stop : end;
     }
-    if (begin >= end)
+    if (begin >= end || (limits->rejected && limits->rejected->block != b))
         return (struct model_batch){0};
     const struct run run = {reversed ? end - 1 : begin, end - begin < wanted ? end - begin : wanted,
                             reversed};
-    const uint32_t count =
-        limits->wants_dead ? count_dead(b, run, limits) : count_live(b, run, limits);
+    const uint32_t count = limits->rejected     ? run.count
+                           : limits->wants_dead ? count_dead(b, run, limits)
+                                                : count_live(b, run, limits);
     if (count == 0 || (limits->is_large && count < b->row_count / 16))
         return (struct model_batch){0};
     return (struct model_batch){.block = b,
                                 .begin = reversed ? end - count : begin,
                                 .end = reversed ? end : begin + count,
-                                .is_interrupted = count < wanted};
+                                .is_interrupted = count < wanted,
+                                .rest = offered - count};
 }

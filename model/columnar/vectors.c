@@ -266,6 +266,29 @@ static bool select_by_bounds(struct model_vectors *v, const struct model_predica
     return true;
 }
 
+/* Lets the source skip the rest of the batch's block, in which no value satisfies the predicate. */
+static int skip_rest(struct model_vectors *v, const struct model_predicate *p, struct base_err *err)
+{
+    const struct model_batch *batch = &v->batch;
+    struct model_rows *rows = v->reader;
+    const uint32_t last =
+        rows->cmd->reversed ? batch->begin - batch->rest : batch->end + batch->rest - 1;
+    const struct model_rejected_rows rejected = {.block = batch->block,
+                                                 .count = batch->rest,
+                                                 .last_ckey = model_vectors_get_ckey(v, last),
+                                                 .column = p->column->id,
+                                                 .test = p->test,
+                                                 .ctx = p->ctx};
+    const struct model_batch_limits limits = {
+        .deleted_ts = MODEL_TS_NONE, .rows_max = batch->rest, .rejected = &rejected};
+    struct model_batch skipped;
+    BASE_TRY(rows->source->ops->batch(rows->source, &limits, &skipped, err));
+    if (skipped.begin < skipped.end)
+        rows->batch_wait = skipped.is_interrupted;
+    v->batch.rest = 0;
+    return BASE_OK;
+}
+
 /* Deselects the texts that differ from the operand in their length or their first or last byte. */
 static void deselect_unequal_texts(struct model_vectors *v, const struct base_slice *values,
                                    struct base_slice operand)
@@ -286,9 +309,11 @@ int model_vectors_select(struct model_vectors *v, const struct model_predicate *
 {
     const struct number operand = get_operand(p);
     const struct base_slice *values;
+    if (v->count == 0)
+        return BASE_OK;
     if (p->column->kind == MODEL_COLUMN_REGULAR && v->batch.block &&
         select_by_bounds(v, p, operand))
-        return BASE_OK;
+        return v->count == 0 && v->batch.rest ? skip_rest(v, p, err) : BASE_OK;
     BASE_TRY(model_vectors_get_column(v, p->column, &values, err));
     if (p->column->type->kind == MODEL_TYPE_TEXT && p->operand.len && !p->holds_below &&
         !p->holds_above)
@@ -401,6 +426,7 @@ __attribute__((noinline)) static int read_row_or_batch(struct model_vectors *v,
         if (v->batch.begin == v->batch.end)
             return BASE_OK;
         BASE_ASSERT(v->table == rows->table);
+        v->reader = rows;
         int rc = begin_batch(v, rows->cmd->reversed && v->batch.block, err);
         if (rc == BASE_OK)
             rc = apply_command_filters(v, rows, err);

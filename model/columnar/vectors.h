@@ -39,6 +39,7 @@ struct model_vectors {
      * columns as model_simple_get_values() stores them, or nothing. */
     bool has_decoded_cells;
     struct base_buf cells;
+    struct model_rows *reader; /* which returned the batch */
 };
 
 /* Initializes the struct without allocating. It may be moved, and reused for any number of reads of
@@ -81,8 +82,7 @@ struct model_predicate {
     struct base_slice operand;
     bool holds_below, holds_above;
 };
-/* Deselects the rows that do not satisfy the predicate, which may leave none. Fails as
- * model_vectors_get_column() or the predicate's `test` does. */
+/* Deselects the rows that do not satisfy the predicate, which may leave none. The read may then skip later rows that fail it too, so the caller must apply it to all rows. Fails as the read, model_vectors_get_column() or the predicate's `test` does. */
 BASE_MUST int model_vectors_select(struct model_vectors *v, const struct model_predicate *predicate,
                                    struct base_err *err);
 

@@ -552,6 +552,42 @@ static int reduce_group(struct merge *m, struct base_err *err)
     return BASE_OK;
 }
 
+/* Returns true only if the item is a version of a row that cannot make it pass the filter. */
+static bool is_rejected(const struct model_item *item, const struct model_rejected_rows *rejected)
+{
+    struct model_row row;
+    struct model_cell cell;
+    int more;
+    bool holds;
+    if (item->kind != MODEL_ITEM_ROW || !model_row_decode(item->row, &row))
+        return false;
+    for (struct model_cells it = model_cells_begin(&row);
+         (more = model_cells_next(&it, &cell)) > 0;)
+        if (cell.column >= rejected->column)
+            return cell.column > rejected->column || !model_cell_is_live(&cell) ||
+                   (rejected->test(rejected->ctx, cell.value, &holds) == BASE_OK && !holds);
+    return more == 0;
+}
+
+/* Discards the queued rows up to rejected->last_ckey, as long as all their versions fail the filter.
+ * The only versions that this exposes are the rejected rows, which fail it too. An input that is
+ * denser than the block is better read in batches of its own, so the work is limited. */
+static int discard_rejected_rows(struct merge *m, const struct model_rejected_rows *rejected,
+                                 struct base_err *err)
+{
+    for (uint32_t left = rejected->count / 4 + 1; left && !precedes_queue(m, rejected->last_ckey);
+         left--) {
+        size_t at = m->rows.count;
+        do {
+            if (!is_rejected(&m->rows.entries[--at].input->item, rejected))
+                return BASE_OK;
+        } while (at > 0 && m->rows.entries[at - 1].ties);
+        m->group_count += queue_take(&m->rows, m->group + 1);
+        BASE_TRY(reduce_group(m, err));
+    }
+    return BASE_OK;
+}
+
 /* Passes the request to an input of the last item. */
 static int merge_batch(struct model_source *src, const struct model_batch_limits *limits,
                        struct model_batch *out, struct base_err *err)
@@ -560,6 +596,11 @@ static int merge_batch(struct model_source *src, const struct model_batch_limits
     *out = (struct model_batch){0};
     if (m->failed || m->at_end || m->has_first || limits->purge)
         return BASE_OK;
+    if (limits->rejected) {
+        if (m->options.tombstones || m->group_count != 1 || m->group[0] != m->batch_input)
+            return BASE_OK;
+        BASE_TRY(discard_rejected_rows(m, limits->rejected, err));
+    }
     if (m->group_count > 1)
         BASE_TRY(reduce_group(m, err));
     if (m->group_count == 1)

@@ -64,6 +64,18 @@ struct model_batch {
      * reading order. They are no more than a block can have. */
     const struct model_keyed_row *rows;
     bool is_interrupted; /* a hint that the next item cannot be in a batch */
+    uint32_t rest;       /* rows of the block that its source has directly after the batch */
+};
+/* Describes the `rest` of the last batch, if no value in its block passes one of the reader's
+ * filters. A merged cell is one of its versions, so such a row can pass only if another version of
+ * it does. The column must not be a counter or have several cells. */
+struct model_rejected_rows {
+    const struct model_columnar *block;
+    uint32_t count;
+    struct base_slice last_ckey; /* in reading order */
+    uint32_t column;
+    int (*test)(const void *ctx, struct base_slice value, bool *holds); /* null never passes */
+    const void *ctx;
 };
 /* What a batch must satisfy. Each layer between the consumer and a block may tighten the limits. */
 struct model_batch_limits {
@@ -77,6 +89,9 @@ struct model_batch_limits {
     /* Inverts the request: `deleted_ts` and `purge` leave nothing live of any row of the batch. Only
      * the merge asks for such rows, in order to skip them. */
     bool wants_dead;
+    /* If not NULL, the reader discards the batch, which has some of these rows in any state. The
+     * source may also consume other rows that fail the filter. */
+    const struct model_rejected_rows *rejected;
 };
 
 struct model_source {

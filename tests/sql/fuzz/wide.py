@@ -73,7 +73,7 @@ class WideTable:
         """Replaces the rows whose `c` is from begin / 2 to below end / 2. Each `c` has two rows."""
         rng = self.rng
         shift, ttl = rng.randint(-300, 50), ttl or rng.choice([0, 0, 86400])
-        values = [f"n + {shift}", f"(n / 100 + {shift}) * 4000000000", f"(n + {shift}) * 0.25", f"(n % 90 + {shift}) * 0.5",
+        values = [rng.choice([f"n + {shift}", f"n * 7 % 50 + {shift}"]), f"(n / 100 + {shift}) * 4000000000", f"(n + {shift}) * 0.25", f"(n % 90 + {shift}) * 0.5",
                   "CASE n % 7 WHEN 0 THEN 'é' WHEN 1 THEN '' ELSE 'a common value' END", "'u' || (n * 7919 % 1009) || n"]
         if rng.random() < 0.3:
             special = rng.choice(["-0.0", "-9e999", "9e999"])
@@ -89,8 +89,10 @@ class WideTable:
     def write(self):
         rng, (begin, end), chance = self.rng, self.draw_range(), self.rng.random()
         where = f"{self.match_partition()} AND c >= {begin // 2} AND c <= {end // 2}"
-        if chance < 0.5:
+        if chance < 0.4:
             return self.insert(rng.choice(PARTITIONS), begin, end, step=rng.choice([1, 1, 37]))
+        if chance < 0.8 and rng.random() < 0.6:  # Scattered changes interrupt the batches of every block.
+            where = f"allow_filtering = 1 AND c % {rng.choice([7, 20, 60])} = {rng.choice([3, 5])} AND d = 'x'"
         if chance < 0.65:
             return f"UPDATE wide SET {rng.choice(['i = NULL', 'i = -i', 'r = 1000.5', 's = u'])} WHERE {where}"
         if chance < 0.8:
