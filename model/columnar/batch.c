@@ -23,18 +23,22 @@ static inline void extend(struct lifetime *life, int64_t ts, int64_t expires_s)
     life->ts_max = ts > life->ts_max ? ts : life->ts_max;
 }
 
+/* Returns the expiry time of the liveness of row i, which has a TTL. */
+static inline uint64_t get_row_expiry(const struct model_columnar *b, uint32_t i)
+{
+    return model_columnar_predict_local_s(model_numbers_get_or_zero(b->times.ts, i),
+                                          model_numbers_get_or_zero(b->times.ttl, i)) +
+           model_numbers_get_or_zero(b->times.local_s, i);
+}
+
 /* Returns the lifetime of row i. The cells of a collection are assumed to have any times. */
 static struct lifetime get_lifetime(const struct model_columnar *b, uint32_t i)
 {
     struct lifetime life = {INT64_MAX, INT64_MIN, INT64_MAX, MODEL_TS_NONE};
     const uint64_t flags = model_numbers_get(b->flags, i),
                    ts = model_numbers_get_or_zero(b->times.ts, i);
-    uint64_t ttl = 0, expires_s = INT64_MAX;
-    if (flags & MODEL_ROW_LIVENESS_TTL) {
-        ttl = model_numbers_get_or_zero(b->times.ttl, i);
-        expires_s = model_columnar_predict_local_s(ts, ttl) +
-                    model_numbers_get_or_zero(b->times.local_s, i);
-    }
+    const bool has_ttl = flags & MODEL_ROW_LIVENESS_TTL;
+    const uint64_t expires_s = has_ttl ? get_row_expiry(b, i) : INT64_MAX;
     if (flags & MODEL_ROW_LIVENESS)
         extend(&life, (int64_t)ts, (int64_t)expires_s);
     for (size_t k = 0; k < b->column_count; k++) {
@@ -49,9 +53,9 @@ static struct lifetime get_lifetime(const struct model_columnar *b, uint32_t i)
         uint64_t local_s = INT64_MAX;
         if (form & MODEL_CELL_EXPIRING)
             local_s = model_numbers_get_or_zero(times->local_s, i) +
-                      (ttl ? expires_s
-                           : model_columnar_predict_local_s(
-                                 cell_ts, model_numbers_get_or_zero(times->ttl, i)));
+                      (has_ttl ? expires_s
+                               : model_columnar_predict_local_s(
+                                     cell_ts, model_numbers_get_or_zero(times->ttl, i)));
         extend(&life, (int64_t)cell_ts, (int64_t)local_s);
     }
     return life;
@@ -79,13 +83,22 @@ static bool is_regular(const struct model_columnar *b, uint32_t i)
     return life.ts_min <= life.ts_max && life.ts_min > deleted_ts;
 }
 
+/* Returns whether every row has a TTL, and all its cells expire with its liveness. */
+static bool expires_by_row(const struct model_columnar *b)
+{
+    for (const struct model_columnar_column *c = b->columns; c < b->columns + b->column_count; c++)
+        if (!c->forms->is_constant || !(c->forms->base & MODEL_CELL_EXPIRING) || c->times.local_s)
+            return false;
+    return b->flags->is_constant && b->flags->base & MODEL_ROW_LIVENESS_TTL;
+}
+
 /* Ensures that the marks suffice for a read at `now_s`, and returns them. */
 static struct model_columnar_marks *update_marks(const struct model_columnar *b, int64_t now_s)
 {
     struct model_columnar_marks *marks = (struct model_columnar_marks *)(uintptr_t)&b->marks;
     if (now_s < atomic_load(&marks->valid_before_s))
         return marks;
-    const bool has_expired = b->summary.expires_s <= now_s;
+    const bool has_expired = b->summary.expires_s <= now_s, by_row = expires_by_row(b);
     int64_t valid_before_s = has_expired ? INT64_MAX : b->summary.expires_s,
             dead_from_s = INT64_MIN;
     uint64_t words[BASE_COUNT(marks->rows)] = {0};
@@ -93,7 +106,11 @@ static struct model_columnar_marks *update_marks(const struct model_columnar *b,
         if (!is_regular(b, i))
             words[i / WORD_BITS] |= UINT64_C(1) << i % WORD_BITS;
     for (uint32_t i = 0; has_expired && i < b->row_count; i++) {
-        const struct lifetime life = get_lifetime(b, i);
+        struct lifetime life;
+        if (by_row)
+            life.first_expiry_s = life.last_expiry_s = (int64_t)get_row_expiry(b, i);
+        else
+            life = get_lifetime(b, i);
         if (life.first_expiry_s <= now_s)
             words[i / WORD_BITS] |= UINT64_C(1) << i % WORD_BITS;
         else if (life.first_expiry_s < valid_before_s)
