@@ -528,7 +528,7 @@ static bool gather_partition(const struct lsmi_mt_partition *part, uint64_t seq,
 static int source_gather(struct model_source *base, struct model_entries *list,
                          struct base_err *err)
 {
-    enum { DISTANCE = 8 };
+    enum { DISTANCE = 12 };
     struct lsmi_mt_source *src = BASE_CONTAINER(base, struct lsmi_mt_source, source);
     const struct lsmi_btree *tree = &src->mt->shards[src->shard].partitions;
     struct lsmi_btree_item *items[MODEL_SPAN_ROWS_MAX];

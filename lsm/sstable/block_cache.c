@@ -260,6 +260,23 @@ struct lsmi_block *lsmi_cache_find(struct lsmi_cache *cache, enum lsmi_cache_par
     return b;
 }
 
+void lsmi_cache_prefetch(struct lsmi_cache *cache, uint64_t file, uint64_t offset,
+                         bool follows_slot)
+{
+    const uint64_t hash = hash_of(file, offset);
+    struct shard *s = shard_of(cache, hash);
+    pthread_mutex_lock(&s->lock);
+    size_t at = home_slot(s, hash);
+    while (follows_slot && s->slots[at].tagged &&
+           (s->slots[at].hash & ~(uint64_t)PART_MASK) != hash)
+        at = (at + 1) & (s->slot_count - 1);
+    const uintptr_t address = follows_slot ? s->slots[at].tagged : (uintptr_t)&s->slots[at];
+    pthread_mutex_unlock(&s->lock);
+    /* The memory may have been freed by now, which is harmless for a prefetch. */
+    for (size_t line = 0; address && line < (follows_slot ? 10u : 1u); line++)
+        __builtin_prefetch((const void *)(address + 64 * line));
+}
+
 struct lsmi_block *lsmi_cache_peek(struct lsmi_cache *cache, uint64_t file, uint64_t offset)
 {
     uint64_t hash = hash_of(file, offset);

@@ -159,6 +159,10 @@ static inline enum lsmi_cache_part lsmi_cache_get_part(enum lsm_cache which)
  * allocate. */
 struct lsmi_block *lsmi_cache_find(struct lsmi_cache *cache, enum lsmi_cache_part part,
                                    uint64_t file, uint64_t offset);
+/* Prepares the CPU's cache for a lookup, by prefetching the slot of the hash table or, if
+ * `follows_slot`, the start of the block. Counts nothing. */
+void lsmi_cache_prefetch(struct lsmi_cache *cache, uint64_t file, uint64_t offset,
+                         bool follows_slot);
 /* Like lsmi_cache_find(), but counts nothing. */
 struct lsmi_block *lsmi_cache_peek(struct lsmi_cache *cache, uint64_t file, uint64_t offset);
 /* Offers a parsed block to the cache; the caller keeps its pin. With `scan`, the block is admitted

@@ -457,7 +457,8 @@ static bool range_continues(const struct lsmi_sst_cursor *c)
     for (uint32_t level = 1; level <= c->sst->footer.levels; level++) {
         const struct lsmi_sst_path_entry *step = &c->path[level - 1];
         if (step->at + 1 < step->block->keys.count)
-            return lsmi_index_token(step->block, step->at + 1) <= c->cmd->token_upto;
+            return c->cmd->token_upto == INT64_MAX ||
+                   lsmi_index_token(step->block, step->at + 1) <= c->cmd->token_upto;
     }
     return false;
 }
@@ -528,6 +529,20 @@ static void unpin_block(void *block)
     lsmi_block_unpin(block);
 }
 
+/* Prefetches the next block, and the cache's slot for the one after it. */
+static void prefetch_next_blocks(const struct lsmi_sst_cursor *c)
+{
+    const struct lsmi_sst_path_entry *leaf = &c->path[0];
+    struct lsmi_cache *cache = lsmi_sst_get_cache(c->sst, 0);
+    for (uint32_t ahead = 2; cache && ahead > 0 && leaf->at + ahead < leaf->block->keys.count;
+         ahead--) {
+        uint64_t offset;
+        uint32_t len;
+        lsmi_index_child(leaf->block, leaf->at + ahead, &offset, &len);
+        lsmi_cache_prefetch(cache, c->sst->file_no, offset, ahead == 1);
+    }
+}
+
 /* Leaves c->part just before the next partition, which is UINT32_MAX at the start of a block. */
 static int source_gather(struct model_source *src, struct model_entries *list, struct base_err *err)
 {
@@ -541,6 +556,7 @@ static int source_gather(struct model_source *src, struct model_entries *list, s
             const int rc = range_continues(c) ? lsmi_cursor_move(c, 1, &moved, err) : BASE_OK;
             if (!moved)
                 return record_failure(c, rc);
+            prefetch_next_blocks(c);
             part = 0;
         }
         const uint32_t first = part;

@@ -5,25 +5,34 @@
 
 enum { TERMINATOR_LEN = 2 };
 
+static inline bool has_zero_byte(uint32_t word)
+{
+    return (word - 0x01010101) & ~word & 0x80808080;
+}
+
 /* Writes the serialized partition key of an entry to `out` and returns its end, or NULL if the key
  * is malformed. */
 static inline uint8_t *unescape_key(const struct model_entry *entry, uint8_t *out)
 {
-    const uint32_t ones = 0x01010101;
     if (entry->key_len < TERMINATOR_LEN)
         return NULL;
     const uint8_t *p = entry->key, *const end = p + entry->key_len - TERMINATOR_LEN;
-    while (p < end) {
-        if (*p == 0) {
-            if (p[1] != 0xff)
-                return NULL;
-            *out++ = 0;
-            p += 2;
-            continue;
+    for (; p < end && base_get_be16(p) == 0x00ff; p += 2) /* the leading zeros of a number */
+        *out++ = 0;
+    if (end - p >= 4 && end - p <= 8) { /* two words, which may overlap */
+        const uint32_t first = base_get_le32(p), last = base_get_le32(end - 4);
+        if (!has_zero_byte(first) && !has_zero_byte(last)) {
+            base_put_le32(out, first);
+            out += end - p;
+            base_put_le32(out - 4, last);
+            p = end;
         }
+    }
+    while (p < end) {
         const uint32_t word = end - p >= 4 ? base_get_le32(p) : 0;
-        if ((word - ones) & ~word & ones << 7) { /* one of its bytes is zero */
-            *out++ = *p++;
+        if (has_zero_byte(word)) {
+            if ((*out++ = *p++) == 0 && *p++ != 0xff)
+                return NULL;
         } else {
             base_put_le32(out, word);
             out += sizeof word;

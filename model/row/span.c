@@ -87,7 +87,7 @@ static uint32_t count_entries_below(const struct model_lookahead *a, uint64_t bo
 {
     uint32_t lo = a->at, count = a->whole_count - lo;
     for (; count > 1; count -= count / 2) /* branchless: the comparison only selects an addend */
-        lo += a->list.items[lo + count / 2 - 1].token < bound ? count / 2 : 0;
+        lo += count / 2 & -(uint32_t)(a->list.items[lo + count / 2 - 1].token < bound);
     return lo - a->at + (count && a->list.items[lo].token < bound);
 }
 
@@ -260,7 +260,7 @@ static inline int compare_partitions(const struct model_entry *a, const struct m
 static inline int compare_rows(const struct model_entry *a, const struct model_entry *b)
 {
     if (a->ckey_len == 1 && b->ckey_len == 1) /* the table has no clustering columns */
-        return a->ckey[0] - b->ckey[0];
+        return 0;
     return base_slice_compare(base_slice(a->ckey, a->ckey_len), base_slice(b->ckey, b->ckey_len));
 }
 
@@ -333,6 +333,43 @@ __attribute__((noinline)) static int resolve_group(struct model_span_merger *m,
     return BASE_OK;
 }
 
+/* Sets m->rows[0, total) to the live rows of the sorted window, with NULLs between them. Entries
+ * that need attention are listed first, without branches, so that they can be prefetched. */
+static int resolve_window(struct model_span_merger *m, const uint64_t *keys, size_t total)
+{
+    uint16_t listed[MODEL_SPAN_ROWS_MAX];
+    size_t listed_count = 0;
+    for (size_t i = 0; i < total; i++) {
+        m->rows[i] = m->slots[(keys[i] & LOW_BITS) / 2];
+        listed[listed_count] = (uint16_t)i;
+        listed_count += (size_t)((keys[i] ^ keys[i + 1]) <= LOW_BITS) | (~keys[i] & 1);
+    }
+    for (size_t k = 0; k < listed_count && listed[k] + 1u < total; k++) {
+        __builtin_prefetch(m->rows[listed[k]]->key);
+        __builtin_prefetch(m->rows[listed[k]]->row);
+        __builtin_prefetch(m->rows[listed[k] + 1]->key);
+    }
+    for (size_t k = 0, end = 0; k < listed_count; k++) {
+        const size_t begin = listed[k];
+        if (begin < end)
+            continue;
+        for (end = begin + 1; (keys[begin] ^ keys[end]) <= LOW_BITS;)
+            end++;
+        struct model_entry **group = m->rows + begin;
+        size_t count = end - begin;
+        if (count <= 2 && group[0]->ckey_len && (count == 1 || is_same_row(group[0], group[1])) &&
+            link_if_live(&m->purge, group, count)) {
+            if (count == 2)
+                group[1] = NULL;
+            continue;
+        }
+        BASE_TRY(resolve_group(m, group, &count));
+        while (begin + count < end)
+            group[count++] = NULL;
+    }
+    return BASE_OK;
+}
+
 int model_span_merger_next(struct model_span_merger *m, uint32_t rows_max, struct model_span *out,
                            struct base_err *err)
 {
@@ -346,29 +383,14 @@ int model_span_merger_next(struct model_span_merger *m, uint32_t rows_max, struc
     if (!key)
         return base_err_set(err, BASE_E_CORRUPT, "merge: partitions are out of order");
     base_arena_reset(&m->arena);
-    struct model_entry **row = m->rows;
-    for (const uint64_t *end = key + total; key < end;) {
-        size_t count = 1;
-        const uint64_t first = *key++;
-        *row = m->slots[(first & LOW_BITS) / 2];
-        if (BASE_LIKELY((first ^ *key) > LOW_BITS && (first & 1))) {
-            row++;
-            continue;
-        }
-        while ((first ^ *key) <= LOW_BITS)
-            row[count++] = m->slots[(*key++ & LOW_BITS) / 2];
-        if (count <= 2 && row[0]->ckey_len && (count == 1 || is_same_row(row[0], row[1])) &&
-            link_if_live(&m->purge, row, count)) {
-            row++;
-            continue;
-        }
-        size_t live_count = count;
-        const int rc = resolve_group(m, row, &live_count);
-        if (rc != BASE_OK)
-            return base_err_explain(err, rc, "merge: cannot read row");
-        row += live_count;
+    BASE_TRY(base_err_explain(err, resolve_window(m, key, total), "merge: cannot read row"));
+    uint32_t count = 0;
+    for (size_t i = 0; i < total; i++) {
+        struct model_entry *row = m->rows[i];
+        m->rows[count] = row;
+        count += row != NULL;
     }
-    *out = (struct model_span){m->rows, (uint32_t)(row - m->rows), total, &m->purge};
+    *out = (struct model_span){m->rows, count, total, &m->purge};
     return BASE_OK;
 }
 
