@@ -138,6 +138,9 @@ BASE_MUST int lsm_table_check_epoch(struct lsm_table *table, uint64_t epoch, str
  * can tell after lsm_read that it may see the change. Any thread may call these. */
 void lsm_table_set_removal_epoch(struct lsm_table *table, uint64_t epoch);
 uint64_t lsm_table_get_removal_epoch(struct lsm_table *table);
+/* Returns a timestamp, in microseconds, that no cell or tombstone of a completed write exceeds. It
+ * is INT64_MAX if a read of the table might fail or find more. Any thread may call it. */
+int64_t lsm_table_get_timestamp_bound(struct lsm_table *table);
 /* Returns the open table with this id, or NULL. Does not add a reference. [loop] */
 struct lsm_table *lsm_table_find(struct lsm_store *store, struct base_uuid id);
 /* Replays the commit log into the open tables. Tables that exist on disk but have not been opened

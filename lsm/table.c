@@ -648,6 +648,25 @@ void lsm_table_set_removal_epoch(struct lsm_table *table, uint64_t epoch)
     atomic_store(&table->removal_epoch, epoch);
 }
 
+int64_t lsm_table_get_timestamp_bound(struct lsm_table *table)
+{
+    if (atomic_load(&table->store->has_unapplied))
+        return INT64_MAX;
+    pthread_mutex_lock(&table->lock);
+    const struct lsmi_version *version = table->version;
+    int64_t bound_us = table->is_fenced ? INT64_MAX : INT64_MIN;
+    for (size_t i = 0; i < version->memtable_count; i++) {
+        const int64_t ts_us = lsmi_memtable_get_ts_max(version->memtables[i]);
+        bound_us = ts_us > bound_us ? ts_us : bound_us;
+    }
+    for (size_t i = 0; i < version->sstable_count; i++) {
+        const int64_t ts_us = lsmi_sst_info(version->sstables[i])->ts_max;
+        bound_us = ts_us > bound_us ? ts_us : bound_us;
+    }
+    pthread_mutex_unlock(&table->lock);
+    return bound_us;
+}
+
 uint64_t lsm_table_get_removal_epoch(struct lsm_table *table)
 {
     return atomic_load(&table->removal_epoch);

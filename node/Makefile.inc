@@ -148,6 +148,7 @@ libnode_la_SOURCES = \
 	node/session/txn.c \
 	node/session/write_checks.c \
 	node/session/write_checks.h \
+	node/session/written_tokens.c \
 	node/system/empty_tables.c \
 	node/system/fill.c \
 	node/system/indexes.c \

@@ -161,11 +161,15 @@ static int merge_row_version(struct lsmi_memtable *mt, struct lsmi_mt_shard *sha
     return version_push(mt, shard, seq, slot, shard->scratch.data, shard->scratch.len);
 }
 
-/* Extends the memtable's ts_min and local_s_max. Writers of other shards may do so concurrently. */
-static void note_times(struct lsmi_memtable *mt, int64_t ts, int64_t local_s)
+/* Extends the bounds of the memtable's times. Writers of other shards may do so concurrently. */
+static void note_times(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, int64_t ts_min,
+                       int64_t ts_max, int64_t local_s)
 {
+    if (ts_max > atomic_load_explicit(&shard->ts_max, memory_order_relaxed))
+        atomic_store_explicit(&shard->ts_max, ts_max, memory_order_relaxed);
     int64_t known = atomic_load_explicit(&mt->ts_min, memory_order_relaxed);
-    while (BASE_UNLIKELY(ts < known) && !atomic_compare_exchange_weak(&mt->ts_min, &known, ts))
+    while (BASE_UNLIKELY(ts_min < known) &&
+           !atomic_compare_exchange_weak(&mt->ts_min, &known, ts_min))
         ;
     known = atomic_load_explicit(&mt->local_s_max, memory_order_relaxed);
     while (BASE_UNLIKELY(local_s > known) &&
@@ -173,17 +177,20 @@ static void note_times(struct lsmi_memtable *mt, int64_t ts, int64_t local_s)
         ;
 }
 
-static void note_row_times(struct lsmi_memtable *mt, struct base_slice row)
+static void note_row_times(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard,
+                           struct base_slice row)
 {
     if (BASE_LIKELY(row.len >= MODEL_ROW_HEAD_LEN && !(row.data[0] & ~MODEL_ROW_LIVENESS))) {
-        note_times(mt, (int64_t)base_get_le64(row.data + 1), INT64_MAX);
+        const int64_t ts = (int64_t)base_get_le64(row.data + 1);
+        note_times(mt, shard, ts, ts, INT64_MAX);
         return;
     }
     struct model_row_stats stats = MODEL_ROW_STATS_INIT;
     if (model_row_stats(row, &stats))
-        note_times(mt, stats.ts_min, stats.permanent_count ? INT64_MAX : stats.local_s_max);
+        note_times(mt, shard, stats.ts_min, stats.ts_max,
+                   stats.permanent_count ? INT64_MAX : stats.local_s_max);
     else
-        note_times(mt, INT64_MIN, INT64_MAX);
+        note_times(mt, shard, INT64_MIN, INT64_MAX, INT64_MAX);
 }
 
 /* Applies the mutation's partition tombstone, static row and range tombstones. */
@@ -198,7 +205,7 @@ static int apply_partition_data(struct lsmi_memtable *mt, struct lsmi_mt_shard *
     struct lsmi_mt_extra *extra = part->extra;
     if (!model_deletion_is_none(m->deletion)) {
         struct model_deletion deletion = m->deletion;
-        note_times(mt, deletion.ts, deletion.local_s);
+        note_times(mt, shard, deletion.ts, deletion.ts, deletion.local_s);
         if (extra->deletion) {
             struct model_deletion old;
             memcpy(&old, extra->deletion->bytes, sizeof old);
@@ -207,7 +214,7 @@ static int apply_partition_data(struct lsmi_memtable *mt, struct lsmi_mt_shard *
         BASE_TRY(version_push(mt, shard, seq, &extra->deletion, &deletion, sizeof deletion));
     }
     if (m->static_row.len) {
-        note_row_times(mt, m->static_row);
+        note_row_times(mt, shard, m->static_row);
         BASE_TRY(merge_row_version(mt, shard, seq, &extra->static_row, m->static_row));
     }
     if (m->range_count == 0)
@@ -220,7 +227,7 @@ static int apply_partition_data(struct lsmi_memtable *mt, struct lsmi_mt_shard *
         struct model_range_deletion range;
         if (!model_mutation_next_range(&ranges, &range))
             return BASE_E_CORRUPT;
-        note_times(mt, range.deletion.ts, range.deletion.local_s);
+        note_times(mt, shard, range.deletion.ts, range.deletion.ts, range.deletion.local_s);
         if (!(list = lsmi_mt_run_push(&shard->arena, list, &range)))
             return BASE_E_NOMEM;
     }
@@ -267,7 +274,7 @@ static int shard_apply(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, ui
         struct base_slice ckey, bytes;
         if (!model_mutation_next_row(&rows, &ckey, &bytes))
             return BASE_E_CORRUPT;
-        note_row_times(mt, bytes);
+        note_row_times(mt, shard, bytes);
         struct lsmi_mt_row *row = find_or_add_row(shard, part, ckey);
         if (!row)
             return BASE_E_NOMEM;
@@ -375,6 +382,16 @@ void lsmi_memtable_count(struct lsmi_memtable *mt, uint64_t *partitions, uint64_
         *rows += shard->row_count;
         pthread_rwlock_unlock(&shard->lock);
     }
+}
+
+int64_t lsmi_memtable_get_ts_max(const struct lsmi_memtable *mt)
+{
+    int64_t ts_max = 0;
+    for (unsigned i = 0; i < mt->shard_count; i++) {
+        const int64_t ts = atomic_load_explicit(&mt->shards[i].ts_max, memory_order_relaxed);
+        ts_max = ts > ts_max ? ts : ts_max;
+    }
+    return ts_max;
 }
 
 static void chain_check(const struct lsmi_row_version *version, uint64_t seq)

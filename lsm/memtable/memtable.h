@@ -67,6 +67,7 @@ struct lsmi_mt_shard {
     struct base_buf scratch;         /* holds a merged row until it is copied to the arena */
     struct lsmi_mt_undo *undo;       /* undo list, newest first; overlays only */
     struct lsmi_mt_indexes *indexes; /* NULL if there are no indexes */
+    _Atomic int64_t ts_max;          /* the greatest timestamp applied, but at least 0 */
 };
 
 struct lsmi_memtable {
@@ -129,6 +130,8 @@ void lsmi_memtable_unlock_shard(struct lsmi_memtable *mt, struct base_slice pkey
 /* Undoes all mutations after sequence number `seq`. The memtable must have a single shard. */
 void lsmi_memtable_rollback(struct lsmi_memtable *mt, uint64_t seq);
 void lsmi_memtable_count(struct lsmi_memtable *mt, uint64_t *partitions, uint64_t *rows);
+/* Returns the greatest timestamp that was applied, but at least 0. It takes no lock. */
+int64_t lsmi_memtable_get_ts_max(const struct lsmi_memtable *mt);
 static inline uint64_t lsmi_memtable_size(const struct lsmi_memtable *mt)
 {
     return atomic_load_explicit(&mt->size_bytes, memory_order_relaxed);

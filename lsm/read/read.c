@@ -258,6 +258,9 @@ static int open_matching_sources(struct lsmi_read *s, const struct model_read *c
 {
     struct lsmi_version *version = s->version;
     size_t used = 0;
+    /* The CPU cache misses of the Bloom filters overlap with each other and with the memtables'. */
+    for (size_t i = 0; cmd->pkey.len && i < version->sstable_count; i++)
+        lsmi_sst_prefetch_filter(version->sstables[i], cmd->pkey);
     for (size_t i = 0; i < version->memtable_count; i++) {
         if (lsmi_memtable_size(version->memtables[i]) == 0)
             continue;
@@ -273,10 +276,6 @@ static int open_matching_sources(struct lsmi_read *s, const struct model_read *c
     if (BASE_UNLIKELY(s->cached_rows > 0) && lsmi_read_open_row_cache(s, cmd))
         return BASE_OK;
     used = 0;
-    if (cmd->pkey.len && version->sstable_count > 1)
-        /* Prefetch all Bloom filters first, so that their CPU cache misses overlap. */
-        for (size_t i = 0; i < version->sstable_count; i++)
-            lsmi_sst_prefetch_filter(version->sstables[i], cmd->pkey);
     for (size_t i = 0; i < version->sstable_count; i++) {
         if (!can_sstable_match(version->sstables[i], cmd) ||
             (BASE_UNLIKELY(s->repair_state != NULL) && is_repaired(s, version->sstables[i], cmd)))

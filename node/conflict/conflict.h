@@ -86,6 +86,10 @@ bool nodei_is_only_session(const struct node_session *session);
 BASE_MUST int nodei_lock_rows(struct node_session *session, struct nodei_row_id id,
                               bool *has_released, struct base_err *err);
 void nodei_unlock_rows(struct node_session *session);
+/* Makes the node's sessions release the locks that no running statement needs. The owner must call
+ * it after it has created a session for a client, and after it has ceased to be the owner. It is
+ * thread-safe. */
+void nodei_end_row_leases(struct node *node);
 /* Releases the locks, and closes the session's descriptor of the lock file. */
 void nodei_row_locks_close(struct node_session *session);
 
@@ -96,6 +100,13 @@ BASE_MUST int nodei_history_start(struct node *node, struct base_err *err);
 /* Leaves the time of the last write for the next owner. Call it after the store has closed. */
 void nodei_history_stop(struct node *node);
 void nodei_history_free(struct nodei_history *history); /* accepts NULL */
+
+/* Returns the current time for nodei_is_unchanged_since(), or 0 unless this process owns a
+ * standalone store. */
+int64_t nodei_history_mark(struct node *node);
+/* Returns true if no write or schema change has been running since the mark was taken. A read that
+ * began after the mark would then return the same rows again, unless they have expired. */
+bool nodei_is_unchanged_since(const struct node *node, int64_t mark_us);
 
 /* A write to the store. The caller sets `mutations` or `tables`, and zeroes the rest. */
 struct nodei_commit {

@@ -92,6 +92,7 @@ static int64_t find_last_write(const struct node *node)
 void nodei_history_stop(struct node *node)
 {
     uint8_t bytes[16];
+    nodei_end_row_leases(node);
     base_put_le64(bytes, atomic_load(&node->shared_state->written_generation));
     base_put_le64(bytes + 8, (uint64_t)atomic_load(&node->shared_state->written_us));
     struct base_file *file = open_lock_file(node, BASE_OPEN_WRITE);
@@ -131,6 +132,22 @@ void nodei_history_free(struct nodei_history *history)
     pthread_mutex_destroy(&history->mutex);
     free(history->ring);
     free(history);
+}
+
+static bool sees_all_writes(const struct node *node)
+{
+    return !atomic_load(&node->remote_owner) && node->history && !node->settings.is_cluster_member;
+}
+
+int64_t nodei_history_mark(struct node *node)
+{
+    return sees_all_writes(node) ? atomic_fetch_add(&node->shared_state->last_us, 1) + 1 : 0;
+}
+
+bool nodei_is_unchanged_since(const struct node *node, int64_t mark_us)
+{
+    return mark_us && sees_all_writes(node) &&
+           atomic_load(&node->shared_state->written_us) < mark_us;
 }
 
 static void summarize(struct summary *summary, int64_t writer, int64_t at_us)

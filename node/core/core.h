@@ -31,6 +31,7 @@ struct lsm_spill;
 struct lsm_store;
 struct lsm_table;
 struct lsm_table_desc;
+struct model_source;
 struct node;
 struct node_config;
 struct node_session;
@@ -394,6 +395,20 @@ struct nodei_row_locks {
     uint64_t table;
 };
 
+/* A session's lock on all rows (node/conflict/row_locks.c). Protected by sessions_mutex. */
+struct nodei_row_lease {
+    bool is_held;
+    bool is_wanted;   /* the last statement that locked rows needed only one lock */
+    off_t start, len; /* the bytes that the running statement needs; `len` is 0 if there are none */
+};
+
+/* The partitions in a transaction's buffer (node/session/written_tokens.c). */
+struct nodei_written_tokens {
+    uint64_t *slots;
+    size_t count, cap; /* used slots, and all slots: 0 or a power of two */
+    size_t upto;       /* bytes of the buffer that have been added */
+};
+
 /* A session's transaction, which buffers its writes until the commit. */
 struct nodei_txn {
     bool open;
@@ -477,6 +492,10 @@ struct node_session {
     size_t open_reads;
     struct nodei_read_group read_group;
     struct nodei_write_call *write_call; /* in a cluster: kept for reuse */
+    struct model_source *spare_read;     /* standalone: a store's read without pins, or NULL */
+    struct nodei_row_lease row_lease;
+    struct nodei_written_tokens written_tokens;
+    int64_t guards_mark_us; /* nodei_history_mark() from before the first guard's read */
 };
 /* Creates an internal session, such as those of the cluster's worker threads. It holds no reference
  * to the node. Free it with nodei_session_internal_free(). */

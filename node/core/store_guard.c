@@ -4,6 +4,7 @@
 #include <time.h>
 
 #include "lsm/lsm.h"
+#include "model/row/merge.h"
 #include "node/client.h"
 #include "node/core/core.h"
 
@@ -33,6 +34,8 @@ void nodei_session_internal_free(struct node_session *session)
     pthread_mutex_lock(&node->sessions_mutex);
     LIST_REMOVE(session, in_node);
     pthread_mutex_unlock(&node->sessions_mutex);
+    if (session->spare_read)
+        session->spare_read->ops->close(session->spare_read);
     free(session);
 }
 

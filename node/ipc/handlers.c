@@ -26,7 +26,9 @@ int nodei_handler_init(struct nodei_handler *handler, struct node *node, struct 
 {
     *handler = (struct nodei_handler){.node = node, .backend = node->backend, .socket = -1};
     base_arena_init(&handler->arena);
-    return nodei_session_internal_new(node, &handler->session, err);
+    BASE_TRY(nodei_session_internal_new(node, &handler->session, err));
+    nodei_end_row_leases(node);
+    return BASE_OK;
 }
 
 void nodei_handler_fini(struct nodei_handler *handler)

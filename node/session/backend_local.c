@@ -509,6 +509,26 @@ static int write_with_retry(struct node_session *session, const struct model_tab
     }
 }
 
+int nodei_commit_uncontended(struct node_session *session, const struct model_write *spec,
+                             bool *is_done, struct base_err *err)
+{
+    uint64_t locks;
+    int rc = BASE_OK;
+    *is_done = false;
+    if (session->txn.has_given_timestamps || !get_all_locks(spec->mutations, &locks))
+        return BASE_OK;
+    locks = lock_partitions(session, locks);
+    if (nodei_is_unchanged_since(session->node, session->guards_mark_us) &&
+        nodei_has_final_timestamps(session, spec->mutations)) {
+        session->txn.has_given_timestamps = true; /* the history must not count them as blind */
+        rc = write_with_retry(session, NULL, spec, true, NULL, err);
+        session->txn.has_given_timestamps = false;
+        *is_done = rc != BASE_E_CLOSED;
+    }
+    unlock_partitions(session, locks);
+    return *is_done ? rc : BASE_OK;
+}
+
 /* Spilled transactions. */
 
 /* Makes a written load part of the store. ddl_mutex keeps the schema and the store's owner from
@@ -667,8 +687,12 @@ struct lazy_read {
 
 static void close_lazy_rows(struct lazy_read *lazy)
 {
-    if (lazy->rows)
+    if (lazy->rows && lazy->session->spare_read) {
         lazy->rows->ops->close(lazy->rows);
+    } else if (lazy->rows) {
+        lsm_read_release_pins(lazy->rows);
+        lazy->session->spare_read = lazy->rows;
+    }
     lazy->rows = NULL;
 }
 
@@ -679,7 +703,8 @@ static int lazy_partition(struct model_source *src, struct model_partition *out,
     int rc = BASE_OK;
     *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
     if (!lazy->started) {
-        struct nodei_stream stream = {0};
+        struct nodei_stream stream = {.source = lazy->session->spare_read};
+        lazy->session->spare_read = NULL;
         rc = open_store_read(lazy->session, lazy->read->table, lazy->read->cmd, NULL, &stream, err);
         lazy->rows = stream.source;
         lazy->started = true;

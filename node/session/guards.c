@@ -21,6 +21,7 @@
 #include "model/row/transaction.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
+#include "node/conflict/conflict.h"
 #include "node/core/core.h"
 #include "node/session/read_values.h"
 #include "node/session/session.h"
@@ -252,6 +253,8 @@ int node_insert_if_absent(struct node_session *session, const struct model_table
     if (is_alone || (scope == NODE_INSERT_ONLY_ROW && !nodei_has_validated_reads(session) &&
                      session->txn.count == 0))
         return write_if_absent(session, table, *spec, &target, err);
+    if (session->txn.guard_count == 0 && scope != NODE_INSERT_UNGUARDED)
+        session->guards_mark_us = nodei_history_mark(session->node);
     session->skips_tracking = scope != NODE_INSERT_UNGUARDED;
     int rc = check_absent(session, table, &target, spec->consistency, false, err);
     session->skips_tracking = false;
@@ -497,6 +500,10 @@ int nodei_write_guarded(struct node_session *session, const struct model_write *
         BASE_TRY(must_be_alone(txn) ? report_not_alone(err)
                                     : nodei_validate_reads(session, spec, false, err));
     } else if (node_is_standalone(session->node) && !session->values) {
+        bool is_done;
+        BASE_TRY(nodei_commit_uncontended(session, spec, &is_done, err));
+        if (is_done)
+            return BASE_OK;
         struct model_schema *schema = node_schema(session->node);
         const int rc = commit_atomically(session, schema, spec, err);
         model_schema_release(schema);

@@ -3,6 +3,7 @@
  * conditional writes of a standalone store, and for writes that wait in a transaction's buffer. */
 #include "model/row/overwrite/overwrite.h"
 #include "base/consistency.h"
+#include "lsm/lsm.h"
 #include "model/page/page.h"
 #include "model/row/read.h"
 #include "model/row/transaction.h"
@@ -39,6 +40,20 @@ static int make_read(struct node_session *session, const struct model_mutation *
     return describe_failure(model_overwrite_find_slices(m, 1, arena, &cmd->slices), err);
 }
 
+/* Returns an upper bound of the table's committed timestamps. It is INT64_MAX unless this process
+ * owns a standalone store. */
+static int64_t get_timestamp_bound(struct node_session *session, const struct model_table *table)
+{
+    struct nodei_table_ref ref;
+    if (nodei_store_enter(session, NULL) != BASE_OK)
+        return INT64_MAX;
+    const int64_t bound_us = nodei_table_find(session, table, &ref, NULL) == BASE_OK
+                                 ? lsm_table_get_timestamp_bound(ref.table)
+                                 : INT64_MAX;
+    nodei_leave_store(session);
+    return bound_us;
+}
+
 /* Reads the data that `m` overwrites, as the session sees it, and sets *out to its summary: the
  * timestamps at or after `since_us`, without the values. */
 static int read_summary(struct node_session *session, const struct model_table *table,
@@ -47,6 +62,10 @@ static int read_summary(struct node_session *session, const struct model_table *
 {
     struct model_read cmd;
     const struct nodei_backend *backend;
+    *out = (struct base_slice){0};
+    if (get_timestamp_bound(session, table) < since_us && !model_overwrite_extends_list(table, m) &&
+        !(session->txn.count && nodei_may_have_written(session, m->pkey)))
+        return BASE_OK;
     BASE_TRY(make_read(session, m, arena, &cmd, err));
     int rc = BASE_OK;
     do {
@@ -104,6 +123,28 @@ int nodei_write_above_stored(struct node_session *session, const struct model_ta
 }
 
 /* Commits. */
+
+bool nodei_has_final_timestamps(struct node_session *session, struct base_slice mutations)
+{
+    struct model_schema *schema = node_schema(session->node);
+    const struct model_table *table = NULL;
+    struct base_reader in = base_reader(mutations);
+    struct model_mutation m;
+    int64_t bound_us = INT64_MAX, oldest_us, newest_us;
+    bool is_final = true;
+    while (is_final && base_reader_left(&in) && model_mutation_decode(&in, &m)) {
+        if (!table || !base_uuid_equal(table->id, m.table_id)) {
+            table = model_schema_table_by_id(schema, m.table_id);
+            bound_us = table && !table->options.transactional ? get_timestamp_bound(session, table)
+                                                              : INT64_MAX;
+        }
+        is_final = model_mutation_get_timestamp_range(&m, &oldest_us, &newest_us) &&
+                   oldest_us > bound_us && oldest_us > model_overwrite_find_drop_time(table, 0) &&
+                   !model_overwrite_extends_list(table, &m);
+    }
+    model_schema_release(schema);
+    return is_final;
+}
 
 /* Returns true if a summary shows only `m` itself, which an owner that has died may have stored. */
 static bool is_own_summary(struct base_slice summary, const struct model_mutation *m)

@@ -1,7 +1,8 @@
 /* Read validation (optimistic concurrency control) for SQL transactions on transactional tables.
  * The session records a digest of each read. Every further read, and the commit, repeats all
  * recorded reads in one round, which is a single atomic backend transaction
- * (model/row/transaction.h), and fails with CONFLICT if a digest has changed.
+ * (model/row/transaction.h), and fails with CONFLICT if a digest has changed. The owner of a
+ * standalone store omits the repetition if nothing can have changed since the previous round.
  *
  * Invariants:
  *  1. Everything that a transaction has read by partition key was true at one moment: that of its
@@ -49,7 +50,8 @@ struct read_list {
 struct nodei_checked_reads {
     struct base_arena arena;
     struct read_list partitions, scans;
-    bool conflict; /* a conflict was detected (invariant 2) */
+    bool conflict;          /* a conflict was detected (invariant 2) */
+    int64_t mark_us, now_s; /* those of the last round that succeeded, or 0 */
 };
 
 static int conflict(struct base_err *err)
@@ -152,7 +154,9 @@ struct round {
     const struct model_write *write;                /* NULL if the round only reads */
     struct base_buf *page, mutations;               /* receives the rows of each read in turn */
     size_t mutation_count;
-    bool conflict; /* a digest has changed */
+    bool conflict;   /* a digest has changed */
+    int64_t mark_us; /* nodei_history_mark() from before the reads */
+    int64_t now_s;   /* the time at which the reads evaluate expiry */
 };
 
 /* Serializes the rows of `read` into `page`. */
@@ -170,9 +174,14 @@ static int serialize_rows(struct model_transaction_read *read, struct base_buf *
 static int decide(struct model_transaction *spec, struct base_err *err)
 {
     struct round *round = BASE_CONTAINER(spec, struct round, spec);
-    const struct read_list *reads = &round->session->checked->partitions;
+    const struct nodei_checked_reads *record = round->session->checked;
+    const struct read_list *reads = &record->partitions;
+    const bool is_unchanged = round->now_s == record->now_s &&
+                              nodei_is_unchanged_since(round->session->node, record->mark_us);
     int rc = BASE_OK;
     for (size_t i = 0; i < spec->read_count && rc == BASE_OK; i++) {
+        if (is_unchanged && i < reads->count && reads->all[i].has_digest)
+            continue;
         rc = serialize_rows(&spec->reads[i], round->page, err);
         if (rc != BASE_OK || i >= reads->count)
             break;
@@ -214,7 +223,7 @@ static int add_read(struct round *round, const struct model_schema *schema,
     if (!table)
         return base_err_set(err, BASE_E_NOTFOUND, "a table that was read has been dropped");
     BASE_TRY(model_command_decode(command, &round->arena, decoded, err));
-    decoded->cmd.now_s = node_now_s(round->session->node);
+    decoded->cmd.now_s = round->now_s;
     round->spec.reads[round->spec.read_count++] =
         (struct model_transaction_read){.table = table, .cmd = &decoded->cmd};
     return add_partition(round, table_id, decoded->cmd.pkey);
@@ -247,14 +256,19 @@ static int run_round(struct node_session *session, const struct model_table *tab
                      struct base_buf *page, struct base_err *err)
 {
     const struct read_list *reads = &session->checked->partitions;
-    struct round round = {.session = session, .write = write, .page = page, .spec.decide = decide};
+    struct round round = {.session = session,
+                          .write = write,
+                          .page = page,
+                          .spec.decide = decide,
+                          .mark_us = nodei_history_mark(session->node),
+                          .now_s = node_now_s(session->node)};
+    const size_t partitions_max = reads->count + 1 + (write ? write->mutation_count : 0);
     struct model_schema *schema = node_schema(session->node);
     base_arena_init(&round.arena);
     base_buf_init(&round.mutations, SIZE_MAX / 2);
     round.spec.reads =
         base_arena_alloc(&round.arena, (reads->count + 1) * sizeof *round.spec.reads);
-    round.partitions =
-        base_arena_alloc(&round.arena, MODEL_TRANSACTION_PARTITIONS_MAX * sizeof *round.partitions);
+    round.partitions = base_arena_alloc(&round.arena, partitions_max * sizeof *round.partitions);
     round.spec.partitions = round.partitions;
     int rc = round.spec.reads && round.spec.partitions ? BASE_OK : BASE_E_NOMEM;
     for (size_t i = 0; i < reads->count && rc == BASE_OK; i++)
@@ -276,6 +290,10 @@ static int run_round(struct node_session *session, const struct model_table *tab
         rc = conflict(err);
     for (size_t i = 0; i < reads->count && rc == BASE_OK; i++)
         reads->all[i].has_digest = true;
+    if (rc == BASE_OK) {
+        session->checked->mark_us = round.mark_us;
+        session->checked->now_s = round.now_s;
+    }
     base_buf_fini(&round.mutations);
     base_arena_fini(&round.arena);
     model_schema_release(schema);
@@ -438,8 +456,10 @@ int nodei_open_validated_read(struct node_session *session, const struct model_t
     const struct model_merge_options options = {
         .reversed = cmd->reversed,
         .purge = {.now_s = cmd->now_s, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MIN}};
-    if (rc == BASE_OK)
-        rc = model_merge_open(sources, sources[1] ? 2 : 1, &options, out, err);
+    if (rc == BASE_OK && sources[1])
+        rc = model_merge_open(sources, 2, &options, out, err);
+    else if (rc == BASE_OK)
+        *out = sources[0]; /* the page is already the result of a merge */
     if (rc != BASE_OK)
         base_buf_fini(page);
     return rc == BASE_OK ? rc : base_err_set(err, rc, "%s", base_err_message(err, rc));

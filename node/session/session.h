@@ -37,6 +37,10 @@ BASE_MUST int nodei_check_consistency(int consistency, bool is_write, struct bas
  * to NULL if there are none. In unlogged mode the writes are sent instead, and *out is NULL. */
 BASE_MUST int nodei_txn_open_source(struct node_session *session, const struct model_read *cmd,
                                     struct model_source **out, struct base_err *err);
+/* Returns false if the transaction has written to no partition with the token of `pkey`. */
+bool nodei_may_have_written(struct node_session *session, struct base_slice pkey);
+/* Must be called whenever the transaction's buffer is cut to `len` bytes. */
+void nodei_truncate_written_tokens(struct node_session *session, size_t len);
 /* Discards the session's transaction and frees its buffers. */
 void nodei_txn_fini(struct node_session *session);
 /* Between suspend and resume the session behaves as if no transaction were open: reads see only
@@ -90,6 +94,11 @@ BASE_MUST int nodei_store_enter(struct node_session *session, struct base_err *e
  * materialized view updates. */
 BASE_MUST int nodei_store_write(struct node_session *session, struct base_slice mutations,
                                 size_t mutation_count, bool durable, struct base_err *err);
+/* Commits `spec`, the transaction's buffer, without reading its guarded rows again, and sets
+ * *is_done. Does nothing and clears *is_done unless this process owns the store, nothing has been
+ * written since those rows were read, and nodei_has_final_timestamps() holds. */
+BASE_MUST int nodei_commit_uncontended(struct node_session *session, const struct model_write *spec,
+                                       bool *is_done, struct base_err *err);
 /* Writes `spec` to a standalone store, in one group with the materialized view updates that it
  * causes. */
 BASE_MUST int nodei_write_with_views(struct node_session *session, const struct model_write *spec,
@@ -117,6 +126,9 @@ BASE_MUST int nodei_transact_now(struct node_session *session, struct model_tran
 BASE_MUST int nodei_write_above_stored(struct node_session *session,
                                        const struct model_table *table,
                                        const struct model_write *spec, struct base_err *err);
+/* Returns true if `mutations` write only ordinary tables of this process's standalone store, are
+ * newer than all their data, and extend no list. The timestamp rule then has nothing to change. */
+bool nodei_has_final_timestamps(struct node_session *session, struct base_slice mutations);
 /* Returns CONFLICT if the store has newer data under `mutations` than the session has read. */
 BASE_MUST int nodei_check_not_overwritten(struct node_session *session, struct base_slice mutations,
                                           struct base_err *err);

@@ -1,9 +1,9 @@
 /* SQL transactions. Writes are buffered in order, as encoded mutations, and COMMIT writes the
  * buffer as one group.
  *
- * Reads see the buffered writes through an overlay, a private memtable. It is created by the first
- * read and brought up to date with the buffer before each read, so a bulk load that never reads
- * does not pay for it.
+ * Reads see the buffered writes through an overlay, a private memtable. It is brought up to date
+ * with the buffer before each read that may include a written partition, so a transaction that
+ * never reads its own writes does not pay for it.
  *
  * In a standalone store, a buffer that is full moves to temporary files, the spill (spill.h). Reads
  * then merge the spill with the overlay, and COMMIT loads the spill into the store.
@@ -83,8 +83,10 @@ static int copy_first_to_buffer(struct nodei_txn *txn)
 
 /* Empties the buffer, and frees its memory if that exceeds `keep_bytes`. Savepoints move to its
  * start, but keep their counts. */
-static void clear_buffer(struct nodei_txn *txn, size_t keep_bytes)
+static void clear_buffer(struct node_session *session, size_t keep_bytes)
 {
+    struct nodei_txn *txn = &session->txn;
+    nodei_truncate_written_tokens(session, 0);
     if (txn->overlay)
         lsm_overlay_release(txn->overlay);
     txn->overlay = NULL;
@@ -106,7 +108,7 @@ static void discard_writes(struct node_session *session)
     struct nodei_txn *txn = &session->txn;
     if (BASE_UNLIKELY(txn->spill != NULL))
         nodei_spill_rollback(session, 0);
-    clear_buffer(txn, NODEI_KEEP_BYTES);
+    clear_buffer(session, NODEI_KEEP_BYTES);
     txn->count = 0;
     txn->durable = txn->stays_in_memory = false;
     txn->consistency = BASE_CL_ANY;
@@ -154,7 +156,7 @@ static int report_unlogged_failure(const struct node_session *session, int rc, s
 static int apply_spill(struct node_session *session, struct base_err *err)
 {
     BASE_TRY(nodei_spill_buffer(session, err));
-    clear_buffer(&session->txn, NODEI_KEEP_BYTES);
+    clear_buffer(session, NODEI_KEEP_BYTES);
     BASE_TRY(nodei_spill_commit(session, err));
     discard_writes(session);
     return BASE_OK;
@@ -218,7 +220,7 @@ static int make_room(struct node_session *session, const struct model_table *tab
         return BASE_OK;
     const int rc = nodei_spill_if_needed(session, table, len, &has_spilled, err);
     if (has_spilled)
-        clear_buffer(txn, 2 * spill_size);
+        clear_buffer(session, 2 * spill_size);
     return rc;
 }
 
@@ -270,13 +272,20 @@ static int append_write(struct node_session *session, const struct model_table *
 
 /* Returns true if the write may include a transactional table and so needs append_stamped().
  * `table` is the table of only one mutation, so any write of several mutations qualifies. Returns
- * false for a backend without transactions (cassandra://), where the server orders the writes. */
-static bool may_be_transactional(const struct node_session *session,
-                                 const struct model_table *table, const struct model_write *spec)
+ * false for a backend without transactions (cassandra://), where the server orders the writes.
+ * A single mutation that is known to have the current time needs it only if it extends a list. */
+static bool needs_stamping(const struct node_session *session, const struct model_table *table,
+                           const struct model_write *spec)
 {
-    return atomic_load_explicit(&session->node->transactional, memory_order_relaxed) &&
-           (table->options.transactional || spec->mutation_count > 1) &&
-           session->node->backend->transact;
+    struct base_reader in = base_reader(spec->mutations);
+    struct model_mutation m;
+    if (!atomic_load_explicit(&session->node->transactional, memory_order_relaxed) ||
+        !session->node->backend->transact)
+        return false;
+    return spec->mutation_count > 1 ||
+           (table->options.transactional &&
+            (session->txn.has_given_timestamps || !model_mutation_decode(&in, &m) ||
+             model_overwrite_extends_list(table, &m)));
 }
 
 /* Like append_write(), but first gives the mutations of transactional tables the current time. */
@@ -328,7 +337,7 @@ static int write_plain(struct node_session *session, const struct model_table *t
             nodei_end_guarded_commit(session);
         return report_unlogged_failure(session, rc, err);
     }
-    rc = BASE_UNLIKELY(may_be_transactional(session, table, spec))
+    rc = BASE_UNLIKELY(needs_stamping(session, table, spec))
              ? append_stamped(session, table, *spec, durable, err)
              : append_write(session, table, spec, durable, err);
     return rc == BASE_OK ? rc : nodei_reject_write(session, rc, err);
@@ -346,11 +355,14 @@ int nodei_write(struct node_session *session, const struct model_table *table,
             err, BASE_E_INVALID,
             "cannot modify materialized view %.*s.%.*s directly; write to its base table",
             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
-    if (!session->txn.open)
+    const bool was_open = session->txn.open;
+    if (!was_open)
         session->scans_began_us = 0;
     bool needs_validation = false;
     if (rc == BASE_OK && BASE_UNLIKELY(table->options.transactional))
         rc = nodei_prepare_transactional_access(session, table, true, &needs_validation, err);
+    if (!was_open && session->txn.open) /* a write of CQL has just joined the transaction */
+        session->txn.has_given_timestamps = true;
     if (rc != BASE_OK)
         return rc;
     if (!spec->condition.len)
@@ -469,6 +481,7 @@ void node_txn_rollback_to(struct node_session *session, int level)
         lsm_overlay_rollback(txn->overlay, mark->overlay_mark);
         txn->overlay_upto = mark->len;
     }
+    nodei_truncate_written_tokens(session, mark->len);
     txn->buf.len = mark->len;
     txn->count = mark->count;
     if (mark->count < txn->spilled_count)
@@ -588,6 +601,8 @@ int nodei_txn_open_source(struct node_session *session, const struct model_read 
         return BASE_OK;
     if (node_session_is_batch_unlogged(session))
         return apply_buffer(session, err);
+    if (cmd->pkey.len && !nodei_may_have_written(session, cmd->pkey))
+        return BASE_OK;
     if (copy_first_to_buffer(txn) != BASE_OK ||
         (!txn->overlay && !(txn->overlay = lsm_overlay_new())))
         return base_err_no_memory(err, "read the transaction's writes");

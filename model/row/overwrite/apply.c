@@ -181,11 +181,16 @@ static int raise_row(struct raiser *r, struct base_slice *encoded, struct base_s
     base_buf_init_in_arena(&visible, r->arena, SIZE_MAX / 2);
     if (r->rule->time != MODEL_OVERWRITE_LATER_OF_BOTH)
         BASE_TRY(modeli_reposition_list_elements(r->rule->table, encoded, stored_row, r->arena));
-    BASE_TRY(model_row_merge(encoded, 1, own_deletion, &visible));
-    *encoded = (struct base_slice){0};
-    if (visible.len == 0)
+    const bool is_all_visible = model_deletion_is_none(own_deletion) &&
+                                encoded->len > MODEL_ROW_HEAD_LEN &&
+                                !(encoded->data[0] & ~MODEL_ROW_LIVENESS);
+    if (!is_all_visible) {
+        BASE_TRY(model_row_merge(encoded, 1, own_deletion, &visible));
+        *encoded = base_buf_view(&visible);
+    }
+    if (encoded->len == 0)
         return BASE_OK;
-    if (!model_row_decode(base_buf_view(&visible), &row) ||
+    if (!model_row_decode(*encoded, &row) ||
         (stored_row.len &&
          !(model_row_decode(stored_row, &stored) && model_row_stats(stored_row, &stats))))
         return BASE_E_CORRUPT;

@@ -1,0 +1,76 @@
+/* The tokens of the partitions in a transaction's buffer (session.h), as a hash set with linear
+ * probing. A read of any other partition needs no overlay.
+ *
+ * Invariants:
+ *  1. The set has the token of each mutation in the first `upto` bytes of the buffer. It may have
+ *     others, whose writes were rolled back.
+ *  2. At most half of the slots are used. A used slot has its lowest bit set.
+ *  3. The set grows only for the mutations that are in the buffer, which therefore limits it. */
+#include "model/row/mutation.h"
+#include "node/core/core.h"
+#include "node/session/session.h"
+
+enum { SLOTS_MIN = 16 };
+
+static uint64_t get_entry(struct base_slice pkey)
+{
+    return pkey.len >= 8 ? base_get_be64(pkey.data) | 1 : 1;
+}
+
+/* Returns the slot that has `entry`, or the free one in which it belongs. */
+static uint64_t *find_slot(const struct nodei_written_tokens *set, uint64_t entry)
+{
+    for (uint64_t i = entry >> 1;; i++) {
+        uint64_t *slot = &set->slots[i & (set->cap - 1)];
+        if (*slot == entry || *slot == 0)
+            return slot;
+    }
+}
+
+/* Replaces the set by an empty one with room for at least twice `count` tokens. */
+static bool restart(struct nodei_written_tokens *set, size_t count)
+{
+    size_t cap = SLOTS_MIN;
+    while (cap < 4 * count)
+        cap *= 2;
+    uint64_t *slots = calloc(cap, sizeof *slots);
+    if (!slots)
+        return false;
+    free(set->slots);
+    *set = (struct nodei_written_tokens){.slots = slots, .cap = cap};
+    return true;
+}
+
+bool nodei_may_have_written(struct node_session *session, struct base_slice pkey)
+{
+    struct nodei_written_tokens *set = &session->written_tokens;
+    const struct base_slice buffer = nodei_txn_get_buffer(&session->txn);
+    const size_t mutation_count = session->txn.count;
+    if (session->txn.spill)
+        return true;
+    while (set->upto < buffer.len) {
+        if (2 * set->count == set->cap &&
+            !restart(set, set->count < mutation_count ? set->count : mutation_count))
+            return true;
+        struct base_reader in = {buffer.data + set->upto, buffer.data + buffer.len};
+        struct model_mutation m;
+        const bool is_decoded = model_mutation_decode(&in, &m);
+        BASE_ASSERT(is_decoded); /* this process encoded it */
+        uint64_t *slot = find_slot(set, get_entry(m.pkey));
+        set->count += *slot == 0;
+        *slot = get_entry(m.pkey);
+        set->upto = (size_t)(in.p - buffer.data);
+    }
+    return set->count && *find_slot(set, get_entry(pkey)) != 0;
+}
+
+void nodei_truncate_written_tokens(struct node_session *session, size_t len)
+{
+    struct nodei_written_tokens *set = &session->written_tokens;
+    if (len == 0 && set->slots) {
+        free(set->slots);
+        *set = (struct nodei_written_tokens){0};
+    } else if (len < set->upto) {
+        set->upto = len;
+    }
+}
