@@ -328,7 +328,8 @@ int vtabi_txn_prepare_drop(const struct vtabi_table *table, struct base_err *err
 int vtabi_txn_begin(sqlite3_vtab *vtab)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
-    struct base_err err = {0};
+    struct base_err err;
+    base_err_clear(&err);
     int rc = vtabi_table_bind(table, &err);
     if (rc == BASE_OK)
         rc = vtabi_txn_join(table, &err);
@@ -360,9 +361,11 @@ static int lock_database_files(void *db, struct base_err *err)
     for (int i = 0; (schema = vtabi_get_schema_name(db, i)) != NULL; i++) {
         sqlite3_file *file = NULL;
         int lock = SQLITE_LOCK_NONE;
-        if (sqlite3_txn_state(db, schema) != SQLITE_TXN_WRITE ||
-            sqlite3_file_control(db, schema, SQLITE_FCNTL_LOCKSTATE, &lock) != SQLITE_OK ||
-            lock < SQLITE_LOCK_RESERVED ||
+        /* Database 1 is temp, which has no other readers. NULL names main without a search. */
+        if (i == 1 ||
+            sqlite3_file_control(db, i ? schema : NULL, SQLITE_FCNTL_LOCKSTATE, &lock) !=
+                SQLITE_OK ||
+            lock < SQLITE_LOCK_RESERVED || sqlite3_txn_state(db, schema) != SQLITE_TXN_WRITE ||
             sqlite3_file_control(db, schema, SQLITE_FCNTL_FILE_POINTER, &file) != SQLITE_OK)
             continue;
         const int code = file->pMethods->xLock(file, SQLITE_LOCK_EXCLUSIVE);
@@ -377,7 +380,8 @@ int vtabi_txn_sync(sqlite3_vtab *vtab)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     struct vtabi_link *link = table->link;
-    struct base_err err = {0};
+    struct base_err err;
+    base_err_clear(&err);
     if (!table->joined)
         return SQLITE_OK;
     if (table->sync_round == link->sync_round) { /* already counted, so COMMIT is being retried */
