@@ -259,6 +259,8 @@ static inline int compare_partitions(const struct model_entry *a, const struct m
 
 static inline int compare_rows(const struct model_entry *a, const struct model_entry *b)
 {
+    if (a + 1 == b && a->key == b->key) /* they are neighbours in one source */
+        return -1;
     if (a->ckey_len == 1 && b->ckey_len == 1) /* the table has no clustering columns */
         return 0;
     return base_slice_compare(base_slice(a->ckey, a->ckey_len), base_slice(b->ckey, b->ckey_len));

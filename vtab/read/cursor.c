@@ -745,7 +745,8 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
         c->cmd.values = c->plan.kind == VTABI_PLAN_PARTITION && !c->notes_values;
         c->cmd.precedes_deletion = is_range_of_delete(c);
         choose_columns(c);
-        c->row.vectors.accepts_spans = c->plan.kind == VTABI_PLAN_SCAN && c->is_standalone;
+        c->row.vectors.accepts_spans =
+            c->plan.kind == VTABI_PLAN_SCAN && c->is_standalone && !c->binding->table->static_count;
         c->cmd.takes_batches = c->accepts_batches = can_use_batches(c);
         c->cmd.slices = model_slices_all;
         rc = parse_filter_arguments(c, argc, argv, &err);
