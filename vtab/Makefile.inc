@@ -40,6 +40,7 @@ libvtab_la_SOURCES = \
 	vtab/read/plan.h \
 	vtab/read/read.h \
 	vtab/read/request.c \
+	vtab/read/retested.c \
 	vtab/read/row.c \
 	vtab/sqlite/boundary.c \
 	vtab/sqlite/boundary.h \

@@ -730,6 +730,9 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
         rc = fail_stale_plan(c, &err);
     if (rc == BASE_OK)
         rc = check_plan_permitted(c, &err);
+    if (rc == BASE_OK && c->plan.retested_count)
+        rc = vtabi_check_retested_terms(table, c->binding, idx_str, c->plan.retested_count, argv,
+                                        &err);
     c->consistency = table->host->consistency;
     c->next_part = 0;
     c->cmd = MODEL_READ_INIT;

@@ -220,6 +220,13 @@ static void adjust_filter(struct vtabi_filter *filter, enum model_operand operan
     filter->never = !filter->always;
 }
 
+enum vtabi_comparison vtabi_get_comparison(char op)
+{
+    return op == '<' || op == 'g'   ? VTABI_CUT_BEFORE
+           : op == 'l' || op == '>' ? VTABI_CUT_AFTER
+                                    : VTABI_EQUALITY;
+}
+
 /* Sets the filter's only operand. A <> filter is left to SQLite, unless the operand is an
  * alternative form of a value, such as 'true' for a boolean. SQLite would find that unequal to
  * every value, so the cursor must evaluate it. */
@@ -228,10 +235,7 @@ static int set_single_operand(const struct vtabi_table *table, struct vtabi_filt
                               struct base_err *err)
 {
     enum model_operand operand;
-    const enum vtabi_comparison comparison =
-        filter->op == '<' || filter->op == 'g'   ? VTABI_CUT_BEFORE
-        : filter->op == 'l' || filter->op == '>' ? VTABI_CUT_AFTER
-                                                 : VTABI_EQUALITY;
+    const enum vtabi_comparison comparison = vtabi_get_comparison(filter->op);
     BASE_TRY(vtabi_convert_operand(table, column, in, comparison, &operand, &filter->values, err));
     if (filter->op == '!')
         filter->ignored = operand != MODEL_OPERAND_EXACT ||

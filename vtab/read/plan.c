@@ -15,8 +15,8 @@
  *    not understand, such as 'true' for a boolean (filter.c).
  * 3. A used term is omitted from SQLite's own tests only if the cursor evaluates it exactly. On a
  *    text column that depends on the affinity of the other operand, which is not reported, so only
- *    terms with a text literal are omitted there. SQLite also retests terms past the 16th. An
- *    equality selects one text at most, because xFilter refuses a number that could equal several.
+ *    terms with a text literal are omitted there. SQLite also retests terms past the 16th
+ *    (retested.c). An equality selects one text at most, because xFilter refuses a number that could equal several.
  * 4. LIMIT and OFFSET are hints for the size of the first read. SQLite always applies them itself:
  *    it offers them even when it still has to filter rows, as for (c, d) > (?, ?), and version 3.40
  *    offers them to each arm of a compound.
@@ -32,6 +32,7 @@
 #include "vtab/sqlite/collation.h"
 
 #define TOKEN_COLUMNS_MAX 8
+#define WHOLE_LISTS_END 32 /* SQLite passes an IN list whole only as an argument before this one */
 /* An index is assumed to find more rows than a partition has, even after other filters, because an
  * indexed column may have few distinct values. */
 #define INDEX_ROWS_MIN 4400
@@ -64,8 +65,9 @@ struct planner {
     int argc; /* number of xFilter arguments assigned so far */
     /* the plan may read several partitions, because of an IN or of signed zeros */
     bool reads_many_partitions;
-    double row_count;     /* estimated */
-    struct base_buf text; /* the plan's description, which becomes idxStr */
+    double row_count;         /* estimated */
+    struct base_buf text;     /* the plan's description, which becomes idxStr */
+    struct base_buf retested; /* an array of struct vtabi_retested_term */
 };
 
 /* Appends text to the plan's description, which becomes idxStr. */
@@ -404,13 +406,19 @@ static const struct model_index *find_index(const struct planner *p, int i, char
                             i == p->indexed_list ? '=' : op);
 }
 
+/* Returns true if different SQL values can stand for the same value of the column. */
+static bool has_several_forms(const struct planner *p, const struct model_column *column)
+{
+    return vtabi_has_collation(column->type) || vtabi_alternative_storage_class(p->table, column);
+}
+
 /* Returns the operator with which the cursor can evaluate constraint i as a filter, or 0 if the
- * term is left to SQLite. */
-static char choose_filter_op(const struct planner *p, int i)
+ * term is left to SQLite wherever it stands. */
+static char find_filter_op(const struct planner *p, int i)
 {
     const unsigned char op = p->info->aConstraint[i].op;
     const struct model_column *column = filter_op(op, false) ? constrained_column(p, i) : NULL;
-    if (i >= VTABI_PLAN_FILTERS_MAX || !column || column->type->kind >= MODEL_TYPE_LIST ||
+    if (!column || column->type->kind >= MODEL_TYPE_LIST ||
         column->type->kind == MODEL_TYPE_DURATION || !p->info->aConstraint[i].usable)
         return 0;
     if (op == SQLITE_INDEX_CONSTRAINT_NE) {
@@ -423,14 +431,18 @@ static char choose_filter_op(const struct planner *p, int i)
     if (!can_use_constraint(p, i) || may_repeat_rows(p, i))
         return 0;
     const bool in = sqlite3_vtab_in(p->info, i, -1);
-    /* Outside a scan, leave an IN list to SQLite unless the type has a collation. SQLite looks each
-     * value up in the list, whereas we would convert the whole list again in every xFilter call. */
-    if (in && p->plan.kind != VTABI_PLAN_SCAN && !vtabi_has_collation(column->type))
+    /* Outside a scan, leave an IN list to SQLite unless a value can have several forms. SQLite looks each value up in the list, whereas we would convert the whole list again in every xFilter call. */
+    if (in && p->plan.kind != VTABI_PLAN_SCAN && !has_several_forms(p, column))
         return 0;
     /* If the cursor cannot evaluate the term exactly, SQLite tests it again anyway. A filter is
      * then worthwhile only if a secondary index can serve it. */
     char chosen = filter_op(op, in);
     return is_evaluated_exactly(p, i) || find_index(p, i, chosen) ? chosen : 0;
+}
+
+static char choose_filter_op(const struct planner *p, int i)
+{
+    return i < VTABI_PLAN_FILTERS_MAX ? find_filter_op(p, i) : 0;
 }
 
 /* Returns true if a secondary index serves one of the terms. The query then needs neither the
@@ -650,6 +662,33 @@ static int pass_bounds(struct planner *p, enum vtabi_hidden_column kind)
     return p->argc - first;
 }
 
+/* Lists constraint i in p->retested if only its position makes SQLite test it, and if that matters
+ * for some operand. xFilter then receives the operand, even if the cursor does not use it. */
+static void note_if_retested(struct planner *p, int i)
+{
+    const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
+    const struct sqlite3_index_constraint_usage *usage = &p->info->aConstraintUsage[i];
+    const bool is_early = i < VTABI_PLAN_FILTERS_MAX;
+    if (is_early && (usage->argvIndex <= VTABI_PLAN_FILTERS_MAX || !usage->omit))
+        return;
+    const struct model_column *column = constrained_column(p, i);
+    if (!column || model_type_is_textual(column->type))
+        return;
+    bool in = is_early && sqlite3_vtab_in(p->info, i, -1);
+    if (!usage->argvIndex) {
+        if (!find_filter_op(p, i) || (is_equality(c->op) && !has_several_forms(p, column)))
+            return;
+        in = p->argc < WHOLE_LISTS_END && sqlite3_vtab_in(p->info, i, 1);
+        pass_operand(p, i);
+        p->has_other_filters = true;
+    }
+    const char op = filter_op(is_equality(c->op) ? SQLITE_INDEX_CONSTRAINT_EQ : c->op, in);
+    const struct vtabi_retested_term term = {usage->argvIndex - 1, (int16_t)c->iColumn, op,
+                                             literal_operand(p, i) != NULL};
+    base_buf_add(&p->retested, &term, sizeof term);
+    p->plan.retested_count++;
+}
+
 /* Adds what any plan may have: the use of TTL or write time, the consistency level, LIMIT and
  * OFFSET. */
 static void plan_query_options(struct planner *p)
@@ -658,6 +697,8 @@ static void plan_query_options(struct planner *p)
         is_hidden_column_used(p, VTABI_TTL) || is_hidden_column_used(p, VTABI_WRITETIME);
     p->plan.ttl_bound_count = pass_bounds(p, VTABI_TTL);
     p->plan.writetime_bound_count = pass_bounds(p, VTABI_WRITETIME);
+    for (int i = 0; i < p->info->nConstraint; i++)
+        note_if_retested(p, i);
     int limit = -1, offset = -1;
     const int *columns = p->table->hidden[VTABI_CONSISTENCY];
     int i = find_equality(p, columns[0]);
@@ -829,6 +870,7 @@ int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
         .table = table, .info = info, .indexed_list = -1, .plan.columns_used = info->colUsed};
     BASE_TRY(bind_for_planning(&p));
     base_buf_init(&p.text, VTABI_BUF_MAX);
+    base_buf_init(&p.retested, VTABI_BUF_MAX);
     p.plan.id = ++table->host->plan_count;
     p.plan.statement_number = table->host->filter_count;
     p.plan.key_layout = p.binding ? p.binding->key_layout : 0;
@@ -848,6 +890,9 @@ int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
     estimate_cost(&p);
     base_buf_add_u8(&p.text, 0);
     base_buf_add(&p.text, &p.plan, sizeof p.plan);
+    base_buf_record(&p.text, base_buf_end(&p.retested));
+    base_buf_add_slice(&p.text, base_buf_view(&p.retested));
+    base_buf_fini(&p.retested);
     info->idxStr = base_buf_end(&p.text) == BASE_OK ? vtabi_strdup(base_buf_view(&p.text)) : NULL;
     info->needToFreeIdxStr = 1;
     base_buf_fini(&p.text);

@@ -1,13 +1,13 @@
 /* Query plans, which xBestIndex chooses and xFilter executes. idxStr holds a description for
- * EXPLAIN QUERY PLAN, which nothing parses, then a NUL, and then a struct vtabi_plan. A plan never
+ * EXPLAIN QUERY PLAN, which nothing parses, then a NUL, a struct vtabi_plan, and its retested terms. A plan never
  * changes after xBestIndex has returned it.
  *
  * xFilter receives these arguments in this order, each only if the plan uses it:
  *  - KEY plans: ringlet_key.
  *  - PARTITION plans: every partition key column, the clustering prefix, the lower bound and the
  *    upper bound.
- *  - All plans: allow_filtering, the filters, the bounds of ttl and then of writetime, consistency,
- *    limit and offset. */
+ *  - All plans: allow_filtering, the filters, the bounds of ttl and then of writetime, the operands
+ *    that are passed only to be checked, consistency, limit and offset. */
 #ifndef VTAB_READ_PLAN_H
 #define VTAB_READ_PLAN_H
 
@@ -29,13 +29,21 @@ enum vtabi_plan_kind {
 /* Whether a range has a bound at one end, and whether the bound itself is in the range. */
 enum vtabi_bound { VTABI_BOUND_NONE, VTABI_BOUND_INCLUSIVE, VTABI_BOUND_STRICT };
 
-/* SQLite ignores `omit` from this constraint on, so no later one becomes a filter. */
+/* SQLite ignores `omit` from this constraint or argument on, so no later constraint becomes a filter. */
 #define VTABI_PLAN_FILTERS_MAX 16
 
 /* A term outside the key lookup that the cursor tests on each row. */
 struct vtabi_plan_filter {
     int16_t column; /* declared index */
     char op;        /* as in struct vtabi_filter */
+};
+
+/* A term for which SQLite would ignore `omit`. xFilter checks its operand (retested.c). */
+struct vtabi_retested_term {
+    int argument;   /* index in argv */
+    int16_t column; /* declared index */
+    char op;        /* as in struct vtabi_filter */
+    bool is_literal;
 };
 
 struct vtabi_plan {
@@ -81,6 +89,7 @@ struct vtabi_plan {
      * so the planner assumed that this is the cause. xFilter verifies that the statement has such
      * an IN. */
     bool assumes_row_value;
+    unsigned retested_count; /* of the struct vtabi_retested_term that follow the plan in idxStr */
 };
 
 struct vtabi_plan_history;

@@ -26,6 +26,13 @@ BASE_MUST int vtabi_filters_build(const struct vtabi_table *table,
                                   const struct vtabi_binding *binding,
                                   const struct vtabi_plan *plan, sqlite3_value **argv, size_t first,
                                   struct vtabi_filter **filters, struct base_err *err);
+/* Returns INVALID if SQLite would misread the operand of one of the `count` retested terms of the
+ * plan in `idx_str`. `argv` holds xFilter's arguments. */
+BASE_MUST int vtabi_check_retested_terms(const struct vtabi_table *table,
+                                         const struct vtabi_binding *binding, const char *idx_str,
+                                         size_t count, sqlite3_value **argv, struct base_err *err);
+/* Returns the kind of comparison that a filter's operator makes. */
+enum vtabi_comparison vtabi_get_comparison(char op);
 void vtabi_filters_free(struct vtabi_filter *filters, size_t count);
 /* Stores the equivalents of the filters that an index serves in `out`, and sets *out_count. `out`
  * must have room for 2 * count of them, which borrow from `filters`. The node evaluates them as the
