@@ -93,6 +93,7 @@ libreplication_la_SOURCES = \
 	replication/read/fetch_pool.c \
 	replication/read/keyspace_scan.c \
 	replication/read/keyspace_scan.h \
+	replication/read/moving_range.c \
 	replication/read/projection.c \
 	replication/read/range.c \
 	replication/read/range_digest.c \

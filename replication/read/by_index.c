@@ -50,7 +50,7 @@ static bool can_push_with(const struct repli_fetch *f, const struct model_filter
     const struct model_column *column = model_table_column_by_id(f->table, filter->column),
                               *index_column =
                                   model_table_column_by_id(f->table, index_filter->column);
-    if (filter == index_filter || f->required == 1 ||
+    if (filter == index_filter || !repli_fetch_compares(f) ||
         model_index_bounds_same_column(filter, index_filter))
         return true;
     return column && model_column_is_key(column) &&
@@ -98,7 +98,7 @@ bool repli_uses_index(const struct repli_fetch *f)
 
 bool repli_needs_index_choice(const struct repli_fetch *f)
 {
-    return f->index_choice == SIZE_MAX && f->required > 1 && f->member_count &&
+    return f->index_choice == SIZE_MAX && repli_fetch_compares(f) && f->member_count &&
            f->request.cmd.filter_count > 1 && count_lookups(f->table, &f->request.cmd) > 1;
 }
 

@@ -36,7 +36,8 @@ static void move_quorums_to_front(struct repli_fetch *f, const struct repli_requ
     }
 }
 
-int repli_fetch_select_candidates(struct repli_fetch *f, const struct repli_requirement *need,
+int repli_fetch_select_candidates(struct repli_fetch *f, const struct repl_read *read,
+                                  const struct repli_requirement *need,
                                   const struct ring_placement *placement,
                                   const struct ring_range *range)
 {
@@ -45,7 +46,7 @@ int repli_fetch_select_candidates(struct repli_fetch *f, const struct repli_requ
     f->member_count = 0;
     f->repaired_s = placement->repaired_s;
     f->each_dc = need->each_dc;
-    if (!repli_fetch_reserve_members(f, set->count))
+    if (!repli_fetch_reserve_members(f, range->write.count)) /* leaves room for pending replicas */
         return BASE_E_NOMEM;
     for (size_t i = 0; i < set->count; i++) {
         uint16_t member = set->members[i];
@@ -55,6 +56,7 @@ int repli_fetch_select_candidates(struct repli_fetch *f, const struct repli_requ
             f->members[f->member_count++] = member;
     }
     repli_snitch_sort(repl, f->members, f->member_count);
+    repli_fetch_plan_move(f, read, need, placement, range->move);
     if (need->each_dc)
         move_quorums_to_front(f, need, placement, range);
     return BASE_OK;

@@ -224,7 +224,7 @@ static int plan_partition_fetch(struct read_state *s)
         ring_placement_find(placement, model_token_get(read->cmd->pkey.data));
     repli_limit_repair_need(repl, read, placement, range, &need);
     BASE_TRY(repli_check_alive(repl, &need, placement, range, false, &read->outcome));
-    if (repli_fetch_select_candidates(f, &need, placement, range) != BASE_OK)
+    if (repli_fetch_select_candidates(f, read, &need, placement, range) != BASE_OK)
         return base_err_no_memory(err, "read");
     need.required = repli_count_required_for_read(repl, &need, placement, range);
     if (f->member_count < need.required)
@@ -261,7 +261,7 @@ static void start_partition_fetch(struct read_state *s)
         .rows_before = s->rows_before,
     };
     /* Pages of several replicas are merged, so they need their tombstones. */
-    f->request.cmd.live_only &= f->required == 1;
+    f->request.cmd.live_only &= !repli_fetch_compares(f);
     repli_choose_page_form(f);
     f->index_choice = s->index_choice;
     f->deadline_ns = s->deadline_ns;

@@ -279,6 +279,7 @@ static struct repli_contact *contact_new(struct repli_fetch *f, size_t at)
     c->peer = (struct repli_peer){m->host_id, m->address};
     c->self = repli_is_self(repl, m->host_id);
     c->salvage = at < f->salvage_count;
+    c->is_pending_replica = f->move && !ring_set_has(&f->move->from, f->members[at]);
     c->repair_count = 0;
     c->repair_failed = c->is_repair_target = c->has_page = c->has_digest = false;
     c->rc = BASE_OK;
@@ -314,12 +315,22 @@ static struct tally count_contacts(const struct repli_fetch *f)
 {
     struct tally t = {0};
     for (const struct repli_contact *c = f->contacts; c; c = c->next) {
+        if (c->is_pending_replica)
+            continue;
         t.responded += c->state == REPLI_CONTACT_RESPONDED;
         t.pending += c->state == REPLI_CONTACT_PENDING;
         t.pages += c->state == REPLI_CONTACT_RESPONDED && c->has_page;
         t.page_pending += c->state == REPLI_CONTACT_PENDING && !c->digest_requested;
     }
     return t;
+}
+
+static bool has_pending_contact(const struct repli_fetch *f)
+{
+    const struct repli_contact *c = f->contacts;
+    while (c && c->state != REPLI_CONTACT_PENDING)
+        c = c->next;
+    return c != NULL;
 }
 
 static void finish(struct repli_fetch *f, int rc)
@@ -592,27 +603,39 @@ static struct repli_contact *take_spare_contact(struct repli_fetch *f)
     return NULL;
 }
 
+/* Sends the whole merged page to a spare replica. Returns false if there is none or memory is exhausted. */
+static bool send_page_to_spare(struct repli_fetch *f)
+{
+    struct repli_contact *other = take_spare_contact(f);
+    if (!other)
+        return false;
+    other->is_repair_target = true;
+    other->state = REPLI_CONTACT_RESPONDED;
+    base_buf_reset(&other->repair);
+    if (repli_diff_page(f->table->id, f->request.cmd.reversed, base_buf_view(&f->merged), &f->end,
+                        NULL, &other->repair, &other->repair_count, &f->err) != BASE_OK)
+        return false;
+    if (other->repair_count)
+        send_repair(f, other);
+    f->needs_step = true;
+    return true;
+}
+
 /* Finds a substitute for each replica whose repair failed, for example on a full disk, and sends it
  * the whole merged page. The data that was read must still reach the same number of replicas.
  * Returns false if there is no spare replica or memory is exhausted. */
 static bool send_repairs_to_substitutes(struct repli_fetch *f)
 {
+    if (f->move && !repli_fetch_covers_move(f)) { /* not every replica can replace every other */
+        (void)repli_fetch_select_future_replica(f);
+        return send_page_to_spare(f);
+    }
     for (struct repli_contact *c = f->contacts; c; c = c->next) {
-        if (!c->repair_failed)
+        if (!c->repair_failed || f->move)
             continue;
-        struct repli_contact *other = take_spare_contact(f);
-        if (!other)
+        if (!send_page_to_spare(f))
             return false;
         c->repair_failed = false;
-        other->is_repair_target = true;
-        other->state = REPLI_CONTACT_RESPONDED;
-        base_buf_reset(&other->repair);
-        if (repli_diff_page(f->table->id, f->request.cmd.reversed, base_buf_view(&f->merged),
-                            &f->end, NULL, &other->repair, &other->repair_count,
-                            &f->err) != BASE_OK)
-            return false;
-        if (other->repair_count)
-            send_repair(f, other);
     }
     f->failure_rank = 0;
     f->needs_step = true;
@@ -679,6 +702,26 @@ static void contact_more_replicas(struct repli_fetch *f, struct tally *t)
     }
 }
 
+/* Contacts all future replicas that could cover the move, so that a slow one causes no delay. */
+static void contact_future_replicas(struct repli_fetch *f)
+{
+    if (f->by_row_keys) { /* see contact_more_replicas() */
+        if (!has_pending_contact(f))
+            begin_unfiltered(f);
+        return;
+    }
+    while (repli_fetch_select_future_replica(f) && send_to_next(f, f->phase == REPLI_FETCH_FIRST))
+        continue;
+    if (f->needs_step || has_pending_contact(f))
+        return;
+    if (f->failure_rank)
+        finish_with_failure(f);
+    else
+        finish(f, base_err_set(&f->err, BASE_E_UNAVAILABLE,
+                               "the range is moving, and most of its new replicas are down: start "
+                               "or remove them, or read at consistency level ONE"));
+}
+
 /* Narrows the request once all subrange digests have arrived. */
 static void step_compare(struct repli_fetch *f)
 {
@@ -701,6 +744,10 @@ static void step_requests(struct repli_fetch *f)
     bool full = f->phase != REPLI_FETCH_FIRST;
     if ((full ? t.pages : t.responded) < f->required || t.pages == 0) {
         contact_more_replicas(f, &t);
+        return;
+    }
+    if (f->move && !repli_fetch_covers_move(f)) {
+        contact_future_replicas(f);
         return;
     }
     if (full) {

@@ -28,9 +28,10 @@ void repli_choose_page_form(struct repli_fetch *f)
      * than a projected one, so the same difference would be found again for each of them. */
     if (f->suspect_rows > 0)
         return;
-    if (f->required == 1 || can_compare_blocks(f))
+    if (!repli_fetch_compares(f) || can_compare_blocks(f))
         f->request.blocks = model_command_choose_blocks(&f->request, f->table);
-    f->request.has_content_digest = f->required > 1 && f->request.blocks != MODEL_PAGE_BLOCKS_NONE;
+    f->request.has_content_digest =
+        repli_fetch_compares(f) && f->request.blocks != MODEL_PAGE_BLOCKS_NONE;
     f->request.is_projected = cmd->columns &&
                               base_array_reserve((void **)&f->columns, &f->column_cap,
                                                  cmd->column_count + cmd->filter_count + 1,

@@ -218,7 +218,7 @@ static int plan_slot(struct slot *slot)
     repli_limit_repair_need(repl, range->read, placement, at, &need);
     if (!range->read->dc_count)
         BASE_TRY(repli_check_alive(repl, &need, placement, at, false, outcome));
-    if (repli_fetch_select_candidates(slot->fetch, &need, placement, at) != BASE_OK)
+    if (repli_fetch_select_candidates(slot->fetch, range->read, &need, placement, at) != BASE_OK)
         return base_err_no_memory(&outcome->err, "read");
     need.required = repli_count_required_for_read(repl, &need, placement, at);
     /* A streaming read of a moving range at EACH_QUORUM requires every live replica, because a

@@ -4,6 +4,7 @@
  * - range.c: range reads, split at placement boundaries and fetched concurrently in token order
  * - fetch.c: one page from one replica set, with digests, speculative retry and mismatches
  * - fetch_pool.c: free lists of fetches and contacts
+ * - moving_range.c: the future replicas that a read of a moving range must include
  * - projection.c: choosing the columns whose values the replicas send, and columnar blocks
  * - range_digest.c: locating a digest mismatch during anti-entropy repair
  * - read_repair.c: merging pages that differ, and computing what each replica lacks
@@ -98,9 +99,10 @@ enum repli_contact_state { REPLI_CONTACT_PENDING, REPLI_CONTACT_RESPONDED, REPLI
 
 struct repli_contact {
     struct repli_fetch *fetch;
-    struct repli_peer peer; /* points into fetch->ring */
-    bool self;              /* the replica is this node */
-    bool salvage;           /* request what is still readable inside the replica's fences */
+    struct repli_peer peer;  /* points into fetch->ring */
+    bool self;               /* the replica is this node */
+    bool salvage;            /* request what is still readable inside the replica's fences */
+    bool is_pending_replica; /* it is only a future replica, and does not count as a response */
     struct repli_call call;
     struct repli_replica_read *local; /* the pending read of the local replica */
     uint64_t sent_ns;
@@ -213,7 +215,26 @@ struct repli_fetch {
     uint64_t suspect_rows;
     /* The pages that are still to be requested without blocks, because one had none. */
     unsigned row_page_count;
+    /* The move whose future replicas the result must reach, or NULL. It points into `ring`. With
+     * `covers_by_dc` each data centre counts separately, or only this node's if `is_local`. */
+    const struct ring_move *move;
+    bool covers_by_dc, is_local;
 };
+/* Returns whether the result may have to be compared with, or merged from, several responses. */
+static inline bool repli_fetch_compares(const struct repli_fetch *fetch)
+{
+    return fetch->required > 1 || fetch->move;
+}
+/* Sets fetch->move if `read` must be monotonic across `move`, which may be NULL, and then prefers
+ * the candidates that keep the range (moving_range.c). The next two functions require it. */
+void repli_fetch_plan_move(struct repli_fetch *fetch, const struct repl_read *read,
+                           const struct repli_requirement *need,
+                           const struct ring_placement *placement, const struct ring_move *move);
+/* Returns whether enough previous and future replicas have responded, or have been repaired. */
+bool repli_fetch_covers_move(const struct repli_fetch *fetch);
+/* Makes a live future replica the next candidate. Returns false if none of those that would help
+ * to cover the move is left. */
+bool repli_fetch_select_future_replica(struct repli_fetch *fetch);
 struct repli_fetch *
 repli_fetch_acquire(struct repl *repl); /* returns NULL if memory is exhausted */
 /* Returns a contact from the free list or a new one, or NULL if memory is exhausted. */
@@ -237,7 +258,7 @@ void repli_fetches_free(struct repl *repl); /* frees the free lists */
  * consistency level, nearest and fastest first. At EACH_QUORUM a quorum of each data centre
  * precedes all other replicas. The caller must check that there are enough. Returns NOMEM on
  * failure. */
-BASE_MUST int repli_fetch_select_candidates(struct repli_fetch *fetch,
+BASE_MUST int repli_fetch_select_candidates(struct repli_fetch *fetch, const struct repl_read *read,
                                             const struct repli_requirement *need,
                                             const struct ring_placement *placement,
                                             const struct ring_range *range);

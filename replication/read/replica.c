@@ -6,7 +6,7 @@
  *
  * Invariants:
  *  1. A command is executed only if the local snapshot has its table, with the same truncation time
- *     as the coordinator's, and lists this node as a read replica for all of its tokens. A page
+ *     as the coordinator's, and lists this node as a replica for all of its tokens. A page
  *     never shows a TRUNCATE or a dropped column that the coordinator does not know of.
  *  2. A resumed read puts the rest of the position's partition and then the following range into
  *     one page.
@@ -100,18 +100,16 @@ bool repli_is_replica_of(const struct ring_placement *placement, int member, int
     return false;
 }
 
-/* Returns whether this node is a read replica for everything that the command covers. A salvage
- * read returns what is left of a range with lost data, so that a replica can heal, that is, restore
- * the range. For a salvage read of a token range it is enough to be a write replica, because a
- * pending replica heals too. */
+/* Returns whether this node receives the writes for everything that the command covers. A pending
+ * replica is read when it heals, and by a coordinator that knows it to be one (moving_range.c). */
 static bool is_replica_for(const struct repl *repl, const struct ring_placement *placement,
-                           const struct model_read *cmd, bool salvage)
+                           const struct model_read *cmd)
 {
     int self = repli_self_index(repl);
     if (cmd->pkey.len)
-        return ring_set_has(&ring_placement_find(placement, model_token_get(cmd->pkey.data))->read,
+        return ring_set_has(&ring_placement_find(placement, model_token_get(cmd->pkey.data))->write,
                             self);
-    return repli_is_replica_of(placement, self, cmd->token_after, cmd->token_upto, salvage);
+    return repli_is_replica_of(placement, self, cmd->token_after, cmd->token_upto, true);
 }
 
 /* Validates the filters of an index read, and retains the schema because they are evaluated on the
@@ -152,7 +150,7 @@ static int admit_command(struct repl *repl, struct repli_replica_read *r)
     if (r->request.truncated_us != table->truncated_us)
         return base_err_set(&r->err, BASE_E_STALE, "table %.*s.%.*s was truncated",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
-    if (!is_replica_for(repl, placement, cmd, r->salvage))
+    if (!is_replica_for(repl, placement, cmd))
         return base_err_set(&r->err, BASE_E_STALE,
                             "this node is not a read replica for that range of table %.*s.%.*s",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));

@@ -349,9 +349,6 @@ static void find_least(struct atom_checker *j)
             raise_least(j, &e, w, "acknowledged");
     }
     for (const struct cm_seen *s = j->read->look ? NULL : p->seen[j->atom]; s; s = s->next) {
-        /* An unacknowledged write may be lost when its range moves. */
-        if (j->table->replication.altered && s->write->op->outcome != CM_ACKED)
-            continue;
         struct effect e = effect_of(s->write, j->atom);
         if (s->tick >= j->model->group_tick && s->tick < j->read->begin &&
             cm_meet(&j->table->replication, &s->strength, &j->read->strength))

@@ -167,6 +167,24 @@ TEST(a_copy_restarts_when_the_future_replicas_change)
     wt_end();
 }
 
+/* Node 3 has copied a range, and then misses a write that all previous replicas get. They agree,
+ * so they would need no read repair. The move cannot end meanwhile, because node 5 is cut off. */
+TEST(a_quorum_read_reaches_the_future_replicas)
+{
+    start_cluster("3", "0");
+    wt_isolate(5, true);
+    set_factors("0", "3");
+    cluster_run(&w, 30 * CLUSTER_S);
+    ck_assert(has_a_row(3) && !is_still(&w, NULL));
+    cluster_link(&w, 0, 3)->blocked = true;
+    ck_assert_int_eq(wt_put(0, 0, 1, "new", BASE_CL_ONE), BASE_OK);
+    cluster_run(&w, CLUSTER_S);
+    ck_assert_str_eq(wt_get(3, 0, 1), "old");
+    ck_assert_str_eq(wt_look(2, 0, BASE_CL_QUORUM), "new");
+    ck_assert_str_eq(wt_get(3, 0, 1), "new");
+    wt_end();
+}
+
 /* A write that was planned for three replicas needs only two, so the one that remains may miss it.
  * It must therefore be rejected from the moment at which that replica can begin its copy. */
 TEST(a_change_of_the_future_replicas_raises_the_fence)

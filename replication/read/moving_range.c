@@ -1,0 +1,111 @@
+/* Monotonic reads of a range that is moving to other replicas (docs/decisions/0094).
+ *
+ * A write that arrives after a new replica has copied the range may reach a majority of the
+ * previous replicas, but not of the future ones. A read that returns it must therefore also compare
+ * and repair at least half of the future replicas, because every later majority includes one of
+ * those. The replicas that keep the range are asked first, and are usually enough.
+ *
+ * A pending replica, which is only in the future set, may lack any row. It never counts towards the
+ * consistency level. One that is excluded from repair is not read, since it may have stale rows. */
+#include "base/consistency.h"
+#include "replication/read/read_private.h"
+#include "replication/replication.h"
+#include "ring/members.h"
+
+static bool must_be_monotonic(const struct repl_read *read)
+{
+    const int level = read->consistency;
+    return !read->copies && !read->repair_bytes && level != BASE_CL_ONE &&
+           level != BASE_CL_LOCAL_ONE &&
+           !base_slice_equal_nocase(read->table->options.read_repair, BASE_SLICE_LIT("NONE"));
+}
+
+/* Moves candidate `from` to the earlier position `to`. */
+static void promote_candidate(struct repli_fetch *f, size_t from, size_t to)
+{
+    const uint16_t member = f->members[from];
+    memmove(f->members + to + 1, f->members + to, (from - to) * sizeof *f->members);
+    f->members[to] = member;
+}
+
+void repli_fetch_plan_move(struct repli_fetch *f, const struct repl_read *read,
+                           const struct repli_requirement *need,
+                           const struct ring_placement *placement, const struct ring_move *move)
+{
+    f->move = NULL;
+    if (!move || !move->lacking.count || !must_be_monotonic(read) ||
+        !repl_has_feature(f->repl, REPL_FEATURE_PENDING_READS))
+        return;
+    f->move = move;
+    f->is_local = need->local_only;
+    f->covers_by_dc = placement->per_dc &&
+                      (need->local_only || need->each_dc || need->consistency == BASE_CL_ALL);
+    for (size_t i = 0, front = 0; i < f->member_count; i++)
+        if (ring_set_has(&move->to, f->members[i]))
+            promote_candidate(f, i, front++);
+}
+
+static const struct repli_contact *find_contact(const struct repli_fetch *f, uint16_t member)
+{
+    const struct repli_contact *c = f->contacts;
+    while (c && !base_uuid_equal(c->peer.host_id, f->ring->members[member].host_id))
+        c = c->next;
+    return c;
+}
+
+/* Returns whether the replica's data is part of the result, or has been repaired to match it. */
+static bool has_result(const struct repli_fetch *f, uint16_t member)
+{
+    const struct repli_contact *c = find_contact(f, member);
+    return c && c->state == REPLI_CONTACT_RESPONDED &&
+           (f->phase != REPLI_FETCH_REPAIR || c->is_repair_target);
+}
+
+/* Returns whether a response of this future replica would help to cover the future set. */
+static bool is_wanted(const struct repli_fetch *f, uint16_t member)
+{
+    const struct ring_member *members = f->ring->members;
+    const struct ring_set *to = &f->move->to;
+    const struct base_slice dc = members[member].dc;
+    unsigned count = 0, covered = 0;
+    if (has_result(f, member) || members[member].excluded ||
+        (f->covers_by_dc && f->is_local && !base_slice_equal(dc, f->repl->config.dc)))
+        return false;
+    for (uint16_t i = 0; i < to->count; i++) {
+        if (f->covers_by_dc && !base_slice_equal(members[to->members[i]].dc, dc))
+            continue;
+        count++;
+        covered += has_result(f, to->members[i]);
+    }
+    return 2 * covered < count;
+}
+
+bool repli_fetch_covers_move(const struct repli_fetch *f)
+{
+    unsigned previous = 0;
+    for (uint16_t i = 0; i < f->move->to.count; i++)
+        if (is_wanted(f, f->move->to.members[i]))
+            return false;
+    for (uint16_t i = 0; i < f->move->from.count; i++)
+        previous += has_result(f, f->move->from.members[i]);
+    return previous >= f->required;
+}
+
+bool repli_fetch_select_future_replica(struct repli_fetch *f)
+{
+    for (uint16_t i = 0; i < f->move->to.count; i++) {
+        const uint16_t member = f->move->to.members[i];
+        if (find_contact(f, member) || !is_wanted(f, member) ||
+            !repl_is_alive(f->repl, f->ring->members[member].host_id))
+            continue;
+        size_t at = f->next_member;
+        while (at < f->member_count && f->members[at] != member)
+            at++;
+        BASE_ASSERT(at < f->member_cap);
+        if (at == f->member_count)
+            f->members[f->member_count++] = member;
+        promote_candidate(f, at, f->next_member);
+        return true;
+    }
+    return false;
+}
