@@ -57,7 +57,7 @@ void cat_close(struct cat_catalog *cat);
 struct cat_identity {
     struct base_uuid host_id;
     char cluster_name[128];
-    uint32_t generation;     /* number of starts */
+    uint32_t generation;     /* number of starts, except those that only read */
     uint32_t format_version; /* format version of the data directory */
 };
 /* Reads the node's identity. Returns NOTFOUND in a new directory. */

@@ -13,6 +13,8 @@
  *     LMDB requires that the process has no open transaction then. No transaction outlives the call
  *     that began it.
  *  5. The map is read-only (no MDB_WRITEMAP), so a stray pointer in the host cannot corrupt it.
+ *  6. Until its first write, an existing catalog is open read-only and without LMDB's lock file,
+ *     which is far cheaper. The lock of the data directory excludes other writers.
  *
  * LMDB trusts its pages, so a corrupt file could crash the host. The file is therefore validated
  * (cat_file_validate()) before it is opened, and before a transaction if anything but our own
@@ -51,6 +53,7 @@ struct lmdb_catalog {
     pthread_mutex_t file_lock; /* guards `validated`; held by a writer; taken before `map_lock` */
     struct stat validated;     /* the data file when it was last known to be valid */
     size_t map_size, map_size_max;      /* guarded by `map_lock` */
+    bool is_writable;                   /* likewise; see invariant 6 */
     _Atomic off_t size_at_last_reserve; /* the file's size when reserve_space last succeeded */
     struct stat opened_dir;             /* `dir` when the catalog was opened */
     char dir[];                         /* for messages */
@@ -291,8 +294,12 @@ static int open_files(struct lmdb_catalog *c)
     BASE_ASSERT(!c->env);
     BASE_TRY(mdb_env_create(&c->env));
     BASE_TRY(mdb_env_set_mapsize(c->env, c->map_size));
-    BASE_TRY(allocate_lock_file(c));
-    BASE_TRY(mdb_env_open(c->env, c->dir, MDB_NOTLS, 0600));
+    if (c->is_writable)
+        BASE_TRY(allocate_lock_file(c));
+    BASE_TRY(mdb_env_open(c->env, c->dir,
+                          MDB_NOTLS | (c->is_writable ? 0 : MDB_RDONLY | MDB_NOLOCK), 0600));
+    /* Clear the reader slots of dead processes, which would pin old pages. */
+    (void)mdb_reader_check(c->env, NULL);
     BASE_TRY(mdb_env_get_fd(c->env, &fd));
     return fcntl(fd, F_SETFD, FD_CLOEXEC) == 0 ? 0 : errno;
 }
@@ -300,7 +307,7 @@ static int open_files(struct lmdb_catalog *c)
 /* Reopens the environment, or leaves `env` NULL on failure. After a failed write of a meta page,
  * LMDB returns MDB_PANIC until it is reopened. The file then holds the old or the new transaction,
  * as after a crash. */
-static int reopen_env(struct lmdb_catalog *c)
+static int reopen_env(struct lmdb_catalog *c, bool is_writable)
 {
     struct stat dir;
     /* The path may by now name the catalog of another data directory. */
@@ -311,6 +318,7 @@ static int reopen_env(struct lmdb_catalog *c)
     if (c->env)
         mdb_env_close(c->env);
     c->env = NULL;
+    c->is_writable = is_writable;
     int mdb = check_entries(c, NULL) == BASE_OK ? open_files(c) : MDB_INVALID;
     if (mdb == 0)
         mdb = open_database(c);
@@ -325,14 +333,16 @@ static int reopen_env(struct lmdb_catalog *c)
 /* Begins a transaction. On success, `map_lock` is held for reading until end_txn(). */
 static int begin_txn(struct lmdb_catalog *c, unsigned flags, MDB_txn **txn)
 {
+    const bool writes = !(flags & MDB_RDONLY);
     for (;;) {
         pthread_rwlock_rdlock(&c->map_lock);
-        int mdb = c->env ? mdb_txn_begin(c->env, NULL, flags, txn) : MDB_PANIC;
+        int mdb = c->env && (c->is_writable || !writes) ? mdb_txn_begin(c->env, NULL, flags, txn)
+                                                        : MDB_PANIC;
         if (mdb == 0)
             return 0;
         pthread_rwlock_unlock(&c->map_lock);
         if (mdb == MDB_PANIC)
-            mdb = reopen_env(c);
+            mdb = reopen_env(c, writes);
         else if (mdb == MDB_MAP_RESIZED)
             mdb = adopt_map_size(c);
         if (mdb)
@@ -566,14 +576,13 @@ static int open_env(struct lmdb_catalog *c, bool *created, struct base_err *err)
         return fail_env(c, "create directory", errno, err);
     if (stat(c->dir, &c->opened_dir) != 0)
         return fail_env(c, "open", errno, err);
-    BASE_TRY(check_entries(c, err));
     BASE_TRY(validate_if_changed(c, err));
+    c->is_writable = c->validated.st_size == 0;
+    if (c->is_writable) /* otherwise the validation has checked them */
+        BASE_TRY(check_entries(c, err));
     int mdb = open_files(c);
     if (mdb)
         return fail_env(c, "open", mdb, err);
-    int dead;
-    /* Clear the reader slots of dead processes, which would pin old pages. */
-    (void)mdb_reader_check(c->env, &dead);
     MDB_envinfo info;
     /* LMDB enlarges the map if the file is larger than requested */
     mdb = mdb_env_info(c->env, &info);

@@ -13,7 +13,8 @@
  *     last.
  *  2. A directory that is not a data directory and contains unknown files is rejected, because the
  *     node restricts its permissions and, if the node is temporary, removes it.
- *  3. Every start has a new generation number, which is durable before any request is served.
+ *  3. An owner has a new, durable generation number before it accepts a write, reserves a timestamp
+ *     or joins a cluster (nodei_begin_generation()).
  *  4. The order of closing is: store (which needs the executor to flush), executor, timestamps,
  *     catalog, lock. */
 #include <fcntl.h>
@@ -64,6 +65,10 @@ static int classify_entry(void *ctx, const char *name)
 static int claim_directory(struct node *node, struct base_err *err)
 {
     struct contents c = {0};
+    char lock[NODEI_PATH_LEN_MAX];
+    snprintf(lock, sizeof lock, "%s/LOCK", node->dir);
+    if (access(lock, F_OK) == 0)
+        return BASE_OK;
     BASE_TRY(base_fs_list(node->fs, node->dir, classify_entry, &c, err));
     if (c.has_lock_file)
         return BASE_OK;

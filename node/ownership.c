@@ -8,7 +8,8 @@
  * Invariants:
  *  1. The catalog and the store are not modified before the lock is held, and the lock is released
  *     last.
- *  2. Every start has a new generation number, which is durable before any request is served.
+ *  2. An owner has a new, durable generation number before it accepts a write, reserves a timestamp
+ *     or joins a cluster (nodei_begin_generation()).
  *  3. The order of closing is: store (which needs the executor to flush), executor, timestamps,
  *     catalog, lock.
  *  4. The store is given up only while no session is using it (node/core/store_guard.c) and no
@@ -53,14 +54,15 @@
 static int check_identity(struct node *node, struct base_err *err)
 {
     const struct cat_identity *id = &node->identity;
-    struct nodei_settings defaults;
-    nodei_settings_init(&defaults);
     BASE_TRY(nodei_versions_check(node, err));
     BASE_TRY(nodei_progress_check_catalog(node, err));
     /* As in Cassandra, a node cannot move to another cluster. The default name matches any
      * cluster. */
-    if (strcmp(node->settings.cluster_name, defaults.cluster_name) != 0 &&
-        strcmp(node->settings.cluster_name, id->cluster_name) != 0)
+    if (strcmp(node->settings.cluster_name, id->cluster_name) == 0)
+        return BASE_OK;
+    struct nodei_settings defaults;
+    nodei_settings_init(&defaults);
+    if (strcmp(node->settings.cluster_name, defaults.cluster_name) != 0)
         return base_err_set(err, BASE_E_CONFIG,
                             "cluster_name is \"%s\", but the node belongs to \"%s\"",
                             node->settings.cluster_name, id->cluster_name);
@@ -84,12 +86,13 @@ static int check_catalog_is_new(const struct node *node, struct base_err *err)
         "; or remove store/ to start without the data");
 }
 
-/* Loads and checks the node's identity, or generates it on the first start, and durably increments
- * its generation. */
-static int load_identity(struct node *node, struct base_err *err)
+/* Loads and checks the node's identity, or generates it on the first start. Sets *is_changed if it
+ * differs from the stored one. */
+static int load_identity(struct node *node, bool *is_changed, struct base_err *err)
 {
     struct cat_identity *id = &node->identity;
     int rc = cat_identity_get(node->catalog, id, err);
+    const uint32_t stored_version = rc == BASE_OK ? id->format_version : 0;
     if (rc == BASE_E_NOTFOUND) {
         base_err_clear(err);
         BASE_TRY(check_catalog_is_new(node, err));
@@ -103,9 +106,9 @@ static int load_identity(struct node *node, struct base_err *err)
         BASE_TRY(check_identity(node, err));
     }
     memcpy(node->settings.cluster_name, id->cluster_name, sizeof id->cluster_name);
-    id->generation++;
-    rc = cat_identity_put(node->catalog, id, err);
-    return rc == BASE_OK ? BASE_OK : base_err_wrap(err, rc, "save the node's generation number");
+    *is_changed = id->format_version != stored_version;
+    atomic_store(&node->has_own_generation, false);
+    return BASE_OK;
 }
 
 /* Store. */
@@ -252,6 +255,7 @@ void nodei_release_ownership(struct node *node)
         nodei_counter_id_close(node);
     cat_close(node->catalog);
     node->catalog = NULL;
+    node->progress = (struct nodei_progress){0};
     if (owned && node->temporary && nodei_remove_tree(node->dir, NULL) != BASE_OK)
         base_logf(node->log, BASE_LOG_WARN, "the temporary directory %s could not be removed",
                   node->dir);
@@ -325,7 +329,7 @@ static int open_executor(struct node *node, struct base_err *err)
     BASE_TRY(node_executor_open(&node->executor, err));
     node_executor_set_threads_max(node->executor, BASE_LANE_FLUSH, sizes.flush_writers);
     node_executor_set_threads_max(node->executor, BASE_LANE_COMPACT, sizes.compactors);
-    return node_executor_start_for_store(node->executor, err);
+    return BASE_OK;
 }
 
 /* Opens the catalog, the store and the schema, and what they depend on. */
@@ -339,11 +343,14 @@ static int open_components(struct node *node, const struct nodei_daemon *daemon,
     if (snprintf(path, sizeof path, "%s/catalog", node->dir) >= (int)sizeof path)
         return base_err_set(err, BASE_E_LIMIT, "the path is too long");
     BASE_TRY(cat_open_lmdb(path, &node->catalog, err));
-    BASE_TRY(load_identity(node, err));
+    bool is_identity_changed = false;
+    BASE_TRY(load_identity(node, &is_identity_changed, err));
     BASE_TRY(open_executor(node, err));
     BASE_TRY(nodei_timestamps_open(node, err));
     BASE_TRY(nodei_history_start(node, err));
     BASE_TRY(nodei_counter_id_open(node, err));
+    if (is_identity_changed || node->settings.is_cluster_member)
+        BASE_TRY(nodei_begin_generation(node, err));
     BASE_TRY(open_store(node, err));
     BASE_TRY(node->features->backup.open(node, err));
     return nodei_schema_open(node, err);

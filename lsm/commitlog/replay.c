@@ -485,12 +485,10 @@ int lsmi_log_open(const struct lsmi_log_config *config, struct lsmi_log **out, s
     pthread_cond_init(&log->changed, NULL);
     base_buf_init(&log->buf, (size_t)UINT32_MAX + LSMI_RECORD_HEADER + 2 * LSMI_LOG_BLOCK);
     struct base_listing files = {0};
-    int rc = log->read_only ? BASE_OK : base_fs_mkdir(log->fs, log->dir, err);
-    if (rc == BASE_OK)
-        rc = base_listing_read(log->fs, log->dir, &files, err);
-    if (rc == BASE_E_NOTFOUND && log->read_only) { /* as in a saved snapshot */
+    int rc = base_listing_read(log->fs, log->dir, &files, err);
+    if (rc == BASE_E_NOTFOUND) { /* as in a saved snapshot */
         base_err_clear(err);
-        rc = BASE_OK;
+        rc = log->read_only ? BASE_OK : base_fs_mkdir(log->fs, log->dir, err);
     }
     for (const char *name; rc == BASE_OK && (name = base_listing_next(&files));)
         rc = add_listed_segment(log, name, err);

@@ -534,6 +534,15 @@ static int rewrite(struct lsmi_manifest *m, struct base_err *err)
     return BASE_OK;
 }
 
+/* Opens m->file, unless it is open. */
+static int open_for_writing(struct lsmi_manifest *m, struct base_err *err)
+{
+    char path[PATH_MAX_];
+    file_path(m, m->number, path);
+    return m->file ? BASE_OK
+                   : base_fs_open(m->fs, path, BASE_OPEN_READ | BASE_OPEN_WRITE, &m->file, err);
+}
+
 int lsmi_manifest_commit(struct lsmi_manifest *m, struct base_slice edit, struct base_err *err)
 {
     BASE_ASSERT(edit.len > 0);
@@ -543,6 +552,7 @@ int lsmi_manifest_commit(struct lsmi_manifest *m, struct base_slice edit, struct
     bool large = m->offset > REWRITE_SIZE_MIN && m->offset > 4 * m->live_size;
     if (m->rewrite || m->has_cleared_fences || large)
         BASE_TRY(rewrite(m, err));
+    BASE_TRY(open_for_writing(m, err));
     rc = record_append(m, LSM_RECORD_EDIT, edit, true, err);
     if (rc != BASE_OK) {
         m->rewrite = true;
@@ -727,8 +737,8 @@ static int load_edits(struct lsmi_manifest *m, const char *path, struct base_sli
     m->synced = synced;
     /* Never append after a torn tail or to a file of another format version. */
     m->rewrite |= offset != bytes.len || version != VERSION;
-    m->unconfirmed = synced < edits_end;
     m->has_appended_edits = edits_end > FIRST_RECORD_OFFSET;
+    m->unconfirmed = m->has_appended_edits && synced < edits_end;
     return BASE_OK;
 }
 
@@ -783,10 +793,29 @@ static int rewrite_in_place(struct lsmi_manifest *m, const char *path, struct ba
 {
     uint8_t *data;
     size_t len;
+    BASE_TRY(open_for_writing(m, err));
     BASE_TRY(read_file(m->fs, path, &data, &len, err));
     const int rc = base_file_write(m->file, 0, data, len, err);
     free(data);
-    return rc == BASE_OK ? base_file_sync(m->file, err) : rc;
+    BASE_TRY(rc);
+    BASE_TRY(base_file_sync(m->file, err));
+    return base_fs_sync_dir(m->fs, m->dir, err);
+}
+
+static int count_manifest(void *ctx, const char *name)
+{
+    *(size_t *)ctx += strncmp(name, "MANIFEST-", 9) == 0;
+    return BASE_OK;
+}
+
+/* Sets m->unconfirmed unless the last change of CURRENT is known to be durable. rewrite() removes
+ * the previous file only then, so the absence of that file is the proof. */
+static int confirm_current(struct lsmi_manifest *m, struct base_err *err)
+{
+    size_t count = 0;
+    BASE_TRY(base_fs_list(m->fs, m->dir, count_manifest, &count, err));
+    m->unconfirmed = m->number == 1 || count > 1;
+    return BASE_OK;
 }
 
 int lsmi_manifest_open(struct base_fs *fs, struct base_random *random, const char *dir,
@@ -802,8 +831,8 @@ int lsmi_manifest_open(struct base_fs *fs, struct base_random *random, const cha
         return lsmi_manifest_create(fs, random, dir, (struct base_slice){0}, m, err);
     }
     file_path(m, m->number, path);
-    if (rc == BASE_OK)
-        rc = base_fs_open(fs, path, BASE_OPEN_READ | BASE_OPEN_WRITE, &m->file, err);
+    if (rc == BASE_OK && !m->has_appended_edits)
+        rc = confirm_current(m, err);
     /* The last edit may exist only in the page cache, if its sync failed or the process died before
      * it. The store is about to delete the files that this edit made obsolete, so a power loss must
      * not undo the edit. Another sync is not enough: after a failed sync the kernel may regard the

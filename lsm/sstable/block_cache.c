@@ -113,10 +113,8 @@ struct lsmi_cache *lsmi_cache_new(size_t size_bytes_max)
         struct shard *s = &cache->shards[i];
         s->slot_count = SLOTS_MIN;
         s->slots = calloc(s->slot_count, sizeof *s->slots);
-        s->ghosts = calloc(GHOSTS, sizeof *s->ghosts);
-        if (!s->slots || !s->ghosts || pthread_mutex_init(&s->lock, NULL)) {
+        if (!s->slots || pthread_mutex_init(&s->lock, NULL)) {
             free(s->slots);
-            free(s->ghosts);
             cache->shard_count = i;
             lsmi_cache_free(cache);
             return NULL;
@@ -182,6 +180,8 @@ static void evict_until_fits(struct shard *s, unsigned part, size_t limit, size_
  * block. */
 static bool should_reject_block(struct shard *s, uint64_t hash)
 {
+    if (!s->ghosts && !(s->ghosts = calloc(GHOSTS, sizeof *s->ghosts)))
+        return true;
     uint32_t *ghost = &s->ghosts[hash >> 16 & (GHOSTS - 1)], fingerprint = (uint32_t)(hash >> 32);
     bool known = *ghost == fingerprint;
     *ghost = known ? 0 : fingerprint;

@@ -272,6 +272,19 @@ unsigned nodei_settings_forbidden_changes(const struct nodei_settings *settings)
            (settings->drop_truncate_table_enabled ? 0u : MODEL_FORBID_DROP_TRUNCATE_TABLE);
 }
 
+static int set_option(struct nodei_settings *settings, const struct nodei_option *o,
+                      const char *value, struct base_err *err)
+{
+    uint64_t number = 0;
+    BASE_TRY(o->size                      ? set_text(settings, o, value, err)
+             : o->kind == NODEI_KIND_WORD ? find_word(o, base_slice_str(value), &number, err)
+             : o->kind == NODEI_KIND_SET  ? parse_words(o, value, &number, err)
+                                          : parse_number(o, value, &number, err));
+    if (!o->size)
+        memcpy((char *)settings + o->offset, &number, sizeof number);
+    return BASE_OK;
+}
+
 int nodei_settings_set(struct nodei_settings *settings, const char *name, const char *value,
                        struct base_err *err)
 {
@@ -298,13 +311,7 @@ int nodei_settings_set(struct nodei_settings *settings, const char *name, const 
         !value[strspn(value, "0123456789")] &&
         snprintf(with_unit, sizeof with_unit, "%sB", value) > 0)
         value = with_unit;
-    uint64_t number = 0;
-    BASE_TRY(o->size                      ? set_text(settings, o, value, err)
-             : o->kind == NODEI_KIND_WORD ? find_word(o, base_slice_str(value), &number, err)
-             : o->kind == NODEI_KIND_SET  ? parse_words(o, value, &number, err)
-                                          : parse_number(o, value, &number, err));
-    if (!o->size)
-        memcpy((char *)settings + o->offset, &number, sizeof number);
+    BASE_TRY(set_option(settings, o, value, err));
     if (strcmp(o->name, "seeds") == 0)
         settings->is_cluster_member = value[0] != 0;
     return BASE_OK;
@@ -340,7 +347,7 @@ void nodei_settings_init(struct nodei_settings *settings)
     memset(settings, 0, sizeof *settings);
     model_guardrails_init(&settings->guardrails);
     for (size_t i = 0; i < nodei_option_count; i++) {
-        int rc = nodei_settings_set(settings, nodei_options[i].name, nodei_options[i].value, NULL);
+        int rc = set_option(settings, &nodei_options[i], nodei_options[i].value, NULL);
         BASE_ASSERT(rc == BASE_OK); /* the table's defaults are valid */
     }
 }

@@ -76,7 +76,7 @@ static struct base_file *open_lock_file(const struct node *node, int flags)
  * owner of an earlier release changes neither the shared state nor the file. */
 static int64_t find_last_write(const struct node *node)
 {
-    const uint64_t previous = node->identity.generation - 1;
+    const uint64_t previous = node->identity.generation;
     uint8_t bytes[16];
     size_t len = 0;
     if (previous && atomic_load(&node->shared_state->written_generation) == previous)
@@ -93,6 +93,8 @@ void nodei_history_stop(struct node *node)
 {
     uint8_t bytes[16];
     nodei_end_row_leases(node);
+    if (!atomic_load(&node->has_own_generation))
+        return;
     base_put_le64(bytes, atomic_load(&node->shared_state->written_generation));
     base_put_le64(bytes + 8, (uint64_t)atomic_load(&node->shared_state->written_us));
     struct base_file *file = open_lock_file(node, BASE_OPEN_WRITE);
@@ -430,6 +432,7 @@ int nodei_history_begin(struct node *node, struct node_session *session,
 {
     struct nodei_history *history = node->history;
     struct rivals rivals = {.commit = commit};
+    BASE_TRY(nodei_begin_generation(node, err));
     if (session && session->is_committing) {
         commit->reads = session->reads;
         commit->has_clock_timestamps = !session->txn.has_given_timestamps && !commit->spill;

@@ -20,6 +20,7 @@
 #include "model/schema/schema.h"
 #include "node/config/settings.h"
 #include "node/core/guardrails.h"
+#include "node/core/progress.h"
 #include "node/core/types.h"
 #include "node/os/guarded_fs.h"
 
@@ -67,7 +68,7 @@ struct nodei_shared_state {
     _Atomic int64_t last_us;            /* the latest write timestamp issued */
     _Atomic int64_t limit_us;           /* persisted bound above all issued timestamps */
     _Atomic uint64_t schema_epoch;      /* the owner's; NODEI_EPOCH_UNKNOWN after it has left */
-    _Atomic uint64_t generation;        /* the owner's generation (start count) */
+    _Atomic uint64_t generation;        /* the owner's identity.generation */
     _Atomic int64_t reference_us;       /* see base/timestamp/trusted_time.h */
     _Atomic uint64_t tolerance_us;      /* the owner's clock_offset_fail_threshold */
     _Atomic uint64_t is_cluster_member; /* 1 if the owner runs as a member of a cluster */
@@ -264,6 +265,9 @@ struct node {
     /* Write-locked, also during I/O, while the store changes owner. Code that uses the store
      * outside a session takes the read lock. */
     pthread_rwlock_t owner_lock;
+    atomic_bool has_own_generation;   /* nodei_begin_generation() has succeeded for this owner */
+    pthread_mutex_t generation_mutex; /* held while that function changes `identity` */
+    struct nodei_progress progress;   /* the owner's copy of store/PROGRESS, or zeros */
 };
 
 /* Lifecycle callbacks, implemented in node/open.c, for the registry, which counts the references.
@@ -297,6 +301,10 @@ BASE_MUST int nodei_registry_open(const struct nodei_lifecycle *lifecycle,
  * nodei_destroy_locks() destroys those. */
 void nodei_init_process_state(struct node *node);
 void nodei_destroy_locks(struct node *node);
+/* Prepares the owner for its first write: starts the store's threads, and durably increments the
+ * generation, which tells later owners that the state left by earlier ones is outdated. Once it has
+ * succeeded, further calls do nothing. Returns LIMIT or an error of the catalog. Thread-safe. */
+BASE_MUST int nodei_begin_generation(struct node *node, struct base_err *err);
 /* Works like pthread_cond_wait(), but returns after `timeout_ns`, which is less than a second. */
 void nodei_cond_wait_for(pthread_cond_t *cond, pthread_mutex_t *mutex, long timeout_ns);
 BASE_MUST int nodei_check_usable(const struct node *node,

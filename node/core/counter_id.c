@@ -55,7 +55,7 @@ static uint64_t fingerprint_store(const struct node *node)
     return fingerprint;
 }
 
-/* Encodes the saved record: the id, the node's generation (start count) and the store's
+/* Encodes the saved record: the id, the node's generation and the store's
  * fingerprint. */
 static void encode_saved_id(const struct node *node, uint8_t out[VALUE_LEN])
 {
@@ -75,7 +75,6 @@ int nodei_counter_id_open(struct node *node, struct base_err *err)
     if (rc == BASE_OK && value.len == VALUE_LEN) {
         memcpy(c->host.b, value.data, 16);
         encode_saved_id(node, expected);
-        base_put_le32(expected + 16, node->identity.generation - 1);
         c->is_reused = memcmp(expected, value.data, VALUE_LEN) == 0;
         if (!c->is_reused)
             base_logf(node->log, BASE_LOG_INFO,
@@ -93,12 +92,16 @@ int nodei_counter_id_open(struct node *node, struct base_err *err)
 
 void nodei_counter_id_close(struct node *node)
 {
-    uint8_t value[VALUE_LEN];
+    uint8_t value[VALUE_LEN], saved_bytes[VALUE_LEN];
+    struct base_buf saved = base_buf_fixed(saved_bytes, sizeof saved_bytes);
     struct base_err err = {0};
     if (!node->counter_id.closed_cleanly || node->temporary ||
         !atomic_load(&node->counter_id.counts))
         return;
     encode_saved_id(node, value);
+    if (cat_local_get(node->catalog, COUNTER_HOST, &saved, NULL) == BASE_OK &&
+        base_slice_equal(base_buf_view(&saved), base_slice(value, sizeof value)))
+        return;
     if (cat_local_put(node->catalog, COUNTER_HOST, base_slice(value, sizeof value), &err) !=
         BASE_OK)
         base_logf(node->log, BASE_LOG_WARN,

@@ -3,6 +3,7 @@
 #include "lsm/lsm.h"
 #include "node/client.h"
 #include "node/core/core.h"
+#include "node/os/os.h"
 
 struct base_uuid nodei_uuid_v4(struct base_random *random)
 {
@@ -27,6 +28,7 @@ void nodei_init_process_state(struct node *node)
     nodei_guarded_fs_init(&node->guard, node->dir);
     node->started = base_clock_mono(node->clock);
     pthread_rwlock_init(&node->owner_lock, NULL);
+    pthread_mutex_init(&node->generation_mutex, NULL);
     pthread_mutex_init(&node->ddl_mutex, NULL);
     pthread_mutex_init(&node->schema_mutex, NULL);
     pthread_mutex_init(&node->sessions_mutex, NULL);
@@ -39,6 +41,7 @@ void nodei_init_process_state(struct node *node)
 void nodei_destroy_locks(struct node *node)
 {
     pthread_rwlock_destroy(&node->owner_lock);
+    pthread_mutex_destroy(&node->generation_mutex);
     pthread_mutex_destroy(&node->ddl_mutex);
     pthread_mutex_destroy(&node->schema_mutex);
     pthread_mutex_destroy(&node->sessions_mutex);
@@ -46,6 +49,33 @@ void nodei_destroy_locks(struct node *node)
     pthread_mutex_destroy(&node->build_mutex);
     for (size_t i = 0; i < NODEI_CONDITION_LOCKS; i++)
         pthread_mutex_destroy(&node->condition_mutexes[i]);
+}
+
+static int increment_generation(struct node *node, struct base_err *err)
+{
+    struct cat_identity next = node->identity;
+    next.generation++;
+    BASE_TRY(nodei_guarded_fs_check(&node->guard, err));
+    const int rc = cat_identity_put(node->catalog, &next, err);
+    if (rc != BASE_OK)
+        return base_err_wrap(err, rc, "save the node's generation number");
+    node->identity.generation = next.generation;
+    atomic_store(&node->shared_state->generation, next.generation);
+    atomic_store(&node->shared_state->written_generation, next.generation);
+    return BASE_OK;
+}
+
+int nodei_begin_generation(struct node *node, struct base_err *err)
+{
+    if (BASE_LIKELY(atomic_load(&node->has_own_generation)))
+        return BASE_OK;
+    BASE_TRY(node_executor_start_for_store(node->executor, err));
+    pthread_mutex_lock(&node->generation_mutex);
+    const int rc =
+        atomic_load(&node->has_own_generation) ? BASE_OK : increment_generation(node, err);
+    atomic_store(&node->has_own_generation, rc == BASE_OK);
+    pthread_mutex_unlock(&node->generation_mutex);
+    return rc;
 }
 
 void nodei_cond_wait_for(pthread_cond_t *cond, pthread_mutex_t *mutex, long timeout_ns)

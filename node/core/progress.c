@@ -27,7 +27,7 @@ static bool is_recorded(const struct nodei_progress *progress)
     return !base_uuid_equal(progress->host_id, (struct base_uuid){0});
 }
 
-struct nodei_progress nodei_progress_read(const struct node *node)
+static struct nodei_progress read_file(const struct node *node)
 {
     struct nodei_progress progress = {0};
     uint8_t bytes[FILE_LEN];
@@ -46,6 +46,15 @@ struct nodei_progress nodei_progress_read(const struct node *node)
     return progress;
 }
 
+struct nodei_progress nodei_progress_read(struct node *node)
+{
+    if (node->is_secondary)
+        return read_file(node);
+    if (!is_recorded(&node->progress))
+        node->progress = read_file(node);
+    return node->progress;
+}
+
 /* Returns CORRUPT if store/CURRENT does not exist. The caller has found tables in the catalog, and
  * the store is created before the first table. */
 static int check_store_exists(const struct node *node, struct base_err *err)
@@ -60,7 +69,7 @@ static int check_store_exists(const struct node *node, struct base_err *err)
                         "backup, or replace this node");
 }
 
-int nodei_progress_check_catalog(const struct node *node, struct base_err *err)
+int nodei_progress_check_catalog(struct node *node, struct base_err *err)
 {
     const struct nodei_progress progress = nodei_progress_read(node);
     struct model_schema *schema;
@@ -100,7 +109,7 @@ static int write_progress(const struct node *node, uint64_t epoch, uint64_t log_
     return rc;
 }
 
-void nodei_progress_advance(const struct node *node, uint64_t epoch, uint64_t log_end)
+void nodei_progress_advance(struct node *node, uint64_t epoch, uint64_t log_end)
 {
     char dir[NODEI_PATH_LEN_MAX];
     struct base_err err = {0};
@@ -109,6 +118,7 @@ void nodei_progress_advance(const struct node *node, uint64_t epoch, uint64_t lo
     const struct nodei_progress old = nodei_progress_read(node);
     if (is_recorded(&old) && epoch <= old.epoch && log_end <= old.log_end)
         return;
+    node->progress = (struct nodei_progress){0};
     int rc = write_progress(node, epoch > old.epoch ? epoch : old.epoch,
                             log_end > old.log_end ? log_end : old.log_end, &err);
     snprintf(dir, sizeof dir, "%s/store", node->dir);

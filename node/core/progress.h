@@ -23,16 +23,16 @@ struct nodei_progress {
     uint64_t log_end; /* the end of the commit log (lsm_get_log_end) at the last clean stop */
 };
 
-/* Returns what is recorded, or zeros. */
-struct nodei_progress nodei_progress_read(const struct node *node);
+/* Returns what is recorded, or zeros. The owner caches it, so its calls must not overlap. */
+struct nodei_progress nodei_progress_read(struct node *node);
 
 /* Returns CORRUPT if the catalog is older than the store or belongs to another node, or if it has
  * tables but the store is missing. It needs node->catalog and node->identity, and changes
  * nothing. */
-BASE_MUST int nodei_progress_check_catalog(const struct node *node, struct base_err *err);
+BASE_MUST int nodei_progress_check_catalog(struct node *node, struct base_err *err);
 
 /* Durably raises the recorded numbers to at least the given ones, and logs a failure. Only the
  * directory's owner may call it, and calls must not overlap. */
-void nodei_progress_advance(const struct node *node, uint64_t epoch, uint64_t log_end);
+void nodei_progress_advance(struct node *node, uint64_t epoch, uint64_t log_end);
 
 #endif

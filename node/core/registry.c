@@ -121,7 +121,10 @@ static int identify_directory(const struct node_config *config, char dir[NODEI_P
                             "create it",
                             config->dir);
     int rc = nodei_resolve_path(config->dir, !config->untrusted, dir, err);
-    if (rc == BASE_OK && lstat(dir, st) == 0 && S_ISLNK(st->st_mode))
+    const bool exists = rc == BASE_OK && lstat(dir, st) == 0;
+    if (exists && S_ISDIR(st->st_mode))
+        return BASE_OK;
+    if (exists && S_ISLNK(st->st_mode))
         return config->untrusted
                    ? base_err_set(err, BASE_E_CONFIG,
                                   "data directory %s is a symbolic link; if you trust it, run "

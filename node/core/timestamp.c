@@ -128,6 +128,7 @@ void nodei_timestamps_renew(struct node *node)
     if (last >= atomic_load(&b->limit_us)) {
         const int64_t limit = base_timestamp_reserve_short(last);
         const int64_t durable = atomic_load(&t->durable_us);
+        (void)!nodei_begin_generation(node, NULL); /* a write tries again and reports a failure */
         write_short_limit(node, limit);
         if (limit > durable)
             renew_durable_limit(node);
@@ -191,9 +192,10 @@ int nodei_timestamps_open(struct node *node, struct base_err *err)
     pthread_mutex_init(&t->durable_mutex, NULL);
     atomic_init(&t->short_us, 0);
     atomic_init(&t->durable_us, limits.durable_us);
-    /* If the shared state comes from the immediately preceding owner, it already holds the exact
+    /* If the shared state comes from an owner of the stored generation, it already holds the exact
      * last timestamp. */
-    if (atomic_load(&node->shared_state->generation) + 1 != node->identity.generation)
+    if (!node->identity.generation ||
+        atomic_load(&node->shared_state->generation) != node->identity.generation)
         resume_timestamps(node, limits);
     atomic_store(&node->shared_state->generation, node->identity.generation);
     atomic_store(&node->shared_state->limit_us, is_stored ? 0 : INT64_MAX);

@@ -129,7 +129,9 @@ bool nodei_dirlock_is_remote(const char *dir)
                                            0xfe534d42 /* SMB2 */};
     struct statfs fs;
     bool found = false;
-    for (size_t i = 0; statfs(dir, &fs) == 0 && i < sizeof remote / sizeof remote[0]; i++)
+    if (statfs(dir, &fs) != 0)
+        return false;
+    for (size_t i = 0; i < sizeof remote / sizeof remote[0]; i++)
         found = found || (unsigned long)fs.f_type == remote[i];
     return found;
 }

@@ -5,7 +5,8 @@
  * Invariants:
  *  1. A lane's first thread is started by node_executor_start(), or else by its first job. A
  *     further thread, up to the lane's limit, starts only when more jobs are ready than threads are
- *     free. If that fails, the lane's other threads run the jobs.
+ *     free. If that fails, the lane's other threads run the jobs or, if it has none, the callers
+ *     that wait for them.
  *  2. The threads block all signals, so the host's signal handlers run on the host's threads.
  *  3. A thread sleeps without a timeout, or until the earliest delayed job is due if there is one.
  *     An idle node therefore has no wake-ups (counted in node_lane_stats.wakeups).
@@ -166,9 +167,46 @@ static int lane_add_thread(struct lane *lane, struct base_err *err)
 static void lane_grow(struct lane *lane)
 {
     const struct node_lane_stats *s = &lane->stats;
-    bool has_enough = s->threads > 0 && lane->ready_count <= s->threads - s->active;
+    bool has_enough = s->threads > 0 && lane->ready_count + s->active <= s->threads;
     if (!has_enough && s->threads < s->threads_max && !lane->stopping)
         lane_add_thread(lane, NULL);
+}
+
+/* Runs one step of the next ready job, or returns false if there is none. The caller holds the
+ * lane's mutex, which is released during the step. */
+static bool run_next_step(struct lane *lane)
+{
+    if (lane->delayed)
+        promote_due_jobs(lane, mono_ns());
+    struct base_job *job = pop_ready(lane);
+    if (!job)
+        return false;
+    lane->stats.steps++;
+    lane->stats.active++;
+    if (lane->ready_head) { /* delayed jobs become ready without a post */
+        pthread_cond_signal(&lane->work);
+        lane_grow(lane);
+    }
+    pthread_mutex_unlock(&lane->mutex);
+    enum base_step step_result = job->step(job);
+    pthread_mutex_lock(&lane->mutex);
+    lane->stats.active--;
+    switch (step_result) {
+    case BASE_STEP_DONE:
+        lane->stats.pending--;
+        lane->stats.completed++;
+        pthread_mutex_unlock(&lane->mutex);
+        signal_job_done(lane->executor);
+        pthread_mutex_lock(&lane->mutex);
+        break;
+    case BASE_STEP_AGAIN:
+        push_ready(lane, job);
+        break;
+    case BASE_STEP_WAIT:
+        schedule_job(lane, job);
+        break;
+    }
+    return true;
 }
 
 static void *lane_main(void *arg)
@@ -180,38 +218,8 @@ static void *lane_main(void *arg)
         nodei_thread_lower_priority(DEFAULT_NICE_INCREMENT);
     pthread_mutex_lock(&lane->mutex);
     while (!lane->stopping) {
-        if (lane->delayed)
-            promote_due_jobs(lane, mono_ns());
-        struct base_job *job = pop_ready(lane);
-        if (!job) {
+        if (!run_next_step(lane))
             lane_sleep(lane);
-            continue;
-        }
-        lane->stats.steps++;
-        lane->stats.active++;
-        if (lane->ready_head) { /* delayed jobs become ready without a post */
-            pthread_cond_signal(&lane->work);
-            lane_grow(lane);
-        }
-        pthread_mutex_unlock(&lane->mutex);
-        enum base_step step_result = job->step(job);
-        pthread_mutex_lock(&lane->mutex);
-        lane->stats.active--;
-        switch (step_result) {
-        case BASE_STEP_DONE:
-            lane->stats.pending--;
-            lane->stats.completed++;
-            pthread_mutex_unlock(&lane->mutex);
-            signal_job_done(lane->executor);
-            pthread_mutex_lock(&lane->mutex);
-            break;
-        case BASE_STEP_AGAIN:
-            push_ready(lane, job);
-            break;
-        case BASE_STEP_WAIT:
-            schedule_job(lane, job);
-            break;
-        }
     }
     pthread_mutex_unlock(&lane->mutex);
     return NULL;
@@ -278,12 +286,29 @@ static bool executor_stopping(struct base_executor *e)
     return atomic_load_explicit(&executor_of(e)->stopping, memory_order_relaxed);
 }
 
+/* Runs a step of each lane that could start no thread. Returns whether there was any. */
+static bool run_stranded_jobs(struct executor *executor)
+{
+    bool has_run = false;
+    for (struct lane *lane = executor->lanes; lane < executor->lanes + BASE_LANE_COUNT; lane++) {
+        pthread_mutex_lock(&lane->mutex);
+        if (!lane->stats.threads && !lane->stats.active && !lane->stopping && run_next_step(lane)) {
+            has_run = true;
+            pthread_cond_signal(&lane->work); /* a thread may have started during the step */
+        }
+        pthread_mutex_unlock(&lane->mutex);
+    }
+    return has_run;
+}
+
 /* Waits until a job completes or the timeout expires. Returns immediately if a job has completed
  * since the previous wait returned, because that job may have satisfied the caller's condition
  * after the caller checked it. */
 static void executor_wait(struct base_executor *e, uint64_t timeout_ns)
 {
     struct executor *executor = executor_of(e);
+    if (run_stranded_jobs(executor))
+        return;
     struct timespec until = timespec_at(add_saturating(mono_ns(), timeout_ns));
     pthread_mutex_lock(&executor->done_mutex);
     uint64_t count = executor->done_count;

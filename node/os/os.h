@@ -73,7 +73,7 @@ BASE_MUST int node_executor_open(struct base_executor **out, struct base_err *er
  * store first. Do not call it from a step. */
 void node_executor_close(struct base_executor *executor);
 /* Starts the first thread of the lane, unless it has one. Posting cannot report a failure, so call
- * this first: a job would otherwise be stranded if the process may start no more threads. */
+ * this first: without a thread, jobs advance only during base_executor_wait(). */
 BASE_MUST int node_executor_start(struct base_executor *executor, enum base_lane lane,
                                   struct base_err *err);
 /* Calls node_executor_start() for each lane that a store uses. */

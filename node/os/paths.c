@@ -2,8 +2,7 @@
  *
  * The name that a user gave is resolved once, by nodei_resolve_path. Every later access walks the
  * path one component at a time and refuses symbolic links, so it stays inside the directory even if
- * another user replaces entries meanwhile. (openat2 could do the walk in one call, but older
- * kernels and some system call filters lack it, and it does not say which component is a link.) */
+ * another user replaces entries meanwhile. Where possible, openat2 does the walk in one call. */
 #include <assert.h>
 #include <dirent.h>
 #include <errno.h>
@@ -12,7 +11,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
+#include <sys/syscall.h>
 #include <unistd.h>
+#ifdef SYS_openat2
+#include <linux/openat2.h>
+#endif
 
 #include "base/err.h"
 #include "node/os/file_cache.h"
@@ -82,8 +86,35 @@ static int open_at(int parent, const char *name, int flags)
     }
 }
 
+/* Opens the directory that the first `len` bytes of `path` name, unless that involves a link.
+ * Returns -1 and sets errno on any failure, and also under a system call filter, which might kill
+ * the process. */
+static int open_without_walk(const char *path, size_t len, int flags)
+{
+#ifdef SYS_openat2
+    char dir[NODEI_PATH_LEN_MAX];
+    const struct open_how how = {.flags = (unsigned)(flags | O_DIRECTORY | O_CLOEXEC),
+                                 .resolve = RESOLVE_NO_SYMLINKS};
+    errno = ENOSYS;
+    if (len >= sizeof dir || prctl(PR_GET_SECCOMP) != 0)
+        return -1;
+    memcpy(dir, path, len);
+    dir[len] = 0;
+    return (int)syscall(SYS_openat2, AT_FDCWD, dir, &how, sizeof how);
+#else
+    (void)path, (void)len, (void)flags;
+    errno = ENOSYS;
+    return -1;
+#endif
+}
+
 int nodei_open_parent(const char *path, int *fd, const char **name, struct base_err *err)
 {
+    const char *slash = strrchr(path, '/');
+    if (slash && slash[1] && (*fd = open_without_walk(path, (size_t)(slash - path), O_PATH)) >= 0) {
+        *name = slash + 1;
+        return BASE_OK;
+    }
     *name = path;
     *fd = open_at(AT_FDCWD, path[0] == '/' ? "/" : ".", O_PATH | O_DIRECTORY | O_CLOEXEC);
     if (*fd < 0)
@@ -111,7 +142,10 @@ int nodei_open_directory(const char *path, int flags, int *fd, struct base_err *
 {
     const char *name;
     int parent;
-    *fd = -1;
+    if ((*fd = open_without_walk(path, strlen(path), flags)) >= 0)
+        return BASE_OK;
+    if (errno == ENOENT)
+        return base_err_errno(err, "open", path);
     BASE_TRY(nodei_open_parent(path, &parent, &name, err));
     *fd = open_at(parent, name, flags | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     int rc = *fd >= 0 ? BASE_OK : explain_directory_error(parent, name, path, strlen(path), err);

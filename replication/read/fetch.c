@@ -20,7 +20,8 @@
  * The page from FIRST is reused in FULL, because it shows that replica's data at a time during this
  * read. This does not work if a per-partition limit made the replica skip rows, or if an index
  * omitted rows that do not match there but shadow or complete another replica's matching rows, or
- * if the page has the values of only some columns or has columnar blocks (projection.c). All replicas are then read again
+ * if the page has the values of only some columns or has columnar blocks (projection.c). All
+ * replicas are then read again
  * without these restrictions.
  *
  * Invariants:
@@ -603,7 +604,8 @@ static struct repli_contact *take_spare_contact(struct repli_fetch *f)
     return NULL;
 }
 
-/* Sends the whole merged page to a spare replica. Returns false if there is none or memory is exhausted. */
+/* Sends the whole merged page to a spare replica. Returns false if there is none or memory is
+ * exhausted. */
 static bool send_page_to_spare(struct repli_fetch *f)
 {
     struct repli_contact *other = take_spare_contact(f);

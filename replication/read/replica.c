@@ -152,7 +152,7 @@ static int admit_command(struct repl *repl, struct repli_replica_read *r)
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
     if (!is_replica_for(repl, placement, cmd))
         return base_err_set(&r->err, BASE_E_STALE,
-                            "this node is not a read replica for that range of table %.*s.%.*s",
+                            "this node is not a replica for that range of table %.*s.%.*s",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
     r->placement_epoch = repl->ring->placement_epoch;
     r->epoch = r->in ? r->in->message.epoch : repl_epoch(repl);

@@ -16,7 +16,8 @@
  * 3. A used term is omitted from SQLite's own tests only if the cursor evaluates it exactly. On a
  *    text column that depends on the affinity of the other operand, which is not reported, so only
  *    terms with a text literal are omitted there. SQLite also retests terms past the 16th
- *    (retested.c). An equality selects one text at most, because xFilter refuses a number that could equal several.
+ *    (retested.c). An equality selects one text at most, because xFilter refuses a number that
+ *    could equal several.
  * 4. LIMIT and OFFSET are hints for the size of the first read. SQLite always applies them itself:
  *    it offers them even when it still has to filter rows, as for (c, d) > (?, ?), and version 3.40
  *    offers them to each arm of a compound.
@@ -431,7 +432,9 @@ static char find_filter_op(const struct planner *p, int i)
     if (!can_use_constraint(p, i) || may_repeat_rows(p, i))
         return 0;
     const bool in = sqlite3_vtab_in(p->info, i, -1);
-    /* Outside a scan, leave an IN list to SQLite unless a value can have several forms. SQLite looks each value up in the list, whereas we would convert the whole list again in every xFilter call. */
+    /* Outside a scan, leave an IN list to SQLite unless a value can have several forms. SQLite
+     * looks each value up in the list, whereas we would convert the whole list again in every
+     * xFilter call. */
     if (in && p->plan.kind != VTABI_PLAN_SCAN && !has_several_forms(p, column))
         return 0;
     /* If the cursor cannot evaluate the term exactly, SQLite tests it again anyway. A filter is

@@ -1,6 +1,6 @@
 /* Query plans, which xBestIndex chooses and xFilter executes. idxStr holds a description for
- * EXPLAIN QUERY PLAN, which nothing parses, then a NUL, a struct vtabi_plan, and its retested terms. A plan never
- * changes after xBestIndex has returned it.
+ * EXPLAIN QUERY PLAN, which nothing parses, then a NUL, a struct vtabi_plan, and its retested
+ * terms. A plan never changes after xBestIndex has returned it.
  *
  * xFilter receives these arguments in this order, each only if the plan uses it:
  *  - KEY plans: ringlet_key.
@@ -29,7 +29,8 @@ enum vtabi_plan_kind {
 /* Whether a range has a bound at one end, and whether the bound itself is in the range. */
 enum vtabi_bound { VTABI_BOUND_NONE, VTABI_BOUND_INCLUSIVE, VTABI_BOUND_STRICT };
 
-/* SQLite ignores `omit` from this constraint or argument on, so no later constraint becomes a filter. */
+/* SQLite ignores `omit` from this constraint or argument on, so no later constraint becomes a
+ * filter. */
 #define VTABI_PLAN_FILTERS_MAX 16
 
 /* A term outside the key lookup that the cursor tests on each row. */

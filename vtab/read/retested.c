@@ -26,7 +26,8 @@ static bool has_other_storage_class(const struct vtabi_table *table,
 {
     const int other = vtabi_alternative_storage_class(table, column),
               given = sqlite3_value_type(in);
-    /* A number reaches the collation of a time only if it has no affinity, which is not reported. */
+    /* A number reaches the collation of a time only if it has no affinity, which is not
+     * reported. */
     if (!is_literal && (given == SQLITE_INTEGER || given == SQLITE_FLOAT) &&
         vtabi_has_collation(column->type) && !model_type_traits[column->type->kind]->number)
         return true;

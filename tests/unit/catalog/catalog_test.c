@@ -470,6 +470,7 @@ TEST(the_lock_file_has_no_holes)
     snprintf(path, sizeof path, "%s/lock.mdb", dir);
     for (int i = 0; i < 2; i++) { /* a new file, then a sparse one */
         reopen();
+        ck_assert_int_eq(put("key", "value"), BASE_OK);
         cat_close(cat);
         cat = NULL;
         ck_assert_int_eq(stat(path, &st), 0);

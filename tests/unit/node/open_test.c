@@ -44,7 +44,9 @@ TEST(identity_is_generated_once)
     fixture_close();
     fixture_open();
     ck_assert(base_uuid_equal(first.host_id, fixture.node->identity.host_id));
-    ck_assert_uint_eq(fixture.node->identity.generation, 2);
+    ck_assert_uint_eq(fixture.node->identity.generation, 1);
+    (void)node_timestamp(fixture.node);
+    ck_assert_uint_eq(fixture.node->identity.generation, 2); /* only writers are counted */
     fixture_close();
 }
 
@@ -104,7 +106,7 @@ TEST(missing_catalog_is_reported_as_corrupt)
     }
     ck_assert_int_eq(rename(away, catalog), 0);
     fixture_open();
-    ck_assert_uint_eq(fixture.node->identity.generation, 2);
+    ck_assert_uint_eq(fixture.node->identity.generation, 1);
     fixture_close();
 }
 
