@@ -81,6 +81,7 @@ liblsm_la_SOURCES = \
 	lsm/index/build.c \
 	lsm/index/by_term.c \
 	lsm/index/component.c \
+	lsm/index/entries.c \
 	lsm/index/index.h \
 	lsm/index/intersect.c \
 	lsm/index/key_list.c \
@@ -114,6 +115,7 @@ liblsm_la_SOURCES = \
 	lsm/output/output.h \
 	lsm/read/read.c \
 	lsm/read/read_by_index.c \
+	lsm/read/read_by_rank.c \
 	lsm/read/read_cached.c \
 	lsm/read/read_private.h \
 	lsm/spill/spill.c \

@@ -51,6 +51,10 @@ libmodel_la_SOURCES = \
 	model/row/multicell.h \
 	model/row/mutation.c \
 	model/row/mutation.h \
+	model/row/rank.c \
+	model/row/rank.h \
+	model/row/ranking.c \
+	model/row/ranking.h \
 	model/row/read.c \
 	model/row/read.h \
 	model/row/reconcile.c \

@@ -87,6 +87,7 @@ libreplication_la_SOURCES = \
 	replication/paxos/transaction.c \
 	replication/paxos/value.c \
 	replication/read/by_index.c \
+	replication/read/by_rank.c \
 	replication/read/candidates.c \
 	replication/read/coordinator.c \
 	replication/read/fetch.c \

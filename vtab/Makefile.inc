@@ -38,6 +38,7 @@ libvtab_la_SOURCES = \
 	vtab/read/noted.c \
 	vtab/read/plan.c \
 	vtab/read/plan.h \
+	vtab/read/ranked.c \
 	vtab/read/read.h \
 	vtab/read/request.c \
 	vtab/read/retested.c \

@@ -5,6 +5,9 @@
 
 #include "base/bytes.h"
 
+/* A component or a memtable's shard lists at most this many rows under the term of null. */
+#define LSMI_INDEX_NULLS_MAX 1024u
+
 /* Appends the key of a term. Fails with NOMEM. */
 BASE_MUST int lsmi_index_put_term(struct base_slice term, struct base_buf *out);
 /* Appends a row key, which identifies a row (pkey and ckey) or a whole partition (empty ckey). A

@@ -44,6 +44,7 @@ struct index_state {
     uint32_t id;
     const struct record **records; /* the keys buffered since the last run was spilled */
     size_t count, cap;
+    uint64_t null_count; /* rows offered as null, of which LSMI_INDEX_NULLS_MAX are listed */
     unsigned first_run, run_count; /* the runs from `first_run` to `run_count` - 1 remain */
     unsigned merged_count;         /* the first of them are the inputs of `merge` */
     struct lsmi_compaction *merge; /* merge of the runs, while in progress */
@@ -90,6 +91,13 @@ static int add_key(void *ctx, size_t index, struct base_slice term)
     memcpy(record->key, b->key.data, b->key.len);
     index_state->records[index_state->count++] = record;
     return BASE_OK;
+}
+
+static int add_null_key(void *ctx, size_t index, struct base_slice term)
+{
+    struct lsmi_index_build *b = ctx;
+    return ++b->indexes[index].null_count > LSMI_INDEX_NULLS_MAX ? BASE_OK
+                                                                 : add_key(b, index, term);
 }
 
 static size_t memory_used(const struct lsmi_index_build *b)
@@ -149,6 +157,9 @@ static int sink_item(struct lsmi_sink *sink, const struct model_item *item, stru
     b->ckey = item->ckey;
     if (rc == BASE_OK)
         rc = model_indexer_emit_row_terms(b->config.indexer, item->ckey, item->row, &b->emit);
+    if (rc == BASE_OK)
+        rc = model_indexer_emit_null_terms(b->config.indexer, item->row,
+                                           &(struct model_index_emit){add_null_key, b, NULL});
     return end_row(b, rc, err);
 }
 
@@ -187,7 +198,7 @@ static struct lsmi_sst_params make_sstable_params(const struct lsmi_index_build 
     params.path = path;
     params.table_name = b->name;
     params.level = index_state->id;
-    params.window_length = 0;
+    params.window_length = (int64_t)index_state->null_count + 1;
     params.size_watch = NULL;
     params.partition_count_hint = terms;
     params.commitlog_from = params.commitlog_upto = 0;

@@ -223,17 +223,22 @@ static int make_term_bound(struct base_arena *arena, struct base_slice term, boo
     return rc;
 }
 
+int lsmi_index_get_key_range(const struct model_term_range *terms, struct base_arena *arena,
+                             struct model_range *keys)
+{
+    static const uint8_t smallest = MODEL_KEY_NEXT_EMPTY;
+    BASE_TRY(make_term_bound(arena, terms->lo.len ? terms->lo : base_slice(&smallest, 1),
+                             terms->excludes_lo, &keys->lo));
+    return make_term_bound(arena, terms->hi, !terms->excludes_hi, &keys->hi);
+}
+
 static int set_terms(struct term_lookup *c)
 {
     const size_t count = c->lookup.range_count;
     struct model_range *keys = base_arena_alloc(&c->arena, (count + 1) * sizeof *keys);
     int rc = keys ? BASE_OK : BASE_E_NOMEM;
-    for (size_t i = 0; rc == BASE_OK && i < count; i++) {
-        const struct model_term_range *range = &c->lookup.ranges[i];
-        rc = make_term_bound(&c->arena, range->lo, range->excludes_lo, &keys[i].lo);
-        if (rc == BASE_OK)
-            rc = make_term_bound(&c->arena, range->hi, !range->excludes_hi, &keys[i].hi);
-    }
+    for (size_t i = 0; rc == BASE_OK && i < count; i++)
+        rc = lsmi_index_get_key_range(&c->lookup.ranges[i], &c->arena, &keys[i]);
     c->terms = (struct model_slices){keys, count};
     if (rc == BASE_OK && model_index_lookup_is_single(&c->lookup))
         c->term = keys[0].lo;
@@ -268,6 +273,8 @@ static int add_memtable(struct term_lookup *c, struct lsmi_memtable *mt, const u
                         struct base_err *err)
 {
     uint32_t id = model_indexer_id(c->config.indexer, c->lookup.index);
+    if (lsmi_memtable_size(mt) == 0)
+        return BASE_OK;
     for (size_t k = 0; mt->indexer && k < model_indexer_count(mt->indexer); k++) {
         if (model_indexer_id(mt->indexer, k) != id)
             continue;
@@ -280,7 +287,7 @@ static int add_memtable(struct term_lookup *c, struct lsmi_memtable *mt, const u
         load_page(c, in, true);
         return memtable_next(c, in);
     }
-    if (c->is_estimate || lsmi_memtable_size(mt) == 0)
+    if (c->is_estimate)
         return BASE_OK;
     return scan_open(c, &c->inputs[c->count++], mt, seq, NULL, err);
 }

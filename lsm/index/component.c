@@ -14,6 +14,7 @@
 
 #include "base/fs.h"
 #include "base/log.h"
+#include "lsm/core/index_key.h"
 #include "lsm/sstable/format.h"
 #include "model/row/index_terms.h"
 
@@ -52,6 +53,22 @@ bool lsmi_component_belongs_to(const struct lsm_sstable *component, const struct
     const struct lsm_sstable_info *a = lsmi_sst_info(component), *b = lsmi_sst_info(sst);
     return a->id == b->id && a->level == index_id && base_uuid_equal(a->table_id, b->table_id) &&
            base_uuid_equal(a->host_id, b->host_id);
+}
+
+/* A component's `window_length` field is one more than the number of rows that may be null, or 0 if
+ * an older release wrote it. */
+bool lsmi_component_lists_all_nulls(const struct lsm_sstable *component)
+{
+    return (uint64_t)component->info.window_length - 1 <= LSMI_INDEX_NULLS_MAX;
+}
+
+uint64_t lsmi_component_count_values(const struct lsm_sstable *component)
+{
+    const struct lsm_sstable_info *info = &component->info;
+    uint64_t nulls = info->window_length ? LSMI_INDEX_NULLS_MAX : 0;
+    if (lsmi_component_lists_all_nulls(component))
+        nulls = (uint64_t)info->window_length - 1;
+    return info->row_count > nulls ? info->row_count - nulls : 0;
 }
 
 /* Opens and attaches the component at `path` if it exists. An unusable file is removed, to be

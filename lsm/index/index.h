@@ -11,6 +11,7 @@
  *  - plan.c chooses the lookups for a read, and intersect.c combines them.
  *  - by_term.c merges the row keys of a lookup from all memtables and SSTables, in order.
  *  - range.c sorts the row keys of many terms from one memtable or component.
+ *  - entries.c merges the index keys of all memtables and components in the order of their terms.
  *  - key_list.c iterates over the row keys that a read command lists explicitly.
  *  - scan.c finds the row keys of a lookup in a memtable or SSTable that lacks the index.
  *  - lsm/read/read_by_index.c reads the rows that the row keys identify.
@@ -28,6 +29,7 @@
 #include "lsm/sstable/sstable.h"
 
 struct model_index_lookup;
+struct model_term_range;
 struct base_log;
 struct lsm_row_key;
 
@@ -43,6 +45,10 @@ bool lsmi_index_name_parse(const char *name, uint64_t *sstable_id, uint32_t *ind
 /* Returns whether the file `component` was built for this SSTable and index. */
 bool lsmi_component_belongs_to(const struct lsm_sstable *component, const struct lsm_sstable *sst,
                                uint32_t index_id);
+/* Returns whether a component lists every row of its SSTable whose value may be null. */
+bool lsmi_component_lists_all_nulls(const struct lsm_sstable *component);
+/* Returns the number of a component's entries other than those of null. */
+uint64_t lsmi_component_count_values(const struct lsm_sstable *component);
 /* Opens the SSTable's existing components for the indexes of `indexer` and attaches them. A missing
  * file means that the component has not been built. A file that is corrupt or belongs to another
  * SSTable is logged and removed, to be rebuilt later. Returns NOMEM or IO on failure. */
@@ -150,10 +156,33 @@ BASE_MUST int lsmi_lookup_estimate(const struct lsmi_lookup_config *config,
  * even on failure, which is NOMEM and leaves *row_keys unchanged. */
 BASE_MUST int lsmi_row_keys_intersect(struct lsmi_row_keys **row_keys, struct lsmi_row_keys *other,
                                       struct base_err *err);
-/* Opens an iterator over the row keys listed in `cmd->row_keys` (model/row/read.h, key_list.c).
- * `cmd` must outlive it. */
-BASE_MUST int lsmi_row_keys_from_list(const struct model_read *cmd, struct lsmi_row_keys **out,
-                                      struct base_err *err);
+/* Opens an iterator over the row keys of `list`, which has the format of model_read.row_keys, that
+ * are in the command's range (key_list.c). Both must outlive it. */
+BASE_MUST int lsmi_row_keys_from_list(const struct model_read *cmd, struct base_slice list,
+                                      struct lsmi_row_keys **out, struct base_err *err);
+
+/* Sets *keys to the range [lo, hi) of the terms' index keys, in the arena. Without a lower bound it
+ * begins after null, and without an upper bound `hi` is empty. Fails with NOMEM. */
+BASE_MUST int lsmi_index_get_key_range(const struct model_term_range *terms,
+                                       struct base_arena *arena, struct model_range *keys);
+
+/* Reading index keys in the order of their terms (entries.c). Only errors of files have a text.
+ * CORRUPT means that a component is corrupt and has been reported. */
+
+struct lsmi_entries;
+/* Opens an iterator over an index for all tokens, and sets *lists_all_nulls to whether every row
+ * that may be null has an entry. Fails with NOMEM, or NOTFOUND if the index is not fully built.
+ * `config` must outlive *out, which the caller must close even after a failure. */
+BASE_MUST int lsmi_entries_open(const struct lsmi_lookup_config *config, uint32_t index_id,
+                                bool descending, struct lsmi_entries **out, bool *lists_all_nulls);
+/* Starts to iterate over a result of lsmi_index_get_key_range(), which it borrows. */
+BASE_MUST int lsmi_entries_seek(struct lsmi_entries *e, struct model_range terms,
+                                struct base_err *err);
+/* Sets *key to the next distinct index key, which is valid until the next call, or to an empty
+ * slice at the end. */
+BASE_MUST int lsmi_entries_next(struct lsmi_entries *e, struct base_slice *key,
+                                struct base_err *err);
+void lsmi_entries_close(struct lsmi_entries *e); /* Accepts NULL. */
 
 /* Reading many terms from one memtable or component (range.c). */
 

@@ -20,9 +20,7 @@ static int next(struct lsmi_row_keys *row_keys, struct lsm_row_key *out, bool *e
     while (base_reader_left(&n->list)) {
         if (!base_get_bytes(&n->list, &out->pkey) || !base_get_bytes(&n->list, &out->ckey) ||
             out->pkey.len < 10)
-            return base_err_set(err, BASE_E_CORRUPT,
-                                "read by row keys: malformed key list (%zu bytes)",
-                                cmd->row_keys.len);
+            return base_err_set(err, BASE_E_CORRUPT, "read by row keys: malformed key list");
         out->token = model_token_get(out->pkey.data);
         if (cmd->pkey.len || (out->token > cmd->token_after && out->token <= cmd->token_upto))
             return BASE_OK;
@@ -37,14 +35,14 @@ static void close_row_keys(struct lsmi_row_keys *row_keys)
     free(BASE_CONTAINER(row_keys, struct key_list, row_keys));
 }
 
-int lsmi_row_keys_from_list(const struct model_read *cmd, struct lsmi_row_keys **out,
-                            struct base_err *err)
+int lsmi_row_keys_from_list(const struct model_read *cmd, struct base_slice list,
+                            struct lsmi_row_keys **out, struct base_err *err)
 {
     struct key_list *n = malloc(sizeof *n);
     *out = NULL;
     if (!n)
         return base_err_no_memory(err, "read by row keys");
-    *n = (struct key_list){{next, close_row_keys}, cmd, base_reader(cmd->row_keys)};
+    *n = (struct key_list){{next, close_row_keys}, cmd, base_reader(list)};
     *out = &n->row_keys;
     return BASE_OK;
 }

@@ -335,7 +335,7 @@ size_t lsm_table_get_index_stats(struct lsm_table *table, struct lsm_index_stats
             if (component) {
                 s->sstables_built++;
                 s->disk_bytes += lsmi_sst_info(component)->file_size;
-                s->entry_count += lsmi_sst_info(component)->row_count;
+                s->entry_count += lsmi_component_count_values(component);
                 s->bytes_done += info->file_size;
             } else if (info->id == in_flight) {
                 s->bytes_done += (uint64_t)(fraction * (double)info->file_size);
@@ -364,12 +364,13 @@ void lsm_index_list_files(struct lsm_table *table, uint32_t index_id,
         struct lsm_sstable *sst = version->sstables[i];
         struct lsm_sstable *component = lsmi_component_find(sst, index_id);
         if (component)
-            visit(ctx, &(struct lsm_index_file){.sstable_path = sst->path,
-                                                .token_min = sst->info.token_min,
-                                                .token_max = sst->info.token_max,
-                                                .format_version = component->info.format_version,
-                                                .entry_count = component->info.row_count,
-                                                .size_bytes = component->info.file_size});
+            visit(ctx,
+                  &(struct lsm_index_file){.sstable_path = sst->path,
+                                           .token_min = sst->info.token_min,
+                                           .token_max = sst->info.token_max,
+                                           .format_version = component->info.format_version,
+                                           .entry_count = lsmi_component_count_values(component),
+                                           .size_bytes = component->info.file_size});
         lsmi_sst_release(component);
     }
     lsmi_version_release(version);

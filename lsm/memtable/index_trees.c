@@ -21,7 +21,7 @@ bool lsmi_mt_indexes_new(struct lsmi_memtable *mt, struct model_indexer *indexer
     BASE_ASSERT(!mt->indexer && count > 0);
     for (unsigned i = 0; i < mt->shard_count; i++) {
         struct lsmi_mt_indexes *indexes =
-            calloc(1, sizeof *indexes + count * sizeof indexes->trees[0]);
+            calloc(1, sizeof *indexes + count * sizeof indexes->by_position[0]);
         if (!indexes)
             return false;
         base_buf_init(&indexes->scratch, (size_t)1 << 30);
@@ -60,7 +60,7 @@ static int add_key(void *ctx, size_t index, struct base_slice term)
 {
     struct row_context *a = ctx;
     struct lsmi_mt_indexes *indexes = a->shard->indexes;
-    struct lsmi_btree *tree = &indexes->trees[index];
+    struct lsmi_btree *tree = &indexes->by_position[index].tree;
     struct lsmi_btree_insertion_point spot;
     base_buf_reset(&indexes->key);
     BASE_TRY(lsmi_index_put_term(term, &indexes->key));
@@ -75,11 +75,21 @@ static int add_key(void *ctx, size_t index, struct base_slice term)
     return lsmi_btree_insert(tree, &a->shard->arena, &spot, &item->head) ? BASE_OK : BASE_E_NOMEM;
 }
 
+static int add_null_key(void *ctx, size_t index, struct base_slice term)
+{
+    const struct row_context *a = ctx;
+    _Atomic uint32_t *count = &a->shard->indexes->by_position[index].null_count;
+    if (*count > LSMI_INDEX_NULLS_MAX || ++*count > LSMI_INDEX_NULLS_MAX)
+        return BASE_OK;
+    return add_key(ctx, index, term);
+}
+
 int lsmi_mt_index_apply(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard,
                         const struct model_mutation *m)
 {
     struct row_context row_context = {.shard = shard, .pkey = m->pkey};
     struct model_index_emit emit = {add_key, &row_context, &shard->indexes->scratch};
+    const struct model_index_emit emit_null = {add_null_key, &row_context, NULL};
     if (m->static_row.len || m->row_count)
         BASE_TRY(model_indexer_emit_key_terms(mt->indexer, m->pkey, &emit));
     BASE_TRY(model_indexer_emit_static_terms(mt->indexer, m->static_row, &emit));
@@ -89,6 +99,7 @@ int lsmi_mt_index_apply(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard,
         if (!model_mutation_next_row(&rows, &row_context.ckey, &row))
             return BASE_E_CORRUPT;
         BASE_TRY(model_indexer_emit_row_terms(mt->indexer, row_context.ckey, row, &emit));
+        BASE_TRY(model_indexer_emit_null_terms(mt->indexer, row, &emit_null));
     }
     return BASE_OK;
 }
@@ -104,7 +115,7 @@ size_t lsmi_mt_index_read_page(struct lsmi_memtable *mt, unsigned number, size_t
     struct lsmi_btree_cursor cursor;
     size_t n = 0;
     pthread_rwlock_rdlock(&shard->lock);
-    bool equal = lsmi_btree_seek(&shard->indexes->trees[index], from, &cursor);
+    bool equal = lsmi_btree_seek(&shard->indexes->by_position[index].tree, from, &cursor);
     if (equal && after)
         lsmi_btree_next(&cursor);
     for (struct lsmi_btree_item *item; n < max && (item = lsmi_btree_get_current(&cursor));
@@ -114,12 +125,34 @@ size_t lsmi_mt_index_read_page(struct lsmi_memtable *mt, unsigned number, size_t
     return n;
 }
 
+struct base_slice lsmi_mt_index_get_neighbour(struct lsmi_memtable *mt, unsigned number,
+                                              size_t index, struct base_slice key, bool descending)
+{
+    struct lsmi_mt_shard *shard = &mt->shards[number];
+    struct lsmi_btree_cursor cursor;
+    pthread_rwlock_rdlock(&shard->lock);
+    if (lsmi_btree_seek(&shard->indexes->by_position[index].tree, key, &cursor) && !descending)
+        lsmi_btree_next(&cursor);
+    const struct lsmi_btree_item *item =
+        !descending || lsmi_btree_prev(&cursor) ? lsmi_btree_get_current(&cursor) : NULL;
+    pthread_rwlock_unlock(&shard->lock);
+    return item ? lsmi_btree_key(item) : (struct base_slice){0};
+}
+
+bool lsmi_mt_index_lists_all_nulls(struct lsmi_memtable *mt, size_t index)
+{
+    for (unsigned i = 0; i < mt->shard_count; i++)
+        if (mt->shards[i].indexes->by_position[index].null_count > LSMI_INDEX_NULLS_MAX)
+            return false;
+    return true;
+}
+
 double lsmi_mt_index_estimate_keys(struct lsmi_memtable *mt, size_t index, struct model_range keys)
 {
     double count = 0;
     for (struct lsmi_mt_shard *shard = mt->shards; shard < mt->shards + mt->shard_count; shard++) {
         pthread_rwlock_rdlock(&shard->lock);
-        const struct lsmi_btree *tree = &shard->indexes->trees[index];
+        const struct lsmi_btree *tree = &shard->indexes->by_position[index].tree;
         count += tree->count * ((keys.hi.len ? lsmi_btree_estimate_position(tree, keys.hi) : 1) -
                                 lsmi_btree_estimate_position(tree, keys.lo));
         pthread_rwlock_unlock(&shard->lock);

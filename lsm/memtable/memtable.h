@@ -56,7 +56,10 @@ struct lsmi_mt_undo;
  * visible and are never removed. */
 struct lsmi_mt_indexes {
     struct base_buf scratch, key;
-    struct lsmi_btree trees[]; /* in the indexer's order */
+    struct lsmi_mt_index {
+        struct lsmi_btree tree;
+        _Atomic uint32_t null_count; /* rows offered as null, up to LSMI_INDEX_NULLS_MAX + 1 */
+    } by_position[];                 /* in the indexer's order */
 };
 struct lsmi_mt_shard {
     pthread_rwlock_t lock;
@@ -210,6 +213,12 @@ void lsmi_mt_indexes_free(struct lsmi_memtable *mt);
 size_t lsmi_mt_index_read_page(struct lsmi_memtable *mt, unsigned shard, size_t index,
                                struct base_slice from, bool after, struct base_slice *out,
                                size_t max);
+/* Returns the first key of an index tree after `key`, or with `descending` the last one before it,
+ * or an empty slice. The key remains valid for the lifetime of the memtable. */
+struct base_slice lsmi_mt_index_get_neighbour(struct lsmi_memtable *mt, unsigned shard,
+                                              size_t index, struct base_slice key, bool descending);
+/* Returns whether no row has been left out of the index's term of null so far. */
+bool lsmi_mt_index_lists_all_nulls(struct lsmi_memtable *mt, size_t index);
 /* Estimates the number of an index's keys in [keys.lo, keys.hi), where an empty bound is none. */
 double lsmi_mt_index_estimate_keys(struct lsmi_memtable *mt, size_t index, struct model_range keys);
 /* Returns the number of the shard that holds an encoded token. Shards are in token order. */

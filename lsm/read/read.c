@@ -456,8 +456,8 @@ static int open_read(struct lsm_table *table, const struct model_read *cmd, bool
     const uint64_t generation = table->generation;
     int32_t gc_grace_s = table->desc->desc.gc_grace_s;
     s->cached_rows = table->desc->desc.caching.rows_per_partition;
-    if (BASE_UNLIKELY(cmd->filter_count && table->desc->desc.indexer && !cmd->no_index &&
-                      !keep_tombstones && !extra_count)) {
+    if (BASE_UNLIKELY((cmd->rank || (cmd->filter_count && !keep_tombstones)) &&
+                      table->desc->desc.indexer && !cmd->no_index && !extra_count)) {
         indexed = table->desc;
         atomic_fetch_add(&indexed->refs, 1);
     }

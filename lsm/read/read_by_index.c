@@ -130,12 +130,15 @@ int lsmi_index_read_open(struct lsm_table *table, struct lsmi_read *s, struct ls
     int rc = r->seq && (r->columns || !lists_columns) ? BASE_OK
                                                       : base_err_no_memory(err, "read by index");
     if (rc == BASE_OK && !indexer)
-        rc = lsmi_row_keys_from_list(cmd, &r->row_keys, err);
+        rc = lsmi_row_keys_from_list(cmd, cmd->row_keys, &r->row_keys, err);
     if (rc == BASE_OK && indexer) {
         struct lsmi_lookup_config config = make_lookup_config(table, s->version, cmd, indexer);
         config.seq = (const uint64_t(*)[LSMI_SHARDS_MAX])r->seq;
         r->indexer = model_indexer_acquire(indexer);
-        rc = lsmi_row_keys_by_filters(&config, &r->lookups, &r->row_keys, err);
+        if (cmd->rank && !cmd->pkey.len)
+            rc = lsmi_read_select_by_rank(s, &config, &r->lookups, &r->row_keys, err);
+        if (rc == BASE_OK && !r->row_keys && !s->options.keep_tombstones)
+            rc = lsmi_row_keys_by_filters(&config, &r->lookups, &r->row_keys, err);
     }
     if (rc != BASE_OK || !r->row_keys) {
         lsmi_index_read_close(r);

@@ -8,6 +8,8 @@
 #include "model/row/read.h"
 
 struct lsmi_desc;
+struct lsmi_lookup_config;
+struct lsmi_row_keys;
 struct lsmi_repair_state;
 struct lsmi_row_source;
 struct lsmi_version;
@@ -65,6 +67,12 @@ BASE_MUST int lsmi_read_open_sources(struct lsmi_read *s, const struct model_rea
                                      struct model_source *const *extra, size_t extra_count,
                                      struct base_err *err);
 
+/* Opens an iterator over the keys of the rows that config->cmd->rank leaves (read_by_rank.c). Sets
+ * *out to NULL if the limit is to be ignored. The merge must be empty, and is so afterwards. The
+ * arena must outlive the iterator. Fails with NOMEM or IO. */
+BASE_MUST int lsmi_read_select_by_rank(struct lsmi_read *s, const struct lsmi_lookup_config *config,
+                                       struct base_arena *arena, struct lsmi_row_keys **out,
+                                       struct base_err *err);
 /* Opens an index read through the cheapest usable index that serves a filter of `cmd`. Sets *out to
  * NULL if there is none; the caller then reads all rows. `desc` is used only during the call. If it
  * is NULL, the read returns the rows listed in cmd->row_keys. */

@@ -27,18 +27,35 @@ enum {
     OPTION_COLUMNS = 0x04,
     OPTION_BLOCKS_SHIFT = 3, /* two bits hold an enum model_page_blocks */
     OPTION_CONTENT_DIGEST = 0x20,
+    OPTION_RANK = 0x80,
 };
+enum { RANK_DESCENDING = 0x01, RANK_KEEPS_TIES = 0x02, RANK_OMITS_NULLS = 0x04, RANK_FLAGS = 0x07 };
+#define RANKED_PAGE_BYTES ((uint64_t)4 << 20)
 #define NOW_MAX ((int64_t)1 << 40) /* seconds */
 #define SHORT_READ_ROWS 100 /* so few rows do not repay the cost of copying and parsing a block */
 
 enum model_page_blocks model_command_choose_blocks(const struct model_command *r,
                                                    const struct model_table *table)
 {
-    if (!r->cmd.takes_batches || r->limits.rows_max <= SHORT_READ_ROWS ||
+    if (!r->cmd.takes_batches || r->rank.count || r->limits.rows_max <= SHORT_READ_ROWS ||
         r->limits.partition_rows_max <= SHORT_READ_ROWS ||
         !model_vectors_supports_filters(table, &r->cmd))
         return MODEL_PAGE_BLOCKS_NONE;
     return r->cmd.tombstones ? MODEL_PAGE_BLOCKS_WITHOUT_TOMBSTONES : MODEL_PAGE_BLOCKS_ANY;
+}
+
+void model_command_set_rank(struct model_command *r, uint32_t count)
+{
+    r->rank = *r->cmd.rank;
+    r->rank.count = count;
+    r->limits.rows_max = count + MODEL_RANK_EXTRA_ROWS_MAX + 1;
+    r->limits.bytes_max = RANKED_PAGE_BYTES;
+}
+
+void model_command_bind_rank(struct model_command *r, const struct model_table *table)
+{
+    r->rank.table = table;
+    r->cmd.rank = r->rank.count ? &r->rank : NULL;
 }
 
 bool model_command_names_rows(const struct model_read *cmd)
@@ -82,12 +99,22 @@ static void put_filter(const struct model_filter *filter, struct base_buf *out)
         base_buf_add_bytes(out, filter->element);
 }
 
+static void put_rank(const struct model_rank_limit *rank, struct base_buf *out)
+{
+    base_buf_add_u8(out, (uint8_t)((rank->order.descending ? RANK_DESCENDING : 0) |
+                                   (rank->keeps_ties ? RANK_KEEPS_TIES : 0) |
+                                   (rank->omits_nulls ? RANK_OMITS_NULLS : 0)));
+    base_buf_add_varint(out, rank->order.column);
+    base_buf_add_varint(out, rank->count);
+}
+
 /* Appends the optional fields, which earlier versions of the protocol do not have. */
 static void put_options(const struct model_command *r, struct base_buf *out)
 {
-    const int options =
-        (r->cmd.live_only ? OPTION_LIVE_ONLY : 0) | (r->is_projected ? OPTION_COLUMNS : 0) |
-        (r->has_content_digest ? OPTION_CONTENT_DIGEST : 0) | (int)r->blocks << OPTION_BLOCKS_SHIFT;
+    const int options = (r->cmd.live_only ? OPTION_LIVE_ONLY : 0) |
+                        (r->is_projected ? OPTION_COLUMNS : 0) |
+                        (r->has_content_digest ? OPTION_CONTENT_DIGEST : 0) |
+                        (r->rank.count ? OPTION_RANK : 0) | (int)r->blocks << OPTION_BLOCKS_SHIFT;
     if (!r->cmd.unrepaired_s && !r->skip_paxos_wait && !options)
         return;
     base_buf_add_varint(out, base_zigzag(r->cmd.unrepaired_s));
@@ -99,6 +126,8 @@ static void put_options(const struct model_command *r, struct base_buf *out)
         for (size_t i = 0; i < r->cmd.column_count; i++)
             base_buf_add_varint(out, r->cmd.columns[i]);
     }
+    if (r->rank.count)
+        put_rank(&r->rank, out);
 }
 
 int model_command_encode(const struct model_command *r, struct base_buf *out)
@@ -293,6 +322,20 @@ static int get_columns(struct base_reader *in, struct base_arena *arena, struct 
     return BASE_OK;
 }
 
+static bool get_rank(struct base_reader *in, struct model_command *out)
+{
+    uint8_t flags;
+    uint64_t column, count;
+    if (!base_get_u8(in, &flags) || !base_get_varint(in, &column) || !base_get_varint(in, &count))
+        return false;
+    out->rank = (struct model_rank_limit){.order = {(uint32_t)column, flags & RANK_DESCENDING},
+                                          .count = (uint32_t)count,
+                                          .keeps_ties = flags & RANK_KEEPS_TIES,
+                                          .omits_nulls = flags & RANK_OMITS_NULLS};
+    return flags <= RANK_FLAGS && column <= UINT32_MAX && count > 0 &&
+           count <= MODEL_RANK_COUNT_MAX && !out->cmd.pkey.len && !out->after_pkey.len;
+}
+
 /* Decodes the optional fields at the end of the command. */
 static int get_options(struct base_reader *in, struct base_arena *arena, struct model_command *out)
 {
@@ -311,14 +354,17 @@ static int get_options(struct base_reader *in, struct base_arena *arena, struct 
     out->is_projected = options & OPTION_COLUMNS;
     out->has_content_digest = options & OPTION_CONTENT_DIGEST;
     options &= (uint8_t)~OPTION_CONTENT_DIGEST;
-    if (unrepaired || options >> OPTION_BLOCKS_SHIFT > MODEL_PAGE_BLOCKS_ANY ||
-        !(options & ~OPTION_SKIP_PAXOS_WAIT) || (out->cmd.live_only && !out->cmd.pkey.len))
+    const int blocks = (options & ~OPTION_RANK) >> OPTION_BLOCKS_SHIFT;
+    if (unrepaired || blocks > MODEL_PAGE_BLOCKS_ANY || !(options & ~OPTION_SKIP_PAXOS_WAIT) ||
+        (out->cmd.live_only && !out->cmd.pkey.len))
         return BASE_E_CORRUPT;
-    out->blocks = (enum model_page_blocks)(options >> OPTION_BLOCKS_SHIFT);
+    out->blocks = (enum model_page_blocks)blocks;
     if (out->has_content_digest && (!out->blocks || out->by_index || out->subrange_digests))
         return BASE_E_CORRUPT;
     if (out->is_projected)
         BASE_TRY(get_columns(in, arena, &out->cmd));
+    if ((options & OPTION_RANK) && !get_rank(in, out))
+        return BASE_E_CORRUPT;
     return base_reader_left(in) ? BASE_E_CORRUPT : BASE_OK;
 }
 

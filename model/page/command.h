@@ -4,7 +4,7 @@
 #define MODEL_PAGE_COMMAND_H
 
 #include "model/page/page.h"
-#include "model/row/read.h"
+#include "model/row/rank.h"
 
 struct model_command {
     /* A partition or a token range. Its filters are not encoded, because the consumer of the
@@ -45,11 +45,20 @@ struct model_command {
     /* The filters that the replica answers from its secondary indexes, if `by_index` is set. */
     const struct model_filter *index;
     size_t index_count;
+    /* The rank limit that is sent in place of cmd.rank, unless its count is 0. It is allowed only for
+     * a token range without a position. */
+    struct model_rank_limit rank;
 };
 /* Returns the blocks that suit the reader of request->cmd, which reads `table`, and pages within
  * request->limits. The caller must not use the result if it merges pages or compares their bytes. */
 enum model_page_blocks model_command_choose_blocks(const struct model_command *request,
                                                    const struct model_table *table);
+/* Makes the request carry its cmd.rank with the given count, and sizes the page for the result. If
+ * a limit ends that page nevertheless, it lacks the rows that justify its omissions. The sender
+ * must then discard it and ask again without a rank limit. */
+void model_command_set_rank(struct model_command *request, uint32_t count);
+/* Points cmd.rank of a decoded request for `table` to its rank limit, if it has one. */
+void model_command_bind_rank(struct model_command *request, const struct model_table *table);
 /* Returns whether `cmd` selects only rows of one partition by their whole keys, or only its static
  * row, so that the number of rows does not depend on the data. */
 bool model_command_names_rows(const struct model_read *cmd);

@@ -11,6 +11,7 @@
 #include <stdatomic.h>
 
 #include "model/row/cell_path.h"
+#include "model/row/rank.h"
 #include "model/schema/index_options.h"
 #include "model/text/analyzer.h"
 #include "model/type/key.h"
@@ -256,6 +257,15 @@ static struct base_slice truncate_term(struct base_slice term)
     return term;
 }
 
+int model_index_make_term(const struct model_type *type, struct base_slice value,
+                          struct base_buf *out)
+{
+    base_buf_reset(out);
+    BASE_TRY(put_component(type, value, out));
+    out->len = truncate_term(base_buf_view(out)).len;
+    return BASE_OK;
+}
+
 static int emit_value(const struct model_index_emit *emit, size_t index, const struct index_def *e,
                       struct base_slice value)
 {
@@ -403,6 +413,49 @@ int model_indexer_emit_row_terms(const struct model_indexer *ix, struct base_sli
     return BASE_OK;
 }
 
+/* Sets *may_be_null if the row's cell of the column can hide a value without supplying one, or if
+ * another part of the row can survive a deletion that the cell does not survive. */
+static int check_null(const struct index_def *e, const struct model_row *row, bool *may_be_null)
+{
+    int64_t newest_ts = row->flags & MODEL_ROW_LIVENESS ? row->row_ts : MODEL_TS_NONE,
+            value_ts = MODEL_TS_NONE;
+    struct model_cells it = model_cells_begin(row);
+    struct model_cell cell;
+    int more;
+    *may_be_null = true;
+    while ((more = model_cells_next(&it, &cell)) > 0) {
+        if (model_cell_is_live(&cell) && cell.ts > newest_ts)
+            newest_ts = cell.ts;
+        if (cell.column != e->column)
+            continue;
+        if (!model_cell_is_live(&cell) || (cell.flags & MODEL_CELL_EXPIRING) ||
+            model_rank_is_null(e->type, cell.value))
+            return BASE_OK;
+        value_ts = cell.ts;
+    }
+    *may_be_null = value_ts < newest_ts;
+    return more < 0 ? BASE_E_CORRUPT : BASE_OK;
+}
+
+int model_indexer_emit_null_terms(const struct model_indexer *ix, struct base_slice encoded,
+                                  const struct model_index_emit *emit)
+{
+    static const uint8_t term = MODEL_RANK_NULL;
+    struct model_row row;
+    if (!model_row_decode(encoded, &row))
+        return BASE_E_CORRUPT;
+    for (size_t i = 0; i < ix->count; i++) {
+        const struct index_def *e = &ix->entries[i];
+        bool may_be_null;
+        if (e->kind != MODEL_COLUMN_REGULAR || e->analysis || e->type->kind >= MODEL_TYPE_LIST)
+            continue;
+        BASE_TRY(check_null(e, &row, &may_be_null));
+        if (may_be_null)
+            BASE_TRY(emit->fn(emit->ctx, i, base_slice(&term, 1)));
+    }
+    return BASE_OK;
+}
+
 /* Lookup. */
 
 bool model_index_is_lower_bound(enum model_filter_op op)
@@ -452,6 +505,15 @@ const struct model_index *model_index_find(const struct model_table *table,
         if (index_serves(&table->indexes[i], column->type, filter))
             return &table->indexes[i];
     return NULL;
+}
+
+const struct model_index *model_index_find_ordered(const struct model_table *table,
+                                                   const struct model_column *column)
+{
+    if (!model_rank_supports(column) || column->kind == MODEL_COLUMN_STATIC)
+        return NULL;
+    return model_index_find(table,
+                            &(struct model_filter){.column = column->id, .op = MODEL_FILTER_GE});
 }
 
 /* Sets *out to the term of the filter's operand, in the arena. */

@@ -59,6 +59,14 @@ BASE_MUST int model_indexer_emit_static_terms(const struct model_indexer *ix, st
 BASE_MUST int model_indexer_emit_row_terms(const struct model_indexer *ix, struct base_slice ckey,
                                            struct base_slice row,
                                            const struct model_index_emit *emit);
+/* Emits the term MODEL_RANK_NULL for each index that orders a regular column, if this version of a
+ * row may make the column null in a merged row (docs/formats/index.md). Fails like those above. */
+BASE_MUST int model_indexer_emit_null_terms(const struct model_indexer *ix, struct base_slice row,
+                                            const struct model_index_emit *emit);
+/* Replaces the contents of `out` with the term of a scalar value in an index without analysis.
+ * Fails with CORRUPT, NOMEM or LIMIT. */
+BASE_MUST int model_index_make_term(const struct model_type *type, struct base_slice value,
+                                    struct base_buf *out);
 /* Returns whether any index is on a partition key component. */
 bool model_indexer_has_key_terms(const struct model_indexer *ix);
 
@@ -71,6 +79,9 @@ bool model_index_is_lower_bound(enum model_filter_op op); /* GT or GE */
  * analyzed forms. */
 const struct model_index *model_index_find(const struct model_table *table,
                                            const struct model_filter *filter);
+/* Returns an index that can apply a rank limit on the column, which may be NULL, or else NULL. */
+const struct model_index *model_index_find_ordered(const struct model_table *table,
+                                                   const struct model_column *column);
 /* Returns whether both filters are bounds on the same column, which one lookup serves together. */
 bool model_index_bounds_same_column(const struct model_filter *a, const struct model_filter *b);
 /* Returns whether the table has an index that serves `filter` and would narrow the command. An

@@ -8,6 +8,7 @@
 #include "model/row/merge.h"
 
 struct base_arena;
+struct model_rank_limit;
 struct model_table;
 struct model_type;
 
@@ -101,6 +102,8 @@ struct model_read {
     /* For replica comparison. If nonzero, omits data that a repair since this time (seconds since
      * 1970) has found on all replicas, to the extent that such data is stored separately. */
     int64_t unrepaired_s;
+    /* If not NULL, the reader needs only the first rows in some order (model/row/rank.h). */
+    const struct model_rank_limit *rank;
 };
 /* Returns whether a page for `cmd` includes tombstones. With filters it has only matching rows. */
 static inline bool model_read_needs_tombstones(const struct model_read *cmd)

@@ -528,7 +528,9 @@ static int request_page(struct nodei_pages *pages, struct base_err *err)
     if (p->requested)
         return BASE_OK;
     base_buf_reset(&p->request);
-    const uint8_t head[] = {NODEI_REQUEST_PROJECTED_PAGE, (uint8_t)p->consistency};
+    const uint8_t head[] = {p->command.rank.count ? NODEI_REQUEST_RANKED_PAGE
+                                                  : NODEI_REQUEST_PROJECTED_PAGE,
+                            (uint8_t)p->consistency};
     int rc = base_buf_put(&p->request, head, sizeof head);
     if (rc == BASE_OK)
         rc = model_command_encode(&p->command, &p->request);
@@ -560,8 +562,8 @@ static int advance_command(struct owner_pages *p, const struct model_page_end *e
 
 /* Receives the requested page, asking again if the owner has exited. From the second page on, it
  * prefetches the next one. */
-static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *more,
-                     struct base_err *err)
+static int receive_page(struct nodei_pages *pages, struct base_slice *page, bool *more,
+                        struct base_err *err)
 {
     struct owner_pages *p = owner_pages_of(pages);
     struct base_buf *response = &p->responses[p->at ^= 1];
@@ -585,9 +587,24 @@ static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *m
         return base_err_set(err, rc,
                             "malformed result page from the process that owns the data directory");
     *more = end.more;
-    if (end.more)
+    if (end.more && !p->command.rank.count)
         rc = advance_command(p, &end, err);
     return rc == BASE_OK && end.more && !first ? request_page(pages, err) : rc;
+}
+
+/* Receives a page. Starts again without the rank limit if the owner is too old for it, or if the
+ * result does not fit into one page (model_command_set_rank()). */
+static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *more,
+                     struct base_err *err)
+{
+    struct model_command *command = &owner_pages_of(pages)->command;
+    const int rc = receive_page(pages, page, more, err);
+    if (!command->rank.count || !(rc == BASE_E_VERSION || (rc == BASE_OK && *more)))
+        return rc;
+    command->rank.count = 0;
+    command->limits.bytes_max = NODEI_IPC_PAGE_BYTES;
+    BASE_TRY(request_page(pages, err));
+    return receive_page(pages, page, more, err);
 }
 
 /* Ends the read. If a page has been requested, receives and discards it, because a connection can
@@ -667,6 +684,8 @@ static int open_pages(struct node_session *session, const struct model_table *ta
         .index = cmd->filters,
         .index_count = cmd->no_index ? 0 : cmd->filter_count,
     };
+    if (cmd->rank && !cmd->pkey.len && !cmd->no_index)
+        model_command_set_rank(&p->command, cmd->rank->count);
     if (!has_buffered_writes && !stream->raw) /* a projected page must not be merged */
         project_command(p, table);
     p->command.blocks = model_command_choose_blocks(&p->command, table);

@@ -132,6 +132,7 @@ static int check_filters(struct page *p, struct base_err *err)
         BASE_TRY(model_filter_check(&p->command.index[i], p->table, err));
     p->command.cmd.filters = p->command.index;
     p->command.cmd.filter_count = p->command.index_count;
+    model_command_bind_rank(&p->command, p->table);
     if (p->command.by_index) /* for the store's choice of an index */
         p->command.cmd.row_limit = p->command.limits.rows_max;
     return BASE_OK;
@@ -372,6 +373,7 @@ static int dispatch_request(struct nodei_handler *handler, struct base_slice req
     case NODEI_REQUEST_PAGE:
     case NODEI_REQUEST_LIVE_PAGE:
     case NODEI_REQUEST_PROJECTED_PAGE:
+    case NODEI_REQUEST_RANKED_PAGE:
         return handle_page(handler, &in, out, err);
     case NODEI_REQUEST_WRITE:
     case NODEI_REQUEST_WRITE_SHARDS:

@@ -427,8 +427,10 @@ int nodei_read_ordinary(struct node_session *session, const struct model_table *
     if (!prefers_own && backend->transact &&
         (txn->tally.transactional || nodei_has_validated_reads(session)))
         BASE_TRY(find_oldest_buffered(session, cmd, &own_oldest, err));
-    if (own_oldest != INT64_MAX)
+    if (own_oldest != INT64_MAX) {
+        cmd->rank = NULL;
         BASE_TRY(find_newest_stored(session, table, cmd, consistency, &stored_newest, err));
+    }
     txn->read_shift_us =
         prefers_own ? MODEL_OWN_WRITE_SHIFT_US : compute_shift(own_oldest, stored_newest);
     const int rc = backend->read(session, table, cmd, consistency, stream, err);

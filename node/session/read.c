@@ -177,6 +177,7 @@ static int open_stream(struct node_read *read, const struct model_table *table, 
     read->stream.values = false;
     read->cmd.live_only = false; /* an attempt through the previous owner may have set it */
     if (needs_validation) {
+        read->cmd.rank = NULL;
         free_stream(read);
         const int rc = nodei_open_validated_read(session, table, &read->cmd, &read->page,
                                                  &read->stream.source, err);

@@ -27,6 +27,7 @@ const struct repl_feature_info repl_features[REPL_FEATURE_COUNT] = {
     [REPL_FEATURE_PAGING_STAMPS] = {"paging states that detect a TRUNCATE", 5},
     [REPL_FEATURE_CONTENT_DIGESTS] = {"digests of columnar blocks", 5},
     [REPL_FEATURE_PENDING_READS] = {"reads of pending replicas", 5},
+    [REPL_FEATURE_RANK_LIMITS] = {"reads in the order of an index", 5},
     /* Always belongs to the next version, so that tests can upgrade to it (tests/upgrade). */
     [REPL_FEATURE_TEST_ONLY] = {"made-up tables", BASE_VERSION_GREATEST + 1},
 };

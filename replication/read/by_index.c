@@ -245,7 +245,7 @@ static int put_row_keys(struct key_collector *collector, struct base_buf *out)
 
 int repli_collect_row_keys(struct repli_fetch *f)
 {
-    bool by_row = false;
+    bool by_row = f->request.rank.count > 0;
     for (size_t i = 0; i < f->request.index_count; i++) {
         const struct model_column *column =
             model_table_column_by_id(f->table, f->request.index[i].column);

@@ -426,6 +426,8 @@ static void begin_unfiltered(struct repli_fetch *f)
 {
     f->phase = REPLI_FETCH_FULL;
     f->request.by_index = f->by_row_keys = false;
+    f->request.rank.count = 0;
+    base_buf_reset(&f->horizon);
     f->request.cmd.unrepaired_s = 0;
     f->request.cmd.row_keys = (struct base_slice){0};
     f->request.limits.partition_rows_max = UINT64_MAX;
@@ -451,8 +453,9 @@ static void begin_full_read(struct repli_fetch *f)
     const bool is_incomplete = f->request.limits.partition_rows_max != UINT64_MAX ||
                                f->request.is_projected ||
                                f->request.blocks != MODEL_PAGE_BLOCKS_NONE;
-    f->phase = f->request.by_index || f->request.cmd.unrepaired_s ? REPLI_FETCH_ROW_KEYS
-                                                                  : REPLI_FETCH_FULL;
+    f->phase = f->request.by_index || f->request.rank.count || f->request.cmd.unrepaired_s
+                   ? REPLI_FETCH_ROW_KEYS
+                   : REPLI_FETCH_FULL;
     f->differed = true;
     f->repl->stats.digest_mismatches++;
     base_trace(f->repl->ports.log, "read: digest mismatch, requesting full pages");
@@ -481,7 +484,9 @@ static void finish_with_merge(struct repli_fetch *f, bool compares)
 static void begin_read_by_keys(struct repli_fetch *f)
 {
     int rc = repli_collect_row_keys(f);
-    if (rc != BASE_OK) { /* too many keys */
+    if (rc == BASE_OK && f->request.rank.count)
+        rc = repli_rank_find_horizon(f);
+    if (rc != BASE_OK) { /* too many keys, or they are not known to suffice */
         begin_unfiltered(f);
     } else if (f->row_keys.len == 0) {
         /* The pages differ only in where they end, and are all empty up to the smallest end. */
@@ -489,6 +494,7 @@ static void begin_read_by_keys(struct repli_fetch *f)
     } else {
         f->phase = REPLI_FETCH_FULL;
         f->request.by_index = false;
+        f->request.rank.count = 0;
         f->request.cmd.unrepaired_s = 0;
         f->by_row_keys = true;
         f->request.cmd.row_keys = base_buf_view(&f->row_keys);

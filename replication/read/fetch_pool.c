@@ -85,6 +85,7 @@ struct repli_fetch *repli_fetch_acquire(struct repl *repl)
     base_buf_init(&f->page, REPLI_BODY_SIZE_MAX);
     base_buf_init(&f->merged, REPLI_BODY_SIZE_MAX);
     base_buf_init(&f->body, REPLI_FRAME_SIZE_MAX);
+    base_buf_init(&f->horizon, REPLI_FRAME_SIZE_MAX);
     base_buf_init(&f->row_keys, REPLI_FRAME_SIZE_MAX / 2);
     base_buf_init(&f->row_keys_end.keys, REPLI_FRAME_SIZE_MAX);
     return f;
@@ -113,6 +114,7 @@ void repli_fetch_release(struct repli_fetch *f)
     f->each_dc = f->is_splittable = false;
     reset_idle_buf(&f->page);
     reset_idle_buf(&f->merged);
+    reset_idle_buf(&f->horizon);
     reset_idle_buf(&f->row_keys);
     if (f->is_stepping)
         return; /* fetch_step() adds it to the free list before returning */
@@ -129,6 +131,7 @@ void repli_fetches_free(struct repl *repl)
         base_buf_fini(&f->page);
         base_buf_fini(&f->merged);
         base_buf_fini(&f->body);
+        base_buf_fini(&f->horizon);
         base_buf_fini(&f->row_keys);
         base_buf_fini(&f->row_keys_end.keys);
         free(f->members);

@@ -32,7 +32,8 @@ struct slot {
     struct slot *next;
     int64_t after, upto; /* the tokens (after, upto] */
     enum slot_state state;
-    bool is_uncombined; /* `avoids_combining` was set when it was planned */
+    bool is_uncombined;  /* `avoids_combining` was set when it was planned */
+    uint32_t rank_count; /* for the rank limit of the next fetch; 0 to read all rows */
     struct repli_fetch *fetch;
     struct repli_position position; /* the keys to resume after; empty at first */
     uint64_t rows_before;           /* live rows of the position's partition so far */
@@ -110,6 +111,7 @@ static bool insert_slot(struct repli_range *range, struct slot **at, int64_t aft
         return false;
     }
     *slot = (struct slot){.range = range, .next = *at, .after = after, .upto = upto, .fetch = f};
+    slot->rank_count = range->cmd->rank ? range->cmd->rank->count : 0;
     base_buf_init(&slot->position.keys, MODEL_PKEY_LEN_MAX + MODEL_CKEY_LEN_MAX);
     *at = slot;
     range->count++;
@@ -299,7 +301,8 @@ static void on_slot_fetched(struct repli_fetch *f)
     BASE_ASSERT(slot->state == SLOT_REQUESTED && range->in_flight > 0);
     range->index_choice = f->index_choice;
     range->in_flight--;
-    slot->state = f->rc == BASE_OK ? SLOT_READY : SLOT_IDLE;
+    slot->state =
+        f->rc == BASE_OK && repli_rank_accept_page(f, &slot->rank_count) ? SLOT_READY : SLOT_IDLE;
     if ((f->rc == BASE_E_CORRUPT || f->rc == BASE_E_BUSY) && !slot->is_uncombined) {
         /* A replica is slow, or has lost data in this subrange. A slot that combines several ranges
          * has as candidates only the replicas common to all of them, which may leave no substitute.
@@ -363,6 +366,7 @@ static int start_slot_fetch(struct slot *slot)
     };
     f->request.cmd.token_after = slot->after;
     f->request.cmd.token_upto = slot->upto;
+    repli_rank_prepare_fetch(f, slot->rank_count);
     repli_choose_page_form(f);
     f->index_choice = range->index_choice;
     f->request.after_pkey = slot->position.pkey;

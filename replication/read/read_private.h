@@ -11,6 +11,7 @@
  * - refetch.c: restoring a fenced range of this replica from the other replicas
  * - replica.c: the replica side of a read
  * - by_index.c: choosing the filters that replicas evaluate, and collecting the matching keys
+ * - by_rank.c: sending rank limits, and checking that stale replicas have not hidden rows
  *
  * A fence is a key range in which a replica may have lost data. Ordinary reads fail there, and a
  * SALVAGE read returns what is left. COPY is a read for streaming.
@@ -196,7 +197,8 @@ struct repli_fetch {
     /* `by_row_keys` is set while phase FULL reads the keys in `row_keys`. `row_keys_more` is set if
      * more data follows `row_keys_end`. */
     bool by_row_keys, row_keys_more;
-    struct base_buf merged; /* the merge of pages that differ */
+    struct base_buf horizon; /* the rank from which `row_keys` may lack rows, or empty */
+    struct base_buf merged;  /* the merge of pages that differ */
     /* Repair only. The request was narrowed to fewer tokens than the original,
      * `original_request`. */
     bool narrowed;
@@ -357,6 +359,17 @@ struct repli_local_write {
 
 /* Handles a FENCES request (refetch.c). */
 void repli_fences_handle(struct repl *repl, struct repl_inbound *in);
+
+/* Rank limits (by_rank.c). */
+
+/* Adds the command's rank limit, with at least `count` rows, to the request of a planned fetch,
+ * unless `count` is 0 or the replicas cannot apply it. */
+void repli_rank_prepare_fetch(struct repli_fetch *f, uint32_t count);
+/* Sets f->horizon from the contacts' pages. After any failure all rows must be read. */
+BASE_MUST int repli_rank_find_horizon(struct repli_fetch *f);
+/* Returns whether the page of a successful fetch has all rows that its reader needs. Otherwise the
+ * fetch must be repeated. Updates *count for the subrange's next fetch. */
+bool repli_rank_accept_page(const struct repli_fetch *f, uint32_t *count);
 
 /* Range reads (range.c). */
 

@@ -126,6 +126,7 @@ static int admit_index(struct repl *repl, struct repli_replica_read *r,
     r->request.cmd.filters = r->request.index;
     r->request.cmd.filter_count = r->request.index_count;
     r->request.cmd.row_limit = r->request.limits.rows_max; /* for the store's choice of an index */
+    model_command_bind_rank(&r->request, table);
     r->schema = model_schema_acquire(repl->schema);
     return BASE_OK;
 }
@@ -156,7 +157,7 @@ static int admit_command(struct repl *repl, struct repli_replica_read *r)
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
     r->placement_epoch = repl->ring->placement_epoch;
     r->epoch = r->in ? r->in->message.epoch : repl_epoch(repl);
-    return r->request.by_index ? admit_index(repl, r, table) : BASE_OK;
+    return r->request.by_index || r->request.rank.count ? admit_index(repl, r, table) : BASE_OK;
 }
 
 /* Reading. */

@@ -411,6 +411,7 @@ static void pages(const char *folder)
             request.after_ckey = lib_ckey(1);
             request.rows_before = 2;
         }
+        request.rank.count = request.cmd.pkey.len || request.after_pkey.len ? 0 : 10;
         request.by_index = i == 1;
         const struct model_filter filter = {.column = 4,
                                             .op = MODEL_FILTER_ENTRY,

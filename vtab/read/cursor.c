@@ -76,10 +76,19 @@ static void close_reads(struct cursor *c)
     c->row.vectors.count = 0;
 }
 
+void vtabi_cursor_rewind(struct cursor *c)
+{
+    close_reads(c);
+    c->next_part = 0;
+}
+
 /* Restores the state before xFilter. Buffers keep their memory. */
 static void cursor_reset(struct cursor *c)
 {
     close_reads(c);
+    if (c->ranked)
+        vtabi_ranked_free(c->ranked);
+    c->ranked = NULL;
     vtabi_filters_free(c->filters, c->plan.filter_count);
     c->filters = NULL;
     sqlite3_free(c->index_filters);
@@ -299,7 +308,7 @@ static int read_filters(struct cursor *c, sqlite3_value **argv, size_t first, st
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < c->plan.filter_count; i++) {
         const struct model_column *column = c->binding->columns[c->filters[i].column];
-        if (column)
+        if (column && c->filters[i].op != '?')
             rc = vtabi_request_check_collation(&c->request, column,
                                                c->filters[i].op == '~' ? NULL : argv[first + i],
                                                first + i, err);
@@ -338,7 +347,7 @@ static int parse_filter_arguments(struct cursor *c, int argc, sqlite3_value **ar
         BASE_TRY(vtabi_check_time_unit(table,
                                        i < c->plan.ttl_bound_count ? VTABI_TTL : VTABI_WRITETIME,
                                        argv[at + (int)c->plan.filter_count + i], err));
-    return BASE_OK;
+    return c->plan.order_count ? vtabi_ranked_open(c, err) : BASE_OK;
 }
 
 /* Reading. */
@@ -482,8 +491,7 @@ static int open_transactional_lookups(struct cursor *c, struct base_err *err)
     for (int tries = 1; rc == BASE_E_CONFLICT && is_first &&
                         link->recorded_scope == NODE_READS_STATEMENT && tries < LOOKUP_TRIES_MAX;
          tries++) {
-        close_reads(c);
-        c->next_part = 0;
+        vtabi_cursor_rewind(c);
         base_err_clear(err);
         rc = open_parts(c, LOOKUPS_MAX, err);
     }
@@ -566,8 +574,9 @@ static int confirm_misses(struct cursor *c, struct base_err *err)
     return check_table_intact(c, err);
 }
 
-/* Reads the next row, moving to the next part as needed. live->pkey is empty at the end. */
-static int next_row(struct cursor *c, struct model_live_row *live, struct base_err *err)
+/* Implements vtabi_cursor_read_row(), which advance() needs for every row. */
+__attribute__((always_inline)) static inline int
+next_row(struct cursor *c, struct model_live_row *live, struct base_err *err)
 {
     for (;;) {
         vtabi_row_invalidate(&c->row);
@@ -592,6 +601,11 @@ static int next_row(struct cursor *c, struct model_live_row *live, struct base_e
         c->open_count--;
         BASE_TRY(open_next_reads(c, err));
     }
+}
+
+int vtabi_cursor_read_row(struct cursor *c, struct model_live_row *live, struct base_err *err)
+{
+    return next_row(c, live, err);
 }
 
 /* Returns true if batches provide every column that the statement uses. An UPDATE, which has all
@@ -649,7 +663,8 @@ static int advance(struct cursor *c, struct base_err *err)
 {
     int rc = BASE_UNLIKELY(c->expected_rows == 0) ? remove_limit(c, err) : BASE_OK;
     for (bool match = false; rc == BASE_OK && !match;) {
-        rc = next_row(c, &c->row.live, err);
+        rc = BASE_UNLIKELY(c->ranked != NULL) ? vtabi_ranked_next(c, err)
+                                              : next_row(c, &c->row.live, err);
         if (rc != BASE_OK || c->row.live.pkey.len == 0) {
             c->eof = true;
             return rc;

@@ -52,13 +52,27 @@ struct cursor {
     uint64_t filter_calls; /* xFilter calls since the cursor was opened */
     /* Since the cursor was opened, a read has yielded a row, or one has been empty. */
     bool has_hit, has_miss;
-    bool is_miss_unconfirmed; /* confirm_misses() has not run since the last empty read */
+    bool is_miss_unconfirmed;    /* confirm_misses() has not run since the last empty read */
+    struct vtabi_ranked *ranked; /* sorts the rows if the plan has orders, and is otherwise NULL */
 };
 
 static inline struct vtabi_table *get_table(const struct cursor *c)
 {
     return (struct vtabi_table *)c->base.pVtab;
 }
+
+/* Reads the next row before filtering, moving to the next part as needed. live->pkey is empty at
+ * the end. */
+BASE_MUST int vtabi_cursor_read_row(struct cursor *c, struct model_live_row *live,
+                                    struct base_err *err);
+/* Closes the cursor's reads, so that the next row is the first of a new read of c->cmd. */
+void vtabi_cursor_rewind(struct cursor *c);
+
+/* Sets c->ranked for a plan with orders, once its arguments are parsed. Fails with NOMEM. */
+BASE_MUST int vtabi_ranked_open(struct cursor *c, struct base_err *err);
+/* Sets c->row to the next row in the plan's order. Its pkey is empty at the end. */
+BASE_MUST int vtabi_ranked_next(struct cursor *c, struct base_err *err);
+void vtabi_ranked_free(struct vtabi_ranked *ranked); /* the cursor's reads must be closed */
 
 /* Tells the session that a write to a cluster may depend on this user column of the current row.
  * Returns an error of node_txn_note_values(). */

@@ -11,14 +11,6 @@
 
 #define PUSHED_LIST_BYTES_MAX ((size_t)4 << 20) /* a longer IN list is evaluated by a scan */
 
-bool vtabi_is_zero(const struct model_type *type, struct base_slice value)
-{
-    return (type->kind == MODEL_TYPE_DOUBLE && value.len == 8 &&
-            base_get_be64(value.data) << 1 == 0) ||
-           (type->kind == MODEL_TYPE_FLOAT && value.len == 4 &&
-            (uint32_t)(base_get_be32(value.data) << 1) == 0);
-}
-
 void vtabi_set_zero_sign(struct base_buf *buf, size_t at, bool negative)
 {
     BASE_ASSERT(at < buf->len);
@@ -183,7 +175,7 @@ static int set_in_operands(const struct vtabi_table *table, struct vtabi_filter 
     for (size_t i = 0; rc == BASE_OK && i < count; i++) {
         size_t from = i ? ends[i - 1] : 0;
         filter->operands[i] = base_slice(filter->values.data + from, ends[i] - from);
-        has_zero |= vtabi_is_zero(column->type, filter->operands[i]);
+        has_zero |= model_rank_is_signed_zero(column->type, filter->operands[i]);
     }
     for (int negative = 0; has_zero && negative < 2; negative++)
         filter->operands[count++] = get_zero(column->type, negative);
@@ -269,6 +261,8 @@ int vtabi_filters_build(const struct vtabi_table *table, const struct vtabi_bind
         const struct model_column *column = binding->columns[filter->column];
         if (!column) {
             filter->never = true; /* the column was dropped after planning, so it is NULL */
+        } else if (filter->op == '?') {
+            filter->always = true;
         } else if (filter->op == '~') {
             BASE_TRY(set_in_operands(table, filter, column, in, err));
         } else if (filter->op == '=' && is_number_for_text(column, in)) {
@@ -308,7 +302,7 @@ static int push_down_filter(struct vtabi_filter *filter, const struct model_colu
         if (rc != BASE_OK)
             return rc == BASE_E_LIMIT ? BASE_OK : rc;
         pushed.operand = base_buf_view(&filter->list);
-    } else if (!vtabi_is_zero(column->type, filter->operands[0])) {
+    } else if (!model_rank_is_signed_zero(column->type, filter->operands[0])) {
         pushed.operand = filter->operands[0];
     } else if (filter->op == '=') {
         out[(*count)++] = (struct model_filter){
@@ -371,7 +365,8 @@ const struct model_index *vtabi_find_unusable_index(const struct vtabi_table *ta
 /* Compares as the type does, except that -0.0 equals 0.0 as in SQL. */
 static int compare_values(const struct model_type *type, struct base_slice a, struct base_slice b)
 {
-    if (vtabi_has_signed_zeros(type) && vtabi_is_zero(type, a) && vtabi_is_zero(type, b))
+    if (vtabi_has_signed_zeros(type) && model_rank_is_signed_zero(type, a) &&
+        model_rank_is_signed_zero(type, b))
         return 0;
     return model_value_compare(type, a, b);
 }
@@ -379,7 +374,7 @@ static int compare_values(const struct model_type *type, struct base_slice a, st
 static bool value_passes_filter(const struct vtabi_filter *filter, const struct model_type *type,
                                 struct base_slice value)
 {
-    if (vtabi_reads_as_null(type, value))
+    if (model_rank_is_null(type, value))
         return false;
     if (filter->always || filter->never)
         return filter->always;

@@ -21,8 +21,8 @@
  * 4. LIMIT and OFFSET are hints for the size of the first read. SQLite always applies them itself:
  *    it offers them even when it still has to filter rows, as for (c, d) > (?, ?), and version 3.40
  *    offers them to each arm of a compound.
- * 5. ORDER BY is consumed only within one partition, and only on columns that SQLite sorts as the
- *    store does. IN lists are taken whole, and their slices are sorted.
+ * 5. ORDER BY is consumed within one partition, or if it begins with an indexed column and few rows
+ *    are wanted. SQLite must sort the columns as the store does. IN lists are taken whole, and their slices are sorted.
  * 6. GROUP BY and DISTINCT are consumed for the partition key and a prefix of the clustering key,
  *    if values of these columns are equal in SQL only when they are the same key. */
 #include "vtab/read/plan.h"
@@ -61,6 +61,7 @@ struct planner {
     bool by_index;          /* the scan uses a secondary index */
     int indexed_list;       /* the IN constraint that the scan looks up value by value, or -1 */
     bool has_other_filters; /* some filter is not reflected in `row_count` */
+    const struct model_index *ordering_index; /* serves the ORDER BY of a scan, or NULL */
     sqlite3_index_info *info;
     struct vtabi_plan plan;
     int argc; /* number of xFilter arguments assigned so far */
@@ -91,12 +92,16 @@ static bool is_equality(unsigned char op)
     return op == SQLITE_INDEX_CONSTRAINT_EQ || op == SQLITE_INDEX_CONSTRAINT_IS;
 }
 
-/* Returns the column that constraint i restricts, or NULL if it is hidden or was dropped. */
-static const struct model_column *constrained_column(const struct planner *p, int i)
+/* Returns the stored column with this declared index, or NULL if it is hidden or was dropped. */
+static const struct model_column *get_user_column(const struct planner *p, int column)
 {
-    const int column = p->info->aConstraint[i].iColumn;
     const int index = column - p->table->first_user_column;
     return index >= 0 && index < p->table->column_count ? p->binding->columns[column] : NULL;
+}
+
+static const struct model_column *constrained_column(const struct planner *p, int i)
+{
+    return get_user_column(p, p->info->aConstraint[i].iColumn);
 }
 
 /* Returns the operand of constraint i if it is a literal, else NULL. */
@@ -401,7 +406,7 @@ static bool may_repeat_rows(const struct planner *p, int i)
 /* Returns the secondary index that serves constraint i with the operator `op`, or NULL. */
 static const struct model_index *find_index(const struct planner *p, int i, char op)
 {
-    if (!op || p->binding->table->index_count == 0)
+    if (!op || op == '?' || p->binding->table->index_count == 0)
         return NULL;
     return vtabi_find_index(p->table, p->binding, constrained_column(p, i),
                             i == p->indexed_list ? '=' : op);
@@ -418,6 +423,9 @@ static bool has_several_forms(const struct planner *p, const struct model_column
 static char find_filter_op(const struct planner *p, int i)
 {
     const unsigned char op = p->info->aConstraint[i].op;
+    if (op == SQLITE_INDEX_CONSTRAINT_ISNOTNULL && p->ordering_index && i < VTABI_PLAN_FILTERS_MAX)
+        return p->info->aConstraint[i].usable && model_rank_supports(constrained_column(p, i)) ? '?'
+                                                                                               : 0;
     const struct model_column *column = filter_op(op, false) ? constrained_column(p, i) : NULL;
     if (!column || column->type->kind >= MODEL_TYPE_LIST ||
         column->type->kind == MODEL_TYPE_DURATION || !p->info->aConstraint[i].usable)
@@ -438,9 +446,9 @@ static char find_filter_op(const struct planner *p, int i)
     if (in && p->plan.kind != VTABI_PLAN_SCAN && !has_several_forms(p, column))
         return 0;
     /* If the cursor cannot evaluate the term exactly, SQLite tests it again anyway. A filter is
-     * then worthwhile only if a secondary index can serve it. */
+     * then worthwhile only if a secondary index can serve it, or if the cursor counts the rows. */
     char chosen = filter_op(op, in);
-    return is_evaluated_exactly(p, i) || find_index(p, i, chosen) ? chosen : 0;
+    return is_evaluated_exactly(p, i) || find_index(p, i, chosen) || p->ordering_index ? chosen : 0;
 }
 
 static char choose_filter_op(const struct planner *p, int i)
@@ -519,7 +527,10 @@ static void use_filters(struct planner *p)
         if (!op)
             continue;
         int column = p->info->aConstraint[i].iColumn;
-        (void)use_constraint(p, i);
+        if (op == '?')
+            pass_operand(p, i);
+        else
+            (void)use_constraint(p, i);
         append_text(p, p->plan.filter_count ? " " : " filter ");
         append_column(p, column, op == 'l' ? "<=" : op == 'g' ? ">=" : (char[]){op, 0});
         base_buf_addf(&p->text, "[%d]", column);
@@ -590,13 +601,96 @@ static void consume_order_by(struct planner *p)
     append_text(p, reversed ? " order reversed" : " order");
 }
 
+static bool has_collation_of_type(const struct planner *p, const struct model_column *column)
+{
+    return vtabi_has_collation(column->type) ||
+           sqlite3_stricmp(vtabi_get_declaration(p->table, column)->collation, "BINARY") == 0;
+}
+
+/* Returns the stored column of ORDER BY's term i if its ranks sort as SQLite does, or else NULL. */
+static const struct model_column *get_ranked_column(const struct planner *p, int i)
+{
+    const struct model_column *column = get_user_column(p, p->info->aOrderBy[i].iColumn);
+    if (!model_rank_supports(column) || !sorts_as_stored(p, column->type) ||
+        vtabi_get_declaration(p->table, column)->format == VTABI_FORMAT_NUMBER)
+        return NULL;
+    return has_collation_of_type(p, column) ? column : NULL;
+}
+
+/* Returns true if the query may be max(column), which SQLite presents as an ORDER BY without a
+ * LIMIT. It does not present min() at all, because that must skip NULL. */
+static bool may_be_maximum(const struct planner *p)
+{
+    const sqlite3_index_info *info = p->info;
+    for (int column = 0; column < p->table->first_user_column + p->table->column_count; column++) {
+        const struct model_column *stored = get_user_column(p, column);
+        /* Newer versions of SQLite report the declared primary key as used in every query. */
+        bool is_other = stored && !vtabi_can_be_sql_key(p->binding->table, stored) &&
+                        column != info->aOrderBy[0].iColumn &&
+                        (info->colUsed >> (column < 63 ? column : 63) & 1);
+        for (int i = 0; is_other && i < info->nConstraint; i++)
+            is_other = constrained_column(p, i) != stored;
+        if (is_other)
+            return false;
+    }
+    return info->nOrderBy == 1 && info->aOrderBy[0].desc;
+}
+
+/* Returns true if the terms suit a scan in the order of p->ordering_index. The cursor must evaluate
+ * all of them, so that one read yields the rows that SQLite keeps. A term that an index can look up
+ * is assumed to be the better plan. Sets *has_other_terms if some term is on another column. */
+static bool terms_allow_index_order(const struct planner *p, bool *has_other_terms)
+{
+    bool has_limit = false;
+    for (int i = 0; i < p->info->nConstraint; i++) {
+        const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
+        const int *level = p->table->hidden[VTABI_CONSISTENCY];
+        if (!c->usable)
+            return false;
+        has_limit |= c->op == SQLITE_INDEX_CONSTRAINT_LIMIT;
+        if (c->op == SQLITE_INDEX_CONSTRAINT_LIMIT || c->op == SQLITE_INDEX_CONSTRAINT_OFFSET ||
+            p->info->aConstraintUsage[i].argvIndex || c->iColumn == level[0] ||
+            c->iColumn == level[1])
+            continue;
+        const char op = choose_filter_op(p, i);
+        if (!op || op == '!')
+            return false;
+        const bool is_on_order = c->iColumn == p->info->aOrderBy[0].iColumn;
+        *has_other_terms |= !is_on_order;
+        if (is_on_order ? op == '=' || op == '~' : find_index(p, i, op) != NULL)
+            return false;
+    }
+    return has_limit || may_be_maximum(p);
+}
+
+/* Consumes the ORDER BY of a scan if an index can find its first rows (docs/decisions/0090). */
+static void consume_index_order(struct planner *p)
+{
+    bool has_other_terms = false;
+    sqlite3_index_info *info = p->info;
+    if (!p->binding || info->nOrderBy == 0 || info->nOrderBy > VTABI_PLAN_ORDERS_MAX ||
+        sqlite3_vtab_distinct(info) || node_is_foreign(p->table->link->node))
+        return;
+    for (int i = 0; i < info->nOrderBy; i++) {
+        if (!get_ranked_column(p, i))
+            return;
+        p->plan.orders[i] =
+            (struct vtabi_plan_order){(int16_t)info->aOrderBy[i].iColumn, info->aOrderBy[i].desc};
+    }
+    p->ordering_index = model_index_find_ordered(p->binding->table, get_ranked_column(p, 0));
+    if (p->ordering_index && !terms_allow_index_order(p, &has_other_terms))
+        p->ordering_index = NULL;
+    info->orderByConsumed = p->ordering_index != NULL;
+    p->plan.order_count = p->ordering_index ? (uint8_t)info->nOrderBy : 0;
+    p->plan.is_guarded &= !p->ordering_index || has_other_terms;
+}
+
 /* Returns true if different keys always have different SQL values in this column. That excludes
  * types with several encodings of one value, such as 0.0 and -0.0, or the decimals 1.0 and 1.00. */
 static bool has_distinct_values(const struct planner *p, const struct model_column *column)
 {
     return vtabi_can_identify_row(column->type) && sorts_as_stored(p, column->type) &&
-           (vtabi_has_collation(column->type) ||
-            sqlite3_stricmp(vtabi_get_declaration(p->table, column)->collation, "BINARY") == 0);
+           has_collation_of_type(p, column);
 }
 
 /* Returns true if the cursor evaluates an equality with a single value on the column exactly. */
@@ -775,9 +869,14 @@ static void choose_access_path(struct planner *p)
     p->by_index = p->binding && (has_indexed_term(p) || choose_indexed_list(p));
     p->plan.is_guarded =
         !p->by_index && !may_scan && !(p->binding && has_equality_on_unusable_index(p));
-    append_text(p, p->by_index ? "index" : p->plan.is_guarded ? "guarded scan" : "scan");
+    consume_index_order(p);
+    append_text(p, p->plan.is_guarded                 ? "guarded scan"
+                   : p->by_index || p->ordering_index ? "index"
+                                                      : "scan");
     if (p->plan.is_guarded && p->binding)
         append_missing_columns(p);
+    if (p->ordering_index)
+        base_buf_addf(&p->text, " order %.*s", BASE_SLICE_ARG(p->ordering_index->name));
 }
 
 /* Replicas and costs. */
@@ -849,14 +948,14 @@ static void estimate_cost(struct planner *p)
 
 /* Sets p->binding if the table is available. Otherwise xFilter reports the cause, because SQLite
  * turns every error of xBestIndex into SQLITE_ERROR. Only an interrupt ends the statement here.
- * A query without terms, such as the one that PRAGMA table_list prepares, opens nothing. */
+ * A query without terms or an order, such as the one that PRAGMA table_list prepares, opens nothing. */
 static int bind_for_planning(struct planner *p)
 {
     struct vtabi_table *table = p->table;
     struct base_err err;
     base_err_clear(&err);
     p->plan.is_unconstrained = p->info->nConstraint == 0;
-    if (p->plan.is_unconstrained && !(table->link && table->link->node))
+    if (p->plan.is_unconstrained && !p->info->nOrderBy && !(table->link && table->link->node))
         return SQLITE_OK;
     const int rc = vtabi_table_bind_for_plan(table, &err);
     if (rc == BASE_OK)

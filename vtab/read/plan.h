@@ -47,6 +47,14 @@ struct vtabi_retested_term {
     bool is_literal;
 };
 
+#define VTABI_PLAN_ORDERS_MAX 8
+
+/* A term of an ORDER BY for which the cursor sorts the rows. */
+struct vtabi_plan_order {
+    int16_t column; /* declared index */
+    bool descending;
+};
+
 struct vtabi_plan {
     uint64_t id; /* unique on the connection, and never 0 */
     enum vtabi_plan_kind kind;
@@ -91,6 +99,8 @@ struct vtabi_plan {
      * an IN. */
     bool assumes_row_value;
     unsigned retested_count; /* of the struct vtabi_retested_term that follow the plan in idxStr */
+    uint8_t order_count; /* not 0 if a scan returns its rows in the order of an index (ranked.c) */
+    struct vtabi_plan_order orders[VTABI_PLAN_ORDERS_MAX];
 };
 
 struct vtabi_plan_history;

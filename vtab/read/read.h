@@ -3,6 +3,7 @@
 #define VTAB_READ_READ_H
 
 #include "model/columnar/vectors.h"
+#include "model/row/rank.h"
 #include "vtab/read/plan.h"
 #include "vtab/table/table.h"
 
@@ -11,10 +12,10 @@ struct vtabi_row;
 /* filter.c: terms that are not part of the key lookup and that the cursor evaluates on each row. */
 
 struct vtabi_filter {
-    int column;                  /* declared index */
-    char op;                     /* '=', '!', '~' (IN), '<', '>', and 'l', 'g' for <= and >= */
-    bool always, never;          /* the filter matches every non-NULL value, or none */
-    bool ignored;                /* with this operand, the term is left to SQLite */
+    int column;         /* declared index */
+    char op;            /* '=', '!', '~' (IN), '<', '>', 'l' (<=), 'g' (>=) or '?' (IS NOT NULL) */
+    bool always, never; /* the filter matches every non-NULL value, or none */
+    bool ignored;       /* with this operand, the term is left to SQLite */
     struct base_buf values;      /* the serialized operands, concatenated */
     struct base_slice *operands; /* point into `values`; those of IN are sorted and distinct */
     size_t operand_count;
@@ -58,9 +59,6 @@ BASE_MUST int vtabi_filters_match(const struct vtabi_filter *filters, size_t cou
 /* Deselects the rows of row->vectors for which vtabi_filters_match() would not match. */
 BASE_MUST int vtabi_filters_select(const struct vtabi_filter *filters, size_t count,
                                    struct vtabi_row *row, struct base_err *err);
-/* Returns true if the value is a float or double zero of either sign. SQL has a single zero,
- * whereas CQL sorts -0.0 before 0.0. */
-bool vtabi_is_zero(const struct model_type *type, struct base_slice value);
 /* Returns true if the type has signed zeros, so that one equality may match two keys. */
 static inline bool vtabi_has_signed_zeros(const struct model_type *type)
 {

@@ -136,7 +136,7 @@ static int add_operand(struct vtabi_request *request, struct lists *lists, struc
         BASE_TRY(add_span(request, lists, list, at, err));
     size_t len = request->values.len - at;
     if (none || !vtabi_has_signed_zeros(column->type) ||
-        !vtabi_is_zero(column->type, base_slice(request->values.data + at, len)))
+        !model_rank_is_signed_zero(column->type, base_slice(request->values.data + at, len)))
         return BASE_OK;
     vtabi_set_zero_sign(&request->values, at, false);
     static const uint8_t zeros[8];
@@ -389,7 +389,8 @@ static int convert_bound(const struct vtabi_request *request, struct bound *boun
     case MODEL_OPERAND_EXACT:
         bound->is_bounded = true;
         bound->strict = operand == MODEL_OPERAND_EXACT ? strict : is_lower;
-        if (operand == MODEL_OPERAND_EXACT && vtabi_is_zero(column->type, base_buf_view(&value)))
+        if (operand == MODEL_OPERAND_EXACT &&
+            model_rank_is_signed_zero(column->type, base_buf_view(&value)))
             vtabi_set_zero_sign(&value, 0, is_lower != strict); /* include or exclude both zeros */
         rc = model_ckey_put_bound(column->type, column->descending, base_buf_view(&value), 0,
                                   &bound->bytes, err);

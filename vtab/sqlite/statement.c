@@ -45,6 +45,15 @@ bool vtabi_is_select_without_table(sqlite3 *db)
     return token.len == 0;
 }
 
+bool vtabi_may_stop_early(sqlite3 *db)
+{
+    for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s))
+        for (struct base_slice text = text_of(s), token; (token = vtabi_next_token(&text)).len;)
+            if (vtabi_token_is(token, "max") || vtabi_token_is(token, "limit"))
+                return true;
+    return false;
+}
+
 bool vtabi_is_deleting(sqlite3 *db)
 {
     for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s)) {

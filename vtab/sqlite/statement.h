@@ -24,6 +24,9 @@ bool vtabi_is_single_row_insert(sqlite3 *db, const char *schema, const char *tab
 /* Returns true if a running statement begins with DELETE. */
 bool vtabi_is_deleting(sqlite3 *db);
 
+/* Returns true if a running statement contains the word MAX or LIMIT. */
+bool vtabi_may_stop_early(sqlite3 *db);
+
 /* Returns the text after RETURNING of an INSERT into `table` that is writing its rows, or an empty
  * slice. The statement owns the text. */
 struct base_slice vtabi_get_returning_clause(sqlite3 *db, const char *table);

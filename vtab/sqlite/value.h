@@ -18,15 +18,6 @@ void vtabi_value_get(sqlite3_value *in, struct model_sql_value *out);
  * `in` or `scratch`. Returns false in all other cases, including NULL and errors. */
 bool vtabi_value_serialize_quick(sqlite3_value *in, const struct model_type *type,
                                  uint8_t scratch[sizeof(uint64_t)], struct base_slice *out);
-/* Returns true if a serialized value is NULL in SQL, because it is CQL's empty value or NaN. */
-static inline bool vtabi_reads_as_null(const struct model_type *type, struct base_slice value)
-{
-    if (type->kind == MODEL_TYPE_DOUBLE && value.len == sizeof(double))
-        return base_get_be64(value.data) << 1 > UINT64_C(0x7FF0000000000000) << 1;
-    if (type->kind == MODEL_TYPE_FLOAT && value.len == sizeof(float))
-        return base_get_be32(value.data) << 1 > UINT32_C(0x7F800000) << 1;
-    return value.len == 0 && !model_type_is_string(type);
-}
 /* Returns the text to which SQLite converts the value, borrowed from `in`. It is empty for NULL. */
 struct base_slice vtabi_value_get_text(sqlite3_value *in);
 /* Like vtabi_value_get(), but first applies NUMERIC affinity: text that is a number becomes that

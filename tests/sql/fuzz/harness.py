@@ -38,6 +38,7 @@ MATERIALIZED_VIEW = re.compile(r"\bm0\b")  # The name that schema.py gives it.
 # The kinds of plan that are counted, and how EXPLAIN QUERY PLAN shows them.
 INDEX_PLANS = {"plans with an index": r":index ", "plans with an index range": r":index [^\n]*[<>]=?\[",
                "plans with an index and IN": r":index [^\n]*~\[", "plans with several indexes": r":index .* using \w+,",
+               "plans in the order of an index": r":index order ",
                "plans with indexes for OR": r"MULTI-INDEX OR\n.*\n.*:index "}
 EXPLAIN_ONE_IN = 16  # Statements. Explaining all of them would take too long.
 CLOCK_MARGIN_S = 0.02  # A coarse clock may lag by this much.

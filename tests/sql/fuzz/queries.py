@@ -365,6 +365,30 @@ class QueryBuilder:
             return SUBSET, query + self.limit() + reference_only(NEXT + split_template(query)[1])
         return ORDERED, f"{query} ORDER BY {self.total_order(source)}{self.limit()}"
 
+    def select_top(self):
+        """The first rows in the order of an indexed column, or its extreme value."""
+        source = self.add_source()
+        table, chance = source.table, self.random()
+        if not table.indexed:
+            return self.select_rows()
+        column, other = self.pick(table.indexed), self.pick(table.columns)
+        name = source.prefix + column.name
+        terms = [f"{name} {self.pick(RANGES)} {self.indexed_operand(column)}" for _ in range(self.pick([0, 0, 1, 2]))]
+        if self.random() < 0.4:  # SQLite evaluates the last two itself, and then needs more rows than it announced.
+            terms.append(self.pick([f"{name} IS NOT NULL", f"{source.prefix}{other.name} IS NOT NULL",
+                                    self.compare(source.prefix + other.name, self.operand(other)),
+                                    f"({source.list_columns([column, other])}) < ({self.operands([column, other])})",
+                                    f"length({name}) % 2"]))
+        self.needs_autocommit |= table.kind == TRANSACTIONAL
+        rest = f"FROM {source.clause} WHERE {self.conjoin([source.prefix + 'allow_filtering = 1'], terms)}"
+        order = source.sort_term(column) + self.pick(["", " DESC"])
+        if chance < 0.2:
+            return ROWS, f"SELECT {self.pick(['max', 'max', 'min'])}({name}) {rest}"
+        if chance < 0.6:  # Rows that tie are identical.
+            return ORDERED, f"SELECT {name} {rest} ORDER BY {order}{self.limit() if chance < 0.55 else ''}"
+        columns = source.list_columns(self.pick_some(table.columns, 4))
+        return ORDERED, f"SELECT {columns} {rest} ORDER BY {order}, {self.total_order(source)}{self.limit()}"
+
     def select_page(self):
         """Keyset pagination."""
         source = self.add_source()
@@ -509,7 +533,7 @@ class QueryBuilder:
         return ROWS, "WITH RECURSIVE " + self.pick(forms)
 
     QUERY_FORMS = ([select_rows] * 10 + [select_page] * 2 + [select_join] * 5 + [select_compound] * 2
-                   + [select_groups] * 4 + [select_from_subquery] * 2 + [select_sample] * 2
+                   + [select_groups] * 4 + [select_from_subquery] * 2 + [select_sample] * 2 + [select_top] * 6
                    + [select_by_alias, select_window, select_scalar_subquery, select_recursive])
 
     def query(self):

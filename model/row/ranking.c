@@ -1,0 +1,136 @@
+/* The rounds of a ranked read (model/row/ranking.h).
+ *
+ * Invariants:
+ *  1. In a round with a limit, `top` keeps as many entries as the limit's count, including rejected
+ *     rows. No omitted row sorts before any of them, and if there are fewer, none was omitted.
+ *  2. In a round without a limit, `top` keeps only accepted rows.
+ *  3. Each round that is returned has GROWTH times the rows of the previous one, so `bytes_max`
+ *     also bounds the keys in `returned`, within a small factor. */
+#include "model/row/ranking.h"
+
+enum { GROWTH = 8 };
+#define BUFFER_BYTES_MAX ((size_t)1 << 31)
+
+void model_ranking_init(struct model_ranking *r, const struct model_ranking_config *config)
+{
+    BASE_ASSERT(config->order_count > 0 && config->wanted > 0);
+    *r = (struct model_ranking){
+        .config = *config,
+        .limit = {.table = config->table,
+                  .order = config->orders[0],
+                  .keeps_ties = config->order_count > 1,
+                  .omits_nulls = config->omits_nulls},
+        .top.bytes_max = config->bytes_max,
+        .returned = {.count_max = UINT64_MAX, .bytes_max = SIZE_MAX},
+    };
+    base_buf_init(&r->last, BUFFER_BYTES_MAX);
+    base_buf_init(&r->key, BUFFER_BYTES_MAX);
+    base_buf_init(&r->scratch, BUFFER_BYTES_MAX);
+}
+
+void model_ranking_fini(struct model_ranking *r)
+{
+    model_top_clear(&r->top);
+    model_top_clear(&r->returned);
+    base_buf_fini(&r->last);
+    base_buf_fini(&r->key);
+    base_buf_fini(&r->scratch);
+}
+
+bool model_ranking_next(struct model_ranking *r, struct model_live_row *row)
+{
+    *row = (struct model_live_row){0};
+    while (!row->pkey.len && r->next < r->top.count)
+        *row = r->top.entries[r->next++]->row;
+    return row->pkey.len || r->is_complete;
+}
+
+/* Replaces the contents of r->scratch with the row's primary key. */
+static int copy_primary_key(struct model_ranking *r, const struct model_live_row *row)
+{
+    base_buf_reset(&r->scratch);
+    BASE_TRY(base_buf_put_slice(&r->scratch, row->pkey));
+    return base_buf_put_slice(&r->scratch, row->ckey);
+}
+
+static int remember_returned_rows(struct model_ranking *r)
+{
+    for (size_t i = 0; i < r->top.count; i++) {
+        const struct model_top_entry *entry = r->top.entries[i];
+        if (!entry->row.pkey.len)
+            continue;
+        BASE_TRY(copy_primary_key(r, &entry->row));
+        BASE_TRY(model_top_add(&r->returned, base_buf_view(&r->scratch), NULL));
+        base_buf_reset(&r->last);
+        BASE_TRY(base_buf_put_slice(&r->last, entry->key));
+    }
+    model_top_sort(&r->returned);
+    return BASE_OK;
+}
+
+int model_ranking_begin_round(struct model_ranking *r, const struct model_rank_limit **limit)
+{
+    BASE_ASSERT(!r->is_complete && r->next == r->top.count);
+    BASE_TRY(remember_returned_rows(r));
+    if (r->returned.count)
+        r->config.wanted = r->returned.count * (GROWTH - 1);
+    uint64_t count = r->returned.count + r->config.wanted;
+    if (count < (uint64_t)r->limit.count * GROWTH)
+        count = (uint64_t)r->limit.count * GROWTH;
+    /* If the last limit left that many rows, a wider one would not be applied either. */
+    const bool is_limited = count <= MODEL_RANK_COUNT_MAX && r->seen <= MODEL_RANK_COUNT_MAX;
+    model_top_clear(&r->top);
+    r->top.count_max = is_limited ? count : r->config.wanted;
+    r->limit.count = is_limited ? (uint32_t)count : 0;
+    r->seen = r->next = 0;
+    *limit = is_limited ? &r->limit : NULL;
+    return BASE_OK;
+}
+
+int model_ranking_get_key(struct model_ranking *r, const struct model_live_row *row,
+                          struct base_slice *key, bool *is_due)
+{
+    const struct model_ranking_config *config = &r->config;
+    *key = (struct base_slice){0};
+    *is_due = false;
+    base_buf_reset(&r->key);
+    for (size_t i = 0; i < config->order_count; i++) {
+        bool is_null;
+        BASE_TRY(
+            model_rank_put(config->table, &config->orders[i], row, &r->scratch, &r->key, &is_null));
+        if (i == 0 && is_null && config->omits_nulls)
+            return BASE_OK;
+    }
+    *key = base_buf_view(&r->key);
+    *is_due = !r->returned.count;
+    if (*is_due || base_slice_compare(*key, base_buf_view(&r->last)) < 0)
+        return BASE_OK;
+    BASE_TRY(copy_primary_key(r, row));
+    *is_due = !model_top_contains(&r->returned, base_buf_view(&r->scratch));
+    return BASE_OK;
+}
+
+int model_ranking_add(struct model_ranking *r, const struct model_live_row *row, bool is_accepted)
+{
+    struct base_slice key;
+    bool is_due;
+    r->seen++;
+    if (!is_accepted && !r->limit.count)
+        return BASE_OK;
+    BASE_TRY(model_ranking_get_key(r, row, &key, &is_due));
+    if (is_accepted && is_due)
+        return model_top_add(&r->top, key, row);
+    return key.len && r->limit.count ? model_top_add(&r->top, key, NULL) : BASE_OK;
+}
+
+void model_ranking_end_round(struct model_ranking *r)
+{
+    uint64_t accepted = 0;
+    for (size_t i = 0; i < r->top.count; i++)
+        accepted += r->top.entries[i]->row.pkey.len > 0;
+    r->is_complete = r->top.count < r->top.count_max;
+    if (r->is_complete || accepted >= r->config.wanted)
+        model_top_sort(&r->top);
+    else
+        model_top_clear(&r->top);
+}
