@@ -15,32 +15,29 @@ struct lifetime {
     int64_t first_expiry_s, last_expiry_s, ts_min, ts_max;
 };
 
-static inline void extend(struct lifetime *life, int64_t ts, int64_t expires_s)
+static inline void extend(struct lifetime *life, struct model_item_times t)
 {
+    const int64_t ts = (int64_t)t.ts, expires_s = t.ttl ? (int64_t)t.local_s : INT64_MAX;
     life->first_expiry_s = expires_s < life->first_expiry_s ? expires_s : life->first_expiry_s;
     life->last_expiry_s = expires_s > life->last_expiry_s ? expires_s : life->last_expiry_s;
     life->ts_min = ts < life->ts_min ? ts : life->ts_min;
     life->ts_max = ts > life->ts_max ? ts : life->ts_max;
 }
 
-/* Returns the expiry time of the liveness of row i, which has a TTL. */
-static inline uint64_t get_row_expiry(const struct model_columnar *b, uint32_t i)
+static inline struct model_item_times get_row_times(const struct model_columnar *b, uint32_t i,
+                                                    uint64_t flags)
 {
-    return model_columnar_predict_local_s(model_numbers_get_or_zero(b->times.ts, i),
-                                          model_numbers_get_or_zero(b->times.ttl, i)) +
-           model_numbers_get_or_zero(b->times.local_s, i);
+    return model_columnar_get_row_times(b, i, flags, model_numbers_get_or_zero(b->times.ts, i));
 }
 
 /* Returns the lifetime of row i. The cells of a collection are assumed to have any times. */
 static struct lifetime get_lifetime(const struct model_columnar *b, uint32_t i)
 {
     struct lifetime life = {INT64_MAX, INT64_MIN, INT64_MAX, MODEL_TS_NONE};
-    const uint64_t flags = model_numbers_get(b->flags, i),
-                   ts = model_numbers_get_or_zero(b->times.ts, i);
-    const bool has_ttl = flags & MODEL_ROW_LIVENESS_TTL;
-    const uint64_t expires_s = has_ttl ? get_row_expiry(b, i) : INT64_MAX;
+    const uint64_t flags = model_numbers_get(b->flags, i);
+    const struct model_item_times row = get_row_times(b, i, flags);
     if (flags & MODEL_ROW_LIVENESS)
-        extend(&life, (int64_t)ts, (int64_t)expires_s);
+        extend(&life, row);
     for (size_t k = 0; k < b->column_count; k++) {
         const struct model_columnar_times *times = &b->columns[k].times;
         const uint64_t form = model_numbers_get(b->columns[k].forms, i);
@@ -48,15 +45,7 @@ static struct lifetime get_lifetime(const struct model_columnar *b, uint32_t i)
             return (struct lifetime){b->summary.expires_s, INT64_MAX, MODEL_TS_NONE, INT64_MAX};
         if (form & (MODEL_COLUMNAR_ABSENT | MODEL_CELL_DEAD))
             continue;
-        const uint64_t cell_ts =
-            ts - (form & MODEL_CELL_OWN_TS ? model_numbers_get_or_zero(times->ts, i) : 0);
-        uint64_t local_s = INT64_MAX;
-        if (form & MODEL_CELL_EXPIRING)
-            local_s = model_numbers_get_or_zero(times->local_s, i) +
-                      (has_ttl ? expires_s
-                               : model_columnar_predict_local_s(
-                                     cell_ts, model_numbers_get_or_zero(times->ttl, i)));
-        extend(&life, (int64_t)cell_ts, (int64_t)local_s);
+        extend(&life, model_columnar_get_cell_times(times, i, form, row));
     }
     return life;
 }
@@ -108,7 +97,8 @@ static struct model_columnar_marks *update_marks(const struct model_columnar *b,
     for (uint32_t i = 0; has_expired && i < b->row_count; i++) {
         struct lifetime life;
         if (by_row)
-            life.first_expiry_s = life.last_expiry_s = (int64_t)get_row_expiry(b, i);
+            life.first_expiry_s = life.last_expiry_s =
+                (int64_t)get_row_times(b, i, MODEL_ROW_LIVENESS_TTL).local_s;
         else
             life = get_lifetime(b, i);
         if (life.first_expiry_s <= now_s)

@@ -267,32 +267,22 @@ int model_columnar_check_order(const struct model_columnar *b, uint32_t begin, u
 
 /* Rows. */
 
-struct row_times {
-    uint64_t ts, ttl, expires_s; /* the last two are 0 without a TTL */
-};
-
 static uint8_t *write_cell_times(uint8_t *p, const struct model_columnar_times *times, uint32_t i,
-                                 uint64_t form, const struct row_times *row)
+                                 uint64_t form, const struct model_item_times *row)
 {
-    const uint64_t age = form & MODEL_CELL_OWN_TS ? model_numbers_get_or_zero(times->ts, i) : 0;
-    const uint64_t ttl =
-        form & MODEL_CELL_EXPIRING ? row->ttl + model_numbers_get_or_zero(times->ttl, i) : 0;
+    const struct model_item_times t = model_columnar_get_cell_times(times, i, form, *row);
     if (form & MODEL_CELL_OWN_TS)
-        p = base_put_varint(p, base_zigzag((int64_t)age));
+        p = base_put_varint(p, base_zigzag((int64_t)(row->ts - t.ts)));
     if (form & MODEL_CELL_EXPIRING)
-        p = base_put_varint(p, ttl);
-    if (form & (MODEL_CELL_EXPIRING | MODEL_CELL_DEAD)) {
-        const uint64_t predicted = form & MODEL_CELL_EXPIRING && row->ttl
-                                       ? row->expires_s
-                                       : model_columnar_predict_local_s(row->ts - age, ttl);
-        p = base_put_varint(p, predicted + model_numbers_get_or_zero(times->local_s, i));
-    }
+        p = base_put_varint(p, t.ttl);
+    if (form & (MODEL_CELL_EXPIRING | MODEL_CELL_DEAD))
+        p = base_put_varint(p, t.local_s);
     return p;
 }
 
 /* Writes a row's cells in one column, after the column's number. Returns their end. */
 static inline uint8_t *write_cells(uint8_t *p, const struct model_columnar_column *column,
-                                   uint32_t i, uint64_t form, const struct row_times *row)
+                                   uint32_t i, uint64_t form, const struct model_item_times *row)
 {
     const struct model_strings *values = &column->values;
     if (form == MODEL_COLUMNAR_ENCODED)
@@ -326,17 +316,15 @@ static uint8_t *write_uniform_cells(uint8_t *p, const struct model_columnar *b, 
 
 struct base_slice model_columnar_get_row(const struct model_columnar *b, uint32_t i, uint8_t *out)
 {
-    struct row_times row = {.ts = model_numbers_get_or_zero(b->times.ts, i)};
+    const uint8_t flags = (uint8_t)model_numbers_get(b->flags, i);
+    const struct model_item_times row =
+        model_columnar_get_row_times(b, i, flags, model_numbers_get_or_zero(b->times.ts, i));
     uint8_t *p = out + MODEL_ROW_HEAD_LEN;
-    out[0] = (uint8_t)model_numbers_get(b->flags, i);
+    out[0] = flags;
     base_put_le64(out + 1, row.ts);
-    if (out[0] & MODEL_ROW_LIVENESS_TTL) {
-        row.ttl = model_numbers_get_or_zero(b->times.ttl, i);
-        row.expires_s = model_columnar_predict_local_s(row.ts, row.ttl) +
-                        model_numbers_get_or_zero(b->times.local_s, i);
-        p = base_put_varint(base_put_varint(p, row.ttl), row.expires_s);
-    }
-    if (out[0] & (MODEL_ROW_DELETION | MODEL_ROW_ORIGINALS | MODEL_ROW_LATER))
+    if (flags & MODEL_ROW_LIVENESS_TTL)
+        p = base_put_varint(base_put_varint(p, row.ttl), row.local_s);
+    if (flags & (MODEL_ROW_DELETION | MODEL_ROW_ORIGINALS | MODEL_ROW_LATER))
         p = write_string(p, &b->extras, i);
     if (b->is_uniform)
         return (struct base_slice){out, (size_t)(write_uniform_cells(p, b, i) - out)};

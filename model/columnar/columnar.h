@@ -151,6 +151,45 @@ static inline uint64_t model_columnar_predict_local_s(uint64_t ts, uint64_t ttl)
     return ts / 1000000 + ttl;
 }
 
+/* The times of one row or cell. `local_s` is an expiry or deletion time. Those that do not apply
+ * are 0. */
+struct model_item_times {
+    uint64_t ts, ttl, local_s;
+};
+
+/* Returns the times of row i, given its flags and its row_ts. */
+static inline struct model_item_times model_columnar_get_row_times(const struct model_columnar *b,
+                                                                   uint32_t i, uint64_t flags,
+                                                                   uint64_t ts)
+{
+    struct model_item_times t = {.ts = ts};
+    if (flags & MODEL_ROW_LIVENESS_TTL) {
+        t.ttl = model_numbers_get_or_zero(b->times.ttl, i);
+        t.local_s = model_columnar_predict_local_s(ts, t.ttl) +
+                    model_numbers_get_or_zero(b->times.local_s, i);
+    }
+    return t;
+}
+
+/* Returns the times of the only cell of row i in a column, given its form and the row's times. */
+static inline struct model_item_times
+model_columnar_get_cell_times(const struct model_columnar_times *v, uint32_t i, uint64_t form,
+                              struct model_item_times row)
+{
+    struct model_item_times t = {.ts = row.ts};
+    if (form & MODEL_CELL_OWN_TS)
+        t.ts -= model_numbers_get_or_zero(v->ts, i);
+    if (form & MODEL_CELL_EXPIRING)
+        t.ttl = row.ttl + model_numbers_get_or_zero(v->ttl, i);
+    if (form & (MODEL_CELL_EXPIRING | MODEL_CELL_DEAD)) {
+        t.local_s = form & MODEL_CELL_EXPIRING && row.ttl
+                        ? row.local_s
+                        : model_columnar_predict_local_s(t.ts, t.ttl);
+        t.local_s += model_numbers_get_or_zero(v->local_s, i);
+    }
+    return t;
+}
+
 /* Returns whether a cell of this form has a value. */
 static inline bool model_columnar_has_value(uint64_t form)
 {

@@ -13,12 +13,6 @@ enum part { PART_KEY = 1, PART_LIVENESS, PART_DELETION, PART_ORIGINALS, PART_CEL
 
 /* The parts of a row. */
 
-/* The times of a liveness, a deletion or a cell. Those that do not apply are 0. A row without
- * liveness has the timestamp MODEL_TS_NONE. */
-struct times {
-    uint64_t ts, ttl, local_s;
-};
-
 /* Returns at most WORD_LEN bytes as a big-endian number. */
 static inline uint64_t get_number(const uint8_t *bytes, size_t len)
 {
@@ -54,7 +48,7 @@ static inline uint64_t get_cell_seed(uint64_t column, uint64_t flags)
     return get_seed(column << 16 | (flags & CELL_KINDS) << 8 | PART_CELL);
 }
 
-static inline uint64_t hash_times(uint64_t seed, struct times t)
+static inline uint64_t hash_times(uint64_t seed, struct model_item_times t)
 {
     const uint64_t hash = model_hash_mix(seed, t.ts), seconds = t.ttl << 32 | t.local_s;
     return seconds ? model_hash_mix(hash, seconds) : hash;
@@ -82,15 +76,16 @@ static inline uint64_t hash_deletion(const struct model_row_hasher *h, struct mo
     if (d.local_s < h->gc_before_s || !model_deletion_supersedes(d, h->covering))
         return 0;
     return hash_times(get_seed(PART_DELETION),
-                      (struct times){(uint64_t)d.ts, 0, (uint64_t)d.local_s});
+                      (struct model_item_times){(uint64_t)d.ts, 0, (uint64_t)d.local_s});
 }
 
 /* Adds a cell to a row's hash. `value` is its reduced value and length, or NULL if its value was not
  * requested. A cell is "usual" if it is live and has the times of the row's liveness, which then
  * stands for them. */
 static inline __attribute__((always_inline)) void
-add_cell(const struct model_row_hasher *h, uint64_t seed, uint64_t flags, struct times t,
-         struct times liveness, const struct model_row_hash *value, struct model_row_hash *row)
+add_cell(const struct model_row_hasher *h, uint64_t seed, uint64_t flags, struct model_item_times t,
+         struct model_item_times liveness, const struct model_row_hash *value,
+         struct model_row_hash *row)
 {
     if (flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION) &&
         (int64_t)t.local_s < h->gc_before_s)
@@ -137,8 +132,8 @@ bool model_hash_row(const struct model_row_hasher *h, struct base_slice ckey,
     if (!model_row_decode(encoded, &row))
         return false;
     struct model_row_hash sum = hash_key(ckey);
-    const struct times liveness = {(uint64_t)model_row_liveness_ts(&row), (uint64_t)row.ttl,
-                                   (uint64_t)row.expires_s};
+    const struct model_item_times liveness = {(uint64_t)model_row_liveness_ts(&row),
+                                              (uint64_t)row.ttl, (uint64_t)row.expires_s};
     sum.hash += hash_times(get_seed(PART_LIVENESS), liveness) + hash_deletion(h, row.deletion);
     if (row.originals.len)
         sum.hash += model_hash_mix(get_seed(PART_ORIGINALS), reduce_string(row.originals));
@@ -157,7 +152,8 @@ bool model_hash_row(const struct model_row_hasher *h, struct base_slice ckey,
         }
         if (model_cells_next_slow(&it, &cell) <= 0)
             return false;
-        const struct times t = {(uint64_t)cell.ts, (uint64_t)cell.ttl, (uint64_t)cell.local_s};
+        const struct model_item_times t = {(uint64_t)cell.ts, (uint64_t)cell.ttl,
+                                           (uint64_t)cell.local_s};
         const bool has_value =
             is_requested(h, cell.column, &cursor) || cell.flags & MODEL_CELL_COUNTER;
         struct model_row_hash value = {0};
@@ -236,16 +232,12 @@ static void hash_keys(struct block_hasher *s)
                                             ROW_SIZE + first.len};
 }
 
-static inline struct times get_liveness(const struct block_hasher *s, uint32_t i, uint64_t flags)
+/* Returns the times of row i's liveness, whose timestamp is MODEL_TS_NONE if it has none. */
+static inline struct model_item_times get_liveness(const struct block_hasher *s, uint32_t i,
+                                                   uint64_t flags)
 {
-    const struct model_columnar_times *v = &s->b->times;
-    struct times t = {.ts = flags & MODEL_ROW_LIVENESS ? s->ts[i] : (uint64_t)MODEL_TS_NONE};
-    if (flags & MODEL_ROW_LIVENESS_TTL) {
-        t.ttl = model_numbers_get_or_zero(v->ttl, i);
-        t.local_s =
-            model_columnar_predict_local_s(t.ts, t.ttl) + model_numbers_get_or_zero(v->local_s, i);
-    }
-    return t;
+    return model_columnar_get_row_times(
+        s->b, i, flags, flags & MODEL_ROW_LIVENESS ? s->ts[i] : (uint64_t)MODEL_TS_NONE);
 }
 
 /* Adds the deletion of row i. Returns false if the row's extras hold anything else. */
@@ -268,7 +260,7 @@ static void add_headers(struct block_hasher *s)
     decode_numbers(s, s->b->times.ts ? *s->b->times.ts : zeros, s->ts);
     if (all_flags.is_constant && all_flags.base == MODEL_ROW_LIVENESS) {
         for (uint32_t i = s->begin; i < s->end; i++)
-            s->out[i].hash += hash_times(seed, (struct times){.ts = s->ts[i]});
+            s->out[i].hash += hash_times(seed, (struct model_item_times){.ts = s->ts[i]});
         return;
     }
     for (uint32_t i = s->begin; i < s->end; i++) {
@@ -277,20 +269,6 @@ static void add_headers(struct block_hasher *s)
         if (flags & (MODEL_ROW_DELETION | MODEL_ROW_ORIGINALS | MODEL_ROW_LATER))
             s->needs_rebuild[i] = !add_extras(s, i, flags);
     }
-}
-
-/* Returns the times of a cell. `row` has the row_ts, and the TTL and expiry of the liveness. */
-static inline struct times get_cell_times(const struct model_columnar_times *v, uint32_t i,
-                                          uint64_t form, struct times row)
-{
-    struct times t = {.ts = row.ts -
-                            (form & MODEL_CELL_OWN_TS ? model_numbers_get_or_zero(v->ts, i) : 0)};
-    if (form & (MODEL_CELL_EXPIRING | MODEL_CELL_DEAD)) {
-        t.ttl = form & MODEL_CELL_EXPIRING ? row.ttl + model_numbers_get_or_zero(v->ttl, i) : 0;
-        t.local_s = t.ttl && row.ttl ? row.local_s : model_columnar_predict_local_s(t.ts, t.ttl);
-        t.local_s += model_numbers_get_or_zero(v->local_s, i);
-    }
-    return t;
 }
 
 /* Adds the cell of row i, if it has one. */
@@ -307,11 +285,11 @@ static void add_cell_at(struct block_hasher *s, const struct model_columnar_colu
     if (has_value && model_columnar_has_value(form))
         bytes = model_strings_get(&column->values, i, scratch);
     const struct model_row_hash value = {reduce_string(bytes), bytes.len};
-    const struct times liveness = get_liveness(s, i, model_numbers_get(s->b->flags, i)),
-                       row = {s->ts[i], liveness.ttl, liveness.local_s};
+    const struct model_item_times liveness = get_liveness(s, i, model_numbers_get(s->b->flags, i)),
+                                  row = {s->ts[i], liveness.ttl, liveness.local_s};
     add_cell(s->h, get_cell_seed(column->id, form), form,
-             get_cell_times(&column->times, i, form, row), liveness, has_value ? &value : NULL,
-             &s->out[i]);
+             model_columnar_get_cell_times(&column->times, i, form, row), liveness,
+             has_value ? &value : NULL, &s->out[i]);
 }
 
 /* Returns true only if row i has a usual cell with a value in this column (see add_cell()). */
