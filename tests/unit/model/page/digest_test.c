@@ -22,6 +22,7 @@ struct data {
     uint32_t key_style, value_style;
     int64_t deleted_ts; /* of a deletion of each partition, which is in a file of its own */
     bool deletes_range; /* that deletion is a range tombstone */
+    bool has_statics;   /* the cells of each partition's first row are also its static row */
 };
 
 struct request {
@@ -51,6 +52,7 @@ static void draw_data(struct rng *rng, struct data *d)
     d->value_style = below(rng, 12);
     d->deleted_ts = 1 + below(rng, 11);
     d->deletes_range = below(rng, 2);
+    d->has_statics = below(rng, 3) == 0;
     for (uint32_t p = 0; p < PARTITIONS; p++) {
         for (uint32_t i = 0; i < ROWS; i++) {
             d->rows[p][i] = usual;
@@ -98,9 +100,15 @@ static void put_cell(const struct data *d, uint32_t k, const uint8_t *part,
     struct model_cell cell = {.column = FIRST_COLUMN + k, .ts = 10 + part[TS]};
     if (part[KIND] == 1 || part[KIND] == 2)
         return;
+    struct base_buf shard;
+    base_buf_init(&shard, 1 << 10);
     if (part[KIND] == 3 || part[KIND] == 4) {
         cell.flags = MODEL_CELL_DEAD;
         cell.local_s = 10 + part[SECONDS];
+    } else if (part[KIND] == 5) {
+        shard_put(&shard, part[TTL], 1 + part[SECONDS], part[VALUE]);
+        cell.flags = MODEL_CELL_COUNTER;
+        cell.value = base_buf_view(&shard);
     } else {
         cell.flags = part[TTL] ? MODEL_CELL_EXPIRING : 0;
         cell.ttl = part[TTL];
@@ -110,6 +118,7 @@ static void put_cell(const struct data *d, uint32_t k, const uint8_t *part,
     if (part[KIND] > 5)
         cell.path = base_slice(&part[KIND], 1);
     OK(model_row_put_cell(b, &cell));
+    base_buf_fini(&shard);
 }
 
 /* Appends the row in the form that a flush would write, or nothing. */
@@ -125,6 +134,8 @@ static void put_row(const struct data *d, const struct row *row, struct base_buf
     if (deletion[KIND])
         OK(model_row_put_deletion(
             &b, (struct model_deletion){4 + deletion[KIND], 10 + deletion[SECONDS]}));
+    if (row->parts[KEY][TS] > 4)
+        OK(model_row_put_originals(&b, base_slice(&row->parts[KEY][TS], 1)));
     for (uint32_t k = 0; k < COLUMNS; k++)
         put_cell(d, k, row->parts[k], &b);
     model_row_end(&b);
@@ -152,7 +163,14 @@ static void put_partition(struct rng *rng, const struct data *d, uint32_t p, boo
                 .ckey = make_key(d->key_style, i, d->rows[p][i].parts[KEY][VALUE], keys[i]),
                 .row = base_slice(rows.data + at, rows.len - at)};
     }
-    OK(model_page_put_partition(file, lib_pkey(p), (struct base_slice){0}));
+    const size_t static_at = rows.len;
+    if (d->has_statics) {
+        struct row cells = {.parts[LIVENESS][KIND] = 4};
+        memcpy(cells.parts, d->rows[p][0].parts, COLUMNS * sizeof *cells.parts);
+        put_row(d, &cells, &rows);
+    }
+    OK(model_page_put_partition(file, lib_pkey(p),
+                                base_slice(rows.data + static_at, rows.len - static_at)));
     for (uint32_t left = count, n; left > 0; left -= n) {
         n = below(rng, 3) ? 1 + below(rng, left) : 1;
         const struct model_item *run = items + (reversed ? left - n : count - left);
