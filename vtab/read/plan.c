@@ -1,4 +1,5 @@
 /* The planner (xBestIndex). A plan may change how fast a query runs, never what it returns.
+ * The file is over 800 lines because every step depends on the terms that earlier steps have used.
  *
  * A binding maps a virtual table's columns to one snapshot of the CQL schema. ringlet_key is the
  * hidden column that holds a row's encoded partition key and clustering key. A plan is a guarded
@@ -418,14 +419,28 @@ static bool has_several_forms(const struct planner *p, const struct model_column
     return vtabi_has_collation(column->type) || vtabi_alternative_storage_class(p->table, column);
 }
 
+/* Returns true if constraint i is a usable IS or IS NOT whose operand SQLite might misread. */
+static bool is_ambiguous_is_term(const struct planner *p, int i)
+{
+    const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
+    if (!c->usable ||
+        (c->op != SQLITE_INDEX_CONSTRAINT_IS && c->op != SQLITE_INDEX_CONSTRAINT_ISNOT))
+        return false;
+    const struct model_column *column = constrained_column(p, i);
+    return column && vtabi_alternative_storage_class(p->table, column);
+}
+
 /* Returns the operator with which the cursor can evaluate constraint i as a filter, or 0 if the
  * term is left to SQLite wherever it stands. */
 static char find_filter_op(const struct planner *p, int i)
 {
-    const unsigned char op = p->info->aConstraint[i].op;
+    unsigned char op = p->info->aConstraint[i].op;
     if (op == SQLITE_INDEX_CONSTRAINT_ISNOTNULL && p->ordering_index && i < VTABI_PLAN_FILTERS_MAX)
         return p->info->aConstraint[i].usable && model_rank_supports(constrained_column(p, i)) ? '?'
                                                                                                : 0;
+    if (op == SQLITE_INDEX_CONSTRAINT_IS && is_ambiguous_is_term(p, i) && literal_operand(p, i) &&
+        sqlite3_value_type(literal_operand(p, i)) != SQLITE_NULL)
+        op = SQLITE_INDEX_CONSTRAINT_EQ;
     const struct model_column *column = filter_op(op, false) ? constrained_column(p, i) : NULL;
     if (!column || column->type->kind >= MODEL_TYPE_LIST ||
         column->type->kind == MODEL_TYPE_DURATION || !p->info->aConstraint[i].usable)
@@ -759,27 +774,31 @@ static int pass_bounds(struct planner *p, enum vtabi_hidden_column kind)
     return p->argc - first;
 }
 
-/* Lists constraint i in p->retested if only its position makes SQLite test it, and if that matters
- * for some operand. xFilter then receives the operand, even if the cursor does not use it. */
+/* Lists constraint i in p->retested if SQLite tests it only because it comes late or may match NULL, and if that matters for some operand. xFilter then receives the operand, even if the cursor does not use it. */
 static void note_if_retested(struct planner *p, int i)
 {
     const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
     const struct sqlite3_index_constraint_usage *usage = &p->info->aConstraintUsage[i];
     const bool is_early = i < VTABI_PLAN_FILTERS_MAX;
-    if (is_early && (usage->argvIndex <= VTABI_PLAN_FILTERS_MAX || !usage->omit))
+    const bool may_match_null = !usage->argvIndex && is_ambiguous_is_term(p, i);
+    if (is_early && !may_match_null && (usage->argvIndex <= VTABI_PLAN_FILTERS_MAX || !usage->omit))
         return;
     const struct model_column *column = constrained_column(p, i);
     if (!column || model_type_is_textual(column->type))
         return;
     bool in = is_early && sqlite3_vtab_in(p->info, i, -1);
-    if (!usage->argvIndex) {
+    if (may_match_null) {
+        pass_operand(p, i);
+    } else if (!usage->argvIndex) {
         if (!find_filter_op(p, i) || (is_equality(c->op) && !has_several_forms(p, column)))
             return;
         in = p->argc < WHOLE_LISTS_END && sqlite3_vtab_in(p->info, i, 1);
         pass_operand(p, i);
         p->has_other_filters = true;
     }
-    const char op = filter_op(is_equality(c->op) ? SQLITE_INDEX_CONSTRAINT_EQ : c->op, in);
+    const char op = may_match_null
+                        ? 'i'
+                        : filter_op(is_equality(c->op) ? SQLITE_INDEX_CONSTRAINT_EQ : c->op, in);
     const struct vtabi_retested_term term = {usage->argvIndex - 1, (int16_t)c->iColumn, op,
                                              literal_operand(p, i) != NULL};
     base_buf_add(&p->retested, &term, sizeof term);

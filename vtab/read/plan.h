@@ -39,11 +39,11 @@ struct vtabi_plan_filter {
     char op;        /* as in struct vtabi_filter */
 };
 
-/* A term for which SQLite would ignore `omit`. xFilter checks its operand (retested.c). */
+/* A term that SQLite tests itself. xFilter checks its operand (retested.c). */
 struct vtabi_retested_term {
     int argument;   /* index in argv */
     int16_t column; /* declared index */
-    char op;        /* as in struct vtabi_filter */
+    char op;        /* as in struct vtabi_filter, or 'i' for IS and IS NOT */
     bool is_literal;
 };
 

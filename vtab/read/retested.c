@@ -1,4 +1,4 @@
-/* Terms that SQLite tests itself because they come too late in a long AND (plan.h). SQLite does not
+/* Terms that SQLite tests itself because they come too late in a long AND (plan.h), or use IS or IS NOT. SQLite does not
  * know that 'true' is a boolean or that a BLOB can be a UUID, and would silently select other rows
  * than the cursor does. Such operands are refused here, as are those that are invalid anywhere. */
 #include "model/schema/schema.h"
@@ -58,6 +58,11 @@ static int check_operand(const struct vtabi_table *table, const struct model_col
     base_buf_fini(&value);
     if (rc != BASE_OK || !differs)
         return rc;
+    if (op == 'i')
+        return base_err_set(err, BASE_E_INVALID,
+                            "%s.%.*s: IS would compare this value without the column's type: use = "
+                            "or <>, or give the value in the form that the column returns",
+                            table->name, BASE_SLICE_ARG(column->name));
     return base_err_set(err, BASE_E_INVALID,
                         "%s.%.*s: SQLite would compare this value without the column's type, "
                         "because more than %d conditions are joined by AND: put this one first, or "

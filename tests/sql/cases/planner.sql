@@ -94,3 +94,9 @@ SELECT c FROM padded WHERE b <> 'true';
 SELECT c FROM padded WHERE l IN ('0x01', x'02');
 SELECT c FROM padded WHERE d <= 1577836800000;
 SELECT c FROM padded WHERE c < 'abc';
+-- IS agrees with =, or is refused
+INSERT INTO forms(u, c) VALUES (x'abcdef01000040008000000000000000', 2);
+SELECT c FROM forms WHERE b IS 'true' AND l IS '0x01' AND d IS 1577836800000;
+SELECT c FROM forms WHERE b IS (SELECT NULL) AND l IS NOT x'01';
+SELECT c FROM forms WHERE b IS (SELECT 'true');
+SELECT c FROM forms WHERE b IS NOT 'true';
