@@ -36,10 +36,14 @@ void repli_fetch_plan_move(struct repli_fetch *f, const struct repl_read *read,
     if (!move || !move->lacking.count || !must_be_monotonic(read) ||
         !repl_has_feature(f->repl, REPL_FEATURE_PENDING_READS))
         return;
+    /* At these levels a write need not reach half of the future replicas either. */
+    if ((need->consistency == BASE_CL_TWO || need->consistency == BASE_CL_THREE) &&
+        2 * need->required < move->to.count)
+        return;
     f->move = move;
     f->is_local = need->local_only;
-    f->covers_by_dc = placement->per_dc &&
-                      (need->local_only || need->each_dc || need->consistency == BASE_CL_ALL);
+    f->covers_by_dc = need->local_only ||
+                      (placement->per_dc && (need->each_dc || need->consistency == BASE_CL_ALL));
     for (size_t i = 0, front = 0; i < f->member_count; i++)
         if (ring_set_has(&move->to, f->members[i]))
             promote_candidate(f, i, front++);
@@ -69,13 +73,18 @@ static bool is_wanted(const struct repli_fetch *f, uint16_t member)
     const struct base_slice dc = members[member].dc;
     unsigned count = 0, covered = 0;
     if (has_result(f, member) || members[member].excluded ||
-        (f->covers_by_dc && f->is_local && !base_slice_equal(dc, f->repl->config.dc)))
+        (f->is_local && !base_slice_equal(dc, f->repl->config.dc)))
         return false;
+    /* An excluded member acknowledges writes, so it stands in for one that cannot respond. */
+    const struct repli_contact *c = find_contact(f, member);
+    const bool is_unavailable =
+        c ? c->state == REPLI_CONTACT_FAILED : !repl_is_alive(f->repl, members[member].host_id);
     for (uint16_t i = 0; i < to->count; i++) {
         if (f->covers_by_dc && !base_slice_equal(members[to->members[i]].dc, dc))
             continue;
         count++;
-        covered += has_result(f, to->members[i]);
+        covered +=
+            has_result(f, to->members[i]) || (is_unavailable && members[to->members[i]].excluded);
     }
     return 2 * covered < count;
 }

@@ -185,6 +185,19 @@ TEST(a_quorum_read_reaches_the_future_replicas)
     wt_end();
 }
 
+TEST(a_read_at_two_needs_no_more_future_replicas_than_a_write)
+{
+    start_cluster("3", "0");
+    wt_isolate(5, true);
+    set_factors("3", "3");
+    cluster_run(&w, 30 * CLUSTER_S);
+    kill_nodes(1 << 1 | 1 << 3 | 1 << 4);
+    ck_assert(repl_ring(w.nodes[0].repl)->moves_count);
+    ck_assert_int_eq(wt_put(0, 0, 1, "new", BASE_CL_TWO), BASE_OK);
+    ck_assert_str_eq(wt_look(0, 0, BASE_CL_TWO), "new");
+    wt_end();
+}
+
 /* A write that was planned for three replicas needs only two, so the one that remains may miss it.
  * It must therefore be rejected from the moment at which that replica can begin its copy. */
 TEST(a_change_of_the_future_replicas_raises_the_fence)
