@@ -108,7 +108,7 @@ static void fill_standalone_snapshot(struct node *node, struct admini_snapshot *
         .version = snapshot->version,
         .info = {.host_id = node->identity.host_id,
                  .alive = true,
-                 .generation = node->identity.generation,
+                 .generation = (uint32_t)atomic_load(&node->shared_state->generation),
                  .epoch = snapshot->epoch},
     };
 }

@@ -124,6 +124,7 @@ static int open_catalog(struct nodei_secondary *s, struct base_err *err)
     BASE_TRY(tested);
     BASE_TRY(cat_open_file(node->fs, path, &node->catalog, err));
     BASE_TRY(cat_identity_get(node->catalog, &node->identity, err));
+    atomic_store(&node->shared_state->generation, node->identity.generation);
     memcpy(node->settings.cluster_name, node->identity.cluster_name,
            sizeof node->identity.cluster_name);
     return nodei_versions_check(node, err);

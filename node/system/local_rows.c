@@ -162,7 +162,8 @@ static void fill_local(struct nodei_fill *fill)
                                                                        : fill->schema->epoch));
     if (!node->coordinator_only) {
         nodei_fill_uuid(fill, "host_id", node->identity.host_id);
-        nodei_fill_int(fill, "gossip_generation", (int32_t)node->identity.generation);
+        nodei_fill_int(fill, "gossip_generation",
+                       (int32_t)atomic_load(&node->shared_state->generation));
         put_own_addresses(fill, self);
     }
     if (self >= 0)
