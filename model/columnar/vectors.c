@@ -134,10 +134,10 @@ static int decode(struct model_vectors *v, const struct model_column *column,
     }
     if (column->kind == MODEL_COLUMN_PARTITION_KEY)
         return modeli_span_decode_key(v, column, out);
-    if (v->span.count && column->kind != MODEL_COLUMN_CLUSTERING)
-        return model_span_get_cells(&v->span, column->id, v->rows, v->count, out->values);
     if (column->kind == MODEL_COLUMN_CLUSTERING)
         return decode_clustering(v, column, out);
+    if (v->span.count)
+        return model_span_get_cells(&v->span, column->id, v->rows, v->count, out->values);
     if (!batch->block)
         return decode_cells(v, column->id, out->values);
     return model_columnar_decode_column(model_columnar_find_column(batch->block, column->id),
@@ -156,9 +156,9 @@ static int fail_column(const struct model_vectors *v, const struct model_column 
  * order, the work for a span would grow with the square of their number. */
 static int decode_requested_columns(struct model_vectors *v, struct base_err *err)
 {
-    for (size_t i = 0; i < v->span_cmd->column_count; i++) {
-        const struct model_column *column =
-            model_table_column_by_id(v->table, v->span_cmd->columns[i]);
+    const struct model_read *cmd = v->reader->cmd;
+    for (size_t i = 0; i < cmd->column_count; i++) {
+        const struct model_column *column = model_table_column_by_id(v->table, cmd->columns[i]);
         const struct base_slice *values;
         if (column && column->kind == MODEL_COLUMN_REGULAR)
             BASE_TRY(model_vectors_get_column(v, column, &values, err));
@@ -445,7 +445,7 @@ static int begin_span(struct model_vectors *v, struct model_rows *rows, struct m
 {
     _Static_assert((int)MODEL_SPAN_ROWS_MAX <= (int)MODEL_COLUMNAR_ROWS_MAX, "a span must fit");
     v->batch = (struct model_batch){.end = v->span.count};
-    v->span_cmd = rows->cmd;
+    v->reader = rows;
     v->span_column_count = 0;
     BASE_TRY(begin_batch(v, false, err));
     if (model_entry_put_pkey(v->span.rows[0], &v->ckey) != BASE_OK)

@@ -27,7 +27,6 @@ struct model_vectors {
      * pkey of its first row. */
     bool accepts_spans;
     struct model_span span;
-    const struct model_read *span_cmd;
     uint32_t span_column_count; /* regular columns that have been decoded for the span */
     uint64_t number;            /* counts the batches */
     /* The selected rows of the batch, in reading order. `count` is 0 if there is no batch. */
@@ -82,7 +81,9 @@ struct model_predicate {
     struct base_slice operand;
     bool holds_below, holds_above;
 };
-/* Deselects the rows that do not satisfy the predicate, which may leave none. The read may then skip later rows that fail it too, so the caller must apply it to all rows. Fails as the read, model_vectors_get_column() or the predicate's `test` does. */
+/* Deselects the rows that do not satisfy the predicate, which may leave none. The read may then
+ * skip later rows that fail it too, so the caller must apply it to all rows. Fails as the read,
+ * model_vectors_get_column() or the predicate's `test` does. */
 BASE_MUST int model_vectors_select(struct model_vectors *v, const struct model_predicate *predicate,
                                    struct base_err *err);
 

@@ -45,6 +45,14 @@ static void clear_list(struct model_lookahead *a)
     list->count = a->at = a->whole_count = a->begin = a->end = 0;
 }
 
+static void free_list(struct model_lookahead *a)
+{
+    clear_list(a);
+    free(a->list.items);
+    a->list.items = NULL;
+    base_arena_fini(&a->list.arena);
+}
+
 /* Copies `head` to the list, up to its end or to an item that must remain `pending`. */
 static int copy_head(struct model_lookahead *a, struct base_err *err)
 {
@@ -104,12 +112,16 @@ int model_lookahead_fill(struct model_lookahead *a, uint32_t count, struct base_
 int model_lookahead_skip_partition(struct model_lookahead *a, struct base_err *err)
 {
     a->at = a->begin = a->end;
-    if (!a->is_in_head)
-        return BASE_OK;
-    a->is_in_head = false;
-    clear_list(a);
-    a->pending.kind = MODEL_ITEM_END;
-    return a->inner->ops->partition(a->inner, &a->head, err);
+    if (a->is_in_head) {
+        a->is_in_head = false;
+        clear_list(a);
+        a->pending.kind = MODEL_ITEM_END;
+        BASE_TRY(a->inner->ops->partition(a->inner, &a->head, err));
+    }
+    /* A scan of a level would otherwise keep the last blocks of every file that it has passed. */
+    if (a->head.pkey.len == 0 && a->at == a->list.count && a->list.items)
+        free_list(a);
+    return BASE_OK;
 }
 
 /* The ordinary operations. */
@@ -124,9 +136,9 @@ static int lookahead_partition(struct model_source *src, struct model_partition 
                                struct base_err *err)
 {
     struct model_lookahead *a = BASE_CONTAINER(src, struct model_lookahead, source);
-    const struct model_entry *items = a->list.items;
     *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
     BASE_TRY(model_lookahead_skip_partition(a, err));
+    const struct model_entry *items = a->list.items;
     if (a->at == a->whole_count) {
         a->is_in_head = a->head.pkey.len > 0;
         a->end = a->list.count;
@@ -181,9 +193,7 @@ static int lookahead_batch(struct model_source *src, const struct model_batch_li
 static void lookahead_close(struct model_source *src)
 {
     struct model_lookahead *a = BASE_CONTAINER(src, struct model_lookahead, source);
-    clear_list(a);
-    free(a->list.items);
-    base_arena_fini(&a->list.arena);
+    free_list(a);
     base_buf_fini(&a->pkey);
     a->inner->ops->close(a->inner);
 }

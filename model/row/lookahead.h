@@ -22,7 +22,8 @@ struct model_lookahead {
 /* Takes ownership of `inner`, whose current partition is `head`. */
 void model_lookahead_init(struct model_lookahead *a, struct model_source *inner,
                           const struct model_partition *head);
-/* Moves past the current partition, if any. Fails as `inner` does. */
+/* Moves past the current partition, if any. Entries that have been read become invalid. Fails as
+ * `inner` does. */
 BASE_MUST int model_lookahead_skip_partition(struct model_lookahead *a, struct base_err *err);
 /* Moves back before the current partition, if any. None of its items may have been read. */
 static inline void model_lookahead_unread_partition(struct model_lookahead *a)

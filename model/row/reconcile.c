@@ -1,6 +1,7 @@
 /* Reconciliation (Cassandra's Cells.reconcile and Rows.merge): choosing between cells, merging
  * versions of a row, and applying expiry and purging to the result (docs/architecture.md).
- * Memtables, compaction, coordinators, repair and hints all use this implementation.
+ * Memtables, compaction, coordinators, repair and hints all use this implementation. Spans (span.c)
+ * apply the same rules to single cells, and tests/sim/world.c compares the two.
  *
  * Malformed input is detected by row.c and reported as CORRUPT.
  *
