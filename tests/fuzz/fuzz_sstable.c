@@ -6,6 +6,7 @@
 #include "lsm/sstable/format.h"
 #include "model/row/read.h"
 #include "model/row/row.h"
+#include "model/row/span.h"
 #include "tests/fuzz/checksum_off.h"
 #include "tests/fuzz/fuzz_inspect.h"
 
@@ -35,12 +36,47 @@ static void walk(struct lsm_sstable *sst, const struct model_read *cmd, bool sou
     lsmi_sst_source_fini(&src);
 }
 
+/* Alternates between spans and single partitions until the merge ends or fails. */
+static int read_spans(struct model_source *merge)
+{
+    struct base_slice values[MODEL_SPAN_ROWS_MAX];
+    struct model_partition partition;
+    struct model_span span;
+    struct base_err err = {0};
+    do {
+        BASE_TRY(merge->ops->span(merge, MODEL_SPAN_ROWS_MAX, &span, &err));
+        for (uint16_t i = 0; i < span.count; i++)
+            for (uint32_t column = 2; column < 16; column += 3)
+                BASE_TRY(model_span_get_cells(&span, column, &i, 1, values));
+        BASE_TRY(merge->ops->partition(merge, &partition, &err));
+    } while (partition.pkey.len);
+    return BASE_OK;
+}
+
+/* Merges one or two copies of the file in spans. */
+static void walk_spans(struct lsm_sstable *sst, const struct model_read *cmd, size_t copies,
+                       bool sound)
+{
+    struct lsmi_sst_source src[2] = {0};
+    struct model_source *inputs[] = {&src[0].source, &src[1].source}, *merge;
+    const struct model_merge_options options = {0};
+    for (size_t i = 0; i < copies; i++)
+        require(lsmi_sst_source_init(&src[i], sst, cmd, NULL) == BASE_OK);
+    require(model_merge_open(inputs, copies, &options, &merge, NULL) == BASE_OK);
+    require(read_spans(merge) == BASE_OK || !sound);
+    merge->ops->close(merge);
+    for (size_t i = 0; i < copies; i++)
+        lsmi_sst_source_fini(&src[i]);
+}
+
 static void read_in_every_way(struct lsm_sstable *sst, bool sound)
 {
     struct model_read cmd = MODEL_READ_INIT;
     cmd.slices = (struct model_slices){&everything, 1};
     cmd.columns = &(const uint32_t){1};
     cmd.column_count = 1;
+    walk_spans(sst, &cmd, 1, sound);
+    walk_spans(sst, &cmd, 2, sound);
     for (int i = 0; i < 12; i++) {
         const int way = i / 2;
         cmd.omits_values = i % 2;

@@ -16,6 +16,7 @@
 #include "base/arena.h"
 #include "lsm/lsm.h"
 #include "model/row/read.h"
+#include "model/row/span.h"
 #include "node/os/os.h"
 #include "tests/lib/alloc_fault.h"
 #include "tests/lib/scale.h"
@@ -93,14 +94,40 @@ static int open_all(struct scene *s, struct base_err *err)
     return rc;
 }
 
-/* Reads the whole partition in either direction, and sets seen[i] if the row of group i exists. */
+static void mark_seen(const uint8_t *ckey, bool *seen)
+{
+    const uint32_t at = base_get_be32(ckey + 1);
+    if (at < GROUPS)
+        seen[at] = true;
+}
+
+static int read_source(struct model_source *source, bool in_spans, bool *seen, struct base_err *err)
+{
+    for (;;) {
+        struct model_span span = {0};
+        struct model_partition head;
+        struct model_item item;
+        if (in_spans)
+            BASE_TRY(source->ops->span(source, MODEL_NARROW_ROWS_MAX, &span, err));
+        for (uint32_t i = 0; i < span.count; i++)
+            mark_seen(span.rows[i]->ckey, seen);
+        int rc = source->ops->partition(source, &head, err);
+        if (rc != BASE_OK || head.pkey.len == 0)
+            return rc;
+        while ((rc = source->ops->next(source, &item, err)) == BASE_OK &&
+               item.kind != MODEL_ITEM_END)
+            mark_seen(item.ckey.data, seen);
+        BASE_TRY(rc);
+    }
+}
+
+/* Reads the whole partition in either direction, or the table in spans if `pkey` is empty. Sets
+ * seen[i] if a row of group i exists. */
 static int read_all(struct scene *s, struct base_slice pkey, bool reversed, bool keep, bool *seen,
                     struct base_err *err)
 {
     struct model_read cmd = MODEL_READ_INIT;
     struct model_source *source;
-    struct model_partition head;
-    struct model_item item = {0};
     memset(seen, 0, GROUPS * sizeof *seen);
     cmd.table_id = table_id;
     cmd.pkey = pkey;
@@ -109,23 +136,15 @@ static int read_all(struct scene *s, struct base_slice pkey, bool reversed, bool
     int rc = lsm_read(s->table, &cmd, keep, NULL, 0, NULL, &source, err);
     if (rc != BASE_OK)
         return rc;
-    rc = source->ops->partition(source, &head, err);
-    while (rc == BASE_OK && head.pkey.len) {
-        rc = source->ops->next(source, &item, err);
-        if (rc != BASE_OK || item.kind == MODEL_ITEM_END)
-            break;
-        uint32_t at = base_get_be32(item.ckey.data + 1);
-        if (at < GROUPS)
-            seen[at] = true;
-    }
+    rc = read_source(source, pkey.len == 0, seen, err);
     source->ops->close(source);
     return rc;
 }
 
-static void check(struct scene *s, bool reversed, bool keep)
+static void check(struct scene *s, struct base_slice pkey, bool reversed, bool keep)
 {
     bool seen[GROUPS];
-    AGAIN(s, read_all(s, s->pkey, reversed, keep, seen, &err));
+    AGAIN(s, read_all(s, pkey, reversed, keep, seen, &err));
     for (size_t i = 0; i < GROUPS; i++)
         if (seen[i] != s->acked[i])
             fail(s, seen[i] ? "a rejected group is present" : "an acknowledged group is missing", 0,
@@ -151,14 +170,16 @@ static void play(struct scene *s)
         if (i == 40)
             AGAIN(s, lsm_compact(s->store, NULL, NULL, &err));
         if (i % 10 == 9)
-            check(s, i % 20 == 9, i % 30 == 9);
+            check(s, s->pkey, i % 20 == 9, i % 30 == 9);
+        if (i == 24)
+            check(s, (struct base_slice){0}, false, false);
     }
     int rc = lsm_close(s->store, UINT64_MAX, NULL); /* frees in any case */
     s->failures += rc != BASE_OK;
     AGAIN(s, open_all(s, &err));
-    check(s, false, false);
+    check(s, s->pkey, false, false);
     AGAIN(s, lsm_quiesce(s->store, &err));
-    check(s, true, true);
+    check(s, s->pkey, true, true);
     rc = lsm_close(s->store, 0, NULL);
     s->failures += rc != BASE_OK;
 }

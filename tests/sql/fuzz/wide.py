@@ -3,6 +3,7 @@
 The other tables of a seed are too small for that, and joins would take too long if they were larger. Each column
 favours one encoding: `i` and `b` fixed, `r` and `f` decimal, `s` dictionary and `u` plain. Values rise with the
 clustering key, so that the bounds of a block can decide a filter. Reals are multiples of 0.25, so sums are exact.
+In half of the tables, narrow partitions lie between the wide ones, so that scans alternate between spans and batches.
 """
 import math
 import random
@@ -26,12 +27,15 @@ FLUSH = f"SELECT ringlet_nodetool('flush', '{KEYSPACE}')"
 class WideTable:
     def __init__(self, seed, features):
         self.rng, self.features = random.Random(f"wide {seed}"), features
+        self.narrow_rows = self.rng.choice([0, 0, 1, 3])  # The number of rows in a narrow partition.
 
     def generate(self):
         rng = self.rng
         yield self.define()
         for partition in PARTITIONS:
             yield Step(ACTION, self.insert(partition, 0, rng.choice([40, 300, KEY_END])))
+        if self.narrow_rows:
+            yield Step(ACTION, self.insert(None, 0, 300))
         for round_ in range(ROUNDS):
             for _ in range(rng.randint(1, 3) if round_ else 0):
                 yield Step(ACTION, self.write())
@@ -70,17 +74,22 @@ class WideTable:
         return begin, min(KEY_END, begin + self.rng.choice([1, 5, 40, 200]))
 
     def insert(self, partition, begin, end, ttl=None, step=1):
-        """Replaces the rows whose `c` is from begin / 2 to below end / 2. Each `c` has two rows."""
+        """Replaces the rows whose `c` is from begin / 2 to below end / 2. Each `c` has two rows.
+
+        If `partition` is None, the rows are spread over the narrow partitions.
+        """
         rng = self.rng
+        key = f"{literal(partition[0])}, {partition[1]}" if partition else f"'n', n / {self.narrow_rows}"
         shift, ttl = rng.randint(-300, 50), ttl or rng.choice([0, 0, 86400])
-        values = [rng.choice([f"n + {shift}", f"n * 7 % 50 + {shift}"]), f"(n / 100 + {shift}) * 4000000000", f"(n + {shift}) * 0.25", f"(n % 90 + {shift}) * 0.5",
+        values = [rng.choice([f"n + {shift}", f"n * 7 % 50 + {shift}"]), f"(n / 100 + {shift}) * 4000000000",
+                  f"(n + {shift}) * 0.25", f"(n % 90 + {shift}) * 0.5",
                   "CASE n % 7 WHEN 0 THEN 'é' WHEN 1 THEN '' ELSE 'a common value' END", "'u' || (n * 7919 % 1009) || n"]
         if rng.random() < 0.3:
             special = rng.choice(["-0.0", "-9e999", "9e999"])
             values[2] = f"iif(n % 97 = 3, {special}, {values[2]})"
         values = [f"iif(n % {rng.choice([1, 2, 30])}, {value}, NULL)" if rng.random() < 0.15 else value for value in values]
         return (f"WITH RECURSIVE k(n) AS (VALUES ({begin}) UNION ALL SELECT n + {step} FROM k WHERE n + {step} < {end})"
-                f" INSERT OR REPLACE INTO wide({ALL}{ringlet_only(', ttl')}) SELECT {literal(partition[0])}, {partition[1]},"
+                f" INSERT OR REPLACE INTO wide({ALL}{ringlet_only(', ttl')}) SELECT {key},"
                 f" n / 2, iif(n % 2, 'x', ''), {', '.join(values)}{ringlet_only(f', {ttl}')} FROM k")
 
     def match_partition(self, partition=None):
@@ -90,7 +99,8 @@ class WideTable:
         rng, (begin, end), chance = self.rng, self.draw_range(), self.rng.random()
         where = f"{self.match_partition()} AND c >= {begin // 2} AND c <= {end // 2}"
         if chance < 0.4:
-            return self.insert(rng.choice(PARTITIONS), begin, end, step=rng.choice([1, 1, 37]))
+            is_narrow = self.narrow_rows and rng.random() < 0.4
+            return self.insert(None if is_narrow else rng.choice(PARTITIONS), begin, end, step=rng.choice([1, 1, 37]))
         if chance < 0.8 and rng.random() < 0.6:  # Scattered changes interrupt the batches of every block.
             where = f"allow_filtering = 1 AND c % {rng.choice([7, 20, 60])} = {rng.choice([3, 5])} AND d = 'x'"
         if chance < 0.65:
@@ -98,6 +108,9 @@ class WideTable:
         if chance < 0.8:
             return f"DELETE FROM wide WHERE {where}"
         delete = f"DELETE FROM {NAME} WHERE {where if chance < 0.97 else self.match_partition()}"
+        if self.narrow_rows and rng.random() < 0.5:
+            keys = tuple(rng.sample(range(100), 8))
+            delete = f"DELETE FROM {NAME} WHERE p = 'n' AND q IN {keys}{rng.choice(['', ' AND c > 25'])}"
         return either(cql(delete), delete.replace(NAME, "wide"))  # CQL writes a range or partition tombstone.
 
     def expire(self):
