@@ -515,7 +515,10 @@ int nodei_commit_uncontended(struct node_session *session, const struct model_wr
     uint64_t locks;
     int rc = BASE_OK;
     *is_done = false;
-    if (session->txn.has_given_timestamps || !get_all_locks(spec->mutations, &locks))
+    /* Another session may have read one of the rows since it was stamped. That session's
+     * nodei_check_not_overwritten() finds this write only if it has the time of the commit. */
+    if (session->txn.has_given_timestamps || !nodei_is_only_session(session) ||
+        !get_all_locks(spec->mutations, &locks))
         return BASE_OK;
     locks = lock_partitions(session, locks);
     if (nodei_is_unchanged_since(session->node, session->guards_mark_us) &&

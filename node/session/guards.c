@@ -286,12 +286,19 @@ static int find_table(const struct model_schema *schema, struct base_uuid table_
     return *out ? BASE_OK : base_err_set(err, BASE_E_NOTFOUND, "the table was dropped");
 }
 
+struct guarded_commit {
+    const struct node_session *session;
+    const struct model_write *spec;
+};
+
 /* model_transaction.decide: writes everything if no read finds a row. */
 static int write_if_all_absent(struct model_transaction *t, struct base_err *err)
 {
-    const struct model_write *spec = t->ctx;
+    const struct guarded_commit *commit = t->ctx;
+    const bool is_unchanged =
+        nodei_is_unchanged_since(commit->session->node, commit->session->guards_mark_us);
     int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < t->read_count; i++) {
+    for (size_t i = 0; !is_unchanged && rc == BASE_OK && i < t->read_count; i++) {
         struct model_rows rows = {0};
         struct model_live_row row;
         model_rows_open(&rows, t->reads[i].cmd, t->reads[i].table, t->reads[i].rows);
@@ -301,8 +308,8 @@ static int write_if_all_absent(struct model_transaction *t, struct base_err *err
             rc = report_race(err);
         model_rows_close(&rows);
     }
-    t->mutations = spec->mutations;
-    t->mutation_count = spec->mutation_count;
+    t->mutations = commit->spec->mutations;
+    t->mutation_count = commit->spec->mutation_count;
     return rc;
 }
 
@@ -321,7 +328,7 @@ static int commit_atomically(struct node_session *session, const struct model_sc
                                   .read_count = count,
                                   .partitions = partitions,
                                   .decide = write_if_all_absent,
-                                  .ctx = (void *)(uintptr_t)spec};
+                                  .ctx = &(struct guarded_commit){session, spec}};
     int rc = targets && partitions && t.reads ? BASE_OK : base_err_no_memory(err, NULL);
     for (size_t i = 0; rc == BASE_OK && i < count; i++) {
         decode_target(spec->mutations, session->txn.guards[i].offset, now_s, &targets[i]);
