@@ -81,7 +81,7 @@ struct lsm_options {
      * meanwhile; see lsm_catch_up. */
     bool read_only;
     /* The compactions and index builds that may be in progress at once, because each holds memory.
-     * Others wait their turn. The default, 0, is no limit. */
+     * Others wait their turn, except salvages. The default, 0, is no limit. */
     unsigned compactions_max;
     /* Limit in bytes for the loaded Bloom filters and index roots. Reads do without the filters
      * beyond it, and a new filter has at most half of it. The default, 0, is no limit. */

@@ -114,6 +114,8 @@ struct lsmi_table_job_ops {
     void (*reset)(struct lsm_table *table); /* ends or abandons the item and returns to LSMI_PICK */
     /* Returns the bytes processed for the current item. NULL if the job is not throttled. */
     uint64_t (*bytes_moved)(struct lsm_table *table);
+    /* Returns whether the next item must start without waiting for its turn. It may be NULL. */
+    bool (*is_urgent)(struct lsm_table *table);
 };
 struct lsmi_table_job {
     struct base_job base;

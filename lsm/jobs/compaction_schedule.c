@@ -838,6 +838,7 @@ void lsmi_compact_init(struct lsm_table *table)
                   [LSMI_COMMIT] = compact_commit},
         .reset = compact_reset,
         .bytes_moved = get_bytes_processed,
+        .is_urgent = must_yield_to_salvage, /* reads of the fenced range fail meanwhile */
     };
     lsmi_table_job_init(&table->compact.job, table, &ops);
 }

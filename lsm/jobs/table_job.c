@@ -92,7 +92,7 @@ static bool take_turn(struct lsmi_table_job *job)
     for (unsigned place = 1; at != job && place < store->options.compactions_max; place++)
         at = TAILQ_NEXT(at, in_queue);
     pthread_mutex_unlock(&store->queue_lock);
-    return at == job;
+    return at == job || (job->ops->is_urgent && job->ops->is_urgent(job->table));
 }
 
 /* Takes the job out of the queue, unless it has a work item. */

@@ -5,6 +5,7 @@
 #include "base/compress.h"
 #include "lsm/fence.h"
 #include "lsm/inspect/inspect.h"
+#include "lsm/store_private.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "model/type/key.h"
@@ -547,6 +548,22 @@ TEST(scrubber_keeps_its_rate_and_ignores_the_cache)
 }
 
 /* Cuts the power at each step of a salvage. The record of the lost range must survive. */
+TEST(salvage_does_not_wait_for_other_compactions)
+{
+    struct lsmi_table_job endless = {0};
+    build_store(BASE_COMPRESS_LZ4);
+    settle();
+    w.s.store->options.compactions_max = 1;
+    TAILQ_INSERT_HEAD(&w.s.store->compaction_queue, &endless, in_queue);
+    flip(DATA, 50);
+    check_scan_is_fenced();
+    lsm_fences_salvage(w.s.store, STORE_T1, false);
+    while (w.table->salvaged.count == 0)
+        base_executor_wait(w.s.options.executor, LSMI_WAIT_NS);
+    TAILQ_REMOVE(&w.s.store->compaction_queue, &endless, in_queue);
+    finish();
+}
+
 TEST(crash_during_salvage_keeps_the_fence)
 {
     bool was_cut = true;
