@@ -39,6 +39,7 @@ struct lsm_spill {
     struct base_fs *fs;
     struct base_random *random;
     struct lsmi_cache *cache;
+    uint64_t filter_size_max; /* bytes in the Bloom filter of one run */
     struct stage *stages;
     size_t stage_count, stage_cap;
     struct lsm_spill_run *runs;
@@ -56,6 +57,8 @@ struct lsm_spill *lsm_spill_new(const struct lsm_spill_options *options)
         free(spill);
         return NULL;
     }
+    lsmi_cache_limit_filters(spill->cache, options->filter_size_max);
+    spill->filter_size_max = options->filter_size_max / 2;
     spill->refs = 1;
     spill->fs = options->fs;
     spill->random = options->random;
@@ -165,7 +168,8 @@ int lsm_spill_add_run(struct lsm_spill *spill, struct base_file *file, uint64_t 
     return rc;
 }
 
-static struct lsmi_sst_params make_run_params(struct lsmi_temp_file *temp,
+static struct lsmi_sst_params make_run_params(const struct lsm_spill *spill,
+                                              struct lsmi_temp_file *temp,
                                               struct base_uuid table_id)
 {
     return (struct lsmi_sst_params){.fs = &temp->fs,
@@ -173,7 +177,8 @@ static struct lsmi_sst_params make_run_params(struct lsmi_temp_file *temp,
                                     .table_id = table_id,
                                     .table_name = "",
                                     .compressor = BASE_COMPRESS_LZ4,
-                                    .bloom_fp_chance = 0.01};
+                                    .bloom_fp_chance = 0.01,
+                                    .filter_size_max = spill->filter_size_max};
 }
 
 /* Returns the memtable for these mutations, creating it on first use, or NULL if memory runs
@@ -243,7 +248,7 @@ static int write_stage(struct lsm_spill *spill, const struct stage *stage, uint6
     struct lsm_sstable_info info;
     uint64_t row_count;
     BASE_TRY(create_file(spill, 0, &temp, err));
-    struct lsmi_sst_params params = make_run_params(temp, stage->table_id);
+    struct lsmi_sst_params params = make_run_params(spill, temp, stage->table_id);
     lsmi_memtable_count(stage->memtable, &params.partition_count_hint, &row_count);
     int rc = lsmi_sst_writer_open(&params, &writer, err);
     if (rc == BASE_OK)
@@ -332,7 +337,7 @@ static int merge_runs(struct lsm_spill *spill, const size_t *chosen, size_t coun
         merged.position = run->position < merged.position ? run->position : merged.position;
     }
     BASE_TRY(create_file(spill, merged.level, &temp, err));
-    const struct lsmi_sst_params params = make_run_params(temp, merged.table_id);
+    const struct lsmi_sst_params params = make_run_params(spill, temp, merged.table_id);
     int rc = merge_sstables(inputs, count, &params, NULL, wait, &is_empty, err);
     if (rc == BASE_OK && !is_empty)
         rc = append_run(spill, temp, merged, err);

@@ -38,7 +38,8 @@ struct lsm_spill_options {
     /* The store's directory; copied. A file has a name there only for a moment after its creation.
      * If the process dies at that moment, the next lsm_open removes the file. */
     const char *store_dir;
-    size_t cache_size_max; /* bytes of blocks and Bloom filters that reads may cache */
+    size_t cache_size_max;    /* bytes of blocks and Bloom filters that reads may cache */
+    uint64_t filter_size_max; /* how far the filters may outgrow that; see struct lsm_options */
 };
 
 /* A run is an SSTable with mutations of one table that have the same guard. */

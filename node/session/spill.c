@@ -36,7 +36,8 @@ struct lsm_spill *nodei_spill_new(const struct node *node)
         .fs = node->fs,
         .random = node->random,
         .store_dir = dir,
-        .cache_size_max = cache_size > CACHE_SIZE_MIN ? cache_size : CACHE_SIZE_MIN};
+        .cache_size_max = cache_size > CACHE_SIZE_MIN ? cache_size : CACHE_SIZE_MIN,
+        .filter_size_max = node->settings.filter_memory};
     struct lsm_spill *spill = lsm_spill_new(&options);
     free(dir);
     return spill;

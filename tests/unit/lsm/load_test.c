@@ -34,7 +34,7 @@ static int stage_row(struct store_tables *w, struct lsm_spill *spill, struct bas
 static int load_rows(struct store_tables *w, const struct lsm_wait *wait)
 {
     const struct lsm_spill_options options = {w->s.options.fs, w->s.options.random,
-                                              w->s.options.dir, 1 << 20};
+                                              w->s.options.dir, 1 << 20, 0};
     struct base_err *err = &w->s.err;
     struct lsm_spill *spill = lsm_spill_new(&options);
     struct lsm_load *load = NULL;

@@ -135,7 +135,7 @@ static void load(struct fixture *f)
 {
     const struct lsm_options *o = &f->w.s.options;
     struct lsm_spill *spill =
-        lsm_spill_new(&(struct lsm_spill_options){o->fs, o->random, o->dir, 1 << 20});
+        lsm_spill_new(&(struct lsm_spill_options){o->fs, o->random, o->dir, 1 << 20, 0});
     struct base_reader in = base_reader(base_buf_view(&f->group));
     struct base_err err;
     struct lsm_load *bulk;

@@ -101,7 +101,7 @@ int changes_load(struct changes_world *w, uint64_t first, uint64_t count)
 {
     struct store_world *s = &w->t.s;
     const struct lsm_spill_options options = {s->options.fs, s->options.random, s->options.dir,
-                                              1 << 20};
+                                              1 << 20, 0};
     struct lsm_spill *spill = lsm_spill_new(&options);
     struct lsm_load *load = NULL;
     struct base_buf bytes;
