@@ -101,7 +101,7 @@ int nodei_describe_full_buffer(const struct node_session *session, int rc, struc
         return nodei_report_size_exceeded(node, err, "the store belongs to a cluster");
     return base_err_set(err, BASE_E_LIMIT,
                         "a single write is larger than transaction_size_max (%zu KiB): write "
-                        "smaller values, or raise the option",
+                        "smaller values, or raise that option or memory_limit",
                         session->txn.buf.len_max >> 10);
 }
 

@@ -147,7 +147,7 @@ static void reject_too_big(struct serveri_native_conn *conn, const struct cql_me
         serveri_conn_respond_errorf(
             conn, m->stream, CQL_ERROR_OVERLOADED,
             "Server is in overloaded state: a message of this size is never "
-            "accepted (%s); see native_transport_max_request_data_in_flight",
+            "accepted (%s); raise native_transport_max_request_data_in_flight or memory_limit",
             base_err_text(err));
     }
 }
