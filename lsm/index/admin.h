@@ -4,6 +4,8 @@
 #ifndef LSM_INDEX_ADMIN_H
 #define LSM_INDEX_ADMIN_H
 
+#include <stdbool.h>
+
 #include "base/err.h"
 
 struct lsm_table;
@@ -21,6 +23,10 @@ struct lsm_index_file {
  * during the call, and no lock is held. */
 void lsm_index_list_files(struct lsm_table *table, uint32_t index_id,
                           void (*visit)(void *ctx, const struct lsm_index_file *file), void *ctx);
+
+/* Waits briefly if the table's indexes are being built. Returns false if they are not, or if the
+ * build has met an error. */
+bool lsm_index_poll_build(struct lsm_table *table);
 
 /* Rebuilds these indexes for every SSTable that the table has now, and waits until that is done.
  * Each new file atomically replaces the old one, which serves reads until then. Ids that the table

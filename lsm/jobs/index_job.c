@@ -258,6 +258,18 @@ void lsmi_index_schedule_build(struct lsm_table *table)
         lsmi_table_job_schedule(&table->index_job.job);
 }
 
+bool lsm_index_poll_build(struct lsm_table *table)
+{
+    const struct lsmi_table_job *job = &table->index_job.job;
+    pthread_mutex_lock(&table->lock);
+    const bool is_running = job->posted && !job->failing;
+    pthread_mutex_unlock(&table->lock);
+    if (!is_running || lsmi_is_stopping(table->store))
+        return false;
+    base_executor_wait(table->store->options.executor, LSMI_WAIT_NS);
+    return true;
+}
+
 /* Components of a table. */
 
 void lsmi_index_prune(struct lsm_table *table, struct lsm_sstable *sst)

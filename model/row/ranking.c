@@ -103,11 +103,12 @@ int model_ranking_get_key(struct model_ranking *r, const struct model_live_row *
     }
     *key = base_buf_view(&r->key);
     *is_due = !r->returned.count;
-    if (*is_due || base_slice_compare(*key, base_buf_view(&r->last)) < 0)
+    if (*is_due)
         return BASE_OK;
     BASE_TRY(copy_primary_key(r, row));
     *is_due = !model_top_contains(&r->returned, base_buf_view(&r->scratch));
-    return BASE_OK;
+    return *is_due && base_slice_compare(*key, base_buf_view(&r->last)) < 0 ? BASE_E_CONFLICT
+                                                                            : BASE_OK;
 }
 
 int model_ranking_add(struct model_ranking *r, const struct model_live_row *row, bool is_accepted)
@@ -117,7 +118,9 @@ int model_ranking_add(struct model_ranking *r, const struct model_live_row *row,
     r->seen++;
     if (!is_accepted && !r->limit.count)
         return BASE_OK;
-    BASE_TRY(model_ranking_get_key(r, row, &key, &is_due));
+    const int rc = model_ranking_get_key(r, row, &key, &is_due);
+    if (rc != BASE_OK && (is_accepted || rc != BASE_E_CONFLICT))
+        return rc;
     if (is_accepted && is_due)
         return model_top_add(&r->top, key, row);
     return key.len && r->limit.count ? model_top_add(&r->top, key, NULL) : BASE_OK;

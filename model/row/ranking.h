@@ -9,8 +9,8 @@
  *
  * Each round starts from the first rank. A round that finds too few rows is discarded, and the next
  * has a wider limit or none. The first `wanted` rows therefore come from a single read and have its
- * guarantees. Further rows come from later reads. They continue the order and repeat no row, but
- * they omit a row that a concurrent write has moved into the part that was already returned. */
+ * guarantees. Further rows come from later reads. They continue the order and repeat no row. Such
+ * a read fails with CONFLICT if a write has put another row into the part already returned. */
 #ifndef MODEL_ROW_RANKING_H
 #define MODEL_ROW_RANKING_H
 
@@ -47,13 +47,14 @@ bool model_ranking_next(struct model_ranking *r, struct model_live_row *row);
 BASE_MUST int model_ranking_begin_round(struct model_ranking *r,
                                         const struct model_rank_limit **limit);
 /* Adds an encoded row of the round's read. `is_accepted` is false if the row fails a condition that
- * is not a filter of the command. Fails like model_rank_put(), or with LIMIT if the round's rows
+ * is not a filter of the command. Fails like model_ranking_get_key(), or with LIMIT if the round's rows
  * exceed `bytes_max`. The reader may then sort the remaining rows itself, with the function below. */
 BASE_MUST int model_ranking_add(struct model_ranking *r, const struct model_live_row *row,
                                 bool is_accepted);
 void model_ranking_end_round(struct model_ranking *r);
 /* Sets *key to the row's sort key, which is valid until the next call, and *is_due to whether the
- * row has yet to be returned. *key is empty for an omitted null. Fails like model_rank_put(). */
+ * row has yet to be returned. *key is empty for an omitted null. Fails like model_rank_put(), or
+ * with CONFLICT, after setting both, if the row is due but sorts before one that was returned. */
 BASE_MUST int model_ranking_get_key(struct model_ranking *r, const struct model_live_row *row,
                                     struct base_slice *key, bool *is_due);
 

@@ -1,9 +1,12 @@
 /* Schema changes with optimistic concurrency control. A change is built from a snapshot, and
  * applied only if that snapshot is still current. */
 #include "node/session/ddl.h"
+#include "lsm/index/admin.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"
+#include "node/session/session.h"
+#include "node/session/spill.h"
 
 #define DDL_TRIES_MAX 1000 /* limit on retries after concurrent schema changes */
 
@@ -67,4 +70,26 @@ int nodei_run_ddl(struct node_session *session, nodei_ddl_fn *analyze, void *ctx
             return rc;
         base_err_clear(err);
     }
+}
+
+void nodei_await_indexes(struct node_session *session, struct base_slice keyspace,
+                         struct base_slice name)
+{
+    const struct lsm_wait wait = nodei_spill_make_wait(session);
+    struct model_schema *schema = node_schema(session->node);
+    const struct model_table *table = model_schema_table(schema, keyspace, name);
+    struct base_err ignored;
+    base_err_clear(&ignored);
+    /* The session leaves the store between polls, so that it delays no DROP and no handover. */
+    for (bool is_building = table != NULL, is_flushed = false; is_building; is_flushed = true) {
+        struct nodei_table_ref ref;
+        if (nodei_interrupted(session) || nodei_store_enter(session, &ignored) != BASE_OK)
+            break;
+        is_building = nodei_table_find(session, table, &ref, &ignored) == BASE_OK &&
+                      (is_flushed ||
+                       lsm_flush(session->node->store, ref.table, &wait, &ignored) == BASE_OK) &&
+                      lsm_index_poll_build(ref.table);
+        nodei_leave_store(session);
+    }
+    model_schema_release(schema);
 }

@@ -6,6 +6,7 @@
 #include <stdbool.h>
 
 #include "base/assert.h"
+#include "base/bytes.h"
 
 struct base_arena;
 struct model_change;
@@ -23,5 +24,9 @@ typedef int nodei_ddl_fn(struct node_session *session, struct base_arena *arena,
  * error from the metadata log, nothing has changed. */
 BASE_MUST int nodei_run_ddl(struct node_session *session, nodei_ddl_fn *analyze, void *ctx,
                             struct base_err *err);
+/* Waits until a table's indexes are built, if this process owns a standalone store. An interrupt or
+ * an error ends only the wait, because queries are correct without the indexes. */
+void nodei_await_indexes(struct node_session *session, struct base_slice keyspace,
+                         struct base_slice name);
 
 #endif

@@ -239,7 +239,9 @@ static int check_plan_permitted(struct cursor *c, struct base_err *err)
                             "%s: SQLite first connected to the table during this statement and "
                             "treated it as a rowid table; run the statement again",
                             table->name);
-    const bool is_bounded = c->plan.is_guarded && !table->host->allows_filtering;
+    const bool is_bounded =
+        c->plan.is_guarded && !table->host->allows_filtering &&
+        !(c->plan.may_be_minimum && c->plan.is_unconstrained && vtabi_match_extreme_of_plan(c));
     c->visited_rows = 0;
     c->visited_rows_max = is_bounded ? VTABI_SCAN_ROWS_MAX : UINT64_MAX;
     return is_bounded && !c->plan.has_limit ? fail_missing_key(c, err) : BASE_OK;
@@ -743,6 +745,8 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
     if (rc == BASE_OK && c->plan.key_layout != c->binding->key_layout &&
         (c->plan.key_layout || !c->plan.is_unconstrained))
         rc = fail_stale_plan(c, &err);
+    if (rc == BASE_OK && !c->plan.key_layout) /* the planner did not know the indexes */
+        vtabi_plan_add_minimum(&c->plan, table, c->binding);
     if (rc == BASE_OK)
         rc = check_plan_permitted(c, &err);
     if (rc == BASE_OK && c->plan.retested_count)

@@ -4,6 +4,7 @@
 #define VTAB_READ_CURSOR_H
 
 #include "vtab/read/read.h"
+#include "vtab/sqlite/statement.h"
 
 /* The read of one part: a partition, a row or the whole table. Its memory is reused for later
  * parts. */
@@ -68,7 +69,10 @@ BASE_MUST int vtabi_cursor_read_row(struct cursor *c, struct model_live_row *liv
 /* Closes the cursor's reads, so that the next row is the first of a new read of c->cmd. */
 void vtabi_cursor_rewind(struct cursor *c);
 
-/* Sets c->ranked for a plan with orders, once its arguments are parsed. Fails with NOMEM. */
+/* Looks for a running statement that selects only the first value in the order of the cursor's plan,
+ * which must have one. */
+enum vtabi_match vtabi_match_extreme_of_plan(const struct cursor *c);
+/* Sets c->ranked if the plan's orders apply, once its arguments are parsed. Fails with NOMEM. */
 BASE_MUST int vtabi_ranked_open(struct cursor *c, struct base_err *err);
 /* Sets c->row to the next row in the plan's order. Its pkey is empty at the end. */
 BASE_MUST int vtabi_ranked_next(struct cursor *c, struct base_err *err);

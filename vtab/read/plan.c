@@ -23,7 +23,8 @@
  *    it offers them even when it still has to filter rows, as for (c, d) > (?, ?), and version 3.40
  *    offers them to each arm of a compound.
  * 5. ORDER BY is consumed within one partition, or if it begins with an indexed column and few rows
- *    are wanted. SQLite must sort the columns as the store does. IN lists are taken whole, and their slices are sorted.
+ *    are wanted. SQLite must sort the columns as the store does. IN lists are taken whole, and
+ *    their slices are sorted.
  * 6. GROUP BY and DISTINCT are consumed for the partition key and a prefix of the clustering key,
  *    if values of these columns are equal in SQL only when they are the same key. */
 #include "vtab/read/plan.h"
@@ -622,10 +623,10 @@ static bool has_collation_of_type(const struct planner *p, const struct model_co
            sqlite3_stricmp(vtabi_get_declaration(p->table, column)->collation, "BINARY") == 0;
 }
 
-/* Returns the stored column of ORDER BY's term i if its ranks sort as SQLite does, or else NULL. */
-static const struct model_column *get_ranked_column(const struct planner *p, int i)
+/* Returns a declared column's stored one if its ranks sort as SQLite does, or else NULL. */
+static const struct model_column *get_ranked_column(const struct planner *p, int declared)
 {
-    const struct model_column *column = get_user_column(p, p->info->aOrderBy[i].iColumn);
+    const struct model_column *column = get_user_column(p, declared);
     if (!model_rank_supports(column) || !sorts_as_stored(p, column->type) ||
         vtabi_get_declaration(p->table, column)->format == VTABI_FORMAT_NUMBER)
         return NULL;
@@ -687,17 +688,50 @@ static void consume_index_order(struct planner *p)
         sqlite3_vtab_distinct(info) || node_is_foreign(p->table->link->node))
         return;
     for (int i = 0; i < info->nOrderBy; i++) {
-        if (!get_ranked_column(p, i))
+        if (!get_ranked_column(p, info->aOrderBy[i].iColumn))
             return;
         p->plan.orders[i] =
             (struct vtabi_plan_order){(int16_t)info->aOrderBy[i].iColumn, info->aOrderBy[i].desc};
     }
-    p->ordering_index = model_index_find_ordered(p->binding->table, get_ranked_column(p, 0));
+    p->ordering_index = model_index_find_ordered(p->binding->table,
+                                                 get_ranked_column(p, info->aOrderBy[0].iColumn));
     if (p->ordering_index && !terms_allow_index_order(p, &has_other_terms))
         p->ordering_index = NULL;
     info->orderByConsumed = p->ordering_index != NULL;
     p->plan.order_count = p->ordering_index ? (uint8_t)info->nOrderBy : 0;
     p->plan.is_guarded &= !p->ordering_index || has_other_terms;
+}
+
+void vtabi_plan_add_minimum(struct vtabi_plan *plan, struct vtabi_table *table,
+                            const struct vtabi_binding *binding)
+{
+    const struct planner p = {.table = table, .binding = binding};
+    int found = -1;
+    if (plan->kind != VTABI_PLAN_SCAN || plan->order_count || plan->omitted_count < 0 ||
+        !binding->table->index_count || node_is_foreign(table->link->node))
+        return;
+    for (int column = 0; column < table->first_user_column + table->column_count; column++) {
+        if (!(plan->columns_used >> (column < 63 ? column : 63) & 1) ||
+            !model_index_find_ordered(binding->table, get_user_column(&p, column)))
+            continue;
+        if (found >= 0 || !get_ranked_column(&p, column))
+            return;
+        found = column;
+    }
+    for (size_t i = 0; i < plan->filter_count; i++)
+        if (plan->filters[i].column == found && strchr("=~", plan->filters[i].op))
+            return;
+    plan->orders[0] = (struct vtabi_plan_order){(int16_t)found, false};
+    plan->order_count = plan->may_be_minimum = found >= 0;
+}
+
+/* Returns the value of vtabi_plan.omitted_count. */
+static int count_omitted(const sqlite3_index_info *info)
+{
+    for (int i = 0; i < info->nConstraint; i++)
+        if (!info->aConstraintUsage[i].omit || i >= VTABI_PLAN_FILTERS_MAX)
+            return -1;
+    return info->nConstraint;
 }
 
 /* Returns true if different keys always have different SQL values in this column. That excludes
@@ -1005,8 +1039,11 @@ int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
         consume_order_by(&p);
         consume_grouping(&p);
         plan_query_options(&p);
-        if (p.binding)
+        p.plan.omitted_count = count_omitted(info);
+        if (p.binding) {
+            vtabi_plan_add_minimum(&p.plan, table, p.binding);
             append_replicas(&p);
+        }
     }
     estimate_cost(&p);
     base_buf_add_u8(&p.text, 0);

@@ -101,9 +101,19 @@ struct vtabi_plan {
     unsigned retested_count; /* of the struct vtabi_retested_term that follow the plan in idxStr */
     uint8_t order_count; /* not 0 if a scan returns its rows in the order of an index (ranked.c) */
     struct vtabi_plan_order orders[VTABI_PLAN_ORDERS_MAX];
+    /* SQLite has asked for no order. It applies only if the statement's text shows min(column). */
+    bool may_be_minimum;
+    int omitted_count; /* the number of constraints, or -1 if SQLite tests any of them itself */
 };
 
+struct vtabi_binding;
 struct vtabi_plan_history;
+struct vtabi_table;
+
+/* Sets `may_be_minimum` and the order of a finished plan if it is a scan that uses exactly one
+ * indexed column. SQLite presents min(column) like any other scan. */
+void vtabi_plan_add_minimum(struct vtabi_plan *plan, struct vtabi_table *table,
+                            const struct vtabi_binding *binding);
 
 static inline bool vtabi_plan_is_literal(const struct vtabi_plan *plan, size_t argument)
 {

@@ -8,6 +8,9 @@
 #include "vtab/sqlite/statement.h"
 
 #define RANKING_BYTES_MAX ((size_t)8 << 20)
+/* SQLite may discard rows by terms that the cursor does not know. Spare rows make it unlikely that a
+ * second round is needed, which can conflict with writes. */
+enum { SPARE_TIES = 32, ROWS_FOR_UNKNOWN_TERMS = 256 };
 
 struct vtabi_ranked {
     struct model_order orders[VTABI_PLAN_ORDERS_MAX];
@@ -25,25 +28,65 @@ void vtabi_ranked_free(struct vtabi_ranked *r)
     sqlite3_free(r);
 }
 
+/* Returns true if a filter may stand for a row value, as v <= ? does for (v, k) < (?, ?). */
+static bool may_have_row_value(const struct vtabi_plan *plan)
+{
+    for (size_t i = 0; plan->order_count > 1 && i < plan->filter_count; i++)
+        if (plan->filters[i].column == plan->orders[0].column &&
+            plan->filters[i].op == (plan->orders[0].descending ? 'l' : 'g'))
+            return true;
+    return false;
+}
+
+enum vtabi_match vtabi_match_extreme_of_plan(const struct cursor *c)
+{
+    const struct vtabi_plan *plan = &c->plan;
+    const struct model_column *column = c->binding->columns[plan->orders[0].column];
+    if (!column || plan->omitted_count < 0)
+        return VTABI_MATCH_NONE;
+    const struct base_slice alias = vtabi_get_declaration(get_table(c), column)->written_name;
+    return vtabi_match_aggregate(get_table(c)->host->db, plan->may_be_minimum ? "min" : "max",
+                                 alias.len ? alias : column->name, get_table(c)->name,
+                                 plan->omitted_count);
+}
+
+/* Returns true if the first row in the plan's order certainly decides the statement's result. */
+static bool needs_only_extreme(const struct cursor *c)
+{
+    for (size_t i = 0; i < c->plan.filter_count; i++)
+        if (c->filters[i].ignored)
+            return false;
+    return vtabi_match_extreme_of_plan(c) == VTABI_MATCH_CALLER;
+}
+
 /* Returns the number of rows that SQLite will probably take. */
 static uint64_t estimate_wanted_rows(const struct cursor *c)
 {
     struct vtabi_host *host = get_table(c)->host;
+    bool may_filter;
     if (c->plan.limit)
-        return c->expected_rows;
-    const struct vtabi_plan_history *history = vtabi_plan_get_history(host, &c->plan);
-    return !history->has_read_past_first_row && vtabi_may_stop_early(host->db) ? 1 : UINT64_MAX;
+        return c->expected_rows < UINT32_MAX && may_have_row_value(&c->plan)
+                   ? 2 * c->expected_rows + SPARE_TIES
+                   : c->expected_rows;
+    if (vtabi_plan_get_history(host, &c->plan)->has_read_past_first_row ||
+        !vtabi_may_stop_early(host->db, &may_filter))
+        return UINT64_MAX;
+    return may_filter ? ROWS_FOR_UNKNOWN_TERMS : 1;
 }
 
 int vtabi_ranked_open(struct cursor *c, struct base_err *err)
 {
+    const bool is_extreme = needs_only_extreme(c);
+    if (c->plan.may_be_minimum && !is_extreme)
+        return BASE_OK;
     struct vtabi_ranked *r = sqlite3_malloc64(sizeof *r);
     if (!r)
         return base_err_no_memory(err, NULL);
     *r = (struct vtabi_ranked){0};
     struct model_ranking_config config = {.table = c->binding->table,
                                           .orders = r->orders,
-                                          .wanted = estimate_wanted_rows(c),
+                                          .omits_nulls = is_extreme,
+                                          .wanted = is_extreme ? 1 : estimate_wanted_rows(c),
                                           .bytes_max = RANKING_BYTES_MAX};
     for (size_t i = 0; i < c->plan.order_count; i++) {
         const struct model_column *column = c->binding->columns[c->plan.orders[i].column];
@@ -84,13 +127,22 @@ static int prepare_in_sorter(struct vtabi_ranked *r, const char *sql, struct bas
     return check_sorter(sqlite3_prepare_v2(r->db, sql, -1, &r->statement, NULL), err);
 }
 
+/* Adds a message to a failure of the ranking. */
+static int check_ranking(int rc, struct base_err *err)
+{
+    if (rc != BASE_E_CONFLICT)
+        return base_err_explain(err, rc, "sort rows");
+    return base_err_set(err, rc,
+                        "a write during the statement has changed the order of the rows that it "
+                        "has read; run it again, or order by +column to read all rows at once");
+}
+
 static int add_to_sorter(struct vtabi_ranked *r, const struct model_live_row *row,
                          struct base_err *err)
 {
     struct base_slice key;
     bool is_due;
-    BASE_TRY(
-        base_err_explain(err, model_ranking_get_key(&r->ranking, row, &key, &is_due), "sort rows"));
+    BASE_TRY(check_ranking(model_ranking_get_key(&r->ranking, row, &key, &is_due), err));
     if (!is_due)
         return BASE_OK;
     const struct base_slice parts[] = {key, row->pkey, row->static_row, row->ckey, row->row};
@@ -124,7 +176,7 @@ static int read_rows(struct cursor *c, struct base_err *err)
         const int rc = model_ranking_add(&r->ranking, row, match);
         r->is_full = rc == BASE_E_LIMIT;
         if (rc != BASE_OK)
-            return r->is_full ? BASE_OK : base_err_explain(err, rc, "sort rows");
+            return r->is_full ? BASE_OK : check_ranking(rc, err);
     }
 }
 
@@ -159,9 +211,13 @@ static int take_from_sorter(struct vtabi_ranked *r, struct model_live_row *row,
 int vtabi_ranked_next(struct cursor *c, struct base_err *err)
 {
     struct vtabi_ranked *r = c->ranked;
-    if (c->visited_rows == 1)
-        vtabi_plan_get_history(get_table(c)->host, &c->plan)->has_read_past_first_row = true;
+    if (c->plan.may_be_minimum && c->visited_rows) {
+        c->row.live = (struct model_live_row){0};
+        return BASE_OK;
+    }
     while (!r->db && !model_ranking_next(&r->ranking, &c->row.live)) {
+        if (c->visited_rows)
+            vtabi_plan_get_history(get_table(c)->host, &c->plan)->has_read_past_first_row = true;
         if (model_ranking_begin_round(&r->ranking, &c->cmd.rank) != BASE_OK)
             return base_err_no_memory(err, "sort rows");
         BASE_TRY(read_rows(c, err));

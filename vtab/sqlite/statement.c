@@ -45,13 +45,17 @@ bool vtabi_is_select_without_table(sqlite3 *db)
     return token.len == 0;
 }
 
-bool vtabi_may_stop_early(sqlite3 *db)
+bool vtabi_may_stop_early(sqlite3 *db, bool *may_filter)
 {
+    bool has_max = false;
+    *may_filter = false;
     for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s))
-        for (struct base_slice text = text_of(s), token; (token = vtabi_next_token(&text)).len;)
-            if (vtabi_token_is(token, "max") || vtabi_token_is(token, "limit"))
-                return true;
-    return false;
+        for (struct base_slice text = text_of(s), token; (token = vtabi_next_token(&text)).len;) {
+            has_max |= vtabi_token_is(token, "max");
+            *may_filter |=
+                vtabi_token_is(token, "limit") || (has_max && vtabi_token_is(token, "where"));
+        }
+    return has_max || *may_filter;
 }
 
 bool vtabi_is_deleting(sqlite3 *db)
@@ -75,6 +79,101 @@ static bool skip_parenthesized(struct base_slice *text)
         has_collate |= vtabi_token_is(token, "collate");
     }
     return has_collate;
+}
+
+/* A single aggregate. Each accept function advances *text past what it finds. */
+
+static bool accept_word(struct base_slice *text, const char *word)
+{
+    struct base_slice rest = *text;
+    if (!vtabi_token_is(vtabi_next_token(&rest), word))
+        return false;
+    *text = rest;
+    return true;
+}
+
+/* Reads [table.]column and returns the column's token. */
+static struct base_slice read_column(struct base_slice *text)
+{
+    const struct base_slice token = vtabi_next_token(text);
+    return accept_word(text, ".") ? vtabi_next_token(text) : token;
+}
+
+static bool is_identifier(struct base_slice token, struct base_slice name)
+{
+    return token.len && token.data[0] != '\'' &&
+           base_slice_equal_nocase(vtabi_strip_quotes(token), name);
+}
+
+static bool accept_digits(struct base_slice *text)
+{
+    struct base_slice rest = *text;
+    const struct base_slice token = vtabi_next_token(&rest);
+    if (!token.len || token.data[0] < '0' || token.data[0] > '9')
+        return false;
+    *text = rest;
+    return true;
+}
+
+/* Accepts a parameter, a number or a string. */
+static bool accept_operand(struct base_slice *text)
+{
+    (void)accept_word(text, "-");
+    if (accept_digits(text))
+        return !accept_word(text, ".") || accept_digits(text);
+    const struct base_slice token = vtabi_next_token(text);
+    if (!token.len || !strchr("?:@$'", token.data[0]))
+        return false;
+    if (token.data[0] == '?')
+        (void)accept_digits(text);
+    else if (token.data[0] != '\'')
+        (void)vtabi_next_token(text);
+    return true;
+}
+
+/* Accepts a comparison, and subtracts the number of its constraints from *count. */
+static bool accept_comparison(struct base_slice *text, int *count)
+{
+    (void)read_column(text);
+    if (accept_word(text, "between")) {
+        *count -= 2;
+        return accept_operand(text) && accept_word(text, "and") && accept_operand(text);
+    }
+    --*count;
+    const bool is_range = accept_word(text, "<") || accept_word(text, ">");
+    return (accept_word(text, "=") || is_range) && accept_operand(text);
+}
+
+static bool is_single_aggregate(struct base_slice text, const char *function,
+                                struct base_slice column, const char *table, int term_count)
+{
+    if (!accept_word(&text, "select") || !accept_word(&text, function) ||
+        !accept_word(&text, "(") || !is_identifier(read_column(&text), column) ||
+        !accept_word(&text, ")"))
+        return false;
+    if (accept_word(&text, "as"))
+        (void)vtabi_next_token(&text);
+    if (!accept_word(&text, "from") ||
+        !is_identifier(vtabi_next_token(&text), base_slice_str(table)))
+        return false;
+    for (const char *word = "where"; accept_word(&text, word); word = "and")
+        if (!accept_comparison(&text, &term_count))
+            return false;
+    (void)accept_word(&text, ";");
+    return term_count == 0 && !vtabi_next_token(&text).len;
+}
+
+enum vtabi_match vtabi_match_aggregate(sqlite3 *db, const char *function, struct base_slice column,
+                                       const char *table, int term_count)
+{
+    sqlite3_stmt *s = next_running_statement(db, NULL);
+    while (s && !is_single_aggregate(text_of(s), function, column, table, term_count))
+        s = next_running_statement(db, s);
+    /* The lookup fails if a view in another database hides the table. */
+    if (!s || sqlite3_table_column_metadata(db, NULL, table, NULL, NULL, NULL, NULL, NULL, NULL) !=
+                  SQLITE_OK)
+        return VTABI_MATCH_NONE;
+    return vtabi_running_statement_count(db) == 1 ? VTABI_MATCH_CALLER : VTABI_MATCH_SOME;
 }
 
 /* Single-row INSERT. */

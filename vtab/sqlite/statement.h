@@ -24,8 +24,20 @@ bool vtabi_is_single_row_insert(sqlite3 *db, const char *schema, const char *tab
 /* Returns true if a running statement begins with DELETE. */
 bool vtabi_is_deleting(sqlite3 *db);
 
-/* Returns true if a running statement contains the word MAX or LIMIT. */
-bool vtabi_may_stop_early(sqlite3 *db);
+/* Returns true if a running statement contains the word MAX or LIMIT. Sets *may_filter if one has
+ * LIMIT, or WHERE after MAX. */
+bool vtabi_may_stop_early(sqlite3 *db, bool *may_filter);
+
+enum vtabi_match {
+    VTABI_MATCH_NONE,
+    VTABI_MATCH_SOME,   /* one of several running statements matches */
+    VTABI_MATCH_CALLER, /* the only running statement matches */
+};
+/* Looks for a running statement that is exactly SELECT function(column) [AS name] FROM table
+ * [WHERE ...], where `table` is not a view. The clause must be a conjunction of `term_count`
+ * comparisons of a column with a literal or a parameter, in which BETWEEN counts twice. */
+enum vtabi_match vtabi_match_aggregate(sqlite3 *db, const char *function, struct base_slice column,
+                                       const char *table, int term_count);
 
 /* Returns the text after RETURNING of an INSERT into `table` that is writing its rows, or an empty
  * slice. The statement owns the text. */
