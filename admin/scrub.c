@@ -11,6 +11,7 @@
 #include "lsm/fence.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/fence_port.h"
+#include "node/conflict/conflict.h"
 #include "node/core/core.h"
 #include "replication/replication.h"
 
@@ -68,8 +69,18 @@ static int verify_table(struct progress *progress, struct base_uuid table_id)
 
 static int scrub_table(struct progress *progress, struct base_uuid table_id)
 {
-    return lsm_scrub(progress->call->node->store, table_id, NULL, &progress->report, put_lost_range,
-                     progress, progress->call->err);
+    struct node *node = progress->call->node;
+    struct base_err *err = progress->call->err;
+    struct nodei_commit write = {0}; /* makes transactions repeat their validated reads */
+    const bool has_history =
+        node->history && !node->settings.is_cluster_member && !node->is_secondary;
+    if (has_history)
+        BASE_TRY(nodei_history_begin(node, NULL, &write, err));
+    const int rc =
+        lsm_scrub(node->store, table_id, NULL, &progress->report, put_lost_range, progress, err);
+    if (has_history)
+        nodei_history_end(node, NULL, &write);
+    return rc;
 }
 
 /* Scrubs the node-local tables of a standalone store. A running member must recover them by itself

@@ -86,6 +86,8 @@ bool nodei_is_only_session(const struct node_session *session);
 BASE_MUST int nodei_lock_rows(struct node_session *session, struct nodei_row_id id,
                               bool *has_released, struct base_err *err);
 void nodei_unlock_rows(struct node_session *session);
+/* Returns false if no other session holds a lock on a row of `id`, or on any row if it is NULL. */
+bool nodei_may_be_locked(struct node_session *session, const struct nodei_row_id *id);
 /* Makes the node's sessions release the locks that no running statement needs. The owner must call
  * it after it has created a session for a client, and after it has ceased to be the owner. It is
  * thread-safe. */
@@ -128,7 +130,7 @@ struct nodei_commit {
  * was. Returns CONFLICT, NOMEM, or an error from reading the spill. `session` may be NULL. */
 BASE_MUST int nodei_history_begin(struct node *node, struct node_session *session,
                                   struct nodei_commit *commit, struct base_err *err);
-void nodei_history_end(struct node *node, const struct node_session *session,
+void nodei_history_end(struct node *node, struct node_session *session,
                        struct nodei_commit *commit);
 /* Returns CONFLICT for a transaction whose rows may have changed outside the history, as when the
  * store has become part of a cluster since it read them. */

@@ -14,8 +14,10 @@
  *  2. The ring is in ascending order of at_us.
  *  3. A read with a time after a write's at_us has seen that write.
  *  4. shared_state->written_us is the at_us of the last write, or INT64_MAX while one is running.
- *     It is all that the next owner inherits. */
+ *  5. A write of a row that another session has locked is an intrusion. It advances intruded_us
+ *     before it leaves `running`. The next owner inherits only that time and written_us. */
 #include <stdio.h>
+#include <unistd.h>
 
 #include "base/arena.h"
 #include "base/fs.h"
@@ -32,6 +34,8 @@
 #define TABLE_SUMMARIES 64
 /* A blind write stays this far above a guarded one, so that another fits in between. */
 #define GAP_US 3
+/* The lock file holds written_generation, written_us and intruded_us, each as le64. */
+#define INTRUSION_OFFSET 16
 
 /* The values of write.blind_ts_us that are not timestamps. */
 #define WRITE_GUARDED INT64_MIN
@@ -59,6 +63,8 @@ struct nodei_history {
     int64_t guarded_at_us;   /* of the last guarded one */
     struct summary unlisted; /* the writes of earlier owners and of a session that was alone */
     struct summary evicted[TABLE_SUMMARIES];
+    int64_t intruded_us;
+    atomic_bool may_have_old_locks; /* of an earlier owner's clients, which have no session here */
 };
 
 /* Opens the lock file, which passes written_us to an owner that does not inherit the shared state.
@@ -87,6 +93,25 @@ static int64_t find_last_write(const struct node *node)
                           len == sizeof bytes && base_get_le64(bytes) == previous;
     base_file_close(file);
     return is_valid ? (int64_t)base_get_le64(bytes + 8) : INT64_MAX;
+}
+
+/* Takes over the time of the last intrusion from the lock file. The caller holds the mutex. */
+static void inherit_intrusion(struct node *node, int64_t now_us)
+{
+    char path[NODEI_PATH_LEN_MAX];
+    uint8_t bytes[8] = {0};
+    size_t len;
+    snprintf(path, sizeof path, "%s/" NODEI_ROW_LOCKS_FILE, node->dir);
+    if (access(path, F_OK) != 0)
+        return;
+    struct base_file *file = open_lock_file(node, BASE_OPEN_READ);
+    const bool is_valid =
+        file &&
+        base_file_read(file, INTRUSION_OFFSET, bytes, sizeof bytes, &len, NULL) == BASE_OK &&
+        base_get_le64(bytes) < (uint64_t)now_us;
+    base_file_close(file);
+    node->history->intruded_us = is_valid ? (int64_t)base_get_le64(bytes) : now_us;
+    atomic_store(&node->history->may_have_old_locks, true);
 }
 
 void nodei_history_stop(struct node *node)
@@ -123,6 +148,7 @@ int nodei_history_start(struct node *node, struct base_err *err)
     atomic_store(&shared->written_generation, node->identity.generation);
     pthread_mutex_lock(&node->history->mutex);
     node->history->unlisted = (struct summary){0, written_us, written_us};
+    inherit_intrusion(node, now_us);
     pthread_mutex_unlock(&node->history->mutex);
     return BASE_OK;
 }
@@ -143,7 +169,11 @@ static bool sees_all_writes(const struct node *node)
 
 int64_t nodei_history_mark(struct node *node)
 {
-    return sees_all_writes(node) ? atomic_fetch_add(&node->shared_state->last_us, 1) + 1 : 0;
+    if (!sees_all_writes(node))
+        return 0;
+    const int64_t now_us = atomic_fetch_add(&node->shared_state->last_us, 1) + 1;
+    /* A failed TRUNCATE is completed outside the history. */
+    return atomic_load(&node->has_unfinished_truncation) ? 0 : now_us;
 }
 
 bool nodei_is_unchanged_since(const struct node *node, int64_t mark_us)
@@ -183,6 +213,7 @@ static inline void list_writes(const struct nodei_commit *commit, int64_t at_us,
 struct rivals {
     struct nodei_commit *commit;
     int64_t since_us; /* older writes do not matter */
+    int64_t intruded_us;
     struct write *all;
     size_t count, cap;
     int rc;
@@ -220,6 +251,7 @@ static void find_rivals(const struct nodei_history *history, struct rivals *riva
     const struct nodei_commit *commit = rivals->commit;
     const struct nodei_read_set *reads = &commit->reads;
     struct nodei_written_rows first = {.in = base_reader(commit->mutations)};
+    rivals->intruded_us = history->intruded_us;
     rivals->since_us = reads->is_guarded ? reads->first_us : INT64_MAX;
     for (const struct nodei_commit *other = history->running; other; other = other->next)
         if (reads->is_guarded || (commit->has_clock_timestamps &&
@@ -291,7 +323,7 @@ static int check_row(struct rivals *rivals, struct nodei_row_id id, int64_t writ
             retiming->earlier_us = ts_us < retiming->earlier_us ? ts_us : retiming->earlier_us;
             rival->blind_ts_us = WRITE_GUARDED; /* a second write of the row does not fit */
         } else if (commit->reads.is_locked && !commit->spill &&
-                   rival->blind_ts_us == WRITE_UNLISTED) {
+                   rival->blind_ts_us == WRITE_UNLISTED && rivals->intruded_us < read_us) {
             rivals->commit->has_unknown_rivals = true;
         } else {
             return report_conflict(rival, err);
@@ -395,6 +427,48 @@ static int check_spill(struct rivals *rivals, struct base_err *err)
 
 /* Recording. */
 
+/* Returns true if the commit may write a row that another session has locked. */
+static bool may_intrude(struct node_session *session, const struct nodei_commit *commit)
+{
+    atomic_bool *may_have_old_locks = &session->node->history->may_have_old_locks;
+    struct nodei_written_rows rows = {.in = base_reader(commit->mutations)};
+    if (!atomic_load(may_have_old_locks) && nodei_is_only_session(session))
+        return false;
+    if (!nodei_may_be_locked(session, NULL)) {
+        atomic_store(may_have_old_locks, false);
+        return false;
+    }
+    for (size_t i = 0; i < commit->table_count; i++)
+        if (nodei_may_be_locked(session, &commit->tables[i]))
+            return true;
+    while (nodei_written_rows_next(&rows)) {
+        const bool holds_lock =
+            commit->reads.is_guarded && nodei_find_first_read(&commit->reads, rows.id) != INT64_MAX;
+        if (!holds_lock && nodei_may_be_locked(session, &rows.id))
+            return true;
+    }
+    return false;
+}
+
+/* Maintains invariant 5. It runs after the write, to find every statement that has missed it, and
+ * also before, because the process may die in between. */
+static void record_intrusion(struct node *node, struct node_session *session,
+                             const struct nodei_commit *commit)
+{
+    struct nodei_history *history = node->history;
+    uint8_t bytes[8];
+    if (session ? !may_intrude(session, commit) : !commit->table_count)
+        return;
+    struct base_file *file = node->temporary ? NULL : open_lock_file(node, BASE_OPEN_WRITE);
+    pthread_mutex_lock(&history->mutex);
+    history->intruded_us = atomic_load(&node->shared_state->last_us);
+    base_put_le64(bytes, (uint64_t)history->intruded_us);
+    if (file)
+        (void)!base_file_write(file, INTRUSION_OFFSET, bytes, sizeof bytes, NULL);
+    pthread_mutex_unlock(&history->mutex);
+    base_file_close(file);
+}
+
 static void append_write(void *ctx, const struct write *write)
 {
     struct nodei_history *history = ctx;
@@ -406,11 +480,11 @@ static void append_write(void *ctx, const struct write *write)
     *slot = *write;
 }
 
-void nodei_history_end(struct node *node, const struct node_session *session,
-                       struct nodei_commit *commit)
+void nodei_history_end(struct node *node, struct node_session *session, struct nodei_commit *commit)
 {
     struct nodei_history *history = node->history;
     struct nodei_commit **at = &history->running;
+    record_intrusion(node, session, commit);
     pthread_mutex_lock(&history->mutex);
     const int64_t now_us = atomic_load(&node->shared_state->last_us);
     /* A session that arrives after this test reads after now_us, so it needs no list of rows. */
@@ -459,6 +533,8 @@ int nodei_history_begin(struct node *node, struct node_session *session,
         pthread_mutex_unlock(&history->mutex);
         nodei_history_end(node, NULL, commit);
     }
+    if (rc == BASE_OK)
+        record_intrusion(node, session, commit);
     free(rivals.all);
     return rc;
 }

@@ -63,6 +63,24 @@ static bool open_file(struct node_session *session)
     return locks->is_open;
 }
 
+static struct flock get_range(struct nodei_row_id id)
+{
+    const uint64_t start = id.table >> (64 - TABLE_BITS) << (PARTITION_BITS + ROW_BITS) |
+                           id.partition >> (64 - PARTITION_BITS) << ROW_BITS |
+                           id.row >> (64 - ROW_BITS);
+    const int width = !id.partition ? PARTITION_BITS + ROW_BITS : !id.row ? ROW_BITS : 0;
+    return (struct flock){.l_start = (off_t)start, .l_len = (off_t)1 << width};
+}
+
+bool nodei_may_be_locked(struct node_session *session, const struct nodei_row_id *id)
+{
+    struct flock lock = id ? get_range(*id) : (struct flock){0};
+    lock.l_type = F_WRLCK;
+    lock.l_whence = SEEK_SET;
+    return session->node->temporary || !open_file(session) ||
+           fcntl(session->row_locks.fd, F_OFD_GETLK, &lock) != 0 || lock.l_type != F_UNLCK;
+}
+
 /* Locks or unlocks `len` bytes, or all if that is 0. Returns false if another session has one. */
 static bool set_lock(const struct nodei_row_locks *locks, short type, off_t start, off_t len)
 {
@@ -120,12 +138,9 @@ static void break_lease(struct node_session *session)
 static bool try_lock(struct node_session *session, struct nodei_row_id id)
 {
     struct nodei_row_locks *locks = &session->row_locks;
-    const uint64_t start = id.table >> (64 - TABLE_BITS) << (PARTITION_BITS + ROW_BITS) |
-                           id.partition >> (64 - PARTITION_BITS) << ROW_BITS |
-                           id.row >> (64 - ROW_BITS);
-    const int width = !id.partition ? PARTITION_BITS + ROW_BITS : !id.row ? ROW_BITS : 0;
-    const off_t len = (off_t)1 << width;
-    if (!lock_by_lease(session, (off_t)start, len) && !set_lock(locks, F_WRLCK, (off_t)start, len))
+    const struct flock range = get_range(id);
+    if (!lock_by_lease(session, range.l_start, range.l_len) &&
+        !set_lock(locks, F_WRLCK, range.l_start, range.l_len))
         return false;
     locks->count++;
     locks->has_table = !id.partition;
