@@ -136,7 +136,8 @@ struct lsmi_table_job {
     double fraction;              /* progress of the current item */
     uint64_t failures;            /* number of failed steps since the table was opened */
     struct base_err err;          /* the last failure */
-    /* Only the job's steps use this flag. While it is set, the job is in store->compaction_queue. */
+    /* Only the job's steps use this flag. While it is set, the job is in
+     * store->compaction_queue. */
     bool is_queued;
     TAILQ_ENTRY(lsmi_table_job) in_queue;
 };

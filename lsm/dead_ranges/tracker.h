@@ -43,7 +43,8 @@ bool lsmi_dead_tracker_watch(struct lsmi_dead_tracker *t, struct model_range unc
 const struct model_read *lsmi_dead_tracker_narrow(struct lsmi_dead_tracker *t);
 /* Processes a live row, the end of the partition, or the dead item that ends a `live_only` read. */
 void lsmi_dead_tracker_observe(struct lsmi_dead_tracker *t, const struct model_item *item);
-/* Returns whether the read may continue with a batch, of which the tracker sees only the end. Live rows that a filter discards unseen would look like a dead range. */
+/* Returns whether the read may continue with a batch, of which the tracker sees only the end. Live
+ * rows that a filter discards unseen would look like a dead range. */
 static inline bool lsmi_dead_tracker_allows_batch(const struct lsmi_dead_tracker *t,
                                                   const struct model_batch_limits *limits)
 {

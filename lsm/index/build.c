@@ -3,8 +3,8 @@
  *
  * Keys arrive in row order and must be written in term order. They are buffered in memory up to a
  * limit, beyond which they are sorted and spilled as a run in SSTable format. At the end, a
- * compaction merges the runs in steps, and in several passes if there are many. Memory use is thus bounded for any SSTable size, and each
- * key is written only once if all keys fit in memory.
+ * compaction merges the runs in steps, and in several passes if there are many. Memory use is thus
+ * bounded for any SSTable size, and each key is written only once if all keys fit in memory.
  *
  * Invariants:
  *  1. A file receives a component's name only when it is complete and synced. Runs and unfinished
@@ -306,7 +306,8 @@ static void remove_runs(struct lsmi_index_build *b, struct index_state *index_st
     index_state->runs = NULL;
 }
 
-/* Starts the compaction that merges all of the index's runs into the component or, if there are too many, the first ones into a further run. */
+/* Starts the compaction that merges all of the index's runs into the component or, if there are too
+ * many, the first ones into a further run. */
 static int merge_open(struct lsmi_index_build *b, struct index_state *index_state,
                       struct base_err *err)
 {

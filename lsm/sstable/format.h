@@ -175,8 +175,8 @@ void lsmi_cache_count_search(struct lsmi_cache *cache, const struct lsmi_block *
 /* Charges other memory (filters, index roots) to the cache's limit. A negative value releases
  * it. */
 void lsmi_cache_charge(struct lsmi_cache *cache, int64_t bytes);
-/* Charges a filter that is about to be loaded, and evicts blocks to make room for it. Returns false,
- * and charges nothing, if it would exceed lsmi_cache_limit_filters(). */
+/* Charges a filter that is about to be loaded, and evicts blocks to make room for it. Returns
+ * false, and charges nothing, if it would exceed lsmi_cache_limit_filters(). */
 bool lsmi_cache_reserve_filter(struct lsmi_cache *cache, int64_t bytes);
 /* Evicts all blocks of a file. */
 void lsmi_cache_evict_file(struct lsmi_cache *cache, uint64_t file);
@@ -318,7 +318,8 @@ bool lsmi_sst_writer_is_empty(const struct lsmi_sst_writer *w);
  * start. Used by compaction, verification and tools. */
 BASE_MUST int lsmi_sst_source_init_scan(struct lsmi_sst_source *src, struct lsm_sstable *sst,
                                         const struct model_read *cmd, struct base_err *err);
-/* Limits the read-ahead of a source that is one of `count` inputs of a merge. The source must be open and not deferred. */
+/* Limits the read-ahead of a source that is one of `count` inputs of a merge. The source must be
+ * open and not deferred. */
 void lsmi_sst_source_share_read_ahead(struct lsmi_sst_source *src, size_t count);
 /* Returns the source's byte offset in the data section, for progress reporting. */
 uint64_t lsmi_sst_source_position(const struct lsmi_sst_source *src);

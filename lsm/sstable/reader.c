@@ -5,8 +5,8 @@
  *  1. Nothing from the file is used until its checksum and structure have been verified. A failure
  *     is reported as CORRUPT with the file, section and offset.
  *  2. The filter is loaded on first use without a lock. If two threads load it concurrently, the
- *     first to publish it wins, and it never changes afterwards. A filter that is unreadable or does not fit into memory only makes
- *     reads slower.
+ *     first to publish it wins, and it never changes afterwards. A filter that is unreadable or
+ *     does not fit into memory only makes reads slower.
  *  3. The file is closed, and removed if marked, only when the last reference is released. */
 
 #include "base/compress.h"

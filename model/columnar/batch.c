@@ -1,9 +1,9 @@
 /* Which rows of a columnar block may form a batch (columnar.h).
  *
  * If the summary does not vouch for all rows, the first reader marks those that need the merge, in
- * struct model_columnar_marks. A mark is always safe, because it only sends a row through the merge,
- * and none is ever removed. Threads that read at different times can therefore share the marks
- * without a lock: each adds its own, and then publishes the time until which they suffice. */
+ * struct model_columnar_marks. A mark is always safe, because it only sends a row through the
+ * merge, and none is ever removed. Threads that read at different times can therefore share the
+ * marks without a lock: each adds its own, and then publishes the time until which they suffice. */
 #include "model/columnar/columnar.h"
 
 #include "model/schema/schema.h"

@@ -1,9 +1,9 @@
 /* The consumer's side of batches (struct model_batch): reads a struct model_rows a batch at a time,
  * applies filters to whole columns, and decodes each column when it is first used.
  *
- * Rows of a batch are identified by their index in its block or array. Batches provide clustering and
- * regular columns, but no timestamps or TTLs. The partition key and the static row are those of the
- * struct model_live_row that accompanies the batch. */
+ * Rows of a batch are identified by their index in its block or array. Batches provide clustering
+ * and regular columns, but no timestamps or TTLs. The partition key and the static row are those of
+ * the struct model_live_row that accompanies the batch. */
 #ifndef MODEL_COLUMNAR_VECTORS_H
 #define MODEL_COLUMNAR_VECTORS_H
 
@@ -75,9 +75,10 @@ struct model_predicate {
     /* Defines the condition. Returns a BASE_E_* code. */
     int (*test)(const void *ctx, struct base_slice value, bool *holds);
     const void *ctx;
-    /* If `operand` is not empty, `test` yields `holds_below` for every number or text that is less than it,
-     * and `holds_above` for every greater one. Those are then decided without a call, often for a
-     * whole block. Equal values, NaN and values of other types are always passed to `test`. */
+    /* If `operand` is not empty, `test` yields `holds_below` for every number or text that is less
+     * than it, and `holds_above` for every greater one. Those are then decided without a call,
+     * often for a whole block. Equal values, NaN and values of other types are always passed to
+     * `test`. */
     struct base_slice operand;
     bool holds_below, holds_above;
 };

@@ -7,7 +7,8 @@
 
 /* Replaces the contents of `payload` with the encoding of a batch that is not empty, and those of
  * `last_ckey` with the ckey of its last row in reading order. If `columns` is not NULL, only the
- * `column_count` columns with these ascending ids need to keep their values. `payload` may be NULL. Fails with NOMEM or LIMIT. */
+ * `column_count` columns with these ascending ids need to keep their values. `payload` may be NULL.
+ * Fails with NOMEM or LIMIT. */
 BASE_MUST int model_page_block_encode(const struct model_batch *batch, bool reversed,
                                       const uint32_t *columns, size_t column_count,
                                       struct base_buf *payload, struct base_buf *last_ckey);

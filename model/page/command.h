@@ -45,12 +45,13 @@ struct model_command {
     /* The filters that the replica answers from its secondary indexes, if `by_index` is set. */
     const struct model_filter *index;
     size_t index_count;
-    /* The rank limit that is sent in place of cmd.rank, unless its count is 0. It is allowed only for
-     * a token range without a position. */
+    /* The rank limit that is sent in place of cmd.rank, unless its count is 0. It is allowed only
+     * for a token range without a position. */
     struct model_rank_limit rank;
 };
 /* Returns the blocks that suit the reader of request->cmd, which reads `table`, and pages within
- * request->limits. The caller must not use the result if it merges pages or compares their bytes. */
+ * request->limits. The caller must not use the result if it merges pages or compares their
+ * bytes. */
 enum model_page_blocks model_command_choose_blocks(const struct model_command *request,
                                                    const struct model_table *table);
 /* Makes the request carry its cmd.rank with the given count, and sizes the page for the result. If

@@ -12,8 +12,8 @@
  *     last row, or the last marker is rewritten to close it.
  *  4. The closing marker and the end record always fit, because each item leaves enough free space
  *     for them, including the copies of its keys.
- *  5. With hashing, a batch adds the same hashes and ends the page at the same row as its rows would
- *     one by one. If only the digest is wanted, records have keys but no rows. */
+ *  5. With hashing, a batch adds the same hashes and ends the page at the same row as its rows
+ *     would one by one. If only the digest is wanted, records have keys but no rows. */
 #include "base/checksum.h"
 #include "model/columnar/columnar.h"
 #include "model/page/block.h"

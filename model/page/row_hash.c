@@ -79,9 +79,9 @@ static inline uint64_t hash_deletion(const struct model_row_hasher *h, struct mo
                       (struct model_item_times){(uint64_t)d.ts, 0, (uint64_t)d.local_s});
 }
 
-/* Adds a cell to a row's hash. `value` is its reduced value and length, or NULL if its value was not
- * requested. A cell is "usual" if it is live and has the times of the row's liveness, which then
- * stands for them. */
+/* Adds a cell to a row's hash. `value` is its reduced value and length, or NULL if its value was
+ * not requested. A cell is "usual" if it is live and has the times of the row's liveness, which
+ * then stands for them. */
 static inline __attribute__((always_inline)) void
 add_cell(const struct model_row_hasher *h, uint64_t seed, uint64_t flags, struct model_item_times t,
          struct model_item_times liveness, const struct model_row_hash *value,

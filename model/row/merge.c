@@ -569,9 +569,9 @@ static bool is_rejected(const struct model_item *item, const struct model_reject
     return more == 0;
 }
 
-/* Discards the queued rows up to rejected->last_ckey, as long as all their versions fail the filter.
- * The only versions that this exposes are the rejected rows, which fail it too. An input that is
- * denser than the block is better read in batches of its own, so the work is limited. */
+/* Discards the queued rows up to rejected->last_ckey, as long as all their versions fail the
+ * filter. The only versions that this exposes are the rejected rows, which fail it too. An input
+ * that is denser than the block is better read in batches of its own, so the work is limited. */
 static int discard_rejected_rows(struct merge *m, const struct model_rejected_rows *rejected,
                                  struct base_err *err)
 {

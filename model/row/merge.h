@@ -86,8 +86,8 @@ struct model_batch_limits {
     bool excludes_tombstones; /* no cell is dead, because the reader counts such cells */
     bool is_large;            /* the batch has at least a sixteenth of its block's rows */
     bool accepts_rows;        /* the batch need not have a block */
-    /* Inverts the request: `deleted_ts` and `purge` leave nothing live of any row of the batch. Only
-     * the merge asks for such rows, in order to skip them. */
+    /* Inverts the request: `deleted_ts` and `purge` leave nothing live of any row of the batch.
+     * Only the merge asks for such rows, in order to skip them. */
     bool wants_dead;
     /* If not NULL, the reader discards the batch, which has some of these rows in any state. The
      * source may also consume other rows that fail the filter. */
@@ -113,8 +113,8 @@ struct model_source_ops {
     /* The next two operations may be NULL. They are only for the reads that model/row/span.h names,
      * and leave the source between partitions.
      *
-     * After next() has returned END, gather() consumes any number of whole partitions without static
-     * rows or markers, and appends their entries to `list` within its limits. */
+     * After next() has returned END, gather() consumes any number of whole partitions without
+     * static rows or markers, and appends their entries to `list` within its limits. */
     int (*gather)(struct model_source *src, struct model_entries *list, struct base_err *err);
     /* Skips the rest of the current partition and returns some of the following ones, or refuses.
      * `rows_max` is 1 to MODEL_SPAN_ROWS_MAX. The span is valid until the next call. */

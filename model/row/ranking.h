@@ -47,8 +47,9 @@ bool model_ranking_next(struct model_ranking *r, struct model_live_row *row);
 BASE_MUST int model_ranking_begin_round(struct model_ranking *r,
                                         const struct model_rank_limit **limit);
 /* Adds an encoded row of the round's read. `is_accepted` is false if the row fails a condition that
- * is not a filter of the command. Fails like model_ranking_get_key(), or with LIMIT if the round's rows
- * exceed `bytes_max`. The reader may then sort the remaining rows itself, with the function below. */
+ * is not a filter of the command. Fails like model_ranking_get_key(), or with LIMIT if the round's
+ * rows exceed `bytes_max`. The reader may then sort the remaining rows itself, with the function
+ * below. */
 BASE_MUST int model_ranking_add(struct model_ranking *r, const struct model_live_row *row,
                                 bool is_accepted);
 void model_ranking_end_round(struct model_ranking *r);

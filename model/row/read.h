@@ -169,7 +169,8 @@ struct model_rows {
     /* While this is set, a call that would begin a partition may instead store a span here and
      * return no row. The caller applies all filters to it, and subtracts from `rows_left`. */
     struct model_span *span;
-    /* A span is requested after `span_wait` more narrow partitions. The others are as for batches. */
+    /* A span is requested after `span_wait` more narrow partitions. The others are as for
+     * batches. */
     uint32_t span_wait, span_backoff, span_rows_max;
 };
 /* Initializes the iterator and takes ownership of `merged`. `table` and `cmd` must outlive it. The

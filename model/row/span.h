@@ -92,7 +92,8 @@ struct model_span {
 };
 /* Sets values[i] to the value of `column` in row i, for the `count` numbers i in `selected`. Null
  * has a NULL `data`. The column must be neither multi-cell nor a counter. The values are valid as
- * long as the span. Reading columns in ascending order passes each cell only once. Fails with CORRUPT. */
+ * long as the span. Reading columns in ascending order passes each cell only once. Fails with
+ * CORRUPT. */
 BASE_MUST int model_span_get_cells(const struct model_span *span, uint32_t column,
                                    const uint16_t *selected, uint32_t count,
                                    struct base_slice *values);

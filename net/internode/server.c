@@ -54,8 +54,8 @@ static const char content_type[] = "application/octet-stream";
 
 /* Completing a POST. */
 
-/* Returns what a request body of `bytes` counts for, so that one with a large row is neither refused
- * forever nor shuts out all others. */
+/* Returns what a request body of `bytes` counts for, so that one with a large row is neither
+ * refused forever nor shuts out all others. */
 static size_t get_body_cost(const struct net_internode *internode, size_t bytes)
 {
     const size_t cost_max = internode->config.inbound_bytes_max / 2;

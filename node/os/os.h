@@ -54,12 +54,12 @@ unsigned nodei_count_cpus(void);
  * first call reads them, and later calls return the same value. It is thread-safe. */
 uint64_t nodei_get_available_memory(void);
 /* Returns the lowest memory limit in bytes among the cgroups (version 1 or 2) that the file
- * `membership` lists and their ancestors, or UINT64_MAX if none can be read. The file has the format
- * of /proc/self/cgroup, and `mount` has the layout of /sys/fs/cgroup. */
+ * `membership` lists and their ancestors, or UINT64_MAX if none can be read. The file has the
+ * format of /proc/self/cgroup, and `mount` has the layout of /sys/fs/cgroup. */
 uint64_t nodei_read_cgroup_memory_limit(const char *membership, const char *mount);
-/* Limits the free memory that malloc() retains to what suits a limit of `memory_limit` bytes. Call it
- * before threads start. This function and the next affect the whole process, so only the daemon may
- * call them. */
+/* Limits the free memory that malloc() retains to what suits a limit of `memory_limit` bytes. Call
+ * it before threads start. This function and the next affect the whole process, so only the daemon
+ * may call them. */
 void nodei_configure_allocator(uint64_t memory_limit);
 /* Returns the free pages of the heap to the kernel. */
 void nodei_release_free_memory(void);

@@ -95,8 +95,8 @@ BASE_MUST int nodei_store_enter(struct node_session *session, struct base_err *e
 BASE_MUST int nodei_store_write(struct node_session *session, struct base_slice mutations,
                                 size_t mutation_count, bool durable, struct base_err *err);
 /* Commits `spec`, the transaction's buffer, without reading its guarded rows again, and sets
- * *is_done. Does nothing and clears *is_done unless the session is the owner's only one, nothing has
- * been written since those rows were read, and nodei_has_final_timestamps() holds. */
+ * *is_done. Does nothing and clears *is_done unless the session is the owner's only one, nothing
+ * has been written since those rows were read, and nodei_has_final_timestamps() holds. */
 BASE_MUST int nodei_commit_uncontended(struct node_session *session, const struct model_write *spec,
                                        bool *is_done, struct base_err *err);
 /* Writes `spec` to a standalone store, in one group with the materialized view updates that it

@@ -2,9 +2,10 @@
  *
  * Each replica returns its own first rows. If the pages are equal, they are the first rows of the
  * merged data too, because a row's winning cell is on some replica. Otherwise the union of their
- * keys is read from all replicas, as for any index read. Stale rows may then drop out, and so expose
- * rows that no replica has returned. A replica's horizon is the rank before which it has omitted
- * nothing. The merged page is accepted only if it has enough rows up to the smallest horizon. */
+ * keys is read from all replicas, as for any index read. Stale rows may then drop out, and so
+ * expose rows that no replica has returned. A replica's horizon is the rank before which it has
+ * omitted nothing. The merged page is accepted only if it has enough rows up to the smallest
+ * horizon. */
 #include "model/schema/schema.h"
 #include "replication/read/read_private.h"
 #include "replication/replication.h"
@@ -19,8 +20,8 @@ void repli_rank_prepare_fetch(struct repli_fetch *f, uint32_t count)
     base_buf_reset(&f->horizon);
     if (!count || cmd->no_index || !repl_has_feature(f->repl, REPL_FEATURE_RANK_LIMITS))
         return;
-    /* A row must not count on a replica if the coordinator may filter it out, and its rank must come
-     * from the same cell as its match. */
+    /* A row must not count on a replica if the coordinator may filter it out, and its rank must
+     * come from the same cell as its match. */
     if (cmd->filter_count && (!repli_can_push_all_filters(f->table, cmd, compares ? 2 : 1) ||
                               (compares && cmd->filters[0].column != cmd->rank->order.column)))
         return;

@@ -51,8 +51,8 @@ static size_t walk(struct base_slice page, bool reversed, const struct model_pag
     return n;
 }
 
-/* Copies and hashes a page that may have columnar blocks. Unless a row is malformed, the copy must be
- * valid. */
+/* Copies and hashes a page that may have columnar blocks. Unless a row is malformed, the copy must
+ * be valid. */
 static void copy_blocks(struct base_slice page, bool reversed, enum model_page_blocks blocks)
 {
     static const uint32_t columns[] = {4};

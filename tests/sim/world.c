@@ -718,13 +718,14 @@ static void compare_span_row(struct world *w, struct reader *r, const struct mod
     base_buf_fini(&live);
 }
 
-/* Reads spans if the command allows them, and subtracts the number of their rows from *n. */
+/* Reads spans if the command allows them, and subtracts the number of their rows from *n. Every
+ * fourth seed reads none, so that its narrow partitions are read in batches. */
 static int read_spans(struct world *w, struct reader *r, size_t *n)
 {
     static const struct model_table table;
     const struct model_rows rows = {.cmd = &r->cmd, .table = &table, .source = r->source};
     struct model_span span = {.consumed_count = 1};
-    while (span.consumed_count && *n > 1 && (w->op + r->at) % 5 &&
+    while (span.consumed_count && *n > 1 && w->options.seed % 4 && (w->op + r->at) % 5 &&
            model_rows_supports_spans(&rows)) {
         const size_t rows_max = (size_t)MODEL_SPAN_ROWS_MAX >> (w->op + r->at) % 8;
         BASE_TRY(r->source->ops->span(r->source, (uint32_t)(rows_max < *n ? rows_max : *n - 1),

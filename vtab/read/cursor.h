@@ -69,8 +69,8 @@ BASE_MUST int vtabi_cursor_read_row(struct cursor *c, struct model_live_row *liv
 /* Closes the cursor's reads, so that the next row is the first of a new read of c->cmd. */
 void vtabi_cursor_rewind(struct cursor *c);
 
-/* Looks for a running statement that selects only the first value in the order of the cursor's plan,
- * which must have one. */
+/* Looks for a running statement that selects only the first value in the order of the cursor's
+ * plan, which must have one. */
 enum vtabi_match vtabi_match_extreme_of_plan(const struct cursor *c);
 /* Sets c->ranked if the plan's orders apply, once its arguments are parsed. Fails with NOMEM. */
 BASE_MUST int vtabi_ranked_open(struct cursor *c, struct base_err *err);

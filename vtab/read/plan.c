@@ -808,7 +808,9 @@ static int pass_bounds(struct planner *p, enum vtabi_hidden_column kind)
     return p->argc - first;
 }
 
-/* Lists constraint i in p->retested if SQLite tests it only because it comes late or may match NULL, and if that matters for some operand. xFilter then receives the operand, even if the cursor does not use it. */
+/* Lists constraint i in p->retested if SQLite tests it only because it comes late or may match
+ * NULL, and if that matters for some operand. xFilter then receives the operand, even if the cursor
+ * does not use it. */
 static void note_if_retested(struct planner *p, int i)
 {
     const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
@@ -1001,7 +1003,8 @@ static void estimate_cost(struct planner *p)
 
 /* Sets p->binding if the table is available. Otherwise xFilter reports the cause, because SQLite
  * turns every error of xBestIndex into SQLITE_ERROR. Only an interrupt ends the statement here.
- * A query without terms or an order, such as the one that PRAGMA table_list prepares, opens nothing. */
+ * A query without terms or an order, such as the one that PRAGMA table_list prepares, opens
+ * nothing. */
 static int bind_for_planning(struct planner *p)
 {
     struct vtabi_table *table = p->table;

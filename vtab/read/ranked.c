@@ -1,6 +1,6 @@
 /* Returns the rows of a scan in the order of an indexed column, through a ranking
- * (model/row/ranking.h). If the rows that SQLite wants do not fit into its memory, the table is read
- * once more and sorted in a temporary SQLite database. */
+ * (model/row/ranking.h). If the rows that SQLite wants do not fit into its memory, the table is
+ * read once more and sorted in a temporary SQLite database. */
 #include "vtab/read/cursor.h"
 
 #include "model/row/ranking.h"
@@ -8,8 +8,8 @@
 #include "vtab/sqlite/statement.h"
 
 #define RANKING_BYTES_MAX ((size_t)8 << 20)
-/* SQLite may discard rows by terms that the cursor does not know. Spare rows make it unlikely that a
- * second round is needed, which can conflict with writes. */
+/* SQLite may discard rows by terms that the cursor does not know. Spare rows make it unlikely that
+ * a second round is needed, which can conflict with writes. */
 enum { SPARE_TIES = 32, ROWS_FOR_UNKNOWN_TERMS = 256 };
 
 struct vtabi_ranked {

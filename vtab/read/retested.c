@@ -1,6 +1,7 @@
-/* Terms that SQLite tests itself because they come too late in a long AND (plan.h), or use IS or IS NOT. SQLite does not
- * know that 'true' is a boolean or that a BLOB can be a UUID, and would silently select other rows
- * than the cursor does. Such operands are refused here, as are those that are invalid anywhere. */
+/* Terms that SQLite tests itself because they come too late in a long AND (plan.h), or use IS or IS
+ * NOT. SQLite does not know that 'true' is a boolean or that a BLOB can be a UUID, and would
+ * silently select other rows than the cursor does. Such operands are refused here, as are those
+ * that are invalid anywhere. */
 #include "model/schema/schema.h"
 #include "model/sql/column.h"
 #include "vtab/read/read.h"

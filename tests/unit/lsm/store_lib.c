@@ -35,14 +35,13 @@ void store_world_close(struct store_world *s, uint64_t flush_over_bytes)
 
 void store_world_die(struct store_world *s, bool power)
 {
-    if (power)
-        sim_fs_power_off(s->fs);
-    else
-        sim_fs_kill(s->fs);
+    sim_fs_power_off(s->fs); /* a dead process opens no more files */
     (void)!lsm_close(s->store, UINT64_MAX, NULL);
     s->store = NULL;
     if (power)
         sim_fs_crash(s->fs);
+    else
+        sim_fs_kill(s->fs);
     sim_executor_init(&s->executor, &s->clock, 7);
 }
 
