@@ -95,11 +95,12 @@ static bool take_turn(struct lsmi_table_job *job)
     return at == job || (job->ops->is_urgent && job->ops->is_urgent(job->table));
 }
 
-/* Takes the job out of the queue, unless it has a work item. */
+/* Takes the job out of the queue, unless it is producing files. A commit needs no turn, and would
+ * block all other jobs for as long as it fails. */
 static void end_turn(struct lsmi_table_job *job)
 {
     struct lsm_store *store = job->table->store;
-    if (!job->is_queued || job->phase != LSMI_PICK)
+    if (!job->is_queued || (job->phase != LSMI_PICK && job->phase != LSMI_COMMIT))
         return;
     pthread_mutex_lock(&store->queue_lock);
     TAILQ_REMOVE(&store->compaction_queue, job, in_queue);
