@@ -12,12 +12,26 @@
  * a second round is needed, which can conflict with writes. */
 enum { SPARE_TIES = 32, ROWS_FOR_UNKNOWN_TERMS = 256 };
 
+/* The virtual table through which the temporary database reads the rows, in its first step. */
+struct input_table {
+    sqlite3_vtab base;          /* must be first */
+    sqlite3_vtab_cursor cursor; /* the table is scanned only once */
+    struct cursor *source;
+    int rc; /* of the last read, which `err` describes */
+    struct base_err *err;
+};
+
 struct vtabi_ranked {
     struct model_order orders[VTABI_PLAN_ORDERS_MAX];
     struct model_ranking ranking;
     bool is_full;            /* the ranking has run out of its memory */
     sqlite3 *db;             /* the temporary database, or NULL */
-    sqlite3_stmt *statement; /* inserts the rows there, and then selects them */
+    sqlite3_stmt *statement; /* selects the rows there in order */
+    uint64_t read_count;     /* rows that the current read has yielded */
+    /* The sorter's current input, or empty at the end: a sort key, the parts of its row, and their
+     * 32-bit lengths. No sort key is a prefix of another, so records sort like their keys. */
+    struct base_buf record;
+    struct input_table input;
 };
 
 void vtabi_ranked_free(struct vtabi_ranked *r)
@@ -25,6 +39,7 @@ void vtabi_ranked_free(struct vtabi_ranked *r)
     model_ranking_fini(&r->ranking);
     sqlite3_finalize(r->statement);
     sqlite3_close(r->db);
+    base_buf_fini(&r->record);
     sqlite3_free(r);
 }
 
@@ -102,6 +117,7 @@ int vtabi_ranked_open(struct cursor *c, struct base_err *err)
         config.omits_nulls |=
             c->filters[i].column == c->plan.orders[0].column && !c->filters[i].ignored;
     model_ranking_init(&r->ranking, &config);
+    base_buf_init(&r->record, INT32_MAX);
     c->ranked = r;
     c->expected_rows = UINT64_MAX;
     c->cmd.takes_batches = c->accepts_batches = false;
@@ -121,12 +137,6 @@ static int check_sorter(int sqlite_rc, struct base_err *err)
         sqlite3_errstr(sqlite_rc));
 }
 
-static int prepare_in_sorter(struct vtabi_ranked *r, const char *sql, struct base_err *err)
-{
-    sqlite3_finalize(r->statement);
-    return check_sorter(sqlite3_prepare_v2(r->db, sql, -1, &r->statement, NULL), err);
-}
-
 /* Adds a message to a failure of the ranking. */
 static int check_ranking(int rc, struct base_err *err)
 {
@@ -137,75 +147,181 @@ static int check_ranking(int rc, struct base_err *err)
                         "has read; run it again, or order by +column to read all rows at once");
 }
 
-static int add_to_sorter(struct vtabi_ranked *r, const struct model_live_row *row,
-                         struct base_err *err)
+static void rewind_read(struct cursor *c)
 {
-    struct base_slice key;
-    bool is_due;
-    BASE_TRY(check_ranking(model_ranking_get_key(&r->ranking, row, &key, &is_due), err));
-    if (!is_due)
-        return BASE_OK;
-    const struct base_slice parts[] = {key, row->pkey, row->static_row, row->ckey, row->row};
-    for (size_t i = 0; i < BASE_COUNT(parts); i++)
-        BASE_TRY(check_sorter(sqlite3_bind_blob64(r->statement, (int)i + 1, parts[i].data,
-                                                  parts[i].len, SQLITE_STATIC),
-                              err));
-    sqlite3_step(r->statement);
-    return check_sorter(sqlite3_reset(r->statement), err);
+    vtabi_cursor_rewind(c);
+    c->ranked->read_count = 0;
 }
 
-/* Reads c->cmd from its start, and passes the rows to the temporary database if there is one, and
- * otherwise to the ranking. */
-static int read_rows(struct cursor *c, struct base_err *err)
+/* Sets c->row to the next row of c->cmd, and *match to whether it passes the filters. */
+static int read_row(struct cursor *c, bool *match, struct base_err *err)
+{
+    *match = false;
+    BASE_TRY(vtabi_cursor_read_row(c, &c->row.live, err));
+    if (!c->row.live.pkey.len)
+        return BASE_OK;
+    if (c->ranked->read_count++ == c->visited_rows_max)
+        return vtabi_fail_missing_key(get_table(c), c->binding, &c->plan, err);
+    return vtabi_filters_match(c->filters, c->plan.filter_count, &c->row, match, err);
+}
+
+/* Reads c->cmd from its start, and passes the rows to the ranking until that is full. */
+static int read_round(struct cursor *c, struct base_err *err)
 {
     struct vtabi_ranked *r = c->ranked;
-    struct model_live_row *row = &c->row.live;
-    vtabi_cursor_rewind(c);
-    for (uint64_t count = 0;; count++) {
+    rewind_read(c);
+    for (;;) {
         bool match;
-        BASE_TRY(vtabi_cursor_read_row(c, row, err));
-        if (!row->pkey.len)
+        BASE_TRY(read_row(c, &match, err));
+        if (!c->row.live.pkey.len)
             return BASE_OK;
-        if (count == c->visited_rows_max)
-            return vtabi_fail_missing_key(get_table(c), c->binding, &c->plan, err);
-        BASE_TRY(vtabi_filters_match(c->filters, c->plan.filter_count, &c->row, &match, err));
-        if (r->db) {
-            BASE_TRY(match ? add_to_sorter(r, row, err) : BASE_OK);
-            continue;
-        }
-        const int rc = model_ranking_add(&r->ranking, row, match);
+        const int rc = model_ranking_add(&r->ranking, &c->row.live, match);
         r->is_full = rc == BASE_E_LIMIT;
         if (rc != BASE_OK)
             return r->is_full ? BASE_OK : check_ranking(rc, err);
     }
 }
 
-static int fill_sorter(struct cursor *c, struct base_err *err)
+/* The sorter's input is a virtual table, so that the rows are not stored before they are sorted. */
+
+/* Replaces the record with that of the next row that has yet to be returned. */
+static int read_record(struct cursor *c, struct base_err *err)
 {
-    static const char setup[] =
-        "PRAGMA journal_mode = OFF; BEGIN; CREATE TABLE t(rank, pkey, static, ckey, cells)";
+    struct vtabi_ranked *r = c->ranked;
+    const struct model_live_row *row = &c->row.live;
+    struct base_slice key = {0};
+    base_buf_reset(&r->record);
+    for (bool is_due = false; !is_due;) {
+        BASE_TRY(read_row(c, &is_due, err));
+        if (!row->pkey.len)
+            return BASE_OK;
+        if (is_due)
+            BASE_TRY(check_ranking(model_ranking_get_key(&r->ranking, row, &key, &is_due), err));
+    }
+    const uint32_t lens[] = {(uint32_t)row->pkey.len, (uint32_t)row->ckey.len,
+                             (uint32_t)row->static_row.len, (uint32_t)row->row.len};
+    const struct base_slice parts[] = {key, row->pkey, row->ckey, row->static_row, row->row};
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(parts); i++)
+        rc = base_buf_put_slice(&r->record, parts[i]);
+    return check_ranking(rc == BASE_OK ? base_buf_put(&r->record, lens, sizeof lens) : rc, err);
+}
+
+static int input_connect(sqlite3 *db, void *source, int argc, const char *const *argv,
+                         sqlite3_vtab **out, char **message)
+{
+    (void)argc, (void)argv, (void)message;
+    *out = &((struct cursor *)source)->ranked->input.base;
+    return sqlite3_declare_vtab(db, "CREATE TABLE input(prefix, record)");
+}
+
+static int input_best_index(sqlite3_vtab *table, sqlite3_index_info *info)
+{
+    (void)table, (void)info;
+    return SQLITE_OK;
+}
+
+static int input_disconnect(sqlite3_vtab *table)
+{
+    (void)table;
+    return SQLITE_OK;
+}
+
+static int input_open(sqlite3_vtab *table, sqlite3_vtab_cursor **out)
+{
+    *out = &((struct input_table *)table)->cursor;
+    return SQLITE_OK;
+}
+
+static int input_close(sqlite3_vtab_cursor *cursor)
+{
+    (void)cursor;
+    return SQLITE_OK;
+}
+
+static struct cursor *get_source(sqlite3_vtab_cursor *cursor)
+{
+    return ((struct input_table *)cursor->pVtab)->source;
+}
+
+static int input_next(sqlite3_vtab_cursor *cursor)
+{
+    struct input_table *input = (struct input_table *)cursor->pVtab;
+    input->rc = read_record(input->source, input->err);
+    return input->rc == BASE_OK ? SQLITE_OK : SQLITE_ERROR;
+}
+
+static int input_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *idx_str, int argc,
+                        sqlite3_value **argv)
+{
+    (void)idx_num, (void)idx_str, (void)argc, (void)argv;
+    rewind_read(get_source(cursor));
+    return input_next(cursor);
+}
+
+static int input_eof(sqlite3_vtab_cursor *cursor)
+{
+    return get_source(cursor)->ranked->record.len == 0;
+}
+
+/* The prefix is the first 63 bits of the record. SQLite compares integers faster than blobs. */
+static int input_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context, int column)
+{
+    const struct base_buf *record = &get_source(cursor)->ranked->record;
+    if (column == 0)
+        sqlite3_result_int64(context, (int64_t)(base_get_be64(record->data) >> 1));
+    else
+        sqlite3_result_blob64(context, record->data, record->len, SQLITE_TRANSIENT);
+    return SQLITE_OK;
+}
+
+static int open_sorter(struct cursor *c, struct base_err *err)
+{
+    static const sqlite3_module module = {.xConnect = input_connect,
+                                          .xBestIndex = input_best_index,
+                                          .xDisconnect = input_disconnect,
+                                          .xOpen = input_open,
+                                          .xClose = input_close,
+                                          .xFilter = input_filter,
+                                          .xNext = input_next,
+                                          .xEof = input_eof,
+                                          .xColumn = input_column};
+    static const char query[] = "SELECT record FROM input ORDER BY prefix, record";
     struct vtabi_ranked *r = c->ranked;
     model_top_clear(&r->ranking.top);
     c->cmd.rank = NULL;
+    r->input.source = c;
     BASE_TRY(check_sorter(
         sqlite3_open_v2("", &r->db, SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX, NULL), err));
-    BASE_TRY(check_sorter(sqlite3_exec(r->db, setup, NULL, NULL, NULL), err));
-    BASE_TRY(prepare_in_sorter(r, "INSERT INTO t VALUES (?, ?, ?, ?, ?)", err));
-    BASE_TRY(read_rows(c, err));
-    return prepare_in_sorter(r, "SELECT pkey, static, ckey, cells FROM t ORDER BY rank", err);
+    BASE_TRY(check_sorter(sqlite3_create_module(r->db, "input", &module, c), err));
+    return check_sorter(sqlite3_prepare_v2(r->db, query, -1, &r->statement, NULL), err);
 }
 
+/* The first call reads the whole input. */
 static int take_from_sorter(struct vtabi_ranked *r, struct model_live_row *row,
                             struct base_err *err)
 {
-    struct base_slice *const parts[] = {&row->pkey, &row->static_row, &row->ckey, &row->row};
+    struct base_slice *const parts[] = {&row->pkey, &row->ckey, &row->static_row, &row->row};
+    r->input.err = err;
     const int sqlite_rc = sqlite3_step(r->statement);
     *row = (struct model_live_row){0};
-    for (size_t i = 0; sqlite_rc == SQLITE_ROW && i < BASE_COUNT(parts); i++) {
-        parts[i]->data = sqlite3_column_blob(r->statement, (int)i);
-        parts[i]->len = (size_t)sqlite3_column_bytes(r->statement, (int)i);
+    BASE_TRY(r->input.rc);
+    if (sqlite_rc != SQLITE_ROW)
+        return check_sorter(sqlite_rc, err);
+    const uint8_t *record = sqlite3_column_blob(r->statement, 0);
+    size_t left = (size_t)sqlite3_column_bytes(r->statement, 0);
+    uint32_t lens[BASE_COUNT(parts)];
+    if (!record || left < sizeof lens)
+        return check_sorter(record ? SQLITE_CORRUPT : SQLITE_NOMEM, err);
+    left -= sizeof lens;
+    memcpy(lens, record + left, sizeof lens);
+    for (size_t i = BASE_COUNT(parts); i-- > 0;) {
+        if (lens[i] > left)
+            return check_sorter(SQLITE_CORRUPT, err);
+        left -= lens[i];
+        *parts[i] = base_slice(lens[i] ? record + left : NULL, lens[i]);
     }
-    return check_sorter(sqlite_rc, err);
+    return BASE_OK;
 }
 
 int vtabi_ranked_next(struct cursor *c, struct base_err *err)
@@ -220,12 +336,13 @@ int vtabi_ranked_next(struct cursor *c, struct base_err *err)
             vtabi_plan_get_history(get_table(c)->host, &c->plan)->has_read_past_first_row = true;
         if (model_ranking_begin_round(&r->ranking, &c->cmd.rank) != BASE_OK)
             return base_err_no_memory(err, "sort rows");
-        BASE_TRY(read_rows(c, err));
+        BASE_TRY(read_round(c, err));
         if (r->is_full)
-            BASE_TRY(fill_sorter(c, err));
+            BASE_TRY(open_sorter(c, err));
         else
             model_ranking_end_round(&r->ranking);
     }
+    const int rc = r->db ? take_from_sorter(r, &c->row.live, err) : BASE_OK;
     vtabi_row_invalidate(&c->row);
-    return r->db ? take_from_sorter(r, &c->row.live, err) : BASE_OK;
+    return rc;
 }
