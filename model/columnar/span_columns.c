@@ -2,6 +2,7 @@
 #include "model/columnar/span_columns.h"
 
 #include "model/schema/schema.h"
+#include "model/type/type.h"
 
 enum { TERMINATOR_LEN = 2 };
 
@@ -12,7 +13,8 @@ static inline bool has_zero_byte(uint32_t word)
 
 /* Writes the serialized partition key of an entry to `out` and returns its end, or NULL if the key
  * is malformed. */
-static inline uint8_t *unescape_key(const struct model_entry *entry, uint8_t *out)
+__attribute__((always_inline)) static inline uint8_t *unescape_key(const struct model_entry *entry,
+                                                                   uint8_t *out)
 {
     if (entry->key_len < TERMINATOR_LEN)
         return NULL;
@@ -56,6 +58,45 @@ static bool select_component(struct base_slice *key, size_t position)
     return true;
 }
 
+/* Returns 4 or 8 bytes as the high part of a number. */
+static inline uint64_t get_high_bytes(const uint8_t *p, size_t size)
+{
+    return size == 8 ? base_get_be64(p) : (uint64_t)base_get_be32(p) << 32;
+}
+
+/* Decodes keys of `size` bytes, which is 4 or 8, and returns false if one is malformed or has
+ * another size. The scratch buffer must have room for two more keys. A key whose zeros all lead
+ * needs no loop, because its escaped length gives their number. */
+__attribute__((always_inline)) static inline bool
+decode_numbers(const struct model_vectors *v, size_t size, struct model_vector *out)
+{
+    const uint64_t escapes = UINT64_C(0x00ff00ff00ff00ff), ones = UINT64_C(0x0101010101010101);
+    struct model_entry *const *entries = v->span.rows;
+    struct base_slice *values = out->values;
+    uint8_t *at = out->scratch.data;
+    for (const uint16_t *row = v->rows, *last = row + v->count; row < last; row++, at += size) {
+        const struct model_entry *entry = entries[*row];
+        const size_t zeros = (size_t)entry->key_len - TERMINATOR_LEN - size;
+        if (zeros > size)
+            return false;
+        /* The first `zeros` bytes of `head` and of `tail` are the two halves of the escapes. */
+        const uint64_t head = get_high_bytes(entry->key, size);
+        const uint64_t tail = get_high_bytes(entry->key + zeros, size);
+        const uint64_t lead = zeros < 8 ? ~(UINT64_MAX >> 8 * zeros) : UINT64_MAX;
+        const uint64_t rest = tail | lead | (size == 8 ? 0 : UINT32_MAX);
+        const uint64_t bad_escapes =
+            ((head ^ escapes) | (tail ^ escapes ^ -(uint64_t)(zeros & 1))) & lead;
+        const uint64_t other_zeros = (rest - ones) & ~rest & ones << 7;
+        if (BASE_LIKELY(!(bad_escapes | other_zeros) &&
+                        base_get_be16(entry->key + zeros + size) == 1))
+            base_put_be64(at, tail & ~lead);
+        else if (unescape_key(entry, at) != at + size)
+            return false;
+        values[*row] = base_slice(at, size);
+    }
+    return true;
+}
+
 int modeli_span_decode_key(const struct model_vectors *v, const struct model_column *column,
                            struct model_vector *out)
 {
@@ -63,12 +104,18 @@ int modeli_span_decode_key(const struct model_vectors *v, const struct model_col
     struct base_slice *values = out->values;
     const uint16_t *const last = v->rows + v->count;
     const bool is_composite = v->table->partition_key_count > 1;
+    const size_t fixed = is_composite ? 0 : model_type_traits[column->type->kind]->size;
+    base_buf_reset(&out->scratch);
+    if (fixed == 4 || fixed == 8) {
+        BASE_TRY(base_buf_reserve(&out->scratch, (v->count + 2) * fixed));
+        if (fixed == 4 ? decode_numbers(v, 4, out) : decode_numbers(v, 8, out))
+            return BASE_OK;
+    }
     size_t size = 0;
     for (const uint16_t *row = v->rows; row < last; row++) {
         size += entries[*row]->key_len;
         __builtin_prefetch(entries[*row]->key);
     }
-    base_buf_reset(&out->scratch);
     BASE_TRY(base_buf_reserve(&out->scratch, size));
     uint8_t *at = out->scratch.data;
     for (const uint16_t *row = v->rows; row < last; row++) {

@@ -483,6 +483,38 @@ __attribute__((noinline)) static int reconcile_cells(struct model_entry *entry, 
     return BASE_OK;
 }
 
+/* Reads a cell of a permanent row if it and the cells that must be passed are plain and short.
+ * Returns false otherwise. Such a cell has one byte each for its column delta, flags and length. */
+static inline bool get_plain_cell(struct model_entry *entry, uint32_t column,
+                                  struct base_slice *value)
+{
+    const uint8_t *row = entry->row;
+    const size_t end = entry->row_len;
+    size_t at = MODEL_ROW_HEAD_LEN;
+    uint32_t passed = 0;
+    if (entry->cell_at && entry->cell_column < column) {
+        at = entry->cell_at;
+        passed = entry->cell_column;
+    }
+    while (at + sizeof(uint32_t) <= end) {
+        const uint32_t head = base_get_le32(row + at);
+        const size_t len = row[at + 2];
+        if (head & 0x80ff80)
+            break;
+        passed += head & 0xff;
+        at += 3 + len;
+        if (passed < column)
+            continue;
+        if (passed > column || at > end)
+            break;
+        *value = base_slice(row + at - len, len);
+        entry->cell_at = (uint32_t)at;
+        entry->cell_column = column;
+        return true;
+    }
+    return false;
+}
+
 int model_span_get_cells(const struct model_span *span, uint32_t column, const uint16_t *selected,
                          uint32_t count, struct base_slice *values)
 {
@@ -503,7 +535,11 @@ int model_span_get_cells(const struct model_span *span, uint32_t column, const u
             __builtin_prefetch((const void *)((uintptr_t)ahead + 64));
         }
         /* A plain cell has the timestamp of its row, so it is live if that has one version. */
-        if (entry->other || hidden_ts != MODEL_TS_NONE || !approach_column(entry, column, &it) ||
+        const bool is_single = !entry->other && hidden_ts == MODEL_TS_NONE;
+        if (BASE_LIKELY(is_single && entry->is_permanent &&
+                        get_plain_cell(entry, column, &values[*i])))
+            continue;
+        if (!is_single || !approach_column(entry, column, &it) ||
             !model_cells_next_plain(&it, &values[*i]) || it.column != column)
             BASE_TRY(reconcile_cells(entry, column, purge->now_s, hidden_ts, &values[*i]));
     }

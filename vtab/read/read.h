@@ -176,6 +176,7 @@ struct vtabi_batch_column {
     const struct base_slice *values; /* by row; NULL if all rows have the value `constant` */
     struct model_sql_value constant; /* its bytes are in `bytes` */
     struct base_buf bytes;
+    const int64_t *integers; /* `values` by position in the selection, in `bytes`; may be NULL */
 };
 /* The stored columns that a statement uses. */
 struct vtabi_projection {
@@ -250,6 +251,10 @@ static inline bool vtabi_row_try_batch_result(const struct vtabi_row *row,
                                               const struct vtabi_batch_column *column,
                                               sqlite3_context *context)
 {
+    if (column->integers) {
+        sqlite3_result_int64(context, column->integers[row->batch_at]);
+        return true;
+    }
     if (!column->values) {
         const struct model_sql_value *constant = &column->constant;
         if (constant->kind == MODEL_SQL_TEXT && constant->bytes.len)

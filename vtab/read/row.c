@@ -465,6 +465,32 @@ static int prepare_constant(struct vtabi_row *row, const struct model_column *co
     return BASE_OK;
 }
 
+/* Converts a column of a span if it has only integers. Its values are scattered in memory, and
+ * their cache misses overlap here, which they would not in xColumn. Returns NULL for other columns,
+ * or if out of memory. */
+static const int64_t *convert_integers(const struct model_vectors *v,
+                                       struct vtabi_batch_column *column)
+{
+    const size_t len = column->kind == MODEL_TYPE_INT ? sizeof(int32_t) : sizeof(int64_t);
+    if (!v->span.count || !column->values ||
+        (column->kind != MODEL_TYPE_INT && column->kind != MODEL_TYPE_BIGINT))
+        return NULL;
+    base_buf_reset(&column->bytes);
+    if (base_buf_reserve(&column->bytes, v->count * sizeof(int64_t)) != BASE_OK)
+        return NULL;
+    int64_t *integers = (void *)column->bytes.data;
+    const struct base_slice *values = column->values;
+    const uint16_t *rows = v->rows;
+    for (size_t i = 0, count = v->count; i < count; i++) {
+        const struct base_slice value = values[rows[i]];
+        if (value.len != len)
+            return NULL;
+        integers[i] = len == sizeof(int32_t) ? (int32_t)base_get_be32(value.data)
+                                             : (int64_t)base_get_be64(value.data);
+    }
+    return integers;
+}
+
 int vtabi_row_prepare_batch_column(struct vtabi_row *row, const struct vtabi_table *table,
                                    int declared, struct base_err *err)
 {
@@ -488,6 +514,7 @@ int vtabi_row_prepare_batch_column(struct vtabi_row *row, const struct vtabi_tab
     if (column) /* NUMERIC must not take the fast path of doubles */
         out->kind = table->declared[index].format == VTABI_FORMAT_NUMBER ? MODEL_TYPE_DECIMAL
                                                                          : column->type->kind;
+    out->integers = rc == BASE_OK ? convert_integers(&row->vectors, out) : NULL;
     out->number = rc == BASE_OK ? row->vectors.number : 0;
     return rc;
 }

@@ -1,5 +1,6 @@
-"""Tests that old and new versions of SQLite permit the same scans. Usage: scans_host.py EXTENSION sqlite3|apsw"""
+"""Tests that old and new versions of SQLite run the same scans. Usage: scans_host.py EXTENSION sqlite3|apsw"""
 import importlib
+import itertools
 import sys
 import unittest
 
@@ -64,6 +65,31 @@ class Scans(unittest.TestCase):
                     self.assertEqual(self.values(sql), [expected])
                 else:
                     self.assert_refused(sql)
+
+    def test_integer_keys_with_zero_bytes_anywhere(self):
+        for kind, size in ("INT", 4), ("BIGINT", 8):
+            self.db.execute(f"CREATE VIRTUAL TABLE k{size} USING ringlet(keyspace='lab', k {kind} PRIMARY KEY, v {kind})")
+            keys = sorted(int.from_bytes(key, "big", signed=True) for key in itertools.product((0, 1, 255), repeat=size))
+            rows = [(key, ~key if key else None) for key in keys]
+            self.db.executemany(f"INSERT INTO k{size} VALUES (?, ?)", rows)
+            query = f"SELECT k, v FROM k{size} WHERE allow_filtering = 1"
+            self.assertEqual(sorted(self.db.execute(query)), rows)
+            self.assertEqual(sorted(self.db.execute(query + " AND v > 0")), [row for row in rows if row[0] < -1])
+
+    def test_index_order_beyond_memory(self):
+        db = driver.Connection(":memory:")
+        self.addCleanup(db.close)
+        db.enable_load_extension(True)
+        db.load_extension(EXTENSION)
+        db.execute("CREATE VIRTUAL TABLE o USING ringlet(p INT, c INT, s INT STATIC, v TEXT, w TEXT, PRIMARY KEY (p, c))")
+        db.execute("SELECT ringlet_cql('CREATE INDEX ON o (v)')").fetchall()
+        rows = [(i % 7, i, i % 7, "x" * (i % 12) + str(i % 50), str(i).ljust(1000)) for i in range(10001)]
+        db.executemany("INSERT INTO o VALUES (?, ?, ?, ?, ?)", rows)
+        rows.sort(key=lambda row: row[3], reverse=True)
+        query = "SELECT * FROM o WHERE c >= 5 {} ORDER BY v DESC, c LIMIT 20000"
+        self.assertTrue(list(db.execute(query.format("AND allow_filtering = 1"))) == [row for row in rows if row[1] >= 5])
+        with self.assertRaisesRegex(driver.Error, "allow_filtering = 1"):
+            list(db.execute(query.format("")))
 
 
 unittest.main()
