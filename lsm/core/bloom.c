@@ -48,7 +48,9 @@ bool lsmi_bloom_parse(struct base_slice section, struct lsmi_bloom *out)
 
 void lsmi_bloom_prefetch(const struct lsmi_bloom *bloom, int64_t token)
 {
-    __builtin_prefetch(line_of(bloom, hash_token(token)));
+    const uint8_t *line = line_of(bloom, hash_token(token));
+    __builtin_prefetch(line);
+    __builtin_prefetch(line + LSMI_BLOOM_LINE - 1); /* lines are not aligned in memory */
 }
 
 bool lsmi_bloom_may_contain(const struct lsmi_bloom *bloom, int64_t token)

@@ -219,6 +219,18 @@ uint32_t lsmi_block_find_partition(const struct lsmi_block *b, struct base_slice
     return keys_lower_bound(b, &b->keys, 0, b->keys.count, suffix, false, equal);
 }
 
+void lsmi_block_prefetch_partition(const struct lsmi_block *b, struct base_slice key)
+{
+    if (!(b->shape & LSMI_SHAPE_SINGLE_ROWS) || key.len < b->prefix.len + LSMI_HEAD_LEN)
+        return;
+    const uint32_t i =
+        heads_lower_bound(&b->keys, 0, b->keys.count - 1, base_get_be32(key.data + b->prefix.len));
+    for (uint32_t next = 0; next < 2; next++) { /* the start and the end of each record */
+        __builtin_prefetch(b->bytes + get_offset(b, b->keys.offsets, i + next));
+        __builtin_prefetch(b->bytes + get_offset(b, b->rows.offsets, i + next));
+    }
+}
+
 int lsmi_block_copy_pkey(const struct lsmi_block *b, uint32_t i, struct base_buf *buf)
 {
     BASE_ASSERT(i < b->keys.count);

@@ -128,6 +128,8 @@ bool lsmi_block_continues(const struct lsmi_block *b);
 uint32_t lsmi_block_find_partition(const struct lsmi_block *b, struct base_slice pkey, bool *equal);
 void lsmi_block_get_partition(const struct lsmi_block *b, uint32_t i,
                               struct lsmi_block_partition *out);
+/* Prefetches the records of the partition `key`, if the block has LSMI_SHAPE_SINGLE_ROWS. */
+void lsmi_block_prefetch_partition(const struct lsmi_block *b, struct base_slice key);
 /* Replaces the contents of `buf` with the full key of partition i. */
 BASE_MUST int lsmi_block_copy_pkey(const struct lsmi_block *b, uint32_t i, struct base_buf *buf);
 /* Returns the index of the partition's first row >= ckey (> ckey if `past`), or p->row_end if there

@@ -219,7 +219,7 @@ static bool reserve_slot(struct shard *s)
 static void prefetch_block(const struct lsmi_block *b)
 {
     const uint8_t *at = (const uint8_t *)b;
-    for (size_t i = 0; i < 10; i++) /* the struct, then heads and offsets */
+    for (size_t i = 0; i < 13; i++) /* the struct, then heads, offsets and the prefix */
         __builtin_prefetch(at + i * 64);
 }
 

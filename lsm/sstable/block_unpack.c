@@ -428,6 +428,31 @@ static bool put_all_rows(struct unpack *u)
     return u->suffixes == u->bodies_begin && u->at == u->memory + u->size;
 }
 
+/* Does the work of put_all_rows() for a block with LSMI_SHAPE_SINGLE_ROWS. */
+static bool put_single_rows(struct unpack *u)
+{
+    const struct lsmi_column prefix_lens = u->columns[LSMI_COLUMN_PREFIX_LEN],
+                             body_lens = u->columns[LSMI_COLUMN_BODY_LEN],
+                             flags = u->columns[LSMI_COLUMN_FLAGS], ts = u->columns[LSMI_COLUMN_TS];
+    const uint8_t *bodies = u->bodies;
+    uint8_t *at = u->at;
+    memset(u->row_heads, 0, u->rows * LSMI_HEAD_LEN);
+    for (uint64_t i = 0; i < u->rows; i++) {
+        const size_t body_len = lsmi_column_get(&body_lens, i);
+        if (lsmi_column_get(&prefix_lens, i) == 0 || !has_capacity(u, at, body_len))
+            return false;
+        put_offset(u, u->row_offsets, i, at);
+        *at++ = 0; /* the length of the suffix */
+        *at = (uint8_t)lsmi_column_get(&flags, i);
+        base_put_le64(at + 1, (uint64_t)u->ts_min + lsmi_column_get(&ts, i));
+        base_put_le64(at + LSMI_ROW_HEADER_LEN, u->common);
+        at = copy_by_words(at + LSMI_ROW_HEADER_LEN + u->common_len, bodies, body_len);
+        bodies += body_len;
+    }
+    put_offset(u, u->row_offsets, u->rows, at);
+    return u->suffixes == u->bodies_begin && at == u->memory + u->size;
+}
+
 static bool is_constant(const struct lsmi_column *c, uint64_t value)
 {
     return c->width == 0 && c->least == value;
@@ -497,12 +522,13 @@ int lsmi_block_unpack(struct base_slice packed, struct lsmi_block **spare, struc
     u.memory = b->bytes;
     u.limit = b->bytes + u.size + LSMI_WRITE_SLACK;
     u.wide = u.size > UINT16_MAX;
-    if (!lay_out_arrays(&u, &prefix) || !put_partitions(&u, prefix.len) || !put_all_rows(&u)) {
+    b->shape = get_shape(&u);
+    if (!lay_out_arrays(&u, &prefix) || !put_partitions(&u, prefix.len) ||
+        !(b->shape & LSMI_SHAPE_SINGLE_ROWS ? put_single_rows(&u) : put_all_rows(&u))) {
         lsmi_block_unpin(b);
         return BASE_E_CORRUPT;
     }
     b->wide = u.wide;
-    b->shape = get_shape(&u);
     b->expanded_size = b->size;
     b->flags = u.flags;
     b->prefix = prefix;

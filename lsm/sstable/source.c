@@ -416,6 +416,7 @@ static int open_single_partition(struct lsmi_sst_cursor *c, struct model_partiti
     if (rc)
         return fail_no_memory(c, rc, err);
     BASE_TRY(lsmi_cursor_seek(c, err));
+    lsmi_block_prefetch_partition(c->data, cmd->pkey);
     bool equal;
     uint32_t at = lsmi_block_find_partition(c->data, cmd->pkey, &equal);
     if (!equal) {
