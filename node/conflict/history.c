@@ -223,9 +223,10 @@ static void add_rival(void *ctx, const struct write *write)
 {
     struct rivals *rivals = ctx;
     const struct nodei_read_set *reads = &rivals->commit->reads;
+    if (write->at_us < rivals->since_us || (reads->count && write->writer == reads->first_us))
+        return;
     const bool was_read = reads->is_guarded && nodei_find_first_read(reads, write->id) != INT64_MAX;
-    if (write->at_us < rivals->since_us || (reads->count && write->writer == reads->first_us) ||
-        !(was_read || write->blind_ts_us == WRITE_GUARDED) || rivals->rc != BASE_OK)
+    if (!(was_read || write->blind_ts_us == WRITE_GUARDED) || rivals->rc != BASE_OK)
         return;
     /* To precede a blind write, the commit must know what was written just before that. */
     if (was_read && reads->is_locked && write->at_us >= reads->first_us && write->blind_ts_us > 0 &&
@@ -431,7 +432,6 @@ static int check_spill(struct rivals *rivals, struct base_err *err)
 static bool may_intrude(struct node_session *session, const struct nodei_commit *commit)
 {
     atomic_bool *may_have_old_locks = &session->node->history->may_have_old_locks;
-    struct nodei_written_rows rows = {.in = base_reader(commit->mutations)};
     if (!atomic_load(may_have_old_locks) && nodei_is_only_session(session))
         return false;
     if (!nodei_may_be_locked(session, NULL)) {
@@ -441,6 +441,7 @@ static bool may_intrude(struct node_session *session, const struct nodei_commit 
     for (size_t i = 0; i < commit->table_count; i++)
         if (nodei_may_be_locked(session, &commit->tables[i]))
             return true;
+    struct nodei_written_rows rows = {.in = base_reader(commit->mutations)};
     while (nodei_written_rows_next(&rows)) {
         const bool holds_lock =
             commit->reads.is_guarded && nodei_find_first_read(&commit->reads, rows.id) != INT64_MAX;

@@ -59,6 +59,8 @@ static bool overlaps(const struct nodei_row_id *a, const struct nodei_row_id *b)
 size_t nodei_find_overlap(const void *all, size_t size, size_t count, size_t from,
                           struct nodei_row_id id)
 {
+    if (from == count || overlaps(get_id(all, size, from), &id))
+        return from;
     const struct nodei_row_id levels[] = {{id.table, 0, 0}, {id.table, id.partition, 0}, id};
     for (size_t i = 0; i < BASE_COUNT(levels); i++) {
         from = nodei_find_row_id(all, size, count, from, levels[i]);

@@ -51,10 +51,10 @@ bool nodei_is_only_session(const struct node_session *session)
 static bool open_file(struct node_session *session)
 {
     char path[NODEI_PATH_LEN_MAX];
-    struct base_err unused = {0};
     struct nodei_row_locks *locks = &session->row_locks;
     if (locks->is_open)
         return true;
+    struct base_err unused = {0};
     snprintf(path, sizeof path, "%s/" NODEI_ROW_LOCKS_FILE, session->node->dir);
     net_block_forks();
     locks->is_open = nodei_open_file(path, O_RDWR | O_CREAT, &locks->fd, &unused) == BASE_OK;

@@ -357,13 +357,13 @@ int vtabi_txn_begin_created(sqlite3_vtab *vtab)
  * after our writes have been applied. SQLite releases the locks when the transaction ends. */
 static int lock_database_files(void *db, struct base_err *err)
 {
-    const char *schema;
-    for (int i = 0; (schema = vtabi_get_schema_name(db, i)) != NULL; i++) {
+    /* Database 1 is temp, which has no other readers. */
+    const char *schema = "main";
+    for (int next = 2; schema; schema = vtabi_get_schema_name(db, next++)) {
         sqlite3_file *file = NULL;
         int lock = SQLITE_LOCK_NONE;
-        /* Database 1 is temp, which has no other readers. NULL names main without a search. */
-        if (i == 1 ||
-            sqlite3_file_control(db, i ? schema : NULL, SQLITE_FCNTL_LOCKSTATE, &lock) !=
+        /* NULL names main without a search. */
+        if (sqlite3_file_control(db, next > 2 ? schema : NULL, SQLITE_FCNTL_LOCKSTATE, &lock) !=
                 SQLITE_OK ||
             lock < SQLITE_LOCK_RESERVED || sqlite3_txn_state(db, schema) != SQLITE_TXN_WRITE ||
             sqlite3_file_control(db, schema, SQLITE_FCNTL_FILE_POINTER, &file) != SQLITE_OK)
