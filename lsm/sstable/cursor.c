@@ -10,6 +10,7 @@
 #include "lsm/sstable/cursor.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/outline.h"
+#include "model/row/read.h"
 
 enum {
     WINDOW_MIN = 64 * 1024, /* read-ahead sizes in bytes */
@@ -49,6 +50,7 @@ void lsmi_cursor_attach(struct lsmi_sst_cursor *c, struct lsm_sstable *sst, bool
 {
     BASE_ASSERT(!c->sst && !c->data && !c->static_block);
     c->sst = lsmi_sst_acquire(sst);
+    c->cmd = NULL;
     c->scan = scan;
     c->read_ahead_max = WINDOW_MAX;
     c->spares_cache = false;
@@ -140,6 +142,14 @@ static bool is_outline_usable(const struct lsmi_sst_cursor *c, const struct lsmi
            lsmi_outline_suffices(lsmi_index_outline(index, i), c->needed_columns);
 }
 
+/* Returns true if the cursor reads one partition, which ends before child i of the index block. */
+static bool is_past_partition(const struct lsmi_sst_cursor *c, const struct lsmi_block *index,
+                              uint32_t i)
+{
+    return c->cmd && c->cmd->pkey.len &&
+           lsmi_index_token(index, i) > model_token_get(c->cmd->pkey.data);
+}
+
 /* Extends [*from, *upto), the extent of the current data block, over the blocks that follow it in
  * `direction`, up to the first that need not be read. */
 static void extend_for_read_ahead(const struct lsmi_sst_cursor *c, int direction, uint64_t *from,
@@ -150,8 +160,9 @@ static void extend_for_read_ahead(const struct lsmi_sst_cursor *c, int direction
     uint64_t other;
     uint32_t len;
     if (direction > 0) {
-        for (uint32_t i = leaf->at + 1; *upto - *from < wanted && i < leaf->block->keys.count &&
-                                        !is_outline_usable(c, leaf->block, i);
+        for (uint32_t i = leaf->at + 1;
+             *upto - *from < wanted && i < leaf->block->keys.count &&
+             !is_outline_usable(c, leaf->block, i) && !is_past_partition(c, leaf->block, i);
              i++) {
             lsmi_index_child(leaf->block, i, &other, &len);
             *upto = other + len;

@@ -20,7 +20,10 @@
 #include "model/row/read.h"
 #include "model/row/span.h"
 
-enum { KEY_CAPACITY_MIN = 4096 }; /* base_array_grow() doubles it */
+enum {
+    KEY_CAPACITY_MIN = 4096,      /* base_array_grow() doubles it */
+    COLUMNAR_PREFETCH_LINES = 20, /* a parsed block of a few columns */
+};
 
 static struct lsmi_sst_source *to_sst_source(struct model_source *src)
 {
@@ -72,6 +75,27 @@ static bool continues_in_next_block(const struct lsmi_sst_cursor *c)
     return c->part + 1 == c->data->keys.count && lsmi_block_continues(c->data);
 }
 
+/* Prefetches the descriptions of a columnar block's vectors, which refer to each other. */
+__attribute__((always_inline)) static inline void prefetch_columnar(const struct lsmi_block *b)
+{
+    for (uintptr_t line = 0; b->columnar && line < COLUMNAR_PREFETCH_LINES; line++)
+        __builtin_prefetch((const void *)((uintptr_t)b->columnar + 64 * line));
+}
+
+/* Prefetches the next block, and the cache's slot for the one after it. */
+static void prefetch_next_blocks(const struct lsmi_sst_cursor *c)
+{
+    const struct lsmi_sst_path_entry *leaf = &c->path[0];
+    struct lsmi_cache *cache = lsmi_sst_get_cache(c->sst, 0);
+    for (uint32_t ahead = 2; cache && ahead > 0 && leaf->at + ahead < leaf->block->keys.count;
+         ahead--) {
+        uint64_t offset;
+        uint32_t len;
+        lsmi_index_child(leaf->block, leaf->at + ahead, &offset, &len);
+        lsmi_cache_prefetch(cache, c->sst->file_no, offset, ahead == 1);
+    }
+}
+
 /* Moves to the adjacent block of the same partition. */
 static int move_within_partition(struct lsmi_sst_cursor *c, int direction, struct base_err *err)
 {
@@ -79,6 +103,9 @@ static int move_within_partition(struct lsmi_sst_cursor *c, int direction, struc
     BASE_TRY(lsmi_cursor_move(c, direction, &moved, err));
     if (!moved)
         return fail_corrupt(c, "missing continuation block for partition", err);
+    prefetch_columnar(c->data);
+    if (direction > 0 && !c->scan)
+        prefetch_next_blocks(c);
     uint32_t at = lsmi_block_find_partition(c->data, base_buf_view(&c->pkey), &equal);
     if (!equal || (direction > 0 && at != 0))
         return fail_corrupt(c, "partition does not continue in the adjacent block", err);
@@ -489,6 +516,9 @@ static int open_next_in_range(struct lsmi_sst_cursor *c, struct model_partition 
             BASE_TRY(lsmi_cursor_move(c, 1, &moved, err));
         if (!moved)
             return BASE_OK;
+        prefetch_columnar(c->data);
+        if (c->data->columnar && !c->scan)
+            prefetch_next_blocks(c);
         part = 0;
     }
     const int rc = lsmi_block_copy_pkey(c->data, part, &c->pkey);
@@ -528,20 +558,6 @@ static int source_partition(struct model_source *src, struct model_partition *ou
 static void unpin_block(void *block)
 {
     lsmi_block_unpin(block);
-}
-
-/* Prefetches the next block, and the cache's slot for the one after it. */
-static void prefetch_next_blocks(const struct lsmi_sst_cursor *c)
-{
-    const struct lsmi_sst_path_entry *leaf = &c->path[0];
-    struct lsmi_cache *cache = lsmi_sst_get_cache(c->sst, 0);
-    for (uint32_t ahead = 2; cache && ahead > 0 && leaf->at + ahead < leaf->block->keys.count;
-         ahead--) {
-        uint64_t offset;
-        uint32_t len;
-        lsmi_index_child(leaf->block, leaf->at + ahead, &offset, &len);
-        lsmi_cache_prefetch(cache, c->sst->file_no, offset, ahead == 1);
-    }
 }
 
 /* Leaves c->part just before the next partition, which is UINT32_MAX at the start of a block. */

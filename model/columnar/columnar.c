@@ -192,7 +192,9 @@ static inline int compare_ckey(struct base_slice stored, struct base_slice rest)
     return order != 0 ? order : -(rest.len > k + 1);
 }
 
-/* Does the work of model_columnar_find_row() by comparing words. The keys have 1 to 8 bytes. */
+/* Does the work of model_columnar_find_row() by comparing words. The keys have 1 to 8 bytes. They
+ * are often evenly spaced, so the search probes an interpolated row and its neighbour before it
+ * bisects. */
 static uint32_t find_word(const struct model_strings *keys, uint32_t count, struct base_slice rest,
                           bool past)
 {
@@ -202,14 +204,19 @@ static uint32_t find_word(const struct model_strings *keys, uint32_t count, stru
         target = target << 8 | (k < rest.len ? rest.data[k] : 0);
     const bool skips_equal =
         rest.len > len && compare_ckey(base_slice(rest.data, len), rest) < (past ? 1 : 0);
-    uint32_t lo = 0, hi = count;
-    while (lo < hi) {
-        const uint32_t middle = (lo + hi) / 2;
+    const uint64_t first = model_strings_get_fixed_word(keys, 0) >> unused_bits,
+                   last = model_strings_get_fixed_word(keys, count - 1) >> unused_bits;
+    if (target < first || target > last)
+        return target < first ? 0 : count;
+    const double share = first < last ? (double)(target - first) / (double)(last - first) : 0;
+    uint32_t lo = 0, hi = count, middle = (uint32_t)(share * (count - 1) + 0.5);
+    for (bool is_guess = true; lo < hi; is_guess = false) {
         const uint64_t key = model_strings_get_fixed_word(keys, middle) >> unused_bits;
         if (key < target || (key == target && skips_equal))
             lo = middle + 1;
         else
             hi = middle;
+        middle = !is_guess ? (lo + hi) / 2 : lo > middle ? lo : hi - 1;
     }
     return lo;
 }

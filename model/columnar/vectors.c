@@ -7,6 +7,8 @@
 #include "model/schema/schema.h"
 #include "model/type/key.h"
 
+#include <math.h>
+
 #define SCRATCH_LEN_MAX ((size_t)1 << 30)
 #define LAZY_COLUMNS_MAX 3 /* columns of a span that are decoded one by one */
 
@@ -304,6 +306,33 @@ static void deselect_unequal_texts(struct model_vectors *v, const struct base_sl
     v->count = (uint32_t)(kept - v->rows);
 }
 
+/* Returns the first selected row that its order relative to the operand does not reject. A
+ * selective predicate rejects most batches entirely in this loop. */
+static const uint16_t *find_candidate(const struct model_vectors *v,
+                                      const struct base_slice *values,
+                                      const struct model_predicate *p, struct number operand)
+{
+    const uint16_t *row = v->rows, *const end = row + v->count;
+    if (operand.is_real) {
+        const double least = p->holds_below ? -INFINITY : operand.real,
+                     greatest = p->holds_above ? INFINITY : operand.real;
+        for (; row < end && values[*row].len == operand.len; row++) {
+            const double real = model_strings_get_real(values[*row].data, operand.len);
+            if (!(real < least || real > greatest))
+                break;
+        }
+    } else if (operand.len) {
+        const int64_t least = p->holds_below ? INT64_MIN : operand.integer,
+                      greatest = p->holds_above ? INT64_MAX : operand.integer;
+        for (; row < end && values[*row].len == operand.len; row++) {
+            const int64_t integer = get_integer(values[*row].data, operand.len);
+            if ((uint64_t)integer - (uint64_t)least <= (uint64_t)greatest - (uint64_t)least)
+                break;
+        }
+    }
+    return row;
+}
+
 int model_vectors_select(struct model_vectors *v, const struct model_predicate *p,
                          struct base_err *err)
 {
@@ -322,7 +351,8 @@ int model_vectors_select(struct model_vectors *v, const struct model_predicate *
     bool tested_holds = false;
     uint16_t *kept = v->rows;
     int rc = BASE_OK;
-    for (const uint16_t *row = v->rows, *end = row + v->count; row < end; row++) {
+    const uint16_t *const end = v->rows + v->count;
+    for (const uint16_t *row = find_candidate(v, values, p, operand); row < end; row++) {
         const struct base_slice value = values[*row];
         const int order = compare_with_operand(value, operand);
         if (order == 0 && value.data && (value.data != tested.data || value.len != tested.len)) {

@@ -113,25 +113,26 @@ static inline uint64_t key_prefix(struct base_slice key)
     return base_get_be64(bytes);
 }
 
-static inline int entry_compare(const struct entry *a, const struct entry *b)
+static inline int entry_compare(const struct entry *entry, uint64_t prefix, struct base_slice key)
 {
-    if (BASE_LIKELY(a->prefix != b->prefix))
-        return a->prefix < b->prefix ? -1 : 1;
-    return base_slice_compare(a->key, b->key);
+    if (BASE_LIKELY(entry->prefix != prefix))
+        return entry->prefix < prefix ? -1 : 1;
+    return base_slice_compare(entry->key, key);
 }
 
 /* Inserts an input. The top is probed first, because keys tend to come in runs from one input. */
 static void queue_put(struct queue *q, struct input *input, struct base_slice key, bool descending)
 {
-    struct entry entry = {.prefix = key_prefix(key), .key = key, .input = input};
+    const uint64_t prefix = key_prefix(key);
+    bool ties = false;
     size_t lo = 0, hi = q->count; /* insertion point is in lo..hi; keys below lo come later */
     size_t probe = hi - 1;
     while (lo < hi) {
-        int c = entry_compare(&q->entries[probe], &entry);
+        int c = entry_compare(&q->entries[probe], prefix, key);
         if (descending)
             c = -c;
         if (c == 0) {
-            entry.ties = q->entries[probe].ties;
+            ties = q->entries[probe].ties;
             q->entries[probe].ties = true;
             lo = hi = probe + 1;
         } else if (c > 0) {
@@ -143,7 +144,7 @@ static void queue_put(struct queue *q, struct input *input, struct base_slice ke
     }
     if (lo < q->count)
         memmove(q->entries + lo + 1, q->entries + lo, (q->count - lo) * sizeof *q->entries);
-    q->entries[lo] = entry;
+    q->entries[lo] = (struct entry){prefix, {key.data, key.len}, input, ties};
     q->count++;
 }
 
