@@ -55,7 +55,7 @@ static const struct model_range *get_current_slice(const struct lsmi_mt_source *
 /* Collecting rows. The caller holds the shard's read lock. */
 
 /* Appends the row to the page, unless it has no visible version. */
-static void page_add(struct lsmi_mt_source *src, struct lsmi_mt_row *row)
+static inline void page_add(struct lsmi_mt_source *src, struct lsmi_mt_row *row)
 {
     const struct lsmi_row_version *version = find_visible_version(row->head, src->seq[src->shard]);
     if (!version)
@@ -325,15 +325,16 @@ static size_t count_rows_before(const struct lsmi_mt_source *src, size_t count,
     return from;
 }
 
-/* Returns the simple rows that come next in the page, up to the next marker. */
+/* Returns the simple or the rejected rows that come next in the page, up to the next marker. */
 static int source_batch(struct model_source *base, const struct model_batch_limits *limits,
                         struct model_batch *out, struct base_err *err)
 {
     struct lsmi_mt_source *src = BASE_CONTAINER(base, struct lsmi_mt_source, source);
     (void)err;
     *out = (struct model_batch){0};
-    if (!limits->accepts_rows || !limits->purge || limits->wants_dead ||
-        src->state != LSMI_MT_SLICE_INSIDE)
+    const struct model_rejected_rows *rejected = limits->rejected;
+    if ((rejected ? rejected->block != NULL : !limits->accepts_rows) || !limits->purge ||
+        limits->wants_dead || src->state != LSMI_MT_SLICE_INSIDE)
         return BASE_OK;
     if (src->page_at == src->page_count && src->page_more) {
         shard_lock(src);
@@ -348,7 +349,8 @@ static int source_batch(struct model_source *base, const struct model_batch_limi
     size_t count = marker ? count_rows_before(src, wanted, marker->ckey) : wanted;
     if (limits->ckey.len)
         count = count_rows_before(src, count, limits->ckey);
-    count = model_simple_count(src->page + src->page_at, count, limits);
+    count = rejected ? model_simple_count_rejected(src->page + src->page_at, count, rejected)
+                     : model_simple_count(src->page + src->page_at, count, limits);
     if (count < BATCH_ROWS_MIN && count < wanted)
         return BASE_OK;
     *out = (struct model_batch){

@@ -268,6 +268,39 @@ static bool select_by_bounds(struct model_vectors *v, const struct model_predica
     return true;
 }
 
+struct ordered_predicate {
+    const struct model_predicate *predicate;
+    struct number operand;
+};
+
+/* Tests a value as model_vectors_select() does. `ctx` is a struct ordered_predicate. */
+static int test_by_order(const void *ctx, struct base_slice value, bool *holds)
+{
+    const struct ordered_predicate *ordered = ctx;
+    const struct model_predicate *p = ordered->predicate;
+    const int order = compare_with_operand(value, ordered->operand);
+    if (order == 0)
+        return p->test(p->ctx, value, holds);
+    *holds = order < 0 ? p->holds_below : p->holds_above;
+    return BASE_OK;
+}
+
+/* Lets the source skip the encoded rows after the batch for as long as they fail the predicate. */
+static int skip_encoded_rows(struct model_vectors *v, const struct model_predicate *p,
+                             struct base_err *err)
+{
+    struct model_source *source = v->reader->source;
+    const struct ordered_predicate ordered = {p, get_operand(p)};
+    const struct model_rejected_rows rejected = {
+        .column = p->column->id, .test = test_by_order, .ctx = &ordered};
+    const struct model_batch_limits limits = {
+        .deleted_ts = MODEL_TS_NONE, .rows_max = UINT64_MAX, .rejected = &rejected};
+    struct model_batch skipped = v->batch;
+    while (skipped.begin < skipped.end && !skipped.is_interrupted)
+        BASE_TRY(source->ops->batch(source, &limits, &skipped, err));
+    return BASE_OK;
+}
+
 /* Lets the source skip the rest of the batch's block, in which no value satisfies the predicate. */
 static int skip_rest(struct model_vectors *v, const struct model_predicate *p, struct base_err *err)
 {
@@ -366,6 +399,8 @@ int model_vectors_select(struct model_vectors *v, const struct model_predicate *
                             : value.data && tested_holds;
     }
     v->count = (uint32_t)(kept - v->rows);
+    if (v->count == 0 && v->batch.rows && operand.len && p->column->kind == MODEL_COLUMN_REGULAR)
+        return skip_encoded_rows(v, p, err);
     return BASE_OK;
 }
 

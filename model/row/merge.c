@@ -600,7 +600,8 @@ static int merge_batch(struct model_source *src, const struct model_batch_limits
     if (limits->rejected) {
         if (m->options.tombstones || m->group_count != 1 || m->group[0] != m->batch_input)
             return BASE_OK;
-        BASE_TRY(discard_rejected_rows(m, limits->rejected, err));
+        if (limits->rejected->block)
+            BASE_TRY(discard_rejected_rows(m, limits->rejected, err));
     }
     if (m->group_count > 1)
         BASE_TRY(reduce_group(m, err));

@@ -68,7 +68,10 @@ struct model_batch {
 };
 /* Describes the `rest` of the last batch, if no value in its block passes one of the reader's
  * filters. A merged cell is one of its versions, so such a row can pass only if another version of
- * it does. The column must not be a counter or have several cells. */
+ * it does. The column must not be a counter or have several cells.
+ *
+ * If `block` is NULL, `count` and `last_ckey` are unused. The source then tests the encoded rows
+ * that come next, which have no other versions, and returns those that fail. */
 struct model_rejected_rows {
     const struct model_columnar *block;
     uint32_t count;

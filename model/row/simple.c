@@ -155,6 +155,37 @@ size_t model_simple_count(const struct model_keyed_row *rows, size_t count,
     return count;
 }
 
+ALWAYS_INLINE bool is_rejected(struct base_slice row, const struct model_rejected_rows *rejected,
+                               struct known_times *known)
+{
+    if (row.len < MODEL_ROW_HEAD_LEN)
+        return false;
+    const uint8_t *p = skip_header(row, known), *const end = row.data + row.len;
+    for (uint32_t id = 0; p && end - p >= 2 && p[0] < 0x80;) {
+        if ((id += p[0]) > rejected->column)
+            return true;
+        const struct cell cell = read_cell(p, end, known);
+        if (id == rejected->column && cell.end) {
+            const struct base_slice value = {cell.end - cell.len, cell.len};
+            bool holds;
+            return p[1] & MODEL_CELL_DEAD ||
+                   (rejected->test(rejected->ctx, value, &holds) == BASE_OK && !holds);
+        }
+        p = cell.end;
+    }
+    return p == end;
+}
+
+size_t model_simple_count_rejected(const struct model_keyed_row *rows, size_t count,
+                                   const struct model_rejected_rows *rejected)
+{
+    struct known_times known = KNOWN_TIMES_INIT(INT64_MIN);
+    size_t i = 0;
+    while (i < count && is_rejected(rows[i].row, rejected, &known))
+        i++;
+    return i;
+}
+
 void model_simple_get_values(const struct model_keyed_row *rows, size_t count, uint32_t first_id,
                              uint32_t id_count, struct base_slice *out)
 {

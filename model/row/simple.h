@@ -15,6 +15,11 @@ bool model_simple_is_intact(struct base_slice row, const struct model_purge *pur
 size_t model_simple_count(const struct model_keyed_row *rows, size_t count,
                           const struct model_batch_limits *limits);
 
+/* Returns how many of the `count` rows, beginning with the first, are known to have no value that
+ * passes the filter of `rejected`. It reads a row only up to that column, and ignores expiry. */
+size_t model_simple_count_rejected(const struct model_keyed_row *rows, size_t count,
+                                   const struct model_rejected_rows *rejected);
+
 /* Reads the columns with the ids [first_id, first_id + id_count) of rows that model_simple_count()
  * has accepted. The value of row i goes to out[(id - first_id) * count + i], and borrows from the
  * row. Its `data` is NULL if the row has no live cell in that column. */
