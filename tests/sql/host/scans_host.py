@@ -39,6 +39,10 @@ class Scans(unittest.TestCase):
     def values(self, sql, parameters=()):
         return [row[0] for row in self.db.execute(sql, parameters)]
 
+    def commit(self):
+        if self.db.in_transaction:
+            self.db.execute("COMMIT")
+
     def assert_refused(self, sql, parameters=()):
         with self.assertRaisesRegex(driver.Error, "allow_filtering = 1"):
             self.values(sql, parameters)
@@ -75,6 +79,21 @@ class Scans(unittest.TestCase):
             query = f"SELECT k, v FROM k{size} WHERE allow_filtering = 1"
             self.assertEqual(sorted(self.db.execute(query)), rows)
             self.assertEqual(sorted(self.db.execute(query + " AND v > 0")), [row for row in rows if row[0] < -1])
+
+    def test_selective_filters_on_a_memtable_that_shadows_matches(self):
+        columns = "p INT, c INT, d DOUBLE, v INT, PRIMARY KEY (p, c)"
+        self.db.execute(f"CREATE VIRTUAL TABLE m USING ringlet(keyspace='lab', {columns})")
+        self.db.execute(f"CREATE TABLE reference({columns})")
+        for rows in [(c, 300, 300) for c in range(0, 3000, 450)], [(c, c % 301 or None, c % 307 or None) for c in range(3000)]:
+            self.commit()
+            self.values("SELECT ringlet_nodetool('flush')")
+            for table in "m", "reference":
+                self.db.executemany(f"INSERT OR REPLACE INTO {table} VALUES (1, ?, ?, ?)", rows)
+                self.db.execute(f"DELETE FROM {table} WHERE p = 1 AND c BETWEEN 1400 AND 1420")
+        self.commit()
+        for column, term, order in itertools.product("dv", ("> 299", ">= 299", "= 300", "< 2", "<= 2"), ("ASC", "DESC")):
+            query = f"SELECT c FROM {{}} WHERE p = 1 AND {column} {term} ORDER BY c {order}"
+            self.assertEqual(self.values(query.format("m")), self.values(query.format("reference")), query)
 
     def test_index_order_beyond_memory(self):
         db = driver.Connection(":memory:")
