@@ -89,7 +89,7 @@ class Scans(unittest.TestCase):
             self.values("SELECT ringlet_nodetool('flush')")
             for table in "m", "reference":
                 self.db.executemany(f"INSERT OR REPLACE INTO {table} VALUES (1, ?, ?, ?)", rows)
-                self.db.execute(f"DELETE FROM {table} WHERE p = 1 AND c BETWEEN 1400 AND 1420")
+                self.db.execute(f"DELETE FROM {table} WHERE p = 1 AND c = 1350")
         self.commit()
         for column, term, order in itertools.product("dv", ("> 299", ">= 299", "= 300", "< 2", "<= 2"), ("ASC", "DESC")):
             query = f"SELECT c FROM {{}} WHERE p = 1 AND {column} {term} ORDER BY c {order}"
