@@ -2,6 +2,7 @@
  * thread is using. Each session publishes the schema epoch at which it entered the store. A dropped
  * table is closed only after all sessions that entered before the epoch of the DROP have left. */
 #include <time.h>
+#include <unistd.h>
 
 #include "lsm/lsm.h"
 #include "model/row/merge.h"
@@ -36,6 +37,8 @@ void nodei_session_internal_free(struct node_session *session)
     pthread_mutex_unlock(&node->sessions_mutex);
     if (session->spare_read)
         session->spare_read->ops->close(session->spare_read);
+    if (session->row_locks.is_open) /* any write may open the file, to test for locks */
+        close(session->row_locks.fd);
     free(session);
 }
 
