@@ -1,6 +1,7 @@
 -- Scans of narrow partitions in a file, the memtable and a transaction equal those of a plain table.
+SELECT ringlet_cql('CREATE KEYSPACE lab WITH replication = {''class'': ''SimpleStrategy'', ''replication_factor'': 1}');
 CREATE TABLE n AS WITH RECURSIVE s(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM s LIMIT 900) SELECT i FROM s;
-CREATE VIRTUAL TABLE one USING ringlet(k BIGINT, z INT, y TEXT, x INT, w TEXT, v INT, PRIMARY KEY (k), allow_filtering=1);
+CREATE VIRTUAL TABLE one USING ringlet(keyspace='lab', k BIGINT, z INT, y TEXT, x INT, w TEXT, v INT, PRIMARY KEY (k), allow_filtering=1);
 CREATE TABLE one_plain(k BIGINT, z INT, y TEXT, x INT, w TEXT, v INT, PRIMARY KEY (k));
 INSERT INTO one(k, z, y, x, w, v) SELECT i * 65536, i, 'y' || (i % 13), nullif(i % 4, 0), hex(zeroblob(i % 70)), -i FROM n;
 INSERT INTO one_plain(k, z, y, x, w, v) SELECT i * 65536, i, 'y' || (i % 13), nullif(i % 4, 0), hex(zeroblob(i % 70)), -i FROM n;
@@ -19,7 +20,7 @@ COMMIT;
 SELECT count(*), sum(v) FROM one WHERE y = 'y12' AND k > 9000000;
 SELECT count(*), sum(v) FROM one_plain WHERE y = 'y12' AND k > 9000000;
 SELECT count(DISTINCT z) FROM (SELECT z FROM one LIMIT 300 OFFSET 600);
-CREATE VIRTUAL TABLE few USING ringlet(k TEXT, j INT, c TEXT, z INT, y TEXT, x INT, w TEXT, v INT, PRIMARY KEY ((k, j), c), allow_filtering=1, with='default_time_to_live = 86400');
+CREATE VIRTUAL TABLE few USING ringlet(keyspace='lab', k TEXT, j INT, c TEXT, z INT, y TEXT, x INT, w TEXT, v INT, PRIMARY KEY ((k, j), c), allow_filtering=1, with='default_time_to_live = 86400');
 CREATE TABLE few_plain(k TEXT, j INT, c TEXT, z INT, y TEXT, x INT, w TEXT, v INT, PRIMARY KEY (k, j, c));
 INSERT INTO few(k, j, c, z, y, x, w, v) SELECT substr('abcdefghi', 1, i % 10), iif(i % 10, i % 300, 0), 'c' || i, i, 'y' || (i % 13), nullif(i % 4, 0), hex(zeroblob(i % 70)), -i FROM n;
 INSERT INTO few_plain(k, j, c, z, y, x, w, v) SELECT substr('abcdefghi', 1, i % 10), iif(i % 10, i % 300, 0), 'c' || i, i, 'y' || (i % 13), nullif(i % 4, 0), hex(zeroblob(i % 70)), -i FROM n;
@@ -39,6 +40,6 @@ SELECT count(*), sum(v) FROM few WHERE y = 'y12' AND k > 'abc';
 SELECT count(*), sum(v) FROM few_plain WHERE y = 'y12' AND k > 'abc';
 SELECT count(DISTINCT z) FROM (SELECT z FROM few LIMIT 300 OFFSET 600);
 -- Clustering values keep the form in which they were written.
-CREATE VIRTUAL TABLE forms USING ringlet(k INT, c DECIMAL, PRIMARY KEY (k, c), allow_filtering=1);
+CREATE VIRTUAL TABLE forms USING ringlet(keyspace='lab', k INT, c DECIMAL, PRIMARY KEY (k, c), allow_filtering=1);
 INSERT INTO forms(k, c) SELECT i, '1.500' FROM n LIMIT 50;
 SELECT c || '', count(*) FROM forms GROUP BY 1;

@@ -83,7 +83,7 @@ SELECT w, max(v) FROM r WHERE a = 'x' AND b = 1;
 SELECT v FROM r WHERE v >= -16 AND v >= -15 AND v >= -14 AND v >= -13 AND v >= -12 AND v >= -11 AND v >= -10 AND v >= -9 AND v >= -8 AND v >= -7 AND v >= -6 AND v >= -5 AND v >= -4 AND v >= -3 AND v >= -2 AND v >= -1 AND v >= 0 AND a = 'x' AND b = '1' AND c = 1.0 AND d = '2026-01-02';
 SELECT v FROM r WHERE v >= -16 AND v >= -15 AND v >= -14 AND v >= -13 AND v >= -12 AND v >= -11 AND v >= -10 AND v >= -9 AND v >= -8 AND v >= -7 AND v >= -6 AND v >= -5 AND v >= -4 AND v >= -3 AND v >= -2 AND v >= -1 AND v >= 0 AND a = 'x' AND b = 1 AND c = 1 AND d < '2026-01-02';
 -- an operand that SQLite would misread in such a term is refused
-CREATE VIRTUAL TABLE forms USING ringlet(u UUID, c INT, b BOOLEAN, l BLOB, d DATETIME, PRIMARY KEY (u, c), allow_filtering=1);
+CREATE VIRTUAL TABLE forms USING ringlet(keyspace='lab', u UUID, c INT, b BOOLEAN, l BLOB, d DATETIME, PRIMARY KEY (u, c), allow_filtering=1);
 INSERT INTO forms(u, c, b, l, d) VALUES (x'abcdef01000040008000000000000000', 1, 1, x'01', '2020-01-01');
 CREATE TEMP VIEW padded AS SELECT * FROM forms WHERE c < 10 AND c < 11 AND c < 12 AND c < 13 AND c < 14 AND c < 15 AND c < 16 AND c < 17 AND c < 18 AND c < 19 AND c < 20 AND c < 21 AND c < 22 AND c < 23 AND c < 24 AND c < 25;
 SELECT c FROM forms WHERE u = x'abcdef01000040008000000000000000' AND b IN ('true', 'false');
