@@ -81,6 +81,7 @@ const struct nodei_backend cassi_backend = {
     .check_available = cassi_check_available,
     .availability_ttl_ns = 0, /* write_checks.c has its own cache */
     .check_batch = cassi_check_batch,
+    .check_conditional = cassi_check_conditional,
     .write = cassi_write,
     .read = cassi_read,
     .release_stream = nodei_pages_release_stream,

@@ -384,6 +384,8 @@ BASE_MUST int cassi_read(struct node_session *session, const struct model_table 
                          struct base_err *err);
 BASE_MUST int cassi_next(struct nodei_stream *stream, struct model_live_row *out,
                          struct base_err *err);
+BASE_MUST int cassi_check_conditional(struct node_session *session, const struct model_write *spec,
+                                      struct base_err *err);
 BASE_MUST int cassi_write(struct node_session *session, const struct model_table *table,
                           const struct model_write *spec, bool durable, struct base_buf *current,
                           struct base_err *err);

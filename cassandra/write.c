@@ -674,6 +674,26 @@ int cassi_measure_mutation(struct node_session *session, const struct model_muta
     return rc;
 }
 
+int cassi_check_conditional(struct node_session *session, const struct model_write *spec,
+                            struct base_err *err)
+{
+    struct base_err local_err = {0};
+    struct base_reader in = base_reader(spec->mutations);
+    struct model_mutation m;
+    struct write_state w = {.schema = node_schema(session->node),
+                            .now_s = node_now_s(session->node),
+                            .err = &local_err};
+    base_arena_init(&w.arena);
+    int rc = spec->condition.len ? decode_conditions(&w, spec->condition) : BASE_OK;
+    if (rc == BASE_OK && model_mutation_decode(&in, &m))
+        rc = translate_mutation(&w, &m);
+    free_write_state(&w);
+    if (rc != BASE_E_INVALID)
+        return BASE_OK; /* the write itself reports or retries any other failure */
+    base_err_copy(err, &local_err);
+    return rc;
+}
+
 int cassi_write(struct node_session *session, const struct model_table *table,
                 const struct model_write *spec, bool durable, struct base_buf *current,
                 struct base_err *err)

@@ -147,6 +147,9 @@ struct nodei_backend {
      * *out is allocated in `arena`. */
     int (*prepare)(struct node_session *session, struct base_slice text, struct base_arena *arena,
                    struct cql_prepared **out, struct base_err *err);
+    /* Returns INVALID if `write` cannot express this conditional write. NULL if it always can. */
+    int (*check_conditional)(struct node_session *session, const struct model_write *spec,
+                             struct base_err *err);
 };
 
 static inline int nodei_backend_wait(const struct nodei_backend *backend, struct node *node,

@@ -23,6 +23,7 @@
 #include "node/client.h"
 #include "node/conflict/conflict.h"
 #include "node/core/core.h"
+#include "node/session/backend.h"
 #include "node/session/read_values.h"
 #include "node/session/session.h"
 
@@ -378,10 +379,10 @@ static int put_conditions(struct node_session *session, const struct model_table
 }
 
 /* Writes the `count` mutations of one partition as one conditional write. `spec` supplies the
- * consistency levels. */
+ * consistency levels. A dry run only checks that the backend can express the write. */
 static int write_partition(struct node_session *session, const struct model_table *table,
                            struct item **items, size_t count, struct model_write spec,
-                           struct base_err *err)
+                           bool is_dry_run, struct base_err *err)
 {
     struct base_arena arena;
     struct base_buf merged, list, conditions;
@@ -407,8 +408,12 @@ static int write_partition(struct node_session *session, const struct model_tabl
         rc = base_buf_put_slice(&conditions, base_buf_view(&list));
     spec.mutations = base_buf_view(&merged);
     spec.condition = base_buf_view(&conditions);
-    rc = rc == BASE_OK ? write_now(session, table, &spec, err)
-                       : base_err_set(err, rc, "%s", base_err_describe(rc));
+    if (rc != BASE_OK)
+        rc = base_err_set(err, rc, "%s", base_err_describe(rc));
+    else if (is_dry_run)
+        rc = session->node->backend->check_conditional(session, &spec, err);
+    else
+        rc = write_now(session, table, &spec, err);
     base_arena_fini(&arena);
     return rc;
 }
@@ -436,7 +441,8 @@ static int write_unguarded(struct node_session *session, const struct model_writ
 /* Writes each partition that has a guard with its own lightweight transaction, in the order of
  * `items`, and then the other mutations. Partitions that were written before a failure remain. */
 static int write_partitions(struct node_session *session, const struct model_write *spec,
-                            struct item *items, struct item **sorted, struct base_err *err)
+                            struct item *items, struct item **sorted, bool is_dry_run,
+                            struct base_err *err)
 {
     const size_t count = spec->mutation_count;
     const struct model_write levels = {
@@ -444,6 +450,8 @@ static int write_partitions(struct node_session *session, const struct model_wri
     size_t written = 0;
     int rc = session->values ? node_refresh_schema(session, false, err) : BASE_OK;
     struct model_schema *schema = node_schema(session->node);
+    for (size_t i = 0; i < count; i++)
+        items[i].is_written = false;
     for (struct item *item = items; rc == BASE_OK && item < items + count; item++) {
         if (!item->guard || item->is_written)
             continue;
@@ -457,15 +465,16 @@ static int write_partitions(struct node_session *session, const struct model_wri
         const struct model_table *table;
         rc = find_table(schema, item->mutation.table_id, &table, err);
         if (rc == BASE_OK)
-            rc = write_partition(session, table, from, (size_t)(upto - from), levels, err);
-        written += rc == BASE_OK ? (size_t)(upto - from) : 0;
+            rc = write_partition(session, table, from, (size_t)(upto - from), levels, is_dry_run,
+                                 err);
+        written += rc == BASE_OK && !is_dry_run ? (size_t)(upto - from) : 0;
     }
     model_schema_release(schema);
     if (rc == BASE_E_CONDITION && written == 0)
         return report_race(err);
     if (rc == BASE_E_CONDITION)
         (void)base_err_set(err, rc, "another connection wrote the next row first");
-    if (rc == BASE_OK)
+    if (rc == BASE_OK && !is_dry_run)
         rc = write_unguarded(session, spec, items, err);
     if (rc == BASE_OK || written == 0)
         return rc;
@@ -489,10 +498,13 @@ static int commit_by_partition(struct node_session *session, const struct model_
             items[i].guard = &guards[next_guard++];
         sorted[i] = &items[i];
     }
-    if (rc == BASE_OK) {
+    if (rc == BASE_OK)
         qsort(sorted, count, sizeof *sorted, compare_items);
-        rc = write_partitions(session, spec, items, sorted, err);
-    }
+    /* A refusal that can be foreseen must not leave earlier partitions written. */
+    if (rc == BASE_OK && guard_count > 1 && session->node->backend->check_conditional)
+        rc = write_partitions(session, spec, items, sorted, true, err);
+    if (rc == BASE_OK)
+        rc = write_partitions(session, spec, items, sorted, false, err);
     free(sorted);
     free(items);
     return rc;

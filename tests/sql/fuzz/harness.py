@@ -246,7 +246,9 @@ class Harness:
         self.last_step_failed = error is not None
         if error and step.kind != CONTENTS and (REFUSAL.search(error) or UNGUARDABLE in error):
             statistics["refused by a guard" if UNGUARDABLE in error else "refused"] += 1
-            if step.ringlet == "COMMIT":
+            if step.ringlet == "RELEASE outermost":  # SQLite stays in a transaction after it has failed.
+                self.ringlet.execute(index, "ROLLBACK", {})
+            if step.ringlet in ("COMMIT", "RELEASE outermost"):
                 self.reference.execute(index, "ROLLBACK", {})
             self.rowids_after_refusal[index] = [counts[1] for counts in self.read_counts(index)]
             return
