@@ -131,6 +131,17 @@ static void learn_route(struct repl *repl, const struct ring_member *member, uin
     schedule_round(repl);
 }
 
+/* Returns true if no route can lead to the sender, which is at `address`. Either it joined while
+ * this node was down, or it counts as up (invariant 1) at an address from an outdated entry. */
+static bool is_found_only_by_log(struct repl *repl, const struct base_message *message,
+                                 struct base_slice address)
+{
+    const int member = ring_member_find(repl->ring, message->sender);
+    return member < 0 ||
+           (message->epoch > repl_epoch(repl) && get_peer(repl, message->sender).alive &&
+            !base_slice_equal(repli_member_peer(repl, (size_t)member).address, address));
+}
+
 /* Learns the routes in a LOCATE request or response. Returns false if the body is malformed. */
 static bool process_body(struct repl *repl, const struct base_message *message)
 {
@@ -144,9 +155,8 @@ static bool process_body(struct repl *repl, const struct base_message *message)
         repli_discovery_on_foreign_contact(repl, message, &card);
         return true;
     }
-    /* The sender is in this cluster but not in this node's ring, so it joined while this node was
-     * down. It may be the only member that this node can reach, so fetch the log from it. */
-    if (ring_member_find(repl->ring, message->sender) < 0 && !repli_divergence_check(repl, message))
+    /* The sender may be the only member that this node can reach, so fetch the log from it. */
+    if (is_found_only_by_log(repl, message, card.address) && !repli_divergence_check(repl, message))
         repli_learner_fetch_from(repl, (struct repli_peer){message->sender, card.address},
                                  message->epoch);
     while (base_reader_left(&in)) {

@@ -36,6 +36,9 @@ static const uint64_t regressions[] = {
     /* A range read that restarted after a schema change omitted the rows that it had already read
      * (replication/read/range.c). */
     1054,
+    /* A node kept using the old address of a member that was up
+     * (replication/metadata/locate.c). */
+    875,
     /* A truncation discarded hints and batchlog entries by the time they were stored, not by their
      * timestamps (replication/write/deferred_mutations.c). */
     1626,
