@@ -60,9 +60,19 @@ enum vtabi_match vtabi_match_extreme_of_plan(const struct cursor *c)
     if (!column || plan->omitted_count < 0)
         return VTABI_MATCH_NONE;
     const struct base_slice alias = vtabi_get_declaration(get_table(c), column)->written_name;
-    return vtabi_match_aggregate(get_table(c)->host->db, plan->may_be_minimum ? "min" : "max",
-                                 alias.len ? alias : column->name, get_table(c)->name,
-                                 plan->omitted_count);
+    struct vtabi_host *host = get_table(c)->host;
+    const char *function = plan->may_be_minimum ? "min" : "max";
+    const enum vtabi_match match =
+        vtabi_match_aggregate(host->db, function, alias.len ? alias : column->name,
+                              get_table(c)->name, plan->omitted_count);
+    if (match == VTABI_MATCH_NONE || vtabi_plan_get_history(host, plan)->has_builtin_aggregate)
+        return match;
+    /* An application's function may need every row. A statement keeps the function with which it
+     * was compiled, so one check holds for the life of the plan. */
+    if (!vtabi_is_builtin_function(host->db, function))
+        return VTABI_MATCH_NONE;
+    vtabi_plan_get_history(host, plan)->has_builtin_aggregate = true;
+    return match;
 }
 
 /* Returns true if the first row in the plan's order certainly decides the statement's result. */

@@ -176,6 +176,24 @@ enum vtabi_match vtabi_match_aggregate(sqlite3 *db, const char *function, struct
     return vtabi_running_statement_count(db) == 1 ? VTABI_MATCH_CALLER : VTABI_MATCH_SOME;
 }
 
+bool vtabi_is_builtin_function(sqlite3 *db, const char *function)
+{
+    sqlite3_stmt *list = NULL;
+    bool is_listed = false;
+    int rc = sqlite3_prepare_v2(db, "PRAGMA function_list", -1, &list, NULL);
+    while (list && (rc = sqlite3_step(list)) == SQLITE_ROW) {
+        const char *name = (const char *)sqlite3_column_text(list, 0);
+        const bool is_builtin = sqlite3_column_int(list, 1);
+        if (name && sqlite3_stricmp(name, function) != 0)
+            continue;
+        if (!name || !is_builtin)
+            break;
+        is_listed = true;
+    }
+    sqlite3_finalize(list);
+    return is_listed && rc == SQLITE_DONE;
+}
+
 /* Single-row INSERT. */
 
 /* Returns true if the token, without its quotes, equals `name`, ignoring case. */

@@ -38,6 +38,9 @@ enum vtabi_match {
  * comparisons of a column with a literal or a parameter, in which BETWEEN counts twice. */
 enum vtabi_match vtabi_match_aggregate(sqlite3 *db, const char *function, struct base_slice column,
                                        const char *table, int term_count);
+/* Returns true if SQLite defines the function and the application has registered none of that name.
+ * It runs PRAGMA function_list, and returns false if that fails or is unavailable. */
+bool vtabi_is_builtin_function(sqlite3 *db, const char *function);
 
 /* Returns the text after RETURNING of an INSERT into `table` that is writing its rows, or an empty
  * slice. The statement owns the text. */

@@ -112,6 +112,7 @@ struct vtabi_plan_history {
     /* SQLite stops after the first row for min() and max(), but does not tell the planner. The
      * cursor records whether an execution has stopped there, and whether a later one read on. */
     bool has_stopped_at_first_row, has_read_past_first_row;
+    bool has_builtin_aggregate; /* the plan's min() or max() is known to be SQLite's own */
 };
 
 struct vtabi_host {
