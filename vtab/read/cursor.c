@@ -310,7 +310,9 @@ static int read_filters(struct cursor *c, sqlite3_value **argv, size_t first, st
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < c->plan.filter_count; i++) {
         const struct model_column *column = c->binding->columns[c->filters[i].column];
-        if (column && c->filters[i].op != '?')
+        if (c->filters[i].matches_null)
+            c->cmd.takes_batches = c->accepts_batches = false;
+        else if (column && c->filters[i].op != '?')
             rc = vtabi_request_check_collation(&c->request, column,
                                                c->filters[i].op == '~' ? NULL : argv[first + i],
                                                first + i, err);
@@ -655,7 +657,7 @@ static int check_past_resume_key(struct cursor *c, bool *is_new, struct base_err
     const int rc = vtabi_row_check_past_key(&c->row, key, c->plan.reversed, is_new, err);
     if (*is_new) {
         base_buf_reset(&c->resume_key);
-        c->accepts_batches = can_use_batches(c);
+        c->accepts_batches = c->cmd.takes_batches;
     }
     return rc;
 }

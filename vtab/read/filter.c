@@ -1,5 +1,5 @@
 /* Operands of comparisons, and filters: terms on columns that are not part of the key lookup, which
- * the cursor evaluates on each decoded row. A NULL never matches.
+ * the cursor evaluates on each decoded row. A NULL matches only IS.
  *
  * A declared index is a column's position in the table as it is declared to SQLite. */
 #include "model/row/index_terms.h"
@@ -38,7 +38,7 @@ const struct model_index *vtabi_find_index(const struct vtabi_table *table,
                                            const struct model_column *column, char op)
 {
     const struct model_filter filter = {.column = column->id, .op = convert_op(op)};
-    return node_find_index(table->link->node, binding->table, &filter);
+    return op == 'i' ? NULL : node_find_index(table->link->node, binding->table, &filter);
 }
 
 bool vtabi_is_valid_text(const struct model_type *type, sqlite3_value *in)
@@ -259,7 +259,9 @@ int vtabi_filters_build(const struct vtabi_table *table, const struct vtabi_bind
         filter->column = plan->filters[i].column;
         filter->op = plan->filters[i].op;
         const struct model_column *column = binding->columns[filter->column];
-        if (!column) {
+        if (filter->op == 'i' && sqlite3_value_type(in) == SQLITE_NULL) {
+            filter->matches_null = true;
+        } else if (!column) {
             filter->never = true; /* the column was dropped after planning, so it is NULL */
         } else if (filter->op == '?') {
             filter->always = true;
@@ -352,7 +354,7 @@ const struct model_index *vtabi_find_unusable_index(const struct vtabi_table *ta
     for (size_t i = 0; i < plan->filter_count; i++) {
         const char op = plan->filters[i].op;
         const struct model_column *column = binding->columns[plan->filters[i].column];
-        if (!column || vtabi_find_index(table, binding, column, op))
+        if (!column || op == 'i' || vtabi_find_index(table, binding, column, op))
             continue;
         const struct model_filter filter = {.column = column->id, .op = convert_op(op)};
         const struct model_index *index = model_index_find(binding->table, &filter);
@@ -383,6 +385,7 @@ static bool value_passes_filter(const struct vtabi_filter *filter, const struct 
     int c = compare_values(type, value, filter->operands[0]);
     switch (filter->op) {
     case '=':
+    case 'i':
         return c == 0;
     case '!':
         return c != 0;
@@ -408,7 +411,10 @@ int vtabi_filters_match(const struct vtabi_filter *filters, size_t count, struct
         if (filters[i].ignored)
             continue;
         BASE_TRY(vtabi_row_get_value(row, column, &value, &present, err));
-        *match = present && value_passes_filter(&filters[i], column->type, value);
+        if (filters[i].matches_null)
+            *match = !present || model_rank_is_null(column->type, value);
+        else
+            *match = present && value_passes_filter(&filters[i], column->type, value);
     }
     return BASE_OK;
 }

@@ -420,15 +420,19 @@ static bool has_several_forms(const struct planner *p, const struct model_column
     return vtabi_has_collation(column->type) || vtabi_alternative_storage_class(p->table, column);
 }
 
-/* Returns true if constraint i is a usable IS or IS NOT whose operand SQLite might misread. */
-static bool is_ambiguous_is_term(const struct planner *p, int i)
+/* Returns true if constraint i is a usable IS, IS NOT or <> whose operand SQLite might misread. */
+static bool is_ambiguous_term(const struct planner *p, int i)
 {
     const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
     if (!c->usable ||
-        (c->op != SQLITE_INDEX_CONSTRAINT_IS && c->op != SQLITE_INDEX_CONSTRAINT_ISNOT))
+        (c->op != SQLITE_INDEX_CONSTRAINT_IS && c->op != SQLITE_INDEX_CONSTRAINT_ISNOT &&
+         c->op != SQLITE_INDEX_CONSTRAINT_NE))
         return false;
     const struct model_column *column = constrained_column(p, i);
-    return column && vtabi_alternative_storage_class(p->table, column);
+    if (column && vtabi_alternative_storage_class(p->table, column))
+        return c->op != SQLITE_INDEX_CONSTRAINT_NE; /* which is a filter */
+    return column && vtabi_is_temporal(column->type) &&
+           (c->op == SQLITE_INDEX_CONSTRAINT_IS || !literal_operand(p, i));
 }
 
 /* Returns the operator with which the cursor can evaluate constraint i as a filter, or 0 if the
@@ -439,9 +443,11 @@ static char find_filter_op(const struct planner *p, int i)
     if (op == SQLITE_INDEX_CONSTRAINT_ISNOTNULL && p->ordering_index && i < VTABI_PLAN_FILTERS_MAX)
         return p->info->aConstraint[i].usable && model_rank_supports(constrained_column(p, i)) ? '?'
                                                                                                : 0;
-    if (op == SQLITE_INDEX_CONSTRAINT_IS && is_ambiguous_is_term(p, i) && literal_operand(p, i) &&
-        sqlite3_value_type(literal_operand(p, i)) != SQLITE_NULL)
+    if (op == SQLITE_INDEX_CONSTRAINT_IS && is_ambiguous_term(p, i)) {
+        if (!literal_operand(p, i) || sqlite3_value_type(literal_operand(p, i)) == SQLITE_NULL)
+            return can_use_constraint(p, i) ? 'i' : 0;
         op = SQLITE_INDEX_CONSTRAINT_EQ;
+    }
     const struct model_column *column = filter_op(op, false) ? constrained_column(p, i) : NULL;
     if (!column || column->type->kind >= MODEL_TYPE_LIST ||
         column->type->kind == MODEL_TYPE_DURATION || !p->info->aConstraint[i].usable)
@@ -548,7 +554,11 @@ static void use_filters(struct planner *p)
         else
             (void)use_constraint(p, i);
         append_text(p, p->plan.filter_count ? " " : " filter ");
-        append_column(p, column, op == 'l' ? "<=" : op == 'g' ? ">=" : (char[]){op, 0});
+        append_column(p, column,
+                      op == 'l'   ? "<="
+                      : op == 'g' ? ">="
+                      : op == 'i' ? " is"
+                                  : (char[]){op, 0});
         base_buf_addf(&p->text, "[%d]", column);
         p->plan.filters[p->plan.filter_count++] = (struct vtabi_plan_filter){(int16_t)column, op};
         if ((indexes[index_count] = find_index(p, i, op)) == NULL)
@@ -669,7 +679,7 @@ static bool terms_allow_index_order(const struct planner *p, bool *has_other_ter
             c->iColumn == level[1])
             continue;
         const char op = choose_filter_op(p, i);
-        if (!op || op == '!')
+        if (!op || op == '!' || op == 'i')
             return false;
         const bool is_on_order = c->iColumn == p->info->aOrderBy[0].iColumn;
         *has_other_terms |= !is_on_order;
@@ -808,23 +818,24 @@ static int pass_bounds(struct planner *p, enum vtabi_hidden_column kind)
     return p->argc - first;
 }
 
-/* Lists constraint i in p->retested if SQLite tests it only because it comes late or may match
- * NULL, and if that matters for some operand. xFilter then receives the operand, even if the cursor
- * does not use it. */
+/* Lists constraint i in p->retested if SQLite tests it only because it comes late or because of its
+ * operator, and if that matters for some operand. xFilter then receives the operand, even if the
+ * cursor does not use it. */
 static void note_if_retested(struct planner *p, int i)
 {
     const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
     const struct sqlite3_index_constraint_usage *usage = &p->info->aConstraintUsage[i];
     const bool is_early = i < VTABI_PLAN_FILTERS_MAX;
-    const bool may_match_null = !usage->argvIndex && is_ambiguous_is_term(p, i);
-    if (is_early && !may_match_null && (usage->argvIndex <= VTABI_PLAN_FILTERS_MAX || !usage->omit))
+    const bool is_ambiguous = !usage->argvIndex && is_ambiguous_term(p, i);
+    if (is_early && !is_ambiguous && (usage->argvIndex <= VTABI_PLAN_FILTERS_MAX || !usage->omit))
         return;
     const struct model_column *column = constrained_column(p, i);
     if (!column || model_type_is_textual(column->type))
         return;
     bool in = is_early && sqlite3_vtab_in(p->info, i, -1);
-    if (may_match_null) {
+    if (is_ambiguous) {
         pass_operand(p, i);
+        p->has_other_filters = true; /* favours the join order in which the operand is checked */
     } else if (!usage->argvIndex) {
         if (!find_filter_op(p, i) || (is_equality(c->op) && !has_several_forms(p, column)))
             return;
@@ -832,9 +843,8 @@ static void note_if_retested(struct planner *p, int i)
         pass_operand(p, i);
         p->has_other_filters = true;
     }
-    const char op = may_match_null
-                        ? 'i'
-                        : filter_op(is_equality(c->op) ? SQLITE_INDEX_CONSTRAINT_EQ : c->op, in);
+    const char op =
+        is_ambiguous ? 'i' : filter_op(is_equality(c->op) ? SQLITE_INDEX_CONSTRAINT_EQ : c->op, in);
     const struct vtabi_retested_term term = {usage->argvIndex - 1, (int16_t)c->iColumn, op,
                                              literal_operand(p, i) != NULL};
     base_buf_add(&p->retested, &term, sizeof term);

@@ -43,7 +43,7 @@ struct vtabi_plan_filter {
 struct vtabi_retested_term {
     int argument;   /* index in argv */
     int16_t column; /* declared index */
-    char op;        /* as in struct vtabi_filter, or 'i' for IS and IS NOT */
+    char op;        /* as in struct vtabi_filter, or 'i' for IS, IS NOT and <> */
     bool is_literal;
 };
 

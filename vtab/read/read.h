@@ -12,11 +12,13 @@ struct vtabi_row;
 /* filter.c: terms that are not part of the key lookup and that the cursor evaluates on each row. */
 
 struct vtabi_filter {
-    int column;         /* declared index */
-    char op;            /* '=', '!', '~' (IN), '<', '>', 'l' (<=), 'g' (>=) or '?' (IS NOT NULL) */
-    bool always, never; /* the filter matches every non-NULL value, or none */
-    bool ignored;       /* with this operand, the term is left to SQLite */
-    struct base_buf values;      /* the serialized operands, concatenated */
+    int column; /* declared index */
+    /* '=', '!', '~' (IN), '<', '>', 'l' (<=), 'g' (>=), 'i' (IS) or '?' (IS NOT NULL) */
+    char op;
+    bool matches_null;      /* the filter matches only NULL, and cannot be applied to a batch */
+    bool always, never;     /* the filter matches every non-NULL value, or none */
+    bool ignored;           /* with this operand, the term is left to SQLite */
+    struct base_buf values; /* the serialized operands, concatenated */
     struct base_slice *operands; /* point into `values`; those of IN are sorted and distinct */
     size_t operand_count;
     struct base_buf list; /* the operand of an IN that is pushed down */

@@ -1,5 +1,5 @@
-/* Terms that SQLite tests itself because they come too late in a long AND (plan.h), or use IS or IS
- * NOT. SQLite does not know that 'true' is a boolean or that a BLOB can be a UUID, and would
+/* Terms that SQLite tests itself because they come too late in a long AND (plan.h), or use IS, IS
+ * NOT or <>. SQLite does not know that 'true' is a boolean or that a BLOB can be a UUID, and would
  * silently select other rows than the cursor does. Such operands are refused here, as are those
  * that are invalid anywhere. */
 #include "model/schema/schema.h"
@@ -48,6 +48,7 @@ static int check_operand(const struct vtabi_table *table, const struct model_col
     enum model_operand operand = MODEL_OPERAND_NONE;
     struct base_buf value;
     bool differs = false;
+    is_literal |= op == 'i' && sqlite3_value_frombind(in); /* a parameter has no affinity either */
     base_buf_init(&value, VTABI_BUF_MAX);
     int rc = vtabi_convert_operand(table, column, in, comparison, &operand, &value, err);
     const bool is_exact = operand == MODEL_OPERAND_EXACT;
@@ -60,10 +61,11 @@ static int check_operand(const struct vtabi_table *table, const struct model_col
     if (rc != BASE_OK || !differs)
         return rc;
     if (op == 'i')
-        return base_err_set(err, BASE_E_INVALID,
-                            "%s.%.*s: IS would compare this value without the column's type: use = "
-                            "or <>, or give the value in the form that the column returns",
-                            table->name, BASE_SLICE_ARG(column->name));
+        return base_err_set(
+            err, BASE_E_INVALID,
+            "%s.%.*s: IS, IS NOT or <> could compare this value without the column's type: "
+            "use =, < or >, or give the value in the form that the column returns",
+            table->name, BASE_SLICE_ARG(column->name));
     return base_err_set(err, BASE_E_INVALID,
                         "%s.%.*s: SQLite would compare this value without the column's type, "
                         "because more than %d conditions are joined by AND: put this one first, or "

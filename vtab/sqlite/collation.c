@@ -65,6 +65,11 @@ static const struct text_ordered_range *get_text_ordered_range(const struct mode
                                               : NULL;
 }
 
+bool vtabi_is_temporal(const struct model_type *type)
+{
+    return get_text_ordered_range(type) != NULL;
+}
+
 static int put_integer_form(const struct model_type *type, int64_t integer, struct base_buf *out,
                             struct base_err *err)
 {

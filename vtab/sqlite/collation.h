@@ -32,6 +32,8 @@ BASE_MUST int vtabi_locate_operand(const struct model_type *type, bool is_dateti
 int vtabi_collations_register(sqlite3 *db);
 /* Returns true if the type's values are TEXT in SQL and have a collation other than BINARY. */
 bool vtabi_has_collation(const struct model_type *type);
+/* Returns true for timestamps, dates and times of day, which a number can also stand for. */
+bool vtabi_is_temporal(const struct model_type *type);
 /* Returns the name of the collation for columns of this type, as a static string: "ringlet_date",
  * for example, or "BINARY" if the type has none. */
 const char *vtabi_collation_name(const struct model_type *type);

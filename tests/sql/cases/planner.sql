@@ -100,3 +100,17 @@ SELECT c FROM forms WHERE b IS 'true' AND l IS '0x01' AND d IS 1577836800000;
 SELECT c FROM forms WHERE b IS (SELECT NULL) AND l IS NOT x'01';
 SELECT c FROM forms WHERE b IS (SELECT 'true');
 SELECT c FROM forms WHERE b IS NOT 'true';
+-- a number from another table never reaches the collation of a time
+CREATE VIRTUAL TABLE moments USING ringlet(keyspace='lab', k INT PRIMARY KEY, ts TIMESTAMP, day DATE, allow_filtering=1);
+INSERT INTO moments(k, ts, day) VALUES (1, '2020-01-01', '2020-01-01');
+CREATE TEMP TABLE millis(n INTEGER);
+INSERT INTO millis VALUES (1577836800000);
+SELECT k FROM millis CROSS JOIN moments WHERE ts = n;
+SELECT k FROM millis CROSS JOIN moments WHERE ts IS CAST(n AS TEXT);
+SELECT k FROM moments WHERE ts IS CAST(1577836800000 AS INTEGER) AND ts <> 1577836800001;
+SELECT k FROM millis CROSS JOIN moments WHERE ts IS n;
+SELECT k FROM millis CROSS JOIN moments WHERE ts IS NOT n;
+SELECT k FROM millis CROSS JOIN moments WHERE ts <> n;
+SELECT k FROM moments WHERE day IS (SELECT CAST(2147501910 AS INTEGER));
+INSERT INTO moments(k) VALUES (2);
+SELECT k FROM moments WHERE ts IS (SELECT NULL);
