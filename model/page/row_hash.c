@@ -357,3 +357,43 @@ int model_hash_batch(const struct model_row_hasher *h, const struct model_batch 
     }
     return BASE_OK;
 }
+
+/* Cached totals. */
+
+uint64_t model_hash_get_cache_key(const struct model_row_hasher *h, const struct model_batch *batch,
+                                  uint64_t partition_hash)
+{
+    const struct model_columnar *b = batch->block;
+    uint64_t key =
+        model_hash_mix(get_seed(partition_hash), (uint64_t)batch->begin << 32 | batch->end);
+    for (size_t k = 0, cursor = 0; k < b->column_count; k++)
+        key = model_hash_mix(key, is_requested(h, b->columns[k].id, &cursor));
+    if (b->flags->is_constant && !(b->flags->base & MODEL_ROW_DELETION) &&
+        !(b->summary.flags & MODEL_COLUMNAR_HAS_TOMBSTONES))
+        return key;
+    key = model_hash_mix(key, (uint64_t)h->gc_before_s);
+    key = model_hash_mix(key, (uint64_t)h->covering.ts);
+    return model_hash_mix(key, (uint64_t)h->covering.local_s);
+}
+
+static uint64_t get_check(uint64_t key, struct model_row_hash total)
+{
+    return model_hash_mix(model_hash_mix(key, total.hash), total.size);
+}
+
+bool model_hash_find_total(const struct model_columnar *b, uint64_t key,
+                           struct model_row_hash *total)
+{
+    total->hash = atomic_load_explicit(&b->digest.sum, memory_order_relaxed);
+    total->size = atomic_load_explicit(&b->digest.size, memory_order_relaxed);
+    return atomic_load_explicit(&b->digest.check, memory_order_relaxed) == get_check(key, *total);
+}
+
+void model_hash_cache_total(const struct model_columnar *b, uint64_t key,
+                            struct model_row_hash total)
+{
+    struct model_columnar_digest *digest = (struct model_columnar_digest *)(uintptr_t)&b->digest;
+    atomic_store_explicit(&digest->sum, total.hash, memory_order_relaxed);
+    atomic_store_explicit(&digest->size, total.size, memory_order_relaxed);
+    atomic_store_explicit(&digest->check, get_check(key, total), memory_order_relaxed);
+}
