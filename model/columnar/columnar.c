@@ -140,7 +140,6 @@ int model_columnar_parse(struct base_slice bytes, struct model_columnar **out)
     b->column_count = (uint32_t)column_count;
     b->size = size;
     b->marks = (struct model_columnar_marks){.valid_before_s = INT64_MIN, .dead_from_s = INT64_MAX};
-    b->digest = (struct model_columnar_digest){0};
     p.pool.next = (void *)(b->columns + column_count);
     p.pool.end = p.pool.next + numbers_count;
     if (!parse_vectors(&p, b)) {

@@ -59,14 +59,7 @@ struct model_columnar_marks {
     _Atomic int64_t dead_from_s;    /* from then on no row is live; INT64_MAX if unknown */
 };
 
-/* What the last hashed batch of a block added to a content digest. Only model/page/ uses it.
- * `check` is a hash of the other fields and of all that they depend on. It thus also reveals a
- * mixture of the stores of several threads, which need no lock. */
-struct model_columnar_digest {
-    _Atomic uint64_t sum, size, check;
-};
-
-/* A parsed block. Only its marks and digest change, and any number of threads may read it. */
+/* A parsed block. Only its marks change, and any number of threads may read it. */
 struct model_columnar {
     struct base_slice bytes;          /* the encoded block */
     uint32_t row_count, column_count; /* 1 to MODEL_COLUMNAR_ROWS_MAX rows */
@@ -82,7 +75,6 @@ struct model_columnar {
     struct model_columnar_times times;
     struct model_strings extras; /* what a row has between its TTL and its cells */
     struct model_columnar_marks marks;
-    struct model_columnar_digest digest;
     struct model_columnar_column columns[]; /* ascending by id */
 };
 

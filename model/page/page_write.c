@@ -431,18 +431,7 @@ static int add_hashed_block(struct model_page_writer *w, struct partition *parti
                             struct model_batch *batch, bool *is_cut, struct base_err *err)
 {
     const struct model_row_hasher hasher = make_hasher(w, partition);
-    struct model_row_hash total, rows[MODEL_COLUMNAR_ROWS_MAX];
-    if (partition->written &&
-        model_hash_find_total(
-            batch->block, model_hash_get_cache_key(&hasher, batch, w->partition_hash), &total) &&
-        !reaches_byte_limit(w, w->nominal_size + total.size)) {
-        BASE_TRY(add_block(w, partition, batch, err));
-        if (!w->ended) {
-            w->hash += total.hash;
-            w->nominal_size += total.size;
-        }
-        return BASE_OK;
-    }
+    struct model_row_hash rows[MODEL_COLUMNAR_ROWS_MAX];
     const int rc = model_hash_batch(&hasher, batch, &w->scratch, rows);
     if (rc != BASE_OK)
         return base_err_explain(err, rc, "encode page");
@@ -462,9 +451,6 @@ static int add_hashed_block(struct model_page_writer *w, struct partition *parti
     uint64_t sum = 0;
     for (uint32_t i = batch->begin; i < batch->end; i++)
         sum += model_hash_mix(w->partition_hash, rows[i].hash);
-    model_hash_cache_total(batch->block,
-                           model_hash_get_cache_key(&hasher, batch, w->partition_hash),
-                           (struct model_row_hash){sum, size - w->nominal_size});
     w->hash += sum;
     w->nominal_size = size;
     return BASE_OK;

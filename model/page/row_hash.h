@@ -27,15 +27,6 @@ BASE_MUST bool model_hash_row(const struct model_row_hasher *h, struct base_slic
 BASE_MUST int model_hash_batch(const struct model_row_hasher *h, const struct model_batch *batch,
                                struct base_buf *scratch, struct model_row_hash *out);
 
-/* A block caches the total hash and size of one batch. The key identifies the batch's rows and
- * everything else on which the total depends. Any number of threads may use these functions. */
-uint64_t model_hash_get_cache_key(const struct model_row_hasher *h, const struct model_batch *batch,
-                                  uint64_t partition_hash);
-BASE_MUST bool model_hash_find_total(const struct model_columnar *b, uint64_t key,
-                                     struct model_row_hash *total);
-void model_hash_cache_total(const struct model_columnar *b, uint64_t key,
-                            struct model_row_hash total);
-
 /* Combines a hash with a number. For a given hash, different numbers have different results. This
  * is the output function of SplitMix64. */
 static inline uint64_t model_hash_mix(uint64_t hash, uint64_t number)

@@ -1,8 +1,6 @@
 /* Tests content digests against the bytes of pages of rows. Guards against replicas that agree
  * although their rows differ, and against mismatches that only the layout of files causes. */
-#include "model/columnar/columnar.h"
 #include "model/page/page.h"
-#include "model/page/row_hash.h"
 #include "model/type/key.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/scale.h"
@@ -357,69 +355,4 @@ TEST(digests_differ_if_pages_of_rows_do)
         differences += !is_equal;
     }
     ck_assert_uint_gt(differences, round / 4);
-}
-
-/* Builds a block of the first partition's rows, which borrows from `bytes`. May return NULL. */
-static struct model_columnar *build_block(const struct data *d, struct base_buf *bytes)
-{
-    struct model_item items[ROWS];
-    struct model_columnar *block = NULL;
-    uint8_t keys[ROWS][LEN_MAX];
-    struct base_buf rows;
-    uint32_t count = 0;
-    base_buf_init(&rows, 1 << 14);
-    OK(base_buf_reserve(&rows, rows.len_max)); /* the items point into it */
-    for (uint32_t i = 0; i < ROWS; i++) {
-        const size_t at = rows.len;
-        put_row(d, &d->rows[0][i], &rows);
-        if (rows.len > at)
-            items[count++] = (struct model_item){.ckey = make_key(d->key_style, i, 0, keys[i]),
-                                                 .row = base_slice(rows.data + at, rows.len - at)};
-    }
-    base_buf_reset(bytes);
-    if (count > 2) {
-        OK(model_columnar_build(items, count, 1 << 16, bytes));
-        OK(model_columnar_parse(base_buf_view(bytes), &block));
-    }
-    base_buf_fini(&rows);
-    return block;
-}
-
-TEST(cached_totals_equal_computed_ones)
-{
-    struct rng rng = rng_seeded(test_seed(1));
-    struct base_buf bytes, scratch;
-    unsigned hits = 0;
-    base_buf_init(&bytes, 1 << 20);
-    base_buf_init(&scratch, 1 << 20);
-    for (unsigned round = 0; round < 300; round++) {
-        struct data d;
-        draw_data(&rng, &d);
-        struct model_columnar *block = build_block(&d, &bytes);
-        for (unsigned read = 0; block && read < 100; read++) {
-            const struct request r = draw_request(&rng);
-            const struct model_row_hasher h = {
-                r.columns, r.column_count, r.gc_before_s, {5 + below(&rng, 2) * 4, NOW_S}};
-            const struct model_batch batch = {.block = block,
-                                              .begin = !below(&rng, 8),
-                                              .end = block->row_count - !below(&rng, 8)};
-            const uint64_t partition = !below(&rng, 8),
-                           key = model_hash_get_cache_key(&h, &batch, partition);
-            struct model_row_hash rows[ROWS], total = {0}, cached;
-            OK(model_hash_batch(&h, &batch, &scratch, rows));
-            for (uint32_t i = batch.begin; i < batch.end; i++) {
-                total.hash += model_hash_mix(partition, rows[i].hash);
-                total.size += rows[i].size;
-            }
-            if (model_hash_find_total(block, key, &cached)) {
-                ck_assert_mem_eq(&cached, &total, sizeof total);
-                hits++;
-            }
-            model_hash_cache_total(block, key, total);
-        }
-        free(block);
-    }
-    ck_assert_uint_gt(hits, 100);
-    base_buf_fini(&bytes);
-    base_buf_fini(&scratch);
 }
