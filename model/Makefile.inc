@@ -51,6 +51,8 @@ libmodel_la_SOURCES = \
 	model/row/multicell.h \
 	model/row/mutation.c \
 	model/row/mutation.h \
+	model/row/nearest.c \
+	model/row/nearest.h \
 	model/row/rank.c \
 	model/row/rank.h \
 	model/row/ranking.c \

@@ -29,7 +29,12 @@ enum {
     OPTION_CONTENT_DIGEST = 0x20,
     OPTION_RANK = 0x80,
 };
-enum { RANK_DESCENDING = 0x01, RANK_KEEPS_TIES = 0x02, RANK_OMITS_NULLS = 0x04, RANK_FLAGS = 0x07 };
+enum {
+    RANK_DESCENDING = 0x01,
+    RANK_KEEPS_TIES = 0x02,
+    RANK_OMITS_NULLS = 0x04,
+    RANK_NEAREST = 0x08
+};
 #define RANKED_PAGE_BYTES ((uint64_t)4 << 20)
 #define NOW_MAX ((int64_t)1 << 40) /* seconds */
 #define SHORT_READ_ROWS 100 /* so few rows do not repay the cost of copying and parsing a block */
@@ -101,11 +106,19 @@ static void put_filter(const struct model_filter *filter, struct base_buf *out)
 
 static void put_rank(const struct model_rank_limit *rank, struct base_buf *out)
 {
-    base_buf_add_u8(out, (uint8_t)((rank->order.descending ? RANK_DESCENDING : 0) |
+    const struct model_nearest *nearest = rank->order.nearest;
+    base_buf_add_u8(out, (uint8_t)((nearest ? RANK_NEAREST : 0) |
+                                   (rank->order.descending ? RANK_DESCENDING : 0) |
                                    (rank->keeps_ties ? RANK_KEEPS_TIES : 0) |
                                    (rank->omits_nulls ? RANK_OMITS_NULLS : 0)));
     base_buf_add_varint(out, rank->order.column);
     base_buf_add_varint(out, rank->count);
+    if (!nearest)
+        return;
+    base_buf_add_u8(out, (uint8_t)nearest->metric);
+    base_buf_add_varint(out, nearest->effort);
+    base_buf_add_varint(out, nearest->dimensions * sizeof(float));
+    model_nearest_add_query(nearest, out);
 }
 
 /* Appends the optional fields, which earlier versions of the protocol do not have. */
@@ -322,18 +335,39 @@ static int get_columns(struct base_reader *in, struct base_arena *arena, struct 
     return BASE_OK;
 }
 
-static bool get_rank(struct base_reader *in, struct model_command *out)
+static int get_nearest(struct base_reader *in, struct base_arena *arena, struct model_order *order)
+{
+    uint8_t metric;
+    uint64_t effort;
+    struct base_slice query;
+    if (!base_get_u8(in, &metric) || !base_get_varint(in, &effort) || !base_get_bytes(in, &query) ||
+        !metric || metric > MODEL_METRIC_EUCLIDEAN || effort > MODEL_EFFORT_MAX)
+        return BASE_E_CORRUPT;
+    struct model_nearest *nearest = base_arena_alloc(arena, sizeof *nearest);
+    if (!nearest)
+        return BASE_E_NOMEM;
+    const int rc = model_nearest_init(nearest, metric, (uint32_t)(query.len / sizeof(float)), query,
+                                      arena, NULL);
+    nearest->effort = (uint32_t)effort;
+    order->nearest = nearest;
+    return rc == BASE_E_INVALID ? BASE_E_CORRUPT : rc;
+}
+
+static int get_rank(struct base_reader *in, struct base_arena *arena, struct model_command *out)
 {
     uint8_t flags;
     uint64_t column, count;
-    if (!base_get_u8(in, &flags) || !base_get_varint(in, &column) || !base_get_varint(in, &count))
-        return false;
-    out->rank = (struct model_rank_limit){.order = {(uint32_t)column, flags & RANK_DESCENDING},
-                                          .count = (uint32_t)count,
-                                          .keeps_ties = flags & RANK_KEEPS_TIES,
-                                          .omits_nulls = flags & RANK_OMITS_NULLS};
-    return flags <= RANK_FLAGS && column <= UINT32_MAX && count > 0 &&
-           count <= MODEL_RANK_COUNT_MAX && !out->cmd.pkey.len && !out->after_pkey.len;
+    if (!base_get_u8(in, &flags) || !base_get_varint(in, &column) || !base_get_varint(in, &count) ||
+        column > UINT32_MAX || !count || count > MODEL_RANK_COUNT_MAX || out->after_pkey.len)
+        return BASE_E_CORRUPT;
+    out->rank = (struct model_rank_limit){
+        .order = {.column = (uint32_t)column, .descending = flags & RANK_DESCENDING},
+        .count = (uint32_t)count,
+        .keeps_ties = flags & RANK_KEEPS_TIES,
+        .omits_nulls = flags & RANK_OMITS_NULLS};
+    if ((flags & ~RANK_KEEPS_TIES) == (RANK_NEAREST | RANK_OMITS_NULLS))
+        return get_nearest(in, arena, &out->rank.order);
+    return flags < RANK_NEAREST ? BASE_OK : BASE_E_CORRUPT;
 }
 
 /* Decodes the optional fields at the end of the command. */
@@ -363,8 +397,8 @@ static int get_options(struct base_reader *in, struct base_arena *arena, struct 
         return BASE_E_CORRUPT;
     if (out->is_projected)
         BASE_TRY(get_columns(in, arena, &out->cmd));
-    if ((options & OPTION_RANK) && !get_rank(in, out))
-        return BASE_E_CORRUPT;
+    if (options & OPTION_RANK)
+        BASE_TRY(get_rank(in, arena, out));
     return base_reader_left(in) ? BASE_E_CORRUPT : BASE_OK;
 }
 

@@ -46,7 +46,7 @@ struct model_command {
     const struct model_filter *index;
     size_t index_count;
     /* The rank limit that is sent in place of cmd.rank, unless its count is 0. It is allowed only
-     * for a token range without a position. */
+     * without a position. */
     struct model_rank_limit rank;
 };
 /* Returns the blocks that suit the reader of request->cmd, which reads `table`, and pages within

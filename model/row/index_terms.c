@@ -27,6 +27,7 @@ struct index_def {
     uint8_t analysis;
     const struct model_type *type;
     const struct model_type *term_type; /* for ENTRIES, the type of the map's values */
+    struct model_vector_index vector;   /* its metric is NONE unless this is a vector index */
 };
 struct model_indexer {
     atomic_int refs;
@@ -36,7 +37,7 @@ struct model_indexer {
     size_t partition_key_count;
     struct model_column *clustering;          /* only `type` and `descending` are set */
     size_t clustering_used;                   /* number of components up to the last indexed one */
-    bool has_index[MODEL_COLUMN_REGULAR + 1]; /* which kinds of column have an index */
+    bool has_index[MODEL_COLUMN_REGULAR + 1]; /* which kinds of column have terms */
 };
 
 /* Construction. */
@@ -58,11 +59,13 @@ static bool add_index(struct model_indexer *ix, const struct model_table *table,
         return false;
     index_def.term_type = model_index_get_term_type(
         index_def.type, index->target == MODEL_INDEX_ENTRIES ? MODEL_INDEX_VALUES : index->target);
+    index_def.vector = (struct model_vector_index){
+        column->id, model_type_get_float_dimensions(column->type), index->metric};
     size_t at = ix->count++;
     for (; at > 0 && ix->entries[at - 1].id > index_def.id; at--)
         ix->entries[at] = ix->entries[at - 1];
     ix->entries[at] = index_def;
-    ix->has_index[column->kind] = true;
+    ix->has_index[column->kind] |= !index->metric;
     if (column->kind == MODEL_COLUMN_CLUSTERING && column->position >= ix->clustering_used)
         ix->clustering_used = column->position + 1;
     return true;
@@ -133,12 +136,20 @@ bool model_indexer_is_partition_level(const struct model_indexer *ix, size_t ind
            ix->entries[index].kind == MODEL_COLUMN_STATIC;
 }
 
+const struct model_vector_index *model_indexer_get_vector(const struct model_indexer *ix,
+                                                          size_t index)
+{
+    BASE_ASSERT(index < ix->count);
+    const struct index_def *e = &ix->entries[index];
+    return e->vector.metric && e->kind == MODEL_COLUMN_REGULAR ? &e->vector : NULL;
+}
+
 bool model_indexer_has_key_terms(const struct model_indexer *ix)
 {
     return ix->has_index[MODEL_COLUMN_PARTITION_KEY];
 }
 
-/* Size limits. */
+/* Validation of values. */
 
 /* Returns true for a legacy index. Cassandra stores those as tables keyed by the indexed value, so
  * the key size limit applies. */
@@ -164,7 +175,7 @@ static int indexed_len(const struct model_type *type, enum model_index_target ta
     return rc;
 }
 
-/* Returns INVALID if the cell is too large for a legacy index on its column. */
+/* Returns INVALID if an index on the cell's column cannot hold its value. */
 static int check_cell(const struct model_table *table, const struct model_cell *cell,
                       struct base_buf *scratch, struct base_err *err)
 {
@@ -172,7 +183,12 @@ static int check_cell(const struct model_table *table, const struct model_cell *
         const struct model_index *index = &table->indexes[i];
         const struct model_column *column = model_table_column_by_id(table, cell->column);
         size_t len;
-        if (index->column != cell->column || !is_legacy_index(index) || !column)
+        if (index->column != cell->column || !column)
+            continue;
+        if (index->metric && model_nearest_check(index->metric, column->type->dimension,
+                                                 cell->value, err) != BASE_OK)
+            return base_err_wrap(err, BASE_E_INVALID, "column %.*s", BASE_SLICE_ARG(column->name));
+        if (!is_legacy_index(index))
             continue;
         int rc = indexed_len(column->type, index->target, cell, scratch, &len);
         if (rc != BASE_OK)
@@ -196,7 +212,8 @@ int model_index_check_row(const struct model_table *table, struct base_slice enc
     struct model_cell cell;
     struct base_buf scratch;
     int rc = BASE_OK, more = 0;
-    if (table->index_count == 0 || encoded.len < MODEL_KEY_LEN_MAX / 2)
+    if (table->index_count == 0 || !encoded.len ||
+        (encoded.len < MODEL_KEY_LEN_MAX / 2 && !model_table_has_vector_index(table)))
         return BASE_OK;
     if (!model_row_decode(encoded, &row))
         return base_err_set(err, BASE_E_CORRUPT, "corrupt row");
@@ -298,6 +315,8 @@ static int emit_path(const struct model_index_emit *emit, size_t index, const st
 static int emit_cell(const struct model_index_emit *emit, size_t index, const struct index_def *e,
                      const struct model_cell *cell)
 {
+    if (e->vector.metric)
+        return BASE_OK;
     if (e->target == MODEL_INDEX_KEYS ||
         (e->target == MODEL_INDEX_VALUES && e->type->kind == MODEL_TYPE_SET))
         return emit_path(emit, index, e, cell);
@@ -482,7 +501,7 @@ bool model_index_supports_match(const struct model_index *index, enum model_filt
         [MODEL_INDEX_KEYS] = MODEL_FILTER_CONTAINS_KEY,
         [MODEL_INDEX_ENTRIES] = MODEL_FILTER_ENTRY,
     };
-    return op == matches[index->target];
+    return !index->metric && op == matches[index->target];
 }
 
 static bool index_serves(const struct model_index *index, const struct model_type *type,
@@ -597,7 +616,7 @@ int model_indexer_find_lookup(const struct model_indexer *ix, const struct model
         const struct index_def *e = &ix->entries[i];
         const struct model_index index = {
             .column = e->column, .target = e->target, .analysis = e->analysis};
-        if (!index_serves(&index, e->type, filter) ||
+        if (e->vector.metric || !index_serves(&index, e->type, filter) ||
             (cmd->pkey.len && model_indexer_is_partition_level(ix, i)))
             continue;
         *out = (struct model_index_lookup){.index = i};

@@ -13,12 +13,13 @@
 #define MODEL_ROW_INDEX_TERMS_H
 
 #include "model/row/read.h"
-#include "model/schema/schema.h"
+#include "model/schema/index_options.h"
 
 #define MODEL_INDEX_TERM_LEN_MAX 1024
 
-/* Checks the size of the indexed values of a row before it is written. Returns INVALID for a value
- * longer than 65,534 bytes, as Cassandra does. Storage-attached indexes have no limit. */
+/* Checks the indexed values of a row before it is written. Returns INVALID for a vector that is not
+ * usable (model/row/nearest.h) and, as Cassandra does, for a value longer than 65,534 bytes.
+ * Storage-attached indexes have no size limit. */
 BASE_MUST int model_index_check_row(const struct model_table *table, struct base_slice row,
                                     struct base_err *err);
 /* Checks the size of a query operand for an indexed column in the same way. Returns INVALID if it
@@ -40,6 +41,17 @@ uint32_t model_indexer_id(const struct model_indexer *ix, size_t index);
 /* Returns whether the index finds whole partitions rather than rows, that is, whether it is on a
  * partition key component or a static column. */
 bool model_indexer_is_partition_level(const struct model_indexer *ix, size_t index);
+
+/* A vector index is numbered like the others, but has no terms and serves no lookup. */
+struct model_vector_index {
+    uint32_t column; /* id */
+    uint32_t dimensions;
+    enum model_metric metric;
+};
+/* Returns the definition of a vector index on a regular column, or NULL for any other index. A
+ * vector index on a static column thus stays empty, and searches of that column are exact. */
+const struct model_vector_index *model_indexer_get_vector(const struct model_indexer *ix,
+                                                          size_t index);
 
 /* Callback that receives each term at least once. `term` is valid only during the call. A result
  * other than BASE_OK ends the iteration. */

@@ -92,6 +92,20 @@ int model_rank_get_value(const struct model_table *table, const struct model_col
     return BASE_OK;
 }
 
+static int put_distance(const struct model_nearest *nearest, struct base_slice value,
+                        struct base_buf *out, bool *is_null)
+{
+    const uint64_t sign = UINT64_C(1) << 63;
+    double distance;
+    uint64_t bits;
+    *is_null = !model_nearest_measure(nearest, value, &distance);
+    if (*is_null)
+        return base_buf_put_u8(out, MODEL_RANK_NULL);
+    memcpy(&bits, &distance, sizeof bits);
+    BASE_TRY(base_buf_put_u8(out, MODEL_KEY_NEXT));
+    return base_buf_put_le64(out, __builtin_bswap64(bits & sign ? ~bits : bits | sign));
+}
+
 int model_rank_put(const struct model_table *table, const struct model_order *order,
                    const struct model_live_row *row, struct base_buf *scratch, struct base_buf *out,
                    bool *is_null)
@@ -100,9 +114,12 @@ int model_rank_put(const struct model_table *table, const struct model_order *or
     const struct model_column *column = model_table_column_by_id(table, order->column);
     const size_t start = out->len;
     struct base_slice value;
-    if (!model_rank_supports(column))
+    if (order->nearest ? !column || !model_type_get_float_dimensions(column->type)
+                       : !model_rank_supports(column))
         return BASE_E_INVALID;
     BASE_TRY(model_rank_get_value(table, column, row, scratch, &value));
+    if (order->nearest)
+        return put_distance(order->nearest, value, out, is_null);
     *is_null = !value.data;
     if (model_rank_is_signed_zero(column->type, value))
         value.data = positive_zero;

@@ -9,21 +9,30 @@
 #ifndef MODEL_ROW_RANK_H
 #define MODEL_ROW_RANK_H
 
+#include "model/row/nearest.h"
 #include "model/row/read.h"
 #include "model/type/type.h"
-
-struct model_column;
 
 /* The order of a scalar column's values. As in SQL, NaN and the empty value of a type other than a
  * string count as null, null is the smallest value, and -0.0 equals 0.0. */
 struct model_order {
     uint32_t column; /* id */
     bool descending;
+    /* If not NULL, the column holds vectors, which are ordered by their distance from this query.
+     * Unusable vectors count as null, and `descending` must be false. */
+    const struct model_nearest *nearest;
 };
+/* Returns whether the order is that of a vector search that may miss rows. */
+static inline bool model_order_is_approximate(const struct model_order *order)
+{
+    return order->nearest && order->nearest->effort != MODEL_EFFORT_EXACT;
+}
 #define MODEL_RANK_NULL 0x2E /* the ascending rank of null, which precedes every index term */
 
-/* Permits a read of a token range to omit a row if it returns `count` live rows that match the
- * command's filters and whose rank is no greater. The command must request the order's column. */
+/* Permits a read to omit a row if it returns `count` live rows that match the command's filters and
+ * whose rank is no greater. In an approximate order, those rows need only be the nearest that an
+ * index has found. The command must request the order's column. A vector search always sets
+ * `omits_nulls`. */
 struct model_rank_limit {
     const struct model_table *table; /* not sent to other processes */
     struct model_order order;
@@ -35,7 +44,7 @@ struct model_rank_limit {
 /* A store that applies a limit returns at most this many rows beyond its count, such as ties. */
 #define MODEL_RANK_EXTRA_ROWS_MAX 4096u
 
-/* Returns whether rows can be ranked by the column, which may be NULL. */
+/* Returns whether rows can be ranked by the values of the column, which may be NULL. */
 bool model_rank_supports(const struct model_column *column);
 /* These return whether a serialized value ranks as null, and whether it is 0.0 or -0.0. */
 static inline bool model_rank_is_null(const struct model_type *type, struct base_slice value)
@@ -55,7 +64,7 @@ static inline bool model_rank_is_signed_zero(const struct model_type *type, stru
            base_get_be32(value.data) << 1 == 0;
 }
 
-/* Sets *value to the serialized value of a supported column in an encoded row. Its `data` is NULL
+/* Sets *value to the serialized value of a scalar or vector column in an encoded row. Its `data` is NULL
  * if it ranks as null. It borrows from the row or from `scratch`, whose contents are replaced.
  * Fails with CORRUPT, NOMEM or LIMIT. */
 BASE_MUST int model_rank_get_value(const struct model_table *table,

@@ -4,11 +4,11 @@
  *  1. In a round with a limit, `top` keeps as many entries as the limit's count, including rejected
  *     rows. No omitted row sorts before any of them, and if there are fewer, none was omitted.
  *  2. In a round without a limit, `top` keeps only accepted rows.
- *  3. Each round that is returned has GROWTH times the rows of the previous one, so `bytes_max`
+ *  3. Each round that is returned has several times the rows of the previous one, so `bytes_max`
  *     also bounds the keys in `returned`, within a small factor. */
 #include "model/row/ranking.h"
 
-enum { GROWTH = 8 };
+enum { GROWTH = 8, CONTINUED_APPROXIMATE_ROWS_MAX = 1024 };
 #define BUFFER_BYTES_MAX ((size_t)1 << 31)
 
 void model_ranking_init(struct model_ranking *r, const struct model_ranking_config *config)
@@ -19,7 +19,7 @@ void model_ranking_init(struct model_ranking *r, const struct model_ranking_conf
         .limit = {.table = config->table,
                   .order = config->orders[0],
                   .keeps_ties = config->order_count > 1,
-                  .omits_nulls = config->omits_nulls},
+                  .omits_nulls = config->omits_nulls || config->orders[0].nearest},
         .top.bytes_max = config->bytes_max,
         .returned = {.count_max = UINT64_MAX, .bytes_max = SIZE_MAX},
     };
@@ -77,6 +77,12 @@ int model_ranking_begin_round(struct model_ranking *r, const struct model_rank_l
     uint64_t count = r->returned.count + r->config.wanted;
     if (count < (uint64_t)r->limit.count * GROWTH)
         count = (uint64_t)r->limit.count * GROWTH;
+    if (r->returned.count && count > CONTINUED_APPROXIMATE_ROWS_MAX &&
+        model_order_is_approximate(&r->limit.order)) {
+        r->exact = *r->limit.order.nearest;
+        r->exact.effort = MODEL_EFFORT_EXACT;
+        r->limit.order.nearest = &r->exact;
+    }
     /* If the last limit left that many rows, a wider one would not be applied either. */
     const bool is_limited = count <= MODEL_RANK_COUNT_MAX && r->seen <= MODEL_RANK_COUNT_MAX;
     model_top_clear(&r->top);
@@ -98,7 +104,7 @@ int model_ranking_get_key(struct model_ranking *r, const struct model_live_row *
         bool is_null;
         BASE_TRY(
             model_rank_put(config->table, &config->orders[i], row, &r->scratch, &r->key, &is_null));
-        if (i == 0 && is_null && config->omits_nulls)
+        if (i == 0 && is_null && r->limit.omits_nulls)
             return BASE_OK;
     }
     *key = base_buf_view(&r->key);
@@ -107,8 +113,10 @@ int model_ranking_get_key(struct model_ranking *r, const struct model_live_row *
         return BASE_OK;
     BASE_TRY(copy_primary_key(r, row));
     *is_due = !model_top_contains(&r->returned, base_buf_view(&r->scratch));
-    return *is_due && base_slice_compare(*key, base_buf_view(&r->last)) < 0 ? BASE_E_CONFLICT
-                                                                            : BASE_OK;
+    if (!*is_due || base_slice_compare(*key, base_buf_view(&r->last)) >= 0)
+        return BASE_OK;
+    *is_due = !model_order_is_approximate(config->orders);
+    return *is_due ? BASE_E_CONFLICT : BASE_OK;
 }
 
 int model_ranking_add(struct model_ranking *r, const struct model_live_row *row, bool is_accepted)
@@ -132,7 +140,9 @@ void model_ranking_end_round(struct model_ranking *r)
     for (size_t i = 0; i < r->top.count; i++)
         accepted += r->top.entries[i]->row.pkey.len > 0;
     r->is_complete = r->top.count < r->top.count_max;
-    if (r->is_complete || accepted >= r->config.wanted)
+    /* Rows that an earlier round has missed take up some places, which must not cost a round. */
+    const bool may_skip = r->returned.count && model_order_is_approximate(r->config.orders);
+    if (r->is_complete || accepted >= r->config.wanted / (may_skip ? 2 : 1))
         model_top_sort(&r->top);
     else
         model_top_clear(&r->top);

@@ -10,7 +10,11 @@
  * Each round starts from the first rank. A round that finds too few rows is discarded, and the next
  * has a wider limit or none. The first `wanted` rows therefore come from a single read and have its
  * guarantees. Further rows come from later reads. They continue the order and repeat no row. Such
- * a read fails with CONFLICT if a write has put another row into the part already returned. */
+ * a read fails with CONFLICT if a write has put another row into the part already returned.
+ *
+ * In an approximate order, such a row may also be one that an earlier round has missed. It is
+ * skipped, so distances never decrease. Once the reader has taken many more rows than it wanted, the
+ * rounds become exact and miss no further rows. A vector search always omits nulls. */
 #ifndef MODEL_ROW_RANKING_H
 #define MODEL_ROW_RANKING_H
 
@@ -34,6 +38,7 @@ struct model_ranking {
     struct model_top returned;     /* the primary keys of the rows that earlier rounds returned */
     struct base_buf last;          /* the sort key of the last of these rows */
     struct base_buf key, scratch;
+    struct model_nearest exact; /* replaces an approximate search in `limit` */
 };
 
 /* Initializes a ranking. The table and the orders must outlive it. */

@@ -19,8 +19,10 @@ enum format {
     FORMAT_VIEW_CONDITIONS = 4, /* model_view_has_extended_conditions */
     FORMAT_TRUNCATED_EPOCH = 5,
     FORMAT_INDEX_OPTIONS = 6,
-    FORMAT_LATEST = FORMAT_INDEX_OPTIONS,
+    FORMAT_VECTOR_INDEXES = 7,
+    FORMAT_LATEST = FORMAT_VECTOR_INDEXES,
 };
+enum { METRIC_IS_NAMED = 0x80 };
 enum { TYPE_FROZEN = 0x01 };
 enum { KEYSPACE_DURABLE = 0x01, KEYSPACE_GROWS = 0x02, KEYSPACE_HAS_ID = 0x04 };
 enum { COLUMN_DESCENDING = 0x01 };
@@ -133,12 +135,17 @@ static void put_indexes(struct base_buf *out, const struct model_table *table, e
             base_buf_add_u8(out, table->indexes[i].named_options);
             base_buf_add_u8(out, table->indexes[i].analysis);
         }
+        if (format >= FORMAT_VECTOR_INDEXES)
+            base_buf_add_u8(out, (uint8_t)(table->indexes[i].metric |
+                                           (table->indexes[i].names_metric ? METRIC_IS_NAMED : 0)));
     }
 }
 
 /* Returns the oldest format that can represent the table. */
 static enum format format_of_table(const struct model_table *table)
 {
+    if (model_table_has_vector_index(table))
+        return FORMAT_VECTOR_INDEXES;
     if (model_table_has_index_options(table))
         return FORMAT_INDEX_OPTIONS;
     if (table->truncated_epoch)
@@ -526,6 +533,9 @@ static void get_indexes(struct decoder *d, struct model_table *table)
             indexes[i].named_options = get_u8(d);
             indexes[i].analysis = get_u8(d);
         }
+        const uint8_t metric = d->format >= FORMAT_VECTOR_INDEXES ? get_u8(d) : 0;
+        indexes[i].metric = metric & (METRIC_IS_NAMED - 1);
+        indexes[i].names_metric = metric & METRIC_IS_NAMED;
         require(d, indexes[i].target <= MODEL_INDEX_FULL);
     }
     table->indexes = indexes;

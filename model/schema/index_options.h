@@ -24,4 +24,26 @@ bool model_table_has_index_options(const struct model_table *table);
 const struct model_type *model_index_get_term_type(const struct model_type *type,
                                                    enum model_index_target target);
 
+/* Vector indexes. */
+
+/* The distance between two vectors. These numbers are stored and sent. */
+enum model_metric {
+    MODEL_METRIC_NONE,
+    MODEL_METRIC_COSINE,      /* 1 minus the cosine of their angle, from 0 to 2; the default */
+    MODEL_METRIC_DOT_PRODUCT, /* their negated dot product */
+    MODEL_METRIC_EUCLIDEAN,   /* the length of their difference */
+};
+#define MODEL_INDEX_DIMENSIONS_MAX 16384u
+
+/* Returns "cosine", "dot_product" or "euclidean". The metric must not be NONE. */
+const char *model_metric_get_name(enum model_metric metric);
+/* Returns the metric with this name in any case, or NONE. */
+enum model_metric model_metric_parse(struct base_slice name);
+/* Returns n if the type is vector<float, n>, and otherwise 0. */
+uint32_t model_type_get_float_dimensions(const struct model_type *type);
+/* Returns the vector index on the column with this id, or NULL. A column has at most one. Columns
+ * of the primary key have none. */
+const struct model_index *model_index_find_vector(const struct model_table *table, uint32_t column);
+bool model_table_has_vector_index(const struct model_table *table);
+
 #endif

@@ -1,13 +1,15 @@
 /* Validation of secondary index definitions (model/schema/schema.h).
  *
  * 1. Like a column id, an index id is never reused within its table, so the files of a dropped
- *    index cannot be mistaken for those of a later one. An index's column, target and analysis
+ *    index cannot be mistaken for those of a later one. An index's column, target and options
  *    never change, because they determine its stored terms.
  * 2. Index names are unique within a keyspace. build.c checks this. */
 #include "model/schema/index_options.h"
 #include "model/schema/schema_private.h"
 #include "model/text/analyzer.h"
 #include "model/type/key.h"
+
+#include <strings.h>
 
 bool model_type_has_duration(const struct model_type *type)
 {
@@ -93,7 +95,66 @@ const struct model_type *model_index_get_term_type(const struct model_type *type
     return target == MODEL_INDEX_KEYS ? type->params[0] : type;
 }
 
+/* Vector indexes. */
+
+static const char *const metric_names[] = {[MODEL_METRIC_COSINE] = "cosine",
+                                           [MODEL_METRIC_DOT_PRODUCT] = "dot_product",
+                                           [MODEL_METRIC_EUCLIDEAN] = "euclidean"};
+
+const char *model_metric_get_name(enum model_metric metric)
+{
+    return metric_names[metric];
+}
+
+enum model_metric model_metric_parse(struct base_slice name)
+{
+    for (size_t i = MODEL_METRIC_COSINE; i < BASE_COUNT(metric_names); i++)
+        if (name.len == strlen(metric_names[i]) &&
+            strncasecmp((const char *)name.data, metric_names[i], name.len) == 0)
+            return (enum model_metric)i;
+    return MODEL_METRIC_NONE;
+}
+
+uint32_t model_type_get_float_dimensions(const struct model_type *type)
+{
+    const bool has_floats =
+        type->kind == MODEL_TYPE_VECTOR && type->params[0]->kind == MODEL_TYPE_FLOAT;
+    return has_floats ? type->dimension : 0;
+}
+
+const struct model_index *model_index_find_vector(const struct model_table *table, uint32_t column)
+{
+    for (size_t i = 0; i < table->index_count; i++)
+        if (table->indexes[i].metric && table->indexes[i].column == column)
+            return &table->indexes[i];
+    return NULL;
+}
+
+bool model_table_has_vector_index(const struct model_table *table)
+{
+    for (size_t i = 0; i < table->index_count; i++)
+        if (table->indexes[i].metric)
+            return true;
+    return false;
+}
+
 /* Validation. */
+
+static const char *validate_vector_index(const struct model_table *table,
+                                         const struct model_index *index,
+                                         const struct model_column *column)
+{
+    const uint32_t dimensions = model_type_get_float_dimensions(column->type);
+    if (!index->metric || index->metric > MODEL_METRIC_EUCLIDEAN || !index->index_class.len)
+        return "invalid options";
+    if (!dimensions || model_column_is_key(column))
+        return "a vector index requires a vector<float, n> outside the primary key";
+    if (dimensions > MODEL_INDEX_DIMENSIONS_MAX)
+        return "a vector index supports at most 16384 dimensions";
+    if (model_index_find_vector(table, column->id) != index)
+        return "the column already has a vector index";
+    return NULL;
+}
 
 /* Validates the table's index number `at`. Returns an error message, or NULL if it is valid. */
 static const char *validate_index(const struct model_table *table, size_t at)
@@ -118,7 +179,8 @@ static const char *validate_index(const struct model_table *table, size_t at)
         (!index->index_class.len || column->kind < MODEL_COLUMN_STATIC ||
          !model_type_is_textual(model_index_get_term_type(column->type, index->target))))
         return "options require a storage-attached index on text outside the primary key";
-    return NULL;
+    return index->metric || index->names_metric ? validate_vector_index(table, index, column)
+                                                : NULL;
 }
 
 int modeli_indexes_check(const struct model_table *table, struct base_err *err)
@@ -149,7 +211,7 @@ const char *modeli_indexes_validate_alter(const struct model_table *from,
             return "a new index requires a new id";
         if (before && (before->column != after->column || before->target != after->target))
             return "cannot change the column of an index";
-        if (before && before->analysis != after->analysis)
+        if (before && (before->analysis != after->analysis || before->metric != after->metric))
             return "cannot change the options of an index";
     }
     return NULL;

@@ -150,6 +150,10 @@ struct model_index {
     /* The enum model_analysis bits of a storage-attached index on text, and the bits whose options
      * the definition names, even with their default values. */
     uint8_t analysis, named_options;
+    /* The enum model_metric of a vector index, or 0 for any other. A vector index has the target
+     * VALUE and a class, and serves no filter. */
+    uint8_t metric;
+    bool names_metric; /* the definition has the option similarity_function */
 };
 
 /* A materialized view is a table whose rows are derived from a base table (docs/decisions/0035).

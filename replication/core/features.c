@@ -15,6 +15,7 @@
  * introduces it. BASE_VERSION_GREATEST is incremented once per release that adds features. Call
  * repl_has_feature() or repl_require_feature() wherever use of the feature begins. If a metadata
  * log change needs the feature, add it to required_feature(). */
+#include "model/schema/index_options.h"
 #include "replication/core/core.h"
 #include "replication/replication.h"
 #include "ring/members.h"
@@ -28,6 +29,7 @@ const struct repl_feature_info repl_features[REPL_FEATURE_COUNT] = {
     [REPL_FEATURE_CONTENT_DIGESTS] = {"digests of columnar blocks", 5},
     [REPL_FEATURE_PENDING_READS] = {"reads of pending replicas", 5},
     [REPL_FEATURE_RANK_LIMITS] = {"reads in the order of an index", 5},
+    [REPL_FEATURE_VECTOR_INDEXES] = {"vector indexes", 5},
     /* Always belongs to the next version, so that tests can upgrade to it (tests/upgrade). */
     [REPL_FEATURE_TEST_ONLY] = {"made-up tables", BASE_VERSION_GREATEST + 1},
 };
@@ -80,6 +82,8 @@ static enum repl_feature required_feature(const struct model_change *change)
 {
     if (change->kind == MODEL_CHANGE_TABLES_REPLACE)
         return REPL_FEATURE_REPLACED_TABLES;
+    if (change->table_new && model_table_has_vector_index(change->table_new))
+        return REPL_FEATURE_VECTOR_INDEXES;
     const struct model_options *extensions =
         change->table_new ? &change->table_new->options.extensions : NULL;
     for (size_t i = 0; extensions && i < extensions->count; i++)

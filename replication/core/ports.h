@@ -271,6 +271,7 @@ enum repl_feature {
     REPL_FEATURE_CONTENT_DIGESTS, /* digests of pages with columnar blocks */
     REPL_FEATURE_PENDING_READS,   /* a pending replica serves READ */
     REPL_FEATURE_RANK_LIMITS,     /* reads of the first rows in the order of an index */
+    REPL_FEATURE_VECTOR_INDEXES,  /* tables with a vector index */
     REPL_FEATURE_TEST_ONLY,       /* for tests */
     REPL_FEATURE_COUNT,
 };

@@ -116,8 +116,8 @@ int vtabi_ranked_open(struct cursor *c, struct base_err *err)
     for (size_t i = 0; i < c->plan.order_count; i++) {
         const struct model_column *column = c->binding->columns[c->plan.orders[i].column];
         if (column) /* a column that was dropped after planning is NULL in all rows */
-            r->orders[config.order_count++] =
-                (struct model_order){column->id, c->plan.orders[i].descending};
+            r->orders[config.order_count++] = (struct model_order){
+                .column = column->id, .descending = c->plan.orders[i].descending};
     }
     if (!config.order_count) {
         sqlite3_free(r);

@@ -38,8 +38,8 @@ static void describe(struct world *w, bool indexed, struct lsm_table_desc *desc)
 {
     struct base_err err;
     static struct model_index index;
-    index =
-        (struct model_index){++w->index_id, BASE_SLICE_LIT("i"), 3, MODEL_INDEX_VALUE, {0}, 0, 0};
+    index = (struct model_index){
+        ++w->index_id, BASE_SLICE_LIT("i"), 3, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0};
     w->schema->indexes = &index;
     w->schema->index_count = indexed;
     *desc = lsm_table_desc((struct base_uuid){{1}}, "ks.t");
