@@ -150,7 +150,16 @@ liblsm_la_SOURCES = \
 	lsm/sstable/writer.c \
 	lsm/transfer/export.c \
 	lsm/transfer/import.c \
-	lsm/transfer/snapshot.c
+	lsm/transfer/snapshot.c \
+	lsm/vector/builder.c \
+	lsm/vector/codes.c \
+	lsm/vector/codes.h \
+	lsm/vector/kmeans.c \
+	lsm/vector/kmeans.h \
+	lsm/vector/page.c \
+	lsm/vector/page.h \
+	lsm/vector/search.c \
+	lsm/vector/vector.h
 EXTRA_DIST += \
 	lsm/README.md \
 	lsm/activity/README.md \
@@ -164,4 +173,5 @@ EXTRA_DIST += \
 	lsm/memtable/README.md \
 	lsm/output/README.md \
 	lsm/spill/README.md \
-	lsm/sstable/README.md
+	lsm/sstable/README.md \
+	lsm/vector/README.md

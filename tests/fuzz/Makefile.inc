@@ -22,6 +22,7 @@ fuzz_targets = \
 	tests/fuzz/fuzz_sstable \
 	tests/fuzz/fuzz_statement \
 	tests/fuzz/fuzz_type \
+	tests/fuzz/fuzz_vector \
 	tests/fuzz/fuzz_wire
 test_helpers += \
 	tests/fuzz/checksum_off.c \

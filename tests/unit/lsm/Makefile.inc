@@ -13,6 +13,7 @@ c_tests += \
 	tests/unit/lsm/index/index_test \
 	tests/unit/lsm/index/index_threads_test \
 	tests/unit/lsm/index/range_test \
+	tests/unit/lsm/index/vector_file_test \
 	tests/unit/lsm/load_test \
 	tests/unit/lsm/manifest_test \
 	tests/unit/lsm/overwrite_test \
