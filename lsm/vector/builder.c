@@ -4,7 +4,9 @@
  * in a temporary file. A full spool is a segment, which is indexed by itself, so neither memory nor
  * the cost of a vector grows with the SSTable. The segment begins as one group. The first group is
  * written as a list if it is small enough, and is otherwise split by k-means, until none is left.
- * The file depends only on the input and the memory limit. */
+ *
+ * Of the memory limit, the members take up to a third (twice that while they are sorted), k-means
+ * nearly as much, and the tail a sixteenth. The file depends only on the input and the memory limit. */
 #include "lsm/vector/vector.h"
 
 #include "base/arena.h"
@@ -20,8 +22,9 @@ enum {
     SEGMENT_BYTES_MAX = 400000000,
     PAGE_POINT_BYTES_MAX = 768 << 10,
     PAGE_KEY_BYTES_MAX = 64 << 10,
-    LIST_SIZE_MIN = 64, /* the least average at which clustering aims */
-    DEPTH_MAX = 8,      /* a group that has been split this often is cut into lists as it is */
+    CLUSTER_COUNT_MAX = 1280, /* in one split */
+    LIST_SIZE_MIN = 64,       /* the least average at which clustering aims */
+    DEPTH_MAX = 8, /* a group that has been split this often is cut into lists as it is */
 };
 
 /* A vector of the segment. */
@@ -211,8 +214,8 @@ static int begin_segment(struct lsmi_vector_builder *b, struct base_err *err)
     b->page_capacity = min_size(PAGE_POINT_BYTES_MAX / point_size, LSMI_PAGE_ENTRIES_MAX);
     b->list_size =
         min_size((size_t)fmax(sqrt((double)b->count) / 2.5, LIST_SIZE_MIN), b->page_capacity / 2);
-    b->cluster_count_max =
-        2 + min_size(min_size(b->count / b->list_size, 1280), b->memory_max / 5 / point_size);
+    b->cluster_count_max = 2 + min_size(min_size(b->count / b->list_size, CLUSTER_COUNT_MAX),
+                                        b->memory_max / 8 / point_size);
     const size_t page_size = min_size(b->count, b->page_capacity) * point_size;
     b->list.points = base_arena_alloc(&b->segment_arena, page_size);
     b->directory.points = base_arena_alloc(&b->segment_arena, page_size);

@@ -125,13 +125,6 @@ ALWAYS_INLINE void subtract(struct lsmi_quantizer *q, const float *restrict poin
     q->length = sqrt(square) * q->unit;
 }
 
-/* Converts the dot product of q->rounded and a code's levels to that of the residuals. */
-ALWAYS_INLINE double scale_product(const struct lsmi_quantizer *q, const struct lsmi_code *code,
-                                   int32_t sum)
-{
-    return (sum - 7.5 * q->rounded_sum) * q->unit * code->step;
-}
-
 #ifdef __x86_64__
 __attribute__((target("avx2"))) static void
 subtract_with_avx2(struct lsmi_quantizer *q, const float *point, const lsmi_packed_float *center)
@@ -139,38 +132,44 @@ subtract_with_avx2(struct lsmi_quantizer *q, const float *point, const lsmi_pack
     subtract(q, point, center, q->residual, q->rounded);
 }
 
-/* Multiplies by four codes at a time, and returns the number of codes that it has done. */
-__attribute__((target("avx2"))) static size_t multiply_with_avx2(const struct lsmi_quantizer *q,
-                                                                 const uint8_t *codes, size_t count,
-                                                                 double *restrict products)
+/* Multiplies by four codes at a time, of which there must be that many. The last four may overlap
+ * the previous ones. */
+__attribute__((target("avx2"))) static void multiply_with_avx2(const struct lsmi_quantizer *q,
+                                                               const uint8_t *codes, size_t count,
+                                                               double *restrict products)
 {
     const __m256i mask = _mm256_set1_epi8(15), ones = _mm256_set1_epi16(1);
     const __m256i *rounded = (const void *)q->rounded;
-    size_t done = 0;
-    for (; done + 4 <= count; done += 4, codes += 4 * q->code_size) {
+    const size_t size = q->code_size, groups = q->width / GROUP;
+    const double offset = 7.5 * q->rounded_sum, unit = q->unit;
+    for (size_t at = 0; at < count; at += 4) {
+        at = at + 4 > count ? count - 4 : at;
+        const uint8_t *first = codes + at * size;
         __m256i sums[4] = {0};
-        for (size_t group = 0; group < q->width / GROUP; group++) {
+        for (size_t group = 0; group < groups; group++) {
+            const uint8_t *levels = first + sizeof(struct lsmi_code) + group * HALF;
+            const uintptr_t ahead = (uintptr_t)first + PREFETCH_BYTES + 4 * group * HALF;
+            __builtin_prefetch((const void *)ahead);
+            __builtin_prefetch((const void *)(ahead + 64));
+            __builtin_prefetch((const void *)(ahead + 128));
 #pragma GCC unroll 4
             for (size_t i = 0; i < 4; i++) {
-                const void *levels = lsmi_code_at(q, codes, i)->levels + group * HALF;
-                const __m256i both = _mm256_loadu_si256(levels);
+                const __m256i both = _mm256_lddqu_si256((const void *)(levels + i * size));
                 const __m256i low = _mm256_maddubs_epi16(both & mask, rounded[2 * group]);
                 const __m256i high =
                     _mm256_maddubs_epi16(_mm256_srli_epi16(both, 4) & mask, rounded[2 * group + 1]);
                 sums[i] =
                     _mm256_add_epi32(sums[i], _mm256_madd_epi16(_mm256_add_epi16(low, high), ones));
-                __builtin_prefetch((const void *)((uintptr_t)levels + PREFETCH_BYTES));
             }
         }
         const __m256i halves = _mm256_hadd_epi32(_mm256_hadd_epi32(sums[0], sums[1]),
                                                  _mm256_hadd_epi32(sums[2], sums[3]));
-        int32_t totals[4];
-        _mm_storeu_si128((void *)totals, _mm_add_epi32(_mm256_castsi256_si128(halves),
-                                                       _mm256_extracti128_si256(halves, 1)));
-        for (size_t i = 0; i < 4; i++)
-            products[done + i] = scale_product(q, lsmi_code_at(q, codes, i), totals[i]);
+        const __m256d totals = _mm256_cvtepi32_pd(
+            _mm_add_epi32(_mm256_castsi256_si128(halves), _mm256_extracti128_si256(halves, 1)));
+        const __m128 steps = {lsmi_code_at(q, first, 0)->step, lsmi_code_at(q, first, 1)->step,
+                              lsmi_code_at(q, first, 2)->step, lsmi_code_at(q, first, 3)->step};
+        _mm256_storeu_pd(products + at, (totals - offset) * unit * _mm256_cvtps_pd(steps));
     }
-    return done;
 }
 #endif
 
@@ -190,19 +189,20 @@ double lsmi_quantizer_subtract(struct lsmi_quantizer *q, const float *point,
 void lsmi_quantizer_multiply(const struct lsmi_quantizer *q, const uint8_t *codes, size_t count,
                              double *products)
 {
-    size_t done = 0;
 #ifdef __x86_64__
-    if (q->uses_avx2)
-        done = multiply_with_avx2(q, codes, count, products);
+    if (q->uses_avx2 && count >= 4) {
+        multiply_with_avx2(q, codes, count, products);
+        return;
+    }
 #endif
-    for (; done < count; done++) {
-        const struct lsmi_code *code = lsmi_code_at(q, codes, done);
+    for (size_t at = 0; at < count; at++) {
+        const struct lsmi_code *code = lsmi_code_at(q, codes, at);
         const uint8_t *levels = code->levels;
         int32_t sum = 0;
         for (const int8_t *r = q->rounded; r < q->rounded + q->width; r += GROUP, levels += HALF)
             for (size_t i = 0; i < HALF; i++)
                 sum += (int16_t)((levels[i] & 15) * r[i] + (levels[i] >> 4) * r[HALF + i]);
-        products[done] = scale_product(q, code, sum);
+        products[at] = (sum - 7.5 * q->rounded_sum) * q->unit * code->step;
     }
 }
 
@@ -237,8 +237,9 @@ void lsmi_quantizer_encode(const struct lsmi_quantizer *q, struct lsmi_code *cod
 static void move_towards(float *restrict mean, const float *restrict point, float weight,
                          size_t width)
 {
-    for (size_t i = 0; i < width / GROUP * GROUP; i++)
-        mean[i] += (point[i] - mean[i]) * weight;
+    for (size_t at = 0; at < width; at += GROUP, mean += GROUP, point += GROUP)
+        for (size_t i = 0; i < GROUP; i++)
+            mean[i] += (point[i] - mean[i]) * weight;
 }
 
 void lsmi_quantizer_update_mean(const struct lsmi_quantizer *q, float *mean, const float *point,

@@ -9,9 +9,10 @@ static const uint8_t round_sizes[] = {1, 8, 12, 16, 24};
 struct cluster {
     size_t size;       /* the points of this round */
     double square_sum; /* their squared distances from the centroid */
-    /* The expected squared error of the centroid, which is deducted from squared distances. In many
+    /* Half the expected squared error of the centroid, which is deducted from squared distances. In many
      * dimensions, the centroids of the largest samples would otherwise attract all points. */
     double noise;
+    double offset, error; /* the constant term of a score, and the error of the code */
 };
 
 struct lsmi_kmeans {
@@ -21,7 +22,8 @@ struct lsmi_kmeans {
     float *centroids, *means; /* of the previous round and of this one */
     float *center;
     uint8_t *codes; /* of the centroids, relative to `center` */
-    double *bounds;
+    double *scores;
+    uint32_t *contenders;
 };
 
 struct lsmi_kmeans *lsmi_kmeans_new(struct lsmi_quantizer *q, size_t capacity,
@@ -37,8 +39,10 @@ struct lsmi_kmeans *lsmi_kmeans_new(struct lsmi_quantizer *q, size_t capacity,
     k->means = base_arena_alloc(arena, capacity * point_size);
     k->center = base_arena_alloc(arena, point_size);
     k->codes = base_arena_alloc(arena, capacity * q->code_size);
-    k->bounds = base_arena_alloc(arena, capacity * sizeof *k->bounds);
-    return k->clusters && k->centroids && k->means && k->center && k->codes && k->bounds ? k : NULL;
+    k->scores = base_arena_alloc(arena, capacity * sizeof *k->scores);
+    k->contenders = base_arena_alloc(arena, capacity * sizeof *k->contenders);
+    const bool has_points = k->centroids && k->means && k->center;
+    return has_points && k->clusters && k->codes && k->scores && k->contenders ? k : NULL;
 }
 
 void lsmi_kmeans_begin(struct lsmi_kmeans *k, size_t count)
@@ -65,13 +69,16 @@ static void end_round(struct lsmi_kmeans *k)
         /* A seed is as far from the true mean as any other point, which doubles the squares. */
         const double variance = k->clusters[i].square_sum / size / (k->round == 1 ? 2 : 1);
         memcpy(k->centroids + kept * q->width, k->means + i * q->width, q->width * sizeof(float));
-        k->clusters[kept++] = (struct cluster){.noise = fmax(variance, 0) / size};
+        k->clusters[kept++] = (struct cluster){.noise = fmax(variance, 0) / size / 2};
     }
     k->count = kept;
     lsmi_quantizer_find_center(q, k->centroids, kept, k->center);
     for (size_t i = 0; i < kept; i++) {
-        lsmi_quantizer_subtract(q, k->centroids + i * q->width, k->center);
-        lsmi_quantizer_encode(q, (struct lsmi_code *)(k->codes + i * q->code_size));
+        struct lsmi_code *code = (struct lsmi_code *)(k->codes + i * q->code_size);
+        const double length = lsmi_quantizer_subtract(q, k->centroids + i * q->width, k->center);
+        lsmi_quantizer_encode(q, code);
+        k->clusters[i].offset = (length * length - k->clusters[i].noise) / 2;
+        k->clusters[i].error = code->error;
     }
     if (++k->round < BASE_COUNT(round_sizes))
         k->round_left = kept * round_sizes[k->round];
@@ -91,19 +98,23 @@ void lsmi_kmeans_train(struct lsmi_kmeans *k, const float *point)
 size_t lsmi_kmeans_assign(struct lsmi_kmeans *k, const float *point, double *distance)
 {
     struct lsmi_quantizer *q = k->q;
-    double *restrict bounds = k->bounds, upper = INFINITY, least = INFINITY;
-    size_t nearest = 0;
-    *distance = lsmi_quantizer_subtract(q, point, k->center);
-    lsmi_quantizer_multiply(q, k->codes, k->count, bounds);
-    for (size_t i = 0; i < k->count; i++) {
-        const struct lsmi_code *code = lsmi_code_at(q, k->codes, i);
-        const double square = lsmi_code_get_square(q, code, bounds[i]) - k->clusters[i].noise;
-        const double margin = 2 * lsmi_code_get_deviation(q, code, q->length);
-        bounds[i] = square - margin;
-        upper = square + margin < upper ? square + margin : upper;
+    const double reach = *distance = lsmi_quantizer_subtract(q, point, k->center);
+    double *scores = k->scores, upper = INFINITY, least = INFINITY;
+    size_t nearest = 0, contender_count = 0;
+    lsmi_quantizer_multiply(q, k->codes, k->count, scores);
+    /* A score is half the squared distance, less a term that all clusters have in common. */
+    for (size_t i = 0, count = k->count; i < count; i++) {
+        const double score = k->clusters[i].offset - scores[i];
+        const double margin = k->clusters[i].error * reach;
+        if (BASE_LIKELY(score - margin > upper))
+            continue;
+        k->contenders[contender_count++] = (uint32_t)i;
+        scores[i] = score - margin;
+        upper = score + margin < upper ? score + margin : upper;
     }
-    for (size_t i = 0; i < k->count; i++) {
-        if (bounds[i] > upper)
+    for (size_t at = 0; at < contender_count; at++) {
+        const size_t i = k->contenders[at];
+        if (scores[i] > upper)
             continue;
         const double length = lsmi_quantizer_subtract(q, point, k->centroids + i * q->width);
         const double square = length * length - k->clusters[i].noise;

@@ -23,9 +23,10 @@
 #define ROUNDING 2e-7
 
 enum {
-    FIRST_BATCH = 2,
+    FIRST_BATCH = 1,
     LATER_BATCH = 16,
     LEADER_COUNT = 10,
+    EXTRA_PROBES = 18,    /* beyond those that PATIENCE asks for; more in a large index */
     STRAGGLER_RATIO = 16, /* the last useful lists, one in this many, do not prolong the search */
 };
 
@@ -88,7 +89,7 @@ static int fail_no_memory(struct base_err *err)
 
 /* Heaps. */
 
-static int push(struct heap *h, struct item item, struct base_err *err)
+static inline int push(struct heap *h, struct item item, struct base_err *err)
 {
     if (base_array_reserve((void **)&h->items, &h->cap, h->count + 1, sizeof item) != BASE_OK)
         return fail_no_memory(err);
@@ -138,9 +139,11 @@ static double get_priority(const struct lsmi_vector_search *s, double center_sco
 {
     if (s->is_dot_product)
         return center_score - s->alignment * s->q.length * radius;
-    const double reach = s->alignment * sqrt(center_score > 0 ? center_score : 0);
-    const double length = reach < radius ? reach : radius;
-    return center_score + length * (length - 2 * reach);
+    /* This is the squared length of the residual that comes nearest to the query. */
+    const double square = s->alignment * s->alignment * center_score;
+    if (square <= radius * radius)
+        return center_score - fabs(square);
+    return center_score + radius * (radius - 2 * sqrt(square));
 }
 
 static int read_page(struct lsmi_vector_search *s, size_t component, uint32_t number,
@@ -177,7 +180,7 @@ static inline double estimate_score(const struct lsmi_vector_search *s, size_t i
         return s->center_score - s->products[i];
     }
     const double score = lsmi_code_get_square(q, code, s->products[i]);
-    const double reach = score < s->center_score ? sqrt(fabs(score)) : q->length;
+    const double reach = 2 * fabs(score) < s->center_score ? sqrt(fabs(score)) : q->length;
     *deviation = 2 * lsmi_code_get_deviation(q, code, reach);
     return score;
 }
@@ -220,6 +223,24 @@ static void offer_leader(struct lsmi_vector_search *s, double score)
     s->leaders[at] = score;
 }
 
+/* Returns the first entry from i on that may be a leader or have a bound up to `cutoff`. */
+static size_t skip_far_entries(const struct lsmi_vector_search *s, size_t i, double cutoff)
+{
+    const struct lsmi_quantizer *q = &s->q;
+    const double margin = 2 * s->margin, last_leader = s->leaders[LEADER_COUNT - 1];
+    cutoff = cutoff > last_leader ? cutoff : last_leader;
+    for (; i < s->page.count; i++) {
+        const struct lsmi_code *code = lsmi_code_at(q, s->page.codes, i);
+        const double deviation = lsmi_code_get_deviation(q, code, q->length);
+        const double bound =
+            s->is_dot_product ? s->center_score - s->products[i] - s->margin * deviation
+                              : lsmi_code_get_square(q, code, s->products[i]) - margin * deviation;
+        if (!(bound > cutoff))
+            break;
+    }
+    return i;
+}
+
 /* Fills the probe's batch with the entries that follow `after` in its list, the current page. */
 static int fill_batch(struct lsmi_vector_search *s, struct probe *p, struct item after,
                       uint32_t capacity, struct base_err *err)
@@ -231,12 +252,10 @@ static int fill_batch(struct lsmi_vector_search *s, struct probe *p, struct item
     p->capacity = capacity;
     p->next = p->count = 0;
     multiply_page(s);
-    for (size_t i = 0; i < s->page.count; i++) {
+    for (size_t i = 0; (i = skip_far_entries(s, i, cutoff)) < s->page.count; i++) {
         double deviation;
         const double score = estimate_score(s, i, &deviation);
         const double bound = score - s->margin * deviation;
-        if (bound >= cutoff && score >= s->leaders[LEADER_COUNT - 1])
-            continue;
         if (!isfinite(bound))
             return lsmi_page_fail(s->cursor, err);
         if (bound < after.key || (bound == after.key && i <= after.at))
@@ -281,8 +300,8 @@ static int probe_next_list(struct lsmi_vector_search *s, struct base_err *err)
     return schedule(s, p, err);
 }
 
-/* Returns how many more lists to probe before trusting that few entries with scores up to `horizon`
- * remain in the others. */
+/* Returns 0 if few entries with scores up to `horizon` are likely to remain in the unprobed lists,
+ * and otherwise the number of lists to probe before asking again. */
 static size_t count_missing_probes(const struct lsmi_vector_search *s, double horizon)
 {
     const double frontier = get_least_key(&s->unprobed);
@@ -296,7 +315,7 @@ static size_t count_missing_probes(const struct lsmi_vector_search *s, double ho
     }
     for (useful -= useful / STRAGGLER_RATIO; useful > 0; depth++)
         useful -= s->probes[depth].best <= horizon;
-    const double least = 4 + 0.25 * sqrt((double)s->list_count);
+    const double least = EXTRA_PROBES + sqrt((double)s->list_count) / 4;
     const size_t wanted = (size_t)((PATIENCE * (double)depth + least) * s->query.nearest->effort);
     return wanted > settled ? (wanted - settled + 1) / 2 : 0;
 }

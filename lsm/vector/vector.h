@@ -37,11 +37,11 @@ BASE_MUST int lsmi_vector_builder_finish(struct lsmi_vector_builder *b, size_t s
 void lsmi_vector_builder_close(struct lsmi_vector_builder *b);
 
 /* Searching (search.c). One search covers the components of all SSTables, so that it reads the most
- * promising lists wherever they are. It needs about two bytes of memory for each indexed vector if
+ * promising lists wherever they are. It needs about five bytes of memory for each indexed vector if
  * it runs to the end, and far less otherwise. */
 
 struct lsmi_vector_query {
-    const struct model_nearest *nearest; /* with the metric and dimensions of the components */
+    const struct model_nearest *nearest; /* approximate, with the files' metric and dimensions */
     struct lsm_sstable *const *components;
     size_t component_count;
     /* Returns whether a row key may be a candidate; NULL accepts all. It is called only for keys

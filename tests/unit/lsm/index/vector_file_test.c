@@ -1,8 +1,11 @@
 /* Tests lsm/vector/ against exact searches. Without it, a vector index could lose entries, miss the
  * nearest vectors of unusual data, or differ between CPUs and releases. */
+#include <unistd.h>
+
 #include "base/arena.h"
 #include "lsm/vector/codes.h"
 #include "lsm/vector/vector.h"
+#include "node/os/os.h"
 #include "tests/lib/alloc_fault.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/sim_fs.h"
@@ -28,7 +31,9 @@ static const struct shape {
 static struct shape shape;
 static struct base_arena arena;
 static struct sim_fs *fs;
-static uint8_t *values; /* the indexed vectors, and then the queries */
+static struct base_fs *port;
+static char paths[FILE_COUNT + 1][40]; /* the last is the spool */
+static uint8_t *values;                /* the indexed vectors, and then the queries */
 static struct lsm_sstable *files[FILE_COUNT];
 
 static double draw(struct rng *rng)
@@ -41,6 +46,9 @@ static void set_up(struct shape chosen)
     struct rng rng = rng_seeded(1);
     shape = chosen;
     fs = sim_fs_new(1);
+    port = sim_fs_port(fs);
+    for (int i = 0; i <= FILE_COUNT; i++)
+        snprintf(paths[i], sizeof paths[i], "vector_file_%d_%d", (int)getpid(), i);
     base_arena_init(&arena);
     uint8_t *p = values =
         base_arena_alloc(&arena, (shape.count + QUERY_COUNT) * shape.dimensions * 4);
@@ -61,6 +69,8 @@ static void tear_down(void)
         lsmi_sst_release(files[i]);
         files[i] = NULL;
     }
+    for (size_t i = 0; i <= FILE_COUNT; i++)
+        (void)base_fs_remove(port, paths[i], NULL);
     ck_assert_uint_eq(sim_fs_open_files(fs), 0);
     sim_fs_free(fs);
     base_arena_fini(&arena);
@@ -75,8 +85,8 @@ static struct base_slice get_value(uint32_t i)
 static int build(size_t file)
 {
     const struct lsmi_vector_config config = {
-        .file = {.fs = sim_fs_port(fs), .path = file ? "b" : "a", .table_name = "t"},
-        .spool_path = "spool",
+        .file = {.fs = port, .path = paths[file], .table_name = "t"},
+        .spool_path = paths[FILE_COUNT],
         .metric = shape.metric,
         .dimensions = shape.dimensions};
     struct lsmi_vector_builder *b;
@@ -173,6 +183,7 @@ TEST_LOOP(failure_is_reported_or_harmless, 0, 2)
     for (uint64_t k = 0; has_failed; k += 1 + (_i ? k / 8 : 0)) {
         set_up((struct shape){MODEL_METRIC_COSINE, 3, 320, 1, 1, 0, 1, 0});
         const struct model_nearest nearest = make_query(0);
+        port = _i ? port : node_posix_fs(); /* the simulated disk cannot run out of memory */
         if (_i)
             sim_fs_fail(fs, SIM_FS_ANY, k, 1, BASE_E_IO);
         else
