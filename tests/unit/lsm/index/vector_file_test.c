@@ -160,6 +160,8 @@ static int search(const struct model_nearest *nearest, uint32_t stride, bool exh
     return rc;
 }
 
+TEST_GROUP(.timeout_s = 120);
+
 TEST_LOOP(few_candidates_include_the_nearest, 0, (int)BASE_COUNT(shapes))
 {
     set_up(shapes[_i]);
