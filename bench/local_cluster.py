@@ -1,4 +1,4 @@
-"""A cluster for the benchmarks `workloads`, `cluster_workloads` and `cql_scans`, by default on 127.0.7.1 to 127.0.7.3."""
+"""A cluster for the benchmarks, by default on 127.0.7.1 to 127.0.7.3."""
 import contextlib, ctypes, subprocess, tempfile, time
 
 HOSTS = [f'127.0.7.{i}' for i in (1, 2, 3)]
