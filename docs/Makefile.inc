@@ -29,7 +29,8 @@ dist_doc_DATA = \
 	docs/backup.md \
 	docs/sql.md \
 	docs/testing.md \
-	docs/tutorial.md
+	docs/tutorial.md \
+	docs/vectors.md
 docexamplesdir = $(docdir)/examples
 dist_docexamples_SCRIPTS = \
 	docs/examples/add-node \

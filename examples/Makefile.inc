@@ -37,5 +37,8 @@ EXTRA_DIST += \
 	examples/search/README.md \
 	examples/search/indexer.py \
 	examples/search/search.py \
+	examples/semantic/README.md \
+	examples/semantic/requirements.txt \
+	examples/semantic/semantic.py \
 	examples/sensors/README.md \
 	examples/sensors/sensors.py
