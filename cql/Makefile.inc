@@ -90,8 +90,10 @@ libcql_la_SOURCES = \
 	cql/restrictions/rules.c \
 	cql/restrictions/slices.c \
 	cql/restrictions/text.c \
+	cql/select/nearest.c \
 	cql/select/paging.c \
 	cql/select/plan.c \
+	cql/select/ranked.c \
 	cql/select/rows.c \
 	cql/select/rules.c \
 	cql/select/run.c \

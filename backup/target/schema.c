@@ -487,7 +487,8 @@ static bool has_equivalent_index(const struct model_table *table, const struct m
         model_table_column(table, model_table_column_by_id(from, index->column)->name);
     for (const struct model_index *i = table->indexes; i < table->indexes + table->index_count; i++)
         if (column && i->column == column->id && i->target == index->target &&
-            base_slice_equal(i->index_class, index->index_class) && i->analysis == index->analysis)
+            base_slice_equal(i->index_class, index->index_class) &&
+            i->analysis == index->analysis && i->metric == index->metric)
             return true;
     return false;
 }

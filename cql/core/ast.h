@@ -217,7 +217,7 @@ struct cql_select {
     struct cql_selector *selectors; /* NULL for SELECT * */
     struct cql_term *group_by;      /* list of COLUMN or CALL (floor) terms */
     struct cql_name_item *order_by;
-    const struct cql_term *ann_of; /* ORDER BY column ANN OF; analysis rejects it */
+    const struct cql_term *ann_of; /* the query vector of ORDER BY column ANN OF, or NULL */
     const struct cql_term *per_partition_limit, *limit; /* NULL if absent */
     bool allow_filtering;
 };

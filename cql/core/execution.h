@@ -265,6 +265,7 @@ struct cql_exec {
     bool awaits_permissions;
     struct cql_exec *enclosing; /* the transaction that this statement is a part of, or NULL */
     uint32_t guardrails_warned; /* a bit for each enum model_guardrail that has added a warning */
+    uint32_t ranked_bytes; /* of the rows that a SELECT holds for ordering; may_grow may read it */
 };
 
 /* One statement of a native protocol BATCH request, with its own bound values. It must be an

@@ -2,10 +2,10 @@
  * The rules and messages are those of Cassandra's CreateIndexStatement, IndexTarget and
  * IndexAttributes.
  *
- * Ringlet has one index implementation (docs/formats/index.md). Both the storage-attached (SAI) and
+ * Ringlet has one index of terms (docs/formats/index.md). Both the storage-attached (SAI) and
  * the legacy class are accepted. The class decides which options, types and queries are valid
- * (cql/restrictions/indexes.c), and is stored as written so that DESCRIBE reproduces it. Nearest
- * neighbor search is rejected by name. */
+ * (cql/restrictions/indexes.c), and is stored as written so that DESCRIBE reproduces it. A
+ * storage-attached index on a vector column is a vector index, which serves only ANN OF. */
 #include <stdio.h>
 
 #include "cql/core/context.h"
@@ -40,10 +40,6 @@ static enum model_index_target convert_target(enum cql_index_target target,
 
 static int check_type(struct cqli_analysis *a, const struct model_type *type)
 {
-    if (type->kind == MODEL_TYPE_VECTOR)
-        return base_err_set(a->err, BASE_E_INVALID,
-                            "Secondary indexes on vector columns are used for ORDER BY … ANN OF, "
-                            "which is not supported");
     if (!model_type_has_duration(type))
         return BASE_OK;
     const char *what = model_type_is_collection(type)   ? "collections containing durations"
@@ -132,24 +128,46 @@ static int check_class(struct cqli_analysis *a, struct base_slice *out)
 static int reject_other_options(struct cqli_analysis *a, struct cqli_map *map)
 {
     static const char *const reserved[] = {"class_name", "target"};
-    static const char *const vector[] = {"construction_beam_width", "maximum_node_connections",
-                                         "optimize_for", "similarity_function"};
+    static const char *const graph[] = {"construction_beam_width", "maximum_node_connections"};
     for (size_t i = 0; i < BASE_COUNT(reserved); i++)
         if (cqli_map_take(map, reserved[i]).data)
             return base_err_set(a->err, BASE_E_INVALID, "Cannot specify %s as a CUSTOM option",
                                 reserved[i]);
-    for (size_t i = 0; i < BASE_COUNT(vector); i++)
-        if (cqli_map_take(map, vector[i]).data)
-            return base_err_set(a->err, BASE_E_INVALID,
-                                "The option %s belongs to vector indexes, which are used for "
-                                "ORDER BY … ANN OF and are not supported",
-                                vector[i]);
+    for (size_t i = 0; i < BASE_COUNT(graph); i++)
+        if (cqli_map_take(map, graph[i]).data)
+            return base_err_set(
+                a->err, BASE_E_INVALID,
+                "The option %s cannot be set, because a vector index is not a graph; omit it",
+                graph[i]);
     if (map->count == 0)
         return BASE_OK;
     return base_err_set(a->err, BASE_E_CONFIG,
                         "Properties specified [%.*s] are not understood by StorageAttachedIndex; "
-                        "the options are ascii, case_sensitive and normalize",
+                        "the options are ascii, case_sensitive, normalize and similarity_function",
                         BASE_SLICE_ARG(map->items[0].key));
+}
+
+/* Takes the options of a vector index from `map`, and sets index->metric if there are any. */
+static int parse_vector_options(struct cqli_analysis *a, struct cqli_map *map,
+                                struct model_index *index)
+{
+    const struct base_slice goal = cqli_map_take(map, "optimize_for");
+    const struct base_slice function = cqli_map_take(map, "similarity_function");
+    if (goal.data) {
+        if (!base_slice_equal_nocase(goal, LIT("latency")) &&
+            !base_slice_equal_nocase(goal, LIT("recall")))
+            return base_err_set(a->err, BASE_E_INVALID,
+                                "optimize_for '%.*s' was not recognized; use LATENCY or RECALL",
+                                BASE_SLICE_ARG(goal));
+        cqli_ddl_warn(a, "The index option optimize_for has no effect and is not stored");
+        index->metric = MODEL_METRIC_COSINE;
+    }
+    if (function.data && !model_index_set_metric(index, function))
+        return base_err_set(
+            a->err, BASE_E_INVALID,
+            "Similarity function '%.*s' was not recognized; use COSINE, DOT_PRODUCT or EUCLIDEAN",
+            BASE_SLICE_ARG(function));
+    return BASE_OK;
 }
 
 /* Parses WITH OPTIONS into `index`, whose class is already set. */
@@ -177,7 +195,32 @@ static int parse_options(struct cqli_analysis *a, const struct cql_term *value,
         if (is_true != option->default_value)
             index->analysis |= option->step;
     }
+    BASE_TRY(parse_vector_options(a, &map, index));
     return reject_other_options(a, &map);
+}
+
+/* Validates an index that is on a vector or has vector options, and applies the default metric. */
+static int complete_vector_index(struct cqli_analysis *a, const struct model_column *column,
+                                 struct model_index *index)
+{
+    const uint32_t dimensions = model_type_get_float_dimensions(column->type);
+    const char *message = NULL;
+    if (column->type->kind != MODEL_TYPE_VECTOR)
+        return base_err_set(a->err, BASE_E_INVALID, "CQL type %s cannot have vector options",
+                            model_type_traits[column->type->kind]->name);
+    if (!index->metric)
+        index->metric = MODEL_METRIC_COSINE;
+    if (!index->index_class.len)
+        message =
+            "An index on a vector serves ANN OF and must be storage-attached; add USING 'sai'";
+    else if (!dimensions)
+        message = "SAI ANN indexes are only allowed on vector columns with float elements";
+    else if (model_column_is_key(column))
+        message = "A vector in the primary key cannot be indexed; store it in a regular column";
+    else if (dimensions == 1 && index->metric == MODEL_METRIC_COSINE)
+        message = "Cosine similarity is not supported for single-dimension vectors; choose another "
+                  "similarity_function";
+    return message ? base_err_set(a->err, BASE_E_INVALID, "%s", message) : BASE_OK;
 }
 
 /* Applies the rules that Cassandra has only for storage-attached indexes. */
@@ -280,7 +323,7 @@ static int add_index(struct cqli_analysis *a, const struct model_table *old,
                      struct model_index index)
 {
     const struct model_index *duplicate = find_duplicate(old, &index);
-    if (duplicate && duplicate->analysis != index.analysis)
+    if (duplicate && (duplicate->analysis != index.analysis || duplicate->metric != index.metric))
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot create more than one storage-attached index on the same "
                             "column: index %.*s has other options; drop it first",
@@ -341,6 +384,8 @@ static int create_index(struct cqli_analysis *a, const struct model_keyspace *ke
     index.column = column->id;
     index.target = convert_target(def->target, column->type);
     BASE_TRY(check_target(a, table, column, index.target));
+    if (index.metric || column->type->kind == MODEL_TYPE_VECTOR)
+        BASE_TRY(complete_vector_index(a, column, &index));
     /* Older releases created such indexes, and IF NOT EXISTS must still accept them. */
     if (index.index_class.len && !find_duplicate(table, &index))
         BASE_TRY(check_storage_attached(a, column, &index));

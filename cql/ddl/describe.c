@@ -490,7 +490,8 @@ int cqli_describe_virtual_keyspace(const struct model_keyspace *keyspace, struct
 
 static void put_index_options(struct base_buf *out, const struct model_index *index)
 {
-    struct model_option items[MODEL_INDEX_OPTION_COUNT];
+    struct model_option items[MODEL_INDEX_OPTION_COUNT + 1];
+    char metric[MODEL_METRIC_NAME_LEN_MAX];
     struct model_options options = {items, 0};
     for (size_t i = 0; i < MODEL_INDEX_OPTION_COUNT; i++) {
         const char *value = model_index_get_option(index, &model_index_options[i]);
@@ -498,6 +499,9 @@ static void put_index_options(struct base_buf *out, const struct model_index *in
             items[options.count++] = (struct model_option){
                 base_slice_str(model_index_options[i].name), base_slice_str(value)};
     }
+    if (index->metric_spelling)
+        items[options.count++] = (struct model_option){BASE_SLICE_LIT("similarity_function"),
+                                                       model_index_spell_metric(index, metric)};
     if (options.count) {
         base_buf_add_str(out, " WITH OPTIONS = ");
         put_map(out, &options, NULL);

@@ -4,42 +4,43 @@
 #include "cql/core/message.h"
 #include "cql/function/function.h"
 
+#include "model/row/nearest.h"
 #include "model/type/arith.h"
 
 #include <math.h>
 
-enum { COSINE, EUCLIDEAN, DOT_PRODUCT };
+static double convert_to_score(enum model_metric metric, double distance)
+{
+    if (metric == MODEL_METRIC_EUCLIDEAN)
+        return 1 / (1 + distance * distance);
+    return metric == MODEL_METRIC_COSINE ? 1 - distance / 2 : (1 - distance) / 2;
+}
 
+static bool is_finite(uint32_t dimensions, struct base_slice vector)
+{
+    return model_nearest_check(MODEL_METRIC_EUCLIDEAN, dimensions, vector, NULL) == BASE_OK;
+}
+
+/* A column without an index may hold vectors that are not finite. Their score is NaN. */
 static int run(const struct cqli_expr *call, const struct cql_value *args, struct cqli_eval *eval,
                struct cql_value *out)
 {
-    const size_t dimension = call->items[0]->type->dimension;
-    double dot = 0, a_square = 0, b_square = 0, distance = 0, score;
-    if (args[0].bytes.len != dimension * 4 || args[1].bytes.len != dimension * 4)
+    const enum model_metric metric = (enum model_metric)call->function->op;
+    const uint32_t dimensions = call->items[0]->type->dimension;
+    const struct base_slice a = args[0].bytes, b = args[1].bytes;
+    struct model_nearest nearest;
+    double distance, score = NAN;
+    if (a.len != dimensions * sizeof(float) || b.len != a.len)
         return base_err_set(eval->err, BASE_E_CORRUPT, "malformed vector value");
-    for (size_t i = 0; i < dimension; i++) {
-        double a = model_float_get(base_slice(args[0].bytes.data + 4 * i, 4));
-        double b = model_float_get(base_slice(args[1].bytes.data + 4 * i, 4));
-        dot += a * b;
-        a_square += a * a;
-        b_square += b * b;
-        distance += (a - b) * (a - b);
-    }
-    if (call->function->op == COSINE && (a_square == 0 || b_square == 0))
+    const int rc = model_nearest_init(&nearest, metric, dimensions, b, eval->arena, NULL);
+    if (rc == BASE_E_NOMEM)
+        return cqli_eval_no_memory(eval);
+    if (rc == BASE_OK && model_nearest_measure(&nearest, a, &distance))
+        score = convert_to_score(metric, distance);
+    else if (is_finite(dimensions, a) && is_finite(dimensions, b))
         return base_err_set(eval->err, BASE_E_INVALID,
                             "Function system.%s doesn't support all-zero vectors.",
                             call->function->name);
-    switch (call->function->op) {
-    case COSINE:
-        score = (1 + dot / sqrt(a_square * b_square)) / 2;
-        break;
-    case EUCLIDEAN:
-        score = 1 / (1 + distance);
-        break;
-    default:
-        score = (1 + dot) / 2;
-        break;
-    }
     struct base_buf buf;
     base_buf_init(&buf, 4);
     return cqli_eval_finish_buffer(eval, &buf, model_float_put((float)score, &buf), out);
@@ -79,8 +80,7 @@ static int check_vector_argument(struct cqli_scope *scope, const struct cqli_fac
                 cqli_format_type(*type, name));
         return BASE_OK;
     }
-    if (!*type ||
-        ((*type)->kind == MODEL_TYPE_VECTOR && (*type)->params[0]->kind == MODEL_TYPE_FLOAT))
+    if (!*type || model_type_get_float_dimensions(*type))
         return BASE_OK;
     return base_err_set(
         scope->p->err, BASE_E_INVALID,
@@ -113,8 +113,8 @@ static int infer(struct cqli_scope *scope, const struct cqli_factory *factory,
             infer                                                                                  \
     }
 static const struct cqli_factory factories[] = {
-    FACTORY("similarity_cosine", COSINE),
-    FACTORY("similarity_euclidean", EUCLIDEAN),
-    FACTORY("similarity_dot_product", DOT_PRODUCT),
+    FACTORY("similarity_cosine", MODEL_METRIC_COSINE),
+    FACTORY("similarity_euclidean", MODEL_METRIC_EUCLIDEAN),
+    FACTORY("similarity_dot_product", MODEL_METRIC_DOT_PRODUCT),
 };
 const struct cqli_factories cqli_factories_vector = {factories, BASE_COUNT(factories)};

@@ -8,6 +8,7 @@
 #include "cql/expr/expr.h"
 #include "cql/restrictions/restrictions.h"
 #include "model/row/index_terms.h"
+#include "model/schema/index_options.h"
 #include "model/type/type.h"
 
 static bool is_storage_attached(const struct model_index *index)
@@ -81,4 +82,34 @@ bool cqli_clustering_has_lookup(const struct cqli_restrictions *r, const struct 
                                         .op = c->kind == CQLI_RESTRICTION_IN ? MODEL_FILTER_IN
                                                                              : MODEL_FILTER_GE};
     return r->is_range_scan && !c->multi && model_index_find(r->table, &filter);
+}
+
+static bool has_index(const struct model_table *table, const struct model_column *column)
+{
+    for (size_t i = 0; i < table->index_count; i++)
+        if (table->indexes[i].column == column->id)
+            return true;
+    return false;
+}
+
+int cqli_restrictions_check_vectors(struct cqli_prepare *p, const struct cqli_restrictions *r)
+{
+    for (size_t i = p->table->partition_key_count; i < p->table->column_count; i++) {
+        const struct model_column *column = &p->table->columns[i];
+        if (!r->by_column[i])
+            continue;
+        if (model_index_find_vector(p->table, column->id))
+            return base_err_set(p->err, BASE_E_INVALID,
+                                "Vector indexes only support ANN queries: replace the condition "
+                                "with ORDER BY %.*s ANN OF",
+                                BASE_SLICE_ARG(column->name));
+        const bool is_slice =
+            model_column_is_key(column) && r->pk_complete && !r->by_column[i]->is_filter;
+        if (p->statement->select.ann_of && !is_slice && !has_index(p->table, column))
+            return base_err_set(p->err, BASE_E_INVALID,
+                                "ANN ordering by vector requires all restricted column(s) to be "
+                                "indexed: create an index on %.*s",
+                                BASE_SLICE_ARG(column->name));
+    }
+    return BASE_OK;
 }

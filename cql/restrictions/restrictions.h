@@ -150,6 +150,10 @@ BASE_MUST int cqli_restrictions_add(struct cqli_prepare *p, struct cqli_restrict
  * nothing unless the statement is a SELECT. */
 void cqli_restriction_find_index(const struct cqli_prepare *p, const struct cqli_restrictions *r,
                                  struct cqli_restriction *c);
+/* Returns INVALID if a SELECT restricts an indexed vector, or has ANN OF and filters by a column
+ * without an index. As in Cassandra, ALLOW FILTERING permits neither. */
+BASE_MUST int cqli_restrictions_check_vectors(struct cqli_prepare *p,
+                                              const struct cqli_restrictions *r);
 /* Returns the enum model_analysis bits with which a SELECT compares text in `filter`. They are
  * those of the index that supports the filter. As in Cassandra, a plain index takes precedence. */
 uint8_t cqli_choose_analysis(const struct model_table *table, const struct model_filter *filter);

@@ -272,6 +272,8 @@ int cqli_restrictions_validate(struct cqli_prepare *p, struct cqli_restrictions 
     analyze_clustering(r);
     if (r->use != CQLI_FOR_SELECT)
         return validate_write(p, r);
+    if (p->statement->kind == CQL_SELECT) /* and not the WHERE clause of a view */
+        BASE_TRY(cqli_restrictions_check_vectors(p, r));
     /* Next to another index, an indexed clustering range can remain a slice of the scan. */
     bool clustering_index = clustering_indexed(r, !non_key_index),
          has_usable_index = key_index || clustering_index || non_key_index;

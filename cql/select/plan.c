@@ -112,6 +112,8 @@ static int find_resume_partition(struct cqli_select_run *run)
  * start after the last row returned. */
 static int apply_paging_state(struct cqli_select_run *run)
 {
+    if (run->ranking)
+        return paging_state_mismatch_error(run);
     BASE_TRY(cqli_paging_decode(run->exec->paging_state, run->select->table, &run->from,
                                 &run->exec->err));
     BASE_TRY(find_resume_partition(run));
@@ -221,7 +223,8 @@ static int check_guardrails(struct cqli_select_run *run)
     BASE_TRY(cqli_guard(exec, MODEL_GUARD_PARTITION_KEYS_IN_SELECT, run->target.pkey_count, name));
     /* As in Cassandra, the page size does not matter if LIMIT keeps the result within one page. */
     if (exec->page_size > 0 && (run->select->aggregated || run->limit > (uint64_t)exec->page_size))
-        BASE_TRY(cqli_guard(exec, MODEL_GUARD_PAGE_SIZE, (uint64_t)exec->page_size, name));
+        BASE_TRY(cqli_guard(exec, MODEL_GUARD_PAGE_SIZE,
+                            run->ranking ? run->limit : (uint64_t)exec->page_size, name));
     return BASE_OK;
 }
 
@@ -237,6 +240,8 @@ int cqli_select_plan(struct cqli_select_run *run)
     BASE_TRY(eval_limit(run, &eval, run->select->limit, "LIMIT", &run->limit));
     BASE_TRY(eval_limit(run, &eval, run->select->partition_limit, "PER PARTITION LIMIT",
                         &run->partition_limit));
+    if (run->select->query_vector)
+        BASE_TRY(cqli_nearest_start(run, &eval));
     if (cqli_has_guardrails(run->exec))
         BASE_TRY(check_guardrails(run));
     BASE_TRY(check_sorting(run));

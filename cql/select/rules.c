@@ -227,10 +227,6 @@ int cqli_select_prepare_order_by(struct cqli_prepare *p, struct cqli_select *sel
     const struct cql_select *parsed = &p->statement->select;
     const struct cqli_restrictions *r = select->restrictions;
     size_t position = 0;
-    if (parsed->ann_of)
-        return base_err_set(p->err, BASE_E_INVALID,
-                            "ANN ordering requires an index on a vector column, which this version "
-                            "does not support");
     if (!parsed->order_by)
         return BASE_OK;
     if (r->uses_index)

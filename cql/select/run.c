@@ -4,7 +4,8 @@
  * order, or one token range. When a page is resumed, the first step reads the rest of the partition
  * in which the previous page ended. Steps are consumed in order, but reads of the following
  * partitions are started in advance. Synchronous and asynchronous ports share one code path:
- * drive() loops until a port returns CQL_PENDING, and ready() calls it again.
+ * drive() loops until a port returns CQL_PENDING, and ready() calls it again. A ranked
+ * statement (ranked.c) appends its rows only after the last step.
  *
  * Invariants:
  * 1. drive() is not reentered. Ports never call `ready` from within a call, and only the current
@@ -38,6 +39,8 @@ static bool is_range_step(const struct cqli_select_run *run, size_t step)
  * can exist. */
 static uint64_t rows_wanted(const struct cqli_select_run *run)
 {
+    if (run->ranking)
+        return UINT64_MAX;
     if (run->select->aggregated)
         return run->partition_rows_max;
     uint64_t wanted =
@@ -68,7 +71,8 @@ static void build_read_command(struct cqli_select_run *run, size_t step, struct 
                                .row_limit = rows_wanted(run),
                                .partition_row_limit = UINT64_MAX,
                                .size_bytes_max = UINT64_MAX,
-                               .now_s = run->now_s};
+                               .now_s = run->now_s,
+                               .rank = run->rank_limit};
     if (select->distinct)
         cmd->partition_row_limit = 1;
     else if (!select->aggregated)
@@ -205,6 +209,12 @@ static bool is_exhausted(const struct cqli_select_run *run, struct base_slice ck
              run->partition_rows_left == 0));
 }
 
+/* Returns the remedy for an unpaged result that is too large. */
+static const char *get_size_remedy(const struct cqli_select_run *run)
+{
+    return run->ranking ? ": use a smaller LIMIT" : ": use paging";
+}
+
 /* Handles a failure to append a row. If the result is full and the page already has rows, ends the
  * page before that row. */
 static int handle_append_error(struct cqli_select_run *run, int rc, enum next_action *next_action)
@@ -218,7 +228,7 @@ static int handle_append_error(struct cqli_select_run *run, int rc, enum next_ac
     if (run->exec->result.row_count == 0 && !run->select->aggregated)
         return cqli_output_report_oversized_row(&run->output);
     return base_err_set(&run->exec->err, BASE_E_LIMIT, "The result is larger than %zu bytes%s",
-                        run->exec->result.rows.len_max, run->paged ? "" : ": use paging");
+                        run->exec->result.rows.len_max, run->paged ? "" : get_size_remedy(run));
 }
 
 static void count_returned_row(struct cqli_select_run *run)
@@ -332,6 +342,7 @@ static void close_all(struct cqli_select_run *run)
 {
     for (size_t i = 0; i < run->slot_count; i++)
         close_slot(run, &run->slots[i]);
+    cqli_ranked_fini(run);
     model_vectors_fini(&run->vectors);
     cqli_output_fini(&run->output);
 }
@@ -360,17 +371,19 @@ static void finish(struct cqli_select_run *run, int rc)
     }
 }
 
-/* Ends the page before the next row because the result may not grow. Fails with OVERLOADED if the
+/* Ends the page before the next row if the result may not grow. Fails with OVERLOADED if the
  * query is not paged. */
-static int stop_result_growth(struct cqli_select_run *run)
+static int check_result_growth(struct cqli_select_run *run)
 {
+    if (!run->exec->may_grow || run->exec->may_grow(run->exec))
+        return BASE_OK;
     run->must_end_page = true;
     if (run->paged)
         return BASE_OK;
     return base_err_set(&run->exec->err, BASE_E_OVERLOADED,
-                        "The result (%zu bytes so far) exceeds the memory available for results: "
-                        "use paging, or retry after other results have been read",
-                        run->exec->result.rows.len);
+                        "The result (%zu bytes so far) exceeds the memory available for results%s, "
+                        "or retry after other results have been read",
+                        run->exec->result.rows.len + run->exec->ranked_bytes, get_size_remedy(run));
 }
 
 static int process_row(struct cqli_select_run *run, struct cqli_select_slot *slot,
@@ -378,10 +391,13 @@ static int process_row(struct cqli_select_run *run, struct cqli_select_slot *slo
 {
     size_t step = run->step;
     cqli_tombstones_count_rows(slot, 1);
-    BASE_TRY(run->select->aggregated ? add_row_to_group(run, row, next_action)
-                                     : append_plain_row(run, row, next_action));
-    if (run->exec->may_grow && !run->exec->may_grow(run->exec))
-        BASE_TRY(stop_result_growth(run));
+    if (run->ranking)
+        BASE_TRY(cqli_ranked_add(run, row));
+    else if (run->select->aggregated)
+        BASE_TRY(add_row_to_group(run, row, next_action));
+    else
+        BASE_TRY(append_plain_row(run, row, next_action));
+    BASE_TRY(check_result_growth(run));
     if (*next_action == KEEP_READING && run->step == step &&
         ++run->step_rows >= run->partition_rows_max)
         next_step(run);
@@ -441,6 +457,22 @@ static int process_read_result(struct cqli_select_run *run, struct cqli_select_s
                               : process_row(run, slot, &read->row, next_action);
 }
 
+/* Appends the rows of a ranking's round, and begins another round if the ranking needs one. */
+static int end_round(struct cqli_select_run *run, enum next_action *next_action)
+{
+    model_ranking_end_round(run->ranking);
+    while (*next_action == KEEP_READING) {
+        struct model_live_row row;
+        if (!model_ranking_next(run->ranking, &row))
+            return cqli_ranked_begin_round(run);
+        if (!row.pkey.len)
+            break;
+        BASE_TRY(append_plain_row(run, &row, next_action));
+        BASE_TRY(check_result_growth(run));
+    }
+    return BASE_OK;
+}
+
 static enum cql_progress drive(struct cqli_select_run *run)
 {
     enum next_action next_action = KEEP_READING;
@@ -454,6 +486,8 @@ static enum cql_progress drive(struct cqli_select_run *run)
         if (slot->state == CQLI_SLOT_PENDING)
             return CQL_PENDING;
         rc = process_read_result(run, slot, &next_action);
+        if (run->ranking && rc == BASE_OK && run->step == run->step_count)
+            rc = end_round(run, &next_action);
     }
     if (rc == BASE_OK && next_action == KEEP_READING)
         rc = finish_last_group(run, &next_action);

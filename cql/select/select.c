@@ -164,13 +164,14 @@ int cqli_select_prepare(struct cqli_prepare *p, struct cql_prepared *out)
     BASE_TRY(cqli_select_validate(p, select));
     if (select->aggregated)
         BASE_TRY(prepare_aggregation(p, select));
-    BASE_TRY(cqli_select_prepare_order_by(p, select));
+    BASE_TRY(parsed->ann_of ? cqli_nearest_prepare(p, select)
+                            : cqli_select_prepare_order_by(p, select));
     BASE_TRY(cqli_restrictions_check_filtering(p, select->restrictions));
     BASE_TRY(prepare_limits(p, select));
     BASE_TRY(
         cqli_restrictions_pk_binds(p, select->restrictions, &out->pk_binds, &out->pk_bind_count));
     cqli_fetch_finish(&select->fetch);
-    select->accepts_batches = can_use_batches(select);
+    select->accepts_batches = !select->query_vector && can_use_batches(select);
     out->select = select;
     out->columns = select->json ? json : select->columns;
     out->column_count = select->json ? 1 : select->selector_count;

@@ -4,6 +4,8 @@
  * rules.c         validates ORDER BY, GROUP BY and DISTINCT by Cassandra's rules
  * plan.c          evaluates the target, the limits and the position at which a page resumes
  * run.c           reads rows and divides them into pages
+ * ranked.c        keeps the first rows in an order other than that of the keys
+ * nearest.c       validates ORDER BY … ANN OF and evaluates it to such an order
  * tombstones.c    enforces the tombstone warning and failure thresholds
  * rows.c          encodes rows for the protocol or as JSON, groups them and sorts them
  * cql/expr/row.c  decodes a live row into column values
@@ -16,8 +18,10 @@
 #include "cql/expr/row.h"
 #include "cql/restrictions/restrictions.h"
 #include "model/columnar/vectors.h"
+#include "model/row/ranking.h"
 
 struct model_column;
+struct model_index;
 struct model_table;
 
 struct cqli_aggregation;
@@ -75,6 +79,9 @@ struct cqli_select {
     bool sorted; /* ORDER BY spans several partitions, so the result is sorted after reading */
     struct cqli_order *order;
     size_t order_count;
+    /* The index and the query vector of ORDER BY … ANN OF, or NULL. */
+    const struct model_index *vector_index;
+    const struct cqli_expr *query_vector;
 };
 /* Returns true if the selectors use at least one static column and otherwise only partition key
  * columns. This and the next two functions are in rules.c. */
@@ -84,6 +91,9 @@ bool cqli_select_only_statics(const struct cqli_prepare *p, const struct cqli_se
 BASE_MUST int cqli_select_validate(struct cqli_prepare *p, struct cqli_select *select);
 /* Validates ORDER BY and sets `order`, `reversed` and `sorted`. Fails with INVALID or NOMEM. */
 BASE_MUST int cqli_select_prepare_order_by(struct cqli_prepare *p, struct cqli_select *select);
+/* Validates ORDER BY … ANN OF and sets `vector_index` and `query_vector` (nearest.c). Fails with
+ * INVALID or NOMEM. */
+BASE_MUST int cqli_nearest_prepare(struct cqli_prepare *p, struct cqli_select *select);
 
 /* Execution. */
 
@@ -179,6 +189,9 @@ struct cqli_select_run {
     int64_t now_s;
     /* The last row examined, and the last row added to the result. */
     struct cqli_select_position last_read, last_returned;
+    /* If not NULL, the rows pass through this ranking, and the steps are read once per round. */
+    struct model_ranking *ranking;
+    const struct model_rank_limit *rank_limit; /* of the current round, or NULL */
 };
 
 void cqli_select_position_init(struct cqli_select_position *position, struct base_arena *arena);
@@ -188,6 +201,24 @@ BASE_MUST int cqli_select_position_set(struct cqli_select_position *position,
 /* Evaluates the restrictions, the limits and the paging state and computes the steps. run->output
  * must be initialized. Defined in plan.c. */
 BASE_MUST int cqli_select_plan(struct cqli_select_run *run);
+
+/* Evaluates the query vector and ranks the rows by their distance from it (nearest.c). run->limit
+ * must be set. Fails with INVALID or NOMEM. */
+BASE_MUST int cqli_nearest_start(struct cqli_select_run *run, struct cqli_eval *eval);
+
+/* Ranked results (ranked.c). */
+
+/* Makes the execution return the first run->limit rows in the given orders, as a single page. The
+ * orders must outlive the execution. The statement must fetch their columns, and must neither
+ * aggregate, accept batches nor limit the rows of a partition. Fails with NOMEM. */
+BASE_MUST int cqli_ranked_start(struct cqli_select_run *run, const struct model_order *orders,
+                                size_t count);
+/* Returns to the first step for a new round. No read may be open. Fails with NOMEM. */
+BASE_MUST int cqli_ranked_begin_round(struct cqli_select_run *run);
+/* Offers a row to the current round. Fails like model_ranking_add(). */
+BASE_MUST int cqli_ranked_add(struct cqli_select_run *run, const struct model_live_row *row);
+/* Frees the ranking, if there is one. No read may be open. */
+void cqli_ranked_fini(struct cqli_select_run *run);
 
 /* Tombstone thresholds (tombstones.c). */
 

@@ -6,8 +6,8 @@
  * of bounded size, so they need no limit of their own (docs/decisions/0062).
  *
  * As in Cassandra, a count covers one read, that is, one partition or one token range, within one
- * page. An aggregation has no pages of its own, so its count restarts after each page size of live
- * rows. */
+ * page. An aggregation or a ranking has no pages of its own, so its count restarts after each page
+ * size of live rows. */
 #include <stdio.h>
 
 #include "cql/select/select_private.h"
@@ -51,7 +51,7 @@ void cqli_tombstones_count_rows(struct cqli_select_slot *slot, uint64_t count)
     const uint64_t page_rows =
         run->exec->page_size > 0 ? (uint64_t)run->exec->page_size : AGGREGATION_PAGE_ROWS;
     const uint64_t total = slot->live_rows += count;
-    if (total < page_rows || !run->select->aggregated)
+    if (total < page_rows || !(run->select->aggregated || run->ranking))
         return;
     slot->live_rows = page_rows;
     cqli_tombstones_end(slot);

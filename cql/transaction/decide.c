@@ -32,6 +32,7 @@ static bool may_grow(struct cql_exec *exec)
 {
     struct cql_exec *outer = BASE_CONTAINER(exec->ports, struct cqli_inner_ports, ports)->exec;
     outer->result = exec->result;
+    outer->ranked_bytes = exec->ranked_bytes;
     return outer->may_grow(outer);
 }
 

@@ -29,6 +29,7 @@ static int record_read(struct cqli_inner_ports *inner, const struct cql_read *re
     *cmd = *read->cmd;
     /* Paxos may merge the rows and write them to other replicas. */
     cmd->omits_values = cmd->takes_batches = false;
+    cmd->rank = NULL;
     if (columns_size)
         /* Copy the column ids, because the next read reuses the array. */
         cmd->columns = memcpy(columns, cmd->columns, columns_size);

@@ -22,7 +22,6 @@ enum format {
     FORMAT_VECTOR_INDEXES = 7,
     FORMAT_LATEST = FORMAT_VECTOR_INDEXES,
 };
-enum { METRIC_IS_NAMED = 0x80 };
 enum { TYPE_FROZEN = 0x01 };
 enum { KEYSPACE_DURABLE = 0x01, KEYSPACE_GROWS = 0x02, KEYSPACE_HAS_ID = 0x04 };
 enum { COLUMN_DESCENDING = 0x01 };
@@ -135,9 +134,10 @@ static void put_indexes(struct base_buf *out, const struct model_table *table, e
             base_buf_add_u8(out, table->indexes[i].named_options);
             base_buf_add_u8(out, table->indexes[i].analysis);
         }
-        if (format >= FORMAT_VECTOR_INDEXES)
-            base_buf_add_u8(out, (uint8_t)(table->indexes[i].metric |
-                                           (table->indexes[i].names_metric ? METRIC_IS_NAMED : 0)));
+        if (format >= FORMAT_VECTOR_INDEXES) {
+            base_buf_add_u8(out, table->indexes[i].metric);
+            base_buf_add_varint(out, table->indexes[i].metric_spelling);
+        }
     }
 }
 
@@ -533,9 +533,12 @@ static void get_indexes(struct decoder *d, struct model_table *table)
             indexes[i].named_options = get_u8(d);
             indexes[i].analysis = get_u8(d);
         }
-        const uint8_t metric = d->format >= FORMAT_VECTOR_INDEXES ? get_u8(d) : 0;
-        indexes[i].metric = metric & (METRIC_IS_NAMED - 1);
-        indexes[i].names_metric = metric & METRIC_IS_NAMED;
+        if (d->format >= FORMAT_VECTOR_INDEXES) {
+            indexes[i].metric = get_u8(d);
+            const uint64_t spelling = get_varint(d);
+            require(d, spelling <= UINT16_MAX);
+            indexes[i].metric_spelling = (uint16_t)spelling;
+        }
         require(d, indexes[i].target <= MODEL_INDEX_FULL);
     }
     table->indexes = indexes;

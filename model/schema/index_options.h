@@ -34,11 +34,18 @@ enum model_metric {
     MODEL_METRIC_EUCLIDEAN,   /* the length of their difference */
 };
 #define MODEL_INDEX_DIMENSIONS_MAX 16384u
+enum { MODEL_METRIC_NAME_LEN_MAX = 16 };
 
 /* Returns "cosine", "dot_product" or "euclidean". The metric must not be NONE. */
 const char *model_metric_get_name(enum model_metric metric);
 /* Returns the metric with this name in any case, or NONE. */
 enum model_metric model_metric_parse(struct base_slice name);
+/* Sets the option similarity_function and keeps its spelling, as Cassandra does. Returns false if
+ * no metric has this name. */
+bool model_index_set_metric(struct model_index *index, struct base_slice name);
+/* Returns the metric of a vector index as its definition spells it. The bytes are in `text`. */
+struct base_slice model_index_spell_metric(const struct model_index *index,
+                                           char text[MODEL_METRIC_NAME_LEN_MAX]);
 /* Returns n if the type is vector<float, n>, and otherwise 0. */
 uint32_t model_type_get_float_dimensions(const struct model_type *type);
 /* Returns the vector index on the column with this id, or NULL. A column has at most one. Columns

@@ -115,6 +115,30 @@ enum model_metric model_metric_parse(struct base_slice name)
     return MODEL_METRIC_NONE;
 }
 
+bool model_index_set_metric(struct model_index *index, struct base_slice name)
+{
+    index->metric = (uint8_t)model_metric_parse(name);
+    if (!index->metric)
+        return false;
+    index->metric_spelling = 1;
+    for (size_t i = 0; i < name.len; i++)
+        if (name.data[i] >= 'A' && name.data[i] <= 'Z')
+            index->metric_spelling |= (uint16_t)(2u << i);
+    return true;
+}
+
+struct base_slice model_index_spell_metric(const struct model_index *index,
+                                           char text[MODEL_METRIC_NAME_LEN_MAX])
+{
+    const char *name = metric_names[index->metric];
+    const size_t len = strlen(name);
+    for (size_t i = 0; i < len; i++) {
+        const bool is_capital = index->metric_spelling >> (i + 1) & 1 && name[i] != '_';
+        text[i] = (char)(is_capital ? name[i] - 'a' + 'A' : name[i]);
+    }
+    return base_slice(text, len);
+}
+
 uint32_t model_type_get_float_dimensions(const struct model_type *type)
 {
     const bool has_floats =
@@ -179,8 +203,8 @@ static const char *validate_index(const struct model_table *table, size_t at)
         (!index->index_class.len || column->kind < MODEL_COLUMN_STATIC ||
          !model_type_is_textual(model_index_get_term_type(column->type, index->target))))
         return "options require a storage-attached index on text outside the primary key";
-    return index->metric || index->names_metric ? validate_vector_index(table, index, column)
-                                                : NULL;
+    return index->metric || index->metric_spelling ? validate_vector_index(table, index, column)
+                                                   : NULL;
 }
 
 int modeli_indexes_check(const struct model_table *table, struct base_err *err)

@@ -153,7 +153,9 @@ struct model_index {
     /* The enum model_metric of a vector index, or 0 for any other. A vector index has the target
      * VALUE and a class, and serves no filter. */
     uint8_t metric;
-    bool names_metric; /* the definition has the option similarity_function */
+    /* 0 unless the definition has the option similarity_function. Then bit 0 is set, and bit i + 1
+     * if letter i of its value is upper case. */
+    uint16_t metric_spelling;
 };
 
 /* A materialized view is a table whose rows are derived from a base table (docs/decisions/0035).

@@ -76,7 +76,8 @@ static bool has_string_terms(const struct listed_index *listed)
     const struct model_type *type =
         model_index_get_term_type(listed->column->type, listed->index->target);
     return type->kind == MODEL_TYPE_TEXT || type->kind == MODEL_TYPE_ASCII ||
-           type->kind == MODEL_TYPE_BOOLEAN || type->kind >= MODEL_TYPE_LIST;
+           type->kind == MODEL_TYPE_BOOLEAN ||
+           (type->kind >= MODEL_TYPE_LIST && !listed->index->metric);
 }
 
 static const char *format_bool(bool value)

@@ -334,6 +334,11 @@ static void put_indexes(struct nodei_fill *fill, const struct model_keyspace *ke
                 nodei_fill_add_element(fill, index->index_class);
                 add_index_options(fill, index, "class_name", "target");
             }
+            if (index->metric_spelling) {
+                char metric[MODEL_METRIC_NAME_LEN_MAX];
+                nodei_fill_add_element(fill, BASE_SLICE_LIT("similarity_function"));
+                nodei_fill_add_element(fill, model_index_spell_metric(index, metric));
+            }
             add_target_option(fill, table, index);
             nodei_fill_collection(fill, "options");
             nodei_fill_finish_row(fill);

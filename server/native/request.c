@@ -322,7 +322,7 @@ static void charge_request(struct serveri_native_request *r)
 static bool may_grow(struct cql_exec *exec)
 {
     struct serveri_native_request *r = exec->ctx;
-    size_t held = exec->result.rows.len + r->arena.size_bytes;
+    size_t held = exec->result.rows.len + exec->ranked_bytes + r->arena.size_bytes;
     held -= r->arena_at_start;
     if (held <= KEEP_BYTES || held == r->response_charged_bytes)
         return true;

@@ -12,6 +12,7 @@ EXTRA_DIST += \
 	tests/drivers/python/auth_test.py \
 	tests/drivers/python/django_test.py \
 	tests/drivers/python/driver_test.py \
+	tests/drivers/python/langchain_test.py \
 	tests/drivers/python/members_test.py \
 	tests/drivers/run
 EXTRA_DIST += \

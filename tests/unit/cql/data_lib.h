@@ -469,7 +469,8 @@ static inline int one_page(size_t values, int32_t page_size, struct base_buf *st
         print_rows(&exec.result, out);
         ck_assert_msg(!exec.result.has_more || exec.result.row_count,
                       "an empty page with more to come");
-        ck_assert(!page_size || exec.result.row_count <= (uint32_t)page_size);
+        ck_assert(!page_size || prepared->statement->select.ann_of ||
+                  exec.result.row_count <= (uint32_t)page_size);
     }
     err = exec.err;
     snprintf(first_warning, sizeof first_warning, "%s", exec.warning_count ? exec.warnings[0] : "");

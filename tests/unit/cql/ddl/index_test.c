@@ -231,3 +231,33 @@ TEST(indexed_column_cannot_be_dropped_or_renamed)
     must("DROP TABLE t");
     ck_assert_ptr_null(find("j"));
 }
+
+TEST(vector_indexes)
+{
+    static const char *const cases[][2] = {
+        {"(c) USING 'sai'", "primary key"},
+        {"(i) USING 'sai'", "float elements"},
+        {"(one) USING 'sai'", "single-dimension"},
+        {"(v) USING 'sai' WITH OPTIONS = {'similarity_function': ''}", "was not recognized"},
+        {"(v) USING 'sai' WITH OPTIONS = {'maximum_node_connections': 8}", "not a graph"},
+        {"(v) USING 'sai' WITH OPTIONS = {'optimize_for': 'size'}", "LATENCY"},
+        {"(v) USING 'sai' WITH OPTIONS = {'ascii': 'true'}", "cannot be analyzed"},
+        {"(n) USING 'sai' WITH OPTIONS = {'optimize_for': 'recall'}", "cannot have vector options"},
+    };
+    const char *definition = "CREATE CUSTOM INDEX i ON lab.p (v) USING 'sai' WITH OPTIONS = "
+                             "{'similarity_function': 'Dot_producT'};";
+    lab();
+    must("CREATE TABLE p (k int, c vector<float, 2>, n int, i vector<int, 2>, v vector<float, 2>, "
+         "one vector<float, 1>, PRIMARY KEY (k, c))");
+    for (size_t i = 0; i < BASE_COUNT(cases); i++) {
+        char text[128];
+        snprintf(text, sizeof text, "CREATE INDEX ON p %s", cases[i][0]);
+        refuses(text, BASE_E_INVALID, cases[i][1]);
+    }
+    must(definition);
+    refuses("CREATE INDEX IF NOT EXISTS ON p (v) USING 'sai'", BASE_E_INVALID, "other options");
+    struct base_buf out;
+    base_buf_init_in_arena(&out, &arena, 4096);
+    ck_assert_int_eq(cql_describe_index(table("p"), find("i"), &out), BASE_OK);
+    ck_assert(base_slice_equal(base_buf_view(&out), S(definition)));
+}

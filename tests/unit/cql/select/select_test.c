@@ -526,3 +526,73 @@ TEST(test_pages_agree)
         free(whole);
     }
 }
+
+/* Vector search. The three metrics order these points differently for the query [1, 0]. */
+static void make_points(const char *metric)
+{
+    char text[128];
+    must("DROP TABLE IF EXISTS p");
+    must("CREATE TABLE p (k int, c int, n int, u int, v vector<float, 2>, s vector<float, 2> "
+         "static, PRIMARY KEY (k, c))");
+    data_reset();
+    insert("p", "k=1;c=1;n=1;v=[4,0]");
+    insert("p", "k=1;c=2;n=2;v=[1,0.5]");
+    insert("p", "k=1;c=3;n=1");
+    insert("p", "k=2;c=4;n=2;v=[9,9];s=[0,1]");
+    insert("p", "k=3;c=5;n=1;v=[0,0]");
+    insert("p", "k=4;s=[1,1]");
+    snprintf(text, sizeof text,
+             "CREATE INDEX ON p (v) USING 'sai' WITH OPTIONS = {'similarity_function': '%s'}",
+             metric);
+    must(text);
+    must("CREATE INDEX ON p (n) USING 'sai'");
+}
+
+TEST(test_nearest)
+{
+    const char *all = "SELECT c FROM p ORDER BY v ANN OF ? LIMIT ?";
+    make_points("cosine");
+    gives_bound(all, "[1,0];9", "1 / 2 / 4");
+    make_points("dot_product");
+    gives_bound(all, "[1,0];2000000000", "4 / 1 / 2 / 5");
+    make_points("euclidean");
+    gives_bound(all, "[1,0];3", "2 / 5 / 1");
+    ck_assert_str_eq(all_rows("[1,0];3", 2, 1 << 20), "2 / 5 / 1");
+    ck_assert(pages == 1 && strstr(first_warning, "do not support paging"));
+    ck_assert(strstr(all_rows("[1,0];3", 2, 20), "use a smaller LIMIT"));
+    gives("SELECT c FROM p WHERE n = 1 ORDER BY v ANN OF [1, 0] LIMIT 2", "5 / 1");
+    gives("SELECT c FROM p WHERE k = 1 AND c < 2 ORDER BY v ANN OF [1, 0] LIMIT 1", "1");
+    gives("SELECT c FROM p WHERE k = 1 AND c IN (1, 2) ORDER BY v ANN OF [1, 0] LIMIT 1", "2");
+    gives("SELECT c FROM p WHERE k = 1 AND c IN () ORDER BY v ANN OF [1, 0] LIMIT 1", "");
+    gives("SELECT c FROM p WHERE token(k) > token(1) ORDER BY v ANN OF [1, 0] LIMIT 9", "5 / 4");
+    must("CREATE INDEX ON p (s) USING 'sai'");
+    gives("SELECT k, c FROM p ORDER BY s ANN OF [1, 0] LIMIT 9", "4,null / 2,4");
+}
+
+TEST(test_nearest_refusals)
+{
+    static const char *const cases[][2] = {
+        {"ORDER BY v ANN OF [1, 0]", "must have a limit"},
+        {"ORDER BY v ANN OF null LIMIT 1", "Invalid null value"},
+        {"ORDER BY v ANN OF [1] LIMIT 1", "vector<float, 2>"},
+        {"ORDER BY v ANN OF [0, 0] LIMIT 1", "Zero vectors"},
+        {"ORDER BY v ANN OF [1, NaN] LIMIT 1", "NaN"},
+        {"ORDER BY v ANN OF [1, 0] DESC LIMIT 1", "Descending"},
+        {"ORDER BY c, v ANN OF [1, 0] LIMIT 1", "any other ordering"},
+        {"ORDER BY n ANN OF [1, 0] LIMIT 1", "float vector"},
+        {"ORDER BY s ANN OF [1, 0] LIMIT 1", "index on s"},
+        {"ORDER BY v ANN OF [1, 0] PER PARTITION LIMIT 1 LIMIT 1", "per-partition"},
+        {"GROUP BY k ORDER BY v ANN OF [1, 0] LIMIT 1", "aggregation"},
+        {"WHERE k IN (1, 2) ORDER BY v ANN OF [1, 0] LIMIT 1", "IN clause"},
+        {"WHERE u = 1 ORDER BY v ANN OF [1, 0] LIMIT 1", "index on u"},
+        {"WHERE c = 1 ORDER BY v ANN OF [1, 0] LIMIT 1 ALLOW FILTERING", "index on c"},
+        {"WHERE v = [1, 0] ALLOW FILTERING", "only support ANN"},
+    };
+    make_points("cosine");
+    for (size_t i = 0; i < BASE_COUNT(cases); i++) {
+        char text[128];
+        snprintf(text, sizeof text, "SELECT c FROM p %s", cases[i][0]);
+        const char *got = prepare(text) == BASE_OK ? all_rows(NULL, 0, 1 << 20) : err.text;
+        ck_assert_msg(err.code == BASE_E_INVALID && strstr(got, cases[i][1]), "%s\n%s", text, got);
+    }
+}
