@@ -110,6 +110,8 @@ liblsm_la_SOURCES = \
 	lsm/memtable/memtable.h \
 	lsm/memtable/overlay.c \
 	lsm/memtable/ranges.c \
+	lsm/memtable/sketches.c \
+	lsm/memtable/sketches.h \
 	lsm/memtable/source.c \
 	lsm/output/output.c \
 	lsm/output/output.h \
@@ -117,6 +119,7 @@ liblsm_la_SOURCES = \
 	lsm/read/read_by_index.c \
 	lsm/read/read_by_rank.c \
 	lsm/read/read_cached.c \
+	lsm/read/read_nearest.c \
 	lsm/read/read_private.h \
 	lsm/spill/spill.c \
 	lsm/spill/spill.h \

@@ -207,7 +207,9 @@ BASE_MUST int lsm_sync(struct lsm_store *store, struct base_err *err);
  * filters of `cmd`. The source then returns only the rows that they find (whole partitions, for an
  * index on partitions). These include all matching rows and possibly others, so the caller must
  * still evaluate the filters. It returns all rows if a scan is cheaper, given `cmd->row_limit`, or
- * until an index is built for half of the table's bytes. */
+ * until an index is built for half of the table's bytes.
+ *
+ * A rank limit is applied during this call, which for an exact vector search scans up to 2 GB. */
 BASE_MUST int lsm_read(struct lsm_table *table, const struct model_read *cmd, bool keep_tombstones,
                        struct model_source *const *extra, size_t extra_count,
                        struct model_source *reuse, struct model_source **out, struct base_err *err);

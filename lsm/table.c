@@ -441,6 +441,12 @@ static int alter_indexes(struct lsm_table *table, struct model_indexer *before,
 {
     if (!before && !now)
         return BASE_OK;
+    /* Dropping an index cancels its build. The job starts again if other indexes need it. */
+    pthread_mutex_lock(&table->lock);
+    for (size_t i = 0; before && i < model_indexer_count(before); i++)
+        table->index_job.job.is_abandoned |=
+            !lsmi_indexer_has_index(now, model_indexer_id(before, i));
+    pthread_mutex_unlock(&table->lock);
     struct lsmi_version *version = lsmi_version_acquire(table);
     for (size_t i = 0; i < version->sstable_count; i++)
         lsmi_components_prune(version->sstables[i], now);

@@ -5,6 +5,7 @@
  * limit, beyond which they are sorted and spilled as a run in SSTable format. At the end, a
  * compaction merges the runs in steps, and in several passes if there are many. Memory use is thus
  * bounded for any SSTable size, and each key is written only once if all keys fit in memory.
+ * The file of a vector index is written by lsm/vector/, and only named and removed here.
  *
  * Invariants:
  *  1. A file receives a component's name only when it is complete and synced. Runs and unfinished
@@ -19,7 +20,9 @@
 #include "lsm/compaction/compaction.h"
 #include "lsm/core/index_key.h"
 #include "lsm/sstable/sink.h"
+#include "lsm/vector/vector.h"
 #include "model/row/index_terms.h"
+#include "model/row/rank.h"
 
 enum { PATH_MAX_ = 4096 };
 /* A merge takes as many runs as fit into the memory limit at RUN_MEMORY bytes each, and at least
@@ -45,11 +48,12 @@ struct index_state {
     const struct record **records; /* the keys buffered since the last run was spilled */
     size_t count, cap;
     uint64_t null_count; /* rows offered as null, of which LSMI_INDEX_NULLS_MAX are listed */
-    unsigned first_run, run_count; /* the runs from `first_run` to `run_count` - 1 remain */
-    unsigned merged_count;         /* the first of them are the inputs of `merge` */
-    struct lsmi_compaction *merge; /* merge of the runs, while in progress */
-    struct lsm_sstable **runs;     /* its `merged_count` inputs */
-    bool has_final_name;           /* the file has its final name */
+    unsigned first_run, run_count;       /* the runs from `first_run` to `run_count` - 1 remain */
+    unsigned merged_count;               /* the first of them are the inputs of `merge` */
+    struct lsmi_compaction *merge;       /* merge of the runs, while in progress */
+    struct lsm_sstable **runs;           /* its `merged_count` inputs */
+    bool has_final_name;                 /* the file has its final name */
+    struct lsmi_vector_builder *vectors; /* NULL except for an unfinished vector index */
 };
 struct lsmi_index_build {
     struct lsmi_sink sink;
@@ -148,11 +152,28 @@ static int sink_partition(struct lsmi_sink *sink, const struct model_partition *
     return end_row(b, rc, err);
 }
 
+static int add_vector(struct lsmi_index_build *b, size_t index, const struct model_item *item,
+                      struct base_err *err)
+{
+    const uint32_t column = model_indexer_get_vector(b->config.indexer, index)->column;
+    struct base_slice value;
+    base_buf_reset(&b->key);
+    int rc = model_rank_get_vector(column, item->row, &value);
+    if (rc == BASE_OK)
+        rc = lsmi_index_put_row_key(base_buf_view(&b->pkey), item->ckey, &b->key);
+    if (rc != BASE_OK || !value.len)
+        return base_err_explain(err, rc, "index build");
+    return lsmi_vector_builder_add(b->indexes[index].vectors, base_buf_view(&b->key), value, err);
+}
+
 static int sink_item(struct lsmi_sink *sink, const struct model_item *item, struct base_err *err)
 {
     struct lsmi_index_build *b = BASE_CONTAINER(sink, struct lsmi_index_build, sink);
     if (item->kind != MODEL_ITEM_ROW)
         return BASE_OK;
+    for (size_t i = 0; i < b->index_count; i++)
+        if (b->indexes[i].vectors)
+            BASE_TRY(add_vector(b, i, item, err));
     int rc = add_key_terms(b);
     b->ckey = item->ckey;
     if (rc == BASE_OK)
@@ -346,6 +367,14 @@ static int finish_index(struct lsmi_index_build *b, struct index_state *index_st
 {
     char path[PATH_MAX_];
     *written = false;
+    if (index_state->vectors) {
+        BASE_TRY(lsmi_vector_builder_finish(index_state->vectors, step_bytes, written, err));
+        if (*written) {
+            lsmi_vector_builder_close(index_state->vectors);
+            index_state->vectors = NULL;
+        }
+        return BASE_OK;
+    }
     if (index_state->run_count == 0) {
         get_temporary_path(b, index_state, path);
         *written = true;
@@ -407,6 +436,38 @@ struct lsmi_sink *lsmi_index_build_sink(struct lsmi_index_build *b)
     return &b->sink;
 }
 
+/* Each vector index gets an equal share of the memory, and the other indexes together get one. */
+static int open_vector_builders(struct lsmi_index_build *b, struct base_err *err)
+{
+    size_t wanted = 0, vectors = 0;
+    for (size_t i = 0; i < b->index_count; i++) {
+        wanted += b->indexes[i].wanted;
+        vectors += b->indexes[i].wanted && model_indexer_get_vector(b->config.indexer, i);
+    }
+    if (vectors)
+        b->config.memory_max /= vectors + (wanted > vectors);
+    for (size_t i = 0; i < b->index_count; i++) {
+        const struct model_vector_index *def = model_indexer_get_vector(b->config.indexer, i);
+        struct index_state *index_state = &b->indexes[i];
+        char path[PATH_MAX_], spool_path[PATH_MAX_];
+        if (!def || !index_state->wanted)
+            continue;
+        get_temporary_path(b, index_state, path);
+        get_run_path(b, index_state, 0, spool_path);
+        remove_leftover(b, path);
+        remove_leftover(b, spool_path);
+        const struct lsmi_vector_config config = {
+            .file = make_sstable_params(b, index_state, path, 0),
+            .spool_path = spool_path,
+            .metric = def->metric,
+            .dimensions = def->dimensions,
+            .memory_max = b->config.memory_max,
+        };
+        BASE_TRY(lsmi_vector_builder_open(&config, &index_state->vectors, err));
+    }
+    return BASE_OK;
+}
+
 int lsmi_index_build_open(const struct lsmi_index_config *config, struct lsmi_index_build **out,
                           struct base_err *err)
 {
@@ -435,8 +496,12 @@ int lsmi_index_build_open(const struct lsmi_index_config *config, struct lsmi_in
         b->indexes[i] = (struct index_state){
             .id = id, .wanted = !config->wanted || config->wanted(config->ctx, id)};
     }
-    *out = b;
-    return BASE_OK;
+    const int rc = open_vector_builders(b, err);
+    if (rc == BASE_OK)
+        *out = b;
+    else
+        lsmi_index_build_close(b);
+    return rc;
 }
 
 int lsmi_index_build_attach(struct lsmi_index_build *b, struct lsm_sstable *sst,
@@ -460,6 +525,7 @@ int lsmi_index_build_attach(struct lsmi_index_build *b, struct lsm_sstable *sst,
 static void remove_files(struct lsmi_index_build *b, struct index_state *index_state)
 {
     char path[PATH_MAX_];
+    lsmi_vector_builder_close(index_state->vectors);
     remove_runs(b, index_state, index_state->run_count);
     if (!index_state->wanted || b->keep)
         return;

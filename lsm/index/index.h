@@ -141,6 +141,16 @@ BASE_MUST int lsmi_row_keys_by_filters(const struct lsmi_lookup_config *config,
  * unchanged. */
 BASE_MUST int lsmi_index_estimate_filters(const struct lsmi_lookup_config *config, uint64_t *counts,
                                           struct base_err *err);
+/* Numbers of rows, in which a row counts once for each memtable and SSTable that has it. */
+struct lsmi_read_estimate {
+    double in_table;
+    double in_range;  /* in the command's partition or token range, regardless of its slices */
+    double matching;  /* those of them that pass the filters which indexes serve */
+    double row_bytes; /* the mean size of a row */
+};
+/* Estimates the size of a read. config->indexer may be NULL. Fails as a read does. */
+BASE_MUST int lsmi_index_estimate_read(const struct lsmi_lookup_config *config,
+                                       struct lsmi_read_estimate *out, struct base_err *err);
 /* Opens an iterator over the row keys of a lookup (by_term.c). The lookup's ranges must outlive it,
  * and the caller must close *out. */
 BASE_MUST int lsmi_row_keys_by_term(const struct lsmi_lookup_config *config,

@@ -35,6 +35,8 @@ struct planner {
     struct candidate candidates[CANDIDATES_MAX]; /* the most selective first */
     size_t count;
     double rows, partitions; /* in the whole table, with a row counted once per file */
+    double bytes;            /* likewise, without compression */
+    bool needs_estimates;    /* even of a candidate that is certain to be chosen */
     double token_share;      /* the part of the table that the command covers */
     double limit_share;      /* the part of that which is read before the row limit is reached */
 };
@@ -78,10 +80,12 @@ static void measure_table(struct planner *p)
         lsmi_memtable_count(config->memtables[i], &partitions, &rows);
         p->partitions += (double)partitions;
         p->rows += (double)rows;
+        p->bytes += (double)lsmi_memtable_size(config->memtables[i]);
     }
     for (size_t i = 0; i < config->sstable_count; i++) {
         p->partitions += (double)lsmi_sst_info(config->sstables[i])->partition_count;
         p->rows += (double)lsmi_sst_info(config->sstables[i])->row_count;
+        p->bytes += (double)lsmi_sst_info(config->sstables[i])->data_bytes_uncompressed;
     }
     p->token_share =
         cmd->pkey.len ? 1 / p->partitions
@@ -154,7 +158,7 @@ static int collect_candidates(struct planner *p, struct base_arena *arena, struc
         if (rc != BASE_OK || !c.lookup.ranges)
             continue;
         /* A single term is always looked up, so on its own it needs no estimate. */
-        if (cmd->filter_count > 1 || !model_index_lookup_is_single(&c.lookup))
+        if (p->needs_estimates || cmd->filter_count > 1 || !model_index_lookup_is_single(&c.lookup))
             rc = estimate_matches(p, &c, &coverage, err);
         add_candidate(p, &c);
     }
@@ -217,6 +221,48 @@ int lsmi_row_keys_by_filters(const struct lsmi_lookup_config *config, struct bas
         else if (rc == BASE_OK)
             rc = lsmi_row_keys_intersect(out, row_keys, err);
     }
+    return rc;
+}
+
+/* Sets p->token_share from the actual size of the command's partition. */
+static int measure_partition(struct planner *p, struct base_arena *arena, struct base_err *err)
+{
+    const struct lsmi_lookup_config *config = p->config;
+    const struct base_slice pkey = config->cmd->pkey;
+    uint8_t *after = base_arena_alloc(arena, pkey.len);
+    double total = 1, rows;
+    if (!after)
+        return base_err_no_memory(err, "read by index");
+    memcpy(after, pkey.data, pkey.len);
+    after[pkey.len - 1]++; /* the terminator 00 01 becomes 00 02 */
+    for (size_t i = 0; i < config->memtable_count; i++)
+        total += (double)lsmi_memtable_count_partition(config->memtables[i], pkey);
+    for (size_t i = 0; i < config->sstable_count; i++) {
+        if (!lsmi_sst_may_contain(config->sstables[i], pkey))
+            continue;
+        BASE_TRY(lsmi_sst_estimate_rows(config->sstables[i],
+                                        (struct model_range){pkey, {after, pkey.len}}, &rows, err));
+        total += rows;
+    }
+    p->token_share = total / p->rows;
+    return BASE_OK;
+}
+
+int lsmi_index_estimate_read(const struct lsmi_lookup_config *config,
+                             struct lsmi_read_estimate *out, struct base_err *err)
+{
+    struct planner p = {.config = config, .needs_estimates = true};
+    struct base_arena arena;
+    base_arena_init(&arena);
+    measure_table(&p);
+    int rc = config->cmd->pkey.len ? measure_partition(&p, &arena, err) : BASE_OK;
+    if (rc == BASE_OK && config->indexer)
+        rc = collect_candidates(&p, &arena, err);
+    base_arena_fini(&arena);
+    const double in_range = p.rows * p.token_share;
+    *out = (struct lsmi_read_estimate){p.rows, in_range, in_range, p.bytes / p.rows};
+    for (size_t i = 0; i < p.count; i++)
+        out->matching *= p.candidates[i].selectivity;
     return rc;
 }
 

@@ -11,6 +11,7 @@
  * An update merges the incoming row with the newest version (model_row_merge()), so a reader finds
  * a single encoded row however often the row was written. */
 #include "lsm/memtable/memtable.h"
+#include "lsm/memtable/sketches.h"
 #include "model/row/mutation.h"
 
 /* Undo list entry: identifies a version chain that received a new version. */
@@ -279,6 +280,8 @@ static int shard_apply(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, ui
         if (!row)
             return BASE_E_NOMEM;
         BASE_TRY(merge_row_version(mt, shard, seq, &row->head, bytes));
+        if (shard->indexes)
+            BASE_TRY(lsmi_mt_sketches_add(mt, shard, part, row, bytes));
     }
     return BASE_OK;
 }
@@ -382,6 +385,16 @@ void lsmi_memtable_count(struct lsmi_memtable *mt, uint64_t *partitions, uint64_
         *rows += shard->row_count;
         pthread_rwlock_unlock(&shard->lock);
     }
+}
+
+uint64_t lsmi_memtable_count_partition(struct lsmi_memtable *mt, struct base_slice pkey)
+{
+    struct lsmi_mt_shard *shard = get_shard(mt, pkey);
+    pthread_rwlock_rdlock(&shard->lock);
+    const struct lsmi_mt_partition *part = (void *)lsmi_btree_find(&shard->partitions, pkey);
+    const uint64_t count = part ? part->rows.count : 0;
+    pthread_rwlock_unlock(&shard->lock);
+    return count;
 }
 
 int64_t lsmi_memtable_get_ts_max(const struct lsmi_memtable *mt)

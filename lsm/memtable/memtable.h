@@ -51,6 +51,12 @@ struct lsmi_mt_partition {
 };
 
 struct lsmi_mt_undo;
+/* A shard's part of a vector index (sketches.h), in the shard's arena. */
+struct lsmi_mt_sketches {
+    struct lsmi_sketch_chunk *first, *last;
+    float *centre;
+    _Atomic size_t count;
+};
 /* A shard's secondary index data (index_trees.c): one tree of index keys (lsm/index/index.h) per
  * index. The keys have no values and no versions. They are inserted before their mutation becomes
  * visible and are never removed. */
@@ -58,8 +64,9 @@ struct lsmi_mt_indexes {
     struct base_buf scratch, key;
     struct lsmi_mt_index {
         struct lsmi_btree tree;
-        _Atomic uint32_t null_count; /* rows offered as null, up to LSMI_INDEX_NULLS_MAX + 1 */
-    } by_position[];                 /* in the indexer's order */
+        _Atomic uint32_t null_count;      /* rows offered as null, up to LSMI_INDEX_NULLS_MAX + 1 */
+        struct lsmi_mt_sketches sketches; /* replaces the tree in a vector index */
+    } by_position[];                      /* in the indexer's order */
 };
 struct lsmi_mt_shard {
     pthread_rwlock_t lock;
@@ -133,6 +140,8 @@ void lsmi_memtable_unlock_shard(struct lsmi_memtable *mt, struct base_slice pkey
 /* Undoes all mutations after sequence number `seq`. The memtable must have a single shard. */
 void lsmi_memtable_rollback(struct lsmi_memtable *mt, uint64_t seq);
 void lsmi_memtable_count(struct lsmi_memtable *mt, uint64_t *partitions, uint64_t *rows);
+/* Returns the number of rows in one partition, including deleted ones. */
+uint64_t lsmi_memtable_count_partition(struct lsmi_memtable *mt, struct base_slice pkey);
 /* Returns the greatest timestamp that was applied, but at least 0. It takes no lock. */
 int64_t lsmi_memtable_get_ts_max(const struct lsmi_memtable *mt);
 static inline uint64_t lsmi_memtable_size(const struct lsmi_memtable *mt)

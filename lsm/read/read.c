@@ -236,8 +236,7 @@ static bool is_repaired(const struct lsmi_read *s, const struct lsm_sstable *sst
     return lsmi_is_repaired(s->repair_state, sst, cmd->unrepaired_s, after, upto);
 }
 
-/* Returns whether the SSTable may hold data for the command. */
-static bool can_sstable_match(struct lsm_sstable *sst, const struct model_read *cmd)
+bool lsmi_read_may_match_sstable(struct lsm_sstable *sst, const struct model_read *cmd)
 {
     if (!lsmi_bounds_may_match(&sst->bounds, cmd->slices))
         return false;
@@ -277,7 +276,7 @@ static int open_matching_sources(struct lsmi_read *s, const struct model_read *c
         return BASE_OK;
     used = 0;
     for (size_t i = 0; i < version->sstable_count; i++) {
-        if (!can_sstable_match(version->sstables[i], cmd) ||
+        if (!lsmi_read_may_match_sstable(version->sstables[i], cmd) ||
             (BASE_UNLIKELY(s->repair_state != NULL) && is_repaired(s, version->sstables[i], cmd)))
             continue;
         BASE_TRY(lsmi_sst_source_init_lazy(s->sstables[used], version->sstables[i], cmd, err));
@@ -456,8 +455,9 @@ static int open_read(struct lsm_table *table, const struct model_read *cmd, bool
     const uint64_t generation = table->generation;
     int32_t gc_grace_s = table->desc->desc.gc_grace_s;
     s->cached_rows = table->desc->desc.caching.rows_per_partition;
-    if (BASE_UNLIKELY((cmd->rank || (cmd->filter_count && !keep_tombstones)) &&
-                      table->desc->desc.indexer && !cmd->no_index && !extra_count)) {
+    if (BASE_UNLIKELY(
+            (cmd->rank || (cmd->filter_count && !keep_tombstones && table->desc->desc.indexer)) &&
+            !cmd->no_index && !extra_count)) {
         indexed = table->desc;
         atomic_fetch_add(&indexed->refs, 1);
     }

@@ -129,15 +129,15 @@ int lsmi_index_read_open(struct lsm_table *table, struct lsmi_read *s, struct ls
         r->column_count = model_read_list_needed_columns(cmd, r->columns);
     int rc = r->seq && (r->columns || !lists_columns) ? BASE_OK
                                                       : base_err_no_memory(err, "read by index");
-    if (rc == BASE_OK && !indexer)
+    if (rc == BASE_OK && !desc)
         rc = lsmi_row_keys_from_list(cmd, cmd->row_keys, &r->row_keys, err);
-    if (rc == BASE_OK && indexer) {
+    if (rc == BASE_OK && desc) {
         struct lsmi_lookup_config config = make_lookup_config(table, s->version, cmd, indexer);
         config.seq = (const uint64_t(*)[LSMI_SHARDS_MAX])r->seq;
         r->indexer = model_indexer_acquire(indexer);
-        if (cmd->rank && !cmd->pkey.len)
+        if (cmd->rank)
             rc = lsmi_read_select_by_rank(s, &config, &r->lookups, &r->row_keys, err);
-        if (rc == BASE_OK && !r->row_keys && !s->options.keep_tombstones)
+        if (rc == BASE_OK && indexer && !r->row_keys && !s->options.keep_tombstones)
             rc = lsmi_row_keys_by_filters(&config, &r->lookups, &r->row_keys, err);
     }
     if (rc != BASE_OK || !r->row_keys) {

@@ -130,11 +130,15 @@ static int visit_entry(struct selection *s, struct base_slice term_key,
     return rc;
 }
 
-static bool is_in_command(const struct model_read *cmd, const struct lsm_row_key *key)
+bool lsmi_read_includes_key(const struct model_read *cmd, const struct lsm_row_key *key)
 {
+    if (key->ckey.len && !model_slices_contain(&cmd->slices, key->ckey))
+        return false;
+    if (cmd->pkey.len)
+        return key->pkey.len ? base_slice_equal(key->pkey, cmd->pkey)
+                             : key->token == model_token_get(cmd->pkey.data);
     return key->token > cmd->token_after && key->token <= cmd->token_upto &&
-           base_slice_compare(key->pkey, cmd->start_pkey) >= 0 &&
-           (!key->ckey.len || model_slices_contain(&cmd->slices, key->ckey));
+           (!key->pkey.len || base_slice_compare(key->pkey, cmd->start_pkey) >= 0);
 }
 
 static int visit_terms(struct selection *s, const struct model_term_range *terms,
@@ -159,7 +163,7 @@ static int visit_terms(struct selection *s, const struct model_term_range *terms
         if (!key.pkey.len || (names_rows && !key.ckey.len))
             return BASE_E_LIMIT;
         BASE_TRY(charge(s, ENTRY_COST));
-        if (is_in_command(s->config->cmd, &key))
+        if (lsmi_read_includes_key(s->config->cmd, &key))
             BASE_TRY(visit_entry(s, term_key, &key, err));
     }
 }
@@ -222,17 +226,23 @@ static int select_rows(struct selection *s, struct base_buf *row_keys, struct ba
 {
     const bool descending = s->limit->order.descending;
     const struct model_index *index = model_index_find_ordered(s->limit->table, s->column);
-    if (!index || s->budget < (int64_t)s->limit->count * FETCH_COST)
+    if (!index || !s->config->indexer || s->config->cmd->pkey.len ||
+        s->budget < (int64_t)s->limit->count * FETCH_COST)
         return BASE_E_LIMIT;
     BASE_TRY(lsmi_entries_open(s->config, index->id, descending, &s->entries, &s->lists_all_nulls));
     BASE_TRY(descending ? visit_values(s, err) : visit_nulls(s, err));
     BASE_TRY(descending ? visit_nulls(s, err) : visit_values(s, err));
-    model_top_sort(&s->keys);
-    for (size_t i = 0; i < s->keys.count; i++) {
-        const struct base_slice key = s->keys.entries[i]->key;
-        const size_t pkey_len = model_pkey_len(key);
-        if (i && base_slice_equal(key, s->keys.entries[i - 1]->key))
+    return lsmi_read_list_keys(&s->keys, row_keys);
+}
+
+int lsmi_read_list_keys(struct model_top *keys, struct base_buf *row_keys)
+{
+    model_top_sort(keys);
+    for (size_t i = 0; i < keys->count; i++) {
+        const struct base_slice key = keys->entries[i]->key;
+        if (!key.len || (i && base_slice_equal(key, keys->entries[i - 1]->key)))
             continue;
+        const size_t pkey_len = model_pkey_len(key);
         base_buf_add_bytes(row_keys, base_slice(key.data, pkey_len));
         base_buf_add_bytes(row_keys, base_slice(key.data + pkey_len, key.len - pkey_len));
     }
@@ -262,7 +272,8 @@ int lsmi_read_select_by_rank(struct lsmi_read *read, const struct lsmi_lookup_co
     read->options.keep_tombstones = false;
     read->options.tombstones = NULL;
     base_err_clear(err);
-    const int rc = select_rows(&s, &row_keys, err);
+    const int rc = limit->order.nearest ? lsmi_read_select_nearest(read, config, &row_keys, err)
+                                        : select_rows(&s, &row_keys, err);
     read->options = options;
     lsmi_entries_close(s.entries);
     model_top_clear(&s.keys);

@@ -7,6 +7,9 @@
 #include "lsm/memtable/memtable.h"
 #include "model/row/read.h"
 
+struct lsm_row_key;
+struct lsm_sstable;
+struct model_top;
 struct lsmi_desc;
 struct lsmi_lookup_config;
 struct lsmi_row_keys;
@@ -57,6 +60,10 @@ struct lsmi_read {
  * SSTables for `cmd`. Returns false if the caller must open those (read_cached.c). */
 bool lsmi_read_open_row_cache(struct lsmi_read *s, const struct model_read *cmd);
 
+/* These return whether an SSTable, or the rows of a key, may hold data for the command. */
+bool lsmi_read_may_match_sstable(struct lsm_sstable *sst, const struct model_read *cmd);
+bool lsmi_read_includes_key(const struct model_read *cmd, const struct lsm_row_key *key);
+
 /* Closes the sources in the merge. */
 void lsmi_read_close_sources(struct lsmi_read *s);
 /* Opens the sources of the pinned version for `cmd` and adds them and `extra` to the merge, which
@@ -73,6 +80,13 @@ BASE_MUST int lsmi_read_open_sources(struct lsmi_read *s, const struct model_rea
 BASE_MUST int lsmi_read_select_by_rank(struct lsmi_read *s, const struct lsmi_lookup_config *config,
                                        struct base_arena *arena, struct lsmi_row_keys **out,
                                        struct base_err *err);
+/* Serves lsmi_read_select_by_rank() in a vector search, which needs no indexer (read_nearest.c).
+ * Appends the keys to `row_keys`, or returns LIMIT if the limit is to be ignored. */
+BASE_MUST int lsmi_read_select_nearest(struct lsmi_read *s, const struct lsmi_lookup_config *config,
+                                       struct base_buf *row_keys, struct base_err *err);
+/* Sorts primary keys, and appends those that are distinct and not empty to `row_keys` in the format of
+ * model_read.row_keys. Fails with NOMEM or LIMIT. */
+BASE_MUST int lsmi_read_list_keys(struct model_top *keys, struct base_buf *row_keys);
 /* Opens an index read through the cheapest usable index that serves a filter of `cmd`. Sets *out to
  * NULL if there is none; the caller then reads all rows. `desc` is used only during the call. If it
  * is NULL, the read returns the rows listed in cmd->row_keys. */

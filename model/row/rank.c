@@ -69,6 +69,13 @@ static int get_cell_value(uint32_t column, struct base_slice encoded, struct bas
     return more < 0 ? BASE_E_CORRUPT : BASE_OK;
 }
 
+int model_rank_get_vector(uint32_t column, struct base_slice row, struct base_slice *value)
+{
+    bool is_present;
+    *value = (struct base_slice){0};
+    return get_cell_value(column, row, value, &is_present);
+}
+
 int model_rank_get_value(const struct model_table *table, const struct model_column *column,
                          const struct model_live_row *row, struct base_buf *scratch,
                          struct base_slice *value)

@@ -71,6 +71,10 @@ BASE_MUST int model_rank_get_value(const struct model_table *table,
                                    const struct model_column *column,
                                    const struct model_live_row *row, struct base_buf *scratch,
                                    struct base_slice *value);
+/* Sets *value to the value of a vector column in one encoded version of a row, or to an empty slice
+ * if the cell is missing or a tombstone. Fails with CORRUPT. */
+BASE_MUST int model_rank_get_vector(uint32_t column, struct base_slice row,
+                                    struct base_slice *value);
 /* Appends the row's rank to `out`, and sets *is_null. Fails like model_rank_get_value(), or with
  * INVALID if the table has no such supported column. */
 BASE_MUST int model_rank_put(const struct model_table *table, const struct model_order *order,

@@ -11,7 +11,7 @@
 
 static const char columns[] =
     "p k int; p k2 int; c c int; s st int; r a int; r b text; r m map<int, int>; r set set<int>; "
-    "r l list<int>; r f frozen<set<int>>";
+    "r l list<int>; r f frozen<set<int>>; r v vector<float, 12>";
 static const struct model_index all_indexes[] = {
     {1, {(const uint8_t *)"k2", 2}, K2, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0},
     {2, {(const uint8_t *)"c", 1}, C, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0},
@@ -24,6 +24,7 @@ static const struct model_index all_indexes[] = {
     {9, {(const uint8_t *)"l", 1}, L, MODEL_INDEX_VALUES, {0}, 0, 0, 0, 0},
     {10, {(const uint8_t *)"f", 1}, F, MODEL_INDEX_FULL, {0}, 0, 0, 0, 0},
     {11, {(const uint8_t *)"me", 2}, M, MODEL_INDEX_ENTRIES, {0}, 0, 0, 0, 0},
+    {.id = 12, .name = {(const uint8_t *)"v", 1}, .column = V, .target = MODEL_INDEX_VALUE},
 };
 
 uint32_t ix_below(struct ix_world *w, uint32_t n)
@@ -42,6 +43,7 @@ static void set_indexes(struct ix_world *w)
         w->indexes[n] = all_indexes[i];
         if (all_indexes[i].column == B && w->generation[i] % 2)
             w->indexes[n].analysis = MODEL_ANALYSIS_LOWER_CASE;
+        w->indexes[n].metric = all_indexes[i].column == V ? w->metric : 0;
         w->indexes[n++].id += w->generation[i] * IX_INDEXES;
     }
     w->table->indexes = w->indexes;
@@ -93,7 +95,7 @@ void ix_store_die(struct ix_world *w, bool power)
 
 void ix_world_init(struct ix_world *w, uint64_t seed)
 {
-    *w = (struct ix_world){.rng = rng_seeded(seed)};
+    *w = (struct ix_world){.rng = rng_seeded(seed), .metric = MODEL_METRIC_COSINE};
     store_world_init(&w->s, seed);
     w->s.options.memtable_size_max = 64u << 20; /* only the test triggers flushes */
     w->s.options.block_size = 512;

@@ -18,10 +18,10 @@ struct lsm_table;
 struct rng;
 struct store_world;
 
-enum ix_column { K = 1, K2, C, ST, A, B, M, SET, L, F };
-enum { IX_INDEXES = 11 };
+enum ix_column { K = 1, K2, C, ST, A, B, M, SET, L, F, V };
+enum { IX_INDEXES = 12 };
 /* Bits of `index_mask`. */
-enum { IX_K2 = 1, IX_C = 1 << 1, IX_ST = 1 << 2, IX_A = 1 << 3, IX_B = 1 << 4 };
+enum { IX_K2 = 1, IX_C = 1 << 1, IX_ST = 1 << 2, IX_A = 1 << 3, IX_B = 1 << 4, IX_V = 1 << 11 };
 
 struct ix_world {
     struct store_world s;
@@ -32,6 +32,7 @@ struct ix_world {
     struct model_index indexes[IX_INDEXES];
     uint32_t index_mask;             /* the indexes that the table currently has */
     uint32_t generation[IX_INDEXES]; /* gives a recreated index a new id */
+    uint8_t metric;                  /* of the index on V */
     int64_t ts;
     uint64_t raw_indexed, raw_scanned, queries; /* rows returned by the store; queries run */
 };

@@ -1,0 +1,343 @@
+/* The vector index of a memtable (lsm/memtable/sketches.h).
+ *
+ * A sketch describes a vector's offset from the centre of its shard: its length, and the signs of
+ * its components after a pseudorandom rotation. The fraction of signs in which two offsets differ
+ * estimates their angle divided by pi (Charikar, "Similarity estimation techniques from rounding
+ * algorithms", 2002). Under the cosine metric, vectors are normalized first. A poor centre only
+ * loosens the bounds.
+ *
+ * Invariants:
+ *  1. The centre is the mean of the first chunk. Until that is full, there are no sketches.
+ *  2. A writer publishes a vector by raising `count`, and never changes what it has published. */
+#include "lsm/memtable/sketches.h"
+
+#include <math.h>
+
+#include "model/row/index_terms.h"
+#include "model/row/rank.h"
+
+enum { FIRST_CHUNK_VECTORS = 32, CHUNK_VECTORS_MAX = 512, BITS_MIN = 128, ANGLE_STEPS = BITS_MIN };
+/* A bound allows for this many standard deviations at the default effort, or more. */
+#define MARGIN 1.5
+
+typedef float lanes __attribute__((vector_size(16), aligned(4), may_alias));
+
+struct sketch {
+    double length;
+    uint64_t signs[];
+};
+struct lsmi_sketch_chunk {
+    struct lsmi_sketch_chunk *next;
+    size_t first, capacity; /* it has room for the list's vectors from number `first` on */
+    uint8_t *sketches;
+    struct lsmi_mt_vector vectors[];
+};
+
+/* Sketches. */
+
+static size_t count_bits(uint32_t dimensions)
+{
+    size_t bits = BITS_MIN;
+    while (bits < dimensions)
+        bits *= 2;
+    return bits;
+}
+
+static size_t get_sketch_size(size_t bits)
+{
+    return sizeof(struct sketch) + bits / 8;
+}
+
+static struct sketch *get_sketch(const struct lsmi_sketch_chunk *chunk, size_t bits, size_t at)
+{
+    return (void *)(chunk->sketches + at * get_sketch_size(bits));
+}
+
+/* Flips pseudorandom signs and applies the Walsh-Hadamard transform. `count` is a power of two. */
+static void rotate(lanes *x, size_t count, uint64_t seed)
+{
+    static const lanes low[] = {{1, 1, 1, 1}, {-1, 1, 1, 1}, {1, -1, 1, 1}, {-1, -1, 1, 1}},
+                       high[] = {{1, 1, 1, 1}, {1, 1, -1, 1}, {1, 1, 1, -1}, {1, 1, -1, -1}};
+    for (size_t i = 0; i < count; i++) {
+        seed = seed * UINT64_C(6364136223846793005) + UINT64_C(1442695040888963407);
+        lanes v = x[i] * low[seed >> 62] * high[seed >> 60 & 3];
+        v = (lanes){v[1], v[0], v[3], v[2]} + v * (lanes){1, -1, 1, -1};
+        x[i] = (lanes){v[2], v[3], v[0], v[1]} + v * (lanes){1, 1, -1, -1};
+    }
+    for (size_t step = 1; step < count; step *= 2) {
+        for (size_t i = 0; i < count; i = (i + step + 1) & ~step) {
+            const lanes a = x[i], b = x[i + step];
+            x[i] = a + b;
+            x[i + step] = a - b;
+        }
+    }
+}
+
+static double compute_dot_product(const float *x, const float *y, uint32_t dimensions)
+{
+    double sum = 0;
+    for (uint32_t i = 0; i < dimensions; i++)
+        sum += (double)x[i] * y[i];
+    return sum;
+}
+
+/* Returns the factor that normalizes a usable vector if the metric requires that, or else 1. */
+static double compute_scale(const struct model_vector_index *def, const float *x)
+{
+    return def->metric == MODEL_METRIC_COSINE ? 1 / sqrt(compute_dot_product(x, x, def->dimensions))
+                                              : 1;
+}
+
+/* Sketches the offset of `x` from `centre`, or from the origin if that is NULL. `x` has room for
+ * count_bits() floats and is overwritten. The offset is normalized so that no float overflows. */
+static void make_sketch(const struct model_vector_index *def, float *x, const float *centre,
+                        struct sketch *out)
+{
+    const size_t bits = count_bits(def->dimensions);
+    const double scale = compute_scale(def, x);
+    double square = 0;
+    for (uint32_t i = 0; i < def->dimensions; i++) {
+        const double offset = x[i] * scale - (centre ? centre[i] : 0);
+        square += offset * offset;
+    }
+    out->length = sqrt(square);
+    const double inverse = square > 0 ? 1 / out->length : 0;
+    for (uint32_t i = 0; i < def->dimensions; i++)
+        x[i] = (float)((x[i] * scale - (centre ? centre[i] : 0)) * inverse);
+    memset(x + def->dimensions, 0, (bits - def->dimensions) * sizeof *x);
+    rotate((lanes *)x, bits / 4, 1);
+    rotate((lanes *)x, bits / 4, 2);
+    for (size_t word = 0; word < bits / 64; word++) {
+        uint64_t signs = 0;
+        for (size_t i = 0; i < 64; i++)
+            signs = signs * 2 + (*x++ > 0);
+        out->signs[word] = signs;
+    }
+}
+
+/* Adding vectors. */
+
+static bool decode(const struct model_vector_index *def, const uint8_t *value, float *x)
+{
+    return model_nearest_decode(def->metric, def->dimensions,
+                                base_slice(value, def->dimensions * sizeof *x), x);
+}
+
+static int add_chunk(struct lsmi_mt_sketches *list, struct base_arena *arena, size_t bits)
+{
+    const size_t first = list->count, wanted = first + FIRST_CHUNK_VECTORS,
+                 capacity = wanted < CHUNK_VECTORS_MAX ? wanted : CHUNK_VECTORS_MAX;
+    struct lsmi_sketch_chunk *chunk = base_arena_alloc(
+        arena, sizeof *chunk + capacity * (sizeof *chunk->vectors + get_sketch_size(bits)));
+    if (!chunk)
+        return BASE_E_NOMEM;
+    *chunk = (struct lsmi_sketch_chunk){NULL, first, capacity, (void *)(chunk->vectors + capacity)};
+    *(list->last ? &list->last->next : &list->first) = chunk;
+    list->last = chunk;
+    return BASE_OK;
+}
+
+/* Computes the centre and the sketches of the first chunk. `x` is working space. */
+static int sketch_first_chunk(struct lsmi_mt_sketches *list, struct base_arena *arena,
+                              const struct model_vector_index *def, float *x)
+{
+    const struct lsmi_sketch_chunk *chunk = list->first;
+    float *centre = list->centre = base_arena_zalloc(arena, def->dimensions * sizeof *centre);
+    if (!centre)
+        return BASE_E_NOMEM;
+    for (size_t i = 0; i < chunk->capacity && decode(def, chunk->vectors[i].value, x); i++) {
+        const double scale = compute_scale(def, x);
+        for (uint32_t k = 0; k < def->dimensions; k++)
+            centre[k] = (float)(centre[k] + (x[k] * scale - centre[k]) / (double)(i + 1));
+    }
+    for (size_t i = 0; i < chunk->capacity && decode(def, chunk->vectors[i].value, x); i++)
+        make_sketch(def, x, centre, get_sketch(chunk, count_bits(def->dimensions), i));
+    return BASE_OK;
+}
+
+static int add_vector(struct lsmi_mt_shard *shard, struct lsmi_mt_sketches *list,
+                      const struct model_vector_index *def, struct lsmi_mt_vector vector)
+{
+    const size_t bits = count_bits(def->dimensions), count = list->count;
+    base_buf_reset(&shard->indexes->scratch);
+    BASE_TRY(base_buf_reserve(&shard->indexes->scratch, bits * sizeof(float)));
+    float *x = (void *)shard->indexes->scratch.data;
+    if (!decode(def, vector.value, x))
+        return BASE_OK;
+    if (!list->last || count == list->last->first + list->last->capacity)
+        BASE_TRY(add_chunk(list, &shard->arena, bits));
+    const size_t at = count - list->last->first;
+    list->last->vectors[at] = vector;
+    if (list->centre)
+        make_sketch(def, x, list->centre, get_sketch(list->last, bits, at));
+    else if (count + 1 == FIRST_CHUNK_VECTORS)
+        BASE_TRY(sketch_first_chunk(list, &shard->arena, def, x));
+    atomic_store_explicit(&list->count, count + 1, memory_order_release);
+    return BASE_OK;
+}
+
+int lsmi_mt_sketches_add(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard,
+                         const struct lsmi_mt_partition *partition, const struct lsmi_mt_row *row,
+                         struct base_slice written)
+{
+    for (size_t i = 0, count = model_indexer_count(mt->indexer); i < count; i++) {
+        const struct model_vector_index *def = model_indexer_get_vector(mt->indexer, i);
+        struct base_slice value;
+        if (!def)
+            continue;
+        BASE_TRY(model_rank_get_vector(def->column, written, &value));
+        if (value.len)
+            BASE_TRY(model_rank_get_vector(def->column,
+                                           base_slice(row->head->bytes, row->head->len), &value));
+        if (value.len == def->dimensions * sizeof(float))
+            BASE_TRY(add_vector(shard, &shard->indexes->by_position[i].sketches, def,
+                                (struct lsmi_mt_vector){partition, row, value.data}));
+    }
+    return BASE_OK;
+}
+
+/* Searching. A score is the distance, or its square under the Euclidean metric. For an offset of
+ * length r at the angle a to the query's, it is constant + r * (quadratic * r - linear * cos a). */
+
+struct search {
+    const struct lsmi_sketch_query *query;
+    const struct model_vector_index *def;
+    size_t bits;
+    double cosines[ANGLE_STEPS + 1]; /* upper bounds, by the fraction of signs that differ */
+    struct sketch *sketch;           /* of the query, in the current shard */
+    double constant, linear, quadratic;
+    float *x; /* working space */
+};
+
+/* The square root of a binomial count has a standard deviation of at most a half. */
+static void bound_cosines(struct search *s)
+{
+    const double margin = MARGIN + log(s->query->nearest->effort);
+    for (size_t i = 0; i <= ANGLE_STEPS; i++) {
+        const double root = sqrt((double)(i * s->bits / ANGLE_STEPS)) - margin / 2;
+        s->cosines[i] = root > 0 ? cos(M_PI * root * root / (double)s->bits) : 1;
+    }
+}
+
+static void sketch_query(struct search *s, const float *centre)
+{
+    const float *query = s->query->nearest->query;
+    const bool is_dot = s->def->metric == MODEL_METRIC_DOT_PRODUCT;
+    memcpy(s->x, query, s->def->dimensions * sizeof *query);
+    make_sketch(s->def, s->x, is_dot ? NULL : centre, s->sketch);
+    const double length = s->sketch->length;
+    s->quadratic = is_dot ? 0 : s->def->metric == MODEL_METRIC_COSINE ? 0.5 : 1;
+    s->linear = is_dot ? length : 2 * s->quadratic * length;
+    s->constant = is_dot ? -compute_dot_product(query, centre, s->def->dimensions)
+                         : s->quadratic * length * length;
+    s->constant -= fabs(s->constant) * 1e-12; /* rounding must not exclude a tie */
+}
+
+/* Stores lower bounds on the scores of a chunk's vectors, and returns the position of the least. */
+__attribute__((always_inline)) static inline size_t
+bound_scores_inline(const struct search *s, const struct lsmi_sketch_chunk *chunk, size_t count,
+                    float *scores)
+{
+    const int shift = __builtin_ctzll(s->bits / ANGLE_STEPS);
+    const uint64_t *signs = s->sketch->signs;
+    float least = INFINITY;
+    size_t best = 0;
+    for (size_t i = 0; i < count; i++) {
+        const struct sketch *sketch = get_sketch(chunk, s->bits, i);
+        const double r = sketch->length;
+        int differing = 0;
+        for (size_t k = 0; k < s->bits / 64; k += 2)
+            differing += __builtin_popcountll(sketch->signs[k] ^ signs[k]) +
+                         __builtin_popcountll(sketch->signs[k + 1] ^ signs[k + 1]);
+        const double cosine = s->cosines[differing >> shift];
+        scores[i] = (float)(s->constant + r * (s->quadratic * r - s->linear * cosine));
+        if (BASE_UNLIKELY(scores[i] < least))
+            least = scores[best = i];
+    }
+    return best;
+}
+
+#ifdef __x86_64__
+__attribute__((target("popcnt"))) static size_t
+bound_scores_popcnt(const struct search *s, const struct lsmi_sketch_chunk *chunk, size_t count,
+                    float *scores)
+{
+    return bound_scores_inline(s, chunk, count, scores);
+}
+#endif
+
+static size_t bound_scores(const struct search *s, const struct lsmi_sketch_chunk *chunk,
+                           size_t count, float *scores)
+{
+#ifdef __x86_64__
+    if (__builtin_cpu_supports("popcnt"))
+        return bound_scores_popcnt(s, chunk, count, scores);
+#endif
+    return bound_scores_inline(s, chunk, count, scores);
+}
+
+static float get_score_limit(const struct search *s)
+{
+    const double limit = *s->query->limit;
+    return (float)(s->def->metric == MODEL_METRIC_EUCLIDEAN ? limit * limit : limit);
+}
+
+/* Visits the vectors whose scores are within the limit, and replaces those scores with NaN. */
+static int visit_vectors(const struct search *s, const struct lsmi_mt_vector *vectors, size_t count,
+                         float *scores)
+{
+    float limit = get_score_limit(s);
+    for (size_t i = 0; i < count; i++) {
+        if (BASE_UNLIKELY(scores[i] <= limit)) {
+            scores[i] = NAN;
+            BASE_TRY(s->query->visit(s->query->ctx, &vectors[i]));
+            limit = get_score_limit(s);
+        }
+    }
+    return BASE_OK;
+}
+
+/* Makes a pass over a list's first `count` vectors. The first pass computes their scores and visits
+ * the best of each chunk, so that the second begins with nearly the final limit. */
+static int search_list(struct search *s, const struct lsmi_mt_sketches *list, size_t count,
+                       bool is_first_pass, float *scores)
+{
+    const struct lsmi_sketch_chunk *chunk = NULL;
+    if (is_first_pass && count < FIRST_CHUNK_VECTORS) {
+        for (size_t i = 0; i < count; i++)
+            scores[i] = -INFINITY;
+        return BASE_OK;
+    }
+    if (is_first_pass)
+        sketch_query(s, list->centre);
+    for (size_t used; count > 0; count -= used, scores += used) {
+        chunk = chunk ? chunk->next : list->first;
+        used = count < chunk->capacity ? count : chunk->capacity;
+        const size_t at = is_first_pass ? bound_scores(s, chunk, used, scores) : 0;
+        BASE_TRY(visit_vectors(s, chunk->vectors + at, is_first_pass ? 1 : used, scores + at));
+    }
+    return BASE_OK;
+}
+
+int lsmi_mt_sketches_search(struct lsmi_memtable *mt, size_t index,
+                            const struct lsmi_sketch_query *query)
+{
+    struct search s = {.query = query,
+                       .def = model_indexer_get_vector(mt->indexer, index),
+                       .bits = count_bits(query->nearest->dimensions)};
+    size_t starts[LSMI_SHARDS_MAX + 1] = {0};
+    for (unsigned i = 0; i < mt->shard_count; i++)
+        starts[i + 1] = starts[i] + mt->shards[i].indexes->by_position[index].sketches.count;
+    s.sketch = malloc(get_sketch_size(s.bits) + (s.bits + starts[mt->shard_count]) * sizeof(float));
+    if (!s.sketch)
+        return BASE_E_NOMEM;
+    s.x = (void *)(s.sketch->signs + s.bits / 64);
+    bound_cosines(&s);
+    int rc = BASE_OK;
+    for (int pass = 0; pass < 2; pass++)
+        for (unsigned i = 0; rc == BASE_OK && i < mt->shard_count; i++)
+            rc = search_list(&s, &mt->shards[i].indexes->by_position[index].sketches,
+                             starts[i + 1] - starts[i], pass == 0, s.x + s.bits + starts[i]);
+    free(s.sketch);
+    return rc;
+}
