@@ -16,7 +16,7 @@ struct lsm_index_file {
     const char *sstable_path;
     int64_t token_min, token_max; /* of the SSTable's partitions, inclusive */
     uint32_t format_version;
-    uint64_t entry_count; /* pairs of a term and a row key */
+    uint64_t entry_count; /* pairs of a term and a row key; 0 for a vector index */
     uint64_t size_bytes;
 };
 /* Calls `visit` for each SSTable of the table that has a file for the index. `file` is valid only

@@ -54,7 +54,7 @@ struct lsmi_mt_undo;
 /* A shard's part of a vector index (sketches.h), in the shard's arena. */
 struct lsmi_mt_sketches {
     struct lsmi_sketch_chunk *first, *last;
-    float *centre;
+    const float *centre;
     _Atomic size_t count;
 };
 /* A shard's secondary index data (index_trees.c): one tree of index keys (lsm/index/index.h) per

@@ -1,13 +1,14 @@
 /* The vector index of a memtable (lsm/memtable/sketches.h).
  *
- * A sketch describes a vector's offset from the centre of its shard: its length, and the signs of
+ * A sketch describes a vector's offset from a centre: its length, and the signs of
  * its components after a pseudorandom rotation. The fraction of signs in which two offsets differ
  * estimates their angle divided by pi (Charikar, "Similarity estimation techniques from rounding
  * algorithms", 2002). Under the cosine metric, vectors are normalized first. A poor centre only
  * loosens the bounds.
  *
  * Invariants:
- *  1. The centre is the mean of the first chunk. Until that is full, there are no sketches.
+ *  1. A list has no sketches until its first chunk is full. It then adopts the centre of another
+ *     shard, so that a query is rarely sketched twice, or else takes the mean of that chunk.
  *  2. A writer publishes a vector by raising `count`, and never changes what it has published. */
 #include "lsm/memtable/sketches.h"
 
@@ -17,8 +18,9 @@
 #include "model/row/rank.h"
 
 enum { FIRST_CHUNK_VECTORS = 32, CHUNK_VECTORS_MAX = 512, BITS_MIN = 128, ANGLE_STEPS = BITS_MIN };
-/* A bound allows for this many standard deviations at the default effort, or more. */
-#define MARGIN 1.5
+enum { PREFETCH_BYTES = 1024 };
+/* A bound allows for about this many standard deviations at the default effort. */
+#define MARGIN 1.7
 
 typedef float lanes __attribute__((vector_size(16), aligned(4), may_alias));
 
@@ -117,6 +119,11 @@ static void make_sketch(const struct model_vector_index *def, float *x, const fl
 
 /* Adding vectors. */
 
+static struct lsmi_mt_sketches *get_list(struct lsmi_mt_shard *shard, size_t index)
+{
+    return &shard->indexes->by_position[index].sketches;
+}
+
 static bool decode(const struct model_vector_index *def, const uint8_t *value, float *x)
 {
     return model_nearest_decode(def->metric, def->dimensions,
@@ -137,27 +144,30 @@ static int add_chunk(struct lsmi_mt_sketches *list, struct base_arena *arena, si
     return BASE_OK;
 }
 
-/* Computes the centre and the sketches of the first chunk. `x` is working space. */
-static int sketch_first_chunk(struct lsmi_mt_sketches *list, struct base_arena *arena,
-                              const struct model_vector_index *def, float *x)
+/* Returns the centre for a list whose first chunk is full, or NULL if memory runs out. `x` is working space. */
+static const float *choose_centre(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard,
+                                  size_t index, float *x)
 {
-    const struct lsmi_sketch_chunk *chunk = list->first;
-    float *centre = list->centre = base_arena_zalloc(arena, def->dimensions * sizeof *centre);
-    if (!centre)
-        return BASE_E_NOMEM;
-    for (size_t i = 0; i < chunk->capacity && decode(def, chunk->vectors[i].value, x); i++) {
+    const struct model_vector_index *def = model_indexer_get_vector(mt->indexer, index);
+    const struct lsmi_sketch_chunk *chunk = get_list(shard, index)->first;
+    for (unsigned i = 0; i < mt->shard_count; i++)
+        if (get_list(&mt->shards[i], index)->count >= FIRST_CHUNK_VECTORS)
+            return get_list(&mt->shards[i], index)->centre;
+    float *centre = base_arena_zalloc(&shard->arena, def->dimensions * sizeof *centre);
+    for (size_t i = 0; centre && i < chunk->capacity && decode(def, chunk->vectors[i].value, x);
+         i++) {
         const double scale = compute_scale(def, x);
         for (uint32_t k = 0; k < def->dimensions; k++)
             centre[k] = (float)(centre[k] + (x[k] * scale - centre[k]) / (double)(i + 1));
     }
-    for (size_t i = 0; i < chunk->capacity && decode(def, chunk->vectors[i].value, x); i++)
-        make_sketch(def, x, centre, get_sketch(chunk, count_bits(def->dimensions), i));
-    return BASE_OK;
+    return centre;
 }
 
-static int add_vector(struct lsmi_mt_shard *shard, struct lsmi_mt_sketches *list,
-                      const struct model_vector_index *def, struct lsmi_mt_vector vector)
+static int add_vector(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, size_t index,
+                      struct lsmi_mt_vector vector)
 {
+    const struct model_vector_index *def = model_indexer_get_vector(mt->indexer, index);
+    struct lsmi_mt_sketches *list = get_list(shard, index);
     const size_t bits = count_bits(def->dimensions), count = list->count;
     base_buf_reset(&shard->indexes->scratch);
     BASE_TRY(base_buf_reserve(&shard->indexes->scratch, bits * sizeof(float)));
@@ -168,10 +178,14 @@ static int add_vector(struct lsmi_mt_shard *shard, struct lsmi_mt_sketches *list
         BASE_TRY(add_chunk(list, &shard->arena, bits));
     const size_t at = count - list->last->first;
     list->last->vectors[at] = vector;
-    if (list->centre)
+    if (list->centre) {
         make_sketch(def, x, list->centre, get_sketch(list->last, bits, at));
-    else if (count + 1 == FIRST_CHUNK_VECTORS)
-        BASE_TRY(sketch_first_chunk(list, &shard->arena, def, x));
+    } else if (count + 1 == FIRST_CHUNK_VECTORS) {
+        if (!(list->centre = choose_centre(mt, shard, index, x)))
+            return BASE_E_NOMEM;
+        for (size_t i = 0; i <= count && decode(def, list->first->vectors[i].value, x); i++)
+            make_sketch(def, x, list->centre, get_sketch(list->first, bits, i));
+    }
     atomic_store_explicit(&list->count, count + 1, memory_order_release);
     return BASE_OK;
 }
@@ -190,8 +204,7 @@ int lsmi_mt_sketches_add(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard,
             BASE_TRY(model_rank_get_vector(def->column,
                                            base_slice(row->head->bytes, row->head->len), &value));
         if (value.len == def->dimensions * sizeof(float))
-            BASE_TRY(add_vector(shard, &shard->indexes->by_position[i].sketches, def,
-                                (struct lsmi_mt_vector){partition, row, value.data}));
+            BASE_TRY(add_vector(mt, shard, i, (struct lsmi_mt_vector){partition, row, value.data}));
     }
     return BASE_OK;
 }
@@ -204,17 +217,20 @@ struct search {
     const struct model_vector_index *def;
     size_t bits;
     double cosines[ANGLE_STEPS + 1]; /* upper bounds, by the fraction of signs that differ */
-    struct sketch *sketch;           /* of the query, in the current shard */
+    struct sketch *sketch;           /* of the query, with `centre` */
+    const float *centre;
     double constant, linear, quadratic;
     float *x; /* working space */
 };
 
-/* The square root of a binomial count has a standard deviation of at most a half. */
+/* If a fraction p of the signs differ, the square root of their number has a standard deviation
+ * of about (1 - p) / 2. That is less than for a binomial count, because the axes are orthogonal. */
 static void bound_cosines(struct search *s)
 {
     const double margin = MARGIN + log(s->query->nearest->effort);
     for (size_t i = 0; i <= ANGLE_STEPS; i++) {
-        const double root = sqrt((double)(i * s->bits / ANGLE_STEPS)) - margin / 2;
+        const double p = (double)i / ANGLE_STEPS;
+        const double root = sqrt(p * (double)s->bits) - margin * fmax(1 - p, 0.5) / 2;
         s->cosines[i] = root > 0 ? cos(M_PI * root * root / (double)s->bits) : 1;
     }
 }
@@ -226,6 +242,7 @@ static void sketch_query(struct search *s, const float *centre)
     memcpy(s->x, query, s->def->dimensions * sizeof *query);
     make_sketch(s->def, s->x, is_dot ? NULL : centre, s->sketch);
     const double length = s->sketch->length;
+    s->centre = centre;
     s->quadratic = is_dot ? 0 : s->def->metric == MODEL_METRIC_COSINE ? 0.5 : 1;
     s->linear = is_dot ? length : 2 * s->quadratic * length;
     s->constant = is_dot ? -compute_dot_product(query, centre, s->def->dimensions)
@@ -246,6 +263,7 @@ bound_scores_inline(const struct search *s, const struct lsmi_sketch_chunk *chun
         const struct sketch *sketch = get_sketch(chunk, s->bits, i);
         const double r = sketch->length;
         int differing = 0;
+        __builtin_prefetch((const void *)((uintptr_t)sketch + PREFETCH_BYTES));
         for (size_t k = 0; k < s->bits / 64; k += 2)
             differing += __builtin_popcountll(sketch->signs[k] ^ signs[k]) +
                          __builtin_popcountll(sketch->signs[k + 1] ^ signs[k + 1]);
@@ -308,7 +326,7 @@ static int search_list(struct search *s, const struct lsmi_mt_sketches *list, si
             scores[i] = -INFINITY;
         return BASE_OK;
     }
-    if (is_first_pass)
+    if (is_first_pass && s->centre != list->centre)
         sketch_query(s, list->centre);
     for (size_t used; count > 0; count -= used, scores += used) {
         chunk = chunk ? chunk->next : list->first;
@@ -327,7 +345,7 @@ int lsmi_mt_sketches_search(struct lsmi_memtable *mt, size_t index,
                        .bits = count_bits(query->nearest->dimensions)};
     size_t starts[LSMI_SHARDS_MAX + 1] = {0};
     for (unsigned i = 0; i < mt->shard_count; i++)
-        starts[i + 1] = starts[i] + mt->shards[i].indexes->by_position[index].sketches.count;
+        starts[i + 1] = starts[i] + get_list(&mt->shards[i], index)->count;
     s.sketch = malloc(get_sketch_size(s.bits) + (s.bits + starts[mt->shard_count]) * sizeof(float));
     if (!s.sketch)
         return BASE_E_NOMEM;
@@ -336,8 +354,8 @@ int lsmi_mt_sketches_search(struct lsmi_memtable *mt, size_t index,
     int rc = BASE_OK;
     for (int pass = 0; pass < 2; pass++)
         for (unsigned i = 0; rc == BASE_OK && i < mt->shard_count; i++)
-            rc = search_list(&s, &mt->shards[i].indexes->by_position[index].sketches,
-                             starts[i + 1] - starts[i], pass == 0, s.x + s.bits + starts[i]);
+            rc = search_list(&s, get_list(&mt->shards[i], index), starts[i + 1] - starts[i],
+                             pass == 0, s.x + s.bits + starts[i]);
     free(s.sketch);
     return rc;
 }

@@ -268,6 +268,17 @@ static int search_memtable(struct selection *s, struct lsmi_memtable *mt, const 
     return rc;
 }
 
+static bool restricts_rows(const struct model_slices *slices)
+{
+    return slices->count != 1 || slices->ranges[0].lo.len || slices->ranges[0].hi.len;
+}
+
+static bool restricts_keys(const struct model_read *cmd)
+{
+    return cmd->pkey.len || cmd->start_pkey.len || cmd->token_after != INT64_MIN ||
+           cmd->token_upto != INT64_MAX || restricts_rows(&cmd->slices);
+}
+
 /* A malformed key is accepted, so that its component is reported. */
 static bool accepts_key(void *ctx, struct base_slice row_key)
 {
@@ -282,7 +293,7 @@ static int search_components(struct selection *s, struct lsm_sstable *const *sst
     const struct lsmi_vector_query query = {.nearest = s->nearest,
                                             .components = components,
                                             .component_count = count,
-                                            .accepts = accepts_key,
+                                            .accepts = restricts_keys(&s->cmd) ? accepts_key : NULL,
                                             .ctx = &s->cmd};
     struct lsmi_vector_search *search;
     int rc = lsmi_vector_search_open(&query, &search, s->err);
@@ -335,9 +346,7 @@ static int follow_index(struct selection *s, uint32_t index_id, double budget)
 
 static int select_rows(struct selection *s)
 {
-    const struct model_slices *slices = &s->cmd.slices;
-    const bool is_sliced = s->cmd.pkey.len && (slices->count != 1 || slices->ranges[0].lo.len ||
-                                               slices->ranges[0].hi.len);
+    const bool is_sliced = s->cmd.pkey.len && restricts_rows(&s->cmd.slices);
     struct lsmi_read_estimate rows;
     size_t index;
     BASE_TRY(lsmi_index_estimate_read(&s->config, &rows, s->err));
