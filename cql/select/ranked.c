@@ -1,6 +1,7 @@
-/* The ranking of a SELECT's rows (model/row/ranking.h). Each round reads all steps of the
- * statement. The result is a single page, because a row whose rank changed between two pages would
- * be missed or repeated. */
+/* The ranking of a SELECT's rows (model/row/ranking.h). The ports apply all filters, so no row is
+ * rejected and one round suffices. Transactions depend on that, because they serve each read once.
+ * The result is a single page, because a row whose rank changed between two pages would be missed
+ * or repeated. */
 #include "cql/select/select_private.h"
 
 #define RANKED_BYTES_MAX ((size_t)64 << 20)
@@ -22,12 +23,6 @@ int cqli_ranked_start(struct cqli_select_run *run, const struct model_order *ord
                   "less than LIMIT %llu. The page size has been set to match the LIMIT.",
                   (int)exec->page_size, (unsigned long long)run->limit);
     run->paged = false;
-    return cqli_ranked_begin_round(run);
-}
-
-int cqli_ranked_begin_round(struct cqli_select_run *run)
-{
-    run->step = run->opened = 0;
     return model_ranking_begin_round(run->ranking, &run->rank_limit);
 }
 

@@ -457,16 +457,12 @@ static int process_read_result(struct cqli_select_run *run, struct cqli_select_s
                               : process_row(run, slot, &read->row, next_action);
 }
 
-/* Appends the rows of a ranking's round, and begins another round if the ranking needs one. */
-static int end_round(struct cqli_select_run *run, enum next_action *next_action)
+/* Appends the rows that the ranking has kept, in its order. */
+static int append_ranked_rows(struct cqli_select_run *run, enum next_action *next_action)
 {
+    struct model_live_row row;
     model_ranking_end_round(run->ranking);
-    while (*next_action == KEEP_READING) {
-        struct model_live_row row;
-        if (!model_ranking_next(run->ranking, &row))
-            return cqli_ranked_begin_round(run);
-        if (!row.pkey.len)
-            break;
+    while (model_ranking_next(run->ranking, &row) && row.pkey.len) {
         BASE_TRY(append_plain_row(run, &row, next_action));
         BASE_TRY(check_result_growth(run));
     }
@@ -486,9 +482,9 @@ static enum cql_progress drive(struct cqli_select_run *run)
         if (slot->state == CQLI_SLOT_PENDING)
             return CQL_PENDING;
         rc = process_read_result(run, slot, &next_action);
-        if (run->ranking && rc == BASE_OK && run->step == run->step_count)
-            rc = end_round(run, &next_action);
     }
+    if (rc == BASE_OK && run->ranking)
+        rc = append_ranked_rows(run, &next_action);
     if (rc == BASE_OK && next_action == KEEP_READING)
         rc = finish_last_group(run, &next_action);
     if (rc == BASE_OK && next_action == STOP_WITH_MORE)

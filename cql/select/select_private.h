@@ -189,9 +189,9 @@ struct cqli_select_run {
     int64_t now_s;
     /* The last row examined, and the last row added to the result. */
     struct cqli_select_position last_read, last_returned;
-    /* If not NULL, the rows pass through this ranking, and the steps are read once per round. */
+    /* If not NULL, the rows pass through this ranking. */
     struct model_ranking *ranking;
-    const struct model_rank_limit *rank_limit; /* of the current round, or NULL */
+    const struct model_rank_limit *rank_limit; /* of the ranking, or NULL */
 };
 
 void cqli_select_position_init(struct cqli_select_position *position, struct base_arena *arena);
@@ -213,9 +213,7 @@ BASE_MUST int cqli_nearest_start(struct cqli_select_run *run, struct cqli_eval *
  * aggregate, accept batches nor limit the rows of a partition. Fails with NOMEM. */
 BASE_MUST int cqli_ranked_start(struct cqli_select_run *run, const struct model_order *orders,
                                 size_t count);
-/* Returns to the first step for a new round. No read may be open. Fails with NOMEM. */
-BASE_MUST int cqli_ranked_begin_round(struct cqli_select_run *run);
-/* Offers a row to the current round. Fails like model_ranking_add(). */
+/* Offers a row to the ranking. Fails like model_ranking_add(). */
 BASE_MUST int cqli_ranked_add(struct cqli_select_run *run, const struct model_live_row *row);
 /* Frees the ranking, if there is one. No read may be open. */
 void cqli_ranked_fini(struct cqli_select_run *run);
