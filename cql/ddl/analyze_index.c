@@ -128,17 +128,10 @@ static int check_class(struct cqli_analysis *a, struct base_slice *out)
 static int reject_other_options(struct cqli_analysis *a, struct cqli_map *map)
 {
     static const char *const reserved[] = {"class_name", "target"};
-    static const char *const graph[] = {"construction_beam_width", "maximum_node_connections"};
     for (size_t i = 0; i < BASE_COUNT(reserved); i++)
         if (cqli_map_take(map, reserved[i]).data)
             return base_err_set(a->err, BASE_E_INVALID, "Cannot specify %s as a CUSTOM option",
                                 reserved[i]);
-    for (size_t i = 0; i < BASE_COUNT(graph); i++)
-        if (cqli_map_take(map, graph[i]).data)
-            return base_err_set(
-                a->err, BASE_E_INVALID,
-                "The option %s cannot be set, because a vector index is not a graph; omit it",
-                graph[i]);
     if (map->count == 0)
         return BASE_OK;
     return base_err_set(a->err, BASE_E_CONFIG,
@@ -147,21 +140,20 @@ static int reject_other_options(struct cqli_analysis *a, struct cqli_map *map)
                         BASE_SLICE_ARG(map->items[0].key));
 }
 
-/* Takes the options of a vector index from `map`, and sets index->metric if there are any. */
+/* Takes the options of a vector index from `map`, and sets index->metric if there are any. Those
+ * that tune Cassandra's graph are ignored, so that its schemas load. */
 static int parse_vector_options(struct cqli_analysis *a, struct cqli_map *map,
                                 struct model_index *index)
 {
-    const struct base_slice goal = cqli_map_take(map, "optimize_for");
-    const struct base_slice function = cqli_map_take(map, "similarity_function");
-    if (goal.data) {
-        if (!base_slice_equal_nocase(goal, LIT("latency")) &&
-            !base_slice_equal_nocase(goal, LIT("recall")))
-            return base_err_set(a->err, BASE_E_INVALID,
-                                "optimize_for '%.*s' was not recognized; use LATENCY or RECALL",
-                                BASE_SLICE_ARG(goal));
-        cqli_ddl_warn(a, "The index option optimize_for has no effect and is not stored");
+    static const char *const graph_options[] = {"construction_beam_width",
+                                                "maximum_node_connections", "optimize_for"};
+    for (size_t i = 0; i < BASE_COUNT(graph_options); i++) {
+        if (!cqli_map_take(map, graph_options[i]).data)
+            continue;
+        cqli_ddl_warn(a, "The index option %s has no effect and is not stored", graph_options[i]);
         index->metric = MODEL_METRIC_COSINE;
     }
+    const struct base_slice function = cqli_map_take(map, "similarity_function");
     if (function.data && !model_index_set_metric(index, function))
         return base_err_set(
             a->err, BASE_E_INVALID,

@@ -239,8 +239,6 @@ TEST(vector_indexes)
         {"(i) USING 'sai'", "float elements"},
         {"(one) USING 'sai'", "single-dimension"},
         {"(v) USING 'sai' WITH OPTIONS = {'similarity_function': ''}", "was not recognized"},
-        {"(v) USING 'sai' WITH OPTIONS = {'maximum_node_connections': 8}", "not a graph"},
-        {"(v) USING 'sai' WITH OPTIONS = {'optimize_for': 'size'}", "LATENCY"},
         {"(v) USING 'sai' WITH OPTIONS = {'ascii': 'true'}", "cannot be analyzed"},
         {"(n) USING 'sai' WITH OPTIONS = {'optimize_for': 'recall'}", "cannot have vector options"},
     };
