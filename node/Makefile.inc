@@ -140,6 +140,7 @@ libnode_la_SOURCES = \
 	node/session/read_validation.c \
 	node/session/read_values.c \
 	node/session/read_values.h \
+	node/session/search.c \
 	node/session/session.c \
 	node/session/session.h \
 	node/session/spill.c \

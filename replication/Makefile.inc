@@ -105,6 +105,7 @@ libreplication_la_SOURCES = \
 	replication/read/refetch.h \
 	replication/read/replica.c \
 	replication/read/speculation.c \
+	replication/read/survey.c \
 	replication/repair/auto_repair.c \
 	replication/repair/heal.c \
 	replication/repair/incremental.c \

@@ -33,7 +33,8 @@ enum {
     RANK_DESCENDING = 0x01,
     RANK_KEEPS_TIES = 0x02,
     RANK_OMITS_NULLS = 0x04,
-    RANK_NEAREST = 0x08
+    RANK_NEAREST = 0x08,
+    RANK_SURVEY = 0x10,
 };
 #define RANKED_PAGE_BYTES ((uint64_t)4 << 20)
 #define NOW_MAX ((int64_t)1 << 40) /* seconds */
@@ -54,7 +55,7 @@ void model_command_set_rank(struct model_command *r, uint32_t count)
     r->rank = *r->cmd.rank;
     r->rank.count = count;
     r->limits.rows_max = count + MODEL_RANK_EXTRA_ROWS_MAX + 1;
-    r->limits.bytes_max = RANKED_PAGE_BYTES;
+    r->limits.bytes_max = r->rank.order.nearest ? MODEL_SEARCH_PAGE_BYTES : RANKED_PAGE_BYTES;
 }
 
 void model_command_bind_rank(struct model_command *r, const struct model_table *table)
@@ -104,10 +105,10 @@ static void put_filter(const struct model_filter *filter, struct base_buf *out)
         base_buf_add_bytes(out, filter->element);
 }
 
-static void put_rank(const struct model_rank_limit *rank, struct base_buf *out)
+static void put_rank(const struct model_rank_limit *rank, bool is_survey, struct base_buf *out)
 {
     const struct model_nearest *nearest = rank->order.nearest;
-    base_buf_add_u8(out, (uint8_t)((nearest ? RANK_NEAREST : 0) |
+    base_buf_add_u8(out, (uint8_t)((nearest ? RANK_NEAREST : 0) | (is_survey ? RANK_SURVEY : 0) |
                                    (rank->order.descending ? RANK_DESCENDING : 0) |
                                    (rank->keeps_ties ? RANK_KEEPS_TIES : 0) |
                                    (rank->omits_nulls ? RANK_OMITS_NULLS : 0)));
@@ -140,7 +141,7 @@ static void put_options(const struct model_command *r, struct base_buf *out)
             base_buf_add_varint(out, r->cmd.columns[i]);
     }
     if (r->rank.count)
-        put_rank(&r->rank, out);
+        put_rank(&r->rank, r->is_survey, out);
 }
 
 int model_command_encode(const struct model_command *r, struct base_buf *out)
@@ -365,7 +366,8 @@ static int get_rank(struct base_reader *in, struct base_arena *arena, struct mod
         .count = (uint32_t)count,
         .keeps_ties = flags & RANK_KEEPS_TIES,
         .omits_nulls = flags & RANK_OMITS_NULLS};
-    if ((flags & ~RANK_KEEPS_TIES) == (RANK_NEAREST | RANK_OMITS_NULLS))
+    out->is_survey = flags & RANK_SURVEY;
+    if ((flags & ~(RANK_KEEPS_TIES | RANK_SURVEY)) == (RANK_NEAREST | RANK_OMITS_NULLS))
         return get_nearest(in, arena, &out->rank.order);
     return flags < RANK_NEAREST ? BASE_OK : BASE_E_CORRUPT;
 }

@@ -39,6 +39,9 @@ struct model_command {
     /* The digest is a content digest (model_page_hash_content()), and also follows a page. This
      * requires `blocks`, and is not allowed with `by_index` or `subrange_digests`. */
     bool has_content_digest;
+    /* The node searches whatever it stores of the token range, even where it is no replica. This
+     * requires the rank limit of a vector search. */
+    bool is_survey;
     /* The columnar blocks that the page may contain (model_page_allow_blocks()). None are allowed
      * with cmd.unrepaired_s. */
     enum model_page_blocks blocks;
@@ -58,6 +61,7 @@ enum model_page_blocks model_command_choose_blocks(const struct model_command *r
  * a limit ends that page nevertheless, it lacks the rows that justify its omissions. The sender
  * must then discard it and ask again without a rank limit. */
 void model_command_set_rank(struct model_command *request, uint32_t count);
+#define MODEL_SEARCH_PAGE_BYTES ((uint64_t)32 << 20) /* that page size for a vector search */
 /* Points cmd.rank of a decoded request for `table` to its rank limit, if it has one. */
 void model_command_bind_rank(struct model_command *request, const struct model_table *table);
 /* Returns whether `cmd` selects only rows of one partition by their whole keys, or only its static

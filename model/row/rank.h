@@ -27,7 +27,8 @@ static inline bool model_order_is_approximate(const struct model_order *order)
 {
     return order->nearest && order->nearest->effort != MODEL_EFFORT_EXACT;
 }
-#define MODEL_RANK_NULL 0x2E /* the ascending rank of null, which precedes every index term */
+#define MODEL_RANK_NULL 0x2E      /* the ascending rank of null, which precedes every index term */
+#define MODEL_RANK_DISTANCE_LEN 9 /* bytes in the rank of a usable vector */
 
 /* Permits a read to omit a row if it returns `count` live rows that match the command's filters and
  * whose rank is no greater. In an approximate order, those rows need only be the nearest that an
@@ -103,6 +104,9 @@ BASE_MUST int model_top_add(struct model_top *top, struct base_slice key,
 void model_top_sort(struct model_top *top);
 /* Returns whether the sorted entries include the key. */
 bool model_top_contains(const struct model_top *top, struct base_slice key);
+/* Sorts entries whose keys are a pkey followed by a ckey, which may be empty, and appends the
+ * distinct ones to `out` in the form of model_read.row_keys. Fails with NOMEM or LIMIT. */
+BASE_MUST int model_top_put_row_keys(struct model_top *top, struct base_buf *out);
 /* Frees the entries and keeps the limits. */
 void model_top_clear(struct model_top *top);
 

@@ -413,9 +413,8 @@ static int find_newest_stored(struct node_session *session, const struct model_t
     return rc;
 }
 
-int nodei_read_ordinary(struct node_session *session, const struct model_table *table,
-                        struct model_read *cmd, int consistency, struct nodei_stream *stream,
-                        struct base_err *err)
+int nodei_choose_read_shift(struct node_session *session, const struct model_table *table,
+                            struct model_read *cmd, int consistency, struct base_err *err)
 {
     struct nodei_txn *txn = &session->txn;
     const struct nodei_backend *backend = session->node->backend;
@@ -433,7 +432,5 @@ int nodei_read_ordinary(struct node_session *session, const struct model_table *
     }
     txn->read_shift_us =
         prefers_own ? MODEL_OWN_WRITE_SHIFT_US : compute_shift(own_oldest, stored_newest);
-    const int rc = backend->read(session, table, cmd, consistency, stream, err);
-    txn->read_shift_us = 0;
-    return rc;
+    return BASE_OK;
 }

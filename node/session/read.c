@@ -10,6 +10,7 @@
  * items. A batch counts as ITEMS_PER_BATCH rows or items. */
 #include "model/columnar/vectors.h"
 #include "model/row/index_terms.h"
+#include "model/row/rank.h"
 #include "node/client.h"
 #include "node/conflict/conflict.h"
 #include "node/core/core.h"
@@ -31,7 +32,7 @@ struct node_read {
     const struct nodei_backend *backend; /* the backend that opened `stream` */
     unsigned age;                        /* node->age when opened; detects a fork */
     bool open;
-    bool checked; /* the read is validated (read_validation.c), and the stream reads from `page` */
+    bool has_page; /* the stream reads from `page` (read_validation.c, search.c) */
     struct base_buf page;
     uint32_t row_count;
     /* Wraps `stream` for `rows` when a single call may run long and must check for interrupts: */
@@ -111,9 +112,9 @@ static const struct model_source_ops poll_ops = {.partition = poll_partition,
 static void free_stream(struct node_read *read)
 {
     nodei_stream_fini(&read->stream);
-    if (read->checked)
+    if (read->has_page)
         base_buf_fini(&read->page);
-    read->checked = false;
+    read->has_page = false;
 }
 
 int nodei_txn_has_written(struct node_session *session, struct base_uuid table_id,
@@ -152,6 +153,25 @@ static int check_view_readable(struct node_session *session, const struct model_
                         "base table; read the view first, or commit");
 }
 
+/* Opens read->stream for a read that is not validated, in a transaction that has written. */
+static int open_with_writes(struct node_read *read, const struct model_table *table,
+                            int consistency, struct base_err *err)
+{
+    struct node_session *session = read->session;
+    struct model_read *cmd = &read->cmd;
+    int rc = nodei_choose_read_shift(session, table, cmd, consistency, err);
+    if (rc == BASE_OK && cmd->rank && cmd->rank->order.nearest) {
+        free_stream(read);
+        rc = nodei_open_search(session, table, cmd, consistency, &read->page, &read->stream.source,
+                               err);
+        read->has_page = read->stream.source != NULL;
+    }
+    if (rc == BASE_OK && !read->has_page)
+        rc = read->backend->read(session, table, cmd, consistency, &read->stream, err);
+    session->txn.read_shift_us = 0;
+    return rc;
+}
+
 /* Opens read->stream, through read validation if the table requires it and otherwise through the
  * backend. Reuses the previous stream's memory if the backend is the same. */
 static int open_stream(struct node_read *read, const struct model_table *table, int consistency,
@@ -181,11 +201,11 @@ static int open_stream(struct node_read *read, const struct model_table *table, 
         free_stream(read);
         const int rc = nodei_open_validated_read(session, table, &read->cmd, &read->page,
                                                  &read->stream.source, err);
-        read->checked = rc == BASE_OK;
+        read->has_page = rc == BASE_OK;
         return rc;
     }
     if (BASE_UNLIKELY(session->txn.count > 0))
-        return nodei_read_ordinary(session, table, &read->cmd, consistency, &read->stream, err);
+        return open_with_writes(read, table, consistency, err);
     return backend->read(session, table, &read->cmd, consistency, &read->stream, err);
 }
 
@@ -345,7 +365,7 @@ void node_read_close(struct node_read *read)
     /* Prevent model_rows_close from closing the stream, which is kept for reuse. */
     read->rows.source = &read->poll;
     model_rows_close(&read->rows);
-    if (read->checked)
+    if (read->has_page)
         free_stream(read);
     else
         read->backend->release_stream(&read->stream);

@@ -147,14 +147,20 @@ BASE_MUST int nodei_txn_open_source_above(struct node_session *session,
                                           const struct model_read *cmd, struct base_slice page,
                                           struct model_source **out, struct base_err *err);
 
-/* Opens the backend's read of an ordinary table. If the transaction has used a transactional table,
+/* Sets txn.read_shift_us for a read of an ordinary table. The caller resets it once the read is open. If the transaction has used a transactional table,
  * its commit will raise the timestamps of all its writes above the stored data. The read then has
  * to show the buffered writes in place of stored rows with later timestamps. If `cmd` covers any
- * buffered write, that costs a second read, which finds the newest stored timestamp. */
-struct nodei_stream;
-BASE_MUST int nodei_read_ordinary(struct node_session *session, const struct model_table *table,
-                                  struct model_read *cmd, int consistency,
-                                  struct nodei_stream *stream, struct base_err *err);
+ * buffered write, it loses its rank limit, and a second read finds the newest stored timestamp. */
+BASE_MUST int nodei_choose_read_shift(struct node_session *session, const struct model_table *table,
+                                      struct model_read *cmd, int consistency,
+                                      struct base_err *err);
+/* Executes a vector search that includes the transaction's writes (search.c). Sets *out to a source
+ * of live rows that reads from `page`, which this initializes and the caller frees afterwards. *out
+ * is NULL, with nothing to free, after a failure or if the backend must execute `cmd` as usual. */
+BASE_MUST int nodei_open_search(struct node_session *session, const struct model_table *table,
+                                const struct model_read *cmd, int consistency,
+                                struct base_buf *page, struct model_source **out,
+                                struct base_err *err);
 
 /* Validation of an SQL transaction's reads of transactional tables (read_validation.c). */
 

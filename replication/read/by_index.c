@@ -73,6 +73,12 @@ int repli_select_replica_filters(struct repli_fetch *f)
     const struct model_read *cmd = &r->cmd;
     r->by_index = r->count = false;
     r->index_count = 0;
+    if (r->rank.count) { /* a row must not count on a replica if the coordinator filters it out */
+        r->by_index = cmd->filter_count > 0;
+        r->index = cmd->filters;
+        r->index_count = cmd->filter_count;
+        return BASE_OK;
+    }
     if (!count_lookups(f->table, cmd))
         return BASE_OK;
     if (!reserve_filters(f))
@@ -99,7 +105,8 @@ bool repli_uses_index(const struct repli_fetch *f)
 bool repli_needs_index_choice(const struct repli_fetch *f)
 {
     return f->index_choice == SIZE_MAX && repli_fetch_compares(f) && f->member_count &&
-           f->request.cmd.filter_count > 1 && count_lookups(f->table, &f->request.cmd) > 1;
+           !f->request.rank.count && f->request.cmd.filter_count > 1 &&
+           count_lookups(f->table, &f->request.cmd) > 1;
 }
 
 int repli_index_choice_encode_request(struct repli_fetch *f)

@@ -42,8 +42,10 @@ struct read_state {
     struct repl *repl;
     struct repl_read *read;
     LIST_ENTRY(read_state) link;
-    struct repli_fetch *fetch; /* for a single-partition read */
-    struct repli_range *range; /* for a range read */
+    struct repli_fetch *fetch;   /* for a single-partition read */
+    struct repli_range *range;   /* for a range read */
+    struct repli_survey *survey; /* for a vector search, until it gives way to `range` */
+    uint32_t rank_count;         /* for the rank limit of `fetch`; 0 to read all rows */
     uint64_t began_ns, deadline_ns;
     bool is_page_in_progress;       /* a page is in progress (invariant 1) */
     struct repli_position position; /* the last position returned */
@@ -262,6 +264,7 @@ static void start_partition_fetch(struct read_state *s)
     };
     /* Pages of several replicas are merged, so they need their tombstones. */
     f->request.cmd.live_only &= !repli_fetch_compares(f);
+    repli_rank_prepare_fetch(f, s->rank_count);
     repli_choose_page_form(f);
     f->index_choice = s->index_choice;
     f->deadline_ns = s->deadline_ns;
@@ -425,7 +428,7 @@ static void on_partition_fetched(struct repli_fetch *f)
         on_round_failed(s, f->rc);
         return;
     }
-    if (!is_consistent_snapshot(s, f)) {
+    if (!is_consistent_snapshot(s, f) || !repli_rank_accept_page(f, &s->rank_count)) {
         round_begin(s);
         return;
     }
@@ -475,6 +478,18 @@ static void on_range_page(void *ctx, const struct repli_range_page *page)
     page_end(s, BASE_OK);
 }
 
+static void on_survey_done(void *ctx, const struct repli_range_page *page)
+{
+    struct read_state *s = ctx;
+    if (page) {
+        on_range_page(s, page);
+        return;
+    }
+    repli_survey_free(s->survey);
+    s->survey = NULL;
+    round_begin(s);
+}
+
 /* Starts a round. Rounds that complete synchronously on the local replica run in a loop instead of
  * recursing. */
 static void round_begin(struct read_state *s)
@@ -487,7 +502,9 @@ static void round_begin(struct read_state *s)
     while (s->needs_step) {
         s->needs_step = false;
         s->epoch = repl_epoch(repl);
-        if (is_range(s))
+        if (s->survey)
+            repli_survey_start(s->survey, s->deadline_ns);
+        else if (is_range(s))
             repli_range_page(s->range, rows_wanted(s), get_partition_row_limit(s), s->deadline_ns);
         else
             start_partition_fetch(s);
@@ -505,6 +522,7 @@ static void state_free(struct read_state *s)
     if (s->fetch)
         repli_fetch_release(s->fetch);
     repli_range_free(s->range);
+    repli_survey_free(s->survey);
     repli_timer_disarm(s->repl, &s->timer);
     base_buf_fini(&s->position.keys);
     if (s->is_page_in_progress) {
@@ -526,6 +544,7 @@ static struct read_state *state_new(struct repl *repl, struct repl_read *read)
     *s = (struct read_state){.repl = repl,
                              .read = read,
                              .rows_min = 1,
+                             .rank_count = read->cmd->rank ? read->cmd->rank->count : 0,
                              .timer = {.fired = retry_timer_fired},
                              .index_choice = SIZE_MAX};
     base_buf_init(&s->position.keys, MODEL_PKEY_LEN_MAX + MODEL_CKEY_LEN_MAX);
@@ -535,6 +554,8 @@ static struct read_state *state_new(struct repl *repl, struct repl_read *read)
         s->range = repli_range_new(repl, read, on_range_page, s);
     else
         s->fetch = repli_fetch_acquire(repl);
+    if (s->range)
+        s->survey = repli_survey_new(repl, read, on_survey_done, s);
     if (s->range || s->fetch)
         return s;
     state_free(s);

@@ -450,14 +450,15 @@ static void request_subrange_digests(struct repli_fetch *f)
 /* Handles a digest mismatch by requesting pages from the same replicas. */
 static void begin_full_read(struct repli_fetch *f)
 {
+    /* A ranked page supplies only keys and ranks, for which a projection suffices. */
     const bool is_incomplete = f->request.limits.partition_rows_max != UINT64_MAX ||
-                               f->request.is_projected ||
+                               (f->request.is_projected && !f->request.rank.count) ||
                                f->request.blocks != MODEL_PAGE_BLOCKS_NONE;
     f->phase = f->request.by_index || f->request.rank.count || f->request.cmd.unrepaired_s
                    ? REPLI_FETCH_ROW_KEYS
                    : REPLI_FETCH_FULL;
     f->differed = true;
-    f->repl->stats.digest_mismatches++;
+    f->repl->stats.digest_mismatches += !model_order_is_approximate(&f->request.rank.order);
     base_trace(f->repl->ports.log, "read: digest mismatch, requesting full pages");
     repli_timer_disarm(f->repl, &f->speculation);
     f->is_speculation_due = false;
@@ -692,7 +693,8 @@ static void contact_more_replicas(struct repli_fetch *f, struct tally *t)
         return;
     }
     while (t->responded + t->pending < f->required || (!full && t->pages + t->page_pending == 0)) {
-        bool page = full || t->pages + t->page_pending == 0;
+        /* Vector searches often differ, and cost more to repeat than their pages cost to send. */
+        bool page = full || f->request.rank.order.nearest || t->pages + t->page_pending == 0;
         if (!send_to_next(f, !page)) {
             if (t->pending == 0 || t->responded + t->pending < f->required)
                 finish_with_failure(f);

@@ -72,6 +72,28 @@ static void range_step(struct repli_range *range);
 
 /* Lifecycle. */
 
+/* If the command lists its rows, advances `next_after` past the tokens that have none of them. */
+static void skip_unlisted_tokens(struct repli_range *range)
+{
+    struct base_reader in = base_reader(range->cmd->row_keys);
+    struct base_slice pkey, ckey;
+    while (base_get_bytes(&in, &pkey) && base_get_bytes(&in, &ckey)) {
+        const int64_t token = model_token_get(pkey.data);
+        range->is_fully_queued = token <= range->next_after || token > range->cmd->token_upto;
+        if (!range->is_fully_queued) {
+            range->next_after = token - 1;
+            return;
+        }
+    }
+}
+
+/* The candidates of a survey must fit into one page. */
+static uint64_t get_page_bytes(const struct repli_range *range)
+{
+    const bool is_large = range->cmd->row_keys.len && range->rows_wanted == UINT64_MAX;
+    return is_large ? MODEL_SEARCH_PAGE_BYTES : range->repl->config.page_size_bytes;
+}
+
 struct repli_range *repli_range_new(struct repl *repl, const struct repl_read *read,
                                     void (*done)(void *, const struct repli_range_page *),
                                     void *ctx)
@@ -91,12 +113,13 @@ struct repli_range *repli_range_new(struct repl *repl, const struct repl_read *r
         .ctx = ctx,
         .next_after = cmd->token_after,
         .is_fully_queued = cmd->token_after >= cmd->token_upto,
-        .concurrency_factor = 1,
+        .concurrency_factor = cmd->row_keys.len ? SUBRANGES_MAX : 1,
         .index_choice = SIZE_MAX,
         .rows_min = 1,
     };
     base_buf_init(&range->out, REPLI_BODY_SIZE_MAX);
     base_buf_init(&range->end.keys, MODEL_PKEY_LEN_MAX + MODEL_CKEY_LEN_MAX);
+    skip_unlisted_tokens(range);
     return range;
 }
 
@@ -333,6 +356,7 @@ static bool queue_remainder(struct slot *slot, int64_t upto)
     if (!slot->next && range->next_after == upto) { /* last slot: leave the remainder unqueued */
         range->next_after = slot->upto;
         range->is_fully_queued = false;
+        skip_unlisted_tokens(range);
         return true;
     }
     return insert_slot(range, &slot->next, slot->upto, upto);
@@ -344,7 +368,7 @@ static int start_slot_fetch(struct slot *slot)
 {
     struct repli_range *range = slot->range;
     struct repli_fetch *f = slot->fetch;
-    uint64_t bytes = range->repl->config.page_size_bytes;
+    uint64_t bytes = get_page_bytes(range);
     int64_t upto = slot->upto;
     int rc = plan_slot(slot);
     if (rc != BASE_OK) {
@@ -488,7 +512,7 @@ static void emit_head_slot(struct repli_range *range)
     bool late = now - range->began_ns >= (range->deadline_ns - range->began_ns) / 2;
     bool more = range->head || !range->is_fully_queued;
     if (more && !ended_early && range->result.rows < range->rows_wanted &&
-        range->out.len < range->repl->config.page_size_bytes && !late)
+        range->out.len < get_page_bytes(range) && !late)
         return;
     page_finish(range, more, ended_early ? range->head->rows_before : 0);
 }

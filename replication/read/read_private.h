@@ -12,6 +12,7 @@
  * - replica.c: the replica side of a read
  * - by_index.c: choosing the filters that replicas evaluate, and collecting the matching keys
  * - by_rank.c: sending rank limits, and checking that stale replicas have not hidden rows
+ * - survey.c: vector searches that ask each node once, however many ranges it has
  *
  * A fence is a key range in which a replica may have lost data. Ordinary reads fail there, and a
  * SALVAGE read returns what is left. COPY is a read for streaming.
@@ -34,7 +35,7 @@ struct ring_range;
 struct ring_state;
 
 #define REPLI_FRAME_SIZE_MAX ((size_t)16 << 20)
-#define REPLI_READ_BYTES_MAX ((uint64_t)8 << 20) /* largest page that a peer may request */
+#define REPLI_READ_BYTES_MAX ((uint64_t)8 << 20) /* largest page of a scan for a peer */
 
 #define REPLI_FILTERED_PAGE_ROWS 1000 /* minimum row limit of a page that the consumer filters */
 
@@ -362,13 +363,30 @@ void repli_fences_handle(struct repl *repl, struct repl_inbound *in);
 
 /* Rank limits (by_rank.c). */
 
+/* Replicas return some spare rows, so that a few stale ones cost no new fetch. If those do not
+ * suffice, the count is multiplied. */
+static inline uint32_t repli_rank_add_spare_rows(uint32_t count)
+{
+    return count + count / 4 + 1;
+}
+enum { REPLI_RANK_GROWTH = 8 };
+/* Returns whether replicas may apply the command's rank limit, and with it all of its filters.
+ * `compares` says whether the result is merged from several of them. */
+bool repli_rank_can_send(const struct repl *repl, const struct model_read *cmd, bool compares);
+/* Offers to `top` the rank of each row of a valid page that counts towards cmd->rank, followed by
+ * its pkey and ckey if `adds_keys` is set. Fails like model_rank_put(). */
+BASE_MUST int repli_rank_collect(const struct model_read *cmd, struct base_slice page,
+                                 bool adds_keys, struct model_top *top);
+/* Returns whether the horizon is empty, or the page has cmd->rank->count such rows up to it. */
+bool repli_rank_has_enough(const struct model_read *cmd, struct base_slice page,
+                           struct base_slice horizon);
 /* Adds the command's rank limit, with at least `count` rows, to the request of a planned fetch,
  * unless `count` is 0 or the replicas cannot apply it. */
 void repli_rank_prepare_fetch(struct repli_fetch *f, uint32_t count);
 /* Sets f->horizon from the contacts' pages. After any failure all rows must be read. */
 BASE_MUST int repli_rank_find_horizon(struct repli_fetch *f);
 /* Returns whether the page of a successful fetch has all rows that its reader needs. Otherwise the
- * fetch must be repeated. Updates *count for the subrange's next fetch. */
+ * fetch must be repeated. Updates *count for the next fetch. */
 bool repli_rank_accept_page(const struct repli_fetch *f, uint32_t *count);
 
 /* Range reads (range.c). */
@@ -393,6 +411,18 @@ struct repli_range *repli_range_new(struct repl *repl, const struct repl_read *r
 void repli_range_free(struct repli_range *range);
 void repli_range_page(struct repli_range *range, uint64_t rows_wanted, uint64_t partition_row_limit,
                       uint64_t deadline_ns);
+
+/* Surveys (survey.c). */
+
+struct repli_survey;
+/* Creates a survey for a range read, which must outlive it. Returns NULL if the read is no vector
+ * search, or memory is exhausted. During or after repli_survey_start(), `done` is called once, with
+ * the read's only page, or with NULL if an ordinary range read is needed. It may free the survey. */
+struct repli_survey *repli_survey_new(struct repl *repl, const struct repl_read *read,
+                                      void (*done)(void *, const struct repli_range_page *),
+                                      void *ctx);
+void repli_survey_start(struct repli_survey *survey, uint64_t deadline_ns);
+void repli_survey_free(struct repli_survey *survey); /* cancels it; accepts NULL */
 
 /* The state of the read subsystem (coordinator.c). */
 

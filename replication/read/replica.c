@@ -6,8 +6,8 @@
  *
  * Invariants:
  *  1. A command is executed only if the local snapshot has its table, with the same truncation time
- *     as the coordinator's, and lists this node as a replica for all of its tokens. A page
- *     never shows a TRUNCATE or a dropped column that the coordinator does not know of.
+ *     as the coordinator's, and lists this node as a replica for all of its tokens (except in a
+ *     survey). A page never shows a TRUNCATE or a dropped column that the coordinator does not know of.
  *  2. A resumed read puts the rest of the position's partition and then the following range into
  *     one page.
  *  3. The page of an index read has exactly the live rows that match the filters locally. It thus
@@ -151,7 +151,7 @@ static int admit_command(struct repl *repl, struct repli_replica_read *r)
     if (r->request.truncated_us != table->truncated_us)
         return base_err_set(&r->err, BASE_E_STALE, "table %.*s.%.*s was truncated",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
-    if (!is_replica_for(repl, placement, cmd))
+    if (!r->request.is_survey && !is_replica_for(repl, placement, cmd))
         return base_err_set(&r->err, BASE_E_STALE,
                             "this node is not a replica for that range of table %.*s.%.*s",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
@@ -432,8 +432,11 @@ static int prepare_read(struct repl *repl, struct repli_replica_read *r, struct 
     if (rc != BASE_OK)
         return base_err_explain(&r->err, rc, "read");
     struct model_page_limits limits = request->limits;
-    if (limits.bytes_max > REPLI_READ_BYTES_MAX)
-        limits.bytes_max = REPLI_READ_BYTES_MAX;
+    const uint64_t bytes_max = request->rank.count || request->cmd.row_keys.len
+                                   ? MODEL_SEARCH_PAGE_BYTES
+                                   : REPLI_READ_BYTES_MAX;
+    if (limits.bytes_max > bytes_max)
+        limits.bytes_max = bytes_max;
     /* The next COPY waits until the throttle has paid for this page, and must not time out. */
     const uint64_t throttled_max = repl->config.stream_bytes_s / COPY_PAGES_PER_S + 1;
     if (r->in && r->in->message.verb == REPL_VERB_COPY && repl->config.stream_bytes_s &&
