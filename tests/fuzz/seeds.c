@@ -411,7 +411,10 @@ static void pages(const char *folder)
             request.after_ckey = lib_ckey(1);
             request.rows_before = 2;
         }
-        request.rank.count = request.cmd.pkey.len || request.after_pkey.len ? 0 : 10;
+        const struct model_nearest nearest = {MODEL_METRIC_COSINE, 2, (const float[]){1, 2}, 1, 5};
+        request.rank.count = request.after_pkey.len ? 0 : 10;
+        request.rank.omits_nulls = true;
+        request.rank.order.nearest = i == 0 ? &nearest : NULL;
         request.by_index = i == 1;
         const struct model_filter filter = {.column = 4,
                                             .op = MODEL_FILTER_ENTRY,

@@ -8,6 +8,8 @@
  * 2. A row is returned if it matches whichever of the possible values its cells have. A stale
  *    replica therefore hides no row.
  * 3. On any one store, a read with indexes returns exactly the rows that a scan returns.
+ * 4. A ranked read or an exact vector search omits a row of rule 2 only if it returns enough rows
+ *    that rank no later. An approximate search without filters must return enough rows.
  *
  * Writes usually change one or two cells, so that replicas that miss different writes match
  * different filters. The table has no read repair, so that the replicas stay different. */
@@ -16,6 +18,7 @@
 #include "model/page/page.h"
 #include "model/row/index_terms.h"
 #include "model/row/mutation.h"
+#include "model/row/rank.h"
 #include "model/text/analyzer.h"
 #include "tests/sim/workload/workload.h"
 
@@ -24,8 +27,17 @@ enum { PARTITIONS = 3, ROWS = 4, VALUES = 6, MAP_KEYS = 3, FILTERS_MAX = 4, FINA
 #define TIMESTAMP_WINDOW 4 /* Writes are out of order by up to this many writes. */
 
 /* The parts of a row that are written independently. The map `m` has one for each key. */
-enum cell { CELL_A, CELL_B, CELL_M, CELL_T = CELL_M + MAP_KEYS, CELL_LIVENESS, CELL_S, CELLS };
-static const char *const cell_columns[CELLS] = {"a", "b", "m", "m", "m", "t", NULL, "s"};
+enum cell {
+    CELL_A,
+    CELL_B,
+    CELL_M,
+    CELL_T = CELL_M + MAP_KEYS,
+    CELL_V,
+    CELL_LIVENESS,
+    CELL_S,
+    CELLS
+};
+static const char *const cell_columns[CELLS] = {"a", "b", "m", "m", "m", "t", "v", NULL, "s"};
 
 /* A value is a number below VALUES, or one of these. Sets of values are bit masks. */
 enum { NULL_VALUE = VALUES, UNCHANGED };
@@ -62,6 +74,10 @@ struct query {
     struct model_filter filters[FILTERS_MAX];
     struct condition conditions[FILTERS_MAX];
     int k; /* the partition, or -1 for all */
+    struct model_rank_limit limit;
+    struct model_nearest nearest;
+    enum cell ranked_cell;
+    int ranks[VALUES + 1]; /* by value, including null */
     struct model_rows rows;
     struct result result;
 };
@@ -130,10 +146,25 @@ static struct base_slice encode_value(struct wl_client *client, bool is_text, un
     return base_slice(bytes, len);
 }
 
-static uint8_t decode_value(struct wl_client *client, bool is_text, struct base_slice bytes)
+/* The vector of a value is (1, value). */
+static struct base_slice encode_cell(struct wl_client *client, enum cell cell, unsigned value)
+{
+    if (cell != CELL_V)
+        return encode_value(client, cell == CELL_T, value);
+    const union {
+        float numbers[2];
+        uint32_t bits[2];
+    } vector = {{1, (float)value}};
+    uint8_t *bytes = cluster_must(base_arena_alloc(&client->base->arena, sizeof vector));
+    base_put_be32(bytes, vector.bits[0]);
+    base_put_be32(bytes + 4, vector.bits[1]);
+    return base_slice(bytes, sizeof vector);
+}
+
+static uint8_t decode_value(struct wl_client *client, enum cell cell, struct base_slice bytes)
 {
     for (uint8_t value = 0; value < VALUES; value++)
-        if (base_slice_equal(encode_value(client, is_text, value), bytes))
+        if (base_slice_equal(encode_cell(client, cell, value), bytes))
             return value;
     cluster_fail(client->run->w, "indexes: a read returned a value that was never written");
 }
@@ -167,7 +198,7 @@ static void put_cell(struct wl_client *client, struct model_row_builder *builder
         cell.flags = MODEL_CELL_DEAD;
         cell.local_s = now_s;
     } else {
-        cell.value = encode_value(client, which == CELL_T, w->values[which]);
+        cell.value = encode_cell(client, which, w->values[which]);
         cell.flags = w->ttl ? MODEL_CELL_EXPIRING : 0;
         cell.ttl = w->ttl;
         cell.local_s = w->expires_s;
@@ -325,7 +356,7 @@ static void draw_comparison(struct wl_client *client, struct model_filter filter
 /* Adds one or two filters on a random column. */
 static void draw_filters(struct wl_client *client)
 {
-    const enum cell cell = draw_below(client, CELLS);
+    const enum cell drawn = draw_below(client, CELLS), cell = drawn == CELL_V ? CELL_A : drawn;
     const bool is_on_row_number = cell == CELL_LIVENESS;
     const struct model_filter filter = {
         .column = is_on_row_number ? wl_column_id(client->run, 0, "c") : get_column(client, cell)};
@@ -352,7 +383,7 @@ static void decode_cells(struct wl_client *client, struct base_slice encoded, st
         for (enum cell i = 0; i < CELLS; i++)
             if (i != CELL_LIVENESS && cell.column == get_column(client, i) &&
                 (!is_in_map(i) || base_slice_equal(cell.path, encode_path(client, i - CELL_M))))
-                out->values[i] = decode_value(client, i == CELL_T, cell.value);
+                out->values[i] = decode_value(client, i, cell.value);
 }
 
 /* Returns true if row `c` of partition `k` precedes `row` in a result. */
@@ -377,6 +408,9 @@ static int collect_rows(struct wl_client *client, struct model_rows *rows, struc
         memset(row.values, NULL_VALUE, sizeof row.values);
         decode_cells(client, live.static_row, &row);
         decode_cells(client, live.row, &row);
+        if (rows->cmd->rank && rows->cmd->rank->omits_nulls &&
+            row.values[get_query(client)->ranked_cell] == NULL_VALUE)
+            continue;
         const struct row *last = result->count ? &result->rows[result->count - 1] : NULL;
         if (row.k == PARTITIONS || (last && (!precedes(client, last->k, last->c, &row) ||
                                              (last->k == row.k && row.c == STATIC_ROW))))
@@ -460,6 +494,23 @@ static void check_returned_row(struct wl_client *client, const struct row *row)
         fail_query(client, "returned, although it does not match,", row->k, row->c);
 }
 
+/* Returns true if the rank limit lets `result` lack a row that has one of the `possible` values. */
+static bool may_omit(const struct wl_client *client, const struct result *result, unsigned possible)
+{
+    const struct query *query = get_query(client);
+    const struct model_rank_limit *limit = &query->limit;
+    bool is_allowed = limit->omits_nulls && possible >> NULL_VALUE;
+    for (unsigned value = 0; value <= NULL_VALUE; value++) {
+        uint32_t count = 0;
+        for (const struct row *row = result->rows; row < result->rows + result->count; row++)
+            count += model_order_is_approximate(&limit->order) ||
+                     query->ranks[row->values[query->ranked_cell]] + limit->keeps_ties <=
+                         query->ranks[value];
+        is_allowed |= (possible >> value & 1) && count >= limit->count;
+    }
+    return is_allowed;
+}
+
 /* Fails the run if the result lacks a row that must match. Any row of a partition stands for its
  * static row. */
 static void check_omitted_row(struct wl_client *client, int k, int c)
@@ -471,6 +522,11 @@ static void check_omitted_row(struct wl_client *client, int k, int c)
             return;
     for (enum cell cell = 0; cell < CELLS; cell++)
         possible[cell] = find_possible_values(client, k, c, cell);
+    const struct model_read *cmd = &client->base->cmd;
+    if (cmd->rank &&
+        (c == STATIC_ROW || (cmd->filter_count && model_order_is_approximate(&cmd->rank->order)) ||
+         may_omit(client, result, possible[get_query(client)->ranked_cell])))
+        return;
     if (must_match(client, c, possible))
         fail_query(client, "missed", k, c);
 }
@@ -485,8 +541,8 @@ static void check_result(struct wl_client *client, bool is_complete)
         check_returned_row(client, &result->rows[i]);
     for (int k = 0; k < PARTITIONS; k++)
         for (int c = 0; c <= STATIC_ROW && (query->k < 0 || query->k == k); c++)
-            if (is_complete ||
-                (result->count && precedes(client, k, c, &result->rows[result->count - 1])))
+            if (is_complete || (result->count && !client->base->cmd.rank &&
+                                precedes(client, k, c, &result->rows[result->count - 1])))
                 check_omitted_row(client, k, c);
     client->run->load->index_reads++;
     client->run->load->index_finds += result->count;
@@ -499,6 +555,7 @@ static int read_store(struct wl_client *client, bool no_index, struct result *re
     struct model_rows rows = {0};
     struct base_err err;
     cmd.no_index = no_index;
+    cmd.rank = NULL;
     int rc = cluster_store_read(client->base->node, &cmd, &source, &err);
     if (rc != BASE_OK)
         return rc;
@@ -542,6 +599,37 @@ static void draw_where_clause(struct wl_client *client, int k)
     } while (--attempts > 0 && !must_match(client, c, possible));
 }
 
+/* Turns the query into a vector search, or a read in the order of column `a`. */
+static void draw_rank_limit(struct wl_client *client)
+{
+    struct cl_client *base = client->base;
+    struct query *query = get_query(client);
+    struct model_rank_limit *limit = &query->limit;
+    const bool is_search = draw_below(client, 3);
+    const uint8_t target = draw_below(client, VALUES);
+    query->ranked_cell = is_search ? CELL_V : CELL_A;
+    *limit = (struct model_rank_limit){.table = base->table,
+                                       .order.column = get_column(client, query->ranked_cell),
+                                       .count = 1u + draw_below(client, 3)};
+    limit->keeps_ties = draw_below(client, 3) == 0;
+    limit->omits_nulls = is_search || draw_below(client, 3);
+    limit->order.descending = !is_search && draw_below(client, 2);
+    if (is_search) {
+        CL_OK(model_nearest_init(&query->nearest, MODEL_METRIC_EUCLIDEAN, 2,
+                                 encode_cell(client, CELL_V, target), &base->arena, NULL));
+        query->nearest.effort = draw_below(client, 3) ? MODEL_EFFORT_EXACT : MODEL_EFFORT_DEFAULT;
+        limit->order.nearest = &query->nearest;
+    }
+    for (int value = 0; value <= NULL_VALUE; value++) {
+        const int rank = value == NULL_VALUE ? -1 : is_search ? abs(value - target) : value;
+        query->ranks[value] = limit->order.descending ? -rank : rank;
+    }
+    base->cmd.rank = limit;
+    base->cmd.row_limit = UINT64_MAX;
+    if (draw_below(client, 3))
+        base->cmd.filter_count = 0;
+}
+
 static void draw_query(struct wl_client *client)
 {
     struct cl_client *base = client->base;
@@ -560,6 +648,8 @@ static void draw_query(struct wl_client *client)
     if (draw_below(client, 6) == 0)
         base->cmd.row_limit = 1u + draw_below(client, 3);
     draw_where_clause(client, k);
+    if (draw_below(client, 5) < 2)
+        draw_rank_limit(client);
 }
 
 static void consume_page(struct wl_client *client)
@@ -624,7 +714,8 @@ static void start_read(struct wl_client *client, void *unused)
                                         draw_below(client, 2) ? 1u + draw_below(client, 3) : 1000,
                                     .done = finish_page,
                                     .ctx = client};
-    compare_with_scan(client);
+    if (base->cmd.filter_count)
+        compare_with_scan(client);
     query->result.count = 0;
     model_rows_open(&query->rows, &base->cmd, base->table, NULL);
     begin_page(client);
@@ -647,13 +738,14 @@ static void check(struct wl_run *run)
 
 const struct wl_workload wl_indexes = {
     .name = "indexes",
-    .tables = {{.name = "indexed",
-                .definition =
-                    "CREATE TABLE indexed (k int, c int, a int, b int, m map<int, int>,"
-                    " s int static, t text, PRIMARY KEY (k, c)) WITH read_repair = 'NONE'",
-                .indexes = {"(a)", "(b) USING 'sai'", "(c)", "(s)", "(keys(m))", "(values(m))",
-                            "(entries(m))",
-                            "(t) USING 'sai' WITH OPTIONS = {'case_sensitive': 'false'}"}}},
+    .tables =
+        {{.name = "indexed",
+          .definition = "CREATE TABLE indexed (k int, c int, a int, b int, m map<int, int>,"
+                        " s int static, t text, v vector<float, 2>, PRIMARY KEY (k, c))"
+                        " WITH read_repair = 'NONE'",
+          .indexes = {"(a)", "(b) USING 'sai'", "(c)", "(s)", "(keys(m))", "(values(m))",
+                      "(entries(m))", "(t) USING 'sai' WITH OPTIONS = {'case_sensitive': 'false'}",
+                      "(v) USING 'sai' WITH OPTIONS = {'similarity_function': 'euclidean'}"}}},
     .state_size = sizeof(struct state),
     .set_up = set_up,
     .start_request = start_request,

@@ -20,7 +20,7 @@
 enum {
     WL_CLIENTS_MAX = 5,
     WL_TABLES_MAX = 4,  /* of one workload, including views */
-    WL_INDEXES_MAX = 8, /* of one table */
+    WL_INDEXES_MAX = 9, /* of one table */
     WL_PARTITIONS = 8,
     WL_ERAS_MAX = 4,
     WL_ERA_ROWS = 8,

@@ -1,11 +1,13 @@
 /* Tests the extraction of secondary index terms. Without these tests, an index could miss rows that
  * match its filter. The cases include equal values with different bytes, collection elements,
  * static rows, long values and empty values. */
+#include <math.h>
 #include <stdio.h>
 
 #include "model/row/cell_path.h"
 #include "model/row/index_terms.h"
 #include "model/row/multicell.h"
+#include "model/row/ranking.h"
 #include "model/type/key.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/make_table.h"
@@ -367,4 +369,80 @@ TEST(what_no_index_serves_is_not_looked_up)
     t->index_count = 0;
     ck_assert_int_eq(model_indexer_new(t, &ix, &err), BASE_OK);
     ck_assert_ptr_null(ix);
+}
+
+/* Vectors. */
+
+static struct base_slice vector_of(const float *components, uint32_t count)
+{
+    uint8_t *bytes = base_arena_alloc(&arena, 4 * count);
+    for (size_t i = 0; i < count; i++) {
+        uint32_t bits;
+        memcpy(&bits, &components[i], sizeof bits);
+        base_put_be32(bytes + 4 * i, bits);
+    }
+    return base_slice(bytes, 4 * count);
+}
+
+TEST(distances_agree_with_their_definitions_at_any_scale)
+{
+    for (uint32_t n = 1; n <= 70; n++) {
+        const float scale = (const float[]){1, 1e35f, 1e-40f}[n % 3];
+        float a[70], b[70];
+        double ab = 0, aa = 0, bb = 0, distance;
+        for (size_t i = 0; i < n; i++) {
+            const double x = a[i] = scale * ((float)rng_below(&rng, 1000) - 499.3f);
+            const double y = b[i] = scale * ((float)rng_below(&rng, 1000) - 499.7f);
+            ab += x * y;
+            aa += x * x;
+            bb += y * y;
+        }
+        const double expected[] = {0, 1 - ab / sqrt(aa * bb), -ab, sqrt(aa + bb - 2 * ab)};
+        const struct base_slice usable = vector_of(b, n);
+        b[rng_below(&rng, n)] = n % 2 ? NAN : INFINITY;
+        for (enum model_metric m = MODEL_METRIC_COSINE; m <= MODEL_METRIC_EUCLIDEAN; m++) {
+            struct model_nearest q;
+            ck_assert_int_eq(model_nearest_init(&q, m, n, vector_of(a, n), &arena, &err), BASE_OK);
+            ck_assert(model_nearest_measure(&q, usable, &distance));
+            ck_assert(fabs(distance - expected[m]) <=
+                      1e-9 * (fabs(expected[m]) + (m == MODEL_METRIC_COSINE)));
+            ck_assert(model_nearest_measure(&q, vector_of(a, n), &distance));
+            ck_assert(distance == 0 || m == MODEL_METRIC_DOT_PRODUCT);
+            ck_assert(!model_nearest_measure(&q, vector_of(b, n), &distance));
+            ck_assert_int_eq(model_nearest_check(m, n, vector_of(b, n), &err), BASE_E_INVALID);
+            ck_assert(model_nearest_measure(&q, vector_of((const float[70]){0}, n), &distance) ==
+                      (m != MODEL_METRIC_COSINE));
+        }
+    }
+}
+
+TEST(a_search_continues_in_order_after_it_has_missed_a_row)
+{
+    struct model_nearest q;
+    struct model_ranking ranking;
+    struct model_live_row row;
+    const struct model_order order = {.column = 2, .nearest = &q};
+    const struct model_ranking_config config = {
+        .table = make_table(&arena, "lab", "t", "p k int; r v vector<float, 1>"),
+        .orders = &order,
+        .order_count = 1,
+        .wanted = 2,
+        .bytes_max = 1 << 20};
+    ck_assert_int_eq(model_nearest_init(&q, MODEL_METRIC_DOT_PRODUCT, 1, vector_of(&(float){-1}, 1),
+                                        &arena, &err),
+                     BASE_OK);
+    model_ranking_init(&ranking, &config);
+    for (int next = -4, rounds = 0; next <= 30; next++) {
+        for (const struct model_rank_limit *limit; !model_ranking_next(&ranking, &row); rounds++) {
+            ck_assert_int_eq(model_ranking_begin_round(&ranking, &limit), BASE_OK);
+            for (int k = rounds ? -5 : -4; k < 30; k++) {
+                row = (struct model_live_row){
+                    .pkey = int32(k), .row = row_of(2, vector_of(&(float){(float)k}, 1), false)};
+                ck_assert_int_eq(model_ranking_add(&ranking, &row, true), BASE_OK);
+            }
+            model_ranking_end_round(&ranking);
+        }
+        ck_assert(base_slice_equal(row.pkey, next < 30 ? int32(next) : S("")));
+    }
+    model_ranking_fini(&ranking);
 }
