@@ -684,7 +684,7 @@ static int open_pages(struct node_session *session, const struct model_table *ta
         .index = cmd->filters,
         .index_count = cmd->no_index ? 0 : cmd->filter_count,
     };
-    if (cmd->rank && (!cmd->pkey.len || cmd->rank->order.nearest) && !cmd->no_index)
+    if (cmd->rank && !cmd->no_index)
         model_command_set_rank(&p->command, cmd->rank->count);
     if (!has_buffered_writes && !stream->raw) /* a projected page must not be merged */
         project_command(p, table);
