@@ -174,6 +174,7 @@ struct cassi_client {
     struct cassi_cached_probe cached_probes[64]; /* under the mutex of `pool` */
     /* read.c: the server has rejected WRITETIME of a multi-cell column (before Cassandra 5.0). */
     atomic_bool lacks_element_times;
+    atomic_bool searches_at_one;              /* the server has refused ANN OF at a higher level */
     struct cassi_select_limits select_limits; /* under the mutex of `pool` */
     atomic_bool has_select_limits;            /* a guardrail has set `select_limits` */
     /* Used by topology.c: */
@@ -336,7 +337,17 @@ struct cassi_select_position {
     size_t keys_max;         /* maximum number of keys per SELECT */
     size_t key_count;        /* number of keys in the latest SELECT */
     bool fetches_static_row; /* select any one row of the partition, for its static columns */
+    bool is_search;          /* ANN OF will follow, so the SELECT must end with its WHERE clause */
+    bool selects_one_row;    /* each entry of `keys` is a row, which gets a SELECT of its own */
 };
+/* Returns true if storage-attached indexes answer all filters of `cmd`, as ANN OF requires. */
+bool cassi_has_only_attached_filters(const struct model_table *table, const struct model_read *cmd);
+/* If `cmd` is a vector search that the server's index can serve, waits for the nearest rows' keys
+ * and sets cmd->row_keys to them, allocated in `arena`. Otherwise, or if there are none, the command
+ * stays unchanged. (nearest.c) */
+BASE_MUST int cassi_find_candidates(struct cassi_client *f, const struct model_table *table,
+                                    struct model_read *cmd, struct cassi_request_options options,
+                                    struct base_arena *arena, struct base_err *err);
 /* Returns the index through which the server answers a filter that is sent to it, or NULL. */
 const struct model_index *cassi_find_server_index(const struct model_table *table,
                                                   const struct model_filter *filter);
@@ -368,6 +379,10 @@ struct cassi_page {
 };
 void cassi_page_init(struct cassi_page *rows);
 void cassi_page_fini(struct cassi_page *rows);
+/* Replaces rows->pkey with the encoded partition key and clustering key of a result row. The
+ * selection must include the partition key. */
+BASE_MUST int cassi_page_encode_key(struct cassi_page *rows, const struct cql_value *cells,
+                                    struct base_err *err);
 /* Replaces rows->page with the rows of `result`. Returns STALE if the columns do not match the
  * selection, or CORRUPT if the rows are malformed or out of order. */
 BASE_MUST int cassi_page_convert(struct cassi_page *rows, const struct cql_result_info *result,

@@ -310,8 +310,6 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     base_buf_reset(&p->paging_state);
     p->table = table;
     p->cmd = *cmd;
-    p->select_position = (struct cassi_select_position){.keys = base_reader(cmd->row_keys),
-                                                        .keys_max = CASSI_KEYS_AHEAD};
     p->limits = cassi_get_select_limits(p->foreign);
     p->has_received_page = false;
     p->checked_epoch = 0;
@@ -324,6 +322,12 @@ static int open_pages(struct node_session *session, const struct model_table *ta
         .consistency = consistency,
         .page_size = has_small_limit ? (int32_t)cmd->row_limit : PAGE_ROWS,
         .session = session};
+    BASE_TRY(cassi_find_candidates(p->foreign, table, &p->cmd, p->options, &p->arena, err));
+    p->select_position = (struct cassi_select_position){
+        .keys = base_reader(p->cmd.row_keys),
+        .keys_max = CASSI_KEYS_AHEAD,
+        .selects_one_row = p->cmd.row_keys.len > cmd->row_keys.len &&
+                           table->partition_key_count + table->clustering_count > 1};
     BASE_TRY(request_first_page(p, err));
     nodei_pages_begin(&p->pages, cmd->reversed);
     return try_direct_values(p, &stream->values, err);

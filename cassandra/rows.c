@@ -74,6 +74,15 @@ static int put_ckey(struct cassi_page *rows, const struct cql_value *cells, stru
                                                                 : base_err_no_memory(err, "row");
 }
 
+int cassi_page_encode_key(struct cassi_page *rows, const struct cql_value *cells,
+                          struct base_err *err)
+{
+    BASE_TRY(put_pkey(rows, cells, err));
+    BASE_TRY(put_ckey(rows, cells + rows->selection->key_count, err));
+    return base_err_explain(err, base_buf_put_slice(&rows->pkey, base_buf_view(&rows->ckey)),
+                            "row");
+}
+
 /* Sets the timestamp and expiry of `cell` from the results of WRITETIME and TTL. An empty result
  * stands for null: the timestamp is unknown, or the cell does not expire. */
 static void set_times(struct model_cell *cell, struct base_slice writetime, struct base_slice ttl,
@@ -320,7 +329,7 @@ int cassi_page_convert(struct cassi_page *rows, const struct cql_result_info *re
     if (rc == BASE_OK && (result->kind != CQL_RESULT_ROWS || result->column_count != n))
         rc = base_err_set(err, BASE_E_STALE,
                           "the table was altered concurrently; run the statement again");
-    if (rc == BASE_OK && rows->cmd->row_keys.len)
+    if (rc == BASE_OK && rows->cmd->row_keys.len && rows->selection->key_count)
         rc = append_rows_in_token_order(rows, in, cells, &current_pkey, &end.rows, err);
     else
         while (rc == BASE_OK && cql_next_row(&in, cells, n))

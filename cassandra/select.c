@@ -227,6 +227,16 @@ static bool can_push_filter(const struct model_table *table, const struct model_
     return true;
 }
 
+bool cassi_has_only_attached_filters(const struct model_table *table, const struct model_read *cmd)
+{
+    for (size_t i = 0; i < cmd->filter_count; i++) {
+        const struct model_index *index = cassi_find_server_index(table, &cmd->filters[i]);
+        if (!index || !index->index_class.len || !can_push_filter(table, cmd, i))
+            return false;
+    }
+    return true;
+}
+
 static void put_filter(struct cassi_statement *s, const struct model_table *table,
                        const struct model_filter *filter)
 {
@@ -289,6 +299,19 @@ static struct model_range get_covering_range(const struct model_table *table,
                : (struct model_range){0};
 }
 
+/* Consumes one entry of model_read.row_keys, and appends the conditions that select its row. */
+static int put_next_row(struct cassi_statement *s, const struct model_table *table,
+                        struct base_reader *keys, struct base_err *err)
+{
+    struct base_slice pkey = {0}, ckey = {0};
+    const bool has_entry = base_get_bytes(keys, &pkey) && base_get_bytes(keys, &ckey);
+    BASE_ASSERT(has_entry);
+    BASE_TRY(cassi_put_partition(s, table, pkey, err));
+    return table->clustering_count
+               ? cassi_put_range(s, table, &(struct model_range){ckey, ckey}, true, err)
+               : BASE_OK;
+}
+
 int cassi_put_select(struct cassi_statement *s, const struct model_table *table,
                      const struct model_read *cmd, const struct cassi_selection *selection,
                      const struct cassi_select_limits *limits,
@@ -308,7 +331,9 @@ int cassi_put_select(struct cassi_statement *s, const struct model_table *table,
     }
     cassi_put_text(s, " FROM ");
     cassi_put_table(s, table);
-    if (cmd->pkey.len) {
+    if (position->selects_one_row) {
+        BASE_TRY(put_next_row(s, table, &position->keys, err));
+    } else if (cmd->pkey.len) {
         BASE_TRY(cassi_put_partition(s, table, cmd->pkey, err));
         if (slices && !position->fetches_static_row)
             BASE_TRY(put_slices(s, table, cmd, position->slice, limits->in_values, &done, err));
@@ -340,7 +365,7 @@ int cassi_put_select(struct cassi_statement *s, const struct model_table *table,
     if (cmd->reversed)
         put_reversed_order(s, table);
     cassi_put_text(s, position->fetches_static_row ? " LIMIT 1" : "");
-    cassi_put_text(s, filters ? " ALLOW FILTERING" : "");
+    cassi_put_text(s, filters && !position->is_search ? " ALLOW FILTERING" : "");
     position->slice = done < slices ? done : 0;
     return s->rc == BASE_OK ? BASE_OK
                             : base_err_set(err, s->rc, "cannot build the SELECT statement: %s",

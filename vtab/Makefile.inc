@@ -43,6 +43,8 @@ libvtab_la_SOURCES = \
 	vtab/read/request.c \
 	vtab/read/retested.c \
 	vtab/read/row.c \
+	vtab/read/search.c \
+	vtab/read/search_plan.c \
 	vtab/sqlite/boundary.c \
 	vtab/sqlite/boundary.h \
 	vtab/sqlite/collation.c \
@@ -59,6 +61,8 @@ libvtab_la_SOURCES = \
 	vtab/sqlite/update_from.h \
 	vtab/sqlite/value.c \
 	vtab/sqlite/value.h \
+	vtab/sqlite/vector.c \
+	vtab/sqlite/vector.h \
 	vtab/table/access.c \
 	vtab/table/binding.c \
 	vtab/table/define.c \

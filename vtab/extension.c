@@ -15,6 +15,7 @@ SQLITE_EXTENSION_INIT1
 #include "vtab/module.h"
 #include "vtab/sqlite/collation.h"
 #include "vtab/sqlite/time.h"
+#include "vtab/sqlite/vector.h"
 
 /* Tests whether the extension was loaded into this connection before. PRAGMA function_list would
  * also show that, but builds with SQLITE_OMIT_INTROSPECTION_PRAGMAS lack it. */
@@ -67,6 +68,8 @@ int vtab_load(sqlite3 *db, char **message, const sqlite3_api_routines *api, stru
         rc = vtabi_collations_register(db);
     if (rc == SQLITE_OK)
         rc = vtabi_time_functions_register(db);
+    if (rc == SQLITE_OK)
+        rc = vtabi_vector_functions_register(db);
     if (rc == SQLITE_OK)
         rc = vtabi_functions_register(host);
     if (rc == SQLITE_OK)

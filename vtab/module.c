@@ -308,7 +308,8 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
     BASE_TRY(vtabi_declare_table(table, err));
     if (!create)
         return BASE_OK;
-    BASE_TRY(vtabi_shadow_create(table, err));
+    BASE_TRY(table->attached ? vtabi_shadow_create(table, err)
+                             : vtabi_create_declared_indexes(table, err));
     if (table->definition_to_store.len)
         vtabi_store_definition(table);
     return vtabi_txn_join(table, err); /* a created table gets no xBegin */

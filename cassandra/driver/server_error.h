@@ -29,6 +29,7 @@ enum cass_server_error {
     CASS_ERROR_FILTERING,     /* a guardrail forbids ALLOW FILTERING */
     CASS_ERROR_IN_VALUES,     /* a guardrail limits the number of values of IN */
     CASS_ERROR_PAGE_SIZE,     /* a guardrail limits the rows of a page */
+    CASS_ERROR_SEARCH_LEVEL,  /* ANN OF is refused at this consistency level */
 };
 
 /* Classifies the untrusted `message` of an INVALID error. Unless `limit` is NULL, sets *limit to

@@ -110,12 +110,39 @@ static int convert(const struct model_type *type, const struct model_sql_value *
     return BASE_E_INVALID;
 }
 
+/* Converts a BLOB of little-endian floats. One of doubles is refused, because it could as well be
+ * a vector with twice the dimensions. */
+static int vector_from_blob(const struct model_type *type, struct base_slice blob,
+                            struct base_buf *out, struct base_err *err)
+{
+    const uint32_t exponent = 0x7F800000;
+    const size_t len = type->dimension * sizeof(float);
+    if (blob.len != len)
+        return base_err_set(
+            err, BASE_E_INVALID, "a vector of %u dimensions is a BLOB of %zu bytes, not %zu%s",
+            (unsigned)type->dimension, len, blob.len,
+            blob.len == 2 * len ? "; if it holds float64, convert it with astype('float32')" : "");
+    BASE_TRY(base_err_explain(err, base_buf_reserve(out, len), "vector"));
+    uint8_t *serialized = out->data + out->len;
+    for (size_t at = 0; at < len; at += sizeof(float)) {
+        const uint32_t bits = base_get_le32(blob.data + at);
+        if ((bits & exponent) == exponent)
+            return base_err_set(err, BASE_E_INVALID, "a vector must not contain NaN or infinity");
+        base_put_be32(serialized + at, bits);
+    }
+    out->len += len;
+    return BASE_OK;
+}
+
 int model_value_from_sql(const struct model_type *type, const struct model_sql_value *in,
                          struct base_buf *out, struct base_err *err)
 {
     size_t start = out->len;
     int rc;
     if (!modeli_is_scalar(type)) {
+        if (in->kind == MODEL_SQL_BLOB && type->kind == MODEL_TYPE_VECTOR &&
+            type->params[0]->kind == MODEL_TYPE_FLOAT)
+            return vector_from_blob(type, in->bytes, out, err);
         if (!is_text(in))
             return modeli_report_conversion_error(type, in, err);
         return model_value_from_json(type, in->bytes, MODEL_JSON_OF_SQL, out, err);

@@ -4,6 +4,7 @@
  * CQL reserves are valid names. The primary key is translated last, because it may name columns
  * that follow it. */
 #include "base/container/arena_array.h"
+#include "model/schema/index_options.h"
 #include "model/type/key.h"
 #include "vtab/definition/parser.h"
 
@@ -199,6 +200,20 @@ static struct base_slice parse_mask(struct vtabi_parser *p)
     return base_slice(from, (size_t)(last.data + last.len - from));
 }
 
+/* Parses what follows "distance_metric =", which is a name of sqlite-vec or of CQL. */
+static void parse_metric(struct vtabi_parser *p, struct vtabi_declared_column *column)
+{
+    const struct base_slice name = vtabi_strip_quotes(vtabi_parser_take(p));
+    column->metric = vtabi_token_is(name, "l2")    ? MODEL_METRIC_EUCLIDEAN
+                     : vtabi_token_is(name, "dot") ? MODEL_METRIC_DOT_PRODUCT
+                                                   : (uint8_t)model_metric_parse(name);
+    if (!column->metric || !column->is_vector)
+        vtabi_parser_fail(p, BASE_E_INVALID, "column %.*s: distance_metric %s",
+                          BASE_SLICE_ARG(column->written_name),
+                          column->metric ? "requires the type FLOAT[n] or VECTOR<FLOAT, n>"
+                                         : "must be cosine, l2 or dot");
+}
+
 /* Parses what follows a column's type, and appends the parts that belong to CQL. */
 static void parse_column_constraints(struct vtabi_parser *p, struct vtabi_declared_column *column,
                                      const struct model_type *type)
@@ -218,6 +233,8 @@ static void parse_column_constraints(struct vtabi_parser *p, struct vtabi_declar
             parse_conflict_clause(p);
         } else if (vtabi_parser_accept(p, "default")) {
             vtabi_parse_default(p, column, type);
+        } else if (vtabi_parser_accept(p, "distance_metric =")) {
+            parse_metric(p, column);
         } else if (vtabi_parser_accept(p, "static")) {
             is_static = true;
         } else if (vtabi_parser_is_at(p, "masked")) {

@@ -31,6 +31,7 @@ enum vtabi_format {
     VTABI_FORMAT_STANDARD, /* as model_value_to_sql() returns them */
     VTABI_FORMAT_DATETIME, /* a timestamp that has SQLite's format and precision */
     VTABI_FORMAT_NUMBER,   /* a decimal or double that is INTEGER or REAL, by NUMERIC affinity */
+    VTABI_FORMAT_BLOB,     /* a vector of floats that is a BLOB (vtab/sqlite/vector.h) */
 };
 
 /* A user column as it is declared to SQLite. */
@@ -41,6 +42,8 @@ struct vtabi_declared_column {
     /* `name` in the case in which a definition wrote it, or the alias that distinguishes it from
      * another column in SQL, or empty */
     struct base_slice written_name;
+    bool is_vector;  /* its type is vector<float, n> */
+    int blob_column; /* declared index of the hidden column NAME_blob, or 0 */
     /* The remaining members come from a definition. They are zero for other columns. */
     struct base_slice source_type;  /* the type in the text of the definition */
     struct base_slice written_type; /* the type to declare instead of `sql_type`, or empty */
@@ -48,6 +51,7 @@ struct vtabi_declared_column {
     size_t key_position; /* its place in the primary key, counted from 1; 0 outside the key */
     bool is_sql_key;     /* SQLite knows this column, instead of a hidden one, as the primary key */
     bool is_not_null;
+    uint8_t metric; /* the enum model_metric of distance_metric=, which declares an index */
     struct vtabi_default default_value;
 };
 

@@ -8,7 +8,7 @@
  *
  * DATETIME, NUMERIC and a short DECIMAL(p,s) are declared as written, and have NUMERIC affinity.
  * Their values have the format that hosts expect of these names (enum vtabi_format). */
-#include "model/schema/schema.h"
+#include "model/schema/index_options.h"
 #include "vtab/definition/parser.h"
 #include "vtab/sqlite/collation.h"
 
@@ -202,6 +202,21 @@ static struct base_slice qualify_type_name(struct vtabi_parser *p, const struct 
     return has_affinity_of(base_buf_view(&out), type) ? base_buf_view(&out) : BASE_SLICE_LIT("");
 }
 
+/* Translates sqlite-vec's FLOAT[n]. Returns false, having consumed nothing, for any other type. */
+static bool parse_float_array(struct vtabi_parser *p)
+{
+    const struct base_slice size = vtabi_parser_peek(p, 1);
+    if (!size.len || size.data[0] != '[' || !vtabi_parser_accept(p, "float"))
+        return false;
+    const struct base_slice digits = vtabi_strip_quotes(size);
+    for (size_t i = 0; i < digits.len; i++)
+        if (!isdigit(digits.data[i]))
+            vtabi_parser_fail_syntax(p, "the number of dimensions");
+    vtabi_parser_take(p);
+    VTABI_PARSER_PRINT(p, &p->columns, "vector<float, %.*s>", BASE_SLICE_ARG(digits));
+    return true;
+}
+
 const struct model_type *vtabi_parse_type(struct vtabi_parser *p,
                                           struct vtabi_declared_column *column)
 {
@@ -211,7 +226,9 @@ const struct model_type *vtabi_parse_type(struct vtabi_parser *p,
     base_buf_init_in_arena(&written, p->arena, p->columns.len_max);
     const bool is_datetime = vtabi_parser_is_at(p, "datetime") && find_alias(p);
     const bool is_numeric = vtabi_parser_is_at(p, "numeric") && find_alias(p);
-    parse_type_name(p, &written);
+    const bool is_float_array = parse_float_array(p);
+    if (!is_float_array)
+        parse_type_name(p, &written);
     const size_t name_len = written.len;
     const bool fits_real =
         vtabi_parser_is_at(p, "(") && is_precision_of_real(vtabi_parser_peek(p, 1));
@@ -231,7 +248,11 @@ const struct model_type *vtabi_parse_type(struct vtabi_parser *p,
     }
     column->sql_type = vtabi_sql_type(type);
     column->collation = is_datetime ? VTABI_DATETIME_COLLATION : vtabi_collation_name(type);
-    if (is_datetime) {
+    column->is_vector = model_type_get_float_dimensions(type) > 0;
+    if (is_float_array) {
+        column->format = VTABI_FORMAT_BLOB;
+        column->written_type = BASE_SLICE_LIT("BLOB");
+    } else if (is_datetime) {
         column->format = VTABI_FORMAT_DATETIME;
         column->written_type = BASE_SLICE_LIT("DATETIME");
     } else if (is_numeric || (type->kind == MODEL_TYPE_DECIMAL && fits_real)) {

@@ -26,7 +26,20 @@ static int get_ttl_or_writetime(struct cursor *c, bool want_ttl, struct model_sq
     return BASE_OK;
 }
 
-/* Returns the value of a user's column, or of one of the kinds in enum vtabi_hidden_column. */
+/* Returns the value of a hidden column NAME_blob. */
+static int get_blob(struct cursor *c, int column, struct model_sql_value *out, struct base_err *err)
+{
+    const struct vtabi_table *table = get_table(c);
+    int vector = table->first_user_column;
+    while (table->declared[vector - table->first_user_column].blob_column != column)
+        vector++;
+    if (c->notes_values)
+        BASE_TRY(vtabi_cursor_note_value(c, vector, err));
+    return vtabi_row_get_sql_value(&c->row, c->binding->columns[vector], VTABI_FORMAT_BLOB, out,
+                                   err);
+}
+
+/* Returns the value of a user's column, of NAME_blob, or of one of the kinds in enum vtabi_hidden_column. */
 static int get_value(struct cursor *c, int column, struct model_sql_value *out,
                      struct base_err *err)
 {
@@ -35,12 +48,14 @@ static int get_value(struct cursor *c, int column, struct model_sql_value *out,
     if (index >= 0 && index < table->column_count)
         return vtabi_row_get_sql_value(&c->row, c->binding->columns[column],
                                        table->declared[index].format, out, err);
-    int kind = 0;
-    while (kind < VTABI_HIDDEN_KINDS && table->hidden[kind][0] != column &&
-           table->hidden[kind][1] != column)
-        kind++;
-    BASE_ASSERT(kind < VTABI_HIDDEN_KINDS);
-    switch ((enum vtabi_hidden_column)kind) {
+    const enum vtabi_hidden_column kind = vtabi_get_hidden_kind(table, column);
+    switch (kind) {
+    case VTABI_HIDDEN_KINDS:
+        return get_blob(c, column, out, err);
+    case VTABI_K:
+    case VTABI_EFFORT:
+    case VTABI_DISTANCE:
+        return vtabi_search_get_value(c, kind, out, err);
     case VTABI_ALLOW_FILTERING:
         *out = (struct model_sql_value){.kind = MODEL_SQL_INTEGER, .integer = 1};
         return BASE_OK;

@@ -89,6 +89,9 @@ static void cursor_reset(struct cursor *c)
     if (c->ranked)
         vtabi_ranked_free(c->ranked);
     c->ranked = NULL;
+    if (c->search)
+        vtabi_search_free(c->search);
+    c->search = NULL;
     vtabi_filters_free(c->filters, c->plan.filter_count);
     c->filters = NULL;
     sqlite3_free(c->index_filters);
@@ -280,17 +283,20 @@ static uint64_t read_limit(const struct vtabi_plan *plan, sqlite3_value **argv)
     return limit > 0 ? (uint64_t)limit + (uint64_t)(offset > 0 ? offset : 0) : UINT64_MAX;
 }
 
-/* Adds the filters that an index serves to the read command. */
+/* Adds the filters that an index serves to the read command. A store that searches for vectors
+ * gets the others too, so that it can go on until enough rows match. */
 static int push_down_filters(struct cursor *c, struct base_err *err)
 {
     const size_t count = c->plan.filter_count;
+    const bool pushes_all = c->plan.is_search && !node_is_foreign(c->link->node);
     /* With an index, a lookup could not tell an absent row from one that does not match. */
-    if (c->binding->table->index_count == 0 || (c->notes_values && vtabi_cursor_looks_up_rows(c)))
+    if ((c->binding->table->index_count == 0 && !pushes_all) ||
+        (c->notes_values && vtabi_cursor_looks_up_rows(c)))
         return BASE_OK;
     c->cmd.filters = c->index_filters = sqlite3_malloc64(2 * count * sizeof *c->index_filters);
     if (!c->index_filters ||
-        vtabi_filters_push_down(get_table(c), c->binding, c->filters, count, c->index_filters,
-                                &c->cmd.filter_count) != BASE_OK)
+        vtabi_filters_push_down(get_table(c), c->binding, c->filters, count, pushes_all,
+                                c->index_filters, &c->cmd.filter_count) != BASE_OK)
         return base_err_no_memory(err, NULL);
     /* After a write in the transaction, each value's read could be a scan of its own. */
     const struct vtabi_link *link = c->link;
@@ -351,7 +357,9 @@ static int parse_filter_arguments(struct cursor *c, int argc, sqlite3_value **ar
         BASE_TRY(vtabi_check_time_unit(table,
                                        i < c->plan.ttl_bound_count ? VTABI_TTL : VTABI_WRITETIME,
                                        argv[at + (int)c->plan.filter_count + i], err));
-    return c->plan.order_count ? vtabi_ranked_open(c, err) : BASE_OK;
+    if (c->plan.is_search)
+        return vtabi_search_open(c, argv, err);
+    return c->plan.order_count ? vtabi_ranked_open(c, NULL, err) : BASE_OK;
 }
 
 /* Reading. */
@@ -384,7 +392,7 @@ static bool select_next_list_value(struct cursor *c, struct part_read *part)
 static bool select_next_partitions(struct cursor *c, struct part_read *part)
 {
     struct vtabi_request *request = &c->request;
-    if (request->part_count == 1 || request->range_count > 1 || c->cmd.filter_count ||
+    if (request->part_count == 1 || request->range_count > 1 || c->cmd.filter_count || c->ranked ||
         c->expected_rows != UINT64_MAX)
         return false;
     if (c->notes_values && !sqlite3_get_autocommit(get_table(c)->host->db))
@@ -667,8 +675,9 @@ static int advance(struct cursor *c, struct base_err *err)
 {
     int rc = BASE_UNLIKELY(c->expected_rows == 0) ? remove_limit(c, err) : BASE_OK;
     for (bool match = false; rc == BASE_OK && !match;) {
-        rc = BASE_UNLIKELY(c->ranked != NULL) ? vtabi_ranked_next(c, err)
-                                              : next_row(c, &c->row.live, err);
+        rc = BASE_LIKELY(!c->ranked) ? next_row(c, &c->row.live, err)
+             : c->search             ? vtabi_search_next(c, err)
+                                     : vtabi_ranked_next(c, err);
         if (rc != BASE_OK || c->row.live.pkey.len == 0) {
             c->eof = true;
             return rc;

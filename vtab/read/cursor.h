@@ -55,6 +55,7 @@ struct cursor {
     bool has_hit, has_miss;
     bool is_miss_unconfirmed;    /* confirm_misses() has not run since the last empty read */
     struct vtabi_ranked *ranked; /* sorts the rows if the plan has orders, and is otherwise NULL */
+    struct vtabi_search *search; /* takes the rows of `ranked` if the plan has a MATCH, or NULL */
 };
 
 static inline struct vtabi_table *get_table(const struct cursor *c)
@@ -72,11 +73,24 @@ void vtabi_cursor_rewind(struct cursor *c);
 /* Looks for a running statement that selects only the first value in the order of the cursor's
  * plan, which must have one. */
 enum vtabi_match vtabi_match_extreme_of_plan(const struct cursor *c);
-/* Sets c->ranked if the plan's orders apply, once its arguments are parsed. Fails with NOMEM. */
-BASE_MUST int vtabi_ranked_open(struct cursor *c, struct base_err *err);
+/* Sets c->ranked if the plan's orders apply, once its arguments are parsed. `nearest` is the
+ * query of a vector search, which must outlive c->ranked, or NULL. Fails with NOMEM. */
+BASE_MUST int vtabi_ranked_open(struct cursor *c, const struct model_nearest *nearest,
+                                struct base_err *err);
 /* Sets c->row to the next row in the plan's order. Its pkey is empty at the end. */
 BASE_MUST int vtabi_ranked_next(struct cursor *c, struct base_err *err);
 void vtabi_ranked_free(struct vtabi_ranked *ranked); /* the cursor's reads must be closed */
+
+/* Sets c->search and c->ranked from xFilter's arguments, once the others are parsed. Returns INVALID
+ * for an unsuitable query, k or effort. The caller frees c->search even after a failure. */
+BASE_MUST int vtabi_search_open(struct cursor *c, sqlite3_value **argv, struct base_err *err);
+/* Sets c->row to the next nearest row. Its pkey is empty at the end. */
+BASE_MUST int vtabi_search_next(struct cursor *c, struct base_err *err);
+/* Returns the value of distance, k or search_effort. Fails with INVALID if the statement names one
+ * that has no value, as in a query without MATCH. */
+BASE_MUST int vtabi_search_get_value(const struct cursor *c, enum vtabi_hidden_column kind,
+                                     struct model_sql_value *out, struct base_err *err);
+void vtabi_search_free(struct vtabi_search *search); /* the cursor's reads must be closed */
 
 /* Tells the session that a write to a cluster may depend on this user column of the current row.
  * Returns an error of node_txn_note_values(). */

@@ -319,14 +319,15 @@ static int push_down_filter(struct vtabi_filter *filter, const struct model_colu
 }
 
 int vtabi_filters_push_down(const struct vtabi_table *table, const struct vtabi_binding *binding,
-                            struct vtabi_filter *filters, size_t count, struct model_filter *out,
-                            size_t *out_count)
+                            struct vtabi_filter *filters, size_t count, bool includes_unindexed,
+                            struct model_filter *out, size_t *out_count)
 {
     *out_count = 0;
     for (struct vtabi_filter *filter = filters; filter < filters + count; filter++) {
         const struct model_column *column = binding->columns[filter->column];
         if (column && !filter->ignored && !filter->always && !filter->never &&
-            vtabi_find_index(table, binding, column, filter->op))
+            (includes_unindexed ? !strchr("i!", filter->op)
+                                : vtabi_find_index(table, binding, column, filter->op) != NULL))
             BASE_TRY(push_down_filter(filter, column, out, out_count));
     }
     return BASE_OK;
@@ -364,8 +365,7 @@ const struct model_index *vtabi_find_unusable_index(const struct vtabi_table *ta
     return NULL;
 }
 
-/* Compares as the type does, except that -0.0 equals 0.0 as in SQL. */
-static int compare_values(const struct model_type *type, struct base_slice a, struct base_slice b)
+int vtabi_compare_values(const struct model_type *type, struct base_slice a, struct base_slice b)
 {
     if (vtabi_has_signed_zeros(type) && model_rank_is_signed_zero(type, a) &&
         model_rank_is_signed_zero(type, b))
@@ -382,7 +382,7 @@ static bool value_passes_filter(const struct vtabi_filter *filter, const struct 
         return filter->always;
     if (filter->op == '~')
         return model_values_contain(type, filter->operands, filter->operand_count, value);
-    int c = compare_values(type, value, filter->operands[0]);
+    int c = vtabi_compare_values(type, value, filter->operands[0]);
     switch (filter->op) {
     case '=':
     case 'i':

@@ -31,7 +31,7 @@ int vtabi_cursor_note_absences(struct cursor *c, struct part_read *part,
     const struct model_read *cmd = &part->cmd;
     const bool is_end = !live->pkey.len;
     struct model_live_row row = {.pkey = cmd->pkey, .ckey = base_slice(&only_row, 1)};
-    if (c->plan.kind != VTABI_PLAN_PARTITION || !cmd->pkey.len || cmd->filter_count)
+    if (c->plan.kind != VTABI_PLAN_PARTITION || !cmd->pkey.len || cmd->filter_count || cmd->rank)
         return BASE_OK;
     if (!c->plan.prefix_count && !c->plan.lower && !c->plan.upper)
         return part->passed_count++ == 0 && is_end

@@ -256,7 +256,7 @@ static bool try_row_key_plan(struct planner *p)
     int i = find_equality(p, p->table->row_key_column);
     if (i < 0 && p->table->hex_key_column >= 0)
         i = find_equality(p, p->table->hex_key_column);
-    if (i < 0)
+    if (i < 0 || p->plan.is_search)
         return false;
     p->plan.hex_key = p->info->aConstraint[i].iColumn == p->table->hex_key_column;
     p->plan.kind = VTABI_PLAN_KEY;
@@ -443,7 +443,9 @@ static char find_filter_op(const struct planner *p, int i)
     if (op == SQLITE_INDEX_CONSTRAINT_ISNOTNULL && p->ordering_index && i < VTABI_PLAN_FILTERS_MAX)
         return p->info->aConstraint[i].usable && model_rank_supports(constrained_column(p, i)) ? '?'
                                                                                                : 0;
-    if (op == SQLITE_INDEX_CONSTRAINT_IS && is_ambiguous_term(p, i)) {
+    if (op == SQLITE_INDEX_CONSTRAINT_IS &&
+        (is_ambiguous_term(p, i) ||
+         (p->plan.is_search && model_rank_supports(constrained_column(p, i))))) {
         if (!literal_operand(p, i) || sqlite3_value_type(literal_operand(p, i)) == SQLITE_NULL)
             return can_use_constraint(p, i) ? 'i' : 0;
         op = SQLITE_INDEX_CONSTRAINT_EQ;
@@ -465,12 +467,14 @@ static char find_filter_op(const struct planner *p, int i)
     /* Outside a scan, leave an IN list to SQLite unless a value can have several forms. SQLite
      * looks each value up in the list, whereas we would convert the whole list again in every
      * xFilter call. */
-    if (in && p->plan.kind != VTABI_PLAN_SCAN && !has_several_forms(p, column))
+    if (in && p->plan.kind != VTABI_PLAN_SCAN && !p->plan.is_search &&
+        !has_several_forms(p, column))
         return 0;
     /* If the cursor cannot evaluate the term exactly, SQLite tests it again anyway. A filter is
      * then worthwhile only if a secondary index can serve it, or if the cursor counts the rows. */
     char chosen = filter_op(op, in);
-    return is_evaluated_exactly(p, i) || find_index(p, i, chosen) || p->ordering_index ? chosen : 0;
+    const bool counts_rows = p->ordering_index || p->plan.is_search;
+    return is_evaluated_exactly(p, i) || find_index(p, i, chosen) || counts_rows ? chosen : 0;
 }
 
 static char choose_filter_op(const struct planner *p, int i)
@@ -689,20 +693,26 @@ static bool terms_allow_index_order(const struct planner *p, bool *has_other_ter
     return has_limit || may_be_maximum(p);
 }
 
+/* Copies the terms of ORDER BY from `first` on to the plan. Returns false if one has no ranks. */
+static bool copy_orders(struct planner *p, int first)
+{
+    for (int i = first; i < p->info->nOrderBy; i++) {
+        const struct sqlite3_index_orderby *by = &p->info->aOrderBy[i];
+        if (!get_ranked_column(p, by->iColumn))
+            return false;
+        p->plan.orders[i] = (struct vtabi_plan_order){(int16_t)by->iColumn, by->desc};
+    }
+    return true;
+}
+
 /* Consumes the ORDER BY of a scan if an index can find its first rows (docs/decisions/0090). */
 static void consume_index_order(struct planner *p)
 {
     bool has_other_terms = false;
     sqlite3_index_info *info = p->info;
     if (!p->binding || info->nOrderBy == 0 || info->nOrderBy > VTABI_PLAN_ORDERS_MAX ||
-        sqlite3_vtab_distinct(info) || node_is_foreign(p->table->link->node))
+        sqlite3_vtab_distinct(info) || node_is_foreign(p->table->link->node) || !copy_orders(p, 0))
         return;
-    for (int i = 0; i < info->nOrderBy; i++) {
-        if (!get_ranked_column(p, info->aOrderBy[i].iColumn))
-            return;
-        p->plan.orders[i] =
-            (struct vtabi_plan_order){(int16_t)info->aOrderBy[i].iColumn, info->aOrderBy[i].desc};
-    }
     p->ordering_index = model_index_find_ordered(p->binding->table,
                                                  get_ranked_column(p, info->aOrderBy[0].iColumn));
     if (p->ordering_index && !terms_allow_index_order(p, &has_other_terms))
@@ -710,6 +720,34 @@ static void consume_index_order(struct planner *p)
     info->orderByConsumed = p->ordering_index != NULL;
     p->plan.order_count = p->ordering_index ? (uint8_t)info->nOrderBy : 0;
     p->plan.is_guarded &= !p->ordering_index || has_other_terms;
+}
+
+/* Consumes the ORDER BY of a search if it begins with the distance. */
+static void consume_distance_order(struct planner *p)
+{
+    sqlite3_index_info *info = p->info;
+    p->plan.order_count = 1;
+    if (info->nOrderBy == 0 || info->nOrderBy > VTABI_PLAN_ORDERS_MAX ||
+        sqlite3_vtab_distinct(info) || info->aOrderBy[0].desc ||
+        vtabi_get_hidden_kind(p->table, info->aOrderBy[0].iColumn) != VTABI_DISTANCE ||
+        !copy_orders(p, 1))
+        return;
+    p->plan.order_count = (uint8_t)info->nOrderBy;
+    info->orderByConsumed = p->plan.search.is_ordered = true;
+    append_text(p, " order");
+}
+
+/* Adds the operands of a search, and describes it, as in " nearest v using by_meaning". */
+static void use_search(struct planner *p)
+{
+    vtabi_search_plan_pass_operands(p->table, p->info, &p->plan, &p->argc);
+    const struct model_column *column = get_user_column(p, p->plan.orders[0].column);
+    const struct model_index *index =
+        column ? model_index_find_vector(p->binding->table, column->id) : NULL;
+    append_text(p, " nearest ");
+    append_column(p, p->plan.orders[0].column, "");
+    append_index_names(p, &index, index != NULL);
+    consume_distance_order(p);
 }
 
 void vtabi_plan_add_minimum(struct vtabi_plan *plan, struct vtabi_table *table,
@@ -861,6 +899,8 @@ static void plan_query_options(struct planner *p)
     p->plan.writetime_bound_count = pass_bounds(p, VTABI_WRITETIME);
     for (int i = 0; i < p->info->nConstraint; i++)
         note_if_retested(p, i);
+    if (p->plan.is_search)
+        use_search(p);
     int limit = -1, offset = -1;
     const int *columns = p->table->hidden[VTABI_CONSISTENCY];
     int i = find_equality(p, columns[0]);
@@ -932,6 +972,10 @@ static void choose_access_path(struct planner *p)
     p->plan.kind = VTABI_PLAN_SCAN;
     p->row_count = TABLE_ROWS;
     p->by_index = p->binding && (has_indexed_term(p) || choose_indexed_list(p));
+    if (p->plan.is_search) {
+        append_text(p, "search");
+        return;
+    }
     p->plan.is_guarded =
         !p->by_index && !may_scan && !(p->binding && has_equality_on_unusable_index(p));
     consume_index_order(p);
@@ -1036,6 +1080,7 @@ int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     struct planner p = {
         .table = table, .info = info, .indexed_list = -1, .plan.columns_used = info->colUsed};
+    BASE_TRY(vtabi_search_plan_begin(table, info, &p.plan));
     BASE_TRY(bind_for_planning(&p));
     base_buf_init(&p.text, VTABI_BUF_MAX);
     base_buf_init(&p.retested, VTABI_BUF_MAX);
@@ -1049,8 +1094,10 @@ int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
     } else {
         choose_access_path(&p);
         use_filters(&p);
-        consume_order_by(&p);
-        consume_grouping(&p);
+        if (!p.plan.is_search) {
+            consume_order_by(&p);
+            consume_grouping(&p);
+        }
         plan_query_options(&p);
         p.plan.omitted_count = count_omitted(info);
         if (p.binding) {
@@ -1059,6 +1106,7 @@ int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
         }
     }
     estimate_cost(&p);
+    vtabi_search_plan_adjust_cost(&p.plan, info);
     base_buf_add_u8(&p.text, 0);
     base_buf_add(&p.text, &p.plan, sizeof p.plan);
     base_buf_record(&p.text, base_buf_end(&p.retested));

@@ -7,7 +7,7 @@
  *  - PARTITION plans: every partition key column, the clustering prefix, the lower bound and the
  *    upper bound.
  *  - All plans: allow_filtering, the filters, the bounds of ttl and then of writetime, the operands
- *    that are passed only to be checked, consistency, limit and offset. */
+ *    that are passed only to be checked, those of a vector search, consistency, limit and offset. */
 #ifndef VTAB_READ_PLAN_H
 #define VTAB_READ_PLAN_H
 
@@ -53,6 +53,33 @@ struct vtabi_retested_term {
 struct vtabi_plan_order {
     int16_t column; /* declared index */
     bool descending;
+};
+
+/* The operands of MATCH, k = and search_effort =. */
+enum vtabi_search_input {
+    VTABI_SEARCH_QUERY,
+    VTABI_SEARCH_K,
+    VTABI_SEARCH_EFFORT,
+    VTABI_SEARCH_INPUTS
+};
+
+#define VTABI_SEARCH_TERMS_MAX 14 /* the constraints that SQLite can omit, less MATCH and k */
+
+/* A term that SQLite tests itself, and that decides when a vector search ends (search.c). */
+struct vtabi_search_term {
+    int16_t column;   /* declared index of a user column or of distance */
+    int16_t argument; /* index in argv */
+    unsigned char op; /* SQLITE_INDEX_CONSTRAINT_* */
+};
+
+struct vtabi_plan_search {
+    /* Bit i is set if the statement names the hidden column of kind i, even without a MATCH. */
+    unsigned named_kinds;
+    int inputs[VTABI_SEARCH_INPUTS]; /* positions in argv, counted from 1; 0 if absent */
+    bool is_ordered;                 /* ORDER BY distance is consumed */
+    bool may_have_row_value;         /* a key or filter may be a column of (a, b) IN (SELECT ...) */
+    uint8_t term_count;
+    struct vtabi_search_term terms[VTABI_SEARCH_TERMS_MAX];
 };
 
 struct vtabi_plan {
@@ -104,6 +131,8 @@ struct vtabi_plan {
     /* SQLite has asked for no order. It applies only if the statement's text shows min(column). */
     bool may_be_minimum;
     int omitted_count; /* the number of constraints, or -1 if SQLite tests any of them itself */
+    bool is_search;    /* there is a MATCH, and orders[0] stands for the distance of its column */
+    struct vtabi_plan_search search;
 };
 
 struct vtabi_binding;
@@ -114,6 +143,15 @@ struct vtabi_table;
  * indexed column. SQLite presents min(column) like any other scan. */
 void vtabi_plan_add_minimum(struct vtabi_plan *plan, struct vtabi_table *table,
                             const struct vtabi_binding *binding);
+
+/* search_plan.c: the steps that xBestIndex takes for vectors, in this order. The first sets
+ * plan->is_search, and returns SQLITE_CONSTRAINT if an input of the search is not usable. */
+int vtabi_search_plan_begin(const struct vtabi_table *table, const sqlite3_index_info *info,
+                            struct vtabi_plan *plan);
+/* Adds the inputs and terms of a search to the *argc arguments of xFilter. */
+void vtabi_search_plan_pass_operands(const struct vtabi_table *table, sqlite3_index_info *info,
+                                     struct vtabi_plan *plan, int *argc);
+void vtabi_search_plan_adjust_cost(const struct vtabi_plan *plan, sqlite3_index_info *info);
 
 static inline bool vtabi_plan_is_literal(const struct vtabi_plan *plan, size_t argument)
 {

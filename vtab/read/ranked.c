@@ -1,4 +1,4 @@
-/* Returns the rows of a scan in the order of an indexed column, through a ranking
+/* Returns the rows of a scan in the order of an indexed column or of a distance, through a ranking
  * (model/row/ranking.h). If the rows that SQLite wants do not fit into its memory, the table is
  * read once more and sorted in a temporary SQLite database. */
 #include "vtab/read/cursor.h"
@@ -89,6 +89,8 @@ static uint64_t estimate_wanted_rows(const struct cursor *c)
 {
     struct vtabi_host *host = get_table(c)->host;
     bool may_filter;
+    if (c->search)
+        return c->expected_rows;
     if (c->plan.limit)
         return c->expected_rows < UINT32_MAX && may_have_row_value(&c->plan)
                    ? 2 * c->expected_rows + SPARE_TIES
@@ -99,9 +101,9 @@ static uint64_t estimate_wanted_rows(const struct cursor *c)
     return may_filter ? ROWS_FOR_UNKNOWN_TERMS : 1;
 }
 
-int vtabi_ranked_open(struct cursor *c, struct base_err *err)
+int vtabi_ranked_open(struct cursor *c, const struct model_nearest *nearest, struct base_err *err)
 {
-    const bool is_extreme = needs_only_extreme(c);
+    const bool is_extreme = !nearest && needs_only_extreme(c);
     if (c->plan.may_be_minimum && !is_extreme)
         return BASE_OK;
     struct vtabi_ranked *r = sqlite3_malloc64(sizeof *r);
@@ -126,6 +128,7 @@ int vtabi_ranked_open(struct cursor *c, struct base_err *err)
     for (size_t i = 0; i < c->plan.filter_count; i++)
         config.omits_nulls |=
             c->filters[i].column == c->plan.orders[0].column && !c->filters[i].ignored;
+    r->orders[0].nearest = nearest;
     model_ranking_init(&r->ranking, &config);
     base_buf_init(&r->record, INT32_MAX);
     c->ranked = r;
@@ -190,6 +193,19 @@ static int read_round(struct cursor *c, struct base_err *err)
         if (rc != BASE_OK)
             return r->is_full ? BASE_OK : check_ranking(rc, err);
     }
+}
+
+/* Over cassandra://, a search that returns too few rows may have missed others (cassandra/nearest.c).
+ * Such a round is read again without its limit. */
+static int complete_round(struct cursor *c, struct base_err *err)
+{
+    struct model_top *top = &c->ranked->ranking.top;
+    if (c->ranked->is_full || top->count == top->count_max || !c->cmd.rank ||
+        !model_order_is_approximate(&c->cmd.rank->order) || !node_is_foreign(c->link->node))
+        return BASE_OK;
+    model_top_clear(top);
+    c->cmd.rank = NULL;
+    return read_round(c, err);
 }
 
 /* The sorter's input is a virtual table, so that the rows are not stored before they are sorted. */
@@ -347,6 +363,7 @@ int vtabi_ranked_next(struct cursor *c, struct base_err *err)
         if (model_ranking_begin_round(&r->ranking, &c->cmd.rank) != BASE_OK)
             return base_err_no_memory(err, "sort rows");
         BASE_TRY(read_round(c, err));
+        BASE_TRY(complete_round(c, err));
         if (r->is_full)
             BASE_TRY(open_sorter(c, err));
         else

@@ -39,11 +39,12 @@ enum vtabi_comparison vtabi_get_comparison(char op);
 void vtabi_filters_free(struct vtabi_filter *filters, size_t count);
 /* Stores the equivalents of the filters that an index serves in `out`, and sets *out_count. `out`
  * must have room for 2 * count of them, which borrow from `filters`. The node evaluates them as the
- * cursor does, and omits the rows that do not match. Fails with NOMEM. */
+ * cursor does, and omits the rows that do not match. `includes_unindexed` adds the equalities, lists and bounds that no index serves. Fails with NOMEM. */
 BASE_MUST int vtabi_filters_push_down(const struct vtabi_table *table,
                                       const struct vtabi_binding *binding,
                                       struct vtabi_filter *filters, size_t count,
-                                      struct model_filter *out, size_t *out_count);
+                                      bool includes_unindexed, struct model_filter *out,
+                                      size_t *out_count);
 /* Returns the first IN filter whose column has an index that serves = but not IN, or NULL. Only a
  * server behind cassandra:// has such indexes. */
 const struct vtabi_filter *vtabi_filters_find_indexed_list(const struct vtabi_table *table,
@@ -66,6 +67,8 @@ static inline bool vtabi_has_signed_zeros(const struct model_type *type)
 {
     return type->kind == MODEL_TYPE_DOUBLE || type->kind == MODEL_TYPE_FLOAT;
 }
+/* Compares serialized values as the type does, except that -0.0 equals 0.0 as in SQL. */
+int vtabi_compare_values(const struct model_type *type, struct base_slice a, struct base_slice b);
 /* Sets the sign of the serialized zero that starts at offset `at` in the buffer. */
 void vtabi_set_zero_sign(struct base_buf *buf, size_t at, bool negative);
 /* Returns the secondary index that serves a filter with the operator `op` (struct vtabi_filter) on

@@ -9,6 +9,7 @@
  *    vectors. In a span, all its values do. */
 #include "vtab/read/read.h"
 #include "vtab/sqlite/time.h"
+#include "vtab/sqlite/vector.h"
 
 #include "model/row/multicell.h"
 #include "model/schema/schema.h"
@@ -418,10 +419,26 @@ static int convert_to_number(struct vtabi_row *row, struct model_sql_value *valu
     return model_value_to_sql(type, base_buf_view(&row->value), value, &row->scratch, err);
 }
 
+static int get_vector_blob(struct vtabi_row *row, const struct model_column *column,
+                           struct model_sql_value *out, struct base_err *err)
+{
+    struct base_slice value;
+    bool present;
+    out->kind = MODEL_SQL_NULL;
+    BASE_TRY(vtabi_row_get_value(row, column, &value, &present, err));
+    if (!present || !value.len)
+        return BASE_OK;
+    return value.len == model_type_get_float_dimensions(column->type) * sizeof(float)
+               ? vtabi_vector_to_blob(value, &row->scratch, out, err)
+               : fail_corrupt(row, "vector", err);
+}
+
 int vtabi_row_get_sql_value(struct vtabi_row *row, const struct model_column *column,
                             enum vtabi_format format, struct model_sql_value *out,
                             struct base_err *err)
 {
+    if (format == VTABI_FORMAT_BLOB)
+        return get_vector_blob(row, column, out, err);
     BASE_TRY(get_standard_value(row, column, out, err));
     if (out->kind == MODEL_SQL_NULL || format == VTABI_FORMAT_STANDARD)
         return BASE_OK;

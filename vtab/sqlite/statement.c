@@ -5,6 +5,8 @@
 #include "vtab/sqlite/token.h"
 #include "vtab/sqlite/value.h"
 
+#include <ctype.h>
+
 SQLITE_EXTENSION_INIT3
 
 /* Returns the next running statement after `statement`, or the first if that is NULL. Returns NULL
@@ -56,6 +58,48 @@ bool vtabi_may_stop_early(sqlite3 *db, bool *may_filter)
                 vtabi_token_is(token, "limit") || (has_max && vtabi_token_is(token, "where"));
         }
     return has_max || *may_filter;
+}
+
+/* Consumes a token, and returns its value if it is a number below UINT32_MAX, or else that. */
+static uint64_t take_count(struct base_slice *text)
+{
+    const struct base_slice token = vtabi_next_token(text);
+    uint64_t count = 0;
+    for (size_t i = 0; i < token.len && count < UINT32_MAX; i++)
+        count = isdigit(token.data[i]) ? count * 10 + (uint64_t)(token.data[i] - '0') : UINT32_MAX;
+    return count;
+}
+
+/* Returns 0 if the text has no LIMIT, and at least UINT32_MAX if one is not a plain number. */
+static uint64_t find_largest_limit(struct base_slice text)
+{
+    uint64_t largest = 0;
+    for (struct base_slice token; (token = vtabi_next_token(&text)).len;) {
+        if (!vtabi_token_is(token, "limit"))
+            continue;
+        uint64_t count = take_count(&text);
+        token = vtabi_next_token(&text);
+        if (vtabi_token_is(token, "offset") || vtabi_token_is(token, ","))
+            count += take_count(&text);
+        largest = count > largest ? count : largest;
+    }
+    return largest;
+}
+
+uint64_t vtabi_guess_limit(sqlite3 *db)
+{
+    uint64_t largest = 0;
+    for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s)) {
+        if (!strcasestr((const char *)text_of(s).data, "match"))
+            continue;
+        uint64_t count = find_largest_limit(text_of(s));
+        char *expanded = count >= UINT32_MAX ? sqlite3_expanded_sql(s) : NULL;
+        if (expanded)
+            count = find_largest_limit(base_slice_str(expanded));
+        sqlite3_free(expanded);
+        largest = count > largest ? count : largest;
+    }
+    return largest && largest < UINT32_MAX ? largest : UINT64_MAX;
 }
 
 bool vtabi_is_deleting(sqlite3 *db)

@@ -28,6 +28,10 @@ bool vtabi_is_deleting(sqlite3 *db);
  * LIMIT, or WHERE after MAX. */
 bool vtabi_may_stop_early(sqlite3 *db, bool *may_filter);
 
+/* Returns the largest LIMIT plus OFFSET in the running statements that contain MATCH, or UINT64_MAX if there is none
+ * or if one does not begin with a number or a parameter that is not negative. */
+uint64_t vtabi_guess_limit(sqlite3 *db);
+
 enum vtabi_match {
     VTABI_MATCH_NONE,
     VTABI_MATCH_SOME,   /* one of several running statements matches */

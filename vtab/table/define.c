@@ -4,6 +4,7 @@
  *
  * NOT NULL and DEFAULT are not declared. SQLite enforces neither for a virtual table, but it would
  * take `x IS NULL` to be false, although CQL and expiry can leave such a column NULL. */
+#include "model/schema/index_options.h"
 #include "model/schema/sql_definition.h"
 #include "node/query/create_table.h"
 #include "vtab/sqlite/collation.h"
@@ -23,6 +24,8 @@ bool vtabi_is_declared_as(const struct vtabi_declared_column *declared,
 {
     if (declared->format == VTABI_FORMAT_DATETIME)
         return type->kind == MODEL_TYPE_TIMESTAMP;
+    if (declared->format == VTABI_FORMAT_BLOB)
+        return model_type_get_float_dimensions(type) > 0;
     return strcmp(declared->sql_type, vtabi_sql_type(type)) == 0 &&
            strcmp(declared->collation, vtabi_collation_name(type)) == 0;
 }
@@ -51,6 +54,7 @@ static struct vtabi_declared_column describe_column(const struct model_table *sc
         declared.written_type.len = declared.source_type.len = 0;
         declared.format = VTABI_FORMAT_STANDARD;
     }
+    declared.is_vector = model_type_get_float_dimensions(column->type) > 0;
     declared.is_sql_key &= vtabi_can_be_sql_key(schema, column);
     return declared;
 }
@@ -136,6 +140,47 @@ void vtabi_store_definitions(const struct vtabi_link *link, const char *schema)
             vtabi_store_definition(table);
 }
 
+/* Vector indexes. */
+
+static int create_index(const struct vtabi_table *table, const struct model_table *found,
+                        const struct vtabi_declared_column *declared, struct base_err *err)
+{
+    const struct model_column *column = model_table_column(found, declared->name);
+    const struct model_index *index = column ? model_index_find_vector(found, column->id) : NULL;
+    if (index && index->metric != declared->metric)
+        return base_err_set(err, BASE_E_EXISTS,
+                            "column %.*s has the index %.*s with distance_metric=%s; declare that "
+                            "metric, or drop the index with ringlet_cql",
+                            BASE_SLICE_ARG(column->name), BASE_SLICE_ARG(index->name),
+                            model_metric_get_name(index->metric));
+    if (index)
+        return BASE_OK;
+    char *cql =
+        sqlite3_mprintf("CREATE CUSTOM INDEX IF NOT EXISTS ON \"%.*w\".\"%.*w\" (\"%.*w\") USING "
+                        "'StorageAttachedIndex' WITH OPTIONS = {'similarity_function': '%s'}",
+                        BASE_SLICE_ARG(found->keyspace), BASE_SLICE_ARG(found->name),
+                        BASE_SLICE_ARG(declared->name), model_metric_get_name(declared->metric));
+    struct base_buf result;
+    base_buf_init(&result, VTABI_BUF_MAX);
+    const int rc = cql ? node_cql(table->link->session, base_slice_str(cql), &result, err)
+                       : base_err_no_memory(err, NULL);
+    base_buf_fini(&result);
+    sqlite3_free(cql);
+    return rc;
+}
+
+int vtabi_create_declared_indexes(const struct vtabi_table *table, struct base_err *err)
+{
+    struct model_schema *schema;
+    const struct model_table *found;
+    int rc = vtabi_table_look_up(table, &schema, &found, err);
+    for (int i = 0; rc == BASE_OK && i < table->column_count; i++)
+        if (table->declared[i].metric)
+            rc = create_index(table, found, &table->declared[i], err);
+    model_schema_release(schema);
+    return rc;
+}
+
 /* The declaration. */
 
 /* The long name and the short name of each hidden column. */
@@ -144,7 +189,19 @@ static const char *const hidden_names[VTABI_HIDDEN_KINDS][VTABI_HIDDEN_NAMES] = 
     [VTABI_CONSISTENCY] = {"ringlet_consistency", "consistency"},
     [VTABI_TTL] = {"ringlet_ttl", "ttl"},
     [VTABI_WRITETIME] = {"ringlet_writetime", "writetime"},
+    [VTABI_K] = {"ringlet_k", "k"},
+    [VTABI_EFFORT] = {"ringlet_search_effort", "search_effort"},
+    [VTABI_DISTANCE] = {"ringlet_distance", "distance"},
 };
+
+enum vtabi_hidden_column vtabi_get_hidden_kind(const struct vtabi_table *table, int column)
+{
+    enum vtabi_hidden_column kind = column < 0 ? VTABI_HIDDEN_KINDS : 0;
+    while (kind < VTABI_HIDDEN_KINDS && table->hidden[kind][0] != column &&
+           table->hidden[kind][1] != column)
+        kind++;
+    return kind;
+}
 
 /* Returns true if a user column has this name in SQL, ignoring case. */
 static bool has_column_named(const struct vtabi_table *table, struct base_slice name)
@@ -203,19 +260,42 @@ static int assign_alias(struct vtabi_table *table, int index, struct base_err *e
                         table->name, BASE_SLICE_ARG(name));
 }
 
-/* Appends the hidden columns to the declaration, numbering them from *next and advancing it. */
-static void declare_hidden_columns(struct vtabi_table *table, int *next, struct base_buf *sql)
+/* Appends the hidden columns of the kinds from `first` to before `end` to the declaration,
+ * numbering them from *next and advancing it. */
+static void declare_hidden_columns(struct vtabi_table *table, int first, int end, int *next,
+                                   struct base_buf *sql)
 {
-    for (int i = 0; i < VTABI_HIDDEN_KINDS; i++) {
+    for (int i = first; i < end; i++) {
         const char *long_name = hidden_names[i][0], *short_name = hidden_names[i][1];
+        const char *type = i == VTABI_DISTANCE ? "REAL HIDDEN" : "HIDDEN";
         put_unique_name(table, long_name, sql);
-        base_buf_addf(sql, " HIDDEN, ");
+        base_buf_addf(sql, " %s, ", type);
         table->hidden[i][0] = (*next)++;
-        table->hidden[i][1] = -1;
         if (table->long_names_only || has_column_named(table, base_slice_str(short_name)))
             continue;
-        base_buf_addf(sql, "%s HIDDEN, ", short_name);
+        base_buf_addf(sql, "%s %s, ", short_name, type);
         table->hidden[i][1] = (*next)++;
+    }
+}
+
+/* Appends the hidden columns of a search and then NAME_blob for each vector, if there is one. */
+static void declare_vector_columns(struct vtabi_table *table, int *next, struct base_buf *sql)
+{
+    for (int i = 0; i < table->column_count; i++) {
+        struct vtabi_declared_column *column = &table->declared[i];
+        if (!column->is_vector)
+            continue;
+        if (table->hidden[VTABI_K][0] < 0)
+            declare_hidden_columns(table, VTABI_K, VTABI_HIDDEN_KINDS, next, sql);
+        char *name = sqlite3_mprintf("%.*s_blob", BASE_SLICE_ARG(vtabi_get_sql_name(column)));
+        if (!name) {
+            base_buf_record(sql, BASE_E_NOMEM);
+        } else if (!has_column_named(table, base_slice_str(name))) {
+            base_buf_record(sql, model_put_quoted(sql, base_slice_str(name)));
+            base_buf_addf(sql, " BLOB HIDDEN, ");
+            column->blob_column = (*next)++;
+        }
+        sqlite3_free(name);
     }
 }
 
@@ -244,7 +324,7 @@ static void declare_user_column(const struct vtabi_declared_column *column, stru
 /* With more user columns than this, the hidden columns are declared first. The planner detects a
  * use of allow_filtering in SQLite's colUsed mask, which has separate bits only for the first 63
  * columns. */
-#define WIDE_COLUMNS (60 - VTABI_HIDDEN_KINDS * VTABI_HIDDEN_NAMES)
+#define WIDE_COLUMNS (60 - VTABI_K * VTABI_HIDDEN_NAMES)
 
 int vtabi_declare_table(struct vtabi_table *table, struct base_err *err)
 {
@@ -258,8 +338,9 @@ int vtabi_declare_table(struct vtabi_table *table, struct base_err *err)
     int next = 0;
     base_buf_init(&sql, VTABI_BUF_MAX);
     base_buf_addf(&sql, "CREATE TABLE x(");
+    memset(table->hidden, -1, sizeof table->hidden);
     if (wide)
-        declare_hidden_columns(table, &next, &sql);
+        declare_hidden_columns(table, 0, VTABI_K, &next, &sql);
     table->first_user_column = next;
     next += count;
     table->sql_key_column = -1;
@@ -270,7 +351,8 @@ int vtabi_declare_table(struct vtabi_table *table, struct base_err *err)
             table->sql_key_column = table->first_user_column + i;
     }
     if (!wide)
-        declare_hidden_columns(table, &next, &sql);
+        declare_hidden_columns(table, 0, VTABI_K, &next, &sql);
+    declare_vector_columns(table, &next, &sql);
     table->row_image_column = next++;
     put_unique_name(table, "ringlet_row_image", &sql);
     base_buf_addf(&sql, " BLOB HIDDEN, ");
@@ -313,7 +395,8 @@ int vtabi_declare_table(struct vtabi_table *table, struct base_err *err)
 
 #define SHADOW_DEFINITION "(position INTEGER PRIMARY KEY, name TEXT NOT NULL, type TEXT NOT NULL)"
 #define TEXT_COLLATE "TEXT COLLATE "
-#define COLUMNS_MAX 32767 /* the hard limit of SQLite */
+#define VECTOR_TYPE "VECTOR" /* a vector of floats, which is TEXT and adds hidden columns */
+#define COLUMNS_MAX 32767    /* the hard limit of SQLite */
 
 /* What has the name NAME_columns: nothing, our shadow table, or an object of the user. */
 enum occupant { OCCUPANT_NONE, OCCUPANT_SHADOW, OCCUPANT_USER };
@@ -361,6 +444,8 @@ static char *format_type(const struct vtabi_declared_column *column)
         return sqlite3_mprintf("\"%.*w\" %.*s%s", BASE_SLICE_ARG(name),
                                BASE_SLICE_ARG(column->source_type),
                                column->is_sql_key ? " PRIMARY KEY" : "");
+    if (column->is_vector)
+        return sqlite3_mprintf(VECTOR_TYPE);
     return strcmp(column->sql_type, "TEXT") == 0
                ? sqlite3_mprintf(TEXT_COLLATE "%s", column->collation)
                : sqlite3_mprintf("%s", column->sql_type);
@@ -411,8 +496,9 @@ static bool parse_type(struct base_arena *arena, const char *text,
             return true;
     }
     column->sql_type = "TEXT";
+    column->is_vector = strcmp(text, VECTOR_TYPE) == 0;
     if (strncmp(text, TEXT_COLLATE, strlen(TEXT_COLLATE)) != 0)
-        return false;
+        return column->is_vector;
     for (enum model_type_kind kind = 0; kind < MODEL_TYPE_LIST; kind++) {
         const struct model_type *type = model_type_scalar(kind);
         if (type && strcmp(text + strlen(TEXT_COLLATE), vtabi_collation_name(type)) == 0) {

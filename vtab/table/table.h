@@ -183,6 +183,10 @@ enum vtabi_hidden_column {
     VTABI_CONSISTENCY,
     VTABI_TTL,
     VTABI_WRITETIME,
+    /* Only a table with a vector of floats has the following kinds. */
+    VTABI_K,
+    VTABI_EFFORT,
+    VTABI_DISTANCE,
     VTABI_HIDDEN_KINDS
 };
 enum { VTABI_HIDDEN_NAMES = 2 };
@@ -368,6 +372,11 @@ BASE_MUST int vtabi_load_constraints(struct vtabi_table *table, const struct vta
 bool vtabi_store_definition(struct vtabi_table *table);
 /* Does the same for all tables of the database `schema` that use the link. */
 void vtabi_store_definitions(const struct vtabi_link *link, const char *schema);
+/* Creates the vector indexes that a new definition declares, unless its CQL table has them. Returns
+ * EXISTS if one of them has another metric, or the error of CREATE INDEX. */
+BASE_MUST int vtabi_create_declared_indexes(const struct vtabi_table *table, struct base_err *err);
+/* Returns the kind of the column with this declared index, or VTABI_HIDDEN_KINDS if it has none. */
+enum vtabi_hidden_column vtabi_get_hidden_kind(const struct vtabi_table *table, int column);
 /* Declares table->declared and the hidden columns to SQLite, and sets the table's column
  * indexes. Sets the `written_name` of columns that need an alias in SQL. */
 BASE_MUST int vtabi_declare_table(struct vtabi_table *table, struct base_err *err);

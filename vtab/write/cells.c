@@ -249,14 +249,22 @@ int vtabi_serialize_new_value(struct vtabi_write *w, int column,
                               const struct model_sql_value *value)
 {
     const struct model_type *type = vtabi_write_get_column(w, column)->type;
+    const enum vtabi_format format =
+        w->table->declared[column - w->table->first_user_column].format;
     if (type->kind == MODEL_TYPE_DOUBLE && value->kind == MODEL_SQL_INTEGER &&
-        w->table->declared[column - w->table->first_user_column].format == VTABI_FORMAT_NUMBER &&
-        (__int128)(double)value->integer != value->integer)
+        format == VTABI_FORMAT_NUMBER && (__int128)(double)value->integer != value->integer)
         return base_err_set(w->err, BASE_E_INVALID,
                             "NUMERIC is stored as a double, which would round %lld: declare the "
                             "column as INTEGER, or as DECIMAL without a size",
                             (long long)value->integer);
-    return model_sql_to_column(type, value, &w->w->value, w->err);
+    struct base_buf *out = &w->w->value;
+    const size_t start = out->len;
+    BASE_TRY(model_sql_to_column(type, value, out, w->err));
+    if (format != VTABI_FORMAT_BLOB || value->kind == MODEL_SQL_BLOB)
+        return BASE_OK;
+    /* JSON must not store an infinity, because the BLOB that is read could not be written. */
+    return model_nearest_check(MODEL_METRIC_EUCLIDEAN, type->dimension,
+                               base_slice(out->data + start, out->len - start), w->err);
 }
 
 int vtabi_wrap_write_error(const struct vtabi_write *w, int column, int rc)

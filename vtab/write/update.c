@@ -340,6 +340,19 @@ static int check_no_dropped_column_assigned(const struct vtabi_write *w)
     return BASE_OK;
 }
 
+/* Returns INVALID if the statement gives a value to a hidden column that a vector adds. */
+static int check_no_search_column_assigned(const struct vtabi_write *w)
+{
+    const struct vtabi_table *table = w->table;
+    for (int i = table->hidden[VTABI_K][0]; i >= 0 && i < table->row_image_column; i++)
+        if (w->insert ? sqlite3_value_type(w->argv[i]) != SQLITE_NULL : vtabi_is_assigned(w, i))
+            return base_err_set(w->err, BASE_E_INVALID,
+                                "%s: the hidden columns distance, k, search_effort and NAME_blob "
+                                "cannot be written; the vector column itself accepts a BLOB",
+                                table->name);
+    return BASE_OK;
+}
+
 /* Returns INVALID if INSERT OR REPLACE would erase the value of a column that was added after the
  * connection declared the table. Even `REPLACE ... SELECT *` cannot supply such a value. */
 static int check_replaceable(struct vtabi_write *w)
@@ -384,6 +397,7 @@ static int insert(struct vtabi_write *w)
             "%s: cannot insert into ringlet_key: it is derived from the primary key",
             w->table->name);
     BASE_TRY(check_no_dropped_column_assigned(w));
+    BASE_TRY(check_no_search_column_assigned(w));
     BASE_TRY(vtabi_check_counter_insert(w));
     BASE_TRY(check_not_null(w));
     BASE_TRY(set_consistency(w));
@@ -795,6 +809,7 @@ static int update_row(struct vtabi_write *w, sqlite3_value *old_key, sqlite3_val
     if (!is_repeated)
         BASE_TRY(check_not_replaced(w, base_slice(pkey.data, pkey.len + ckey.len)));
     BASE_TRY(check_no_dropped_column_assigned(w));
+    BASE_TRY(check_no_search_column_assigned(w));
     if (!is_repeated)
         BASE_TRY(check_not_null(w));
     BASE_TRY(set_consistency(w));

@@ -12,6 +12,7 @@ import zlib
 from script import CONTENTS, DEFINE, DISCONNECT, EXPIRE, FEED, INDEX, NEXT, NODETOOL, ORDERED, QUERIES, REOPEN
 from script import SESSION, SUBSET, WRITE
 from values import COUNTER, TYPES, empty_as_null
+from vectors import measure
 
 sys.path.append(os.path.dirname(os.path.abspath(__file__)) + "/../../proc")
 from feed_model import Mirror, OrderedMirror, normalize, read_table
@@ -39,6 +40,7 @@ MATERIALIZED_VIEW = re.compile(r"\bm0\b")  # The name that schema.py gives it.
 INDEX_PLANS = {"plans with an index": r":index ", "plans with an index range": r":index [^\n]*[<>]=?\[",
                "plans with an index and IN": r":index [^\n]*~\[", "plans with several indexes": r":index .* using \w+,",
                "plans in the order of an index": r":index order ",
+               "plans with a vector index": r" nearest \w+ using ",
                "plans with indexes for OR": r"MULTI-INDEX OR\n.*\n.*:index "}
 EXPLAIN_ONE_IN = 16  # Statements. Explaining all of them would take too long.
 CLOCK_MARGIN_S = 0.02  # A coarse clock may lag by this much.
@@ -155,6 +157,7 @@ class Harness:
     def prepare_reference(self, connection):
         connection.execute("PRAGMA automatic_index = OFF")  # The simpler its plans, the more reliable the reference.
         self.driver.create_function(connection, "reject", reject)
+        self.driver.create_function(connection, "measure", measure)
         self.driver.create_function(connection, "empty_as_null", empty_as_null)
         for type_ in TYPES + [COUNTER]:
             self.driver.create_function(connection, f"as_{type_.identifier}", type_.convert)

@@ -8,6 +8,7 @@ from schema import COUNTERS, LOCAL, MATERIALIZED, PLAIN, STATIC, TRANSACTIONAL, 
 from script import ACTION, CONTENTS, DEFAULT_KEYSPACE, DEFINE, FEED, KEYSPACE, NODETOOL, REOPEN, SESSION, WRITE, Step
 from script import optional, ringlet_only
 from values import literal
+from vectors import VectorTable
 from wide import WideTable
 from writes import WriteBuilder
 
@@ -51,6 +52,7 @@ class Workload:
         self.migrations = Migrations(self.rng, self.schema, harness) if self.schema.has_owned_tables else None
         self.migrating = []  # The tables of `migrations` that are in schema.tables.
         self.wide = WideTable(seed, features) if seed % WIDE_EVERY == 1 and not self.schema.disconnects else None
+        self.vectors = VectorTable(seed) if not self.wide and not self.schema.disconnects else None
         self.remembered = []
         self.written = []  # The tables that the current transaction has written.
         self.count = 0
@@ -113,6 +115,8 @@ class Workload:
         yield from self.check_feeds(0)
         if self.wide:
             yield from self.wide.generate()
+        if self.vectors:
+            yield from self.vectors.generate()
 
     def expire_cells(self):
         builder = self.builder(can_bind=False)

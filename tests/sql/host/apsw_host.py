@@ -15,7 +15,9 @@ import apsw
 EXTENSION = sys.argv.pop(1)
 KEYSPACE = "CREATE KEYSPACE lab WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}"
 INNOCUOUS = ["ringlet_version()", "ringlet_uuid()", "ringlet_timeuuid()", "ringlet_min_timeuuid('2026-01-01')",
-             "ringlet_max_timeuuid('2026-01-01')", "ringlet_timeuuid_time(ringlet_timeuuid())"]
+             "ringlet_max_timeuuid('2026-01-01')", "ringlet_timeuuid_time(ringlet_timeuuid())",
+             "ringlet_distance_cosine('[1]', '[2]')", "ringlet_distance_dot('[1]', '[2]')",
+             "ringlet_distance_l2('[1]', '[2]')", "ringlet_vector_blob('[1]')", "ringlet_vector_json('[1]')"]
 DIRECT_ONLY = ["ringlet_cql('SELECT * FROM lab.t')", "ringlet_source('script.cql')", "ringlet_consistency('ONE')",
                "ringlet_batch('logged')", "ringlet_token('lab.t', 1)", "ringlet_endpoints('lab.t', 1)",
                "ringlet_nodetool('flush')", "ringlet_import('lab')", "ringlet_close()", "ringlet_open('app.db-ringlet')",

@@ -1,0 +1,54 @@
+-- Vector search: definitions, hidden columns, joins and errors. tests/sql/fuzz/vectors.py tests the conditions.
+SELECT ringlet_cql('CREATE KEYSPACE lab WITH replication = {''class'': ''SimpleStrategy'', ''replication_factor'': 1}');
+CREATE VIRTUAL TABLE d USING ringlet(keyspace='lab', id INT PRIMARY KEY, tag TEXT, v FLOAT[2] distance_metric=cosine, w VECTOR<FLOAT, 2>);
+INSERT INTO d VALUES (1, 'a', '[1, 0]', x'0000803f00000040'), (2, 'b', '[4, 3]', '[0, 0]'), (3, 'a', '[0, 1]', NULL), (4, 'b', '[-1, 0]', '[3, 4]'), (5, 'a', NULL, NULL);
+CREATE TABLE l(id INTEGER PRIMARY KEY, q TEXT, n INT);
+INSERT INTO l VALUES (2, '[1, 0]', 1), (4, '[-1, 0.5]', 2), (5, NULL, 3);
+SELECT hex(v), ringlet_vector_json(v), hex(w_blob), w_blob = ringlet_vector_blob('[1, 2]') FROM d WHERE id = 1;
+SELECT id, round(distance, 3), k FROM d WHERE v MATCH '[1, 0]' AND k = 2 AND search_effort = 3 ORDER BY distance DESC;
+SELECT id, distance FROM d WHERE w MATCH '[0, 0]' ORDER BY distance LIMIT 1 OFFSET 2;
+SELECT id FROM d WHERE v MATCH '[1, 0]' AND k = 0;
+-- A join applies after k, unless it supplies the query or is a CROSS JOIN or a LEFT JOIN.
+SELECT d.id FROM l JOIN d ON d.id = l.id WHERE v MATCH '[1, 0]' AND k = 2;
+SELECT d.id FROM l JOIN d ON d.id = l.id WHERE v MATCH '[1, 0]' ORDER BY distance LIMIT 2;
+SELECT l.id, d.id FROM d, l WHERE v MATCH q AND k = n ORDER BY l.id, distance;
+SELECT l.id, d.id FROM l LEFT JOIN d ON v MATCH q AND k = 1 AND d.id <> l.id;
+SELECT b.id FROM d a, d b WHERE a.id = 2 AND b.v MATCH a.v AND b.k = 1 AND b.id <> a.id;
+SELECT (SELECT id FROM d WHERE v MATCH q ORDER BY distance LIMIT 1) FROM l;
+-- OR
+SELECT id FROM d WHERE v MATCH '[1, 0]' AND (id = 3 OR tag = 'b') ORDER BY distance LIMIT 2;
+SELECT id FROM d WHERE v MATCH '[1, 0]' AND k = 1 OR w MATCH '[3, 4]' AND k = 1 ORDER BY id;
+SELECT id FROM d WHERE v MATCH '[1, 0]' AND k = 1 OR id = 5 ORDER BY id;
+SELECT id FROM d WHERE (v MATCH '[1, 0]' OR length(tag) = 2) AND allow_filtering = 1;
+SELECT id FROM d WHERE v MATCH '[1, 0]' AND w MATCH '[1, 0]';
+-- Errors
+SELECT id FROM d WHERE v MATCH '[1, 0, 0]';
+SELECT id FROM d WHERE v MATCH '[0, 0]';
+SELECT id FROM d WHERE v MATCH zeroblob(16);
+SELECT id FROM d WHERE v MATCH '[1, 0]' AND k = -1;
+SELECT id FROM d WHERE v MATCH '[1, 0]' AND k <= 2;
+SELECT id FROM d WHERE v MATCH '[1, 0]' AND search_effort = 0;
+SELECT d.id FROM l, d WHERE v MATCH q AND k = 1 AND (d.id, tag) IN (SELECT id, 'b' FROM l);
+SELECT id AS distance FROM d WHERE id = 1 AND abs(distance) = 1;
+INSERT INTO d(id, v) VALUES (6, '[1, 1]'), (7, '[0, 0]');
+INSERT INTO d(id, v) VALUES (6, '[1, 9e999]');
+INSERT INTO d(id, w) VALUES (6, x'0000803f0000c07f');
+INSERT INTO d(id, w_blob) VALUES (6, x'0000803f0000803f');
+SELECT ringlet_distance_l2('[0, 0]', '[3, 4]'), ringlet_distance_dot('[1, 2]', '[3, 4]'), ringlet_distance_cosine(NULL, '[1]');
+SELECT ringlet_distance_cosine('[0, 0]', '[3, 4]');
+SELECT ringlet_distance_l2('[0]', '[3, 4]');
+CREATE VIRTUAL TABLE e USING ringlet(keyspace='lab', id INT PRIMARY KEY, v FLOAT[2] distance_metric=l1);
+CREATE VIRTUAL TABLE e USING ringlet(keyspace='lab', table='d', id INT PRIMARY KEY, tag TEXT, v FLOAT[2] distance_metric=l2, w FLOAT[2]);
+-- Writes
+UPDATE d SET tag = distance WHERE v MATCH '[0, 1]' AND k = 1;
+UPDATE d SET tag = 'c' FROM l WHERE l.id = 4 AND v MATCH q AND k = 1;
+UPDATE d SET tag = 'e' FROM l WHERE d.id = l.id AND n = 3;
+DELETE FROM d WHERE v MATCH '[1, 0]' AND k = 2;
+SELECT id, tag FROM d WHERE allow_filtering = 1 ORDER BY id;
+-- The table's own columns keep their names. A vector may be static or part of the key.
+SELECT ringlet_cql('CREATE TABLE lab.own (k int, c vector<float, 1>, distance text, s vector<float, 1> static, PRIMARY KEY (k, c))');
+CREATE VIRTUAL TABLE own USING ringlet(lab.own);
+INSERT INTO own(k, c, distance, s) VALUES (1, '[1]', 'far', '[5]'), (1, '[2]', 'near', '[5]'), (2, '[3]', 'near', '[7]'), (3, NULL, NULL, '[9]');
+.reopen
+SELECT k, distance, ringlet_distance FROM own WHERE c MATCH '[3]' AND k = 1 AND ringlet_k = 1;
+SELECT k, ringlet_distance FROM own WHERE s MATCH '[10]' AND ringlet_k = 3;
