@@ -232,21 +232,7 @@ static int select_rows(struct selection *s, struct base_buf *row_keys, struct ba
     BASE_TRY(lsmi_entries_open(s->config, index->id, descending, &s->entries, &s->lists_all_nulls));
     BASE_TRY(descending ? visit_values(s, err) : visit_nulls(s, err));
     BASE_TRY(descending ? visit_nulls(s, err) : visit_values(s, err));
-    return lsmi_read_list_keys(&s->keys, row_keys);
-}
-
-int lsmi_read_list_keys(struct model_top *keys, struct base_buf *row_keys)
-{
-    model_top_sort(keys);
-    for (size_t i = 0; i < keys->count; i++) {
-        const struct base_slice key = keys->entries[i]->key;
-        if (!key.len || (i && base_slice_equal(key, keys->entries[i - 1]->key)))
-            continue;
-        const size_t pkey_len = model_pkey_len(key);
-        base_buf_add_bytes(row_keys, base_slice(key.data, pkey_len));
-        base_buf_add_bytes(row_keys, base_slice(key.data + pkey_len, key.len - pkey_len));
-    }
-    return base_buf_end(row_keys);
+    return model_top_put_row_keys(&s->keys, row_keys);
 }
 
 int lsmi_read_select_by_rank(struct lsmi_read *read, const struct lsmi_lookup_config *config,

@@ -378,7 +378,7 @@ static int list_rows(struct selection *s, struct base_buf *row_keys)
         *key = base_slice(key->data + RANK_LEN, is_selected ? key->len - RANK_LEN : 0);
         count += is_selected;
     }
-    return count == s->with_ties.count_max ? BASE_E_LIMIT : lsmi_read_list_keys(top, row_keys);
+    return count == s->with_ties.count_max ? BASE_E_LIMIT : model_top_put_row_keys(top, row_keys);
 }
 
 int lsmi_read_select_nearest(struct lsmi_read *read, const struct lsmi_lookup_config *config,

@@ -84,9 +84,6 @@ BASE_MUST int lsmi_read_select_by_rank(struct lsmi_read *s, const struct lsmi_lo
  * Appends the keys to `row_keys`, or returns LIMIT if the limit is to be ignored. */
 BASE_MUST int lsmi_read_select_nearest(struct lsmi_read *s, const struct lsmi_lookup_config *config,
                                        struct base_buf *row_keys, struct base_err *err);
-/* Sorts primary keys, and appends those that are distinct and not empty to `row_keys` in the format of
- * model_read.row_keys. Fails with NOMEM or LIMIT. */
-BASE_MUST int lsmi_read_list_keys(struct model_top *keys, struct base_buf *row_keys);
 /* Opens an index read through the cheapest usable index that serves a filter of `cmd`. Sets *out to
  * NULL if there is none; the caller then reads all rows. `desc` is used only during the call. If it
  * is NULL, the read returns the rows listed in cmd->row_keys. */

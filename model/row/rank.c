@@ -230,9 +230,9 @@ int model_top_put_row_keys(struct model_top *top, struct base_buf *out)
     model_top_sort(top);
     for (size_t i = 0; i < top->count; i++) {
         const struct base_slice key = top->entries[i]->key;
-        const size_t pkey_len = model_pkey_len(key);
-        if (i && base_slice_equal(key, top->entries[i - 1]->key))
+        if (!key.len || (i && base_slice_equal(key, top->entries[i - 1]->key)))
             continue;
+        const size_t pkey_len = model_pkey_len(key);
         base_buf_add_bytes(out, base_slice(key.data, pkey_len));
         base_buf_add_bytes(out, base_slice(key.data + pkey_len, key.len - pkey_len));
     }

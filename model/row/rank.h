@@ -105,7 +105,7 @@ void model_top_sort(struct model_top *top);
 /* Returns whether the sorted entries include the key. */
 bool model_top_contains(const struct model_top *top, struct base_slice key);
 /* Sorts entries whose keys are a pkey followed by a ckey, which may be empty, and appends the
- * distinct ones to `out` in the form of model_read.row_keys. Fails with NOMEM or LIMIT. */
+ * distinct, non-empty ones to `out` in the form of model_read.row_keys. Fails with NOMEM or LIMIT. */
 BASE_MUST int model_top_put_row_keys(struct model_top *top, struct base_buf *out);
 /* Frees the entries and keeps the limits. */
 void model_top_clear(struct model_top *top);
