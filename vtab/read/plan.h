@@ -77,7 +77,6 @@ struct vtabi_plan_search {
     unsigned named_kinds;
     int inputs[VTABI_SEARCH_INPUTS]; /* positions in argv, counted from 1; 0 if absent */
     bool is_ordered;                 /* ORDER BY distance is consumed */
-    bool may_have_row_value;         /* a key or filter may be a column of (a, b) IN (SELECT ...) */
     uint8_t term_count;
     struct vtabi_search_term terms[VTABI_SEARCH_TERMS_MAX];
 };

@@ -205,19 +205,6 @@ static int check_assumed_row_value(const struct vtabi_request *request, struct b
         request->table->name);
 }
 
-/* Returns INVALID if SQLite may run a search for each row of a row-value IN, and so multiply k. */
-static int check_single_search(const struct vtabi_request *request, struct base_err *err)
-{
-    bool has_row_value;
-    BASE_TRY(find_constructs(request, VTABI_ROW_VALUE_IN, true, &has_row_value, err));
-    if (!has_row_value)
-        return BASE_OK;
-    return base_err_set(
-        err, BASE_E_INVALID,
-        "%s: k cannot be combined with (a, b) IN (...); use ORDER BY distance LIMIT instead",
-        request->table->name);
-}
-
 /* Fills the list of key column `index` from its argument, which is a value or an IN list. */
 static int fill_value_list(struct vtabi_request *request, struct lists *lists,
                            const struct model_table *schema, size_t index, sqlite3_value *in,
@@ -607,8 +594,6 @@ int vtabi_request_build(struct vtabi_request *request, const struct vtabi_table 
     *used = 0;
     if (plan->assumes_row_value)
         BASE_TRY(check_assumed_row_value(request, err));
-    if (plan->search.may_have_row_value && plan->search.inputs[VTABI_SEARCH_K])
-        BASE_TRY(check_single_search(request, err));
     if (plan->kind == VTABI_PLAN_KEY)
         BASE_TRY(build_row_keys(request, plan, argv[(*used)++], err));
     else if (plan->kind == VTABI_PLAN_PARTITION)

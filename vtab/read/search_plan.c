@@ -101,13 +101,9 @@ void vtabi_search_plan_pass_operands(const struct vtabi_table *table, sqlite3_in
 {
     struct vtabi_plan_search *search = &plan->search;
     struct sqlite3_index_constraint_usage *usage = info->aConstraintUsage;
-    sqlite3_value *literal;
     for (int i = 0; i < info->nConstraint; i++) {
         const struct sqlite3_index_constraint *c = &info->aConstraint[i];
         const enum vtabi_search_input input = classify(table, c);
-        search->may_have_row_value |= usage[i].argvIndex && c->op == SQLITE_INDEX_CONSTRAINT_EQ &&
-                                      !sqlite3_vtab_in(info, i, -1) &&
-                                      sqlite3_vtab_rhs_value(info, i, &literal) != SQLITE_OK;
         if (!c->usable || input == VTABI_SEARCH_INPUTS || search->inputs[input])
             continue;
         search->inputs[input] = usage[i].argvIndex = ++*argc;
@@ -128,7 +124,7 @@ void vtabi_search_plan_pass_operands(const struct vtabi_table *table, sqlite3_in
 
 /* A join that looked rows up by a key would search among the rows of each lookup, and so defeat k.
  * Every term therefore raises the cost, which makes SQLite choose the plan that depends on the
- * fewest other tables. Nor may SQLite split an OR into lookups that lack the MATCH. */
+ * fewest other tables and leaves (a, b) IN (...) to SQLite. Nor may SQLite split an OR into lookups that lack the MATCH. */
 void vtabi_search_plan_adjust_cost(const struct vtabi_plan *plan, sqlite3_index_info *info)
 {
     if (!plan->is_search) {

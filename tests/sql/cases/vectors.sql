@@ -15,6 +15,7 @@ SELECT l.id, d.id FROM d, l WHERE v MATCH q AND k = n ORDER BY l.id, distance;
 SELECT l.id, d.id FROM l LEFT JOIN d ON v MATCH q AND k = 1 AND d.id <> l.id;
 SELECT b.id FROM d a, d b WHERE a.id = 2 AND b.v MATCH a.v AND b.k = 1 AND b.id <> a.id;
 SELECT (SELECT id FROM d WHERE v MATCH q ORDER BY distance LIMIT 1) FROM l;
+SELECT d.id FROM l, d WHERE v MATCH q AND k = 1 AND (d.id, tag) IN (SELECT id, 'b' FROM l);
 -- OR
 SELECT id FROM d WHERE v MATCH '[1, 0]' AND (id = 3 OR tag = 'b') ORDER BY distance LIMIT 2;
 SELECT id FROM d WHERE v MATCH '[1, 0]' AND k = 1 OR w MATCH '[3, 4]' AND k = 1 ORDER BY id;
@@ -28,7 +29,6 @@ SELECT id FROM d WHERE v MATCH zeroblob(16);
 SELECT id FROM d WHERE v MATCH '[1, 0]' AND k = -1;
 SELECT id FROM d WHERE v MATCH '[1, 0]' AND k <= 2;
 SELECT id FROM d WHERE v MATCH '[1, 0]' AND search_effort = 0;
-SELECT d.id FROM l, d WHERE v MATCH q AND k = 1 AND (d.id, tag) IN (SELECT id, 'b' FROM l);
 SELECT id AS distance FROM d WHERE id = 1 AND abs(distance) = 1;
 INSERT INTO d(id, v) VALUES (6, '[1, 1]'), (7, '[0, 0]');
 INSERT INTO d(id, v) VALUES (6, '[1, 9e999]');
