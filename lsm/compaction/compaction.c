@@ -126,7 +126,9 @@ int lsmi_compaction_step(struct lsmi_compaction *c, size_t step_bytes, bool *don
     int rc = BASE_OK;
     *done = false;
     if (!c->ended) {
-        while (!rc && !c->ended && copied_bytes <= step_bytes)
+        bool was_busy;
+        rc = lsmi_sink_catch_up(c->sink, step_bytes, &was_busy, err);
+        while (!rc && !was_busy && !c->ended && copied_bytes <= step_bytes)
             rc = c->in_partition ? copy_item(c, &copied_bytes, err)
                                  : copy_partition_header(c, &copied_bytes, &c->ended, err);
         if (rc || !c->ended || c->sink) /* the sink is finished in separate steps */

@@ -184,6 +184,17 @@ static int sink_item(struct lsmi_sink *sink, const struct model_item *item, stru
     return end_row(b, rc, err);
 }
 
+static int sink_catch_up(struct lsmi_sink *sink, size_t step_bytes, bool *was_busy,
+                         struct base_err *err)
+{
+    struct lsmi_index_build *b = BASE_CONTAINER(sink, struct lsmi_index_build, sink);
+    for (size_t i = 0; i < b->index_count && !*was_busy; i++)
+        if (b->indexes[i].vectors)
+            BASE_TRY(
+                lsmi_vector_builder_catch_up(b->indexes[i].vectors, step_bytes, was_busy, err));
+    return BASE_OK;
+}
+
 /* Writing files. */
 
 static void get_run_path(const struct lsmi_index_build *b, const struct index_state *index_state,
@@ -475,7 +486,7 @@ int lsmi_index_build_open(const struct lsmi_index_config *config, struct lsmi_in
     struct lsmi_index_build *b = calloc(1, sizeof *b);
     if (!b)
         return base_err_no_memory(err, "index build");
-    b->sink = (struct lsmi_sink){sink_partition, sink_item, sink_finish};
+    b->sink = (struct lsmi_sink){sink_partition, sink_item, sink_finish, sink_catch_up};
     b->config = *config;
     b->emit = (struct model_index_emit){add_key, b, &b->scratch};
     model_indexer_acquire(config->indexer);

@@ -641,8 +641,6 @@ static int run_step(struct lsm_table *table, bool *done, struct base_err *err)
         return base_err_set(err, BASE_E_NOSPACE,
                             "compact %s: no space left for the output; free some disk space",
                             c->desc->desc.name);
-    if (lsmi_output_has_backlog(c->output))
-        return lsmi_output_finish_next(c->output, LSMI_STEP_BYTES, err);
     int rc = lsmi_compaction_step(c->compaction, LSMI_STEP_BYTES, done, &unused, err);
     /* Between steps, the version would keep flushed memtables and removed files alive. */
     lsmi_version_release(c->version);

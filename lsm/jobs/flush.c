@@ -349,8 +349,6 @@ static int flush_copy(struct lsm_table *table, struct base_err *err)
         flush_reset(table);
         return BASE_OK;
     }
-    if (!f->copy.is_done && lsmi_output_has_backlog(f->output))
-        return lsmi_output_finish_next(f->output, LSMI_STEP_BYTES, err);
     if (!f->copy.is_done)
         return lsmi_sink_copy(sink, f->merge, LSMI_STEP_BYTES, &f->copy, err);
     BASE_TRY(sink->finish(sink, LSMI_STEP_BYTES, &done, err));

@@ -97,7 +97,7 @@ static int open_file(void *ctx, bool is_mixed, struct lsmi_sink **out, struct ba
     params.commitlog_from = config->commitlog_from;
     params.commitlog_upto = config->commitlog_upto;
     params.purged_before_s = config->purged_before_s;
-    *file = (struct file){.sink = {write_partition, write_item, NULL}, .id = params.id};
+    *file = (struct file){.sink = {write_partition, write_item, NULL, NULL}, .id = params.id};
     o->files[o->count++] = file;
     *out = &file->sink;
     BASE_TRY(lsmi_sst_writer_open(&params, &file->writer, err));
@@ -115,7 +115,8 @@ static int open_file(void *ctx, bool is_mixed, struct lsmi_sink **out, struct ba
     return BASE_OK;
 }
 
-bool lsmi_output_has_backlog(const struct lsmi_output *o)
+/* Returns whether an SSTable has received all of its data but is not finished. */
+static bool has_backlog(const struct lsmi_output *o)
 {
     return o->finished < o->ended;
 }
@@ -145,9 +146,9 @@ static int finish_file(struct lsmi_output *o, struct file *file, size_t step_byt
     return BASE_OK;
 }
 
-int lsmi_output_finish_next(struct lsmi_output *o, size_t step_bytes, struct base_err *err)
+static int finish_next(struct lsmi_output *o, size_t step_bytes, struct base_err *err)
 {
-    BASE_ASSERT(lsmi_output_has_backlog(o));
+    BASE_ASSERT(has_backlog(o));
     struct file *file = o->files[o->finished];
     if (!lsmi_sst_writer_is_empty(file->writer)) {
         BASE_TRY(finish_file(o, file, step_bytes, err));
@@ -205,9 +206,21 @@ static int finish_files(struct lsmi_sink *sink, size_t step_bytes, bool *done, s
 {
     struct lsmi_output *o = BASE_CONTAINER(sink, struct lsmi_output, sink);
     o->ended = o->count;
-    int rc = lsmi_output_has_backlog(o) ? lsmi_output_finish_next(o, step_bytes, err) : BASE_OK;
-    *done = o->keeps_files = !lsmi_output_has_backlog(o);
+    int rc = has_backlog(o) ? finish_next(o, step_bytes, err) : BASE_OK;
+    *done = o->keeps_files = !has_backlog(o);
     return rc;
+}
+
+/* Finishing SSTables before more data arrives limits the number of open writers. */
+static int catch_up(struct lsmi_sink *sink, size_t step_bytes, bool *was_busy, struct base_err *err)
+{
+    struct lsmi_output *o = BASE_CONTAINER(sink, struct lsmi_output, sink);
+    *was_busy = has_backlog(o);
+    if (*was_busy)
+        return finish_next(o, step_bytes, err);
+    for (size_t i = o->ended; i < o->count && !*was_busy; i++)
+        BASE_TRY(lsmi_sink_catch_up(o->files[i]->terms, step_bytes, was_busy, err));
+    return BASE_OK;
 }
 
 struct lsmi_sink *lsmi_output_get_sink(struct lsmi_output *o)
@@ -245,7 +258,7 @@ int lsmi_output_open(const struct lsmi_output_config *config, struct lsmi_output
         free(o);
         return base_err_no_memory(err, "write sstable");
     }
-    o->sink = (struct lsmi_sink){add_partition, add_item, finish_files};
+    o->sink = (struct lsmi_sink){add_partition, add_item, finish_files, catch_up};
     o->config = *config;
     *out = o;
     return BASE_OK;

@@ -38,12 +38,6 @@ BASE_MUST int lsmi_output_open(const struct lsmi_output_config *config, struct l
 /* Returns the sink that takes the data. A partition's key must stay valid until the next partition.
  * When the sink has finished, all SSTables are durable and open. */
 struct lsmi_sink *lsmi_output_get_sink(struct lsmi_output *output);
-/* Returns whether an SSTable has received all its data but is not finished. The caller then calls
- * lsmi_output_finish_next() instead of adding data, which limits the number of open writers. */
-bool lsmi_output_has_backlog(const struct lsmi_output *output);
-/* Does about `step_bytes` of the work of finishing the oldest such SSTable. */
-BASE_MUST int lsmi_output_finish_next(struct lsmi_output *output, size_t step_bytes,
-                                      struct base_err *err);
 /* Returns the finished SSTables, which the output owns, and sets *count. */
 struct lsm_sstable *const *lsmi_output_get_sstables(const struct lsmi_output *output,
                                                     size_t *count);

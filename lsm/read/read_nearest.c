@@ -102,6 +102,13 @@ static int remember_key(struct selection *s, struct base_slice key, bool *is_new
     return s->arena.size_bytes > 2 * KEYS_BYTES_MAX ? BASE_E_LIMIT : BASE_OK;
 }
 
+/* Measures a vector, and returns whether a row with it would be selected as things stand. */
+static bool is_near_enough(const struct selection *s, struct base_slice value, double *distance)
+{
+    return model_nearest_measure(s->nearest, value, distance) &&
+           (s->limit->keeps_ties ? *distance <= s->distance_max : *distance < s->distance_max);
+}
+
 static int rank_row(struct selection *s, const struct model_live_row *row)
 {
     struct base_slice value;
@@ -110,7 +117,7 @@ static int rank_row(struct selection *s, const struct model_live_row *row)
     bool is_new = true;
     BASE_TRY(charge(s, 1));
     BASE_TRY(model_rank_get_value(s->limit->table, s->column, row, &s->value, &value));
-    if (!model_nearest_measure(s->nearest, value, &distance) || distance > s->distance_max)
+    if (!is_near_enough(s, value, &distance))
         return BASE_OK;
     base_buf_reset(&s->key);
     base_put_be64(rank, encode_distance(distance));
@@ -196,8 +203,7 @@ static int offer_vector(struct selection *s, struct base_slice pkey, struct base
 {
     const struct lsm_row_key key = {model_token_get(pkey.data), pkey, ckey};
     double distance;
-    if (!lsmi_read_includes_key(&s->cmd, &key) ||
-        !model_nearest_measure(s->nearest, value, &distance) || distance > s->distance_max)
+    if (!lsmi_read_includes_key(&s->cmd, &key) || !is_near_enough(s, value, &distance))
         return BASE_OK;
     return fetch_candidate(s, &key);
 }
@@ -294,7 +300,8 @@ static int search_components(struct selection *s, struct lsm_sstable *const *sst
                                             .components = components,
                                             .component_count = count,
                                             .accepts = restricts_keys(&s->cmd) ? accepts_key : NULL,
-                                            .ctx = &s->cmd};
+                                            .ctx = &s->cmd,
+                                            .keeps_ties = s->limit->keeps_ties};
     struct lsmi_vector_search *search;
     int rc = lsmi_vector_search_open(&query, &search, s->err);
     while (rc == BASE_OK) {

@@ -83,6 +83,10 @@ int lsmi_sst_merge_next(struct model_source *source, struct model_item *out, str
 int lsmi_sink_copy(struct lsmi_sink *sink, struct model_source *source, size_t step_bytes,
                    struct lsmi_copy *copy, struct base_err *err)
 {
+    bool was_busy;
+    BASE_TRY(lsmi_sink_catch_up(sink, step_bytes, &was_busy, err));
+    if (was_busy)
+        return BASE_OK;
     BASE_ASSERT(!copy->is_done);
     for (size_t bytes = 0; bytes < step_bytes;) {
         if (!copy->in_partition) {

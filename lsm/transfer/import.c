@@ -352,6 +352,13 @@ static int capture_item(struct lsmi_sink *sink, const struct model_item *item, s
     return rc == BASE_OK && s->index ? s->index->item(s->index, item, err) : rc;
 }
 
+static int catch_up_index(struct lsmi_sink *sink, size_t step_bytes, bool *was_busy,
+                          struct base_err *err)
+{
+    struct capturing_sink *c = BASE_CONTAINER(sink, struct capturing_sink, sink);
+    return lsmi_sink_catch_up(c->index, step_bytes, was_busy, err);
+}
+
 static int finish_capture(struct lsmi_sink *sink, size_t step_bytes, bool *done,
                           struct base_err *err)
 {
@@ -382,9 +389,10 @@ static int write_load_table(struct lsm_load *load, struct load_table *t,
     }
     if (rc == BASE_OK)
         rc = lsmi_changes_open_load(t->table, params.id, &t->changes, err);
-    struct capturing_sink capturing = {{capture_partition, capture_item, finish_capture},
-                                       t->changes,
-                                       index ? lsmi_index_build_sink(index) : NULL};
+    struct capturing_sink capturing = {
+        {capture_partition, capture_item, finish_capture, catch_up_index},
+        t->changes,
+        index ? lsmi_index_build_sink(index) : NULL};
     if (rc == BASE_OK)
         rc = lsmi_spill_write_table(load->spill, &params,
                                     t->changes ? &capturing.sink : capturing.index, wait, &is_empty,

@@ -6,7 +6,7 @@
  * written as a list if it is small enough, and is otherwise split by k-means, until none is left.
  *
  * Of the memory limit, the members take up to a third (twice that while they are sorted), k-means
- * nearly as much, and the tail a sixteenth. The file depends only on the input and the memory limit. */
+ * nearly as much, and the tail a sixteenth. */
 #include "lsm/vector/vector.h"
 
 #include "base/arena.h"
@@ -26,6 +26,8 @@ enum {
     LIST_SIZE_MIN = 64,       /* the least average at which clustering aims */
     DEPTH_MAX = 8, /* a group that has been split this often is cut into lists as it is */
 };
+/* A segment is indexed in steps once it is this full. The rest is room for one step's vectors. */
+#define NEARLY_FULL 0.875
 
 /* A vector of the segment. */
 struct member {
@@ -243,6 +245,13 @@ static int index_segment(struct lsmi_vector_builder *b, size_t step_bytes, struc
     return BASE_OK;
 }
 
+/* Returns the fraction of the segment's capacity that is in use. */
+static double get_fullness(const struct lsmi_vector_builder *b)
+{
+    return fmax((double)b->count / (double)min_size(SEGMENT_VECTORS_MAX, b->memory_max / 64),
+                (double)(b->spooled + b->tail.len) / SEGMENT_BYTES_MAX);
+}
+
 /* The interface. */
 
 int lsmi_vector_builder_open(const struct lsmi_vector_config *config,
@@ -278,8 +287,7 @@ int lsmi_vector_builder_add(struct lsmi_vector_builder *b, struct base_slice row
 {
     const size_t len = get_point_size(b) + row_key.len;
     BASE_ASSERT(!b->kmeans);
-    if (b->count == min_size(SEGMENT_VECTORS_MAX, b->memory_max / 64) ||
-        b->spooled + b->tail.len + len > SEGMENT_BYTES_MAX)
+    if (get_fullness(b) >= 1)
         BASE_TRY(index_segment(b, SIZE_MAX, err));
     if (!model_nearest_decode(b->q.metric, b->q.dimensions, value, b->q.point))
         return BASE_OK;
@@ -297,6 +305,13 @@ int lsmi_vector_builder_add(struct lsmi_vector_builder *b, struct base_slice row
                         .len = (uint32_t)len,
                         .checksum = (uint32_t)base_checksum(b->tail.data + start, len)};
     return BASE_OK;
+}
+
+int lsmi_vector_builder_catch_up(struct lsmi_vector_builder *b, size_t step_bytes, bool *was_busy,
+                                 struct base_err *err)
+{
+    *was_busy = get_fullness(b) >= NEARLY_FULL;
+    return *was_busy ? index_segment(b, step_bytes, err) : BASE_OK;
 }
 
 int lsmi_vector_builder_finish(struct lsmi_vector_builder *b, size_t step_bytes, bool *done,

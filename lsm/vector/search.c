@@ -19,8 +19,9 @@
 #define DIRECTORY_MARGIN 1.0
 /* The search probes this many times as far as the last useful list. */
 #define PATIENCE 2.0
-/* The relative error of a point. */
-#define ROUNDING 2e-7
+/* The relative errors of a point, and of a length or product that is computed from points. */
+#define POINT_ROUNDING 2e-7
+#define SCORE_ROUNDING 2e-6
 
 enum {
     FIRST_BATCH = 1,
@@ -80,6 +81,7 @@ struct lsmi_vector_search {
      * only one row or finds duplicates, which would be too small a sample. */
     double leaders[LEADER_COUNT];
     size_t returned_count, review_at; /* the number of probes is reviewed when these are equal */
+    double last_bound; /* of the entry that was returned last; its duplicates have the same */
 };
 
 static int fail_no_memory(struct base_err *err)
@@ -121,17 +123,18 @@ static double get_least_key(const struct heap *h)
 
 /* Scores. */
 
-/* Returns the greatest score that a vector at this distance may have, given that the rotation
- * rounds its coordinates. */
-static double convert_to_score(const struct lsmi_vector_search *s, double distance)
+/* Returns the greatest score that rounding may give a vector at this distance if `side` is 1, and
+ * the least if it is -1. */
+static double convert_to_score(const struct lsmi_vector_search *s, double distance, int side)
 {
     const double scale = LSMI_POINT_SCALE * LSMI_POINT_SCALE;
     if (s->is_dot_product)
-        return (distance + fabs(distance) * ROUNDING) * scale;
+        return distance * (1 + side * copysign(SCORE_ROUNDING, distance)) * scale;
     const bool is_cosine = s->q.metric == MODEL_METRIC_COSINE;
+    const double query_length = is_cosine ? 1 : sqrt(s->query.nearest->query_square);
     double length = is_cosine ? sqrt(2 * fabs(distance)) : distance;
-    length += (length + (is_cosine ? 1 : sqrt(s->query.nearest->query_square))) * ROUNDING;
-    return length * length * scale;
+    length = length * (1 + side * SCORE_ROUNDING) + side * query_length * POINT_ROUNDING;
+    return length > 0 ? length * length * scale : 0;
 }
 
 /* Returns the best score to expect from a list. In few dimensions, it is a strict bound. */
@@ -334,15 +337,24 @@ static int probe_enough(struct lsmi_vector_search *s, double limit, struct base_
     return BASE_OK;
 }
 
-static int find_next(struct lsmi_vector_search *s, double limit, struct base_slice *row_key,
+/* Returns whether the first pending entry may improve on a result at this distance. */
+static bool has_candidate(const struct lsmi_vector_search *s, double distance)
+{
+    const double bound = get_least_key(&s->pending);
+    if (bound == s->last_bound && !s->query.keeps_ties)
+        return bound < convert_to_score(s, distance, -1);
+    return s->pending.count && bound <= convert_to_score(s, distance, 1);
+}
+
+static int find_next(struct lsmi_vector_search *s, double distance, struct base_slice *row_key,
                      struct base_err *err)
 {
     for (size_t i = 0; !s->has_begun && i < s->query.component_count; i++)
         BASE_TRY(read_directories(s, i, err));
     s->has_begun = true;
-    if (s->returned_count == s->review_at || get_least_key(&s->pending) >= limit)
-        BASE_TRY(probe_enough(s, limit, err));
-    if (!s->pending.count || get_least_key(&s->pending) > limit)
+    if (s->returned_count == s->review_at || !has_candidate(s, distance))
+        BASE_TRY(probe_enough(s, convert_to_score(s, distance, 1), err));
+    if (!has_candidate(s, distance))
         return BASE_OK;
     struct probe *p = &s->probes[pop(&s->pending)];
     const struct item entry = p->batch[p->next++];
@@ -351,6 +363,7 @@ static int find_next(struct lsmi_vector_search *s, double limit, struct base_sli
         BASE_TRY(fill_batch(s, p, entry, LATER_BATCH, err));
     BASE_TRY(schedule(s, p, err));
     s->returned_count++;
+    s->last_bound = entry.key;
     *row_key = lsmi_page_get_payload(&s->page, entry.at);
     return row_key->len ? BASE_OK : lsmi_page_fail(s->cursor, err);
 }
@@ -370,6 +383,7 @@ int lsmi_vector_search_open(const struct lsmi_vector_query *query, struct lsmi_v
         lsmi_quantizer_init(&s->q, nearest->metric, nearest->dimensions, &s->arena) != BASE_OK)
         return fail_no_memory(err);
     s->query = *query;
+    s->last_bound = -INFINITY;
     s->is_dot_product = nearest->metric == MODEL_METRIC_DOT_PRODUCT;
     s->margin = LIST_MARGIN + log(nearest->effort);
     s->alignment = fmin(1, 2.5 / sqrt(nearest->dimensions));
@@ -385,7 +399,7 @@ int lsmi_vector_search_next(struct lsmi_vector_search *s, double limit,
                             struct lsmi_vector_candidate *out, struct base_err *err)
 {
     out->row_key = (struct base_slice){0};
-    const int rc = find_next(s, convert_to_score(s, limit), &out->row_key, err);
+    const int rc = find_next(s, limit, &out->row_key, err);
     out->component = s->component;
     return rc;
 }

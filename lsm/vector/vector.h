@@ -29,6 +29,10 @@ BASE_MUST int lsmi_vector_builder_open(const struct lsmi_vector_config *config,
  * temporary file is full, the call indexes its contents, which takes a few seconds. */
 BASE_MUST int lsmi_vector_builder_add(struct lsmi_vector_builder *b, struct base_slice row_key,
                                       struct base_slice value, struct base_err *err);
+/* Prevents that delay if it is called regularly. If the temporary file is nearly full, it processes
+ * about `step_bytes` of vectors and sets *was_busy. Add nothing until a call has cleared that. */
+BASE_MUST int lsmi_vector_builder_catch_up(struct lsmi_vector_builder *b, size_t step_bytes,
+                                           bool *was_busy, struct base_err *err);
 /* Processes about `step_bytes` of vectors. Call it after the last vector until it sets *done. The
  * file is then complete and synced, and belongs to the caller. */
 BASE_MUST int lsmi_vector_builder_finish(struct lsmi_vector_builder *b, size_t step_bytes,
@@ -48,6 +52,7 @@ struct lsmi_vector_query {
      * that are near enough to matter, possibly more than once, and must not change its answer. */
     bool (*accepts)(void *ctx, struct base_slice row_key);
     void *ctx;
+    bool keeps_ties; /* if false, duplicates whose distance equals the limit may be left out */
 };
 struct lsmi_vector_candidate {
     struct base_slice row_key; /* valid until the next call; empty if there is no candidate */

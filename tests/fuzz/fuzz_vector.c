@@ -32,7 +32,7 @@ static bool accepts(void *ctx, struct base_slice row_key)
 static void search(struct lsm_sstable *file, enum model_metric metric, size_t key_count_max)
 {
     const struct model_nearest nearest = {metric, 2, (const float[]){3, 4}, 1, 25};
-    const struct lsmi_vector_query query = {&nearest, &file, 1, accepts, NULL};
+    const struct lsmi_vector_query query = {&nearest, &file, 1, accepts, NULL, false};
     struct lsmi_vector_search *s;
     struct lsmi_vector_candidate candidate;
     size_t key_count = 0;

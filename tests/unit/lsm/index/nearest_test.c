@@ -221,6 +221,39 @@ TEST_LOOP(test_searches_match_the_model, 0, 9)
     close_world(&w);
 }
 
+/* The files have two segments. With wide rows, the first is indexed between the steps of the copy,
+ * and with narrow rows within one. The rows outside the model are too far away to be returned. */
+TEST_LOOP(test_large_file_is_indexed_in_segments, 0, 2)
+{
+    struct world w;
+    struct ix_world *ix = &w.ix;
+    struct model_nearest nearest;
+    uint8_t far[600];
+    float query[DIMENSIONS];
+    double distances[ROWS];
+    open_world(&w, 2, IX_V);
+    repeat(&w, 1000, write_row);
+    memset(far, 'P', sizeof far);
+    for (int32_t c = ROWS; c < ROWS + 17000; c++) {
+        ix_write_value(ix, get_partition(c), c, V, base_slice(far, 4 * DIMENSIONS));
+        if (_i)
+            ix_write_value(ix, get_partition(c), c, B, base_slice(far, sizeof far));
+    }
+    for (int round = 0; round < 2; round++) {
+        ck_ok((round ? lsm_compact : lsm_flush)(ix->s.store, ix->place, NULL, &ix->s.err),
+              ix->s.err);
+        ck_assert(!model_nearest_init(&nearest, w.metric, DIMENSIONS, draw_vector(&w, query, false),
+                                      &ix->arena, NULL));
+        struct model_read cmd = ix_read_a(ix, &(struct model_filter){0}, 0);
+        cmd.filter_count = 0;
+        cmd.rank = &(struct model_rank_limit){ix->table, {V, false, &nearest}, 50, false, true};
+        for (size_t c = 0; c < ROWS; c++)
+            distances[c] = w.rows[c].until_s ? measure(w.metric, query, w.rows[c].v) : INFINITY;
+        check_search(&w, &cmd, distances);
+    }
+    close_world(&w);
+}
+
 /* Disk operation `k` of a flush, a build and a compaction fails, or meets a power loss. */
 TEST_LOOP(test_index_survives_every_fault, 0, 2)
 {

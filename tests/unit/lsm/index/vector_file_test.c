@@ -24,6 +24,8 @@ static const struct shape {
     {MODEL_METRIC_EUCLIDEAN, 1, 1000, 1, 1, 0, 1e-30, 0},
     {MODEL_METRIC_EUCLIDEAN, 8, 3000, 3, 0, 0, 1, 0}, /* duplicates */
     {MODEL_METRIC_EUCLIDEAN, 8, 100, 1, 0, 0, 0, 0},  /* zeros */
+    {MODEL_METRIC_COSINE, 8, 3000, 3, 0, 0, 1, 0},
+    {MODEL_METRIC_DOT_PRODUCT, 8, 3000, 3, 0, 0, 1, 0},
     {MODEL_METRIC_DOT_PRODUCT, 30, 4000, 20, 1, 0, 1e25, 3},
     {MODEL_METRIC_COSINE, MODEL_INDEX_DIMENSIONS_MAX, 40, 2, 1, 0, 1, 0},
 };
@@ -35,6 +37,7 @@ static struct base_fs *port;
 static char paths[FILE_COUNT + 1][40]; /* the last is the spool */
 static uint8_t *values;                /* the indexed vectors, and then the queries */
 static struct lsm_sstable *files[FILE_COUNT];
+static unsigned busy_steps; /* of indexing a segment before the last vector */
 
 static double draw(struct rng *rng)
 {
@@ -45,6 +48,7 @@ static void set_up(struct shape chosen)
 {
     struct rng rng = rng_seeded(1);
     shape = chosen;
+    busy_steps = 0;
     fs = sim_fs_new(1);
     port = sim_fs_port(fs);
     for (int i = 0; i <= FILE_COUNT; i++)
@@ -91,9 +95,12 @@ static int build(size_t file)
         .dimensions = shape.dimensions};
     struct lsmi_vector_builder *b;
     int rc = lsmi_vector_builder_open(&config, &b, NULL);
-    for (uint32_t i = 0; rc == BASE_OK && i < shape.count; i++)
+    for (uint32_t i = 0; rc == BASE_OK && i < shape.count; i++) {
         if ((i % 8 == 0) == file)
             rc = lsmi_vector_builder_add(b, base_slice(&i, sizeof i), get_value(i), NULL);
+        for (bool is_busy = i % 1000 == 0; rc == BASE_OK && is_busy; busy_steps += is_busy)
+            rc = lsmi_vector_builder_catch_up(b, 10000, &is_busy, NULL);
+    }
     for (bool done = false; rc == BASE_OK && !done;)
         rc = lsmi_vector_builder_finish(b, 10000, &done, NULL);
     lsmi_vector_builder_close(b);
@@ -124,6 +131,7 @@ static bool is_multiple(void *ctx, struct base_slice row_key)
 }
 
 struct tally {
+    bool keeps_ties; /* an input */
     size_t hits, candidates;
 };
 
@@ -131,7 +139,8 @@ struct tally {
 static int search(const struct model_nearest *nearest, uint32_t stride, bool exhausts,
                   struct tally *tally)
 {
-    const struct lsmi_vector_query query = {nearest, files, FILE_COUNT, is_multiple, &stride};
+    const struct lsmi_vector_query query = {nearest,     files,   FILE_COUNT,
+                                            is_multiple, &stride, tally->keeps_ties};
     struct lsmi_vector_search *s;
     struct lsmi_vector_candidate c;
     double found[K], exact[K];
@@ -166,6 +175,7 @@ TEST_LOOP(few_candidates_include_the_nearest, 0, (int)BASE_COUNT(shapes))
 {
     set_up(shapes[_i]);
     ck_assert(build(0) == BASE_OK && build(1) == BASE_OK);
+    ck_assert(shape.count < 20000 || busy_steps > 100);
     for (uint32_t stride = 1; stride < 100; stride += 98) {
         struct tally tally = {0};
         for (uint32_t i = 0; i < QUERY_COUNT; i++) {
@@ -173,8 +183,13 @@ TEST_LOOP(few_candidates_include_the_nearest, 0, (int)BASE_COUNT(shapes))
             ck_assert_int_eq(search(&nearest, stride, i == 0, &tally), BASE_OK);
         }
         ck_assert_uint_ge(tally.hits, QUERY_COUNT * K * 95 / 100);
-        if (shape.noise > 0)
-            ck_assert_uint_le(tally.candidates, QUERY_COUNT * K * 4);
+        ck_assert_uint_le(tally.candidates, QUERY_COUNT * K * 4);
+    }
+    if (shape.noise == 0) {
+        const struct model_nearest nearest = make_query(0);
+        struct tally tally = {.keeps_ties = true};
+        ck_assert_int_eq(search(&nearest, 1, false, &tally), BASE_OK);
+        ck_assert_uint_ge(tally.candidates, shape.count / shape.cluster_count * 9 / 10);
     }
     tear_down();
 }
