@@ -194,7 +194,7 @@ static int open_stream(struct node_read *read, const struct model_table *table, 
         free_stream(read);
     read->backend = backend;
     read->age = node->age;
-    read->stream.values = false;
+    read->has_page = read->stream.values = false;
     read->cmd.live_only = false; /* an attempt through the previous owner may have set it */
     if (needs_validation) {
         read->cmd.rank = NULL;

@@ -106,14 +106,18 @@ static int read_rows(struct search *s, struct model_read cmd, struct model_sourc
     return rc;
 }
 
+/* Widens the limit until it has room for the wanted rows in addition to the written ones. */
 static int search_stored_rows(struct search *s)
 {
     struct model_read cmd = *s->cmd;
     struct model_rank_limit limit = *cmd.rank;
     cmd.rank = &limit;
-    for (limit.count += SPARE_ROWS; limit.count <= MODEL_RANK_COUNT_MAX; limit.count *= GROWTH) {
+    for (uint64_t count = limit.count + SPARE_ROWS; count <= MODEL_RANK_COUNT_MAX;
+         count *= GROWTH) {
+        limit.count = (uint32_t)count;
         BASE_TRY(read_rows(s, cmd, NULL));
-        if (s->cmd->rank->count + s->skipped <= limit.count)
+        count = s->cmd->rank->count + s->skipped;
+        if (count <= limit.count)
             return BASE_OK;
         model_top_clear(&s->rows);
     }
