@@ -81,7 +81,8 @@ slow_script_tests += \
 	tests/proc/strategies_test \
 	tests/proc/stress_cluster_test \
 	tests/proc/tasks_test \
-	tests/proc/timestamps_test
+	tests/proc/timestamps_test \
+	tests/proc/vector_test
 sanitized_tests_more += \
 	tests/proc/copy_test \
 	tests/proc/foreign_test \
