@@ -14,6 +14,7 @@
  *  2. A component's contents depend only on the rows, so it can be rebuilt at any time. */
 #include "lsm/index/index.h"
 
+#include <math.h>
 #include <stdio.h>
 
 #include "base/fs.h"
@@ -438,6 +439,15 @@ static int sink_finish(struct lsmi_sink *sink, size_t step_bytes, bool *done, st
     const int rc = base_fs_sync_dir(b->config.sst.fs, b->dir, err);
     *done = b->done = rc == BASE_OK;
     return rc;
+}
+
+double lsmi_index_build_get_progress(const struct lsmi_index_build *b)
+{
+    double progress = 1;
+    for (size_t i = 0; i < b->index_count; i++)
+        if (b->indexes[i].vectors)
+            progress = fmin(progress, lsmi_vector_builder_get_progress(b->indexes[i].vectors));
+    return progress;
 }
 
 /* Opening and closing. */

@@ -56,7 +56,7 @@ bool lsmi_component_belongs_to(const struct lsm_sstable *component, const struct
 }
 
 /* A component's `window_length` field is one more than the number of rows that may be null, or 0 if
- * an older release wrote it. */
+ * an older release wrote it. In a vector index, it is the negated number of vectors. */
 bool lsmi_component_lists_all_nulls(const struct lsm_sstable *component)
 {
     return (uint64_t)component->info.window_length - 1 <= LSMI_INDEX_NULLS_MAX;
@@ -65,6 +65,8 @@ bool lsmi_component_lists_all_nulls(const struct lsm_sstable *component)
 uint64_t lsmi_component_count_values(const struct lsm_sstable *component)
 {
     const struct lsm_sstable_info *info = &component->info;
+    if (info->window_length < 0)
+        return -(uint64_t)info->window_length;
     uint64_t nulls = info->window_length ? LSMI_INDEX_NULLS_MAX : 0;
     if (lsmi_component_lists_all_nulls(component))
         nulls = (uint64_t)info->window_length - 1;

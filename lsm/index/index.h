@@ -93,6 +93,9 @@ BASE_MUST int lsmi_index_build_open(const struct lsmi_index_config *config,
  * that it writes to the SSTable. When the sink has finished, the component files and their
  * directory entries are durable. Its operations fail with NOMEM, IO or NOSPACE. */
 struct lsmi_sink *lsmi_index_build_sink(struct lsmi_index_build *b);
+/* Estimates how much of the work for the rows received so far is done, from 0 to 1. Only the work
+ * that vector indexes defer is considered. */
+double lsmi_index_build_get_progress(const struct lsmi_index_build *b);
 /* Opens the new components and attaches them to `sst`. The sink must have finished. On success the
  * files belong to the SSTable, so that lsmi_index_build_close() does not delete them. */
 BASE_MUST int lsmi_index_build_attach(struct lsmi_index_build *b, struct lsm_sstable *sst,

@@ -189,6 +189,15 @@ static int pick_sstable(struct lsm_table *table, struct base_err *err)
     return rc;
 }
 
+/* `scanned` is the fraction of the SSTable that the build has received. */
+static void publish_progress(struct lsm_table *table, double scanned)
+{
+    struct lsmi_index_job *j = &table->index_job;
+    pthread_mutex_lock(&table->lock);
+    j->job.fraction = scanned * lsmi_index_build_get_progress(j->build);
+    pthread_mutex_unlock(&table->lock);
+}
+
 /* Passes about LSMI_STEP_BYTES of the SSTable's rows to the build. */
 static int scan_rows(struct lsm_table *table, struct base_err *err)
 {
@@ -198,9 +207,7 @@ static int scan_rows(struct lsm_table *table, struct base_err *err)
     if (j->copy.is_done)
         j->job.phase = LSMI_INDEX;
     uint64_t size = j->sst->footer.index_offset, at = lsmi_sst_source_position(&j->source);
-    pthread_mutex_lock(&table->lock);
-    j->job.fraction = size ? (double)at / (double)size : 1;
-    pthread_mutex_unlock(&table->lock);
+    publish_progress(table, size ? (double)at / (double)size : 1);
     return rc;
 }
 
@@ -211,6 +218,7 @@ static int finish_build(struct lsm_table *table, struct base_err *err)
     struct lsmi_sink *sink = lsmi_index_build_sink(j->build);
     bool done;
     BASE_TRY(sink->finish(sink, LSMI_STEP_BYTES, &done, err));
+    publish_progress(table, 1);
     if (!done)
         return BASE_OK;
     BASE_TRY(lsmi_index_build_attach(j->build, j->sst, table->store->cache, err));

@@ -25,8 +25,9 @@
  * nearest rows through the index if all rows match. */
 enum { FETCH_COST = 4, RESULT_COST = 32 };
 enum { RANK_LEN = 8, KEYS_BYTES_MAX = 4 << 20 };
-/* A selection cannot be paged or interrupted, so it leaves a larger scan to the reader. */
-#define SCAN_BYTES_MAX 2e9
+/* A selection cannot be paged or interrupted, so it must end well within a read timeout even if it
+ * reads from disk. It leaves a larger scan to the reader. */
+#define SCAN_BYTES_MAX 4e8
 
 /* The key of a row that is or was among the nearest. */
 struct ranked_key {

@@ -312,6 +312,8 @@ void lsmi_filter_free(struct lsmi_filter *filter);
  * provided that partition has no static row. */
 BASE_MUST int lsmi_sst_writer_copy_block(struct lsmi_sst_writer *w, const struct lsmi_block *b,
                                          const struct lsmi_frame *frame, struct base_err *err);
+/* Replaces the `window_length` with which the writer was opened. */
+void lsmi_sst_writer_set_window_length(struct lsmi_sst_writer *w, int64_t window_length);
 /* Returns true if nothing has been written so far. */
 bool lsmi_sst_writer_is_empty(const struct lsmi_sst_writer *w);
 /* Like lsmi_sst_source_init(), but bypasses the cache for data blocks and reads ahead from the

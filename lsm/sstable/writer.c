@@ -767,6 +767,11 @@ uint64_t lsmi_sst_writer_get_size(const struct lsmi_sst_writer *w)
     return w->offset;
 }
 
+void lsmi_sst_writer_set_window_length(struct lsmi_sst_writer *w, int64_t window_length)
+{
+    w->info.window_length = window_length;
+}
+
 bool lsmi_sst_writer_is_empty(const struct lsmi_sst_writer *w)
 {
     /* The current partition is not counted until its first item or its end. */

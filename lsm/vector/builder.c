@@ -13,6 +13,7 @@
 #include "base/checksum.h"
 #include "base/compress.h"
 #include "base/fs.h"
+#include "lsm/sstable/format.h"
 #include "lsm/vector/kmeans.h"
 #include "lsm/vector/page.h"
 
@@ -52,6 +53,7 @@ struct lsmi_vector_builder {
     struct base_buf record; /* the member that was loaded last */
     struct member *members;
     size_t count, cap;
+    int64_t total_count; /* of the vectors of all segments */
 
     /* The state of indexing the segment. `kmeans` is NULL while vectors are being added. */
     struct base_arena segment_arena;
@@ -241,7 +243,7 @@ static int index_segment(struct lsmi_vector_builder *b, size_t step_bytes, struc
     base_arena_fini(&b->segment_arena);
     base_buf_reset(&b->tail);
     b->kmeans = NULL;
-    b->count = b->first = b->end = b->spooled = 0;
+    b->count = b->first = b->end = b->next = b->spooled = 0;
     return BASE_OK;
 }
 
@@ -300,6 +302,7 @@ int lsmi_vector_builder_add(struct lsmi_vector_builder *b, struct base_slice row
     BASE_TRY(explain(base_buf_end(&b->tail), err));
     BASE_TRY(explain(
         base_array_reserve((void **)&b->members, &b->cap, b->count + 1, sizeof *b->members), err));
+    b->total_count++;
     b->members[b->count++] =
         (struct member){.offset = (uint32_t)(b->spooled + start),
                         .len = (uint32_t)len,
@@ -323,10 +326,20 @@ int lsmi_vector_builder_finish(struct lsmi_vector_builder *b, size_t step_bytes,
         return index_segment(b, step_bytes, err);
     base_file_close(b->spool); /* first, so that syncing need not write the spool to the disk */
     b->spool = NULL;
+    lsmi_sst_writer_set_window_length(b->writer, -b->total_count);
     BASE_TRY(lsmi_sst_writer_finish(b->writer, &info, err));
     b->writer = NULL;
     *done = true;
     return BASE_OK;
+}
+
+/* Adding a vector, assigning it in the first split and writing it each count as a third. */
+double lsmi_vector_builder_get_progress(const struct lsmi_vector_builder *b)
+{
+    if (!b->count)
+        return 1;
+    const size_t unassigned = b->members[0].depth ? 0 : b->count - b->next;
+    return 1 - (double)(unassigned + b->count - b->first) / 3 / (double)b->total_count;
 }
 
 void lsmi_vector_builder_close(struct lsmi_vector_builder *b)

@@ -37,6 +37,8 @@ BASE_MUST int lsmi_vector_builder_catch_up(struct lsmi_vector_builder *b, size_t
  * file is then complete and synced, and belongs to the caller. */
 BASE_MUST int lsmi_vector_builder_finish(struct lsmi_vector_builder *b, size_t step_bytes,
                                          bool *done, struct base_err *err);
+/* Estimates how much of the work for the vectors added so far is done, from 0 to 1. */
+double lsmi_vector_builder_get_progress(const struct lsmi_vector_builder *b);
 /* Frees the builder, and removes its file unless that is complete. Accepts NULL. */
 void lsmi_vector_builder_close(struct lsmi_vector_builder *b);
 

@@ -3,7 +3,8 @@
  * --enable-tsan, data races.
  *
  * Each mutation writes the same value to both rows of a partition, so a read by that value must
- * find both or neither. A partition that is never modified must always be found. */
+ * find both or neither. A partition that is never modified must always be found, also by a
+ * search for its vector. */
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -13,6 +14,7 @@
 #include "lsm/lsm.h"
 #include "model/row/index_terms.h"
 #include "model/row/mutation.h"
+#include "model/row/rank.h"
 #include "model/type/key.h"
 #include "node/os/os.h"
 #include "tests/lib/ck.h"
@@ -37,11 +39,13 @@ struct world {
 static void describe(struct world *w, bool indexed, struct lsm_table_desc *desc)
 {
     struct base_err err;
-    static struct model_index index;
-    index = (struct model_index){
-        ++w->index_id, BASE_SLICE_LIT("i"), 3, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0};
-    w->schema->indexes = &index;
-    w->schema->index_count = indexed;
+    static struct model_index indexes[2];
+    indexes[0] = (struct model_index){
+        .id = 1, .column = 4, .target = MODEL_INDEX_VALUE, .metric = MODEL_METRIC_EUCLIDEAN};
+    indexes[1] = (struct model_index){
+        1 + ++w->index_id, BASE_SLICE_LIT("i"), 3, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0};
+    w->schema->indexes = indexes;
+    w->schema->index_count = indexed ? 2 : 1;
     *desc = lsm_table_desc((struct base_uuid){{1}}, "ks.t");
     desc->gc_grace_s = 0;
     ck_ok(model_indexer_new(w->schema, &desc->indexer, &err), err);
@@ -51,6 +55,12 @@ static struct base_slice value_of(uint64_t v, uint8_t bytes[4])
 {
     base_put_be32(bytes, (uint32_t)v);
     return base_slice(bytes, 4);
+}
+
+/* Returns a vector of one dimension, whose component grows with the key from 1.0. */
+static struct base_slice vector_of(uint64_t key, uint8_t bytes[4])
+{
+    return value_of(0x3F800000 + (key << 15), bytes);
 }
 
 static void put_pair(struct base_buf *out, uint64_t key, uint64_t value, int64_t ts)
@@ -64,6 +74,7 @@ static void put_pair(struct base_buf *out, uint64_t key, uint64_t value, int64_t
     ck_assert_int_eq(model_pkey_put(base_slice(&key, 8), &pkey), BASE_OK);
     ck_assert_int_eq(model_row_begin(&b, &row, ts), BASE_OK);
     ck_assert_int_eq(model_row_put_value(&b, 3, value_of(value, bytes)), BASE_OK);
+    ck_assert_int_eq(model_row_put_value(&b, 4, vector_of(key, bytes)), BASE_OK);
     model_row_end(&b);
     struct model_mutation_row_part rows[2];
     for (uint64_t i = 0; i < 2; i++) {
@@ -152,6 +163,31 @@ static void check_value(struct world *w, uint64_t value, struct model_source **s
     base_buf_fini(&still_key);
 }
 
+/* Searches for the vector of an unmodified partition, which must be the result. */
+static void check_nearest(struct world *w, uint64_t key, struct model_source **src)
+{
+    struct base_err err;
+    struct base_arena arena;
+    struct base_buf pkey;
+    struct model_nearest nearest;
+    struct model_partition found;
+    struct model_read cmd = MODEL_READ_INIT;
+    uint8_t bytes[4];
+    base_arena_init(&arena);
+    base_buf_init_in_arena(&pkey, &arena, 100);
+    ck_assert_int_eq(model_pkey_put(base_slice(&key, 8), &pkey), BASE_OK);
+    ck_assert(!model_nearest_init(&nearest, MODEL_METRIC_EUCLIDEAN, 1, vector_of(key, bytes),
+                                  &arena, NULL));
+    cmd.slices = model_slices_all;
+    cmd.now_s = 1;
+    cmd.rank = &(struct model_rank_limit){w->schema, {4, false, &nearest}, 1, false, true};
+    ck_ok(lsm_read(w->table, &cmd, false, NULL, 0, *src, src, &err), err);
+    ck_ok((*src)->ops->partition(*src, &found, &err), err);
+    ck_assert(base_slice_equal(found.pkey, base_buf_view(&pkey)));
+    lsm_read_release_pins(*src);
+    base_arena_fini(&arena);
+}
+
 static void *reader_main(void *arg)
 {
     struct world *w = arg;
@@ -160,6 +196,7 @@ static void *reader_main(void *arg)
         struct lsm_index_stats stats[2];
         struct lsm_task tasks[LSM_TASKS_MAX];
         check_value(w, i % VALUES, &src);
+        check_nearest(w, STILL + i % VALUES, &src);
         (void)lsm_table_get_index_stats(w->table, stats, 2);
         (void)lsm_table_get_tasks(w->table, tasks);
     }
@@ -194,7 +231,8 @@ TEST(test_threads)
     struct lsm_table_desc desc;
     memset(w, 0, sizeof *w);
     base_arena_init(&w->arena);
-    w->schema = make_table(&w->arena, "ks", "t", "p k bigint; c c int; r v int");
+    w->schema =
+        make_table(&w->arena, "ks", "t", "p k bigint; c c int; r v int; r w vector<float, 1>");
     snprintf(w->dir, sizeof w->dir, "/tmp/ringlet-index-XXXXXX");
     ck_assert_ptr_nonnull(mkdtemp(w->dir));
     ck_ok(node_executor_open(&w->executor, &err), err);

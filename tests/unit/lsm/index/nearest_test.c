@@ -254,6 +254,27 @@ TEST_LOOP(test_large_file_is_indexed_in_segments, 0, 2)
     close_world(&w);
 }
 
+TEST(test_build_reports_its_progress_and_entries)
+{
+    struct world w;
+    struct ix_world *ix = &w.ix;
+    float v[DIMENSIONS];
+    double last = 0;
+    open_world(&w, 2, 0);
+    for (int32_t c = 0; c < 100; c++)
+        ix_write_value(ix, 0, c, V, draw_vector(&w, v, c == 0));
+    ck_ok(lsm_flush(ix->s.store, ix->place, NULL, &ix->s.err), ix->s.err);
+    ix_alter(ix, IX_V);
+    while (ix_stats_of(ix, 0).fraction < 1) {
+        last = ix_stats_of(ix, 0).fraction;
+        sim_executor_run(&ix->s.executor, 1);
+    }
+    ck_assert(last > 0 && last < 0.5); /* the rows were scanned, but not yet clustered */
+    ck_ok(lsm_quiesce(ix->s.store, &ix->s.err), ix->s.err);
+    ck_assert_uint_eq(ix_stats_of(ix, 0).entry_count, 99);
+    close_world(&w);
+}
+
 /* Disk operation `k` of a flush, a build and a compaction fails, or meets a power loss. */
 TEST_LOOP(test_index_survives_every_fault, 0, 2)
 {
