@@ -8,7 +8,6 @@
 #include "cassandra/cassandra_private.h"
 #include "cassandra/driver/server_error.h"
 #include "model/row/rank.h"
-#include "model/type/key.h"
 
 #define ANN_LIMIT_MAX 1000u /* Apache Cassandra's default */
 
@@ -83,16 +82,8 @@ static int list_keys(struct cassi_page *keys, const struct cql_result_info *resu
         if (rc == BASE_OK)
             rc = model_top_add(&sorted, base_buf_view(&keys->pkey), NULL);
     }
-    model_top_sort(&sorted);
-    for (size_t i = 0; rc == BASE_OK && i < sorted.count; i++) {
-        const struct base_slice key = sorted.entries[i]->key;
-        const size_t len = model_pkey_len(key);
-        if (i && base_slice_equal(key, sorted.entries[i - 1]->key))
-            continue;
-        rc = base_buf_put_bytes(out, base_slice(key.data, len));
-        if (rc == BASE_OK)
-            rc = base_buf_put_bytes(out, base_slice(key.data + len, key.len - len));
-    }
+    if (rc == BASE_OK)
+        rc = model_top_put_row_keys(&sorted, out);
     model_top_clear(&sorted);
     return base_err_explain(err, rc, "search");
 }

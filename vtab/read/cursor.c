@@ -242,6 +242,8 @@ static int check_plan_permitted(struct cursor *c, struct base_err *err)
                             "%s: SQLite first connected to the table during this statement and "
                             "treated it as a rowid table; run the statement again",
                             table->name);
+    if (c->plan.search.named_kinds && !c->plan.is_search)
+        return vtabi_fail_missing_search(c, err);
     const bool is_bounded =
         c->plan.is_guarded && !table->host->allows_filtering &&
         !(c->plan.may_be_minimum && c->plan.is_unconstrained && vtabi_match_extreme_of_plan(c));

@@ -79,6 +79,8 @@ BASE_MUST int vtabi_ranked_open(struct cursor *c, const struct model_nearest *ne
                                 struct base_err *err);
 /* Sets c->row to the next row in the plan's order. Its pkey is empty at the end. */
 BASE_MUST int vtabi_ranked_next(struct cursor *c, struct base_err *err);
+/* Returns to the first row. No more rows may have been taken than the first round was to have. */
+void vtabi_ranked_rewind(struct vtabi_ranked *ranked);
 void vtabi_ranked_free(struct vtabi_ranked *ranked); /* the cursor's reads must be closed */
 
 /* Sets c->search and c->ranked from xFilter's arguments, once the others are parsed. Returns INVALID
@@ -90,6 +92,8 @@ BASE_MUST int vtabi_search_next(struct cursor *c, struct base_err *err);
  * that has no value, as in a query without MATCH. */
 BASE_MUST int vtabi_search_get_value(const struct cursor *c, enum vtabi_hidden_column kind,
                                      struct model_sql_value *out, struct base_err *err);
+/* Returns that error. */
+BASE_MUST int vtabi_fail_missing_search(const struct cursor *c, struct base_err *err);
 void vtabi_search_free(struct vtabi_search *search); /* the cursor's reads must be closed */
 
 /* Tells the session that a write to a cluster may depend on this user column of the current row.

@@ -748,6 +748,7 @@ static void use_search(struct planner *p)
     append_column(p, p->plan.orders[0].column, "");
     append_index_names(p, &index, index != NULL);
     consume_distance_order(p);
+    p->plan.search.is_sorted_later = p->info->nOrderBy && !p->info->orderByConsumed;
 }
 
 void vtabi_plan_add_minimum(struct vtabi_plan *plan, struct vtabi_table *table,
@@ -1094,7 +1095,9 @@ int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
     } else {
         choose_access_path(&p);
         use_filters(&p);
-        if (!p.plan.is_search) {
+        if (p.plan.is_search) {
+            p.plan.search.tested_count = p.argc;
+        } else {
             consume_order_by(&p);
             consume_grouping(&p);
         }

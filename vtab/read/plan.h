@@ -77,6 +77,8 @@ struct vtabi_plan_search {
     unsigned named_kinds;
     int inputs[VTABI_SEARCH_INPUTS]; /* positions in argv, counted from 1; 0 if absent */
     bool is_ordered;                 /* ORDER BY distance is consumed */
+    bool is_sorted_later;            /* SQLite sorts or groups the rows itself */
+    int tested_count; /* constraints that are keys, filters, inputs, terms or allow_filtering */
     uint8_t term_count;
     struct vtabi_search_term terms[VTABI_SEARCH_TERMS_MAX];
 };

@@ -43,6 +43,12 @@ void vtabi_ranked_free(struct vtabi_ranked *r)
     sqlite3_free(r);
 }
 
+void vtabi_ranked_rewind(struct vtabi_ranked *r)
+{
+    r->ranking.next = 0;
+    sqlite3_reset(r->statement);
+}
+
 /* Returns true if a filter may stand for a row value, as v <= ? does for (v, k) < (?, ?). */
 static bool may_have_row_value(const struct vtabi_plan *plan)
 {
@@ -151,10 +157,15 @@ static int check_sorter(int sqlite_rc, struct base_err *err)
 }
 
 /* Adds a message to a failure of the ranking. */
-static int check_ranking(int rc, struct base_err *err)
+static int check_ranking(const struct cursor *c, int rc, struct base_err *err)
 {
     if (rc != BASE_E_CONFLICT)
         return base_err_explain(err, rc, "sort rows");
+    if (c->search)
+        return base_err_set(err, rc,
+                            "the search has found a row that is nearer than one it has returned, "
+                            "because of a write or because the index missed it; run it again with "
+                            "search_effort = 'exact', or order by +distance");
     return base_err_set(err, rc,
                         "a write during the statement has changed the order of the rows that it "
                         "has read; run it again, or order by +column to read all rows at once");
@@ -191,7 +202,7 @@ static int read_round(struct cursor *c, struct base_err *err)
         const int rc = model_ranking_add(&r->ranking, &c->row.live, match);
         r->is_full = rc == BASE_E_LIMIT;
         if (rc != BASE_OK)
-            return r->is_full ? BASE_OK : check_ranking(rc, err);
+            return r->is_full ? BASE_OK : check_ranking(c, rc, err);
     }
 }
 
@@ -222,7 +233,7 @@ static int read_record(struct cursor *c, struct base_err *err)
         if (!row->pkey.len)
             return BASE_OK;
         if (is_due)
-            BASE_TRY(check_ranking(model_ranking_get_key(&r->ranking, row, &key, &is_due), err));
+            BASE_TRY(check_ranking(c, model_ranking_get_key(&r->ranking, row, &key, &is_due), err));
     }
     const uint32_t lens[] = {(uint32_t)row->pkey.len, (uint32_t)row->ckey.len,
                              (uint32_t)row->static_row.len, (uint32_t)row->row.len};
@@ -230,7 +241,7 @@ static int read_record(struct cursor *c, struct base_err *err)
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(parts); i++)
         rc = base_buf_put_slice(&r->record, parts[i]);
-    return check_ranking(rc == BASE_OK ? base_buf_put(&r->record, lens, sizeof lens) : rc, err);
+    return check_ranking(c, rc == BASE_OK ? base_buf_put(&r->record, lens, sizeof lens) : rc, err);
 }
 
 static int input_connect(sqlite3 *db, void *source, int argc, const char *const *argv,

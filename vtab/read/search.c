@@ -1,20 +1,25 @@
 /* A vector search, which is a ranked read (ranked.c) in the order of the distance from the operand
  * of MATCH.
  *
- * 1. An index may miss a row, and the row cannot be returned later without breaking the order. A
- *    search is therefore exact unless the statement wants only the first rows or sets the effort.
+ * 1. An index may miss a row, which cannot be returned later without breaking the order. A search is
+ *    therefore approximate only if its first round holds all the rows that SQLite will take, as k or
+ *    the statement's text shows. If SQLite reads on nevertheless, the later rounds are exact and fail
+ *    on a missed row. Only a statement that sets the effort lets them skip it.
  * 2. A row that seems to fail a struct vtabi_search_term is still returned, but does not count
  *    towards k. SQLite alone decides such a term, so it means the same as without MATCH. */
 #include "vtab/read/cursor.h"
 
-#define UNLIMITED_FIRST_ROWS 512 /* the size of the first round if the statement has no limit */
+/* The rows of the first round if it is unknown how many SQLite will take. An exact round reads all vectors, whatever its size. */
+enum { EXACT_FIRST_ROWS = 512, APPROXIMATE_FIRST_ROWS = 16 };
+enum { WIDENING_FACTOR = 4, WIDENED_ROWS_MAX = 1024 }; /* of an approximate first round */
 
 struct vtabi_search {
     struct base_arena arena; /* holds the query and `scratch` */
     struct base_buf scratch;
     struct model_nearest nearest;
-    uint64_t rows_left; /* of k, or UINT64_MAX at first */
-    double distance;    /* of the current row */
+    uint64_t rows_left;   /* of k, or UINT64_MAX at first */
+    uint64_t needed_rows; /* that must pass the terms to satisfy the statement, or 0 if unknown */
+    double distance;      /* of the current row */
     /* Copies of xFilter's arguments, or NULL. */
     sqlite3_value *k, *effort, *operands[VTABI_SEARCH_TERMS_MAX];
 };
@@ -102,14 +107,45 @@ static int read_arguments(struct cursor *c, sqlite3_value **argv, struct base_er
     return BASE_OK;
 }
 
-/* Returns the number of rows that SQLite will probably take, or UINT64_MAX for all. SQLite passes
- * no LIMIT in a join, and before version 3.41 none together with MATCH. */
-static uint64_t estimate_wanted_rows(const struct cursor *c)
+/* Returns LIMIT plus OFFSET if SQLite will keep each row that passes the cursor's tests, or else 0. SQLite passes no LIMIT together with MATCH before version 3.41, and later passes it even if it discards rows. */
+static uint64_t find_plain_limit(const struct cursor *c)
 {
-    if (c->search->k)
-        return c->search->rows_left + c->plan.search.term_count; /* <> often excludes one row */
-    return c->plan.limit || !c->plan.search.is_ordered ? c->expected_rows
-                                                       : vtabi_guess_limit(get_table(c)->host->db);
+    const struct vtabi_table *table = get_table(c);
+    const struct vtabi_plain_search search = {
+        .table = table->name,
+        .column = vtabi_get_sql_name(
+            &table->declared[c->plan.orders[0].column - table->first_user_column]),
+        .term_count = c->plan.search.tested_count + c->plan.consistency,
+        .is_ordered = c->plan.search.is_ordered,
+        .passed_limit = c->plan.limit ? c->expected_rows : 0};
+    for (size_t i = 0; i < c->plan.filter_count; i++)
+        if (c->filters[i].ignored && c->filters[i].op != '!') /* <> is also a search term */
+            return 0;
+    return vtabi_find_search_limit(table->host->db, &search);
+}
+
+static uint64_t choose_first_rows(const struct cursor *c)
+{
+    const struct vtabi_search *s = c->search;
+    const struct vtabi_plan_search *plan = &c->plan.search;
+    const bool is_exact = s->nearest.effort == MODEL_EFFORT_EXACT;
+    if (s->needed_rows) /* <> often excludes one row */
+        return s->needed_rows +
+               (is_exact && plan->term_count ? EXACT_FIRST_ROWS : plan->term_count);
+    if (plan->is_sorted_later && !plan->term_count)
+        return UINT64_MAX;
+    return is_exact ? EXACT_FIRST_ROWS : APPROXIMATE_FIRST_ROWS;
+}
+
+/* Replaces c->ranked with a ranking whose first round has that many rows. */
+static int open_ranking(struct cursor *c, uint64_t first_rows, struct base_err *err)
+{
+    vtabi_cursor_rewind(c);
+    if (c->ranked)
+        vtabi_ranked_free(c->ranked);
+    c->ranked = NULL;
+    c->expected_rows = first_rows;
+    return vtabi_ranked_open(c, &c->search->nearest, err);
 }
 
 int vtabi_search_open(struct cursor *c, sqlite3_value **argv, struct base_err *err)
@@ -125,12 +161,11 @@ int vtabi_search_open(struct cursor *c, sqlite3_value **argv, struct base_err *e
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "%s.%.*s MATCH", table->name,
                              BASE_SLICE_ARG(vtabi_column_name(table, c->plan.orders[0].column)));
-    const uint64_t wanted = estimate_wanted_rows(c);
-    if (wanted == UINT64_MAX && !s->effort)
+    s->needed_rows = s->k ? s->rows_left : find_plain_limit(c);
+    if (!s->needed_rows && !s->effort)
         s->nearest.effort = MODEL_EFFORT_EXACT;
-    c->expected_rows = wanted == UINT64_MAX || wanted == 0 ? UNLIMITED_FIRST_ROWS : wanted;
     c->cmd.values = c->cmd.precedes_deletion = false;
-    return vtabi_ranked_open(c, &s->nearest, err);
+    return open_ranking(c, choose_first_rows(c), err);
 }
 
 /* Returns false if the distance is outside a numeric bound. */
@@ -197,20 +232,27 @@ static int test_term(struct cursor *c, const struct vtabi_search_term *term, sql
         return test_pattern(c, term->op, &value, operand, holds, err);
     struct base_slice stored;
     bool equals_none, is_present;
-    BASE_TRY(vtabi_convert_equality_operand(table, column, operand, scratch, &equals_none, err));
+    const int rc =
+        vtabi_convert_equality_operand(table, column, operand, scratch, &equals_none, err);
+    if (rc == BASE_E_INVALID) { /* SQLite compares such an operand without an error */
+        base_err_clear(err);
+        return BASE_OK;
+    }
+    BASE_TRY(rc);
     BASE_TRY(vtabi_row_get_value(&c->row, column, &stored, &is_present, err));
     *holds = equals_none || vtabi_compare_values(column->type, stored, base_buf_view(scratch)) != 0;
     return BASE_OK;
 }
 
-int vtabi_search_next(struct cursor *c, struct base_err *err)
+/* Sets c->row to the next row of the ranking, *counts to whether it seems to pass the terms, and *is_too_far to whether it exceeds a bound on the distance, as all later rows then do. */
+static int take_row(struct cursor *c, bool *counts, bool *is_too_far, struct base_err *err)
 {
     struct vtabi_search *s = c->search;
     struct base_slice vector;
-    bool is_present, counts = true;
-    c->row.live = (struct model_live_row){0};
-    if (s->rows_left)
-        BASE_TRY(vtabi_ranked_next(c, err));
+    bool is_present;
+    *counts = true;
+    *is_too_far = false;
+    BASE_TRY(vtabi_ranked_next(c, err));
     if (!c->row.live.pkey.len)
         return BASE_OK;
     BASE_TRY(vtabi_row_get_value(&c->row, c->binding->columns[c->plan.orders[0].column], &vector,
@@ -224,13 +266,66 @@ int vtabi_search_next(struct cursor *c, struct base_err *err)
             holds = is_within_bound(s->distance, term->op, s->operands[i]);
         else
             BASE_TRY(test_term(c, term, s->operands[i], &holds, err));
-        if (!holds &&
-            (term->op == SQLITE_INDEX_CONSTRAINT_LT || term->op == SQLITE_INDEX_CONSTRAINT_LE))
-            s->rows_left = 0; /* the later rows are no nearer */
-        counts &= holds;
+        *is_too_far |= !holds && (term->op == SQLITE_INDEX_CONSTRAINT_LT ||
+                                  term->op == SQLITE_INDEX_CONSTRAINT_LE);
+        *counts &= holds;
     }
-    s->rows_left -= counts;
     return BASE_OK;
+}
+
+/* Repeats an approximate first round with more rows, and finally as an exact one, until enough rows pass the terms. A bound on the distance ends a search with k or an effort even if too few do. */
+static int widen_first_round(struct cursor *c, struct base_err *err)
+{
+    struct vtabi_search *s = c->search;
+    for (uint64_t rows = choose_first_rows(c); s->nearest.effort != MODEL_EFFORT_EXACT;) {
+        bool counts, is_too_far = false;
+        for (uint64_t taken = 0, passed = 0; taken < rows && !is_too_far; taken++) {
+            BASE_TRY(take_row(c, &counts, &is_too_far, err));
+            passed += counts;
+            if (!c->row.live.pkey.len || passed == s->needed_rows ||
+                (is_too_far && (s->k || s->effort))) {
+                vtabi_ranked_rewind(c->ranked);
+                return BASE_OK;
+            }
+        }
+        if (is_too_far || (rows *= WIDENING_FACTOR) > WIDENED_ROWS_MAX)
+            s->nearest.effort = MODEL_EFFORT_EXACT;
+        BASE_TRY(open_ranking(c, rows, err));
+    }
+    return BASE_OK;
+}
+
+int vtabi_search_next(struct cursor *c, struct base_err *err)
+{
+    struct vtabi_search *s = c->search;
+    bool counts, is_too_far;
+    c->row.live = (struct model_live_row){0};
+    if (!s->rows_left)
+        return BASE_OK;
+    if (!c->visited_rows && s->needed_rows && c->plan.search.term_count)
+        BASE_TRY(widen_first_round(c, err));
+    BASE_TRY(take_row(c, &counts, &is_too_far, err));
+    if (!s->effort)
+        s->nearest.effort = MODEL_EFFORT_EXACT; /* for the later rounds */
+    s->rows_left = is_too_far ? 0 : s->rows_left - counts;
+    return BASE_OK;
+}
+
+int vtabi_fail_missing_search(const struct cursor *c, struct base_err *err)
+{
+    return base_err_set(err, BASE_E_INVALID,
+                        "%s: the hidden columns distance, k and search_effort need a search such "
+                        "as v MATCH ? AND k = 10, in every arm of an OR (or use UNION); if the "
+                        "name means another column, qualify it",
+                        get_table(c)->name);
+}
+
+/* Returns true if an expression of an UPDATE is reading a hidden column. In UPDATE ... FROM, older versions of SQLite also fetch all of them, in their order. */
+static bool is_read_by_update(const struct cursor *c)
+{
+    const struct vtabi_table *table = get_table(c);
+    return table->joined && c->plan.columns_used == UINT64_MAX &&
+           c->fetched_row_numbers[table->hidden[VTABI_ALLOW_FILTERING][0]] != c->row.number;
 }
 
 int vtabi_search_get_value(const struct cursor *c, enum vtabi_hidden_column kind,
@@ -243,12 +338,7 @@ int vtabi_search_get_value(const struct cursor *c, enum vtabi_hidden_column kind
         *out = (struct model_sql_value){.kind = MODEL_SQL_REAL, .real = s->distance};
     else if (input)
         vtabi_value_get(input, out);
-    else if (c->plan.search.named_kinds >> kind & 1)
-        return base_err_set(
-            err, BASE_E_INVALID,
-            "%s: the hidden columns distance, k and search_effort need a search such "
-            "as WHERE v MATCH ? AND k = 10; if the name means something else, qualify "
-            "it, or define the table with short_names='no'",
-            get_table(c)->name);
+    else if (c->plan.search.named_kinds >> kind & 1 || is_read_by_update(c))
+        return vtabi_fail_missing_search(c, err);
     return BASE_OK;
 }

@@ -33,15 +33,16 @@ static enum vtabi_search_input classify(const struct vtabi_table *table,
                                                         : VTABI_SEARCH_INPUTS;
 }
 
-/* An UPDATE, and a host that lists all hidden columns, fetch these columns without meaning them.
- * Only they fetch ringlet_row_image too. */
+/* An UPDATE, and a host that lists all hidden columns, use them all without meaning any. */
 static unsigned find_named_kinds(const struct vtabi_table *table, const sqlite3_index_info *info)
 {
     unsigned kinds = 0;
+    bool uses_all = true;
+    for (int kind = 0; kind < VTABI_HIDDEN_KINDS; kind++)
+        uses_all &= is_used(info, table->hidden[kind][0]);
     for (enum vtabi_hidden_column kind = VTABI_K; kind < VTABI_HIDDEN_KINDS; kind++) {
-        bool is_named =
-            !is_used(info, table->row_image_column) &&
-            (is_used(info, table->hidden[kind][0]) || is_used(info, table->hidden[kind][1]));
+        bool is_named = !uses_all && (is_used(info, table->hidden[kind][0]) ||
+                                      is_used(info, table->hidden[kind][1]));
         for (int i = 0; i < info->nConstraint; i++)
             is_named |= is_hidden(table, info->aConstraint[i].iColumn, kind);
         kinds |= (unsigned)is_named << kind;
@@ -74,7 +75,7 @@ int vtabi_search_plan_begin(const struct vtabi_table *table, const sqlite3_index
 }
 
 /* Returns true if the constraint can be a struct vtabi_search_term. */
-static bool is_search_term(const struct vtabi_table *table, const struct vtabi_plan *plan,
+static bool is_search_term(const struct vtabi_table *table,
                            const struct sqlite3_index_constraint *c)
 {
     const int index = c->iColumn - table->first_user_column;
@@ -90,7 +91,7 @@ static bool is_search_term(const struct vtabi_table *table, const struct vtabi_p
     case SQLITE_INDEX_CONSTRAINT_ISNOTNULL:
     case SQLITE_INDEX_CONSTRAINT_LIKE:
     case SQLITE_INDEX_CONSTRAINT_GLOB:
-        return plan->search.inputs[VTABI_SEARCH_K] && index >= 0 && index < table->column_count;
+        return index >= 0 && index < table->column_count;
     default:
         return false;
     }
@@ -101,6 +102,7 @@ void vtabi_search_plan_pass_operands(const struct vtabi_table *table, sqlite3_in
 {
     struct vtabi_plan_search *search = &plan->search;
     struct sqlite3_index_constraint_usage *usage = info->aConstraintUsage;
+    const int last_filter_argument = search->tested_count;
     for (int i = 0; i < info->nConstraint; i++) {
         const struct sqlite3_index_constraint *c = &info->aConstraint[i];
         const enum vtabi_search_input input = classify(table, c);
@@ -108,15 +110,17 @@ void vtabi_search_plan_pass_operands(const struct vtabi_table *table, sqlite3_in
             continue;
         search->inputs[input] = usage[i].argvIndex = ++*argc;
         usage[i].omit = 1;
+        search->tested_count++;
         if (input == VTABI_SEARCH_QUERY)
             plan->orders[0] = (struct vtabi_plan_order){(int16_t)c->iColumn, false};
     }
     for (int i = 0; i < info->nConstraint && search->term_count < BASE_COUNT(search->terms); i++) {
         const struct sqlite3_index_constraint *c = &info->aConstraint[i];
-        if (!c->usable || !is_search_term(table, plan, c))
+        if (!c->usable || !is_search_term(table, c))
             continue;
         if (!usage[i].argvIndex)
             usage[i].argvIndex = ++*argc;
+        search->tested_count += usage[i].argvIndex > last_filter_argument;
         search->terms[search->term_count++] = (struct vtabi_search_term){
             (int16_t)c->iColumn, (int16_t)(usage[i].argvIndex - 1), c->op};
     }

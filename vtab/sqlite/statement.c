@@ -60,48 +60,6 @@ bool vtabi_may_stop_early(sqlite3 *db, bool *may_filter)
     return has_max || *may_filter;
 }
 
-/* Consumes a token, and returns its value if it is a number below UINT32_MAX, or else that. */
-static uint64_t take_count(struct base_slice *text)
-{
-    const struct base_slice token = vtabi_next_token(text);
-    uint64_t count = 0;
-    for (size_t i = 0; i < token.len && count < UINT32_MAX; i++)
-        count = isdigit(token.data[i]) ? count * 10 + (uint64_t)(token.data[i] - '0') : UINT32_MAX;
-    return count;
-}
-
-/* Returns 0 if the text has no LIMIT, and at least UINT32_MAX if one is not a plain number. */
-static uint64_t find_largest_limit(struct base_slice text)
-{
-    uint64_t largest = 0;
-    for (struct base_slice token; (token = vtabi_next_token(&text)).len;) {
-        if (!vtabi_token_is(token, "limit"))
-            continue;
-        uint64_t count = take_count(&text);
-        token = vtabi_next_token(&text);
-        if (vtabi_token_is(token, "offset") || vtabi_token_is(token, ","))
-            count += take_count(&text);
-        largest = count > largest ? count : largest;
-    }
-    return largest;
-}
-
-uint64_t vtabi_guess_limit(sqlite3 *db)
-{
-    uint64_t largest = 0;
-    for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s)) {
-        if (!strcasestr((const char *)text_of(s).data, "match"))
-            continue;
-        uint64_t count = find_largest_limit(text_of(s));
-        char *expanded = count >= UINT32_MAX ? sqlite3_expanded_sql(s) : NULL;
-        if (expanded)
-            count = find_largest_limit(base_slice_str(expanded));
-        sqlite3_free(expanded);
-        largest = count > largest ? count : largest;
-    }
-    return largest && largest < UINT32_MAX ? largest : UINT64_MAX;
-}
-
 bool vtabi_is_deleting(sqlite3 *db)
 {
     for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s)) {
@@ -236,6 +194,133 @@ bool vtabi_is_builtin_function(sqlite3 *db, const char *function)
     }
     sqlite3_finalize(list);
     return is_listed && rc == SQLITE_DONE;
+}
+
+/* Plain searches. */
+
+static bool is_compound_operator(struct base_slice token)
+{
+    return vtabi_token_is(token, "union") || vtabi_token_is(token, "all") ||
+           vtabi_token_is(token, "except") || vtabi_token_is(token, "intersect");
+}
+
+/* Accepts what follows SELECT, up to and including WHERE, if each row of the table yields one row.
+ * SQLite passes no order for an aggregate, so a function is in doubt only without one. */
+static bool accept_plain_source(struct base_slice *text, const struct vtabi_plain_search *search)
+{
+    for (struct base_slice token; !vtabi_token_is(token = vtabi_next_token(text), "from");) {
+        if (!token.len || vtabi_token_is(token, ")") || vtabi_token_is(token, "distinct") ||
+            vtabi_token_is(token, "over") || is_compound_operator(token) ||
+            (vtabi_token_is(token, "(") && !search->is_ordered))
+            return false;
+        if (vtabi_token_is(token, "("))
+            (void)skip_parenthesized(text);
+    }
+    if (!is_identifier(read_column(text), base_slice_str(search->table)))
+        return false;
+    if (accept_word(text, "where"))
+        return true;
+    (void)accept_word(text, "as");
+    (void)vtabi_next_token(text);
+    return accept_word(text, "where");
+}
+
+/* Accepts a condition from which SQLite derives at most one constraint, which is then equivalent to
+ * it. Sets *end to the AND, ORDER or LIMIT that follows, and consumes that too. */
+static bool accept_plain_term(struct base_slice *text, struct base_slice *end)
+{
+    static const char *const refused[] = {")", "or", "collate", "glob", "group"};
+    if (vtabi_token_is(read_column(text), "(") || accept_word(text, "("))
+        return false;
+    while ((*end = vtabi_next_token(text)).len && !is_compound_operator(*end)) {
+        if (vtabi_token_is(*end, "and") || vtabi_token_is(*end, "order") ||
+            vtabi_token_is(*end, "limit"))
+            return true;
+        for (size_t i = 0; i < BASE_COUNT(refused); i++)
+            if (vtabi_token_is(*end, refused[i]))
+                return false;
+        if (vtabi_token_is(*end, "(") && skip_parenthesized(text))
+            return false;
+    }
+    return false;
+}
+
+/* Consumes a whole number and returns it. Returns at least UINT32_MAX for anything else. */
+static uint64_t take_count(struct base_slice *text)
+{
+    const struct base_slice token = vtabi_next_token(text);
+    uint64_t count = 0;
+    for (size_t i = 0; i < token.len && count < UINT32_MAX; i++)
+        count = isdigit(token.data[i]) ? count * 10 + (uint64_t)(token.data[i] - '0') : UINT32_MAX;
+    return !accept_word(text, ".") || accept_word(text, "0") ? count : UINT32_MAX;
+}
+
+/* Returns LIMIT plus OFFSET of the SELECT that continues with `text`, or 0 if it is not a plain
+ * search. Returns at least UINT32_MAX unless they are numbers. */
+static uint64_t read_plain_limit(struct base_slice text, const struct vtabi_plain_search *search)
+{
+    struct base_slice token;
+    int term_count = 0;
+    bool has_match = false;
+    if (!accept_plain_source(&text, search))
+        return 0;
+    do {
+        struct base_slice term = text;
+        has_match |=
+            is_identifier(read_column(&term), search->column) && accept_word(&term, "match");
+        if (!accept_plain_term(&text, &token))
+            return 0;
+        term_count++;
+    } while (vtabi_token_is(token, "and"));
+    if (!has_match || term_count != search->term_count ||
+        vtabi_token_is(token, "order") != search->is_ordered)
+        return 0;
+    for (; !vtabi_token_is(token, "limit"); token = vtabi_next_token(&text))
+        if (!token.len || vtabi_token_is(token, ")"))
+            return 0;
+    uint64_t count = take_count(&text);
+    if (accept_word(&text, "offset") || accept_word(&text, ","))
+        count += take_count(&text);
+    token = vtabi_next_token(&text);
+    return !token.len || strchr(");", token.data[0]) ? count : UINT32_MAX;
+}
+
+/* Sets *largest to the largest result of read_plain_limit() in a statement. Returns false if the
+ * statement also searches the column in another way. */
+static bool find_plain_limits(struct base_slice text, const struct vtabi_plain_search *search,
+                              uint64_t *largest)
+{
+    int other_count = 0;
+    *largest = 0;
+    for (struct base_slice previous = {0}, token; (token = vtabi_next_token(&text)).len;
+         previous = token) {
+        other_count += vtabi_token_is(token, "match") && is_identifier(previous, search->column);
+        if (!vtabi_token_is(token, "select") || is_compound_operator(previous))
+            continue;
+        const uint64_t limit = read_plain_limit(text, search);
+        other_count -= limit > 0;
+        *largest = limit > *largest ? limit : *largest;
+    }
+    return other_count == 0;
+}
+
+uint64_t vtabi_find_search_limit(sqlite3 *db, const struct vtabi_plain_search *search)
+{
+    uint64_t largest = 0, limit;
+    for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s)) {
+        if (!find_plain_limits(text_of(s), search, &limit))
+            return 0;
+        if (limit && search->passed_limit) {
+            limit = search->passed_limit;
+        } else if (limit >= UINT32_MAX) {
+            char *expanded = sqlite3_expanded_sql(s);
+            if (!expanded || !find_plain_limits(base_slice_str(expanded), search, &limit) || !limit)
+                limit = UINT32_MAX;
+            sqlite3_free(expanded);
+        }
+        largest = limit > largest ? limit : largest;
+    }
+    return largest < UINT32_MAX ? largest : 0;
 }
 
 /* Single-row INSERT. */

@@ -260,12 +260,12 @@ static int assign_alias(struct vtabi_table *table, int index, struct base_err *e
                         table->name, BASE_SLICE_ARG(name));
 }
 
-/* Appends the hidden columns of the kinds from `first` to before `end` to the declaration,
+/* Appends the hidden columns of the first `kind_count` kinds to the declaration,
  * numbering them from *next and advancing it. */
-static void declare_hidden_columns(struct vtabi_table *table, int first, int end, int *next,
+static void declare_hidden_columns(struct vtabi_table *table, int kind_count, int *next,
                                    struct base_buf *sql)
 {
-    for (int i = first; i < end; i++) {
+    for (int i = 0; i < kind_count; i++) {
         const char *long_name = hidden_names[i][0], *short_name = hidden_names[i][1];
         const char *type = i == VTABI_DISTANCE ? "REAL HIDDEN" : "HIDDEN";
         put_unique_name(table, long_name, sql);
@@ -278,15 +278,13 @@ static void declare_hidden_columns(struct vtabi_table *table, int first, int end
     }
 }
 
-/* Appends the hidden columns of a search and then NAME_blob for each vector, if there is one. */
-static void declare_vector_columns(struct vtabi_table *table, int *next, struct base_buf *sql)
+/* Appends the hidden column NAME_blob for each vector. */
+static void declare_blob_columns(struct vtabi_table *table, int *next, struct base_buf *sql)
 {
     for (int i = 0; i < table->column_count; i++) {
         struct vtabi_declared_column *column = &table->declared[i];
         if (!column->is_vector)
             continue;
-        if (table->hidden[VTABI_K][0] < 0)
-            declare_hidden_columns(table, VTABI_K, VTABI_HIDDEN_KINDS, next, sql);
         char *name = sqlite3_mprintf("%.*s_blob", BASE_SLICE_ARG(vtabi_get_sql_name(column)));
         if (!name) {
             base_buf_record(sql, BASE_E_NOMEM);
@@ -322,9 +320,17 @@ static void declare_user_column(const struct vtabi_declared_column *column, stru
 }
 
 /* With more user columns than this, the hidden columns are declared first. The planner detects a
- * use of allow_filtering in SQLite's colUsed mask, which has separate bits only for the first 63
+ * use of one in SQLite's colUsed mask, which has separate bits only for the first 63
  * columns. */
-#define WIDE_COLUMNS (60 - VTABI_K * VTABI_HIDDEN_NAMES)
+#define WIDE_COLUMNS(kind_count) (60 - VTABI_HIDDEN_NAMES * (kind_count))
+
+static int count_hidden_kinds(const struct vtabi_table *table)
+{
+    for (int i = 0; i < table->column_count; i++)
+        if (table->declared[i].is_vector)
+            return VTABI_HIDDEN_KINDS;
+    return VTABI_K;
+}
 
 int vtabi_declare_table(struct vtabi_table *table, struct base_err *err)
 {
@@ -334,13 +340,14 @@ int vtabi_declare_table(struct vtabi_table *table, struct base_err *err)
         if (needs_alias(table, i))
             BASE_TRY(assign_alias(table, i, err));
     struct base_buf sql;
-    bool wide = count > WIDE_COLUMNS;
+    const int kind_count = count_hidden_kinds(table);
+    bool wide = count > WIDE_COLUMNS(kind_count);
     int next = 0;
     base_buf_init(&sql, VTABI_BUF_MAX);
     base_buf_addf(&sql, "CREATE TABLE x(");
     memset(table->hidden, -1, sizeof table->hidden);
     if (wide)
-        declare_hidden_columns(table, 0, VTABI_K, &next, &sql);
+        declare_hidden_columns(table, kind_count, &next, &sql);
     table->first_user_column = next;
     next += count;
     table->sql_key_column = -1;
@@ -351,8 +358,8 @@ int vtabi_declare_table(struct vtabi_table *table, struct base_err *err)
             table->sql_key_column = table->first_user_column + i;
     }
     if (!wide)
-        declare_hidden_columns(table, 0, VTABI_K, &next, &sql);
-    declare_vector_columns(table, &next, &sql);
+        declare_hidden_columns(table, kind_count, &next, &sql);
+    declare_blob_columns(table, &next, &sql);
     table->row_image_column = next++;
     put_unique_name(table, "ringlet_row_image", &sql);
     base_buf_addf(&sql, " BLOB HIDDEN, ");

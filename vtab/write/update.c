@@ -345,7 +345,8 @@ static int check_no_search_column_assigned(const struct vtabi_write *w)
 {
     const struct vtabi_table *table = w->table;
     for (int i = table->hidden[VTABI_K][0]; i >= 0 && i < table->row_image_column; i++)
-        if (w->insert ? sqlite3_value_type(w->argv[i]) != SQLITE_NULL : vtabi_is_assigned(w, i))
+        if ((i < table->first_user_column || i >= table->first_user_column + table->column_count) &&
+            (w->insert ? sqlite3_value_type(w->argv[i]) != SQLITE_NULL : vtabi_is_assigned(w, i)))
             return base_err_set(w->err, BASE_E_INVALID,
                                 "%s: the hidden columns distance, k, search_effort and NAME_blob "
                                 "cannot be written; the vector column itself accepts a BLOB",

@@ -30,6 +30,8 @@ SELECT id FROM d WHERE v MATCH '[1, 0]' AND k = -1;
 SELECT id FROM d WHERE v MATCH '[1, 0]' AND k <= 2;
 SELECT id FROM d WHERE v MATCH '[1, 0]' AND search_effort = 0;
 SELECT id AS distance FROM d WHERE id = 1 AND abs(distance) = 1;
+SELECT (SELECT tag FROM d WHERE id = k) FROM (SELECT 1 AS k);
+UPDATE d SET tag = distance WHERE id = 1;
 INSERT INTO d(id, v) VALUES (6, '[1, 1]'), (7, '[0, 0]');
 INSERT INTO d(id, v) VALUES (6, '[1, 9e999]');
 INSERT INTO d(id, w) VALUES (6, x'0000803f0000c07f');
@@ -52,3 +54,10 @@ INSERT INTO own(k, c, distance, s) VALUES (1, '[1]', 'far', '[5]'), (1, '[2]', '
 .reopen
 SELECT k, distance, ringlet_distance FROM own WHERE c MATCH '[3]' AND k = 1 AND ringlet_k = 1;
 SELECT k, ringlet_distance FROM own WHERE s MATCH '[10]' AND ringlet_k = 3;
+-- SQLite reports the use of only the first 63 columns.
+SELECT ringlet_cql('CREATE TABLE lab.wide (id int PRIMARY KEY, v vector<float, 1>, ' || (WITH n(i) AS (SELECT 1 UNION SELECT i + 1 FROM n LIMIT 64) SELECT group_concat('c' || i || ' int') FROM n) || ')');
+CREATE VIRTUAL TABLE wide USING ringlet(lab.wide);
+INSERT INTO wide(id, v) VALUES (2, '[1]');
+UPDATE wide SET c1 = n FROM l WHERE wide.id = l.id;
+SELECT c1, distance, hex(v_blob) FROM wide WHERE v MATCH '[3]' AND k = 1;
+SELECT (SELECT distance FROM wide WHERE id = 2) FROM (SELECT 1 AS distance);
