@@ -39,7 +39,8 @@ static int get_blob(struct cursor *c, int column, struct model_sql_value *out, s
                                    err);
 }
 
-/* Returns the value of a user's column, of NAME_blob, or of one of the kinds in enum vtabi_hidden_column. */
+/* Returns the value of a user's column, of NAME_blob, or of one of the kinds in enum
+ * vtabi_hidden_column. */
 static int get_value(struct cursor *c, int column, struct model_sql_value *out,
                      struct base_err *err)
 {

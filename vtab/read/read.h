@@ -39,7 +39,8 @@ enum vtabi_comparison vtabi_get_comparison(char op);
 void vtabi_filters_free(struct vtabi_filter *filters, size_t count);
 /* Stores the equivalents of the filters that an index serves in `out`, and sets *out_count. `out`
  * must have room for 2 * count of them, which borrow from `filters`. The node evaluates them as the
- * cursor does, and omits the rows that do not match. `includes_unindexed` adds the equalities, lists and bounds that no index serves. Fails with NOMEM. */
+ * cursor does, and omits the rows that do not match. `includes_unindexed` adds the equalities,
+ * lists and bounds that no index serves. Fails with NOMEM. */
 BASE_MUST int vtabi_filters_push_down(const struct vtabi_table *table,
                                       const struct vtabi_binding *binding,
                                       struct vtabi_filter *filters, size_t count,

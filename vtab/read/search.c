@@ -1,15 +1,16 @@
 /* A vector search, which is a ranked read (ranked.c) in the order of the distance from the operand
  * of MATCH.
  *
- * 1. An index may miss a row, which cannot be returned later without breaking the order. A search is
- *    therefore approximate only if its first round holds all the rows that SQLite will take, as k or
- *    the statement's text shows. If SQLite reads on nevertheless, the later rounds are exact and fail
- *    on a missed row. Only a statement that sets the effort lets them skip it.
+ * 1. An index may miss a row, which cannot be returned later without breaking the order. A search
+ *    is therefore approximate only if its first round holds all the rows that SQLite will take, as
+ *    k or the statement's text shows. If SQLite reads on nevertheless, the later rounds are exact
+ *    and fail on a missed row. Only a statement that sets the effort lets them skip it.
  * 2. A row that seems to fail a struct vtabi_search_term is still returned, but does not count
  *    towards k. SQLite alone decides such a term, so it means the same as without MATCH. */
 #include "vtab/read/cursor.h"
 
-/* The rows of the first round if it is unknown how many SQLite will take. An exact round reads all vectors, whatever its size. */
+/* The rows of the first round if it is unknown how many SQLite will take. An exact round reads all
+ * vectors, whatever its size. */
 enum { EXACT_FIRST_ROWS = 512, APPROXIMATE_FIRST_ROWS = 16 };
 enum { WIDENING_FACTOR = 4, WIDENED_ROWS_MAX = 1024 }; /* of an approximate first round */
 
@@ -107,7 +108,9 @@ static int read_arguments(struct cursor *c, sqlite3_value **argv, struct base_er
     return BASE_OK;
 }
 
-/* Returns LIMIT plus OFFSET if SQLite will keep each row that passes the cursor's tests, or else 0. SQLite passes no LIMIT together with MATCH before version 3.41, and later passes it even if it discards rows. */
+/* Returns LIMIT plus OFFSET if SQLite will keep each row that passes the cursor's tests, or else 0.
+ * SQLite passes no LIMIT together with MATCH before version 3.41, and later passes it even if it
+ * discards rows. */
 static uint64_t find_plain_limit(const struct cursor *c)
 {
     const struct vtabi_table *table = get_table(c);
@@ -244,7 +247,8 @@ static int test_term(struct cursor *c, const struct vtabi_search_term *term, sql
     return BASE_OK;
 }
 
-/* Sets c->row to the next row of the ranking, *counts to whether it seems to pass the terms, and *is_too_far to whether it exceeds a bound on the distance, as all later rows then do. */
+/* Sets c->row to the next row of the ranking, *counts to whether it seems to pass the terms, and
+ * *is_too_far to whether it exceeds a bound on the distance, as all later rows then do. */
 static int take_row(struct cursor *c, bool *counts, bool *is_too_far, struct base_err *err)
 {
     struct vtabi_search *s = c->search;
@@ -273,7 +277,8 @@ static int take_row(struct cursor *c, bool *counts, bool *is_too_far, struct bas
     return BASE_OK;
 }
 
-/* Repeats an approximate first round with more rows, and finally as an exact one, until enough rows pass the terms. A bound on the distance ends a search with k or an effort even if too few do. */
+/* Repeats an approximate first round with more rows, and finally as an exact one, until enough rows
+ * pass the terms. A bound on the distance ends a search with k or an effort even if too few do. */
 static int widen_first_round(struct cursor *c, struct base_err *err)
 {
     struct vtabi_search *s = c->search;
@@ -320,7 +325,8 @@ int vtabi_fail_missing_search(const struct cursor *c, struct base_err *err)
                         get_table(c)->name);
 }
 
-/* Returns true if an expression of an UPDATE is reading a hidden column. In UPDATE ... FROM, older versions of SQLite also fetch all of them, in their order. */
+/* Returns true if an expression of an UPDATE is reading a hidden column. In UPDATE ... FROM, older
+ * versions of SQLite also fetch all of them, in their order. */
 static bool is_read_by_update(const struct cursor *c)
 {
     const struct vtabi_table *table = get_table(c);

@@ -128,7 +128,8 @@ void vtabi_search_plan_pass_operands(const struct vtabi_table *table, sqlite3_in
 
 /* A join that looked rows up by a key would search among the rows of each lookup, and so defeat k.
  * Every term therefore raises the cost, which makes SQLite choose the plan that depends on the
- * fewest other tables and leaves (a, b) IN (...) to SQLite. Nor may SQLite split an OR into lookups that lack the MATCH. */
+ * fewest other tables and leaves (a, b) IN (...) to SQLite. Nor may SQLite split an OR into lookups
+ * that lack the MATCH. */
 void vtabi_search_plan_adjust_cost(const struct vtabi_plan *plan, sqlite3_index_info *info)
 {
     if (!plan->is_search) {

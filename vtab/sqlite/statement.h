@@ -28,7 +28,8 @@ bool vtabi_is_deleting(sqlite3 *db);
  * LIMIT, or WHERE after MAX. */
 bool vtabi_may_stop_early(sqlite3 *db, bool *may_filter);
 
-/* Describes SELECT ... FROM table WHERE column MATCH ... [AND ...] [ORDER BY ...] LIMIT ..., which may be a subquery. */
+/* Describes SELECT ... FROM table WHERE column MATCH ... [AND ...] [ORDER BY ...] LIMIT ..., which
+ * may be a subquery. */
 struct vtabi_plain_search {
     const char *table;
     struct base_slice column;
@@ -36,7 +37,9 @@ struct vtabi_plain_search {
     bool is_ordered; /* the plan has consumed an ORDER BY */
     uint64_t passed_limit; /* LIMIT plus OFFSET if SQLite has passed them, or 0 */
 };
-/* Returns the largest LIMIT plus OFFSET if every MATCH on the column in the running statements is in such a SELECT, which has no further conditions and so discards no rows. Returns 0 otherwise. The text of views and triggers is not read, so the caller must detect a wrong result. */
+/* Returns the largest LIMIT plus OFFSET if every MATCH on the column in the running statements is
+ * in such a SELECT, which has no further conditions and so discards no rows. Returns 0 otherwise.
+ * The text of views and triggers is not read, so the caller must detect a wrong result. */
 uint64_t vtabi_find_search_limit(sqlite3 *db, const struct vtabi_plain_search *search);
 
 enum vtabi_match {
