@@ -242,6 +242,21 @@ static int set_single_operand(const struct vtabi_table *table, struct vtabi_filt
     return BASE_OK;
 }
 
+static int set_operands(const struct vtabi_table *table, struct vtabi_filter *filter,
+                        const struct model_column *column, sqlite3_value *in, bool is_literal,
+                        struct base_err *err)
+{
+    if (filter->op == '~')
+        return set_in_operands(table, filter, column, in, err);
+    if (filter->op == '=' && is_number_for_text(column, in)) {
+        /* CAST(5 AS INTEGER) looks like a literal but has an affinity, so none is trusted. */
+        filter->ignored = true;
+        return vtabi_check_text_operand(table, column, in, is_literal, err);
+    }
+    filter->ignored = filter->op != '=' && vtabi_is_unusable_bound(column, in, false);
+    return filter->ignored ? BASE_OK : set_single_operand(table, filter, column, in, err);
+}
+
 int vtabi_filters_build(const struct vtabi_table *table, const struct vtabi_binding *binding,
                         const struct vtabi_plan *plan, sqlite3_value **argv, size_t first,
                         struct vtabi_filter **filters, struct base_err *err)
@@ -265,17 +280,17 @@ int vtabi_filters_build(const struct vtabi_table *table, const struct vtabi_bind
             filter->never = true; /* the column was dropped after planning, so it is NULL */
         } else if (filter->op == '?') {
             filter->always = true;
-        } else if (filter->op == '~') {
-            BASE_TRY(set_in_operands(table, filter, column, in, err));
-        } else if (filter->op == '=' && is_number_for_text(column, in)) {
-            /* CAST(5 AS INTEGER) looks like a literal but has an affinity, so none is trusted. */
-            filter->ignored = true;
-            BASE_TRY(vtabi_check_text_operand(table, column, in,
-                                              vtabi_plan_is_literal(plan, first + i), err));
-        } else if (filter->op != '=' && vtabi_is_unusable_bound(column, in, false)) {
-            filter->ignored = true;
         } else {
-            BASE_TRY(set_single_operand(table, filter, column, in, err));
+            const int rc = set_operands(table, filter, column, in,
+                                        vtabi_plan_is_literal(plan, first + i), err);
+            /* SQLite tests a term on text again, so only an index lookup depends on its operand. */
+            if (rc == BASE_E_INVALID && model_type_is_textual(column->type) &&
+                !vtabi_find_index(table, binding, column, '=')) {
+                base_err_clear(err);
+                filter->ignored = true;
+            } else if (rc != BASE_OK) {
+                return rc;
+            }
         }
     }
     return BASE_OK;

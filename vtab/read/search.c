@@ -121,10 +121,25 @@ static uint64_t find_plain_limit(const struct cursor *c)
         .term_count = c->plan.search.tested_count + c->plan.consistency,
         .is_ordered = c->plan.search.is_ordered,
         .passed_limit = c->plan.limit ? c->expected_rows : 0};
+    return vtabi_find_search_limit(table->host->db, &search);
+}
+
+/* Returns the declared index of a column with a condition that only SQLite can decide, or -1. The
+ * text of a REAL depends on the version of SQLite. */
+static int find_undecided_column(const struct cursor *c)
+{
     for (size_t i = 0; i < c->plan.filter_count; i++)
         if (c->filters[i].ignored && c->filters[i].op != '!') /* <> is also a search term */
-            return 0;
-    return vtabi_find_search_limit(table->host->db, &search);
+            return c->filters[i].column;
+    for (size_t i = 0; i < c->plan.search.term_count; i++) {
+        const struct vtabi_search_term *term = &c->plan.search.terms[i];
+        if (term->op != SQLITE_INDEX_CONSTRAINT_LIKE && term->op != SQLITE_INDEX_CONSTRAINT_GLOB)
+            continue;
+        const struct model_column *column = c->binding->columns[term->column];
+        if (column && model_type_traits[column->type->kind]->sql == MODEL_SQL_REAL)
+            return term->column;
+    }
+    return -1;
 }
 
 static uint64_t choose_first_rows(const struct cursor *c)
@@ -164,7 +179,14 @@ int vtabi_search_open(struct cursor *c, sqlite3_value **argv, struct base_err *e
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "%s.%.*s MATCH", table->name,
                              BASE_SLICE_ARG(vtabi_column_name(table, c->plan.orders[0].column)));
-    s->needed_rows = s->k ? s->rows_left : find_plain_limit(c);
+    const int undecided = find_undecided_column(c);
+    if (undecided < 0)
+        s->needed_rows = s->k ? s->rows_left : find_plain_limit(c);
+    else if (s->k)
+        return base_err_set(err, BASE_E_INVALID,
+                            "%s.%.*s: k cannot count rows under a condition that mixes types: use "
+                            "ORDER BY distance LIMIT instead",
+                            table->name, BASE_SLICE_ARG(vtabi_column_name(table, undecided)));
     if (!s->needed_rows && !s->effort)
         s->nearest.effort = MODEL_EFFORT_EXACT;
     c->cmd.values = c->cmd.precedes_deletion = false;

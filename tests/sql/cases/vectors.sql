@@ -22,6 +22,13 @@ SELECT id FROM d WHERE v MATCH '[1, 0]' AND k = 1 OR w MATCH '[3, 4]' AND k = 1 
 SELECT id FROM d WHERE v MATCH '[1, 0]' AND k = 1 OR id = 5 ORDER BY id;
 SELECT id FROM d WHERE (v MATCH '[1, 0]' OR length(tag) = 2) AND allow_filtering = 1;
 SELECT id FROM d WHERE v MATCH '[1, 0]' AND w MATCH '[1, 0]';
+-- Conditions that mix types
+CREATE VIRTUAL TABLE mixed USING ringlet(keyspace='lab', id INT PRIMARY KEY, n TEXT, f REAL, v FLOAT[1] distance_metric=l2);
+INSERT INTO mixed VALUES (1, '1', 1.5, '[1]'), (2, '2', 2.5, '[2]');
+SELECT id FROM mixed WHERE v MATCH '[0]' AND k = 1 AND n = 2;
+SELECT id FROM mixed WHERE v MATCH '[0]' AND k = 1 AND f LIKE '2%';
+SELECT id FROM mixed WHERE v MATCH '[0]' AND f LIKE '2%' AND n < x'61' ORDER BY distance LIMIT 1;
+SELECT id FROM mixed WHERE v MATCH '[0]' AND n IN (SELECT CAST(2 AS INT)) ORDER BY distance LIMIT 1;
 -- Errors
 SELECT id FROM d WHERE v MATCH '[1, 0, 0]';
 SELECT id FROM d WHERE v MATCH '[0, 0]';
