@@ -343,8 +343,8 @@ struct cassi_select_position {
 /* Returns true if storage-attached indexes answer all filters of `cmd`, as ANN OF requires. */
 bool cassi_has_only_attached_filters(const struct model_table *table, const struct model_read *cmd);
 /* If `cmd` is a vector search that the server's index can serve, waits for the nearest rows' keys
- * and sets cmd->row_keys to them, allocated in `arena`. Otherwise, or if there are none, the command
- * stays unchanged. (nearest.c) */
+ * and sets cmd->row_keys to them, allocated in `arena`. Otherwise, or if there are none, the
+ * command stays unchanged. (nearest.c) */
 BASE_MUST int cassi_find_candidates(struct cassi_client *f, const struct model_table *table,
                                     struct model_read *cmd, struct cassi_request_options options,
                                     struct base_arena *arena, struct base_err *err);

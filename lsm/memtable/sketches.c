@@ -144,7 +144,8 @@ static int add_chunk(struct lsmi_mt_sketches *list, struct base_arena *arena, si
     return BASE_OK;
 }
 
-/* Returns the centre for a list whose first chunk is full, or NULL if memory runs out. `x` is working space. */
+/* Returns the centre for a list whose first chunk is full, or NULL if memory runs out. `x` is
+ * working space. */
 static const float *choose_centre(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard,
                                   size_t index, float *x)
 {

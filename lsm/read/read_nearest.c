@@ -365,7 +365,8 @@ static int select_rows(struct selection *s)
     int rc = BASE_E_LIMIT;
     if (s->nearest->effort != MODEL_EFFORT_EXACT && index_cost < exact_cost &&
         find_index(s, s->config.indexer, &index)) {
-        /* A slice has no estimate, so it is read up to the size at which both plans cost the same. */
+        /* A slice has no estimate, so it is read up to the size at which both plans cost the
+         * same. */
         if (is_sliced)
             rc = filter_first(s, 0, sqrt(index_cost * exact_cost));
         if (rc == BASE_E_LIMIT)

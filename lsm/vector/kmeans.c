@@ -9,8 +9,8 @@ static const uint8_t round_sizes[] = {1, 8, 12, 16, 24};
 struct cluster {
     size_t size;       /* the points of this round */
     double square_sum; /* their squared distances from the centroid */
-    /* Half the expected squared error of the centroid, which is deducted from squared distances. In many
-     * dimensions, the centroids of the largest samples would otherwise attract all points. */
+    /* Half the expected squared error of the centroid, which is deducted from squared distances. In
+     * many dimensions, the centroids of the largest samples would otherwise attract all points. */
     double noise;
     double offset, error; /* the constant term of a score, and the error of the code */
 };

@@ -323,7 +323,8 @@ static size_t count_missing_probes(const struct lsmi_vector_search *s, double ho
     return wanted > settled ? (wanted - settled + 1) / 2 : 0;
 }
 
-/* Probes until the first pending entry is probably the best, or none is within the score `limit`. */
+/* Probes until the first pending entry is probably the best, or none is within the score
+ * `limit`. */
 static int probe_enough(struct lsmi_vector_search *s, double limit, struct base_err *err)
 {
     while (s->unprobed.count) {

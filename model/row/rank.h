@@ -65,8 +65,8 @@ static inline bool model_rank_is_signed_zero(const struct model_type *type, stru
            base_get_be32(value.data) << 1 == 0;
 }
 
-/* Sets *value to the serialized value of a scalar or vector column in an encoded row. Its `data` is NULL
- * if it ranks as null. It borrows from the row or from `scratch`, whose contents are replaced.
+/* Sets *value to the serialized value of a scalar or vector column in an encoded row. Its `data` is
+ * NULL if it ranks as null. It borrows from the row or from `scratch`, whose contents are replaced.
  * Fails with CORRUPT, NOMEM or LIMIT. */
 BASE_MUST int model_rank_get_value(const struct model_table *table,
                                    const struct model_column *column,
@@ -105,7 +105,8 @@ void model_top_sort(struct model_top *top);
 /* Returns whether the sorted entries include the key. */
 bool model_top_contains(const struct model_top *top, struct base_slice key);
 /* Sorts entries whose keys are a pkey followed by a ckey, which may be empty, and appends the
- * distinct, non-empty ones to `out` in the form of model_read.row_keys. Fails with NOMEM or LIMIT. */
+ * distinct, non-empty ones to `out` in the form of model_read.row_keys. Fails with NOMEM or
+ * LIMIT. */
 BASE_MUST int model_top_put_row_keys(struct model_top *top, struct base_buf *out);
 /* Frees the entries and keeps the limits. */
 void model_top_clear(struct model_top *top);

@@ -13,8 +13,8 @@
  * a read fails with CONFLICT if a write has put another row into the part already returned.
  *
  * In an approximate order, such a row may also be one that an earlier round has missed. It is
- * skipped, so distances never decrease. Once the reader has taken many more rows than it wanted, the
- * rounds become exact and miss no further rows. A vector search always omits nulls. */
+ * skipped, so distances never decrease. Once the reader has taken many more rows than it wanted,
+ * the rounds become exact and miss no further rows. A vector search always omits nulls. */
 #ifndef MODEL_ROW_RANKING_H
 #define MODEL_ROW_RANKING_H
 

@@ -147,10 +147,11 @@ BASE_MUST int nodei_txn_open_source_above(struct node_session *session,
                                           const struct model_read *cmd, struct base_slice page,
                                           struct model_source **out, struct base_err *err);
 
-/* Sets txn.read_shift_us for a read of an ordinary table. The caller resets it once the read is open. If the transaction has used a transactional table,
- * its commit will raise the timestamps of all its writes above the stored data. The read then has
- * to show the buffered writes in place of stored rows with later timestamps. If `cmd` covers any
- * buffered write, it loses its rank limit, and a second read finds the newest stored timestamp. */
+/* Sets txn.read_shift_us for a read of an ordinary table. The caller resets it once the read is
+ * open. If the transaction has used a transactional table, its commit will raise the timestamps of
+ * all its writes above the stored data. The read then has to show the buffered writes in place of
+ * stored rows with later timestamps. If `cmd` covers any buffered write, it loses its rank limit,
+ * and a second read finds the newest stored timestamp. */
 BASE_MUST int nodei_choose_read_shift(struct node_session *session, const struct model_table *table,
                                       struct model_read *cmd, int consistency,
                                       struct base_err *err);

@@ -417,7 +417,8 @@ void repli_range_page(struct repli_range *range, uint64_t rows_wanted, uint64_t 
 struct repli_survey;
 /* Creates a survey for a range read, which must outlive it. Returns NULL if the read is no vector
  * search, or memory is exhausted. During or after repli_survey_start(), `done` is called once, with
- * the read's only page, or with NULL if an ordinary range read is needed. It may free the survey. */
+ * the read's only page, or with NULL if an ordinary range read is needed. It may free the
+ * survey. */
 struct repli_survey *repli_survey_new(struct repl *repl, const struct repl_read *read,
                                       void (*done)(void *, const struct repli_range_page *),
                                       void *ctx);

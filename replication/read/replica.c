@@ -7,7 +7,8 @@
  * Invariants:
  *  1. A command is executed only if the local snapshot has its table, with the same truncation time
  *     as the coordinator's, and lists this node as a replica for all of its tokens (except in a
- *     survey). A page never shows a TRUNCATE or a dropped column that the coordinator does not know of.
+ *     survey). A page never shows a TRUNCATE or a dropped column that the coordinator does not know
+ *     of.
  *  2. A resumed read puts the rest of the position's partition and then the following range into
  *     one page.
  *  3. The page of an index read has exactly the live rows that match the filters locally. It thus

@@ -83,8 +83,8 @@ BASE_MUST int vtabi_ranked_next(struct cursor *c, struct base_err *err);
 void vtabi_ranked_rewind(struct vtabi_ranked *ranked);
 void vtabi_ranked_free(struct vtabi_ranked *ranked); /* the cursor's reads must be closed */
 
-/* Sets c->search and c->ranked from xFilter's arguments, once the others are parsed. Returns INVALID
- * for an unsuitable query, k or effort. The caller frees c->search even after a failure. */
+/* Sets c->search and c->ranked from xFilter's arguments, once the others are parsed. Returns
+ * INVALID for an unsuitable query, k or effort. The caller frees c->search even after a failure. */
 BASE_MUST int vtabi_search_open(struct cursor *c, sqlite3_value **argv, struct base_err *err);
 /* Sets c->row to the next nearest row. Its pkey is empty at the end. */
 BASE_MUST int vtabi_search_next(struct cursor *c, struct base_err *err);

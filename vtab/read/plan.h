@@ -7,7 +7,8 @@
  *  - PARTITION plans: every partition key column, the clustering prefix, the lower bound and the
  *    upper bound.
  *  - All plans: allow_filtering, the filters, the bounds of ttl and then of writetime, the operands
- *    that are passed only to be checked, those of a vector search, consistency, limit and offset. */
+ *    that are passed only to be checked, those of a vector search, consistency, limit and
+ *    offset. */
 #ifndef VTAB_READ_PLAN_H
 #define VTAB_READ_PLAN_H
 

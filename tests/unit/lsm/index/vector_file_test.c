@@ -135,7 +135,8 @@ struct tally {
     size_t hits, candidates;
 };
 
-/* Searches among the multiples of `stride`. If `exhausts`, it then checks that all others follow. */
+/* Searches among the multiples of `stride`. If `exhausts`, it then checks that all others
+ * follow. */
 static int search(const struct model_nearest *nearest, uint32_t stride, bool exhausts,
                   struct tally *tally)
 {
