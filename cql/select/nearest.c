@@ -35,6 +35,9 @@ int cqli_nearest_prepare(struct cqli_prepare *p, struct cqli_select *select)
                             "ANN ordering is only supported on float vector indexes, and %.*s is "
                             "not a vector<float, n>",
                             BASE_SLICE_ARG(column->name));
+    if (p->table->view)
+        return base_err_set(p->err, BASE_E_INVALID,
+                            "A materialized view has no vector index: search its base table");
     if (!(select->vector_index = model_index_find_vector(p->table, column->id)))
         return base_err_set(p->err, BASE_E_INVALID,
                             "ANN ordering by vector requires the column to be indexed: create an "

@@ -37,7 +37,7 @@ def load_and_search(db, label, sections):
 sections = []
 for page in Path("docs").glob("*.md"):
     for number, text in enumerate(re.split(r"\n##+ ", page.read_text(encoding="utf-8"))):
-        sections.append((page.name, number, text.splitlines()[0].lstrip("# "), embed(text)))
+        sections.append((page.stem, number, text.splitlines()[0].lstrip("# "), embed(text)))
 
 with tempfile.TemporaryDirectory() as directory, contextlib.closing(ringlet.connect(directory + "/docs.db")) as db:
     load_and_search(db, "embedded", sections)
