@@ -257,28 +257,33 @@ static const struct {
     {{.name = "sql",
       .arguments = "[OPTIONS] [LOCATION]",
       .group = NODE_GROUP_QUERY,
-      .summary = "Run SQL on the tables of a cluster or a data directory",
+      .summary = "Run SQL on the tables of a cluster or an embedded store",
       .description =
           "Runs SQLite statements, including joins and aggregates, on tables named "
           "KEYSPACE.TABLE. It reads them from -e, -f or standard input, and stops at the first "
           "error. `ringlet --json sql` prints one line of JSON per statement. The dot commands "
           "of sqlite3 are not available.\n"
-          "LOCATION is " LOCATION_HELP " The default is the node at --host and --port.\n"
+          "LOCATION is " LOCATION_HELP
+          " It can also be a database file (app.db), whose own tables and views are then available "
+          "too. The default is the node at --host and --port.\n"
           "With --safe, statements can read and change all tables of LOCATION, but cannot "
           "reach files or other addresses. They cannot use node=, ringlet_open, ringlet_close, "
           "ringlet_connect, ringlet_source, ringlet_nodetool, load_extension, FTS, R-Tree or "
           "most pragmas. SQLite may allocate 256 MiB; time is not limited. See \"Untrusted "
           "SQL\" in operations.md.",
-      .flags = NODE_COMMAND_FLAGS(
-          {"-e, --execute SQL", "Run these statements"},
-          {"-f, --file FILE", "Run the statements in FILE"},
-          {"-k, --keyspace KEYSPACE", "Look up unqualified table names in KEYSPACE"},
-          {"--consistency LEVEL",
-           "Read and write at this consistency level (default LOCAL_QUORUM)"},
-          {"--rows N", "Show at most N rows of each result (default: all rows)"},
-          {"--safe", "Confine the statements, because they are untrusted"}),
+      .flags =
+          NODE_COMMAND_FLAGS({"-e, --execute SQL", "Run these statements"},
+                             {"-f, --file FILE", "Run the statements in FILE"},
+                             {"-k, --keyspace KEYSPACE",
+                              "Look up unqualified table names in KEYSPACE (default public)"},
+                             {"--csv", "Print each result as CSV with a header line"},
+                             {"--consistency LEVEL",
+                              "Read and write at this consistency level (default LOCAL_QUORUM)"},
+                             {"--rows N", "Show at most N rows of each result (default: all rows)"},
+                             {"--safe", "Confine the statements, because they are untrusted"}),
       .examples = "ringlet sql -e \"SELECT avg(celsius) FROM lab.readings WHERE "
                   "allow_filtering = 1\"\n"
+                  "ringlet sql --csv app.db -e \"SELECT * FROM notes WHERE id = 1\"\n"
                   "ringlet --json sql -k lab -f report.sql app.db-ringlet"},
      cli_sql},
     {{.name = "copy",

@@ -9,6 +9,7 @@
 #include "base/json.h"
 #include "base/redact/redact.h"
 #include "cli/sql/sql_private.h"
+#include "cli/text/csv.h"
 #include "cli/text/format.h"
 #include "cli/text/table.h"
 
@@ -135,6 +136,15 @@ static int show_table(struct result_printer *printer, struct base_err *err)
 
 /* JSON output. Each row is built in `line` and then printed. */
 
+/* Writes a number that reads back as `real`. SQLite's own text may have only 15 digits. */
+static void put_real(struct base_json_writer *w, double real)
+{
+    if (isinf(real))
+        base_json_raw(w, NULL, base_slice_str(real > 0 ? "9e999" : "-9e999"));
+    else
+        base_json_double(w, NULL, real);
+}
+
 static int put_row(struct result_printer *printer, struct base_buf *line)
 {
     struct base_json_writer w;
@@ -148,14 +158,9 @@ static int put_row(struct result_printer *printer, struct base_buf *line)
         case SQLITE_INTEGER:
             base_json_i64(&w, NULL, sqlite3_column_int64(printer->statement, i));
             break;
-        case SQLITE_FLOAT: {
-            const double real = sqlite3_column_double(printer->statement, i);
-            if (isinf(real))
-                base_json_raw(&w, NULL, base_slice_str(real > 0 ? "9e999" : "-9e999"));
-            else
-                base_json_double(&w, NULL, real);
+        case SQLITE_FLOAT:
+            put_real(&w, sqlite3_column_double(printer->statement, i));
             break;
-        }
         case SQLITE_NULL:
             base_json_null(&w, NULL);
             break;
@@ -254,6 +259,61 @@ void cli_sql_print_error(const struct cli_sql *sql, const struct base_err *err)
     base_buf_fini(&text);
 }
 
+/* CSV output. As in PostgreSQL, NULL is an empty field and an empty string is quoted. */
+
+static int put_csv_text(struct base_slice text, struct base_buf *line)
+{
+    static const struct cli_csv_dialect dialect = {.delimiter = ',', .quote = '"', .escape = '"'};
+    return text.len ? cli_csv_put(&dialect, text, true, line) : base_buf_put_str(line, "\"\"");
+}
+
+static int put_csv_value(struct result_printer *printer, int column, struct base_buf *line)
+{
+    struct base_json_writer w;
+    struct base_slice text;
+    switch (sqlite3_column_type(printer->statement, column)) {
+    case SQLITE_NULL:
+        return BASE_OK;
+    case SQLITE_FLOAT:
+        base_json_writer_init(&w, line);
+        put_real(&w, sqlite3_column_double(printer->statement, column));
+        return base_json_finish(&w);
+    default:
+        BASE_TRY(get_column_text(printer, column, &text));
+        return put_csv_text(text, line);
+    }
+}
+
+/* Prints the column names if `is_header`, and otherwise the current row. */
+static int print_csv_line(struct result_printer *printer, bool is_header, struct base_buf *line)
+{
+    for (int i = 0; i < printer->column_count; i++) {
+        BASE_TRY(is_header ? put_csv_text(printer->names[i], line)
+                           : put_csv_value(printer, i, line));
+        BASE_TRY(base_buf_put_u8(line, i + 1 < printer->column_count ? ',' : '\n'));
+    }
+    cli_sql_progress_pause();
+    flush_line(line);
+    return ferror(stdout) ? BASE_E_IO : BASE_OK;
+}
+
+static int show_csv(struct result_printer *printer, struct base_err *err)
+{
+    struct base_buf line;
+    bool row;
+    base_buf_init(&line, CELL_SIZE_MAX);
+    int rc = step_statement(printer, &row, err);
+    for (bool is_header = true; rc == BASE_OK && (is_header || row); is_header = false) {
+        rc = print_csv_line(printer, is_header, &line);
+        if (rc != BASE_OK)
+            base_err_explain(err, rc, "print row");
+        else if (!is_header)
+            rc = step_statement(printer, &row, err);
+    }
+    base_buf_fini(&line);
+    return rc;
+}
+
 int cli_sql_run_and_print(struct cli_sql *sql, sqlite3_stmt *statement, struct base_err *err)
 {
     struct result_printer printer = {
@@ -266,8 +326,10 @@ int cli_sql_run_and_print(struct cli_sql *sql, sqlite3_stmt *statement, struct b
         base_err_set(err, rc, "%s", base_err_describe(rc));
     else if (sql->json)
         rc = show_json(&printer, err);
+    else if (!printer.column_count)
+        rc = step_statement(&printer, &row, err);
     else
-        rc = printer.column_count ? show_table(&printer, err) : step_statement(&printer, &row, err);
+        rc = sql->csv ? show_csv(&printer, err) : show_table(&printer, err);
     base_buf_fini(&printer.text);
     base_arena_fini(&printer.arena);
     return rc;

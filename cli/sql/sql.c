@@ -1,5 +1,5 @@
-/* Entry point of `ringlet sql`. Opens an in-memory SQLite database that has only the Ringlet
- * extension, and connects it to one cluster or data directory.
+/* Entry point of `ringlet sql`. Opens a database file with the Ringlet extension, or an in-memory
+ * database that it connects to one cluster or data directory.
  *
  * 1. A keyspace is imported when a statement fails to compile without it. Tables therefore have
  *    their CQL names, and unused keyspaces cost nothing.
@@ -8,6 +8,7 @@
  *    open, before the keyspace, the consistency level or any statement is used. */
 #include <errno.h>
 #include <getopt.h>
+#include <limits.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,6 +22,8 @@
 #include "cli/sql/sql_private.h"
 #include "node/client.h"
 #include "vtab/extension.h"
+
+enum { BUSY_TIMEOUT_MS = 5000 };
 
 static sqlite3 *volatile interrupted_db;
 
@@ -60,18 +63,32 @@ static int import_keyspace(struct cli_sql *sql, const char *keyspace, struct bas
     return run_internal_query(sql, "SELECT ringlet_import(?1)", &keyspace, 1, NULL, err);
 }
 
-/* Imports the default keyspace and every keyspace whose name appears before a dot in `text`. */
+/* Sets `path` to the data directory beside a database file, and returns true if it exists. */
+static bool find_store(const char *database_file, char path[PATH_MAX])
+{
+    return snprintf(path, PATH_MAX, "%s-ringlet", database_file) < PATH_MAX &&
+           access(path, F_OK) == 0;
+}
+
+/* Imports the default keyspace and every keyspace whose name appears before a dot in `text`. The
+ * default comes first, because SQLite searches databases in the order of their attachment. */
 static int import_referenced_keyspaces(struct cli_sql *sql, const char *text, struct base_err *err)
 {
     struct base_buf names;
+    const char *const values[] = {text, sql->keyspace ? NULL : NODE_DEFAULT_KEYSPACE};
     base_buf_init(&names, 1 << 20);
     int rc = sql->keyspace ? import_keyspace(sql, sql->keyspace, err) : BASE_OK;
     if (rc == BASE_OK)
         rc = run_internal_query(
             sql,
             "SELECT DISTINCT keyspace FROM ringlet_tables WHERE instr(lower(?1), "
-            "lower(keyspace) || '.') OR instr(?1, keyspace || '\".')",
-            &text, 1, &names, err);
+            "lower(keyspace) || '.') OR instr(?1, keyspace || '\".') OR keyspace = ?2 "
+            "ORDER BY keyspace = ?2 DESC",
+            values, 2, &names, err);
+    char store[PATH_MAX];
+    if (rc != BASE_OK && sql->database_file &&
+        !find_store(sqlite3_db_filename(sql->db, "main"), store))
+        rc = BASE_OK; /* a file without a data directory has no keyspaces */
     for (size_t at = 0; at < names.len && rc == BASE_OK;
          at += strlen((const char *)names.data + at) + 1)
         rc = import_keyspace(sql, (const char *)names.data + at, err);
@@ -178,20 +195,30 @@ static int connect_to_url(struct cli_sql *sql, const struct cli_options *options
     return run_internal_query(sql, strcat(text, ")"), values, count, NULL, err);
 }
 
-/* Opens `target`, which is a URL, a data directory, or NULL for the node at --host and --port. */
+/* Opens the data directory `path`. If there is none, opens that of the database file `path`, which
+ * a program that uses no SQL never creates. */
+static int open_directory(struct cli_sql *sql, const char *path, struct base_err *err)
+{
+    char beside[PATH_MAX];
+    const char *directory = access(path, F_OK) == 0 ? path : beside;
+    if (directory == beside && !find_store(path, beside))
+        return base_err_set(err, BASE_E_NOTFOUND, "%s: no such database file or data directory",
+                            path);
+    return run_internal_query(sql, "SELECT ringlet_open(?1)", &directory, 1, NULL, err);
+}
+
+/* Opens `target`, which is a URL, a path, or NULL for the node at --host and --port. */
 static int open_location(struct cli_sql *sql, const struct cli_options *options, const char *target,
                          struct base_err *err)
 {
-    struct stat st;
     if (target && options->username)
         return base_err_set(err, BASE_E_INVALID,
                             "--username applies only to the node at --host; omit the directory or "
                             "URL, or use cassandra://ROLE@HOST with --secret-file");
-    if (target && !strstr(target, "://")) {
-        if (stat(target, &st) != 0)
-            return base_err_set(err, BASE_E_NOTFOUND, "%s: no such data directory", target);
-        return run_internal_query(sql, "SELECT ringlet_open(?1)", &target, 1, NULL, err);
-    }
+    if (sql->database_file) /* its definitions say where the tables are */
+        return BASE_OK;
+    if (target && !strstr(target, "://"))
+        return open_directory(sql, target, err);
     struct base_buf url;
     base_buf_init(&url, 4096);
     int rc = target ? base_buf_put_str(&url, target) : cli_put_client_url(options, &url);
@@ -213,17 +240,21 @@ static int load_extension(sqlite3 *db, char **message, const struct sqlite3_api_
     return vtab_load(db, message, api, &loaded_host);
 }
 
-/* Opens the in-memory database with the extension loaded, and makes SIGINT interrupt its
- * statements. */
+/* Opens the database with the extension loaded, and makes SIGINT interrupt its statements. */
 static int open_db(struct cli_sql *sql, struct base_err *err)
 {
     int rc = sql->safe ? cli_sql_confine_process() : SQLITE_OK;
     if (rc == SQLITE_OK)
         rc = sqlite3_auto_extension((void (*)(void))load_extension);
     if (rc == SQLITE_OK)
-        rc = sqlite3_open(":memory:", &sql->db);
+        rc = sqlite3_open(sql->database_file ? sql->database_file : ":memory:", &sql->db);
+    if (rc == SQLITE_OK)
+        rc = sqlite3_busy_timeout(sql->db, BUSY_TIMEOUT_MS);
+    if (rc == SQLITE_OK && sql->database_file) /* fails if the file is not a database */
+        rc = sqlite3_exec(sql->db, "PRAGMA schema_version", NULL, NULL, NULL);
     if (rc != SQLITE_OK)
-        return base_err_set(err, BASE_E_INVALID, "SQLite: %s",
+        return base_err_set(err, BASE_E_INVALID, "%s: %s",
+                            sql->database_file ? sql->database_file : "SQLite",
                             sql->db ? sqlite3_errmsg(sql->db) : sqlite3_errstr(rc));
     interrupted_db = sql->db;
     sigaction(SIGINT,
@@ -241,13 +272,11 @@ struct arguments {
 static int parse_arguments(struct cli_sql *sql, struct arguments *a,
                            const struct cli_command *command, int argc, char **argv)
 {
-    static const struct option options[] = {{"execute", required_argument, NULL, 'e'},
-                                            {"file", required_argument, NULL, 'f'},
-                                            {"keyspace", required_argument, NULL, 'k'},
-                                            {"consistency", required_argument, NULL, 'c'},
-                                            {"rows", required_argument, NULL, 'r'},
-                                            {"safe", no_argument, NULL, 's'},
-                                            {NULL, 0, NULL, 0}};
+    static const struct option options[] = {
+        {"execute", required_argument, NULL, 'e'},  {"file", required_argument, NULL, 'f'},
+        {"keyspace", required_argument, NULL, 'k'}, {"consistency", required_argument, NULL, 'c'},
+        {"rows", required_argument, NULL, 'r'},     {"csv", no_argument, NULL, 'v'},
+        {"safe", no_argument, NULL, 's'},           {NULL, 0, NULL, 0}};
     char **words = argv - 1, *end; /* getopt skips the first element, the program name */
     int option;
     optind = 0;
@@ -262,6 +291,8 @@ static int parse_arguments(struct cli_sql *sql, struct arguments *a,
             a->consistency = optarg;
         else if (option == 's')
             sql->safe = true;
+        else if (option == 'v')
+            sql->csv = true;
         else if (option != 'r')
             return cli_reject_option(command, words);
         else if ((sql->rows_max = strtoull(optarg, &end, 10)) == 0 || *end || *optarg == '-')
@@ -271,6 +302,14 @@ static int parse_arguments(struct cli_sql *sql, struct arguments *a,
         a->target = words[optind++];
     if (optind < argc + 1)
         return cli_usage(command, "unexpected argument \"%s\"", words[optind]);
+    struct stat st;
+    if (a->target && stat(a->target, &st) == 0 && S_ISREG(st.st_mode))
+        sql->database_file = a->target;
+    if (sql->safe && sql->database_file)
+        return cli_usage(command, "--safe opens no files; specify the data directory, %s-ringlet",
+                         a->target);
+    if (sql->csv && sql->json)
+        return cli_usage(command, "--csv and --json cannot be used together");
     if (a->execute && a->file)
         return cli_usage(command, "-e and -f cannot be used together");
     if (!a->execute && !a->file && isatty(STDIN_FILENO)) {

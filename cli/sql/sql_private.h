@@ -13,17 +13,18 @@ struct vtabi_host;
 
 struct cli_sql {
     sqlite3 *db;
-    const char *keyspace; /* default keyspace for unqualified table names, or NULL */
+    const char *database_file; /* NULL if the database is in memory */
+    const char *keyspace; /* keyspace of unqualified table names; NULL for public, if it exists */
     bool safe;            /* --safe: the statements are untrusted */
     bool json,
         is_json_line_open; /* is_json_line_open: a JSON line has been started but not finished */
-    bool colours;
+    bool csv, colours;
     uint64_t rows_max;          /* maximum rows printed per statement; 0 for no limit */
     _Atomic uint64_t row_count; /* rows returned by the current statement so far */
 };
 
-/* Runs a prepared statement to completion and prints its result as a table. If `sql->json` is set,
- * prints one line instead, in one of these forms:
+/* Runs a prepared statement to completion and prints its result as a table or as CSV. If
+ * `sql->json` is set, prints one line instead, in one of these forms:
  *
  *   {"statement": "...", "columns": [{"name": "..."}, ...], "rows": [{...}, ...], "more": true}
  *   {"statement": "...", "changes": N}
