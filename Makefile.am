@@ -48,6 +48,7 @@ include cdc/Makefile.inc
 include backup/Makefile.inc
 include admin/Makefile.inc
 include server/Makefile.inc
+include arrow/Makefile.inc
 include vtab/Makefile.inc
 include cli/Makefile.inc
 

@@ -104,6 +104,13 @@ RINGLET_API void ringlet_close(struct ringlet_store *store);
 /* Makes the streams, imports and feeds that have been started fail with EINTR. Later ones are not
  * affected. A signal handler may call this function. */
 RINGLET_API void ringlet_interrupt(struct ringlet_store *store);
+/* Returns the canonical path of the data directory, or the cluster's URL. The store owns it. */
+RINGLET_API const char *ringlet_get_location(const struct ringlet_store *store);
+
+enum { RINGLET_NAME_SIZE = 512 };
+/* Sets `out` to the CQL name of an existing table, in the form "KEYSPACE"."TABLE". */
+RINGLET_API int ringlet_find_table(struct ringlet_store *store, const char *table,
+                                   char out[RINGLET_NAME_SIZE], struct ringlet_error *error);
 
 /* Reading. */
 
@@ -157,5 +164,20 @@ RINGLET_API int ringlet_import(struct ringlet_store *store, const char *table,
                                struct ArrowArrayStream *stream,
                                const struct ringlet_import_options *options,
                                struct ringlet_import_result *result, struct ringlet_error *error);
+
+/* Change feeds (docs/cdc.md). */
+
+struct ringlet_feed;
+
+/* Opens the table's feed after `cursor`, or at the oldest retained change if that is NULL. */
+RINGLET_API int ringlet_feed_open(struct ringlet_store *store, const char *table,
+                                  const char *cursor, struct ringlet_feed **out,
+                                  struct ringlet_error *error);
+/* Sets *event to a JSON object that is valid until the next call, or to NULL if there is no new
+ * event yet. Its members are the columns cursor, id, op, key, cells, writetime, ttl and event of
+ * ringlet_changes, unless they are NULL. The call may be repeated after EAGAIN and ETIMEDOUT. */
+RINGLET_API int ringlet_feed_next(struct ringlet_feed *feed, const char **event,
+                                  struct ringlet_error *error);
+RINGLET_API void ringlet_feed_close(struct ringlet_feed *feed); /* accepts NULL */
 
 #endif

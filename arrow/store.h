@@ -12,6 +12,7 @@ struct arrowi_operation {
     struct node *node;
     struct node_session *session; /* its own; polls for interrupts and enforces read_only */
     int consistency;
+    const char *keyspace;     /* the option of that name, or "" */
     unsigned interrupt_count; /* the store's count when the operation began */
     pid_t pid;
 };
@@ -33,7 +34,7 @@ struct arrowi_name {
     char keyspace[MODEL_NAME_LEN_MAX + 1], table[MODEL_NAME_LEN_MAX + 1];
 };
 
-/* Finds the table that the user calls `text` in `schema`, and sets *name unless `name` is NULL.
+/* Finds the table that the user calls `text` in `schema`, and sets *name, which readers omit.
  * Returns NOTFOUND if there is none; *name is then the name under which to create it. Returns
  * INVALID if the text is ambiguous or cannot name a table. */
 BASE_MUST int arrowi_find_table(const struct arrowi_operation *op,

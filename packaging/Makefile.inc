@@ -66,9 +66,13 @@ EXTRA_DIST += \
 	packaging/python/pyproject.toml \
 	packaging/python/ringlet/__init__.py \
 	packaging/python/ringlet/__main__.py \
+	packaging/python/ringlet/capi.py \
 	packaging/python/ringlet/cluster.py \
+	packaging/python/ringlet/declarations.py \
 	packaging/python/ringlet/errors.py \
 	packaging/python/ringlet/files.py \
 	packaging/python/ringlet/py.typed \
 	packaging/python/ringlet/pytest_plugin.py \
-	packaging/python/ringlet/sqlite.py
+	packaging/python/ringlet/sqlite.py \
+	packaging/python/ringlet/store.py \
+	packaging/python/ringlet/transfer.py

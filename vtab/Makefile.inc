@@ -1,5 +1,5 @@
-# vtab/: the SQLite extension, build/ringlet.so. It exports only sqlite3_ringlet_init, so that the symbols of its
-# libraries cannot clash with other copies in the host process.
+# vtab/: the SQLite extension, build/ringlet.so. It exports only sqlite3_ringlet_init and the C API, so that the
+# symbols of its libraries cannot clash with other copies in the host process.
 noinst_LTLIBRARIES += libvtab.la
 libvtab_la_CPPFLAGS = $(AM_CPPFLAGS) $(SQLITE_CFLAGS)
 libvtab_la_SOURCES = \
@@ -79,9 +79,9 @@ EXTRA_DIST += vtab/README.md vtab/definition/README.md vtab/owned/README.md vtab
 pkglib_LTLIBRARIES = ringlet.la
 ringlet_la_SOURCES =
 ringlet_la_LDFLAGS = $(AM_LDFLAGS) -module -avoid-version -shared -rpath $(pkglibdir) \
-	-export-symbols-regex '^sqlite3_ringlet_init$$' \
-	-Wl,-Bsymbolic -Wl,-z,defs
-ringlet_la_LIBADD = libvtab.la $(NODE_LIBS)
+	-export-symbols-regex '^(sqlite3_)?ringlet_' \
+	-Wl,-Bsymbolic -Wl,-z,defs -Wl,-z,nodelete
+ringlet_la_LIBADD = libvtab.la libarrow.la $(NODE_LIBS)
 
 # Users and tests load the extension from this path.
 ringlet.so: ringlet.la
