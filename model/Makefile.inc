@@ -5,6 +5,8 @@ libmodel_la_SOURCES = \
 	model/change/event.h \
 	model/change/format.c \
 	model/columnar/batch.c \
+	model/columnar/bulk.c \
+	model/columnar/bulk.h \
 	model/columnar/columnar.c \
 	model/columnar/columnar.h \
 	model/columnar/columnar_build.c \
@@ -68,6 +70,8 @@ libmodel_la_SOURCES = \
 	model/row/simple.h \
 	model/row/span.c \
 	model/row/span.h \
+	model/row/times.c \
+	model/row/times.h \
 	model/row/transaction.c \
 	model/row/transaction.h \
 	model/row/overwrite/apply.c \

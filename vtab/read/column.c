@@ -12,7 +12,7 @@ static int get_ttl_or_writetime(struct cursor *c, bool want_ttl, struct model_sq
     int64_t expires_s, writetime_us;
     if (c->now_s == 0)
         c->now_s = node_now_s(c->link->node);
-    if (!vtabi_get_row_times(live->ckey.len ? live->row : live->static_row, &expires_s,
+    if (!model_row_get_times(live->ckey.len ? live->row : live->static_row, &expires_s,
                              &writetime_us))
         return base_err_set(err, BASE_E_CORRUPT, "%s: corrupt row", get_table(c)->name);
     if (c->cmd.prefers_own_writes && writetime_us >= MODEL_OWN_WRITE_SHIFT_US)
@@ -20,7 +20,7 @@ static int get_ttl_or_writetime(struct cursor *c, bool want_ttl, struct model_sq
     /* A visible row has at least one second left. Assigning 0 would make it permanent. */
     const int64_t ttl_s = expires_s > c->now_s ? expires_s - c->now_s : 1;
     const bool is_known =
-        writetime_us > MODEL_TS_UNKNOWN && !(want_ttl && expires_s == VTABI_EXPIRY_NEVER);
+        writetime_us > MODEL_TS_UNKNOWN && !(want_ttl && expires_s == MODEL_EXPIRY_NEVER);
     *out = (struct model_sql_value){.kind = is_known ? MODEL_SQL_INTEGER : MODEL_SQL_NULL,
                                     .integer = want_ttl ? ttl_s : writetime_us};
     return BASE_OK;

@@ -4,6 +4,7 @@
 
 #include "model/columnar/vectors.h"
 #include "model/row/rank.h"
+#include "model/row/times.h"
 #include "vtab/read/plan.h"
 #include "vtab/table/table.h"
 
@@ -299,15 +300,6 @@ BASE_MUST int vtabi_row_check_past_key(struct vtabi_row *row, struct base_slice 
 BASE_MUST int vtabi_row_result_key(struct vtabi_row *row, sqlite3_context *context, bool as_hex,
                                    struct base_err *err);
 
-/* An expiry time is in seconds since 1970, or one of these. */
-#define VTABI_EXPIRY_NEVER INT64_MAX
-#define VTABI_EXPIRY_UNKNOWN 0
-/* Sets *expires_s to the time at which the last live part of an encoded row expires, and
- * *writetime_us to the latest timestamp among those parts. They are VTABI_EXPIRY_UNKNOWN and
- * MODEL_TS_UNKNOWN if `encoded` is empty or was read without any times, as a row without values is
- * over cassandra://. Returns false if the row is corrupt. */
-BASE_MUST bool vtabi_get_row_times(struct base_slice encoded, int64_t *expires_s,
-                                   int64_t *writetime_us);
 /* Appends the row's state, which is what an UPDATE needs to know about the row that its scan found:
  * the value of each counter (0 for NULL) in the order of binding->cells, or in other tables the
  * expiry times of the row and of the static row. Each is a big-endian 64-bit integer. The state

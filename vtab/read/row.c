@@ -588,38 +588,6 @@ int vtabi_row_result_key(struct vtabi_row *row, sqlite3_context *context, bool a
     return BASE_OK;
 }
 
-bool vtabi_get_row_times(struct base_slice encoded, int64_t *expires_s, int64_t *writetime_us)
-{
-    struct model_row head;
-    struct model_cell cell;
-    int n;
-    *expires_s = VTABI_EXPIRY_UNKNOWN;
-    *writetime_us = MODEL_TS_UNKNOWN;
-    if (encoded.len == 0 || !model_row_decode(encoded, &head))
-        return encoded.len == 0;
-    if (model_row_liveness_ts(&head) > MODEL_TS_UNKNOWN) {
-        *expires_s = head.flags & MODEL_ROW_LIVENESS_TTL ? head.expires_s : VTABI_EXPIRY_NEVER;
-        *writetime_us = head.row_ts;
-        if (head.flags == MODEL_ROW_LIVENESS)
-            return true; /* no cell expires or has another timestamp */
-    }
-    /* Over cassandra://, an inherited expiry can come out a second late. The next UPDATE must not
-     * inherit that second. */
-    const int64_t error_s = model_row_liveness_ts(&head) == MODEL_TS_UNKNOWN;
-    struct model_cells it = model_cells_begin(&head);
-    while ((n = model_cells_next(&it, &cell)) > 0) {
-        if (cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION) ||
-            cell.ts == MODEL_TS_UNKNOWN)
-            continue;
-        const int64_t until_s =
-            cell.flags & MODEL_CELL_EXPIRING ? cell.local_s : VTABI_EXPIRY_NEVER;
-        if (until_s - error_s > *expires_s || until_s == *expires_s - error_s)
-            *expires_s = until_s;
-        *writetime_us = cell.ts > *writetime_us ? cell.ts : *writetime_us;
-    }
-    return n == 0;
-}
-
 static int put_counter_values(struct vtabi_row *row, struct base_buf *out, struct base_err *err)
 {
     static const uint8_t zero[sizeof(int64_t)];
@@ -640,8 +608,8 @@ int vtabi_row_put_state(struct vtabi_row *row, struct base_buf *out, struct base
     int64_t expires_s, static_expires_s, writetime_us;
     if (model_table_has_counters(row->binding->table))
         return put_counter_values(row, out, err);
-    if (!vtabi_get_row_times(row->live.row, &expires_s, &writetime_us) ||
-        !vtabi_get_row_times(row->live.static_row, &static_expires_s, &writetime_us))
+    if (!model_row_get_times(row->live.row, &expires_s, &writetime_us) ||
+        !model_row_get_times(row->live.static_row, &static_expires_s, &writetime_us))
         return fail_corrupt(row, "row", err);
     base_put_be64(state, (uint64_t)expires_s);
     base_put_be64(state + sizeof(int64_t), (uint64_t)static_expires_s);

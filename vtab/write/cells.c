@@ -32,7 +32,7 @@ int64_t vtabi_write_get_now_s(struct vtabi_write *w)
  * since the scan. It is still written, so that the value does not outlive its row. */
 static int32_t get_ttl(struct vtabi_write *w, int64_t expires_s)
 {
-    if (expires_s == VTABI_EXPIRY_NEVER)
+    if (expires_s == MODEL_EXPIRY_NEVER)
         return 0;
     const int64_t left_s = expires_s - vtabi_write_get_now_s(w);
     return left_s < 1 ? 1 : left_s > MODEL_TTL_MAX ? MODEL_TTL_MAX : (int32_t)left_s;
@@ -292,9 +292,9 @@ static int put_value(struct vtabi_write *w, struct model_row_builder *row,
 {
     const int64_t expires_s = c->kind == MODEL_COLUMN_STATIC ? w->static_expires_s : w->expires_s;
     const bool is_multicell = model_type_is_multicell(c->type);
-    if (expires_s == VTABI_EXPIRY_NEVER && !is_multicell)
+    if (expires_s == MODEL_EXPIRY_NEVER && !is_multicell)
         return model_row_put_value(row, c->id, value);
-    if (expires_s == VTABI_EXPIRY_UNKNOWN)
+    if (expires_s == MODEL_EXPIRY_UNKNOWN)
         return fail_unknown_expiry(w);
     struct model_cell cell = {.column = c->id, .ts = w->ts, .value = value};
     set_cell_expiry(w, &cell, expires_s);
@@ -397,7 +397,7 @@ static int put_all_columns(struct vtabi_write *w, struct model_row_builder *row,
 
 static int put_row_marker(struct vtabi_write *w, struct model_row_builder *row)
 {
-    if (w->expires_s == VTABI_EXPIRY_UNKNOWN)
+    if (w->expires_s == MODEL_EXPIRY_UNKNOWN)
         return base_err_wrap(w->err, fail_unknown_expiry(w), "%s", w->table->name);
     return model_row_put_liveness(row, get_ttl(w, w->expires_s), w->expires_s);
 }

@@ -702,7 +702,7 @@ static int64_t get_last_live_s(struct vtabi_write *w, struct base_slice ckey)
     const int64_t expires_s =
         (int64_t)base_get_be64(w->state.data + (ckey.len ? 0 : sizeof(int64_t)));
     const int64_t now_s = vtabi_write_get_now_s(w);
-    return expires_s == VTABI_EXPIRY_UNKNOWN || expires_s > now_s ? now_s : expires_s - 1;
+    return expires_s == MODEL_EXPIRY_UNKNOWN || expires_s > now_s ? now_s : expires_s - 1;
 }
 
 /* Executes an UPDATE that must first read the existing row, either to write all of it again or to
@@ -730,7 +730,7 @@ static int update_after_read(struct vtabi_write *w, struct base_slice pkey, stru
 /* Splits ringlet_row_image into w->state and w->image. Returns INVALID if it is malformed. */
 static int split_row_image(struct vtabi_write *w)
 {
-    /* VTABI_EXPIRY_NEVER for the row, and VTABI_EXPIRY_UNKNOWN for its static values */
+    /* MODEL_EXPIRY_NEVER for the row, and MODEL_EXPIRY_UNKNOWN for its static values */
     static const uint8_t default_state[2 * sizeof(int64_t)] = {0x7f, 0xff, 0xff, 0xff,
                                                                0xff, 0xff, 0xff, 0xff};
     sqlite3_value *value = w->argv[w->table->row_image_column];
@@ -746,7 +746,7 @@ static int split_row_image(struct vtabi_write *w)
                     len == state_len + (size_t)w->table->row_image_column * VTABI_IMAGE_ENTRY_LEN;
     for (size_t at = 0; is_valid && !has_counters && at < state_len; at += sizeof(int64_t)) {
         const uint64_t expires_s = base_get_be64(data + at);
-        is_valid = expires_s <= MODEL_EXPIRES_MAX || expires_s == VTABI_EXPIRY_NEVER;
+        is_valid = expires_s <= MODEL_EXPIRES_MAX || expires_s == MODEL_EXPIRY_NEVER;
     }
     if (!is_valid)
         return base_err_set(w->err, BASE_E_INVALID, "%s: cannot update ringlet_row_image",

@@ -27,7 +27,7 @@ static bool get_integer(sqlite3_value *value, int64_t *out)
 /* Returns the expiry time for a TTL in seconds, of which 0 means none. */
 static int64_t compute_expiry(struct vtabi_write *w, int64_t ttl)
 {
-    return ttl ? vtabi_write_get_now_s(w) + ttl : VTABI_EXPIRY_NEVER;
+    return ttl ? vtabi_write_get_now_s(w) + ttl : MODEL_EXPIRY_NEVER;
 }
 
 /* Sets the write's expiry times to those of the existing row and its static row. */
@@ -35,8 +35,8 @@ static int inherit_expiry(struct vtabi_write *w)
 {
     int64_t writetime_us;
     if (w->old)
-        return vtabi_get_row_times(w->old->live.row, &w->expires_s, &writetime_us) &&
-                       vtabi_get_row_times(w->old->live.static_row, &w->static_expires_s,
+        return model_row_get_times(w->old->live.row, &w->expires_s, &writetime_us) &&
+                       model_row_get_times(w->old->live.static_row, &w->static_expires_s,
                                            &writetime_us)
                    ? BASE_OK
                    : base_err_set(w->err, BASE_E_CORRUPT, "%s: corrupt row", w->table->name);
@@ -61,10 +61,10 @@ static int set_expiry(struct vtabi_write *w)
     if (w->insert || model_table_has_counters(w->schema))
         return BASE_OK;
     const int rc = inherit_expiry(w);
-    if (w->static_expires_s == VTABI_EXPIRY_UNKNOWN)
+    if (w->static_expires_s == MODEL_EXPIRY_UNKNOWN)
         w->static_expires_s = expires_s;
     /* A NULL may have been computed from a ttl that is unknown, and must not end the expiry. */
-    if (w->has_ttl && !(w->expires_s == VTABI_EXPIRY_UNKNOWN && w->old->live.ckey.len &&
+    if (w->has_ttl && !(w->expires_s == MODEL_EXPIRY_UNKNOWN && w->old->live.ckey.len &&
                         sqlite3_value_type(value) == SQLITE_NULL))
         w->expires_s = expires_s;
     /* Static values must last as long as this row, and as long as the others expect. */
@@ -92,7 +92,7 @@ int vtabi_set_write_times(struct vtabi_write *w)
 {
     BASE_TRY(set_writetime(w));
     BASE_TRY(set_expiry(w));
-    if ((w->has_writetime || w->expires_s != VTABI_EXPIRY_NEVER) &&
+    if ((w->has_writetime || w->expires_s != MODEL_EXPIRY_NEVER) &&
         model_table_has_counters(w->schema))
         return base_err_set(w->err, BASE_E_INVALID,
                             "%s: cannot set ttl or writetime on a counter table", w->table->name);
