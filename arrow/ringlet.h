@@ -180,4 +180,9 @@ RINGLET_API int ringlet_feed_next(struct ringlet_feed *feed, const char **event,
                                   struct ringlet_error *error);
 RINGLET_API void ringlet_feed_close(struct ringlet_feed *feed); /* accepts NULL */
 
+/* For the Python package. Given PyCapsule_New and PyCapsule_GetPointer, returns a new capsule that
+ * owns a released stream, or NULL with an exception set. The caller holds the GIL. */
+RINGLET_API void *ringlet_new_capsule(void *(*create)(void *, const char *, void (*)(void *)),
+                                      void *(*get_pointer)(void *, const char *));
+
 #endif

@@ -287,3 +287,29 @@ void ringlet_close(struct ringlet_store *store)
         node_release(store->node);
     free(store);
 }
+
+/* Capsules. Their destructor cannot be a callback of ctypes, which would discard the exception that
+ * is being raised when a consumer fails or is interrupted. */
+
+#define CAPSULE_NAME "arrow_array_stream"
+
+static void *(*_Atomic get_capsule_pointer)(void *, const char *);
+
+static void destroy_capsule(void *capsule)
+{
+    struct ArrowArrayStream *stream = get_capsule_pointer(capsule, CAPSULE_NAME);
+    if (stream && stream->release)
+        stream->release(stream);
+    free(stream);
+}
+
+void *ringlet_new_capsule(void *(*create)(void *, const char *, void (*)(void *)),
+                          void *(*get_pointer)(void *, const char *))
+{
+    struct ArrowArrayStream *stream = calloc(1, sizeof *stream);
+    get_capsule_pointer = get_pointer;
+    void *capsule = create(stream, CAPSULE_NAME, destroy_capsule); /* refuses NULL */
+    if (!capsule)
+        free(stream);
+    return capsule;
+}

@@ -3,14 +3,22 @@
 >>> import ringlet
 >>> connection = ringlet.connect("app.db")   # a SQLite connection with Ringlet's tables and functions
 >>> ringlet.load(connection)                 # load Ringlet into an existing connection
+>>> store = ringlet.open("app.db")           # the same tables as data frames
 >>> with ringlet.Cluster(3) as cluster:      # three nodes on loopback that speak Cassandra's protocol
 ...     cluster.contact_points, cluster.port
 """
 
+from typing import TYPE_CHECKING, Any
+
 from ringlet.cluster import Cluster, Node
-from ringlet.errors import ClusterError, ExtensionError, RingletError
+from ringlet.errors import ClusterError, ExtensionError, RingletError, StoreError
 from ringlet.files import EXTENSION, PROGRAM
 from ringlet.sqlite import connect, dbapi, load
+
+if TYPE_CHECKING:
+    from ringlet.store import Change, Feed, Store, Table
+
+    open = Store
 
 # These names come from the module that `connect` uses. Those of sqlite3 do not work with a connection of pysqlite3.
 Binary = dbapi.Binary
@@ -43,13 +51,14 @@ sqlite_version = dbapi.sqlite_version
 sqlite_version_info = dbapi.sqlite_version_info
 threadsafety = dbapi.threadsafety
 
-# Warning is omitted, because `from ringlet import *` would hide the built-in class.
+# Warning and open are omitted, because `from ringlet import *` would hide the built-in names.
 __all__ = [
     "EXTENSION",
     "PARSE_COLNAMES",
     "PARSE_DECLTYPES",
     "PROGRAM",
     "Binary",
+    "Change",
     "Cluster",
     "ClusterError",
     "Connection",
@@ -60,6 +69,7 @@ __all__ = [
     "DateFromTicks",
     "Error",
     "ExtensionError",
+    "Feed",
     "IntegrityError",
     "InterfaceError",
     "InternalError",
@@ -69,6 +79,9 @@ __all__ = [
     "ProgrammingError",
     "RingletError",
     "Row",
+    "Store",
+    "StoreError",
+    "Table",
     "Time",
     "TimeFromTicks",
     "Timestamp",
@@ -87,7 +100,11 @@ __all__ = [
 ]
 
 
-def __getattr__(name: str) -> str:
+def __getattr__(name: str) -> Any:
+    if name in ("Change", "Feed", "Store", "Table", "open"):
+        from ringlet import store  # imported lazily: some builds of Python lack ctypes
+
+        return getattr(store, "Store" if name == "open" else name)
     if name != "__version__":
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     from importlib.metadata import version  # imported lazily: it would double this package's import time

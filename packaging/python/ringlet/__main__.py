@@ -8,8 +8,19 @@ from ringlet import files
 from ringlet.errors import RingletError
 
 
+def _is_transfer(command: str = "", *arguments: str) -> bool:
+    """Tell the commands of transfer.py from the program's, whose own `import` takes the directories of a snapshot."""
+    names_file = any(name.endswith((".parquet", ".csv", ".csv.gz")) and not os.path.isdir(name) for name in arguments)
+    wants_help = __name__ == "__main__" and len(arguments) < 3
+    return command == "export" or (command == "import" and (names_file or wants_help))
+
+
 def main() -> NoReturn:
-    """Replace this process with the `ringlet` program."""
+    """Export or import a file, or replace this process with the `ringlet` program."""
+    if _is_transfer(*sys.argv[1:]):
+        from ringlet import transfer
+
+        sys.exit(transfer.run(sys.argv[1], sys.argv[2:]))
     try:
         files.check()
     except RingletError as error:

@@ -1,0 +1,324 @@
+"""Reads and writes tables as data frames, through Arrow's PyCapsule protocol."""
+
+import ctypes
+import dataclasses
+import datetime
+import errno
+import json
+import logging
+import math
+import os
+import sys
+import threading
+import time
+from collections.abc import Generator, Iterable, Mapping, Sequence
+from ctypes import byref
+from decimal import Decimal
+from typing import Any, Callable, NamedTuple, Optional, Union
+
+from ringlet import capi, declarations
+from ringlet.errors import StoreError
+
+_Path = Union[str, "os.PathLike[str]"]
+_POLL_INTERVAL_S = 0.05
+
+
+class Store:
+    """An embedded store or a cluster. Threads may share it, and a forked child may use it.
+
+    `location` is a database file, a data directory, or an http:// or cassandra:// URL. A path that does not exist is a
+    database file unless it ends in a slash. The file itself is never opened. `connection` is a SQLite connection with
+    Ringlet loaded; its definitions then decide what table names mean, and `write` declares new tables in it.
+
+    Ctrl-C stops the scans and loads of all threads, unless `interruptible` is false. The four paths of credentials are
+    those of ringlet_connect in SQL.
+    """
+
+    def __init__(
+        self,
+        location: _Path,
+        *,
+        connection: Any = None,
+        keyspace: Optional[str] = None,
+        consistency: Optional[str] = None,
+        read_only: bool = False,
+        interruptible: bool = True,
+        secret_file: Optional[_Path] = None,
+        ca: Optional[_Path] = None,
+        certificate: Optional[_Path] = None,
+        key: Optional[_Path] = None,
+    ) -> None:
+        texts = map(capi.encode, (keyspace, consistency, secret_file, ca, certificate, key))
+        options = capi.OpenOptions(*texts, read_only, interruptible)
+        self._connection = connection
+        self._handle = capi.Handle("store", "ringlet_close")
+        capi.call("ringlet_open", capi.encode(os.fsencode(location)), byref(options), byref(self._handle.pointer))
+        #: The data directory or the cluster's URL.
+        self.location = os.fsdecode(capi.library().ringlet_get_location(self._handle.pointer))
+
+    def __enter__(self) -> "Store":
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()
+
+    def __repr__(self) -> str:
+        return f"<ringlet.Store {self.location}>"
+
+    def close(self) -> None:
+        """Release the store. Scans, loads and feeds that have begun can finish."""
+        self._handle.close()
+
+    def interrupt(self) -> None:
+        """Make the scans, loads and feeds that have begun fail."""
+        with self._handle.use() as store:
+            capi.library().ringlet_interrupt(store)
+
+    def _call(self, function: str, table: str, *arguments: Any) -> None:
+        if not isinstance(table, str):
+            raise TypeError(f"a table name must be a string, not {type(table).__name__}")
+        with self._handle.use() as store:
+            capi.call(function, store, capi.encode(table), *arguments)
+
+    def _find(self, name: str, connection: Any = None) -> str:
+        """Return the quoted CQL name of an existing table."""
+        declared = connection and declarations.find(connection, name, self.location)
+        found = ctypes.create_string_buffer(capi.NAME_SIZE)
+        self._call("ringlet_find_table", declared or name, found)
+        return found.value.decode()
+
+    def table(self, name: str, *, ttl: bool = False, writetime: bool = False) -> "Table":
+        """Return a table by its SQL name or as KEYSPACE.TABLE. `ttl` and `writetime` add those columns."""
+        return Table(self, self._find(name, self._connection), ttl, writetime)
+
+    def write(
+        self,
+        name: str,
+        frame: Any,
+        *,
+        partition_key: Sequence[str] = (),
+        clustering_key: Sequence[str] = (),
+        options: Optional[str] = None,
+        ttl_column: Optional[str] = None,
+        writetime_column: Optional[str] = None,
+        progress: Union[bool, Callable[[int], object], None] = None,
+        connection: Any = None,
+    ) -> int:
+        """Write a frame, which is any object with `__arrow_c_stream__`, and return the number of rows.
+
+        A missing table is created with the given keys, each one name or several, and the CQL `options` that would follow
+        WITH. `progress` is True, to count rows on standard error, or a function that receives the count. If the call or
+        the store has a `connection`, the table is declared in it. The rows are not part of its transaction.
+
+        The write is atomic in an embedded store. An exception that ends it, including KeyboardInterrupt, has the
+        attributes `written` and `uncertain` of StoreError.
+        """
+        connection = connection or self._connection
+        declared = connection and declarations.find(connection, name, self.location)
+        request = capi.ImportOptions(
+            *capi.encode_names(partition_key),
+            *capi.encode_names(clustering_key),
+            *map(capi.encode, (options, ttl_column, writetime_column)),
+        )
+        capsule, result = _export_frame(frame), capi.ImportResult()
+        failures: list[BaseException] = []
+        if progress:
+            report = progress if callable(progress) else _print_progress
+            request.progress, request.context = _wrap_progress(report, failures)
+        try:
+            try:
+                self._call("ringlet_import", declared or name, capi.get_stream(capsule), byref(request), byref(result))
+            finally:
+                if progress is True:
+                    print(file=sys.stderr)
+                if failures:
+                    raise failures.pop() from None
+            if connection and not declared:
+                self.declare(name, connection)
+        except BaseException as error:
+            vars(error).update(written=result.written, uncertain=result.uncertain)
+            if not isinstance(error, StoreError) and hasattr(error, "add_note"):
+                error.add_note(f"The first {result.written} rows were written, and {result.uncertain} more may have been.")
+            raise
+        return int(result.written)
+
+    def declare(self, name: str, connection: Any) -> None:
+        """Make a table visible to a SQLite connection, under its name without the keyspace, unless it already is."""
+        cql_name, sql_name = self._find(name), name.rpartition(".")[2].strip('"')
+        declared = declarations.find(connection, sql_name, self.location)
+        if declared is None:
+            declarations.create(connection, sql_name, cql_name, self.location)
+        elif declared != cql_name:
+            raise StoreError(f"cannot declare {cql_name}: the SQL table {sql_name} stands for {declared}", errno.EEXIST)
+
+    def changes(self, table: str, cursor: Optional[str] = None, *, timeout: Optional[float] = None) -> "Feed":
+        """Return an iterator over the changes after `cursor`, or over all retained ones, that waits for new ones.
+
+        It ends when it has waited `timeout` seconds for an event, and can then be iterated again. It also waits for an
+        unavailable cluster, and raises StoreError if the time runs out first.
+        """
+        handle = capi.Handle("feed", "ringlet_feed_close")
+        self._call("ringlet_feed_open", self._find(table, self._connection), capi.encode(cursor), byref(handle.pointer))
+        return Feed(handle, cursor, timeout)
+
+
+@dataclasses.dataclass(frozen=True)
+class Table:
+    """A table, or some of its rows and columns. It holds no data: each Arrow consumer that receives it starts a scan."""
+
+    store: Store
+    name: str
+    ttl: bool = False
+    writetime: bool = False
+    selected: tuple[str, ...] = ()
+    conditions: tuple[tuple[str, str, str], ...] = ()
+
+    def select(self, *columns: Union[str, Sequence[str]]) -> "Table":
+        """Return the table with only these columns, in this order."""
+        names = tuple(name for item in columns for name in ([item] if isinstance(item, str) else item))
+        if not names:
+            raise ValueError("select needs at least one column")
+        return dataclasses.replace(self, selected=names)
+
+    def where(self, /, *comparison: Any, **values: Any) -> "Table":
+        """Return the rows that also match `where(origin="JFK")` or `where("delay", ">", 60)`.
+
+        The operators are =, !=, <, <=, >, >= and "in", which takes a list. A datetime without a zone is in UTC.
+        """
+        if len(comparison) not in (0, 3):
+            raise TypeError('where takes column=value, or a column, an operator and a value: where("delay", ">", 60)')
+        conditions = self.conditions
+        for column, op, value in ([comparison] if comparison else []) + [(c, "=", v) for c, v in values.items()]:
+            if not isinstance(column, str):
+                raise TypeError(f"column names must be strings: {column!r}")
+            conditions += ((column, "=" if op == "==" else op.upper(), json.dumps(_to_json(value))),)
+        return dataclasses.replace(self, conditions=conditions)
+
+    def __arrow_c_stream__(self, requested_schema: object = None) -> object:
+        filters = (capi.Filter * len(self.conditions))(*(tuple(map(capi.encode, c)) for c in self.conditions))
+        request = capi.ExportOptions(*capi.encode_names(self.selected), filters, len(filters), self.ttl, self.writetime)
+        capsule = capi.new_capsule()
+        self.store._call("ringlet_export", self.name, byref(request), capi.get_stream(capsule))
+        return capsule
+
+
+class Change(NamedTuple):
+    """An event of a change feed. The fields are the columns of ringlet_changes in SQL, with their JSON decoded."""
+
+    cursor: str
+    id: str
+    op: str
+    event: dict[str, Any]
+    key: Optional[dict[str, Any]] = None
+    cells: Optional[dict[str, Any]] = None
+    writetime: Optional[int] = None
+    ttl: Optional[int] = None
+
+
+class Feed:
+    """The iterator of `Store.changes`."""
+
+    def __init__(self, handle: capi.Handle, cursor: Optional[str], timeout: Optional[float]) -> None:
+        self._handle = handle
+        self._timeout = math.inf if timeout is None else timeout
+        self._lock = threading.Lock()
+        #: The cursor that resumes after the last event returned.
+        self.cursor = cursor
+
+    def __iter__(self) -> "Feed":
+        return self
+
+    def __next__(self) -> Change:
+        deadline = time.monotonic() + self._timeout
+        has_warned = False
+        while True:
+            is_last = time.monotonic() >= deadline
+            try:
+                # The first call may only end a pass that began before the latest writes.
+                change = self._poll() or (self._poll() if is_last else None)
+                if change:
+                    self.cursor = change.cursor
+                    return change
+            except StoreError as error:
+                if is_last or error.errno not in (errno.EAGAIN, errno.ETIMEDOUT):
+                    raise
+                if not has_warned:
+                    logging.getLogger("ringlet").warning("%s; retrying", error)
+                has_warned = True
+            if is_last:
+                raise StopIteration
+            time.sleep(_POLL_INTERVAL_S)
+
+    def _poll(self) -> Optional[Change]:
+        text = ctypes.c_char_p()
+        with self._lock, self._handle.use() as feed:
+            capi.call("ringlet_feed_next", feed, byref(text))
+            return Change(**json.loads(text.value, parse_float=_parse_number)) if text.value else None
+
+    def close(self) -> None:
+        self._handle.close()
+
+
+def _parse_number(text: str) -> Union[float, Decimal]:
+    """Return a float, unless that would lose digits of a decimal."""
+    number, exact = float(text), Decimal(text)
+    return number if Decimal(repr(number)) == exact else exact
+
+
+def _to_json(value: Any) -> Any:
+    """Convert the operand of a filter to a form that CQL's fromJson accepts."""
+    if hasattr(value, "as_py"):  # a scalar of pyarrow
+        value = value.as_py()
+    elif type(value).__name__ == "datetime64":
+        value = value.astype("datetime64[us]").item() if "T" in str(value) else value.item()
+    if isinstance(value, float) and not math.isfinite(value):
+        return json.dumps(value)
+    if value is None or isinstance(value, (str, int, float)):
+        return value
+    if isinstance(value, (bytes, bytearray, memoryview)):
+        return "0x" + value.hex()
+    if isinstance(value, datetime.datetime):
+        utc = datetime.timezone.utc
+        return (value.astimezone(utc) if value.tzinfo else value.replace(tzinfo=utc)).isoformat()
+    if isinstance(value, Mapping):
+        return {_to_json(key): _to_json(item) for key, item in value.items()}
+    if isinstance(value, Iterable):
+        return [_to_json(item) for item in value]
+    return _to_json(value.item()) if hasattr(value, "item") else str(value)  # NumPy's scalars have `item`
+
+
+def _export_frame(frame: Any) -> object:
+    """Return the capsule of a frame's stream."""
+    pandas = sys.modules.get("pandas")
+    if pandas and isinstance(frame, pandas.DataFrame):
+        # An index without a name would become the column __index_level_0__, and a named RangeIndex would be lost.
+        named = [name for name in frame.index.names if name is not None and name not in frame.columns]
+        frame = (frame.reset_index(named) if named else frame).reset_index(drop=True)
+    if not hasattr(frame, "__arrow_c_stream__"):
+        raise TypeError(f"{type(frame).__name__} has no __arrow_c_stream__; pass a frame of pandas, polars, pyarrow or DuckDB")
+    return frame.__arrow_c_stream__()
+
+
+def _print_progress(rows: int) -> None:
+    print(f"\r{rows:,} rows", end="", file=sys.stderr, flush=True)
+
+
+def _wrap_progress(report: Callable[[int], object], failures: list[BaseException]) -> Any:
+    """Return a C callback that calls `report`, and its context. An exception is added to `failures`, and stops the import."""
+
+    # ctypes discards the exceptions of a callback. A function would raise a pending KeyboardInterrupt before it has
+    # entered its try block, whereas a generator resumes inside it.
+    def run() -> Generator[int, int, None]:
+        try:
+            while True:
+                report((yield 0))
+        except GeneratorExit:
+            return
+        except BaseException as error:
+            failures.append(error)
+        while True:
+            yield 1
+
+    generator = run()
+    next(generator)
+    return capi.Progress(type(generator).send), generator
