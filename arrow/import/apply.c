@@ -1,0 +1,364 @@
+/* The second pass of a load, which writes the spool. The rows of each block are sorted, so that
+ * those of a partition share a mutation. */
+#include "arrow/import/load.h"
+#include "arrow/import/spool.h"
+#include "model/row/index_terms.h"
+#include "model/row/multicell.h"
+#include "model/type/key.h"
+
+enum { MUTATION_SIZE = 32 << 10, MUTATION_ROWS_MAX = 256, BUCKET_BITS = 14, TICKS_PER_US = 10 };
+
+struct record {
+    struct base_slice pkey, ckey;
+    const uint8_t *end; /* of the fields that follow the ckey */
+    uint64_t row;
+    struct record *next; /* in the same bucket */
+};
+
+struct writer {
+    struct arrowi_load *load;
+    struct base_buf block, records, group, rows, static_row, mutations;
+    size_t mutation_count;
+    uint64_t row_count; /* in the blocks before the current one */
+    /* How a NULL erases a stored value. One row tombstone costs reads less than many of cells. */
+    enum { ERASE_NOTHING, ERASE_ROW, ERASE_CELL } erasure;
+    int64_t block_ts, now_s;
+    uint8_t random[8]; /* distinguishes the list positions of this load */
+    /* The current record. `values` is indexed like the targets, and has no data for a NULL. */
+    struct base_slice originals, values[MODEL_COLUMNS_MAX];
+    int64_t ts;
+    int32_t ttl;
+    bool has_null;
+    uint16_t order[MODEL_COLUMNS_MAX]; /* the targets outside the key, by ascending column id */
+    struct model_mutation_row_part parts[MUTATION_ROWS_MAX];
+    struct record *buckets[1 << BUCKET_BITS];
+};
+
+static int report_corrupt(struct writer *w)
+{
+    return base_err_set(w->load->err, BASE_E_CORRUPT, "the temporary file of the rows is corrupt");
+}
+
+/* Rows. */
+
+static bool decode_record(struct writer *w, const struct record *record)
+{
+    const struct arrowi_load *load = w->load;
+    struct base_reader in = {record->ckey.data + record->ckey.len, record->end};
+    uint64_t ttl = (uint64_t)load->table->options.default_time_to_live_s,
+             ts = base_zigzag(MODEL_TS_NONE), len;
+    if (!base_get_bytes(&in, &w->originals) || (load->ttl && !base_get_varint(&in, &ttl)) ||
+        (load->writetime && !base_get_varint(&in, &ts)))
+        return false;
+    w->ttl = (int32_t)ttl;
+    w->ts = base_unzigzag(ts) == MODEL_TS_NONE ? w->block_ts : base_unzigzag(ts);
+    w->has_null = false;
+    for (size_t i = load->key_count; i < load->target_count; i++) {
+        w->values[i].data = NULL;
+        if (!base_get_varint(&in, &len) || (len && !base_get_raw(&in, len - 1, &w->values[i])))
+            return false;
+        w->has_null |= len == 0;
+    }
+    return ttl <= MODEL_TTL_MAX;
+}
+
+/* Replaces a multi-cell value. List positions end at the present, so that appends follow them. */
+static int put_elements(struct writer *w, struct model_row_builder *row,
+                        const struct model_type *type, struct model_cell cell)
+{
+    const struct model_cell deletion = {.column = cell.column,
+                                        .ts = cell.ts - 1,
+                                        .flags = MODEL_CELL_COMPLEX_DELETION,
+                                        .local_s = w->now_s};
+    struct model_cell_splitter it = {0};
+    BASE_TRY(model_row_put_cell(row, &deletion));
+    int rc = model_cell_splitter_begin(&it, type, cell.value, w->load->err);
+    for (bool is_end = false; rc == BASE_OK && !is_end;) {
+        const struct base_uuid position =
+            model_list_position(w->block_ts * TICKS_PER_US - it.elements.left, w->random);
+        cell.value = cell.path_original = (struct base_slice){0};
+        rc = model_cell_splitter_next(&it, type->kind == MODEL_TYPE_LIST ? &position : NULL, &cell,
+                                      &is_end, w->load->err);
+        if (rc == BASE_OK && !is_end)
+            rc = model_row_put_cell(row, &cell);
+    }
+    model_cell_splitter_fini(&it);
+    return rc;
+}
+
+static int put_cell(struct writer *w, struct model_row_builder *row,
+                    const struct model_column *column, struct base_slice value, int32_t ttl)
+{
+    const bool is_multicell = model_type_is_multicell(column->type);
+    if (BASE_LIKELY(value.data && !ttl && !is_multicell))
+        return model_row_put_value(row, column->id, value);
+    struct model_cell cell = {.column = column->id, .ts = row->row_ts, .local_s = w->now_s};
+    if (!value.data) {
+        cell.flags = is_multicell ? MODEL_CELL_COMPLEX_DELETION : MODEL_CELL_DEAD;
+        return w->erasure == ERASE_NOTHING || row->flags & MODEL_ROW_DELETION
+                   ? BASE_OK
+                   : model_row_put_cell(row, &cell);
+    }
+    cell.flags = ttl ? MODEL_CELL_EXPIRING : 0;
+    cell.ttl = ttl;
+    cell.local_s = ttl ? w->now_s + ttl : 0;
+    cell.value = value;
+    return is_multicell ? put_elements(w, row, column->type, cell) : model_row_put_cell(row, &cell);
+}
+
+/* Adds the cells of one kind of column, and ends the row. */
+static int finish_row(struct writer *w, struct model_row_builder *row, enum model_column_kind kind,
+                      int32_t ttl)
+{
+    const struct arrowi_load *load = w->load;
+    for (size_t i = 0; i < load->target_count - load->key_count; i++) {
+        const struct model_column *column = &load->targets[w->order[i]].column;
+        if (column->kind == kind)
+            BASE_TRY(put_cell(w, row, column, w->values[w->order[i]], ttl));
+    }
+    model_row_end(row);
+    return model_index_check_row(
+        load->table, base_slice(row->out->data + row->start, row->out->len - row->start),
+        load->err);
+}
+
+/* Builds the static row. Writing it twice at one timestamp would repeat the elements of a list, so
+ * it either takes a new timestamp or is written only once. */
+static int build_static_row(struct writer *w, struct base_slice pkey)
+{
+    struct arrowi_load *load = w->load;
+    struct arrowi_static_times *times =
+        load->static_times ? *arrowi_find_static_times(load, pkey) : NULL;
+    struct model_row_builder row;
+    if (times && times->is_written)
+        return BASE_OK;
+    if (times)
+        times->is_written = true;
+    BASE_TRY(model_row_begin(&row, &w->static_row,
+                             times && times->ts != MODEL_TS_NONE ? times->ts
+                                                                 : node_timestamp(load->op.node)));
+    return finish_row(w, &row, MODEL_COLUMN_STATIC, times && load->ttl ? times->ttl : w->ttl);
+}
+
+static int build_row(struct writer *w, const struct record *record, bool is_first)
+{
+    struct model_row_builder row;
+    if (!decode_record(w, record))
+        return report_corrupt(w);
+    if (is_first && w->load->has_statics)
+        BASE_TRY(build_static_row(w, record->pkey));
+    if (!record->ckey.len)
+        return BASE_OK;
+    BASE_TRY(model_row_begin(&row, &w->rows, w->ts));
+    if (model_table_writes_row_markers(w->load->table))
+        BASE_TRY(model_row_put_liveness(&row, w->ttl, w->now_s + w->ttl));
+    if (w->has_null && w->erasure == ERASE_ROW)
+        BASE_TRY(model_row_put_deletion(&row, (struct model_deletion){w->ts - 1, w->now_s}));
+    if (w->originals.len)
+        BASE_TRY(model_row_put_originals(&row, w->originals));
+    BASE_TRY(finish_row(w, &row, MODEL_COLUMN_REGULAR, w->ttl));
+    return w->rows.len > row.start
+               ? BASE_OK
+               : base_err_set(w->load->err, BASE_E_INVALID,
+                              "a row of this table cannot have only NULL values");
+}
+
+/* Mutations. */
+
+/* Adds a mutation for some leading records of the sorted range [*next, end), and advances *next. */
+static int add_mutation(struct writer *w, const struct record **next, const struct record *end)
+{
+    const struct record *first = *next, *record = first;
+    size_t count = 0, key_size = 0;
+    w->rows.len = w->static_row.len = 0;
+    do {
+        const size_t start = w->rows.len;
+        const int rc = build_row(w, record, record == first);
+        if (rc != BASE_OK)
+            return base_err_set(w->load->err, rc, "row %llu: %s", (unsigned long long)record->row,
+                                base_err_message(w->load->err, rc));
+        if (record->ckey.len)
+            w->parts[count++] =
+                (struct model_mutation_row_part){record->ckey, {NULL, w->rows.len - start}};
+        key_size += record->ckey.len;
+    } while (++record < end && count < MUTATION_ROWS_MAX &&
+             w->rows.len + key_size < MUTATION_SIZE && base_slice_equal(record->pkey, first->pkey));
+    *next = record;
+    for (size_t i = 0, at = 0; i < count; at += w->parts[i++].row.len)
+        w->parts[i].row.data = w->rows.data + at;
+    if (count == 0 && w->static_row.len == 0)
+        return BASE_OK;
+    w->mutation_count++;
+    return model_mutation_put(&w->mutations, w->load->table->id, first->pkey, MODEL_DELETION_NONE,
+                              base_buf_view(&w->static_row), NULL, 0, w->parts, count);
+}
+
+/* Passes the mutations to the session. In a cluster they are the next `row_count` rows. */
+static int submit(struct writer *w, size_t row_count)
+{
+    struct arrowi_load *load = w->load;
+    const struct model_write spec = {.mutations = base_buf_view(&w->mutations),
+                                     .mutation_count = w->mutation_count,
+                                     .consistency = load->op.consistency};
+    int rc = BASE_OK;
+    if (spec.mutation_count)
+        rc = load->rejects_duplicates
+                 ? node_insert_if_absent(
+                       load->op.session, load->table, &spec,
+                       load->is_atomic ? NODE_INSERT_GUARDED : NODE_INSERT_ONLY_ROW, load->err)
+                 : node_write_rows(load->op.session, load->table, &spec,
+                                   load->writetime ? NODE_WRITE_GIVEN_TIMESTAMP : 0, load->err);
+    w->mutations.len = w->mutation_count = 0;
+    if (load->is_atomic)
+        return rc == BASE_E_LIMIT ? base_err_wrap(load->err, rc, "write the frame in parts") : rc;
+    if (rc == BASE_OK)
+        load->result.written += row_count;
+    else if (rc != BASE_E_CONDITION && (rc != BASE_E_UNAUTHORIZED || load->result.written))
+        load->result.uncertain = row_count;
+    return rc;
+}
+
+static int compare_records(const void *left, const void *right)
+{
+    const struct record *a = left, *b = right;
+    const int order = base_slice_compare(a->pkey, b->pkey);
+    return order ? order : base_slice_compare(a->ckey, b->ckey);
+}
+
+static int write_bucket(struct writer *w, const struct record *record)
+{
+    bool is_sorted = true;
+    for (w->group.len = 0; record; record = record->next) {
+        is_sorted = is_sorted && (!record->next || compare_records(record, record->next) < 0);
+        BASE_TRY(base_buf_put(&w->group, record, sizeof *record));
+    }
+    const size_t count = w->group.len / sizeof *record;
+    if (!is_sorted)
+        qsort(w->group.data, count, sizeof *record, compare_records);
+    for (const struct record *next = (void *)w->group.data, *end = next + count; next < end;) {
+        BASE_TRY(add_mutation(w, &next, end));
+        if (w->load->is_atomic)
+            BASE_TRY(submit(w, 0));
+    }
+    return BASE_OK;
+}
+
+/* Distributes the records by token first, which leaves a time series nothing more to sort. */
+static int write_sorted(struct writer *w, struct record *records, size_t count)
+{
+    memset(w->buckets, 0, sizeof w->buckets);
+    for (struct record *record = records + count; record > records;) {
+        struct record **bucket =
+            &w->buckets[base_get_be16((--record)->pkey.data) >> (16 - BUCKET_BITS)];
+        record->next = *bucket;
+        *bucket = record;
+    }
+    for (size_t i = 0; i < BASE_COUNT(w->buckets); i++)
+        if (w->buckets[i])
+            BASE_TRY(write_bucket(w, w->buckets[i]));
+    return submit(w, count);
+}
+
+/* Writes rows that must not exist yet. */
+static int write_new(struct writer *w, const struct record *records, size_t count)
+{
+    for (const struct record *next = records; next < records + count;) {
+        const unsigned long long row = next->row;
+        BASE_TRY(add_mutation(w, &next, next + 1));
+        const int rc = submit(w, 1);
+        if (rc == BASE_E_CONDITION)
+            return base_err_set(
+                w->load->err, rc,
+                "row %llu: UNIQUE constraint failed: the table already has this primary key", row);
+        BASE_TRY(rc);
+    }
+    return BASE_OK;
+}
+
+static int write_block(struct writer *w)
+{
+    struct base_reader in = base_reader(base_buf_view(&w->block));
+    size_t count = 0;
+    for (w->records.len = 0; base_reader_left(&in); count++) {
+        struct record record = {.row = w->row_count + count};
+        struct base_slice bytes;
+        uint32_t len;
+        if (!base_get_u32le(&in, &len) || !base_get_raw(&in, len, &bytes))
+            return report_corrupt(w);
+        struct base_reader fields = base_reader(bytes);
+        if (!base_get_bytes(&fields, &record.pkey) || !base_get_bytes(&fields, &record.ckey) ||
+            record.pkey.len <= 8)
+            return report_corrupt(w);
+        record.end = fields.end;
+        BASE_TRY(base_buf_put(&w->records, &record, sizeof record));
+    }
+    w->row_count += count;
+    w->block_ts = node_timestamp(w->load->op.node);
+    w->now_s = node_now_s(w->load->op.node);
+    struct record *records = (void *)w->records.data;
+    return w->load->rejects_duplicates ? write_new(w, records, count)
+                                       : write_sorted(w, records, count);
+}
+
+static int prepare(struct writer *w)
+{
+    const struct arrowi_load *load = w->load;
+    const struct model_table *table = load->table;
+    bool is_empty = load->has_created;
+    w->erasure = ERASE_ROW;
+    for (size_t i = 0, count = 0; i < table->column_count; i++) {
+        const struct model_column *column = &table->columns[table->columns_by_id[i]];
+        size_t at = load->key_count;
+        while (at < load->target_count && load->targets[at].column.id != column->id)
+            at++;
+        if (at < load->target_count)
+            w->order[count++] = (uint16_t)at;
+        else if (column->kind == MODEL_COLUMN_REGULAR)
+            w->erasure = ERASE_CELL;
+    }
+    if (!is_empty && load->is_atomic)
+        BASE_TRY(node_test_table_empty(load->op.node, table, &is_empty, load->err));
+    if (is_empty || (load->rejects_duplicates && !load->has_statics))
+        w->erasure = ERASE_NOTHING;
+    node_random(w->random, sizeof w->random);
+    return load->is_atomic || load->rejects_duplicates ? node_txn_begin(load->op.session, load->err)
+                                                       : BASE_OK;
+}
+
+static int write_blocks(struct writer *w)
+{
+    struct arrowi_load *load = w->load;
+    BASE_TRY(prepare(w));
+    for (size_t i = 0; w->row_count < load->row_count; i++) {
+        BASE_TRY(arrowi_report_progress(load, w->row_count));
+        BASE_TRY(arrowi_spool_read_block(load->spool, i, &w->block, load->err));
+        BASE_TRY(w->block.len ? write_block(w) : report_corrupt(w));
+    }
+    return BASE_OK;
+}
+
+int arrowi_apply_rows(struct arrowi_load *load)
+{
+    struct writer *w = calloc(1, sizeof *w);
+    if (!w)
+        return BASE_E_NOMEM;
+    struct base_buf *const buffers[] = {&w->block, &w->records,    &w->group,
+                                        &w->rows,  &w->static_row, &w->mutations};
+    for (size_t i = 0; i < BASE_COUNT(buffers); i++)
+        base_buf_init(buffers[i], ARROWI_ROW_SIZE_MAX);
+    w->load = load;
+    int rc = write_blocks(w);
+    for (size_t i = 0; i < BASE_COUNT(buffers); i++)
+        base_buf_fini(buffers[i]);
+    free(w);
+    arrowi_spool_free(load->spool); /* the commit may need its disk space */
+    load->spool = NULL;
+    if (rc != BASE_OK || !load->is_atomic)
+        return rc;
+    rc = node_txn_apply(load->op.session, load->err);
+    if (rc == BASE_OK)
+        load->result.written = load->row_count;
+    else if (base_err_outcome(rc) == BASE_OUTCOME_MAYBE)
+        load->result.uncertain = load->row_count;
+    return rc;
+}

@@ -1,0 +1,88 @@
+/* The state of one load of a frame, which the files of this directory share (README.md). Functions
+ * may return NOMEM or LIMIT without a message. Others put theirs in load->err. */
+#ifndef ARROW_IMPORT_LOAD_H
+#define ARROW_IMPORT_LOAD_H
+
+#include "arrow/import/field.h"
+#include "arrow/store.h"
+
+#define ARROWI_ROW_SIZE_MAX ((size_t)1 << 30)
+
+/* A column that the load writes. */
+struct arrowi_target {
+    struct model_column column;        /* its id is set by arrowi_bind_table() */
+    const struct arrowi_source *field; /* NULL if every row takes `default_value` */
+    struct base_slice default_value;
+    bool is_not_null;
+};
+
+/* The times of a partition's static row, which are the latest of those of its rows. */
+struct arrowi_static_times {
+    struct arrowi_static_times *next;
+    struct base_slice pkey;
+    int64_t ts;
+    int32_t ttl;
+    bool is_written;
+};
+
+struct arrowi_load {
+    struct arrowi_operation op;
+    const struct ringlet_import_options *options;
+    struct ringlet_import_result result;
+    struct base_err *err;
+    struct base_arena arena;
+    struct base_slice keyspace, name;
+    bool is_atomic;    /* the store is embedded, so the load is one transaction */
+    bool has_created;  /* the load has created the table */
+    uint64_t progress; /* as last reported */
+
+    struct arrowi_source frame;
+    const struct arrowi_source *ttl, *writetime; /* NULL unless requested */
+    struct model_schema *schema;
+    const struct model_table *table; /* in `schema`; NULL until a new table has been created */
+    struct arrowi_target *targets;   /* the primary key in its order, and then the others */
+    size_t target_count, partition_key_count, key_count;
+    bool has_statics, rejects_duplicates;
+
+    struct arrowi_spool *spool;
+    struct arrowi_static_times **static_times; /* a hash table; NULL unless it is needed */
+    uint64_t row_count;                        /* in the spool */
+};
+
+/* A block of the spool is a sequence of records, in the order of the frame. A record has a le32
+ * length, which these fields follow:
+ *  - the pkey, the ckey and the originals (model/row/row.h), each with a varint length; the ckey
+ *    is empty if the row has only static values
+ *  - the TTL and the zigzag timestamp as varints, each only if it is requested
+ *  - for each target outside the key, a varint with the value's length plus 1, or 0 for NULL, and
+ *    the value */
+
+/* table.c. */
+
+/* Chooses the targets, from load->table or else from the frame. Changes nothing in the store. */
+BASE_MUST int arrowi_plan_load(struct arrowi_load *load);
+/* Creates the table if it is new, and moves to the current schema. Returns STALE if the table no
+ * longer matches the targets. */
+BASE_MUST int arrowi_bind_table(struct arrowi_load *load);
+
+/* stage.c. */
+
+/* Reads the whole stream into the spool, and checks its values and keys. */
+BASE_MUST int arrowi_stage_rows(struct arrowi_load *load, struct ArrowArrayStream *stream);
+/* Returns the link to a partition's entry in load->static_times, which is NULL if it has none. */
+struct arrowi_static_times **arrowi_find_static_times(struct arrowi_load *load,
+                                                      struct base_slice pkey);
+
+/* apply.c: writes the spool to the table, and counts the rows in load->result. */
+BASE_MUST int arrowi_apply_rows(struct arrowi_load *load);
+
+/* load.c. */
+
+/* Reports that `written` rows have been passed to the store. Returns INTERRUPTED to end the
+ * load. */
+BASE_MUST int arrowi_report_progress(struct arrowi_load *load, uint64_t written);
+/* Returns the error for the result of a stream's callback, or BASE_OK for 0. */
+BASE_MUST int arrowi_check_stream(struct ArrowArrayStream *stream, int errnum,
+                                  struct base_err *err);
+
+#endif

@@ -1,0 +1,307 @@
+/* The first pass of a load, which converts and checks the rows and keeps them in the spool. */
+#include "arrow/import/load.h"
+
+#include <math.h>
+
+#include "arrow/import/spool.h"
+#include "base/checksum.h"
+#include "model/row/row.h"
+#include "model/type/key.h"
+
+/* A cluster receives each block as one write, so its size bounds the rows that are in doubt after a
+ * failure. */
+enum { BLOCK_SIZE = 2 << 20, CLUSTER_BLOCK_SIZE = 256 << 10 };
+enum { STATIC_TIMES_BUCKETS = 1 << 19, STATIC_TIMES_SIZE_MAX = 256 << 20 };
+#define PRESENT_S (5 * 365 * 86400.0) /* a time that is this close counts as the present */
+
+struct stager {
+    struct arrowi_load *load;
+    int64_t index;            /* of the row in its batch */
+    struct base_slice column; /* the name of the column that has failed, if any */
+    struct base_slice *parts; /* the values of the partition key */
+    struct base_buf block, value, pk, key, originals;
+    size_t pkey_len; /* in `key`, where the ckey follows */
+    /* The first clustering column that is NULL, and whether the row has other values. */
+    const struct arrowi_target *null_key;
+    bool has_row_value, has_static_value;
+    uint64_t static_hash;
+    int64_t ttl, ts;
+};
+
+static int fail(struct stager *s, struct base_slice column, const char *text)
+{
+    s->column = column;
+    return base_err_set(s->load->err, BASE_E_INVALID, "%s", text);
+}
+
+static int fail_null_key(struct stager *s, const struct arrowi_target *target)
+{
+    return fail(s, target->field->name,
+                "a primary key column cannot be NULL: fill or drop such rows");
+}
+
+static inline int put_value(struct stager *s, const struct arrowi_target *target,
+                            struct base_buf *out, bool *is_null)
+{
+    *is_null = false;
+    if (!target->field)
+        return base_buf_put_slice(out, target->default_value);
+    const int rc =
+        arrowi_convert(target->field, s->index, target->column.type, out, is_null, s->load->err);
+    if (rc != BASE_OK)
+        s->column = target->field->name;
+    return *is_null && target->is_not_null
+               ? fail(s, target->field->name, "NOT NULL constraint failed")
+               : rc;
+}
+
+static int build_pkey(struct stager *s)
+{
+    const struct arrowi_load *load = s->load;
+    bool is_null;
+    s->value.len = s->pk.len = s->key.len = 0;
+    for (size_t i = 0; i < load->partition_key_count; i++) {
+        const size_t start = s->value.len;
+        BASE_TRY(put_value(s, &load->targets[i], &s->value, &is_null));
+        if (is_null)
+            return fail_null_key(s, &load->targets[i]);
+        s->parts[i].len = s->value.len - start;
+    }
+    for (size_t i = 0, at = 0; i < load->partition_key_count; at += s->parts[i++].len)
+        s->parts[i].data = s->value.data + at;
+    BASE_TRY(model_pk_compose(s->parts, load->partition_key_count, &s->pk, load->err));
+    BASE_TRY(model_pkey_put(base_buf_view(&s->pk), &s->key));
+    s->pkey_len = s->key.len;
+    return BASE_OK;
+}
+
+static int build_ckey(struct stager *s)
+{
+    const struct arrowi_load *load = s->load;
+    bool is_exact = true, is_null;
+    size_t len = 0;
+    s->originals.len = 0;
+    s->null_key = NULL;
+    for (size_t i = load->partition_key_count; i < load->key_count; i++) {
+        const struct arrowi_target *target = &load->targets[i];
+        s->value.len = 0;
+        BASE_TRY(put_value(s, target, &s->value, &is_null));
+        if (is_null) {
+            s->null_key = s->null_key ? s->null_key : target;
+            continue;
+        }
+        const struct base_slice value = base_buf_view(&s->value);
+        BASE_TRY(model_key_check_length(len += value.len, load->err));
+        BASE_TRY(model_ckey_put(target->column.type, target->column.descending, value, &s->key,
+                                &is_exact, load->err));
+        BASE_TRY(base_buf_put_bytes(&s->originals, value));
+    }
+    if (is_exact)
+        s->originals.len = 0;
+    if (!s->null_key)
+        return model_ckey_end(MODEL_KEY_AT, &s->key);
+    return s->key.len == s->pkey_len ? BASE_OK : fail_null_key(s, s->null_key);
+}
+
+/* Reads a TTL or a write time into *out, which stays unchanged for a NULL. */
+static int get_time(struct stager *s, const struct arrowi_source *field, int64_t min, int64_t max,
+                    const char *rule, int64_t *out)
+{
+    const struct arrowi_target target = {.column.type = model_type_scalar(MODEL_TYPE_BIGINT),
+                                         .field = field};
+    bool is_null;
+    s->value.len = 0;
+    BASE_TRY(put_value(s, &target, &s->value, &is_null));
+    if (is_null)
+        return BASE_OK;
+    *out = (int64_t)base_get_be64(s->value.data);
+    const double n = (double)*out, now_s = (double)node_now_s(s->load->op.node);
+    const bool has_wrong_unit = fabs(n - now_s) < PRESENT_S || fabs(n / 1000 - now_s) < PRESENT_S;
+    return *out < min || *out > max || has_wrong_unit ? fail(s, field->name, rule) : BASE_OK;
+}
+
+static int put_times(struct stager *s)
+{
+    const struct arrowi_load *load = s->load;
+    s->ttl = 0;
+    s->ts = MODEL_TS_NONE;
+    if (load->ttl) {
+        BASE_TRY(get_time(s, load->ttl, 0, MODEL_TTL_MAX,
+                          "a TTL must be a number of seconds, up to 20 years", &s->ttl));
+        BASE_TRY(base_buf_put_varint(&s->block, (uint64_t)s->ttl));
+    }
+    if (!load->writetime)
+        return BASE_OK;
+    BASE_TRY(get_time(s, load->writetime, MODEL_TS_UNKNOWN + 1, INT64_MAX,
+                      "a write time must be microseconds since 1970", &s->ts));
+    const struct model_table planned = {.keyspace = load->keyspace, .name = load->name};
+    if (s->ts != MODEL_TS_NONE)
+        BASE_TRY(node_timestamp_check(load->op.node, load->table ? load->table : &planned, s->ts,
+                                      load->err));
+    return base_buf_put_varint(&s->block, base_zigzag(s->ts));
+}
+
+/* Appends a value outside the key. It is converted in place, and moved if its length is long. */
+static int put_cell(struct stager *s, const struct arrowi_target *target)
+{
+    struct base_buf *out = &s->block;
+    const size_t start = out->len;
+    uint8_t head[BASE_VARINT_LEN_MAX];
+    bool is_null;
+    BASE_TRY(base_buf_put_u8(out, 0));
+    BASE_TRY(put_value(s, target, out, &is_null));
+    const size_t len = out->len - start - 1;
+    if (target->is_not_null && model_type_is_multicell(target->column.type) &&
+        model_type_is_collection(target->column.type) && len == 4)
+        return fail(s, target->column.name,
+                    "NOT NULL constraint failed: an empty collection is NULL unless it is frozen");
+    out->data[start] = (uint8_t)(len + !is_null);
+    if (len + 1 >= 0x80) {
+        const size_t head_len = (size_t)(base_put_varint(head, len + 1) - head);
+        BASE_TRY(base_buf_reserve(out, head_len));
+        memmove(out->data + start + head_len, out->data + start + 1, len);
+        memcpy(out->data + start, head, head_len);
+        out->len += head_len - 1;
+    }
+    if (target->column.kind == MODEL_COLUMN_STATIC) {
+        s->static_hash = base_checksum_seeded(out->data + start, out->len - start, s->static_hash);
+        s->has_static_value |= !is_null;
+    } else {
+        s->has_row_value |= !is_null;
+    }
+    return BASE_OK;
+}
+
+struct arrowi_static_times **arrowi_find_static_times(struct arrowi_load *load,
+                                                      struct base_slice pkey)
+{
+    struct arrowi_static_times **link =
+        &load->static_times[base_get_le64(pkey.data) % STATIC_TIMES_BUCKETS];
+    while (*link && !base_slice_equal((*link)->pkey, pkey))
+        link = &(*link)->next;
+    return link;
+}
+
+/* Makes the static values of the partition last as long as this row. */
+static int extend_static_times(struct stager *s, struct base_slice pkey)
+{
+    struct arrowi_load *load = s->load;
+    if (load->arena.size_bytes > STATIC_TIMES_SIZE_MAX)
+        return base_err_set(load->err, BASE_E_LIMIT,
+                            "too many partitions have static values with their own times: write "
+                            "the frame in parts");
+    if (!load->static_times &&
+        !(load->static_times = calloc(STATIC_TIMES_BUCKETS, sizeof *load->static_times)))
+        return BASE_E_NOMEM;
+    struct arrowi_static_times **link = arrowi_find_static_times(load, pkey), *times = *link;
+    if (!times) {
+        if (!(times = *link = base_arena_alloc(&load->arena, sizeof *times)))
+            return BASE_E_NOMEM;
+        *times = (struct arrowi_static_times){.ts = s->ts, .ttl = (int32_t)s->ttl};
+        return base_arena_copy(&load->arena, pkey, &times->pkey);
+    }
+    if (times->ttl && (!s->ttl || s->ttl > times->ttl))
+        times->ttl = (int32_t)s->ttl;
+    if (times->ts != MODEL_TS_NONE && (s->ts == MODEL_TS_NONE || s->ts > times->ts))
+        times->ts = s->ts;
+    return BASE_OK;
+}
+
+static int stage_row(struct stager *s)
+{
+    struct arrowi_load *load = s->load;
+    const size_t start = s->block.len;
+    BASE_TRY(build_pkey(s));
+    BASE_TRY(build_ckey(s));
+    const struct base_slice pkey = base_slice(s->key.data, s->pkey_len);
+    BASE_TRY(
+        base_buf_reserve(&s->block, 4 + 3 * BASE_VARINT_LEN_MAX + s->key.len + s->originals.len));
+    uint8_t *p = base_put_bytes(s->block.data + start + 4, pkey);
+    p = base_put_bytes(p, base_slice(s->key.data + pkey.len, s->key.len - pkey.len));
+    s->block.len = (size_t)(base_put_bytes(p, base_buf_view(&s->originals)) - s->block.data);
+    BASE_TRY(put_times(s));
+    s->has_row_value = s->has_static_value = false;
+    s->static_hash = 0;
+    for (size_t i = load->key_count; i < load->target_count; i++)
+        BASE_TRY(put_cell(s, &load->targets[i]));
+    base_put_le32(s->block.data + start, (uint32_t)(s->block.len - start - 4));
+    if (s->null_key && (s->has_row_value || !s->has_static_value))
+        return fail_null_key(s, s->null_key);
+    BASE_TRY(
+        arrowi_spool_claim(load->spool, base_buf_view(&s->key), 0, load->row_count, load->err));
+    if (!load->has_statics)
+        return BASE_OK;
+    if (load->ttl || load->writetime)
+        BASE_TRY(extend_static_times(s, pkey));
+    s->key.len = pkey.len;
+    BASE_TRY(model_ckey_end(MODEL_KEY_STATIC, &s->key));
+    return arrowi_spool_claim(load->spool, base_buf_view(&s->key), s->static_hash | 1,
+                              load->row_count, load->err);
+}
+
+static int end_block(struct stager *s)
+{
+    if (s->block.len)
+        BASE_TRY(arrowi_spool_add_block(s->load->spool, base_buf_view(&s->block), s->load->err));
+    base_buf_reset(&s->block);
+    return arrowi_report_progress(s->load, 0);
+}
+
+static int stage_batch(struct stager *s, const struct ArrowArray *batch)
+{
+    struct arrowi_load *load = s->load;
+    BASE_TRY(arrowi_bind_batch(&load->frame, batch, load->err));
+    for (s->index = batch->offset; s->index < batch->offset + batch->length; s->index++) {
+        const int rc = stage_row(s);
+        if (rc != BASE_OK)
+            return base_err_set(load->err, rc, "row %llu%s%.*s: %s",
+                                (unsigned long long)load->row_count,
+                                s->column.len ? ", column " : "", BASE_SLICE_ARG(s->column),
+                                base_err_message(load->err, rc));
+        load->row_count++;
+        if (s->block.len >= (load->is_atomic ? BLOCK_SIZE : CLUSTER_BLOCK_SIZE))
+            BASE_TRY(end_block(s));
+    }
+    return arrowi_report_progress(load, 0);
+}
+
+static int check_conflicts(struct arrowi_load *load)
+{
+    struct arrowi_conflict first = {0};
+    for (size_t i = 0; i < ARROWI_SPOOL_BUCKETS; i++) {
+        BASE_TRY(arrowi_spool_find_conflict(load->spool, i, &first, load->err));
+        BASE_TRY(arrowi_report_progress(load, 0));
+    }
+    if (!first.row)
+        return BASE_OK;
+    return base_err_set(
+        load->err, BASE_E_INVALID,
+        first.has_content
+            ? "row %llu has other static values than row %llu, which is in the same partition"
+            : "row %llu duplicates the primary key of row %llu: drop the duplicates, or add a "
+              "column to the key",
+        (unsigned long long)first.row, (unsigned long long)first.earlier_row);
+}
+
+int arrowi_stage_rows(struct arrowi_load *load, struct ArrowArrayStream *stream)
+{
+    struct stager s = {.load = load, .column = BASE_SLICE_LIT("")};
+    struct base_buf *const buffers[] = {&s.block, &s.value, &s.pk, &s.key, &s.originals};
+    for (size_t i = 0; i < BASE_COUNT(buffers); i++)
+        base_buf_init(buffers[i], ARROWI_ROW_SIZE_MAX);
+    s.parts = base_arena_alloc(&load->arena, load->partition_key_count * sizeof *s.parts);
+    int rc = s.parts ? base_buf_reserve(&s.value, 1) : BASE_E_NOMEM;
+    while (rc == BASE_OK) {
+        struct ArrowArray batch = {0};
+        rc = arrowi_check_stream(stream, stream->get_next(stream, &batch), load->err);
+        if (rc != BASE_OK || !batch.release)
+            break;
+        rc = stage_batch(&s, &batch);
+        batch.release(&batch);
+    }
+    if (rc == BASE_OK)
+        rc = end_block(&s);
+    for (size_t i = 0; i < BASE_COUNT(buffers); i++)
+        base_buf_fini(buffers[i]);
+    return rc == BASE_OK ? check_conflicts(load) : rc;
+}

@@ -1,0 +1,414 @@
+/* Matches the columns of a frame with those of its table, and creates a table that is missing. */
+#include "arrow/import/load.h"
+
+#include <stdio.h>
+
+#include "base/checksum.h"
+#include "model/schema/sql_definition.h"
+#include "model/sql/column.h"
+#include "model/type/key.h"
+#include "vtab/definition/definition.h"
+#include "vtab/sqlite/token.h"
+
+#define STATEMENT_SIZE_MAX (16u << 20)
+
+static int fail_column(struct arrowi_load *load, struct base_slice name, const char *problem)
+{
+    return base_err_set(load->err, BASE_E_INVALID, "column %.*s %s", BASE_SLICE_ARG(name), problem);
+}
+
+/* Returns the column of the frame with this name, or NULL. Case is ignored unless that would be
+ * ambiguous, in the frame or in the table. */
+static const struct arrowi_source *find_field(const struct arrowi_load *load,
+                                              struct base_slice name)
+{
+    const struct arrowi_source *similar = NULL;
+    size_t count = 0;
+    for (uint32_t i = 0; i < load->frame.child_count; i++) {
+        const struct arrowi_source *field = &load->frame.children[i];
+        if (field == load->ttl || field == load->writetime ||
+            !base_slice_equal_nocase(field->name, name))
+            continue;
+        if (base_slice_equal(field->name, name))
+            return field;
+        similar = count++ ? NULL : field;
+    }
+    for (size_t i = 0; similar && load->table && i < load->table->column_count; i++)
+        count += base_slice_equal_nocase(load->table->columns[i].name, name);
+    return count <= 2 ? similar : NULL;
+}
+
+static bool is_used(const struct arrowi_load *load, const struct arrowi_source *field)
+{
+    for (size_t i = 0; i < load->target_count; i++)
+        if (load->targets[i].field == field)
+            return true;
+    return field == load->ttl || field == load->writetime;
+}
+
+/* Sets *out to the column that an option names, or to NULL if `name` is NULL. */
+static int require_field(struct arrowi_load *load, const char *name,
+                         const struct arrowi_source **out)
+{
+    *out = name ? find_field(load, base_slice_str(name)) : NULL;
+    return *out || !name ? BASE_OK : fail_column(load, base_slice_str(name), "is not in the frame");
+}
+
+static const char *get_key_name(const struct ringlet_import_options *options, size_t i)
+{
+    return i < options->partition_key_count
+               ? options->partition_key[i]
+               : options->clustering_key[i - options->partition_key_count];
+}
+
+/* Inferring types. */
+
+/* Implements model_type_resolver. A type that the keyspace lacks has no fields yet. */
+static const struct model_type *resolve_user_type(void *ctx, struct base_slice keyspace,
+                                                  struct base_slice name)
+{
+    struct arrowi_load *load = ctx;
+    const struct model_user_type *known = model_schema_type(load->schema, load->keyspace, name);
+    (void)keyspace;
+    return known ? known->type
+                 : model_type_copy(&load->arena,
+                                   &(struct model_type){.kind = MODEL_TYPE_UDT, .name = name});
+}
+
+/* Recognizes the structs that stand for durations and tuples. */
+static enum model_type_kind infer_kind(const struct arrowi_source *field)
+{
+    static const char *const parts[] = {"months", "days", "nanoseconds"};
+    bool is_duration = field->child_count == BASE_COUNT(parts), is_tuple = true;
+    if (field->format.family != ARROWI_STRUCT)
+        return field->format.inferred;
+    for (uint32_t i = 0; i < field->child_count; i++) {
+        const struct base_slice name = field->children[i].name;
+        char numbered[16];
+        snprintf(numbered, sizeof numbered, "f%u", i + 1);
+        is_duration = is_duration && base_slice_equal(name, base_slice_str(parts[i]));
+        is_tuple = is_tuple && (!name.len || base_slice_equal(name, base_slice_str(numbered)));
+    }
+    return is_duration ? MODEL_TYPE_DURATION : is_tuple ? MODEL_TYPE_TUPLE : MODEL_TYPE_UDT;
+}
+
+/* Adds item `i` of a list in parentheses: a name and, unless that is NULL, a type. */
+static void add_item(struct base_buf *out, size_t i, struct base_slice name,
+                     const struct model_type *type)
+{
+    base_buf_add_str(out, i ? ", " : " (");
+    base_buf_record(out, model_put_quoted(out, name));
+    base_buf_add_u8(out, ' ');
+    if (type)
+        base_buf_record(out, model_type_print(type, out));
+}
+
+/* Names a user type after its fields, so that equal structs share one and others do not collide. */
+static int name_user_type(struct arrowi_load *load, struct model_type *type)
+{
+    struct base_buf text;
+    base_buf_init_in_arena(&text, &load->arena, STATEMENT_SIZE_MAX);
+    for (uint32_t i = 0; i < type->param_count; i++)
+        add_item(&text, i, type->field_names[i], type->params[i]);
+    const unsigned long long hash = base_checksum(text.data, text.len);
+    text.len = 0;
+    base_buf_addf(&text, "struct_%012llx", hash >> 16);
+    type->name = base_buf_view(&text);
+    return base_buf_end(&text);
+}
+
+/* Sets *out to the type for a field. `hint` is the type that its parent's metadata gives it, or
+ * NULL. Without one a type is frozen, because only that distinguishes an empty value from NULL. */
+static int infer_type(struct arrowi_load *load, const struct arrowi_source *field,
+                      const struct model_type *hint, const struct model_type **out)
+{
+    if (!hint && field->cql_type.len)
+        BASE_TRY(model_type_parse(&load->arena, field->cql_type,
+                                  &(struct model_type_resolver){resolve_user_type, load}, &hint,
+                                  load->err));
+    if (field->dictionary)
+        return infer_type(load, field->dictionary, hint, out);
+    struct model_type type =
+        hint ? *hint : (struct model_type){.kind = infer_kind(field), .frozen = true};
+    if ((*out = model_type_scalar(type.kind == MODEL_TYPE_COUNTER ? MODEL_TYPE_BIGINT : type.kind)))
+        return BASE_OK;
+    if (!hint && type.kind == MODEL_TYPE_VECTOR)
+        type.dimension = (uint32_t)field->format.width;
+    if (type.kind == MODEL_TYPE_MAP && field->child_count)
+        field = field->children;
+    if (type.param_count &&
+        (type.kind == MODEL_TYPE_UDT || type.param_count != field->child_count)) {
+        *out = hint;
+        return BASE_OK;
+    }
+    if (field->child_count == 0)
+        return base_err_set(load->err, BASE_E_INVALID,
+                            "its type is unknown, because it has only nulls or empty values: cast "
+                            "it, or create the table first");
+    const struct model_type **params =
+        base_arena_alloc(&load->arena, field->child_count * sizeof *params);
+    struct base_slice *names = base_arena_alloc(&load->arena, field->child_count * sizeof *names);
+    if (!params || !names)
+        return BASE_E_NOMEM;
+    for (uint32_t i = 0; i < field->child_count; i++) {
+        names[i] = field->children[i].name;
+        BASE_TRY(infer_type(load, &field->children[i], type.param_count ? type.params[i] : NULL,
+                            &params[i]));
+        if (!(params[i] = model_type_freeze(&load->arena, params[i])))
+            return BASE_E_NOMEM;
+    }
+    type.params = params;
+    type.param_count = field->child_count;
+    if (type.kind == MODEL_TYPE_UDT) {
+        type.keyspace = load->keyspace;
+        type.field_names = names;
+        BASE_TRY(hint ? BASE_OK : name_user_type(load, &type));
+    }
+    return (*out = model_type_copy(&load->arena, &type)) ? BASE_OK : BASE_E_NOMEM;
+}
+
+/* Planning. */
+
+/* Returns true if the table options sort this column in descending order. The keys are encoded
+ * before the table exists, and arrowi_bind_table() verifies the result. */
+static bool is_descending(const char *with, struct base_slice name)
+{
+    struct base_slice text = base_slice_str(with ? with : ""), previous = {0}, token;
+    for (; (token = vtabi_next_token(&text)).len; previous = token)
+        if (previous.len && vtabi_token_is(token, "desc") &&
+            base_slice_equal_nocase(vtabi_strip_quotes(previous), name))
+            return true;
+    return false;
+}
+
+static int add_new_target(struct arrowi_load *load, const struct arrowi_source *field)
+{
+    const size_t i = load->target_count;
+    struct model_column column = {.name = field->name, .kind = MODEL_COLUMN_REGULAR};
+    if (is_used(load, field))
+        return fail_column(load, field->name, "appears twice in the primary key");
+    int rc = infer_type(load, field, NULL, &column.type);
+    if (rc == BASE_OK && i < load->key_count) {
+        const bool is_clustering = i >= load->partition_key_count;
+        column.kind = is_clustering ? MODEL_COLUMN_CLUSTERING : MODEL_COLUMN_PARTITION_KEY;
+        column.position = (uint32_t)(is_clustering ? i - load->partition_key_count : i);
+        column.descending = is_clustering && is_descending(load->options->with, column.name);
+        column.type = model_type_freeze(&load->arena, column.type);
+        rc = column.type ? model_type_check_key(column.type, load->err) : BASE_E_NOMEM;
+    }
+    if (rc != BASE_OK)
+        return base_err_wrap(load->err, rc, "column %.*s", BASE_SLICE_ARG(field->name));
+    load->targets[load->target_count++] = (struct arrowi_target){.column = column, .field = field};
+    return BASE_OK;
+}
+
+static int plan_new_table(struct arrowi_load *load)
+{
+    const struct arrowi_source *field;
+    if (load->partition_key_count == 0)
+        return base_err_set(load->err, BASE_E_NOTFOUND,
+                            "the table does not exist: give a partition_key to create it");
+    for (size_t i = 0; i < load->key_count; i++) {
+        BASE_TRY(require_field(load, get_key_name(load->options, i), &field));
+        BASE_TRY(add_new_target(load, field));
+    }
+    for (uint32_t i = 0; i < load->frame.child_count; i++)
+        if (!is_used(load, &load->frame.children[i]))
+            BASE_TRY(add_new_target(load, &load->frame.children[i]));
+    return BASE_OK;
+}
+
+/* Adds a target for a column of the table, if the frame or the SQL definition gives it a value. */
+static int add_target(struct arrowi_load *load, const struct model_column *column,
+                      const struct vtabi_definition *definition, struct vtabi_current_time *now)
+{
+    const struct vtabi_declared_column *declared = vtabi_definition_find_column(
+        definition, column->name, vtabi_get_key_position(load->table, column));
+    struct arrowi_target target = {*column, find_field(load, column->name),
+                                   .is_not_null = declared && declared->is_not_null};
+    if (!target.field && declared && declared->default_value.kind != VTABI_DEFAULT_NONE) {
+        struct model_sql_value sql;
+        struct base_buf value;
+        base_buf_init_in_arena(&value, &load->arena, STATEMENT_SIZE_MAX);
+        vtabi_default_evaluate(&declared->default_value, node_wall_us() / 1000000, now, &sql);
+        BASE_TRY(model_sql_to_column(column->type, &sql, &value, load->err));
+        target.default_value = base_buf_view(&value);
+    } else if (!target.field) {
+        if (model_column_is_key(column))
+            return fail_column(load, column->name, "is in the primary key, but not in the frame");
+        return target.is_not_null
+                   ? fail_column(load, column->name, "is NOT NULL, but is not in the frame")
+                   : BASE_OK;
+    }
+    load->has_statics |= column->kind == MODEL_COLUMN_STATIC;
+    load->targets[load->target_count++] = target;
+    return BASE_OK;
+}
+
+/* Returns true unless the `count` names of an option contradict these columns of the key. */
+static bool is_same_key(const char *const *names, size_t count, const struct model_column *columns,
+                        size_t column_count)
+{
+    bool is_same = count == 0 || count == column_count;
+    for (size_t i = 0; is_same && i < count; i++)
+        is_same = base_slice_equal_nocase(base_slice_str(names[i]), columns[i].name);
+    return is_same;
+}
+
+static int plan_append(struct arrowi_load *load)
+{
+    const struct model_table *table = load->table;
+    const struct ringlet_import_options *options = load->options;
+    struct vtabi_definition definition;
+    struct vtabi_current_time now = {0};
+    if (table->view)
+        return base_err_set(load->err, BASE_E_INVALID,
+                            "it is a materialized view: write to its base table");
+    if (!is_same_key(options->partition_key, options->partition_key_count, table->columns,
+                     table->partition_key_count) ||
+        !is_same_key(options->clustering_key, options->clustering_key_count,
+                     table->columns + table->partition_key_count, table->clustering_count))
+        return base_err_set(load->err, BASE_E_EXISTS,
+                            "the table exists with another primary key: omit partition_key and "
+                            "clustering_key to append to it");
+    load->partition_key_count = table->partition_key_count;
+    load->key_count = table->partition_key_count + table->clustering_count;
+    if (model_table_has_counters(table))
+        return fail_column(load, table->columns[table->column_count - 1].name,
+                           "is a counter, which cannot be assigned: add to it with UPDATE, or "
+                           "write to a new table");
+    BASE_TRY(vtabi_definition_parse_stored(&load->arena, table, &definition, load->err));
+    load->rejects_duplicates = definition.rejects_duplicates;
+    for (size_t i = 0; i < table->column_count; i++)
+        BASE_TRY(add_target(load, &table->columns[i], &definition, &now));
+    for (uint32_t i = 0; i < load->frame.child_count; i++)
+        if (!is_used(load, &load->frame.children[i]))
+            return fail_column(
+                load, load->frame.children[i].name,
+                "is not in the table: drop it from the frame, or add it with ALTER TABLE");
+    return BASE_OK;
+}
+
+int arrowi_plan_load(struct arrowi_load *load)
+{
+    const struct arrowi_source *frame = &load->frame;
+    if (frame->child_count > MODEL_COLUMNS_MAX + 2)
+        return base_err_set(load->err, BASE_E_LIMIT, "a table has at most %d columns",
+                            MODEL_COLUMNS_MAX);
+    for (uint32_t i = 0; i < frame->child_count; i++)
+        if (find_field(load, frame->children[i].name) != &frame->children[i])
+            return fail_column(load, frame->children[i].name, "appears twice in the frame");
+    BASE_TRY(require_field(load, load->options->ttl_column, &load->ttl));
+    BASE_TRY(require_field(load, load->options->writetime_column, &load->writetime));
+    load->partition_key_count = load->options->partition_key_count;
+    load->key_count = load->partition_key_count + load->options->clustering_key_count;
+    const size_t count = load->table ? load->table->column_count : frame->child_count + 1;
+    if (!(load->targets = base_arena_alloc(&load->arena, count * sizeof *load->targets)))
+        return BASE_E_NOMEM;
+    return load->table ? plan_append(load) : plan_new_table(load);
+}
+
+/* Creating the table. */
+
+static struct base_buf begin_create(struct arrowi_load *load, const char *what,
+                                    struct base_slice name)
+{
+    struct base_buf text;
+    base_buf_init_in_arena(&text, &load->arena, STATEMENT_SIZE_MAX);
+    base_buf_addf(&text, "CREATE %s ", what);
+    base_buf_record(&text, model_put_quoted(&text, load->keyspace));
+    base_buf_add_u8(&text, '.');
+    base_buf_record(&text, model_put_quoted(&text, name));
+    return text;
+}
+
+static int execute(struct arrowi_load *load, struct base_buf *text)
+{
+    struct base_buf result;
+    base_buf_init_in_arena(&result, &load->arena, STATEMENT_SIZE_MAX);
+    BASE_TRY(base_buf_end(text));
+    return node_cql(load->op.session, base_buf_view(text), &result, load->err);
+}
+
+static int create_user_types(struct arrowi_load *load, const struct model_type *type)
+{
+    for (uint32_t i = 0; i < type->param_count; i++)
+        BASE_TRY(create_user_types(load, type->params[i]));
+    if (type->kind != MODEL_TYPE_UDT || model_schema_type(load->schema, load->keyspace, type->name))
+        return BASE_OK;
+    struct base_buf text = begin_create(load, "TYPE IF NOT EXISTS", type->name);
+    for (uint32_t i = 0; i < type->param_count; i++)
+        add_item(&text, i, type->field_names[i], type->params[i]);
+    base_buf_add_u8(&text, ')');
+    return execute(load, &text);
+}
+
+/* Creates the table, unless another writer has done so meanwhile. */
+static int create_table(struct arrowi_load *load)
+{
+    struct base_buf text = begin_create(load, "TABLE", load->name);
+    for (size_t i = 0; i < load->target_count; i++) {
+        const struct model_column *column = &load->targets[i].column;
+        const int rc = create_user_types(load, column->type);
+        if (rc != BASE_OK)
+            return base_err_wrap(load->err, rc, "column %.*s", BASE_SLICE_ARG(column->name));
+        add_item(&text, i, column->name, column->type);
+    }
+    base_buf_add_str(&text, ", PRIMARY KEY (");
+    for (size_t i = 0; i < load->key_count; i++) {
+        add_item(&text, i, load->targets[i].column.name, NULL);
+        base_buf_add_str(&text, i + 1 == load->partition_key_count ? ")" : "");
+    }
+    base_buf_add_str(&text, "))");
+    if (load->options->with && load->options->with[0])
+        base_buf_addf(&text, " WITH %s", load->options->with);
+    const int rc = execute(load, &text);
+    load->has_created = rc == BASE_OK;
+    if (rc != BASE_E_EXISTS)
+        return rc;
+    base_err_clear(load->err);
+    return BASE_OK;
+}
+
+/* Replaces the column of a target by that of `table`, if its staged values are valid there. */
+static bool rebind(struct arrowi_load *load, const struct model_table *table,
+                   struct model_column *old)
+{
+    const struct model_column *column = model_table_column(table, old->name);
+    if (!column || column->kind != old->kind || column->position != old->position ||
+        column->descending != old->descending)
+        return false;
+    const struct model_type *a = model_type_freeze(&load->arena, column->type),
+                            *b = model_type_freeze(&load->arena, old->type);
+    *old = *column;
+    return a && b && model_type_equal(a, b);
+}
+
+int arrowi_bind_table(struct arrowi_load *load)
+{
+    const struct model_table *old = load->table;
+    if (!old)
+        BASE_TRY(create_table(load));
+    BASE_TRY(node_refresh_schema(load->op.session, !old, load->err));
+    struct model_schema *schema = node_schema(load->op.node);
+    const struct model_table *table = model_schema_table(schema, load->keyspace, load->name);
+    bool is_same = table &&
+                   table->partition_key_count + table->clustering_count == load->key_count &&
+                   (!old || base_uuid_equal(old->id, table->id)) &&
+                   base_slice_equal(model_table_get_sql_definition(table),
+                                    old ? model_table_get_sql_definition(old) : BASE_SLICE_LIT(""));
+    for (size_t i = 0; is_same && i < load->target_count; i++)
+        is_same = rebind(load, table, &load->targets[i].column);
+    model_schema_release(load->schema);
+    load->schema = schema;
+    load->table = table;
+    if (!is_same)
+        return base_err_set(
+            load->err, BASE_E_STALE,
+            "the table was created, altered or dropped while the frame was read: write it again");
+    if (load->writetime && (load->rejects_duplicates || table->options.transactional))
+        return fail_column(
+            load, load->writetime->name,
+            "cannot set write times, because the table is transactional or has ON CONFLICT ABORT");
+    return BASE_OK;
+}
