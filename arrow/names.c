@@ -118,7 +118,13 @@ int ringlet_find_table(struct ringlet_store *store, const char *table, char out[
     const struct model_table *found;
     BASE_TRY(arrowi_report(arrowi_begin(store, &op, &err), &err, error));
     struct model_schema *schema = node_schema(op.node);
-    const int rc = arrowi_find_table(&op, schema, table, &found, NULL, &err);
+    int rc = arrowi_find_table(&op, schema, table, &found, NULL, &err);
+    /* Another client may have created the table a moment ago. */
+    if (rc == BASE_E_NOTFOUND && (rc = node_refresh_schema(op.session, true, &err)) == BASE_OK) {
+        model_schema_release(schema);
+        schema = node_schema(op.node);
+        rc = arrowi_find_table(&op, schema, table, &found, NULL, &err);
+    }
     if (rc == BASE_OK)
         snprintf(out, RINGLET_NAME_SIZE, "\"%.*s\".\"%.*s\"", BASE_SLICE_ARG(found->keyspace),
                  BASE_SLICE_ARG(found->name));

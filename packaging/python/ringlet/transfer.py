@@ -70,7 +70,9 @@ def _write_csv(reader: Any, path: str) -> int:
 
 def _write_parquet(reader: Any, path: str) -> int:
     rows = 0
-    with parquet.ParquetWriter(path, reader.schema) as writer:
+    # The minimum and maximum of floats ignore NaN, and make DuckDB and pyarrow skip such rows.
+    bounded = [field.name for field in reader.schema if not pa.types.is_floating(field.type)]
+    with parquet.ParquetWriter(path, reader.schema, write_statistics=bounded) as writer:
         for batch in reader:
             writer.write(batch)
             rows += len(batch)
@@ -97,11 +99,11 @@ def _read_csv(store: Store, args: argparse.Namespace) -> Any:
         inferred = sample.schema
     try:
         with pa.RecordBatchReader.from_stream(store.table(args.table)) as existing:
-            stored = {field.name.lower(): field.type for field in existing.schema}
+            stored = {name.lower() for name in existing.schema.names}
     except StoreError as error:
         if error.errno != errno.ENOENT:
             raise
-        stored = {}
+        stored = set()
     types = {f.name: pa.string() for f in inferred if f.name.lower() in stored or f.type == pa.null()}
     conversion.column_types = types | {name: pa.int64() for name in ("ttl", "writetime") if getattr(args, name)}
     return csv.open_csv(args.file, reading, parsing, conversion)

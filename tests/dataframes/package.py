@@ -1,0 +1,140 @@
+"""Tests how the Python package finds stores and tables, and its interrupts, forks, feeds and files."""
+
+import contextlib
+import datetime
+import os
+import signal
+import subprocess
+import sys
+import tempfile
+import threading
+import unittest
+import uuid
+
+import duckdb
+import polars
+import pyarrow as pa
+import ringlet
+from ringlet import transfer
+
+ROW = pa.table({"k": [1], "v": ["a"]})
+
+
+class Package(unittest.TestCase):
+    def setUp(self):
+        self.enterContext(contextlib.chdir(self.enterContext(tempfile.TemporaryDirectory())))
+        self.db = self.enterContext(contextlib.closing(ringlet.connect("app.db", isolation_level=None)))
+        self.store = self.enterContext(ringlet.open("app.db"))
+
+    def create(self, name, options=""):
+        self.db.execute(f'CREATE VIRTUAL TABLE "{name}" USING ringlet(k INTEGER PRIMARY KEY, v TEXT{options})')
+        self.db.execute(f'INSERT INTO "{name}" VALUES (0, ?)', (name,))
+
+    def read(self, name, store=None):
+        return sorted(pa.table((store or self.store).table(name))["v"].to_pylist())
+
+    def test_locations(self):
+        self.create("t")
+        os.symlink("app.db", "link.db")
+        self.db.execute("BEGIN EXCLUSIVE")
+        for path in "link.db", "app.db", "app.db-ringlet":
+            with ringlet.open(path, read_only=True) as store:
+                self.assertEqual(self.read("t", store), ["t"])
+                self.assertRaisesRegex(ringlet.StoreError, "read-only", store.write, "t", ROW)
+        probe = "import sqlite3; sqlite3.connect('app.db', timeout=0).execute('BEGIN EXCLUSIVE')"
+        self.assertIn(b"locked", subprocess.run([sys.executable, "-c", probe], capture_output=True).stderr)
+        self.assertRaisesRegex(ValueError, "closed", store.table, "t")
+        os.symlink("app.db-ringlet", "untrusted.db-ringlet")
+        for path in ":memory:", "localhost:7000", "untrusted.db":
+            self.assertRaises(ringlet.StoreError, ringlet.open, path)
+
+    def test_sql_names(self):
+        replication = {"class": "SimpleStrategy", "replication_factor": 1}
+        self.db.execute("SELECT ringlet_cql(?)", (f"CREATE KEYSPACE lab WITH replication = {replication}",))
+        connected = self.enterContext(ringlet.open("app.db", connection=self.db))
+        for name in "Mixed", "two words", "a.b", "温度", "x" * 60, "Readings":
+            self.create(name, ", keyspace='lab'" * (name == "Readings"))
+            self.assertEqual([self.read(name), self.read(name, connected)], [[name]] * 2)
+        self.assertRaisesRegex(ringlet.StoreError, "ambiguous", self.store.write, "湿度", ROW)
+        self.db.execute("ALTER TABLE mixed RENAME TO Renamed")
+        self.assertEqual(self.read("RENAMED"), ["Mixed"])
+        self.db.execute("CREATE VIRTUAL TABLE alias USING ringlet(lab.readings)")
+        connected.write("alias", ROW)
+        self.assertEqual(self.read("readings"), ["Readings", "a"])
+        self.create("remote", ", node='other'")
+        self.assertRaisesRegex(ringlet.StoreError, "stored in other", connected.write, "remote", ROW)
+
+    def test_declaration(self):
+        for name, store in ("Here", self.store), ("there", self.enterContext(ringlet.open("other/"))):
+            for _ in range(2):
+                store.write(name, ROW, partition_key="k", connection=self.db)
+            self.assertEqual(self.db.execute(f"SELECT v FROM {name} WHERE k = 1").fetchall(), [("a",)])
+        self.db.execute("CREATE TABLE plain(k)")
+        self.assertRaisesRegex(ringlet.StoreError, "not a Ringlet", self.store.write, "plain", ROW, connection=self.db)
+
+    def test_interrupted_scan(self):
+        self.create("t")
+        table, signals = self.store.table("t"), []
+
+        class Interrupted:
+            def __arrow_c_stream__(self, requested_schema=None):
+                capsule = table.__arrow_c_stream__()
+                signal.raise_signal(signal.SIGINT)
+                return capsule
+
+        # The handler raises nothing, so only the stream can stop the consumer.
+        self.addCleanup(signal.signal, signal.SIGINT, signal.signal(signal.SIGINT, lambda *_: signals.append(1)))
+        for consume in pa.table, polars.DataFrame, lambda source: duckdb.from_arrow(source).fetchall():
+            self.assertRaisesRegex(Exception, "interrupted", consume, Interrupted())
+            self.assertEqual(len(consume(table)), 1)
+        self.assertGreaterEqual(len(signals), 3)
+
+    def test_interrupted_load(self):
+        self.create("t")
+        frame = pa.table({"k": range(100000)})
+        self.addCleanup(signal.signal, signal.SIGINT, signal.getsignal(signal.SIGINT))
+        for handler, expected in (signal.default_int_handler, KeyboardInterrupt), (lambda *_: None, ringlet.StoreError):
+            signal.signal(signal.SIGINT, handler)
+            with self.assertRaises(expected) as caught:
+                self.store.write("t", frame, progress=lambda rows: signal.raise_signal(signal.SIGINT))
+            self.assertEqual((caught.exception.written, self.read("t")), (0, ["t"]))
+
+    def test_fork(self):
+        self.create("t")
+        reader = pa.RecordBatchReader.from_stream(self.store.table("t"))
+        if os.fork() == 0:
+            try:
+                self.assertRaisesRegex(OSError, "fork", reader.read_all)
+                reader.close()
+                self.store.write("t", ROW)
+            finally:
+                os._exit(0)
+        os.wait()
+        self.assertEqual(self.read("t"), ["a", "t"])
+        self.assertIn("t", reader.read_all()["v"].to_pylist())
+
+    def test_changes(self):
+        self.create("t", ", cdc=true")
+        (first,) = self.store.changes("t", timeout=0)
+        self.assertEqual((first.op, first.key, first.cells), ("insert", {"k": 0}, {"v": "t"}))
+        feed = self.store.changes("t", first.cursor)
+        writer = threading.Thread(target=self.store.write, args=("t", ROW))
+        writer.start()
+        self.assertEqual(next(feed).key, {"k": 1})
+        writer.join()
+
+    def test_files_and_operands(self):
+        row = {"v": "007", "b": b"\0\xff", "u": uuid.uuid4(), "f": 0.1, "yes": True, "day": datetime.date(2026, 1, 2),
+               "at": datetime.datetime(2026, 1, 2, 3, 4, 5, 6000), "clock": datetime.time(1, 2, 3, 4)}
+        frame = pa.Table.from_pylist([{"k": 1, **row}, {"k": 2, "v": "", "b": b""}, {"k": 3}])
+        self.store.write("t", frame, partition_key="k")
+        self.assertEqual(len(pa.table(self.store.table("t").where(**row))), 1)
+        self.store.write("csv", frame[:0], partition_key="k")
+        for name, file in ("csv", "t.csv.gz"), ("parquet", "t.parquet"):
+            transfer.run("export", ["app.db", "t", file, "--ttl", "--writetime"])
+            transfer.run("import", ["app.db", name, file, "--ttl", "--writetime", "--partition-key=k"])
+            self.assertEqual(*(pa.table(self.store.table(t, writetime=True)).to_pylist() for t in ("t", name)))
+
+
+if __name__ == "__main__":
+    unittest.main()
