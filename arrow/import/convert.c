@@ -199,11 +199,6 @@ static int convert_string(const struct conversion *c)
                                                                                  : MODEL_SQL_BLOB};
     double number;
     BASE_TRY(arrowi_get_bytes(c->field, c->slot, &sql.bytes, c->err));
-    if (model_type_is_textual(c->type)) {
-        BASE_TRY(base_buf_put_slice(c->out, sql.bytes));
-        return base_ascii_valid(sql.bytes) ? BASE_OK
-                                           : model_value_validate(c->type, sql.bytes, c->err);
-    }
     if (sql.bytes.len == 0 && kind != MODEL_TYPE_BLOB)
         return refuse(c, "the value is empty; replace it by a null");
     if ((kind == MODEL_TYPE_FLOAT || kind == MODEL_TYPE_DOUBLE) &&
@@ -358,12 +353,21 @@ __attribute__((noinline)) static int convert_value(const struct conversion *c)
 int arrowi_convert(const struct arrowi_source *field, int64_t index, const struct model_type *type,
                    struct base_buf *out, bool *is_null, struct base_err *err)
 {
-    BASE_TRY(arrowi_locate(&field, &index, err));
+    if (field->validity || field->dictionary || field->format.family == ARROWI_NULL)
+        BASE_TRY(arrowi_locate(&field, &index, err));
+    else
+        index += field->offset;
     if ((*is_null = !field))
         return BASE_OK;
     const struct arrowi_format *format = &field->format;
     if (format->inferred == type->kind &&
         (format->family == ARROWI_SIGNED || (format->family == ARROWI_FLOAT && format->width > 2)))
         return put_number(out, (uint64_t)arrowi_get_integer(field, index), (size_t)format->width);
-    return convert_value(&(struct conversion){field, index, type, out, err});
+    if ((format->family != ARROWI_TEXT && format->family != ARROWI_BINARY) ||
+        !model_type_is_textual(type))
+        return convert_value(&(struct conversion){field, index, type, out, err});
+    struct base_slice text;
+    BASE_TRY(arrowi_get_bytes(field, index, &text, err));
+    BASE_TRY(base_buf_put_slice(out, text));
+    return base_ascii_valid(text) ? BASE_OK : model_value_validate(type, text, err);
 }
