@@ -190,7 +190,7 @@ static int convert_instant(const struct conversion *c)
 }
 
 /* Converts text or bytes by the rules of an SQL column, except that NaN is a value and that times
- * must be exact. */
+ * and integers must be exact. */
 static int convert_string(const struct conversion *c)
 {
     const enum model_type_kind kind = c->type->kind;
@@ -202,8 +202,15 @@ static int convert_string(const struct conversion *c)
     if (sql.bytes.len == 0 && kind != MODEL_TYPE_BLOB)
         return refuse(c, "the value is empty; replace it by a null");
     if ((kind == MODEL_TYPE_FLOAT || kind == MODEL_TYPE_DOUBLE) &&
-        model_sql_get_number(&sql, &number) && isnan(number))
-        return convert_real(c, number);
+        model_sql_get_number(&sql, &number)) {
+        uint8_t bytes[16];
+        struct base_buf integer = base_buf_fixed(bytes, sizeof bytes);
+        if (isnan(number))
+            return convert_real(c, number);
+        if (number != 0 && model_scalar_from_text(model_type_scalar(MODEL_TYPE_BIGINT), sql.bytes,
+                                                  &integer) == BASE_OK)
+            return convert_integer(c, (int64_t)base_get_be64(bytes));
+    }
     BASE_TRY(model_sql_to_column(c->type, &sql, c->out, c->err));
     if (kind != MODEL_TYPE_TIMESTAMP && kind != MODEL_TYPE_DATE)
         return BASE_OK;
