@@ -355,6 +355,7 @@ int arrowi_apply_rows(struct arrowi_load *load)
     load->spool = NULL;
     if (rc != BASE_OK || !load->is_atomic)
         return rc;
+    node_txn_prefer_spill(load->op.session);
     rc = node_txn_apply(load->op.session, load->err);
     if (rc == BASE_OK)
         load->result.written = load->row_count;

@@ -155,9 +155,8 @@ static int check_can_continue(const struct node_session *session, const struct m
     return check_reads(session, err);
 }
 
-/* Creates txn.spill if the transaction could be committed that way, and otherwise returns LIMIT. */
-static int begin_spill(struct node_session *session, const struct model_table *table,
-                       struct base_err *err)
+int nodei_spill_begin(struct node_session *session, const struct model_table *table,
+                      struct base_err *err)
 {
     BASE_TRY(commit_at_backend(session, NULL, err));
     BASE_TRY(check_table(session->node, table, err));
@@ -255,7 +254,7 @@ int nodei_spill_if_needed(struct node_session *session, const struct model_table
     if (rc != BASE_OK || !(is_full || (!txn->spill && should_spill_early(session))))
         return rc;
     if (!txn->spill)
-        rc = begin_spill(session, table, err);
+        rc = nodei_spill_begin(session, table, err);
     if (rc == BASE_OK)
         rc = nodei_spill_buffer(session, err);
     *has_spilled = rc == BASE_OK;

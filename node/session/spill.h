@@ -24,6 +24,10 @@ struct lsm_spill *nodei_spill_new(const struct node *node);
  * cannot be accepted, also because of a disk error, and INTERRUPTED. */
 BASE_MUST int nodei_spill_if_needed(struct node_session *session, const struct model_table *table,
                                     size_t len, bool *has_spilled, struct base_err *err);
+/* Creates txn.spill if the transaction could be committed that way after a write to `table`, which
+ * may be NULL. Otherwise returns LIMIT or NOMEM. */
+BASE_MUST int nodei_spill_begin(struct node_session *session, const struct model_table *table,
+                                struct base_err *err);
 /* Copies the buffer to txn.spill, which must exist. The caller then empties the buffer. A failure
  * changes nothing. */
 BASE_MUST int nodei_spill_buffer(struct node_session *session, struct base_err *err);

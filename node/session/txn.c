@@ -209,6 +209,16 @@ static int apply_buffer(struct node_session *session, struct base_err *err)
     return rc;
 }
 
+void node_txn_prefer_spill(struct node_session *session)
+{
+    enum { BUFFER_LEN_MIN = 4 << 20 }; /* less would make many small SSTables */
+    const struct nodei_txn *txn = &session->txn;
+    if (!txn->spill && !txn->guard_count && txn->buf.len >= BUFFER_LEN_MIN &&
+        nodei_spill_begin(session, NULL, NULL) == BASE_OK &&
+        nodei_spill_buffer(session, NULL) == BASE_OK)
+        clear_buffer(session, NODEI_KEEP_BYTES);
+}
+
 /* Spills the buffer if a write of `len` bytes to `table` requires it. */
 static int make_room(struct node_session *session, const struct model_table *table, size_t len,
                      struct base_err *err)
