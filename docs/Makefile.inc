@@ -30,6 +30,7 @@ dist_doc_DATA = \
 	docs/sql.md \
 	docs/testing.md \
 	docs/tutorial.md \
+	docs/dataframes.md \
 	docs/vectors.md
 docexamplesdir = $(docdir)/examples
 dist_docexamples_SCRIPTS = \

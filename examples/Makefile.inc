@@ -3,6 +3,10 @@ EXTRA_DIST += \
 	examples/README.md \
 	examples/chat/README.md \
 	examples/chat/chat.js \
+	examples/flights/README.md \
+	examples/flights/delays.png \
+	examples/flights/flights.py \
+	examples/flights/requirements.txt \
 	examples/mirror/README.md \
 	examples/mirror/feed_mirror.py \
 	examples/mirror/mirror.py \

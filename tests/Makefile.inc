@@ -35,6 +35,7 @@ include tests/authorization/Makefile.inc
 include tests/upgrade/Makefile.inc
 include tests/drivers/Makefile.inc
 include tests/dashboard/Makefile.inc
+include tests/dataframes/Makefile.inc
 include tests/linearizability/Makefile.inc
 include tests/soak/Makefile.inc
 include tests/packages/Makefile.inc
