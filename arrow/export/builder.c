@@ -309,6 +309,8 @@ static int append_elements(struct arrowi_builder *b, struct base_slice value)
             return BASE_E_CORRUPT;
         if (is_null)
             element = (struct base_slice){0};
+        else if (!element.len) /* its `data` may be NULL, which would mean a null */
+            element = BASE_SLICE_LIT("");
         BASE_TRY(arrowi_builder_append(&parent->children[child], &element, 1));
         child = child + 1 < parent->child_count ? child + 1 : 0;
     }
