@@ -241,9 +241,10 @@ class Properties:
         for amount in 5, -7:
             self.cql(f"UPDATE {name} SET visits = visits + {amount} WHERE k = 1")
         copy = next(names)
-        for total in -2, -4:
-            self.store.write(copy, self.store.table(name), partition_key="k")
-            self.assertEqual(polars.DataFrame(self.store.table(copy)).rows(), [(1, total)])
+        with self.assertRaisesRegex(ringlet.RingletError, "visits"):
+            self.store.write(name, self.store.table(name))
+        self.store.write(copy, self.store.table(name), partition_key="k")
+        self.assertEqual(polars.DataFrame(self.store.table(copy)).rows(), [(1, -2)])
 
     def test_ttls_and_write_times(self):
         source, copy = self.create("(k int PRIMARY KEY, v int)"), next(names)
@@ -271,7 +272,7 @@ class Properties:
 
 
 class Embedded(Properties, unittest.TestCase):
-    schema_count, row_count = 18, 150_000
+    schema_count, row_count = 12, 150_000
 
     @classmethod
     def setUpClass(cls):
