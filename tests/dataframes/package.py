@@ -72,6 +72,21 @@ class Package(unittest.TestCase):
         self.db.execute("CREATE TABLE plain(k)")
         self.assertRaisesRegex(ringlet.StoreError, "not a Ringlet", self.store.write, "plain", ROW, connection=self.db)
 
+    def test_write_reaches_only_the_declared_table(self):
+        self.create("a+")
+        for store, name in (self.store, "a-"), (self.enterContext(ringlet.open("other/")), "a+"):
+            with self.assertRaisesRegex(ringlet.StoreError, "no table"):
+                store.write(name, ROW, partition_key="k", connection=self.db)
+        self.db.execute("CREATE VIRTUAL TABLE in€ USING ringlet(k INTEGER PRIMARY KEY, v TEXT)")
+        self.store.write("in€", ROW, connection=self.db)
+        self.assertEqual([self.read("a+"), self.read("in€")], [["a+"], ["a"]])
+
+    def test_long_integers_in_csv(self):
+        with open("t.csv", "w") as file:
+            file.write("k,v\n1,89014103211118510721\n")
+        transfer.run("import", ["app.db", "t", "t.csv", "--partition-key=k"])
+        self.assertEqual(self.read("t"), ["89014103211118510721"])
+
     def test_interrupted_scan(self):
         self.create("t")
         table, signals = self.store.table("t"), []

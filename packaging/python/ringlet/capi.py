@@ -122,12 +122,14 @@ class Handle:
         self._users: list[None] = []  # a counter that needs no lock, which a fork could leave locked
         self._is_closed = False
         self._free = weakref.finalize(self, getattr(library(), close_function), self.pointer)
+        self._free.atexit = False  # a daemon thread may still be using the handle
+        weakref.finalize(self, _close_at_exit, weakref.ref(self))
 
     @contextmanager
     def use(self) -> Iterator[c_void_p]:
         self._users.append(None)
         try:
-            if self._is_closed or not self._free.alive:
+            if self._is_closed:
                 raise ValueError(f"the {self._kind} is closed")
             yield self.pointer
         finally:
@@ -139,3 +141,8 @@ class Handle:
         self._is_closed = True
         if not self._users:
             self._free()
+
+
+def _close_at_exit(reference: "weakref.ref[Handle]") -> None:
+    if handle := reference():
+        handle.close()

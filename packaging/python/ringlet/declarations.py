@@ -7,7 +7,8 @@ from typing import Any, Optional
 
 from ringlet.errors import StoreError
 
-_TOKEN = re.compile(r"""--[^\n]*|/\*.*?\*/|((?:'[^']*')+|(?:"[^"]*")+|(?:`[^`]*`)+|\[[^]]*]|[\w$]+|\S)""", re.DOTALL)
+_CQL_NAME = re.compile(r'("?\w+"?\.)?"?\w{1,48}"?', re.ASCII)
+_TOKEN = re.compile(r"""(?s)--[^\n]*|/\*.*?\*/|((?:'[^']*')+|(?:"[^"]*")+|(?:`[^`]*`)+|\[[^]]*]|[\w$\x80-\U0010ffff]+|\S)""")
 
 
 def _query(connection: Any, sql: str, *values: str) -> Optional[str]:
@@ -45,6 +46,9 @@ def find(connection: Any, name: str, location: str) -> Optional[str]:
     """
     sql = _query(connection, "SELECT sql FROM main.sqlite_master WHERE name = ? COLLATE NOCASE AND type <> 'trigger'", name)
     if sql is None:
+        if not _CQL_NAME.fullmatch(name):  # the store would match it with a table whose name differs in punctuation
+            message = f"there is no table {name}, and a new name must have 1 to 48 letters, digits or underscores"
+            raise StoreError(message, errno.EINVAL)
         return None
     tokens = [token for token in _TOKEN.findall(sql) if token]
     words = [_unquote(token) for token in tokens]

@@ -115,6 +115,8 @@ class Store:
         """
         connection = connection or self._connection
         declared = connection and declarations.find(connection, name, self.location)
+        if declared:
+            self._find(declared)  # fails if the definition is for another store, in which case SQL would not see the rows
         request = capi.ImportOptions(
             *capi.encode_names(partition_key),
             *capi.encode_names(clustering_key),
@@ -195,7 +197,7 @@ class Table:
         return dataclasses.replace(self, conditions=conditions)
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
-        filters = (capi.Filter * len(self.conditions))(*(tuple(map(capi.encode, c)) for c in self.conditions))
+        filters = (capi.Filter * len(self.conditions))(*(capi.Filter(*map(capi.encode, c)) for c in self.conditions))
         request = capi.ExportOptions(*capi.encode_names(self.selected), filters, len(filters), self.ttl, self.writetime)
         capsule = capi.new_capsule()
         self.store._call("ringlet_export", self.name, byref(request), capi.get_stream(capsule))

@@ -12,7 +12,7 @@ from ringlet.store import Store
 
 try:
     import pyarrow as pa
-    from pyarrow import csv, parquet
+    from pyarrow import compute, csv, parquet
 except ImportError:
     pa = None
 
@@ -97,6 +97,13 @@ def _read_csv(store: Store, args: argparse.Namespace) -> Any:
     reading = csv.ReadOptions(block_size=_CSV_BLOCK_BYTES)
     with csv.open_csv(args.file, reading, parsing, conversion) as sample:
         inferred = sample.schema
+    # Inference rounds integers that exceed 64 bits to floats, so a new table stores them as text.
+    floats = {f.name: pa.string() for f in inferred if pa.types.is_floating(f.type)}
+    rounded = set()
+    if floats:
+        with csv.open_csv(args.file, reading, parsing, csv.ConvertOptions(column_types=floats)) as sample:
+            block = sample.read_next_batch()
+        rounded = {name for name in floats if compute.match_substring_regex(block[name], r"^[-+]?\d{19,}$").true_count}
     try:
         with pa.RecordBatchReader.from_stream(store.table(args.table)) as existing:
             stored = {name.lower() for name in existing.schema.names}
@@ -104,7 +111,7 @@ def _read_csv(store: Store, args: argparse.Namespace) -> Any:
         if error.errno != errno.ENOENT:
             raise
         stored = set()
-    types = {f.name: pa.string() for f in inferred if f.name.lower() in stored or f.type == pa.null()}
+    types = {f.name: pa.string() for f in inferred if f.name.lower() in stored or f.name in rounded or f.type == pa.null()}
     conversion.column_types = types | {name: pa.int64() for name in ("ttl", "writetime") if getattr(args, name)}
     return csv.open_csv(args.file, reading, parsing, conversion)
 
