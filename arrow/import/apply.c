@@ -127,8 +127,7 @@ static int finish_row(struct writer *w, struct model_row_builder *row, enum mode
 static int build_static_row(struct writer *w, struct base_slice pkey)
 {
     struct arrowi_load *load = w->load;
-    struct arrowi_static_times *times =
-        load->static_times ? *arrowi_find_static_times(load, pkey) : NULL;
+    struct arrowi_static_times *times = arrowi_find_static_times(load, pkey);
     struct model_row_builder row;
     if (times && times->is_written)
         return BASE_OK;
@@ -156,11 +155,7 @@ static int build_row(struct writer *w, const struct record *record, bool is_firs
         BASE_TRY(model_row_put_deletion(&row, (struct model_deletion){w->ts - 1, w->now_s}));
     if (w->originals.len)
         BASE_TRY(model_row_put_originals(&row, w->originals));
-    BASE_TRY(finish_row(w, &row, MODEL_COLUMN_REGULAR, w->ttl));
-    return w->rows.len > row.start
-               ? BASE_OK
-               : base_err_set(w->load->err, BASE_E_INVALID,
-                              "a row of this table cannot have only NULL values");
+    return finish_row(w, &row, MODEL_COLUMN_REGULAR, w->ttl);
 }
 
 /* Mutations. */
@@ -305,6 +300,10 @@ static int prepare(struct writer *w)
     const struct arrowi_load *load = w->load;
     const struct model_table *table = load->table;
     bool is_empty = load->has_created;
+    if (load->first_bare_row && !model_table_writes_row_markers(table))
+        return base_err_set(load->err, BASE_E_INVALID,
+                            "row %llu: a row of this table cannot have only NULL values",
+                            (unsigned long long)load->first_bare_row - 1);
     w->erasure = ERASE_ROW;
     for (size_t i = 0, count = 0; i < table->column_count; i++) {
         const struct model_column *column = &table->columns[table->columns_by_id[i]];
@@ -318,7 +317,11 @@ static int prepare(struct writer *w)
     }
     if (!is_empty && load->is_atomic)
         BASE_TRY(node_test_table_empty(load->op.node, table, &is_empty, load->err));
-    if (is_empty || (load->rejects_duplicates && !load->has_statics))
+    /* A NULL with a given time also erases values of that very time, and older ones that arrive
+     * later. A change feed must report it as SQL's INSERT does. */
+    if (load->writetime || table->options.cdc)
+        w->erasure = ERASE_CELL;
+    else if (is_empty || (load->rejects_duplicates && !load->has_statics))
         w->erasure = ERASE_NOTHING;
     node_random(w->random, sizeof w->random);
     return load->is_atomic || load->rejects_duplicates ? node_txn_begin(load->op.session, load->err)

@@ -92,7 +92,7 @@ int ringlet_import(struct ringlet_store *store, const char *table, struct ArrowA
     if (stream && stream->release)
         stream->release(stream);
     arrowi_spool_free(load.spool);
-    free(load.static_times);
+    base_hash_fini(&load.static_times);
     model_schema_release(load.schema);
     base_arena_fini(&load.arena);
     arrowi_end(&load.op);

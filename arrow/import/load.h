@@ -5,6 +5,7 @@
 
 #include "arrow/import/field.h"
 #include "arrow/store.h"
+#include "base/container/hash_table.h"
 
 #define ARROWI_ROW_SIZE_MAX ((size_t)1 << 30)
 
@@ -18,7 +19,7 @@ struct arrowi_target {
 
 /* The times of a partition's static row, which are the latest of those of its rows. */
 struct arrowi_static_times {
-    struct arrowi_static_times *next;
+    struct base_hash_entry entry;
     struct base_slice pkey;
     int64_t ts;
     int32_t ttl;
@@ -45,8 +46,9 @@ struct arrowi_load {
     bool has_statics, rejects_duplicates;
 
     struct arrowi_spool *spool;
-    struct arrowi_static_times **static_times; /* a hash table; NULL unless it is needed */
-    uint64_t row_count;                        /* in the spool */
+    struct base_hash_table static_times; /* empty unless the frame gives times */
+    uint64_t row_count;                  /* in the spool */
+    uint64_t first_bare_row;             /* 1 plus the first row that has only its key, or 0 */
 };
 
 /* A block of the spool is a sequence of records, in the order of the frame. A record has a le32
@@ -69,9 +71,9 @@ BASE_MUST int arrowi_bind_table(struct arrowi_load *load);
 
 /* Reads the whole stream into the spool, and checks its values and keys. */
 BASE_MUST int arrowi_stage_rows(struct arrowi_load *load, struct ArrowArrayStream *stream);
-/* Returns the link to a partition's entry in load->static_times, which is NULL if it has none. */
-struct arrowi_static_times **arrowi_find_static_times(struct arrowi_load *load,
-                                                      struct base_slice pkey);
+/* Returns a partition's entry in load->static_times, or NULL if it has none. */
+struct arrowi_static_times *arrowi_find_static_times(struct arrowi_load *load,
+                                                     struct base_slice pkey);
 
 /* apply.c: writes the spool to the table, and counts the rows in load->result. */
 BASE_MUST int arrowi_apply_rows(struct arrowi_load *load);

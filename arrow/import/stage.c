@@ -11,7 +11,7 @@
 /* A cluster receives each block as one write, so its size bounds the rows that are in doubt after a
  * failure. */
 enum { BLOCK_SIZE = 2 << 20, CLUSTER_BLOCK_SIZE = 256 << 10 };
-enum { STATIC_TIMES_BUCKETS = 1 << 19, STATIC_TIMES_SIZE_MAX = 256 << 20 };
+enum { STATIC_TIMES_SIZE_MAX = 256 << 20 };
 #define PRESENT_S (5 * 365 * 86400.0) /* a time that is this close counts as the present */
 
 struct stager {
@@ -175,14 +175,14 @@ static int put_cell(struct stager *s, const struct arrowi_target *target)
     return BASE_OK;
 }
 
-struct arrowi_static_times **arrowi_find_static_times(struct arrowi_load *load,
-                                                      struct base_slice pkey)
+struct arrowi_static_times *arrowi_find_static_times(struct arrowi_load *load,
+                                                     struct base_slice pkey)
 {
-    struct arrowi_static_times **link =
-        &load->static_times[base_get_le64(pkey.data) % STATIC_TIMES_BUCKETS];
-    while (*link && !base_slice_equal((*link)->pkey, pkey))
-        link = &(*link)->next;
-    return link;
+    BASE_HASH_FOREACH_MATCH (struct arrowi_static_times, times, &load->static_times,
+                             base_get_le64(pkey.data), entry)
+        if (base_slice_equal(times->pkey, pkey))
+            return times;
+    return NULL;
 }
 
 /* Makes the static values of the partition last as long as this row. */
@@ -193,14 +193,12 @@ static int extend_static_times(struct stager *s, struct base_slice pkey)
         return base_err_set(load->err, BASE_E_LIMIT,
                             "too many partitions have static values with their own times: write "
                             "the frame in parts");
-    if (!load->static_times &&
-        !(load->static_times = calloc(STATIC_TIMES_BUCKETS, sizeof *load->static_times)))
-        return BASE_E_NOMEM;
-    struct arrowi_static_times **link = arrowi_find_static_times(load, pkey), *times = *link;
+    struct arrowi_static_times *times = arrowi_find_static_times(load, pkey);
     if (!times) {
-        if (!(times = *link = base_arena_alloc(&load->arena, sizeof *times)))
+        if (!(times = base_arena_alloc(&load->arena, sizeof *times)))
             return BASE_E_NOMEM;
         *times = (struct arrowi_static_times){.ts = s->ts, .ttl = (int32_t)s->ttl};
+        base_hash_insert(&load->static_times, &times->entry, base_get_le64(pkey.data));
         return base_arena_copy(&load->arena, pkey, &times->pkey);
     }
     if (times->ttl && (!s->ttl || s->ttl > times->ttl))
@@ -230,6 +228,8 @@ static int stage_row(struct stager *s)
     base_put_le32(s->block.data + start, (uint32_t)(s->block.len - start - 4));
     if (s->null_key && (s->has_row_value || !s->has_static_value))
         return fail_null_key(s, s->null_key);
+    if (!s->has_row_value && !s->null_key && !load->first_bare_row)
+        load->first_bare_row = load->row_count + 1;
     BASE_TRY(
         arrowi_spool_claim(load->spool, base_buf_view(&s->key), 0, load->row_count, load->err));
     if (!load->has_statics)

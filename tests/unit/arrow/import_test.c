@@ -203,6 +203,33 @@ TEST(null_erases_a_value_and_a_missing_column_does_not)
     }
 }
 
+/* Leaves the columns up to `last` in the frame, and makes the text of row 1 NULL. */
+static void make_text_null(int last)
+{
+    set_children(ROOT, KEY, last);
+    f.buffers[TEXT][0] = "\1";
+    f.arrays[TEXT].null_count = 1;
+}
+
+TEST(null_with_a_write_time_erases_what_arrives_later)
+{
+    make_text_null(VIEW);
+    add_field(VIEW, "w", "l", 2, f.keys);
+    options.writetime_column = "w";
+    expect_import(0, "");
+    expect_cql("UPDATE public.t USING TIMESTAMP 1 SET t = 'old' WHERE k = 1", "");
+    expect_cql("SELECT t FROM public.t WHERE k = 1", "null");
+}
+
+TEST(compact_row_without_values_is_refused)
+{
+    set_children(ROOT, KEY, TEXT);
+    options.with = "COMPACT STORAGE";
+    expect_import(0, "");
+    make_text_null(TEXT);
+    expect_import(EINVAL, "row 1: a row of this table");
+}
+
 TEST(duplicate_is_found_in_the_temporary_file)
 {
     make_frame(200000);
