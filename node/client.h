@@ -336,7 +336,7 @@ void node_txn_set_read_scope(struct node_session *session, enum node_read_scope 
 /* Discards the recorded reads when their transaction or statement ends. node_txn_end() does so
  * too. */
 void node_txn_discard_reads(struct node_session *session);
-/* Spills a transaction of some megabytes just before its commit, although it fits in its buffer.
+/* Spills a transaction of some megabytes between writes, although it fits in its buffer.
  * Its rows then go to columnar blocks, which scans read several times faster than a memtable. If
  * that is not possible, the transaction stays as it is. */
 void node_txn_prefer_spill(struct node_session *session);

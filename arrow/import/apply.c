@@ -336,6 +336,8 @@ static int write_blocks(struct writer *w)
         BASE_TRY(arrowi_report_progress(load, w->row_count));
         BASE_TRY(arrowi_spool_read_block(load->spool, i, &w->block, load->err));
         BASE_TRY(w->block.len ? write_block(w) : report_corrupt(w));
+        if (load->is_atomic)
+            node_txn_prefer_spill(load->op.session);
     }
     return BASE_OK;
 }
@@ -358,7 +360,6 @@ int arrowi_apply_rows(struct arrowi_load *load)
     load->spool = NULL;
     if (rc != BASE_OK || !load->is_atomic)
         return rc;
-    node_txn_prefer_spill(load->op.session);
     rc = node_txn_apply(load->op.session, load->err);
     if (rc == BASE_OK)
         load->result.written = load->row_count;

@@ -22,7 +22,7 @@
 /* The number of runs of one level that are merged into one of the next. A wide merge rewrites the
  * data least often. A narrow one leaves fewer runs for each read to search, and the narrowest saves
  * memory once there are RUNS_MANY runs. */
-enum { FAN_IN_WIDE = 16, FAN_IN_READ = 4, FAN_IN_MANY = 2, RUNS_MANY = 64 };
+enum { FAN_IN_WIDE = 32, FAN_IN_READ = 4, FAN_IN_MANY = 2, RUNS_MANY = 64 };
 enum { TAIL_COUNT = 32 };
 enum { STEP_BYTES = 1 << 20 }; /* bytes merged between checks for an interrupt */
 #define RUN_NAME "(temporary file of a transaction)" /* stands for the path in error messages */

@@ -6,7 +6,7 @@
 #include "tests/lib/ck.h"
 #include "tests/unit/lsm/store_tables.h"
 
-enum { RUNS = 18, RUN_KEYS = 10, KEYS = RUNS * RUN_KEYS, EARLIER_KEY = 100000 };
+enum { RUNS = 34, RUN_KEYS = 5, KEYS = RUNS * RUN_KEYS, EARLIER_KEY = 100000 };
 
 static void open_world(struct store_tables *w, uint64_t seed)
 {
