@@ -1,8 +1,7 @@
-/* Finds tables by their CQL names and, from the store alone, by their SQL names. */
+/* Finds tables by their CQL names. */
 #include <stdio.h>
 
 #include "arrow/store.h"
-#include "node/query/owned_tables.h"
 
 /* Copies a name without its double quotes or, if it has none and `folds` is set, in lower case.
  * Returns false if it is not valid in CQL. */
@@ -36,48 +35,6 @@ static const struct model_table *look_up(const struct model_schema *schema,
     return model_schema_table(schema, base_slice_str(name->keyspace), base_slice_str(name->table));
 }
 
-/* Returns true if a virtual table of this name may stand for `table`. Only the keyspaces of a
- * standalone store are searched, because those of a cluster belong to many applications. */
-static bool may_have_sql_name(const struct arrowi_operation *op, const struct model_table *table,
-                              const char *text)
-{
-    if (!node_may_be_named_after(table->name, text))
-        return false;
-    if (!model_name_valid(base_slice_str(text)))
-        return node_is_owned_table(table) && !node_is_uncommitted_table(table);
-    const bool is_system = table->keyspace.len > 7 && !memcmp(table->keyspace.data, "system_", 7);
-    return !op->keyspace[0] && node_is_standalone(op->node) && !is_system;
-}
-
-/* Returns true if the table's CQL name has all of the SQL name except its punctuation. */
-static bool is_name_preserved(const struct model_table *table, const char *text)
-{
-    for (const char *c = text; *c; c++)
-        if (*c & 0x80)
-            return false;
-    return model_name_valid(base_slice_str(text)) || strlen(text) < node_get_name_stem(table).len;
-}
-
-/* Sets *out to the only table that may have the SQL name `text`, or to NULL. */
-static int find_by_sql_name(const struct arrowi_operation *op, const struct model_schema *schema,
-                            const char *text, bool will_write, const struct model_table **out,
-                            struct base_err *err)
-{
-    const struct model_table *found = NULL;
-    for (size_t i = 0; i < schema->table_count; i++) {
-        const struct model_table *table = schema->tables_by_id[i];
-        if (!may_have_sql_name(op, table, text))
-            continue;
-        if (found || (will_write && !is_name_preserved(table, text)))
-            return base_err_set(err, BASE_E_INVALID,
-                                "the table name %s is ambiguous; use a CQL name, such as %.*s.%.*s",
-                                text, BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
-        found = table;
-    }
-    *out = found;
-    return BASE_OK;
-}
-
 int arrowi_find_table(const struct arrowi_operation *op, const struct model_schema *schema,
                       const char *text, const struct model_table **table, struct arrowi_name *name,
                       struct base_err *err)
@@ -88,9 +45,6 @@ int arrowi_find_table(const struct arrowi_operation *op, const struct model_sche
     *table = is_valid ? look_up(schema, &folded) : NULL;
     if (!*table && is_valid)
         *table = look_up(schema, &exact);
-    if (!*table && !(is_valid && strchr(text, '.') &&
-                     model_schema_keyspace(schema, base_slice_str(folded.keyspace))))
-        BASE_TRY(find_by_sql_name(op, schema, text, name != NULL, table, err));
     if (name)
         *name = folded;
     if (name && *table) {
@@ -100,13 +54,14 @@ int arrowi_find_table(const struct arrowi_operation *op, const struct model_sche
     if (*table)
         return BASE_OK;
     if (!is_valid)
-        return base_err_set(err, BASE_E_INVALID,
-                            "there is no table %s, and the names of new tables and keyspaces must "
-                            "have 1 to %d letters, digits or underscores",
-                            text, MODEL_NAME_LEN_MAX);
+        return base_err_set(
+            err, BASE_E_INVALID,
+            "there is no table %s: a CQL name has 1 to %d letters, digits or underscores; use the "
+            "CQL name, or pass connection= in Python to use a SQL name",
+            text, MODEL_NAME_LEN_MAX);
     return base_err_set(err, BASE_E_NOTFOUND,
-                        "there is no table %s.%s in %s; if it has another keyspace or another name "
-                        "in CQL, use KEYSPACE.TABLE",
+                        "there is no table %s.%s in %s; use the CQL name, KEYSPACE.TABLE, or pass "
+                        "connection= in Python to use a SQL name",
                         folded.keyspace, folded.table, node_dir(op->node));
 }
 

@@ -17,7 +17,7 @@
  * outlive its store. Arrays may outlive their stream. A forked child may use its parent's stores,
  * but can only release its parent's streams and feeds.
  *
- * A table is named by its SQL name or as [KEYSPACE.]TABLE (docs/dataframes.md). */
+ * A table is named by its CQL name, [KEYSPACE.]TABLE (docs/dataframes.md). */
 #ifndef RINGLET_H
 #define RINGLET_H
 

@@ -36,7 +36,7 @@ struct arrowi_name {
 
 /* Finds the table that the user calls `text` in `schema`, and sets *name, which readers omit.
  * Returns NOTFOUND if there is none; *name is then the name under which to create it. Returns
- * INVALID if the text is ambiguous or cannot name a table. */
+ * INVALID if the text cannot name a table. */
 BASE_MUST int arrowi_find_table(const struct arrowi_operation *op,
                                 const struct model_schema *schema, const char *text,
                                 const struct model_table **table, struct arrowi_name *name,

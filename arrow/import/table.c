@@ -207,7 +207,8 @@ static int plan_new_table(struct arrowi_load *load)
     const struct arrowi_source *field;
     if (load->partition_key_count == 0)
         return base_err_set(load->err, BASE_E_NOTFOUND,
-                            "the table does not exist: give a partition_key to create it");
+                            "the table does not exist: give a partition_key to create it, use its "
+                            "CQL name, or pass connection= in Python to use a SQL name");
     for (size_t i = 0; i < load->key_count; i++) {
         BASE_TRY(require_field(load, get_key_name(load->options, i), &field));
         BASE_TRY(add_new_target(load, field));

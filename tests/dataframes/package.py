@@ -10,6 +10,7 @@ import tempfile
 import threading
 import unittest
 import uuid
+from unittest import mock
 
 import duckdb
 import polars
@@ -54,13 +55,17 @@ class Package(unittest.TestCase):
         connected = self.enterContext(ringlet.open("app.db", connection=self.db))
         for name in "Mixed", "two words", "a.b", "温度", "x" * 60, "Readings":
             self.create(name, ", keyspace='lab'" * (name == "Readings"))
-            self.assertEqual([self.read(name), self.read(name, connected)], [[name]] * 2)
-        self.assertRaisesRegex(ringlet.StoreError, "ambiguous", self.store.write, "湿度", ROW)
+            self.assertEqual(self.read(name, connected), [name])
+        for name in "two-words", "湿度", "readings":
+            self.assertRaisesRegex(ringlet.StoreError, "CQL name.*connection=", self.store.table, name)
+            self.assertRaisesRegex(ringlet.StoreError, "CQL name.*connection=", self.store.write, name, ROW)
+        self.store.write("readings", ROW, partition_key="k")
+        self.assertEqual([self.read("public.readings"), self.read("lab.readings")], [["a"], ["Readings"]])
         self.db.execute("ALTER TABLE mixed RENAME TO Renamed")
         self.assertEqual(self.read("RENAMED"), ["Mixed"])
         self.db.execute("CREATE VIRTUAL TABLE alias USING ringlet(lab.readings)")
         connected.write("alias", ROW)
-        self.assertEqual(self.read("readings"), ["Readings", "a"])
+        self.assertEqual(self.read("lab.readings"), ["Readings", "a"])
         self.create("remote", ", node='other'")
         self.assertRaisesRegex(ringlet.StoreError, "stored in other", connected.write, "remote", ROW)
 
@@ -79,13 +84,30 @@ class Package(unittest.TestCase):
                 store.write(name, ROW, partition_key="k", connection=self.db)
         self.db.execute("CREATE VIRTUAL TABLE in€ USING ringlet(k INTEGER PRIMARY KEY, v TEXT)")
         self.store.write("in€", ROW, connection=self.db)
-        self.assertEqual([self.read("a+"), self.read("in€")], [["a+"], ["a"]])
+        self.assertRaisesRegex(ringlet.StoreError, "no table", self.store.write, "a-", ROW)
+        connected = self.enterContext(ringlet.open("app.db", connection=self.db))
+        self.assertEqual([self.read("a+", connected), self.read("in€", connected)], [["a+"], ["a"]])
 
-    def test_long_integers_in_csv(self):
-        with open("t.csv", "w") as file:
-            file.write("k,v\n1,89014103211118510721\n")
-        transfer.run("import", ["app.db", "t", "t.csv", "--partition-key=k"])
-        self.assertEqual(self.read("t"), ["89014103211118510721"])
+    def test_numbers_in_csv(self):
+        texts = "007", "+1", "0x10", "12E3", "1e+999", "89014103211118510721", "0.1234567890123456789", "word"
+        cases = {text: text for text in texts} | {"9007199254740993": 2**53 + 1, "1.50": 1.5, "0.1": 0.1, "": None}
+        names = [f"c{i}" for i in range(len(cases))]
+        for last in 0, 100:  # in the first block, and in a later one
+            with open("t.csv", "w") as file:
+                for row in ["k", *names], *([k] + [1] * len(cases) for k in range(last)), [last, *cases]:
+                    print(*row, sep=",", file=file)
+            with mock.patch.object(transfer, "_CSV_BLOCK_BYTES", 512):
+                transfer.run("import", ["app.db", f"t{last}", "t.csv", "--partition-key=k"])
+            (row,) = pa.table(self.store.table(f"t{last}").where(k=last)).to_pylist()
+            self.assertEqual([row[name] for name in names], list(cases.values()))
+
+    def test_refused_arguments(self):
+        self.create("t")
+        frame = polars.DataFrame({"k": [1], "id": [uuid.uuid4()]})
+        self.assertRaisesRegex(TypeError, "column id .* Object", self.store.write, "new", frame, partition_key="k")
+        for value in "ab", b"ab", 1, None:
+            self.assertRaisesRegex(TypeError, "takes a list", self.store.table("t").where, "v", "in", value)
+        self.assertEqual(len(pa.table(self.store.table("t").where("v", "in", {"t", "u"}))), 1)
 
     def test_interrupted_scan(self):
         self.create("t")

@@ -7,7 +7,6 @@ from typing import Any, Optional
 
 from ringlet.errors import StoreError
 
-_CQL_NAME = re.compile(r'("?\w+"?\.)?"?\w{1,48}"?', re.ASCII)
 _TOKEN = re.compile(r"""(?s)--[^\n]*|/\*.*?\*/|((?:'[^']*')+|(?:"[^"]*")+|(?:`[^`]*`)+|\[[^]]*]|[\w$\x80-\U0010ffff]+|\S)""")
 
 
@@ -46,9 +45,6 @@ def find(connection: Any, name: str, location: str) -> Optional[str]:
     """
     sql = _query(connection, "SELECT sql FROM main.sqlite_master WHERE name = ? COLLATE NOCASE AND type <> 'trigger'", name)
     if sql is None:
-        if not _CQL_NAME.fullmatch(name):  # the store would match it with a table whose name differs in punctuation
-            message = f"there is no table {name}, and a new name must have 1 to 48 letters, digits or underscores"
-            raise StoreError(message, errno.EINVAL)
         return None
     tokens = [token for token in _TOKEN.findall(sql) if token]
     words = [_unquote(token) for token in tokens]
@@ -65,7 +61,7 @@ def find(connection: Any, name: str, location: str) -> Optional[str]:
         # This is the name that node_make_provisional_name() gives the table.
         table_id = _query(connection, "SELECT id FROM main.ringlet_owned_tables WHERE name = ? AND state = 'live'", name)
         if table_id is None:
-            return name
+            raise StoreError(f"the database has no record of table {name}; use its CQL name", errno.ENOENT)
         options["table"] = re.sub(rb"\W", b"_", name.encode().lower()[:35]).decode() + "_" + table_id.replace("-", "")[:12]
     return _quote(options.get("keyspace", "public")) + "." + _quote(options.get("table", name.lower()))
 

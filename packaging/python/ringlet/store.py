@@ -88,7 +88,7 @@ class Store:
         return found.value.decode()
 
     def table(self, name: str, *, ttl: bool = False, writetime: bool = False) -> "Table":
-        """Return a table by its SQL name or as KEYSPACE.TABLE. `ttl` and `writetime` add those columns."""
+        """Return a table by its CQL name or, with a connection, its SQL name. `ttl` and `writetime` add those columns."""
         return Table(self, self._find(name, self._connection), ttl, writetime)
 
     def write(
@@ -193,7 +193,10 @@ class Table:
         for column, op, value in ([comparison] if comparison else []) + [(c, "=", v) for c, v in values.items()]:
             if not isinstance(column, str):
                 raise TypeError(f"column names must be strings: {column!r}")
-            conditions += ((column, "=" if op == "==" else op.upper(), json.dumps(_to_json(value))),)
+            operand = _to_json(value)
+            if op.upper() == "IN" and not isinstance(operand, list):
+                raise TypeError(f'"in" takes a list of values for column {column}, not {type(value).__name__}')
+            conditions += ((column, "=" if op == "==" else op.upper(), json.dumps(operand)),)
         return dataclasses.replace(self, conditions=conditions)
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
@@ -296,6 +299,11 @@ def _export_frame(frame: Any) -> object:
         # An index without a name would become the column __index_level_0__, and a named RangeIndex would be lost.
         named = [name for name in frame.index.names if name is not None and name not in frame.columns]
         frame = (frame.reset_index(named) if named else frame).reset_index(drop=True)
+    polars = sys.modules.get("polars")
+    if polars and isinstance(frame, polars.DataFrame):
+        for name, dtype in frame.schema.items():
+            if dtype == polars.Object:  # polars would export the memory addresses of the objects
+                raise TypeError(f"column {name} has the polars type Object; convert its values to strings or bytes")
     if not hasattr(frame, "__arrow_c_stream__"):
         raise TypeError(f"{type(frame).__name__} has no __arrow_c_stream__; pass a frame of pandas, polars, pyarrow or DuckDB")
     return frame.__arrow_c_stream__()

@@ -5,6 +5,7 @@ import errno
 import os
 import sys
 import tempfile
+from decimal import Decimal
 from typing import Any
 
 from ringlet.errors import RingletError, StoreError
@@ -16,7 +17,8 @@ try:
 except ImportError:
     pa = None
 
-_CSV_BLOCK_BYTES = 16 << 20  # the types of a new table are inferred from the first block
+_CSV_BLOCK_BYTES = 16 << 20  # pyarrow infers types from the first block
+_NUMBER = r"^-?((0|[1-9]\d*)(\.\d+)?(e[-+]\d{1,3})?|nan|inf|infinity)$"
 
 
 def _parse(command: str, arguments: list[str]) -> argparse.Namespace:
@@ -90,6 +92,32 @@ def _export(store: Store, args: argparse.Namespace) -> int:
     return rows
 
 
+def _is_lossless(texts: Any, target: Any) -> bool:
+    """Return true if no string changes its value as `target`, which is int64 or float64. 007 changes, but 1.50 does not."""
+    try:
+        printed = texts.cast(target).cast(pa.string())
+    except pa.ArrowInvalid:
+        return False
+    differs = compute.not_equal(texts, printed)
+    if target == pa.int64():
+        return not differs.true_count
+    if compute.match_substring_regex(texts, _NUMBER, ignore_case=True).false_count:
+        return False
+    pairs = zip(texts.filter(differs).to_pylist(), printed.filter(differs).to_pylist())
+    return all(new == "nan" or Decimal(old) == Decimal(new) for old, new in pairs)
+
+
+def _choose_types(reader: Any, names: list[str]) -> dict[str, Any]:
+    """Read all batches, and return for each named string column the first of int64, float64 and string that is lossless."""
+    candidates = {name: [pa.int64(), pa.float64()] for name in names}
+    for batch in reader:
+        for name, column in zip(batch.schema.names, batch.columns):
+            if candidates.get(name):
+                texts = column.unique()
+                candidates[name] = [target for target in candidates[name] if _is_lossless(texts, target)]
+    return {name: targets[0] if targets else pa.string() for name, targets in candidates.items()}
+
+
 def _read_csv(store: Store, args: argparse.Namespace) -> Any:
     """Read the columns of an existing table as text for Ringlet to convert, because inference would turn 007 into 7."""
     parsing = csv.ParseOptions(newlines_in_values=True)
@@ -97,13 +125,6 @@ def _read_csv(store: Store, args: argparse.Namespace) -> Any:
     reading = csv.ReadOptions(block_size=_CSV_BLOCK_BYTES)
     with csv.open_csv(args.file, reading, parsing, conversion) as sample:
         inferred = sample.schema
-    # Inference rounds integers that exceed 64 bits to floats, so a new table stores them as text.
-    floats = {f.name: pa.string() for f in inferred if pa.types.is_floating(f.type)}
-    rounded = set()
-    if floats:
-        with csv.open_csv(args.file, reading, parsing, csv.ConvertOptions(column_types=floats)) as sample:
-            block = sample.read_next_batch()
-        rounded = {name for name in floats if compute.match_substring_regex(block[name], r"^[-+]?\d{19,}$").true_count}
     try:
         with pa.RecordBatchReader.from_stream(store.table(args.table)) as existing:
             stored = {name.lower() for name in existing.schema.names}
@@ -111,7 +132,12 @@ def _read_csv(store: Store, args: argparse.Namespace) -> Any:
         if error.errno != errno.ENOENT:
             raise
         stored = set()
-    types = {f.name: pa.string() for f in inferred if f.name.lower() in stored or f.name in rounded or f.type == pa.null()}
+    types = {f.name: pa.string() for f in inferred if f.name.lower() in stored or f.type == pa.null()}
+    numeric = [f.name for f in inferred if f.name not in types and f.type in (pa.int64(), pa.float64())]
+    if numeric:
+        conversion.column_types = types | dict.fromkeys(numeric, pa.string())
+        with csv.open_csv(args.file, reading, parsing, conversion) as reader:
+            types |= _choose_types(reader, numeric)
     conversion.column_types = types | {name: pa.int64() for name in ("ttl", "writetime") if getattr(args, name)}
     return csv.open_csv(args.file, reading, parsing, conversion)
 
