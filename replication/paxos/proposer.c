@@ -547,7 +547,7 @@ static void write_at_level(struct repl *repl, struct repli_proposal *p)
                                          .bytes = base_shared_acquire(p->round.value),
                                          .consistency = p->round.level.consistency};
     w->write.done = on_level_write_done;
-    repli_write_start_plain(repl, &w->write);
+    repli_write_start_committed(repl, &w->write);
 }
 
 /* Continues after a majority has accepted. Commits the value, and then responds to the client or,

@@ -421,7 +421,7 @@ static int write_parts(struct repl *repl, struct transaction *t, bool at_level)
         h->write.timeout_ns =
             t->deadline_ns > repli_now(repl) ? t->deadline_ns - repli_now(repl) : 1;
     t->busy++;
-    repli_write_start_plain(repl, &h->write);
+    repli_write_start_committed(repl, &h->write);
     return BASE_OK;
 }
 

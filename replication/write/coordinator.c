@@ -593,9 +593,10 @@ void repli_write_refuse(struct repl *repl, struct repl_write *write, int rc)
     write->done(write);
 }
 
-/* The kind of a write: a client's, an internal one (repli_write_deliver_or_hint()), or a counter
- * write that this node leads (repli_write_replicate_counter()). */
-enum origin { ORIGIN_CLIENT, ORIGIN_INTERNAL, ORIGIN_COUNTER_LEADER };
+/* The kind of a write: a client's, one that Paxos has committed (repli_write_start_committed()), an
+ * internal one (repli_write_deliver_or_hint()), or a counter write that this node leads
+ * (repli_write_replicate_counter()). */
+enum origin { ORIGIN_CLIENT, ORIGIN_COMMITTED, ORIGIN_INTERNAL, ORIGIN_COUNTER_LEADER };
 
 /* Admits, plans and sends a write. `deadline_ns` is the original deadline of a replanned write, or
  * 0 for a new write, which uses its own timeout. `deferred_us` is as for repli_write_replay(). */
@@ -621,6 +622,7 @@ static void start_write(struct repl *repl, struct repl_write *write, enum origin
     if (rc == BASE_OK) {
         op->deliver_or_hint = origin == ORIGIN_INTERNAL;
         op->is_counter_leader = origin == ORIGIN_COUNTER_LEADER;
+        op->is_committed = origin == ORIGIN_COMMITTED;
         op->deferred_us = deferred_us;
         op->is_replanned = deadline_ns > 0;
         if (deadline_ns)
@@ -645,7 +647,7 @@ static void start_write(struct repl *repl, struct repl_write *write, enum origin
                : write->spec.logged    ? REPL_WRITE_BATCH
                                        : REPL_WRITE_UNLOGGED_BATCH;
     repl->client_requests += origin != ORIGIN_INTERNAL;
-    if (origin == ORIGIN_CLIENT) {
+    if (origin == ORIGIN_CLIENT || origin == ORIGIN_COMMITTED) {
         repl->stats.writes++;
         repl->stats.batches += op->log != REPLI_LOG_NONE;
     }
@@ -665,6 +667,13 @@ void repli_write_start_plain(struct repl *repl, struct repl_write *write)
     BASE_ASSERT(repl->depth > 0 && write->done);
     repli_write_reset_outcome(write);
     start_write(repl, write, ORIGIN_CLIENT, 0, 0);
+}
+
+void repli_write_start_committed(struct repl *repl, struct repl_write *write)
+{
+    BASE_ASSERT(repl->depth > 0 && write->done);
+    repli_write_reset_outcome(write);
+    start_write(repl, write, ORIGIN_COMMITTED, 0, 0);
 }
 
 void repli_write_replay(struct repl *repl, struct repl_write *write, int64_t deferred_us)
@@ -695,12 +704,13 @@ static void op_replan(struct repl *repl, struct repli_write_op *op)
     const int64_t deferred_us = op->deferred_us;
     const enum origin origin = op->deliver_or_hint     ? ORIGIN_INTERNAL
                                : op->is_counter_leader ? ORIGIN_COUNTER_LEADER
+                               : op->is_committed      ? ORIGIN_COMMITTED
                                                        : ORIGIN_CLIENT;
     op->write = NULL;
     op->dropped = true;
     repli_timer_disarm(repl, &op->timer);
     repl->client_requests -= origin != ORIGIN_INTERNAL;
-    repl->stats.writes -= origin == ORIGIN_CLIENT;
+    repl->stats.writes -= origin == ORIGIN_CLIENT || origin == ORIGIN_COMMITTED;
     if (op->pending == 0)
         op_free(repl, op);
     start_write(repl, write, origin, deadline_ns, deferred_us);

@@ -16,6 +16,10 @@ void repli_write_reset_outcome(struct repl_write *write);
 /* Coordinates a write that has no condition and no counters, on behalf of a client. Works like
  * repl_write_start(), but must be called inside an event. */
 void repli_write_start_plain(struct repl *repl, struct repl_write *write);
+/* Works like repli_write_start_plain() for mutations that Paxos has committed, but proceeds even if
+ * this node refuses new writes from clients, for example because its clock is wrong. The timestamps
+ * are already fixed, and the partitions stay blocked until the mutations are written. */
+void repli_write_start_committed(struct repl *repl, struct repl_write *write);
 /* Replicates a counter mutation that the local replica has already applied, at the write's
  * consistency level. The write may have taken effect even if it fails. */
 void repli_write_replicate_counter(struct repl *repl, struct repl_write *write);

@@ -266,6 +266,33 @@ TEST_LOOP(coordinator_dies, 0, 60)
     wt_end();
 }
 
+static void limit_clock_offset(struct cluster_options *o)
+{
+    o->config.clock_fail_ns = 10 * CLUSTER_S;
+}
+
+/* A wrong clock stops new transactions, but not the writes of one that has its timestamps. */
+TEST(node_with_wrong_clock_completes_commit)
+{
+    static struct job j;
+    wt_init(&(struct wt_options){.nodes = 3, .rf = 3, .tune = limit_clock_offset});
+    wt_start_all();
+    cluster_run(&w, 10 * CLUSTER_S);
+    open_accounts(0);
+    init_job(&j, bank_make_transfer(2, 3, 40));
+    j.consistency = BASE_CL_ALL;
+    begin(&j, 0);
+    while (!w.net.by_verb[REPL_VERB_PAXOS_ACCEPT])
+        cluster_step(&w);
+    sim_clock_jump_wall(&w.nodes[0].clock, INT64_C(60) * 1000000);
+    ck_assert(cluster_run_until(&w, is_done, &j, 60 * CLUSTER_S));
+    ck_assert_msg(j.transaction.outcome.rc == BASE_OK, "%s", j.transaction.outcome.err.text);
+    end(&j, 0);
+    init_job(&j, bank_make_transfer(2, 3, 40));
+    ck_assert_int_eq(run(&j, 0, 0), BASE_E_UNAVAILABLE);
+    wt_end();
+}
+
 TEST_GROUP(.name = "restarts", .timeout_s = 120);
 
 static void report_broken_connections(struct cluster_options *o)
