@@ -142,7 +142,7 @@ struct ringlet_import_options {
     size_t partition_key_count;
     const char *const *clustering_key;
     size_t clustering_key_count;
-    const char *with; /* the CQL options of a new table, as they would follow WITH */
+    const char *with; /* CQL options, as after WITH; an existing table must already have them */
     /* The columns of the stream that hold each row's TTL in seconds and its write time in
      * microseconds. They are not stored as columns. */
     const char *ttl_column, *writetime_column;

@@ -327,7 +327,7 @@ static int append_other(struct arrowi_builder *b, size_t i, struct base_slice va
         BASE_TRY(set_null(b, i));
         for (size_t k = 0; !has_offsets(b) && k < b->child_count; k++)
             BASE_TRY(arrowi_builder_repeat(&b->children[k], value, count));
-    } else if (value.len == 0 && b->shape != ARROWI_SHAPE_STRUCT) {
+    } else if (value.len == 0) {
         return BASE_E_INVALID;
     } else if (b->shape == ARROWI_SHAPE_LITERAL) {
         BASE_TRY(model_value_to_text(b->type, value, &b->data, NULL));

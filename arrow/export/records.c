@@ -187,23 +187,80 @@ static int append_cells(struct arrowi_records *r, const struct model_live_row *l
     return more < 0 ? BASE_E_CORRUPT : BASE_OK;
 }
 
-/* Appends those of a row's times that are not null. */
-static int append_times(struct arrowi_records *r, struct base_slice row)
+/* The expiry time that the exported cells of a row share. */
+struct expiry {
+    const struct model_column *column; /* of the first such cell, or NULL if there is none */
+    int64_t time_s;
+};
+
+static int fail_mixed_ttls(const struct model_column *a, const struct model_column *b,
+                           struct base_err *err)
 {
+    if (a == b)
+        return base_err_set(err, BASE_E_INVALID,
+                            "the elements of column %.*s have different TTLs in one row; select "
+                            "other columns, or omit ttl",
+                            BASE_SLICE_ARG(a->name));
+    return base_err_set(err, BASE_E_INVALID,
+                        "columns %.*s and %.*s have different TTLs in one row; select them "
+                        "separately, each with the primary key",
+                        BASE_SLICE_ARG(a->name), BASE_SLICE_ARG(b->name));
+}
+
+/* Adds the exported cells of an encoded row to *shared. Returns INVALID if one differs by more than
+ * a second, which is the precision of expiry times over cassandra://. */
+static int merge_expiry(const struct arrowi_records *r, struct base_slice encoded,
+                        struct expiry *shared, struct base_err *err)
+{
+    const struct model_table *table = r->plan->table;
+    struct model_row row;
+    struct model_cell cell;
+    int more;
+    if (encoded.len == 0)
+        return BASE_OK;
+    if (!model_row_decode(encoded, &row))
+        return BASE_E_CORRUPT;
+    struct model_cells cells = model_cells_begin(&row);
+    while ((more = model_cells_next(&cells, &cell)) > 0) {
+        const struct model_column *column = model_table_column_by_id(table, cell.column);
+        if (!column || !r->outputs[column - table->columns] || !model_cell_is_live(&cell) ||
+            cell.ts == MODEL_TS_UNKNOWN)
+            continue;
+        const int64_t time_s = cell.flags & MODEL_CELL_EXPIRING ? cell.local_s : MODEL_EXPIRY_NEVER;
+        if (!shared->column)
+            *shared = (struct expiry){column, time_s};
+        else if (time_s - 1 > shared->time_s || shared->time_s - 1 > time_s)
+            return fail_mixed_ttls(shared->column, column, err);
+    }
+    return more < 0 ? BASE_E_CORRUPT : BASE_OK;
+}
+
+/* Appends those of a row's times that are not null. */
+static int append_times(struct arrowi_records *r, const struct model_live_row *live,
+                        struct base_err *err)
+{
+    const struct base_slice row = live->ckey.len ? live->row : live->static_row;
     const int64_t now_s = r->plan->cmd.now_s;
     int64_t expires_s, writetime_us;
     uint8_t bytes[sizeof(int64_t)];
     if (!model_row_get_times(row, &expires_s, &writetime_us))
         return BASE_E_CORRUPT;
-    if (writetime_us <= MODEL_TS_UNKNOWN)
-        return BASE_OK;
-    if (r->ttl && expires_s != MODEL_EXPIRY_NEVER) {
+    if (r->ttl) {
+        struct expiry shared = {.time_s = expires_s};
+        BASE_TRY(merge_expiry(r, live->static_row, &shared, err));
+        if (live->ckey.len)
+            BASE_TRY(merge_expiry(r, live->row, &shared, err));
+        expires_s = shared.time_s;
+    }
+    if (r->ttl && expires_s != MODEL_EXPIRY_NEVER && expires_s != MODEL_EXPIRY_UNKNOWN) {
         /* A TTL of 0 would make the row permanent when it is imported. */
         base_put_be32(bytes, (uint32_t)(expires_s > now_s ? expires_s - now_s : 1));
         BASE_TRY(repeat_value(r->ttl, base_slice(bytes, sizeof(int32_t)), 1));
     }
+    if (!r->writetime || writetime_us <= MODEL_TS_UNKNOWN)
+        return BASE_OK;
     base_put_be64(bytes, (uint64_t)writetime_us);
-    return r->writetime ? repeat_value(r->writetime, base_slice(bytes, sizeof bytes), 1) : BASE_OK;
+    return repeat_value(r->writetime, base_slice(bytes, sizeof bytes), 1);
 }
 
 int arrowi_records_append_row(struct arrowi_records *r, const struct model_live_row *row,
@@ -213,7 +270,7 @@ int arrowi_records_append_row(struct arrowi_records *r, const struct model_live_
     if (row->ckey.len)
         BASE_TRY(append_cells(r, row, err));
     if (r->plan->cmd.times)
-        BASE_TRY(append_times(r, row->ckey.len ? row->row : row->static_row));
+        BASE_TRY(append_times(r, row, err));
     r->root.length++;
     for (size_t i = 0; i < r->field_count; i++)
         if (r->root.children[i].length < r->root.length)

@@ -101,7 +101,8 @@ static bool parse_format(const char *text, struct arrowi_source *field)
     return false;
 }
 
-static bool parse_metadata(const uint8_t *p, struct arrowi_source *field)
+static bool parse_metadata(const uint8_t *p, struct arrowi_source *field,
+                           struct base_slice *extension)
 {
     int32_t count = (int32_t)base_get_le32(p);
     for (p += 4; count > 0; count--) {
@@ -111,14 +112,34 @@ static bool parse_metadata(const uint8_t *p, struct arrowi_source *field)
                 return false;
         if (base_slice_equal(pair[0], BASE_SLICE_LIT("ringlet.type")))
             field->cql_type = pair[1];
-        if (!base_slice_equal(pair[0], BASE_SLICE_LIT("ARROW:extension:name")))
-            continue;
-        if (base_slice_equal(pair[1], BASE_SLICE_LIT("arrow.uuid")))
-            field->cql_type = field->cql_type.len ? field->cql_type : BASE_SLICE_LIT("uuid");
-        if (base_slice_equal(pair[1], BASE_SLICE_LIT("arrow.bool8")))
-            field->cql_type = BASE_SLICE_LIT("boolean");
+        if (base_slice_equal(pair[0], BASE_SLICE_LIT("ARROW:extension:name")))
+            *extension = pair[1];
     }
     return count == 0;
+}
+
+/* Accepts only the extension types whose storage is known to be the value itself. */
+static int apply_extension(struct base_slice name, struct arrowi_source *field,
+                           struct base_err *err)
+{
+    static const struct {
+        const char *name, *cql_type;
+    } known[] = {{"arrow.uuid", "uuid"},
+                 {"arrow.bool8", "boolean"},
+                 {"arrow.json", ""},
+                 {"geoarrow.wkb", ""},
+                 {"geoarrow.wkt", ""}};
+    for (size_t i = 0; i < BASE_COUNT(known); i++) {
+        if (!base_slice_equal(name, base_slice_str(known[i].name)))
+            continue;
+        if (!field->cql_type.len)
+            field->cql_type = base_slice_str(known[i].cql_type);
+        return BASE_OK;
+    }
+    return base_err_set(
+        err, BASE_E_INVALID,
+        "the extension type '%.*s' is not supported: cast the column to another type",
+        BASE_SLICE_ARG(name));
 }
 
 static int parse_field(struct base_arena *arena, const struct ArrowSchema *schema, int depth,
@@ -136,9 +157,12 @@ static int parse_field(struct base_arena *arena, const struct ArrowSchema *schem
             "the Arrow format '%s' is not supported: cast the column to another type",
             schema->format);
     const enum arrowi_family family = out->format.family;
+    struct base_slice extension = {0};
     if (!base_utf8_valid(out->name) ||
-        (schema->metadata && !parse_metadata((const uint8_t *)schema->metadata, out)))
+        (schema->metadata && !parse_metadata((const uint8_t *)schema->metadata, out, &extension)))
         return report_inconsistent(err, "a name or its metadata is malformed");
+    if (extension.len)
+        BASE_TRY(apply_extension(extension, out, err));
     if (schema->n_children < 0 || (schema->n_children && !schema->children) ||
         (family != ARROWI_STRUCT && schema->n_children != (family >= ARROWI_LIST)) ||
         (schema->dictionary && family != ARROWI_SIGNED && family != ARROWI_UNSIGNED))

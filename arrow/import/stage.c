@@ -69,8 +69,10 @@ static int build_pkey(struct stager *s)
     }
     for (size_t i = 0, at = 0; i < load->partition_key_count; at += s->parts[i++].len)
         s->parts[i].data = s->value.data + at;
-    const bool is_plain =
-        load->partition_key_count == 1 && s->value.len > 0 && s->value.len <= MODEL_KEY_LEN_MAX;
+    if (load->partition_key_count == 1 && s->value.len == 0)
+        return fail(s, load->targets[0].column.name,
+                    "a partition key cannot be empty: fill or drop such rows");
+    const bool is_plain = load->partition_key_count == 1 && s->value.len <= MODEL_KEY_LEN_MAX;
     if (!is_plain)
         BASE_TRY(model_pk_compose(s->parts, load->partition_key_count, &s->pk, load->err));
     BASE_TRY(model_pkey_put(base_buf_view(is_plain ? &s->value : &s->pk), &s->key));

@@ -7,6 +7,7 @@
 #include "model/schema/sql_definition.h"
 #include "model/sql/column.h"
 #include "model/type/key.h"
+#include "node/query/create_table.h"
 #include "vtab/definition/definition.h"
 #include "vtab/sqlite/token.h"
 
@@ -103,6 +104,16 @@ static void add_item(struct base_buf *out, size_t i, struct base_slice name,
         base_buf_record(out, model_type_print(type, out));
 }
 
+static void add_primary_key(const struct arrowi_load *load, struct base_buf *out)
+{
+    base_buf_add_str(out, "PRIMARY KEY (");
+    for (size_t i = 0; i < load->key_count; i++) {
+        add_item(out, i, load->targets[i].column.name, NULL);
+        base_buf_add_str(out, i + 1 == load->partition_key_count ? ")" : "");
+    }
+    base_buf_add_str(out, ")");
+}
+
 /* Names a user type after its fields, so that equal structs share one and others do not collide. */
 static int name_user_type(struct arrowi_load *load, struct model_type *type)
 {
@@ -187,6 +198,10 @@ static int add_new_target(struct arrowi_load *load, const struct arrowi_source *
     struct model_column column = {.name = field->name, .kind = MODEL_COLUMN_REGULAR};
     if (is_used(load, field))
         return fail_column(load, field->name, "appears twice in the primary key");
+    for (size_t k = 0; k < i; k++)
+        if (base_slice_equal_nocase(load->targets[k].column.name, field->name))
+            return fail_column(load, field->name,
+                               "differs from another only in case: rename one of them");
     int rc = infer_type(load, field, NULL, &column.type);
     if (rc == BASE_OK && i < load->key_count) {
         const bool is_clustering = i >= load->partition_key_count;
@@ -256,6 +271,60 @@ static bool is_same_key(const char *const *names, size_t count, const struct mod
     return is_same;
 }
 
+static bool has_keyword(const char *with, const char *keyword)
+{
+    struct base_slice text = base_slice_str(with), token;
+    while ((token = vtabi_next_token(&text)).len)
+        if (vtabi_token_is(token, keyword))
+            return true;
+    return false;
+}
+
+/* Fails unless load->table already has the options that the caller has given. */
+static int check_options(struct arrowi_load *load)
+{
+    const struct model_table *table = load->table;
+    const char *given = load->options->with;
+    struct base_buf columns, with;
+    if (!given || !given[0])
+        return BASE_OK;
+    if (!table->options.compact && has_keyword(given, "compact") && has_keyword(given, "storage"))
+        return base_err_set(load->err, BASE_E_EXISTS,
+                            "the existing table lacks COMPACT STORAGE: omit that option");
+    base_buf_init_in_arena(&columns, &load->arena, STATEMENT_SIZE_MAX);
+    base_buf_init_in_arena(&with, &load->arena, STATEMENT_SIZE_MAX);
+    for (size_t i = 0; i < table->column_count; i++) {
+        base_buf_record(&columns, model_put_quoted(&columns, table->columns[i].name));
+        base_buf_add_u8(&columns, ' ');
+        base_buf_record(&columns, model_type_print(table->columns[i].type, &columns));
+        base_buf_add_str(&columns,
+                         table->columns[i].kind == MODEL_COLUMN_STATIC ? " STATIC, " : ", ");
+    }
+    add_primary_key(load, &columns);
+    /* Unlike other options, the order would take its default if it were omitted. */
+    if (table->clustering_count && !has_keyword(given, "clustering")) {
+        base_buf_add_str(&with, "CLUSTERING ORDER BY");
+        for (size_t i = 0; i < table->clustering_count; i++) {
+            const struct model_column *column = &table->columns[table->partition_key_count + i];
+            add_item(&with, i, column->name, NULL);
+            base_buf_add_str(&with, column->descending ? "DESC" : "ASC");
+        }
+        base_buf_add_str(&with, ") AND ");
+    }
+    base_buf_add_str(&with, given);
+    BASE_TRY(base_buf_end(&columns));
+    BASE_TRY(base_buf_end(&with));
+    const struct node_definition definition = {.columns = base_buf_view(&columns),
+                                               .with = base_buf_view(&with)};
+    const int rc =
+        node_compare_table(load->op.session, load->schema, table, &definition, 0, load->err);
+    return rc == BASE_OK
+               ? rc
+               : base_err_wrap(
+                     load->err, rc,
+                     "options cannot change an existing table (omit them, or use ALTER TABLE)");
+}
+
 static int plan_append(struct arrowi_load *load)
 {
     const struct model_table *table = load->table;
@@ -287,7 +356,7 @@ static int plan_append(struct arrowi_load *load)
             return fail_column(
                 load, load->frame.children[i].name,
                 "is not in the table: drop it from the frame, or add it with ALTER TABLE");
-    return BASE_OK;
+    return check_options(load);
 }
 
 int arrowi_plan_load(struct arrowi_load *load)
@@ -355,12 +424,9 @@ static int create_table(struct arrowi_load *load)
             return base_err_wrap(load->err, rc, "column %.*s", BASE_SLICE_ARG(column->name));
         add_item(&text, i, column->name, column->type);
     }
-    base_buf_add_str(&text, ", PRIMARY KEY (");
-    for (size_t i = 0; i < load->key_count; i++) {
-        add_item(&text, i, load->targets[i].column.name, NULL);
-        base_buf_add_str(&text, i + 1 == load->partition_key_count ? ")" : "");
-    }
-    base_buf_add_str(&text, "))");
+    base_buf_add_str(&text, ", ");
+    add_primary_key(load, &text);
+    base_buf_add_u8(&text, ')');
     if (load->options->with && load->options->with[0])
         base_buf_addf(&text, " WITH %s", load->options->with);
     const int rc = execute(load, &text);
@@ -407,6 +473,8 @@ int arrowi_bind_table(struct arrowi_load *load)
         return base_err_set(
             load->err, BASE_E_STALE,
             "the table was created, altered or dropped while the frame was read: write it again");
+    if (!old && !load->has_created)
+        BASE_TRY(check_options(load));
     if (load->writetime && (load->rejects_duplicates || table->options.transactional))
         return fail_column(
             load, load->writetime->name,

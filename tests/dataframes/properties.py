@@ -9,6 +9,8 @@ import json
 import operator
 import os
 import random
+import socket
+import struct
 import struct
 import subprocess
 import unittest
@@ -256,6 +258,36 @@ class Properties:
         self.assertIn(first["t"], range(80000, 90001))
         self.assertEqual((first["w"], second["t"], second["w"]), (1700000000000001, None, 1700000000000002))
 
+    def test_columns_with_different_ttls_are_copied_separately(self):
+        source, copy = (self.create("(k int, c int, s int STATIC, a int, b int, PRIMARY KEY (k, c))") for _ in range(2))
+        self.cql(f"INSERT INTO {source} (k, c, a) VALUES (1, 1, 1)")
+        self.cql(f"UPDATE {source} USING TTL 90000 SET b = 2 WHERE k = 1 AND c = 1")
+        self.cql(f"UPDATE {source} USING TTL 50000 SET s = 3 WHERE k = 1")
+        self.cql(f"INSERT INTO {source} (k, c, a) VALUES (1, 2, 4)")
+        table = self.store.table(source, ttl=True, writetime=True)
+        for x, y in "ab", "sb":
+            self.assertRaisesRegex(Exception, f"columns {x} and {y} .* separately", pa.table, table.select(x, y))
+        for column in "sab":
+            self.store.write(copy, table.select("k", "c", column), ttl_column="ttl", writetime_column="writetime")
+        self.assertEqual(*(self.query(f"SELECT * FROM {name}") for name in (source, copy)))
+        (row,) = map(json.loads, self.query(f"SELECT ttl(s) AS s, ttl(a) AS a, ttl(b) AS b FROM {copy} LIMIT 1"))
+        self.assertEqual((round(row["s"], -4), row["a"], round(row["b"], -4)), (50000, None, 90000))
+
+    def test_options_must_match_an_existing_table(self):
+        name, frame = next(names), pa.table({"k": [1], "c": [1], "V": [{"x": 1}]})
+        both = "CLUSTERING ORDER BY (c DESC) AND default_time_to_live = 900"
+        for options in both, both, "default_time_to_live=900":
+            self.store.write(name, frame, partition_key="k", clustering_key="c", options=options)
+        for options in "default_time_to_live = 0", "CLUSTERING ORDER BY (c ASC)", "COMPACT STORAGE", "nonsense":
+            self.assertRaisesRegex(ringlet.StoreError, "existing table", self.store.write, name, frame, options=options)
+
+    def test_refused_columns_are_named(self):
+        for message, frame in (("column n.*arrow.opaque", duckdb.sql("SELECT 1 AS k, [1::BIGNUM] AS n")),
+                               ("column a .*case", pa.table({"k": [1], "A": [1], "a": [1]})),
+                               ("column k.*empty", pa.table({"k": [""]}))):
+            self.assertRaisesRegex(ringlet.StoreError, message, self.store.write, next(names), frame, partition_key="k")
+        self.store.write(next(names), pa.table({"k": pa.array(["{}"], pa.json_())}), partition_key="k")
+
     def test_a_bad_row_is_named_and_nothing_is_written(self):
         name = self.create("(k int PRIMARY KEY, small tinyint, x double, at timestamp, items list<int>)")
         for column, type, good, bad in [
@@ -320,6 +352,17 @@ class NativeProtocol(Coordinator):
     @staticmethod
     def get_url():
         return f"cassandra://{cluster.contact_points[0]}:{cluster.port}"
+
+    def test_empty_tuple_is_refused(self):
+        """No literal denotes this value, so the test sends STARTUP and a QUERY that binds it."""
+        name = self.create("(k int PRIMARY KEY, t tuple<int, int>)")
+        text = f"INSERT INTO public.{name} (k, t) VALUES (1, ?)".encode()
+        query = struct.pack(f">i{len(text)}sHBHi", len(text), text, 5, 1, 1, 0)
+        with socket.create_connection((cluster.contact_points[0], cluster.port)) as client:
+            for opcode, body in (1, b"\0\1\0\x0bCQL_VERSION\0\x053.0.0"), (7, query):
+                client.sendall(struct.pack(">BBHBi", 4, 0, 0, opcode, len(body)) + body)
+                self.assertEqual(client.recv(9, socket.MSG_WAITALL)[4], opcode + 1)
+        self.assertRaisesRegex(Exception, "column t: .*empty value", pa.table, self.store.table(name))
 
 
 if __name__ == "__main__":
