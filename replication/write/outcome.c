@@ -36,7 +36,7 @@ void repli_write_set_error_message(const struct repl *repl, const struct repli_w
                                    struct repl_outcome *outcome, int rc)
 {
     static const char unlogged[] =
-        "it may still take effect; retrying is safe because it keeps its timestamps";
+        "it may still take effect; retrying is safe with the same timestamps";
     const char *then = op->logged ? "batchlog replay will complete it; retrying is safe" : unlogged;
     const char *cause = op->failure[0]                       ? op->failure
                         : repli_now(repl) >= op->deadline_ns ? "the others did not respond in time"

@@ -310,7 +310,7 @@ def _export_frame(frame: Any) -> object:
 
 
 def _print_progress(rows: int) -> None:
-    print(f"\r{rows:,} rows", end="", file=sys.stderr, flush=True)
+    print(f"\r{rows:,} rows processed", end="", file=sys.stderr, flush=True)
 
 
 def _wrap_progress(report: Callable[[int], object], failures: list[BaseException]) -> Any:
