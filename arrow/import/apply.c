@@ -295,6 +295,18 @@ static int write_block(struct writer *w)
                                        : write_sorted(w, records, count);
 }
 
+/* The load does not know which rows exist, so a DEFAULT could replace a stored value. */
+static int refuse_defaults(const struct arrowi_load *load)
+{
+    for (size_t i = load->key_count; i < load->target_count; i++)
+        if (!load->targets[i].field)
+            return base_err_set(load->err, BASE_E_INVALID,
+                                "the DEFAULT of column %.*s could replace stored values: add the "
+                                "column to the frame, or use UPDATE",
+                                BASE_SLICE_ARG(load->targets[i].column.name));
+    return BASE_OK;
+}
+
 static int prepare(struct writer *w)
 {
     const struct arrowi_load *load = w->load;
@@ -317,6 +329,8 @@ static int prepare(struct writer *w)
     }
     if (!is_empty && load->is_atomic)
         BASE_TRY(node_test_table_empty(load->op.node, table, &is_empty, load->err));
+    if (!is_empty && !load->rejects_duplicates)
+        BASE_TRY(refuse_defaults(load));
     /* A NULL with a given time also erases values of that very time, and older ones that arrive
      * later. A change feed must report it as SQL's INSERT does. */
     if (load->writetime || table->options.cdc)

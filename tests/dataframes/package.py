@@ -34,6 +34,14 @@ class Package(unittest.TestCase):
     def read(self, name, store=None):
         return sorted(pa.table((store or self.store).table(name))["v"].to_pylist())
 
+    def test_default_replaces_no_stored_value(self):
+        self.db.execute("CREATE VIRTUAL TABLE t USING ringlet(k INTEGER PRIMARY KEY, v TEXT DEFAULT 'none')")
+        self.store.write("t", ROW.select(["k"]))
+        self.assertEqual(self.read("t"), ["none"])
+        self.store.write("t", ROW)
+        self.assertRaisesRegex(ringlet.StoreError, "DEFAULT of column v", self.store.write, "t", ROW.select(["k"]))
+        self.assertEqual(self.read("t"), ["a"])
+
     def test_locations(self):
         self.create("t")
         os.symlink("app.db", "link.db")

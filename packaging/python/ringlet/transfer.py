@@ -122,6 +122,7 @@ def _read_csv(store: Store, args: argparse.Namespace) -> Any:
     """Read the columns of an existing table as text for Ringlet to convert, because inference would turn 007 into 7."""
     parsing = csv.ParseOptions(newlines_in_values=True)
     conversion = csv.ConvertOptions(null_values=["", args.null], strings_can_be_null=True, quoted_strings_can_be_null=False)
+    conversion.true_values, conversion.false_values = ["true", "True", "TRUE"], ["false", "False", "FALSE"]  # not 1 and 0
     reading = csv.ReadOptions(block_size=_CSV_BLOCK_BYTES)
     with csv.open_csv(args.file, reading, parsing, conversion) as sample:
         inferred = sample.schema
