@@ -42,6 +42,11 @@ class Package(unittest.TestCase):
         self.assertRaisesRegex(ringlet.StoreError, "DEFAULT of column v", self.store.write, "t", ROW.select(["k"]))
         self.assertEqual(self.read("t"), ["a"])
 
+    def test_index_with_the_name_of_a_column(self):
+        frame = ROW.to_pandas().set_index("k", drop=False)
+        self.store.write("t", frame, partition_key="k")
+        self.assertRaisesRegex(ValueError, "index k differs", self.store.write, "t", frame.assign(k=2))
+
     def test_locations(self):
         self.create("t")
         os.symlink("app.db", "link.db")

@@ -296,6 +296,9 @@ def _export_frame(frame: Any) -> object:
     """Return the capsule of a frame's stream."""
     pandas = sys.modules.get("pandas")
     if pandas and isinstance(frame, pandas.DataFrame):
+        for name in frame.index.names:
+            if name in frame.columns and not frame.index.get_level_values(name).equals(pandas.Index(frame[name])):
+                raise ValueError(f"the index {name} differs from the column of that name; rename or drop one of them")
         # An index without a name would become the column __index_level_0__, and a named RangeIndex would be lost.
         named = [name for name in frame.index.names if name is not None and name not in frame.columns]
         frame = (frame.reset_index(named) if named else frame).reset_index(drop=True)
