@@ -53,11 +53,11 @@ static int format_event(struct ringlet_feed *feed, struct base_err *err)
     BASE_TRY(put_form(feed, "\", \"id\": \"", MODEL_EVENT_ID, err));
     BASE_TRY(put_form(feed, "\", \"event\": ", MODEL_EVENT_ENVELOPE, err));
     if (model_event_has_key(event)) {
-        BASE_TRY(put_form(feed, ", \"key\": ", MODEL_EVENT_KEY, err));
+        BASE_TRY(put_form(feed, ", \"key\": ", MODEL_EVENT_LOSSLESS_KEY, err));
         base_buf_addf(out, ", \"writetime\": %lld", (long long)event->writetime_us);
     }
     if (model_event_has_cells(event))
-        BASE_TRY(put_form(feed, ", \"cells\": ", MODEL_EVENT_CELLS, err));
+        BASE_TRY(put_form(feed, ", \"cells\": ", MODEL_EVENT_LOSSLESS_CELLS, err));
     if (event->ttl_s)
         base_buf_addf(out, ", \"ttl\": %d", event->ttl_s);
     base_buf_addf(out, "}%c", 0);

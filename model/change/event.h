@@ -92,6 +92,9 @@ enum model_event_form {
     MODEL_EVENT_END_POSITION, /* likewise */
     MODEL_EVENT_ENVELOPE,     /* JSON on one line, with everything that is known about the event */
     MODEL_EVENT_SUMMARY,      /* one line for people */
+    /* These forms keep NaN and infinities as strings, where SQL has null and 9e999. */
+    MODEL_EVENT_LOSSLESS_KEY,
+    MODEL_EVENT_LOSSLESS_CELLS,
 };
 /* An event with what is needed to format it. */
 struct model_event_view {

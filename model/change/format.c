@@ -550,9 +550,11 @@ int model_event_format(const struct model_event_view *view, enum model_event_for
         check(&f, put_id(view, out));
         break;
     case MODEL_EVENT_KEY:
+    case MODEL_EVENT_LOSSLESS_KEY:
         put_key(&f);
         break;
     case MODEL_EVENT_CELLS:
+    case MODEL_EVENT_LOSSLESS_CELLS:
         put_cells(&f);
         break;
     case MODEL_EVENT_POSITION:

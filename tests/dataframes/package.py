@@ -173,6 +173,11 @@ class Package(unittest.TestCase):
         self.assertEqual(next(feed).key, {"k": 1})
         writer.join()
 
+    def test_changes_keep_nan_and_infinity(self):
+        self.store.write("t", pa.table({"k": [float("inf")], "v": [float("nan")]}), partition_key="k", options="cdc = true")
+        (change,) = self.store.changes("t", timeout=0)
+        self.assertEqual((change.key, change.cells), ({"k": "Infinity"}, {"v": "NaN"}))
+
     def test_files_and_operands(self):
         row = {"v": "007", "b": b"\0\xff", "u": uuid.uuid4(), "f": 0.1, "yes": True, "day": datetime.date(2026, 1, 2),
                "at": datetime.datetime(2026, 1, 2, 3, 4, 5, 6000), "clock": datetime.time(1, 2, 3, 4)}
