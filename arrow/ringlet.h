@@ -126,7 +126,7 @@ struct ringlet_export_options {
     size_t column_count;
     const struct ringlet_filter *filters; /* a row must match all of them */
     size_t filter_count;
-    int ttl, writetime; /* these append the hidden column of that name */
+    int ttl, writetime; /* these append that column, and require a row's values to agree on it */
 };
 
 /* Starts a scan of the committed rows of `table`. The caller releases *out. */

@@ -187,30 +187,30 @@ static int append_cells(struct arrowi_records *r, const struct model_live_row *l
     return more < 0 ? BASE_E_CORRUPT : BASE_OK;
 }
 
-/* The expiry time that the exported cells of a row share. */
-struct expiry {
+/* The times that the exported cells of a row share. */
+struct times {
     const struct model_column *column; /* of the first such cell, or NULL if there is none */
-    int64_t time_s;
+    int64_t time_s, writetime_us;      /* of the expiry and of the write */
 };
 
-static int fail_mixed_ttls(const struct model_column *a, const struct model_column *b,
-                           struct base_err *err)
+static int fail_mixed_times(const struct model_column *a, const struct model_column *b,
+                            const char *times, struct base_err *err)
 {
     if (a == b)
         return base_err_set(err, BASE_E_INVALID,
-                            "the elements of column %.*s have different TTLs in one row; select "
-                            "other columns, or omit ttl",
-                            BASE_SLICE_ARG(a->name));
+                            "the elements of column %.*s have different %s in one row; select "
+                            "other columns, or omit the times",
+                            BASE_SLICE_ARG(a->name), times);
     return base_err_set(err, BASE_E_INVALID,
-                        "columns %.*s and %.*s have different TTLs in one row; select them "
+                        "columns %.*s and %.*s have different %s in one row; select them "
                         "separately, each with the primary key",
-                        BASE_SLICE_ARG(a->name), BASE_SLICE_ARG(b->name));
+                        BASE_SLICE_ARG(a->name), BASE_SLICE_ARG(b->name), times);
 }
 
-/* Adds the exported cells of an encoded row to *shared. Returns INVALID if one differs by more than
- * a second, which is the precision of expiry times over cassandra://. */
-static int merge_expiry(const struct arrowi_records *r, struct base_slice encoded,
-                        struct expiry *shared, struct base_err *err)
+/* Adds the exported cells of an encoded row to *shared. Returns INVALID if a requested time differs.
+ * Expiry times may differ by a second, which is their precision over cassandra://. */
+static int merge_times(const struct arrowi_records *r, struct base_slice encoded,
+                       struct times *shared, struct base_err *err)
 {
     const struct model_table *table = r->plan->table;
     struct model_row row;
@@ -228,9 +228,11 @@ static int merge_expiry(const struct arrowi_records *r, struct base_slice encode
             continue;
         const int64_t time_s = cell.flags & MODEL_CELL_EXPIRING ? cell.local_s : MODEL_EXPIRY_NEVER;
         if (!shared->column)
-            *shared = (struct expiry){column, time_s};
-        else if (time_s - 1 > shared->time_s || shared->time_s - 1 > time_s)
-            return fail_mixed_ttls(shared->column, column, err);
+            *shared = (struct times){column, time_s, cell.ts};
+        else if (r->ttl && (time_s - 1 > shared->time_s || shared->time_s - 1 > time_s))
+            return fail_mixed_times(shared->column, column, "TTLs", err);
+        else if (r->is_writetime_exact && cell.ts != shared->writetime_us)
+            return fail_mixed_times(shared->column, column, "write times", err);
     }
     return more < 0 ? BASE_E_CORRUPT : BASE_OK;
 }
@@ -245,12 +247,14 @@ static int append_times(struct arrowi_records *r, const struct model_live_row *l
     uint8_t bytes[sizeof(int64_t)];
     if (!model_row_get_times(row, &expires_s, &writetime_us))
         return BASE_E_CORRUPT;
-    if (r->ttl) {
-        struct expiry shared = {.time_s = expires_s};
-        BASE_TRY(merge_expiry(r, live->static_row, &shared, err));
+    if (r->ttl || r->is_writetime_exact) {
+        struct times shared = {NULL, expires_s, writetime_us};
+        BASE_TRY(merge_times(r, live->static_row, &shared, err));
         if (live->ckey.len)
-            BASE_TRY(merge_expiry(r, live->row, &shared, err));
+            BASE_TRY(merge_times(r, live->row, &shared, err));
         expires_s = shared.time_s;
+        if (r->is_writetime_exact)
+            writetime_us = shared.writetime_us;
     }
     if (r->ttl && expires_s != MODEL_EXPIRY_NEVER && expires_s != MODEL_EXPIRY_UNKNOWN) {
         /* A TTL of 0 would make the row permanent when it is imported. */

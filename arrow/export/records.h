@@ -15,6 +15,7 @@ struct arrowi_records {
     size_t field_count;              /* children of `root` that have been added */
     struct arrowi_builder **outputs; /* indexed like table->columns; NULL if not selected */
     struct arrowi_builder *ttl, *writetime;
+    bool is_writetime_exact; /* it is that of every exported cell, not the row's latest */
     size_t clustering_count; /* up to the last one that is selected */
     size_t null_size;        /* bytes in a row of nulls */
     /* Working memory. */

@@ -116,6 +116,7 @@ static int add_fields(struct scan *s, const struct ringlet_export_options *optio
     }
     if (options->ttl)
         BASE_TRY(arrowi_records_add_time(&s->records, ttl, true, err));
+    s->records.is_writetime_exact = options->writetime;
     return options->writetime ? arrowi_records_add_time(&s->records, writetime, false, err)
                               : BASE_OK;
 }

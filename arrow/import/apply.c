@@ -353,7 +353,7 @@ static int write_blocks(struct writer *w)
         if (load->is_atomic)
             node_txn_prefer_spill(load->op.session);
     }
-    return BASE_OK;
+    return arrowi_report_progress(load, w->row_count);
 }
 
 int arrowi_apply_rows(struct arrowi_load *load)

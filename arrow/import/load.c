@@ -83,8 +83,6 @@ int ringlet_import(struct ringlet_store *store, const char *table, struct ArrowA
         rc = run(&load, table, stream, &schema, &name);
     if (rc != BASE_OK)
         rc = describe_failure(&load, table, rc);
-    else if (load.options->progress)
-        load.options->progress(load.options->context, load.row_count); /* too late to interrupt */
     if (result)
         *result = load.result;
     if (schema.release)

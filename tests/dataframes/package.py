@@ -47,6 +47,19 @@ class Package(unittest.TestCase):
         self.store.write("t", frame, partition_key="k")
         self.assertRaisesRegex(ValueError, "index k differs", self.store.write, "t", frame.assign(k=2))
 
+    def test_mixed_write_times(self):
+        for frame in {"a": [1], "b": [1], "at": [10]}, {"b": [2], "at": [30]}:
+            self.store.write("t", pa.table({"k": [1], **frame}), partition_key="k", writetime_column="at")
+        exact = self.store.table("t", writetime=True)
+        self.assertRaisesRegex(Exception, "a and b have different write times", pa.table, exact)
+        for table, expected in (exact.select("a"), 10), (self.store.table("t").select("a", "writetime"), 30):
+            self.assertEqual(pa.table(table)["writetime"].to_pylist(), [expected])
+
+    def test_last_progress_report_can_cancel(self):
+        self.create("t")
+        self.assertRaises(ZeroDivisionError, self.store.write, "t", ROW, progress=lambda rows: 1 / (rows - 1))
+        self.assertEqual(self.read("t"), ["t"])
+
     def test_locations(self):
         self.create("t")
         os.symlink("app.db", "link.db")
