@@ -57,6 +57,7 @@ libcql_la_SOURCES = \
 	cql/function/function.h \
 	cql/function/mask.c \
 	cql/function/math.c \
+	cql/function/measure.c \
 	cql/function/number.c \
 	cql/function/operator.c \
 	cql/function/time.c \

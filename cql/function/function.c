@@ -18,7 +18,7 @@ static const struct cqli_signatures *const tables[] = {&cqli_functions_basic, &c
                                                        &cqli_functions_math, &cqli_functions_blob};
 static const struct cqli_factories *const factory_tables[] = {
     &cqli_factories_basic, &cqli_factories_collection, &cqli_factories_mask,
-    &cqli_factories_vector};
+    &cqli_factories_measure, &cqli_factories_vector};
 
 /* Name lookup. */
 

@@ -38,7 +38,7 @@ struct cqli_factories {
     size_t count;
 };
 extern const struct cqli_factories cqli_factories_basic, cqli_factories_collection,
-    cqli_factories_mask, cqli_factories_vector;
+    cqli_factories_mask, cqli_factories_measure, cqli_factories_vector;
 
 /* Numeric conversions (number.c). */
 
