@@ -242,6 +242,8 @@ int cqli_select_plan(struct cqli_select_run *run)
                         &run->partition_limit));
     if (run->select->query_vector)
         BASE_TRY(cqli_nearest_start(run, &eval));
+    else if (run->select->ranks)
+        BASE_TRY(cqli_ranked_start(run, run->select->ranks, run->select->rank_count));
     if (cqli_has_guardrails(run->exec))
         BASE_TRY(check_guardrails(run));
     BASE_TRY(check_sorting(run));

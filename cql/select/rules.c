@@ -222,13 +222,12 @@ static size_t collect_order_columns(const struct cql_name_item *parsed, struct c
     return count;
 }
 
-int cqli_select_prepare_order_by(struct cqli_prepare *p, struct cqli_select *select)
+/* Prepares an ORDER BY that follows the clustering order or its reverse. */
+static int prepare_key_order(struct cqli_prepare *p, struct cqli_select *select)
 {
     const struct cql_select *parsed = &p->statement->select;
     const struct cqli_restrictions *r = select->restrictions;
     size_t position = 0;
-    if (!parsed->order_by)
-        return BASE_OK;
     if (r->uses_index)
         return base_err_set(
             p->err, BASE_E_INVALID,
@@ -249,4 +248,59 @@ int cqli_select_prepare_order_by(struct cqli_prepare *p, struct cqli_select *sel
     for (size_t i = 0; select->sorted && i < select->order_count; i++)
         cqli_fetch_add(&select->fetch, &p->table->columns[select->order[i].column]);
     return BASE_OK;
+}
+
+/* Prepares an ORDER BY whose rows pass through a ranking (ranked.c). */
+static int prepare_ranks(struct cqli_prepare *p, struct cqli_select *select)
+{
+    const struct cql_select *parsed = &p->statement->select;
+    if (select->aggregated || select->distinct || parsed->per_partition_limit)
+        return base_err_set(p->err, BASE_E_INVALID,
+                            "ORDER BY on an indexed column cannot be combined with aggregates, "
+                            "GROUP BY, DISTINCT or PER PARTITION LIMIT: remove them, or use SQL");
+    const size_t capacity = p->table->column_count + 1; /* one more than can be valid */
+    struct cql_name_item *items = base_arena_alloc(p->arena, capacity * sizeof *items);
+    select->ranks = base_arena_alloc(p->arena, capacity * sizeof *select->ranks);
+    if (!select->ranks || !items)
+        return cqli_prepare_no_memory(p);
+    select->rank_count = collect_order_columns(parsed->order_by, items, capacity);
+    for (size_t i = 0; i < select->rank_count; i++) {
+        const struct model_column *column;
+        BASE_TRY(cqli_column_find(p, items[i].name, &column));
+        if (!model_rank_supports(column))
+            return base_err_set(p->err, BASE_E_INVALID,
+                                "Cannot order by %.*s: use a column of a scalar type other than "
+                                "duration, or ANN OF for a vector",
+                                BASE_SLICE_ARG(column->name));
+        select->ranks[i] =
+            (struct model_order){.column = column->id, .descending = items[i].descending};
+        cqli_fetch_add(&select->fetch, column);
+    }
+    return BASE_OK;
+}
+
+static bool is_indexed(const struct model_table *table, struct base_slice name)
+{
+    for (size_t i = 0; i < table->index_count; i++) {
+        const struct model_column *column =
+            model_table_column_by_id(table, table->indexes[i].column);
+        if (column && base_slice_equal(column->name, name))
+            return true;
+    }
+    return false;
+}
+
+int cqli_select_prepare_order_by(struct cqli_prepare *p, struct cqli_select *select)
+{
+    const struct cql_name_item *first = p->statement->select.order_by;
+    if (!first)
+        return BASE_OK;
+    /* The key order is preferred, because it can be paged and grouped. */
+    const int rc = prepare_key_order(p, select);
+    if (rc != BASE_E_INVALID || !is_indexed(p->table, first->name))
+        return rc;
+    base_err_clear(p->err);
+    select->reversed = false;
+    select->order_count = 0;
+    return prepare_ranks(p, select);
 }

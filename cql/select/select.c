@@ -171,7 +171,7 @@ int cqli_select_prepare(struct cqli_prepare *p, struct cql_prepared *out)
     BASE_TRY(
         cqli_restrictions_pk_binds(p, select->restrictions, &out->pk_binds, &out->pk_bind_count));
     cqli_fetch_finish(&select->fetch);
-    select->accepts_batches = !select->query_vector && can_use_batches(select);
+    select->accepts_batches = !select->query_vector && !select->ranks && can_use_batches(select);
     out->select = select;
     out->columns = select->json ? json : select->columns;
     out->column_count = select->json ? 1 : select->selector_count;

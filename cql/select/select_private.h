@@ -82,6 +82,9 @@ struct cqli_select {
     /* The index and the query vector of ORDER BY … ANN OF, or NULL. */
     const struct model_index *vector_index;
     const struct cqli_expr *query_vector;
+    /* The orders of an ORDER BY that starts with an indexed column and is not a key order. */
+    struct model_order *ranks;
+    size_t rank_count;
 };
 /* Returns true if the selectors use at least one static column and otherwise only partition key
  * columns. This and the next two functions are in rules.c. */
@@ -89,7 +92,8 @@ bool cqli_select_only_statics(const struct cqli_prepare *p, const struct cqli_se
 /* Validates DISTINCT, GROUP BY and PER PARTITION LIMIT and sets select->group_clustering. Fails
  * with INVALID. */
 BASE_MUST int cqli_select_validate(struct cqli_prepare *p, struct cqli_select *select);
-/* Validates ORDER BY and sets `order`, `reversed` and `sorted`. Fails with INVALID or NOMEM. */
+/* Validates ORDER BY and sets `order`, `reversed` and `sorted`, or else `ranks`. Fails with
+ * INVALID or NOMEM. */
 BASE_MUST int cqli_select_prepare_order_by(struct cqli_prepare *p, struct cqli_select *select);
 /* Validates ORDER BY … ANN OF and sets `vector_index` and `query_vector` (nearest.c). Fails with
  * INVALID or NOMEM. */
