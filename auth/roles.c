@@ -16,6 +16,7 @@
 #include "auth/auth.h"
 #include "auth/auth_private.h"
 #include "base/consistency.h"
+#include "cql/auth/requirements.h"
 #include "cql/cql.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
@@ -465,17 +466,7 @@ static int parse_option(struct role_op *op, const struct cql_property *p)
         op->login = is_true;
         return BASE_OK;
     }
-    if (p->value->kind == CQL_TERM_WORD) /* ACCESS TO ALL DATACENTERS is always the case */
-        return BASE_OK;
-    return base_slice_equal(p->name, BASE_SLICE_LIT("options"))
-               ? base_err_set(op->err, BASE_E_INVALID,
-                              "CassandraRoleManager doesn't support OPTIONS")
-               : base_err_set(
-                     op->err, BASE_E_INVALID,
-                     "ACCESS %s is not supported: every role can access all data centres from "
-                     "any address",
-                     base_slice_equal(p->name, BASE_SLICE_LIT("access")) ? "TO DATACENTERS"
-                                                                         : "FROM CIDRS");
+    return cql_check_role_option(p, op->err);
 }
 
 static int parse_statement(struct role_op *op)

@@ -18,6 +18,7 @@ libcql_la_SOURCES = \
 	cql/cql.h \
 	cql/ddl/analyze.c \
 	cql/ddl/analyze_index.c \
+	cql/ddl/analyze_like.c \
 	cql/ddl/analyze_table.c \
 	cql/ddl/analyze_type.c \
 	cql/ddl/analyze_view.c \

@@ -32,7 +32,6 @@
 #include "model/type/type.h"
 #include "node/query/owned_tables.h"
 
-#define MARK_KEY "restore"
 #define CREATED "created"
 #define EMPTIED "emptied"
 #define LOADED "loaded"
@@ -275,7 +274,8 @@ static struct base_slice format_loaded_mark(const struct editor *e, const struct
 
 static struct base_slice get_mark(const struct model_table *table)
 {
-    return table ? model_options_get(&table->options.extensions, MARK_KEY) : (struct base_slice){0};
+    return table ? model_options_get(&table->options.extensions, CQL_RESTORE_MARK_KEY)
+                 : (struct base_slice){0};
 }
 
 static bool has_mark(const struct editor *e, const struct model_table *table, const char *stage)
@@ -342,7 +342,7 @@ void backup_warn_if_incomplete(const struct model_table *table,
 /* Replaces the mark in *extensions, or removes it if `mark` is empty. */
 static int replace_mark(struct editor *e, struct model_options *extensions, struct base_slice mark)
 {
-    return node_set_extension(&e->arena, extensions, BASE_SLICE_LIT(MARK_KEY), mark);
+    return node_set_extension(&e->arena, extensions, BASE_SLICE_LIT(CQL_RESTORE_MARK_KEY), mark);
 }
 
 static int write_mark(struct editor *e, const struct backup_target_table *t, struct base_slice mark)

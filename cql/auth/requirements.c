@@ -192,6 +192,12 @@ static int require_create_table(const struct request *r, const struct cql_prepar
                   "be that of a dropped table; omit the ID"};
     BASE_TRY(p->kind == CQL_CREATE_TABLE ? require_on_all_tables(r, p, permission)
                                          : require_on_view_source(r, p, permission));
+    const struct cql_name *source = &p->statement->from;
+    if (p->kind == CQL_CREATE_TABLE && source->name.data)
+        BASE_TRY(require_by_name(r, p, CQL_PERMISSION_SELECT,
+                                 (struct cql_resource){.kind = CQL_RESOURCE_TABLE,
+                                                       .keyspace = get_keyspace(r, source),
+                                                       .name = source->name}));
     return find_property(p->statement, "id") ? r->check(r->ctx, &with_id, r->err) : BASE_OK;
 }
 
@@ -240,6 +246,20 @@ static int require_on_role(const struct request *r, const struct cql_prepared *p
         requirement.denial = "Only superusers are allowed to alter superuser status";
     }
     return r->check(r->ctx, &requirement, r->err);
+}
+
+int cql_check_role_option(const struct cql_property *option, struct base_err *err)
+{
+    if (base_slice_equal(option->name, BASE_SLICE_LIT("options")))
+        return base_err_set(err, BASE_E_INVALID, "CassandraRoleManager doesn't support OPTIONS");
+    const bool is_to = base_slice_equal(option->name, BASE_SLICE_LIT("access"));
+    const bool is_from = base_slice_equal(option->name, BASE_SLICE_LIT("access from"));
+    if (!(is_to || is_from) || option->value->kind == CQL_TERM_WORD) /* ALL is always the case */
+        return BASE_OK;
+    return base_err_set(err, BASE_E_INVALID,
+                        "ACCESS %s is not supported: every role can access all data centres from "
+                        "any address",
+                        is_to ? "TO DATACENTERS" : "FROM CIDRS");
 }
 
 bool cql_statement_makes_superuser(const struct cql_statement *statement)

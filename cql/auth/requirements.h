@@ -51,6 +51,9 @@ BASE_MUST int cql_get_statement_resource(const struct cql_statement *statement,
 BASE_MUST int cqli_check_system_schema(const struct cql_statement *statement,
                                        struct base_slice keyspace, struct base_err *err);
 
+/* Returns INVALID if this option of CREATE or ALTER ROLE asks for an unsupported feature. */
+BASE_MUST int cql_check_role_option(const struct cql_property *option, struct base_err *err);
+
 /* Returns true if the statement creates or alters a role or user with the superuser status. */
 bool cql_statement_makes_superuser(const struct cql_statement *statement);
 

@@ -321,7 +321,7 @@ struct cql_statement {
     /* The object that the statement names, which is the table for SELECT, INSERT and so on. USE and
      * keyspace statements set only target.name. */
     struct cql_name target;
-    struct cql_name from; /* CREATE MATERIALIZED VIEW: the base table */
+    struct cql_name from; /* the base table of a view, or the source of CREATE TABLE … LIKE */
     struct cql_property *properties;
     /* CREATE TABLE, CREATE TYPE, ALTER … ADD */
     struct cql_column_def *columns;
@@ -331,6 +331,7 @@ struct cql_statement {
     /* The items of CLUSTERING ORDER BY, and the last of them. */
     struct cql_name_item *clustering_order, *clustering_order_end;
     bool compact_storage;
+    bool copies_indexes; /* CREATE TABLE … LIKE … WITH INDEXES */
     /* ALTER TABLE, ALTER TYPE */
     enum cql_alter alter;
     bool alter_conditional;      /* ADD IF NOT EXISTS, DROP IF EXISTS, RENAME IF EXISTS */

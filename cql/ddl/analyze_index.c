@@ -253,27 +253,49 @@ static int parse_properties(struct cqli_analysis *a, struct model_index *index)
 
 /* The index name. */
 
-/* Generates the name <table>_<column>_idx, omitting invalid characters, and appends _1, _2, … until
- * it is unique in the keyspace. */
-static int generate_index_name(struct cqli_analysis *a, const struct model_keyspace *keyspace,
-                               const struct model_table *table, const struct model_column *column,
-                               struct base_slice *out)
+enum { NAME_SIZE = MODEL_INDEX_NAME_LEN_MAX + 1, STEM_LEN_MAX = MODEL_INDEX_NAME_LEN_MAX - 8 };
+
+/* Returns the name <table>_<column>_idx without its invalid characters, stored in `text`. */
+static struct base_slice format_default_name(const struct model_table *table,
+                                             const struct model_column *column,
+                                             char text[NAME_SIZE])
 {
-    struct base_slice parts[] = {table->name, LIT("_"), column->name, LIT("_idx")};
-    size_t capacity = MODEL_INDEX_NAME_LEN_MAX, n = 0;
-    char *text = base_arena_alloc(a->arena, capacity + 1);
-    if (!text)
-        return cqli_no_memory(a);
+    const struct base_slice parts[] = {table->name, LIT("_"), column->name, LIT("_idx")};
+    size_t n = 0;
     for (size_t i = 0; i < BASE_COUNT(parts); i++) {
-        size_t len_max = i < 3 ? capacity - 16 : capacity - 8; /* leaves space for the suffixes */
+        const size_t len_max = i < 3 ? STEM_LEN_MAX - 8 : STEM_LEN_MAX; /* leaves space for _idx */
         for (size_t k = 0; k < parts[i].len && n < len_max; k++)
             if (model_index_name_valid(base_slice(parts[i].data + k, 1)))
                 text[n++] = (char)parts[i].data[k];
     }
-    size_t len = n;
-    for (unsigned i = 1; model_keyspace_find_index(keyspace, base_slice(text, len), NULL); i++)
-        len = n + (size_t)snprintf(text + n, capacity + 1 - n, "_%u", i);
-    *out = base_slice(text, len);
+    return base_slice(text, n);
+}
+
+static bool is_name_taken(const struct model_keyspace *keyspace, const struct model_table *table,
+                          struct base_slice name)
+{
+    for (size_t i = 0; i < table->index_count; i++)
+        if (base_slice_equal(table->indexes[i].name, name))
+            return true;
+    return model_keyspace_find_index(keyspace, name, NULL);
+}
+
+/* Replaces an empty *name by the default, and then appends _1, _2, … until it is unique in the
+ * keyspace and in `table`, which need not exist yet. */
+static int generate_index_name(struct cqli_analysis *a, const struct model_keyspace *keyspace,
+                               const struct model_table *table, const struct model_column *column,
+                               struct base_slice *name)
+{
+    char *text = base_arena_alloc(a->arena, NAME_SIZE);
+    if (!text)
+        return cqli_no_memory(a);
+    if (name->len)
+        memcpy(text, name->data, name->len);
+    else
+        *name = format_default_name(table, column, text);
+    const size_t n = name->len < STEM_LEN_MAX ? name->len : STEM_LEN_MAX;
+    for (unsigned i = 1; is_name_taken(keyspace, table, *name); i++)
+        *name = base_slice(text, n + (size_t)snprintf(text + n, NAME_SIZE - n, "_%u", i));
     return BASE_OK;
 }
 
@@ -309,8 +331,41 @@ static const struct model_index *find_duplicate(const struct model_table *table,
     return NULL;
 }
 
-/* Produces the change that adds `index` to table `old`. Assigns its id and keeps the indexes sorted
- * by name. */
+/* Assigns an id to `index` and inserts it in name order. `indexes` is the table's array, and must
+ * have space for it. */
+static void insert_index(struct model_table *table, struct model_index *indexes,
+                         struct model_index index)
+{
+    index.id = table->next_index_id ? table->next_index_id : 1;
+    table->next_index_id = index.id + 1;
+    size_t at = table->index_count++;
+    for (; at > 0 && base_slice_compare(indexes[at - 1].name, index.name) > 0; at--)
+        indexes[at] = indexes[at - 1];
+    indexes[at] = index;
+}
+
+int cqli_copy_indexes(struct cqli_analysis *a, const struct model_keyspace *keyspace,
+                      const struct model_table *source, struct model_table *table)
+{
+    struct model_index *indexes =
+        base_arena_alloc(a->arena, (source->index_count + 1) * sizeof *indexes);
+    if (!indexes)
+        return cqli_no_memory(a);
+    table->indexes = indexes;
+    for (size_t i = 0; i < source->index_count; i++) {
+        struct model_index index = source->indexes[i];
+        const struct model_column *column = model_table_column_by_id(source, index.column);
+        char text[NAME_SIZE];
+        if (base_slice_equal(index.name, format_default_name(source, column, text)))
+            index.name.len = 0;
+        BASE_TRY(generate_index_name(a, keyspace, table, column, &index.name));
+        index.column = table->columns[column - source->columns].id;
+        insert_index(table, indexes, index);
+    }
+    return BASE_OK;
+}
+
+/* Produces the change that adds `index` to table `old`. */
 static int add_index(struct cqli_analysis *a, const struct model_table *old,
                      struct model_index index)
 {
@@ -335,12 +390,7 @@ static int add_index(struct cqli_analysis *a, const struct model_table *old,
     struct model_table *table = copy_table(a, old, &indexes);
     if (!table)
         return cqli_no_memory(a);
-    index.id = old->next_index_id ? old->next_index_id : 1;
-    table->next_index_id = index.id + 1;
-    size_t at = table->index_count++;
-    for (; at > 0 && base_slice_compare(indexes[at - 1].name, index.name) > 0; at--)
-        indexes[at] = indexes[at - 1];
-    indexes[at] = index;
+    insert_index(table, indexes, index);
     cqli_set_table_change(a, MODEL_CHANGE_TABLE_ALTER, table);
     return BASE_OK;
 }

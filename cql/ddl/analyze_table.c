@@ -334,6 +334,11 @@ static int create_table(struct cqli_analysis *a, const struct model_keyspace *ke
     draft->table.name = name;
     draft->table.next_column_id = draft->table.next_index_id = 1;
     draft->table.truncated_us = INT64_MIN;
+    if (a->statement->from.name.data) {
+        BASE_TRY(cqli_copy_definition(a, keyspace, &draft->table));
+        cqli_set_table_change(a, MODEL_CHANGE_TABLE_CREATE, &draft->table);
+        return check_counters(a, &draft->table);
+    }
     if (compared)
         draft->table.options = compared->options;
     else

@@ -5,6 +5,9 @@
 #include "cql/core/execution.h"
 #include "model/schema/schema.h"
 
+/* The entry of `extensions` that marks a table as part of an unfinished restore. */
+#define CQL_RESTORE_MARK_KEY "restore"
+
 struct cql_ddl {
     const char *warnings[CQL_DDL_WARNINGS_MAX]; /* for the client; allocated in the arena */
     size_t warning_count;

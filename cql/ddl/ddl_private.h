@@ -58,6 +58,15 @@ int cqli_analyze_type(struct cqli_analysis *a);
 int cqli_analyze_table(struct cqli_analysis *a);
 int cqli_analyze_index(struct cqli_analysis *a);
 int cqli_analyze_view(struct cqli_analysis *a);
+/* Completes the new `table` in `keyspace` from the source and the options of CREATE TABLE … LIKE.
+ * The table must have its name and its first ids, and afterwards points into the schema snapshot.
+ * Returns INVALID if the source cannot be copied, NOMEM, or the error of an option. */
+BASE_MUST int cqli_copy_definition(struct cqli_analysis *a, const struct model_keyspace *keyspace,
+                                   struct model_table *table);
+/* Gives `table`, which has the columns of `source`, the indexes of `source` under names that are
+ * free in `keyspace`. Returns NOMEM on failure. */
+BASE_MUST int cqli_copy_indexes(struct cqli_analysis *a, const struct model_keyspace *keyspace,
+                                const struct model_table *source, struct model_table *table);
 /* Validates the WHERE clause of CREATE MATERIALIZED VIEW on `table` and sets the conditions of
  * `view`, which are allocated in the arena. Returns INVALID, NOMEM, or the error of a function that
  * the clause calls. */

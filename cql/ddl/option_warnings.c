@@ -7,8 +7,8 @@
 #include "model/schema/tombstone_gc.h"
 
 static const char *const ignored_options[] = {
-    "additional_write_policy", "crc_check_chance",   "incremental_backups",
-    "max_index_interval",      "min_index_interval",
+    "additional_write_policy", "crc_check_chance", "incremental_backups",
+    "max_index_interval",      "memtable",         "min_index_interval",
 };
 
 /* The size of a comma-separated list. It has space for all names that this file adds. */

@@ -223,17 +223,6 @@ static int check_migration_from(const struct option *o)
                         BASE_SLICE_ARG(o->value->text));
 }
 
-static int set_memtable(const struct option *o, union model_table_option_ref at)
-{
-    if (!base_slice_equal(o->value->text, LIT("default")))
-        return base_err_set(
-            o->a->err, BASE_E_CONFIG,
-            "Memtable configuration \"%.*s\" not found: only \"default\" is supported",
-            BASE_SLICE_ARG(o->value->text));
-    *at.text = o->value->text;
-    return BASE_OK;
-}
-
 /* Setters of map options. */
 
 /* Parses rows_per_partition: NONE is 0, and ALL and all larger numbers are INT32_MAX. Returns -1 if
@@ -485,7 +474,6 @@ static const struct {
     {"compression", compression},
     {"crc_check_chance", set_crc_check_chance},
     {"extensions", extensions},
-    {"memtable", set_memtable},
     {"read_repair", set_read_repair},
     {"speculative_retry", set_retry_policy},
     {"transactional_mode", set_transactional_mode},

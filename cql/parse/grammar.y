@@ -53,9 +53,10 @@ struct place { /* an element index or slice bounds between square brackets */
 };
 enum { PROPERTIES_MAX = 64 };
 
-static const char why_function[] = "user-defined functions are not implemented yet";
-static const char why_trigger[] = "triggers require Java code";
-static const char why_identity[] = "client certificate authentication is not implemented yet";
+static const char why_function[] =
+    "user-defined functions require Java code; use a built-in function, or compute the value in SQL or in the client";
+static const char why_trigger[] = "triggers require Java code; follow the table's change feed instead";
+static const char why_identity[] = "a certificate cannot identify a role; give the role a password instead";
 static const char why_mbean[] = "there is no JMX; administrative commands require a superuser";
 static const char why_mask[] = "dynamic data masking is not implemented yet";
 
@@ -193,7 +194,7 @@ static void grant_statement(struct cqli_parse *p, enum cql_statement_kind kind, 
     DATACENTERS DEFAULT DISTINCT END EXISTS FILTERING FINALFUNC FUNCTION FUNCTIONS GROUP HASHED IDENTITY INITCOND
     INPUT INTERNALS JSON KEY KEYSPACES LANGUAGE LET LIKE LIST LOGIN MASKED MBEAN MBEANS NOSUPERUSER ONLY OPTIONS
     PARTITION PASSWORD PER PERMISSION PERMISSIONS REPLACE RETURNS ROLE ROLES SELECT_MASKED SFUNC STATIC STORAGE STYPE
-    SUPERUSER TABLES THEN TIMESTAMP TRANSACTION TRIGGER TTL TYPE TYPES UNMASK UNSET USER USERS VALUES.
+    SUPERUSER TABLES THEN TIMESTAMP TRANSACTION TRIGGER TTL TYPE TYPES UNMASK UNSET USER USERS VALUES INDEXES.
 
 %syntax_error {
     (void)yymajor;
@@ -253,6 +254,9 @@ statement ::= USE keyspace_target. { p->statement->kind = CQL_USE; }
 /* Tables. */
 
 statement ::= CREATE TABLE if_not_exists target LP table_elements RP with_table_options. {
+    p->statement->kind = CQL_CREATE_TABLE;
+}
+statement ::= CREATE TABLE if_not_exists target LIKE like_source with_like_options. {
     p->statement->kind = CQL_CREATE_TABLE;
 }
 statement ::= DROP TABLE if_exists target. { p->statement->kind = CQL_DROP_TABLE; }
@@ -330,6 +334,15 @@ table_option ::= CLUSTERING ORDER BY LP orders(L) RP. {
         s->clustering_order = L.head;
     s->clustering_order_end = L.tail;
 }
+
+like_source ::= ident(N). { p->statement->from.name = N; }
+like_source ::= ident(K) DOT ident(N). { p->statement->from = (struct cql_name){K, N}; }
+with_like_options ::= .
+with_like_options ::= WITH like_options.
+like_options ::= like_option.
+like_options ::= like_options AND like_option.
+like_option ::= property.
+like_option ::= INDEXES. { p->statement->copies_indexes = true; }
 
 %type orders {struct names}
 %type order {struct cql_name_item *}

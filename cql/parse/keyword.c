@@ -71,6 +71,7 @@ static const struct cqli_keyword keywords[] = {
     RESERVED(IF),
     RESERVED(IN),
     RESERVED(INDEX),
+    UNRESERVED(INDEXES),
     RESERVED(INFINITY),
     UNRESERVED(INITCOND),
     UNRESERVED(INPUT),

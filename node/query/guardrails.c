@@ -85,6 +85,9 @@ static int guard_new_table(const struct change_check *c, const struct model_tabl
                               base);
     }
     BASE_TRY(guard(c, MODEL_GUARD_COLUMNS_PER_TABLE, table->column_count, table->name));
+    if (table->index_count)
+        BASE_TRY(guard_on_table(c, MODEL_GUARD_INDEXES_PER_TABLE, table->index_count,
+                                table->indexes[table->index_count - 1].name, table));
     return guard(c, MODEL_GUARD_TABLES, count_user_objects(c->schema, true) + 1, table->name);
 }
 

@@ -410,7 +410,6 @@ TEST(options_that_are_refused)
         {"transactional_migration_from = 'off'", BASE_E_CONFIG,
          "transactional_migration_from must be none"},
         {"read_repair = 'maybe'", BASE_E_CONFIG, "read_repair must be BLOCKING or NONE"},
-        {"memtable = 'trie'", BASE_E_CONFIG, "Memtable configuration \"trie\" not found"},
         {"caching = {'keys': 'SOME'}", BASE_E_CONFIG, "'keys'"},
         {"caching = {'rows_per_partition': 'few'}", BASE_E_CONFIG, "'rows_per_partition'"},
         {"caching = {'columns': 'ALL'}", BASE_E_CONFIG, "[columns] are not understood"},
