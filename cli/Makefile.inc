@@ -10,6 +10,7 @@ ringlet_SOURCES = \
 	cli/backup/restore.c \
 	cli/backup/store.c \
 	cli/cdc/cdc.c \
+	cli/check.c \
 	cli/cluster/status.c \
 	cli/cluster/cluster.c \
 	cli/cluster/cluster_private.h \

@@ -68,7 +68,8 @@ BASE_MUST int cli_nodetool_show(const struct cli_options *options, const char *n
  * development cluster. */
 extern cli_command_fn cli_dispatch_cluster;
 
-/* These implement `ringlet inspect` and `ringlet sstable`. */
+/* These implement `ringlet check`, `ringlet inspect` and `ringlet sstable`. */
+extern cli_command_fn cli_check;
 extern cli_command_fn cli_inspect;
 extern cli_command_fn cli_sstable;
 

@@ -578,6 +578,23 @@ static const struct {
       .examples = "ringlet config --data /var/lib/ringlet\n"
                   "ringlet config commitlog_sync"},
      cli_config},
+    {{.name = "check",
+      .arguments = "[OPTIONS] FILE …",
+      .group = NODE_GROUP_OFFLINE,
+      .summary = "List what Ringlet refuses or ignores in CQL files",
+      .description =
+          "Runs the files in order on an empty temporary store, without a server. For each "
+          "statement, it prints the line number and the first error, or the warnings about options "
+          "without effect. The exit status is 1 if there is an error. The file - is the standard "
+          "input.\n"
+          "Shell commands and statements about roles are listed as skipped. The names of "
+          "datacenters are not checked.",
+      .flags = NODE_COMMAND_FLAGS(
+          {"-k, --keyspace NAME", "Create and use this keyspace before the first file"},
+          {"--json", "Print one JSON object per line"}),
+      .examples = "ringlet check schema.cql\n"
+                  "ringlet check --keyspace shop 001.cql 002.cql"},
+     cli_check},
     {{.name = "inspect",
       .arguments = "[--json] PATH …",
       .group = NODE_GROUP_OFFLINE,

@@ -1,0 +1,214 @@
+/* `ringlet check`, which lists what Ringlet refuses or ignores in CQL files. The statements run on
+ * a temporary store, so the findings are the errors and warnings that a client would receive. */
+#include <getopt.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/consistency.h"
+#include "base/json.h"
+#include "cli/command_table.h"
+#include "cli/text/statement.h"
+#include "cql/auth/requirements.h"
+#include "cql/exec.h"
+#include "node/client.h"
+
+enum { FILE_SIZE_MAX = 256 << 20 };
+
+struct check {
+    struct node_session *session;
+    bool json;
+    const char *path;
+    unsigned line; /* where the current statement begins, from 1 */
+    unsigned statement_count, error_count, warning_count, skipped_count;
+};
+
+static void print_json_string(const char *text)
+{
+    struct base_buf quoted;
+    base_buf_init(&quoted, FILE_SIZE_MAX);
+    if (base_json_put_string(&quoted, base_slice_str(text)) == BASE_OK)
+        fwrite(quoted.data, 1, quoted.len, stdout);
+    else
+        fputs("null", stdout);
+    base_buf_fini(&quoted);
+}
+
+static void report(const struct check *c, const char *level, const char *message)
+{
+    /* A syntax error begins with its position in the statement. */
+    unsigned line = c->line, relative_line;
+    int prefix_len = 0;
+    if (sscanf(message, "line %9u:%*9u %n", &relative_line, &prefix_len) == 1 && prefix_len)
+        line += relative_line - 1;
+    if (!c->json) {
+        printf("%s:%u: %s: %s\n", c->path, line, level, message + prefix_len);
+        return;
+    }
+    fputs("{\"file\":", stdout);
+    print_json_string(c->path);
+    printf(",\"line\":%u,\"level\":\"%s\",\"message\":", line, level);
+    print_json_string(message + prefix_len);
+    puts("}");
+}
+
+static void skip(struct check *c, const char *reason)
+{
+    c->skipped_count++;
+    report(c, "skipped", reason);
+}
+
+/* Executes a prepared statement, if that is possible without a cluster, and reports its
+ * warnings. */
+static int run_query(struct check *c, struct node_query *query, struct base_err *err)
+{
+    const struct cql_statement *statement = cql_prepared_statement(node_query_prepared(query));
+    if (cql_is_role_statement(statement->kind)) {
+        for (const struct cql_property *p = statement->properties; p; p = p->next)
+            BASE_TRY(cql_check_role_option(p, err));
+        skip(c, "the syntax is valid, but only a node can check roles and permissions");
+        return BASE_OK;
+    }
+    const struct node_query_options options = {.consistency = BASE_CL_ONE,
+                                               .serial_consistency = BASE_CL_SERIAL};
+    const struct cql_result *result;
+    const int rc = node_query_run(query, NULL, 0, &options, &result, err);
+    if (rc == BASE_E_NOTFOUND && statement->kind == CQL_ALTER_KEYSPACE &&
+        cql_keyspace_is_system(statement->target.name)) {
+        skip(c, "the syntax is valid, but only a node has this keyspace");
+        return BASE_OK;
+    }
+    BASE_TRY(rc);
+    const char *const *warnings;
+    const size_t count = node_query_get_warnings(query, &warnings);
+    for (size_t i = 0; i < count; i++)
+        report(c, "warning", warnings[i]);
+    c->warning_count += (unsigned)count;
+    return BASE_OK;
+}
+
+static int run_statement(struct check *c, struct base_slice text, struct base_err *err)
+{
+    struct base_slice rest = text;
+    const struct cli_token first = cli_token_next(&rest);
+    if (cli_statement_is_shell_command(first.text) || cli_token_is(&first, "copy")) {
+        skip(c, "this is a command of the shell");
+        return BASE_OK;
+    }
+    struct node_query *query;
+    BASE_TRY(node_query_prepare(c->session, text, &query, err));
+    const int rc = run_query(c, query, err);
+    node_query_free(query);
+    return rc;
+}
+
+static void check_script(struct check *c, struct base_slice rest)
+{
+    const uint8_t *counted = rest.data;
+    c->line = 1;
+    while (rest.len) {
+        struct base_slice text;
+        const enum cli_statement_step step = cli_statement_next(&rest, &text);
+        if (step == CLI_STATEMENT_NONE)
+            return;
+        if (step ==
+            CLI_STATEMENT_INCOMPLETE) { /* The parser decides whether more than ';' is missing. */
+            const uint8_t *end = rest.data + rest.len, *start = cli_token_next(&rest).text.data;
+            text = base_slice(start, (size_t)(end - start));
+            rest.len = 0;
+        }
+        for (; counted < text.data; counted++)
+            c->line += *counted == '\n';
+        struct base_err err = {0};
+        const int rc = run_statement(c, text, &err);
+        if (rc != BASE_OK)
+            report(c, "error", base_err_message(&err, rc));
+        c->error_count += rc != BASE_OK;
+        c->statement_count++;
+    }
+}
+
+/* Appends the contents of a file, or of the standard input if `path` is "-". */
+static int read_script(const char *path, struct base_buf *out, struct base_err *err)
+{
+    FILE *file = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
+    if (!file)
+        return base_err_errno(err, "open", path);
+    char chunk[4096];
+    int rc = BASE_OK;
+    for (size_t len; rc == BASE_OK && (len = fread(chunk, 1, sizeof chunk, file)) > 0;)
+        rc = base_buf_put_slice(out, base_slice(chunk, len));
+    if (rc != BASE_OK)
+        rc = base_err_set(err, rc, "%s is too large (the limit is %d MiB); split it", path,
+                          FILE_SIZE_MAX >> 20);
+    else if (ferror(file))
+        rc = base_err_errno(err, "read", path);
+    if (file != stdin)
+        fclose(file);
+    return rc;
+}
+
+static int check_file(struct check *c, const char *path, struct base_err *err)
+{
+    struct base_buf text;
+    base_buf_init(&text, FILE_SIZE_MAX);
+    c->path = path;
+    const int rc = read_script(path, &text, err);
+    if (text.len >= 3 && memcmp(text.data, "\xef\xbb\xbf", 3) == 0) /* a byte order mark */
+        memset(text.data, ' ', 3);
+    if (rc == BASE_OK)
+        check_script(c, base_buf_view(&text));
+    base_buf_fini(&text);
+    return rc;
+}
+
+/* Opens a temporary store. If `keyspace` is not NULL, it is created and selected. */
+static int open_store(struct check *c, const struct cli_options *options, const char *keyspace,
+                      struct base_err *err)
+{
+    const char *root = getenv("TMPDIR");
+    char dir[4096];
+    snprintf(dir, sizeof dir, "%s/ringlet-XXXXXX", root && root[0] ? root : "/tmp");
+    if (!mkdtemp(dir))
+        return base_err_errno(err, "temporary directory", dir);
+    struct node_config config = {.dir = dir, .temporary = true};
+    BASE_TRY(cli_open_session(options, &config, NULL, &c->session, err));
+    if (!keyspace)
+        return BASE_OK;
+    char text[256];
+    snprintf(text, sizeof text,
+             "CREATE KEYSPACE %.100s WITH replication = {'class': 'NetworkTopologyStrategy'}",
+             keyspace);
+    int rc = run_statement(c, base_slice_str(text), err);
+    snprintf(text, sizeof text, "USE %.100s", keyspace);
+    if (rc == BASE_OK)
+        rc = run_statement(c, base_slice_str(text), err);
+    return rc == BASE_OK ? rc : base_err_wrap(err, rc, "--keyspace");
+}
+
+int cli_check(const struct cli_options *options, const struct cli_command *command, int argc,
+              char **argv)
+{
+    static const struct option flags[] = {{"keyspace", required_argument, NULL, 'k'}, {0}};
+    const char *keyspace = NULL;
+    argc++; /* getopt_long() skips the first word */
+    argv--;
+    optind = 0;
+    for (int flag; (flag = getopt_long(argc, argv, "k:", flags, NULL)) != -1; keyspace = optarg)
+        if (flag != 'k')
+            return cli_reject_option(command, argv);
+    if (optind == argc)
+        return cli_usage(command, "missing file argument");
+    struct check c = {.json = options->json, .path = "--keyspace"};
+    struct base_err err = {0};
+    int rc = open_store(&c, options, keyspace, &err);
+    for (int i = optind; rc == BASE_OK && i < argc; i++)
+        rc = check_file(&c, argv[i], &err);
+    if (c.session)
+        node_session_free(c.session);
+    if (rc != BASE_OK)
+        return cli_fail(&err);
+    if (!c.json)
+        printf("statements: %u, errors: %u, warnings: %u, skipped: %u\n", c.statement_count,
+               c.error_count, c.warning_count, c.skipped_count);
+    return c.error_count ? CLI_FAILED : CLI_OK;
+}
