@@ -250,4 +250,7 @@ mask_function ::= ident LP RP.
 mask_function ::= ident LP terms RP.
 alteration ::= ALTER alter_if_exists ident mask.
 alteration ::= ALTER alter_if_exists ident DROP MASKED. { refuse(p, "DROP MASKED", why_mask); }
-alteration ::= DROP COMPACT STORAGE. { refuse(p, "DROP COMPACT STORAGE", "it is disabled, as it is by default in Cassandra"); }
+alteration ::= DROP COMPACT STORAGE. {
+    refuse(p, "DROP COMPACT STORAGE",
+           "it is disabled, as it is by default in Cassandra; copy the rows to a new table");
+}
