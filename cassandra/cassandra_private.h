@@ -76,6 +76,10 @@ BASE_MUST int cassi_put_partitions(struct cassi_statement *s, const struct model
  * INVALID when `exact` is set, and otherwise selects a wider range. */
 BASE_MUST int cassi_put_range(struct cassi_statement *s, const struct model_table *table,
                               const struct model_range *range, bool exact, struct base_err *err);
+/* Sets *found to whether cassi_put_range() would widen one of the slices. Appends nothing. */
+BASE_MUST int cassi_find_widened_slice(struct cassi_statement *s, const struct model_table *table,
+                                       const struct model_slices *slices, bool *found,
+                                       struct base_err *err);
 /* Appends an IN condition on the clustering key. Each of the `count` ranges must be a single
  * row. */
 BASE_MUST int cassi_put_rows(struct cassi_statement *s, const struct model_table *table,

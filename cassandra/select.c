@@ -88,6 +88,14 @@ static int put_slices(struct cassi_statement *s, const struct model_table *table
     const struct model_slices *slices = &cmd->slices;
     size_t i = cmd->reversed ? slices->count - 1 - at : at, n = 0;
     size_t left = slices->count - at;
+    bool is_widened = false;
+    if (at == 0 && left > 1 && table->clustering_count > 1)
+        BASE_TRY(cassi_find_widened_slice(s, table, slices, &is_widened, err));
+    if (is_widened) { /* Separate queries could overlap and return a row twice. */
+        const struct model_range all = {slices->ranges[0].lo, slices->ranges[left - 1].hi};
+        *count = left;
+        return cassi_put_range(s, table, &all, false, err);
+    }
     while (n < left && n < max && is_single_row(&slices->ranges[cmd->reversed ? i - n : i + n]))
         n++;
     *count = n > 1 ? n : 1;

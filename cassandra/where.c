@@ -129,18 +129,39 @@ static void widen_bound(struct bound *bound, size_t shared, bool lower)
     }
 }
 
+static size_t count_shared_values(const struct cassi_statement *s, const struct bound *lo,
+                                  const struct bound *hi)
+{
+    size_t n = 0;
+    while (n < lo->count && n < hi->count && is_same_value(s, lo->values[n], hi->values[n]))
+        n++;
+    return n;
+}
+
+/* Returns true if the bounds need tuples of both ascending and descending columns. */
+static bool needs_widening(const struct model_table *table, const struct bound *lo,
+                           const struct bound *hi, size_t shared)
+{
+    const size_t deepest = lo->count > hi->count ? lo->count : hi->count;
+    for (size_t i = 1; deepest > shared + 1 && i < deepest; i++)
+        if (clustering_column(table, i)->descending != clustering_column(table, 0)->descending)
+            return true;
+    return false;
+}
+
 /* Appends the conditions for both bounds. `exact` is as for cassi_put_range(). */
 static int put_bounds(struct cassi_statement *s, const struct model_table *table, struct bound *lo,
                       struct bound *hi, bool exact, struct base_err *err)
 {
-    size_t shared = 0, deepest = lo->count > hi->count ? lo->count : hi->count;
-    while (shared < lo->count && shared < hi->count &&
-           is_same_value(s, lo->values[shared], hi->values[shared]))
-        shared++;
+    const size_t shared = count_shared_values(s, lo, hi),
+                 deepest = lo->count > hi->count ? lo->count : hi->count;
+    if (exact && deepest == 0 && table->clustering_count && table->static_count)
+        return base_err_set(err, BASE_E_INVALID,
+                            "%.*s.%.*s: cannot delete all rows but keep the static columns in CQL; "
+                            "add a bound on a clustering column",
+                            BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
     bool tuple = deepest > shared + 1;
-    bool mixed = false;
-    for (size_t i = 1; tuple && i < deepest; i++)
-        mixed |= clustering_column(table, i)->descending != clustering_column(table, 0)->descending;
+    const bool mixed = needs_widening(table, lo, hi, shared);
     if (mixed && exact)
         return base_err_set(err, BASE_E_INVALID,
                             "%.*s.%.*s: cannot express this range in CQL because it spans both "
@@ -174,6 +195,26 @@ int cassi_put_range(struct cassi_statement *s, const struct model_table *table,
         rc = decode_bound(s, &arena, table, range->hi, &hi, err);
     if (rc == BASE_OK)
         rc = put_bounds(s, table, &lo, &hi, exact, err);
+    base_arena_fini(&arena);
+    return rc;
+}
+
+int cassi_find_widened_slice(struct cassi_statement *s, const struct model_table *table,
+                             const struct model_slices *slices, bool *found, struct base_err *err)
+{
+    const size_t len = s->bytes.len;
+    struct base_arena arena;
+    struct bound lo, hi;
+    int rc = BASE_OK;
+    base_arena_init(&arena);
+    *found = false;
+    for (size_t i = 0; rc == BASE_OK && !*found && i < slices->count; i++) {
+        rc = decode_bound(s, &arena, table, slices->ranges[i].lo, &lo, err);
+        if (rc == BASE_OK)
+            rc = decode_bound(s, &arena, table, slices->ranges[i].hi, &hi, err);
+        *found = rc == BASE_OK && needs_widening(table, &lo, &hi, count_shared_values(s, &lo, &hi));
+        s->bytes.len = len;
+    }
     base_arena_fini(&arena);
     return rc;
 }

@@ -164,6 +164,9 @@ enum cql_operator {
     CQL_OP_CONTAINS_KEY,
     CQL_OP_LIKE,
     CQL_OP_IS_NOT_NULL,
+    CQL_OP_NOT_IN,
+    CQL_OP_NOT_CONTAINS,
+    CQL_OP_NOT_CONTAINS_KEY,
 };
 /* The form of a relation's left side. */
 enum cql_relation_left {
@@ -180,6 +183,7 @@ struct cql_relation {
     const struct cql_term *element; /* for CQL_LEFT_ELEMENT */
     struct base_slice field;        /* for CQL_LEFT_FIELD */
     enum cql_operator op;
+    bool is_between; /* this is the >= or the <= into which the parser splits a BETWEEN */
     /* The right side. For IN (…) it is a TUPLE whose items, possibly none, are the alternatives.
      * For IN ? it is the BIND term. For IS NOT NULL it is NULL. */
     const struct cql_term *value;

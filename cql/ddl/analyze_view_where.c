@@ -51,6 +51,11 @@ static int check_relation(struct cqli_prepare *p, const struct cql_relation *rel
                             "Non-primary key columns can only be restricted with 'IS NOT NULL' "
                             "(got: %.*s restricted illegally)",
                             BASE_SLICE_ARG(name));
+    if (cqli_operator_strip_not(relation->op) != relation->op)
+        return base_err_set(p->err, BASE_E_INVALID,
+                            "Cannot use %s when defining a materialized view: apply it in the "
+                            "queries on the view instead",
+                            cqli_operator_text(relation->op));
     if (!has_explicit_operands(relation))
         return base_err_set(p->err, BASE_E_INVALID,
                             "Invalid operand %.*s in a materialized view's WHERE clause: write "

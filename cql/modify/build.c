@@ -283,7 +283,7 @@ static int eval_where_target(struct cqli_update *u)
                            "relations in order to delete non static columns");
     }
     if (m->inexact && m->has_row && u->target.slices.count &&
-        u->target.slices.count <= ORIGINALS_MAX)
+        u->target.slices.count <= ORIGINALS_MAX && is_single_row(&u->target.slices.ranges[0]))
         return save_original_clustering(u);
     return BASE_OK;
 }

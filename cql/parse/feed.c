@@ -57,8 +57,10 @@ static bool is_after_operand(const struct cqli_token_stream *stream)
     case CQLI_TK_KEY:
         return stream->before_previous != CQLI_TK_CONTAINS;
     case CQLI_TK_CONTAINS:
-    case CQLI_TK_LIKE: /* These are operators if they follow an identifier. */
-        return !cqli_token_is_name(stream->before_previous);
+    case CQLI_TK_BETWEEN:
+    case CQLI_TK_LIKE: /* These are operators if they follow an identifier, ')' or NOT. */
+        return !cqli_token_is_name(stream->before_previous) &&
+               stream->before_previous != CQLI_TK_RP && stream->before_previous != CQLI_TK_NOT;
     case CQLI_TK_JSON:
     case CQLI_TK_DISTINCT: /* As identifiers, these have already become IDENT. */
         return false;
@@ -95,6 +97,7 @@ static bool is_operand_position(const struct cqli_token_stream *stream)
     case CQLI_TK_JSON:
     case CQLI_TK_CONTAINS:
     case CQLI_TK_LIKE:
+    case CQLI_TK_BETWEEN:
     case CQLI_TK_OF:
     case CQLI_TK_HINT:
     case CQLI_TK_BY:
@@ -191,9 +194,12 @@ static struct cqli_token recognize_type_hint(struct cqli_token_stream *stream,
     const uint8_t *end;
     bool is_unambiguous;
     int next_kind;
-    if (!is_operand_position(stream) ||
+    /* AND precedes the upper bound of a BETWEEN, but also a relation such as (c) BETWEEN …. */
+    const bool is_after_and = stream->previous == CQLI_TK_AND;
+    if (!(is_after_and || is_operand_position(stream)) ||
         !type_follows(stream->lexer, &end, &is_unambiguous, &next_kind) ||
-        !(is_unambiguous || can_begin_operand(next_kind)))
+        !(is_unambiguous || can_begin_operand(next_kind)) ||
+        (is_after_and && next_kind == CQLI_TK_BETWEEN))
         return token;
     stream->lexer.cursor = end;
     token.kind = CQLI_TK_HINT;

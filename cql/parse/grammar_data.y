@@ -135,10 +135,13 @@ where ::= .
 where ::= where_some.
 where_some ::= WHERE relations(R). { p->statement->where = R.head; }
 %type relations {struct relations}
-relations(A) ::= relation(R). { A = (struct relations){R, R}; }
+/* A BETWEEN is a list of two relations. */
+relations(A) ::= relation(R). { A = (struct relations){R, R && R->next ? R->next : R}; }
 relations(A) ::= relations(L) AND relation(R). {
     A = L;
     APPEND(A, R);
+    if (R && R->next)
+        A.tail = R->next;
 }
 
 /* Relations that are valid in both WHERE and IF. */
@@ -169,6 +172,17 @@ relation(A) ::= ident(C) IS NOT NULL. {
 relation(A) ::= TOKEN LP names(C) RP relop(O) term(V). { A = cqli_new_relation(p, CQL_LEFT_TOKEN, C.head, O, V); }
 relation(A) ::= LP names(C) RP relop(O) term(V). { A = cqli_new_relation(p, CQL_LEFT_TUPLE, C.head, O, V); }
 relation(A) ::= LP names(C) RP IN in_values(V). { A = cqli_new_relation(p, CQL_LEFT_TUPLE, C.head, CQL_OP_IN, V); }
+relation(A) ::= LP names(C) RP NOT IN in_values(V). { A = cqli_new_relation(p, CQL_LEFT_TUPLE, C.head, CQL_OP_NOT_IN, V); }
+relation(A) ::= ident(C) NOT IN in_values(V). {
+    A = cqli_new_relation(p, CQL_LEFT_COLUMN, cqli_new_name_item(p, C), CQL_OP_NOT_IN, V);
+}
+relation(A) ::= ident(C) NOT contains(O) term(V). {
+    A = cqli_new_relation(p, CQL_LEFT_COLUMN, cqli_new_name_item(p, C),
+                          O == CQL_OP_CONTAINS ? CQL_OP_NOT_CONTAINS : CQL_OP_NOT_CONTAINS_KEY, V);
+}
+relation(A) ::= ident(C) BETWEEN term(L) AND term(H). { A = cqli_new_between(p, CQL_LEFT_COLUMN, cqli_new_name_item(p, C), L, H); }
+relation(A) ::= TOKEN LP names(C) RP BETWEEN term(L) AND term(H). { A = cqli_new_between(p, CQL_LEFT_TOKEN, C.head, L, H); }
+relation(A) ::= LP names(C) RP BETWEEN term(L) AND term(H). { A = cqli_new_between(p, CQL_LEFT_TUPLE, C.head, L, H); }
 relation(A) ::= LP relation(R) RP. { A = R; }
 relation(A) ::= name(F) LP ident COMMA term RP. {
     A = NULL;

@@ -35,6 +35,7 @@ static const struct cqli_keyword keywords[] = {
     RESERVED(AUTHORIZE),
     RESERVED(BATCH),
     RESERVED(BEGIN),
+    UNRESERVED(BETWEEN),
     RESERVED(BY),
     UNRESERVED(CALLED),
     UNRESERVED(CIDRS),

@@ -151,6 +151,10 @@ struct cql_term *cqli_new_type_hint(struct cqli_parse *p, struct cqli_token hint
 struct cql_relation *cqli_new_relation(struct cqli_parse *p, enum cql_relation_left left,
                                        struct cql_name_item *columns, enum cql_operator op,
                                        const struct cql_term *value);
+/* Returns the list of the two relations "columns >= lo" and "columns <= hi". */
+struct cql_relation *cqli_new_between(struct cqli_parse *p, enum cql_relation_left left,
+                                      struct cql_name_item *columns, const struct cql_term *lo,
+                                      const struct cql_term *hi);
 struct cql_name_item *cqli_new_name_item(struct cqli_parse *p, struct base_slice name);
 /* Returns the text of the type in [start, end) with comments removed. */
 struct base_slice cqli_type_text(struct cqli_parse *p, const uint8_t *start, const uint8_t *end);

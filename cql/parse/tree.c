@@ -190,6 +190,19 @@ struct cql_relation *cqli_new_relation(struct cqli_parse *p, enum cql_relation_l
     return relation;
 }
 
+struct cql_relation *cqli_new_between(struct cqli_parse *p, enum cql_relation_left left,
+                                      struct cql_name_item *columns, const struct cql_term *lo,
+                                      const struct cql_term *hi)
+{
+    struct cql_relation *first = cqli_new_relation(p, left, columns, CQL_OP_GE, lo);
+    struct cql_relation *second = cqli_new_relation(p, left, columns, CQL_OP_LE, hi);
+    if (!first || !second)
+        return NULL;
+    first->is_between = second->is_between = true;
+    first->next = second;
+    return first;
+}
+
 struct cql_name_item *cqli_new_name_item(struct cqli_parse *p, struct base_slice name)
 {
     struct cql_name_item *item = cqli_zalloc(p, sizeof *item);

@@ -369,13 +369,14 @@ static int eval_filter_value(const struct model_column *column, const struct cql
     return BASE_OK;
 }
 
-/* Encodes the values of an IN as the operand of the filter `out`. */
+/* Encodes the values of an IN or NOT IN as the operand of the filter `out`. */
 static int put_in_filter(const struct cqli_restrictions *r, const struct cqli_restriction *c,
                          struct cqli_eval *eval, struct model_filter *out)
 {
     struct base_buf list;
     base_buf_init_in_arena(&list, eval->arena, FILTER_LEN_MAX);
-    if (c->list || model_column_is_key(&r->table->columns[c->first])) {
+    if (c->list || out->op == MODEL_FILTER_NOT_IN ||
+        model_column_is_key(&r->table->columns[c->first])) {
         struct cqli_alternatives alternatives;
         BASE_TRY(cqli_alternatives(r, c, eval, &alternatives));
         for (size_t i = 0; i < alternatives.count; i++)
@@ -399,6 +400,17 @@ static int put_bound_filter(const struct cqli_restrictions *r, const struct cqli
     const struct model_column *column = &r->table->columns[c->first];
     *out = (struct model_filter){.column = column->id, .op = op};
     return eval_filter_value(column, operand->items[0], "value", eval, &out->operand);
+}
+
+/* Builds the filter that rejects the values of the single-column EQ or IN restriction `c`. */
+static int put_exclusion_filter(const struct cqli_restrictions *r, const struct cqli_restriction *c,
+                                struct cqli_eval *eval, struct model_filter *out)
+{
+    if (c->kind == CQLI_RESTRICTION_EQ)
+        return put_bound_filter(r, c, &c->operands[0], MODEL_FILTER_NE, eval, out);
+    *out =
+        (struct model_filter){.column = r->table->columns[c->first].id, .op = MODEL_FILTER_NOT_IN};
+    return put_in_filter(r, c, eval, out);
 }
 
 static int put_eq_filters(const struct cqli_restrictions *r, const struct cqli_restriction *c,
@@ -440,6 +452,8 @@ static int put_filters(const struct cqli_restrictions *r, const struct cqli_rest
         if (rc == BASE_OK && c->hi.count)
             rc = put_bound_filter(r, c, &c->hi, c->hi_inclusive ? MODEL_FILTER_LE : MODEL_FILTER_LT,
                                   eval, next++);
+        for (const struct cqli_restriction *x = c->excluded; rc == BASE_OK && x; x = x->excluded)
+            rc = put_exclusion_filter(r, x, eval, next++);
         out->filter_count = (size_t)(next - out->filters);
         return rc;
     case CQLI_RESTRICTION_CONTAINS:
@@ -475,6 +489,8 @@ static size_t max_filter_count(const struct cqli_restriction *c)
     size_t n = 0;
     for (const struct cqli_containment *k = c->contains; k; k = k->next)
         n++;
+    for (const struct cqli_restriction *x = c->excluded; x; x = x->excluded)
+        n++;
     return n + 2 + c->count;
 }
 
@@ -509,7 +525,7 @@ static int eval_filters(const struct cqli_restrictions *r, struct cqli_eval *eva
     for (size_t n = 0; n < out->filter_count; n++) {
         struct model_filter *filter = &out->filters[n];
         filter->analysis = cqli_choose_analysis(table, filter);
-        if (filter->op != MODEL_FILTER_IN) /* the operand of IN is a list of values */
+        if (model_filter_strip_not(filter->op) != MODEL_FILTER_IN) /* its operand is a list */
             BASE_TRY(model_index_check_operand(table, filter->column, filter->operand, eval->err));
     }
     return BASE_OK;

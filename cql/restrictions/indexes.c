@@ -38,7 +38,8 @@ static bool supports_restriction(const struct cqli_restrictions *r, const struct
     case CQLI_RESTRICTION_SLICE:
         /* With ALLOW FILTERING a range counts as an ordinary filter, so that the query may have
          * ORDER BY or an IN on the partition key, as it could before the index was created. */
-        return !c->multi && !r->allow_filtering && supports_range(index, column->type);
+        return !c->multi && !c->excluded && !r->allow_filtering &&
+               supports_range(index, column->type);
     case CQLI_RESTRICTION_IN:
         break;
     }

@@ -4,7 +4,7 @@
  * Invariants:
  * 1. by_column[i] is NULL or covers column i.
  * 2. An EQ or IN is the only restriction on its columns. A slice has at most one lower and one
- *    upper bound. */
+ *    upper bound, and any number of exclusions. */
 #include "cql/expr/expr.h"
 #include "cql/restrictions/restrictions.h"
 #include "model/schema/schema.h"
@@ -25,7 +25,7 @@ const char *cqli_common_columns(struct cqli_prepare *p, const struct cqli_restri
     return base_buf_put_u8(&text, 0) == BASE_OK ? (const char *)text.data : "";
 }
 
-/* Adds the single bound of the new slice restriction `added` to `old`. */
+/* Adds the single bound or exclusion of the new slice restriction `added` to `old`. */
 static int merge_slices(struct cqli_prepare *p, struct cqli_restriction *old,
                         const struct cqli_restriction *added)
 {
@@ -44,13 +44,17 @@ static int merge_slices(struct cqli_prepare *p, struct cqli_restriction *old,
         return base_err_set(p->err, BASE_E_INVALID,
                             "More than one restriction was found for the end bound on %s",
                             cqli_common_columns(p, old, added));
-    if (added->lo.count) {
+    if (added->excluded) {
+        added->excluded->excluded = old->excluded;
+        old->excluded = added->excluded;
+    } else if (added->lo.count) {
         old->lo = added->lo;
         old->lo_inclusive = added->lo_inclusive;
     } else {
         old->hi = added->hi;
         old->hi_inclusive = added->hi_inclusive;
     }
+    old->is_between = old->is_between || added->is_between;
     old->multi = old->multi || added->multi;
     old->count = added->count > old->count ? added->count : old->count;
     return BASE_OK;

@@ -116,6 +116,29 @@ static int prepare_in(struct cqli_prepare *p, struct cqli_restriction *r,
 
 /* Column relations. */
 
+enum cql_operator cqli_operator_strip_not(enum cql_operator op)
+{
+    switch (op) {
+    case CQL_OP_NE:
+        return CQL_OP_EQ;
+    case CQL_OP_NOT_IN:
+        return CQL_OP_IN;
+    case CQL_OP_NOT_CONTAINS:
+        return CQL_OP_CONTAINS;
+    case CQL_OP_NOT_CONTAINS_KEY:
+        return CQL_OP_CONTAINS_KEY;
+    default:
+        return op;
+    }
+}
+
+/* Returns true for [NOT] CONTAINS [KEY]. */
+static bool is_containment(enum cql_operator op)
+{
+    op = cqli_operator_strip_not(op);
+    return op == CQL_OP_CONTAINS || op == CQL_OP_CONTAINS_KEY;
+}
+
 static int check_slice_type(struct cqli_prepare *p, const struct model_column *column)
 {
     const struct model_type *type = column->type;
@@ -144,14 +167,13 @@ static int check_column(struct cqli_prepare *p, const struct cql_relation *relat
     const struct model_type *type = column->type;
     struct base_slice name = column->name;
     bool element = relation->left == CQL_LEFT_ELEMENT;
-    bool contains = relation->op == CQL_OP_CONTAINS || relation->op == CQL_OP_CONTAINS_KEY;
-    if (relation->op == CQL_OP_CONTAINS_KEY && type->kind != MODEL_TYPE_MAP)
-        return base_err_set(p->err, BASE_E_INVALID,
-                            "Cannot use CONTAINS KEY on non-map column %.*s", BASE_SLICE_ARG(name));
-    if (relation->op == CQL_OP_CONTAINS && !model_type_is_collection(type))
-        return base_err_set(p->err, BASE_E_INVALID,
-                            "Cannot use CONTAINS on non-collection column %.*s",
-                            BASE_SLICE_ARG(name));
+    const enum cql_operator op = cqli_operator_strip_not(relation->op);
+    if (op == CQL_OP_CONTAINS_KEY && type->kind != MODEL_TYPE_MAP)
+        return base_err_set(p->err, BASE_E_INVALID, "Cannot use %s on non-map column %.*s",
+                            cqli_operator_text(relation->op), BASE_SLICE_ARG(name));
+    if (op == CQL_OP_CONTAINS && !model_type_is_collection(type))
+        return base_err_set(p->err, BASE_E_INVALID, "Cannot use %s on non-collection column %.*s",
+                            cqli_operator_text(relation->op), BASE_SLICE_ARG(name));
     if (element && type->kind == MODEL_TYPE_LIST)
         return base_err_set(
             p->err, BASE_E_INVALID,
@@ -165,7 +187,7 @@ static int check_column(struct cqli_prepare *p, const struct cql_relation *relat
             p->err, BASE_E_INVALID,
             "Map-entry equality predicates on frozen map column %.*s are not supported",
             BASE_SLICE_ARG(name));
-    if (element && relation->op != CQL_OP_EQ)
+    if (element && op != CQL_OP_EQ)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Only EQ relations are supported on map entries");
     if (model_type_is_multicell(type) && type->kind == MODEL_TYPE_UDT)
@@ -173,7 +195,7 @@ static int check_column(struct cqli_prepare *p, const struct cql_relation *relat
             p->err, BASE_E_INVALID,
             "Non-frozen UDT column '%.*s' (%s) cannot be restricted by any relation",
             BASE_SLICE_ARG(name), type_text(p, type));
-    if (model_type_is_multicell(type) && !element && !contains)
+    if (model_type_is_multicell(type) && !element && !is_containment(op))
         return base_err_set(p->err, BASE_E_INVALID,
                             "Collection column '%.*s' (%s) cannot be restricted by a '%s' relation",
                             BASE_SLICE_ARG(name), type_text(p, type),
@@ -181,7 +203,7 @@ static int check_column(struct cqli_prepare *p, const struct cql_relation *relat
     return BASE_OK;
 }
 
-/* Prepares a CONTAINS, CONTAINS KEY or map[key] = value relation. */
+/* Prepares a CONTAINS, CONTAINS KEY or map[key] = value relation, or the negation of one. */
 static int prepare_contains(struct cqli_prepare *p, const struct cql_relation *relation,
                             struct cqli_restriction *r)
 {
@@ -192,15 +214,20 @@ static int prepare_contains(struct cqli_prepare *p, const struct cql_relation *r
         return cqli_prepare_no_memory(p);
     r->kind = CQLI_RESTRICTION_CONTAINS;
     r->contains = c;
-    if (relation->op == CQL_OP_CONTAINS_KEY) {
-        c->op = MODEL_FILTER_CONTAINS_KEY;
+    const enum cql_operator op = cqli_operator_strip_not(relation->op);
+    const bool is_negated = op != relation->op;
+    if (op == CQL_OP_CONTAINS_KEY) {
+        c->op = is_negated ? MODEL_FILTER_NOT_CONTAINS_KEY : MODEL_FILTER_CONTAINS_KEY;
         return cqli_expr_prepare_part(p, relation->value, "key", column, type->params[0],
                                       &c->value);
     }
-    c->op = relation->op == CQL_OP_CONTAINS ? MODEL_FILTER_CONTAINS : MODEL_FILTER_ENTRY;
-    if (c->op == MODEL_FILTER_ENTRY)
+    if (op == CQL_OP_CONTAINS) {
+        c->op = is_negated ? MODEL_FILTER_NOT_CONTAINS : MODEL_FILTER_CONTAINS;
+    } else {
+        c->op = is_negated ? MODEL_FILTER_NOT_ENTRY : MODEL_FILTER_ENTRY;
         BASE_TRY(
             cqli_expr_prepare_part(p, relation->element, "key", column, type->params[0], &c->key));
+    }
     return cqli_expr_prepare_part(p, relation->value, "value", column,
                                   type->params[type->kind == MODEL_TYPE_MAP ? 1 : 0], &c->value);
 }
@@ -228,16 +255,26 @@ static struct cqli_operand *begin_comparison(struct cqli_prepare *p, enum cql_op
 static int prepare_right_side(struct cqli_prepare *p, const struct cql_relation *relation,
                               struct cqli_restriction *r)
 {
-    if (relation->op == CQL_OP_CONTAINS || relation->op == CQL_OP_CONTAINS_KEY ||
-        relation->left == CQL_LEFT_ELEMENT)
+    if (is_containment(relation->op) || relation->left == CQL_LEFT_ELEMENT)
         return prepare_contains(p, relation, r);
-    if (relation->op == CQL_OP_IN) {
+    const enum cql_operator op = cqli_operator_strip_not(relation->op);
+    if (op != relation->op) { /* A negation is an unbounded slice that excludes its operands. */
+        struct cqli_restriction *excluded = base_arena_alloc(p->arena, sizeof *excluded);
+        if (!excluded)
+            return cqli_prepare_no_memory(p);
+        *excluded = *r;
+        r->kind = CQLI_RESTRICTION_SLICE;
+        r->excluded = excluded;
+        r = excluded;
+    }
+    r->is_between = relation->is_between;
+    if (op == CQL_OP_IN) {
         r->kind = CQLI_RESTRICTION_IN;
         return prepare_in(p, r, relation->value);
     }
-    for (uint32_t i = 0; relation->op != CQL_OP_EQ && i < r->count; i++)
+    for (uint32_t i = 0; op != CQL_OP_EQ && i < r->count; i++)
         BASE_TRY(check_slice_type(p, &p->table->columns[r->first + i]));
-    struct cqli_operand *operand = begin_comparison(p, relation->op, r);
+    struct cqli_operand *operand = begin_comparison(p, op, r);
     return operand ? prepare_operand(p, r, relation->value, operand) : cqli_prepare_no_memory(p);
 }
 
@@ -366,11 +403,7 @@ static int add_relation(struct cqli_prepare *p, struct cqli_restrictions *r,
         return base_err_set(p->err, BASE_E_INVALID,
                             "A field of a user type cannot be restricted in WHERE: %s",
                             cqli_relation_text(p, relation));
-    if (relation->op == CQL_OP_NE)
-        return base_err_set(p->err, BASE_E_INVALID, "Unsupported \"!=\" relation: %s",
-                            cqli_relation_text(p, relation));
-    if (r->use != CQLI_FOR_SELECT &&
-        (relation->op == CQL_OP_CONTAINS || relation->op == CQL_OP_CONTAINS_KEY))
+    if (r->use != CQLI_FOR_SELECT && is_containment(relation->op))
         return base_err_set(p->err, BASE_E_INVALID, "Cannot use %s with %s",
                             cqli_restrictions_statement_name(r), cqli_operator_text(relation->op));
     if (!added->multi)

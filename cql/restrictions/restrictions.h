@@ -67,8 +67,8 @@ struct cqli_operand {
 
 /* A CONTAINS, CONTAINS KEY or map entry relation, in a list of those on one column. */
 struct cqli_containment {
-    enum model_filter_op op;     /* CONTAINS, CONTAINS_KEY or ENTRY */
-    const struct cqli_expr *key; /* only for ENTRY */
+    enum model_filter_op op;     /* CONTAINS, CONTAINS_KEY, ENTRY or the negation of one */
+    const struct cqli_expr *key; /* only for ENTRY and NOT_ENTRY */
     const struct cqli_expr *value;
     struct cqli_containment *next;
 };
@@ -94,8 +94,12 @@ struct cqli_restriction {
     /* Set if this clustering restriction must be applied as a filter, because it is a CONTAINS or
      * because the slices do not cover all clustering columns before it. */
     bool is_filter;
-    bool indexed; /* an index supports the restriction */
-    bool sai;     /* that index is an SAI, so it can be intersected with others */
+    bool indexed;    /* an index supports the restriction */
+    bool sai;        /* that index is an SAI, so it can be intersected with others */
+    bool is_between; /* the bounds come from BETWEEN, which refuses nulls */
+    /* The != and NOT IN relations of a SLICE, as the EQ and IN restrictions that a row must fail.
+     * They all start at column `first`, and are linked by this field. */
+    struct cqli_restriction *excluded;
 };
 
 /* A prepared WHERE clause. In the field names, "pk" is the partition key and "ck" is the clustering
@@ -165,6 +169,9 @@ bool cqli_clustering_has_lookup(const struct cqli_restrictions *r,
  * returns NULL. */
 const char *cqli_common_columns(struct cqli_prepare *p, const struct cqli_restriction *a,
                                 const struct cqli_restriction *b);
+/* Returns the operator that `op` negates, or `op` itself unless it is !=, NOT IN or NOT CONTAINS
+ * [KEY]. */
+enum cql_operator cqli_operator_strip_not(enum cql_operator op);
 const char *cqli_operator_text(enum cql_operator op);
 const char *cqli_restrictions_statement_name(
     const struct cqli_restrictions *r); /* "SELECT", "UPDATE" or "DELETE" */

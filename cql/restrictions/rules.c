@@ -218,6 +218,15 @@ static int check_multi_column_filters(struct cqli_prepare *p, const struct cqli_
     return BASE_OK;
 }
 
+static bool has_negated_containment(const struct cqli_restriction *c)
+{
+    for (const struct cqli_containment *k = c->contains; k; k = k->next) {
+        if (model_filter_strip_not(k->op) != k->op)
+            return true;
+    }
+    return false;
+}
+
 /* Returns true if an index supports every restriction in [from, from + count). If `several` is set,
  * the indexes must be SAI, so that their results can be intersected. */
 static bool are_all_indexed(const struct cqli_restrictions *r, size_t from, size_t count,
@@ -225,7 +234,7 @@ static bool are_all_indexed(const struct cqli_restrictions *r, size_t from, size
 {
     for (size_t i = from; i < from + count; i++) {
         const struct cqli_restriction *c = r->by_column[i];
-        if (c && !(several ? c->sai : c->indexed))
+        if (c && (!(several ? c->sai : c->indexed) || has_negated_containment(c)))
             return false;
     }
     return true;

@@ -5,7 +5,7 @@
  * followed by one slice restriction, which ends the prefix. A multi-column bound is a single range
  * if all its columns sort in the same direction. Otherwise it is a union of one range per column:
  * (a, b) > (1, 2) means a > 1, or a = 1 and b > 2. With two bounds, the result is the intersection
- * of their ranges.
+ * of their ranges. The rows that != and NOT IN exclude are then cut out of the result.
  *
  * Invariants:
  * 1. Ranges never overlap, whether they have the same prefix or different ones.
@@ -174,7 +174,7 @@ static int eval_bound(struct slice_builder *s, const struct cqli_restriction *c,
         return cqli_eval_no_memory(s->eval);
     if (!operand->count)
         return BASE_OK;
-    if (s->r->use == CQLI_FOR_SELECT && !operand->whole && !c->multi) {
+    if (s->r->use == CQLI_FOR_SELECT && !operand->whole && !c->multi && !c->is_between) {
         struct cql_value value;
         int rc = cqli_expr_eval(operand->items[0], s->eval, &value);
         if (rc != BASE_OK || value.state == CQL_VALUE_NULL) {
@@ -262,6 +262,50 @@ static void merge_ranges(struct slice_builder *s, struct cqli_target *out)
     out->nothing = out->nothing || n == 0;
 }
 
+/* Exclusions. */
+
+/* Adds the parts of `range` that lie outside the holes, which are sorted by their start and may be
+ * nested. Advances *next past the holes that cannot affect a later range. */
+static int add_range_without_holes(struct slice_builder *s, struct model_range range,
+                                   const struct slice_builder *holes, size_t *next)
+{
+    for (; *next < holes->count; ++*next) {
+        const struct model_range *hole = &holes->ranges[*next];
+        if (range.hi.len && base_slice_compare(hole->lo, range.hi) >= 0)
+            break;
+        if (base_slice_compare(hole->lo, range.lo) > 0)
+            BASE_TRY(add_range(s, range.lo, hole->lo));
+        if (range.hi.len && base_slice_compare(hole->hi, range.hi) >= 0)
+            return BASE_OK;
+        if (base_slice_compare(hole->hi, range.lo) > 0)
+            range.lo = hole->hi;
+    }
+    /* NOT IN () leaves the range unbounded, which would also select a static row on its own. */
+    static const uint8_t before_all[] = {MODEL_KEY_BEFORE};
+    if (!range.lo.len && !range.hi.len)
+        range.lo = base_slice(before_all, sizeof before_all);
+    return add_range(s, range.lo, range.hi);
+}
+
+/* Removes from out->slices the rows that `slice` excludes under each of the prefixes. */
+static int apply_exclusions(const struct slice_builder *s, const struct prefixes *prefixes,
+                            const struct cqli_restriction *slice, struct cqli_target *out)
+{
+    struct slice_builder holes = {.r = s->r, .eval = s->eval}, rest = holes;
+    for (const struct cqli_restriction *x = slice->excluded; x; x = x->excluded) {
+        struct prefixes excluded = *prefixes;
+        BASE_TRY(extend_prefixes(&holes, &excluded, x));
+        BASE_TRY(add_prefix_ranges(&holes, &excluded, false));
+    }
+    if (holes.count > 1)
+        qsort(holes.ranges, holes.count, sizeof *holes.ranges, model_compare_ranges);
+    for (size_t i = 0, next = 0; i < out->slices.count; i++)
+        BASE_TRY(add_range_without_holes(&rest, out->slices.ranges[i], &holes, &next));
+    out->slices = (struct model_slices){rest.ranges, rest.count};
+    out->nothing = out->nothing || rest.count == 0;
+    return BASE_OK;
+}
+
 int cqli_restrictions_eval_slices(const struct cqli_restrictions *r, struct cqli_eval *eval,
                                   struct cqli_target *out)
 {
@@ -296,5 +340,5 @@ int cqli_restrictions_eval_slices(const struct cqli_restrictions *r, struct cqli
     merge_ranges(&s, out);
     /* Duplicate values count in the prefixes, and the parts of one slice count in the ranges. */
     out->ckey_product = prefixes.count < out->slices.count ? prefixes.count : out->slices.count;
-    return BASE_OK;
+    return slice && slice->excluded ? apply_exclusions(&s, &prefixes, slice, out) : BASE_OK;
 }

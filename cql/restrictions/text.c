@@ -14,6 +14,9 @@ static const char *const op_texts[] = {
     [CQL_OP_LIKE] = "LIKE",
     [CQL_OP_CONTAINS_KEY] = "CONTAINS KEY",
     [CQL_OP_IS_NOT_NULL] = "IS NOT",
+    [CQL_OP_NOT_IN] = "NOT IN",
+    [CQL_OP_NOT_CONTAINS] = "NOT CONTAINS",
+    [CQL_OP_NOT_CONTAINS_KEY] = "NOT CONTAINS KEY",
 };
 
 const char *cqli_operator_text(enum cql_operator op)

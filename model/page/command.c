@@ -101,7 +101,7 @@ static void put_filter(const struct model_filter *filter, struct base_buf *out)
     base_buf_add_varint(out, filter->column);
     base_buf_add_u8(out, (uint8_t)(filter->op | filter->analysis << FILTER_OP_BITS));
     base_buf_add_bytes(out, filter->operand);
-    if (filter->op == MODEL_FILTER_ENTRY)
+    if (model_filter_strip_not(filter->op) == MODEL_FILTER_ENTRY)
         base_buf_add_bytes(out, filter->element);
 }
 
@@ -261,8 +261,9 @@ static bool get_filter(struct base_reader *in, struct model_filter *filter)
     filter->column = (uint32_t)column;
     filter->op = (enum model_filter_op)(op & ((1u << FILTER_OP_BITS) - 1));
     filter->analysis = op >> FILTER_OP_BITS;
-    return filter->op <= MODEL_FILTER_IN && filter->analysis <= MODEL_ANALYSIS_ALL &&
-           (filter->op != MODEL_FILTER_ENTRY || base_get_bytes(in, &filter->element));
+    return filter->op <= MODEL_FILTER_NOT_IN && filter->analysis <= MODEL_ANALYSIS_ALL &&
+           (model_filter_strip_not(filter->op) != MODEL_FILTER_ENTRY ||
+            base_get_bytes(in, &filter->element));
 }
 
 /* Decodes the filters. They are validated against the schema later, by model_filter_check(). */

@@ -40,6 +40,8 @@ enum {
 struct model_rows_filter {
     const struct model_filter *filter;
     const struct model_column *column;
+    enum model_filter_op op; /* the filter's operator without its negation */
+    bool is_negated;
     /* The operand encoded as a cell path, for CONTAINS on a set and CONTAINS KEY on a map. For
      * ENTRY, the key. */
     struct base_buf path;
@@ -87,7 +89,7 @@ static const struct model_type *get_operand_type(enum model_filter_op op,
 static int check_operator(const struct model_filter *filter, const struct model_column *column,
                           struct base_err *err)
 {
-    const enum model_filter_op op = filter->op;
+    const enum model_filter_op op = model_filter_strip_not(filter->op);
     if (is_op_valid_for_type(op, column->type) &&
         (!filter->analysis || ((op == MODEL_FILTER_EQ || op == MODEL_FILTER_CONTAINS ||
                                 op == MODEL_FILTER_CONTAINS_KEY) &&
@@ -120,6 +122,8 @@ static int prepare_filter(const struct model_rows *rows, const struct model_filt
 {
     const struct model_table *table = rows->table;
     out->filter = filter;
+    out->op = model_filter_strip_not(filter->op);
+    out->is_negated = out->op != filter->op;
     out->column = model_table_column_by_id(table, filter->column);
     base_buf_init(&out->path, MODEL_PATH_LEN_MAX);
     base_buf_init(&out->analyzed_operand, SCRATCH_LEN_MAX);
@@ -136,11 +140,10 @@ static int prepare_filter(const struct model_rows *rows, const struct model_filt
     int rc = BASE_OK;
     if (filter->analysis) {
         rc = model_analyze_text(filter->analysis, filter->operand, &out->analyzed_operand);
-    } else if (filter->op == MODEL_FILTER_IN) {
+    } else if (out->op == MODEL_FILTER_IN) {
         rc = model_filter_get_values(filter, type, &out->arena, &out->values, &out->value_count);
-    } else if (model_type_is_multicell(type) && needs_path(filter->op, type)) {
-        rc = model_path_put(type,
-                            filter->op == MODEL_FILTER_ENTRY ? filter->element : filter->operand,
+    } else if (model_type_is_multicell(type) && needs_path(out->op, type)) {
+        rc = model_path_put(type, out->op == MODEL_FILTER_ENTRY ? filter->element : filter->operand,
                             &out->path, NULL, err);
     }
     return rc == BASE_OK
@@ -186,7 +189,7 @@ static int prepare_filters(struct model_rows *rows, struct base_err *err)
 static int equals_operand(struct model_rows_filter *f, struct base_slice value, bool *holds)
 {
     if (!f->filter->analysis) {
-        const struct model_type *type = get_operand_type(f->filter->op, f->column->type);
+        const struct model_type *type = get_operand_type(f->op, f->column->type);
         *holds = model_value_compare(type, value, f->filter->operand) == 0;
         return BASE_OK;
     }
@@ -202,7 +205,7 @@ static int evaluate_frozen_contains(struct model_rows_filter *f, struct base_sli
                                     bool *holds)
 {
     const struct model_type *type = f->column->type;
-    bool map = type->kind == MODEL_TYPE_MAP, keys = f->filter->op == MODEL_FILTER_CONTAINS_KEY;
+    bool map = type->kind == MODEL_TYPE_MAP, keys = f->op == MODEL_FILTER_CONTAINS_KEY;
     struct model_elements it;
     int rc = model_elements_begin(&it, type, value) ? BASE_OK : BASE_E_CORRUPT;
     *holds = false;
@@ -214,6 +217,7 @@ static int evaluate_frozen_contains(struct model_rows_filter *f, struct base_sli
         if ((!map || (i % 2 == 0) == keys) && !is_null)
             rc = equals_operand(f, element, holds);
     }
+    *holds = *holds != f->is_negated;
     return rc;
 }
 
@@ -221,13 +225,13 @@ static int evaluate_frozen_contains(struct model_rows_filter *f, struct base_sli
 static int evaluate_value(struct model_rows_filter *f, struct base_slice value, bool *holds)
 {
     const struct model_type *type = f->column->type;
-    if (f->filter->op == MODEL_FILTER_CONTAINS || f->filter->op == MODEL_FILTER_CONTAINS_KEY)
+    if (f->op == MODEL_FILTER_CONTAINS || f->op == MODEL_FILTER_CONTAINS_KEY)
         return evaluate_frozen_contains(f, value, holds);
     if (f->filter->analysis)
         return equals_operand(f, value, holds);
-    *holds = f->filter->op == MODEL_FILTER_IN
-                 ? model_values_contain(type, f->values, f->value_count, value)
-                 : model_filter_accepts_order(f->filter->op,
+    *holds = f->op == MODEL_FILTER_IN
+                 ? model_values_contain(type, f->values, f->value_count, value) != f->is_negated
+                 : model_filter_accepts_order(f->op,
                                               model_value_compare(type, value, f->filter->operand));
     return BASE_OK;
 }
@@ -243,14 +247,14 @@ static int evaluate_counter(struct model_rows_filter *f, struct base_slice conte
     return evaluate_value(f, base_slice(value, sizeof value), holds);
 }
 
-/* Evaluates the filter on one cell of a non-frozen collection. */
+/* Evaluates the filter, without its negation, on one cell of a non-frozen collection. */
 static int evaluate_element(struct model_rows_filter *f, const struct model_cell *cell, bool *holds)
 {
     struct base_slice element = cell->value;
     *holds = f->path.len && base_slice_equal(cell->path, base_buf_view(&f->path));
-    if (f->path.len && (f->filter->op != MODEL_FILTER_ENTRY || !*holds))
+    if (f->path.len && (f->op != MODEL_FILTER_ENTRY || !*holds))
         return BASE_OK;
-    if (f->filter->analysis && needs_path(f->filter->op, f->column->type)) {
+    if (f->filter->analysis && needs_path(f->op, f->column->type)) {
         base_buf_reset(&f->element);
         BASE_TRY(model_path_get(f->column->type, cell, &f->element, &element, NULL));
     }
@@ -277,9 +281,15 @@ static int evaluate_cells(struct model_rows_filter *f, struct base_slice encoded
             return evaluate_counter(f, cell.value, holds);
         if (!multicell)
             return evaluate_value(f, cell.value, holds);
-        BASE_TRY(evaluate_element(f, &cell, holds));
-        if (*holds)
+        bool is_found;
+        BASE_TRY(evaluate_element(f, &cell, &is_found));
+        if (is_found) {
+            *holds = !f->is_negated;
             return BASE_OK;
+        }
+        if (f->is_negated &&
+            (f->op != MODEL_FILTER_ENTRY || base_slice_equal(cell.path, base_buf_view(&f->path))))
+            *holds = true; /* unless a later cell has the operand */
     }
     return more < 0 ? BASE_E_CORRUPT : BASE_OK;
 }
@@ -780,10 +790,11 @@ static int check_operand(const struct model_filter *filter, const struct model_t
                          struct base_err *err)
 {
     struct base_slice one;
-    if (filter->op == MODEL_FILTER_ENTRY)
+    const enum model_filter_op op = model_filter_strip_not(filter->op);
+    if (op == MODEL_FILTER_ENTRY)
         BASE_TRY(model_value_validate(type->params[0], filter->element, err));
-    if (filter->op != MODEL_FILTER_IN)
-        return model_value_validate(get_operand_type(filter->op, type), filter->operand, err);
+    if (op != MODEL_FILTER_IN)
+        return model_value_validate(get_operand_type(op, type), filter->operand, err);
     for (struct base_reader in = base_reader(filter->operand); base_reader_left(&in);)
         BASE_TRY(base_get_bytes(&in, &one) ? model_value_validate(type, one, err)
                                            : base_err_set(err, BASE_E_INVALID, "truncated list"));

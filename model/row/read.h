@@ -23,7 +23,20 @@ enum model_filter_op {
     MODEL_FILTER_CONTAINS_KEY,
     MODEL_FILTER_ENTRY, /* map[element] = operand, of a map that is not frozen */
     MODEL_FILTER_IN,
+    /* A negation has the operands of the operator that it negates. It matches neither a null nor,
+     * for NOT_ENTRY, a map without the key. */
+    MODEL_FILTER_NOT_CONTAINS,
+    MODEL_FILTER_NOT_CONTAINS_KEY,
+    MODEL_FILTER_NOT_ENTRY,
+    MODEL_FILTER_NOT_IN,
 };
+/* Returns the operator that a MODEL_FILTER_NOT_* negates, and any other operator unchanged. */
+static inline enum model_filter_op model_filter_strip_not(enum model_filter_op op)
+{
+    if (op < MODEL_FILTER_NOT_CONTAINS || op > MODEL_FILTER_NOT_IN)
+        return op;
+    return (enum model_filter_op)(op - MODEL_FILTER_NOT_CONTAINS + MODEL_FILTER_CONTAINS);
+}
 /* Returns whether a comparison, EQ to GE, holds for a value that has the given order to its
  * operand. */
 static inline bool model_filter_accepts_order(enum model_filter_op op, int order)

@@ -272,6 +272,7 @@ enum repl_feature {
     REPL_FEATURE_PENDING_READS,   /* a pending replica serves READ */
     REPL_FEATURE_RANK_LIMITS,     /* reads of the first rows in the order of an index */
     REPL_FEATURE_VECTOR_INDEXES,  /* tables with a vector index */
+    REPL_FEATURE_FILTER_OPS,      /* the filter operators after MODEL_FILTER_IN */
     REPL_FEATURE_TEST_ONLY,       /* for tests */
     REPL_FEATURE_COUNT,
 };

@@ -586,6 +586,14 @@ static void page_begin(struct repl *repl, struct repl_read *read)
         return;
     }
     BASE_ASSERT(!s->is_page_in_progress);
+    for (size_t i = 0; i < read->cmd->filter_count; i++) {
+        struct base_err err;
+        if (read->cmd->filters[i].op > MODEL_FILTER_IN &&
+            repl_require_feature(repl, REPL_FEATURE_FILTER_OPS, &err) != BASE_OK) {
+            reject_page(read, BASE_E_INVALID, err.text);
+            return;
+        }
+    }
     if (!repli_admit(repl, ADMIT_BYTES)) {
         reject_page(read, BASE_E_OVERLOADED, "too many requests are in flight on this node");
         return;

@@ -34,6 +34,7 @@ script_tests += \
 	tests/proc/read_only_test \
 	tests/proc/redaction_test \
 	tests/proc/reopen_test \
+	tests/proc/restrictions_test \
 	tests/proc/rights_test \
 	tests/proc/secure_cluster_test \
 	tests/proc/setup_test \

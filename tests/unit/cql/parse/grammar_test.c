@@ -13,41 +13,47 @@ TEST_GROUP(.setup = setup, .teardown = teardown, .timeout_s = 60);
 
 TEST(select_clauses)
 {
-    TREES({"SELECT * FROM t", "(select t *)"}, {"SELECT * FROM \"K\".t;;", "(select K.t *)"},
-          {"SELECT JSON [a, b] FROM t", "(select t json (list (col a) (col b)))"},
-          {"SELECT json[1..2] FROM t", "(select t (slice (col json) 1 2))"},
-          {"SELECT JSON DISTINCT a, b AS c FROM k.t",
-           "(select k.t json distinct (col a) (col b) as c)"},
-          {"SELECT a FROM t WHERE a = 1 AND b IN (1, 2) AND c IN ? AND d IN () AND e CONTAINS 'x' "
-           "AND f CONTAINS KEY :Name "
-           "AND g LIKE '%x' AND h IS NOT NULL AND m['k'] = 2 AND (i > 5)",
-           "(select t (col a) (where (= a 1) (in b (tuple 1 2)) (in c ?0) (in d (tuple)) (contains "
-           "e 'x') (contains-key f ?1name) "
-           "(like g '%x') (not-null h) (= m (at 'k') 2) (> i 5)))"},
-          {"SELECT a FROM t WHERE token(a, b) > token(1, ?) AND token(a,b) <= -5 AND (c, d) >= (1, "
-           "2) AND (c, d) IN ((1, 2), (?, ?)) "
-           "AND (c) = (3) AND (c, d) IN ? AND (c, d) < :m",
-           "(select t (col a) (where (> (token a b) (call token 1 ?0)) (<= (token a b) -5) (>= "
-           "(tuple c d) (tuple 1 2)) "
-           "(in (tuple c d) (tuple (tuple 1 2) (tuple ?1 ?2))) (= (tuple c) (tuple 3)) (in (tuple "
-           "c d) ?3) (< (tuple c d) ?4m)))"},
-          {"select a from t where b != 3 group by a, floor(b, 1h) order by c desc, d asc, e per "
-           "partition limit 2 limit :l "
-           "allow filtering",
-           "(select t (col a) (where (!= b 3)) (group (col a) (call floor (col b) 1h)) (order c- d "
-           "e) (per-partition 2) (limit ?0l) "
-           "filtering)"},
-          {"SELECT a FROM t ORDER BY v ANN OF [1.5, -2] LIMIT 3",
-           "(select t (col a) (order v) (ann (list 1.5 -2)) (limit 3))"},
-          {"SELECT count(*), COUNT(a), max(k.b), system.now(), token(a,b), writetime(a.x), ttl(a), "
-           "cast(a + 1 AS text) FROM t",
-           "(select t (call count *) (call count (col a)) (call max (field b (col k))) (call "
-           "system.now) (call token (col a) (col b)) "
-           "(call writetime (field x (col a))) (call ttl (col a)) (cast text (+ (col a) 1)))"},
-          {"SELECT m['k'], m[1..2], m[..5], m[?..], a.b.c, m[1].f[2], f(x)[0].y FROM t",
-           "(select t (at (col m) 'k') (slice (col m) 1 2) (slice (col m) _ 5) (slice (col m) ?0 "
-           "_) (field c (field b (col a))) "
-           "(at (field f (at (col m) 1)) 2) (field y (at (call f (col x)) 0)))"});
+    TREES(
+        {"SELECT * FROM t", "(select t *)"}, {"SELECT * FROM \"K\".t;;", "(select K.t *)"},
+        {"SELECT JSON [a, b] FROM t", "(select t json (list (col a) (col b)))"},
+        {"SELECT * FROM t WHERE (between BETWEEN -2 AND -1) AND (c) BETWEEN (1) AND ? AND token(k) "
+         "BETWEEN -1 AND 1 AND d NOT IN () AND e NOT CONTAINS -1 AND e NOT CONTAINS KEY -1",
+         "(select t * (where (>= between -2) (<= between -1) (>= (tuple c) (tuple 1)) (<= (tuple "
+         "c) ?0) (>= (token k) -1) (<= (token k) 1) (not-in d (tuple)) (not-contains e -1) "
+         "(not-contains-key e -1)))"},
+        {"SELECT json[1..2] FROM t", "(select t (slice (col json) 1 2))"},
+        {"SELECT JSON DISTINCT a, b AS c FROM k.t",
+         "(select k.t json distinct (col a) (col b) as c)"},
+        {"SELECT a FROM t WHERE a = 1 AND b IN (1, 2) AND c IN ? AND d IN () AND e CONTAINS 'x' "
+         "AND f CONTAINS KEY :Name "
+         "AND g LIKE '%x' AND h IS NOT NULL AND m['k'] = 2 AND (i > 5)",
+         "(select t (col a) (where (= a 1) (in b (tuple 1 2)) (in c ?0) (in d (tuple)) (contains "
+         "e 'x') (contains-key f ?1name) "
+         "(like g '%x') (not-null h) (= m (at 'k') 2) (> i 5)))"},
+        {"SELECT a FROM t WHERE token(a, b) > token(1, ?) AND token(a,b) <= -5 AND (c, d) >= (1, "
+         "2) AND (c, d) IN ((1, 2), (?, ?)) "
+         "AND (c) = (3) AND (c, d) IN ? AND (c, d) < :m",
+         "(select t (col a) (where (> (token a b) (call token 1 ?0)) (<= (token a b) -5) (>= "
+         "(tuple c d) (tuple 1 2)) "
+         "(in (tuple c d) (tuple (tuple 1 2) (tuple ?1 ?2))) (= (tuple c) (tuple 3)) (in (tuple "
+         "c d) ?3) (< (tuple c d) ?4m)))"},
+        {"select a from t where b != 3 group by a, floor(b, 1h) order by c desc, d asc, e per "
+         "partition limit 2 limit :l "
+         "allow filtering",
+         "(select t (col a) (where (!= b 3)) (group (col a) (call floor (col b) 1h)) (order c- d "
+         "e) (per-partition 2) (limit ?0l) "
+         "filtering)"},
+        {"SELECT a FROM t ORDER BY v ANN OF [1.5, -2] LIMIT 3",
+         "(select t (col a) (order v) (ann (list 1.5 -2)) (limit 3))"},
+        {"SELECT count(*), COUNT(a), max(k.b), system.now(), token(a,b), writetime(a.x), ttl(a), "
+         "cast(a + 1 AS text) FROM t",
+         "(select t (call count *) (call count (col a)) (call max (field b (col k))) (call "
+         "system.now) (call token (col a) (col b)) "
+         "(call writetime (field x (col a))) (call ttl (col a)) (cast text (+ (col a) 1)))"},
+        {"SELECT m['k'], m[1..2], m[..5], m[?..], a.b.c, m[1].f[2], f(x)[0].y FROM t",
+         "(select t (at (col m) 'k') (slice (col m) 1 2) (slice (col m) _ 5) (slice (col m) ?0 "
+         "_) (field c (field b (col a))) "
+         "(at (field f (at (col m) 1)) 2) (field y (at (call f (col x)) 0)))"});
 }
 
 TEST(terms)
@@ -173,21 +179,22 @@ TEST(writing)
 TEST(keywords_as_columns)
 {
     static const char *const words[] = {
-        "key",          "type",        "ttl",       "json",           "count",      "writetime",
-        "maxwritetime", "user",        "timestamp", "values",         "list",       "map",
-        "role",         "as",          "cast",      "distinct",       "exists",     "contains",
-        "like",         "per",         "partition", "group",          "filtering",  "clustering",
-        "compact",      "storage",     "static",    "frozen",         "tuple",      "vector",
-        "counter",      "date",        "time",      "text",           "int",        "uuid",
-        "password",     "superuser",   "login",     "options",        "access",     "function",
-        "functions",    "aggregate",   "language",  "returns",        "input",      "replace",
-        "default",      "unset",       "ann",       "masked",         "trigger",    "custom",
-        "keys",         "keyspaces",   "tables",    "types",          "users",      "roles",
-        "permission",   "permissions", "all",       "cluster",        "internals",  "only",
-        "identity",     "expr",        "hashed",    "datacenters",    "cidrs",      "nosuperuser",
-        "mbean",        "mbeans",      "unmask",    "select_masked",  "sfunc",      "stype",
-        "finalfunc",    "initcond",    "called",    "columnfamilies", "aggregates", "logged",
-        "index_name",   "let",         "commit",    "then",           "end",        "transaction",
+        "key",          "type",       "ttl",         "json",      "count",          "writetime",
+        "maxwritetime", "user",       "timestamp",   "values",    "list",           "map",
+        "role",         "as",         "cast",        "distinct",  "exists",         "contains",
+        "between",      "like",       "per",         "partition", "group",          "filtering",
+        "clustering",   "compact",    "storage",     "static",    "frozen",         "tuple",
+        "vector",       "counter",    "date",        "time",      "text",           "int",
+        "uuid",         "password",   "superuser",   "login",     "options",        "access",
+        "function",     "functions",  "aggregate",   "language",  "returns",        "input",
+        "replace",      "default",    "unset",       "ann",       "masked",         "trigger",
+        "custom",       "keys",       "keyspaces",   "tables",    "types",          "users",
+        "roles",        "permission", "permissions", "all",       "cluster",        "internals",
+        "only",         "identity",   "expr",        "hashed",    "datacenters",    "cidrs",
+        "nosuperuser",  "mbean",      "mbeans",      "unmask",    "select_masked",  "sfunc",
+        "stype",        "finalfunc",  "initcond",    "called",    "columnfamilies", "aggregates",
+        "logged",       "index_name", "let",         "commit",    "then",           "end",
+        "transaction",
     };
     static const char *const texts[] = {
         "SELECT %w FROM %w.%w",

@@ -182,8 +182,20 @@ static inline void sx_names(struct sexpr *s, const char *head, const struct cql_
 
 static inline void sx_relations(struct sexpr *s, const char *head, const struct cql_relation *list)
 {
-    static const char *const ops[] = {
-        "=", "!=", "<", "<=", ">", ">=", "in", "contains", "contains-key", "like", "not-null"};
+    static const char *const ops[] = {"=",
+                                      "!=",
+                                      "<",
+                                      "<=",
+                                      ">",
+                                      ">=",
+                                      "in",
+                                      "contains",
+                                      "contains-key",
+                                      "like",
+                                      "not-null",
+                                      "not-in",
+                                      "not-contains",
+                                      "not-contains-key"};
     if (!list)
         return;
     sx_open(s, head);

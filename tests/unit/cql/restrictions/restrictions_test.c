@@ -93,7 +93,7 @@ TEST(test_columns)
          "Non-frozen UDT column 'ut' (u) cannot be restricted by any relation"},
         {"SELECT * FROM t WHERE du > 1h ALLOW FILTERING",
          "Slice restrictions are not supported on duration columns"},
-        {"SELECT * FROM t WHERE v != 1 ALLOW FILTERING", "Unsupported \"!=\" relation: v != 1"},
+        {"SELECT * FROM t WHERE v != 1 ALLOW FILTERING", NULL},
         {"SELECT * FROM t WHERE v IS NOT NULL", "Unsupported restriction: v IS NOT NULL"},
         {"SELECT * FROM t WHERE s LIKE 'a%'", "LIKE restriction is only supported on properly "
                                               "indexed columns. s LIKE 'a%' is not valid."},
@@ -198,6 +198,9 @@ TEST(test_indexes)
         {"SELECT * FROM i WHERE v > 1", NULL}, /* Cassandra needs ALLOW FILTERING */
         {"SELECT * FROM i WHERE v > 1 AND d > 1", FILTERING},
         {"SELECT * FROM i WHERE k IN (1, 2) AND v > 1 ALLOW FILTERING", NULL},
+        {"SELECT * FROM i WHERE v BETWEEN (int) 1 AND (int) ? AND v != 2", NULL},
+        {"SELECT * FROM i WHERE v != 2", FILTERING},
+        {"SELECT * FROM i WHERE tags NOT CONTAINS 'a'", FILTERING},
         {"SELECT * FROM i WHERE v IN (1)", NULL},
         {"SELECT * FROM i WHERE v IN (1, 2)", FILTERING},
         {"SELECT * FROM i WHERE v = 1 AND w = 2", FILTERING},
