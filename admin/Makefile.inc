@@ -10,6 +10,7 @@ libadmin_la_SOURCES = \
 	admin/commands.h \
 	admin/data_loss.c \
 	admin/info.c \
+	admin/listings.c \
 	admin/members.c \
 	admin/metric_help.c \
 	admin/metrics.c \
@@ -23,6 +24,7 @@ libadmin_la_SOURCES = \
 	admin/table_activity.c \
 	admin/tables.c \
 	admin/topology.c \
+	admin/unsupported.c \
 	admin/views.c \
 	admin/work.c \
 	admin/render/render.c \

@@ -6,8 +6,6 @@
  * so that no table can be dropped while it is in use: DROP waits for a running flush or compaction
  * of any table. Commands that query or wait for the cluster run outside that section and therefore
  * block nothing. */
-#include <stdio.h>
-
 #include "admin/admin.h"
 #include "admin/admin_private.h"
 #include "admin/commands.h"
@@ -156,13 +154,15 @@ int admin_list_commands(struct base_buf *json, struct base_err *err)
 
 static int report_unknown_command(const char *command, struct base_err *err)
 {
-    char all[1000] = "";
-    for (size_t i = 0; i < admini_command_count; i++) {
-        size_t at = strlen(all);
-        snprintf(all + at, sizeof all - at, "%s%s", i ? ", " : "", admini_commands[i].about.name);
-    }
-    return base_err_set(err, BASE_E_NOTFOUND, "unknown command \"%s\"; available commands: %s",
-                        command, all);
+    BASE_TRY(admin_refuse_cassandra_command(command, err));
+    struct base_nearest nearest = base_nearest_begin(base_slice_str(command));
+    for (size_t i = 0; i < admini_command_count; i++)
+        base_nearest_offer(&nearest, base_slice_str(admini_commands[i].about.name));
+    if (nearest.found.len)
+        return base_err_set(err, BASE_E_NOTFOUND, "unknown command \"%s\"; did you mean %.*s?",
+                            command, BASE_SLICE_ARG(nearest.found));
+    return base_err_set(err, BASE_E_NOTFOUND,
+                        "unknown command \"%s\"; `ringlet help` lists the commands", command);
 }
 
 int admin_check_usage(const char *command, size_t arg_count, struct base_err *err)
@@ -227,6 +227,8 @@ static int run_locally(struct node *node, const struct node_session *caller, con
                        const char *const *args, size_t arg_count, struct base_buf *json,
                        struct base_err *err)
 {
+    for (size_t i = 0; i < arg_count; i++)
+        BASE_TRY(admin_refuse_cassandra_option(command, args[i], err));
     BASE_TRY(admin_check_usage(command, arg_count, err));
     const struct admini_command *entry = find_command(command);
     if (node->is_secondary && (entry->flags & (CHANGES_STATE | RUNS_READ_ONLY)) == CHANGES_STATE)

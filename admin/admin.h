@@ -27,7 +27,7 @@ BASE_MUST int admin_list_commands(struct base_buf *json, struct base_err *err);
 
 /* Runs a nodetool command (status, ring, info, flush, ...) and appends its result to `json` as one
  * JSON document. Both `ringlet COMMAND` over HTTP and SELECT ringlet_nodetool(...) use it. For an
- * unknown command it returns NOTFOUND with a list of the commands. It returns SYNTAX if the
+ * unknown command it returns NOTFOUND with the most similar name. It returns SYNTAX if the
  * arguments are malformed, whatever the state of the node. If `caller` is not NULL, its interrupt
  * ends a command that only waits, and the wait for a command that another process runs. */
 BASE_MUST int admin_run(struct node *node, struct node_session *caller, const char *command,
@@ -41,6 +41,11 @@ bool admin_changes_state(const char *command, const char *const *args, size_t ar
 /* Checks without a node that the command exists and accepts `arg_count` arguments. Returns NOTFOUND
  * or SYNTAX otherwise. */
 BASE_MUST int admin_check_usage(const char *command, size_t arg_count, struct base_err *err);
+/* These two return NOTFOUND for a command, and SYNTAX for an option ("NAME" or "NAME=VALUE"), that
+ * only Cassandra's nodetool has, with the reason in `err`. They return OK for any other word. */
+BASE_MUST int admin_refuse_cassandra_command(const char *command, struct base_err *err);
+BASE_MUST int admin_refuse_cassandra_option(const char *command, const char *word,
+                                            struct base_err *err);
 /* Appends the addresses of the replicas of `token` in a keyspace of `schema` as a JSON array,
  * starting with the nearest on the ring. */
 BASE_MUST int admin_endpoints(struct node *node, const struct model_schema *schema,

@@ -144,6 +144,7 @@ int admini_flush(struct admini_call *call);
 int admini_garbagecollect(struct admini_call *call);
 int admini_getcompactionthroughput(struct admini_call *call);
 int admini_rebuild_index(struct admini_call *call);
+int admini_refreshsizeestimates(struct admini_call *call);
 int admini_setcompactionthroughput(struct admini_call *call);
 int admini_statusautocompaction(struct admini_call *call);
 int admini_stop(struct admini_call *call);
@@ -152,6 +153,8 @@ int admini_tablestats(struct admini_call *call);
 int admini_compactionstats(struct admini_call *call);
 int admini_flush_all(struct admini_call *call); /* flushes all tables; writes no JSON */
 /* cluster.c */
+/* Formats the schema version of `epoch`, a UUID. Requires admini_read_cluster(). */
+void admini_format_schema_version(const struct admini_call *call, uint64_t epoch, char text[37]);
 int admini_describecluster(struct admini_call *call);
 int admini_getendpoints(struct admini_call *call);
 int admini_gossipinfo(struct admini_call *call);
@@ -164,6 +167,10 @@ int admini_invalidatekeycache(struct admini_call *call);
 int admini_invalidaterowcache(struct admini_call *call);
 int admini_setcachecapacity(struct admini_call *call);
 int admini_version(struct admini_call *call);
+/* listings.c */
+int admini_clientstats(struct admini_call *call);
+int admini_compactionhistory(struct admini_call *call);
+int admini_describering(struct admini_call *call);
 /* members.c */
 int admini_assassinate(struct admini_call *call);
 int admini_decommission(struct admini_call *call);
@@ -205,7 +212,9 @@ int admini_viewbuildstatus(struct admini_call *call);
 /* Parses a whole number of MiB/s into bytes per second. Returns SYNTAX if it is malformed. */
 BASE_MUST int admini_parse_throughput(struct admini_call *call, const char *text,
                                       uint64_t *bytes_s);
+int admini_disablehandoff(struct admini_call *call);
 int admini_drain(struct admini_call *call);
+int admini_enablehandoff(struct admini_call *call);
 int admini_getstreamthroughput(struct admini_call *call);
 int admini_listpendinghints(struct admini_call *call);
 int admini_netstats(struct admini_call *call);

@@ -361,7 +361,7 @@ static struct base_slice cluster_name(const struct admini_call *call)
 
 /* Formats the schema version of a metadata log epoch as the UUID that system.local and drivers
  * show. */
-static void format_schema_version(const struct admini_call *call, uint64_t epoch, char text[37])
+void admini_format_schema_version(const struct admini_call *call, uint64_t epoch, char text[37])
 {
     char name[RING_CLUSTER_NAME_LEN_MAX + 1];
     snprintf(name, sizeof name, "%.*s", BASE_SLICE_ARG(cluster_name(call)));
@@ -509,7 +509,7 @@ static void put_schema_versions(struct admini_call *call)
         down += !m->info.alive;
         if (!first)
             continue;
-        format_schema_version(call, m->info.epoch, text);
+        admini_format_schema_version(call, m->info.epoch, text);
         /* Epoch 0 means that the member has not reported its epoch yet. A coordinator-only node
          * never receives these reports. */
         base_json_key(&call->json,
@@ -605,7 +605,7 @@ int admini_gossipinfo(struct admini_call *call)
         admini_put_u64(call, "down_seconds", m->down_ns / 1000000000);
         admini_put_u64(call, "load_bytes", m->info.load_bytes);
         admini_put_u64(call, "epoch", m->info.epoch);
-        format_schema_version(call, m->info.epoch, text);
+        admini_format_schema_version(call, m->info.epoch, text);
         admini_put_str(call, "schema", text);
         admini_put_slice(call, "datacenter", m->dc);
         admini_put_slice(call, "rack", m->rack);

@@ -137,6 +137,11 @@ void admini_show_info(struct admini_renderer *l, struct base_slice json)
         admini_put(l,
                    "%-23s: STOPPED after a failed write; see the log, fix the disk and restart\n",
                    "Writes");
+    const struct base_slice tokens = base_json_member(json, "tokens");
+    if (!tokens.len)
+        return;
+    ADMINI_FOREACH (l, token, tokens)
+        admini_put(l, "%-23s: %.*s\n", "Token", BASE_SLICE_ARG(token.value));
 }
 
 static int invalidate_cache(struct admini_call *call, enum lsm_cache which)
@@ -210,10 +215,27 @@ static void put_last_backup(struct admini_call *call)
         base_json_null(&call->json, NULL);
 }
 
+static int put_tokens(struct admini_call *call)
+{
+    BASE_TRY(admini_read_cluster(call));
+    base_json_open_array(&call->json, "tokens");
+    for (size_t i = 0; i < call->cluster.member_count; i++) {
+        const struct admini_member *member = &call->cluster.members[i];
+        for (size_t k = 0; member->self && k < member->token_count; k++)
+            base_json_i64(&call->json, NULL, member->tokens[k]);
+    }
+    base_json_close_array(&call->json);
+    return BASE_OK;
+}
+
 int admini_info(struct admini_call *call)
 {
     struct node *node = call->node;
     struct lsm_stats s;
+    if (call->arg_count && !admini_is_option(call->args[0], "-T", "--tokens"))
+        return base_err_set(call->err, BASE_E_SYNTAX, "usage: info [-T]");
+    if (call->arg_count)
+        BASE_TRY(put_tokens(call));
     lsm_get_stats(node->store, &s);
     admini_put_uuid(call, "id", node->identity.host_id);
     admini_put_str(call, "cluster_name", node->identity.cluster_name);

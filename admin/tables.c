@@ -93,6 +93,7 @@ struct maintenance {
     enum { FLUSH, COMPACT, CLEANUP, COLLECT_GARBAGE, UPGRADE } kind;
     enum model_overlapping granularity; /* for garbagecollect */
     bool all;                           /* for upgradesstables */
+    bool splits;                        /* for compact */
 };
 
 static bool is_node_running(void *ctx, double fraction)
@@ -117,7 +118,8 @@ static int maintain_table(struct admini_call *call, struct lsm_table *stored, st
     case FLUSH:
         return lsm_flush(call->node->store, stored, NULL, call->err);
     case COMPACT:
-        return lsm_compact(call->node->store, stored, &wait, call->err);
+        return m.splits ? lsm_compact_and_split(stored, &wait, call->err)
+                        : lsm_compact(call->node->store, stored, &wait, call->err);
     case CLEANUP:
         return lsm_cleanup(call->node->store, stored, &wait, call->err);
     case COLLECT_GARBAGE:
@@ -155,11 +157,6 @@ int admini_flush(struct admini_call *call)
     return run_maintenance(call, (struct maintenance){.kind = FLUSH});
 }
 
-int admini_compact(struct admini_call *call)
-{
-    return run_maintenance(call, (struct maintenance){.kind = COMPACT});
-}
-
 int admini_cleanup(struct admini_call *call)
 {
     return run_maintenance(call, (struct maintenance){.kind = CLEANUP});
@@ -177,6 +174,12 @@ static bool take_option(struct admini_call *call, const char *short_name, const 
 {
     return call->arg_count && admini_is_option(call->args[0], short_name, long_name) &&
            take_argument(call);
+}
+
+int admini_compact(struct admini_call *call)
+{
+    const bool splits = take_option(call, "-s", "--split-output");
+    return run_maintenance(call, (struct maintenance){.kind = COMPACT, .splits = splits});
 }
 
 int admini_garbagecollect(struct admini_call *call)
@@ -557,6 +560,12 @@ int admini_compactionstats(struct admini_call *call)
     admini_put_u64(call, "concurrent_tasks", count);
     admini_put_u64(call, "compactions_completed", s.compactions);
     admini_put_u64(call, "data_compacted", s.compacted_bytes_read);
+    return BASE_OK;
+}
+
+int admini_refreshsizeestimates(struct admini_call *call)
+{
+    admini_put_str(call, "result", "size estimates are always current");
     return BASE_OK;
 }
 

@@ -375,6 +375,23 @@ int admini_resumehandoff(struct admini_call *call)
     return set_paused(call, false);
 }
 
+static void enable_hints(void *ctx, struct repl *repl)
+{
+    repl_hints_enable(repl, *(const bool *)ctx);
+}
+
+int admini_disablehandoff(struct admini_call *call)
+{
+    BASE_TRY(nodei_run_on_loop(call->node, enable_hints, &(bool){false}, call->err));
+    return admini_statushandoff(call);
+}
+
+int admini_enablehandoff(struct admini_call *call)
+{
+    BASE_TRY(nodei_run_on_loop(call->node, enable_hints, &(bool){true}, call->err));
+    return admini_statushandoff(call);
+}
+
 /* The arguments and the result of truncate_hints(). */
 struct truncation {
     const struct admini_call *call;

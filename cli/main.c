@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "admin/admin.h"
 #include "cli/command_table.h"
 #include "node/client.h"
 
@@ -74,6 +75,9 @@ static bool find_command(const struct cli_options *options, const char *name,
 /* Reports an unknown command, suggests the most similar name, and returns CLI_USAGE. */
 static int report_unknown_command(const char *name)
 {
+    struct base_err err = {0};
+    if (admin_refuse_cassandra_command(name, &err) != BASE_OK)
+        return cli_usage(NULL, "%s", base_err_text(&err));
     struct cli_command all[CLI_COMMANDS_MAX];
     struct base_nearest nearest = base_nearest_begin(base_slice_str(name));
     for (size_t i = 0, n = cli_list_commands(all); i < n; i++)

@@ -64,6 +64,9 @@ static int parse_option(const struct cli_command *command, int argc, char **argv
     bool takes_value = false;
     char *name = argv[*at], *value = strchr(name, '=');
     const struct node_command_flag *flag = cli_find_flag(command, name, &takes_value);
+    struct base_err err = {0};
+    if (admin_refuse_cassandra_option(command->name, name, &err) != BASE_OK)
+        return cli_usage(command, "%s", base_err_text(&err));
     if (!flag || (takes_value && !value && *at + 1 == argc))
         return cli_unknown_option(command, name);
     if (value)

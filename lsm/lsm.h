@@ -268,6 +268,10 @@ BASE_MUST int lsm_flush(struct lsm_store *store, struct lsm_table *table,
  * result as the table's strategy does. On a nearly full disk, it merges them in batches. */
 BASE_MUST int lsm_compact(struct lsm_store *store, struct lsm_table *table,
                           const struct lsm_wait *wait, struct base_err *err);
+/* Does the same for one table. If that is size-tiered, the result is divided into SSTables of a
+ * half, a quarter and so on of the input's size, down to the table's min_sstable_size. */
+BASE_MUST int lsm_compact_and_split(struct lsm_table *table, const struct lsm_wait *wait,
+                                    struct base_err *err);
 /* Waits until no flush or compaction is due or running. For benchmarks and tests. */
 BASE_MUST int lsm_quiesce(struct lsm_store *store, struct base_err *err);
 
@@ -439,6 +443,19 @@ struct lsm_task {
 enum { LSM_TASKS_MAX = 3 };
 /* Fills `tasks` with the table's running tasks and returns their number. */
 size_t lsm_table_get_tasks(struct lsm_table *table, struct lsm_task tasks[LSM_TASKS_MAX]);
+
+/* A finished compaction. */
+struct lsm_compaction_record {
+    struct base_uuid id; /* a version 1 UUID, which is unique within the store */
+    struct base_uuid table_id;
+    int64_t finished_ms; /* since 1970 */
+    uint64_t input_bytes, output_bytes;
+};
+enum { LSM_HISTORY_MAX = 256 };
+/* Fills `records` with the latest compactions since the store was opened, beginning with the
+ * newest, and returns their number. Thread-safe. */
+size_t lsm_get_compaction_history(struct lsm_store *store,
+                                  struct lsm_compaction_record records[LSM_HISTORY_MAX]);
 
 /* Operator control over compactions. None of the settings is durable. */
 

@@ -218,10 +218,11 @@ struct lsmi_owned {
 };
 
 /* What operators and the timer have asked of a table (lsm/jobs/maintenance.c). Protected by
- * table->lock, except for `wake_ns`. */
+ * table->lock, except for the atomic members. */
 struct lsmi_maintenance {
     _Atomic uint64_t wake_ns; /* when the table needs the timer, or LSMI_NEVER_NS */
     bool is_auto_enabled;
+    atomic_uint split_calls;    /* running calls of lsm_compact_and_split */
     uint64_t paused_until_ns;   /* no automatic compaction starts before this monotonic time */
     enum lsm_task_kind running; /* valid while table->compact_inputs is not 0 */
     unsigned major_kinds;       /* the kinds, as bits, that the requested major compaction serves */
@@ -375,6 +376,9 @@ struct lsm_store {
      * options.compactions_max of them may run. The lock is a leaf lock. */
     pthread_mutex_t queue_lock;
     TAILQ_HEAD(, lsmi_table_job) compaction_queue;
+    /* A circular buffer of the latest compactions. queue_lock protects it, and is held to increment
+     * `compactions`, which gives the next position. */
+    struct lsm_compaction_record history[LSM_HISTORY_MAX];
 };
 
 /* Returns the time, in seconds since 1970, before which tombstones may be purged (table.c). */
@@ -703,6 +707,8 @@ bool lsmi_may_compact_automatically(struct lsm_table *table);
 /* Requests a major compaction on behalf of `kind`. The caller holds table->lock, and afterwards
  * calls lsmi_compact_schedule. */
 void lsmi_request_major(struct lsm_table *table, enum lsm_task_kind kind);
+/* Adds the compaction that the table has just committed to the statistics and the history. */
+void lsmi_record_compaction(struct lsm_table *table, uint64_t output_bytes);
 /* Requests a major compaction and waits for it, as lsm_compact does. */
 BASE_MUST int lsmi_run_major(struct lsm_table *table, enum lsm_task_kind kind,
                              const struct lsm_wait *wait, struct base_err *err);

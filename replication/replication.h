@@ -279,6 +279,8 @@ void repl_set_stream_rate(struct repl *repl, uint64_t bytes_s);
 uint64_t repl_stream_rate(const struct repl *repl);
 void repl_hints_pause(struct repl *repl, bool paused);
 bool repl_hints_paused(const struct repl *repl);
+/* Sets whether new hints are stored. Existing ones are delivered in either case. */
+void repl_hints_enable(struct repl *repl, bool enabled);
 bool repl_hints_enabled(const struct repl *repl);
 /* Deletes the hints for one host, or all hints if `host_id` is zero. The deletion is asynchronous,
  * and the hint counters show its progress. */

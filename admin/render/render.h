@@ -68,9 +68,12 @@ void admini_show_compactionthroughput(struct admini_renderer *l, struct base_sli
 void admini_show_rewrite(struct admini_renderer *l, struct base_slice json);
 void admini_show_cleanup(struct admini_renderer *l, struct base_slice json);
 void admini_show_clearsnapshot(struct admini_renderer *l, struct base_slice json);
+void admini_show_clientstats(struct admini_renderer *l, struct base_slice json);
 void admini_show_compact(struct admini_renderer *l, struct base_slice json);
+void admini_show_compactionhistory(struct admini_renderer *l, struct base_slice json);
 void admini_show_compactionstats(struct admini_renderer *l, struct base_slice json);
 void admini_show_describecluster(struct admini_renderer *l, struct base_slice json);
+void admini_show_describering(struct admini_renderer *l, struct base_slice json);
 void admini_show_drain(struct admini_renderer *l, struct base_slice json);
 void admini_show_flush(struct admini_renderer *l, struct base_slice json);
 void admini_show_getendpoints(struct admini_renderer *l, struct base_slice json);

@@ -11,6 +11,9 @@
  * single SSTable in level 0. */
 struct lsmi_layout {
     uint32_t level;
+    /* If not 0, `size_max` limits only this many SSTables (below 64), and is halved after each of
+     * them. One more SSTable takes the rest. */
+    uint32_t halvings;
     /* If not 0, a new SSTable begins at the next token once the current one has this many bytes. */
     uint64_t size_max;
     /* If above 1, the token ring is divided into this many equal shards, and no SSTable crosses the
@@ -57,6 +60,8 @@ void lsmi_plan_rewrite(struct lsmi_plan *plan);
  * `id_limit`. It merges all files if they fit into plan->space. Otherwise it merges as many as fit,
  * but at least one of those that remain to be rewritten. Chooses nothing if it is complete. */
 void lsmi_plan_major(struct lsmi_plan *plan, uint64_t id_limit);
+/* Divides the output of a planned major compaction as lsm_compact_and_split() describes. */
+void lsmi_plan_halves(struct lsmi_plan *plan);
 /* Makes `file` an input, regardless of plan->space. */
 void lsmi_plan_add(struct lsmi_plan *plan, struct lsmi_candidate *file);
 /* Returns the layout for the flush of a memtable of `size_bytes`. */

@@ -35,6 +35,17 @@ bool lsmi_plan_size_tiers(struct lsmi_plan *plan, struct lsmi_candidate *files, 
     return taken;
 }
 
+void lsmi_plan_halves(struct lsmi_plan *plan)
+{
+    const uint64_t size_min = 64 << 10; /* applies even if min_sstable_size is 0 */
+    if (plan->options->strategy != MODEL_STRATEGY_SIZE_TIERED)
+        return;
+    for (uint64_t size = plan->input_bytes / 2;
+         size >= size_min && size >= (uint64_t)plan->options->min_sstable_size; size /= 2)
+        plan->layout.halvings++;
+    plan->layout.size_max = plan->layout.halvings ? plan->input_bytes / 2 : 0;
+}
+
 static void plan_next(struct lsmi_plan *plan)
 {
     for (size_t i = 0; i < plan->count; i++)

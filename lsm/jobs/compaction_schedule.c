@@ -428,6 +428,8 @@ static void plan_compaction(struct planning *p, struct lsm_sstable *tombstones)
     if (c->major) {
         c->kind = lsmi_get_major_kind(p->table);
         plan_within_space(p);
+        if (p->plan.input_count > 0 && atomic_load(&p->table->maintenance.split_calls))
+            lsmi_plan_halves(&p->plan);
         if (p->plan.input_count > 0)
             return;
         finish_major_compaction(p->table);
@@ -799,11 +801,8 @@ static int compact_commit(struct lsm_table *table, struct base_err *err)
                     "%s: dropped %zu expired SSTables: %llu bytes", c->desc->desc.name,
                     c->input_count, (unsigned long long)c->input_bytes);
     } else if (rc == BASE_OK && old) {
-        atomic_fetch_add(&store->compactions, 1);
-        atomic_fetch_add(&store->compacted_read, c->input_bytes);
-        atomic_fetch_add(&table->compacted_bytes, c->input_bytes);
         uint64_t left = lsmi_output_get_size(c->output);
-        atomic_fetch_add(&store->compacted_written, left);
+        lsmi_record_compaction(table, left);
         base_log_of(BASE_LOG_OF_lsm_compaction, store->options.log, get_log_level(c),
                     "%s: compaction finished, %llu of %llu bytes remain in %zu SSTables",
                     c->desc->desc.name, (unsigned long long)left,

@@ -3,6 +3,7 @@
  * in lsm/jobs/compaction_schedule.c. */
 #include "lsm/store_private.h"
 
+#include "base/clock.h"
 #include "lsm/sstable/format.h"
 
 /* Without a pause, a table would restart a stopped automatic compaction at once. */
@@ -100,6 +101,58 @@ int lsmi_run_major(struct lsm_table *table, enum lsm_task_kind kind, const struc
     lsmi_compact_schedule(table);
     int rc = lsmi_table_job_wait(&table->compact.job, &(struct lsm_wait){keep_waiting, &w}, err);
     return was_stopped(&w) ? report_stop(err) : rc;
+}
+
+int lsm_compact_and_split(struct lsm_table *table, const struct lsm_wait *wait,
+                          struct base_err *err)
+{
+    atomic_fetch_add(&table->maintenance.split_calls, 1);
+    const int rc = lsmi_run_major(table, LSM_TASK_MAJOR_COMPACTION, wait, err);
+    atomic_fetch_sub(&table->maintenance.split_calls, 1);
+    return rc;
+}
+
+/* The history of compactions. */
+
+/* Returns a version 1 UUID (RFC 4122) with `number` in place of the clock sequence and node. */
+static struct base_uuid make_record_id(int64_t now_us, uint64_t number)
+{
+    const uint64_t ticks = (uint64_t)now_us * 10 + 0x01B21DD213814000; /* 100 ns since 1582 */
+    struct base_uuid id;
+    base_put_be64(id.b, ticks << 32 | (ticks >> 16 & 0xFFFF0000) | 0x1000 | (ticks >> 48 & 0xFFF));
+    base_put_be64(id.b + 8, UINT64_C(1) << 63 | number);
+    return id;
+}
+
+void lsmi_record_compaction(struct lsm_table *table, uint64_t output_bytes)
+{
+    struct lsm_store *store = table->store;
+    const struct lsmi_compact *c = &table->compact;
+    const int64_t now_us = base_clock_wall(store->options.clock).us;
+    pthread_mutex_lock(&store->queue_lock);
+    const uint64_t number = atomic_fetch_add(&store->compactions, 1);
+    store->history[number % LSM_HISTORY_MAX] = (struct lsm_compaction_record){
+        .id = make_record_id(now_us, number),
+        .table_id = c->desc->desc.id,
+        .finished_ms = now_us / 1000,
+        .input_bytes = c->input_bytes,
+        .output_bytes = output_bytes,
+    };
+    pthread_mutex_unlock(&store->queue_lock);
+    atomic_fetch_add(&store->compacted_read, c->input_bytes);
+    atomic_fetch_add(&table->compacted_bytes, c->input_bytes);
+    atomic_fetch_add(&store->compacted_written, output_bytes);
+}
+
+size_t lsm_get_compaction_history(struct lsm_store *store,
+                                  struct lsm_compaction_record records[LSM_HISTORY_MAX])
+{
+    size_t count = 0;
+    pthread_mutex_lock(&store->queue_lock);
+    for (uint64_t n = atomic_load(&store->compactions); n > 0 && count < LSM_HISTORY_MAX; n--)
+        records[count++] = store->history[(n - 1) % LSM_HISTORY_MAX];
+    pthread_mutex_unlock(&store->queue_lock);
+    return count;
 }
 
 /* Rewrites of single SSTables. */

@@ -94,6 +94,8 @@ static int open_file(void *ctx, bool is_mixed, struct lsmi_sink **out, struct ba
     params.bloom_fp_chance = get_fp_chance(config);
     params.window_length = is_mixed ? 0 : config->layout.window_length;
     params.partition_count_hint = config->partition_count;
+    for (size_t i = 1; i <= o->count && i < config->layout.halvings; i++)
+        params.partition_count_hint -= params.partition_count_hint / 2;
     params.commitlog_from = config->commitlog_from;
     params.commitlog_upto = config->commitlog_upto;
     params.purged_before_s = config->purged_before_s;
@@ -176,8 +178,11 @@ static bool begins_file(const struct lsmi_output *o, int64_t token)
     if (layout->shard_count > 1 &&
         get_shard(token, layout->shard_count) != get_shard(o->last_token, layout->shard_count))
         return true;
-    return layout->size_max && token != o->last_token &&
-           lsmi_sst_writer_get_size(o->files[o->count - 1]->writer) >= layout->size_max;
+    if (layout->halvings && o->count > layout->halvings)
+        return false;
+    const uint64_t size_max = layout->size_max >> (layout->halvings ? o->count - 1 : 0);
+    return size_max && token != o->last_token &&
+           lsmi_sst_writer_get_size(o->files[o->count - 1]->writer) >= size_max;
 }
 
 static int add_partition(struct lsmi_sink *sink, const struct model_partition *partition,

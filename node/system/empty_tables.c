@@ -13,11 +13,6 @@ const struct nodei_system_table nodei_empty_tables[] = {
      .fill = NULL},
     {"system", "batches", "id timeuuid PRIMARY KEY, mutations list<blob>, version int",
      "batches awaiting replay", .fill = NULL},
-    {"system", "compaction_history",
-     "id timeuuid PRIMARY KEY, bytes_in bigint, bytes_out bigint, columnfamily_name text, "
-     "compacted_at timestamp, compaction_properties frozen<map<text, text>>, keyspace_name text, "
-     "rows_merged map<int, bigint>",
-     "week-long compaction history", .fill = NULL},
     {"system", "paxos",
      "row_key blob, cf_id uuid, in_progress_ballot timeuuid, most_recent_commit blob, "
      "most_recent_commit_at timeuuid, most_recent_commit_version int, proposal blob, "

@@ -1,5 +1,5 @@
 /* system.local, system.peers and system.peers_v2, from which drivers discover the cluster, and the
- * tables of size estimates and SSTable tasks.
+ * tables of size estimates, SSTable tasks and past compactions.
  *
  * Each member announces its CQL address by gossip (repl_peer_info.native). For a member that is
  * down, the last announced address is used, even if it predates this node's start
@@ -374,9 +374,34 @@ static void put_sstable_tasks(struct nodei_fill *fill, const struct model_table 
     }
 }
 
+static void fill_compaction_history(struct nodei_fill *fill)
+{
+    struct lsm_compaction_record records[LSM_HISTORY_MAX];
+    if (fill->node->coordinator_only)
+        return;
+    const size_t count = lsm_get_compaction_history(fill->node->store, records);
+    for (const struct lsm_compaction_record *r = records; r < records + count; r++) {
+        const struct model_table *table = model_schema_table_by_id(fill->schema, r->table_id);
+        if (!table)
+            continue;
+        nodei_fill_uuid(fill, "id", r->id);
+        nodei_fill_put(fill, "keyspace_name", table->keyspace);
+        nodei_fill_put(fill, "columnfamily_name", table->name);
+        nodei_fill_bigint(fill, "compacted_at", r->finished_ms);
+        nodei_fill_count(fill, "bytes_in", r->input_bytes);
+        nodei_fill_count(fill, "bytes_out", r->output_bytes);
+        nodei_fill_finish_row(fill);
+    }
+}
+
 /* Table definitions. */
 
 const struct nodei_system_table nodei_local_tables[] = {
+    {"system", "compaction_history",
+     "id timeuuid PRIMARY KEY, bytes_in bigint, bytes_out bigint, columnfamily_name text, "
+     "compacted_at timestamp, compaction_properties frozen<map<text, text>>, keyspace_name text, "
+     "rows_merged map<int, bigint>",
+     "week-long compaction history", .fill = fill_compaction_history},
     {"system", "local",
      "key text PRIMARY KEY, bootstrapped text, broadcast_address inet, broadcast_port int, "
      "cluster_name text, cql_version text, data_center text, gossip_generation int, host_id uuid, "

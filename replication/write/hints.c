@@ -672,6 +672,11 @@ void repli_hints_get(const struct repl *repl, struct base_uuid host_id, uint64_t
     *count = host ? host->count : 0;
 }
 
+void repl_hints_enable(struct repl *repl, bool enabled)
+{
+    repl->config.hinted_handoff_enabled = enabled;
+}
+
 bool repl_hints_enabled(const struct repl *repl)
 {
     return repl->config.hinted_handoff_enabled;

@@ -224,7 +224,7 @@ static int resolve_command(struct command *command, struct base_err *err)
     if (route->run)
         BASE_TRY(split_args(command, net_http_param(call->request, "args"), err));
     if (route->is_command && !admin_has_command(call->name))
-        return admin_check_usage(call->name, 0, err); /* lists the commands */
+        return admin_check_usage(call->name, 0, err); /* explains the failure */
     command->access = route->is_command ? admin_get_access(call->name, call->args, call->arg_count)
                                         : route->access;
     command->is_long = route->is_command ? admin_is_long_running(call->name) : route->is_long;
