@@ -51,7 +51,7 @@ static int check_relation(struct cqli_prepare *p, const struct cql_relation *rel
                             "Non-primary key columns can only be restricted with 'IS NOT NULL' "
                             "(got: %.*s restricted illegally)",
                             BASE_SLICE_ARG(name));
-    if (cqli_operator_strip_not(relation->op) != relation->op)
+    if (cqli_operator_strip_not(relation->op) != relation->op || relation->op == CQL_OP_LIKE)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Cannot use %s when defining a materialized view: apply it in the "
                             "queries on the view instead",

@@ -431,6 +431,20 @@ static int put_eq_filters(const struct cqli_restrictions *r, const struct cqli_r
     return BASE_OK;
 }
 
+static int check_pattern(const struct cqli_restrictions *r, struct base_slice pattern,
+                         struct base_err *err)
+{
+    const struct model_like like = model_like_parse(pattern);
+    if (like.text.len == 0)
+        return base_err_set(err, BASE_E_INVALID,
+                            "LIKE value can't be empty: add text to the pattern");
+    if (like.any_start && !r->allow_filtering)
+        return base_err_set(
+            err, BASE_E_INVALID,
+            "An index cannot serve a LIKE pattern that starts with %%: use ALLOW FILTERING");
+    return BASE_OK;
+}
+
 /* Appends the filters that implement restriction `c` to out->filters. */
 static int put_filters(const struct cqli_restrictions *r, const struct cqli_restriction *c,
                        struct cqli_eval *eval, struct cqli_target *out)
@@ -455,17 +469,19 @@ static int put_filters(const struct cqli_restrictions *r, const struct cqli_rest
         for (const struct cqli_restriction *x = c->excluded; rc == BASE_OK && x; x = x->excluded)
             rc = put_exclusion_filter(r, x, eval, next++);
         out->filter_count = (size_t)(next - out->filters);
-        return rc;
+        break;
     case CQLI_RESTRICTION_CONTAINS:
-        for (const struct cqli_containment *k = c->contains; rc == BASE_OK && k; k = k->next) {
-            struct model_filter *filter = &out->filters[out->filter_count++];
-            *filter = (struct model_filter){.column = column->id, .op = k->op};
-            rc = eval_filter_value(column, k->value, k->key ? "map value" : "value", eval,
-                                   &filter->operand);
-            if (rc == BASE_OK && k->key)
-                rc = eval_filter_value(column, k->key, "map key", eval, &filter->element);
-        }
-        return rc;
+        break;
+    }
+    for (const struct cqli_containment *k = c->contains; rc == BASE_OK && k; k = k->next) {
+        struct model_filter *filter = &out->filters[out->filter_count++];
+        *filter = (struct model_filter){.column = column->id, .op = k->op};
+        rc = eval_filter_value(column, k->value, k->key ? "map value" : "value", eval,
+                               &filter->operand);
+        if (rc == BASE_OK && k->key)
+            rc = eval_filter_value(column, k->key, "map key", eval, &filter->element);
+        if (rc == BASE_OK && k->op == MODEL_FILTER_LIKE)
+            rc = check_pattern(r, filter->operand, eval->err);
     }
     return rc;
 }

@@ -34,6 +34,8 @@ static bool supports_restriction(const struct cqli_restrictions *r, const struct
     case CQLI_RESTRICTION_EQ:
         return model_index_supports_match(index, MODEL_FILTER_EQ);
     case CQLI_RESTRICTION_CONTAINS:
+        if (c->contains->op == MODEL_FILTER_LIKE) /* a prefix is a range */
+            return !r->allow_filtering && supports_range(index, column->type);
         return model_index_supports_match(index, c->contains->op);
     case CQLI_RESTRICTION_SLICE:
         /* With ALLOW FILTERING a range counts as an ordinary filter, so that the query may have

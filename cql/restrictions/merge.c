@@ -60,6 +60,29 @@ static int merge_slices(struct cqli_prepare *p, struct cqli_restriction *old,
     return BASE_OK;
 }
 
+static bool has_like(const struct cqli_restriction *c)
+{
+    return c->contains && c->contains->op == MODEL_FILTER_LIKE;
+}
+
+/* Merges two restrictions of which at least one has a LIKE. `old` is neither an EQ nor an IN. */
+static int merge_like(struct cqli_prepare *p, struct cqli_restriction *old,
+                      const struct cqli_restriction *added)
+{
+    if (old->multi || added->multi || (!has_like(added) && added->kind != CQLI_RESTRICTION_SLICE))
+        return base_err_set(p->err, BASE_E_INVALID,
+                            "LIKE on %s cannot be combined with =, IN or a multi-column relation: "
+                            "remove one of them",
+                            cqli_common_columns(p, old, added));
+    if (has_like(added)) {
+        added->contains->next = old->contains;
+        old->contains = added->contains;
+        return BASE_OK;
+    }
+    old->kind = CQLI_RESTRICTION_SLICE;
+    return merge_slices(p, old, added);
+}
+
 int cqli_restriction_merge(struct cqli_prepare *p, struct cqli_restriction *old,
                            const struct cqli_restriction *added)
 {
@@ -72,6 +95,8 @@ int cqli_restriction_merge(struct cqli_prepare *p, struct cqli_restriction *old,
         return base_err_set(p->err, BASE_E_INVALID,
                             "%s cannot be restricted by more than one relation if it includes a IN",
                             cqli_common_columns(p, old, added));
+    if (has_like(old) || has_like(added))
+        return merge_like(p, old, added);
     if (old->kind == CQLI_RESTRICTION_CONTAINS) {
         if (added->kind != CQLI_RESTRICTION_CONTAINS)
             return base_err_set(p->err, BASE_E_INVALID,

@@ -232,6 +232,23 @@ static int prepare_contains(struct cqli_prepare *p, const struct cql_relation *r
                                   type->params[type->kind == MODEL_TYPE_MAP ? 1 : 0], &c->value);
 }
 
+static int prepare_like(struct cqli_prepare *p, const struct cql_relation *relation,
+                        struct cqli_restriction *r)
+{
+    const struct model_column *column = &p->table->columns[r->first];
+    r->kind = CQLI_RESTRICTION_CONTAINS;
+    if (!(r->contains = base_arena_zalloc(p->arena, sizeof *r->contains)))
+        return cqli_prepare_no_memory(p);
+    r->contains->op = MODEL_FILTER_LIKE;
+    BASE_TRY(
+        cqli_expr_prepare(p, relation->value, column->name, column->type, &r->contains->value));
+    if (model_type_is_textual(column->type))
+        return BASE_OK;
+    return base_err_set(p->err, BASE_E_INVALID,
+                        "Cannot use LIKE on non-text column %.*s: use = or a range instead",
+                        BASE_SLICE_ARG(column->name));
+}
+
 /* Makes the new restriction `r` an equality or a one-sided slice. Returns its operand, which the
  * caller prepares, or NULL if memory is exhausted. */
 static struct cqli_operand *begin_comparison(struct cqli_prepare *p, enum cql_operator op,
@@ -257,6 +274,8 @@ static int prepare_right_side(struct cqli_prepare *p, const struct cql_relation 
 {
     if (is_containment(relation->op) || relation->left == CQL_LEFT_ELEMENT)
         return prepare_contains(p, relation, r);
+    if (relation->op == CQL_OP_LIKE)
+        return prepare_like(p, relation, r);
     const enum cql_operator op = cqli_operator_strip_not(relation->op);
     if (op != relation->op) { /* A negation is an unbounded slice that excludes its operands. */
         struct cqli_restriction *excluded = base_arena_alloc(p->arena, sizeof *excluded);
@@ -394,22 +413,22 @@ static int add_relation(struct cqli_prepare *p, struct cqli_restrictions *r,
     if (relation->op == CQL_OP_IS_NOT_NULL)
         return base_err_set(p->err, BASE_E_INVALID, "Unsupported restriction: %s",
                             cqli_relation_text(p, relation));
-    if (relation->op == CQL_OP_LIKE)
-        return base_err_set(
-            p->err, BASE_E_INVALID,
-            "LIKE restriction is only supported on properly indexed columns. %s is not valid.",
-            cqli_relation_text(p, relation));
     if (relation->left == CQL_LEFT_FIELD)
         return base_err_set(p->err, BASE_E_INVALID,
                             "A field of a user type cannot be restricted in WHERE: %s",
                             cqli_relation_text(p, relation));
-    if (r->use != CQLI_FOR_SELECT && is_containment(relation->op))
+    if (r->use != CQLI_FOR_SELECT && (is_containment(relation->op) || relation->op == CQL_OP_LIKE))
         return base_err_set(p->err, BASE_E_INVALID, "Cannot use %s with %s",
                             cqli_restrictions_statement_name(r), cqli_operator_text(relation->op));
     if (!added->multi)
         BASE_TRY(check_column(p, relation, &p->table->columns[added->first]));
     BASE_TRY(prepare_right_side(p, relation, added));
     cqli_restriction_find_index(p, r, added);
+    if (relation->op == CQL_OP_LIKE && !added->indexed && !r->allow_filtering)
+        return base_err_set(
+            p->err, BASE_E_INVALID,
+            "%s needs ALLOW FILTERING, or a prefix pattern and an index other than SAI",
+            cqli_relation_text(p, relation));
     return cqli_restrictions_add(p, r, added);
 }
 

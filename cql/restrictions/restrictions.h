@@ -65,9 +65,9 @@ struct cqli_operand {
     uint32_t count;                /* number of columns; 0 for an absent bound */
 };
 
-/* A CONTAINS, CONTAINS KEY or map entry relation, in a list of those on one column. */
+/* A LIKE, CONTAINS, CONTAINS KEY or map entry relation, in a list of those on one column. */
 struct cqli_containment {
-    enum model_filter_op op;     /* CONTAINS, CONTAINS_KEY, ENTRY or the negation of one */
+    enum model_filter_op op;     /* CONTAINS, CONTAINS_KEY, ENTRY, the negation of one, or LIKE */
     const struct cqli_expr *key; /* only for ENTRY and NOT_ENTRY */
     const struct cqli_expr *value;
     struct cqli_containment *next;
@@ -90,8 +90,8 @@ struct cqli_restriction {
     const struct cqli_expr *list; /* the list bound to "IN ?"; if set, there are no operands */
     struct cqli_operand lo, hi;   /* bounds of a SLICE */
     bool lo_inclusive, hi_inclusive;
-    struct cqli_containment *contains; /* the relations of a CONTAINS restriction */
-    /* Set if this clustering restriction must be applied as a filter, because it is a CONTAINS or
+    struct cqli_containment *contains; /* the relations of a CONTAINS, or a SLICE's LIKEs */
+    /* Set if this clustering restriction must be applied as a filter, because it has `contains` or
      * because the slices do not cover all clustering columns before it. */
     bool is_filter;
     bool indexed;    /* an index supports the restriction */

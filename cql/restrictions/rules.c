@@ -62,7 +62,7 @@ static void analyze_clustering(struct cqli_restrictions *r)
     size_t prefix_end = r->table->partition_key_count; /* the slices fix the columns before it */
     for (uint32_t i = 0; cqli_clustering_next(r, &i);) {
         struct cqli_restriction *c = r->by_column[i - 1];
-        c->is_filter = c->kind == CQLI_RESTRICTION_CONTAINS || c->first != prefix_end;
+        c->is_filter = c->contains || c->first != prefix_end;
         if (!c->is_filter && c->kind != CQLI_RESTRICTION_SLICE)
             prefix_end = i;
         r->ck_count += c->count;

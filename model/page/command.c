@@ -261,7 +261,7 @@ static bool get_filter(struct base_reader *in, struct model_filter *filter)
     filter->column = (uint32_t)column;
     filter->op = (enum model_filter_op)(op & ((1u << FILTER_OP_BITS) - 1));
     filter->analysis = op >> FILTER_OP_BITS;
-    return filter->op <= MODEL_FILTER_NOT_IN && filter->analysis <= MODEL_ANALYSIS_ALL &&
+    return filter->op <= MODEL_FILTER_LIKE && filter->analysis <= MODEL_ANALYSIS_ALL &&
            (model_filter_strip_not(filter->op) != MODEL_FILTER_ENTRY ||
             base_get_bytes(in, &filter->element));
 }

@@ -511,6 +511,9 @@ static bool index_serves(const struct model_index *index, const struct model_typ
     if (index->column != filter->column ||
         (filter->analysis && filter->analysis != index->analysis))
         return false;
+    if (op == MODEL_FILTER_LIKE)
+        return index->target == MODEL_INDEX_VALUE && model_type_is_textual(type) &&
+               filter->analysis == index->analysis && !model_like_parse(filter->operand).any_start;
     return model_index_supports_match(index, op) ||
            (index->target == MODEL_INDEX_VALUE && type->param_count == 0 &&
             (op == MODEL_FILTER_IN || (is_bound(op) && !index->analysis)));
@@ -591,6 +594,27 @@ static int build_range(const struct index_def *e, const struct model_read *cmd,
     return BASE_OK;
 }
 
+/* Builds the lookup of a LIKE pattern that does not start with a wildcard. */
+static int build_prefix_range(const struct index_def *e, const struct model_filter *filter,
+                              struct base_arena *arena, struct model_index_lookup *out)
+{
+    const struct model_like like = model_like_parse(filter->operand);
+    const struct index_def unanalyzed = {.target = e->target, .term_type = e->term_type};
+    struct model_term_range *range = out->ranges = base_arena_zalloc(arena, sizeof *range);
+    struct base_buf text;
+    if (!range)
+        return BASE_E_NOMEM;
+    out->range_count = 1;
+    base_buf_init_in_arena(&text, arena, SCRATCH_LEN_MAX);
+    BASE_TRY(model_analyze_text(e->analysis, like.text, &text));
+    struct model_filter bound = {.operand = base_buf_view(&text)};
+    BASE_TRY(make_term(&unanalyzed, &bound, arena, &range->lo));
+    if (like.any_end)
+        BASE_TRY(base_buf_put_u8(&text, 0xff)); /* greater than every byte of UTF-8 */
+    bound.operand = base_buf_view(&text);
+    return make_term(&unanalyzed, &bound, arena, &range->hi);
+}
+
 /* Builds the lookup of the values of IN. Analysis and truncation can reorder or merge them. */
 static int build_term_list(const struct index_def *e, const struct model_filter *in,
                            struct base_arena *arena, struct model_index_lookup *out)
@@ -620,8 +644,9 @@ int model_indexer_find_lookup(const struct model_indexer *ix, const struct model
             (cmd->pkey.len && model_indexer_is_partition_level(ix, i)))
             continue;
         *out = (struct model_index_lookup){.index = i};
-        const int rc = filter->op == MODEL_FILTER_IN ? build_term_list(e, filter, arena, out)
-                                                     : build_range(e, cmd, filter, arena, out);
+        const int rc = filter->op == MODEL_FILTER_IN     ? build_term_list(e, filter, arena, out)
+                       : filter->op == MODEL_FILTER_LIKE ? build_prefix_range(e, filter, arena, out)
+                                                         : build_range(e, cmd, filter, arena, out);
         if (rc == BASE_OK || rc == BASE_E_NOMEM) /* an operand without a term needs a scan */
             return rc;
     }

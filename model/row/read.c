@@ -71,6 +71,8 @@ static bool is_op_valid_for_type(enum model_filter_op op, const struct model_typ
         return type->kind == MODEL_TYPE_MAP;
     if (op == MODEL_FILTER_ENTRY)
         return type->kind == MODEL_TYPE_MAP && model_type_is_multicell(type);
+    if (op == MODEL_FILTER_LIKE)
+        return model_type_is_textual(type);
     return op <= MODEL_FILTER_IN && !model_type_is_multicell(type);
 }
 
@@ -91,8 +93,8 @@ static int check_operator(const struct model_filter *filter, const struct model_
 {
     const enum model_filter_op op = model_filter_strip_not(filter->op);
     if (is_op_valid_for_type(op, column->type) &&
-        (!filter->analysis || ((op == MODEL_FILTER_EQ || op == MODEL_FILTER_CONTAINS ||
-                                op == MODEL_FILTER_CONTAINS_KEY) &&
+        (!filter->analysis || ((op == MODEL_FILTER_EQ || op == MODEL_FILTER_LIKE ||
+                                op == MODEL_FILTER_CONTAINS || op == MODEL_FILTER_CONTAINS_KEY) &&
                                model_type_is_textual(get_operand_type(op, column->type)))))
         return BASE_OK;
     return base_err_set(err, BASE_E_INVALID,
@@ -117,6 +119,16 @@ int model_filter_get_values(const struct model_filter *filter, const struct mode
     return BASE_OK;
 }
 
+struct model_like model_like_parse(struct base_slice pattern)
+{
+    struct model_like like = {.text = pattern, .any_start = pattern.len && pattern.data[0] == '%'};
+    if (like.any_start)
+        like.text = base_slice(pattern.data + 1, pattern.len - 1);
+    like.any_end = like.text.len && pattern.data[pattern.len - 1] == '%';
+    like.text.len -= like.any_end;
+    return like;
+}
+
 static int prepare_filter(const struct model_rows *rows, const struct model_filter *filter,
                           struct model_rows_filter *out, struct base_err *err)
 {
@@ -139,7 +151,9 @@ static int prepare_filter(const struct model_rows *rows, const struct model_filt
     base_err_clear(err);
     int rc = BASE_OK;
     if (filter->analysis) {
-        rc = model_analyze_text(filter->analysis, filter->operand, &out->analyzed_operand);
+        const struct base_slice text =
+            out->op == MODEL_FILTER_LIKE ? model_like_parse(filter->operand).text : filter->operand;
+        rc = model_analyze_text(filter->analysis, text, &out->analyzed_operand);
     } else if (out->op == MODEL_FILTER_IN) {
         rc = model_filter_get_values(filter, type, &out->arena, &out->values, &out->value_count);
     } else if (model_type_is_multicell(type) && needs_path(out->op, type)) {
@@ -221,12 +235,35 @@ static int evaluate_frozen_contains(struct model_rows_filter *f, struct base_sli
     return rc;
 }
 
+static int evaluate_like(struct model_rows_filter *f, struct base_slice value, bool *holds)
+{
+    struct model_like like = model_like_parse(f->filter->operand);
+    if (f->filter->analysis) {
+        base_buf_reset(&f->analyzed);
+        BASE_TRY(model_analyze_text(f->filter->analysis, value, &f->analyzed));
+        value = base_buf_view(&f->analyzed);
+        like.text = base_buf_view(&f->analyzed_operand);
+    }
+    const size_t len = like.text.len;
+    *holds = like.any_start || like.any_end ? value.len >= len : value.len == len;
+    if (!*holds || len == 0)
+        return BASE_OK;
+    if (like.any_start && like.any_end)
+        *holds = memmem(value.data, value.len, like.text.data, len) != NULL;
+    else
+        *holds =
+            memcmp(value.data + (like.any_start ? value.len - len : 0), like.text.data, len) == 0;
+    return BASE_OK;
+}
+
 /* Evaluates the filter on a whole serialized value. */
 static int evaluate_value(struct model_rows_filter *f, struct base_slice value, bool *holds)
 {
     const struct model_type *type = f->column->type;
     if (f->op == MODEL_FILTER_CONTAINS || f->op == MODEL_FILTER_CONTAINS_KEY)
         return evaluate_frozen_contains(f, value, holds);
+    if (f->op == MODEL_FILTER_LIKE)
+        return evaluate_like(f, value, holds);
     if (f->filter->analysis)
         return equals_operand(f, value, holds);
     *holds = f->op == MODEL_FILTER_IN

@@ -29,7 +29,14 @@ enum model_filter_op {
     MODEL_FILTER_NOT_CONTAINS_KEY,
     MODEL_FILTER_NOT_ENTRY,
     MODEL_FILTER_NOT_IN,
+    MODEL_FILTER_LIKE, /* the operand is a pattern for model_like_parse() */
 };
+/* A pattern of CQL's LIKE, in which only a first or last '%' is a wildcard. */
+struct model_like {
+    struct base_slice text; /* the pattern without its wildcards */
+    bool any_start, any_end;
+};
+struct model_like model_like_parse(struct base_slice pattern);
 /* Returns the operator that a MODEL_FILTER_NOT_* negates, and any other operator unchanged. */
 static inline enum model_filter_op model_filter_strip_not(enum model_filter_op op)
 {
@@ -56,7 +63,7 @@ struct model_filter {
      * number of values, each as varint length and bytes. */
     struct base_slice operand;
     struct base_slice element; /* for ENTRY: the serialized key */
-    /* enum model_analysis bits with which EQ, CONTAINS and CONTAINS KEY compare text; usually 0 */
+    /* enum model_analysis bits with which EQ, LIKE and CONTAINS [KEY] compare text; usually 0 */
     uint8_t analysis;
 };
 

@@ -95,8 +95,8 @@ TEST(test_columns)
          "Slice restrictions are not supported on duration columns"},
         {"SELECT * FROM t WHERE v != 1 ALLOW FILTERING", NULL},
         {"SELECT * FROM t WHERE v IS NOT NULL", "Unsupported restriction: v IS NOT NULL"},
-        {"SELECT * FROM t WHERE s LIKE 'a%'", "LIKE restriction is only supported on properly "
-                                              "indexed columns. s LIKE 'a%' is not valid."},
+        {"SELECT * FROM t WHERE s LIKE 'a%'",
+         "s LIKE 'a%' needs ALLOW FILTERING, or a prefix pattern and an index other than SAI"},
         {"SELECT * FROM t WHERE fl = [1, 2] ALLOW FILTERING", NULL},
         {"SELECT * FROM t WHERE fl CONTAINS 1 ALLOW FILTERING", NULL},
         {"SELECT * FROM t WHERE fm CONTAINS KEY 'a' AND fm CONTAINS 1 ALLOW FILTERING", NULL},
