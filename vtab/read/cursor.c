@@ -320,7 +320,7 @@ static int read_filters(struct cursor *c, sqlite3_value **argv, size_t first, st
         const struct model_column *column = c->binding->columns[c->filters[i].column];
         if (c->filters[i].matches_null)
             c->cmd.takes_batches = c->accepts_batches = false;
-        else if (column && c->filters[i].op != '?')
+        else if (column && c->filters[i].op != '?' && c->filters[i].op != '^')
             rc = vtabi_request_check_collation(&c->request, column,
                                                c->filters[i].op == '~' ? NULL : argv[first + i],
                                                first + i, err);

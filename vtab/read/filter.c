@@ -4,6 +4,8 @@
  * A declared index is a column's position in the table as it is declared to SQLite. */
 #include "model/row/index_terms.h"
 #include "model/schema/schema.h"
+#include "model/text/analyzer.h"
+#include "model/type/key.h"
 #include "vtab/read/read.h"
 #include "vtab/sqlite/collation.h"
 
@@ -29,7 +31,7 @@ static enum model_filter_op convert_op(char op)
     static const enum model_filter_op ops[] = {
         ['='] = MODEL_FILTER_EQ, ['!'] = MODEL_FILTER_NE, ['~'] = MODEL_FILTER_IN,
         ['<'] = MODEL_FILTER_LT, ['l'] = MODEL_FILTER_LE, ['>'] = MODEL_FILTER_GT,
-        ['g'] = MODEL_FILTER_GE};
+        ['g'] = MODEL_FILTER_GE, ['^'] = MODEL_FILTER_GE};
     return ops[(uint8_t)op];
 }
 
@@ -38,6 +40,12 @@ const struct model_index *vtabi_find_index(const struct vtabi_table *table,
                                            const struct model_column *column, char op)
 {
     const struct model_filter filter = {.column = column->id, .op = convert_op(op)};
+    for (size_t i = 0; op == '^' && i < binding->table->index_count; i++) {
+        const struct model_index *index = &binding->table->indexes[i];
+        if (index->column == column->id && (index->analysis & MODEL_ANALYSIS_LOWER_CASE) &&
+            !node_is_foreign(table->link->node))
+            return index;
+    }
     return op == 'i' ? NULL : node_find_index(table->link->node, binding->table, &filter);
 }
 
@@ -280,6 +288,11 @@ int vtabi_filters_build(const struct vtabi_table *table, const struct vtabi_bind
             filter->never = true; /* the column was dropped after planning, so it is NULL */
         } else if (filter->op == '?') {
             filter->always = true;
+        } else if (filter->op == '^') {
+            filter->ignored = true;
+            base_buf_add_slice(&filter->values, vtabi_value_get_text(in));
+            if (base_buf_end(&filter->values) != BASE_OK)
+                return base_err_no_memory(err, NULL);
         } else {
             const int rc = set_operands(table, filter, column, in,
                                         vtabi_plan_is_literal(plan, first + i), err);
@@ -333,6 +346,55 @@ static int push_down_filter(struct vtabi_filter *filter, const struct model_colu
     return BASE_OK;
 }
 
+/* Returns the length of a start of `prefix` that has no wildcard, and whose analysis does not
+ * depend on the text that follows. A final sigma has its own lower case, and normalization can
+ * combine a character with the next. */
+static size_t measure_stable_prefix(struct base_slice prefix, uint8_t analysis)
+{
+    const bool normalizes = analysis & MODEL_ANALYSIS_NORMALIZE;
+    size_t len = 0;
+    for (; len < prefix.len; len++) {
+        const uint8_t *c = prefix.data + len;
+        const bool is_capital_sigma = len + 1 < prefix.len && c[0] == 0xce && c[1] == 0xa3;
+        if (*c == '%' || is_capital_sigma || (normalizes && *c >= 0x80))
+            break;
+    }
+    return normalizes && len ? len - 1 : len;
+}
+
+/* Appends filters with which `index`, if it still exists, finds every variant of a prefix. In a
+ * case-sensitive index, they lie between the variant in upper case and that in lower case. */
+static int push_down_prefix(struct vtabi_filter *filter, const struct model_index *index,
+                            struct model_filter *out, size_t *count)
+{
+    struct base_slice prefix = base_buf_view(&filter->values);
+    if (index && index->analysis)
+        prefix.len = measure_stable_prefix(prefix, index->analysis);
+    if (!index || prefix.len == 0 || prefix.len >= MODEL_KEY_LEN_MAX)
+        return BASE_OK;
+    base_buf_add_slice(&filter->list, prefix);
+    if (index->analysis)
+        base_buf_add_u8(&filter->list, '%');
+    BASE_TRY(base_buf_end(&filter->list));
+    out[(*count)++] =
+        (struct model_filter){.column = index->column,
+                              .op = index->analysis ? MODEL_FILTER_LIKE : MODEL_FILTER_LT,
+                              .operand = base_buf_view(&filter->list),
+                              .analysis = index->analysis};
+    if (index->analysis)
+        return BASE_OK;
+    uint8_t *lo = filter->values.data, *hi = filter->list.data;
+    for (size_t i = 0; i < prefix.len; i++) {
+        hi[i] = vtabi_fold_case(hi[i]);
+        if (lo[i] >= 'a' && lo[i] <= 'z')
+            lo[i] -= 'a' - 'A';
+    }
+    hi[prefix.len - 1]++;
+    out[(*count)++] =
+        (struct model_filter){.column = index->column, .op = MODEL_FILTER_GE, .operand = prefix};
+    return BASE_OK;
+}
+
 int vtabi_filters_push_down(const struct vtabi_table *table, const struct vtabi_binding *binding,
                             struct vtabi_filter *filters, size_t count, bool includes_unindexed,
                             struct model_filter *out, size_t *out_count)
@@ -340,9 +402,13 @@ int vtabi_filters_push_down(const struct vtabi_table *table, const struct vtabi_
     *out_count = 0;
     for (struct vtabi_filter *filter = filters; filter < filters + count; filter++) {
         const struct model_column *column = binding->columns[filter->column];
-        if (column && !filter->ignored && !filter->always && !filter->never &&
-            (includes_unindexed ? !strchr("i!", filter->op)
-                                : vtabi_find_index(table, binding, column, filter->op) != NULL))
+        if (column && filter->op == '^')
+            BASE_TRY(push_down_prefix(filter, vtabi_find_index(table, binding, column, '^'), out,
+                                      out_count));
+        else if (column && !filter->ignored && !filter->always && !filter->never &&
+                 (includes_unindexed
+                      ? !strchr("i!", filter->op)
+                      : vtabi_find_index(table, binding, column, filter->op) != NULL))
             BASE_TRY(push_down_filter(filter, column, out, out_count));
     }
     return BASE_OK;

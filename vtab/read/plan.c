@@ -435,6 +435,41 @@ static bool is_ambiguous_term(const struct planner *p, int i)
            (c->op == SQLITE_INDEX_CONSTRAINT_IS || !literal_operand(p, i));
 }
 
+/* Returns the operand of constraint i if it is a literal of its text column, else an empty one. */
+static struct base_slice get_text_literal(const struct planner *p, int i)
+{
+    const struct model_column *column = constrained_column(p, i);
+    return column && model_type_is_textual(column->type) && p->info->aConstraint[i].usable &&
+                   is_evaluated_exactly(p, i)
+               ? vtabi_value_get_text(literal_operand(p, i))
+               : (struct base_slice){0};
+}
+
+/* Returns true if constraints i and i + 1 enclose the texts with some prefix, as do the bounds that
+ * SQLite derives from LIKE and GLOB. The pattern itself is not safe to use: the application may
+ * have replaced like(), and SQLite 3.40 offers it even from the ON clause of an outer join. */
+static bool is_prefix_range(const struct planner *p, int i)
+{
+    const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
+    if (c->op != SQLITE_INDEX_CONSTRAINT_GE || i + 1 == p->info->nConstraint ||
+        c[1].op != SQLITE_INDEX_CONSTRAINT_LT || c[1].iColumn != c->iColumn)
+        return false;
+    const struct base_slice lo = get_text_literal(p, i), hi = get_text_literal(p, i + 1);
+    const char *collation = sqlite3_vtab_collation(p->info, i);
+    const bool folds = sqlite3_stricmp(collation, "NOCASE") == 0;
+    if (!lo.len || lo.len != hi.len || !vtabi_host_is_utf8(p->table->host) ||
+        (!folds && sqlite3_stricmp(collation, "BINARY") != 0) ||
+        sqlite3_stricmp(collation, sqlite3_vtab_collation(p->info, i + 1)) != 0)
+        return false;
+    for (size_t k = 0; k < lo.len; k++) {
+        const int step = folds ? vtabi_fold_case(hi.data[k]) - vtabi_fold_case(lo.data[k])
+                               : hi.data[k] - lo.data[k];
+        if (lo.data[k] == 0 || step != (k + 1 == lo.len))
+            return false;
+    }
+    return true;
+}
+
 /* Returns the operator with which the cursor can evaluate constraint i as a filter, or 0 if the
  * term is left to SQLite wherever it stands. */
 static char find_filter_op(const struct planner *p, int i)
@@ -479,7 +514,12 @@ static char find_filter_op(const struct planner *p, int i)
 
 static char choose_filter_op(const struct planner *p, int i)
 {
-    return i < VTABI_PLAN_FILTERS_MAX ? find_filter_op(p, i) : 0;
+    if (i >= VTABI_PLAN_FILTERS_MAX)
+        return 0;
+    const char op = find_filter_op(p, i);
+    if (p->plan.kind != VTABI_PLAN_SCAN || p->plan.is_search || p->ordering_index)
+        return op;
+    return is_prefix_range(p, i) && !find_index(p, i, op) && find_index(p, i, '^') ? '^' : op;
 }
 
 /* Returns true if a secondary index serves one of the terms. The query then needs neither the
@@ -553,7 +593,7 @@ static void use_filters(struct planner *p)
         if (!op)
             continue;
         int column = p->info->aConstraint[i].iColumn;
-        if (op == '?')
+        if (op == '?' || op == '^')
             pass_operand(p, i);
         else
             (void)use_constraint(p, i);

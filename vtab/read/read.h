@@ -14,7 +14,8 @@ struct vtabi_row;
 
 struct vtabi_filter {
     int column; /* declared index */
-    /* '=', '!', '~' (IN), '<', '>', 'l' (<=), 'g' (>=), 'i' (IS) or '?' (IS NOT NULL) */
+    /* '=', '!', '~' (IN), '<', '>', 'l' (<=), 'g' (>=), 'i' (IS), '?' (IS NOT NULL) or '^'.
+     * The last is a prefix in any ASCII case. It only narrows the read, and is always `ignored`. */
     char op;
     bool matches_null;      /* the filter matches only NULL, and cannot be applied to a batch */
     bool always, never;     /* the filter matches every non-NULL value, or none */
@@ -22,8 +23,13 @@ struct vtabi_filter {
     struct base_buf values; /* the serialized operands, concatenated */
     struct base_slice *operands; /* point into `values`; those of IN are sorted and distinct */
     size_t operand_count;
-    struct base_buf list; /* the operand of an IN that is pushed down */
+    struct base_buf list; /* the operand of an IN or a prefix that is pushed down */
 };
+/* Returns a byte as the NOCASE collation compares it. */
+static inline uint8_t vtabi_fold_case(uint8_t c)
+{
+    return c >= 'A' && c <= 'Z' ? (uint8_t)(c - 'A' + 'a') : c;
+}
 /* Builds the plan's filters from xFilter's arguments, starting at argv[first]. The caller frees
  * *filters with vtabi_filters_free(), even after a failure. */
 BASE_MUST int vtabi_filters_build(const struct vtabi_table *table,

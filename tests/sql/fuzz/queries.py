@@ -12,6 +12,7 @@ RANGES = ["<", "<=", ">", ">="]
 COLLATIONS = [" COLLATE NOCASE", " COLLATE NOCASE", " COLLATE RTRIM", " COLLATE BINARY"]
 PATTERNS = ["LIKE 'a%'", "LIKE 'A_'", "LIKE '1%'", "LIKE '%0%'", "NOT LIKE 'a'", "LIKE '2026-01%'", "GLOB 'a*'",
             "GLOB '1*'", "GLOB '[0-9]*'", "GLOB '2026-01-01*'", "LIKE 'a!%' ESCAPE '!'"]
+PREFIXES = ["a", "A", "aB", "Ab", "a ", "b", "e", "E", "é", "É", "e\u0301", "日", "IT", "aaa", "a" * 1026]
 JOINS = ["JOIN", "JOIN", "JOIN", "LEFT JOIN", "LEFT JOIN", "CROSS JOIN", "RIGHT JOIN", "FULL JOIN"]
 SMALL_INTEGERS = ("tinyint", "smallint", "int", "counter")
 
@@ -199,6 +200,9 @@ class QueryBuilder:
         name, operator = source.prefix + column.name, self.pick(RANGES + ["=", "="])
         if outer and self.random() < 0.6:
             return self.relate(source, column, outer, self.pick([operator, "="]))
+        if column.type.name in ("text", "ascii") and self.random() < 0.3:
+            operator, ends = self.pick([("LIKE", ["%", "%", "_", "%b"]), ("GLOB", ["*", "*", "?", "*b"])])
+            return f"{name} {operator} {self.emit(lambda: self.pick(PREFIXES) + self.pick(ends))}"
         if chance < 0.5:
             operand = self.indexed_operand(column)
             return f"{name} {operator} {operand}" if self.random() < 0.85 else f"{operand} {operator} {name}"
