@@ -266,6 +266,9 @@ static int eval_where_target(struct cqli_update *u)
     if (u->run->conditional)
         BASE_TRY(check_lwt_has_no_in(u));
     BASE_TRY(cqli_restrictions_eval(m->where, &u->eval, &u->target));
+    if (u->target.nothing && m->if_kind != CQLI_IF_NONE)
+        return fail(u, "A conditional statement must specify a partition or a row, but this WHERE "
+                       "clause can match none: restrict the primary key with = only");
     if (u->target.nothing)
         return BASE_OK;
     if (m->table->clustering_count == 0)
