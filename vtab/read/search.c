@@ -124,21 +124,12 @@ static uint64_t find_plain_limit(const struct cursor *c)
     return vtabi_find_search_limit(table->host->db, &search);
 }
 
-/* Returns the declared index of a column with a condition that only SQLite can decide, or -1. The
- * text of a REAL depends on the version of SQLite. */
+/* Returns the declared index of a column with a condition that only SQLite can decide, or -1. */
 static int find_undecided_column(const struct cursor *c)
 {
     for (size_t i = 0; i < c->plan.filter_count; i++)
         if (c->filters[i].ignored && c->filters[i].op != '!') /* <> is also a search term */
             return c->filters[i].column;
-    for (size_t i = 0; i < c->plan.search.term_count; i++) {
-        const struct vtabi_search_term *term = &c->plan.search.terms[i];
-        if (term->op != SQLITE_INDEX_CONSTRAINT_LIKE && term->op != SQLITE_INDEX_CONSTRAINT_GLOB)
-            continue;
-        const struct model_column *column = c->binding->columns[term->column];
-        if (column && model_type_traits[column->type->kind]->sql == MODEL_SQL_REAL)
-            return term->column;
-    }
     return -1;
 }
 
@@ -206,28 +197,38 @@ static bool is_within_bound(double distance, unsigned char op, sqlite3_value *op
                                               : distance >= bound;
 }
 
-/* Sets *holds to whether a column that is not NULL matches the pattern of LIKE or GLOB. */
+static int bind_value(sqlite3_stmt *statement, int position, const struct model_sql_value *value)
+{
+    if (value->kind == MODEL_SQL_INTEGER)
+        return sqlite3_bind_int64(statement, position, value->integer);
+    if (value->kind == MODEL_SQL_REAL)
+        return sqlite3_bind_double(statement, position, value->real);
+    const char *bytes = value->bytes.len ? (const char *)value->bytes.data : "";
+    if (value->kind == MODEL_SQL_BLOB)
+        return sqlite3_bind_blob64(statement, position, bytes, value->bytes.len, SQLITE_TRANSIENT);
+    return sqlite3_bind_text64(statement, position, bytes, value->bytes.len, SQLITE_TRANSIENT,
+                               SQLITE_UTF8);
+}
+
+/* Sets *holds to whether a column that is not NULL matches the pattern of LIKE or GLOB. SQLite
+ * decides, because a pragma or the application may have redefined the operator. */
 static int test_pattern(struct cursor *c, unsigned char op, const struct model_sql_value *value,
                         sqlite3_value *operand, bool *holds, struct base_err *err)
 {
-    const char *pattern = (const char *)sqlite3_value_text(operand);
-    struct base_buf *text = &c->search->scratch;
-    if (value->kind == MODEL_SQL_REAL)
-        return BASE_OK; /* its text depends on the version of SQLite */
-    if (sqlite3_value_bytes(operand) >
-        sqlite3_limit(get_table(c)->host->db, SQLITE_LIMIT_LIKE_PATTERN_LENGTH, -1))
-        return BASE_OK; /* SQLite will refuse it */
-    if (value->kind == MODEL_SQL_INTEGER)
-        base_buf_addf(text, "%lld", (long long)value->integer);
-    else
-        base_buf_add_slice(text, value->bytes);
-    base_buf_add_u8(text, 0);
-    if (base_buf_end(text) != BASE_OK || !pattern)
-        return base_err_no_memory(err, NULL);
-    *holds =
-        (op == SQLITE_INDEX_CONSTRAINT_LIKE ? sqlite3_strlike(pattern, (char *)text->data, 0)
-                                            : sqlite3_strglob(pattern, (char *)text->data)) == 0;
-    return BASE_OK;
+    sqlite3 *db = get_table(c)->host->db;
+    const bool is_like = op == SQLITE_INDEX_CONSTRAINT_LIKE;
+    sqlite3_stmt *test = NULL;
+    const char *sql = is_like ? "SELECT ? LIKE ?" : "SELECT ? GLOB ?";
+    int sqlite_rc = sqlite3_prepare_v2(db, sql, -1, &test, NULL);
+    if (sqlite_rc == SQLITE_OK && (sqlite_rc = bind_value(test, 1, value)) == SQLITE_OK &&
+        (sqlite_rc = sqlite3_bind_value(test, 2, operand)) == SQLITE_OK)
+        sqlite_rc = sqlite3_step(test);
+    *holds = sqlite_rc == SQLITE_ROW && sqlite3_column_int(test, 0);
+    sqlite3_finalize(test);
+    if (sqlite_rc == SQLITE_ROW)
+        return BASE_OK;
+    return base_err_set(err, sqlite_rc == SQLITE_INTERRUPT ? BASE_E_INTERRUPTED : BASE_E_INVALID,
+                        "%s", sqlite3_errmsg(db));
 }
 
 /* Sets *holds to whether the current row seems to satisfy a term on a user column. */

@@ -29,6 +29,11 @@ SELECT id FROM mixed WHERE v MATCH '[0]' AND k = 1 AND n = 2;
 SELECT id FROM mixed WHERE v MATCH '[0]' AND k = 1 AND f LIKE '2%';
 SELECT id FROM mixed WHERE v MATCH '[0]' AND f LIKE '2%' AND n < x'61' ORDER BY distance LIMIT 1;
 SELECT id FROM mixed WHERE v MATCH '[0]' AND n IN (SELECT CAST(2 AS INT)) ORDER BY distance LIMIT 1;
+-- k follows the connection's LIKE.
+INSERT INTO mixed(id, n) VALUES (1, 'Ab'), (2, 'ab');
+PRAGMA case_sensitive_like = 1;
+SELECT id FROM mixed WHERE v MATCH '[0]' AND k = 1 AND n LIKE '%ab';
+PRAGMA case_sensitive_like = 0;
 -- Errors
 SELECT id FROM d WHERE v MATCH '[1, 0, 0]';
 SELECT id FROM d WHERE v MATCH '[0, 0]';
