@@ -587,7 +587,7 @@ static void page_begin(struct repl *repl, struct repl_read *read)
     }
     BASE_ASSERT(!s->is_page_in_progress);
     for (size_t i = 0; i < read->cmd->filter_count; i++) {
-        struct base_err err;
+        struct base_err err = {0};
         if (read->cmd->filters[i].op > MODEL_FILTER_IN &&
             repl_require_feature(repl, REPL_FEATURE_FILTER_OPS, &err) != BASE_OK) {
             reject_page(read, BASE_E_INVALID, err.text);
