@@ -207,8 +207,8 @@ static int fail_mixed_times(const struct model_column *a, const struct model_col
                         BASE_SLICE_ARG(a->name), BASE_SLICE_ARG(b->name), times);
 }
 
-/* Adds the exported cells of an encoded row to *shared. Returns INVALID if a requested time differs.
- * Expiry times may differ by a second, which is their precision over cassandra://. */
+/* Adds the exported cells of an encoded row to *shared. Returns INVALID if a requested time
+ * differs. Expiry times may differ by a second, which is their precision over cassandra://. */
 static int merge_times(const struct arrowi_records *r, struct base_slice encoded,
                        struct times *shared, struct base_err *err)
 {
