@@ -58,7 +58,7 @@ static const char why_function[] =
 static const char why_trigger[] = "triggers require Java code; follow the table's change feed instead";
 static const char why_identity[] = "a certificate cannot identify a role; give the role a password instead";
 static const char why_mbean[] = "there is no JMX; administrative commands require a superuser";
-static const char why_mask[] = "dynamic data masking is not implemented yet";
+static const char why_mask[] = "columns cannot be masked; call a mask_ function in SELECT";
 
 static void refuse(struct cqli_parse *p, const char *name, const char *why)
 {

@@ -1,13 +1,13 @@
 /* Selects the rows that the rank limit of a vector search leaves (model/row/nearest.h).
  *
  * There are two plans. Filtering first measures every matching row and is exact. Following the
- * vector index reads only candidates that may be nearer than the rows found so far. It gives way to
+ * vector index reads only candidates that may be nearer than the rows found so far. It switches to
  * the other plan when it has cost, or is about to cost, as much.
  *
  * Invariants:
  *  1. A row is ranked by its merged value at the read's snapshot, and only once, so stale and
  *     repeated candidates only cost time.
- *  2. No candidate is passed over until `count` rows are found.
+ *  2. No candidate is skipped until `count` rows are found.
  *  3. Within this file, LIMIT means that the current plan has been given up. */
 #include "lsm/read/read_private.h"
 
@@ -198,7 +198,7 @@ static int fetch_candidate(struct selection *s, const struct lsm_row_key *key)
     return s->cost > s->budget * progress ? BASE_E_LIMIT : fetch_rows(s, key);
 }
 
-/* Fetches a row if one of its versions, whose vector is at hand, is near enough. */
+/* Fetches a row if one of its versions, whose vector is loaded, is near enough. */
 static int offer_vector(struct selection *s, struct base_slice pkey, struct base_slice ckey,
                         struct base_slice value)
 {

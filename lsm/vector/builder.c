@@ -60,7 +60,7 @@ struct lsmi_vector_builder {
     struct lsmi_kmeans *kmeans;
     size_t list_size, page_capacity, cluster_count_max;
     size_t first, end; /* the members of the first group; those before it have been written */
-    size_t next;       /* the next member to assign to a cluster; `end` if no split is under way */
+    size_t next;       /* the next member to assign to a cluster; `end` if no split is running */
     uint64_t sample_count;
     uint64_t loaded_bytes; /* measures the work of a step */
 

@@ -18,7 +18,7 @@
 #define LIST_MARGIN 1.8
 #define DIRECTORY_MARGIN 1.0
 /* The search probes this many times as far as the last useful list. */
-#define PATIENCE 2.0
+#define DEPTH_FACTOR 2.0
 /* The relative errors of a point, and of a length or product that is computed from points. */
 #define POINT_ROUNDING 2e-7
 #define SCORE_ROUNDING 2e-6
@@ -27,7 +27,7 @@ enum {
     FIRST_BATCH = 1,
     LATER_BATCH = 16,
     LEADER_COUNT = 10,
-    EXTRA_PROBES = 18,    /* beyond those that PATIENCE asks for; more in a large index */
+    EXTRA_PROBES = 18,    /* beyond those that DEPTH_FACTOR asks for; more in a large index */
     STRAGGLER_RATIO = 16, /* the last useful lists, one in this many, do not prolong the search */
 };
 
@@ -319,7 +319,8 @@ static size_t count_missing_probes(const struct lsmi_vector_search *s, double ho
     for (useful -= useful / STRAGGLER_RATIO; useful > 0; depth++)
         useful -= s->probes[depth].best <= horizon;
     const double least = EXTRA_PROBES + sqrt((double)s->list_count) / 4;
-    const size_t wanted = (size_t)((PATIENCE * (double)depth + least) * s->query.nearest->effort);
+    const size_t wanted =
+        (size_t)((DEPTH_FACTOR * (double)depth + least) * s->query.nearest->effort);
     return wanted > settled ? (wanted - settled + 1) / 2 : 0;
 }
 

@@ -44,7 +44,7 @@ struct read_state {
     LIST_ENTRY(read_state) link;
     struct repli_fetch *fetch;   /* for a single-partition read */
     struct repli_range *range;   /* for a range read */
-    struct repli_survey *survey; /* for a vector search, until it gives way to `range` */
+    struct repli_survey *survey; /* for a vector search, until it switches to `range` */
     uint32_t rank_count;         /* for the rank limit of `fetch`; 0 to read all rows */
     uint64_t began_ns, deadline_ns;
     bool is_page_in_progress;       /* a page is in progress (invariant 1) */
