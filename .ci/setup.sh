@@ -4,7 +4,7 @@
 build_packages="build-essential autoconf automake libtool pkg-config re2c lemon
 libsqlite3-dev sqlite3 liblmdb-dev libcurl4-gnutls-dev libmicrohttpd-dev libgnutls28-dev
 check libgmp-dev nettle-dev liblz4-dev libzstd-dev libsnappy-dev libxxhash-dev libutf8proc-dev libyaml-dev libcrypt-dev
-libedit-dev libexpat1-dev zlib1g-dev"
+libedit-dev libexpat1-dev libpcre2-dev zlib1g-dev"
 # The names carry no version, because each release of Debian has different versions of LLVM.
 test_packages="faketime gdb mold python3 python3-venv iproute2 procps curl gnutls-bin openssl chromium
 clang clang-format clang-tools libclang-rt-dev"

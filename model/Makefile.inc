@@ -133,7 +133,7 @@ libmodel_la_SOURCES = \
 	model/view/view.h \
 	model/view/view_private.h \
 	model/view/writes.c
-libmodel_la_LIBADD = $(UTF8PROC_LIBS) -lgmp
+libmodel_la_LIBADD = $(UTF8PROC_LIBS) $(PCRE2_LIBS) -lgmp
 EXTRA_DIST += \
 	model/README.md \
 	model/columnar/README.md \

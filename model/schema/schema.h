@@ -213,6 +213,7 @@ struct model_table {
      * into `columns` in order of id. `drop_filters` hides the cells of dropped columns (struct
      * model_purge). */
     const uint16_t *columns_by_id;
+    const struct model_check *checks;             /* compiled constraints by column, or NULL */
     const struct model_drop_filter *drop_filters; /* dropped_count entries, sorted by id */
     const struct model_table *const *views;       /* views of this table, sorted by name */
     size_t view_count;
