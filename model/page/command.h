@@ -67,6 +67,8 @@ void model_command_bind_rank(struct model_command *request, const struct model_t
 /* Returns whether `cmd` selects only rows of one partition by their whole keys, or only its static
  * row, so that the number of rows does not depend on the data. */
 bool model_command_names_rows(const struct model_read *cmd);
+/* Returns whether a filter of `cmd` may be sent only in message version 5 or later. */
+bool model_command_has_extended_filters(const struct model_read *cmd);
 /* A flag in the first byte of the encoding. A sender may set or clear it in place. */
 #define MODEL_COMMAND_DIGEST 0x01
 /* Appends the encoding of `request` to `out`. */

@@ -129,6 +129,17 @@ struct model_like model_like_parse(struct base_slice pattern)
     return like;
 }
 
+bool model_like_matches(struct model_like like, struct base_slice value)
+{
+    const size_t len = like.text.len;
+    const bool fits = like.any_start || like.any_end ? value.len >= len : value.len == len;
+    if (!fits || len == 0)
+        return fits;
+    if (like.any_start && like.any_end)
+        return memmem(value.data, value.len, like.text.data, len) != NULL;
+    return memcmp(value.data + (like.any_start ? value.len - len : 0), like.text.data, len) == 0;
+}
+
 static int prepare_filter(const struct model_rows *rows, const struct model_filter *filter,
                           struct model_rows_filter *out, struct base_err *err)
 {
@@ -244,15 +255,7 @@ static int evaluate_like(struct model_rows_filter *f, struct base_slice value, b
         value = base_buf_view(&f->analyzed);
         like.text = base_buf_view(&f->analyzed_operand);
     }
-    const size_t len = like.text.len;
-    *holds = like.any_start || like.any_end ? value.len >= len : value.len == len;
-    if (!*holds || len == 0)
-        return BASE_OK;
-    if (like.any_start && like.any_end)
-        *holds = memmem(value.data, value.len, like.text.data, len) != NULL;
-    else
-        *holds =
-            memcmp(value.data + (like.any_start ? value.len - len : 0), like.text.data, len) == 0;
+    *holds = model_like_matches(like, value);
     return BASE_OK;
 }
 

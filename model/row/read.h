@@ -37,6 +37,7 @@ struct model_like {
     bool any_start, any_end;
 };
 struct model_like model_like_parse(struct base_slice pattern);
+bool model_like_matches(struct model_like like, struct base_slice value);
 /* Returns the operator that a MODEL_FILTER_NOT_* negates, and any other operator unchanged. */
 static inline enum model_filter_op model_filter_strip_not(enum model_filter_op op)
 {

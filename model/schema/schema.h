@@ -170,6 +170,7 @@ enum model_view_operator {
     MODEL_VIEW_IN,
     MODEL_VIEW_CONTAINS,     /* an element of a frozen list or set, or a value of a frozen map */
     MODEL_VIEW_CONTAINS_KEY, /* a key of a frozen map */
+    MODEL_VIEW_LIKE,
 };
 /* One relation of a view's WHERE clause. */
 struct model_view_condition {
@@ -178,6 +179,7 @@ struct model_view_condition {
      * clustering columns after `column`. Only <, <=, >, >= and IN can have more than 0. */
     uint32_t extra_column_count;
     enum model_view_operator test;
+    bool is_negated; /* only for =, IN and CONTAINS [KEY] */
     /* One serialized value. For IN and for multi-column relations it is a sequence of values, each
      * as varint length and bytes: one value per column, repeated for every alternative of IN. */
     struct base_slice value;

@@ -2,6 +2,7 @@
  *
  * Only relations on primary key columns select rows, so the result for a row never changes. The
  * schema has validated the shape and the values of each condition (model/schema/view_rules.c). */
+#include "model/row/read.h"
 #include "model/schema/schema.h"
 #include "model/type/type.h"
 #include "model/view/view_private.h"
@@ -65,6 +66,8 @@ static bool evaluate_condition(const struct model_view_condition *condition,
         return compare_operand(condition, columns, values) >= 0;
     case MODEL_VIEW_IN:
         return matches_in_list(condition, columns, values);
+    case MODEL_VIEW_LIKE:
+        return model_like_matches(model_like_parse(condition->value), *values);
     case MODEL_VIEW_CONTAINS:
     case MODEL_VIEW_CONTAINS_KEY:
         return model_collection_search(columns->type, *values,
@@ -81,7 +84,8 @@ bool modeli_view_selects_row(const struct model_view *view, const struct model_t
         const struct model_view_condition *condition = &view->conditions[i];
         const struct model_column *column = model_table_column_by_id(table, condition->column);
         if (model_column_is_key(column) &&
-            !evaluate_condition(condition, column, &keys[column - table->columns]))
+            evaluate_condition(condition, column, &keys[column - table->columns]) ==
+                condition->is_negated)
             return false;
     }
     return true;
