@@ -48,6 +48,20 @@ static int copy_slice(struct build *b, struct base_slice s, struct base_slice *o
     return rc == BASE_OK ? rc : no_memory(b);
 }
 
+/* Replaces *s by a copy in the snapshot's arena. */
+static int own_slice(struct build *b, struct base_slice *s)
+{
+    const struct base_slice from = *s;
+    *s = (struct base_slice){0};
+    return from.len ? copy_slice(b, from, s) : BASE_OK;
+}
+
+static int own_annotation(struct build *b, struct model_annotation *annotation)
+{
+    BASE_TRY(own_slice(b, &annotation->comment));
+    return own_slice(b, &annotation->label);
+}
+
 static void *alloc_array(struct build *b, size_t count, size_t size)
 {
     /* The counts come from existing arrays, so the product cannot overflow. The size is never 0. */
@@ -130,6 +144,22 @@ static int copy_params(struct build *b, const struct model_type *from, struct ty
     return BASE_OK;
 }
 
+static int copy_type_annotations(struct build *b, const struct model_type *from,
+                                 struct model_type *to)
+{
+    if (!from->annotations)
+        return BASE_OK;
+    struct model_annotation *all = alloc_array(b, (size_t)from->param_count + 1, sizeof *all);
+    if (!all)
+        return no_memory(b);
+    for (size_t i = 0; i <= from->param_count; i++) {
+        all[i] = from->annotations[i];
+        BASE_TRY(own_annotation(b, &all[i]));
+    }
+    to->annotations = all;
+    return BASE_OK;
+}
+
 /* Returns the plain or frozen copy of the keyspace's user type `index`, creating it on first
  * use. */
 static int copy_udt(struct build *b, size_t index, struct type_mode mode,
@@ -154,6 +184,7 @@ static int copy_udt(struct build *b, size_t index, struct type_mode mode,
         BASE_TRY(copy_slice(b, user->name, &to->name));
         for (uint32_t i = 0; i < from->param_count; i++)
             BASE_TRY(copy_slice(b, from->field_names[i], &names[i]));
+        BASE_TRY(copy_type_annotations(b, from, to));
         udt->in_progress = true;
         BASE_TRY(copy_params(b, from, mode, to, type_size));
         udt->in_progress = false;
@@ -342,6 +373,21 @@ static bool is_column_in_order(const struct model_table *table, size_t i)
            base_slice_compare(column[-1].name, column->name) < 0;
 }
 
+/* Copies the constraints, mask and annotation of `column`, whose type is already resolved. */
+static int build_column_attributes(struct build *b, struct model_table *table,
+                                   struct model_column *column)
+{
+    if (table->view) {
+        column->check = (struct base_slice){0};
+        column->annotation = (struct model_annotation){0};
+    }
+    table->has_checks |= column->check.len > 0;
+    BASE_TRY(own_slice(b, &column->check));
+    table->has_masks |= column->mask.len > 0;
+    BASE_TRY(own_slice(b, &column->mask));
+    return own_annotation(b, &column->annotation);
+}
+
 static int build_columns(struct build *b, const struct model_table *from, struct model_table *to)
 {
     size_t keys = from->partition_key_count + from->clustering_count;
@@ -375,6 +421,8 @@ static int build_columns(struct build *b, const struct model_table *from, struct
             rc = copy_type(b, column->type, mode_plain, &columns[i].type, &type_size);
         if (rc == BASE_OK)
             rc = check_column_type(b, &columns[i]);
+        if (rc == BASE_OK)
+            rc = build_column_attributes(b, to, &columns[i]);
         if (rc != BASE_OK)
             return base_err_wrap(b->err, rc, "column %.*s", BASE_SLICE_ARG(column->name));
     }
@@ -467,6 +515,7 @@ static int build_indexes(struct build *b, const struct model_table *from, struct
         indexes[i] = from->indexes[i];
         BASE_TRY(copy_slice(b, from->indexes[i].name, &indexes[i].name));
         BASE_TRY(copy_slice(b, from->indexes[i].index_class, &indexes[i].index_class));
+        BASE_TRY(copy_options(b, &from->indexes[i].sasi_options, &indexes[i].sasi_options));
     }
     to->indexes = indexes;
     /* The value is 0 in tables created before indexes were supported. */
@@ -524,12 +573,14 @@ static int build_table(struct build *b, const struct model_table *from, struct m
     to->drop_filters = NULL;
     to->views = NULL;
     to->view_count = 0;
+    to->has_checks = to->has_masks = false;
     to->keyspace_id = b->from->id;
     if (!model_name_valid(from->name) || !base_slice_equal(from->keyspace, b->from->name) ||
         model_uuid_is_zero(from->id))
         return base_err_set(b->err, BASE_E_INVALID, "invalid name, wrong keyspace or missing id");
     BASE_TRY(copy_slice(b, from->keyspace, &to->keyspace));
     BASE_TRY(copy_slice(b, from->name, &to->name));
+    BASE_TRY(own_slice(b, &to->label));
     BASE_TRY(build_columns(b, from, to));
     BASE_TRY(build_dropped_columns(b, from, to));
     BASE_TRY(build_column_ids(b, to));
@@ -567,6 +618,8 @@ static int build_keyspace(struct build *b, const struct model_keyspace *from,
     int rc = copy_slice(b, from->name, &to->name);
     if (rc == BASE_OK)
         rc = copy_options(b, &from->replication, &to->replication);
+    if (rc == BASE_OK)
+        rc = own_annotation(b, &to->annotation);
     if (rc == BASE_OK)
         rc = build_types(b, from, to);
     if (rc != BASE_OK)

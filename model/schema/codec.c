@@ -20,7 +20,8 @@ enum format {
     FORMAT_TRUNCATED_EPOCH = 5,
     FORMAT_INDEX_OPTIONS = 6,
     FORMAT_VECTOR_INDEXES = 7,
-    FORMAT_LATEST = FORMAT_VECTOR_INDEXES,
+    FORMAT_ATTRIBUTES = 8, /* model_change_has_attributes */
+    FORMAT_LATEST = FORMAT_ATTRIBUTES,
 };
 enum { TYPE_FROZEN = 0x01 };
 enum { KEYSPACE_DURABLE = 0x01, KEYSPACE_GROWS = 0x02, KEYSPACE_HAS_ID = 0x04 };
@@ -62,6 +63,12 @@ static void put_options(struct base_buf *out, const struct model_options *option
     }
 }
 
+static void put_annotation(struct base_buf *out, struct model_annotation annotation)
+{
+    base_buf_add_bytes(out, annotation.comment);
+    base_buf_add_bytes(out, annotation.label);
+}
+
 static void put_type(struct base_buf *out, const struct model_type *type)
 {
     base_buf_add_u8(out, (uint8_t)type->kind);
@@ -82,13 +89,16 @@ static void put_type(struct base_buf *out, const struct model_type *type)
 }
 
 /* Encodes the definition of a user type, which is its list of fields. */
-static void put_fields(struct base_buf *out, const struct model_type *type)
+static void put_fields(struct base_buf *out, const struct model_type *type, enum format format)
 {
     base_buf_add_varint(out, type->param_count);
     for (uint32_t i = 0; i < type->param_count; i++) {
         base_buf_add_bytes(out, type->field_names[i]);
         put_type(out, type->params[i]);
     }
+    for (size_t i = 0; format >= FORMAT_ATTRIBUTES && i <= type->param_count; i++)
+        put_annotation(out,
+                       type->annotations ? type->annotations[i] : (struct model_annotation){0});
 }
 
 static void put_option_flags(struct base_buf *out, const struct model_table_options *o)
@@ -138,12 +148,37 @@ static void put_indexes(struct base_buf *out, const struct model_table *table, e
             base_buf_add_u8(out, table->indexes[i].metric);
             base_buf_add_varint(out, table->indexes[i].metric_spelling);
         }
+        if (format >= FORMAT_ATTRIBUTES)
+            put_options(out, &table->indexes[i].sasi_options);
     }
+}
+
+static bool table_has_attributes(const struct model_table *table)
+{
+    for (size_t i = 0; i < table->column_count; i++) {
+        const struct model_column *column = &table->columns[i];
+        if (column->check.len || column->mask.len || model_annotation_is_set(column->annotation))
+            return true;
+    }
+    for (size_t i = 0; i < table->index_count; i++)
+        if (table->indexes[i].sasi_options.count)
+            return true;
+    return table->label.len > 0;
+}
+
+static bool type_has_annotations(const struct model_type *type)
+{
+    for (size_t i = 0; type->annotations && i <= type->param_count; i++)
+        if (model_annotation_is_set(type->annotations[i]))
+            return true;
+    return false;
 }
 
 /* Returns the oldest format that can represent the table. */
 static enum format format_of_table(const struct model_table *table)
 {
+    if (table_has_attributes(table))
+        return FORMAT_ATTRIBUTES;
     if (model_table_has_vector_index(table))
         return FORMAT_VECTOR_INDEXES;
     if (model_table_has_index_options(table))
@@ -157,15 +192,45 @@ static enum format format_of_table(const struct model_table *table)
     return had_index ? FORMAT_INDEXED : FORMAT_PLAIN;
 }
 
-/* Returns the oldest format that can represent all tables of the keyspaces. */
+/* Returns the oldest format that can represent the keyspaces and their contents. */
 static enum format format_of_keyspaces(const struct model_keyspace *keyspaces, size_t count)
 {
     enum format format = FORMAT_PLAIN;
-    for (size_t i = 0; i < count; i++)
+    for (size_t i = 0; i < count; i++) {
+        bool is_annotated = model_annotation_is_set(keyspaces[i].annotation);
+        for (size_t k = 0; k < keyspaces[i].type_count; k++)
+            is_annotated |= type_has_annotations(keyspaces[i].types[k].type);
+        if (is_annotated && format < FORMAT_ATTRIBUTES)
+            format = FORMAT_ATTRIBUTES;
         for (size_t k = 0; k < keyspaces[i].table_count; k++)
             if (format_of_table(keyspaces[i].tables[k]) > format)
                 format = format_of_table(keyspaces[i].tables[k]);
+    }
     return format;
+}
+
+/* Returns the oldest format that can represent the change. Its parts have their own formats. */
+static enum format format_of_change(const struct model_change *c)
+{
+    switch (c->kind) {
+    case MODEL_CHANGE_KEYSPACE_CREATE:
+    case MODEL_CHANGE_KEYSPACE_ALTER:
+        return model_annotation_is_set(c->keyspace_new->annotation) ? FORMAT_ATTRIBUTES
+                                                                    : FORMAT_PLAIN;
+    case MODEL_CHANGE_TYPE_CREATE:
+    case MODEL_CHANGE_TYPE_ALTER:
+        return type_has_annotations(c->type_new) ? FORMAT_ATTRIBUTES : FORMAT_PLAIN;
+    case MODEL_CHANGE_TABLE_CREATE:
+    case MODEL_CHANGE_TABLE_ALTER:
+        return format_of_table(c->table_new);
+    default:
+        return FORMAT_PLAIN;
+    }
+}
+
+bool model_change_has_attributes(const struct model_change *change)
+{
+    return format_of_change(change) >= FORMAT_ATTRIBUTES;
 }
 
 /* Encodes a view definition, or a single 0 byte if `view` is NULL. */
@@ -202,6 +267,11 @@ static void put_table(struct base_buf *out, const struct model_table *table, enu
         base_buf_add_u8(out, table->columns[i].descending ? COLUMN_DESCENDING : 0u);
         base_buf_add_bytes(out, table->columns[i].name);
         put_type(out, table->columns[i].type);
+        if (format >= FORMAT_ATTRIBUTES) {
+            base_buf_add_bytes(out, table->columns[i].check);
+            base_buf_add_bytes(out, table->columns[i].mask);
+            put_annotation(out, table->columns[i].annotation);
+        }
     }
     base_buf_add_varint(out, table->dropped_count);
     for (size_t i = 0; i < table->dropped_count; i++) {
@@ -218,9 +288,12 @@ static void put_table(struct base_buf *out, const struct model_table *table, enu
         put_view(out, table->view, format);
     if (format >= FORMAT_TRUNCATED_EPOCH)
         base_buf_add_varint(out, table->truncated_epoch);
+    if (format >= FORMAT_ATTRIBUTES)
+        base_buf_add_bytes(out, table->label);
 }
 
-static void put_keyspace_options(struct base_buf *out, const struct model_keyspace *ks)
+static void put_keyspace_options(struct base_buf *out, const struct model_keyspace *ks,
+                                 enum format format)
 {
     const bool has_id = !model_uuid_is_zero(ks->id);
     base_buf_add_u8(out,
@@ -229,6 +302,8 @@ static void put_keyspace_options(struct base_buf *out, const struct model_keyspa
     if (has_id)
         put_uuid(out, ks->id);
     put_options(out, &ks->replication);
+    if (format >= FORMAT_ATTRIBUTES)
+        put_annotation(out, ks->annotation);
 }
 
 static void put_parts(struct base_buf *out, const struct model_change *change)
@@ -250,10 +325,7 @@ int model_change_encode(const struct model_change *change, struct base_buf *out)
 {
     size_t start = out->len;
     bool has_proposal_id = !model_uuid_is_zero(change->proposal);
-    enum format format =
-        change->kind == MODEL_CHANGE_TABLE_CREATE || change->kind == MODEL_CHANGE_TABLE_ALTER
-            ? format_of_table(change->table_new)
-            : FORMAT_PLAIN;
+    enum format format = format_of_change(change);
     base_buf_add_u8(out, (uint8_t)(2 * (unsigned)format - !has_proposal_id));
     if (has_proposal_id)
         put_uuid(out, change->proposal);
@@ -264,11 +336,11 @@ int model_change_encode(const struct model_change *change, struct base_buf *out)
     switch (change->kind) {
     case MODEL_CHANGE_KEYSPACE_CREATE:
     case MODEL_CHANGE_KEYSPACE_ALTER:
-        put_keyspace_options(out, change->keyspace_new);
+        put_keyspace_options(out, change->keyspace_new, format);
         break;
     case MODEL_CHANGE_TYPE_CREATE:
     case MODEL_CHANGE_TYPE_ALTER:
-        put_fields(out, change->type_new);
+        put_fields(out, change->type_new, format);
         break;
     case MODEL_CHANGE_TABLE_CREATE:
     case MODEL_CHANGE_TABLE_ALTER:
@@ -304,11 +376,11 @@ int model_schema_encode(const struct model_schema *schema, struct base_buf *out)
     for (size_t i = 0; i < schema->keyspace_count; i++) {
         const struct model_keyspace *ks = &schema->keyspaces[i];
         base_buf_add_bytes(out, ks->name);
-        put_keyspace_options(out, ks);
+        put_keyspace_options(out, ks, format);
         base_buf_add_varint(out, ks->type_count);
         for (size_t k = 0; k < ks->type_count; k++) {
             base_buf_add_bytes(out, ks->types[k].name);
-            put_fields(out, ks->types[k].type);
+            put_fields(out, ks->types[k].type, format);
         }
         base_buf_add_varint(out, ks->table_count);
         for (size_t k = 0; k < ks->table_count; k++)
@@ -428,6 +500,12 @@ static struct model_options get_options(struct decoder *d)
     return (struct model_options){items, count};
 }
 
+static void get_annotation(struct decoder *d, struct model_annotation *annotation)
+{
+    annotation->comment = get_bytes(d);
+    annotation->label = get_bytes(d);
+}
+
 /* Decodes a type. Never returns NULL: on failure it sets d->rc and returns a placeholder. */
 static const struct model_type *get_type(struct decoder *d, int depth)
 {
@@ -487,6 +565,12 @@ static const struct model_type *get_fields(struct decoder *d, struct base_slice 
                                 .keyspace = keyspace,
                                 .name = name,
                                 .field_names = names};
+    if (d->format >= FORMAT_ATTRIBUTES) {
+        struct model_annotation *annotations = allocate(d, count + 1, sizeof *annotations);
+        for (size_t i = 0; i <= count && d->rc == BASE_OK; i++)
+            get_annotation(d, &annotations[i]);
+        type->annotations = annotations;
+    }
     return type;
 }
 
@@ -539,6 +623,8 @@ static void get_indexes(struct decoder *d, struct model_table *table)
             require(d, spelling <= UINT16_MAX);
             indexes[i].metric_spelling = (uint16_t)spelling;
         }
+        if (d->format >= FORMAT_ATTRIBUTES)
+            indexes[i].sasi_options = get_options(d);
         require(d, indexes[i].target <= MODEL_INDEX_FULL);
     }
     table->indexes = indexes;
@@ -588,6 +674,11 @@ static const struct model_table *get_table(struct decoder *d)
         columns[i].descending = get_u8(d) & COLUMN_DESCENDING;
         columns[i].name = get_bytes(d);
         columns[i].type = get_type(d, MODEL_TYPE_DEPTH_MAX);
+        if (d->format >= FORMAT_ATTRIBUTES) {
+            columns[i].check = get_bytes(d);
+            columns[i].mask = get_bytes(d);
+            get_annotation(d, &columns[i].annotation);
+        }
         modeli_column_set_kind(table, &columns[i], i);
     }
     table->columns = columns;
@@ -608,6 +699,8 @@ static const struct model_table *get_table(struct decoder *d)
         table->view = get_view(d);
     if (d->format >= FORMAT_TRUNCATED_EPOCH)
         table->truncated_epoch = get_varint(d);
+    if (d->format >= FORMAT_ATTRIBUTES)
+        table->label = get_bytes(d);
     return table;
 }
 
@@ -630,6 +723,8 @@ static void get_keyspace_options(struct decoder *d, struct model_keyspace *ks)
     if (flags & KEYSPACE_HAS_ID)
         ks->id = get_uuid(d);
     ks->replication = get_options(d);
+    if (d->format >= FORMAT_ATTRIBUTES)
+        get_annotation(d, &ks->annotation);
 }
 
 static int decode_change(struct base_arena *arena, struct base_slice bytes, bool is_part,
@@ -715,7 +810,7 @@ static int decode_change(struct base_arena *arena, struct base_slice bytes, bool
         c.kind == MODEL_CHANGE_TABLE_ALTER || c.kind == MODEL_CHANGE_TABLE_DROP;
     if (require(&d, !is_part || may_be_part))
         get_change_body(&d, &c);
-    if (d.rc == BASE_OK && d.format != (c.table_new ? format_of_table(c.table_new) : FORMAT_PLAIN))
+    if (d.rc == BASE_OK && d.format != format_of_change(&c))
         d.rc = BASE_E_CORRUPT; /* the format must be the oldest that fits */
     if (d.rc == BASE_E_VERSION)
         return base_err_set(

@@ -235,7 +235,8 @@ const char *modeli_indexes_validate_alter(const struct model_table *from,
             return "a new index requires a new id";
         if (before && (before->column != after->column || before->target != after->target))
             return "cannot change the column of an index";
-        if (before && (before->analysis != after->analysis || before->metric != after->metric))
+        if (before && (before->analysis != after->analysis || before->metric != after->metric ||
+                       !model_options_equal(&before->sasi_options, &after->sasi_options)))
             return "cannot change the options of an index";
     }
     return NULL;

@@ -30,6 +30,16 @@ enum model_column_kind {
     MODEL_COLUMN_REGULAR
 };
 
+/* The texts that COMMENT ON and SECURITY LABEL attach to an object. Each is empty if it is not set.
+ * They document the object and have no other effect. */
+struct model_annotation {
+    struct base_slice comment, label;
+};
+static inline bool model_annotation_is_set(struct model_annotation annotation)
+{
+    return annotation.comment.len || annotation.label.len;
+}
+
 struct model_column {
     /* Never reused within the table. A dropped column that is added again gets its old id. */
     uint32_t id;
@@ -38,6 +48,10 @@ struct model_column {
     bool descending;   /* clustering columns only */
     struct base_slice name;
     const struct model_type *type;
+    /* The encoded constraints and the encoded mask. Each is empty if there is none. A column of a
+     * view has the mask of its base column, but neither constraints nor an annotation. */
+    struct base_slice check, mask;
+    struct model_annotation annotation;
 };
 static inline bool model_column_is_key(const struct model_column *column)
 {
@@ -156,6 +170,7 @@ struct model_index {
     /* 0 unless the definition has the option similarity_function. Then bit 0 is set, and bit i + 1
      * if letter i of its value is upper case. */
     uint16_t metric_spelling;
+    struct model_options sasi_options; /* the OPTIONS of a SASI index; empty for any other */
 };
 
 /* A materialized view is a table whose rows are derived from a base table (docs/decisions/0035).
@@ -211,6 +226,7 @@ struct model_table {
     int64_t truncated_us;     /* time of the last TRUNCATE, or INT64_MIN if none */
     uint64_t truncated_epoch; /* epoch of the last TRUNCATE with model_change.records_epoch, or 0 */
     struct model_table_options options;
+    struct base_slice label; /* the security label, or empty; the comment is one of the options */
     /* Derived fields, NULL until the table is part of a snapshot. `columns_by_id` holds indexes
      * into `columns` in order of id. `drop_filters` hides the cells of dropped columns (struct
      * model_purge). */
@@ -220,6 +236,7 @@ struct model_table {
     const struct model_table *const *views;       /* views of this table, sorted by name */
     size_t view_count;
     struct base_uuid keyspace_id; /* a copy of model_keyspace.id */
+    bool has_checks, has_masks;   /* some column has constraints; some column has a mask */
 };
 struct model_user_type {
     struct base_slice keyspace, name;
@@ -244,6 +261,7 @@ struct model_keyspace {
     size_t table_count;
     const struct model_user_type *types; /* sorted by name */
     size_t type_count;
+    struct model_annotation annotation;
 };
 
 struct model_schema {
@@ -364,6 +382,9 @@ struct model_change {
     /* Distinguishes identical changes from different proposers. Zero on a standalone node. */
     struct base_uuid proposal;
 };
+/* Returns whether the definition in the change has a constraint, a mask, an annotation or SASI
+ * options. A cluster may use these only after all of its members have been upgraded. */
+bool model_change_has_attributes(const struct model_change *change);
 /* Encode and decode a metadata log entry (docs/formats/catalog.md). Encoding appends to `out`;
  * decoding allocates in `arena` and returns CORRUPT, VERSION or NOMEM on failure. A user type
  * inside a column or another type is encoded by name only, so it has no fields until

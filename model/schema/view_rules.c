@@ -173,8 +173,10 @@ int modeli_view_update_from_base(struct base_arena *arena, const struct model_ta
     for (size_t i = 0; i < old->column_count; i++) {
         struct model_column column = old->columns[i];
         const struct model_column *updated = model_table_column_by_id(table, column.id);
-        if (updated)
+        if (updated) {
             column.name = updated->name;
+            column.mask = updated->mask;
+        }
         if (i < keys)
             columns[i] = column;
         else

@@ -68,6 +68,8 @@ struct model_type {
     struct base_slice keyspace;             /* UDT */
     struct base_slice name;                 /* UDT */
     const struct base_slice *field_names;   /* UDT: `param_count` names */
+    /* UDT: NULL, or the annotation of the type followed by one for each field */
+    const struct model_annotation *annotations;
 };
 
 #define MODEL_TYPE_DEPTH_MAX 16 /* maximum nesting depth, which bounds recursion */

@@ -31,6 +31,7 @@ const struct repl_feature_info repl_features[REPL_FEATURE_COUNT] = {
     [REPL_FEATURE_RANK_LIMITS] = {"reads in the order of an index", 5},
     [REPL_FEATURE_VECTOR_INDEXES] = {"vector indexes", 5},
     [REPL_FEATURE_FILTER_OPS] = {"filters with NOT, LIKE or != on a map entry", 5},
+    [REPL_FEATURE_SCHEMA_ATTRIBUTES] = {"constraints, masks, comments, labels and SASI indexes", 5},
     /* Always belongs to the next version, so that tests can upgrade to it (tests/upgrade). */
     [REPL_FEATURE_TEST_ONLY] = {"made-up tables", BASE_VERSION_GREATEST + 1},
 };
@@ -85,6 +86,8 @@ static enum repl_feature required_feature(const struct model_change *change)
         return REPL_FEATURE_REPLACED_TABLES;
     if (change->table_new && model_table_has_vector_index(change->table_new))
         return REPL_FEATURE_VECTOR_INDEXES;
+    if (model_change_has_attributes(change))
+        return REPL_FEATURE_SCHEMA_ATTRIBUTES;
     const struct model_options *extensions =
         change->table_new ? &change->table_new->options.extensions : NULL;
     for (size_t i = 0; extensions && i < extensions->count; i++)

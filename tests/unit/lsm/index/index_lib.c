@@ -13,17 +13,17 @@ static const char columns[] =
     "p k int; p k2 int; c c int; s st int; r a int; r b text; r m map<int, int>; r set set<int>; "
     "r l list<int>; r f frozen<set<int>>; r v vector<float, 12>";
 static const struct model_index all_indexes[] = {
-    {1, {(const uint8_t *)"k2", 2}, K2, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0},
-    {2, {(const uint8_t *)"c", 1}, C, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0},
-    {3, {(const uint8_t *)"st", 2}, ST, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0},
-    {4, {(const uint8_t *)"a", 1}, A, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0},
-    {5, {(const uint8_t *)"b", 1}, B, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0},
-    {6, {(const uint8_t *)"mv", 2}, M, MODEL_INDEX_VALUES, {0}, 0, 0, 0, 0},
-    {7, {(const uint8_t *)"mk", 2}, M, MODEL_INDEX_KEYS, {0}, 0, 0, 0, 0},
-    {8, {(const uint8_t *)"set", 3}, SET, MODEL_INDEX_VALUES, {0}, 0, 0, 0, 0},
-    {9, {(const uint8_t *)"l", 1}, L, MODEL_INDEX_VALUES, {0}, 0, 0, 0, 0},
-    {10, {(const uint8_t *)"f", 1}, F, MODEL_INDEX_FULL, {0}, 0, 0, 0, 0},
-    {11, {(const uint8_t *)"me", 2}, M, MODEL_INDEX_ENTRIES, {0}, 0, 0, 0, 0},
+    {1, {(const uint8_t *)"k2", 2}, K2, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}},
+    {2, {(const uint8_t *)"c", 1}, C, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}},
+    {3, {(const uint8_t *)"st", 2}, ST, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}},
+    {4, {(const uint8_t *)"a", 1}, A, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}},
+    {5, {(const uint8_t *)"b", 1}, B, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}},
+    {6, {(const uint8_t *)"mv", 2}, M, MODEL_INDEX_VALUES, {0}, 0, 0, 0, 0, {0}},
+    {7, {(const uint8_t *)"mk", 2}, M, MODEL_INDEX_KEYS, {0}, 0, 0, 0, 0, {0}},
+    {8, {(const uint8_t *)"set", 3}, SET, MODEL_INDEX_VALUES, {0}, 0, 0, 0, 0, {0}},
+    {9, {(const uint8_t *)"l", 1}, L, MODEL_INDEX_VALUES, {0}, 0, 0, 0, 0, {0}},
+    {10, {(const uint8_t *)"f", 1}, F, MODEL_INDEX_FULL, {0}, 0, 0, 0, 0, {0}},
+    {11, {(const uint8_t *)"me", 2}, M, MODEL_INDEX_ENTRIES, {0}, 0, 0, 0, 0, {0}},
     {.id = 12, .name = {(const uint8_t *)"v", 1}, .column = V, .target = MODEL_INDEX_VALUE},
 };
 

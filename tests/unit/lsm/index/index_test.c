@@ -234,7 +234,7 @@ TEST(test_the_longest_keys)
     base_arena_init(&a);
     ix_world_init(&w, 11);
     w.table = make_table(&a, "lab", "t", "p k blob; c c blob; r v int; r a int");
-    struct model_index index = {4, BASE_SLICE_LIT("a"), 4, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0};
+    struct model_index index = {4, BASE_SLICE_LIT("a"), 4, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}};
     struct model_indexer *indexer;
     struct lsm_table_desc desc = ix_desc_of(&w, &indexer);
     model_indexer_release(indexer);

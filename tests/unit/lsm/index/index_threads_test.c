@@ -43,7 +43,7 @@ static void describe(struct world *w, bool indexed, struct lsm_table_desc *desc)
     indexes[0] = (struct model_index){
         .id = 1, .column = 4, .target = MODEL_INDEX_VALUE, .metric = MODEL_METRIC_EUCLIDEAN};
     indexes[1] = (struct model_index){
-        1 + ++w->index_id, BASE_SLICE_LIT("i"), 3, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0};
+        1 + ++w->index_id, BASE_SLICE_LIT("i"), 3, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}};
     w->schema->indexes = indexes;
     w->schema->index_count = indexed ? 2 : 1;
     *desc = lsm_table_desc((struct base_uuid){{1}}, "ks.t");

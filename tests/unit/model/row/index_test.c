@@ -158,12 +158,12 @@ TEST(every_kind_of_column_gives_its_terms)
 {
     struct model_table *t =
         make_table(&arena, "lab", "t", "p a int; p b text; d c int; c e text; s st int; r v int");
-    struct model_index indexes[] = {{7, S("i7"), 6, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0},
-                                    {1, S("i1"), 1, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0},
-                                    {2, S("i2"), 2, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0},
-                                    {3, S("i3"), 3, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0},
-                                    {4, S("i4"), 4, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0},
-                                    {5, S("i5"), 5, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0}};
+    struct model_index indexes[] = {{7, S("i7"), 6, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}},
+                                    {1, S("i1"), 1, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}},
+                                    {2, S("i2"), 2, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}},
+                                    {3, S("i3"), 3, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}},
+                                    {4, S("i4"), 4, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}},
+                                    {5, S("i5"), 5, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}}};
     struct model_indexer *ix = indexer(t, indexes, 6);
     struct base_buf pk, pkey, ckey;
     base_buf_init(&pk, 1 << 16);
@@ -251,9 +251,10 @@ static struct base_slice random_normal(const struct model_type *type)
 static void check_collection(struct model_table *t, const struct model_type *type)
 {
     bool map = type->kind == MODEL_TYPE_MAP;
-    struct model_index indexes[] = {{1, S("values"), 2, MODEL_INDEX_VALUES, {0}, 0, 0, 0, 0},
-                                    {2, S("keys"), 2, MODEL_INDEX_KEYS, {0}, 0, 0, 0, 0},
-                                    {3, S("entries"), 2, MODEL_INDEX_ENTRIES, {0}, 0, 0, 0, 0}};
+    struct model_index indexes[] = {
+        {1, S("values"), 2, MODEL_INDEX_VALUES, {0}, 0, 0, 0, 0, {0}},
+        {2, S("keys"), 2, MODEL_INDEX_KEYS, {0}, 0, 0, 0, 0, {0}},
+        {3, S("entries"), 2, MODEL_INDEX_ENTRIES, {0}, 0, 0, 0, 0, {0}}};
     ((struct model_column *)(uintptr_t)&t->columns[1])->type = type;
     struct model_indexer *ix = indexer(t, indexes, map ? 3 : 1);
     struct base_slice value = random_normal(type), element;
@@ -295,7 +296,7 @@ TEST(elements_of_collections_are_found)
 TEST(terms_are_equal_as_values_are)
 {
     struct model_table *t = make_table(&arena, "lab", "t", "p k int; r v int");
-    struct model_index index = {1, S("i"), 2, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0};
+    struct model_index index = {1, S("i"), 2, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}};
     int equal = 0;
     for (int i = 0; i < 3000; i++) {
         const struct model_type *type =
@@ -327,8 +328,8 @@ TEST(terms_are_equal_as_values_are)
 TEST(long_values_are_cut_alike_on_both_sides)
 {
     struct model_table *t = make_table(&arena, "lab", "t", "p k int; r v text; r s set<text>");
-    struct model_index indexes[] = {{1, S("i"), 2, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0},
-                                    {2, S("j"), 3, MODEL_INDEX_VALUES, {0}, 0, 0, 0, 0}};
+    struct model_index indexes[] = {{1, S("i"), 2, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}},
+                                    {2, S("j"), 3, MODEL_INDEX_VALUES, {0}, 0, 0, 0, 0, {0}}};
     struct model_indexer *ix = indexer(t, indexes, 2);
     for (size_t len = 1000; len < 1100; len++) {
         char *text = base_arena_zalloc(&arena, 4 + 4 + len);
@@ -350,8 +351,8 @@ TEST(long_values_are_cut_alike_on_both_sides)
 TEST(what_no_index_serves_is_not_looked_up)
 {
     struct model_table *t = make_table(&arena, "lab", "t", "p k int; r v int; r m map<int, int>");
-    struct model_index indexes[] = {{1, S("i"), 2, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0},
-                                    {2, S("j"), 3, MODEL_INDEX_KEYS, {0}, 0, 0, 0, 0}};
+    struct model_index indexes[] = {{1, S("i"), 2, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}},
+                                    {2, S("j"), 3, MODEL_INDEX_KEYS, {0}, 0, 0, 0, 0, {0}}};
     struct model_indexer *ix = indexer(t, indexes, 2);
     struct model_filter filters[] = {
         {.column = 2, .op = MODEL_FILTER_LT, .operand = S("not an int")},

@@ -253,12 +253,11 @@ static struct model_table *altered_table(const struct model_table *t, const char
     for (size_t i = 0; i < t->column_count; i++) {
         const struct model_column *c = &t->columns[i];
         if (!added && c->kind == MODEL_COLUMN_REGULAR && base_slice_compare(c->name, S(add)) > 0) {
-            list[to->column_count++] = (struct model_column){to->next_column_id++,
-                                                             MODEL_COLUMN_REGULAR,
-                                                             0,
-                                                             false,
-                                                             S(add),
-                                                             model_type_scalar(MODEL_TYPE_INT)};
+            list[to->column_count++] =
+                (struct model_column){.id = to->next_column_id++,
+                                      .kind = MODEL_COLUMN_REGULAR,
+                                      .name = S(add),
+                                      .type = model_type_scalar(MODEL_TYPE_INT)};
             added = true;
         }
         if (drop && base_slice_equal(c->name, S(drop)))
@@ -562,13 +561,13 @@ TEST(index_options_are_stored_and_validated)
     struct model_table *table =
         make_table(&arena, "lab", "t", "p k int; c c text; r n int; r v text");
     const uint32_t c = table->columns[1].id, n = table->columns[2].id, v = table->columns[3].id;
-    struct model_index good = {1, S("a"), v, MODEL_INDEX_VALUE, S("sai"), 1, 5, 0, 0};
+    struct model_index good = {1, S("a"), v, MODEL_INDEX_VALUE, S("sai"), 1, 5, 0, 0, {0}};
     const struct model_index bad[] = {
-        {1, S("a"), v, MODEL_INDEX_VALUE, S("sai"), 2, 5, 0, 0},
-        {1, S("a"), v, MODEL_INDEX_VALUE, S("sai"), 8, 8, 0, 0},
-        {1, S("a"), v, MODEL_INDEX_VALUE, {0}, 1, 1, 0, 0},
-        {1, S("a"), n, MODEL_INDEX_VALUE, S("sai"), 1, 1, 0, 0},
-        {1, S("a"), c, MODEL_INDEX_VALUE, S("sai"), 1, 1, 0, 0},
+        {1, S("a"), v, MODEL_INDEX_VALUE, S("sai"), 2, 5, 0, 0, {0}},
+        {1, S("a"), v, MODEL_INDEX_VALUE, S("sai"), 8, 8, 0, 0, {0}},
+        {1, S("a"), v, MODEL_INDEX_VALUE, {0}, 1, 1, 0, 0, {0}},
+        {1, S("a"), n, MODEL_INDEX_VALUE, S("sai"), 1, 1, 0, 0, {0}},
+        {1, S("a"), c, MODEL_INDEX_VALUE, S("sai"), 1, 1, 0, 0, {0}},
     };
     table->index_count = 1;
     table->next_index_id = 2;
@@ -654,9 +653,10 @@ TEST(indexes_are_kept_and_their_ids_are_never_given_twice)
     ck_assert_uint_eq(model_schema_table(schema, S("lab"), S("readings"))->next_index_id, 1);
     uint32_t celsius = column_id(schema, "celsius"), tags = column_id(schema, "tags"),
              unit = column_id(schema, "unit");
-    struct model_index indexes[] = {{1, S("a"), celsius, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0},
-                                    {3, S("b"), tags, MODEL_INDEX_ENTRIES, S("sai"), 0, 0, 0, 0},
-                                    {2, S("c"), unit, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0}};
+    struct model_index indexes[] = {
+        {1, S("a"), celsius, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}},
+        {3, S("b"), tags, MODEL_INDEX_ENTRIES, S("sai"), 0, 0, 0, 0, {0}},
+        {2, S("c"), unit, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}}};
     ck_assert_msg(with_indexes(&schema, indexes, 3, 4) == BASE_OK, "%s", err.text);
     const struct model_table *t = model_schema_table(schema, S("lab"), S("readings"));
     ck_assert_uint_eq(t->index_count, 3);
@@ -674,7 +674,7 @@ TEST(indexes_are_kept_and_their_ids_are_never_given_twice)
 
     /* next_index_id must not decrease. */
     ck_assert_int_eq(with_indexes(&schema, indexes, 2, 3), BASE_E_INVALID);
-    struct model_index moved[] = {{1, S("a"), tags, MODEL_INDEX_VALUES, {0}, 0, 0, 0, 0}};
+    struct model_index moved[] = {{1, S("a"), tags, MODEL_INDEX_VALUES, {0}, 0, 0, 0, 0, {0}}};
     ck_assert_int_eq(with_indexes(&schema, moved, 1, 4), BASE_E_INVALID); /* another column */
     ck_assert_msg(with_indexes(&schema, indexes, 1, 4) == BASE_OK, "%s", err.text);
     /* Ids 2 and 3 must not be reused. */
@@ -688,20 +688,20 @@ TEST(indexes_that_make_no_sense_are_refused)
 {
     struct model_schema *schema = lab();
     uint32_t celsius = column_id(schema, "celsius"), tags = column_id(schema, "tags");
-    struct model_index ok = {1, S("a"), celsius, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0};
+    struct model_index ok = {1, S("a"), celsius, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}};
     struct model_index bad[][2] = {
-        {{1, S("a"), 99, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0}, {0}},
-        {{1, S("a"), celsius, MODEL_INDEX_KEYS, {0}, 0, 0, 0, 0}, {0}},
-        {{1, S("a"), tags, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0}, {0}},
-        {{1, S("a"), tags, MODEL_INDEX_FULL, {0}, 0, 0, 0, 0}, {0}},
-        {{0, S("a"), celsius, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0}, {0}},
-        {{9, S("a"), celsius, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0}, {0}},
-        {{1, S("a-b"), celsius, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0}, {0}},
-        {{1, S(""), celsius, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0}, {0}},
-        {ok, {2, S("a"), tags, MODEL_INDEX_VALUES, {0}, 0, 0, 0, 0}},
-        {ok, {1, S("b"), tags, MODEL_INDEX_VALUES, {0}, 0, 0, 0, 0}},
-        {{1, S("b"), celsius, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0},
-         {2, S("a"), tags, MODEL_INDEX_VALUES, {0}, 0, 0, 0, 0}},
+        {{1, S("a"), 99, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}}, {0}},
+        {{1, S("a"), celsius, MODEL_INDEX_KEYS, {0}, 0, 0, 0, 0, {0}}, {0}},
+        {{1, S("a"), tags, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}}, {0}},
+        {{1, S("a"), tags, MODEL_INDEX_FULL, {0}, 0, 0, 0, 0, {0}}, {0}},
+        {{0, S("a"), celsius, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}}, {0}},
+        {{9, S("a"), celsius, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}}, {0}},
+        {{1, S("a-b"), celsius, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}}, {0}},
+        {{1, S(""), celsius, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}}, {0}},
+        {ok, {2, S("a"), tags, MODEL_INDEX_VALUES, {0}, 0, 0, 0, 0, {0}}},
+        {ok, {1, S("b"), tags, MODEL_INDEX_VALUES, {0}, 0, 0, 0, 0, {0}}},
+        {{1, S("b"), celsius, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}},
+         {2, S("a"), tags, MODEL_INDEX_VALUES, {0}, 0, 0, 0, 0, {0}}},
     };
     for (size_t i = 0; i < BASE_COUNT(bad); i++) {
         int rc = with_indexes(&schema, bad[i], bad[i][1].id ? 2 : 1, 3);
@@ -710,7 +710,7 @@ TEST(indexes_that_make_no_sense_are_refused)
     /* Another table in the keyspace already has an index of this name. */
     ck_assert_msg(with_indexes(&schema, &ok, 1, 2) == BASE_OK, "%s", err.text);
     struct model_table *other = make_table(&arena, "lab", "other", "p k int; r v int");
-    struct model_index same = {1, S("a"), 2, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0};
+    struct model_index same = {1, S("a"), 2, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}};
     struct model_schema *after;
     other->indexes = &same;
     other->index_count = 1;
@@ -733,7 +733,7 @@ TEST(without_indexes_the_bytes_are_those_of_earlier_programs)
     ck_assert_int_eq(model_schema_encode(schema, &bytes), BASE_OK);
     ck_assert_uint_eq(bytes.data[0], 1);
     struct model_index index = {
-        1, S("a"), column_id(schema, "celsius"), MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0};
+        1, S("a"), column_id(schema, "celsius"), MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}};
     ck_assert_msg(with_indexes(&schema, &index, 1, 2) == BASE_OK, "%s", err.text);
     base_buf_reset(&bytes);
     ck_assert_int_eq(model_schema_encode(schema, &bytes), BASE_OK);

@@ -390,10 +390,10 @@ static void make_snapshots(struct rw_world *w, const struct rw_options *o)
                                            "r m map<text, text>; r n map<text, text>");
     table->id = lib_table_id;
     static const struct model_index indexes[] = {
-        {1, {(const uint8_t *)"ia", 2}, 4, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0},
-        {4, {(const uint8_t *)"ib", 2}, 5, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0},
-        {2, {(const uint8_t *)"ic", 2}, 2, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0},
-        {3, {(const uint8_t *)"is", 2}, 3, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0}};
+        {1, {(const uint8_t *)"ia", 2}, 4, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}},
+        {4, {(const uint8_t *)"ib", 2}, 5, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}},
+        {2, {(const uint8_t *)"ic", 2}, 2, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}},
+        {3, {(const uint8_t *)"is", 2}, 3, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}}};
     if (o->indexed) {
         table->indexes = indexes;
         table->index_count = BASE_COUNT(indexes);
