@@ -58,6 +58,23 @@ static enum scope get_resource_scope(const struct cql_statement *s)
     return NOTHING;
 }
 
+static struct kind classify_annotation(const struct cql_statement *s)
+{
+    static const struct {
+        const char *comment, *label;
+        enum scope scope;
+    } kinds[] = {
+        [CQL_OBJECT_KEYSPACE] = {"COMMENT_KEYSPACE", "SECURITY_LABEL_KEYSPACE", KEYSPACE},
+        [CQL_OBJECT_TABLE] = {"COMMENT_TABLE", "SECURITY_LABEL_TABLE", TABLE},
+        [CQL_OBJECT_COLUMN] = {"COMMENT_COLUMN", "SECURITY_LABEL_COLUMN", TABLE},
+        [CQL_OBJECT_TYPE] = {"COMMENT_TYPE", "SECURITY_LABEL_TYPE", OBJECT_IN_KEYSPACE},
+        [CQL_OBJECT_FIELD] = {"COMMENT_FIELD", "SECURITY_LABEL_FIELD", OBJECT_IN_KEYSPACE},
+    };
+    const enum cql_object_kind object = s->annotation.object;
+    const char *type = s->kind == CQL_COMMENT ? kinds[object].comment : kinds[object].label;
+    return (struct kind){NODEI_AUDIT_DDL, type, kinds[object].scope};
+}
+
 /* The switch has no default, so that a new kind of statement does not compile without a type. */
 static struct kind classify(const struct cql_statement *s)
 {
@@ -92,6 +109,9 @@ static struct kind classify(const struct cql_statement *s)
         return (struct kind){NODEI_AUDIT_DDL, "ALTER_VIEW", TABLE};
     case CQL_DROP_VIEW:
         return (struct kind){NODEI_AUDIT_DDL, "DROP_VIEW", TABLE};
+    case CQL_COMMENT:
+    case CQL_SECURITY_LABEL:
+        return classify_annotation(s);
     case CQL_SELECT:
         return (struct kind){NODEI_AUDIT_QUERY, "SELECT", TABLE};
     case CQL_INSERT:

@@ -101,7 +101,8 @@ int cqli_check_system_schema(const struct cql_statement *s, struct base_slice ke
 {
     if (!cql_keyspace_is_system(keyspace))
         return BASE_OK;
-    if (!cql_keyspace_is_replicated_system(keyspace) || s->kind == CQL_CREATE_KEYSPACE)
+    if (!cql_keyspace_is_replicated_system(keyspace) || s->kind == CQL_CREATE_KEYSPACE ||
+        s->kind == CQL_COMMENT || s->kind == CQL_SECURITY_LABEL)
         return base_err_set(err, BASE_E_UNAUTHORIZED, "%.*s keyspace is not user-modifiable.",
                             BASE_SLICE_ARG(keyspace));
     switch (s->kind) {
@@ -169,6 +170,18 @@ static int require_on_table(const struct request *r, const struct cql_prepared *
                            (struct cql_resource){.kind = CQL_RESOURCE_TABLE,
                                                  .keyspace = get_keyspace(r, target),
                                                  .name = target->name});
+}
+
+/* A comment or a label requires the same permission as an ALTER of its object. */
+static int require_on_annotated(const struct request *r, const struct cql_prepared *p,
+                                enum cql_permission permission)
+{
+    const enum cql_object_kind object = p->statement->annotation.object;
+    if (object == CQL_OBJECT_KEYSPACE)
+        return require_on_keyspace(r, p, permission);
+    if (object == CQL_OBJECT_TYPE || object == CQL_OBJECT_FIELD)
+        return require_on_all_tables(r, p, permission);
+    return require_on_table(r, p, permission);
 }
 
 static int require_on_view_source(const struct request *r, const struct cql_prepared *p,
@@ -341,6 +354,8 @@ static const struct {
     [CQL_CREATE_VIEW] = {require_create_view, CQL_PERMISSION_ALTER},
     [CQL_ALTER_VIEW] = {require_on_base_table, CQL_PERMISSION_ALTER},
     [CQL_DROP_VIEW] = {require_on_base_table, CQL_PERMISSION_ALTER},
+    [CQL_COMMENT] = {require_on_annotated, CQL_PERMISSION_ALTER},
+    [CQL_SECURITY_LABEL] = {require_on_annotated, CQL_PERMISSION_ALTER},
     [CQL_CREATE_ROLE] = {require_create_role, CQL_PERMISSION_CREATE},
     [CQL_ALTER_ROLE] = {require_on_role, CQL_PERMISSION_ALTER},
     [CQL_DROP_ROLE] = {require_on_role, CQL_PERMISSION_DROP},

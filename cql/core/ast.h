@@ -27,6 +27,8 @@ enum cql_statement_kind {
     CQL_CREATE_VIEW,
     CQL_ALTER_VIEW,
     CQL_DROP_VIEW,
+    CQL_COMMENT,
+    CQL_SECURITY_LABEL,
     CQL_SELECT,
     CQL_INSERT,
     CQL_UPDATE,
@@ -130,6 +132,10 @@ struct cql_column_def {
     struct base_slice name;
     struct base_slice type; /* source text, in the syntax of model_type_parse() */
     bool is_static, is_primary_key;
+    /* The CALL after MASKED WITH, without the column argument, or NULL. DEFAULT is parsed as
+     * mask_default(). */
+    const struct cql_term *mask;
+    struct cql_constraint *constraints; /* NOT NULL and the terms of CHECK, or NULL */
     struct cql_column_def *next;
 };
 
@@ -147,7 +153,26 @@ enum cql_alter {
     CQL_ALTER_DROP,
     CQL_ALTER_RENAME,
     CQL_ALTER_WITH,
-    CQL_ALTER_COLUMN_TYPE
+    CQL_ALTER_COLUMN_TYPE,
+    /* For these two, statement.columns holds the column's name and its new constraints or mask,
+     * which are NULL for DROP CHECK and DROP MASKED. */
+    CQL_ALTER_CHECK,
+    CQL_ALTER_MASK,
+};
+
+enum cql_object_kind {
+    CQL_OBJECT_KEYSPACE,
+    CQL_OBJECT_TABLE,
+    CQL_OBJECT_COLUMN,
+    CQL_OBJECT_TYPE,
+    CQL_OBJECT_FIELD
+};
+/* COMMENT ON or SECURITY LABEL ON. statement.target is the keyspace, table or type. */
+struct cql_annotation_def {
+    enum cql_object_kind object;
+    struct base_slice member;    /* the column or field */
+    struct base_slice provider;  /* the name after FOR, or empty */
+    const struct cql_term *text; /* a STRING, or NULL for IS NULL */
 };
 
 /* Queries and data manipulation. */
@@ -188,6 +213,15 @@ struct cql_relation {
      * For IN ? it is the BIND term. For IS NOT NULL it is NULL. */
     const struct cql_term *value;
     struct cql_relation *next;
+};
+
+/* One term of a column's CHECK clause: NOT NULL, or name [(arguments)] [op value]. */
+struct cql_constraint {
+    /* A COLUMN for a bare name, which includes JSON, or a CALL. It is NULL for NOT NULL. */
+    const struct cql_term *subject;
+    enum cql_operator op;         /* CQL_OP_EQ to CQL_OP_GE if there is a value */
+    const struct cql_term *value; /* NULL if there is no comparison */
+    struct cql_constraint *next;
 };
 
 /* An item of a SELECT list. */
@@ -335,7 +369,7 @@ struct cql_statement {
     /* The items of CLUSTERING ORDER BY, and the last of them. */
     struct cql_name_item *clustering_order, *clustering_order_end;
     bool compact_storage;
-    bool copies_indexes; /* CREATE TABLE … LIKE … WITH INDEXES */
+    bool copies_indexes, copies_comments, copies_labels; /* CREATE TABLE … LIKE … WITH */
     /* ALTER TABLE, ALTER TYPE */
     enum cql_alter alter;
     bool alter_conditional;      /* ADD IF NOT EXISTS, DROP IF EXISTS, RENAME IF EXISTS */
@@ -348,6 +382,7 @@ struct cql_statement {
     struct cql_index_def index;
     struct cql_role_def role;
     struct cql_describe describe;
+    struct cql_annotation_def annotation;
     /* For CQL_UNSUPPORTED: the name of the unsupported statement, such as "CREATE FUNCTION", and
      * the reason to show to the user. */
     const char *refused, *unsupported_reason;

@@ -33,6 +33,8 @@ const char *cqli_statement_name(enum cql_statement_kind kind)
         [CQL_CREATE_VIEW] = "CREATE MATERIALIZED VIEW",
         [CQL_ALTER_VIEW] = "ALTER MATERIALIZED VIEW",
         [CQL_DROP_VIEW] = "DROP MATERIALIZED VIEW",
+        [CQL_COMMENT] = "COMMENT ON",
+        [CQL_SECURITY_LABEL] = "SECURITY LABEL",
         [CQL_SELECT] = "SELECT",
         [CQL_INSERT] = "INSERT",
         [CQL_UPDATE] = "UPDATE",

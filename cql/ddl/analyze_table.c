@@ -136,6 +136,36 @@ static void add_column(struct draft *draft, const struct cql_column_def *def,
                               .type = type};
 }
 
+/* Replaces the constraints of `column` by those of `def`. */
+static int set_check(struct cqli_analysis *a, const struct cql_column_def *def,
+                     struct model_column *column)
+{
+    column->check = (struct base_slice){0};
+    return def->constraints
+               ? base_err_set(a->err, BASE_E_INVALID,
+                              "Constraints are not supported: validate values in the client")
+               : BASE_OK;
+}
+
+/* Replaces the mask of `column` by that of `def`. */
+static int set_mask(struct cqli_analysis *a, const struct cql_column_def *def,
+                    struct model_column *column)
+{
+    column->mask = (struct base_slice){0};
+    return def->mask ? base_err_set(a->err, BASE_E_INVALID,
+                                    "MASKED WITH is not supported: call a mask_ function in SELECT")
+                     : BASE_OK;
+}
+
+/* Sets the constraints and the mask of a new column, whose kind must be final. */
+static int set_attributes(struct cqli_analysis *a, struct draft *draft,
+                          const struct cql_column_def *def)
+{
+    struct model_column *column = find_column(draft, def->name);
+    BASE_TRY(set_check(a, def, column));
+    return set_mask(a, def, column);
+}
+
 /* CREATE TABLE. */
 
 /* Makes column `name` the key column of the given `kind` and `position`, after checking that it may
@@ -316,6 +346,8 @@ static int create_columns(struct cqli_analysis *a, const struct model_keyspace *
     }
     BASE_TRY(set_primary_key(a, draft));
     BASE_TRY(set_clustering_order(a, draft));
+    for (const struct cql_column_def *def = a->statement->columns; def; def = def->next)
+        BASE_TRY(set_attributes(a, draft, def));
     finish_columns(draft);
     return check_static(a, &draft->table);
 }
@@ -437,6 +469,7 @@ static int alter_add_columns(struct cqli_analysis *a, const struct model_keyspac
             draft->table.column_count >= MODEL_COLUMNS_MAX)
             return too_many_columns_error(a);
         add_column(draft, def, type, id ? id : draft->table.next_column_id++);
+        BASE_TRY(set_attributes(a, draft, def));
     }
     return BASE_OK;
 }
@@ -527,6 +560,17 @@ static int alter_rename_columns(struct cqli_analysis *a, struct draft *draft)
     return BASE_OK;
 }
 
+static int alter_column_attribute(struct cqli_analysis *a, struct draft *draft)
+{
+    const struct cql_column_def *def = a->statement->columns;
+    struct model_column *column = find_column(draft, def->name);
+    if (!column)
+        return a->statement->alter_conditional ? BASE_OK
+                                               : column_not_found_error(a, draft, def->name);
+    return a->statement->alter == CQL_ALTER_CHECK ? set_check(a, def, column)
+                                                  : set_mask(a, def, column);
+}
+
 /* Sets *same if the ALTER leaves the table unchanged. Such a statement produces no schema change
  * and no notification. */
 static int detect_unchanged(struct cqli_analysis *a, const struct model_table *old, bool *same)
@@ -576,6 +620,10 @@ static int alter_table(struct cqli_analysis *a, const struct model_keyspace *key
                 "since "
                 "this value is used to TTL undelivered updates. Setting gc_grace_seconds too low "
                 "might cause undelivered updates to expire before being replayed.");
+        break;
+    case CQL_ALTER_CHECK:
+    case CQL_ALTER_MASK:
+        BASE_TRY(alter_column_attribute(a, draft));
         break;
     case CQL_ALTER_COLUMN_TYPE:
         return base_err_set(a->err, BASE_E_INVALID, "Altering column types is no longer supported");

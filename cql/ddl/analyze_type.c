@@ -113,6 +113,10 @@ static int alter_add_fields(struct cqli_analysis *a, const struct model_keyspace
     uint32_t at;
     BASE_TRY(check_not_in_partition_key(a, keyspace));
     for (const struct cql_column_def *def = a->statement->columns; def; def = def->next) {
+        if (def->mask || def->constraints)
+            return base_err_set(
+                a->err, BASE_E_SYNTAX,
+                "A field cannot have a mask or a constraint; declare it on a column");
         if (!find_field(draft, def->name, &at))
             BASE_TRY(add_field(a, keyspace, draft, def));
         else if (!a->statement->alter_conditional)
@@ -169,6 +173,8 @@ static int alter_type(struct cqli_analysis *a, const struct model_keyspace *keys
     case CQL_ALTER_DROP:
         return base_err_set(a->err, BASE_E_SYNTAX, "A field of a user type cannot be dropped");
     case CQL_ALTER_WITH:
+    case CQL_ALTER_CHECK:
+    case CQL_ALTER_MASK:
     case CQL_ALTER_NONE:
         break;
     }

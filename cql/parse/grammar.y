@@ -32,6 +32,9 @@ struct names {
 struct columns {
     struct cql_column_def *head, *tail;
 };
+struct constraints {
+    struct cql_constraint *head, *tail;
+};
 struct relations {
     struct cql_relation *head, *tail;
 };
@@ -58,7 +61,6 @@ static const char why_function[] =
 static const char why_trigger[] = "triggers require Java code; follow the table's change feed instead";
 static const char why_identity[] = "a certificate cannot identify a role; give the role a password instead";
 static const char why_mbean[] = "there is no JMX; administrative commands require a superuser";
-static const char why_mask[] = "columns cannot be masked; call a mask_ function in SELECT";
 
 static void refuse(struct cqli_parse *p, const char *name, const char *why)
 {
@@ -94,6 +96,23 @@ static struct cql_column_def *column_def(struct cqli_parse *p, struct base_slice
         def->type = cqli_type_text(p, type.start, type.end);
     }
     return def;
+}
+
+static struct cql_constraint *constraint(struct cqli_parse *p, const struct cql_term *subject, enum cql_operator op,
+                                         const struct cql_term *value)
+{
+    struct cql_constraint *made = cqli_zalloc(p, sizeof *made);
+    if (made)
+        *made = (struct cql_constraint){.subject = subject, .op = op, .value = value};
+    return made;
+}
+
+static void alter_column(struct cqli_parse *p, enum cql_alter alter, struct cql_column_def def)
+{
+    p->statement->alter = alter;
+    p->statement->columns = cqli_zalloc(p, sizeof def);
+    if (p->statement->columns)
+        *p->statement->columns = def;
 }
 
 static struct cql_assignment *assignment(struct cqli_parse *p, struct base_slice column, const struct cql_term *value)
@@ -194,7 +213,8 @@ static void grant_statement(struct cqli_parse *p, enum cql_statement_kind kind, 
     DATACENTERS DEFAULT DISTINCT END EXISTS FILTERING FINALFUNC FUNCTION FUNCTIONS GROUP HASHED IDENTITY INITCOND
     INPUT INTERNALS JSON KEY KEYSPACES LANGUAGE LET LIKE LIST LOGIN MASKED MBEAN MBEANS NOSUPERUSER ONLY OPTIONS
     PARTITION PASSWORD PER PERMISSION PERMISSIONS REPLACE RETURNS ROLE ROLES SELECT_MASKED SFUNC STATIC STORAGE STYPE
-    SUPERUSER TABLES THEN TIMESTAMP TRANSACTION TRIGGER TTL TYPE TYPES UNMASK UNSET USER USERS VALUES INDEXES.
+    SUPERUSER TABLES THEN TIMESTAMP TRANSACTION TRIGGER TTL TYPE TYPES UNMASK UNSET USER USERS VALUES INDEXES
+    CHECK COLUMN COMMENT COMMENTS FIELD FOR LABEL LABELS SECURITY.
 
 %syntax_error {
     (void)yymajor;
@@ -279,12 +299,10 @@ columns(A) ::= columns(L) COMMA primary_key. { A = L; }
 columns(A) ::= columns(L) COMMA. { A = L; } /* Cassandra accepts a trailing comma. */
 
 %type column_def {struct cql_column_def *}
-column_def(A) ::= ident(N) comparator(T) static_or_not(S) mask_or_not primary_or_not(P). {
-    A = column_def(p, N, T);
-    if (A) {
-        A->is_static = S;
+column_def(A) ::= added_column(C) primary_or_not(P). {
+    A = C;
+    if (A)
         A->is_primary_key = P;
-    }
 }
 %type static_or_not {bool}
 static_or_not(A) ::= . { A = false; }
@@ -343,6 +361,8 @@ like_options ::= like_option.
 like_options ::= like_options AND like_option.
 like_option ::= property.
 like_option ::= INDEXES. { p->statement->copies_indexes = true; }
+like_option ::= COMMENTS. { p->statement->copies_comments = true; }
+like_option ::= SECURITY LABELS. { p->statement->copies_labels = true; }
 
 %type orders {struct names}
 %type order {struct cql_name_item *}
@@ -399,10 +419,13 @@ added_columns(A) ::= added_columns(L) COMMA added_column(C). {
     APPEND(A, C);
 }
 %type added_column {struct cql_column_def *}
-added_column(A) ::= ident(N) comparator(T) static_or_not(S) mask_or_not. {
+added_column(A) ::= ident(N) comparator(T) static_or_not(S) mask_or_not(M) constraints_or_not(C). {
     A = column_def(p, N, T);
-    if (A)
+    if (A) {
         A->is_static = S;
+        A->mask = M;
+        A->constraints = C;
+    }
 }
 
 using_timestamp ::= .

@@ -1,5 +1,5 @@
-/* Grammar rules for indexes, roles, permissions, DESCRIBE, materialized views and unsupported statements. This
- * file is appended to grammar.y before lemon runs. */
+/* Grammar rules for indexes, roles, permissions, DESCRIBE, materialized views, masks, constraints, comments and
+ * unsupported statements. This file is appended to grammar.y before lemon runs. */
 
 /* Indexes. */
 
@@ -194,6 +194,77 @@ view_target ::= target. {
 statement ::= ALTER MATERIALIZED VIEW if_exists target WITH properties. { p->statement->kind = CQL_ALTER_VIEW; }
 statement ::= DROP MATERIALIZED VIEW if_exists target. { p->statement->kind = CQL_DROP_VIEW; }
 
+/* Masks and constraints. */
+
+%type mask_or_not {struct cql_term *}
+mask_or_not(A) ::= . { A = NULL; }
+mask_or_not(A) ::= mask(M). { A = M; }
+%type mask {struct cql_term *}
+mask(A) ::= MASKED WITH plain_call(C). { A = C; }
+mask(A) ::= MASKED WITH DEFAULT(T). {
+    A = cqli_new_compound_term(p, CQL_TERM_CALL, (struct cqli_terms){0}, T.start, T.start + T.len);
+    if (A)
+        A->name.name = BASE_SLICE_LIT("mask_default");
+}
+
+%type constraints_or_not {struct cql_constraint *}
+constraints_or_not(A) ::= . { A = NULL; }
+constraints_or_not(A) ::= constraints(C). { A = C; }
+%type constraints {struct cql_constraint *}
+constraints(A) ::= not_null(N). { A = N; }
+constraints(A) ::= CHECK checks(L). { A = L.head; }
+constraints(A) ::= not_null(N) CHECK checks(L). {
+    A = N;
+    if (A)
+        A->next = L.head;
+}
+%type checks {struct constraints}
+checks(A) ::= check(C). { A = (struct constraints){C, C}; }
+checks(A) ::= checks(L) AND check(C). {
+    A = L;
+    APPEND(A, C);
+}
+%type check {struct cql_constraint *}
+check(A) ::= not_null(N). { A = N; }
+check(A) ::= check_subject(S). { A = constraint(p, S, CQL_OP_EQ, NULL); }
+check(A) ::= check_subject(S) relop(O) term(V). { A = constraint(p, S, O, V); }
+%type not_null {struct cql_constraint *}
+not_null(A) ::= NOT NULL. { A = constraint(p, NULL, CQL_OP_IS_NOT_NULL, NULL); }
+%type check_subject {struct cql_term *}
+check_subject(A) ::= name(N). { A = cqli_new_column_term(p, N); }
+check_subject(A) ::= plain_call(C). { A = C; }
+
+alteration ::= ALTER alter_if_exists ident(N) mask(M). {
+    alter_column(p, CQL_ALTER_MASK, (struct cql_column_def){.name = N, .mask = M});
+}
+alteration ::= ALTER alter_if_exists ident(N) DROP MASKED. { alter_column(p, CQL_ALTER_MASK, (struct cql_column_def){.name = N}); }
+alteration ::= ALTER alter_if_exists ident(N) constraints(C). {
+    alter_column(p, CQL_ALTER_CHECK, (struct cql_column_def){.name = N, .constraints = C});
+}
+alteration ::= ALTER alter_if_exists ident(N) DROP CHECK. { alter_column(p, CQL_ALTER_CHECK, (struct cql_column_def){.name = N}); }
+
+/* Comments and security labels. */
+
+statement ::= COMMENT ON annotated IS annotation. { p->statement->kind = CQL_COMMENT; }
+statement ::= SECURITY LABEL provider ON annotated IS annotation. { p->statement->kind = CQL_SECURITY_LABEL; }
+provider ::= .
+provider ::= FOR role(N). { p->statement->annotation.provider = N; }
+annotation ::= NULL.
+annotation ::= STRING(T). { p->statement->annotation.text = cqli_new_leaf_term(p, CQL_TERM_STRING, T); }
+annotated ::= keyspace_word keyspace_target. { p->statement->annotation.object = CQL_OBJECT_KEYSPACE; }
+annotated ::= TABLE target. { p->statement->annotation.object = CQL_OBJECT_TABLE; }
+annotated ::= COLUMN member. { p->statement->annotation.object = CQL_OBJECT_COLUMN; }
+annotated ::= TYPE target. { p->statement->annotation.object = CQL_OBJECT_TYPE; }
+annotated ::= FIELD member. { p->statement->annotation.object = CQL_OBJECT_FIELD; }
+member ::= ident(N) DOT ident(M). {
+    p->statement->target.name = N;
+    p->statement->annotation.member = M;
+}
+member ::= ident(K) DOT ident(N) DOT ident(M). {
+    p->statement->target = (struct cql_name){K, N};
+    p->statement->annotation.member = M;
+}
+
 /* Statements that are parsed and then rejected as unsupported. */
 
 statement ::= CREATE or_replace FUNCTION if_not_exists target LP function_arguments RP null_input RETURNS comparator LANGUAGE ident AS
@@ -242,14 +313,6 @@ statement ::= DROP TRIGGER if_exists ident ON target. {
 statement ::= ADD IDENTITY if_not_exists STRING TO ROLE role. { refuse(p, "ADD IDENTITY", why_identity); }
 statement ::= DROP IDENTITY if_exists STRING. { refuse(p, "DROP IDENTITY", why_identity); }
 
-mask_or_not ::= .
-mask_or_not ::= mask.
-mask ::= MASKED WITH mask_function. { refuse(p, "MASKED WITH", why_mask); }
-mask_function ::= DEFAULT.
-mask_function ::= ident LP RP.
-mask_function ::= ident LP terms RP.
-alteration ::= ALTER alter_if_exists ident mask.
-alteration ::= ALTER alter_if_exists ident DROP MASKED. { refuse(p, "DROP MASKED", why_mask); }
 alteration ::= DROP COMPACT STORAGE. {
     refuse(p, "DROP COMPACT STORAGE",
            "it is disabled, as it is by default in Cassandra; copy the rows to a new table");

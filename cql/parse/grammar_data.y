@@ -61,9 +61,11 @@ bind(A) ::= COLON(T) name(N). { A = cqli_new_bind_marker(p, T.start, cqli_identi
 path(A) ::= name(N). { A = cqli_new_column_term(p, N); }
 path(A) ::= path(P) DOT name(N). { A = cqli_new_field_term(p, P, N); }
 
+%type plain_call {struct cql_term *}
+plain_call(A) ::= path(P) LP RP(E). { A = cqli_new_call_term(p, P, (struct cqli_terms){0}, E.start + E.len); }
+plain_call(A) ::= path(P) LP terms(L) RP(E). { A = cqli_new_call_term(p, P, L, E.start + E.len); }
 %type call {struct cql_term *}
-call(A) ::= path(P) LP RP(E). { A = cqli_new_call_term(p, P, (struct cqli_terms){0}, E.start + E.len); }
-call(A) ::= path(P) LP terms(L) RP(E). { A = cqli_new_call_term(p, P, L, E.start + E.len); }
+call(A) ::= plain_call(C). { A = C; }
 call(A) ::= path(P) LP STAR(S) RP(E). {
     struct cqli_terms args = {0};
     if (P && (P->kind != CQL_TERM_COLUMN || !base_slice_equal(P->text, BASE_SLICE_LIT("count"))))
