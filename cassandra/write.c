@@ -90,6 +90,19 @@ static int corrupt_mutation(const struct write_state *w)
 
 /* Deletions. */
 
+/* Appends the FROM and USING clauses of a DELETE. */
+static void put_delete_source(const struct write_state *w, struct cassi_statement *s,
+                              const struct model_table *table, int64_t ts)
+{
+    cassi_put_text(s, " FROM ");
+    cassi_put_table(s, table);
+    s->counts = model_table_has_counters(table);
+    if (!s->counts && !w->conditions) { /* the others take no client timestamp */
+        cassi_put_text(s, " USING TIMESTAMP ");
+        cassi_put_bigint(s, ts);
+    }
+}
+
 /* Adds a DELETE for `range`, or for the whole partition if it is NULL. */
 static int add_range_delete(struct write_state *w, const struct model_table *table,
                             struct base_slice pkey, const struct model_range *range, int64_t ts)
@@ -97,13 +110,8 @@ static int add_range_delete(struct write_state *w, const struct model_table *tab
     struct cassi_statement *s = add_statement(w);
     if (!s)
         return base_err_code(w->err);
-    cassi_put_text(s, "DELETE FROM ");
-    cassi_put_table(s, table);
-    s->counts = model_table_has_counters(table);
-    if (!s->counts && !w->conditions) { /* the others take no client timestamp */
-        cassi_put_text(s, " USING TIMESTAMP ");
-        cassi_put_bigint(s, ts);
-    }
+    cassi_put_text(s, "DELETE");
+    put_delete_source(w, s, table, ts);
     BASE_TRY(cassi_put_partition(s, table, pkey, w->err));
     if (range)
         BASE_TRY(cassi_put_range(s, table, range, true, w->err));
@@ -112,11 +120,17 @@ static int add_range_delete(struct write_state *w, const struct model_table *tab
 
 /* Values. */
 
+/* Returns true for a null that CQL cannot assign, to a counter or to a column with constraints. */
+static bool needs_delete(const struct cassi_assignment *a)
+{
+    return a->is_null && (a->column->type->kind == MODEL_TYPE_COUNTER || a->column->check.len);
+}
+
 /* Returns true if `a` is still pending and fits a statement with this timestamp and TTL. */
 static bool can_join_statement(const struct cassi_assignment *a, int64_t ts, int32_t ttl)
 {
     /* A null can join a statement with any TTL. */
-    return !a->is_done && a->ts == ts && (a->ttl == ttl || a->is_null);
+    return !a->is_done && !needs_delete(a) && a->ts == ts && (a->ttl == ttl || a->is_null);
 }
 
 /* Returns true if `a` can follow `last` in one UPDATE. An UPDATE can set several map entries or UDT
@@ -214,11 +228,34 @@ static int add_insert(struct write_state *w, const struct model_table *table,
     return check_statement(w, s);
 }
 
-/* Adds UPDATE statements until every assignment is done. */
+/* Adds one DELETE for all[0] and the other assignments with its timestamp that need one. */
+static int add_column_delete(struct write_state *w, const struct model_table *table,
+                             struct base_slice pkey, struct base_slice ckey,
+                             struct cassi_assignment *all, size_t count)
+{
+    struct cassi_statement *s = add_statement(w);
+    if (!s)
+        return base_err_code(w->err);
+    for (size_t i = 0; i < count; i++) {
+        if (!needs_delete(&all[i]) || all[i].ts != all[0].ts)
+            continue;
+        cassi_put_text(s, i ? ", " : "DELETE ");
+        cassi_put_name(s, all[i].column->name);
+        all[i].is_done = true;
+    }
+    put_delete_source(w, s, table, all[0].ts);
+    BASE_TRY(put_key(w, s, table, pkey, ckey, (struct base_slice){0}));
+    return check_statement(w, s);
+}
+
+/* Adds DELETE and UPDATE statements until every assignment is done. */
 static int add_updates(struct write_state *w, const struct model_table *table,
                        struct base_slice pkey, struct base_slice ckey, struct base_slice originals,
                        struct cassi_assignment *all, size_t count)
 {
+    for (size_t i = 0; i < count; i++)
+        if (!all[i].is_done && needs_delete(&all[i]))
+            BASE_TRY(add_column_delete(w, table, pkey, ckey, all + i, count - i));
     for (size_t first = 0; first < count; first++) {
         if (all[first].is_done)
             continue;
@@ -252,31 +289,6 @@ static int add_updates(struct write_state *w, const struct model_table *table,
     return BASE_OK;
 }
 
-/* Adds one DELETE that names the counter columns being set to null, if there are any. */
-static int add_counter_delete(struct write_state *w, const struct model_table *table,
-                              struct base_slice pkey, struct base_slice ckey,
-                              struct cassi_assignment *all, size_t count)
-{
-    struct cassi_statement *s = NULL;
-    for (size_t i = 0; i < count; i++) {
-        if (!all[i].is_null)
-            continue;
-        const char *before = s ? ", " : "DELETE ";
-        if (!s && !(s = add_statement(w)))
-            return base_err_code(w->err);
-        cassi_put_text(s, before);
-        cassi_put_name(s, all[i].column->name);
-        all[i].is_done = true;
-    }
-    if (!s)
-        return BASE_OK;
-    cassi_put_text(s, " FROM ");
-    cassi_put_table(s, table);
-    s->counts = true;
-    BASE_TRY(put_key(w, s, table, pkey, ckey, (struct base_slice){0}));
-    return check_statement(w, s);
-}
-
 /* Adds the statements for one row. An empty `ckey` denotes the partition's static row. */
 static int translate_row(struct write_state *w, const struct model_table *table,
                          struct base_slice pkey, struct base_slice ckey, struct base_slice encoded)
@@ -293,9 +305,7 @@ static int translate_row(struct write_state *w, const struct model_table *table,
     }
     BASE_TRY(cassi_build_assignments(&w->arena, table, &row, w->now_s, &w->ends, &all, &assignments,
                                      w->err));
-    if (model_table_has_counters(table))
-        BASE_TRY(add_counter_delete(w, table, pkey, ckey, all, assignments));
-    else if (row.flags & MODEL_ROW_LIVENESS)
+    if (!model_table_has_counters(table) && (row.flags & MODEL_ROW_LIVENESS))
         BASE_TRY(add_insert(w, table, pkey, ckey, &row, all, assignments));
     return add_updates(w, table, pkey, ckey, row.originals, all, assignments);
 }

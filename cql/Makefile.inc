@@ -17,6 +17,7 @@ libcql_la_SOURCES = \
 	cql/core/type_class.c \
 	cql/cql.h \
 	cql/ddl/analyze.c \
+	cql/ddl/analyze_check.c \
 	cql/ddl/analyze_index.c \
 	cql/ddl/analyze_like.c \
 	cql/ddl/analyze_table.c \
@@ -68,6 +69,7 @@ libcql_la_SOURCES = \
 	cql/modify/build.c \
 	cql/modify/cells.c \
 	cql/modify/condition.c \
+	cql/modify/constraints.c \
 	cql/modify/guardrails.c \
 	cql/modify/json.c \
 	cql/modify/modify.c \

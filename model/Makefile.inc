@@ -85,6 +85,8 @@ libmodel_la_SOURCES = \
 	model/schema/codec.c \
 	model/schema/compaction.c \
 	model/schema/compaction.h \
+	model/schema/constraint.c \
+	model/schema/constraint.h \
 	model/schema/guardrails.c \
 	model/schema/guardrails.h \
 	model/schema/index_options.h \
@@ -101,6 +103,9 @@ libmodel_la_SOURCES = \
 	model/sql/column.h \
 	model/text/analyzer.c \
 	model/text/analyzer.h \
+	model/text/length.h \
+	model/text/regexp.c \
+	model/text/regexp.h \
 	model/type/arith.c \
 	model/type/arith.h \
 	model/type/datetime.c \

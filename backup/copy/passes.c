@@ -210,6 +210,8 @@ int backup_copy_run(struct backup_copy_job *job, struct base_err *err)
                           : run_pass(job, &(struct backup_copy_pass){.number = 1}, err);
         model_schema_release(job->initial_target_schema);
     }
+    if (rc == BASE_OK && node_is_foreign(job->to.node))
+        backupi_copy_constraints(job);
     backupi_written_free(job->written);
     backupi_written_free(job->attempts);
     base_buf_fini(&job->caveats);

@@ -1,5 +1,7 @@
 /* Schema copy. Creates the objects that the target lacks by executing the statements that DESCRIBE
  * prints for the source. */
+#include <stdlib.h>
+
 #include "auth/auth.h"
 #include "backup/copy/copy_private.h"
 #include "cql/cql.h"
@@ -162,6 +164,25 @@ static int add_keyspace(const struct backup_copy_job *job, const struct model_ke
     return rc;
 }
 
+/* Creates the table. Over cassandra://, its constraints wait for backupi_copy_constraints(). */
+static int create_table(const struct backup_copy_job *job, const struct model_table *source,
+                        struct base_buf *text, struct base_err *err)
+{
+    struct model_table table = *source;
+    struct model_column *columns = calloc(table.column_count, sizeof *columns);
+    if (!columns)
+        return base_err_no_memory(err, NULL);
+    for (size_t i = 0; i < table.column_count; i++) {
+        columns[i] = source->columns[i];
+        if (node_is_foreign(job->to.node))
+            columns[i].check = (struct base_slice){0};
+    }
+    table.columns = columns;
+    int rc = execute_ddl(job, cql_describe_table_as_declared(&table, text), text, err);
+    free(columns);
+    return rc;
+}
+
 /* Creates the keyspace, its types and its selected tables, where the target lacks them. */
 static int create_keyspace(const struct backup_copy_job *job, const struct model_keyspace *keyspace,
                            struct base_buf *text, struct base_err *err)
@@ -183,7 +204,7 @@ static int create_keyspace(const struct backup_copy_job *job, const struct model
         const struct model_table *table = keyspace->tables[i];
         if (backupi_copy_is_table_selected(&job->names, table) &&
             !model_schema_table(existing, table->keyspace, table->name))
-            rc = execute_ddl(job, cql_describe_table_as_declared(table, text), text, err);
+            rc = create_table(job, table, text, err);
         if (rc == BASE_E_INVALID && model_table_has_counters(table))
             rc = BASE_OK; /* some member does not support counters; copy_table() reports it */
     }
@@ -232,6 +253,32 @@ void backupi_copy_indexes(const struct backup_copy_job *job, const struct model_
     }
     base_buf_fini(&text);
     model_schema_release(existing);
+}
+
+void backupi_copy_constraints(const struct backup_copy_job *job)
+{
+    struct model_schema *schema = node_schema(job->from.node);
+    struct model_schema *existing = node_schema(job->to.node);
+    struct base_buf text;
+    base_buf_init(&text, 64u << 20);
+    for (size_t t = 0; t < schema->table_count; t++) {
+        const struct model_table *table = schema->tables_by_id[t], *target;
+        if (!backupi_copy_is_table_selected(&job->names, table) ||
+            backupi_copy_find_target_table(existing, table, &target, NULL) != BASE_OK)
+            continue;
+        for (size_t i = 0; i < table->column_count; i++) {
+            const struct model_column *column = &table->columns[i];
+            struct base_err err = {0};
+            if (column->check.len && !target->columns[i].check.len &&
+                execute_ddl(job, cql_describe_check(table, column, &text), &text, &err) != BASE_OK)
+                job->notify("cannot create the constraints of %.*s.%.*s in %s: %s\n",
+                            BASE_SLICE_ARG(table->name), BASE_SLICE_ARG(column->name), job->to.name,
+                            err.text);
+        }
+    }
+    base_buf_fini(&text);
+    model_schema_release(existing);
+    model_schema_release(schema);
 }
 
 int backupi_copy_find_target_table(const struct model_schema *schema,

@@ -136,17 +136,6 @@ static void add_column(struct draft *draft, const struct cql_column_def *def,
                               .type = type};
 }
 
-/* Replaces the constraints of `column` by those of `def`. */
-static int set_check(struct cqli_analysis *a, const struct cql_column_def *def,
-                     struct model_column *column)
-{
-    column->check = (struct base_slice){0};
-    return def->constraints
-               ? base_err_set(a->err, BASE_E_INVALID,
-                              "Constraints are not supported: validate values in the client")
-               : BASE_OK;
-}
-
 /* Replaces the mask of `column` by that of `def`. */
 static int set_mask(struct cqli_analysis *a, const struct cql_column_def *def,
                     struct model_column *column)
@@ -162,7 +151,7 @@ static int set_attributes(struct cqli_analysis *a, struct draft *draft,
                           const struct cql_column_def *def)
 {
     struct model_column *column = find_column(draft, def->name);
-    BASE_TRY(set_check(a, def, column));
+    BASE_TRY(cqli_analyze_check(a, def, column));
     return set_mask(a, def, column);
 }
 
@@ -567,7 +556,7 @@ static int alter_column_attribute(struct cqli_analysis *a, struct draft *draft)
     if (!column)
         return a->statement->alter_conditional ? BASE_OK
                                                : column_not_found_error(a, draft, def->name);
-    return a->statement->alter == CQL_ALTER_CHECK ? set_check(a, def, column)
+    return a->statement->alter == CQL_ALTER_CHECK ? cqli_analyze_check(a, def, column)
                                                   : set_mask(a, def, column);
 }
 

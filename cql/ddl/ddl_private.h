@@ -4,6 +4,7 @@
 
 #include "model/schema/schema.h"
 
+struct cql_column_def;
 struct model_type;
 struct cql_context;
 struct cql_ddl;
@@ -52,6 +53,9 @@ BASE_MUST int cqli_resolve_type(struct cqli_analysis *a, const struct model_keys
 /* Returns true if `name` is a built-in or reserved type name, which a user-defined type cannot
  * use. */
 bool cqli_type_name_is_builtin(struct base_slice name);
+/* Replaces the constraints of `column` by those of `def`. Returns INVALID, SYNTAX or NOMEM. */
+BASE_MUST int cqli_analyze_check(struct cqli_analysis *a, const struct cql_column_def *def,
+                                 struct model_column *column);
 
 /* These four functions analyze the statements on one kind of schema object and fill in a->out. */
 int cqli_analyze_type(struct cqli_analysis *a);

@@ -4,6 +4,7 @@
 #include "cql/cql.h"
 #include "cql/ddl/ddl_private.h"
 #include "cql/parse/parse.h"
+#include "model/schema/constraint.h"
 #include "model/schema/index_options.h"
 #include "model/schema/sql_definition.h"
 #include "model/type/type.h"
@@ -112,6 +113,24 @@ static void put_column(struct base_buf *out, struct base_slice name, const struc
     base_buf_add_str(out, is_static ? " static" : "");
 }
 
+static void put_check(struct base_buf *out, const struct model_column *column)
+{
+    struct base_buf name;
+    if (!column->check.len)
+        return;
+    base_buf_init(&name, 2 * column->name.len + 2);
+    base_buf_record(out, cql_put_identifier(column->name, &name));
+    base_buf_add_str(out, " CHECK ");
+    model_check_print(column, base_buf_view(&name), out);
+    base_buf_fini(&name);
+}
+
+static void put_live_column(struct base_buf *out, const struct model_column *column)
+{
+    put_column(out, column->name, column->type, column->kind == MODEL_COLUMN_STATIC);
+    put_check(out, column);
+}
+
 /* Returns the dropped column named `name` that has the smallest id greater than `after`, or NULL.
  * For one name, id order is the order in which the columns were dropped. */
 static const struct model_dropped_column *find_next_drop(const struct model_table *t,
@@ -153,7 +172,7 @@ static void put_columns(struct base_buf *out, const struct model_table *t, bool 
                 (internals && find_next_drop(t, column->name, 0)))
                 continue;
             base_buf_add_str(out, separator);
-            put_column(out, column->name, column->type, column->kind == MODEL_COLUMN_STATIC);
+            put_live_column(out, column);
             base_buf_add_str(out, has_single_key && i == 0 ? " PRIMARY KEY" : "");
             separator = ",\n    ";
         }
@@ -194,7 +213,7 @@ static void put_columns_as_declared(struct base_buf *out, const struct model_tab
             put_first_definition(out, t, t->drop_filters[dropped++].id);
         if (internals && find_next_drop(t, column->name, 0))
             continue;
-        put_column(out, column->name, column->type, column->kind == MODEL_COLUMN_STATIC);
+        put_live_column(out, column);
         base_buf_add_str(out, ",\n    ");
     }
     while (dropped < t->dropped_count)
@@ -202,14 +221,21 @@ static void put_columns_as_declared(struct base_buf *out, const struct model_tab
     put_primary_key(out, t);
 }
 
-static void put_alter_add(struct base_buf *out, const struct model_table *t, struct base_slice name,
-                          const struct model_type *type, bool is_static)
+static void put_alter(struct base_buf *out, const struct model_table *t, const char *action)
 {
     base_buf_add_str(out, "\nALTER TABLE ");
     put_qualified(out, t->keyspace, t->name);
-    base_buf_add_str(out, " ADD ");
-    put_column(out, name, type, is_static);
-    base_buf_add_str(out, ";");
+    base_buf_addf(out, " %s ", action);
+}
+
+int cql_describe_check(const struct model_table *table, const struct model_column *column,
+                       struct base_buf *out)
+{
+    size_t start = out->len;
+    put_alter(out, table, "ALTER");
+    put_name(out, column->name);
+    put_check(out, column);
+    return base_buf_end_or_undo(out, start);
 }
 
 /* Writes the ALTER TABLE statements that replay the history of each dropped column name, in
@@ -223,17 +249,21 @@ static void put_drops(struct base_buf *out, const struct model_table *t)
         if (drop != &t->dropped[i])
             continue;
         for (; drop; drop = next) {
-            base_buf_add_str(out, "\nALTER TABLE ");
-            put_qualified(out, t->keyspace, t->name);
-            base_buf_add_str(out, " DROP ");
+            put_alter(out, t, "DROP");
             put_name(out, name);
             base_buf_addf(out, " USING TIMESTAMP %lld;", (long long)drop->dropped_us);
             next = find_next_drop(t, name, drop->id);
-            if (next)
-                put_alter_add(out, t, name, next->type, next->is_static);
+            if (next) {
+                put_alter(out, t, "ADD");
+                put_column(out, name, next->type, next->is_static);
+                base_buf_add_str(out, ";");
+            }
         }
-        if (current)
-            put_alter_add(out, t, name, current->type, current->kind == MODEL_COLUMN_STATIC);
+        if (current) {
+            put_alter(out, t, "ADD");
+            put_live_column(out, current);
+            base_buf_add_str(out, ";");
+        }
     }
 }
 

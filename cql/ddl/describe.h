@@ -4,6 +4,7 @@
 
 #include "base/bytes.h"
 
+struct model_column;
 struct model_keyspace;
 struct model_options;
 struct model_schema;
@@ -13,6 +14,10 @@ struct model_table;
  * order in which they were declared and added, which is the order that SQL sees. May fail with
  * NOMEM or LIMIT. */
 BASE_MUST int cql_describe_table_as_declared(const struct model_table *table, struct base_buf *out);
+/* Appends the ALTER TABLE statement that gives a column its constraints, of which it must have
+ * some. May fail with NOMEM or LIMIT. */
+BASE_MUST int cql_describe_check(const struct model_table *table, const struct model_column *column,
+                                 struct base_buf *out);
 /* Appends the options as a map literal. May fail with NOMEM or LIMIT. */
 BASE_MUST int cql_describe_map(const struct model_options *options, struct base_buf *out);
 

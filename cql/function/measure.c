@@ -2,6 +2,7 @@
  * format_time. */
 #include "cql/core/message.h"
 #include "cql/function/function.h"
+#include "model/text/length.h"
 
 #include <stdio.h>
 
@@ -9,23 +10,15 @@
 
 enum { UTF16_UNITS, OCTETS };
 
-static size_t count_utf16_units(struct base_slice utf8)
-{
-    size_t count = 0;
-    for (size_t i = 0; i < utf8.len; i++)
-        if ((utf8.data[i] & 0xC0) != 0x80)
-            count += utf8.data[i] >= 0xF0 ? 2 : 1;
-    return count;
-}
-
 static int run_length(const struct cqli_expr *call, const struct cql_value *args,
                       struct cqli_eval *eval, struct cql_value *out)
 {
     uint8_t bytes[4];
     if (args[0].state != CQL_VALUE_SET)
         return BASE_OK;
-    const size_t length =
-        call->function->op == OCTETS ? args[0].bytes.len : count_utf16_units(args[0].bytes);
+    const size_t length = call->function->op == OCTETS
+                              ? args[0].bytes.len
+                              : model_text_count_utf16_units(args[0].bytes);
     base_put_be32(bytes, (uint32_t)length);
     return cqli_eval_copy(eval, bytes, sizeof bytes, out);
 }

@@ -430,6 +430,8 @@ static int build_row(struct cqli_update *u, size_t partition, struct base_slice 
     }
     model_row_end(&row);
     *out = base_buf_view(&bytes);
+    if (BASE_UNLIKELY(m->table->has_checks))
+        BASE_TRY(cqli_update_check_row(u, pkey, ckey, *out));
     BASE_TRY(model_index_check_row(m->table, *out, u->eval.err));
     return is_in_transaction && out->len ? cqli_sequence_record(u, pkey, ckey, *out) : BASE_OK;
 }

@@ -7,6 +7,7 @@
  *   build.c      evaluates a statement's values and target and builds its rows
  *   cells.c      builds the cells of one column
  *   guardrails.c checks a statement's target and values against the guardrails
+ *   constraints.c checks the built rows against the constraints of their columns
  *   mutations.c  combines rows and deletions into one mutation per partition
  *   run.c        runs the state machine: read before write, write, result
  *   sequence.c   shows a write of a transaction the earlier writes to its row
@@ -249,6 +250,10 @@ BASE_MUST int cqli_update_guard(struct cqli_update *u);
 /* Checks the result of a CQLI_ADD operation like cqli_guard(), if any guardrail is on. */
 BASE_MUST int cqli_update_guard_sum(struct cqli_update *u, const struct model_column *column,
                                     struct base_slice sum);
+/* Checks a row that the statement has built against the table's constraints. `ckey` is empty for
+ * the static row. Returns like model_check_key(). */
+BASE_MUST int cqli_update_check_row(struct cqli_update *u, struct base_slice pkey,
+                                    struct base_slice ckey, struct base_slice row);
 /* Adds the statement's rows and tombstones to `collector`. */
 BASE_MUST int cqli_update_build(struct cqli_update *u, struct cqli_mutations *collector);
 /* Adds deletions that name the rows and ranges which the statement would write, without evaluating
@@ -298,6 +303,7 @@ struct cqli_run {
     const struct base_err *deferred_err;
     struct cqli_row_conditions *row_conditions; /* one or two per statement with conditions */
     size_t row_conditions_count;
+    uint64_t check_work; /* see model_check_value() */
     /* Read before write. */
     struct model_read cmd;
     uint32_t *columns; /* storage for cmd.columns */

@@ -214,9 +214,8 @@ constraints_or_not(A) ::= constraints(C). { A = C; }
 constraints(A) ::= not_null(N). { A = N; }
 constraints(A) ::= CHECK checks(L). { A = L.head; }
 constraints(A) ::= not_null(N) CHECK checks(L). {
-    A = N;
-    if (A)
-        A->next = L.head;
+    APPEND(L, N);
+    A = L.head;
 }
 %type checks {struct constraints}
 checks(A) ::= check(C). { A = (struct constraints){C, C}; }

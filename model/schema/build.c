@@ -586,6 +586,7 @@ static int build_table(struct build *b, const struct model_table *from, struct m
     BASE_TRY(build_column_ids(b, to));
     BASE_TRY(build_indexes(b, from, to));
     BASE_TRY(check_column_names(b, to));
+    BASE_TRY(modeli_checks_compile(b->arena, to, b->err));
     BASE_TRY(build_table_options(b, &from->options, &to->options));
     return from->view ? build_view(b, from->view, &to->view) : BASE_OK;
 }

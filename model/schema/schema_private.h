@@ -38,6 +38,11 @@ BASE_MUST int modeli_indexes_check(const struct model_table *table, struct base_
 const char *modeli_indexes_validate_alter(const struct model_table *from,
                                           const struct model_table *to);
 
+/* Validates the constraints of a table whose columns are already built, and sets table->checks.
+ * Returns INVALID or NOMEM on failure. */
+BASE_MUST int modeli_checks_compile(struct base_arena *arena, struct model_table *table,
+                                    struct base_err *err);
+
 /* Validates the views of a built keyspace, links each base table to its views, and adds their
  * number to *view_count. Returns INVALID or NOMEM on failure. */
 BASE_MUST int modeli_views_attach(struct base_arena *arena, const struct model_keyspace *keyspace,

@@ -42,6 +42,7 @@ script_tests += \
 	tests/proc/sql_test \
 	tests/proc/table_activity_test \
 	tests/proc/table_options_test \
+	tests/proc/cql_constraints_test \
 	tests/proc/tombstones_test \
 	tests/proc/transaction_model_test \
 	tests/proc/untrusted_directory_test \

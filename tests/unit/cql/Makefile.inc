@@ -9,6 +9,7 @@ c_tests += \
 	tests/unit/cql/function/aggregate_test \
 	tests/unit/cql/function/function_test \
 	tests/unit/cql/modify/condition_test \
+	tests/unit/cql/modify/constraints_test \
 	tests/unit/cql/modify/guardrails_test \
 	tests/unit/cql/modify/modify_test \
 	tests/unit/cql/parse/admin_grammar_test \

@@ -1,0 +1,84 @@
+/* Enforces column constraints on the rows that a statement builds, with CQL's rules for null.
+ *
+ * 1. The cells are checked rather than the operands, so that computed values are covered.
+ * 2. An assigned null violates every constraint. DELETE of a column violates only NOT NULL.
+ * 3. A statement that may create a row must set its NOT NULL columns, including the static ones.
+ * 4. The keys of a DELETE are not checked, so that rows older than a constraint can be removed. */
+#include "cql/modify/modify_private.h"
+#include "model/schema/constraint.h"
+
+/* Returns false if the statement changes only existing rows. A sum needs a stored value. */
+static bool may_create_row(const struct cqli_modify *m)
+{
+    if (m->kind != CQL_UPDATE || m->if_kind == CQLI_IF_EXISTS)
+        return m->kind == CQL_INSERT;
+    for (size_t i = 0; i < m->operation_count; i++)
+        if (m->operations[i].kind != CQLI_ADD)
+            return true;
+    return false;
+}
+
+static bool is_assigned(const struct cqli_update *u, const struct model_column *column)
+{
+    for (size_t i = 0; i < u->m->operation_count; i++)
+        if (u->m->operations[i].column == column)
+            return u->operands[i].value.state != CQL_VALUE_UNSET;
+    return false;
+}
+
+static int fail_not_null(struct cqli_update *u, const struct model_column *column,
+                         const char *remedy)
+{
+    return base_err_set(u->eval.err, BASE_E_INVALID, "Constraint NOT NULL of column '%.*s': %s",
+                        BASE_SLICE_ARG(column->name), remedy);
+}
+
+/* Checks a value or a tombstone. */
+static int check_cell(struct cqli_update *u, const struct model_column *column,
+                      const struct model_cell *cell)
+{
+    if (model_cell_is_live(cell))
+        return model_check_value(u->m->table, column, cell->value, &u->run->check_work,
+                                 u->eval.err);
+    if (model_check_is_not_null(column))
+        return fail_not_null(u, column, "give the column a value, or delete the whole row");
+    if (u->m->kind == CQL_DELETE)
+        return BASE_OK;
+    return base_err_set(u->eval.err, BASE_E_INVALID,
+                        "Column '%.*s' has a constraint, so it cannot be set to null: %s",
+                        BASE_SLICE_ARG(column->name),
+                        u->m->json ? "omit it and use DEFAULT UNSET"
+                                   : "omit it, leave it unset, or DELETE it");
+}
+
+int cqli_update_check_row(struct cqli_update *u, struct base_slice pkey, struct base_slice ckey,
+                          struct base_slice encoded)
+{
+    const struct model_table *table = u->m->table;
+    const bool may_create = may_create_row(u->m);
+    struct model_row row;
+    struct model_cell cell;
+    if (!encoded.len)
+        return BASE_OK;
+    if (!model_row_decode(encoded, &row))
+        return base_err_set(u->eval.err, BASE_E_CORRUPT, "corrupt row");
+    if (u->m->kind != CQL_DELETE)
+        BASE_TRY(model_check_key(table, pkey, ckey, &u->run->check_work, u->eval.err));
+    struct model_cells cells = model_cells_begin(&row);
+    bool has_cell = model_cells_next(&cells, &cell) > 0;
+    for (size_t i = 0; i < table->column_count; i++) {
+        const struct model_column *column = &table->columns[table->columns_by_id[i]];
+        if (!column->check.len || (!ckey.len && column->kind != MODEL_COLUMN_STATIC))
+            continue;
+        while (has_cell && cell.column < column->id)
+            has_cell = model_cells_next(&cells, &cell) > 0;
+        if (has_cell && cell.column == column->id)
+            BASE_TRY(check_cell(u, column, &cell));
+        else if (may_create && model_check_is_not_null(column) &&
+                 !(ckey.len && column->kind == MODEL_COLUMN_STATIC && is_assigned(u, column)))
+            return fail_not_null(u, column,
+                                 "the statement may create a row, so give the column a value, or "
+                                 "use UPDATE with IF EXISTS");
+    }
+    return BASE_OK;
+}
