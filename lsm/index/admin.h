@@ -24,9 +24,9 @@ struct lsm_index_file {
 void lsm_index_list_files(struct lsm_table *table, uint32_t index_id,
                           void (*visit)(void *ctx, const struct lsm_index_file *file), void *ctx);
 
-/* Waits briefly if the table's indexes are being built. Returns false if they are not, or if the
- * build has met an error. */
-bool lsm_index_poll_build(struct lsm_table *table);
+/* Sets *is_running to whether the table's indexes are being built, and if so waits briefly. Returns
+ * the error of a build that has failed. */
+BASE_MUST int lsm_index_poll_build(struct lsm_table *table, bool *is_running, struct base_err *err);
 
 /* Rebuilds these indexes for every SSTable that the table has now, and waits until that is done.
  * Each new file atomically replaces the old one, which serves reads until then. Ids that the table

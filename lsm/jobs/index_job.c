@@ -266,16 +266,18 @@ void lsmi_index_schedule_build(struct lsm_table *table)
         lsmi_table_job_schedule(&table->index_job.job);
 }
 
-bool lsm_index_poll_build(struct lsm_table *table)
+int lsm_index_poll_build(struct lsm_table *table, bool *is_running, struct base_err *err)
 {
     const struct lsmi_table_job *job = &table->index_job.job;
     pthread_mutex_lock(&table->lock);
-    const bool is_running = job->posted && !job->failing;
+    const int rc = job->failing || job->stopped ? job->err.code : BASE_OK;
+    if (rc != BASE_OK)
+        base_err_copy(err, &job->err);
+    *is_running = job->posted && rc == BASE_OK && !lsmi_is_stopping(table->store);
     pthread_mutex_unlock(&table->lock);
-    if (!is_running || lsmi_is_stopping(table->store))
-        return false;
-    base_executor_wait(table->store->options.executor, LSMI_WAIT_NS);
-    return true;
+    if (*is_running)
+        base_executor_wait(table->store->options.executor, LSMI_WAIT_NS);
+    return rc;
 }
 
 /* Components of a table. */

@@ -72,24 +72,31 @@ int nodei_run_ddl(struct node_session *session, nodei_ddl_fn *analyze, void *ctx
     }
 }
 
-void nodei_await_indexes(struct node_session *session, struct base_slice keyspace,
-                         struct base_slice name)
+int nodei_await_indexes(struct node_session *session, struct base_slice keyspace,
+                        struct base_slice name, struct base_err *err)
 {
     const struct lsm_wait wait = nodei_spill_make_wait(session);
     struct model_schema *schema = node_schema(session->node);
     const struct model_table *table = model_schema_table(schema, keyspace, name);
-    struct base_err ignored;
-    base_err_clear(&ignored);
+    bool is_building = table != NULL;
+    int rc = BASE_OK;
     /* The session leaves the store between polls, so that it delays no DROP and no handover. */
-    for (bool is_building = table != NULL, is_flushed = false; is_building; is_flushed = true) {
+    for (bool is_flushed = false; is_building && rc == BASE_OK; is_flushed = true) {
         struct nodei_table_ref ref;
-        if (nodei_interrupted(session) || nodei_store_enter(session, &ignored) != BASE_OK)
+        if (nodei_store_enter(session, NULL) != BASE_OK)
             break;
-        is_building = nodei_table_find(session, table, &ref, &ignored) == BASE_OK &&
-                      (is_flushed ||
-                       lsm_flush(session->node->store, ref.table, &wait, &ignored) == BASE_OK) &&
-                      lsm_index_poll_build(ref.table);
+        is_building = nodei_table_find(session, table, &ref, NULL) == BASE_OK;
+        if (is_building)
+            rc = is_flushed ? lsm_index_poll_build(ref.table, &is_building, err)
+                            : lsm_flush(session->node->store, ref.table, &wait, err);
         nodei_leave_store(session);
+        if (rc == BASE_OK && is_building && nodei_interrupted(session))
+            rc = base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
     }
     model_schema_release(schema);
+    if (rc == BASE_OK)
+        return BASE_OK;
+    return base_err_wrap(err, rc,
+                         "the index was created but is not built yet (the build continues "
+                         "in the background; DROP INDEX cancels it)");
 }
