@@ -520,6 +520,13 @@ static struct owner_pages *owner_pages_of(struct nodei_pages *pages)
     return BASE_CONTAINER(pages, struct owner_pages, pages);
 }
 
+/* Returns whether an owner of release 0.3.0 could not decode the command. */
+static bool is_extended(const struct model_command *command)
+{
+    return command->rank.count ||
+           (command->by_index && model_command_has_extended_filters(&command->cmd));
+}
+
 /* Sends the request for the next page without waiting, unless take_page() has already sent it as a
  * prefetch. */
 static int request_page(struct nodei_pages *pages, struct base_err *err)
@@ -528,8 +535,8 @@ static int request_page(struct nodei_pages *pages, struct base_err *err)
     if (p->requested)
         return BASE_OK;
     base_buf_reset(&p->request);
-    const uint8_t head[] = {p->command.rank.count ? NODEI_REQUEST_RANKED_PAGE
-                                                  : NODEI_REQUEST_PROJECTED_PAGE,
+    const uint8_t head[] = {is_extended(&p->command) ? NODEI_REQUEST_EXTENDED_PAGE
+                                                     : NODEI_REQUEST_PROJECTED_PAGE,
                             (uint8_t)p->consistency};
     int rc = base_buf_put(&p->request, head, sizeof head);
     if (rc == BASE_OK)
@@ -592,16 +599,19 @@ static int receive_page(struct nodei_pages *pages, struct base_slice *page, bool
     return rc == BASE_OK && end.more && !first ? request_page(pages, err) : rc;
 }
 
-/* Receives a page. Starts again without the rank limit if the owner is too old for it, or if the
- * result does not fit into one page (model_command_set_rank()). */
+/* Receives a page. Starts again without the rank limit or the filters if the owner is too old for
+ * them, or without the former if the result does not fit into one page (model_command_set_rank()). */
 static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *more,
                      struct base_err *err)
 {
     struct model_command *command = &owner_pages_of(pages)->command;
     const int rc = receive_page(pages, page, more, err);
-    if (!command->rank.count || !(rc == BASE_E_VERSION || (rc == BASE_OK && *more)))
+    const bool is_too_old = rc == BASE_E_VERSION && is_extended(command);
+    if (!is_too_old && !(command->rank.count && rc == BASE_OK && *more))
         return rc;
     command->rank.count = 0;
+    if (is_too_old && is_extended(command))
+        command->by_index = false;
     command->limits.bytes_max = NODEI_IPC_PAGE_BYTES;
     BASE_TRY(request_page(pages, err));
     return receive_page(pages, page, more, err);

@@ -373,7 +373,7 @@ static int dispatch_request(struct nodei_handler *handler, struct base_slice req
     case NODEI_REQUEST_PAGE:
     case NODEI_REQUEST_LIVE_PAGE:
     case NODEI_REQUEST_PROJECTED_PAGE:
-    case NODEI_REQUEST_RANKED_PAGE:
+    case NODEI_REQUEST_EXTENDED_PAGE:
         return handle_page(handler, &in, out, err);
     case NODEI_REQUEST_WRITE:
     case NODEI_REQUEST_WRITE_SHARDS:

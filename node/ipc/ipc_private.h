@@ -47,8 +47,8 @@ enum nodei_ipc_request {
     /* has_given_timestamps u8, read set (node/conflict/read_set.c), and a WRITE, TRANSACTION or
      * COMMIT_SPILL request that commits the transaction -> the response to that request */
     NODEI_REQUEST_COMMIT,
-    /* Like PAGE, for a command with a rank limit. */
-    NODEI_REQUEST_RANKED_PAGE,
+    /* Like PAGE, for a command with a rank limit or model_command_has_extended_filters(). */
+    NODEI_REQUEST_EXTENDED_PAGE,
 };
 enum {
     NODEI_WRITE_LOGGED = 1,       /* flags of NODEI_REQUEST_WRITE; this one is model_write.logged */

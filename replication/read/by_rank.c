@@ -21,8 +21,9 @@ bool repli_rank_can_send(const struct repl *repl, const struct model_read *cmd, 
     if (cmd->no_index || !repl_has_feature(repl, REPL_FEATURE_RANK_LIMITS))
         return false;
     if (!order->nearest)
-        return !cmd->filter_count || (repli_can_push_all_filters(table, cmd, compares ? 2 : 1) &&
-                                      (!compares || cmd->filters[0].column == order->column));
+        return !cmd->filter_count ||
+               (repli_can_push_all_filters(repl, table, cmd, compares ? 2 : 1) &&
+                (!compares || cmd->filters[0].column == order->column));
     const bool needs_key_filters = compares && !model_order_is_approximate(order);
     for (size_t i = 0; needs_key_filters && i < cmd->filter_count; i++) {
         const struct model_column *filtered =

@@ -128,7 +128,8 @@ static bool is_filtered_by_replicas(const struct read_state *s)
     const struct ring_placement *placement;
     struct repli_requirement need;
     int rc = repli_read_plan(s->repl, read->table, read->consistency, &placement, &need, NULL);
-    return rc == BASE_OK && repli_can_push_all_filters(read->table, read->cmd, need.required);
+    return rc == BASE_OK &&
+           repli_can_push_all_filters(s->repl, read->table, read->cmd, need.required);
 }
 
 /* Returns the number of live rows wanted for this page. */
@@ -586,14 +587,6 @@ static void page_begin(struct repl *repl, struct repl_read *read)
         return;
     }
     BASE_ASSERT(!s->is_page_in_progress);
-    for (size_t i = 0; i < read->cmd->filter_count; i++) {
-        struct base_err err = {0};
-        if (read->cmd->filters[i].op > MODEL_FILTER_IN &&
-            repl_require_feature(repl, REPL_FEATURE_FILTER_OPS, &err) != BASE_OK) {
-            reject_page(read, BASE_E_INVALID, err.text);
-            return;
-        }
-    }
     if (!repli_admit(repl, ADMIT_BYTES)) {
         reject_page(read, BASE_E_OVERLOADED, "too many requests are in flight on this node");
         return;

@@ -314,8 +314,8 @@ BASE_MUST int repli_index_choice_encode_request(struct repli_fetch *fetch);
 void repli_index_choice_apply_counts(struct repli_fetch *fetch, const struct base_slice *response);
 /* Returns whether the replicas evaluate all of the command's filters. The result is an estimate,
  * used to decide how many rows to request. */
-bool repli_can_push_all_filters(const struct model_table *table, const struct model_read *cmd,
-                                unsigned required);
+bool repli_can_push_all_filters(const struct repl *repl, const struct model_table *table,
+                                const struct model_read *cmd, unsigned required);
 
 /* Collects the union of the keys in the contacts' pages, up to the smallest page end, into
  * fetch->row_keys, and stores that end in `row_keys_end` (by_index.c). Returns LIMIT if there are
