@@ -106,8 +106,17 @@ int lsmi_run_major(struct lsm_table *table, enum lsm_task_kind kind, const struc
 int lsm_compact_and_split(struct lsm_table *table, const struct lsm_wait *wait,
                           struct base_err *err)
 {
+    pthread_mutex_lock(&table->lock);
+    const bool splits = table->desc->desc.compaction.strategy == MODEL_STRATEGY_SIZE_TIERED;
+    pthread_mutex_unlock(&table->lock);
+    struct lsm_table_stats before, after;
+    lsm_table_get_stats(table, &before);
     atomic_fetch_add(&table->maintenance.split_calls, 1);
-    const int rc = lsmi_run_major(table, LSM_TASK_MAJOR_COMPACTION, wait, err);
+    int rc = lsmi_run_major(table, LSM_TASK_MAJOR_COMPACTION, wait, err);
+    /* The shares were taken from the inputs. If much of those was obsolete, divide what remains. */
+    lsm_table_get_stats(table, &after);
+    if (rc == BASE_OK && splits && after.disk_bytes < before.disk_bytes - before.disk_bytes / 8)
+        rc = lsmi_run_major(table, LSM_TASK_MAJOR_COMPACTION, wait, err);
     atomic_fetch_sub(&table->maintenance.split_calls, 1);
     return rc;
 }

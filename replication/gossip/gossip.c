@@ -71,6 +71,8 @@ static void set_liveness(struct repl *repl, struct repli_gossip_peer *peer, bool
     BASE_ASSERT(peer->alive != alive && !peer->self);
     BASE_ASSERT(!alive || (peer->state.generation > 0 && !peer->state.shutdown));
     peer->alive = alive;
+    if (peer->state.shutdown)
+        peer->presumed_alive_until_ns = 0;
     peer->suspect = false;
     peer->down_since_ns = alive ? 0 : repli_now(repl);
     char id[37];
