@@ -227,6 +227,15 @@ enum vtabi_comparison vtabi_get_comparison(char op)
                                     : VTABI_EQUALITY;
 }
 
+/* Returns true for a bound that is not valid text, but that SQLite compares by its bytes as the
+ * cursor does. SQLite derives one from a GLOB whose prefix ends in the byte 0x7F or 0xBF. */
+static bool is_byte_bound(const struct vtabi_table *table, const struct vtabi_filter *filter,
+                          const struct model_column *column, sqlite3_value *in)
+{
+    return vtabi_get_comparison(filter->op) != VTABI_EQUALITY &&
+           vtabi_is_unusable_bound(column, in, true) && vtabi_host_is_utf8(table->host);
+}
+
 /* Sets the filter's only operand. A <> filter is left to SQLite, unless the operand is an
  * alternative form of a value, such as 'true' for a boolean. SQLite would find that unequal to
  * every value, so the cursor must evaluate it. */
@@ -234,9 +243,13 @@ static int set_single_operand(const struct vtabi_table *table, struct vtabi_filt
                               const struct model_column *column, sqlite3_value *in,
                               struct base_err *err)
 {
-    enum model_operand operand;
+    enum model_operand operand = MODEL_OPERAND_EXACT;
     const enum vtabi_comparison comparison = vtabi_get_comparison(filter->op);
-    BASE_TRY(vtabi_convert_operand(table, column, in, comparison, &operand, &filter->values, err));
+    if (!is_byte_bound(table, filter, column, in))
+        BASE_TRY(
+            vtabi_convert_operand(table, column, in, comparison, &operand, &filter->values, err));
+    else if (base_buf_put_slice(&filter->values, vtabi_value_get_text(in)) != BASE_OK)
+        return base_err_no_memory(err, NULL);
     if (filter->op == '!')
         filter->ignored = operand != MODEL_OPERAND_EXACT ||
                           sqlite3_value_type(in) != vtabi_alternative_storage_class(table, column);
@@ -261,7 +274,8 @@ static int set_operands(const struct vtabi_table *table, struct vtabi_filter *fi
         filter->ignored = true;
         return vtabi_check_text_operand(table, column, in, is_literal, err);
     }
-    filter->ignored = filter->op != '=' && vtabi_is_unusable_bound(column, in, false);
+    filter->ignored = filter->op != '=' && vtabi_is_unusable_bound(column, in, false) &&
+                      !is_byte_bound(table, filter, column, in);
     return filter->ignored ? BASE_OK : set_single_operand(table, filter, column, in, err);
 }
 
@@ -332,6 +346,8 @@ static int push_down_filter(struct vtabi_filter *filter, const struct model_colu
         if (rc != BASE_OK)
             return rc == BASE_E_LIMIT ? BASE_OK : rc;
         pushed.operand = base_buf_view(&filter->list);
+    } else if (model_value_validate(column->type, filter->operands[0], NULL) != BASE_OK) {
+        return BASE_OK; /* see is_byte_bound() */
     } else if (!model_rank_is_signed_zero(column->type, filter->operands[0])) {
         pushed.operand = filter->operands[0];
     } else if (filter->op == '=') {

@@ -34,6 +34,10 @@ INSERT INTO mixed(id, n) VALUES (1, 'Ab'), (2, 'ab');
 PRAGMA case_sensitive_like = 1;
 SELECT id FROM mixed WHERE v MATCH '[0]' AND k = 1 AND n LIKE '%ab';
 PRAGMA case_sensitive_like = 0;
+-- The upper bounds of these prefixes are not valid text.
+INSERT OR REPLACE INTO mixed(id, n, v) VALUES (7, 'Ā', '[0]'), (8, 'ÿa', '[8]'), (9, 'ÿ', '[9]');
+SELECT id FROM mixed WHERE v MATCH '[0]' AND k = 1 AND n GLOB 'ÿ*';
+SELECT id FROM mixed WHERE v MATCH '[0]' AND k = 1 AND n >= 'ÿ' AND n < CAST(x'c3c0' AS TEXT);
 -- Errors
 SELECT id FROM d WHERE v MATCH '[1, 0, 0]';
 SELECT id FROM d WHERE v MATCH '[0, 0]';
