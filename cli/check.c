@@ -1,12 +1,14 @@
 /* `ringlet check`, which lists what Ringlet refuses or ignores in CQL files. The statements run on
  * a temporary store, so the findings are the errors and warnings that a client would receive. */
 #include <getopt.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/consistency.h"
 #include "base/json.h"
 #include "cli/command_table.h"
+#include "cli/core/wait.h"
 #include "cli/text/statement.h"
 #include "cql/auth/requirements.h"
 #include "cql/exec.h"
@@ -105,7 +107,7 @@ static void check_script(struct check *c, struct base_slice rest)
 {
     const uint8_t *counted = rest.data;
     c->line = 1;
-    while (rest.len) {
+    while (rest.len && !cli_interrupted) {
         struct base_slice text;
         const enum cli_statement_step step = cli_statement_next(&rest, &text);
         if (step == CLI_STATEMENT_NONE)
@@ -135,7 +137,8 @@ static int read_script(const char *path, struct base_buf *out, struct base_err *
         return base_err_errno(err, "open", path);
     char chunk[4096];
     int rc = BASE_OK;
-    for (size_t len; rc == BASE_OK && (len = fread(chunk, 1, sizeof chunk, file)) > 0;)
+    for (size_t len;
+         rc == BASE_OK && !cli_interrupted && (len = fread(chunk, 1, sizeof chunk, file)) > 0;)
         rc = base_buf_put_slice(out, base_slice(chunk, len));
     if (rc != BASE_OK)
         rc = base_err_set(err, rc, "%s is too large (the limit is %d MiB); split it", path,
@@ -171,7 +174,7 @@ static int open_store(struct check *c, const struct cli_options *options, const 
     if (!mkdtemp(dir))
         return base_err_errno(err, "temporary directory", dir);
     struct node_config config = {.dir = dir, .temporary = true};
-    BASE_TRY(cli_open_session(options, &config, NULL, &c->session, err));
+    BASE_TRY(cli_open_session(options, &config, cli_is_interrupted, &c->session, err));
     if (!keyspace)
         return BASE_OK;
     char text[256];
@@ -200,11 +203,16 @@ int cli_check(const struct cli_options *options, const struct cli_command *comma
         return cli_usage(command, "missing file argument");
     struct check c = {.json = options->json, .path = "--keyspace"};
     struct base_err err = {0};
+    static const int signals[] = {SIGINT, SIGTERM, SIGPIPE};
+    for (size_t i = 0; i < BASE_COUNT(signals); i++)
+        cli_catch_signal(signals[i], 0); /* only closing the store removes its directory */
     int rc = open_store(&c, options, keyspace, &err);
     for (int i = optind; rc == BASE_OK && i < argc; i++)
         rc = check_file(&c, argv[i], &err);
     if (c.session)
         node_session_free(c.session);
+    if (cli_interrupted)
+        rc = base_err_set(&err, BASE_E_INTERRUPTED, "the check was interrupted");
     if (rc != BASE_OK)
         return cli_fail(&err);
     if (!c.json)
