@@ -11,6 +11,7 @@
 
 #include "backup/copy/copy_private.h"
 #include "base/checksum.h"
+#include "model/row/index_terms.h"
 #include "model/row/multicell.h"
 #include "model/row/mutation.h"
 #include "model/type/type.h"
@@ -266,6 +267,10 @@ int backupi_row_copy_put(struct backupi_row_copy *copy, struct base_slice pkey,
         copy->default_us = overwrite ? overwrite->floor : copy->now_us;
     count_caveats(copy, &rows);
     int rc = put_row(copy, encoded, &rows, overwrite, put);
+    if (rc == BASE_OK &&
+        (rc = model_index_check_row(copy->to, base_buf_view(&copy->row), err)) != BASE_OK)
+        return base_err_wrap(
+            err, rc, "an index of the target refuses a row (correct the row, or drop that index)");
     if (rc == BASE_OK && *put)
         rc = put_mutation(copy, pkey, ckey, out);
     return base_err_explain(err, rc, "copy row");
