@@ -177,8 +177,11 @@ static int convert_instant(const struct conversion *c)
     if (!is_date && c->type->kind != MODEL_TYPE_TIMESTAMP)
         return refuse_type(c);
     const int64_t unit_ns = is_date ? DAY_NS : 1000000;
-    const __int128 ns = (__int128)arrowi_get_integer(c->field, c->slot) * c->field->format.unit_ns,
-                   count = ns / unit_ns;
+    const int64_t value = (int64_t)arrowi_get_integer(c->field, c->slot);
+    const __int128 ns = (__int128)value * c->field->format.unit_ns, count = ns / unit_ns;
+    /* DuckDB writes infinity as the greatest magnitude. In milliseconds, that is a valid value. */
+    if ((value == INT64_MAX || value == -INT64_MAX) && count != value)
+        return refuse(c, "the value is infinite; replace it by a null or a finite time");
     if (count * unit_ns != ns)
         return refuse(c, is_date ? "the time is not midnight in UTC"
                                  : "the value has a fraction of a millisecond; round it first, as "

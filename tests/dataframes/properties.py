@@ -288,6 +288,11 @@ class Properties:
             self.assertRaisesRegex(ringlet.StoreError, message, self.store.write, next(names), frame, partition_key="k")
         self.store.write(next(names), pa.table({"k": pa.array(["{}"], pa.json_())}), partition_key="k")
 
+    def test_infinite_timestamps(self):
+        for value in 2**63 - 1, 1 - 2**63:
+            frame = pa.table({"k": [1], "at": pa.array([value], pa.timestamp("us"))})
+            self.assertRaisesRegex(ringlet.RingletError, "infinite", self.store.write, next(names), frame, partition_key="k")
+
     def test_a_bad_row_is_named_and_nothing_is_written(self):
         name = self.create("(k int PRIMARY KEY, small tinyint, x double, at timestamp, items list<int>)")
         for column, type, good, bad in [
