@@ -26,7 +26,8 @@ struct where {
 /* Returns whether the operands of an IN or multi-column relation are written out one by one. */
 static bool has_explicit_operands(const struct cql_relation *relation)
 {
-    bool is_in = relation->op == CQL_OP_IN, is_tuple = relation->left == CQL_LEFT_TUPLE;
+    bool is_in = cqli_operator_strip_not(relation->op) == CQL_OP_IN,
+         is_tuple = relation->left == CQL_LEFT_TUPLE;
     if (!is_in && !is_tuple)
         return true;
     if (relation->value->kind != CQL_TERM_TUPLE)
@@ -51,11 +52,6 @@ static int check_relation(struct cqli_prepare *p, const struct cql_relation *rel
                             "Non-primary key columns can only be restricted with 'IS NOT NULL' "
                             "(got: %.*s restricted illegally)",
                             BASE_SLICE_ARG(name));
-    if (cqli_operator_strip_not(relation->op) != relation->op || relation->op == CQL_OP_LIKE)
-        return base_err_set(p->err, BASE_E_INVALID,
-                            "Cannot use %s when defining a materialized view: apply it in the "
-                            "queries on the view instead",
-                            cqli_operator_text(relation->op));
     if (!has_explicit_operands(relation))
         return base_err_set(p->err, BASE_E_INVALID,
                             "Invalid operand %.*s in a materialized view's WHERE clause: write "
@@ -132,7 +128,7 @@ static int evaluate_operands(struct cqli_prepare *p, const struct cql_relation *
 {
     struct base_buf values;
     base_buf_init_in_arena(&values, p->arena, OPERANDS_SIZE_MAX);
-    if (relation->op == CQL_OP_IN) {
+    if (cqli_operator_strip_not(relation->op) == CQL_OP_IN) {
         for (const struct cql_term *i = relation->value->items; i; i = i->next)
             BASE_TRY(append_operand(p, relation, i, &values));
     } else {
@@ -152,12 +148,12 @@ static enum model_view_operator convert_operator(enum cql_operator op)
                                                      [CQL_OP_GT] = MODEL_VIEW_GT,
                                                      [CQL_OP_GE] = MODEL_VIEW_GE,
                                                      [CQL_OP_IN] = MODEL_VIEW_IN,
+                                                     [CQL_OP_LIKE] = MODEL_VIEW_LIKE,
                                                      [CQL_OP_CONTAINS] = MODEL_VIEW_CONTAINS,
                                                      [CQL_OP_CONTAINS_KEY] =
                                                          MODEL_VIEW_CONTAINS_KEY,
                                                      [CQL_OP_IS_NOT_NULL] = MODEL_VIEW_NOT_NULL};
-    BASE_ASSERT(op != CQL_OP_NE && op != CQL_OP_LIKE); /* check_relations() rejects them */
-    return tests[op];
+    return tests[cqli_operator_strip_not(op)];
 }
 
 static struct model_view_condition *
@@ -165,6 +161,7 @@ add_condition(struct where *w, const struct model_column *column, enum cql_opera
 {
     struct model_view_condition *condition = &w->conditions[w->count++];
     *condition = (struct model_view_condition){.column = column->id, .test = convert_operator(op)};
+    condition->is_negated = cqli_operator_strip_not(op) != op;
     return condition;
 }
 
@@ -174,6 +171,7 @@ static int add_single_column(struct where *w, const struct model_column *column,
 {
     struct model_view_condition *condition = add_condition(w, column, op);
     const struct model_type *type = column->type;
+    op = cqli_operator_strip_not(op);
     if (op == CQL_OP_IS_NOT_NULL)
         return BASE_OK;
     if (op == CQL_OP_CONTAINS || op == CQL_OP_CONTAINS_KEY)
@@ -196,8 +194,11 @@ static int add_relation(struct where *w, const struct cql_relation *relation)
     const struct model_column *first =
         model_table_column(w->prepare.table, relation->columns->name);
     uint32_t width = count_columns(relation);
-    if (relation->op == CQL_OP_IN || (width > 1 && relation->op != CQL_OP_EQ)) {
-        struct model_view_condition *condition = add_condition(w, first, relation->op);
+    if (cqli_operator_strip_not(relation->op) == CQL_OP_IN ||
+        (width > 1 && relation->op != CQL_OP_EQ)) {
+        /* The relation (c, d) != (1, 2) is stored as (c, d) NOT IN ((1, 2)). */
+        struct model_view_condition *condition =
+            add_condition(w, first, relation->op == CQL_OP_NE ? CQL_OP_NOT_IN : relation->op);
         condition->extra_column_count = width - 1;
         return evaluate_operands(&w->prepare, relation, &condition->value);
     }

@@ -433,6 +433,7 @@ static void put_condition(struct base_buf *out, const struct model_table *table,
                                         [MODEL_VIEW_GT] = " > ",
                                         [MODEL_VIEW_GE] = " >= ",
                                         [MODEL_VIEW_IN] = " IN (",
+                                        [MODEL_VIEW_LIKE] = " LIKE ",
                                         [MODEL_VIEW_CONTAINS] = " CONTAINS ",
                                         [MODEL_VIEW_CONTAINS_KEY] = " CONTAINS KEY "};
     const struct model_column *column = model_table_column_by_id(table, c->column);
@@ -442,7 +443,10 @@ static void put_condition(struct base_buf *out, const struct model_table *table,
     base_buf_add_str(out, width > 1 ? "(" : "");
     put_names(out, column, width);
     base_buf_add_str(out, width > 1 ? ")" : "");
-    base_buf_add_str(out, tests[c->test]);
+    if (c->is_negated && c->test == MODEL_VIEW_EQ)
+        base_buf_add_str(out, " != ");
+    else
+        base_buf_addf(out, "%s%s", c->is_negated ? " NOT" : "", tests[c->test]);
     if (c->test == MODEL_VIEW_IN || width > 1)
         put_operands(out, column, width, c->value);
     else if (c->test == MODEL_VIEW_CONTAINS)

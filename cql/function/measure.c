@@ -96,6 +96,8 @@ static bool get_amount(const struct model_type *type, struct base_slice value, u
     const bool is_text = model_type_is_textual(type);
     const unsigned radix = is_text ? 10 : 256;
     *out = 0;
+    if (is_text && value.len && value.data[0] == '+')
+        value = base_slice(value.data + 1, value.len - 1);
     if (!value.len || value.data[0] & 0x80)
         return false;
     for (size_t i = 0; i < value.len; i++) {

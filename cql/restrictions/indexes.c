@@ -65,10 +65,13 @@ void cqli_restriction_find_index(const struct cqli_prepare *p, const struct cqli
 
 uint8_t cqli_choose_analysis(const struct model_table *table, const struct model_filter *filter)
 {
+    /* A negation compares as the operator that it negates, so that no row satisfies both. */
+    const enum model_filter_op op =
+        filter->op == MODEL_FILTER_NE ? MODEL_FILTER_EQ : model_filter_strip_not(filter->op);
     uint8_t analysis = 0;
     for (size_t i = 0; i < table->index_count; i++) {
         const struct model_index *index = &table->indexes[i];
-        if (index->column != filter->column || !model_index_supports_match(index, filter->op))
+        if (index->column != filter->column || !model_index_supports_match(index, op))
             continue;
         if (!is_storage_attached(index))
             return 0;

@@ -229,9 +229,9 @@ static int prepare_key_order(struct cqli_prepare *p, struct cqli_select *select)
     const struct cqli_restrictions *r = select->restrictions;
     size_t position = 0;
     if (r->uses_index)
-        return base_err_set(
-            p->err, BASE_E_INVALID,
-            "ORDER BY with 2ndary indexes is not supported, except for ANN queries.");
+        return base_err_set(p->err, BASE_E_INVALID,
+                            "A query that uses an index can only be ordered by an indexed column: "
+                            "create an index on the first column of ORDER BY");
     if (r->is_range_scan)
         return base_err_set(
             p->err, BASE_E_INVALID,

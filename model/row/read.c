@@ -93,9 +93,10 @@ static int check_operator(const struct model_filter *filter, const struct model_
 {
     const enum model_filter_op op = model_filter_strip_not(filter->op);
     if (is_op_valid_for_type(op, column->type) &&
-        (!filter->analysis || ((op == MODEL_FILTER_EQ || op == MODEL_FILTER_LIKE ||
-                                op == MODEL_FILTER_CONTAINS || op == MODEL_FILTER_CONTAINS_KEY) &&
-                               model_type_is_textual(get_operand_type(op, column->type)))))
+        (!filter->analysis ||
+         ((op == MODEL_FILTER_EQ || op == MODEL_FILTER_NE || op == MODEL_FILTER_LIKE ||
+           op == MODEL_FILTER_CONTAINS || op == MODEL_FILTER_CONTAINS_KEY) &&
+          model_type_is_textual(get_operand_type(op, column->type)))))
         return BASE_OK;
     return base_err_set(err, BASE_E_INVALID,
                         "filter operator %d is not valid for the type of column %.*s", (int)op,
@@ -267,8 +268,11 @@ static int evaluate_value(struct model_rows_filter *f, struct base_slice value, 
         return evaluate_frozen_contains(f, value, holds);
     if (f->op == MODEL_FILTER_LIKE)
         return evaluate_like(f, value, holds);
-    if (f->filter->analysis)
-        return equals_operand(f, value, holds);
+    if (f->filter->analysis) {
+        BASE_TRY(equals_operand(f, value, holds));
+        *holds = *holds != (f->op == MODEL_FILTER_NE);
+        return BASE_OK;
+    }
     *holds = f->op == MODEL_FILTER_IN
                  ? model_values_contain(type, f->values, f->value_count, value) != f->is_negated
                  : model_filter_accepts_order(f->op,

@@ -26,6 +26,7 @@ enum format {
 enum { TYPE_FROZEN = 0x01 };
 enum { KEYSPACE_DURABLE = 0x01, KEYSPACE_GROWS = 0x02, KEYSPACE_HAS_ID = 0x04 };
 enum { COLUMN_DESCENDING = 0x01 };
+enum { CONDITION_NEGATED = 0x80 };
 /* The flags byte of the table options follows the option at position OPTION_FLAGS_AFTER. COMPACT
  * STORAGE has a flag but is not a named option. */
 enum { OPTION_FLAGS_AFTER = 8, OPTION_COMPACT = 0x08 };
@@ -163,6 +164,10 @@ static bool table_has_attributes(const struct model_table *table)
     for (size_t i = 0; i < table->index_count; i++)
         if (table->indexes[i].sasi_options.count)
             return true;
+    for (size_t i = 0; table->view && i < table->view->condition_count; i++)
+        if (table->view->conditions[i].is_negated ||
+            table->view->conditions[i].test == MODEL_VIEW_LIKE)
+            return true;
     return table->label.len > 0;
 }
 
@@ -246,7 +251,8 @@ static void put_view(struct base_buf *out, const struct model_view *view, enum f
         base_buf_add_varint(out, view->conditions[i].column);
         if (format >= FORMAT_VIEW_CONDITIONS)
             base_buf_add_varint(out, view->conditions[i].extra_column_count);
-        base_buf_add_u8(out, (uint8_t)view->conditions[i].test);
+        base_buf_add_u8(out, (uint8_t)(view->conditions[i].test |
+                                       (view->conditions[i].is_negated ? CONDITION_NEGATED : 0)));
         base_buf_add_bytes(out, view->conditions[i].value);
     }
 }
@@ -646,9 +652,13 @@ static const struct model_view *get_view(struct decoder *d)
         bool extended = d->format >= FORMAT_VIEW_CONDITIONS;
         conditions[i].column = get_u32(d);
         conditions[i].extra_column_count = extended ? get_u32(d) : 0;
-        conditions[i].test = (enum model_view_operator)get_u8(d);
+        const uint8_t test = get_u8(d);
+        conditions[i].test = (enum model_view_operator)(test & ~CONDITION_NEGATED);
+        conditions[i].is_negated = test & CONDITION_NEGATED;
         conditions[i].value = get_bytes(d);
-        require(d, conditions[i].test <= (extended ? MODEL_VIEW_CONTAINS_KEY : MODEL_VIEW_IN));
+        require(d, d->format >= FORMAT_ATTRIBUTES
+                       ? conditions[i].test <= MODEL_VIEW_LIKE
+                       : test <= (extended ? MODEL_VIEW_CONTAINS_KEY : MODEL_VIEW_IN));
     }
     view->conditions = conditions;
     return view;

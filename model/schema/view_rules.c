@@ -91,7 +91,12 @@ static const char *validate_view(const struct model_table *view, const struct mo
         const struct model_column *column = model_table_column_by_id(table, condition->column);
         if (!column)
             return "a condition refers to an unknown column";
-        if ((is_containment(condition) && !is_valid_containment(condition, column)) ||
+        if (condition->is_negated && !is_containment(condition) &&
+            condition->test != MODEL_VIEW_EQ && condition->test != MODEL_VIEW_IN)
+            return "a condition does not match any operator that can be negated";
+        if ((condition->test == MODEL_VIEW_LIKE &&
+             (condition->extra_column_count || !model_type_is_textual(column->type))) ||
+            (is_containment(condition) && !is_valid_containment(condition, column)) ||
             (condition->extra_column_count && !is_valid_multi_column(condition, table, column)))
             return "a condition does not match the columns that it restricts";
     }

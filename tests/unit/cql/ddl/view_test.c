@@ -224,6 +224,8 @@ TEST_LOOP(where_clause_round_trips, 0, BASE_COUNT(clauses))
 
 /* Conditions as a corrupt schema or a faulty peer could hold them. Column ids: k 1, c 2, d 3. */
 static const struct model_view_condition malformed[] = {
+    {.column = 2, .test = MODEL_VIEW_NOT_NULL, .is_negated = true},
+    {.column = 2, .test = MODEL_VIEW_LIKE, .value = BASE_SLICE_LIT("wxyz")},
     {.column = 1, .extra_column_count = 1, .test = MODEL_VIEW_IN},
     {.column = 3, .extra_column_count = 1, .test = MODEL_VIEW_IN},
     {.column = 2, .extra_column_count = UINT32_MAX, .test = MODEL_VIEW_IN},
@@ -261,5 +263,5 @@ TEST_LOOP(malformed_conditions_are_refused, 0, BASE_COUNT(malformed))
                                         .table_id = copy.id,
                                         .table_new = &copy};
     ck_assert_int_eq(model_schema_apply(schema, &change, &after, &err), BASE_E_INVALID);
-    ck_assert_msg(strstr(err.text, "does not match the columns"), "%s", err.text);
+    ck_assert_msg(strstr(err.text, "a condition does not match"), "%s", err.text);
 }

@@ -486,6 +486,7 @@ TEST(collection_vector_and_mask_functions)
         {"format_bytes('1234567')", "text 1.18 MiB"},
         {"format_bytes(1023, 'KiB')", "text 1 KiB"},
         {"format_bytes(9223372036854775807, 'B')", "text 9223372036854775807 B"},
+        {"format_time('+5')", "text 5 ms"},
         {"format_time(0)", "text 0 ms"},
         {"format_time(60000)", "text 1 m"},
         {"format_time(129600000)", "text 1.5 d"},

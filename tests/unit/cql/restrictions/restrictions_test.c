@@ -225,7 +225,8 @@ TEST(test_indexes)
         {"SELECT * FROM i WHERE token(k) > 1 AND (d) = (1)", NULL},
         {"SELECT * FROM i WHERE k = 1 AND c = 2 AND d = 1 AND w = 2", FILTERING},
         {"SELECT * FROM i WHERE v = 1 ORDER BY c",
-         "ORDER BY with 2ndary indexes is not supported, except for ANN queries."},
+         "A query that uses an index can only be ordered by an indexed column: "
+         "create an index on the first column of ORDER BY"},
     };
     check_all(cases, BASE_COUNT(cases));
 }
