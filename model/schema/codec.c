@@ -1,4 +1,5 @@
 /* Serialization of schema changes and snapshots. docs/formats/catalog.md specifies the format.
+ * The file is over 800 lines because the encoder and the decoder must change together.
  *
  * The input comes from disk or a peer and is untrusted. Every count is checked against the
  * remaining bytes before allocating, types nest no deeper than MODEL_TYPE_DEPTH_MAX, and a snapshot
