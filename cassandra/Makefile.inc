@@ -10,6 +10,7 @@ libcassandra_la_SOURCES = \
 	cassandra/data_size.c \
 	cassandra/execute.c \
 	cassandra/guardrails.c \
+	cassandra/masks.c \
 	cassandra/nearest.c \
 	cassandra/query.c \
 	cassandra/read.c \

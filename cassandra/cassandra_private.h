@@ -181,6 +181,9 @@ struct cassi_client {
     atomic_bool searches_at_one;              /* the server has refused ANN OF at a higher level */
     struct cassi_select_limits select_limits; /* under the mutex of `pool` */
     atomic_bool has_select_limits;            /* a guardrail has set `select_limits` */
+    /* Used by masks.c: */
+    atomic_bool denies_masked_reads; /* the server is a Ringlet node */
+    _Atomic uint64_t unmasked[256];  /* hashes of the tables on which UNMASK is in effect, or 0 */
     /* Used by topology.c: */
     pthread_mutex_t events_mutex; /* Held by the thread that processes cluster events. */
     struct cass_control control;  /* its connection is taken from `pool` */
@@ -320,7 +323,8 @@ BASE_MUST int cassi_refresh_after_ddl(struct node *node, const struct node_sessi
  * clustering columns, and the other columns by id. */
 struct cassi_selected {
     const struct model_column *column;
-    bool times; /* followed by its WRITETIME and TTL */
+    bool times;     /* followed by its WRITETIME and TTL */
+    bool is_masked; /* set by read.c */
 };
 struct cassi_selection {
     struct cassi_selected *items;
@@ -358,6 +362,12 @@ const struct model_index *cassi_find_server_index(const struct model_table *tabl
 /* Returns true if a partition's static row is needed even when the server has no row in the
  * command's slices: the session's transaction may have inserted one there. */
 bool cassi_select_needs_static_row(const struct model_table *table, const struct model_read *cmd);
+/* Returns UNAUTHORIZED if the server may mask the values of `owner`, which is not a view. A read of
+ * a masked column calls this before it starts, which may sleep once for each table, and with
+ * `has_page` after each page. Thread-safe. (masks.c) */
+BASE_MUST int cassi_check_unmasked(struct cassi_client *f, const struct node_session *session,
+                                   const struct model_table *owner, bool has_page,
+                                   struct base_err *err);
 /* Builds the next SELECT for `cmd` in `s` within `limits`, and advances `place`. */
 BASE_MUST int cassi_put_select(struct cassi_statement *s, const struct model_table *table,
                                const struct model_read *cmd,

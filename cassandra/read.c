@@ -7,6 +7,7 @@
 
 #include "cassandra/cassandra_private.h"
 #include "cassandra/driver/server_error.h"
+#include "model/schema/mask.h"
 #include "model/type/key.h"
 #include "node/client.h"
 #include "node/session/session.h"
@@ -27,7 +28,8 @@ struct foreign_pages {
     struct cassi_select_limits limits;
     struct cassi_pooled *conn; /* connection with a pending page request, or NULL */
     bool has_received_page;    /* the first page has been received */
-    uint64_t checked_epoch;    /* of a schema that agrees with `selection`, or 0 */
+    bool reads_masked_column;
+    uint64_t checked_epoch; /* of a schema that agrees with `selection`, or 0 */
     struct base_arena arena, response_arena;
     /* For cassi_next(), which returns rows without converting them: */
     struct base_reader direct_rows; /* remaining rows of the current page */
@@ -93,6 +95,30 @@ static bool adapt_to_guardrail(struct foreign_pages *p, const struct base_err *r
     return true;
 }
 
+/* Marks the selected columns that are masked in the newest schema, and refuses to read their masks.
+ * If a page has arrived, returns STALE for a column that was not masked when it was requested. */
+static int check_masks(struct foreign_pages *p, bool has_page, struct base_err *err)
+{
+    struct model_schema *schema = node_schema(p->foreign->node);
+    const struct model_table *table = model_schema_table_by_id(schema, p->table->id);
+    const struct model_table *owner =
+        table && table->has_masks ? model_mask_get_owner(schema, table) : NULL;
+    int rc = BASE_OK;
+    for (size_t i = 0; owner && i < p->selection.count; i++) {
+        struct cassi_selected *item = &p->selection.items[i];
+        const struct model_column *column = model_table_column(table, item->column->name);
+        if (item->is_masked || !column || !column->mask.len)
+            continue;
+        item->is_masked = p->reads_masked_column = true;
+        if (has_page)
+            rc = fail_altered(err);
+    }
+    if (rc == BASE_OK && owner && p->reads_masked_column)
+        rc = cassi_check_unmasked(p->foreign, p->options.session, owner, has_page, err);
+    model_schema_release(schema);
+    return rc;
+}
+
 /* Returns STALE if the table's key or a selected column has changed since the read began. The
  * server would continue the read in a table that has replaced this one, and a page does not state
  * the types of its values. Apache Cassandra sends no event for a TRUNCATE, so the last of several
@@ -103,6 +129,8 @@ static int check_selection(struct foreign_pages *p, bool has_more, struct base_e
     BASE_TRY(cassi_refresh_schema(node, p->options.session, p->paging_state.len && !has_more, err));
     if (p->has_received_page)
         BASE_TRY(node_check_table_intact(node, p->table, p->cmd.epoch, err));
+    if (p->reads_masked_column || node_schema_epoch(node) != p->checked_epoch)
+        BASE_TRY(check_masks(p, true, err));
     if (BASE_LIKELY(node_schema_epoch(node) == p->checked_epoch))
         return BASE_OK;
     struct model_schema *schema = node_schema(node);
@@ -282,6 +310,8 @@ static int request_first_page(struct foreign_pages *p, struct base_err *err)
     const bool element_times = p->cmd.times && !atomic_load(&p->foreign->lacks_element_times);
     if (cassi_select_columns(&p->arena, p->table, &p->cmd, element_times, &p->selection) != BASE_OK)
         return base_err_no_memory(err, "read");
+    if (p->table->has_masks)
+        BASE_TRY(check_masks(p, false, err));
     struct base_err failure = {0};
     int rc = request_page(&p->pages, &failure);
     if (rc == BASE_OK)
@@ -311,7 +341,7 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     p->table = table;
     p->cmd = *cmd;
     p->limits = cassi_get_select_limits(p->foreign);
-    p->has_received_page = false;
+    p->has_received_page = p->reads_masked_column = false;
     p->checked_epoch = 0;
     p->rows.has_partition = false;
     p->rows.table = table;

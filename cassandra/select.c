@@ -5,6 +5,7 @@
  * A command has `no_index` set if its rows will be merged with the buffered writes of the session's
  * transaction. The server must then neither filter nor limit them. */
 #include "cassandra/cassandra_private.h"
+#include "cql/auth/masks.h"
 #include "model/row/index_terms.h"
 #include "model/type/key.h"
 
@@ -36,7 +37,7 @@ int cassi_select_columns(struct base_arena *arena, const struct model_table *tab
     bool keyless = cmd->pkey.len && !out->statics_only && table->clustering_count;
     out->key_count = keyless ? 0 : keys;
     for (size_t i = keyless ? keys : 0; i < (out->statics_only ? keys : rows); i++)
-        out->items[out->count++] = (struct cassi_selected){&table->columns[i], false};
+        out->items[out->count++] = (struct cassi_selected){.column = &table->columns[i]};
     for (size_t i = 0; i < table->column_count; i++) {
         const struct model_column *column = &table->columns[table->columns_by_id[i]];
         bool is_static = column->kind == MODEL_COLUMN_STATIC;
@@ -45,7 +46,7 @@ int cassi_select_columns(struct base_arena *arena, const struct model_table *tab
             continue;
         bool times = cmd->times && (element_times || !model_type_is_multicell(column->type)) &&
                      column->type->kind != MODEL_TYPE_COUNTER;
-        out->items[out->count++] = (struct cassi_selected){column, times};
+        out->items[out->count++] = (struct cassi_selected){.column = column, .times = times};
     }
     for (size_t i = 0; i < out->count; i++)
         out->cell_count += out->items[i].times ? 3 : 1;
@@ -332,6 +333,8 @@ int cassi_put_select(struct cassi_statement *s, const struct model_table *table,
         const struct cassi_selected *item = &selection->items[i];
         cassi_put_text(s, i ? ", " : "");
         cassi_put_name(s, item->column->name);
+        if (item->is_masked)
+            cassi_put_text(s, " AS " CQL_UNMASKED_ALIAS);
         if (item->times) {
             put_call(s, ", WRITETIME(", item->column->name);
             put_call(s, ", TTL(", item->column->name);

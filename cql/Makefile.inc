@@ -2,6 +2,8 @@
 noinst_LTLIBRARIES += libcql.la libcql_grammar.la
 libcql_la_LIBADD = libcql_grammar.la
 libcql_la_SOURCES = \
+	cql/auth/masks.c \
+	cql/auth/masks.h \
 	cql/auth/permission.c \
 	cql/auth/permission.h \
 	cql/auth/requirements.c \
@@ -58,6 +60,7 @@ libcql_la_SOURCES = \
 	cql/function/function.c \
 	cql/function/function.h \
 	cql/function/mask.c \
+	cql/function/mask.h \
 	cql/function/math.c \
 	cql/function/measure.c \
 	cql/function/number.c \

@@ -91,6 +91,8 @@ libmodel_la_SOURCES = \
 	model/schema/guardrails.h \
 	model/schema/index_options.h \
 	model/schema/index_rules.c \
+	model/schema/mask.c \
+	model/schema/mask.h \
 	model/schema/schema.c \
 	model/schema/schema.h \
 	model/schema/schema_private.h \

@@ -2,6 +2,8 @@
  * except where a comment gives a reason for more. */
 #include "cql/auth/requirements.h"
 
+#include "cql/auth/masks.h"
+
 struct request {
     const struct model_schema *schema, *system;
     struct base_slice keyspace;
@@ -40,12 +42,35 @@ static const struct cql_term *find_property(const struct cql_statement *statemen
     return NULL;
 }
 
+/* Checks the statement's uses of the masked columns of `owner`. UNMASK allows all of them. */
+static int require_for_masks(const struct request *r, const struct cql_prepared *p,
+                             const struct model_table *owner)
+{
+    const struct cqli_mask_uses uses = cqli_find_mask_uses(p, owner);
+    const struct cql_resource resource = cql_resource_of_table(owner);
+    struct request quiet = *r;
+    quiet.err = NULL;
+    if (!(uses.revealed || uses.tested) ||
+        require(&quiet, CQL_PERMISSION_UNMASK, resource) == BASE_OK)
+        return BASE_OK;
+    const struct model_column *column = uses.revealed ? uses.revealed : uses.tested;
+    const int rc =
+        require(r, uses.revealed ? CQL_PERMISSION_UNMASK : CQL_PERMISSION_SELECT_MASKED, resource);
+    return rc == BASE_OK
+               ? rc
+               : base_err_wrap(r->err, rc, "the statement %s masked column %.*s",
+                               uses.revealed ? "could reveal" : "selects or orders rows by",
+                               BASE_SLICE_ARG(column->name));
+}
+
 /* Rows. */
 
 static int require_read(const struct request *r, const struct cql_prepared *p,
                         enum cql_permission permission)
 {
-    return require(r, permission, cql_resource_for_reading(r->schema, p->table));
+    const struct model_table *owner = model_mask_get_owner(r->schema, p->table);
+    BASE_TRY(require(r, permission, cql_resource_of_table(owner)));
+    return owner->has_masks ? require_for_masks(r, p, owner) : BASE_OK;
 }
 
 bool cqli_get_selected_trace(const struct cql_exec *exec, struct base_uuid *session_id)
@@ -82,7 +107,7 @@ static int require_write(const struct request *r, const struct cql_prepared *p,
         BASE_TRY(require(r, CQL_PERMISSION_SELECT, cql_resource_of_table(table)));
     for (size_t i = 0; i < table->view_count; i++)
         BASE_TRY(require(r, permission, cql_resource_of_table(table->views[i])));
-    return BASE_OK;
+    return table->has_masks ? require_for_masks(r, p, table) : BASE_OK;
 }
 
 static int require_parts(const struct request *r, const struct cql_prepared *p,
@@ -135,7 +160,12 @@ static int require_by_name(const struct request *r, const struct cql_prepared *p
         return require_login(r, p, permission);
     (void)cql_resource_identify(&resource, r->schema, r->system);
     BASE_TRY(cqli_check_system_schema(p->statement, resource.keyspace, r->err));
-    return require(r, permission, resource);
+    BASE_TRY(require(r, permission, resource));
+    const struct model_table *table =
+        p->kind == CQL_ALTER_TABLE || p->kind == CQL_CREATE_VIEW
+            ? model_schema_table(r->schema, resource.keyspace, resource.name)
+            : NULL;
+    return table && table->has_masks ? require_for_masks(r, p, table) : BASE_OK;
 }
 
 static int require_on_all_keyspaces(const struct request *r, const struct cql_prepared *p,

@@ -7,6 +7,7 @@
 #include "cql/core/message.h"
 #include "cql/cql.h"
 #include "cql/ddl/ddl_private.h"
+#include "cql/function/mask.h"
 #include "cql/parse/parse.h"
 #include "model/type/key.h"
 
@@ -141,9 +142,9 @@ static int set_mask(struct cqli_analysis *a, const struct cql_column_def *def,
                     struct model_column *column)
 {
     column->mask = (struct base_slice){0};
-    return def->mask ? base_err_set(a->err, BASE_E_INVALID,
-                                    "MASKED WITH is not supported: call a mask_ function in SELECT")
-                     : BASE_OK;
+    const struct cqli_prepare p = {
+        .arena = a->arena, .statement = a->statement, .context = a->context, .err = a->err};
+    return def->mask ? cqli_mask_prepare(&p, a->out->change.keyspace, def->mask, column) : BASE_OK;
 }
 
 /* Sets the constraints and the mask of a new column, whose kind must be final. */

@@ -6,6 +6,7 @@
 #include "cql/parse/parse.h"
 #include "model/schema/constraint.h"
 #include "model/schema/index_options.h"
+#include "model/schema/mask.h"
 #include "model/schema/sql_definition.h"
 #include "model/type/type.h"
 
@@ -125,9 +126,29 @@ static void put_check(struct base_buf *out, const struct model_column *column)
     base_buf_fini(&name);
 }
 
+static void put_literal(struct base_buf *out, const struct model_type *type,
+                        struct base_slice value);
+
+static void put_mask(struct base_buf *out, const struct model_column *column)
+{
+    struct model_mask mask;
+    if (!model_mask_decode(column, &mask))
+        return;
+    base_buf_addf(out, " MASKED WITH system.%.*s(", BASE_SLICE_ARG(mask.function));
+    for (size_t i = 0; i < mask.count; i++) {
+        base_buf_add_str(out, i ? ", " : "");
+        if (mask.arguments[i].is_null)
+            base_buf_add_str(out, "null");
+        else
+            put_literal(out, mask.arguments[i].type, mask.arguments[i].value);
+    }
+    base_buf_add_str(out, ")");
+}
+
 static void put_live_column(struct base_buf *out, const struct model_column *column)
 {
     put_column(out, column->name, column->type, column->kind == MODEL_COLUMN_STATIC);
+    put_mask(out, column);
     put_check(out, column);
 }
 

@@ -1,5 +1,6 @@
 /* Data masking functions: mask_null, mask_default, mask_replace, mask_inner, mask_outer and
  * mask_hash. */
+#include "cql/function/mask.h"
 #include "base/checksum.h"
 #include "cql/core/message.h"
 #include "cql/function/function.h"
@@ -181,3 +182,74 @@ static const struct cqli_factory factories[] = {
     FACTORY("mask_outer", run_partial, OUTER, "[text|varchar|ascii], int, int, [text]", 3, 4),
 };
 const struct cqli_factories cqli_factories_mask = {factories, BASE_COUNT(factories)};
+
+/* Masks of columns. */
+
+static const struct cqli_function *find_function(struct base_slice name)
+{
+    for (size_t i = 0; i < BASE_COUNT(factories); i++)
+        if (base_slice_equal(name, base_slice_str(factories[i].function.name)))
+            return &factories[i].function;
+    return NULL;
+}
+
+int cqli_mask_apply(const struct model_column *column, struct cqli_eval *eval,
+                    struct cql_value *value)
+{
+    struct model_mask mask;
+    struct cql_value args[CQLI_FUNCTION_ARGS_MAX] = {*value};
+    *value = (struct cql_value){.state = CQL_VALUE_NULL};
+    if (!model_mask_decode(column, &mask))
+        return base_err_set(eval->err, BASE_E_INVALID,
+                            "The masking function of column %.*s must return the column's type; "
+                            "mask_hash can mask only a blob",
+                            BASE_SLICE_ARG(column->name));
+    for (size_t i = 0; i < mask.count; i++)
+        args[i + 1] = (struct cql_value){mask.arguments[i].is_null ? CQL_VALUE_NULL : CQL_VALUE_SET,
+                                         mask.arguments[i].value};
+    const struct cqli_expr call = {.type = column->type,
+                                   .function = find_function(mask.function),
+                                   .item_count = (uint32_t)mask.count + 1};
+    return call.function->run(&call, args, eval, value);
+}
+
+/* Prepares `call` as a selector, with the column as its first argument. */
+static int prepare_call(struct cqli_prepare p, struct base_slice keyspace, struct cql_term call,
+                        const struct model_column *column, const struct cqli_expr **out)
+{
+    const struct model_table table = {.keyspace = keyspace, .columns = column, .column_count = 1};
+    struct cql_term first = {.kind = CQL_TERM_COLUMN, .text = column->name, .next = call.items};
+    call.items = &first;
+    call.item_count++;
+    p.table = &table;
+    p.calls = &cqli_native_calls;
+    return cqli_expr_prepare_selector(&p, &call, out);
+}
+
+int cqli_mask_prepare(const struct cqli_prepare *p, struct base_slice keyspace,
+                      const struct cql_term *call, struct model_column *column)
+{
+    struct model_mask mask = {.function = call->name.name, .count = call->item_count};
+    const struct cqli_expr *expr = NULL;
+    bool is_valid = find_function(mask.function) && !p->statement->bind_count;
+    if (is_valid)
+        BASE_TRY(prepare_call(*p, keyspace, *call, column, &expr));
+    for (size_t i = 0; is_valid && i < mask.count; i++) {
+        const struct cqli_expr *argument = expr->items[i + 1];
+        is_valid = argument->is_constant;
+        mask.arguments[i].value = argument->value.bytes;
+        mask.arguments[i].is_null = argument->value.state != CQL_VALUE_SET;
+    }
+    if (!is_valid)
+        return base_err_set(p->err, BASE_E_INVALID,
+                            "Invalid mask for column %.*s: call mask_default, mask_null, "
+                            "mask_replace, mask_inner, mask_outer or mask_hash with constants",
+                            BASE_SLICE_ARG(column->name));
+    struct base_buf encoded;
+    base_buf_init_in_arena(&encoded, p->arena, SIZE_MAX / 4);
+    BASE_TRY(base_err_explain(p->err, model_mask_encode(&mask, &encoded), "encode the mask"));
+    column->mask = base_buf_view(&encoded);
+    /* A trial finds a bad padding or algorithm, which would otherwise make every read fail. */
+    struct cqli_eval eval = {.arena = p->arena, .err = p->err};
+    return cqli_mask_apply(column, &eval, &(struct cql_value){CQL_VALUE_SET, BASE_SLICE_LIT("")});
+}

@@ -13,6 +13,8 @@
  * file. A regular column has its value if a row is written or a condition tests the column. The
  * same applies to static columns. */
 #include "base/consistency.h"
+#include "cql/auth/masks.h"
+#include "cql/function/mask.h"
 #include "cql/modify/modify_private.h"
 #include "model/row/multicell.h"
 #include "model/schema/schema.h"
@@ -28,6 +30,7 @@ struct result_builder {
     struct base_slice static_row; /* the current static row, or empty */
     struct base_slice *key;       /* values of the partition key */
     struct base_buf scratch;
+    bool sees_masks;
 };
 
 static int corrupt_error(struct result_builder *s)
@@ -144,6 +147,17 @@ static int put_bytes(struct result_builder *s, bool is_null, struct base_slice v
     return cqli_check_alloc(&s->run->exec->err, cqli_put_value(&s->run->exec->result.rows, &cell));
 }
 
+/* Appends the value of a column as the client may see it. */
+static int put_value(struct result_builder *s, const struct model_column *column, bool is_null,
+                     struct base_slice bytes)
+{
+    struct cql_value value = {is_null ? CQL_VALUE_NULL : CQL_VALUE_SET, bytes};
+    struct cqli_eval eval = {.arena = s->run->exec->arena, .err = &s->run->exec->err};
+    if (s->sees_masks && column->mask.len)
+        BASE_TRY(cqli_mask_apply(column, &eval, &value));
+    return put_bytes(s, value.state != CQL_VALUE_SET, value.bytes);
+}
+
 static int put_column(struct result_builder *s, const struct model_column *column,
                       const struct base_slice *clustering, struct base_slice row)
 {
@@ -152,9 +166,9 @@ static int put_column(struct result_builder *s, const struct model_column *colum
     base_buf_reset(&s->scratch);
     switch (column->kind) {
     case MODEL_COLUMN_PARTITION_KEY:
-        return put_bytes(s, false, s->key[column->position]);
+        return put_value(s, column, false, s->key[column->position]);
     case MODEL_COLUMN_CLUSTERING:
-        return put_bytes(s, !clustering, clustering ? clustering[column->position] : value);
+        return put_value(s, column, !clustering, clustering ? clustering[column->position] : value);
     case MODEL_COLUMN_STATIC:
         row = s->static_row;
         break;
@@ -164,7 +178,7 @@ static int put_column(struct result_builder *s, const struct model_column *colum
     if (is_column_fetched(s, column))
         BASE_TRY(model_row_get_column(row, column->id, column->type, &s->scratch, &value, &is_null,
                                       &s->run->exec->err));
-    return put_bytes(s, is_null, value);
+    return put_value(s, column, is_null, value);
 }
 
 /* Appends a result row with [applied] = false. If `ckey` is empty, it shows only the static row. */
@@ -232,6 +246,7 @@ static int build_not_applied_result(struct cqli_run *run, const struct model_liv
 {
     struct result_builder s = {.run = run, .table = run->mutations.first->table};
     bool any = false;
+    s.sees_masks = s.table->has_masks && cqli_sees_masks(run->exec, s.table);
     base_buf_init_in_arena(&s.scratch, run->exec->arena, CQLI_WRITE_LEN_MAX);
     BASE_TRY(choose_columns(&s));
     BASE_TRY(decode_partition_key(&s));

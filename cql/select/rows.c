@@ -4,7 +4,9 @@
  * Invariant: if a row does not fit, result.rows and row_count are left unchanged. */
 #include "base/container/arena_array.h"
 #include "base/json.h"
+#include "cql/auth/masks.h"
 #include "cql/function/function.h"
+#include "cql/function/mask.h"
 #include "cql/select/select_private.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"
@@ -12,6 +14,30 @@
 #define KEY_LEN_MAX ((size_t)1 << 20)
 #define KEY_TEXT_MAX 200 /* bytes of a key in an error message */
 #define JSON_LEN_MAX ((size_t)1 << 28)
+
+/* Makes the selectors read o->masked_row. */
+static int init_masked_row(struct cqli_output *o)
+{
+    o->eval.row = o->masked_row = base_arena_alloc(o->exec->arena, sizeof *o->masked_row);
+    return o->masked_row ? cqli_row_init(o->masked_row, o->row.fetch, o->exec->arena, &o->row_arena,
+                                         o->row.now_s)
+                         : BASE_E_NOMEM;
+}
+
+/* Fills o->masked_row from the current row. Its values last until the row arena is reset. */
+static int mask_row(struct cqli_output *o)
+{
+    const struct model_table *table = o->select->table;
+    o->masked_row->live = o->row.live;
+    for (size_t i = 0; i < table->column_count; i++) {
+        if (!o->row.fetch->wanted[i])
+            continue;
+        o->masked_row->slots[i] = o->row.slots[i];
+        if (table->columns[i].mask.len)
+            BASE_TRY(cqli_mask_apply(&table->columns[i], &o->eval, &o->masked_row->slots[i].value));
+    }
+    return BASE_OK;
+}
 
 int cqli_output_init(struct cqli_output *o, const struct cqli_select *select, struct cql_exec *exec,
                      int64_t now_us)
@@ -30,6 +56,8 @@ int cqli_output_init(struct cqli_output *o, const struct cqli_select *select, st
                                  .now_us = now_us,
                                  .err = &exec->err};
     int rc = cqli_row_init(&o->row, &select->fetch, exec->arena, &o->row_arena, now_s);
+    if (select->mask_owner && rc == BASE_OK && cqli_sees_masks(exec, select->mask_owner))
+        rc = init_masked_row(o);
     if (rc == BASE_OK && select->aggregated)
         rc = cqli_aggregation_new(exec->arena, select->exprs, select->selector_count,
                                   &o->aggregation);
@@ -51,7 +79,7 @@ static int column_value(struct cqli_output *o, size_t i, struct cql_value *out)
     if (o->aggregation)
         return cqli_aggregation_result(o->aggregation, i, &o->eval, out);
     if (selector->column)
-        return cqli_row_value(&o->row, selector->column, out, &o->exec->err);
+        return cqli_row_value(o->eval.row, selector->column, out, &o->exec->err);
     return cqli_expr_eval(selector->expr, &o->eval, out);
 }
 
@@ -143,8 +171,8 @@ int cqli_output_append_row(struct cqli_output *o)
 {
     struct cql_result *result = &o->exec->result;
     size_t start = result->rows.len;
-    int rc = BASE_OK;
-    if (o->select->sorted && !o->aggregation)
+    int rc = o->masked_row && !o->aggregation ? mask_row(o) : BASE_OK;
+    if (rc == BASE_OK && o->select->sorted && !o->aggregation)
         rc = make_sort_key(o);
     if (rc == BASE_OK)
         rc = o->select->json ? put_json_row(o) : put_plain_row(o);
@@ -188,7 +216,7 @@ int cqli_output_report_oversized_row(struct cqli_output *o)
     const struct model_table *table = o->select->table;
     struct base_buf key;
     base_buf_init_in_arena(&key, &o->row_arena, KEY_TEXT_MAX);
-    const bool is_whole = print_key(o, &key) == BASE_OK;
+    const bool is_whole = !o->masked_row && print_key(o, &key) == BASE_OK;
     return base_err_set(&o->exec->err, BASE_E_LIMIT,
                         "The row (%.*s%s) of table %.*s.%.*s is too large for a result of %zu "
                         "bytes: select fewer columns, or elements or slices of its collections",
@@ -222,7 +250,9 @@ static int make_group_key(struct cqli_output *o, struct base_buf *key)
     if (!select->group_expr)
         return BASE_OK;
     struct cql_value value;
-    BASE_TRY(cqli_expr_eval(select->group_expr, &o->eval, &value));
+    struct cqli_eval clear = o->eval;
+    clear.row = &o->row;
+    BASE_TRY(cqli_expr_eval(select->group_expr, &clear, &value));
     return cqli_put_value(key, &value);
 }
 
@@ -246,6 +276,8 @@ int cqli_output_add_to_group(struct cqli_output *o)
             BASE_TRY(make_sort_key(o));
     }
     o->in_group = true;
+    if (o->masked_row)
+        BASE_TRY(mask_row(o));
     BASE_TRY(cqli_aggregation_add(o->aggregation, &o->eval));
     if (o->row_arena.size_bytes)
         base_arena_reset(&o->row_arena);

@@ -308,8 +308,24 @@ static int add_row_to_group(struct cqli_select_run *run, const struct model_live
 
 /* Completion. */
 
+/* Returns UNAUTHORIZED if a paging state would contain a masked key that the client did not name. */
+static int check_key_is_visible(const struct cqli_select_run *run)
+{
+    const struct model_table *table = run->select->table;
+    const size_t end = table->partition_key_count + table->clustering_count;
+    for (size_t i = run->is_range ? 0 : table->partition_key_count; i < end; i++)
+        if (table->columns[i].mask.len)
+            return base_err_set(&run->exec->err, BASE_E_UNAUTHORIZED,
+                                "The paging state would reveal masked column %.*s: select fewer "
+                                "rows than the page size, or ask for the UNMASK permission",
+                                BASE_SLICE_ARG(table->columns[i].name));
+    return BASE_OK;
+}
+
 static int put_paging_state(struct cqli_select_run *run)
 {
+    if (run->output.masked_row)
+        BASE_TRY(check_key_is_visible(run));
     struct cql_result *result = &run->exec->result;
     struct cqli_paging paging = {.pkey = base_buf_view(&run->last_returned.pkey),
                                  .ckey = base_buf_view(&run->last_returned.ckey),
@@ -426,6 +442,7 @@ static int process_batch(struct cqli_select_run *run, struct cqli_select_slot *s
     struct model_vectors *v = &run->vectors;
     struct model_live_row row = slot->read.row;
     const bool by_column = select->aggregated && !select->group_clustering && !select->group_expr &&
+                           !run->output.masked_row &&
                            cqli_aggregation_takes_vectors(run->output.aggregation);
     for (uint32_t i = 0; *next_action == KEEP_READING && i < v->count; i++) {
         if (by_column && i > 0)

@@ -8,7 +8,7 @@
 #include "cql/auth/permission.h"
 #include "cql/core/context.h"
 #include "cql/select/select_private.h"
-#include "model/schema/schema.h"
+#include "model/schema/mask.h"
 #include "model/type/type.h"
 
 /* Selectors. */
@@ -151,7 +151,9 @@ int cqli_select_prepare(struct cqli_prepare *p, struct cql_prepared *out)
     struct cql_column_spec *json = base_arena_zalloc(p->arena, sizeof *json);
     if (!select || !json)
         return cqli_prepare_no_memory(p);
+    const struct model_table *owner = model_mask_get_owner(p->context->schema, p->table);
     select->table = p->table;
+    select->mask_owner = owner->has_masks ? owner : NULL;
     select->epoch = p->context->schema->epoch;
     select->json = parsed->json;
     select->distinct = parsed->distinct;

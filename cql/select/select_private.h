@@ -60,7 +60,8 @@ struct cqli_order {
 };
 struct cqli_select {
     const struct model_table *table;
-    uint64_t epoch; /* of the schema snapshot that contains `table` */
+    const struct model_table *mask_owner; /* `table` or its base table if that has masks, or NULL */
+    uint64_t epoch;                       /* of the schema snapshot that contains `table` */
     const struct cqli_restrictions *restrictions;
     struct cqli_selector *selectors;
     const struct cql_column_spec *columns; /* name and type of each selector, also for JSON */
@@ -114,7 +115,9 @@ struct cqli_output {
     /* Reset after each row. Nothing is allocated here if all selectors are bare columns. */
     struct base_arena row_arena;
     struct cqli_row row;
-    struct cqli_eval eval;
+    /* For a client without UNMASK, a copy of `row` with masked values, and otherwise NULL. */
+    struct cqli_row *masked_row;
+    struct cqli_eval eval; /* its row is the one that the client may see */
     struct cqli_aggregation *aggregation;
     bool in_group;                  /* a group is open: it has rows but has not been appended */
     struct base_buf group_key, key; /* the group keys of the open group and of the current row */

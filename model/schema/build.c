@@ -10,6 +10,7 @@
  *    graph no deeper than MODEL_TYPE_DEPTH_MAX and are copied once each, so size and recursion stay
  *    bounded however they are nested. */
 #include "base/container/compare.h"
+#include "model/schema/mask.h"
 #include "model/schema/schema.h"
 #include "model/schema/schema_private.h"
 #include "model/type/key.h"
@@ -383,6 +384,9 @@ static int build_column_attributes(struct build *b, struct model_table *table,
     }
     table->has_checks |= column->check.len > 0;
     BASE_TRY(own_slice(b, &column->check));
+    struct model_mask mask;
+    if (column->mask.len && !model_mask_decode(column, &mask))
+        return base_err_set(b->err, BASE_E_INVALID, "invalid mask");
     table->has_masks |= column->mask.len > 0;
     BASE_TRY(own_slice(b, &column->mask));
     return own_annotation(b, &column->annotation);

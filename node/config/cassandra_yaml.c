@@ -34,7 +34,7 @@ static const struct rule {
      "the level at which roles are read is fixed"},
     {"auth_write_consistency_level", "EACH_QUORUM", "",
      "the level at which roles are written is fixed"},
-    {"dynamic_data_masking_enabled", "false", "", "columns cannot be masked"},
+    {"dynamic_data_masking_enabled", "true", "false", "columns can always be masked"},
     {"audit_logging_options.logger", "FileAuditLogger", "BinAuditLogger",
      "the audit log is always written as JSON lines"},
     {"audit_logging_options.archive_command", "", "",

@@ -57,12 +57,6 @@ const struct nodei_system_table nodei_empty_tables[] = {
      "initcond text, return_type text, state_func text, state_type text, PRIMARY KEY "
      "(keyspace_name, aggregate_name, argument_types)",
      "user defined aggregate definitions", .fill = NULL},
-    {"system_schema", "column_masks",
-     "keyspace_name text, table_name text, column_name text, function_argument_nulls "
-     "frozen<list<boolean>>, function_argument_types frozen<list<text>>, function_argument_values "
-     "frozen<list<text>>, function_keyspace text, function_name text, PRIMARY KEY (keyspace_name, "
-     "table_name, column_name)",
-     "column dynamic data masks", .fill = NULL},
     {"system_schema", "functions",
      "keyspace_name text, function_name text, argument_types frozen<list<text>>, argument_names "
      "frozen<list<text>>, body text, called_on_null_input boolean, language text, return_type "

@@ -7,6 +7,7 @@
 
 #include "cql/cql.h"
 #include "model/schema/index_options.h"
+#include "model/schema/mask.h"
 #include "model/type/type.h"
 #include "node/system/system.h"
 #include "ring/members.h"
@@ -243,6 +244,43 @@ static void put_columns(struct nodei_fill *fill, const struct model_keyspace *ke
     }
 }
 
+static void put_mask(struct nodei_fill *fill, const struct model_mask *mask)
+{
+    const struct model_mask_argument *a, *end = mask->arguments + mask->count;
+    for (a = mask->arguments; a < end; a++)
+        nodei_fill_add_element(fill, base_slice(&(uint8_t){a->is_null}, 1));
+    nodei_fill_collection(fill, "function_argument_nulls");
+    for (a = mask->arguments; a < end; a++)
+        nodei_fill_add_element(fill, format_type(fill, a->type));
+    nodei_fill_collection(fill, "function_argument_types");
+    for (a = mask->arguments; a < end; a++) {
+        base_buf_reset(&fill->row);
+        const int rc =
+            a->is_null ? BASE_OK : model_value_to_text(a->type, a->value, &fill->row, NULL);
+        nodei_fill_add_element(fill, end_text(fill, rc, "a mask"));
+    }
+    nodei_fill_collection(fill, "function_argument_values");
+    nodei_fill_text(fill, "function_keyspace", "system");
+    nodei_fill_put(fill, "function_name", mask->function);
+}
+
+static void put_masks(struct nodei_fill *fill, const struct model_keyspace *keyspace)
+{
+    for (size_t i = 0; i < keyspace->table_count; i++) {
+        const struct model_table *table = keyspace->tables[i];
+        for (size_t k = 0; k < table->column_count; k++) {
+            const struct model_column *column = &table->columns[k];
+            struct model_mask mask;
+            if (!model_mask_decode(column, &mask))
+                continue;
+            nodei_fill_table_name(fill, table);
+            nodei_fill_put(fill, "column_name", column->name);
+            put_mask(fill, &mask);
+            nodei_fill_finish_row(fill);
+        }
+    }
+}
+
 static void put_dropped_columns(struct nodei_fill *fill, const struct model_keyspace *keyspace)
 {
     for (size_t i = 0; i < keyspace->table_count; i++) {
@@ -349,6 +387,12 @@ static void put_indexes(struct nodei_fill *fill, const struct model_keyspace *ke
 /* Table definitions. */
 
 const struct nodei_system_table nodei_schema_tables[] = {
+    {"system_schema", "column_masks",
+     "keyspace_name text, table_name text, column_name text, function_argument_nulls "
+     "frozen<list<boolean>>, function_argument_types frozen<list<text>>, function_argument_values "
+     "frozen<list<text>>, function_keyspace text, function_name text, PRIMARY KEY (keyspace_name, "
+     "table_name, column_name)",
+     "column dynamic data masks", .put_keyspace = put_masks},
     {"system_schema", "columns",
      "keyspace_name text, table_name text, column_name text, clustering_order text, "
      "column_name_bytes blob, kind text, position int, type text, PRIMARY KEY (keyspace_name, "

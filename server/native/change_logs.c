@@ -3,7 +3,8 @@
  *
  * Invariants:
  *  1. No call of a request starts unless all of them are authorized. Reading a table's logs needs
- *     SELECT on the table, and trimming them needs ALTER, which can discard them too.
+ *     SELECT on the table, and UNMASK if it has masks. Trimming them needs ALTER, which can discard
+ *     them too.
  *  2. The members look a log up by the table ID that was authorized, so a log ID of another table
  *     reaches nothing. The verbs with which members hand logs over are refused to every client. */
 #include "auth/auth.h"
@@ -105,7 +106,9 @@ static int authorize_verb(const struct auth_principal *principal, enum repl_log_
     case REPL_LOG_LIST:
     case REPL_LOG_READ:
     case REPL_LOG_RECENT_IDS:
-        return auth_authorize(principal, CQL_PERMISSION_SELECT, &resource, err);
+        BASE_TRY(auth_authorize(principal, CQL_PERMISSION_SELECT, &resource, err));
+        return table->has_masks ? auth_authorize(principal, CQL_PERMISSION_UNMASK, &resource, err)
+                                : BASE_OK;
     case REPL_LOG_TRIM:
         return auth_authorize(principal, CQL_PERMISSION_ALTER, &resource, err);
     case REPL_LOG_EXPORT:

@@ -1,0 +1,130 @@
+/* Finds the uses of masked columns in a statement (masks.h). A view's columns have the names and
+ * the ids of their base columns. */
+#include "cql/auth/masks.h"
+
+#include "model/type/type.h"
+
+/* A statement that reveals every column. cqli_sees_masks() asks whether it would be allowed. */
+static const struct cql_statement reveal_all = {.kind = CQL_SELECT};
+
+static void note(const struct model_column **use, const struct model_column *column)
+{
+    if (column && column->mask.len)
+        *use = column;
+}
+
+static void note_names(const struct model_column **use, const struct model_table *owner,
+                       const struct cql_name_item *item)
+{
+    for (; item; item = item->next)
+        note(use, model_table_column(owner, item->name));
+}
+
+static void note_relations(const struct model_column **use, const struct model_table *owner,
+                           const struct cql_relation *relation)
+{
+    for (; relation; relation = relation->next)
+        note_names(use, owner, relation->columns);
+}
+
+/* Notes the columns in a selector: all of them if `all` is set, and otherwise the multi-cell ones
+ * inside writetime, maxwritetime or ttl, whose results show which cells exist. */
+static void note_selector(const struct model_column **use, const struct model_table *owner,
+                          const struct cql_term *term, bool all, bool in_times)
+{
+    static const char *const times[] = {"writetime", "maxwritetime", "ttl"};
+    const struct model_column *column =
+        term->kind == CQL_TERM_COLUMN ? model_table_column(owner, term->text) : NULL;
+    if (column && (all || (in_times && model_type_is_multicell(column->type))))
+        note(use, column);
+    for (size_t i = 0; term->kind == CQL_TERM_CALL && i < BASE_COUNT(times); i++)
+        in_times |= base_slice_equal(term->name.name, base_slice_str(times[i]));
+    for (const struct cql_term *item = term->items; item; item = item->next) {
+        if (all && term->kind == CQL_TERM_UDT) /* it may be a map whose keys are columns */
+            note(use, model_table_column(owner, item->field));
+        note_selector(use, owner, item, all, in_times);
+    }
+}
+
+/* Every read depends on the primary key, which orders and groups the rows, and on the WHERE clause
+ * of a view. */
+static void note_read(struct cqli_mask_uses *uses, const struct model_table *owner,
+                      const struct model_table *table)
+{
+    for (size_t i = 0; i < table->partition_key_count + table->clustering_count; i++)
+        note(&uses->tested, &table->columns[i]);
+    for (size_t i = 0; table->view && i < table->view->condition_count; i++)
+        note(&uses->tested, model_table_column_by_id(owner, table->view->conditions[i].column));
+}
+
+/* A transaction would test and store the values of a LET, so they are never masked. */
+static void note_select(struct cqli_mask_uses *uses, const struct model_table *owner,
+                        const struct cql_statement *s)
+{
+    const bool reveals_all = s == &reveal_all || (s->let.len && s->select.star);
+    for (size_t i = 0; reveals_all && i < owner->column_count; i++)
+        note(&uses->revealed, &owner->columns[i]);
+    for (const struct cql_selector *each = s->select.selectors; each; each = each->next) {
+        const bool is_marked = base_slice_equal(each->alias, BASE_SLICE_LIT(CQL_UNMASKED_ALIAS));
+        note_selector(&uses->revealed, owner, each->term, s->let.len || is_marked, false);
+    }
+    note_relations(&uses->tested, owner, s->where);
+    note_names(&uses->tested, owner, s->select.order_by);
+}
+
+/* The errors of a sum may quote it. Changing a list by index or by value reads the list. */
+static void note_write(struct cqli_mask_uses *uses, const struct model_table *owner,
+                       const struct cql_modify *m)
+{
+    note_relations(&uses->tested, owner, m->conditions);
+    for (const struct cql_assignment *a = m->assignments; a; a = a->next) {
+        const struct model_column *column = model_table_column(owner, a->column);
+        const struct model_type *type = column->type;
+        const bool is_sum =
+            a->value->kind == CQL_TERM_BINARY && a->value->items->kind == CQL_TERM_COLUMN;
+        if (is_sum && !model_type_is_collection(type) && type->kind != MODEL_TYPE_COUNTER)
+            note(&uses->revealed, column);
+        if (type->kind == MODEL_TYPE_LIST && (a->element || (is_sum && a->value->op == '-')))
+            note(&uses->tested, column);
+    }
+    for (const struct cql_deletion *d = m->deletions; d; d = d->next) {
+        const struct model_column *column = model_table_column(owner, d->column);
+        if (d->element && column->type->kind == MODEL_TYPE_LIST)
+            note(&uses->tested, column);
+    }
+}
+
+struct cqli_mask_uses cqli_find_mask_uses(const struct cql_prepared *p,
+                                          const struct model_table *owner)
+{
+    const struct cql_statement *s = p->statement;
+    const struct cql_modify *m = &s->modify;
+    struct cqli_mask_uses uses = {0};
+    if (p->kind == CQL_SELECT || m->if_exists || m->if_not_exists || m->conditions ||
+        p->computes_from_row)
+        note_read(&uses, owner, p->table);
+    if (p->kind == CQL_SELECT) {
+        note_select(&uses, owner, s);
+    } else if (p->kind == CQL_CREATE_VIEW) {
+        note_relations(&uses.tested, owner, s->where);
+    } else if (p->kind == CQL_ALTER_TABLE) {
+        /* DROP counts too, because USING TIMESTAMP and a later ADD can bring the cells back. */
+        note_names(&uses.revealed, owner, s->names);
+        if (s->alter == CQL_ALTER_MASK)
+            note(&uses.revealed, model_table_column(owner, s->columns->name));
+    } else {
+        note_write(&uses, owner, m);
+    }
+    return uses;
+}
+
+bool cqli_sees_masks(const struct cql_exec *exec, const struct model_table *owner)
+{
+    const struct cql_prepared *p = exec->prepared;
+    if (p && p->kind == CQL_SELECT && cqli_find_mask_uses(p, owner).revealed)
+        return false; /* it began with UNMASK, and a REVOKE since then must not give it masks */
+    struct cql_ports *ports = (exec->enclosing ? exec->enclosing : exec)->ports;
+    const struct cql_prepared all = {.kind = CQL_SELECT, .statement = &reveal_all, .table = owner};
+    return ports->ops->authorize &&
+           ports->ops->authorize(ports, &all, exec->keyspace, NULL) != BASE_OK;
+}
