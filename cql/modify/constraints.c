@@ -6,12 +6,28 @@
  * 4. The keys of a DELETE are not checked, so that rows older than a constraint can be removed. */
 #include "cql/modify/modify_private.h"
 #include "model/schema/constraint.h"
+#include "model/type/type.h"
+
+/* Returns true for IF column = value, which only an existing row satisfies. An invalid operand has
+ * failed the statement already. */
+static bool implies_existence(struct cqli_update *u, const struct cqli_condition *condition)
+{
+    struct cql_value operand;
+    return condition->op == MODEL_CONDITION_EQ && condition->column->kind == MODEL_COLUMN_REGULAR &&
+           !model_type_is_multicell(condition->column->type) &&
+           cqli_expr_eval(condition->operands[0], &u->eval, &operand) == BASE_OK &&
+           operand.state == CQL_VALUE_SET && operand.bytes.len;
+}
 
 /* Returns false if the statement changes only existing rows. A sum needs a stored value. */
-static bool may_create_row(const struct cqli_modify *m)
+static bool may_create_row(struct cqli_update *u)
 {
+    const struct cqli_modify *m = u->m;
     if (m->kind != CQL_UPDATE || m->if_kind == CQLI_IF_EXISTS)
         return m->kind == CQL_INSERT;
+    for (size_t i = 0; i < m->condition_count; i++)
+        if (implies_existence(u, &m->conditions[i]))
+            return false;
     for (size_t i = 0; i < m->operation_count; i++)
         if (m->operations[i].kind != CQLI_ADD)
             return true;
@@ -55,7 +71,7 @@ int cqli_update_check_row(struct cqli_update *u, struct base_slice pkey, struct 
                           struct base_slice encoded)
 {
     const struct model_table *table = u->m->table;
-    const bool may_create = may_create_row(u->m);
+    const bool may_create = may_create_row(u);
     struct model_row row;
     struct model_cell cell;
     if (!encoded.len)
