@@ -36,16 +36,16 @@ static int describe_new_table(struct node *node, const struct model_change *chan
 
 /* Renders a schema change as CQL. It comes from CREATE VIRTUAL TABLE, or from a CQL statement that
  * was not forwarded because the transaction has buffered writes. Returns INVALID unless it creates
- * a keyspace, or a table without indexes. */
+ * a keyspace, or a table without indexes, in a single statement. */
 static int format_change_as_cql(struct node *node, const struct model_change *change,
                                 struct base_buf *out, struct base_err *err)
 {
-    int rc;
+    int rc = BASE_OK;
     if (change->kind == MODEL_CHANGE_KEYSPACE_CREATE)
         rc = cql_describe_keyspace(change->keyspace_new, out);
     else if (change->kind == MODEL_CHANGE_TABLE_CREATE && !change->table_new->index_count)
         rc = describe_new_table(node, change, out, err);
-    else
+    if (rc == BASE_OK && (!out->len || cql_split(base_buf_view(out)) < out->len))
         return base_err_set(err, BASE_E_INVALID,
                             "this schema change cannot run over cassandra:// in a transaction that "
                             "has written; commit first");

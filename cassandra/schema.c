@@ -16,6 +16,7 @@
 #include "base/log.h"
 #include "cassandra/cassandra_private.h"
 #include "cql/cql.h"
+#include "cql/ddl/annotation.h"
 #include "model/schema/sql_definition.h"
 #include "model/type/type.h"
 #include "node/client.h"
@@ -114,11 +115,26 @@ static int reuse_previous_ids(const struct model_schema *before, struct base_are
     return BASE_OK;
 }
 
-/* Applies one CREATE statement to *schema, replacing it with the new snapshot. */
+/* Moves the comments and labels at the start of *script into the change that creates their
+ * object. */
+static void take_annotations(struct base_arena *arena, struct base_slice *script,
+                             struct model_change *change)
+{
+    struct cql_statement *statement;
+    struct base_err ignored = {0}; /* The caller parses a faulty statement again. */
+    size_t len;
+    while ((len = cql_split(*script)) > 0 &&
+           cql_parse(arena, base_slice(script->data, len), &statement, &ignored) == BASE_OK &&
+           cql_annotate_new_object(statement, change))
+        *script = base_slice(script->data + len, script->len - len);
+}
+
+/* Applies one CREATE statement to *schema, replacing it with the new snapshot. Consumes the
+ * object's annotations from *rest, which holds the statements after `text`. */
 static int apply_create_statement(const struct model_schema *before, struct model_schema **schema,
                                   struct base_arena *arena, struct base_slice keyspace,
                                   struct base_slice name, struct base_slice text,
-                                  struct base_err *err)
+                                  struct base_slice *rest, struct base_err *err)
 {
     struct cql_statement *statement;
     struct cql_ddl ddl;
@@ -129,6 +145,7 @@ static int apply_create_statement(const struct model_schema *before, struct mode
     BASE_TRY(cql_analyze_ddl(arena, statement, &context, &ddl, err));
     if (ddl.nothing)
         return BASE_OK;
+    take_annotations(arena, rest, &ddl.change);
     if (reuse_previous_ids(before, arena, &ddl.change) != BASE_OK)
         return base_err_no_memory(err, "load the schema");
     BASE_TRY(model_schema_apply(*schema, &ddl.change, &after, err));
@@ -144,13 +161,14 @@ static int apply_describe_row(struct node *node, struct model_schema **schema,
 {
     struct base_slice rest = cells[3].bytes;
     int rc = BASE_OK;
-    for (size_t n; rc != BASE_E_NOMEM && rest.len && (n = cql_split(rest)) > 0;
-         rest = base_slice(rest.data + n, rest.len - n)) {
+    for (size_t n; rc != BASE_E_NOMEM && rest.len && (n = cql_split(rest)) > 0;) {
+        const struct base_slice text = base_slice(rest.data, n);
+        rest = base_slice(rest.data + n, rest.len - n);
         struct base_arena arena;
         struct base_err err = {0};
         base_arena_init(&arena);
         rc = apply_create_statement(node->schema, schema, &arena, cells[0].bytes, cells[2].bytes,
-                                    base_slice(rest.data, n), &err);
+                                    text, &rest, &err);
         if (rc != BASE_OK)
             base_logf(node->log, BASE_LOG_INFO,
                       "%s: skipped %.*s %.*s.%.*s while loading the schema: %s", node->dir,

@@ -26,6 +26,8 @@ libcql_la_SOURCES = \
 	cql/ddl/analyze_type.c \
 	cql/ddl/analyze_view.c \
 	cql/ddl/analyze_view_where.c \
+	cql/ddl/annotation.c \
+	cql/ddl/annotation.h \
 	cql/ddl/compaction_options.c \
 	cql/ddl/ddl.h \
 	cql/ddl/ddl_private.h \

@@ -38,7 +38,9 @@ BASE_MUST int cql_analyze_table(struct base_arena *arena, struct base_slice keys
                                 struct cql_ddl *out, struct base_err *err);
 
 /* Appends the CREATE TABLE statement of `table` to `out`. This function and those below serve
- * DESCRIBE, dumps and error messages. On failure they leave the contents of `out` unchanged. */
+ * DESCRIBE, dumps and error messages. On failure they leave the contents of `out` unchanged.
+ * The CREATE of a table, type or keyspace is followed by its COMMENT ON and SECURITY LABEL
+ * statements, which cql_split() separates. */
 BASE_MUST int cql_describe_table(const struct model_table *table, struct base_buf *out);
 /* Appends the CREATE MATERIALIZED VIEW statement of `view`, whose base table is `table`. */
 BASE_MUST int cql_describe_view(const struct model_table *view, const struct model_table *table,

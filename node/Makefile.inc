@@ -150,6 +150,7 @@ libnode_la_SOURCES = \
 	node/session/write_checks.c \
 	node/session/write_checks.h \
 	node/session/written_tokens.c \
+	node/system/annotations.c \
 	node/system/empty_tables.c \
 	node/system/fill.c \
 	node/system/indexes.c \

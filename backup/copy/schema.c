@@ -68,6 +68,29 @@ static int check_names(const struct backup_copy_side *from, const struct model_s
     return BASE_OK;
 }
 
+/* Executes a CREATE and the annotations that follow it. The failure of an annotation is only a
+ * warning, because Cassandra 5 has none. */
+static int create_annotated(const struct backup_copy_job *job, struct base_slice script,
+                            struct base_buf *result, struct base_err *err)
+{
+    size_t len = cql_split(script);
+    BASE_TRY(node_cql(job->to.session, base_slice(script.data, len), result, err));
+    for (;;) {
+        struct base_err why = {0};
+        script = base_slice(script.data + len, script.len - len);
+        len = cql_split(script);
+        if (len == 0)
+            return BASE_OK;
+        base_buf_reset(result);
+        const int rc = node_cql(job->to.session, base_slice(script.data, len), result, &why);
+        if (rc != BASE_OK) {
+            job->notify("warning: these comments and labels were not copied to %s (%s):%.*s\n",
+                        job->to.name, base_err_message(&why, rc), BASE_SLICE_ARG(script));
+            return BASE_OK;
+        }
+    }
+}
+
 /* Executes the statement in `text` at the target and clears `text`. `describe_rc` is the result of
  * generating the statement. If a keyspace, table or view exists, it was created in the meantime,
  * perhaps by an earlier run that was killed, and the function waits for the schema to be
@@ -78,7 +101,7 @@ static int execute_ddl(const struct backup_copy_job *job, int describe_rc, struc
     struct base_buf result;
     base_buf_init(&result, 1u << 20);
     int rc = describe_rc == BASE_OK
-                 ? node_cql(job->to.session, base_buf_view(text), &result, err)
+                 ? create_annotated(job, base_buf_view(text), &result, err)
                  : base_err_set(err, describe_rc, "%s", base_err_describe(describe_rc));
     if (rc == BASE_E_EXISTS) {
         usleep(SCHEMA_REFRESH_US);

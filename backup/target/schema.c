@@ -134,7 +134,7 @@ static int simulate_change(struct editor *e, const struct model_change *change)
     return BASE_OK;
 }
 
-static int simulate_statement(struct editor *e)
+static int simulate_statement(struct editor *e, struct base_slice text)
 {
     struct cql_context context = {.schema = e->schema,
                                   .now_us = node_wall_us(),
@@ -143,12 +143,12 @@ static int simulate_statement(struct editor *e)
     struct cql_statement *statement;
     struct cql_ddl ddl = {0};
     node_random(&context.new_id, sizeof context.new_id);
-    BASE_TRY(cql_parse(&e->arena, base_buf_view(&e->text), &statement, e->err));
+    BASE_TRY(cql_parse(&e->arena, text, &statement, e->err));
     BASE_TRY(cql_analyze_ddl(&e->arena, statement, &context, &ddl, e->err));
     return ddl.nothing ? BASE_OK : simulate_change(e, &ddl.change);
 }
 
-/* Runs and clears e->text. `rc` is the result of composing it. */
+/* Runs the statements in e->text and clears it. `rc` is the result of composing it. */
 static int run_statement(struct editor *e, int rc)
 {
     struct base_buf result;
@@ -157,10 +157,13 @@ static int run_statement(struct editor *e, int rc)
     if (!e->ignores_cancellation)
         BASE_TRY(e->target->check_cancelled(e->err));
     base_buf_init_in_arena(&result, &e->arena, TEXT_SIZE_MAX);
-    if (e->is_dry_run)
-        rc = simulate_statement(e);
-    else
-        rc = reload_schema(e, node_cql(e->session, base_buf_view(&e->text), &result, e->err));
+    struct base_slice rest = base_buf_view(&e->text);
+    for (size_t len; rc == BASE_OK && (len = cql_split(rest)) > 0;) {
+        const struct base_slice text = base_slice(rest.data, len);
+        rest = base_slice(rest.data + len, rest.len - len);
+        rc = e->is_dry_run ? simulate_statement(e, text)
+                           : reload_schema(e, node_cql(e->session, text, &result, e->err));
+    }
     base_buf_reset(&e->text);
     return rc;
 }

@@ -155,6 +155,7 @@ static void offer_columns(struct context *c)
 #define DESCRIBED                                                                                  \
     "KEYSPACES KEYSPACE TABLES TABLE TYPES TYPE FUNCTIONS AGGREGATES INDEX CLUSTER SCHEMA FULL "   \
     "MATERIALIZED"
+#define ANNOTATED "KEYSPACE TABLE COLUMN TYPE FIELD"
 #define LEVELS "ANY ONE TWO THREE QUORUM ALL LOCAL_QUORUM EACH_QUORUM SERIAL LOCAL_SERIAL LOCAL_ONE"
 
 enum names { NO_NAMES, KEYSPACES, TABLES, TYPES_OF_KEYSPACE, COLUMNS };
@@ -182,6 +183,16 @@ static const struct rule {
     {NULL, "desc", DESCRIBED, TABLES},
     {NULL, "full", "SCHEMA", NO_NAMES},
     {"use", "use", "", KEYSPACES},
+    {"comment", "comment", "ON", NO_NAMES},
+    {"comment", "on", ANNOTATED, NO_NAMES},
+    {"security", "security", "LABEL", NO_NAMES},
+    {"security", "security label", "ON", NO_NAMES},
+    {"security", "on", ANNOTATED, NO_NAMES},
+    {NULL, "on keyspace", "", KEYSPACES},
+    {NULL, "on table", "", TABLES},
+    {NULL, "on column", "", TABLES},
+    {NULL, "on type", "", TYPES_OF_KEYSPACE},
+    {NULL, "on field", "", TYPES_OF_KEYSPACE},
     {NULL, "if", "EXISTS NOT", COLUMNS},
     {NULL, "if not", "EXISTS", NO_NAMES},
     {"create", "create",
@@ -230,6 +241,8 @@ static const struct rule {
     /* Fallbacks when no other rule matches, selected by the statement's first word. */
     {"select", "", "FROM WHERE AND AS IN CONTAINS KEY ORDER GROUP BY ASC DESC LIMIT PER ALLOW",
      COLUMNS},
+    {"comment", "", "IS NULL", NO_NAMES},
+    {"security", "", "IS NULL", NO_NAMES},
     {"insert", "", "VALUES ( JSON IF USING AND DEFAULT", COLUMNS},
     {"update", "", "USING SET WHERE AND IF IN", COLUMNS},
     {"delete", "", "FROM USING WHERE AND IF IN", COLUMNS},
@@ -290,7 +303,7 @@ static void offer_completions(struct context *c)
 {
     if (c->count == 0) {
         offer_words(c, "SELECT INSERT UPDATE DELETE BEGIN CREATE ALTER DROP TRUNCATE USE LIST "
-                       "GRANT REVOKE DESCRIBE CONSISTENCY SERIAL TRACING "
+                       "GRANT REVOKE COMMENT SECURITY DESCRIBE CONSISTENCY SERIAL TRACING "
                        "PAGING EXPAND SOURCE CAPTURE SHOW COPY HELP CLEAR LOGIN HISTORY EXIT QUIT");
         return;
     }

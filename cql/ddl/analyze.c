@@ -268,7 +268,8 @@ static int alter_keyspace(struct cqli_analysis *a, const struct model_keyspace *
     *keyspace = (struct model_keyspace){.name = old->name,
                                         .replication = old->replication,
                                         .durable_writes = old->durable_writes,
-                                        .grows = old->grows};
+                                        .grows = old->grows,
+                                        .annotation = old->annotation};
     a->out->change.kind = MODEL_CHANGE_KEYSPACE_ALTER;
     a->out->change.keyspace_new = keyspace;
     int rc = cqli_apply_keyspace_options(a, keyspace, false);
@@ -343,6 +344,9 @@ static int analyze_by_kind(struct cqli_analysis *a)
     case CQL_ALTER_VIEW:
     case CQL_DROP_VIEW:
         return cqli_analyze_view(a);
+    case CQL_COMMENT:
+    case CQL_SECURITY_LABEL:
+        return cqli_analyze_annotation(a);
     case CQL_UNSUPPORTED:
         return s->absent ? drop_unsupported_object(a)
                          : base_err_set(a->err, BASE_E_INVALID, "%s is not supported: %s",

@@ -70,6 +70,10 @@ static int copy_columns(struct cqli_analysis *a, const struct model_keyspace *ke
         const size_t at = source->columns_by_id[i];
         columns[at] = source->columns[at];
         columns[at].id = table->next_column_id++;
+        if (!a->statement->copies_comments)
+            columns[at].annotation.comment = (struct base_slice){0};
+        if (!a->statement->copies_labels)
+            columns[at].annotation.label = (struct base_slice){0};
         if (!base_slice_equal(source->keyspace, keyspace->name))
             BASE_TRY(move_column_type(a, keyspace, &columns[at]));
     }
@@ -111,6 +115,8 @@ int cqli_copy_definition(struct cqli_analysis *a, const struct model_keyspace *k
     const struct model_table *source;
     BASE_TRY(find_source(a, &source));
     BASE_TRY(copy_columns(a, keyspace, source, table));
+    if (a->statement->copies_labels)
+        table->label = source->label;
     BASE_TRY(copy_options(a, source, table));
     BASE_TRY(cqli_apply_table_options(a, a->statement->properties, &table->options, NULL));
     return a->statement->copies_indexes ? cqli_copy_indexes(a, keyspace, source, table) : BASE_OK;

@@ -15,6 +15,7 @@ struct draft {
     struct model_type type;
     struct base_slice names[FIELDS_MAX];
     const struct model_type *params[FIELDS_MAX];
+    struct model_annotation annotations[1 + FIELDS_MAX];
 };
 
 /* Returns true and sets `*at` to the field's index if the draft has a field `name`. */
@@ -31,6 +32,7 @@ static struct draft *new_draft(struct cqli_analysis *a)
         draft->type = (struct model_type){.kind = MODEL_TYPE_UDT,
                                           .params = draft->params,
                                           .field_names = draft->names,
+                                          .annotations = draft->annotations,
                                           .keyspace = a->out->change.keyspace,
                                           .name = a->out->change.name};
     return draft;
@@ -160,6 +162,8 @@ static int alter_type(struct cqli_analysis *a, const struct model_keyspace *keys
         draft->names[i] = old->type->field_names[i];
         draft->params[i] = old->type->params[i];
     }
+    for (uint32_t i = 0; old->type->annotations && i <= old->type->param_count; i++)
+        draft->annotations[i] = old->type->annotations[i];
     draft->type.param_count = old->type->param_count;
     a->out->change.kind = MODEL_CHANGE_TYPE_ALTER;
     a->out->change.type_new = &draft->type;

@@ -62,6 +62,8 @@ int cqli_analyze_type(struct cqli_analysis *a);
 int cqli_analyze_table(struct cqli_analysis *a);
 int cqli_analyze_index(struct cqli_analysis *a);
 int cqli_analyze_view(struct cqli_analysis *a);
+/* Analyzes COMMENT ON or SECURITY LABEL and fills in a->out. */
+int cqli_analyze_annotation(struct cqli_analysis *a);
 /* Completes the new `table` in `keyspace` from the source and the options of CREATE TABLE … LIKE.
  * The table must have its name and its first ids, and afterwards points into the schema snapshot.
  * Returns INVALID if the source cannot be copied, NOMEM, or the error of an option. */
@@ -122,6 +124,10 @@ bool cqli_slice_to_bool(struct base_slice text, bool *out);
 void cqli_append_name(char *text, size_t size, struct base_slice name);
 /* Adds a client warning to a->out. It is dropped if the list is full or memory runs out. */
 void cqli_ddl_warn(struct cqli_analysis *a, const char *fmt, ...) BASE_PRINTF(2, 3);
+
+/* Accepts the option fast_path, which Cassandra 6 prints for every keyspace and table. It is not
+ * stored, and a value other than the defaults causes a warning. */
+void cqli_ignore_fast_path(struct cqli_analysis *a, const struct cql_term *value);
 
 /* The largest block size in KiB. A greater chunk_length_in_kb is reduced to it. */
 #define CQLI_CHUNK_KB_MAX 1024

@@ -62,6 +62,65 @@ static void put_map(struct base_buf *out, const struct model_options *options, c
     base_buf_add_str(out, "}");
 }
 
+/* The object of a COMMENT ON or SECURITY LABEL statement. Unused names are empty. */
+struct annotated {
+    const char *kind;
+    struct base_slice names[3];
+};
+
+/* Writes the statement that sets `text`, unless that is empty. */
+static void put_annotation_text(struct base_buf *out, const char *verb, struct annotated object,
+                                struct base_slice text)
+{
+    if (!text.len)
+        return;
+    base_buf_addf(out, "\n%s ON %s", verb, object.kind);
+    for (size_t i = 0; i < BASE_COUNT(object.names) && object.names[i].len; i++) {
+        base_buf_add_str(out, i ? "." : " ");
+        put_name(out, object.names[i]);
+    }
+    base_buf_add_str(out, " IS ");
+    put_string(out, text);
+    base_buf_add_str(out, ";");
+}
+
+static void put_annotation(struct base_buf *out, struct annotated object,
+                           struct model_annotation annotation)
+{
+    put_annotation_text(out, "COMMENT", object, annotation.comment);
+    put_annotation_text(out, "SECURITY LABEL", object, annotation.label);
+}
+
+/* Returns the object of entry `i` of the type's annotations. */
+static struct annotated get_annotated_in_type(const struct model_user_type *user, size_t i)
+{
+    return i ? (struct annotated){"FIELD",
+                                  {user->keyspace, user->name, user->type->field_names[i - 1]}}
+             : (struct annotated){"TYPE", {user->keyspace, user->name}};
+}
+
+/* As in Cassandra, all comments of a type precede its labels. */
+static void put_type_annotations(struct base_buf *out, const struct model_user_type *user)
+{
+    const struct model_annotation *all = user->type->annotations;
+    for (size_t i = 0; all && i <= user->type->param_count; i++)
+        put_annotation_text(out, "COMMENT", get_annotated_in_type(user, i), all[i].comment);
+    for (size_t i = 0; all && i <= user->type->param_count; i++)
+        put_annotation_text(out, "SECURITY LABEL", get_annotated_in_type(user, i), all[i].label);
+}
+
+/* The table's own comment is among its options. Cassandra 6 repeats it in a COMMENT ON, which
+ * Cassandra 5 cannot parse and which is refused if the comment is long. */
+static void put_table_annotations(struct base_buf *out, const struct model_table *t)
+{
+    put_annotation_text(out, "SECURITY LABEL", (struct annotated){"TABLE", {t->keyspace, t->name}},
+                        t->label);
+    for (size_t i = 0; i < t->column_count; i++)
+        put_annotation(out,
+                       (struct annotated){"COLUMN", {t->keyspace, t->name, t->columns[i].name}},
+                       t->columns[i].annotation);
+}
+
 int cql_describe_map(const struct model_options *options, struct base_buf *out)
 {
     size_t start = out->len;
@@ -78,6 +137,7 @@ int cql_describe_keyspace(const struct model_keyspace *keyspace, struct base_buf
     put_map(out, &keyspace->replication, NULL);
     base_buf_add_str(out, "  AND durable_writes = "); /* Cassandra prints two spaces here. */
     base_buf_add_str(out, keyspace->durable_writes ? "true;" : "false;");
+    put_annotation(out, (struct annotated){"KEYSPACE", {keyspace->name}}, keyspace->annotation);
     return base_buf_end_or_undo(out, start);
 }
 
@@ -94,6 +154,7 @@ int cql_describe_type(const struct model_user_type *type, struct base_buf *out)
         put_type(out, type->type->params[i]);
     }
     base_buf_add_str(out, "\n);");
+    put_type_annotations(out, type);
     return base_buf_end_or_undo(out, start);
 }
 
@@ -396,6 +457,7 @@ int cqli_describe_table(const struct model_table *table, bool is_virtual, bool i
     base_buf_add_str(out, is_virtual ? ";\n*/" : ";");
     if (internals)
         put_drops(out, table);
+    put_table_annotations(out, table);
     return base_buf_end_or_undo(out, start);
 }
 

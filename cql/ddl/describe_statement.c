@@ -299,7 +299,7 @@ static int describe_list(struct describe *d,
     return put(d, keyspace);
 }
 
-/* Lists nothing, because user-defined functions and aggregates are not supported yet. */
+/* Lists nothing, because user-defined functions and aggregates are not supported. */
 static int put_nothing(struct describe *d, const struct model_keyspace *keyspace)
 {
     (void)d, (void)keyspace;

@@ -216,6 +216,8 @@ int cqli_apply_keyspace_options(struct cqli_analysis *a, struct model_keyspace *
             keyspace->grows = a->context->internal &&
                               (keyspace->grows ||
                                base_slice_equal(keyspace->name, BASE_SLICE_LIT("system_auth")));
+        } else if (base_slice_equal(p->name, BASE_SLICE_LIT("fast_path"))) {
+            cqli_ignore_fast_path(a, p->value);
         } else if (base_slice_equal(p->name, BASE_SLICE_LIT("durable_writes"))) {
             if (p->value->kind == CQL_TERM_MAP ||
                 !cqli_slice_to_bool(p->value->text, &keyspace->durable_writes))

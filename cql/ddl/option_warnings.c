@@ -65,3 +65,10 @@ void cqli_warn_of_ignored_options(struct cqli_analysis *a, const struct cql_prop
                                           : "The table options %s are stored but have no effect",
                       names);
 }
+
+void cqli_ignore_fast_path(struct cqli_analysis *a, const struct cql_term *value)
+{
+    if (!base_slice_equal_nocase(value->text, BASE_SLICE_LIT("simple")) &&
+        !base_slice_equal_nocase(value->text, BASE_SLICE_LIT("keyspace")))
+        cqli_ddl_warn(a, "The option fast_path has no effect and is not stored");
+}

@@ -501,6 +501,10 @@ static int set_option(const struct option *o, const struct model_table_option *r
 /* Handles CREATE TABLE … WITH id = …, which is used to recreate a table with its old id. */
 static int set_id(const struct option *o, struct base_uuid *id)
 {
+    if (!id && o->a->statement->kind == CQL_CREATE_TABLE)
+        return base_err_set(
+            o->a->err, BASE_E_CONFIG,
+            "CREATE TABLE LIKE cannot set the table id; omit the id, or list the columns");
     if (!id)
         return base_err_set(o->a->err, BASE_E_CONFIG, "Cannot alter table id.");
     return o->value->kind != CQL_TERM_MAP && base_uuid_parse(o->value->text, id)
@@ -517,6 +521,10 @@ static int set_property(const struct option *o, struct model_table_options *t, s
         return set_tombstone_gc(o, t);
     if (base_slice_equal(o->name, LIT("transactional_migration_from")))
         return check_migration_from(o);
+    if (base_slice_equal(o->name, LIT("fast_path"))) {
+        cqli_ignore_fast_path(o->a, o->value);
+        return BASE_OK;
+    }
     return base_slice_equal(o->name, LIT("id"))
                ? set_id(o, id)
                : base_err_set(o->a->err, BASE_E_SYNTAX, "Unknown property '%.*s'",

@@ -22,7 +22,7 @@ with_properties ::= WITH properties.
 
 index_targets ::= index_target.
 index_targets ::= index_targets COMMA(T) index_target. {
-    cqli_fail_at(p, T.start, BASE_E_INVALID, "multi-column indexes are not supported");
+    cqli_fail_at(p, T.start, BASE_E_INVALID, "multi-column indexes are not supported; create one index for each column");
 }
 index_target ::= ident(C). { index_target(p, C, CQL_INDEX_PLAIN); }
 index_target ::= name(F) LP ident(C) RP. {
@@ -247,7 +247,7 @@ alteration ::= ALTER alter_if_exists ident(N) DROP CHECK. { alter_column(p, CQL_
 statement ::= COMMENT ON annotated IS annotation. { p->statement->kind = CQL_COMMENT; }
 statement ::= SECURITY LABEL provider ON annotated IS annotation. { p->statement->kind = CQL_SECURITY_LABEL; }
 provider ::= .
-provider ::= FOR role(N). { p->statement->annotation.provider = N; }
+provider ::= FOR ident(N). { p->statement->annotation.provider = N; }
 annotation ::= NULL.
 annotation ::= STRING(T). { p->statement->annotation.text = cqli_new_leaf_term(p, CQL_TERM_STRING, T); }
 annotated ::= keyspace_word keyspace_target. { p->statement->annotation.object = CQL_OBJECT_KEYSPACE; }

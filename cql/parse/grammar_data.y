@@ -189,7 +189,7 @@ relation(A) ::= LP relation(R) RP. { A = R; }
 relation(A) ::= name(F) LP ident COMMA term RP. {
     A = NULL;
     if (base_slice_equal(cqli_identifier(p, F), BASE_SLICE_LIT("expr")))
-        cqli_fail_at(p, F.start, BASE_E_INVALID, "expr(index, value) requires a custom index, which Ringlet does not support");
+        cqli_fail_at(p, F.start, BASE_E_INVALID, "expr(index, value) requires a custom index, which Ringlet does not support; restrict the column instead");
     else
         cqli_fail_at(p, F.start, BASE_E_SYNTAX, "no viable alternative at input '%.*s'", F.len > 40 ? 40 : (int)F.len,
                      (const char *)F.start);

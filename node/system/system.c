@@ -25,8 +25,8 @@
 /* The schema. */
 
 static const struct nodei_system_table *const definition_lists[] = {
-    nodei_local_tables, nodei_schema_tables,     nodei_system_view_tables,
-    nodei_index_tables, nodei_view_build_tables, nodei_empty_tables};
+    nodei_local_tables,      nodei_schema_tables,     nodei_system_view_tables, nodei_index_tables,
+    nodei_view_build_tables, nodei_annotation_tables, nodei_empty_tables};
 static const char *const keyspaces[] = {"system", "system_schema", "system_views",
                                         "system_virtual_schema"};
 

@@ -46,7 +46,7 @@ struct nodei_system_table {
 /* The table definitions, one list per source file. An entry with a NULL name ends a list. */
 extern const struct nodei_system_table nodei_local_tables[], nodei_schema_tables[],
     nodei_system_view_tables[], nodei_index_tables[], nodei_view_build_tables[],
-    nodei_empty_tables[];
+    nodei_annotation_tables[], nodei_empty_tables[];
 
 /* Building rows (fill.c). */
 

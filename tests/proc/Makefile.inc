@@ -41,6 +41,7 @@ script_tests += \
 	tests/proc/shell_test \
 	tests/proc/sql_test \
 	tests/proc/table_activity_test \
+	tests/proc/annotations_test \
 	tests/proc/table_options_test \
 	tests/proc/cql_constraints_test \
 	tests/proc/tombstones_test \

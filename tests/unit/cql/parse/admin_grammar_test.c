@@ -149,11 +149,6 @@ TEST(unsupported_statements_are_parsed)
            "(refused A permission on functions)"},
           {"GRANT EXECUTE ON MBEAN 'x' TO r", "(refused A permission on MBeans)"},
           {"REVOKE DROP ON ALL MBEANS FROM r", "(refused A permission on MBeans)"},
-          {"CREATE TABLE t (k int PRIMARY KEY, v text MASKED WITH mask_inner(1, null), w int "
-           "MASKED WITH DEFAULT)",
-           "(refused MASKED WITH)"},
-          {"ALTER TABLE t ALTER v MASKED WITH DEFAULT", "(refused MASKED WITH)"},
-          {"ALTER TABLE t ALTER v DROP MASKED", "(refused DROP MASKED)"},
           {"ALTER TABLE t DROP COMPACT STORAGE", "(refused DROP COMPACT STORAGE)"});
     fails("CREATE MATERIALIZED VIEW v AS SELECT a FROM t", BASE_E_SYNTAX, "<EOF>");
     refuses("CREATE TRIGGER x ON t USING 'y'", BASE_E_INVALID,

@@ -741,3 +741,59 @@ TEST(without_indexes_the_bytes_are_those_of_earlier_programs)
     base_buf_fini(&bytes);
     model_schema_release(schema);
 }
+
+/* Any one annotation selects the new formats, and removing it restores the oldest. */
+TEST(each_annotation_survives_both_encodings)
+{
+    struct model_schema *schema = lab();
+    struct model_keyspace keyspace = schema->keyspaces[0];
+    struct model_table *table = make_table(&arena, "lab", "other", "p k int");
+    struct model_column column = table->columns[0];
+    struct model_annotation of_type[2] = {0};
+    const struct model_type type = {.kind = MODEL_TYPE_UDT,
+                                    .param_count = 1,
+                                    .params = &column.type,
+                                    .keyspace = S("lab"),
+                                    .name = S("u"),
+                                    .field_names = &column.name,
+                                    .annotations = of_type};
+    table->columns = &column;
+    struct model_change changes[] = {
+        {.kind = MODEL_CHANGE_KEYSPACE_ALTER, .keyspace = S("lab"), .keyspace_new = &keyspace},
+        {.kind = MODEL_CHANGE_TYPE_CREATE, .keyspace = S("lab"), .name = S("u"), .type_new = &type},
+        make_create_table(schema, table)};
+    const struct {
+        size_t change;
+        struct base_slice *text;
+    } cases[] = {{0, &keyspace.annotation.comment},
+                 {0, &keyspace.annotation.label},
+                 {1, &of_type[0].comment},
+                 {1, &of_type[1].label},
+                 {2, &table->label},
+                 {2, &column.annotation.comment},
+                 {2, &column.annotation.label}};
+    for (size_t i = 0; i < 2 * BASE_COUNT(cases); i++) {
+        const bool is_set = i % 2 == 0;
+        struct model_change *change = &changes[cases[i / 2].change], decoded;
+        struct model_schema *after;
+        struct base_buf bytes;
+        base_buf_init_in_arena(&bytes, &arena, 1 << 20);
+        *cases[i / 2].text = S(is_set ? "marker" : "");
+        change->expected_epoch = schema->epoch;
+        ck_assert(model_change_has_attributes(change) == is_set);
+        ck_assert_int_eq(model_change_encode(change, &bytes), BASE_OK);
+        ck_assert_uint_eq(bytes.data[0], is_set ? 15 : 1);
+        for (size_t len = 0; len <= bytes.len; len++)
+            ck_assert_int_eq(
+                model_change_decode(&arena, base_slice(bytes.data, len), &decoded, &err),
+                len < bytes.len ? BASE_E_CORRUPT : BASE_OK);
+        ck_assert_int_eq(model_schema_apply(schema, &decoded, &after, &err), BASE_OK);
+        after = through_bytes(after);
+        base_buf_reset(&bytes);
+        ck_assert_int_eq(model_schema_encode(after, &bytes), BASE_OK);
+        ck_assert_uint_eq(bytes.data[0], is_set ? 8 : 1);
+        ck_assert((memmem(bytes.data, bytes.len, "marker", 6) != NULL) == is_set);
+        model_schema_release(after);
+    }
+    model_schema_release(schema);
+}

@@ -23,7 +23,7 @@ TEST_GROUP(.setup = fixture_setup, .teardown = fixture_teardown, .timeout_s = 60
 TEST(all_can_be_read)
 {
     const struct model_schema *schema = nodei_system_schema();
-    ck_assert_uint_eq(schema->table_count, 71);
+    ck_assert_uint_eq(schema->table_count, 73);
     ck_assert_ptr_eq(schema, nodei_system_schema());
     for (size_t i = 0; i < schema->table_count; i++) {
         const struct model_table *table = schema->tables_by_id[i];
