@@ -7,6 +7,7 @@
 #include "cassandra/cassandra_private.h"
 #include "cql/auth/masks.h"
 #include "model/row/index_terms.h"
+#include "model/schema/sasi.h"
 #include "model/type/key.h"
 
 #define OPERAND_LEN_MAX 1024 /* bytes: storage-attached indexes may skip longer values */
@@ -151,11 +152,12 @@ static bool has_indexed_ranges(const struct model_type *type)
 
 /* Returns true if the server may lose rows when it evaluates an equality on the column. Indexes may
  * look up the bytes, which differ between equal composite values. A legacy index also does so for
- * decimals, and on a partition key column it misses partitions that have only a static row. */
+ * decimals, and on a partition key column it misses partitions that have only a static row. A SASI
+ * index returns no rows while it is being built. */
 static bool is_equality_unreliable(const struct model_table *table,
                                    const struct model_column *column)
 {
-    return column->type->param_count > 0 ||
+    return column->type->param_count > 0 || model_sasi_find(table, column->id, false) ||
            (find_value_index(table, column, false) &&
             (column->type->kind == MODEL_TYPE_DECIMAL ||
              (column->kind == MODEL_COLUMN_PARTITION_KEY && table->static_count)));
@@ -165,7 +167,7 @@ const struct model_index *cassi_find_server_index(const struct model_table *tabl
                                                   const struct model_filter *filter)
 {
     const struct model_column *column = model_table_column_by_id(table, filter->column);
-    if (!column || !get_operator(filter->op))
+    if (!column || !get_operator(filter->op) || model_sasi_find(table, column->id, false))
         return NULL;
     const struct model_index *attached = find_value_index(table, column, true);
     if (filter->op != MODEL_FILTER_EQ)
@@ -308,6 +310,15 @@ static struct model_range get_covering_range(const struct model_table *table,
                : (struct model_range){0};
 }
 
+/* Returns whether the server may answer a scan's clustering range from a SASI index. */
+static bool has_clustering_sasi(const struct model_table *table)
+{
+    for (size_t i = 0; i < table->clustering_count; i++)
+        if (model_sasi_find(table, table->columns[table->partition_key_count + i].id, false))
+            return true;
+    return false;
+}
+
 /* Consumes one entry of model_read.row_keys, and appends the conditions that select its row. */
 static int put_next_row(struct cassi_statement *s, const struct model_table *table,
                         struct base_reader *keys, struct base_err *err)
@@ -364,8 +375,9 @@ int cassi_put_select(struct cassi_statement *s, const struct model_table *table,
             put_token_condition(s, table, ") > ", after);
         if (cmd->token_upto != INT64_MAX)
             put_token_condition(s, table, ") <= ", cmd->token_upto);
-        const struct model_range all =
-            limits->forbids_filtering ? (struct model_range){0} : get_covering_range(table, cmd);
+        const struct model_range all = limits->forbids_filtering || has_clustering_sasi(table)
+                                           ? (struct model_range){0}
+                                           : get_covering_range(table, cmd);
         filters = all.lo.len || all.hi.len;
         BASE_TRY(cassi_put_range(s, table, &all, false, err));
     }

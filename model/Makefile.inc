@@ -93,6 +93,8 @@ libmodel_la_SOURCES = \
 	model/schema/index_rules.c \
 	model/schema/mask.c \
 	model/schema/mask.h \
+	model/schema/sasi.c \
+	model/schema/sasi.h \
 	model/schema/schema.c \
 	model/schema/schema.h \
 	model/schema/schema_private.h \

@@ -491,7 +491,8 @@ static bool has_equivalent_index(const struct model_table *table, const struct m
     for (const struct model_index *i = table->indexes; i < table->indexes + table->index_count; i++)
         if (column && i->column == column->id && i->target == index->target &&
             base_slice_equal(i->index_class, index->index_class) &&
-            i->analysis == index->analysis && i->metric == index->metric)
+            i->analysis == index->analysis && i->metric == index->metric &&
+            model_options_equal(&i->sasi_options, &index->sasi_options))
             return true;
     return false;
 }

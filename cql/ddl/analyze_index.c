@@ -2,8 +2,8 @@
  * The rules and messages are those of Cassandra's CreateIndexStatement, IndexTarget and
  * IndexAttributes.
  *
- * Ringlet has one index of terms (docs/formats/index.md). Both the storage-attached (SAI) and
- * the legacy class are accepted. The class decides which options, types and queries are valid
+ * Ringlet has one index of terms (docs/formats/index.md). The storage-attached (SAI), SASI and
+ * legacy classes are accepted. The class decides which options, types and queries are valid
  * (cql/restrictions/indexes.c), and is stored as written so that DESCRIBE reproduces it. A
  * storage-attached index on a vector column is a vector index, which serves only ANN OF. */
 #include <stdio.h>
@@ -12,6 +12,7 @@
 #include "cql/ddl/ddl.h"
 #include "cql/ddl/ddl_private.h"
 #include "model/schema/index_options.h"
+#include "model/schema/sasi.h"
 #include "model/type/key.h"
 
 #define LIT(text) BASE_SLICE_LIT(text)
@@ -110,28 +111,55 @@ static int check_class(struct cqli_analysis *a, struct base_slice *out)
         return def->custom ? base_err_set(a->err, BASE_E_CONFIG,
                                           "CUSTOM index requires specifying the index class")
                            : BASE_OK;
-    if (is_storage_attached(def->using_class))
+    if (is_storage_attached(def->using_class) ||
+        model_index_is_sasi(&(struct model_index){.index_class = def->using_class}))
         return BASE_OK;
     if (base_slice_equal_nocase(def->using_class, LIT("legacy_local_table"))) {
         *out = (struct base_slice){0};
         return BASE_OK;
     }
-    if (base_slice_equal_nocase(cqli_strip_java_package(def->using_class), LIT("SASIIndex")))
-        return base_err_set(a->err, BASE_E_INVALID,
-                            "SASI indexes are disabled. Use a storage-attached index: USING "
-                            "'StorageAttachedIndex'");
     return base_err_set(a->err, BASE_E_CONFIG, "Unable to find custom indexer class '%.*s'",
                         BASE_SLICE_ARG(def->using_class));
 }
 
-/* Rejects the options that remain in `map` after the supported ones were taken. */
-static int reject_other_options(struct cqli_analysis *a, struct cqli_map *map)
+static int reject_reserved_options(struct cqli_analysis *a, struct cqli_map *map)
 {
     static const char *const reserved[] = {"class_name", "target"};
     for (size_t i = 0; i < BASE_COUNT(reserved); i++)
         if (cqli_map_take(map, reserved[i]).data)
             return base_err_set(a->err, BASE_E_INVALID, "Cannot specify %s as a CUSTOM option",
                                 reserved[i]);
+    return BASE_OK;
+}
+
+/* Stores all options of a SASI index, as Cassandra does, and warns of those without effect. */
+static int parse_sasi_options(struct cqli_analysis *a, struct cqli_map *map,
+                              struct model_index *index)
+{
+    BASE_TRY(cqli_map_to_options(a, map, &index->sasi_options));
+    const struct model_sasi sasi = model_sasi_get(index);
+    index->analysis = sasi.analysis;
+    (void)cqli_map_take(map, "mode");
+    (void)cqli_map_take(map, "analyzed");
+    (void)cqli_map_take(map, "analyzer_class");
+    if (sasi.delimiter.len)
+        (void)cqli_map_take(map, "delimiter");
+    if (sasi.has_case_options) {
+        (void)cqli_map_take(map, "case_sensitive");
+        (void)cqli_map_take(map, "normalize_lowercase");
+        if (base_slice_equal_nocase(cqli_map_take(map, "normalize_uppercase"), LIT("true")))
+            cqli_ddl_warn(a, "The index option normalize_uppercase acts as normalize_lowercase, so "
+                             "letters such as the sharp s do not match their upper case");
+    }
+    for (size_t i = 0; i < map->count; i++)
+        cqli_ddl_warn(a, "The option %.*s has no effect on this index",
+                      BASE_SLICE_ARG(map->items[i].key));
+    return BASE_OK;
+}
+
+/* Rejects the options that remain in `map` after the supported ones were taken. */
+static int reject_other_options(struct cqli_analysis *a, const struct cqli_map *map)
+{
     if (map->count == 0)
         return BASE_OK;
     return base_err_set(a->err, BASE_E_CONFIG,
@@ -173,6 +201,9 @@ static int parse_options(struct cqli_analysis *a, const struct cql_term *value,
     if (!index->index_class.len)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot specify options for a non-CUSTOM index; add USING 'sai'");
+    BASE_TRY(reject_reserved_options(a, &map));
+    if (model_index_is_sasi(index))
+        return parse_sasi_options(a, &map, index);
     for (size_t i = 0; i < MODEL_INDEX_OPTION_COUNT; i++) {
         const struct model_index_option *option = &model_index_options[i];
         const struct base_slice given = cqli_map_take(&map, option->name);
@@ -202,10 +233,7 @@ static int complete_vector_index(struct cqli_analysis *a, const struct model_col
                             model_type_traits[column->type->kind]->name);
     if (!index->metric)
         index->metric = MODEL_METRIC_COSINE;
-    if (!index->index_class.len)
-        message =
-            "An index on a vector serves ANN OF and must be storage-attached; add USING 'sai'";
-    else if (!dimensions)
+    if (!dimensions)
         message = "SAI ANN indexes are only allowed on vector columns with float elements";
     else if (model_column_is_key(column))
         message = "A vector in the primary key cannot be indexed; store it in a regular column";
@@ -317,15 +345,17 @@ static struct model_table *copy_table(struct cqli_analysis *a, const struct mode
     return table;
 }
 
-/* Returns an existing index with the same column, target and kind (legacy or storage-attached), or
- * NULL. */
+/* Returns an existing index with the same column, target and kind (legacy, storage-attached, or SASI
+ * with the same options), or NULL. */
 static const struct model_index *find_duplicate(const struct model_table *table,
                                                 const struct model_index *index)
 {
     for (size_t i = 0; i < table->index_count; i++) {
         const struct model_index *other = &table->indexes[i];
         if (other->column == index->column && other->target == index->target &&
-            (other->index_class.len > 0) == (index->index_class.len > 0))
+            (other->index_class.len > 0) == (index->index_class.len > 0) &&
+            model_index_is_sasi(other) == model_index_is_sasi(index) &&
+            model_options_equal(&other->sasi_options, &index->sasi_options))
             return other;
     }
     return NULL;
@@ -426,10 +456,16 @@ static int create_index(struct cqli_analysis *a, const struct model_keyspace *ke
     index.column = column->id;
     index.target = convert_target(def->target, column->type);
     BASE_TRY(check_target(a, table, column, index.target));
-    if (index.metric || column->type->kind == MODEL_TYPE_VECTOR)
+    const bool is_sai = is_storage_attached(index.index_class),
+               is_vector = column->type->kind == MODEL_TYPE_VECTOR;
+    if (model_index_is_sasi(&index))
+        BASE_TRY(model_sasi_check(&index, column, a->err));
+    if (is_sai && (index.metric || is_vector))
         BASE_TRY(complete_vector_index(a, column, &index));
+    else if (is_vector)
+        cqli_ddl_warn(a, "This index finds only equal vectors; ANN OF needs an index USING 'sai'");
     /* Older releases created such indexes, and IF NOT EXISTS must still accept them. */
-    if (index.index_class.len && !find_duplicate(table, &index))
+    if (is_sai && !find_duplicate(table, &index))
         BASE_TRY(check_storage_attached(a, column, &index));
     if (!def->name.len)
         BASE_TRY(generate_index_name(a, keyspace, table, column, &index.name));

@@ -18,10 +18,8 @@ static int check_options(struct cqli_analysis *a, const struct model_options *op
     struct model_compaction compaction;
     BASE_TRY(model_compaction_parse(options, &compaction, a->err));
     if (compaction.unsafe_aggressive_sstable_expiration)
-        return base_err_set(
-            a->err, BASE_E_CONFIG,
-            "unsafe_aggressive_sstable_expiration is requested but not allowed, "
-            "because deleted or overwritten data could reappear; remove the option");
+        cqli_ddl_warn(a, "The compaction option unsafe_aggressive_sstable_expiration has no "
+                         "effect: it would let deleted or overwritten data reappear");
     if (compaction.only_purge_repaired_tombstones)
         cqli_ddl_warn(a,
                       "The compaction option only_purge_repaired_tombstones has no effect: the "

@@ -619,6 +619,8 @@ static void put_index_options(struct base_buf *out, const struct model_index *in
     if (index->metric_spelling)
         items[options.count++] = (struct model_option){BASE_SLICE_LIT("similarity_function"),
                                                        model_index_spell_metric(index, metric)};
+    if (index->sasi_options.count)
+        options = index->sasi_options;
     if (options.count) {
         base_buf_add_str(out, " WITH OPTIONS = ");
         put_map(out, &options, NULL);

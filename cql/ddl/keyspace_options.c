@@ -187,6 +187,11 @@ static int replication(struct cqli_analysis *a, const struct cql_term *term,
     struct base_slice class = cqli_map_take(&map, "class"), name = cqli_strip_java_package(class);
     if (!class.data)
         return base_err_set(a->err, BASE_E_CONFIG, "Missing mandatory replication strategy class");
+    for (size_t i = 0; i < map.count; i++) {
+        struct base_slice *factor = &map.items[i].value;
+        if (factor->len > 2 && memcmp(factor->data + factor->len - 2, "/0", 2) == 0)
+            factor->len -= 2; /* none of the replicas is transient */
+    }
     if (base_slice_equal(name, BASE_SLICE_LIT("SimpleStrategy")))
         BASE_TRY(check_simple_strategy(a, &map));
     else if (base_slice_equal(name, BASE_SLICE_LIT("NetworkTopologyStrategy")))

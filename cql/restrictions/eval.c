@@ -431,20 +431,6 @@ static int put_eq_filters(const struct cqli_restrictions *r, const struct cqli_r
     return BASE_OK;
 }
 
-static int check_pattern(const struct cqli_restrictions *r, struct base_slice pattern,
-                         struct base_err *err)
-{
-    const struct model_like like = model_like_parse(pattern);
-    if (like.text.len == 0)
-        return base_err_set(err, BASE_E_INVALID,
-                            "LIKE value can't be empty: add text to the pattern");
-    if (like.any_start && !r->allow_filtering)
-        return base_err_set(
-            err, BASE_E_INVALID,
-            "An index cannot serve a LIKE pattern that starts with %%: use ALLOW FILTERING");
-    return BASE_OK;
-}
-
 /* Appends the filters that implement restriction `c` to out->filters. */
 static int put_filters(const struct cqli_restrictions *r, const struct cqli_restriction *c,
                        struct cqli_eval *eval, struct cqli_target *out)
@@ -480,8 +466,6 @@ static int put_filters(const struct cqli_restrictions *r, const struct cqli_rest
                                &filter->operand);
         if (rc == BASE_OK && k->key)
             rc = eval_filter_value(column, k->key, "map key", eval, &filter->element);
-        if (rc == BASE_OK && k->op == MODEL_FILTER_LIKE)
-            rc = check_pattern(r, filter->operand, eval->err);
     }
     return rc;
 }
@@ -540,7 +524,7 @@ static int eval_filters(const struct cqli_restrictions *r, struct cqli_eval *eva
     BASE_ASSERT(out->filter_count <= filter_count_max);
     for (size_t n = 0; n < out->filter_count; n++) {
         struct model_filter *filter = &out->filters[n];
-        filter->analysis = cqli_choose_analysis(table, filter);
+        BASE_TRY(cqli_choose_analysis(r, filter, eval->err));
         if (model_filter_strip_not(filter->op) != MODEL_FILTER_IN) /* its operand is a list */
             BASE_TRY(model_index_check_operand(table, filter->column, filter->operand, eval->err));
     }

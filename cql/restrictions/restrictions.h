@@ -158,9 +158,11 @@ void cqli_restriction_find_index(const struct cqli_prepare *p, const struct cqli
  * without an index. As in Cassandra, ALLOW FILTERING permits neither. */
 BASE_MUST int cqli_restrictions_check_vectors(struct cqli_prepare *p,
                                               const struct cqli_restrictions *r);
-/* Returns the enum model_analysis bits with which a SELECT compares text in `filter`. They are
- * those of the index that supports the filter. As in Cassandra, a plain index takes precedence. */
-uint8_t cqli_choose_analysis(const struct model_table *table, const struct model_filter *filter);
+/* Gives `filter` the analysis and the delimiter of the first index that supports it. As in
+ * Cassandra, a plain index takes precedence except for LIKE. Returns INVALID for a pattern that the
+ * query may not have. */
+BASE_MUST int cqli_choose_analysis(const struct cqli_restrictions *r, struct model_filter *filter,
+                                   struct base_err *err);
 /* Returns true if clustering restriction `c`, which is part of the slices, should be a filter as
  * well, so that the store can look it up in an index. */
 bool cqli_clustering_has_lookup(const struct cqli_restrictions *r,

@@ -105,12 +105,17 @@ static void put_slices(const struct model_slices *slices, struct base_buf *out)
 /* A filter's operator is in the low bits of a byte, and its analysis in the others. */
 enum { FILTER_OP_BITS = 4 };
 
+static bool has_element(enum model_filter_op op)
+{
+    return model_filter_strip_not(op) == MODEL_FILTER_ENTRY || op == MODEL_FILTER_LIKE;
+}
+
 static void put_filter(const struct model_filter *filter, struct base_buf *out)
 {
     base_buf_add_varint(out, filter->column);
     base_buf_add_u8(out, (uint8_t)(filter->op | filter->analysis << FILTER_OP_BITS));
     base_buf_add_bytes(out, filter->operand);
-    if (model_filter_strip_not(filter->op) == MODEL_FILTER_ENTRY)
+    if (has_element(filter->op))
         base_buf_add_bytes(out, filter->element);
 }
 
@@ -271,8 +276,7 @@ static bool get_filter(struct base_reader *in, struct model_filter *filter)
     filter->op = (enum model_filter_op)(op & ((1u << FILTER_OP_BITS) - 1));
     filter->analysis = op >> FILTER_OP_BITS;
     return filter->op <= MODEL_FILTER_LIKE && filter->analysis <= MODEL_ANALYSIS_ALL &&
-           (model_filter_strip_not(filter->op) != MODEL_FILTER_ENTRY ||
-            base_get_bytes(in, &filter->element));
+           (!has_element(filter->op) || base_get_bytes(in, &filter->element));
 }
 
 /* Decodes the filters. They are validated against the schema later, by model_filter_check(). */

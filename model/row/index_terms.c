@@ -13,6 +13,7 @@
 #include "model/row/cell_path.h"
 #include "model/row/rank.h"
 #include "model/schema/index_options.h"
+#include "model/schema/sasi.h"
 #include "model/text/analyzer.h"
 #include "model/type/key.h"
 
@@ -25,6 +26,7 @@ struct index_def {
     uint32_t position; /* of a key column, within the partition key or the clustering key */
     enum model_index_target target;
     uint8_t analysis;
+    struct base_slice delimiter; /* if not empty, each token of a value is a term */
     const struct model_type *type;
     const struct model_type *term_type; /* for ENTRIES, the type of the map's values */
     struct model_vector_index vector;   /* its metric is NONE unless this is a vector index */
@@ -55,7 +57,9 @@ static bool add_index(struct model_indexer *ix, const struct model_table *table,
                                   .target = index->target,
                                   .analysis = index->analysis,
                                   .type = model_type_copy(&ix->arena, column->type)};
-    if (!index_def.type)
+    const struct base_slice delimiter = model_sasi_get(index).delimiter;
+    if (!index_def.type ||
+        (delimiter.len && base_arena_copy(&ix->arena, delimiter, &index_def.delimiter) != BASE_OK))
         return false;
     index_def.term_type = model_index_get_term_type(
         index_def.type, index->target == MODEL_INDEX_ENTRIES ? MODEL_INDEX_VALUES : index->target);
@@ -283,14 +287,24 @@ int model_index_make_term(const struct model_type *type, struct base_slice value
     return BASE_OK;
 }
 
-static int emit_value(const struct model_index_emit *emit, size_t index, const struct index_def *e,
-                      struct base_slice value)
+static int emit_term(const struct model_index_emit *emit, size_t index, const struct index_def *e,
+                     struct base_slice value)
 {
     base_buf_reset(emit->scratch);
     int rc = put_analyzed(e, value, emit->scratch);
     if (rc != BASE_OK) /* the value is corrupt or too long, so no filter can match it */
         return rc == BASE_E_NOMEM ? rc : BASE_OK;
     return emit->fn(emit->ctx, index, truncate_term(base_buf_view(emit->scratch)));
+}
+
+static int emit_value(const struct model_index_emit *emit, size_t index, const struct index_def *e,
+                      struct base_slice value)
+{
+    if (!e->delimiter.len)
+        return emit_term(emit, index, e, value);
+    for (struct base_slice token; model_take_token(&value, e->delimiter, &token);)
+        BASE_TRY(emit_term(emit, index, e, token));
+    return BASE_OK;
 }
 
 /* Emits the term of a set element or map key. */
@@ -466,7 +480,8 @@ int model_indexer_emit_null_terms(const struct model_indexer *ix, struct base_sl
     for (size_t i = 0; i < ix->count; i++) {
         const struct index_def *e = &ix->entries[i];
         bool may_be_null;
-        if (e->kind != MODEL_COLUMN_REGULAR || e->analysis || e->type->kind >= MODEL_TYPE_LIST)
+        if (e->kind != MODEL_COLUMN_REGULAR || e->analysis || e->delimiter.len ||
+            e->type->kind >= MODEL_TYPE_LIST)
             continue;
         BASE_TRY(check_null(e, &row, &may_be_null));
         if (may_be_null)
@@ -501,11 +516,11 @@ bool model_index_supports_match(const struct model_index *index, enum model_filt
         [MODEL_INDEX_KEYS] = MODEL_FILTER_CONTAINS_KEY,
         [MODEL_INDEX_ENTRIES] = MODEL_FILTER_ENTRY,
     };
-    return !index->metric && op == matches[index->target];
+    return !index->metric && op == matches[index->target] && !model_sasi_get(index).delimiter.len;
 }
 
-static bool index_serves(const struct model_index *index, const struct model_type *type,
-                         const struct model_filter *filter)
+static bool index_serves(const struct model_index *index, struct base_slice delimiter,
+                         const struct model_type *type, const struct model_filter *filter)
 {
     const enum model_filter_op op = filter->op;
     if (index->column != filter->column ||
@@ -513,7 +528,11 @@ static bool index_serves(const struct model_index *index, const struct model_typ
         return false;
     if (op == MODEL_FILTER_LIKE)
         return index->target == MODEL_INDEX_VALUE && model_type_is_textual(type) &&
-               filter->analysis == index->analysis && !model_like_parse(filter->operand).any_start;
+               filter->analysis == index->analysis &&
+               base_slice_equal(filter->element, delimiter) &&
+               !model_like_parse(filter->operand).any_start;
+    if (delimiter.len)
+        return false;
     return model_index_supports_match(index, op) ||
            (index->target == MODEL_INDEX_VALUE && type->param_count == 0 &&
             (op == MODEL_FILTER_IN || (is_bound(op) && !index->analysis)));
@@ -524,7 +543,8 @@ const struct model_index *model_index_find(const struct model_table *table,
 {
     const struct model_column *column = model_table_column_by_id(table, filter->column);
     for (size_t i = 0; column && i < table->index_count; i++)
-        if (index_serves(&table->indexes[i], column->type, filter))
+        if (index_serves(&table->indexes[i], model_sasi_get(&table->indexes[i]).delimiter,
+                         column->type, filter))
             return &table->indexes[i];
     return NULL;
 }
@@ -594,17 +614,12 @@ static int build_range(const struct index_def *e, const struct model_read *cmd,
     return BASE_OK;
 }
 
-/* Builds the lookup of a LIKE pattern that does not start with a wildcard. */
-static int build_prefix_range(const struct index_def *e, const struct model_filter *filter,
-                              struct base_arena *arena, struct model_index_lookup *out)
+/* Sets *range to the terms that match a pattern that does not start with a wildcard. */
+static int make_prefix_range(const struct index_def *e, struct model_like like,
+                             struct base_arena *arena, struct model_term_range *range)
 {
-    const struct model_like like = model_like_parse(filter->operand);
     const struct index_def unanalyzed = {.target = e->target, .term_type = e->term_type};
-    struct model_term_range *range = out->ranges = base_arena_zalloc(arena, sizeof *range);
     struct base_buf text;
-    if (!range)
-        return BASE_E_NOMEM;
-    out->range_count = 1;
     base_buf_init_in_arena(&text, arena, SCRATCH_LEN_MAX);
     BASE_TRY(model_analyze_text(e->analysis, like.text, &text));
     struct model_filter bound = {.operand = base_buf_view(&text)};
@@ -613,6 +628,30 @@ static int build_prefix_range(const struct index_def *e, const struct model_filt
         BASE_TRY(base_buf_put_u8(&text, 0xff)); /* greater than every byte of UTF-8 */
     bound.operand = base_buf_view(&text);
     return make_term(&unanalyzed, &bound, arena, &range->hi);
+}
+
+/* Builds the lookup of LIKE. If the pattern has several tokens, one range covers them all. */
+static int build_prefix_range(const struct index_def *e, const struct model_filter *filter,
+                              struct base_arena *arena, struct model_index_lookup *out)
+{
+    struct model_like like = model_like_parse(filter->operand);
+    struct model_term_range *range = out->ranges = base_arena_zalloc(arena, sizeof *range);
+    if (!range)
+        return BASE_E_NOMEM;
+    if (!e->delimiter.len) {
+        out->range_count = 1;
+        return make_prefix_range(e, like, arena, range);
+    }
+    for (struct base_slice rest = like.text; model_take_token(&rest, e->delimiter, &like.text);) {
+        struct model_term_range part = {0};
+        BASE_TRY(make_prefix_range(e, like, arena, &part));
+        if (!out->range_count || base_slice_compare(part.lo, range->lo) < 0)
+            range->lo = part.lo;
+        if (base_slice_compare(part.hi, range->hi) > 0)
+            range->hi = part.hi;
+        out->range_count = 1;
+    }
+    return BASE_OK;
 }
 
 /* Builds the lookup of the values of IN. Analysis and truncation can reorder or merge them. */
@@ -640,7 +679,7 @@ int model_indexer_find_lookup(const struct model_indexer *ix, const struct model
         const struct index_def *e = &ix->entries[i];
         const struct model_index index = {
             .column = e->column, .target = e->target, .analysis = e->analysis};
-        if (e->vector.metric || !index_serves(&index, e->type, filter) ||
+        if (e->vector.metric || !index_serves(&index, e->delimiter, e->type, filter) ||
             (cmd->pkey.len && model_indexer_is_partition_level(ix, i)))
             continue;
         *out = (struct model_index_lookup){.index = i};

@@ -247,6 +247,17 @@ static int evaluate_frozen_contains(struct model_rows_filter *f, struct base_sli
     return rc;
 }
 
+/* Returns whether any token of the value matches any token of the pattern. */
+static bool has_token_like(struct base_slice value, struct model_like like,
+                           struct base_slice delimiter)
+{
+    for (struct base_slice pattern = like.text; model_take_token(&pattern, delimiter, &like.text);)
+        for (struct base_slice rest = value, token; model_take_token(&rest, delimiter, &token);)
+            if (model_like_matches(like, token))
+                return true;
+    return false;
+}
+
 static int evaluate_like(struct model_rows_filter *f, struct base_slice value, bool *holds)
 {
     struct model_like like = model_like_parse(f->filter->operand);
@@ -256,7 +267,9 @@ static int evaluate_like(struct model_rows_filter *f, struct base_slice value, b
         value = base_buf_view(&f->analyzed);
         like.text = base_buf_view(&f->analyzed_operand);
     }
-    *holds = model_like_matches(like, value);
+    const struct base_slice delimiter = f->filter->element;
+    *holds =
+        delimiter.len ? has_token_like(value, like, delimiter) : model_like_matches(like, value);
     return BASE_OK;
 }
 

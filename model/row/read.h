@@ -63,7 +63,7 @@ struct model_filter {
     /* Serialized in the column's type, or the element's type for CONTAINS and ENTRY. For IN, any
      * number of values, each as varint length and bytes. */
     struct base_slice operand;
-    struct base_slice element; /* for ENTRY: the serialized key */
+    struct base_slice element; /* for ENTRY: the serialized key; for LIKE: a delimiter or empty */
     /* enum model_analysis bits with which EQ, LIKE and CONTAINS [KEY] compare text; usually 0 */
     uint8_t analysis;
 };

@@ -6,6 +6,7 @@
  * must pass modeli_schema_build(). Outside its definition a user type is encoded by name only, so
  * the encoding cannot grow beyond what was declared. */
 #include "model/schema/index_options.h"
+#include "model/schema/sasi.h"
 #include "model/schema/schema_private.h"
 #include "model/type/type.h"
 
@@ -163,7 +164,7 @@ static bool table_has_attributes(const struct model_table *table)
             return true;
     }
     for (size_t i = 0; i < table->index_count; i++)
-        if (table->indexes[i].sasi_options.count)
+        if (model_index_is_sasi(&table->indexes[i]))
             return true;
     for (size_t i = 0; table->view && i < table->view->condition_count; i++)
         if (table->view->conditions[i].is_negated ||

@@ -5,6 +5,7 @@
  *    never change, because they determine its stored terms.
  * 2. Index names are unique within a keyspace. build.c checks this. */
 #include "model/schema/index_options.h"
+#include "model/schema/sasi.h"
 #include "model/schema/schema_private.h"
 #include "model/text/analyzer.h"
 #include "model/type/key.h"
@@ -197,7 +198,14 @@ static const char *validate_index(const struct model_table *table, size_t at)
         return "the indexed column does not exist";
     if (!model_index_is_valid_target(table, column, index->target))
         return "the column does not support this kind of index";
-    if (index->named_options > MODEL_ANALYSIS_ALL || index->analysis & ~index->named_options)
+    if (model_index_is_sasi(index)) {
+        const bool is_valid = model_sasi_check(index, column, NULL) == BASE_OK &&
+                              index->analysis == model_sasi_get(index).analysis &&
+                              !index->named_options && !index->metric && !index->metric_spelling;
+        return is_valid ? NULL : "invalid SASI options";
+    }
+    if (index->sasi_options.count || index->named_options > MODEL_ANALYSIS_ALL ||
+        index->analysis & ~index->named_options)
         return "invalid options";
     if (index->named_options &&
         (!index->index_class.len || column->kind < MODEL_COLUMN_STATIC ||

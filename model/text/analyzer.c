@@ -250,3 +250,17 @@ int model_analyze_text(unsigned analysis, struct base_slice text, struct base_bu
         base_buf_fini(&results[i]);
     return rc;
 }
+
+bool model_take_token(struct base_slice *text, struct base_slice delimiter,
+                      struct base_slice *token)
+{
+    while (text->len) {
+        const uint8_t *end = memmem(text->data, text->len, delimiter.data, delimiter.len);
+        *token = base_slice(text->data, end ? (size_t)(end - text->data) : text->len);
+        const size_t taken = token->len + (end ? delimiter.len : 0);
+        *text = base_slice(text->data + taken, text->len - taken);
+        if (token->len)
+            return true;
+    }
+    return false;
+}

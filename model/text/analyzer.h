@@ -17,5 +17,9 @@ enum model_analysis {
 /* Appends the analyzed form of `text` to `out`. Text that is not valid UTF-8 is appended unchanged.
  * Fails with NOMEM, or with LIMIT if `out` is full. */
 BASE_MUST int model_analyze_text(unsigned analysis, struct base_slice text, struct base_buf *out);
+/* Moves the next non-empty part between delimiters from *text to *token, like SASI's
+ * DelimiterAnalyzer. Returns false if none is left. The delimiter must not be empty. */
+bool model_take_token(struct base_slice *text, struct base_slice delimiter,
+                      struct base_slice *token);
 
 #endif

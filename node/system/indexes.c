@@ -8,6 +8,7 @@
 #include "lsm/index/admin.h"
 #include "lsm/lsm.h"
 #include "model/schema/index_options.h"
+#include "model/schema/sasi.h"
 #include "model/text/analyzer.h"
 #include "model/type/type.h"
 #include "node/system/system.h"
@@ -96,6 +97,8 @@ static void put_column_index(const struct listed_index *listed, const struct lsm
                           format_bool(!(analysis & MODEL_ANALYSIS_LOWER_CASE)),
                           format_bool(analysis & MODEL_ANALYSIS_NORMALIZE),
                           format_bool(analysis & MODEL_ANALYSIS_ASCII));
+    else if (model_sasi_get(listed->index).delimiter.len)
+        nodei_fill_text(fill, "analyzer", "DelimiterAnalyzer");
     else
         nodei_fill_text(fill, "analyzer", "NoOpAnalyzer");
     nodei_fill_bool(fill, "is_building", stats->is_building);

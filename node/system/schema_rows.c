@@ -347,6 +347,14 @@ static void add_target_option(struct nodei_fill *fill, const struct model_table 
 static void add_index_options(struct nodei_fill *fill, const struct model_index *index,
                               const char *after, const char *before)
 {
+    for (size_t i = 0; i < index->sasi_options.count; i++) {
+        const struct model_option *option = &index->sasi_options.items[i];
+        if (base_slice_compare(option->key, base_slice_str(after)) > 0 &&
+            base_slice_compare(option->key, base_slice_str(before)) < 0) {
+            nodei_fill_add_element(fill, option->key);
+            nodei_fill_add_element(fill, option->value);
+        }
+    }
     for (size_t i = 0; i < MODEL_INDEX_OPTION_COUNT; i++) {
         const char *name = model_index_options[i].name,
                    *value = model_index_get_option(index, &model_index_options[i]);
@@ -378,6 +386,7 @@ static void put_indexes(struct nodei_fill *fill, const struct model_keyspace *ke
                 nodei_fill_add_element(fill, model_index_spell_metric(index, metric));
             }
             add_target_option(fill, table, index);
+            add_index_options(fill, index, "target", "\xff");
             nodei_fill_collection(fill, "options");
             nodei_fill_finish_row(fill);
         }

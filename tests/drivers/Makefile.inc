@@ -14,6 +14,7 @@ EXTRA_DIST += \
 	tests/drivers/python/driver_test.py \
 	tests/drivers/python/langchain_test.py \
 	tests/drivers/python/members_test.py \
+	tests/drivers/python/zipkin_test.py \
 	tests/drivers/run
 EXTRA_DIST += \
 	tests/drivers/cql/values.cql \

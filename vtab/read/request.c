@@ -612,13 +612,14 @@ int vtabi_fail_missing_key(const struct vtabi_table *table, const struct vtabi_b
                                    BASE_SLICE_ARG(vtabi_column_name(table, binding->partition[i])));
     const struct model_index *index = vtabi_find_unusable_index(table, binding, plan);
     if (index)
-        return base_err_set(err, BASE_E_INVALID,
-                            "%s: the server's index %.*s cannot answer this query (a range "
-                            "requires an index USING 'sai' on a number or a time), and the "
-                            "partition key is missing: %s. To scan the whole table instead, add: "
-                            "AND %.*s = 1, or run SELECT ringlet_allow_filtering(1)",
-                            table->name, BASE_SLICE_ARG(index->name), names,
-                            BASE_SLICE_ARG(table->allow_filtering_name));
+        return base_err_set(
+            err, BASE_E_INVALID,
+            "%s: the server's index %.*s cannot answer this query (a range "
+            "requires an index USING 'sai' on a number or a time; SASI is never used), and the "
+            "partition key is missing: %s. To scan the whole table instead, add: "
+            "AND %.*s = 1, or run SELECT ringlet_allow_filtering(1)",
+            table->name, BASE_SLICE_ARG(index->name), names,
+            BASE_SLICE_ARG(table->allow_filtering_name));
     return base_err_set(err, BASE_E_INVALID,
                         "%s: a query requires = or IN on the whole partition key; missing: %s. To "
                         "scan the whole table instead, add: AND %.*s = 1, or run SELECT "

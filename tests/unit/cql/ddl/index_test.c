@@ -134,7 +134,6 @@ TEST(what_cannot_be_indexed)
           "Cannot create index on entries of column l with non-map type");
     FAILS(create("", "t", "st", CQL_INDEX_KEYS), BASE_E_INVALID,
           "Cannot create index on keys of column st with non-map type");
-    FAILS(create("", "t", "vec", CQL_INDEX_PLAIN), BASE_E_INVALID, "ANN OF");
     FAILS(create("a-b", "t", "v", CQL_INDEX_PLAIN), BASE_E_CONFIG, "Illegal index name a-b");
     ck_assert_uint_eq(table("t")->index_count, 0);
 }
@@ -176,8 +175,6 @@ TEST(classes_and_options)
          "org.apache.cassandra.index.sai.StorageAttachedIndex", "", true, BASE_OK},
         {"legacy_local_table", "", "", false, BASE_OK},
         {"", "", "CUSTOM index requires specifying the index class", true, BASE_E_CONFIG},
-        {"org.apache.cassandra.index.sasi.SASIIndex", "", "SASI indexes are disabled", true,
-         BASE_E_INVALID},
         {"my.Index", "", "Unable to find custom indexer class 'my.Index'", true, BASE_E_CONFIG},
     };
     tables();
@@ -258,4 +255,47 @@ TEST(vector_indexes)
     base_buf_init_in_arena(&out, &arena, 4096);
     ck_assert_int_eq(cql_describe_index(table("p"), find("i"), &out), BASE_OK);
     ck_assert(base_slice_equal(base_buf_view(&out), S(definition)));
+}
+
+#define SASI "USING 'org.apache.cassandra.index.sasi.SASIIndex'"
+#define ANALYZER "'analyzer_class': 'org.apache.cassandra.index.sasi.analyzer."
+
+TEST(sasi_definitions)
+{
+    static const char *const cases[][3] = {
+        {"j", "", "partition key"},
+        {"s", "", "collections"},
+        {"v", "'mode': 'SUFFIX'", "Incorrect index mode: SUFFIX"},
+        {"v", "'mode': 'SPARSE'", "Incorrect index mode: SPARSE"},
+        {"v", "'analyzed': 'true'", "StandardAnalyzer is not supported"},
+        {"v", "'analyzer_class': 'my.Own'", "my.Own is not supported"},
+        {"n", ANALYZER "DelimiterAnalyzer'", "only to text"},
+        {"v", ANALYZER "DelimiterAnalyzer', 'delimiter': ''", "one character"},
+        {"v", ANALYZER "NonTokenizingAnalyzer', 'case_sensitive': 'a', 'normalize_lowercase': 'b'",
+         "remove one"},
+    };
+    tables();
+    must("CREATE TABLE p (k int, j int, n int, v text, s set<int>, PRIMARY KEY ((k, j)))");
+    for (size_t i = 0; i < BASE_COUNT(cases); i++) {
+        char text[512];
+        snprintf(text, sizeof text, "CREATE INDEX ON p (%s) " SASI " WITH OPTIONS = {%s}",
+                 cases[i][0], cases[i][1]);
+        refuses(text, BASE_E_CONFIG, cases[i][2]);
+    }
+    must("CREATE INDEX ON p (v) USING 'sai'");
+    must("CREATE INDEX ON p (v) " SASI);
+    refuses("CREATE INDEX ON p (v) " SASI, BASE_E_INVALID, "duplicate");
+    must("CREATE INDEX i ON p (v) " SASI " WITH OPTIONS = {'case_sensitive': 'false'}");
+    ck_assert_int_eq(find("i")->analysis, 0); /* the option belongs to another analyzer */
+}
+
+TEST(unusual_definitions_that_cassandra_accepts)
+{
+    tables();
+    must("CREATE KEYSPACE whole WITH replication = {'class': 'SimpleStrategy', "
+         "'replication_factor': '1/0'}");
+    must("CREATE TABLE p (k int PRIMARY KEY, v vector<float, 2>) WITH compaction = {'class': "
+         "'UnifiedCompactionStrategy', 'unsafe_aggressive_sstable_expiration': true}");
+    must("CREATE INDEX i ON p (v)");
+    ck_assert_int_eq(find("i")->metric, 0);
 }
