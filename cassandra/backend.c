@@ -52,6 +52,15 @@ static int format_change_as_cql(struct node *node, const struct model_change *ch
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "cannot format the schema change as CQL");
 }
 
+static bool creates_checks(const struct model_change *change)
+{
+    for (size_t i = 0;
+         change->kind == MODEL_CHANGE_TABLE_CREATE && i < change->table_new->column_count; i++)
+        if (change->table_new->columns[i].check.len)
+            return true;
+    return false;
+}
+
 static int change_schema(struct node *node, const struct model_change *change, struct base_err *err)
 {
     struct base_buf text;
@@ -64,6 +73,10 @@ static int change_schema(struct node *node, const struct model_change *change, s
     const struct cql_query query = {.text = base_buf_view(&text)};
     if (rc == BASE_OK)
         rc = cassi_run_unprepared(node->foreign, &wanted, &query, "", &arena, &reply, err);
+    if ((rc == BASE_E_SYNTAX || rc == BASE_E_INVALID) && creates_checks(change))
+        rc = base_err_wrap(err, rc,
+                           "the server refused a table with a CHECK (remove it for Cassandra 5, "
+                           "and avoid length() and REGEXP for Cassandra 6)");
     if (rc == BASE_OK)
         rc = cassi_refresh_after_ddl(node, NULL, err);
     base_arena_fini(&arena);

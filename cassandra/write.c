@@ -231,7 +231,8 @@ static int add_insert(struct write_state *w, const struct model_table *table,
 /* Adds one DELETE for all[0] and the other assignments with its timestamp that need one. */
 static int add_column_delete(struct write_state *w, const struct model_table *table,
                              struct base_slice pkey, struct base_slice ckey,
-                             struct cassi_assignment *all, size_t count)
+                             struct base_slice originals, struct cassi_assignment *all,
+                             size_t count)
 {
     struct cassi_statement *s = add_statement(w);
     if (!s)
@@ -244,7 +245,7 @@ static int add_column_delete(struct write_state *w, const struct model_table *ta
         all[i].is_done = true;
     }
     put_delete_source(w, s, table, all[0].ts);
-    BASE_TRY(put_key(w, s, table, pkey, ckey, (struct base_slice){0}));
+    BASE_TRY(put_key(w, s, table, pkey, ckey, originals));
     return check_statement(w, s);
 }
 
@@ -255,7 +256,7 @@ static int add_updates(struct write_state *w, const struct model_table *table,
 {
     for (size_t i = 0; i < count; i++)
         if (!all[i].is_done && needs_delete(&all[i]))
-            BASE_TRY(add_column_delete(w, table, pkey, ckey, all + i, count - i));
+            BASE_TRY(add_column_delete(w, table, pkey, ckey, originals, all + i, count - i));
     for (size_t first = 0; first < count; first++) {
         if (all[first].is_done)
             continue;

@@ -9,6 +9,7 @@ libvtab_la_SOURCES = \
 	vtab/module.h \
 	vtab/backup/backup.c \
 	vtab/backup/backup.h \
+	vtab/definition/checks.c \
 	vtab/definition/columns.c \
 	vtab/definition/defaults.c \
 	vtab/definition/definition.c \

@@ -447,7 +447,7 @@ static int check_write(struct vtabi_table *table)
         rc = vtabi_check_files_writable(table->link, &err);
     if (rc == BASE_OK)
         rc = node_enable_writes(table->link->node, &err);
-    if (rc == BASE_OK && BASE_UNLIKELY(table->binding->has_unreadable_definition))
+    if (rc == BASE_OK && BASE_UNLIKELY(table->binding->has_unusable_constraints))
         rc = vtabi_load_constraints(table, table->binding, &err);
     if (rc == BASE_OK && BASE_UNLIKELY(table->definition_to_store.len) &&
         vtabi_store_definition(table))

@@ -15,6 +15,7 @@ struct arrowi_target {
     const struct arrowi_source *field; /* NULL if every row takes `default_value` */
     struct base_slice default_value;
     bool is_not_null;
+    const struct model_column *checked; /* while staging, the table's column if it has a CHECK */
 };
 
 /* The times of a partition's static row, which are the latest of those of its rows. */

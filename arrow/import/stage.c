@@ -6,6 +6,7 @@
 #include "arrow/import/spool.h"
 #include "base/checksum.h"
 #include "model/row/row.h"
+#include "model/schema/constraint.h"
 #include "model/type/key.h"
 
 /* A cluster receives each block as one write, so its size bounds the rows that are in doubt after a
@@ -46,8 +47,12 @@ static inline int put_value(struct stager *s, const struct arrowi_target *target
     *is_null = false;
     if (!target->field)
         return base_buf_put_slice(out, target->default_value);
-    const int rc =
+    const size_t start = out->len;
+    int rc =
         arrowi_convert(target->field, s->index, target->column.type, out, is_null, s->load->err);
+    if (BASE_UNLIKELY(target->checked != NULL) && rc == BASE_OK && !*is_null)
+        rc = model_check_value(s->load->table, target->checked,
+                               base_slice(out->data + start, out->len - start), NULL, s->load->err);
     if (rc != BASE_OK)
         s->column = target->field->name;
     return *is_null && target->is_not_null

@@ -241,7 +241,9 @@ static int add_target(struct arrowi_load *load, const struct model_column *colum
     const struct vtabi_declared_column *declared = vtabi_definition_find_column(
         definition, column->name, vtabi_get_key_position(load->table, column));
     struct arrowi_target target = {*column, find_field(load, column->name),
-                                   .is_not_null = declared && declared->is_not_null};
+                                   .is_not_null = (declared && declared->is_not_null) ||
+                                                  model_check_is_not_null(column),
+                                   .checked = column->check.len ? column : NULL};
     if (!target.field && declared && declared->default_value.kind != VTABI_DEFAULT_NONE) {
         struct model_sql_value sql;
         struct base_buf value;
@@ -249,6 +251,8 @@ static int add_target(struct arrowi_load *load, const struct model_column *colum
         vtabi_default_evaluate(&declared->default_value, node_wall_us() / 1000000, now, &sql);
         BASE_TRY(model_sql_to_column(column->type, &sql, &value, load->err));
         target.default_value = base_buf_view(&value);
+        if (target.checked)
+            BASE_TRY(model_check_value(load->table, column, target.default_value, NULL, load->err));
     } else if (!target.field) {
         if (model_column_is_key(column))
             return fail_column(load, column->name, "is in the primary key, but not in the frame");
@@ -316,8 +320,8 @@ static int check_options(struct arrowi_load *load)
     BASE_TRY(base_buf_end(&with));
     const struct node_definition definition = {.columns = base_buf_view(&columns),
                                                .with = base_buf_view(&with)};
-    const int rc =
-        node_compare_table(load->op.session, load->schema, table, &definition, 0, load->err);
+    const int rc = node_compare_table(load->op.session, load->schema, table, &definition,
+                                      NODE_IGNORE_OMITTED_CHECKS, load->err);
     return rc == BASE_OK
                ? rc
                : base_err_wrap(
@@ -464,6 +468,12 @@ int arrowi_bind_table(struct arrowi_load *load)
                    (!old || base_uuid_equal(old->id, table->id)) &&
                    base_slice_equal(model_table_get_sql_definition(table),
                                     old ? model_table_get_sql_definition(old) : BASE_SLICE_LIT(""));
+    for (size_t i = 0; is_same && i < table->column_count; i++) {
+        const struct model_column *column = &table->columns[i];
+        const struct model_column *checked = old ? model_table_column(old, column->name) : NULL;
+        is_same =
+            !column->check.len || (checked && base_slice_equal(column->check, checked->check));
+    }
     for (size_t i = 0; is_same && i < load->target_count; i++)
         is_same = rebind(load, table, &load->targets[i].column);
     model_schema_release(load->schema);

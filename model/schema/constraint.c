@@ -329,8 +329,9 @@ static const char *describe_failure(const struct model_check_term *term, int rc)
                              : "the document is nested too deeply";
 }
 
-int model_check_value(const struct model_table *table, const struct model_column *column,
-                      struct base_slice value, uint64_t *work, struct base_err *err)
+int model_check_find_violation(const struct model_table *table, const struct model_column *column,
+                               struct base_slice value, uint64_t *work,
+                               struct model_check_term *violated, struct base_err *err)
 {
     uint64_t own_work = 0;
     if (!column->check.len)
@@ -339,6 +340,7 @@ int model_check_value(const struct model_table *table, const struct model_column
     BASE_ASSERT(table->checks && index < table->column_count);
     for (const struct compiled_term *term = table->checks[index].terms; term; term = term->next) {
         bool holds;
+        *violated = term->source;
         int rc = test_term(term, column->type, value, work ? work : &own_work, &holds);
         if (rc != BASE_OK)
             return fail_term(column, &term->source, rc, describe_failure(&term->source, rc), err);
@@ -346,6 +348,13 @@ int model_check_value(const struct model_table *table, const struct model_column
             return fail_term(column, &term->source, BASE_E_INVALID, "the value violates it", err);
     }
     return BASE_OK;
+}
+
+int model_check_value(const struct model_table *table, const struct model_column *column,
+                      struct base_slice value, uint64_t *work, struct base_err *err)
+{
+    struct model_check_term violated;
+    return model_check_find_violation(table, column, value, work, &violated, err);
 }
 
 static int check_components(struct base_arena *arena, const struct model_table *table,

@@ -80,6 +80,11 @@ bool model_check_is_not_null(const struct model_column *column);
  * derive from a masked one. */
 BASE_MUST int model_check_value(const struct model_table *table, const struct model_column *column,
                                 struct base_slice value, uint64_t *work, struct base_err *err);
+/* Like model_check_value(). If it returns INVALID, *violated is the term, which borrows from `column`. */
+BASE_MUST int model_check_find_violation(const struct model_table *table,
+                                         const struct model_column *column, struct base_slice value,
+                                         uint64_t *work, struct model_check_term *violated,
+                                         struct base_err *err);
 /* Like model_check_value(), for each component of a row's encoded key (model/type/key.h). `ckey` is
  * empty for the static row. Also returns CORRUPT. */
 BASE_MUST int model_check_key(const struct model_table *table, struct base_slice pkey,

@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "cql/cql.h"
 #include "cql/ddl/describe.h"
+#include "model/schema/constraint.h"
 #include "model/schema/sql_definition.h"
 #include "model/type/type.h"
 #include "node/client.h"
@@ -89,9 +90,45 @@ static int compare_column(const struct model_table *table, const struct model_co
     return BASE_OK;
 }
 
-static int compare_columns(const struct model_table *table, const struct model_table *wanted,
-                           bool ignores_names, struct base_err *err)
+/* Returns true if the encoded constraint `whole` has every term of `part`, in any order. */
+static bool has_terms(struct base_slice whole, struct base_slice part, bool ignores_not_null)
 {
+    struct model_check_term a, b;
+    bool found = true;
+    for (struct base_reader in = base_reader(part); found && model_check_get_term(&in, &a);) {
+        found = ignores_not_null && a.subject == MODEL_CHECK_NOT_NULL;
+        for (struct base_reader all = base_reader(whole); !found && model_check_get_term(&all, &b);)
+            found =
+                a.subject == b.subject && a.op == b.op && base_slice_equal(a.literal, b.literal);
+    }
+    return found;
+}
+
+/* The NOT NULL of an SQL definition is not in its CQL text, so that of the table always matches. */
+static int compare_checks(const struct model_table *table, const struct model_column *existing,
+                          const struct model_column *wanted, struct base_err *err)
+{
+    if (has_terms(existing->check, wanted->check, false) &&
+        has_terms(wanted->check, existing->check, true))
+        return BASE_OK;
+    struct base_buf text;
+    base_buf_init(&text, STATEMENT_SIZE_MAX);
+    base_buf_add_str(&text, wanted->check.len ? "CHECK " : "DROP CHECK");
+    model_check_print(wanted, existing->name, &text);
+    const int rc =
+        report_difference(err, table,
+                          "column %.*s has %s CHECK; to change it, run the CQL statement ALTER "
+                          "TABLE … ALTER %.*s %.*s",
+                          BASE_SLICE_ARG(existing->name), existing->check.len ? "another" : "no",
+                          BASE_SLICE_ARG(existing->name), BASE_SLICE_ARG(base_buf_view(&text)));
+    base_buf_fini(&text);
+    return rc;
+}
+
+static int compare_columns(const struct model_table *table, const struct model_table *wanted,
+                           unsigned ignored, struct base_err *err)
+{
+    const bool ignores_names = ignored & NODE_IGNORE_COLUMN_NAMES;
     const size_t key_count = table->partition_key_count + table->clustering_count;
     if (ignores_names && key_count != wanted->partition_key_count + wanted->clustering_count)
         return report_difference(err, table, "it has another primary key");
@@ -107,6 +144,8 @@ static int compare_columns(const struct model_table *table, const struct model_t
                                      BASE_SLICE_ARG(wanted->columns[i].name),
                                      BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
         BASE_TRY(compare_column(table, existing, &wanted->columns[i], err));
+        if (wanted->columns[i].check.len || !(ignored & NODE_IGNORE_OMITTED_CHECKS))
+            BASE_TRY(compare_checks(table, existing, &wanted->columns[i], err));
     }
     for (size_t i = 0; !ignores_names && i < table->column_count; i++)
         if (!model_table_column(wanted, table->columns[i].name))
@@ -186,7 +225,7 @@ int node_compare_table(struct node_session *session, const struct model_schema *
     int rc = cql_analyze_table(&arena, table->keyspace, table->name, definition->columns,
                                definition->with, &context, &ddl, err);
     if (rc == BASE_OK)
-        rc = compare_columns(table, ddl.change.table_new, ignored & NODE_IGNORE_COLUMN_NAMES, err);
+        rc = compare_columns(table, ddl.change.table_new, ignored, err);
     if (rc == BASE_OK && !(ignored & NODE_IGNORE_OPTIONS)) {
         const char *option = find_differing_option(&table->options, &ddl.change.table_new->options);
         if (option)

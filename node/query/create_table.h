@@ -27,6 +27,7 @@ BASE_MUST int node_create_table(struct node_session *session,
 enum {
     NODE_IGNORE_COLUMN_NAMES = 1, /* of key columns, and columns that only one side has */
     NODE_IGNORE_OPTIONS = 2,
+    NODE_IGNORE_OMITTED_CHECKS = 4, /* of columns for which the definition has no CHECK */
 };
 /* Returns EXISTS, with a message that describes the difference, if `table` does not match the CQL
  * text of the definition. `table` belongs to the snapshot `schema`. `ignored` is a combination of

@@ -13,7 +13,6 @@
 static const struct refusal {
     const char *phrase, *table_phrase, *name, *alternative;
 } refusals[] = {
-    {"check", "check (", "CHECK", "validate the value before writing it"},
     {"unique", "unique (", "UNIQUE",
      "only the primary key is unique: make the value the key of a table with PRIMARY KEY (…) ON "
      "CONFLICT ABORT"},
@@ -102,9 +101,8 @@ static void parse_key(struct vtabi_parser *p)
     p->out->rejects_duplicates = parse_conflict_clause(p);
 }
 
-/* Returns the column that a key part names, ignoring case as SQLite does, or NULL. */
-static struct vtabi_declared_column *find_column(const struct vtabi_parser *p,
-                                                 struct base_slice name)
+struct vtabi_declared_column *vtabi_parser_find_column(const struct vtabi_parser *p,
+                                                       struct base_slice name)
 {
     struct vtabi_declared_column *found = NULL;
     for (int i = 0; i < p->out->column_count; i++) {
@@ -118,7 +116,7 @@ static struct vtabi_declared_column *find_column(const struct vtabi_parser *p,
 
 static void put_key_part(struct vtabi_parser *p, size_t index, struct base_buf *out)
 {
-    const struct vtabi_declared_column *column = find_column(p, p->key[index].name);
+    const struct vtabi_declared_column *column = vtabi_parser_find_column(p, p->key[index].name);
     vtabi_parser_check(p, model_put_quoted(out, column ? column->name : p->key[index].name));
 }
 
@@ -143,7 +141,7 @@ static void put_clustering_order(struct vtabi_parser *p)
 static void check_partition_key(struct vtabi_parser *p)
 {
     for (size_t i = 0; p->rc == BASE_OK && i < p->partition_key_count; i++) {
-        const struct vtabi_declared_column *column = find_column(p, p->key[i].name);
+        const struct vtabi_declared_column *column = vtabi_parser_find_column(p, p->key[i].name);
         if (column && column->format == VTABI_FORMAT_NUMBER &&
             strcmp(column->sql_type, "TEXT") == 0)
             vtabi_parser_fail(p, BASE_E_INVALID,
@@ -165,14 +163,14 @@ void vtabi_finish_primary_key(struct vtabi_parser *p)
         return;
     /* ringlet_key identifies the rows of a counter table, because it also carries their values. */
     const struct vtabi_declared_column *only =
-        p->key_count == 1 && !p->has_counters ? find_column(p, p->key[0].name) : NULL;
+        p->key_count == 1 && !p->has_counters ? vtabi_parser_find_column(p, p->key[0].name) : NULL;
     for (int i = 0; i < p->out->column_count; i++)
         p->out->declared[i].is_sql_key &= &p->out->declared[i] == only;
     if (p->key_count == 0)
         return;
     VTABI_PARSER_PRINT(p, &p->columns, "%sPRIMARY KEY ((", p->columns.len ? ", " : "");
     for (size_t i = 0; i < p->key_count; i++) {
-        struct vtabi_declared_column *column = find_column(p, p->key[i].name);
+        struct vtabi_declared_column *column = vtabi_parser_find_column(p, p->key[i].name);
         if (column)
             column->key_position = i + 1;
         put_key_part(p, i, &p->columns);
@@ -200,6 +198,16 @@ static struct base_slice parse_mask(struct vtabi_parser *p)
     return base_slice(from, (size_t)(last.data + last.len - from));
 }
 
+/* Returns the text of a CHECK in CQL's syntax, which has no parentheses, and advances past it. */
+static struct base_slice parse_cql_check(struct vtabi_parser *p)
+{
+    const uint8_t *from = p->token.data;
+    struct base_slice last = vtabi_parser_take(p);
+    while (!vtabi_parser_is_at_end(p) && !vtabi_parser_is_at(p, "primary key"))
+        last = vtabi_parser_take(p);
+    return base_slice(from, (size_t)(last.data + last.len - from));
+}
+
 /* Parses what follows "distance_metric =", which is a name of sqlite-vec or of CQL. */
 static void parse_metric(struct vtabi_parser *p, struct vtabi_declared_column *column)
 {
@@ -218,11 +226,15 @@ static void parse_metric(struct vtabi_parser *p, struct vtabi_declared_column *c
 static void parse_column_constraints(struct vtabi_parser *p, struct vtabi_declared_column *column,
                                      const struct model_type *type)
 {
-    struct base_slice mask = BASE_SLICE_LIT("");
+    struct base_slice mask = BASE_SLICE_LIT(""), check = BASE_SLICE_LIT(""), name = {0};
     bool is_static = false;
     while (!vtabi_parser_is_at_end(p)) {
         if (vtabi_parser_accept(p, "constraint")) {
-            vtabi_parser_take(p); /* its name */
+            name = vtabi_parser_take(p);
+        } else if (vtabi_parser_accept(p, "check (")) {
+            vtabi_parse_check(p, name);
+        } else if (vtabi_parser_is_at(p, "check") && !check.len) {
+            check = parse_cql_check(p);
         } else if (vtabi_parser_accept(p, "primary key")) {
             begin_key(p);
             add_key_part(p, column->name);
@@ -241,10 +253,14 @@ static void parse_column_constraints(struct vtabi_parser *p, struct vtabi_declar
             mask = parse_mask(p);
         } else if (!vtabi_parser_accept(p, "null")) {
             refuse_constraint(p, column->written_name);
-            vtabi_parser_fail_syntax(p, "PRIMARY KEY, NOT NULL, DEFAULT, STATIC or a comma");
+            vtabi_parser_fail_syntax(p, "PRIMARY KEY, NOT NULL, CHECK, DEFAULT, STATIC or a comma");
         }
     }
     VTABI_PARSER_PRINT(p, &p->columns, "%s %.*s", is_static ? " STATIC" : "", BASE_SLICE_ARG(mask));
+    if ((column->has_check = check.len > 0))
+        VTABI_PARSER_PRINT(p, &p->columns, " %.*s", BASE_SLICE_ARG(check));
+    column->type = type;
+    column->cql_end = p->columns.len;
 }
 
 static void parse_column(struct vtabi_parser *p)
@@ -259,11 +275,11 @@ static void parse_column(struct vtabi_parser *p)
     struct vtabi_declared_column column = {.name = vtabi_parser_unquote(p, name, true),
                                            .written_name = vtabi_parser_unquote(p, name, false)};
     if (!vtabi_is_name(p->token) || vtabi_parser_is_at(p, "primary key") ||
-        vtabi_parser_is_at(p, "not null"))
+        vtabi_parser_is_at(p, "not null") || vtabi_parser_is_at(p, "check ("))
         vtabi_parser_fail(p, BASE_E_SYNTAX,
                           "column %.*s requires a type, such as TEXT, INTEGER, REAL or BLOB",
                           BASE_SLICE_ARG(column.written_name));
-    const struct vtabi_declared_column *twin = find_column(p, column.name);
+    const struct vtabi_declared_column *twin = vtabi_parser_find_column(p, column.name);
     if (twin && !base_slice_equal(twin->name, column.name)) /* CQL would accept both */
         vtabi_parser_fail(p, BASE_E_INVALID, "duplicate column name: %.*s",
                           BASE_SLICE_ARG(column.written_name));
@@ -287,29 +303,33 @@ static void parse_column(struct vtabi_parser *p)
         out->declared[out->column_count++] = column;
 }
 
-/* Advances past "CONSTRAINT name" if a table constraint follows. Otherwise these words are a column
- * named constraint and its type. */
-static void skip_constraint_name(struct vtabi_parser *p)
+/* Advances past "CONSTRAINT name" if a table constraint follows, and returns the name. Otherwise
+ * these words are a column named constraint and its type, and the result is empty. */
+static struct base_slice parse_constraint_name(struct vtabi_parser *p)
 {
     struct vtabi_parser ahead = *p;
     if (!vtabi_parser_accept(&ahead, "constraint"))
-        return;
-    vtabi_parser_take(&ahead);
-    bool is_constraint = vtabi_parser_is_at(&ahead, "primary key (");
+        return BASE_SLICE_LIT("");
+    const struct base_slice name = vtabi_parser_take(&ahead);
+    bool is_constraint =
+        vtabi_parser_is_at(&ahead, "primary key (") || vtabi_parser_is_at(&ahead, "check (");
     for (size_t i = 0; i < BASE_COUNT(refusals); i++)
         is_constraint |=
             refusals[i].table_phrase && vtabi_parser_is_at(&ahead, refusals[i].table_phrase);
     if (is_constraint)
         *p = ahead;
+    return is_constraint ? name : BASE_SLICE_LIT("");
 }
 
 void vtabi_parse_table_element(struct vtabi_parser *p)
 {
-    skip_constraint_name(p);
+    const struct base_slice name = parse_constraint_name(p);
     refuse_constraint(p, BASE_SLICE_LIT(""));
     if (vtabi_parser_accept(p, "primary key")) {
         vtabi_parser_expect(p, "(");
         parse_key(p);
+    } else if (vtabi_parser_accept(p, "check (")) {
+        vtabi_parse_check(p, name);
     } else {
         parse_column(p);
     }

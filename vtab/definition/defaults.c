@@ -39,8 +39,7 @@ static bool parse_number(struct vtabi_parser *p, struct base_buf *scratch,
                               NULL) == BASE_OK;
 }
 
-/* Parses a literal. Returns false if the text is anything else. */
-static bool parse_constant(struct vtabi_parser *p, struct model_sql_value *out)
+bool vtabi_parse_constant(struct vtabi_parser *p, struct model_sql_value *out)
 {
     struct base_buf bytes, hex;
     base_buf_init_in_arena(&bytes, p->arena, p->columns.len_max);
@@ -97,7 +96,7 @@ void vtabi_parse_default(struct vtabi_parser *p, struct vtabi_declared_column *c
     } else if (vtabi_parser_accept(p, "current_time")) {
         clause->kind = VTABI_DEFAULT_CURRENT_TIME;
     } else {
-        is_valid = parse_constant(p, &clause->constant);
+        is_valid = vtabi_parse_constant(p, &clause->constant);
         clause->kind =
             clause->constant.kind == MODEL_SQL_NULL ? VTABI_DEFAULT_NONE : VTABI_DEFAULT_CONSTANT;
     }

@@ -61,7 +61,8 @@ static void parse_arguments(struct vtabi_parser *p)
         if (!vtabi_parser_is_at_end(p))
             vtabi_parser_fail_syntax(p, "a comma");
         if (p->columns.len != start.columns.len || p->key_count != start.key_count ||
-            p->options.len != start.options.len || p->with.data != start.with.data) {
+            p->check_count != start.check_count || p->options.len != start.options.len ||
+            p->with.data != start.with.data) {
             VTABI_PARSER_PRINT(p, &stored, "%s", stored.len ? ", " : "");
             vtabi_parser_put_tokens(p, start, &stored);
         }
@@ -69,6 +70,7 @@ static void parse_arguments(struct vtabi_parser *p)
     p->out->stored_text = base_buf_view(&stored);
     if (!base_utf8_valid(p->out->stored_text)) /* DESCRIBE could not return it */
         p->out->stored_text.len = 0;
+    vtabi_finish_checks(p);
     vtabi_finish_primary_key(p);
     if (p->options.len && !p->columns.len)
         vtabi_parser_fail(p, BASE_E_INVALID,

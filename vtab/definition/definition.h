@@ -7,11 +7,8 @@
 #define VTAB_DEFINITION_DEFINITION_H
 
 #include "base/arena.h"
+#include "model/schema/constraint.h"
 #include "model/type/type.h"
-
-struct model_column;
-struct model_schema;
-struct model_table;
 
 enum vtabi_default_kind {
     VTABI_DEFAULT_NONE,
@@ -24,6 +21,13 @@ enum vtabi_default_kind {
 struct vtabi_default {
     enum vtabi_default_kind kind;
     struct model_sql_value constant; /* for VTABI_DEFAULT_CONSTANT; never NULL */
+};
+
+/* One term of a CHECK in SQLite's syntax. The schema enforces it; this record only names it. */
+struct vtabi_check {
+    struct model_check_term term;
+    struct base_slice label; /* the name of the constraint, or else its expression */
+    struct vtabi_check *next;
 };
 
 /* How the values of a column appear in SQL. */
@@ -53,7 +57,16 @@ struct vtabi_declared_column {
     bool is_not_null;
     uint8_t metric; /* the enum model_metric of distance_metric=, which declares an index */
     struct vtabi_default default_value;
+    bool has_check; /* in the syntax of either language */
+    struct vtabi_check *checks;
+    /* For the parser: the result of vtabi_parse_type(), and where the column's CQL text ends. */
+    const struct model_type *type;
+    size_t cql_end;
 };
+
+/* Returns the first of column->checks that has this term, or NULL. */
+const struct vtabi_check *vtabi_find_check(const struct vtabi_declared_column *column,
+                                           const struct model_check_term *term);
 
 /* Returns the name by which SQL knows the column. */
 static inline struct base_slice vtabi_get_sql_name(const struct vtabi_declared_column *column)

@@ -14,6 +14,11 @@ struct vtabi_key_part {
     bool descending;
 };
 
+/* A CHECK that has yet to be translated. */
+struct vtabi_check_clause {
+    struct base_slice expression, label;
+};
+
 struct vtabi_parser {
     struct base_arena *arena;
     struct base_err *err;
@@ -28,6 +33,8 @@ struct vtabi_parser {
     struct vtabi_key_part *key;
     size_t key_count, key_cap;
     size_t partition_key_count; /* the first parts of `key` */
+    struct vtabi_check_clause *checks;
+    size_t check_count, check_cap;
     bool has_counters;
 };
 
@@ -78,6 +85,16 @@ void vtabi_parse_option(struct vtabi_parser *p);
 void vtabi_parse_table_element(struct vtabi_parser *p);
 /* Translates the primary key. Call it after the last argument. */
 void vtabi_finish_primary_key(struct vtabi_parser *p);
+/* Returns the column with this name, ignoring case as SQLite does, or NULL. */
+struct vtabi_declared_column *vtabi_parser_find_column(const struct vtabi_parser *p,
+                                                       struct base_slice name);
+
+/* checks.c. */
+
+/* Parses what follows "CHECK (". `name` is the token after CONSTRAINT, or is empty. */
+void vtabi_parse_check(struct vtabi_parser *p, struct base_slice name);
+/* Adds the checks to their columns. Call it just before vtabi_finish_primary_key(). */
+void vtabi_finish_checks(struct vtabi_parser *p);
 
 /* types.c: parses a column's type, appends it to p->columns and sets the column's SQL type and
  * collation. Returns the CQL type, or NULL if it is invalid or involves a user-defined type. */
@@ -88,5 +105,7 @@ const struct model_type *vtabi_parse_type(struct vtabi_parser *p,
  * NULL. */
 void vtabi_parse_default(struct vtabi_parser *p, struct vtabi_declared_column *column,
                          const struct model_type *type);
+/* Parses a literal. Returns false if the text is anything else. */
+bool vtabi_parse_constant(struct vtabi_parser *p, struct model_sql_value *out);
 
 #endif

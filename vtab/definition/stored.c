@@ -82,6 +82,8 @@ static const char *compare_column(const struct model_table *table,
         return column ? "has another place in the primary key" : "does not exist";
     if (wanted->is_not_null != (stored && stored->is_not_null))
         return wanted->is_not_null ? "allows NULL" : "is NOT NULL";
+    if (!wanted->has_check && stored && stored->has_check && column && column->check.len)
+        return "has a CHECK, which ALTER … DROP CHECK removes";
     return is_same_default(&wanted->default_value, stored ? &stored->default_value : &no_default)
                ? NULL
                : "has another DEFAULT";

@@ -262,9 +262,8 @@ static int bind_table(struct vtabi_table *table, bool is_planning, struct base_e
     rc = binding_fill(binding, table, err);
     if (rc == BASE_OK && old && !base_uuid_equal(old->table->id, found->id))
         rc = vtabi_txn_check_unread(table, err);
-    if (rc == BASE_OK && table->attached)
-        binding->has_unreadable_definition =
-            vtabi_load_constraints(table, binding, NULL) != BASE_OK;
+    if (rc == BASE_OK)
+        binding->has_unusable_constraints = vtabi_load_constraints(table, binding, NULL) != BASE_OK;
     if (rc != BASE_OK) {
         vtabi_binding_release(binding);
         return rc;

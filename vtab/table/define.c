@@ -73,7 +73,7 @@ int vtabi_check_definition(const struct vtabi_table *table,
     int rc = vtabi_definition_parse_stored(&arena, found, &stored, err);
     unsigned ignored = 0;
     if (stored.column_count)
-        ignored = NODE_IGNORE_COLUMN_NAMES |
+        ignored = NODE_IGNORE_COLUMN_NAMES | NODE_IGNORE_OMITTED_CHECKS |
                   (base_slice_equal(stored.with, definition->with) ? NODE_IGNORE_OPTIONS : 0);
     if (rc == BASE_OK)
         rc = node_compare_table(table->link->session, schema, found, &cql, ignored, err);
@@ -83,11 +83,37 @@ int vtabi_check_definition(const struct vtabi_table *table,
     return rc;
 }
 
+/* Returns INVALID if a declared CHECK was never part of the table, which must then have replaced
+ * the one that the definition created. */
+static int require_checks(struct vtabi_table *table, const struct vtabi_binding *binding,
+                          struct base_err *err)
+{
+    struct vtabi_definition stored = {0};
+    for (int i = 0; i < table->column_count; i++) {
+        const struct model_column *column = binding->columns[table->first_user_column + i];
+        if (!table->declared[i].has_check || !column || column->check.len)
+            continue;
+        if (!stored.column_count)
+            BASE_TRY(vtabi_definition_parse_stored(&table->constraint_arena, binding->table,
+                                                   &stored, err));
+        const struct vtabi_declared_column *listed =
+            vtabi_definition_find_column(&stored, column->name, table->declared[i].key_position);
+        if (!listed || !listed->has_check)
+            return base_err_set(err, BASE_E_INVALID,
+                                "%s.%.*s: the CQL table lacks the declared CHECK; add it with "
+                                "ALTER TABLE in CQL, or remove it from the definition",
+                                table->name, BASE_SLICE_ARG(column->name));
+    }
+    return BASE_OK;
+}
+
 int vtabi_load_constraints(struct vtabi_table *table, const struct vtabi_binding *binding,
                            struct base_err *err)
 {
     struct vtabi_definition stored;
     base_arena_reset(&table->constraint_arena);
+    if (!table->attached)
+        return require_checks(table, binding, err);
     const int rc =
         vtabi_definition_parse_stored(&table->constraint_arena, binding->table, &stored, err);
     table->rejects_duplicates =
@@ -100,6 +126,7 @@ int vtabi_load_constraints(struct vtabi_table *table, const struct vtabi_binding
                                                   vtabi_get_key_position(binding->table, column))
                    : NULL;
         table->declared[i].is_not_null = listed && listed->is_not_null;
+        table->declared[i].checks = listed ? listed->checks : NULL;
         table->declared[i].default_value =
             listed ? listed->default_value : (struct vtabi_default){0};
         table->has_not_null |= table->declared[i].is_not_null;
@@ -116,6 +143,7 @@ bool vtabi_store_definition(struct vtabi_table *table)
         return false;
     table->definition_to_store.len = 0;
     if (vtabi_table_bind_for_plan(table, &err) != BASE_OK ||
+        table->binding->has_unusable_constraints ||
         model_table_get_sql_definition(table->binding->table).len ||
         vtabi_check_writable(table->link, NULL) != BASE_OK)
         return false;

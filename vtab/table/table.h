@@ -156,9 +156,9 @@ struct vtabi_binding {
     uint32_t id_count;   /* length of `declared_by_id` */
     int *cells; /* declared indices of static and regular columns, ascending by column id */
     int cell_count;
-    bool has_static;                /* one of the declared columns is static */
-    bool has_unreadable_definition; /* the constraints are unknown, so writes are refused */
-    bool has_undeclared;            /* the CQL table has a regular column that is not declared */
+    bool has_static;               /* one of the declared columns is static */
+    bool has_unusable_constraints; /* vtabi_load_constraints() fails, and so do writes */
+    bool has_undeclared;           /* the CQL table has a regular column that is not declared */
     /* Identifies the primary key's columns, types and order; never 0. Plans depend on these. */
     uint64_t key_layout;
     struct admin_replicas
@@ -363,7 +363,8 @@ BASE_MUST int vtabi_check_definition(const struct vtabi_table *table,
                                      const struct model_schema *schema,
                                      const struct model_table *found, struct base_err *err);
 /* Gives a table in the attach form the constraints that the CQL table of `binding` stores. After an
- * error, which is INVALID or NOMEM, it has none. */
+ * error, which is INVALID or NOMEM, it has none. In the definition form, only verifies that no
+ * declared CHECK has been lost. */
 BASE_MUST int vtabi_load_constraints(struct vtabi_table *table, const struct vtabi_binding *binding,
                                      struct base_err *err);
 /* Stores table->definition_to_store if the CQL table has no definition and the connection may

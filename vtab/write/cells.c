@@ -233,7 +233,9 @@ void vtabi_get_new_value(struct vtabi_write *w, int column, struct model_sql_val
     if (BASE_LIKELY(out->kind != MODEL_SQL_NULL))
         return;
     if (declared->default_value.kind != VTABI_DEFAULT_NONE &&
-        (w->insert || (w->conflict == SQLITE_REPLACE && declared->is_not_null)))
+        (w->insert ||
+         (w->conflict == SQLITE_REPLACE &&
+          (declared->is_not_null || model_check_is_not_null(vtabi_write_get_column(w, column))))))
         vtabi_default_evaluate(&declared->default_value, node_wall_us() / 1000000, &w->current_time,
                                out);
 }

@@ -42,6 +42,14 @@ static int fail_constraint(struct vtabi_write *w, int sqlite_rc, int rc)
     return rc;
 }
 
+static int fail_not_null(struct vtabi_write *w, struct base_slice name)
+{
+    return fail_constraint(w, SQLITE_CONSTRAINT_NOTNULL,
+                           base_err_set(w->err, BASE_E_INVALID,
+                                        "NOT NULL constraint failed: %s.%.*s", w->table->name,
+                                        BASE_SLICE_ARG(name)));
+}
+
 /* Returns a constraint error, with SQLite's message, if the statement would write NULL to a NOT
  * NULL column. */
 static int check_not_null(struct vtabi_write *w)
@@ -50,10 +58,44 @@ static int check_not_null(struct vtabi_write *w)
         const int column = i + w->table->first_user_column;
         if (w->table->declared[i].is_not_null && w->binding->columns[column] &&
             vtabi_is_assigned(w, column) && vtabi_is_new_value_null(w, column))
-            return fail_constraint(
-                w, SQLITE_CONSTRAINT_NOTNULL,
-                base_err_set(w->err, BASE_E_INVALID, "NOT NULL constraint failed: %s.%.*s",
-                             w->table->name, BASE_SLICE_ARG(vtabi_column_name(w->table, column))));
+            return fail_not_null(w, vtabi_column_name(w->table, column));
+    }
+    return BASE_OK;
+}
+
+/* Applies the constraint that the schema has for `c`, if the statement assigns that column. */
+static int check_column(struct vtabi_write *w, const struct model_column *c)
+{
+    const int column = w->binding->declared_by_id[c->id]; /* negative if it was added later */
+    struct model_sql_value sql = {.kind = MODEL_SQL_NULL};
+    struct model_check_term term;
+    if (column < 0 ? !w->insert : !vtabi_is_assigned(w, column))
+        return BASE_OK;
+    if (column >= 0)
+        vtabi_get_new_value(w, column, &sql);
+    if (sql.kind == MODEL_SQL_NULL)
+        return model_check_is_not_null(c) ? fail_not_null(w, c->name) : BASE_OK;
+    base_buf_reset(&w->w->value);
+    BASE_TRY(vtabi_serialize_new_value(w, column, &sql));
+    const int rc =
+        model_check_find_violation(w->schema, c, base_buf_view(&w->w->value), NULL, &term, w->err);
+    if (rc != BASE_E_INVALID)
+        return rc;
+    const struct vtabi_check *check = vtabi_find_check(vtabi_get_declaration(w->table, c), &term);
+    if (check)
+        base_err_set(w->err, rc, "%.*s", BASE_SLICE_ARG(check->label));
+    return fail_constraint(w, SQLITE_CONSTRAINT_CHECK,
+                           base_err_wrap(w->err, rc, "CHECK constraint failed"));
+}
+
+/* Applies the constraints of the schema. The rows must have been built, so that OR IGNORE cannot
+ * hide a value that its type refuses. */
+static int check_constraints(struct vtabi_write *w)
+{
+    for (size_t i = 0; i < w->schema->column_count; i++) {
+        const struct model_column *c = &w->schema->columns[i];
+        if (c->check.len && (c->kind != MODEL_COLUMN_REGULAR || w->w->row.len))
+            BASE_TRY(check_column(w, c));
     }
     return BASE_OK;
 }
@@ -412,6 +454,8 @@ static int insert(struct vtabi_write *w)
     BASE_TRY(vtabi_build_static_row(w, &wrote_static));
     if (!standalone)
         BASE_TRY(vtabi_build_row(w, get_new_row_extent(w), &wrote));
+    if (w->schema->has_checks)
+        BASE_TRY(check_constraints(w));
     if (w->binding->has_undeclared && w->conflict == SQLITE_REPLACE && !standalone)
         BASE_TRY(check_replaceable(w));
     if (standalone && !wrote_static)
@@ -613,6 +657,8 @@ static int move_row(struct vtabi_write *w, struct base_slice old_pkey, struct ba
     BASE_TRY(depend_on_old_row(w));
     BASE_TRY(vtabi_build_static_row(w, &wrote));
     BASE_TRY(vtabi_build_row(w, get_new_row_extent(w), &wrote));
+    if (w->schema->has_checks)
+        BASE_TRY(check_constraints(w));
     BASE_TRY(put_mutation(w, base_buf_view(&b->pkey), base_buf_view(&b->ckey)));
     close_probe_read(w); /* the old row is no longer needed */
     BASE_TRY(w->conflict == SQLITE_REPLACE
@@ -643,6 +689,8 @@ static int update_in_place(struct vtabi_write *w, struct base_slice pkey, struct
                             "%s: an UPDATE can set writetime only for the values that it changes, "
                             "and not together with ttl; use INSERT",
                             w->table->name);
+    if (w->schema->has_checks)
+        BASE_TRY(check_constraints(w));
     if (wrote || wrote_static) {
         BASE_TRY(put_mutation(w, pkey, ckey));
         BASE_TRY(submit_mutations(w, 1));

@@ -15,8 +15,8 @@ class Sqlite3Driver:
         return self.module.connect(f"file:{path}?vfs={VFS}", uri=True, timeout=0, isolation_level=None,
                                    cached_statements=CACHED_STATEMENTS)
 
-    def create_function(self, connection, name, function):
-        connection.create_function(name, 1, function, deterministic=True)
+    def create_function(self, connection, name, function, arity=1):
+        connection.create_function(name, arity, function, deterministic=True)
 
 
 class ApswDriver:
@@ -30,8 +30,8 @@ class ApswDriver:
     def open(self, path):
         return self.module.Connection(path, vfs=VFS, statementcachesize=CACHED_STATEMENTS)
 
-    def create_function(self, connection, name, function):
-        connection.create_scalar_function(name, function, 1, deterministic=True)
+    def create_function(self, connection, name, function, arity=1):
+        connection.create_scalar_function(name, function, arity, deterministic=True)
 
 
 DRIVERS = {"sqlite3": Sqlite3Driver, "apsw": ApswDriver}

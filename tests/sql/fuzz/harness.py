@@ -60,6 +60,14 @@ def reject(value):
     raise ValueError("rejected value")
 
 
+def regexp(pattern, text):
+    return None if text is None else re.search(pattern, text) is not None
+
+
+def octet_length(value):
+    return None if value is None else len(value.encode() if isinstance(value, str) else value)
+
+
 def format_rows(rows):
     """Returns representations, which distinguish 1 from 1.0. A zero loses its sign, as it does in a plain table."""
     return [text.replace("-0.0,", "0.0,").replace("-0.0)", "0.0)") for text in map(repr, rows)]
@@ -157,6 +165,9 @@ class Harness:
     def prepare_reference(self, connection):
         connection.execute("PRAGMA automatic_index = OFF")  # The simpler its plans, the more reliable the reference.
         self.driver.create_function(connection, "reject", reject)
+        self.driver.create_function(connection, "regexp", regexp, 2)
+        if self.driver.version < (3, 43):
+            self.driver.create_function(connection, "octet_length", octet_length)
         self.driver.create_function(connection, "measure", measure)
         self.driver.create_function(connection, "empty_as_null", empty_as_null)
         for type_ in TYPES + [COUNTER]:
@@ -262,6 +273,7 @@ class Harness:
             raise Difference("open transaction", self.ringlet.in_transaction(index), self.in_transaction(index))
         if error:
             statistics["failed" if EXPECTED_ERROR.search(expected_error) else "invalid"] += 1
+            statistics["failed a CHECK"] += "CHECK constraint failed" in error
         elif step.kind == WRITE:
             self.compare_counts(index)
         elif step.kind in QUERIES:

@@ -1,4 +1,6 @@
 """Random schemas, and the plain SQLite tables that model Ringlet's tables in the reference database."""
+import math
+
 from script import CONTENTS, DEFAULT_KEYSPACE, DEFINE, DISCONNECT, INDEX, KEYSPACE, NEXT, NODE, SESSION, Step
 from script import either, ringlet_only
 from values import COUNTER, EMPTY, INT, INVALID, SQLITE_TYPE_NAMES, TERM_LENGTH, TEXT, TYPES, literal
@@ -10,6 +12,7 @@ LOCAL, VIEW = "local", "view"
 LOCAL_DECLARATIONS = ["INTEGER", "TEXT", "TEXT", "", "", "REAL", "NUMERIC", "TEXT COLLATE NOCASE"]
 QUOTED = ['"{}"', "[{}]", "`{}`"]
 MANY_KEYS = list(range(40))  # Enough partitions for an IN to read several in one request.
+ORDERED_TYPES = "tinyint smallint int bigint varint float double decimal timestamp datetime date time".split()
 
 ANALYSIS_OPTIONS = ["'case_sensitive': 'false'", "'normalize': 'true'", "'ascii': 'true'"]
 # An SSTable gives a row with such a value its own block, which a query of other columns does not read.
@@ -23,7 +26,7 @@ class Column:
         self.name, self.type, self.values, self.declaration = name, type_, values, declaration
         self.has_collation = type_.order is not None and declaration is None
         self.descending = self.static = self.in_partition_key = self.not_null = False
-        self.default = None
+        self.default = self.check = None
 
 
 class Table:
@@ -38,6 +41,24 @@ class Table:
         self.indexed = []  # The columns that have an index now.
         for column in partition:
             column.in_partition_key = True
+
+
+def draw_check(rng, column):
+    """Returns an expression that some of the column's values satisfy, or None if its type can have no CHECK."""
+    name, type_ = column.name, column.type
+    values = [value for value in column.values if value not in (-math.inf, math.inf) and len(str(value)) < 100]
+    forms = []
+    if type_.name in ORDERED_TYPES:
+        values = [literal(value) for value in sorted(values, key=type_.order)]
+        low, high = values[rng.randrange(2)], values[-1 - rng.randrange(2)]
+        forms = [f"{name} >= {low}", f"{low} < {name}", f"NOT {name} > {high}", f"{name} <> {rng.choice(values)}",
+                 f"{name} BETWEEN {low} AND {high}", f"({name} < {high}) AND {name} != {values[0]}"]
+    if type_.name in ("text", "ascii", "blob"):
+        forms = [f"length({name}) <= 2", f"length({name}) = 1", f"octet_length({name}) BETWEEN 1 AND 2"]
+    if type_.name in ("text", "ascii"):
+        forms += [f"{name} REGEXP '[a1]'", f"{name} NOT REGEXP '^.b$'", f"{name} <> ''", f"{name} != {literal(values[0])}",
+                  f"{name} IN ({', '.join(map(literal, values))})", f"json_valid({name}) OR {name} IS NULL"]
+    return rng.choice(["{1}", "{1}", "{0} IS NULL OR ({1})"]).format(name, rng.choice(forms)) if forms else None
 
 
 def names(columns, prefix=""):
@@ -102,6 +123,7 @@ def model_table(table, prefix=None):
         key = f"id PRIMARY KEY DEFAULT (randomblob(16)), UNIQUE ({names(table.key)})"
     else:
         key = f"PRIMARY KEY ({names(table.key)})"
+    key += "".join(f", CHECK ({column.check})" for column in table.regular if column.check)
     this_row = match_columns(table.key, "new")
     clear = "".join(f"UPDATE {name} SET {column.name} = NULL WHERE {this_row} AND {column.name} = {literal(EMPTY)}; "
                     for column in table.regular if column.type.can_be_empty)
@@ -263,12 +285,14 @@ class Schema:
             yield self.create_index(table, column, connection)
 
     def add_constraints(self, table):
-        """Adds the constraints that only CREATE VIRTUAL TABLE can state. They bind SQL writers, not CQL."""
+        """Adds the constraints of a definition in SQLite's syntax. Only CHECK also binds CQL."""
         for column in table.regular:
             if not column.type.can_be_empty:  # An empty collection satisfies NOT NULL, but reads as NULL.
                 column.not_null = self.rng.random() < 0.15
             if self.rng.random() < (0.6 if column.not_null else 0.25):
                 column.default = self.rng.choice(column.values)
+            if self.features.stores_definitions and self.rng.random() < 0.25:
+                column.check = draw_check(self.rng, column)
         table.rejects_duplicates = self.rng.random() < 0.2
 
     def format_sqlite_definition(self, table):
@@ -281,6 +305,8 @@ class Schema:
             type_name = rng.choice(SQLITE_TYPE_NAMES.get(column.type.name, [column.type.name]))
             default = "" if column.default is None else f" DEFAULT {literal(column.default)}"
             items.append(f"{name} {type_name}{' STATIC' * column.static}{' NOT NULL' * column.not_null}{default}")
+            if column.check:  # After a comma, it is a table constraint.
+                items[-1] += f"{rng.choice(['', ','])}{rng.choice(['', ' CONSTRAINT valid'])} CHECK ({column.check})"
         clustering = "".join(f", {column.name}{' DESC' * column.descending}" for column in table.clustering)
         items.append(f"PRIMARY KEY (({names(table.partition)}){clustering})"
                      + " ON CONFLICT ABORT" * table.rejects_duplicates)

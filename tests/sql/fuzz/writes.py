@@ -168,6 +168,8 @@ class WriteBuilder(QueryBuilder):
         else:
             where = self.where_for_write(source, required)
         conflict = self.pick(UPDATE_CONFLICTS + [" OR FAIL"]) if self.random() < 0.2 else ""
+        if conflict in (" OR FAIL", " OR ROLLBACK") and any(column.check for column in table.regular):
+            where = " AND ".join(self.match_key(source, table.key))  # It would matter which row fails first.
         return WRITE, (f"UPDATE{conflict} {table.name} SET {', '.join(assignments)} WHERE {where}"
                        f"{self.order_and_limit(source)}")
 
@@ -248,8 +250,8 @@ class WriteBuilder(QueryBuilder):
         return [self.pick([value for value in column.values if value not in ("", b"")]) for column in columns]
 
     def can_update_in_cql(self, table):
-        # CQL ignores NOT NULL and DEFAULT, but the reference table would apply them.
-        return self.can_use_cql(table) and not any(c.not_null or c.default is not None for c in table.regular)
+        # CQL ignores NOT NULL and DEFAULT, but the reference table would apply them. Its null fails a CHECK.
+        return self.can_use_cql(table) and not any(c.not_null or c.check or c.default is not None for c in table.regular)
 
     def assign_in_cql(self, table, expires):
         """Returns the template of an UPDATE of one cell. The reference stores NULL for a value that expires."""

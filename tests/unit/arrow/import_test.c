@@ -230,6 +230,22 @@ TEST(compact_row_without_values_is_refused)
     expect_import(EINVAL, "row 1: a row of this table");
 }
 
+TEST(constraints_are_enforced)
+{
+    make_text_null(TEXT);
+    expect_import(0, "");
+    expect_cql("ALTER TABLE public.t ALTER t CHECK LENGTH() = 4", "");
+    expect_import(0, "");
+    expect_cql("ALTER TABLE public.t ALTER t CHECK NOT NULL", "");
+    expect_import(EINVAL, "row 1, column t: NOT NULL");
+    expect_cql("ALTER TABLE public.t ALTER t CHECK LENGTH() < 4", "");
+    expect_import(EINVAL, "row 0, column t: Constraint");
+    expect_cql("ALTER TABLE public.t ALTER k CHECK k > 0", "");
+    expect_import(EINVAL, "row 0, column k: Constraint");
+    expect_cql("ALTER TABLE public.t ADD n int NOT NULL", "");
+    expect_import(EINVAL, "is not in the frame");
+}
+
 TEST(duplicate_is_found_in_the_temporary_file)
 {
     make_frame(200000);

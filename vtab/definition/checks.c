@@ -1,0 +1,339 @@
+/* CHECK constraints. An expression in SQLite's syntax becomes terms of CQL's column constraints
+ * (model/schema/constraint.h), and is refused unless these accept exactly the same values.
+ *
+ *     expression: [column IS NULL OR] factor {AND factor} [OR column IS NULL]
+ *     factor:     NOT factor | (expression) | json_valid(column) | constant operator subject |
+ *                 subject operator constant | subject BETWEEN constant AND constant |
+ *                 subject [NOT] IN (constant, …) | column [NOT] REGEXP constant
+ *     subject:    column | length(column) | octet_length(column)
+ *
+ * The expressions are translated last, because they may name columns that follow them. */
+#include "base/container/arena_array.h"
+#include "model/schema/constraint.h"
+#include "model/sql/column.h"
+#include "model/type/key.h"
+#include "vtab/definition/parser.h"
+
+#define DEPTH_MAX 32
+
+struct translator {
+    struct vtabi_parser *p;
+    struct base_slice label; /* of the constraint */
+    /* The latest column, subject and term. They are valid unless the parser has failed. */
+    struct vtabi_declared_column *column;
+    enum model_check_subject subject;
+    struct vtabi_check *last;
+    size_t term_count, null_test_count;
+    size_t name_count, run_start; /* all column names from the index `run_start` on are `column` */
+};
+
+/* Longer spellings come first. `mirror` applies if the operands are exchanged. */
+static const struct comparison {
+    const char *phrase;
+    enum model_check_op op, mirror;
+} comparisons[] = {
+    {"< =", MODEL_CHECK_LE, MODEL_CHECK_GE}, {"> =", MODEL_CHECK_GE, MODEL_CHECK_LE},
+    {"< >", MODEL_CHECK_NE, MODEL_CHECK_NE}, {"! =", MODEL_CHECK_NE, MODEL_CHECK_NE},
+    {"= =", MODEL_CHECK_EQ, MODEL_CHECK_EQ}, {"=", MODEL_CHECK_EQ, MODEL_CHECK_EQ},
+    {"<", MODEL_CHECK_LT, MODEL_CHECK_GT},   {">", MODEL_CHECK_GT, MODEL_CHECK_LT},
+};
+static const enum model_check_op negations[MODEL_CHECK_OP_COUNT] = {
+    [MODEL_CHECK_EQ] = MODEL_CHECK_NE, [MODEL_CHECK_NE] = MODEL_CHECK_EQ,
+    [MODEL_CHECK_LT] = MODEL_CHECK_GE, [MODEL_CHECK_GE] = MODEL_CHECK_LT,
+    [MODEL_CHECK_GT] = MODEL_CHECK_LE, [MODEL_CHECK_LE] = MODEL_CHECK_GT};
+
+#define ONLY_SIMPLE_TESTS                                                                          \
+    "use AND to combine json_valid(), REGEXP and comparisons of a column, its length() or its "    \
+    "octet_length() with constants, and test anything else in the application"
+
+/* Fails with `remedy` unless the condition holds. Returns true if the parser has no error. */
+static bool require(struct translator *t, bool condition, const char *remedy)
+{
+    if (!condition)
+        vtabi_parser_fail(t->p, BASE_E_INVALID, "unsupported CHECK; %s: %.*s", remedy,
+                          BASE_SLICE_ARG(t->label));
+    return t->p->rc == BASE_OK;
+}
+
+static void expect(struct translator *t, const char *phrase)
+{
+    require(t, vtabi_parser_accept(t->p, phrase), ONLY_SIMPLE_TESTS);
+}
+
+static bool is_at_name(const struct vtabi_parser *p)
+{
+    return vtabi_is_name(p->token) && p->token.data[0] != '\'';
+}
+
+static void parse_column(struct translator *t)
+{
+    struct vtabi_parser *p = t->p;
+    require(t, is_at_name(p) && !vtabi_token_is(vtabi_parser_peek(p, 1), "("), ONLY_SIMPLE_TESTS);
+    struct vtabi_declared_column *column =
+        vtabi_parser_find_column(p, vtabi_parser_unquote(p, vtabi_parser_take(p), true));
+    require(t, column && column->type, "name a column of the table that has a scalar type");
+    if (column != t->column)
+        t->run_start = t->name_count;
+    t->name_count++;
+    t->column = column;
+}
+
+static void parse_subject(struct translator *t)
+{
+    t->subject = vtabi_parser_accept(t->p, "length (")         ? MODEL_CHECK_CHAR_LENGTH
+                 : vtabi_parser_accept(t->p, "octet_length (") ? MODEL_CHECK_OCTET_LENGTH
+                 : vtabi_parser_accept(t->p, "json_valid (")   ? MODEL_CHECK_JSON
+                                                               : MODEL_CHECK_VALUE;
+    parse_column(t);
+    if (t->subject != MODEL_CHECK_VALUE)
+        expect(t, ")");
+}
+
+static struct model_sql_value parse_constant(struct translator *t)
+{
+    struct model_sql_value value = {0};
+    require(t, !is_at_name(t->p) && vtabi_parse_constant(t->p, &value), ONLY_SIMPLE_TESTS);
+    return value;
+}
+
+static const struct comparison *parse_comparison(struct translator *t)
+{
+    for (size_t i = 0; i < BASE_COUNT(comparisons); i++)
+        if (vtabi_parser_accept(t->p, comparisons[i].phrase))
+            return &comparisons[i];
+    require(t, !vtabi_parser_is_at(t->p, "is not null"), "declare the column as NOT NULL");
+    require(t, false, ONLY_SIMPLE_TESTS);
+    return comparisons;
+}
+
+/* Terms. */
+
+static void add_term(struct translator *t, enum model_check_subject subject, enum model_check_op op,
+                     struct base_slice literal)
+{
+    struct vtabi_check *check = base_arena_alloc(t->p->arena, sizeof *check);
+    if (!vtabi_parser_check(t->p, check ? BASE_OK : BASE_E_NOMEM))
+        return;
+    *check = (struct vtabi_check){.term = {subject, op, literal}, .label = t->label};
+    struct vtabi_check **link = &t->column->checks;
+    for (size_t count = 1; *link; link = &(*link)->next)
+        require(t, count++ < MODEL_CHECK_TERMS_MAX, "use fewer conditions for one column");
+    t->last = *link = check;
+    t->term_count++;
+}
+
+/* Returns true if `bytes`, a serialized value of `type`, is a rounded form of the constant. */
+static bool is_rounded(const struct model_type *type, struct base_slice bytes,
+                       const struct model_sql_value *constant, struct base_buf *scratch)
+{
+    struct model_sql_value stored;
+    double number;
+    if (strcmp(vtabi_sql_type(type), "REAL") != 0)
+        return false;
+    return model_value_to_sql(type, bytes, &stored, scratch, NULL) != BASE_OK ||
+           !model_sql_get_number(constant, &number) || stored.real != number ||
+           (constant->kind == MODEL_SQL_INTEGER && (__int128)number != constant->integer);
+}
+
+static bool is_text(const struct translator *t)
+{
+    return t->p->rc == BASE_OK && t->subject == MODEL_CHECK_VALUE &&
+           model_type_is_textual(t->column->type);
+}
+
+/* Appends a pattern that matches only the constant. CQL has no other way to compare text. */
+static void put_pattern(struct translator *t, struct model_sql_value constant, struct base_buf *out)
+{
+    if (!require(t, constant.kind == MODEL_SQL_TEXT, "compare text with a string"))
+        return;
+    for (size_t i = 0; i < constant.bytes.len; i++) {
+        const uint8_t c = constant.bytes.data[i];
+        VTABI_PARSER_PRINT(t->p, out, "%s%c", strchr("\\^$.|?*+()[]{}", c) ? "\\" : "", c);
+    }
+}
+
+static void add_comparison(struct translator *t, enum model_check_op op,
+                           struct model_sql_value constant)
+{
+    struct base_buf bytes, text;
+    base_buf_init_in_arena(&bytes, t->p->arena, t->p->columns.len_max);
+    base_buf_init_in_arena(&text, t->p->arena, t->p->columns.len_max);
+    if (!require(t, t->subject != MODEL_CHECK_JSON, ONLY_SIMPLE_TESTS))
+        return;
+    if (is_text(t)) {
+        require(t, op <= MODEL_CHECK_NE, "compare text with =, <>, IN or REGEXP");
+        put_pattern(t, constant, &text);
+        add_term(t, text.len ? MODEL_CHECK_REGEXP : MODEL_CHECK_OCTET_LENGTH, op,
+                 text.len ? base_buf_view(&text) : BASE_SLICE_LIT("0"));
+        return;
+    }
+    /* The result of a function has no affinity, so SQLite would not convert text to a number. */
+    const bool is_length = t->subject != MODEL_CHECK_VALUE;
+    const struct model_type *type = is_length ? model_type_scalar(MODEL_TYPE_INT) : t->column->type;
+    const bool is_exact = !(is_length && constant.kind == MODEL_SQL_TEXT) &&
+                          model_sql_to_column(type, &constant, &bytes, NULL) == BASE_OK &&
+                          !is_rounded(type, base_buf_view(&bytes), &constant, &text);
+    if (require(t, is_exact, "use a constant of the type with which it is compared"))
+        vtabi_parser_check(t->p, model_value_to_text(type, base_buf_view(&bytes), &text, NULL));
+    add_term(t, t->subject, op, base_buf_view(&text));
+}
+
+/* Parses what follows "IN (". `op` is NE for NOT IN. */
+static void parse_list(struct translator *t, enum model_check_op op)
+{
+    struct base_buf pattern;
+    base_buf_init_in_arena(&pattern, t->p->arena, t->p->columns.len_max);
+    require(t, is_text(t), "use IN only for text, and otherwise BETWEEN or <>");
+    put_pattern(t, parse_constant(t), &pattern);
+    while (vtabi_parser_accept(t->p, ",")) {
+        VTABI_PARSER_PRINT(t->p, &pattern, "|");
+        put_pattern(t, parse_constant(t), &pattern);
+    }
+    expect(t, ")");
+    add_term(t, MODEL_CHECK_REGEXP, op, base_buf_view(&pattern));
+}
+
+/* Parses a factor that starts with its subject. */
+static void parse_test(struct translator *t)
+{
+    struct vtabi_parser *p = t->p;
+    parse_subject(t);
+    const enum model_check_op op = vtabi_parser_is_at(p, "not") ? MODEL_CHECK_NE : MODEL_CHECK_EQ;
+    if (t->subject == MODEL_CHECK_JSON) {
+        add_term(t, MODEL_CHECK_JSON, MODEL_CHECK_EQ, BASE_SLICE_LIT(""));
+    } else if (vtabi_parser_accept(p, "in (") || vtabi_parser_accept(p, "not in (")) {
+        parse_list(t, op);
+    } else if (vtabi_parser_accept(p, "regexp") || vtabi_parser_accept(p, "not regexp")) {
+        const struct model_sql_value pattern = parse_constant(t);
+        require(t, is_text(t) && pattern.kind == MODEL_SQL_TEXT, "use REGEXP only for text");
+        add_term(t, MODEL_CHECK_REGEXP_FIND, op, pattern.bytes);
+    } else if (vtabi_parser_accept(p, "between")) {
+        add_comparison(t, MODEL_CHECK_GE, parse_constant(t));
+        expect(t, "and");
+        add_comparison(t, MODEL_CHECK_LE, parse_constant(t));
+    } else {
+        const struct comparison *comparison = parse_comparison(t);
+        add_comparison(t, comparison->op, parse_constant(t));
+    }
+}
+
+/* Expressions. */
+
+static void parse_expression(struct translator *t, int depth);
+
+static void parse_factor(struct translator *t, int depth)
+{
+    const struct translator start = *t;
+    require(t, depth < DEPTH_MAX, "use fewer parentheses");
+    if (vtabi_parser_accept(t->p, "not")) {
+        parse_factor(t, depth + 1);
+        if (require(t,
+                    t->term_count == start.term_count + 1 && t->subject != MODEL_CHECK_JSON &&
+                        t->null_test_count == start.null_test_count,
+                    "apply NOT only to a single comparison"))
+            t->last->term.op = negations[t->last->term.op];
+    } else if (vtabi_parser_accept(t->p, "(")) {
+        parse_expression(t, depth + 1);
+        expect(t, ")");
+    } else if (is_at_name(t->p)) {
+        parse_test(t);
+    } else {
+        const struct model_sql_value constant = parse_constant(t);
+        const struct comparison *comparison = parse_comparison(t);
+        parse_subject(t);
+        add_comparison(t, comparison->mirror, constant);
+    }
+}
+
+static void parse_null_test(struct translator *t)
+{
+    parse_column(t);
+    expect(t, "is null");
+    t->null_test_count++;
+}
+
+/* NULL passes every term, so "OR column IS NULL" has no effect on terms of the same column. */
+static void parse_expression(struct translator *t, int depth)
+{
+    const size_t first_name = t->name_count;
+    bool has_or = vtabi_token_is(vtabi_parser_peek(t->p, 1), "is") &&
+                  vtabi_token_is(vtabi_parser_peek(t->p, 2), "null");
+    if (has_or) {
+        parse_null_test(t);
+        expect(t, "or");
+    }
+    do
+        parse_factor(t, depth);
+    while (vtabi_parser_accept(t->p, "and"));
+    if (vtabi_parser_accept(t->p, "or")) {
+        parse_null_test(t);
+        has_or = true;
+    }
+    require(t, !has_or || t->run_start <= first_name, ONLY_SIMPLE_TESTS);
+}
+
+void vtabi_parse_check(struct vtabi_parser *p, struct base_slice name)
+{
+    struct base_slice text = base_slice(p->token.data, 0);
+    for (int depth = 0; p->token.len && (depth || !vtabi_parser_is_at(p, ")"));) {
+        const struct base_slice token = vtabi_parser_take(p);
+        depth += vtabi_token_is(token, "(") - vtabi_token_is(token, ")");
+        text.len = (size_t)(token.data + token.len - text.data);
+    }
+    vtabi_parser_expect(p, ")");
+    if (vtabi_parser_check(p, base_arena_array_reserve(p->arena, (void **)&p->checks, &p->check_cap,
+                                                       p->check_count + 1, sizeof *p->checks)))
+        p->checks[p->check_count++] = (struct vtabi_check_clause){
+            text, name.len ? vtabi_parser_unquote(p, name, false) : text};
+}
+
+const struct vtabi_check *vtabi_find_check(const struct vtabi_declared_column *column,
+                                           const struct model_check_term *term)
+{
+    const struct vtabi_check *check = column->checks;
+    while (check && !(check->term.subject == term->subject && check->term.op == term->op &&
+                      base_slice_equal(check->term.literal, term->literal)))
+        check = check->next;
+    return check;
+}
+
+/* Appends the terms of a column as CQL, without duplicates. */
+static void put_terms(struct vtabi_parser *p, struct vtabi_declared_column *declared)
+{
+    struct base_buf terms, name;
+    base_buf_init_in_arena(&terms, p->arena, p->columns.len_max);
+    base_buf_init_in_arena(&name, p->arena, p->columns.len_max);
+    for (const struct vtabi_check *check = declared->checks; check; check = check->next)
+        if (vtabi_find_check(declared, &check->term) == check)
+            vtabi_parser_check(p, model_check_put_term(&check->term, &terms));
+    const struct model_column column = {
+        .name = declared->name, .type = declared->type, .check = base_buf_view(&terms)};
+    VTABI_PARSER_PRINT(p, &p->columns, " %s ", declared->has_check ? "AND" : "CHECK");
+    if (vtabi_parser_check(p, model_put_quoted(&name, declared->name)))
+        model_check_print(&column, base_buf_view(&name), &p->columns);
+    declared->has_check = true;
+}
+
+void vtabi_finish_checks(struct vtabi_parser *p)
+{
+    for (size_t i = 0; p->rc == BASE_OK && i < p->check_count; i++) {
+        struct translator t = {.p = p, .label = p->checks[i].label};
+        p->rest = p->checks[i].expression;
+        vtabi_parser_take(p);
+        parse_expression(&t, 0);
+        require(&t, p->token.len == 0, ONLY_SIMPLE_TESTS);
+    }
+    if (p->rc != BASE_OK || !p->check_count)
+        return;
+    const uint8_t *text = p->columns.data;
+    size_t from = 0;
+    base_buf_init_in_arena(&p->columns, p->arena, p->columns.len_max);
+    for (int i = 0; i < p->out->column_count; i++) {
+        struct vtabi_declared_column *column = &p->out->declared[i];
+        base_buf_add_slice(&p->columns, base_slice(text + from, column->cql_end - from));
+        from = column->cql_end;
+        if (column->checks)
+            put_terms(p, column);
+    }
+    vtabi_parser_check(p, base_buf_end(&p->columns));
+}
