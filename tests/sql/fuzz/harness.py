@@ -28,6 +28,7 @@ REFUSAL = re.compile("|".join([
     "treated it as a rowid table",  # SQLite 3.40 compiled UPDATE or DELETE with LIMIT before it knew the table.
     "cannot also insert into an ordinary table",  # A transaction has ON CONFLICT ABORT and a transactional table.
     "also SET ringlet_ttl",  # Over cassandra://, the expiry of a row without values is unknown.
+    "batch_size_fail_threshold",  # Over cassandra://, a write of many rows with long keys exceeds the server's limit.
     "only the scale of a decimal key",  # Cassandra would keep the old one.
     "sees only after COMMIT",  # CQL uses the name of a table that the transaction has dropped or renamed.
 ]))
