@@ -182,8 +182,8 @@ struct cassi_client {
     struct cassi_select_limits select_limits; /* under the mutex of `pool` */
     atomic_bool has_select_limits;            /* a guardrail has set `select_limits` */
     /* Used by masks.c: */
-    atomic_bool denies_masked_reads; /* the server is a Ringlet node */
-    _Atomic uint64_t unmasked[256];  /* hashes of the tables on which UNMASK is in effect, or 0 */
+    atomic_bool never_sends_masks;  /* the server is a Ringlet node, or checks no permissions */
+    _Atomic uint64_t unmasked[256]; /* hashes of the tables on which UNMASK is in effect, or 0 */
     /* Used by topology.c: */
     pthread_mutex_t events_mutex; /* Held by the thread that processes cluster events. */
     struct cass_control control;  /* its connection is taken from `pool` */

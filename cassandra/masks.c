@@ -33,7 +33,7 @@ static int find_row(struct cassi_client *f, const struct node_session *session,
     return rc;
 }
 
-/* Sets *is_clear if the server will not mask the values of `owner` for this client. */
+/* Sets *is_clear if the role has UNMASK on `owner`, or f->never_sends_masks if it needs none. */
 static int ask_server(struct cassi_client *f, const struct node_session *session,
                       const struct model_table *owner, struct cassi_statement *s, bool *is_clear,
                       struct base_err *err)
@@ -46,9 +46,9 @@ static int ask_server(struct cassi_client *f, const struct node_session *session
     struct base_err failure = {0};
     const int rc = find_row(f, session, s, is_clear, &failure);
     /* These errors come from a server that has no authorizer or no authenticator. */
-    *is_clear |=
-        strstr(failure.text, "by AllowAllAuthorizer") || strstr(failure.text, "not anonymous");
-    if (*is_clear)
+    if (strstr(failure.text, "by AllowAllAuthorizer") || strstr(failure.text, "not anonymous"))
+        f->never_sends_masks = true;
+    if (*is_clear || f->never_sends_masks)
         return BASE_OK;
     if (rc != BASE_OK)
         return base_err_set(err, rc, "check the UNMASK permission: %s", failure.text);
@@ -64,7 +64,7 @@ int cassi_check_unmasked(struct cassi_client *f, const struct node_session *sess
     size_t at = 0;
     while (at + 1 < BASE_COUNT(f->unmasked) && f->unmasked[at] && f->unmasked[at] != key)
         at++;
-    if (!f->location->user[0] || f->denies_masked_reads || (!has_page && f->unmasked[at] == key))
+    if (!f->location->user[0] || f->never_sends_masks || (!has_page && f->unmasked[at] == key))
         return BASE_OK;
     struct cassi_statement s;
     bool is_clear = false;
@@ -72,12 +72,12 @@ int cassi_check_unmasked(struct cassi_client *f, const struct node_session *sess
     if (!has_page) {
         cassi_put_text(&s, NODEI_RELAY_SCHEMA); /* only a Ringlet node accepts this */
         if (find_row(f, session, &s, &is_clear, NULL) == BASE_OK)
-            f->denies_masked_reads = true;
+            f->never_sends_masks = true;
     }
     const int rc =
-        f->denies_masked_reads ? BASE_OK : ask_server(f, session, owner, &s, &is_clear, err);
+        f->never_sends_masks ? BASE_OK : ask_server(f, session, owner, &s, &is_clear, err);
     cassi_statement_fini(&s);
-    if (rc != BASE_OK || f->denies_masked_reads)
+    if (rc != BASE_OK || f->never_sends_masks)
         return rc;
     if (!is_clear) {
         f->unmasked[at] = 0;

@@ -176,6 +176,26 @@ static int copy_pages(struct cli_copy *c, struct output *out, struct base_err *e
     return rc;
 }
 
+/* Warns about each exported column that has a mask. A result does not show whether it is masked. */
+static void warn_about_masks(struct cli_copy *c)
+{
+    struct base_reader rows;
+    struct cql_value name;
+    struct base_err ignored = {0};
+    if (cli_shell_select(c->shell, &c->arena, 1, &rows, &ignored,
+                         "SELECT column_name FROM system_schema.column_masks WHERE "
+                         "keyspace_name = '%s' AND table_name = '%s'",
+                         c->keyspace, c->table) != BASE_OK)
+        return; /* servers before Cassandra 5 lack the table */
+    while (cql_next_row(&rows, &name, 1))
+        for (size_t i = 0; i < c->column_count; i++)
+            if (base_slice_equal(name.bytes, base_slice_str(c->columns[i].name)))
+                fprintf(stderr,
+                        "Warning: column %s is masked. Unless your role has the UNMASK "
+                        "permission, the export contains masks instead of its values.\n",
+                        c->columns[i].name);
+}
+
 void cli_copy_to(struct cli_copy *c)
 {
     struct output out = {0};
@@ -183,6 +203,7 @@ void cli_copy_to(struct cli_copy *c)
     char elapsed[96];
     base_buf_init(&out.line, CLI_CSV_RECORD_SIZE_MAX);
     base_buf_init(&out.value, CLI_CSV_RECORD_SIZE_MAX);
+    warn_about_masks(c);
     int rc = c->page_size > 0
                  ? open_next_file(c, &out, &err)
                  : base_err_set(&err, BASE_E_INVALID, "the page size must be at least 1");

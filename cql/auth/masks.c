@@ -46,15 +46,24 @@ static void note_selector(const struct model_column **use, const struct model_ta
     }
 }
 
-/* Every read depends on the primary key, which orders and groups the rows, and on the WHERE clause
- * of a view. */
-static void note_read(struct cqli_mask_uses *uses, const struct model_table *owner,
-                      const struct model_table *table)
+/* Notes the columns by which a SELECT chooses, orders or groups the rows of `table`. The order and
+ * the groups of the primary key do not count, because they involve no value from the client. */
+static void note_row_choice(const struct model_column **use, const struct model_table *owner,
+                            const struct model_table *table, const struct cql_statement *s)
 {
-    for (size_t i = 0; i < table->partition_key_count + table->clustering_count; i++)
-        note(&uses->tested, &table->columns[i]);
+    note_relations(use, owner, s->where);
     for (size_t i = 0; table->view && i < table->view->condition_count; i++)
-        note(&uses->tested, model_table_column_by_id(owner, table->view->conditions[i].column));
+        if (table->view->conditions[i].test != MODEL_VIEW_NOT_NULL)
+            note(use, model_table_column_by_id(owner, table->view->conditions[i].column));
+    for (const struct cql_name_item *item = s->select.order_by; item; item = item->next) {
+        const struct model_column *column = model_table_column(table, item->name);
+        if (column &&
+            (column->kind != MODEL_COLUMN_CLUSTERING || column->type->kind == MODEL_TYPE_VECTOR))
+            note(use, column);
+    }
+    for (const struct cql_term *term = s->select.group_by; term; term = term->next)
+        if (term->kind != CQL_TERM_COLUMN)
+            note_selector(use, owner, term, true, false);
 }
 
 /* A transaction would test and store the values of a LET, so they are never masked. */
@@ -68,8 +77,6 @@ static void note_select(struct cqli_mask_uses *uses, const struct model_table *o
         const bool is_marked = base_slice_equal(each->alias, BASE_SLICE_LIT(CQL_UNMASKED_ALIAS));
         note_selector(&uses->revealed, owner, each->term, s->let.len || is_marked, false);
     }
-    note_relations(&uses->tested, owner, s->where);
-    note_names(&uses->tested, owner, s->select.order_by);
 }
 
 /* The errors of a sum may quote it. Changing a list by index or by value reads the list. */
@@ -100,19 +107,21 @@ struct cqli_mask_uses cqli_find_mask_uses(const struct cql_prepared *p,
     const struct cql_statement *s = p->statement;
     const struct cql_modify *m = &s->modify;
     struct cqli_mask_uses uses = {0};
-    if (p->kind == CQL_SELECT || m->if_exists || m->if_not_exists || m->conditions ||
-        p->computes_from_row)
-        note_read(&uses, owner, p->table);
     if (p->kind == CQL_SELECT) {
         note_select(&uses, owner, s);
+        note_row_choice(&uses.tested, owner, p->table, s);
     } else if (p->kind == CQL_CREATE_VIEW) {
         note_relations(&uses.tested, owner, s->where);
     } else if (p->kind == CQL_ALTER_TABLE) {
-        /* DROP counts too, because USING TIMESTAMP and a later ADD can bring the cells back. */
         note_names(&uses.revealed, owner, s->names);
         if (s->alter == CQL_ALTER_MASK)
             note(&uses.revealed, model_table_column(owner, s->columns->name));
     } else {
+        const bool tests_key =
+            m->if_exists || m->if_not_exists || m->conditions || p->computes_from_row;
+        for (size_t i = 0; tests_key && i < owner->partition_key_count + owner->clustering_count;
+             i++)
+            note(&uses.tested, &owner->columns[i]);
         note_write(&uses, owner, m);
     }
     return uses;

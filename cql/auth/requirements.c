@@ -165,6 +165,10 @@ static int require_by_name(const struct request *r, const struct cql_prepared *p
         p->kind == CQL_ALTER_TABLE || p->kind == CQL_CREATE_VIEW
             ? model_schema_table(r->schema, resource.keyspace, resource.name)
             : NULL;
+    /* Adding a dropped column again brings back the cells that are newer than the drop. */
+    for (const struct cql_column_def *def = p->statement->columns; table && def; def = def->next)
+        if (!model_table_column(table, def->name) && model_mask_was_dropped(table, &def->name))
+            BASE_TRY(require(r, CQL_PERMISSION_UNMASK, resource));
     return table && table->has_masks ? require_for_masks(r, p, table) : BASE_OK;
 }
 

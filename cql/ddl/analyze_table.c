@@ -487,9 +487,16 @@ static void record_dropped_column(struct draft *draft, const struct model_column
     while (at < draft->table.dropped_count && draft->dropped[at].id != column->id)
         at++;
     BASE_ASSERT(at < draft->dropped_capacity);
+    const bool was_masked =
+        column->mask.len || (at < draft->table.dropped_count && draft->dropped[at].was_masked);
     draft->table.dropped_count += at == draft->table.dropped_count;
-    draft->dropped[at] = (struct model_dropped_column){
-        column->id, column->name, column->type, column->kind == MODEL_COLUMN_STATIC, time_us};
+    draft->dropped[at] =
+        (struct model_dropped_column){.id = column->id,
+                                      .name = column->name,
+                                      .type = column->type,
+                                      .is_static = column->kind == MODEL_COLUMN_STATIC,
+                                      .dropped_us = time_us,
+                                      .was_masked = was_masked};
 }
 
 static int alter_drop_columns(struct cqli_analysis *a, struct draft *draft)

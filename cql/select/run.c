@@ -316,8 +316,8 @@ static int check_key_is_visible(const struct cqli_select_run *run)
     for (size_t i = run->is_range ? 0 : table->partition_key_count; i < end; i++)
         if (table->columns[i].mask.len)
             return base_err_set(&run->exec->err, BASE_E_UNAUTHORIZED,
-                                "The paging state would reveal masked column %.*s: select fewer "
-                                "rows than the page size, or ask for the UNMASK permission",
+                                "The paging state would reveal masked column %.*s: use a page size "
+                                "above the number of rows, or ask for the UNMASK permission",
                                 BASE_SLICE_ARG(table->columns[i].name));
     return BASE_OK;
 }
@@ -538,6 +538,8 @@ enum cql_progress cqli_select_start(struct cql_exec *exec)
     int rc = cqli_output_init(&run->output, select, exec, now_us);
     if (rc == BASE_OK)
         rc = cqli_select_plan(run);
+    if (rc == BASE_OK && run->output.masked_row && exec->paging_state.len)
+        rc = check_key_is_visible(run); /* a forged state would compare the key with any value */
     if (rc != BASE_OK) {
         finish(run, rc);
         return CQL_DONE;

@@ -6,6 +6,7 @@
  * must pass modeli_schema_build(). Outside its definition a user type is encoded by name only, so
  * the encoding cannot grow beyond what was declared. */
 #include "model/schema/index_options.h"
+#include "model/schema/mask.h"
 #include "model/schema/sasi.h"
 #include "model/schema/schema_private.h"
 #include "model/type/type.h"
@@ -28,6 +29,7 @@ enum format {
 enum { TYPE_FROZEN = 0x01 };
 enum { KEYSPACE_DURABLE = 0x01, KEYSPACE_GROWS = 0x02, KEYSPACE_HAS_ID = 0x04 };
 enum { COLUMN_DESCENDING = 0x01 };
+enum { DROPPED_STATIC = 0x01, DROPPED_MASKED = 0x02 };
 enum { CONDITION_NEGATED = 0x80 };
 /* The flags byte of the table options follows the option at position OPTION_FLAGS_AFTER. COMPACT
  * STORAGE has a flag but is not a named option. */
@@ -170,7 +172,7 @@ static bool table_has_attributes(const struct model_table *table)
         if (table->view->conditions[i].is_negated ||
             table->view->conditions[i].test == MODEL_VIEW_LIKE)
             return true;
-    return table->label.len > 0;
+    return table->label.len > 0 || model_mask_was_dropped(table, NULL);
 }
 
 static bool type_has_annotations(const struct model_type *type)
@@ -284,7 +286,8 @@ static void put_table(struct base_buf *out, const struct model_table *table, enu
     base_buf_add_varint(out, table->dropped_count);
     for (size_t i = 0; i < table->dropped_count; i++) {
         base_buf_add_varint(out, table->dropped[i].id);
-        base_buf_add_u8(out, table->dropped[i].is_static);
+        base_buf_add_u8(out, (uint8_t)((table->dropped[i].is_static ? DROPPED_STATIC : 0) |
+                                       (table->dropped[i].was_masked ? DROPPED_MASKED : 0)));
         base_buf_add_varint(out, base_zigzag(table->dropped[i].dropped_us));
         base_buf_add_bytes(out, table->dropped[i].name);
         put_type(out, table->dropped[i].type);
@@ -697,7 +700,11 @@ static const struct model_table *get_table(struct decoder *d)
     struct model_dropped_column *dropped = get_array(d, 5, sizeof *dropped, &table->dropped_count);
     for (size_t i = 0; i < table->dropped_count; i++) {
         dropped[i].id = get_u32(d);
-        dropped[i].is_static = get_u8(d) != 0;
+        const uint8_t flags = get_u8(d);
+        dropped[i].is_static = flags & DROPPED_STATIC;
+        dropped[i].was_masked = flags & DROPPED_MASKED;
+        require(d,
+                flags <= (DROPPED_STATIC | (d->format >= FORMAT_ATTRIBUTES ? DROPPED_MASKED : 0)));
         dropped[i].dropped_us = base_unzigzag(get_varint(d));
         dropped[i].name = get_bytes(d);
         dropped[i].type = get_type(d, MODEL_TYPE_DEPTH_MAX);

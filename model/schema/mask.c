@@ -59,3 +59,12 @@ bool model_mask_decode(const struct model_column *column, struct model_mask *out
             return false;
     return true;
 }
+
+bool model_mask_was_dropped(const struct model_table *table, const struct base_slice *name)
+{
+    for (size_t i = 0; i < table->dropped_count; i++)
+        if (table->dropped[i].was_masked &&
+            (!name || base_slice_equal(table->dropped[i].name, *name)))
+            return true;
+    return false;
+}

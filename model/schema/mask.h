@@ -24,6 +24,10 @@ BASE_MUST int model_mask_encode(const struct model_mask *mask, struct base_buf *
  * are valid. */
 BASE_MUST bool model_mask_decode(const struct model_column *column, struct model_mask *out);
 
+/* Returns whether a masked column called *name, or any if `name` is NULL, has been dropped from
+ * `table`. Its values may remain in change logs, and in cells that are newer than the drop. */
+bool model_mask_was_dropped(const struct model_table *table, const struct base_slice *name);
+
 /* Returns the table that defines the masks of `table`, and on which UNMASK is granted: the base
  * table of a view, and otherwise `table`. `schema` is used only for a view. */
 static inline const struct model_table *model_mask_get_owner(const struct model_schema *schema,

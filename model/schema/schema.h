@@ -63,6 +63,7 @@ struct model_dropped_column {
     const struct model_type *type;
     bool is_static;
     int64_t dropped_us; /* cells with ts <= this are hidden */
+    bool was_masked;    /* it had a mask at this drop or an earlier one */
 };
 
 /* A string-to-string map, sorted by key (options like replication, compaction, compression). */

@@ -3,11 +3,12 @@
  *
  * Invariants:
  *  1. No call of a request starts unless all of them are authorized. Reading a table's logs needs
- *     SELECT on the table, and UNMASK if it has masks. Trimming them needs ALTER, which can discard
- *     them too.
+ *     SELECT on the table, and UNMASK if it has a masked column, even a dropped one. Trimming them
+ *     needs ALTER, which can discard them too.
  *  2. The members look a log up by the table ID that was authorized, so a log ID of another table
  *     reaches nothing. The verbs with which members hand logs over are refused to every client. */
 #include "auth/auth.h"
+#include "model/schema/mask.h"
 #include "model/type/type.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
@@ -107,8 +108,9 @@ static int authorize_verb(const struct auth_principal *principal, enum repl_log_
     case REPL_LOG_READ:
     case REPL_LOG_RECENT_IDS:
         BASE_TRY(auth_authorize(principal, CQL_PERMISSION_SELECT, &resource, err));
-        return table->has_masks ? auth_authorize(principal, CQL_PERMISSION_UNMASK, &resource, err)
-                                : BASE_OK;
+        return table->has_masks || model_mask_was_dropped(table, NULL)
+                   ? auth_authorize(principal, CQL_PERMISSION_UNMASK, &resource, err)
+                   : BASE_OK;
     case REPL_LOG_TRIM:
         return auth_authorize(principal, CQL_PERMISSION_ALTER, &resource, err);
     case REPL_LOG_EXPORT:

@@ -70,16 +70,19 @@ class Response:
     trace: uuid.UUID = None
     columns: list = None  # None unless the result is of the kind that has rows
     rows: list = ()
+    paging_state: bytes = None
     id: bytes = None  # of a prepared statement
 
     def read_rows(self, reader):
         flags, count = reader.number(4), reader.number(4)
-        assert flags in (0, 1), "the result has several pages or no metadata"
-        if flags:
+        assert flags < 4, "the result has no metadata"
+        if flags & 2:
+            self.paging_state = reader.read(reader.number(4))
+        if flags & 1:
             reader.text(), reader.text()
         self.columns, types = [], []
         for _ in range(count):
-            self.columns.append([reader.text() for _ in range(1 if flags else 3)][-1])
+            self.columns.append([reader.text() for _ in range(1 if flags & 1 else 3)][-1])
             types.append(reader.type())
         self.rows = [[reader.value(*each) for each in types] for _ in range(reader.number(4))]
 

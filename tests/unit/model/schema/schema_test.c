@@ -262,7 +262,7 @@ static struct model_table *altered_table(const struct model_table *t, const char
         }
         if (drop && base_slice_equal(c->name, S(drop)))
             dropped[to->dropped_count++] = (struct model_dropped_column){
-                c->id, c->name, c->type, c->kind == MODEL_COLUMN_STATIC, 77};
+                c->id, c->name, c->type, c->kind == MODEL_COLUMN_STATIC, 77, false};
         else
             list[to->column_count++] = *c;
     }
