@@ -5,9 +5,13 @@
  *    to the error file with their original fields.
  * 2. After a transient error a row is retried with the same values. A counter update that may have
  *    been applied is never retried.
- * 3. Ctrl-C stops reading the input, but the import still waits for the requests in flight. */
+ * 3. Ctrl-C stops reading the input, but the import still waits for the requests in flight.
+ * 4. CQL cannot assign null to a column with a constraint. The INSERT leaves such a column unset,
+ *    and a DELETE in the same batch removes its old value. */
 #include "cli/shell/copy_private.h"
 #include "cli/shell/shell_private.h"
+#include "cql/core/ast.h"
+#include "cql/cql.h"
 
 #include <errno.h>
 #include <glob.h>
@@ -170,6 +174,29 @@ static size_t put_statement(struct import *im, struct base_buf *text)
         }
     }
     return bind;
+}
+
+/* Marks the columns that have constraints, which only DESCRIBE shows. If that fails, as it does
+ * before Cassandra 4, nulls are sent as usual and the server reports any that it refuses. */
+static void find_constraints(struct cli_copy *c)
+{
+    struct base_reader rows;
+    struct cql_value cells[4];
+    struct cql_statement *create;
+    struct base_err ignored = {0};
+    cli_shell_select(c->shell, &c->arena, 4, &rows, &ignored, "DESCRIBE TABLE \"%s\".\"%s\"",
+                     c->keyspace, c->table);
+    if (!cql_next_row(&rows, cells, 4))
+        return;
+    const struct base_slice text = base_slice(cells[3].bytes.data, cql_split(cells[3].bytes));
+    if (cql_parse(&c->arena, text, &create, &ignored) != BASE_OK)
+        return;
+    for (const struct cql_column_def *def = create->columns; def; def = def->next)
+        for (size_t i = 0; i < c->column_count; i++)
+            if (base_slice_equal(def->name, base_slice_str(c->columns[i].name))) {
+                c->columns[i].is_static = def->is_static;
+                c->columns[i].has_check = def->constraints != NULL;
+            }
 }
 
 static int prepare_insert(struct import *im, struct base_err *err)
@@ -366,19 +393,79 @@ static int convert_field(struct import *im, struct row_slot *f, size_t bind, str
     return BASE_OK;
 }
 
-/* Queues the EXECUTE request for the row in slot `index`, and counts the attempt. */
+/* Appends to `statements` a DELETE of the static or the regular columns that the INSERT,
+ * statements[0], leaves unset, if there are any. */
+static int add_delete(const struct import *im, struct base_arena *arena, bool is_static,
+                      struct cql_batch_statement *statements, size_t *count)
+{
+    const struct cli_copy *c = im->copy;
+    const struct cql_value *values = statements[0].values;
+    struct cql_value *keys = base_arena_alloc(arena, im->prepared.bind_count * sizeof *keys);
+    size_t key_count = 0;
+    struct base_buf text;
+    if (!keys)
+        return BASE_E_NOMEM;
+    base_buf_init_in_arena(&text, arena, 1 << 20);
+    for (size_t i = 0; i < im->prepared.bind_count; i++) {
+        const struct cli_copy_column *column = &c->columns[im->bind_columns[i]];
+        if (values[i].state == CQL_VALUE_UNSET && column->is_static == is_static)
+            base_buf_addf(&text, "%s %s", text.len ? "," : "DELETE", column->cql);
+    }
+    if (!text.len)
+        return base_buf_end(&text);
+    base_buf_addf(&text, " FROM \"%s\".\"%s\"", c->keyspace, c->table);
+    for (size_t i = 0; i < im->prepared.bind_count; i++) {
+        const struct cli_copy_column *column = &c->columns[im->bind_columns[i]];
+        if (column->kind == CLI_COPY_REGULAR || (is_static && column->kind == CLI_COPY_CLUSTERING))
+            continue;
+        base_buf_addf(&text, " %s %s = ?", key_count ? "AND" : "WHERE", column->cql);
+        keys[key_count++] = values[i];
+    }
+    statements[(*count)++] = (struct cql_batch_statement){
+        .text = base_buf_view(&text), .values = keys, .value_count = key_count};
+    return base_buf_end(&text);
+}
+
+/* Appends the body of a BATCH that executes `insert` and deletes the columns that it leaves unset. */
+static int put_batch(const struct import *im, const struct cql_execute *insert)
+{
+    struct cass_connection *cql = &im->copy->shell->cql;
+    struct cql_batch_statement statements[3] = {{.id = insert->id,
+                                                 .values = insert->options.values,
+                                                 .value_count = insert->options.value_count}};
+    struct cql_batch_request batch = {.kind = CQL_BATCH_UNLOGGED,
+                                      .statements = statements,
+                                      .statement_count = 1,
+                                      .options.consistency = insert->options.consistency};
+    struct base_arena arena;
+    base_arena_init(&arena);
+    int rc = add_delete(im, &arena, true, statements, &batch.statement_count);
+    if (rc == BASE_OK)
+        rc = add_delete(im, &arena, false, statements, &batch.statement_count);
+    if (rc == BASE_OK)
+        rc = cql_put_batch(&cql->out.bytes, cql->version, &batch);
+    base_arena_fini(&arena);
+    return rc;
+}
+
+/* Queues the request for the row in slot `index`, and counts the attempt. */
 static int send_row(struct import *im, int16_t index, struct base_err *err)
 {
     struct row_slot *f = &im->slots[index];
     struct cass_connection *cql = &im->copy->shell->cql;
     struct cql_value values[CLI_COPY_COLUMNS_MAX];
     size_t at = 0;
+    bool needs_batch = false;
     for (size_t i = 0; i < im->prepared.bind_count; i++) {
         bool null = f->ends[i] == SIZE_MAX;
         values[i].state = null ? CQL_VALUE_NULL : CQL_VALUE_SET;
         values[i].bytes =
             null ? (struct base_slice){0} : base_slice(f->values.data + at, f->ends[i] - at);
         at = null ? at : f->ends[i];
+        if (null && im->copy->columns[im->bind_columns[i]].has_check) {
+            values[i].state = CQL_VALUE_UNSET;
+            needs_batch = true;
+        }
     }
     struct cql_execute execute = {.id = im->prepared.id,
                                   .result_metadata_id = im->prepared.result_metadata_id,
@@ -386,10 +473,10 @@ static int send_row(struct import *im, int16_t index, struct base_err *err)
                                               .values = values,
                                               .value_count = im->prepared.bind_count,
                                               .serial_consistency = CQL_SERIAL_DEFAULT}};
-    int rc = cql_wire_begin(&cql->out, CQL_OPCODE_EXECUTE,
+    int rc = cql_wire_begin(&cql->out, needs_batch ? CQL_OPCODE_BATCH : CQL_OPCODE_EXECUTE,
                             (int16_t)(CASS_CALL_STREAM_MAX + 1 + index), 0);
     if (rc == BASE_OK) {
-        rc = cql_put_execute(&cql->out.bytes, cql->version, &execute);
+        rc = needs_batch ? put_batch(im, &execute) : cql_put_execute(&cql->out.bytes, cql->version, &execute);
         if (rc == BASE_OK)
             rc = cql_wire_end(&cql->out);
         else
@@ -547,6 +634,7 @@ static int poll_connection(struct import *im, struct base_err *err)
  * row completes within REQUESTTIMEOUT. */
 static int import_rows(struct import *im, struct base_err *err)
 {
+    find_constraints(im->copy);
     BASE_TRY(prepare_insert(im, err));
     BASE_TRY(alloc_slots(im, err));
     BASE_TRY(find_files(im, err));

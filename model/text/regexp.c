@@ -26,77 +26,230 @@ static bool skip(const char **p, const char *prefix)
     return found;
 }
 
-/* Translates the start of a property, after its brace. Java's POSIX classes cover only ASCII. */
-static void translate_property(const char **p, bool is_negated, bool in_class, struct base_buf *out)
+#define DIGITS "0123456789"
+#define HEX_DIGITS DIGITS "abcdefABCDEF"
+#define SPACES " \t\n\v\f\r"
+/* Java's line terminators, which are none of PCRE2's sets: LF, CR, U+0085, U+2028 and U+2029. */
+#define TERMINATORS "\n\r\xc2\x85\xe2\x80\xa8\xe2\x80\xa9"
+#define NOT_WITHIN_CRLF "(?!(?<=\r)\n)"
+
+static const char flag_letters[] = "imsx";
+enum { FLAG_CASELESS = 1, FLAG_MULTILINE = 2, FLAG_DOTALL = 4, FLAG_COMMENTS = 8 };
+enum { GROUP_DEPTH_MAX = 200, EXPANSION_MAX = 64 /* output bytes for each input byte */ };
+
+struct translator {
+    const char *p; /* the rest of the pattern */
+    struct base_buf *out;
+    const char *refusal; /* describes a construct to which PCRE2 would give another meaning */
+    bool is_search, in_class, in_quote;
+    uint8_t flags; /* always 0 in a search, whose flags are left to PCRE2 */
+    uint8_t outer_flags[GROUP_DEPTH_MAX];
+    size_t depth;
+};
+
+static void copy(struct translator *t, size_t len)
 {
+    len = strnlen(t->p, len);
+    base_buf_add(t->out, t->p, len);
+    t->p += len;
+}
+
+/* Translates a property, after its brace. Java's POSIX classes cover only ASCII. */
+static void translate_property(struct translator *t, bool is_negated)
+{
+    static const char *const cased[] = {"Ll}", "Lt}", "Lu}", "Lower", "Upper"};
     static const char *const posix[] = {"Alnum}", "Alpha}", "ASCII}", "Blank}", "Cntrl}",
                                         "Digit}", "Graph}", "Lower}", "Print}", "Punct}",
                                         "Space}", "Upper}", "XDigit}"};
-    for (size_t i = 0; i < sizeof posix / sizeof *posix; i++) {
-        if (!skip(p, posix[i]))
+    const bool is_unicode = skip(&t->p, "Is");
+    for (size_t i = 0; (t->flags & FLAG_CASELESS) && i < BASE_COUNT(cased); i++)
+        if (skip(&t->p, cased[i]))
+            t->refusal = "the flag i cannot apply to a property of case; use \\p{L} or \\p{Alpha}";
+    for (size_t i = 0; !is_unicode && i < BASE_COUNT(posix); i++) {
+        if (!skip(&t->p, posix[i]))
             continue;
-        base_buf_addf(out, "%s[:%s", in_class ? "" : "[", is_negated ? "^" : "");
+        base_buf_addf(t->out, "%s[:%s", t->in_class ? "" : "[", is_negated ? "^" : "");
         for (const char *c = posix[i]; *c != '}'; c++)
-            base_buf_add_u8(out, (uint8_t)(*c | 0x20));
-        base_buf_add_str(out, in_class ? ":]" : ":]]");
+            base_buf_add_u8(t->out, (uint8_t)(*c | 0x20));
+        base_buf_add_str(t->out, t->in_class ? ":]" : ":]]");
         return;
     }
-    skip(p, "Is");
-    base_buf_add_str(out, is_negated ? "\\P{" : "\\p{");
+    base_buf_add_str(t->out, is_negated ? "\\P{" : "\\p{");
+    copy(t, strcspn(t->p, "}") + 1);
 }
 
-/* Translates the escape sequence at `p`, and returns the position after it. */
-static const char *translate_escape(const char *p, bool in_class, struct base_buf *out)
+/* Translates a code point that has from `min` to `max` digits, and returns it. */
+static long translate_code(struct translator *t, int base, size_t min, size_t max)
 {
-    const char *start = p, kind = p[1];
-    if (skip(&p, "\\p{") || skip(&p, "\\P{")) {
-        translate_property(&p, kind == 'P', in_class, out);
-        return p;
-    }
-    p += kind ? 2 : 1;
-    if (kind == 'u' && strspn(p, "0123456789abcdefABCDEF") >= 4) {
-        base_buf_addf(out, "\\x{%.4s}", p);
-        return p + 4;
-    }
-    if (kind == '0' && strspn(p, "01234567") >= 3 && *p <= '3') {
-        base_buf_addf(out, "\\o{%.3s}", p);
-        return p + 3;
-    }
-    while (kind == 'Q' && *p && !skip(&p, "\\E"))
-        p++;
-    base_buf_add(out, start, (size_t)(p - start));
-    return p;
+    char digits[8] = "";
+    const size_t available = strspn(t->p, base == 8 ? "01234567" : HEX_DIGITS);
+    const size_t len = available < max ? available : max;
+    if (len < min)
+        t->refusal = "an escape sequence has too few digits";
+    memcpy(digits, t->p, len);
+    t->p += len;
+    const long code = strtol(digits, NULL, base);
+    base_buf_addf(t->out, "\\x{%lx}", (unsigned long)code);
+    return code;
 }
 
-/* Appends the pattern in PCRE2's syntax. Returns NULL, or the reason for refusing a construct to
- * which PCRE2 would give another meaning. */
-static const char *translate(const char *p, bool is_search, struct base_buf *out)
+static bool is_letter(long c)
 {
-    for (bool in_class = false; *p;) {
-        const char *start = p;
-        if (*p == '\\') {
-            p = translate_escape(p, in_class, out);
-            continue;
-        }
-        if (in_class) {
-            if (!is_search && (*p == '[' || skip(&p, "&&")))
-                return "nested and intersected classes are not supported; use | or a lookahead";
-            in_class = *p++ != ']';
-        } else if (skip(&p, "[")) {
-            skip(&p, "^");
-            skip(&p, "]");
-            in_class = true;
-        } else if (skip(&p, "(*")) {
-            return "* has nothing to repeat";
-        } else if (skip(&p, "(?")) {
-            if (p[strspn(p, "imsx-")] == 'U')
-                return "the flag U is not supported; use a property such as \\p{L}";
+    return (c | 0x20) >= 'a' && (c | 0x20) <= 'z';
+}
+
+/* Translates a character or an escape sequence. Returns a number that compares with the ASCII
+ * letters as the character does, or -1 if the sequence does not denote one character. */
+static long translate_character(struct translator *t)
+{
+    const char *start = t->p;
+    const uint8_t first = (uint8_t)start[0], second = (uint8_t)start[1];
+    if (t->in_quote && first < 0x80) {
+        base_buf_addf(t->out, is_letter(first) ? "%c" : "\\x%02x", *t->p++);
+        return first;
+    }
+    if (skip(&t->p, "\\p{") || skip(&t->p, "\\P{")) {
+        translate_property(t, second == 'P');
+        return -1;
+    }
+    if (skip(&t->p, "\\x{")) {
+        const long code = translate_code(t, 16, 1, 7);
+        if (!skip(&t->p, "}"))
+            t->refusal = "\\x{ lacks its }";
+        return code;
+    }
+    if (skip(&t->p, "\\x"))
+        return translate_code(t, 16, 2, 2);
+    if (skip(&t->p, "\\u"))
+        return translate_code(t, 16, 4, 4);
+    if (skip(&t->p, "\\0"))
+        return translate_code(t, 8, 0, *t->p <= '3' ? 3 : 2);
+    copy(t, first != '\\' ? 1 : strchr("cpP", second) ? 3 : 2);
+    while ((*t->p & 0xc0) == 0x80)
+        copy(t, 1);
+    if (first != '\\')
+        return first;
+    if ((t->flags & FLAG_CASELESS) && second && strchr(DIGITS "gk", second))
+        t->refusal = "the flag i cannot apply to a backreference; enclose that in (?-i:)";
+    return !is_letter(second) ? second : strchr("acefnrt", second) ? 0 : -1;
+}
+
+/* Translates a character or a range. Java's flag i covers only ASCII, and PCRE2's covers Unicode,
+ * so the other case of each letter is written out. */
+static void translate_range(struct translator *t)
+{
+    const size_t start = t->out->len;
+    const long low = translate_character(t);
+    long high = low;
+    if (t->in_class && !t->in_quote && low >= 0 && t->p[0] == '-' && !strchr("[]", t->p[1])) {
+        copy(t, 1);
+        high = translate_character(t);
+    }
+    if (!(t->flags & FLAG_CASELESS))
+        return;
+    if (!t->in_class && is_letter(low)) {
+        t->out->len = start;
+        base_buf_addf(t->out, "[%c%c]", (int)low, (int)low ^ 0x20);
+    }
+    for (long a = 'A'; t->in_class && a <= 'a'; a += 'a' - 'A') {
+        const long from = low > a ? low : a, to = high < a + 25 ? high : a + 25;
+        if (from <= to)
+            base_buf_addf(t->out, "%c-%c", (int)from ^ 0x20, (int)to ^ 0x20);
+    }
+}
+
+/* Translates the start of a group, or a change of flags such as (?i-s). */
+static void translate_group(struct translator *t)
+{
+    if (t->depth == GROUP_DEPTH_MAX) {
+        t->refusal = "groups are nested too deeply";
+        return;
+    }
+    t->outer_flags[t->depth++] = t->flags;
+    copy(t, 1);
+    if (*t->p != '?')
+        return;
+    copy(t, 1);
+    if (*t->p == '<')
+        copy(t, strcspn(t->p, "=!>"));
+    for (bool clears = false; *t->p && strchr("imsx-", *t->p); t->p++) {
+        const int flag = *t->p == '-' ? 0 : 1 << (strchr(flag_letters, *t->p) - flag_letters);
+        clears |= !flag;
+        t->flags = (uint8_t)(clears ? t->flags & ~flag : t->flags | flag);
+        if (flag != FLAG_CASELESS)
+            base_buf_add(t->out, t->p, 1);
+    }
+    if (*t->p == ')')
+        t->outer_flags[t->depth - 1] = t->flags;
+    else if (!strchr(":=!>", *t->p))
+        t->refusal = "only the flags i, m, s and x are supported; for Unicode use [éÉ] or \\p{L}";
+}
+
+/* Translates one item of a Java pattern, outside classes and quotations. */
+static void translate_java_item(struct translator *t)
+{
+    const char *p = t->p;
+    if (*p == '(') {
+        translate_group(t);
+    } else if (*p == ')' && t->depth) {
+        t->flags = t->outer_flags[--t->depth];
+        copy(t, 1);
+    } else if (*p == '{' && (!strspn(p + 1, DIGITS) || p[1 + strspn(p + 1, DIGITS ",")] != '}')) {
+        t->refusal = "write a repetition as {2}, {2,} or {2,3}, and a brace as \\{";
+    } else if (*p == '#' && (t->flags & FLAG_COMMENTS)) {
+        t->p += strcspn(p, "\r\n");
+    } else if (!(t->flags & FLAG_DOTALL) && skip(&t->p, ".")) {
+        base_buf_add_str(t->out, "[^" TERMINATORS "]");
+    } else if ((t->flags & FLAG_MULTILINE) && skip(&t->p, "^")) {
+        base_buf_add_str(t->out, "(?:(?<![^" TERMINATORS "])(?!\\z)" NOT_WITHIN_CRLF ")");
+    } else if ((t->flags & FLAG_MULTILINE) && skip(&t->p, "$")) {
+        base_buf_add_str(t->out, "(?:(?![^" TERMINATORS "])" NOT_WITHIN_CRLF ")");
+    } else if (skip(&t->p, "$") || skip(&t->p, "\\Z")) {
+        base_buf_add_str(t->out, "(?=" NOT_WITHIN_CRLF "(?:\r\n|[" TERMINATORS "])?\\z)");
+    } else {
+        translate_range(t);
+    }
+}
+
+static void translate_class_item(struct translator *t)
+{
+    const char *start = t->p;
+    if (!t->is_search && (*start == '[' || skip(&t->p, "&&"))) {
+        t->refusal = "nested and intersected classes are not supported; use | or a lookahead";
+    } else if ((t->flags & FLAG_COMMENTS) && strchr(SPACES "#", *start)) {
+        t->refusal = "with the flag x, escape or remove the spaces and # of a class";
+    } else {
+        t->in_class = *start != ']';
+        translate_range(t);
+    }
+}
+
+/* Appends the pattern in PCRE2's syntax. Returns NULL, or the reason for refusing it. */
+static const char *translate(const char *pattern, bool is_search, struct base_buf *out)
+{
+    struct translator t = {.p = pattern, .out = out, .is_search = is_search};
+    while (*t.p && !t.refusal) {
+        if (skip(&t.p, t.in_quote ? "\\E" : "\\Q")) {
+            t.in_quote = !t.in_quote;
+            base_buf_add_str(out, "\\E"); /* PCRE2 ignores it, but it keeps ( apart from * */
+        } else if (t.in_quote) {
+            translate_range(&t);
+        } else if (t.in_class) {
+            translate_class_item(&t);
+        } else if (*t.p == '[') {
+            copy(&t, t.p[1] == '^' ? 2 : 1);
+            t.in_class = true;
+            if (*t.p == ']')
+                translate_range(&t);
+        } else if (skip(&t.p, "(*")) {
+            t.refusal = "* has nothing to repeat";
+        } else if (is_search) {
+            translate_character(&t);
         } else {
-            p++;
+            translate_java_item(&t);
         }
-        base_buf_add(out, start, (size_t)(p - start));
     }
-    return NULL;
+    return t.refusal;
 }
 
 /* Compilation. */
@@ -125,7 +278,7 @@ int model_regexp_compile(struct base_arena *arena, struct base_slice pattern, bo
         return base_err_no_memory(err, NULL);
 
     struct base_buf text;
-    base_buf_init_in_arena(&text, arena, 2 * pattern.len + 64);
+    base_buf_init_in_arena(&text, arena, EXPANSION_MAX * (pattern.len + 1));
     const char *reason =
         strlen(source) < pattern.len ? "write NUL as \\x00" : translate(source, is_search, &text);
     if (reason)
@@ -139,7 +292,7 @@ int model_regexp_compile(struct base_arena *arena, struct base_slice pattern, bo
         (is_search ? PCRE2_DOTALL | PCRE2_DOLLAR_ENDONLY : PCRE2_ANCHORED | PCRE2_ENDANCHORED);
     int error;
     size_t offset;
-    pcre2_set_newline(context, is_search ? PCRE2_NEWLINE_LF : PCRE2_NEWLINE_ANY);
+    pcre2_set_newline(context, PCRE2_NEWLINE_LF);
     regexp->code = pcre2_compile(text.data, text.len - 1, options, &error, &offset, context);
     if (!regexp->code) {
         uint8_t message[256];
