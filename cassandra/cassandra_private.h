@@ -31,7 +31,7 @@ struct cassi_select_limits {
 /* Statement builder (statement.c). A statement is CQL text plus one value for each bind marker. */
 struct cassi_value_ref { /* location of a bound value in `bytes` */
     size_t at, len;
-    bool is_null;
+    enum cql_value_state state;
 };
 struct cassi_statement {
     struct base_buf text, bytes;
@@ -59,7 +59,7 @@ void cassi_put_where(struct cassi_statement *s);
 /* Appends a bind marker and copies its value into the statement. */
 void cassi_put_value(struct cassi_statement *s, struct base_slice value, bool is_null);
 /* Appends a bind marker for a value that is already in s->bytes. */
-void cassi_put_value_ref(struct cassi_statement *s, struct cassi_value_ref place);
+void cassi_put_value_ref(struct cassi_statement *s, struct cassi_value_ref ref);
 void cassi_put_int(struct cassi_statement *s, int32_t value);
 void cassi_put_bigint(struct cassi_statement *s, int64_t value);
 

@@ -144,7 +144,7 @@ static struct cql_value *convert_values(const struct cassi_statement *s,
     struct cql_value *values =
         s->count <= inline_capacity ? inline_values : malloc(s->count * sizeof *values);
     for (size_t i = 0; values && i < s->count; i++)
-        values[i] = (struct cql_value){s->value_refs[i].is_null ? CQL_VALUE_NULL : CQL_VALUE_SET,
+        values[i] = (struct cql_value){s->value_refs[i].state,
                                        {s->bytes.data + s->value_refs[i].at, s->value_refs[i].len}};
     return values;
 }

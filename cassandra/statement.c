@@ -4,6 +4,7 @@
 
 #include "cassandra/cassandra_private.h"
 #include "cql/cql.h"
+#include "cql/modify/constraints.h"
 
 #define TEXT_LEN_MAX ((size_t)16 << 20)
 #define BYTES_MAX ((size_t)256 << 20) /* more than native_transport_max_frame_size */
@@ -70,14 +71,15 @@ void cassi_put_value_ref(struct cassi_statement *s, struct cassi_value_ref ref)
         return;
     }
     s->value_refs[s->count++] = ref;
-    cassi_put_text(s, "?");
+    cassi_put_text(s, ref.state == CQL_VALUE_UNSET ? ":" CQL_UNCHANGED_MARKER : "?");
 }
 
 void cassi_put_value(struct cassi_statement *s, struct base_slice value, bool is_null)
 {
     size_t at = s->bytes.len;
     record_first_error(s, base_buf_put_slice(&s->bytes, value));
-    cassi_put_value_ref(s, (struct cassi_value_ref){at, value.len, is_null});
+    cassi_put_value_ref(
+        s, (struct cassi_value_ref){at, value.len, is_null ? CQL_VALUE_NULL : CQL_VALUE_SET});
 }
 
 void cassi_put_int(struct cassi_statement *s, int32_t value)

@@ -72,7 +72,7 @@ static int decode_bound(struct cassi_statement *s, struct base_arena *arena,
             return BASE_OK;
         if (out->count == max)
             return report_key_mismatch(table, err);
-        out->values[out->count++] = (struct cassi_value_ref){at, s->bytes.len - at, false};
+        out->values[out->count++] = (struct cassi_value_ref){at, s->bytes.len - at, CQL_VALUE_SET};
     }
     return BASE_OK;
 }

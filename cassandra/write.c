@@ -18,6 +18,7 @@
 #include "cassandra/cassandra_private.h"
 #include "model/row/condition.h"
 #include "model/row/mutation.h"
+#include "model/schema/constraint.h"
 #include "model/type/type.h"
 #include "node/client.h"
 #include "node/session/session.h"
@@ -133,6 +134,34 @@ static bool can_join_statement(const struct cassi_assignment *a, int64_t ts, int
     return !a->is_done && !needs_delete(a) && a->ts == ts && (a->ttl == ttl || a->is_null);
 }
 
+/* CQL requires each INSERT and UPDATE to name the NOT NULL columns, but SQL has checked the row as
+ * a whole. Returns true if the next statement must therefore bind `column` to `unset`. */
+static bool needs_unset(const struct model_column *column, struct base_slice ckey,
+                        const struct cassi_assignment *all, size_t count, int64_t ts, int32_t ttl)
+{
+    if (!model_check_is_not_null(column) || (!ckey.len && column->kind != MODEL_COLUMN_STATIC))
+        return false;
+    for (size_t i = 0; i < count; i++)
+        if (all[i].column == column && can_join_statement(&all[i], ts, ttl))
+            return false;
+    return true;
+}
+
+static const struct cassi_value_ref unset = {.state = CQL_VALUE_UNSET};
+
+/* Appends an assignment that leaves `column` unchanged, and a comma. */
+static void put_unset_assignment(struct cassi_statement *s, const struct model_column *column)
+{
+    cassi_put_name(s, column->name);
+    cassi_put_text(s, " = ");
+    if (column->type->kind == MODEL_TYPE_COUNTER) {
+        cassi_put_name(s, column->name);
+        cassi_put_text(s, " + ");
+    }
+    cassi_put_value_ref(s, unset);
+    cassi_put_text(s, ", ");
+}
+
 /* Returns true if `a` can follow `last` in one UPDATE. An UPDATE can set several map entries or UDT
  * fields of a column, but can add to a column only once. It takes only one assignment per list,
  * because list indexes shift between the assignments of a statement but not between the statements
@@ -180,7 +209,8 @@ static int put_key(struct write_state *w, struct cassi_statement *s,
     for (; base_get_bytes(&in, &value); i++) {
         if (i == s->count || base_buf_put_slice(&s->bytes, value) != BASE_OK)
             return corrupt_mutation(w);
-        s->value_refs[i] = (struct cassi_value_ref){s->bytes.len - value.len, value.len, false};
+        s->value_refs[i] =
+            (struct cassi_value_ref){s->bytes.len - value.len, value.len, CQL_VALUE_SET};
     }
     return BASE_OK;
 }
@@ -210,6 +240,13 @@ static int add_insert(struct write_state *w, const struct model_table *table,
             cassi_put_text(s, ", ");
             cassi_put_name(s, all[i].column->name);
         }
+    size_t unset_count = 0;
+    for (size_t i = keys; table->has_checks && i < table->column_count; i++)
+        if (needs_unset(&table->columns[i], ckey, all, count, row->row_ts, ttl)) {
+            cassi_put_text(s, ", ");
+            cassi_put_name(s, table->columns[i].name);
+            unset_count++;
+        }
     cassi_put_text(s, ") VALUES (?");
     for (size_t i = 1; i < keys; i++)
         cassi_put_text(s, ", ?");
@@ -221,6 +258,10 @@ static int add_insert(struct write_state *w, const struct model_table *table,
             s->is_non_idempotent |= !cassi_assignment_is_idempotent(&all[i]);
             all[i].is_done = true;
         }
+    for (size_t i = 0; i < unset_count; i++) {
+        cassi_put_text(s, ", ");
+        cassi_put_value_ref(s, unset);
+    }
     cassi_put_text(s, ")");
     if (w->if_absent)
         cassi_put_text(s, " IF NOT EXISTS");
@@ -274,12 +315,16 @@ static int add_updates(struct write_state *w, const struct model_table *table,
         cassi_put_table(s, table);
         if (!model_table_has_counters(table))
             put_using(w, s, ts, ttl);
+        cassi_put_text(s, " SET ");
+        for (size_t i = 0; table->has_checks && i < table->column_count; i++)
+            if (needs_unset(&table->columns[i], ckey, all, count, ts, ttl))
+                put_unset_assignment(s, &table->columns[i]);
         const struct cassi_assignment *last = NULL;
         for (size_t i = first; i < count; i++) {
             if (!can_join_statement(&all[i], ts, ttl) || waits_for_predecessor(all, i) ||
                 (last && !can_follow(&all[i], last)))
                 continue;
-            cassi_put_text(s, last ? ", " : " SET ");
+            cassi_put_text(s, last ? ", " : "");
             cassi_put_assignment(s, &all[i]);
             all[i].is_done = true;
             last = &all[i];

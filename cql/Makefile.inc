@@ -75,6 +75,7 @@ libcql_la_SOURCES = \
 	cql/modify/cells.c \
 	cql/modify/condition.c \
 	cql/modify/constraints.c \
+	cql/modify/constraints.h \
 	cql/modify/guardrails.c \
 	cql/modify/json.c \
 	cql/modify/modify.c \

@@ -476,7 +476,8 @@ static int send_row(struct import *im, int16_t index, struct base_err *err)
     int rc = cql_wire_begin(&cql->out, needs_batch ? CQL_OPCODE_BATCH : CQL_OPCODE_EXECUTE,
                             (int16_t)(CASS_CALL_STREAM_MAX + 1 + index), 0);
     if (rc == BASE_OK) {
-        rc = needs_batch ? put_batch(im, &execute) : cql_put_execute(&cql->out.bytes, cql->version, &execute);
+        rc = needs_batch ? put_batch(im, &execute)
+                         : cql_put_execute(&cql->out.bytes, cql->version, &execute);
         if (rc == BASE_OK)
             rc = cql_wire_end(&cql->out);
         else

@@ -16,8 +16,8 @@ struct cli_copy_column {
     const char *name; /* unquoted name */
     const char *cql;  /* quoted name, for use in statements */
     enum cli_copy_kind kind;
-    int position;          /* index within the partition key or the clustering key */
-    bool is_counter, skip; /* `skip` is set if SKIPCOLS lists the column. */
+    int position;              /* index within the partition key or the clustering key */
+    bool is_counter, skip;     /* `skip` is set if SKIPCOLS lists the column. */
     bool is_static, has_check; /* set by COPY FROM */
 };
 /* The options and state of one COPY command. */

@@ -4,6 +4,8 @@
  * 2. An assigned null violates every constraint. DELETE of a column violates only NOT NULL.
  * 3. A statement that may create a row must set its NOT NULL columns, including the static ones.
  * 4. The keys of a DELETE are not checked, so that rows older than a constraint can be removed. */
+#include "cql/modify/constraints.h"
+
 #include "cql/modify/modify_private.h"
 #include "model/schema/constraint.h"
 #include "model/type/type.h"
@@ -34,11 +36,21 @@ static bool may_create_row(struct cqli_update *u)
     return false;
 }
 
-static bool is_assigned(const struct cqli_update *u, const struct model_column *column)
+/* Returns true if a column without a cell in the built row satisfies NOT NULL: the client vouches
+ * for it, or it is assigned in the static row, which is checked separately. */
+static bool has_value_elsewhere(const struct cqli_update *u, const struct model_column *column,
+                                bool is_static_row)
 {
-    for (size_t i = 0; i < u->m->operation_count; i++)
-        if (u->m->operations[i].column == column)
-            return u->operands[i].value.state != CQL_VALUE_UNSET;
+    for (size_t i = 0; i < u->m->operation_count; i++) {
+        const struct cqli_operation *operation = &u->m->operations[i];
+        if (operation->column != column)
+            continue;
+        if (u->operands[i].value.state != CQL_VALUE_UNSET)
+            return !is_static_row && column->kind == MODEL_COLUMN_STATIC;
+        const int bind = operation->value ? cqli_expr_bind_number(operation->value) : -1;
+        return bind >= 0 &&
+               base_slice_equal(u->m->binds[bind].name, BASE_SLICE_LIT(CQL_UNCHANGED_MARKER));
+    }
     return false;
 }
 
@@ -91,7 +103,7 @@ int cqli_update_check_row(struct cqli_update *u, struct base_slice pkey, struct 
         if (has_cell && cell.column == column->id)
             BASE_TRY(check_cell(u, column, &cell));
         else if (may_create && model_check_is_not_null(column) &&
-                 !(ckey.len && column->kind == MODEL_COLUMN_STATIC && is_assigned(u, column)))
+                 !has_value_elsewhere(u, column, !ckey.len))
             return fail_not_null(u, column,
                                  "the statement may create a row, so give the column a value, or "
                                  "use UPDATE with IF EXISTS");

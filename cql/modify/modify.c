@@ -276,6 +276,7 @@ int cqli_modify_prepare(struct cqli_prepare *p, struct cql_prepared *out)
         return invalid(p, "Cannot directly modify a materialized view");
     m->kind = p->statement->kind;
     m->table = p->table;
+    m->binds = p->binds;
     m->epoch = p->context->schema->epoch;
     BASE_TRY(m->kind == CQL_INSERT ? prepare_insert(p, m, out)
                                    : prepare_update_or_delete(p, m, out));

@@ -97,6 +97,8 @@ struct cqli_modify {
     enum cql_statement_kind kind;
     const struct model_table *table; /* NULL for a BATCH */
     uint64_t epoch;                  /* epoch of the schema snapshot used to prepare it */
+    /* The bind markers of the whole request, by number. */
+    const struct cql_column_spec *binds;
     /* Operations on static columns come first. Each group is sorted by column id, then by position
      * in the statement text. */
     struct cqli_operation *operations;

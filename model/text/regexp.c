@@ -31,7 +31,7 @@ static bool skip(const char **p, const char *prefix)
 #define SPACES " \t\n\v\f\r"
 /* Java's line terminators, which are none of PCRE2's sets: LF, CR, U+0085, U+2028 and U+2029. */
 #define TERMINATORS "\n\r\xc2\x85\xe2\x80\xa8\xe2\x80\xa9"
-#define NOT_WITHIN_CRLF "(?!(?<=\r)\n)"
+#define NOT_WITHIN_CRLF "(?!(?<=\\r)\\n)"
 
 static const char flag_letters[] = "imsx";
 enum { FLAG_CASELESS = 1, FLAG_MULTILINE = 2, FLAG_DOTALL = 4, FLAG_COMMENTS = 8 };
@@ -205,7 +205,7 @@ static void translate_java_item(struct translator *t)
     } else if ((t->flags & FLAG_MULTILINE) && skip(&t->p, "$")) {
         base_buf_add_str(t->out, "(?:(?![^" TERMINATORS "])" NOT_WITHIN_CRLF ")");
     } else if (skip(&t->p, "$") || skip(&t->p, "\\Z")) {
-        base_buf_add_str(t->out, "(?=" NOT_WITHIN_CRLF "(?:\r\n|[" TERMINATORS "])?\\z)");
+        base_buf_add_str(t->out, "(?=" NOT_WITHIN_CRLF "(?:\\r\\n|[" TERMINATORS "])?\\z)");
     } else {
         translate_range(t);
     }

@@ -59,7 +59,7 @@ static const struct {
     {"text CHECK REGEXP() = '(?i)[a-z]+'", "'sK'", "'ſ'"},
     {"text CHECK REGEXP() = '(?<n>(?i)\\x61\\Qb\\E)c'", "'ABc'", "'ABC'"},
     {"text CHECK REGEXP() = '.+'", "'\v\f'", "'\u2028'"},
-    {"text CHECK REGEXP() = '(?s)a$.*'", "'a\r\n'", "'a\f'"},
+    {"text CHECK REGEXP() = '(?sx)a $.*'", "'a\r\n'", "'a\f'"},
     {"text CHECK REGEXP() = '(?ms)a$.^.'", "'a\rb'", "'a\r\n'"},
     {"text CHECK REGEXP_FIND() = 'a.b$'", "'xa\nb'", "'axb\n'"},
 };
