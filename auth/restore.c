@@ -51,6 +51,7 @@ int auth_create_keyspace(struct node_session *session, const struct model_keyspa
                                    .replication = keyspace->replication,
                                    .durable_writes = keyspace->durable_writes,
                                    .grows = keyspace->grows,
+                                   .annotation = keyspace->annotation,
                                    .id = keyspace->id};
     return nodei_run_ddl(session, create_keyspace, &empty, err);
 }

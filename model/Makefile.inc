@@ -82,11 +82,13 @@ libmodel_la_SOURCES = \
 	model/row/overwrite/summary.c \
 	model/schema/build.c \
 	model/schema/change.c \
-	model/schema/codec.c \
+	model/schema/codec_private.h \
 	model/schema/compaction.c \
 	model/schema/compaction.h \
 	model/schema/constraint.c \
 	model/schema/constraint.h \
+	model/schema/decode.c \
+	model/schema/encode.c \
 	model/schema/guardrails.c \
 	model/schema/guardrails.h \
 	model/schema/index_options.h \

@@ -7,7 +7,8 @@
  *  3. Renaming data/.scratch to data/.ready commits the snapshots of several tables together. The
  *     entries of that directory are then moved into place, after a crash by the next owner.
  *
- * An entry of those two directories is named KEYSPACE.TABLE-ID.TAG. */
+ * An entry of those two directories is named KEYSPACE.TABLE-ID.TAG. So that this fits in a file name,
+ * TABLE is cut to STAGED_TABLE_LEN_MAX characters. */
 #include "backup/local/snapshots.h"
 
 #include <stdio.h>
@@ -27,6 +28,7 @@
 #define READY_DIR DATA_DIR "/.ready"
 #define SNAPSHOTS_DIR "snapshots"
 enum { ENTRY_NAME_SIZE = 256, PATH_LEVELS = 5 };
+enum { STAGED_TABLE_LEN_MAX = MODEL_SHORT_NAME_LEN_MAX + 1 };
 
 /* Names. */
 
@@ -326,6 +328,18 @@ int backup_snapshots_list(struct node *node, struct nodei_snapshot_list *out,
 
 /* Creating. */
 
+/* Sets the table name of scan->current from the schema file of the snapshot in `dir`. */
+static int read_table_name(struct scan *scan, const char *dir)
+{
+    struct backupi_snapshot_schema stored;
+    const int rc = backupi_snapshot_read_schema(scan->node->fs, dir, &stored, scan->err);
+    if (rc == BASE_OK)
+        snprintf(scan->current.table, sizeof scan->current.table, "%.*s",
+                 BASE_SLICE_ARG(stored.table->name));
+    backupi_snapshot_schema_fini(&stored);
+    return rc;
+}
+
 /* Durably moves one entry of READY_DIR into place, and adds it to the list in memory. */
 static int publish_snapshot(struct scan *scan, const char *dir, const char *name)
 {
@@ -336,6 +350,8 @@ static int publish_snapshot(struct scan *scan, const char *dir, const char *name
     if (!second || !parse_names(base_slice(name, (size_t)(first - name)),
                                 base_slice(first + 1, (size_t)(second - first - 1)), second + 1, s))
         return BASE_OK;
+    if (strlen(s->table) == STAGED_TABLE_LEN_MAX)
+        BASE_TRY(read_table_name(scan, backupi_join_path(from, dir, name)));
     for (size_t levels = 2; levels < PATH_LEVELS; levels++)
         BASE_TRY(make_directory(node, get_path_prefix(node, s, levels, to), scan->err));
     for (size_t levels = 0; levels < PATH_LEVELS - 1; levels++)
@@ -381,8 +397,8 @@ static int stage_snapshot(const struct backupi_snapshot_origin *origin,
     if (!path[0])
         return base_err_set(err, BASE_E_LIMIT, "the path of the data directory is too long");
     char name[ENTRY_NAME_SIZE];
-    snprintf(name, sizeof name, "%s.%s-%s.%s", s->names.keyspace, s->names.table, s->names.table_id,
-             s->names.tag);
+    snprintf(name, sizeof name, "%.*s.%.*s-%s.%s", MODEL_SHORT_NAME_LEN_MAX, s->names.keyspace,
+             STAGED_TABLE_LEN_MAX, s->names.table, s->names.table_id, s->names.tag);
     BASE_TRY(make_directory(origin->node, backupi_join_path(path, scratch, name), err));
     return backupi_snapshot_write_files(origin, s->table, path, err);
 }

@@ -79,7 +79,8 @@ static struct base_slice make_staged_name(struct base_slice name, char text[MODE
 {
     const int len = snprintf(text, MODEL_NAME_LEN_MAX + 1, STAGED_PREFIX "%08" PRIx32 "_",
                              (uint32_t)base_checksum(name.data, name.len));
-    const size_t room = MODEL_NAME_LEN_MAX - (size_t)len, kept = name.len < room ? name.len : room;
+    const size_t room = MODEL_SHORT_NAME_LEN_MAX - (size_t)len,
+                 kept = name.len < room ? name.len : room;
     memcpy(text + len, name.data, kept);
     return base_slice(text, (size_t)len + kept);
 }
@@ -470,7 +471,7 @@ static int create_keyspace(struct editor *e, const struct backupi_target_keyspac
 /* Writes the name of an index or view in the target. These names are unique in a keyspace, so they
  * follow the name from --as: t_v_idx becomes new_v_idx, and by_v becomes new_by_v. */
 static struct base_slice derive_name(const struct backup_target_table *t, struct base_slice name,
-                                     char text[2 * MODEL_INDEX_NAME_LEN_MAX])
+                                     char text[2 * MODEL_NAME_LEN_MAX])
 {
     const struct base_slice old = t->from->name;
     if (t->was_renamed || base_slice_equal(t->name, old))
@@ -478,7 +479,7 @@ static struct base_slice derive_name(const struct backup_target_table *t, struct
     if (name.len > old.len && memcmp(name.data, old.data, old.len) == 0 &&
         name.data[old.len] == '_')
         name = base_slice(name.data + old.len + 1, name.len - old.len - 1);
-    snprintf(text, 2 * MODEL_INDEX_NAME_LEN_MAX, "%.*s_%.*s", BASE_SLICE_ARG(t->name),
+    snprintf(text, 2 * MODEL_NAME_LEN_MAX, "%.*s_%.*s", BASE_SLICE_ARG(t->name),
              BASE_SLICE_ARG(name));
     return base_slice_str(text);
 }
@@ -501,7 +502,7 @@ static bool has_equivalent_index(const struct model_table *table, const struct m
 static int rename_table(struct editor *e, const struct backup_target_table *t,
                         struct model_table *out)
 {
-    char text[2 * MODEL_INDEX_NAME_LEN_MAX];
+    char text[2 * MODEL_NAME_LEN_MAX];
     *out = *t->from;
     out->keyspace = t->keyspace;
     out->name = t->name;
@@ -575,7 +576,7 @@ static int create_index(struct editor *e, const struct backup_target_table *t,
 static int create_view(struct editor *e, const struct backup_target_table *t,
                        const struct model_table *renamed, struct model_table view)
 {
-    char text[2 * MODEL_INDEX_NAME_LEN_MAX];
+    char text[2 * MODEL_NAME_LEN_MAX];
     const struct model_table *table;
     BASE_TRY(get_table(e, t, &table));
     view.keyspace = t->keyspace;
@@ -657,7 +658,7 @@ static void warn_of_later_objects(const struct editor *e, const struct backup_ta
                                   const struct model_table *renamed)
 {
     const struct model_table *old = model_schema_table(e->schema, t->keyspace, t->name);
-    char text[2 * MODEL_INDEX_NAME_LEN_MAX];
+    char text[2 * MODEL_NAME_LEN_MAX];
     for (size_t i = 0, at; old && i < old->index_count; i++) {
         for (at = 0; at < renamed->index_count; at++)
             if (base_slice_equal(renamed->indexes[at].name, old->indexes[i].name))
@@ -770,7 +771,7 @@ static int make_final_definition(struct editor *e, const struct model_table *sta
 static int describe_replacement(struct editor *e, const struct backup_target_table *t,
                                 struct model_table *out)
 {
-    char text[2 * MODEL_INDEX_NAME_LEN_MAX];
+    char text[2 * MODEL_NAME_LEN_MAX];
     const struct model_table *staged = find_table(e, t);
     if (!is_loaded(e, staged) || !base_uuid_equal(staged->id, t->loaded_id))
         return base_err_set(e->err, BASE_E_CONFLICT, "it was changed meanwhile");

@@ -110,13 +110,13 @@ static int apply_new_name(struct backupi_selection *s, const char *text, struct 
         table = keyspace;
         keyspace = k->name;
     }
-    if (!model_name_valid(keyspace) ||
+    if (!model_short_name_valid(keyspace) ||
         (k->is_whole ? table.data != NULL : !model_name_valid(table)))
         return base_err_set(err, BASE_E_INVALID,
                             "--as must be %s, with 1 to %d letters, digits and underscores in a "
-                            "name, not \"%s\"",
-                            k->is_whole ? "KEYSPACE" : "[KEYSPACE.]TABLE", MODEL_NAME_LEN_MAX,
-                            text);
+                            "name (%d for a table), not \"%s\"",
+                            k->is_whole ? "KEYSPACE" : "[KEYSPACE.]TABLE", MODEL_SHORT_NAME_LEN_MAX,
+                            MODEL_NAME_LEN_MAX, text);
     if (base_slice_equal(keyspace, BACKUPI_AUTH_KEYSPACE) || model_keyspace_is_diagnostic(keyspace))
         return base_err_set(err, BASE_E_INVALID, "--as cannot name a system keyspace");
     k->name = keyspace;

@@ -709,7 +709,7 @@ void cli_copy_from(struct cli_copy *c)
     if (c->error_file)
         snprintf(im->error_path, sizeof im->error_path, "%s", c->error_file);
     else
-        snprintf(im->error_path, sizeof im->error_path, "import_%.200s_%.200s.err", c->keyspace,
+        snprintf(im->error_path, sizeof im->error_path, "import_%.48s_%.160s.err", c->keyspace,
                  c->table);
     report_import(im, import_rows(im, &err), &err);
     if (im->file && !im->is_stdin)

@@ -178,7 +178,7 @@ bool cql_resource_decode(struct base_slice text, struct cql_resource *out)
                                                    : CQL_RESOURCE_TABLE;
     if (out->kind == CQL_RESOURCE_TABLE)
         out->name = text;
-    return model_name_valid(out->keyspace) &&
+    return model_short_name_valid(out->keyspace) &&
            (out->kind != CQL_RESOURCE_TABLE || model_name_valid(out->name));
 }
 

@@ -68,7 +68,7 @@ unsigned cql_resource_get_applicable(enum cql_resource_kind kind);
 
 /* The functions below write into a buffer of this size, and cut a text that does not fit. The names
  * of existing objects always fit. */
-#define CQL_RESOURCE_TEXT_SIZE 160
+#define CQL_RESOURCE_TEXT_SIZE (64 + MODEL_SHORT_NAME_LEN_MAX + MODEL_NAME_LEN_MAX)
 /* Writes the form that messages and LIST PERMISSIONS show, such as "<table shop.items>", and
  * returns `text`. */
 const char *cql_resource_format(const struct cql_resource *resource,

@@ -59,12 +59,15 @@ int cqli_resolve_target_keyspace(struct cqli_analysis *a, const struct model_key
 
 int cqli_check_target_name(struct cqli_analysis *a, const char *what)
 {
-    if (model_name_valid(a->statement->target.name))
+    const struct base_slice name = a->statement->target.name;
+    const size_t len_max =
+        a->statement->kind == CQL_CREATE_KEYSPACE ? MODEL_SHORT_NAME_LEN_MAX : MODEL_NAME_LEN_MAX;
+    if (model_name_valid(name) && name.len <= len_max)
         return BASE_OK;
     return base_err_set(a->err, BASE_E_INVALID,
-                        "%s name must not be empty, more than %d characters long, or contain "
+                        "%s name must not be empty, more than %zu characters long, or contain "
                         "non-alphanumeric-underscore characters (got \"%.*s\")",
-                        what, MODEL_NAME_LEN_MAX, BASE_SLICE_ARG(a->statement->target.name));
+                        what, len_max, BASE_SLICE_ARG(name));
 }
 
 void cqli_set_table_change(struct cqli_analysis *a, enum model_change_kind kind,

@@ -147,9 +147,7 @@ static int parse_sasi_options(struct cqli_analysis *a, struct cqli_map *map,
     if (sasi.has_case_options) {
         (void)cqli_map_take(map, "case_sensitive");
         (void)cqli_map_take(map, "normalize_lowercase");
-        if (base_slice_equal_nocase(cqli_map_take(map, "normalize_uppercase"), LIT("true")))
-            cqli_ddl_warn(a, "The index option normalize_uppercase acts as normalize_lowercase, so "
-                             "letters such as the sharp s do not match their upper case");
+        (void)cqli_map_take(map, "normalize_uppercase");
     }
     for (size_t i = 0; i < map->count; i++)
         cqli_ddl_warn(a, "The option %.*s has no effect on this index",
@@ -281,7 +279,7 @@ static int parse_properties(struct cqli_analysis *a, struct model_index *index)
 
 /* The index name. */
 
-enum { NAME_SIZE = MODEL_INDEX_NAME_LEN_MAX + 1, STEM_LEN_MAX = MODEL_INDEX_NAME_LEN_MAX - 8 };
+enum { NAME_SIZE = MODEL_NAME_LEN_MAX + 1, STEM_LEN_MAX = MODEL_NAME_LEN_MAX - 8 };
 
 /* Returns the name <table>_<column>_idx without its invalid characters, stored in `text`. */
 static struct base_slice format_default_name(const struct model_table *table,
@@ -293,7 +291,7 @@ static struct base_slice format_default_name(const struct model_table *table,
     for (size_t i = 0; i < BASE_COUNT(parts); i++) {
         const size_t len_max = i < 3 ? STEM_LEN_MAX - 8 : STEM_LEN_MAX; /* leaves space for _idx */
         for (size_t k = 0; k < parts[i].len && n < len_max; k++)
-            if (model_index_name_valid(base_slice(parts[i].data + k, 1)))
+            if (model_name_valid(base_slice(parts[i].data + k, 1)))
                 text[n++] = (char)parts[i].data[k];
     }
     return base_slice(text, n);
@@ -440,7 +438,7 @@ static int create_index(struct cqli_analysis *a, const struct model_keyspace *ke
     if (table->view)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Secondary indexes on materialized views aren't supported");
-    if (def->name.len && !model_index_name_valid(def->name))
+    if (def->name.len && !model_name_valid(def->name))
         return base_err_set(a->err, BASE_E_CONFIG, "Illegal index name %.*s",
                             BASE_SLICE_ARG(def->name));
     if (def->name.len && model_keyspace_find_index(keyspace, def->name, NULL)) {

@@ -105,6 +105,7 @@ static int copy_options(struct cqli_analysis *a, const struct model_table *sourc
         if (is_extension_copied(all->items[i].key))
             kept[count++] = all->items[i];
     table->options = source->options;
+    table->options.has_comment_statement &= a->statement->copies_comments;
     table->options.extensions = (struct model_options){kept, count};
     return BASE_OK;
 }

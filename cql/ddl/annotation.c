@@ -49,10 +49,29 @@ static const struct base_slice *find_text(const struct cql_statement *s,
     return NULL;
 }
 
-/* `text` must be in a definition that an analysis has allocated, and not in a snapshot. */
-static void replace_text(const struct cql_statement *s, const struct base_slice *text)
+static size_t count_characters(struct base_slice text)
 {
+    size_t count = 0;
+    for (size_t i = 0; i < text.len; i++)
+        count += (text.data[i] & 0xC0) != 0x80;
+    return count;
+}
+
+/* Sets `text` in the definition of `c`, which an analysis must have allocated. Returns whether the
+ * definition has changed. */
+static bool replace_text(const struct cql_statement *s, struct model_change *c,
+                         const struct base_slice *text)
+{
+    struct model_table *table = (struct model_table *)(uintptr_t)c->table_new;
+    bool differs = !base_slice_equal(*text, get_new_text(s));
     *(struct base_slice *)(uintptr_t)text = get_new_text(s);
+    if (table && text == &table->options.comment) {
+        /* Cassandra 6 also describes a comment that is too long for the statement. */
+        const bool is_repeatable = text->len && count_characters(*text) <= COMMENT_CHARS_MAX;
+        differs |= table->options.has_comment_statement != is_repeatable;
+        table->options.has_comment_statement = is_repeatable;
+    }
+    return differs;
 }
 
 bool cql_annotate_new_object(const struct cql_statement *s, struct model_change *change)
@@ -67,7 +86,7 @@ bool cql_annotate_new_object(const struct cql_statement *s, struct model_change 
         return false;
     const struct base_slice *text = find_text(s, change);
     if (text)
-        replace_text(s, text);
+        replace_text(s, change, text);
     return text != NULL;
 }
 
@@ -146,11 +165,8 @@ static int copy_type(struct cqli_analysis *a)
 static int check_length(struct cqli_analysis *a)
 {
     const struct cql_statement *s = a->statement;
-    const struct base_slice text = get_new_text(s);
     const size_t limit = s->kind == CQL_COMMENT ? COMMENT_CHARS_MAX : LABEL_CHARS_MAX;
-    size_t count = 0;
-    for (size_t i = 0; i < text.len; i++)
-        count += (text.data[i] & 0xC0) != 0x80;
+    const size_t count = count_characters(get_new_text(s));
     if (s->annotation.text && count == 0)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot set %s to empty string; use IS NULL to remove it", get_noun(s));
@@ -178,7 +194,6 @@ int cqli_analyze_annotation(struct cqli_analysis *a)
                             is_in_type ? "type" : "table", TARGET_ARG(a));
     if (def->provider.len)
         cqli_ddl_warn(a, "The label is stored, but its provider has no effect; omit FOR");
-    a->out->nothing = base_slice_equal(*text, get_new_text(s));
-    replace_text(s, text);
+    a->out->nothing = !replace_text(s, &a->out->change, text);
     return BASE_OK;
 }

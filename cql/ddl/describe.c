@@ -109,12 +109,14 @@ static void put_type_annotations(struct base_buf *out, const struct model_user_t
         put_annotation_text(out, "SECURITY LABEL", get_annotated_in_type(user, i), all[i].label);
 }
 
-/* The table's own comment is among its options. Cassandra 6 repeats it in a COMMENT ON, which
- * Cassandra 5 cannot parse and which is refused if the comment is long. */
+/* The table's own comment is among its options. It is repeated only if COMMENT ON has set it,
+ * because Cassandra 5 cannot parse that statement. */
 static void put_table_annotations(struct base_buf *out, const struct model_table *t)
 {
-    put_annotation_text(out, "SECURITY LABEL", (struct annotated){"TABLE", {t->keyspace, t->name}},
-                        t->label);
+    const struct annotated table = {"TABLE", {t->keyspace, t->name}};
+    if (t->options.has_comment_statement)
+        put_annotation_text(out, "COMMENT", table, t->options.comment);
+    put_annotation_text(out, "SECURITY LABEL", table, t->label);
     for (size_t i = 0; i < t->column_count; i++)
         put_annotation(out,
                        (struct annotated){"COLUMN", {t->keyspace, t->name, t->columns[i].name}},

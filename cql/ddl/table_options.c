@@ -495,6 +495,8 @@ static int set_option(const struct option *o, const struct model_table_option *r
         return get_bool(o, at.flag);
     BASE_ASSERT(row->kind == MODEL_OPTION_TEXT);
     *at.text = o->value->text;
+    if (at.text == &t->comment)
+        t->has_comment_statement = false;
     return BASE_OK;
 }
 

@@ -244,7 +244,7 @@ static int link_sstables(struct lsm_table *table, struct lsm_sstable *const *sst
     char root[LSMI_PATH_MAX], dir[2 * LSMI_PATH_MAX];
     struct lsmi_desc *desc = lsmi_desc_acquire(table);
     get_set_aside_dir(store, root);
-    snprintf(dir, sizeof dir, "%s/%s", root, desc->desc.name);
+    snprintf(dir, sizeof dir, "%s/%.255s", root, desc->desc.name); /* the longest file name */
     lsmi_desc_release(desc);
     int rc = base_fs_mkdir(fs, root, err);
     if (rc == BASE_OK)

@@ -77,6 +77,7 @@ bool model_command_has_extended_filters(const struct model_read *cmd)
 {
     for (size_t i = 0; i < cmd->filter_count; i++)
         if (cmd->filters[i].op > MODEL_FILTER_IN ||
+            (cmd->filters[i].analysis & MODEL_ANALYSIS_CASE_FOLD) ||
             (cmd->filters[i].op == MODEL_FILTER_NE && cmd->filters[i].analysis))
             return true;
     return false;

@@ -615,7 +615,7 @@ static int check_index_names(struct build *b, const struct model_keyspace *keysp
 static int build_keyspace(struct build *b, const struct model_keyspace *from,
                           struct model_keyspace *to, size_t *view_count)
 {
-    if (!model_name_valid(from->name))
+    if (!model_short_name_valid(from->name))
         return base_err_set(b->err, BASE_E_INVALID, "invalid keyspace name %.*s",
                             BASE_SLICE_ARG(from->name));
     b->from = from;

@@ -186,7 +186,7 @@ static const char *validate_index(const struct model_table *table, size_t at)
 {
     const struct model_index *index = &table->indexes[at];
     const struct model_column *column = model_table_column_by_id(table, index->column);
-    if (!model_index_name_valid(index->name) ||
+    if (!model_name_valid(index->name) ||
         (at && base_slice_compare(table->indexes[at - 1].name, index->name) >= 0))
         return "invalid name, duplicate or out of order";
     if (index->id == 0 || index->id >= table->next_index_id)
@@ -204,7 +204,7 @@ static const char *validate_index(const struct model_table *table, size_t at)
                               !index->named_options && !index->metric && !index->metric_spelling;
         return is_valid ? NULL : "invalid SASI options";
     }
-    if (index->sasi_options.count || index->named_options > MODEL_ANALYSIS_ALL ||
+    if (index->sasi_options.count || index->named_options >= MODEL_ANALYSIS_CASE_FOLD ||
         index->analysis & ~index->named_options)
         return "invalid options";
     if (index->named_options &&

@@ -49,9 +49,9 @@ bool model_name_valid(struct base_slice name)
     return is_valid_name(name, MODEL_NAME_LEN_MAX);
 }
 
-bool model_index_name_valid(struct base_slice name)
+bool model_short_name_valid(struct base_slice name)
 {
-    return is_valid_name(name, MODEL_INDEX_NAME_LEN_MAX);
+    return is_valid_name(name, MODEL_SHORT_NAME_LEN_MAX);
 }
 
 struct base_slice model_options_get(const struct model_options *options, const char *key)

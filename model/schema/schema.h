@@ -20,7 +20,8 @@ struct model_drop_filter {
     int64_t ts_max;
 };
 
-#define MODEL_NAME_LEN_MAX 48 /* keyspace and table names (Cassandra's SchemaConstants) */
+#define MODEL_NAME_LEN_MAX 222      /* tables and indexes (Cassandra's SchemaConstants) */
+#define MODEL_SHORT_NAME_LEN_MAX 48 /* keyspaces, and tables whose names Ringlet derives */
 #define MODEL_COLUMN_NAME_LEN_MAX 65535
 
 enum model_column_kind {
@@ -88,7 +89,8 @@ struct model_table_options {
     int32_t memtable_flush_period_ms;
     int32_t min_index_interval, max_index_interval;
     bool cdc;
-    bool compact; /* WITH COMPACT STORAGE: see model_table_writes_row_markers() */
+    bool has_comment_statement; /* COMMENT ON has set the comment, and DESCRIBE repeats it */
+    bool compact;               /* WITH COMPACT STORAGE: see model_table_writes_row_markers() */
     bool allow_auto_snapshot, incremental_backups; /* both default to true */
     bool transactional; /* transactional_mode = 'full': every read and write is a transaction */
     struct base_slice speculative_retry, additional_write_policy, read_repair, memtable;
@@ -323,17 +325,16 @@ bool model_table_has_counters(const struct model_table *table);
  * NULL if there is none. Updating that column moves the row within the view. */
 const struct model_column *model_view_extra_key_column(const struct model_table *view,
                                                        const struct model_table *table);
-/* Returns true for a valid keyspace or table name: [a-zA-Z0-9_]{1,48}, as in Cassandra. */
+/* Returns true for a valid table or index name: [a-zA-Z0-9_]{1,222}, as in Cassandra. */
 bool model_name_valid(struct base_slice name);
+/* Returns true for a valid name of at most MODEL_SHORT_NAME_LEN_MAX characters. */
+bool model_short_name_valid(struct base_slice name);
 
 /* Returns the index called `name`, or NULL. Also sets *table to its table, unless `table` is
  * NULL. */
 const struct model_index *model_keyspace_find_index(const struct model_keyspace *keyspace,
                                                     struct base_slice name,
                                                     const struct model_table **table);
-#define MODEL_INDEX_NAME_LEN_MAX 222
-/* Returns true for a valid index name: [a-zA-Z0-9_]{1,222}. */
-bool model_index_name_valid(struct base_slice name);
 /* Returns true if the column's type and its role in the primary key allow an index with this target
  * (Cassandra: CreateIndexStatement). */
 bool model_index_is_valid_target(const struct model_table *table, const struct model_column *column,
@@ -383,8 +384,8 @@ struct model_change {
     /* Distinguishes identical changes from different proposers. Zero on a standalone node. */
     struct base_uuid proposal;
 };
-/* Returns whether the definition in the change has a constraint, a mask, an annotation or SASI
- * options. A cluster may use these only after all of its members have been upgraded. */
+/* Returns whether the definition in the change has a constraint, a mask, an annotation, a SASI
+ * index or a long table name. A cluster may use these only after all of its members have been upgraded. */
 bool model_change_has_attributes(const struct model_change *change);
 /* Encode and decode a metadata log entry (docs/formats/catalog.md). Encoding appends to `out`;
  * decoding allocates in `arena` and returns CORRUPT, VERSION or NOMEM on failure. A user type

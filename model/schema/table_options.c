@@ -21,7 +21,7 @@ static const struct model_option compression[] = {{LIT("chunk_length_in_kb"), LI
 /* The entries are in the order that DESCRIBE prints them. Each starts with the name, the kind, the
  * member's offset and `stored`. That fourth field is the option's 1-based position in the catalog
  * encoding or, for a BOOL, its bit in the flags byte (docs/formats/catalog.md). The bit 0x08 is
- * taken by OPTION_COMPACT in codec.c. */
+ * taken by OPTION_COMPACT in codec_private.h, and 0x20 by OPTION_COMMENT_STATEMENT. */
 const struct model_table_option model_table_option_list[] = {
     {"additional_write_policy", MODEL_OPTION_TEXT, AT(additional_write_policy), 10,
      .text = LIT("99p")},

@@ -11,6 +11,7 @@
 
 enum {
     CAPITAL_I_WITH_DOT = 0x130,
+    DOTLESS_I = 0x131,
     COMBINING_DOT_ABOVE = 0x307,
     CAPITAL_SIGMA = 0x3a3,
     FINAL_SIGMA = 0x3c2,
@@ -86,6 +87,21 @@ static int put_lower_case(struct base_slice text, struct base_buf *out)
             follows_cased = is_cased(c);
     }
     return rc;
+}
+
+/* Makes texts equal that have the same upper case. Unicode's full case folding does this for every
+ * letter but the dotless i. */
+static int put_case_folded(struct base_slice text, struct base_buf *out)
+{
+    while (text.len) {
+        int32_t parts[FOLDED_LEN_MAX];
+        const int32_t c = take_code_point(&text);
+        const utf8proc_ssize_t count = utf8proc_decompose_char(
+            c == DOTLESS_I ? 'i' : c, parts, BASE_COUNT(parts), UTF8PROC_CASEFOLD, NULL);
+        for (utf8proc_ssize_t i = 0; i < count && i < FOLDED_LEN_MAX; i++)
+            BASE_TRY(put_code_point(parts[i], out));
+    }
+    return BASE_OK;
 }
 
 /* Normalization form C. */
@@ -229,8 +245,8 @@ static int put_ascii(unsigned analysis, struct base_slice text, struct base_buf 
 int model_analyze_text(unsigned analysis, struct base_slice text, struct base_buf *out)
 {
     /* Step i belongs to the bit 1 << i of enum model_analysis. */
-    static int (*const steps[])(struct base_slice,
-                                struct base_buf *) = {put_lower_case, put_normalized, put_folded};
+    static int (*const steps[])(struct base_slice, struct base_buf *) = {
+        put_lower_case, put_normalized, put_folded, put_case_folded};
     BASE_ASSERT(analysis <= MODEL_ANALYSIS_ALL);
     if (base_ascii_valid(text))
         return put_ascii(analysis, text, out);

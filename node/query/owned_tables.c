@@ -26,7 +26,7 @@
 #define ORIGINAL_KEY "sqlite_original_id"
 #define PREFIX_LEN 37 /* of the owning database's entry: the table's ID and a space */
 #define ID_SUFFIX_BYTES 6
-#define STEM_LEN_MAX (MODEL_NAME_LEN_MAX - 1 - 2 * ID_SUFFIX_BYTES)
+#define STEM_LEN_MAX (MODEL_SHORT_NAME_LEN_MAX - 1 - 2 * ID_SUFFIX_BYTES)
 
 /* Returns at most `len_max` bytes of the name in lower case, with '_' for each byte that a CQL name
  * cannot contain. */
@@ -38,7 +38,7 @@ static struct node_cql_name fold_name(const char *sql_name, size_t len_max)
         name.text[i] = c;
         if (c >= 'A' && c <= 'Z')
             name.text[i] = (char)(c - 'A' + 'a');
-        else if (!model_name_valid(base_slice(&sql_name[i], 1)))
+        else if (!model_short_name_valid(base_slice(&sql_name[i], 1)))
             name.text[i] = '_';
     }
     return name;
@@ -55,8 +55,9 @@ struct node_cql_name node_make_provisional_name(const char *sql_name, struct bas
 
 struct node_cql_name node_make_preferred_name(const char *sql_name, struct base_uuid id)
 {
-    return model_name_valid(base_slice_str(sql_name)) ? fold_name(sql_name, MODEL_NAME_LEN_MAX)
-                                                      : node_make_provisional_name(sql_name, id);
+    return model_short_name_valid(base_slice_str(sql_name))
+               ? fold_name(sql_name, MODEL_SHORT_NAME_LEN_MAX)
+               : node_make_provisional_name(sql_name, id);
 }
 
 bool node_may_be_named_after(struct base_slice name, const char *sql_name)
@@ -65,7 +66,8 @@ bool node_may_be_named_after(struct base_slice name, const char *sql_name)
         node_make_preferred_name(sql_name, (struct base_uuid){0});
     const size_t len = strlen(preferred.text),
                  stem_len =
-                     len - (model_name_valid(base_slice_str(sql_name)) ? 0 : 2 * ID_SUFFIX_BYTES);
+                     len -
+                     (model_short_name_valid(base_slice_str(sql_name)) ? 0 : 2 * ID_SUFFIX_BYTES);
     bool matches = name.len == len && memcmp(name.data, preferred.text, stem_len) == 0;
     for (size_t i = stem_len; matches && i < len; i++)
         matches = isxdigit(name.data[i]);
@@ -86,7 +88,8 @@ struct base_slice node_get_name_stem(const struct model_table *table)
 struct base_uuid node_make_adopted_id(const struct model_table *table, const char *sql_name)
 {
     struct base_uuid id = table->id;
-    for (size_t i = 0; i < ID_SUFFIX_BYTES && !model_name_valid(base_slice_str(sql_name)); i++) {
+    for (size_t i = 0; i < ID_SUFFIX_BYTES && !model_short_name_valid(base_slice_str(sql_name));
+         i++) {
         const char *digits =
             (const char *)table->name.data + table->name.len - 2 * (ID_SUFFIX_BYTES - i);
         id.b[i] = (uint8_t)strtoul((char[]){digits[0], digits[1], 0}, NULL, 16);

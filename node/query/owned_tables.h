@@ -13,7 +13,7 @@ struct node_cql_name {
 };
 
 /* Returns the CQL name that an owned table should have: its SQL name in lower case, or the
- * provisional name if that is not a valid CQL name. */
+ * provisional name if that is not a valid short name. */
 struct node_cql_name node_make_preferred_name(const char *sql_name, struct base_uuid id);
 /* Returns the CQL name that an owned table has while the preferred one is taken. It consists of the
  * start of the SQL name and a part of the ID. */

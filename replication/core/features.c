@@ -32,7 +32,9 @@ const struct repl_feature_info repl_features[REPL_FEATURE_COUNT] = {
     [REPL_FEATURE_VECTOR_INDEXES] = {"vector indexes", 5},
     [REPL_FEATURE_FILTER_OPS] = {"filters with NOT, LIKE or != on a map entry", 5},
     [REPL_FEATURE_SCHEMA_ATTRIBUTES] =
-        {"constraints, masks, comments, labels, SASI indexes and views with negations or LIKE", 5},
+        {"constraints, masks, comments, labels, SASI indexes, table names over 48 characters "
+         "and views with negations or LIKE",
+         5},
     /* Always belongs to the next version, so that tests can upgrade to it (tests/upgrade). */
     [REPL_FEATURE_TEST_ONLY] = {"made-up tables", BASE_VERSION_GREATEST + 1},
 };

@@ -42,6 +42,7 @@ script_tests += \
 	tests/proc/sql_test \
 	tests/proc/table_activity_test \
 	tests/proc/annotations_test \
+	tests/proc/schema_transfer_test \
 	tests/proc/table_options_test \
 	tests/proc/cql_constraints_test \
 	tests/proc/tombstones_test \

@@ -94,7 +94,7 @@ int vtabi_find_namesake(const struct model_schema *store, const struct vtabi_rec
 {
     const struct model_keyspace *keyspace =
         model_schema_keyspace(store, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE));
-    const bool has_id = !model_name_valid(base_slice_str(sql_name));
+    const bool has_id = !model_short_name_valid(base_slice_str(sql_name));
     *out = NULL;
     for (size_t i = 0; keyspace && i < keyspace->table_count; i++) {
         const struct model_table *table = keyspace->tables[i];

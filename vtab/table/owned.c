@@ -457,9 +457,10 @@ int vtabi_owned_detach(const struct vtabi_table *table, struct base_err *err)
 
 int vtabi_owned_prepare_attach(const struct vtabi_table *table, struct base_err *err)
 {
-    if (!model_name_valid(table->cql_name))
+    if (!model_short_name_valid(table->cql_name))
         return base_err_set(err, BASE_E_INVALID,
-                            "the name %s is not valid in CQL; add table='NAME' to the definition "
+                            "the name %s is too long or not valid in CQL; "
+                            "add table='NAME' to the definition "
                             "(ringlet_tables lists the names of copied tables)",
                             table->name);
     struct model_schema *schema = node_schema(table->link->node);

@@ -349,8 +349,6 @@ TEST(tables_that_make_no_sense_are_refused)
         {"t", "p k int; r k text", BASE_E_INVALID},          /* duplicate across kinds */
         {"a-b", "p k int", BASE_E_INVALID},
         {"", "p k int", BASE_E_INVALID},
-        /* 49 characters */
-        {"a123456789012345678901234567890123456789012345678", "p k int", BASE_E_INVALID},
     };
     for (size_t i = 0; i < BASE_COUNT(bad); i++) {
         c = make_create_table(schema, make_table(&arena, "lab", bad[i].name, bad[i].columns));
@@ -606,12 +604,12 @@ TEST(newer_encoding_version_is_rejected)
 
 TEST(names)
 {
-    ck_assert(model_name_valid(S("abc_9Z")));
-    ck_assert(model_name_valid(S("a12345678901234567890123456789012345678901234567")));
-    ck_assert(!model_name_valid(S("a123456789012345678901234567890123456789012345678")));
-    ck_assert(!model_name_valid(S("")));
-    ck_assert(!model_name_valid(S("a.b")));
-    ck_assert(!model_name_valid(S("caf\xc3\xa9")));
+    ck_assert(model_short_name_valid(S("abc_9Z")));
+    ck_assert(model_short_name_valid(S("a12345678901234567890123456789012345678901234567")));
+    ck_assert(!model_short_name_valid(S("a123456789012345678901234567890123456789012345678")));
+    ck_assert(!model_short_name_valid(S("")));
+    ck_assert(!model_short_name_valid(S("a.b")));
+    ck_assert(!model_short_name_valid(S("caf\xc3\xa9")));
 }
 
 /* Indexes. */

@@ -19,6 +19,8 @@ static const struct {
     {NFC | ASCII, "Oslo", "Oslo"},
     {0, "Åre", "Åre"},
     {LOWER, "ÅRE ДОМ ẞ", "åre дом ß"},
+    {LOWER | MODEL_ANALYSIS_CASE_FOLD, "Éß ı ﬁ ΑΣ \u212a \u13a0\uab70",
+     "éss i fi ασ k \u13a0\u13a0"},
     {LOWER, "İ", "i\u0307"},
     {LOWER, "ΟΔΟΣ ΣΑΣΑ Σ ΑΣ'Α", "οδος σασα σ ασ'α"},
     {LOWER, "E\u0301", "e\u0301"},

@@ -79,7 +79,7 @@ TEST(rolling_upgrade_enables_features_last)
     log_world_end();
 }
 
-TEST(schema_attributes_wait_for_version_5)
+TEST_LOOP(schema_attributes_wait_for_version_5, 0, 3)
 {
     struct cluster_options o;
     cluster_options_init(&o);
@@ -92,7 +92,12 @@ TEST(schema_attributes_wait_for_version_5)
     log_run_until_all_serve(30 * CLUSTER_S);
     log_run_until_done(log_create(1, "lab"));
     struct model_table *table = make_table(&lw.arena, "lab", "t", "p k int");
-    table->label = BASE_SLICE_LIT("x");
+    if (_i == 0)
+        table->label = BASE_SLICE_LIT("x");
+    else if (_i == 1)
+        table->name = BASE_SLICE_LIT("a123456789012345678901234567890123456789012345678");
+    else
+        table->options.has_comment_statement = true;
     for (int is_upgraded = 0; is_upgraded <= 1; is_upgraded++) {
         if (is_upgraded)
             restart_as(0, first);

@@ -1,411 +1,17 @@
-/* Serialization of schema changes and snapshots. docs/formats/catalog.md specifies the format.
- * The file is over 800 lines because the encoder and the decoder must change together.
+/* Decoding of schema changes and snapshots (docs/formats/catalog.md).
  *
  * The input comes from disk or a peer and is untrusted. Every count is checked against the
  * remaining bytes before allocating, types nest no deeper than MODEL_TYPE_DEPTH_MAX, and a snapshot
- * must pass modeli_schema_build(). Outside its definition a user type is encoded by name only, so
- * the encoding cannot grow beyond what was declared. */
-#include "model/schema/index_options.h"
-#include "model/schema/mask.h"
-#include "model/schema/sasi.h"
+ * must pass modeli_schema_build(). */
+#include "model/schema/codec_private.h"
 #include "model/schema/schema_private.h"
 #include "model/type/type.h"
 
-/* Table formats. The encoder uses the oldest format that can represent the data, so that older
- * versions can read it; for example, FORMAT_INDEXED is used only if a table has or had an index. A
- * snapshot's version byte is its format. A change's is twice the format, minus one if it has no
- * proposal id. */
-enum format {
-    FORMAT_PLAIN = 1,
-    FORMAT_INDEXED = 2,
-    FORMAT_VIEWS = 3,
-    FORMAT_VIEW_CONDITIONS = 4, /* model_view_has_extended_conditions */
-    FORMAT_TRUNCATED_EPOCH = 5,
-    FORMAT_INDEX_OPTIONS = 6,
-    FORMAT_VECTOR_INDEXES = 7,
-    FORMAT_ATTRIBUTES = 8, /* model_change_has_attributes */
-    FORMAT_LATEST = FORMAT_ATTRIBUTES,
-};
-enum { TYPE_FROZEN = 0x01 };
-enum { KEYSPACE_DURABLE = 0x01, KEYSPACE_GROWS = 0x02, KEYSPACE_HAS_ID = 0x04 };
-enum { COLUMN_DESCENDING = 0x01 };
-enum { DROPPED_STATIC = 0x01, DROPPED_MASKED = 0x02 };
-enum { CONDITION_NEGATED = 0x80 };
-/* The flags byte of the table options follows the option at position OPTION_FLAGS_AFTER. COMPACT
- * STORAGE has a flag but is not a named option. */
-enum { OPTION_FLAGS_AFTER = 8, OPTION_COMPACT = 0x08 };
-
-/* Returns the option at 1-based position `slot` of the encoding, or NULL past the last one. */
-static const struct model_table_option *find_option_at(unsigned slot)
-{
-    for (size_t i = 0; i < model_table_option_count; i++)
-        if (model_table_option_list[i].kind != MODEL_OPTION_BOOL &&
-            model_table_option_list[i].stored == slot)
-            return &model_table_option_list[i];
-    return NULL;
-}
-
-/* Encoding. */
-
-static void put_uuid(struct base_buf *out, struct base_uuid id)
-{
-    base_buf_add(out, id.b, sizeof id.b);
-}
-
-static void put_double(struct base_buf *out, double v)
-{
-    uint64_t bits;
-    memcpy(&bits, &v, sizeof bits);
-    base_buf_add_le64(out, bits);
-}
-
-static void put_options(struct base_buf *out, const struct model_options *options)
-{
-    base_buf_add_varint(out, options->count);
-    for (size_t i = 0; i < options->count; i++) {
-        base_buf_add_bytes(out, options->items[i].key);
-        base_buf_add_bytes(out, options->items[i].value);
-    }
-}
-
-static void put_annotation(struct base_buf *out, struct model_annotation annotation)
-{
-    base_buf_add_bytes(out, annotation.comment);
-    base_buf_add_bytes(out, annotation.label);
-}
-
-static void put_type(struct base_buf *out, const struct model_type *type)
-{
-    base_buf_add_u8(out, (uint8_t)type->kind);
-    if (model_type_scalar(type->kind))
-        return;
-    base_buf_add_u8(out, type->frozen ? TYPE_FROZEN : 0);
-    if (type->kind == MODEL_TYPE_UDT) {
-        base_buf_add_bytes(out, type->keyspace);
-        base_buf_add_bytes(out, type->name);
-        return;
-    }
-    if (type->kind == MODEL_TYPE_VECTOR)
-        base_buf_add_varint(out, type->dimension);
-    if (type->kind == MODEL_TYPE_TUPLE)
-        base_buf_add_varint(out, type->param_count);
-    for (uint32_t i = 0; i < type->param_count; i++)
-        put_type(out, type->params[i]);
-}
-
-/* Encodes the definition of a user type, which is its list of fields. */
-static void put_fields(struct base_buf *out, const struct model_type *type, enum format format)
-{
-    base_buf_add_varint(out, type->param_count);
-    for (uint32_t i = 0; i < type->param_count; i++) {
-        base_buf_add_bytes(out, type->field_names[i]);
-        put_type(out, type->params[i]);
-    }
-    for (size_t i = 0; format >= FORMAT_ATTRIBUTES && i <= type->param_count; i++)
-        put_annotation(out,
-                       type->annotations ? type->annotations[i] : (struct model_annotation){0});
-}
-
-static void put_option_flags(struct base_buf *out, const struct model_table_options *o)
-{
-    unsigned flags = o->compact ? OPTION_COMPACT : 0;
-    for (size_t i = 0; i < model_table_option_count; i++) {
-        const struct model_table_option *option = &model_table_option_list[i];
-        if (option->kind == MODEL_OPTION_BOOL && *model_table_option_get_ref(o, option).flag)
-            flags |= option->stored;
-    }
-    base_buf_add_u8(out, (uint8_t)flags);
-}
-
-static void put_table_options(struct base_buf *out, const struct model_table_options *o)
-{
-    const struct model_table_option *option;
-    for (unsigned slot = 1; (option = find_option_at(slot)); slot++) {
-        union model_table_option_ref at = model_table_option_get_ref(o, option);
-        if (option->kind == MODEL_OPTION_I32)
-            base_buf_add_varint(out, base_zigzag(*at.i32));
-        else if (option->kind == MODEL_OPTION_DOUBLE)
-            put_double(out, *at.number);
-        else if (option->kind == MODEL_OPTION_TEXT)
-            base_buf_add_bytes(out, *at.text);
-        else
-            put_options(out, at.map);
-        if (slot == OPTION_FLAGS_AFTER)
-            put_option_flags(out, o);
-    }
-}
-
-static void put_indexes(struct base_buf *out, const struct model_table *table, enum format format)
-{
-    base_buf_add_varint(out, table->next_index_id ? table->next_index_id : 1);
-    base_buf_add_varint(out, table->index_count);
-    for (size_t i = 0; i < table->index_count; i++) {
-        base_buf_add_varint(out, table->indexes[i].id);
-        base_buf_add_bytes(out, table->indexes[i].name);
-        base_buf_add_varint(out, table->indexes[i].column);
-        base_buf_add_u8(out, (uint8_t)table->indexes[i].target);
-        base_buf_add_bytes(out, table->indexes[i].index_class);
-        if (format >= FORMAT_INDEX_OPTIONS) {
-            base_buf_add_u8(out, table->indexes[i].named_options);
-            base_buf_add_u8(out, table->indexes[i].analysis);
-        }
-        if (format >= FORMAT_VECTOR_INDEXES) {
-            base_buf_add_u8(out, table->indexes[i].metric);
-            base_buf_add_varint(out, table->indexes[i].metric_spelling);
-        }
-        if (format >= FORMAT_ATTRIBUTES)
-            put_options(out, &table->indexes[i].sasi_options);
-    }
-}
-
-static bool table_has_attributes(const struct model_table *table)
-{
-    for (size_t i = 0; i < table->column_count; i++) {
-        const struct model_column *column = &table->columns[i];
-        if (column->check.len || column->mask.len || model_annotation_is_set(column->annotation))
-            return true;
-    }
-    for (size_t i = 0; i < table->index_count; i++)
-        if (model_index_is_sasi(&table->indexes[i]))
-            return true;
-    for (size_t i = 0; table->view && i < table->view->condition_count; i++)
-        if (table->view->conditions[i].is_negated ||
-            table->view->conditions[i].test == MODEL_VIEW_LIKE)
-            return true;
-    return table->label.len > 0 || model_mask_was_dropped(table, NULL);
-}
-
-static bool type_has_annotations(const struct model_type *type)
-{
-    for (size_t i = 0; type->annotations && i <= type->param_count; i++)
-        if (model_annotation_is_set(type->annotations[i]))
-            return true;
-    return false;
-}
-
-/* Returns the oldest format that can represent the table. */
-static enum format format_of_table(const struct model_table *table)
-{
-    if (table_has_attributes(table))
-        return FORMAT_ATTRIBUTES;
-    if (model_table_has_vector_index(table))
-        return FORMAT_VECTOR_INDEXES;
-    if (model_table_has_index_options(table))
-        return FORMAT_INDEX_OPTIONS;
-    if (table->truncated_epoch)
-        return FORMAT_TRUNCATED_EPOCH;
-    if (table->view)
-        return model_view_has_extended_conditions(table->view) ? FORMAT_VIEW_CONDITIONS
-                                                               : FORMAT_VIEWS;
-    const bool had_index = table->next_index_id > 1;
-    return had_index ? FORMAT_INDEXED : FORMAT_PLAIN;
-}
-
-/* Returns the oldest format that can represent the keyspaces and their contents. */
-static enum format format_of_keyspaces(const struct model_keyspace *keyspaces, size_t count)
-{
-    enum format format = FORMAT_PLAIN;
-    for (size_t i = 0; i < count; i++) {
-        bool is_annotated = model_annotation_is_set(keyspaces[i].annotation);
-        for (size_t k = 0; k < keyspaces[i].type_count; k++)
-            is_annotated |= type_has_annotations(keyspaces[i].types[k].type);
-        if (is_annotated && format < FORMAT_ATTRIBUTES)
-            format = FORMAT_ATTRIBUTES;
-        for (size_t k = 0; k < keyspaces[i].table_count; k++)
-            if (format_of_table(keyspaces[i].tables[k]) > format)
-                format = format_of_table(keyspaces[i].tables[k]);
-    }
-    return format;
-}
-
-/* Returns the oldest format that can represent the change. Its parts have their own formats. */
-static enum format format_of_change(const struct model_change *c)
-{
-    switch (c->kind) {
-    case MODEL_CHANGE_KEYSPACE_CREATE:
-    case MODEL_CHANGE_KEYSPACE_ALTER:
-        return model_annotation_is_set(c->keyspace_new->annotation) ? FORMAT_ATTRIBUTES
-                                                                    : FORMAT_PLAIN;
-    case MODEL_CHANGE_TYPE_CREATE:
-    case MODEL_CHANGE_TYPE_ALTER:
-        return type_has_annotations(c->type_new) ? FORMAT_ATTRIBUTES : FORMAT_PLAIN;
-    case MODEL_CHANGE_TABLE_CREATE:
-    case MODEL_CHANGE_TABLE_ALTER:
-        return format_of_table(c->table_new);
-    default:
-        return FORMAT_PLAIN;
-    }
-}
-
-bool model_change_has_attributes(const struct model_change *change)
-{
-    return format_of_change(change) >= FORMAT_ATTRIBUTES;
-}
-
-/* Encodes a view definition, or a single 0 byte if `view` is NULL. */
-static void put_view(struct base_buf *out, const struct model_view *view, enum format format)
-{
-    base_buf_add_u8(out, view != NULL);
-    if (!view)
-        return;
-    put_uuid(out, view->table_id);
-    base_buf_add_u8(out, view->all_columns);
-    base_buf_add_varint(out, view->condition_count);
-    for (size_t i = 0; i < view->condition_count; i++) {
-        base_buf_add_varint(out, view->conditions[i].column);
-        if (format >= FORMAT_VIEW_CONDITIONS)
-            base_buf_add_varint(out, view->conditions[i].extra_column_count);
-        base_buf_add_u8(out, (uint8_t)(view->conditions[i].test |
-                                       (view->conditions[i].is_negated ? CONDITION_NEGATED : 0)));
-        base_buf_add_bytes(out, view->conditions[i].value);
-    }
-}
-
-static void put_table(struct base_buf *out, const struct model_table *table, enum format format)
-{
-    put_uuid(out, table->id);
-    base_buf_add_bytes(out, table->keyspace);
-    base_buf_add_bytes(out, table->name);
-    base_buf_add_varint(out, table->next_column_id);
-    base_buf_add_varint(out, base_zigzag(table->truncated_us));
-    base_buf_add_varint(out, table->partition_key_count);
-    base_buf_add_varint(out, table->clustering_count);
-    base_buf_add_varint(out, table->static_count);
-    base_buf_add_varint(out, table->column_count);
-    for (size_t i = 0; i < table->column_count; i++) {
-        base_buf_add_varint(out, table->columns[i].id);
-        base_buf_add_u8(out, table->columns[i].descending ? COLUMN_DESCENDING : 0u);
-        base_buf_add_bytes(out, table->columns[i].name);
-        put_type(out, table->columns[i].type);
-        if (format >= FORMAT_ATTRIBUTES) {
-            base_buf_add_bytes(out, table->columns[i].check);
-            base_buf_add_bytes(out, table->columns[i].mask);
-            put_annotation(out, table->columns[i].annotation);
-        }
-    }
-    base_buf_add_varint(out, table->dropped_count);
-    for (size_t i = 0; i < table->dropped_count; i++) {
-        base_buf_add_varint(out, table->dropped[i].id);
-        base_buf_add_u8(out, (uint8_t)((table->dropped[i].is_static ? DROPPED_STATIC : 0) |
-                                       (table->dropped[i].was_masked ? DROPPED_MASKED : 0)));
-        base_buf_add_varint(out, base_zigzag(table->dropped[i].dropped_us));
-        base_buf_add_bytes(out, table->dropped[i].name);
-        put_type(out, table->dropped[i].type);
-    }
-    put_table_options(out, &table->options);
-    if (format >= FORMAT_INDEXED)
-        put_indexes(out, table, format);
-    if (format >= FORMAT_VIEWS)
-        put_view(out, table->view, format);
-    if (format >= FORMAT_TRUNCATED_EPOCH)
-        base_buf_add_varint(out, table->truncated_epoch);
-    if (format >= FORMAT_ATTRIBUTES)
-        base_buf_add_bytes(out, table->label);
-}
-
-static void put_keyspace_options(struct base_buf *out, const struct model_keyspace *ks,
-                                 enum format format)
-{
-    const bool has_id = !model_uuid_is_zero(ks->id);
-    base_buf_add_u8(out,
-                    (uint8_t)((ks->durable_writes ? KEYSPACE_DURABLE : 0u) |
-                              (ks->grows ? KEYSPACE_GROWS : 0u) | (has_id ? KEYSPACE_HAS_ID : 0u)));
-    if (has_id)
-        put_uuid(out, ks->id);
-    put_options(out, &ks->replication);
-    if (format >= FORMAT_ATTRIBUTES)
-        put_annotation(out, ks->annotation);
-}
-
-static void put_parts(struct base_buf *out, const struct model_change *change)
-{
-    struct base_buf part;
-    base_buf_init(&part, SIZE_MAX / 2);
-    if (change->part_count > MODEL_CHANGE_PARTS_MAX)
-        base_buf_record(out, BASE_E_LIMIT);
-    base_buf_add_varint(out, change->part_count);
-    for (size_t i = 0; !out->failure && i < change->part_count; i++) {
-        base_buf_reset(&part);
-        base_buf_record(out, model_change_encode(&change->parts[i], &part));
-        base_buf_add_bytes(out, base_buf_view(&part));
-    }
-    base_buf_fini(&part);
-}
-
-int model_change_encode(const struct model_change *change, struct base_buf *out)
-{
-    size_t start = out->len;
-    bool has_proposal_id = !model_uuid_is_zero(change->proposal);
-    enum format format = format_of_change(change);
-    base_buf_add_u8(out, (uint8_t)(2 * (unsigned)format - !has_proposal_id));
-    if (has_proposal_id)
-        put_uuid(out, change->proposal);
-    base_buf_add_u8(out, (uint8_t)change->kind);
-    base_buf_add_varint(out, change->expected_epoch);
-    base_buf_add_bytes(out, change->keyspace);
-    base_buf_add_bytes(out, change->name);
-    switch (change->kind) {
-    case MODEL_CHANGE_KEYSPACE_CREATE:
-    case MODEL_CHANGE_KEYSPACE_ALTER:
-        put_keyspace_options(out, change->keyspace_new, format);
-        break;
-    case MODEL_CHANGE_TYPE_CREATE:
-    case MODEL_CHANGE_TYPE_ALTER:
-        put_fields(out, change->type_new, format);
-        break;
-    case MODEL_CHANGE_TABLE_CREATE:
-    case MODEL_CHANGE_TABLE_ALTER:
-        put_table(out, change->table_new, format);
-        break;
-    case MODEL_CHANGE_TABLE_TRUNCATE:
-        put_uuid(out, change->table_id);
-        base_buf_add_varint(out, base_zigzag(change->time_us));
-        break;
-    case MODEL_CHANGE_TABLE_DROP:
-        put_uuid(out, change->table_id);
-        break;
-    case MODEL_CHANGE_TOPOLOGY:
-        base_buf_add_bytes(out, change->topology);
-        break;
-    case MODEL_CHANGE_TABLES_REPLACE:
-        put_parts(out, change);
-        break;
-    case MODEL_CHANGE_KEYSPACE_DROP:
-    case MODEL_CHANGE_TYPE_DROP:
-        break;
-    }
-    return base_buf_end_or_undo(out, start);
-}
-
-int model_schema_encode(const struct model_schema *schema, struct base_buf *out)
-{
-    size_t start = out->len;
-    enum format format = format_of_keyspaces(schema->keyspaces, schema->keyspace_count);
-    base_buf_add_u8(out, (uint8_t)format);
-    base_buf_add_varint(out, schema->epoch);
-    base_buf_add_varint(out, schema->keyspace_count);
-    for (size_t i = 0; i < schema->keyspace_count; i++) {
-        const struct model_keyspace *ks = &schema->keyspaces[i];
-        base_buf_add_bytes(out, ks->name);
-        put_keyspace_options(out, ks, format);
-        base_buf_add_varint(out, ks->type_count);
-        for (size_t k = 0; k < ks->type_count; k++) {
-            base_buf_add_bytes(out, ks->types[k].name);
-            put_fields(out, ks->types[k].type, format);
-        }
-        base_buf_add_varint(out, ks->table_count);
-        for (size_t k = 0; k < ks->table_count; k++)
-            put_table(out, ks->tables[k], format);
-    }
-    return base_buf_end_or_undo(out, start);
-}
-
 /* Decoder state. A failed read yields zero, and `rc` keeps the first error. */
-
 struct decoder {
     struct base_reader in;
     struct base_arena *arena;
-    enum format format;
+    enum modeli_format format;
     int rc;
 };
 
@@ -589,6 +195,7 @@ static void get_option_flags(struct decoder *d, struct model_table_options *o)
 {
     uint8_t flags = get_u8(d);
     o->compact = flags & OPTION_COMPACT;
+    o->has_comment_statement = flags & OPTION_COMMENT_STATEMENT;
     for (size_t i = 0; i < model_table_option_count; i++) {
         const struct model_table_option *option = &model_table_option_list[i];
         if (option->kind == MODEL_OPTION_BOOL)
@@ -599,7 +206,7 @@ static void get_option_flags(struct decoder *d, struct model_table_options *o)
 static void get_table_options(struct decoder *d, struct model_table_options *o)
 {
     const struct model_table_option *option;
-    for (unsigned slot = 1; (option = find_option_at(slot)); slot++) {
+    for (unsigned slot = 1; (option = modeli_find_option_at(slot)); slot++) {
         union model_table_option_ref at = model_table_option_get_ref(o, option);
         if (option->kind == MODEL_OPTION_I32)
             *at.i32 = get_i32(d);
@@ -815,7 +422,7 @@ static int decode_change(struct base_arena *arena, struct base_slice bytes, bool
         return base_err_set(err, BASE_E_VERSION,
                             "schema change: unsupported format version %u (supported: 1 to %d)",
                             (unsigned)version, 2 * FORMAT_LATEST);
-    d.format = (enum format)((version + 1) / 2);
+    d.format = (enum modeli_format)((version + 1) / 2);
     struct model_change c = {0};
     if (version && version % 2 == 0) {
         c.proposal = get_uuid(&d);
@@ -829,7 +436,7 @@ static int decode_change(struct base_arena *arena, struct base_slice bytes, bool
         c.kind == MODEL_CHANGE_TABLE_ALTER || c.kind == MODEL_CHANGE_TABLE_DROP;
     if (require(&d, !is_part || may_be_part))
         get_change_body(&d, &c);
-    if (d.rc == BASE_OK && d.format != format_of_change(&c))
+    if (d.rc == BASE_OK && d.format != modeli_format_of_change(&c))
         d.rc = BASE_E_CORRUPT; /* the format must be the oldest that fits */
     if (d.rc == BASE_E_VERSION)
         return base_err_set(
@@ -876,13 +483,13 @@ int model_schema_decode(struct base_slice bytes, struct model_schema **out, stru
         return base_err_set(err, BASE_E_VERSION,
                             "schema: unsupported format version %u (supported: %d to %d)",
                             (unsigned)version, FORMAT_PLAIN, FORMAT_LATEST);
-    d.format = (enum format)version;
+    d.format = (enum modeli_format)version;
     draft.epoch = get_varint(&d);
     struct model_keyspace *keyspaces = get_array(&d, 5, sizeof *keyspaces, &draft.keyspace_count);
     for (size_t i = 0; i < draft.keyspace_count; i++)
         get_keyspace(&d, &keyspaces[i]);
     draft.keyspaces = keyspaces;
-    if (d.rc == BASE_OK && d.format != format_of_keyspaces(keyspaces, draft.keyspace_count))
+    if (d.rc == BASE_OK && d.format != modeli_format_of_keyspaces(keyspaces, draft.keyspace_count))
         d.rc = BASE_E_CORRUPT; /* the format must be the oldest that fits */
     int rc = end_decoding(&d, "schema", bytes, err);
     if (rc == BASE_OK) {
