@@ -46,21 +46,19 @@ static void note_selector(const struct model_column **use, const struct model_ta
     }
 }
 
-/* Notes the columns by which a SELECT chooses, orders or groups the rows of `table`. The order and
+/* Notes the columns by which a SELECT chooses, orders or groups its rows. The stored order and
  * the groups of the primary key do not count, because they involve no value from the client. */
 static void note_row_choice(const struct model_column **use, const struct model_table *owner,
-                            const struct model_table *table, const struct cql_statement *s)
+                            const struct cql_prepared *p)
 {
+    const struct cql_statement *s = p->statement;
+    const struct model_table *table = p->table;
     note_relations(use, owner, s->where);
     for (size_t i = 0; table->view && i < table->view->condition_count; i++)
         if (table->view->conditions[i].test != MODEL_VIEW_NOT_NULL)
             note(use, model_table_column_by_id(owner, table->view->conditions[i].column));
-    for (const struct cql_name_item *item = s->select.order_by; item; item = item->next) {
-        const struct model_column *column = model_table_column(table, item->name);
-        if (column &&
-            (column->kind != MODEL_COLUMN_CLUSTERING || column->type->kind == MODEL_TYPE_VECTOR))
-            note(use, column);
-    }
+    if (p->sorts_rows)
+        note_names(use, owner, s->select.order_by);
     for (const struct cql_term *term = s->select.group_by; term; term = term->next)
         if (term->kind != CQL_TERM_COLUMN)
             note_selector(use, owner, term, true, false);
@@ -109,7 +107,7 @@ struct cqli_mask_uses cqli_find_mask_uses(const struct cql_prepared *p,
     struct cqli_mask_uses uses = {0};
     if (p->kind == CQL_SELECT) {
         note_select(&uses, owner, s);
-        note_row_choice(&uses.tested, owner, p->table, s);
+        note_row_choice(&uses.tested, owner, p);
     } else if (p->kind == CQL_CREATE_VIEW) {
         note_relations(&uses.tested, owner, s->where);
     } else if (p->kind == CQL_ALTER_TABLE) {

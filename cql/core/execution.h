@@ -311,6 +311,7 @@ struct cql_prepared {
     const struct cqli_modify *modify; /* INSERT, UPDATE, DELETE, BATCH */
     const struct cqli_transaction *transaction;
     bool computes_from_row; /* an UPDATE in a transaction adds to a stored number or string */
+    bool sorts_rows;        /* the ORDER BY of a SELECT is not the stored order of one partition */
     /* The schemas of the cql_context. They are NULL in the parts of another statement. */
     const struct model_schema *schema, *system;
     /* The statements of a BATCH or TRANSACTION that read or write a table, linked by

@@ -175,6 +175,7 @@ int cqli_select_prepare(struct cqli_prepare *p, struct cql_prepared *out)
     cqli_fetch_finish(&select->fetch);
     select->accepts_batches = !select->query_vector && !select->ranks && can_use_batches(select);
     out->select = select;
+    out->sorts_rows = select->sorted || select->ranks || select->query_vector;
     out->columns = select->json ? json : select->columns;
     out->column_count = select->json ? 1 : select->selector_count;
     return BASE_OK;
