@@ -103,7 +103,8 @@ static int run_statement(struct check *c, struct base_slice text, struct base_er
     return rc;
 }
 
-static void check_script(struct check *c, struct base_slice rest)
+/* Reports the findings of a script. Returns an error only if the temporary store fails. */
+static int check_script(struct check *c, struct base_slice rest, struct base_err *failure)
 {
     const uint8_t *counted = rest.data;
     c->line = 1;
@@ -111,7 +112,7 @@ static void check_script(struct check *c, struct base_slice rest)
         struct base_slice text;
         const enum cli_statement_step step = cli_statement_next(&rest, &text);
         if (step == CLI_STATEMENT_NONE)
-            return;
+            break;
         if (step ==
             CLI_STATEMENT_INCOMPLETE) { /* The parser decides whether more than ';' is missing. */
             const uint8_t *end = rest.data + rest.len, *start = cli_token_next(&rest).text.data;
@@ -122,11 +123,16 @@ static void check_script(struct check *c, struct base_slice rest)
             c->line += *counted == '\n';
         struct base_err err = {0};
         const int rc = run_statement(c, text, &err);
+        if (rc == BASE_E_NOSPACE || rc == BASE_E_IO)
+            return base_err_set(failure, rc,
+                                "the temporary store failed; free some space or set TMPDIR: %s",
+                                base_err_message(&err, rc));
         if (rc != BASE_OK)
             report(c, "error", base_err_message(&err, rc));
         c->error_count += rc != BASE_OK;
         c->statement_count++;
     }
+    return BASE_OK;
 }
 
 /* Appends the contents of a file, or of the standard input if `path` is "-". */
@@ -155,11 +161,11 @@ static int check_file(struct check *c, const char *path, struct base_err *err)
     struct base_buf text;
     base_buf_init(&text, FILE_SIZE_MAX);
     c->path = path;
-    const int rc = read_script(path, &text, err);
+    int rc = read_script(path, &text, err);
     if (text.len >= 3 && memcmp(text.data, "\xef\xbb\xbf", 3) == 0) /* a byte order mark */
         memset(text.data, ' ', 3);
     if (rc == BASE_OK)
-        check_script(c, base_buf_view(&text));
+        rc = check_script(c, base_buf_view(&text), err);
     base_buf_fini(&text);
     return rc;
 }

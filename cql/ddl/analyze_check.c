@@ -62,6 +62,12 @@ int cqli_analyze_check(struct cqli_analysis *a, const struct cql_column_def *def
         if (model_check_put_term(&term, &encoded) != BASE_OK)
             return cqli_no_memory(a);
     }
+    const bool was_not_null = model_check_is_not_null(column);
     column->check = base_buf_view(&encoded);
+    if (was_not_null && def->constraints && !model_check_is_not_null(column))
+        cqli_ddl_warn(a,
+                      "Column '%.*s' is no longer NOT NULL, because CHECK replaces all its "
+                      "constraints; to keep it, add AND NOT NULL",
+                      BASE_SLICE_ARG(column->name));
     return model_check_validate(column, a->err);
 }

@@ -104,9 +104,13 @@ int cqli_update_check_row(struct cqli_update *u, struct base_slice pkey, struct 
             BASE_TRY(check_cell(u, column, &cell));
         else if (may_create && model_check_is_not_null(column) &&
                  !has_value_elsewhere(u, column, !ckey.len))
-            return fail_not_null(u, column,
-                                 "the statement may create a row, so give the column a value, or "
-                                 "use UPDATE with IF EXISTS");
+            return fail_not_null(
+                u, column,
+                u->run->saved_keys
+                    ? "a transaction's write may create a row, so give the column a value; to keep "
+                      "the stored one, read the row with LET and assign name.column"
+                    : "the statement may create a row, so give the column a value, or "
+                      "use UPDATE with IF EXISTS");
     }
     return BASE_OK;
 }

@@ -54,10 +54,12 @@ static int invalid_assignment_error(struct cqli_prepare *p, const struct cql_ass
                             "Invalid operation (%.*s[%.*s] = %.*s) for %s column %.*s",
                             BASE_SLICE_ARG(parsed->column), BASE_SLICE_ARG(parsed->element->source),
                             BASE_SLICE_ARG(value), kind, BASE_SLICE_ARG(parsed->column));
-    return base_err_set(p->err, BASE_E_INVALID,
-                        "Invalid operation (%.*s = %.*s) for %s column %.*s",
-                        BASE_SLICE_ARG(parsed->column), BASE_SLICE_ARG(value), kind,
-                        BASE_SLICE_ARG(parsed->column));
+    /* The value is a sum or a difference, whose source is the whole assignment for += and -=. */
+    const struct cql_term *left = parsed->value->items;
+    return base_err_set(
+        p->err, BASE_E_INVALID, "Invalid operation (%.*s = %.*s %c %.*s) for %s column %.*s",
+        BASE_SLICE_ARG(parsed->column), BASE_SLICE_ARG(left->source), parsed->value->op,
+        BASE_SLICE_ARG(left->next->source), kind, BASE_SLICE_ARG(parsed->column));
 }
 
 static int prepare_element_assignment(struct cqli_prepare *p, const struct cql_assignment *parsed,
@@ -137,9 +139,15 @@ static int prepare_addition(struct cqli_prepare *p, const struct cql_assignment 
         return invalid_assignment_error(p, parsed, "non list");
     if (p->names && !model_type_is_collection(type) && !model_type_has_fields(type))
         return prepare_scalar_addition(p, parsed, other, op);
-    if (!model_type_is_collection(type))
-        return invalid_assignment_error(p, parsed,
-                                        model_type_has_fields(type) ? "tuple" : "non counter");
+    if (!model_type_is_collection(type)) {
+        const int rc = invalid_assignment_error(
+            p, parsed, model_type_has_fields(type) ? "tuple" : "non counter");
+        return model_type_is_number(type)
+                   ? base_err_set(p->err, rc,
+                                  "%s; assign a value, or compute it inside BEGIN TRANSACTION",
+                                  base_err_text(p->err))
+                   : rc;
+    }
     if (type->frozen)
         return invalid_assignment_error(
             p, parsed, list && !column_first ? "frozen list" : "frozen collection");

@@ -360,6 +360,9 @@ with_like_options ::= WITH like_options.
 like_options ::= like_option.
 like_options ::= like_options AND like_option.
 like_option ::= property.
+like_option ::= CLUSTERING(T) ORDER BY LP orders RP. {
+    cqli_fail_at(p, T.start, BASE_E_SYNTAX, "CREATE TABLE LIKE cannot change the clustering order; omit it, or list the columns");
+}
 like_option ::= INDEXES. { p->statement->copies_indexes = true; }
 like_option ::= COMMENTS. { p->statement->copies_comments = true; }
 like_option ::= SECURITY LABELS. { p->statement->copies_labels = true; }

@@ -119,10 +119,22 @@ static bool is_floating_zero(const struct model_type *type, struct base_slice va
            (type->kind == MODEL_TYPE_DOUBLE && base_get_be64(value.data) << 1 == 0);
 }
 
-/* Returns whether a non-empty value satisfies a comparison. Unlike in keys, -0.0 equals 0.0. */
+/* Without its sign, a NaN has a greater bit pattern than infinity. */
+static bool is_nan(const struct model_type *type, struct base_slice value)
+{
+    return (type->kind == MODEL_TYPE_FLOAT && base_get_be32(value.data) << 1 > UINT32_C(0xff)
+                                                                                   << 24) ||
+           (type->kind == MODEL_TYPE_DOUBLE && base_get_be64(value.data) << 1 > UINT64_C(0x7ff)
+                                                                                    << 53);
+}
+
+/* Returns whether a non-empty value satisfies a comparison. Unlike in keys, -0.0 equals 0.0 and NaN
+ * is unordered. */
 static bool satisfies(const struct compiled_term *term, struct base_slice value)
 {
     const enum model_check_op op = term->source.op;
+    if (is_nan(term->type, value))
+        return op == MODEL_CHECK_NE;
     const int order = model_value_compare(term->type, value, term->operand);
     if (order == 0 ||
         (is_floating_zero(term->type, value) && is_floating_zero(term->type, term->operand)))
@@ -157,7 +169,7 @@ static const char *find_misuse(const struct model_column *column,
     return model_type_is_string(type) ? NULL : "the column must be text, ascii or blob";
 }
 
-/* Fills in `term` from its source. An invalid pattern is an error only if `is_new` is set. */
+/* Fills in `term` from its source. An invalid pattern or a NaN is an error only if `is_new` is set. */
 static int compile_term(struct base_arena *arena, const struct model_column *column, bool is_new,
                         struct compiled_term *term, struct base_err *err)
 {
@@ -186,6 +198,10 @@ static int compile_term(struct base_arena *arena, const struct model_column *col
         return base_err_set(err, BASE_E_INVALID, "the operand must be a value of type %s",
                             model_type_traits[term->type->kind]->name);
     term->operand = base_buf_view(&operand);
+    if (is_new && is_nan(term->type, term->operand))
+        return base_err_set(
+            err, BASE_E_INVALID,
+            "NaN cannot be compared; to exclude it, use a bound such as <= Infinity");
     return BASE_OK;
 }
 

@@ -324,7 +324,8 @@ TEST(updates_refused)
         {"UPDATE t SET c = 3 WHERE k = 1 AND c = 1", "PRIMARY KEY part c found in SET part"},
         {"UPDATE t SET zz = 3 WHERE k = 1 AND c = 1", "Undefined column name zz in table lab.t"},
         {"UPDATE t SET v = v + 1 WHERE k = 1 AND c = 1",
-         "Invalid operation (v = v + 1) for non counter column v"},
+         "Invalid operation (v = v + 1) for non counter column v; assign a value, or compute it "
+         "inside BEGIN TRANSACTION"},
         {"UPDATE t SET v[1] = 1 WHERE k = 1 AND c = 1",
          "Invalid operation (v[1] = 1) for non collection column v"},
         {"UPDATE t SET v.x = 1 WHERE k = 1 AND c = 1",
