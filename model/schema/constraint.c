@@ -240,13 +240,41 @@ int modeli_checks_compile(struct base_arena *arena, struct model_table *table, s
     return BASE_OK;
 }
 
+/* Returns true for two lower bounds or two upper bounds. */
+static bool are_on_same_side(enum model_check_op x, enum model_check_op y)
+{
+    return x >= MODEL_CHECK_LT && y >= MODEL_CHECK_LT &&
+           (x >= MODEL_CHECK_GT) == (y >= MODEL_CHECK_GT);
+}
+
+int model_check_implies(const struct model_column *column, const struct model_check_term *a,
+                        const struct model_check_term *b, bool *implies, struct base_err *err)
+{
+    struct compiled_term x = {.source = *a}, y = {.source = *b};
+    struct base_arena arena;
+    const bool are_bounds = are_on_same_side(a->op, b->op);
+    *implies = model_check_term_equal(a, b);
+    if (*implies || a->subject != b->subject || has_pattern(a) ||
+        !(are_bounds || a->op == MODEL_CHECK_EQ))
+        return BASE_OK;
+    base_arena_init(&arena);
+    int rc = compile_term(&arena, column, true, &x, err);
+    if (rc == BASE_OK)
+        rc = compile_term(&arena, column, true, &y, err);
+    if (rc == BASE_OK)
+        *implies = satisfies(&y, x.operand) || (are_bounds && !satisfies(&x, y.operand));
+    base_arena_fini(&arena);
+    return rc == BASE_OK ? rc
+                         : fail_term(column, x.operand.len ? b : a, rc, base_err_text(err), err);
+}
+
 /* Returns the reason why `b` cannot follow `a`, or NULL if it can. */
 static const char *find_conflict(const struct compiled_term *a, const struct compiled_term *b)
 {
     const enum model_check_op x = a->source.op, y = b->source.op;
     if (a->source.subject != b->source.subject)
         return NULL;
-    if (x == y && base_slice_equal(a->source.literal, b->source.literal))
+    if (model_check_term_equal(&a->source, &b->source))
         return "it is repeated; keep only one";
     if (!a->type)
         return NULL;
@@ -254,7 +282,7 @@ static const char *find_conflict(const struct compiled_term *a, const struct com
         return "= cannot be combined with another comparison; keep only one";
     if (x == MODEL_CHECK_NE || y == MODEL_CHECK_NE)
         return NULL;
-    if ((x >= MODEL_CHECK_GT) == (y >= MODEL_CHECK_GT))
+    if (are_on_same_side(x, y))
         return "there is already a bound on this side; keep only one";
     return satisfies(a, b->operand) && satisfies(b, a->operand) ? NULL
                                                                 : "no value is within both bounds";

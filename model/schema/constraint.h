@@ -54,6 +54,12 @@ static inline bool model_check_has_operand(enum model_check_subject subject)
     return subject != MODEL_CHECK_JSON && subject != MODEL_CHECK_NOT_NULL;
 }
 
+static inline bool model_check_term_equal(const struct model_check_term *a,
+                                          const struct model_check_term *b)
+{
+    return a->subject == b->subject && a->op == b->op && base_slice_equal(a->literal, b->literal);
+}
+
 /* Appends a term to an encoded constraint. Returns NOMEM or LIMIT on failure. */
 BASE_MUST int model_check_put_term(const struct model_check_term *term, struct base_buf *out);
 /* Reads the next term, which borrows from the input. Returns false at the end, or if the term is
@@ -62,6 +68,12 @@ bool model_check_get_term(struct base_reader *in, struct model_check_term *term)
 /* Validates column->check for a new definition. Returns INVALID if a term does not suit the column,
  * a literal is invalid, or two terms repeat a bound or contradict each other; also NOMEM. */
 BASE_MUST int model_check_validate(const struct model_column *column, struct base_err *err);
+/* Sets *implies if the terms are identical, or if `a` is an equality or a bound that makes the
+ * comparison `b` redundant. Returns INVALID if a comparison does not suit the column, or NOMEM. */
+BASE_MUST int model_check_implies(const struct model_column *column,
+                                  const struct model_check_term *a,
+                                  const struct model_check_term *b, bool *implies,
+                                  struct base_err *err);
 /* Appends the terms of a valid column->check as CQL, such as "v > 0 AND NOT NULL". `name` is the
  * column's name with any necessary quotes. Errors are recorded in `out` (base_buf_end()). */
 void model_check_print(const struct model_column *column, struct base_slice name,

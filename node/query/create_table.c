@@ -98,8 +98,7 @@ static bool has_terms(struct base_slice whole, struct base_slice part, bool igno
     for (struct base_reader in = base_reader(part); found && model_check_get_term(&in, &a);) {
         found = ignores_not_null && a.subject == MODEL_CHECK_NOT_NULL;
         for (struct base_reader all = base_reader(whole); !found && model_check_get_term(&all, &b);)
-            found =
-                a.subject == b.subject && a.op == b.op && base_slice_equal(a.literal, b.literal);
+            found = model_check_term_equal(&a, &b);
     }
     return found;
 }

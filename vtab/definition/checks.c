@@ -23,7 +23,8 @@ struct translator {
     struct vtabi_declared_column *column;
     enum model_check_subject subject;
     struct vtabi_check *last;
-    size_t term_count, null_test_count;
+    size_t term_count;
+    size_t omitted_count;         /* tests that need no term */
     size_t name_count, run_start; /* all column names from the index `run_start` on are `column` */
 };
 
@@ -62,6 +63,8 @@ static void expect(struct translator *t, const char *phrase)
 
 static bool is_at_name(const struct vtabi_parser *p)
 {
+    if (vtabi_token_is(p->token, "true") || vtabi_token_is(p->token, "false"))
+        return vtabi_parser_find_column(p, p->token) != NULL;
     return vtabi_is_name(p->token) && p->token.data[0] != '\'';
 }
 
@@ -135,10 +138,14 @@ static bool is_rounded(const struct model_type *type, struct base_slice bytes,
            (constant->kind == MODEL_SQL_INTEGER && (__int128)number != constant->integer);
 }
 
+static const struct model_type *get_subject_type(const struct translator *t)
+{
+    return t->subject == MODEL_CHECK_VALUE ? t->column->type : model_type_scalar(MODEL_TYPE_INT);
+}
+
 static bool is_text(const struct translator *t)
 {
-    return t->p->rc == BASE_OK && t->subject == MODEL_CHECK_VALUE &&
-           model_type_is_textual(t->column->type);
+    return t->p->rc == BASE_OK && model_type_is_textual(get_subject_type(t));
 }
 
 /* Appends a pattern that matches only the constant. CQL has no other way to compare text. */
@@ -169,7 +176,7 @@ static void add_comparison(struct translator *t, enum model_check_op op,
     }
     /* The result of a function has no affinity, so SQLite would not convert text to a number. */
     const bool is_length = t->subject != MODEL_CHECK_VALUE;
-    const struct model_type *type = is_length ? model_type_scalar(MODEL_TYPE_INT) : t->column->type;
+    const struct model_type *type = get_subject_type(t);
     const bool is_exact = !(is_length && constant.kind == MODEL_SQL_TEXT) &&
                           model_sql_to_column(type, &constant, &bytes, NULL) == BASE_OK &&
                           !is_rounded(type, base_buf_view(&bytes), &constant, &text);
@@ -178,19 +185,67 @@ static void add_comparison(struct translator *t, enum model_check_op op,
     add_term(t, t->subject, op, base_buf_view(&text));
 }
 
-/* Parses what follows "IN (". `op` is NE for NOT IN. */
-static void parse_list(struct translator *t, enum model_check_op op)
+static void parse_text_list(struct translator *t, enum model_check_op op)
 {
     struct base_buf pattern;
     base_buf_init_in_arena(&pattern, t->p->arena, t->p->columns.len_max);
-    require(t, is_text(t), "use IN only for text, and otherwise BETWEEN or <>");
     put_pattern(t, parse_constant(t), &pattern);
     while (vtabi_parser_accept(t->p, ",")) {
         VTABI_PARSER_PRINT(t->p, &pattern, "|");
         put_pattern(t, parse_constant(t), &pattern);
     }
-    expect(t, ")");
     add_term(t, MODEL_CHECK_REGEXP, op, base_buf_view(&pattern));
+}
+
+static void compare_with_integer(struct translator *t, enum model_check_op op, int64_t n)
+{
+    add_comparison(t, op, (struct model_sql_value){.kind = MODEL_SQL_INTEGER, .integer = n});
+}
+
+/* CQL has no IN, so the list becomes two bounds and an inequality for each gap between them. */
+static void parse_integer_list(struct translator *t)
+{
+    const char *remedy = "use IN only for text, or for integers that differ by less than 64";
+    int64_t low = INT64_MAX, high = INT64_MIN;
+    uint64_t listed = 0; /* has the bit n mod 64 for each n */
+    do {
+        const struct model_sql_value constant = parse_constant(t);
+        if (!require(t, constant.kind == MODEL_SQL_INTEGER, remedy))
+            return;
+        low = constant.integer < low ? constant.integer : low;
+        high = constant.integer > high ? constant.integer : high;
+        listed |= UINT64_C(1) << (constant.integer & 63);
+    } while (vtabi_parser_accept(t->p, ","));
+    const struct model_type *type = get_subject_type(t);
+    if (type->kind == MODEL_TYPE_BOOLEAN) { /* the type refuses all other values */
+        require(t, low == 0 && high == 1, "list both 0 and 1 for a boolean");
+        t->omitted_count++;
+        return;
+    }
+    const bool is_integer = model_type_is_number(type) && type->kind != MODEL_TYPE_DECIMAL &&
+                            !model_type_traits[type->kind]->floating;
+    if (!require(t, is_integer && (uint64_t)high - (uint64_t)low < 64, remedy))
+        return;
+    compare_with_integer(t, MODEL_CHECK_GE, low);
+    compare_with_integer(t, MODEL_CHECK_LE, high);
+    for (int64_t n = low; n < high; n++)
+        if (!(listed >> (n & 63) & 1))
+            compare_with_integer(t, MODEL_CHECK_NE, n);
+}
+
+/* Parses what follows "IN (". `op` is NE for NOT IN. */
+static void parse_list(struct translator *t, enum model_check_op op)
+{
+    if (is_text(t)) {
+        parse_text_list(t, op);
+    } else if (op == MODEL_CHECK_EQ) {
+        parse_integer_list(t);
+    } else {
+        do
+            add_comparison(t, op, parse_constant(t));
+        while (vtabi_parser_accept(t->p, ","));
+    }
+    expect(t, ")");
 }
 
 /* Parses a factor that starts with its subject. */
@@ -229,7 +284,7 @@ static void parse_factor(struct translator *t, int depth)
         parse_factor(t, depth + 1);
         if (require(t,
                     t->term_count == start.term_count + 1 && t->subject != MODEL_CHECK_JSON &&
-                        t->null_test_count == start.null_test_count,
+                        t->omitted_count == start.omitted_count,
                     "apply NOT only to a single comparison"))
             t->last->term.op = negations[t->last->term.op];
     } else if (vtabi_parser_accept(t->p, "(")) {
@@ -249,7 +304,7 @@ static void parse_null_test(struct translator *t)
 {
     parse_column(t);
     expect(t, "is null");
-    t->null_test_count++;
+    t->omitted_count++;
 }
 
 /* NULL passes every term, so "OR column IS NULL" has no effect on terms of the same column. */
@@ -291,21 +346,36 @@ const struct vtabi_check *vtabi_find_check(const struct vtabi_declared_column *c
                                            const struct model_check_term *term)
 {
     const struct vtabi_check *check = column->checks;
-    while (check && !(check->term.subject == term->subject && check->term.op == term->op &&
-                      base_slice_equal(check->term.literal, term->literal)))
+    while (check && !model_check_term_equal(&check->term, term))
         check = check->next;
     return check;
 }
 
-/* Appends the terms of a column as CQL, without duplicates. */
+/* Removes the terms that another one implies, because CQL refuses them. Of equivalent terms, the
+ * first remains. */
+static void remove_redundant_terms(struct vtabi_parser *p, struct vtabi_declared_column *declared)
+{
+    const struct model_column column = {.name = declared->name, .type = declared->type};
+    for (const struct vtabi_check *kept = declared->checks; kept; kept = kept->next)
+        for (struct vtabi_check **link = &declared->checks; *link && p->rc == BASE_OK;) {
+            bool implies;
+            p->rc = model_check_implies(&column, &kept->term, &(*link)->term, &implies, p->err);
+            if (implies && *link != kept)
+                *link = (*link)->next;
+            else
+                link = &(*link)->next;
+        }
+}
+
+/* Appends the terms of a column as CQL. */
 static void put_terms(struct vtabi_parser *p, struct vtabi_declared_column *declared)
 {
     struct base_buf terms, name;
+    remove_redundant_terms(p, declared);
     base_buf_init_in_arena(&terms, p->arena, p->columns.len_max);
     base_buf_init_in_arena(&name, p->arena, p->columns.len_max);
     for (const struct vtabi_check *check = declared->checks; check; check = check->next)
-        if (vtabi_find_check(declared, &check->term) == check)
-            vtabi_parser_check(p, model_check_put_term(&check->term, &terms));
+        vtabi_parser_check(p, model_check_put_term(&check->term, &terms));
     const struct model_column column = {
         .name = declared->name, .type = declared->type, .check = base_buf_view(&terms)};
     VTABI_PARSER_PRINT(p, &p->columns, " %s ", declared->has_check ? "AND" : "CHECK");

@@ -43,6 +43,23 @@ INSERT INTO d(id, j) VALUES (3, '{a: 1}');
 INSERT INTO d(id, s) VALUES (3, 'axb');
 INSERT INTO d(id, s) VALUES (3, 'a.b' || char(10));
 INSERT INTO d(id, m) VALUES (3, 'a@');
+-- The stricter of two bounds applies, and IN may list integers and booleans.
+CREATE VIRTUAL TABLE b USING ringlet(keyspace='lab', k INT PRIMARY KEY, n integer unsigned CHECK (n >= 0), CONSTRAINT adult CHECK (n >= 18),
+  r REAL CHECK (r >= 0 AND r > -0.0 AND r > 0 AND r NOT IN (1.5, 2)), i INTEGER CHECK (i IN (61, -2, 0)),
+  flag BOOLEAN CHECK (flag IN (0, 1)), bit INT CHECK (bit >= 0 AND bit IN (TRUE, false)), s TEXT CHECK (length(s) < 5 AND length(s) = 2));
+INSERT INTO b VALUES (1, 18, 0.5, -2, 0, 0, 'ab'), (2, 19, 1, 61, 1, 1, NULL);
+UPDATE b SET n = 17 WHERE k = 1;
+UPDATE b SET r = 0 WHERE k = 1;
+UPDATE b SET r = 2 WHERE k = 1;
+UPDATE b SET i = -1 WHERE k = 1;
+UPDATE b SET i = 62 WHERE k = 1;
+UPDATE b SET flag = 2 WHERE k = 1;
+UPDATE b SET bit = 2 WHERE k = 1;
+UPDATE b SET s = 'a' WHERE k = 1;
+-- An UPDATE that keeps the key does not test it.
+SELECT ringlet_cql('ALTER TABLE lab.b ALTER k CHECK k > 1');
+UPDATE b SET i = 0 WHERE k = 1;
+SELECT * FROM b WHERE k = 1;
 -- Storing NULL keeps the scale of a key, also over cassandra://.
 CREATE VIRTUAL TABLE scaled USING ringlet(keyspace='lab', p INT, c DECIMAL, v INT CHECK (v > 0), PRIMARY KEY (p, c));
 INSERT INTO scaled VALUES (1, '1.50', 1);
@@ -74,6 +91,10 @@ CREATE VIRTUAL TABLE e USING ringlet(keyspace='lab', k INT PRIMARY KEY, f FLOAT,
 CREATE VIRTUAL TABLE e USING ringlet(keyspace='lab', k INT PRIMARY KEY, f FLOAT, s TEXT, CHECK (length(s) < '5'));
 CREATE VIRTUAL TABLE e USING ringlet(keyspace='lab', k INT PRIMARY KEY, f FLOAT, s TEXT, CHECK (length(k) < 5));
 CREATE VIRTUAL TABLE e USING ringlet(keyspace='lab', k INT PRIMARY KEY, f FLOAT, s TEXT, CHECK (s > 'a'));
-CREATE VIRTUAL TABLE e USING ringlet(keyspace='lab', k INT PRIMARY KEY, f FLOAT, s TEXT, CHECK (k IN (1, 2)));
-CREATE VIRTUAL TABLE e USING ringlet(keyspace='lab', k INT PRIMARY KEY, f FLOAT, s TEXT, CHECK (k > 0 AND k > 1));
+CREATE VIRTUAL TABLE e USING ringlet(keyspace='lab', k INT PRIMARY KEY, f FLOAT, s TEXT, CHECK (k IN (1, 65)));
+CREATE VIRTUAL TABLE e USING ringlet(keyspace='lab', k INT PRIMARY KEY, f FLOAT, b BOOL, CHECK (f IN (0, 1)));
+CREATE VIRTUAL TABLE e USING ringlet(keyspace='lab', k INT PRIMARY KEY, f FLOAT, b BOOL, CHECK (b IN (1)));
+CREATE VIRTUAL TABLE e USING ringlet(keyspace='lab', k INT PRIMARY KEY, f FLOAT, b BOOL, CHECK (NOT (b IN (0, 1) AND k > 0)));
+CREATE VIRTUAL TABLE e USING ringlet(keyspace='lab', k INT PRIMARY KEY, f FLOAT, b BOOL, CHECK (k NOT IN (1, NULL)));
+CREATE VIRTUAL TABLE e USING ringlet(keyspace='lab', k INT PRIMARY KEY, f FLOAT, s TEXT, CHECK (k = 0 AND k > 1));
 CREATE VIRTUAL TABLE e USING ringlet(keyspace='lab', k INT PRIMARY KEY, f FLOAT, s TEXT, CHECK (x > 0));

@@ -52,7 +52,10 @@ def draw_check(rng, column):
         values = [literal(value) for value in sorted(values, key=type_.order)]
         low, high = values[rng.randrange(2)], values[-1 - rng.randrange(2)]
         forms = [f"{name} >= {low}", f"{low} < {name}", f"NOT {name} > {high}", f"{name} <> {rng.choice(values)}",
-                 f"{name} BETWEEN {low} AND {high}", f"({name} < {high}) AND {name} != {values[0]}"]
+                 f"{name} BETWEEN {low} AND {high}", f"({name} < {high}) AND {name} != {values[0]}",
+                 f"{name} >= {low} AND {name} > {rng.choice(values[:2])}", f"{name} NOT IN ({low}, {high})"]
+    if type_.name in ("tinyint", "smallint", "int", "bigint", "boolean"):
+        forms.append(f"{name} IN (0, 1)" if type_.name == "boolean" else f"{name} IN (3, -1, 0, 1)")
     if type_.name in ("text", "ascii", "blob"):
         forms = [f"length({name}) <= 2", f"length({name}) = 1", f"octet_length({name}) BETWEEN 1 AND 2"]
     if type_.name in ("text", "ascii"):
