@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/checksum.h"
 #include "base/fs.h"
 #include "base/health/degraded.h"
 #include "base/log.h"
@@ -244,7 +245,13 @@ static int link_sstables(struct lsm_table *table, struct lsm_sstable *const *sst
     char root[LSMI_PATH_MAX], dir[2 * LSMI_PATH_MAX];
     struct lsmi_desc *desc = lsmi_desc_acquire(table);
     get_set_aside_dir(store, root);
-    snprintf(dir, sizeof dir, "%s/%.255s", root, desc->desc.name); /* the longest file name */
+    /* A file name has at most 255 bytes. A checksum keeps truncated names distinct. */
+    const char *name = desc->desc.name;
+    if (strlen(name) <= 255)
+        snprintf(dir, sizeof dir, "%s/%.255s", root, name);
+    else
+        snprintf(dir, sizeof dir, "%s/%.246s-%08x", root, name,
+                 (unsigned)base_crc32(0, name, strlen(name)));
     lsmi_desc_release(desc);
     int rc = base_fs_mkdir(fs, root, err);
     if (rc == BASE_OK)

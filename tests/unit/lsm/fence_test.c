@@ -337,6 +337,31 @@ TEST_LOOP(discard_sets_a_corrupt_file_aside, 0, 4)
     finish();
 }
 
+static void count_set_aside(void *ctx, const char *name, uint64_t size)
+{
+    (void)size;
+    *(size_t *)ctx += strstr(name, LSM_SET_ASIDE_DIR) && strstr(name, ".sst");
+}
+
+TEST(long_names_are_set_aside_in_separate_directories)
+{
+    static const struct lsm_token_range all = {INT64_MIN, INT64_MAX};
+    struct lsm_table_desc desc = store_table(STORE_T1);
+    size_t count = 0;
+    bool linked;
+    build_store(BASE_COMPRESS_LZ4);
+    for (int i = 0; i < 2; i++) {
+        char name[272];
+        snprintf(name, sizeof name, "%048d.%0222d", 0, i);
+        desc.name = name;
+        OK(lsm_table_alter(w.table, &desc, &w.s.err));
+        OK(lsm_table_set_aside(w.table, &all, 1, &linked, &w.s.err));
+    }
+    sim_fs_walk(w.s.fs, count_set_aside, &count);
+    ck_assert_uint_eq(count, 2);
+    finish();
+}
+
 TEST(missing_file_is_skipped_by_set_aside_and_discard)
 {
     static const struct lsm_token_range all = {INT64_MIN, INT64_MAX};
