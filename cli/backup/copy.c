@@ -159,6 +159,13 @@ static void print_follow_result(const struct backup_copy_job *job,
 
 /* The command. */
 
+/* The native protocol has no error code for a violated constraint, so the message identifies it. */
+static bool is_constraint_violation(int rc, const struct base_err *err)
+{
+    return rc == BASE_E_INVALID && (strstr(base_err_text(err), ": Constraint ") ||
+                                    strstr(base_err_text(err), "' has a constraint"));
+}
+
 /* Opens both sides and copies. Keeps the progress file only if a failed run can be resumed. */
 static int run(struct backup_copy_job *job, struct base_err *err)
 {
@@ -181,9 +188,14 @@ static int run(struct backup_copy_job *job, struct base_err *err)
     bool can_resume = rc != BASE_OK && job->state && ftell(job->state) > 0;
     if (job->state)
         fclose(job->state);
-    if (can_resume)
+    if (is_constraint_violation(rc, err))
+        fprintf(stderr,
+                "A constraint of the target refuses a row. Remove it there with ALTER TABLE "
+                "... ALTER column DROP CHECK, and repeat the command. The copy adds the "
+                "source's constraints after the rows.\n");
+    else if (can_resume)
         fprintf(stderr, "Run the same command again to resume the copy.\n");
-    else if (request->progress_path[0])
+    if (!can_resume && request->progress_path[0])
         unlink(request->progress_path);
     node_session_free(job->from.session);
     node_session_free(job->to.session);
