@@ -468,10 +468,13 @@ static int create_keyspace(struct editor *e, const struct backupi_target_keyspac
 
 /* Indexes and views. */
 
+enum { DERIVED_NAME_SIZE = 2 * MODEL_NAME_LEN_MAX + 2 };
+
 /* Writes the name of an index or view in the target. These names are unique in a keyspace, so they
- * follow the name from --as: t_v_idx becomes new_v_idx, and by_v becomes new_by_v. */
+ * follow the name from --as: t_v_idx becomes new_v_idx, and by_v becomes new_by_v. A name that
+ * would be too long is truncated and ends with a checksum of the whole. */
 static struct base_slice derive_name(const struct backup_target_table *t, struct base_slice name,
-                                     char text[2 * MODEL_NAME_LEN_MAX])
+                                     char text[DERIVED_NAME_SIZE])
 {
     const struct base_slice old = t->from->name;
     if (t->was_renamed || base_slice_equal(t->name, old))
@@ -479,8 +482,10 @@ static struct base_slice derive_name(const struct backup_target_table *t, struct
     if (name.len > old.len && memcmp(name.data, old.data, old.len) == 0 &&
         name.data[old.len] == '_')
         name = base_slice(name.data + old.len + 1, name.len - old.len - 1);
-    snprintf(text, 2 * MODEL_NAME_LEN_MAX, "%.*s_%.*s", BASE_SLICE_ARG(t->name),
-             BASE_SLICE_ARG(name));
+    snprintf(text, DERIVED_NAME_SIZE, "%.*s_%.*s", BASE_SLICE_ARG(t->name), BASE_SLICE_ARG(name));
+    const size_t len = strlen(text);
+    if (len > MODEL_NAME_LEN_MAX)
+        snprintf(text + MODEL_NAME_LEN_MAX - 9, 10, "_%08" PRIx32, base_crc32(0, text, len));
     return base_slice_str(text);
 }
 
@@ -502,7 +507,7 @@ static bool has_equivalent_index(const struct model_table *table, const struct m
 static int rename_table(struct editor *e, const struct backup_target_table *t,
                         struct model_table *out)
 {
-    char text[2 * MODEL_NAME_LEN_MAX];
+    char text[DERIVED_NAME_SIZE];
     *out = *t->from;
     out->keyspace = t->keyspace;
     out->name = t->name;
@@ -576,15 +581,11 @@ static int create_index(struct editor *e, const struct backup_target_table *t,
 static int create_view(struct editor *e, const struct backup_target_table *t,
                        const struct model_table *renamed, struct model_table view)
 {
-    char text[2 * MODEL_NAME_LEN_MAX];
+    char text[DERIVED_NAME_SIZE];
     const struct model_table *table;
     BASE_TRY(get_table(e, t, &table));
     view.keyspace = t->keyspace;
     view.name = derive_name(t, view.name, text);
-    if (view.name.len > MODEL_NAME_LEN_MAX)
-        return base_err_set(e->err, BASE_E_INVALID,
-                            "the name of its view %.*s is too long; give --as a shorter name",
-                            BASE_SLICE_ARG(view.name));
     for (size_t i = 0; i < table->view_count; i++)
         if (base_slice_equal(table->views[i]->name, view.name))
             return BASE_OK;
@@ -658,7 +659,7 @@ static void warn_of_later_objects(const struct editor *e, const struct backup_ta
                                   const struct model_table *renamed)
 {
     const struct model_table *old = model_schema_table(e->schema, t->keyspace, t->name);
-    char text[2 * MODEL_NAME_LEN_MAX];
+    char text[DERIVED_NAME_SIZE];
     for (size_t i = 0, at; old && i < old->index_count; i++) {
         for (at = 0; at < renamed->index_count; at++)
             if (base_slice_equal(renamed->indexes[at].name, old->indexes[i].name))
@@ -771,7 +772,7 @@ static int make_final_definition(struct editor *e, const struct model_table *sta
 static int describe_replacement(struct editor *e, const struct backup_target_table *t,
                                 struct model_table *out)
 {
-    char text[2 * MODEL_NAME_LEN_MAX];
+    char text[DERIVED_NAME_SIZE];
     const struct model_table *staged = find_table(e, t);
     if (!is_loaded(e, staged) || !base_uuid_equal(staged->id, t->loaded_id))
         return base_err_set(e->err, BASE_E_CONFLICT, "it was changed meanwhile");
