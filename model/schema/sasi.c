@@ -44,7 +44,7 @@ struct model_sasi model_sasi_get(const struct model_index *index)
     sasi.has_case_options = base_slice_equal(analyzer, ANALYZER("NonTokenizing"));
     if (sasi.has_case_options &&
         (!get_flag(index, "case_sensitive", true) || get_flag(index, "normalize_lowercase", false)))
-        sasi.analysis = MODEL_ANALYSIS_LOWER_CASE;
+        sasi.analysis = MODEL_ANALYSIS_CASE_FOLD;
     if (sasi.has_case_options && get_flag(index, "normalize_uppercase", false))
         sasi.analysis = MODEL_ANALYSIS_LOWER_CASE | MODEL_ANALYSIS_CASE_FOLD;
     if (base_slice_equal(analyzer, ANALYZER("Delimiter")))

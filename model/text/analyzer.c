@@ -89,6 +89,19 @@ static int put_lower_case(struct base_slice text, struct base_buf *out)
     return rc;
 }
 
+/* Like put_lower_case(), but every sigma gets the same form. No letter then depends on its
+ * neighbors, so a part of a text still matches the text after both are analyzed. */
+static int put_uniform_lower_case(struct base_slice text, struct base_buf *out)
+{
+    while (text.len) {
+        const int32_t c = take_code_point(&text);
+        BASE_TRY(put_code_point(utf8proc_tolower(c == FINAL_SIGMA ? CAPITAL_SIGMA : c), out));
+        if (c == CAPITAL_I_WITH_DOT)
+            BASE_TRY(put_code_point(COMBINING_DOT_ABOVE, out));
+    }
+    return BASE_OK;
+}
+
 /* Makes texts equal that have the same upper case. Unicode's full case folding does this for every
  * letter but the dotless i. */
 static int put_case_folded(struct base_slice text, struct base_buf *out)
@@ -231,12 +244,13 @@ static int put_folded(struct base_slice text, struct base_buf *out)
 
 /* The whole analysis. */
 
-/* Analyzes ASCII text, which only the lower case step can change. */
+/* Analyzes ASCII text, which only the two case steps can change. */
 static int put_ascii(unsigned analysis, struct base_slice text, struct base_buf *out)
 {
     const size_t start = out->len;
     const int rc = base_buf_put_slice(out, text);
-    for (size_t i = start; analysis & MODEL_ANALYSIS_LOWER_CASE && i < out->len; i++)
+    for (size_t i = start;
+         analysis & (MODEL_ANALYSIS_LOWER_CASE | MODEL_ANALYSIS_CASE_FOLD) && i < out->len; i++)
         if (out->data[i] >= 'A' && out->data[i] <= 'Z')
             out->data[i] |= 0x20;
     return rc;
@@ -245,8 +259,9 @@ static int put_ascii(unsigned analysis, struct base_slice text, struct base_buf 
 int model_analyze_text(unsigned analysis, struct base_slice text, struct base_buf *out)
 {
     /* Step i belongs to the bit 1 << i of enum model_analysis. */
-    static int (*const steps[])(struct base_slice, struct base_buf *) = {
-        put_lower_case, put_normalized, put_folded, put_case_folded};
+    int (*const steps[])(struct base_slice, struct base_buf *) = {
+        put_lower_case, put_normalized, put_folded,
+        analysis & MODEL_ANALYSIS_LOWER_CASE ? put_case_folded : put_uniform_lower_case};
     BASE_ASSERT(analysis <= MODEL_ANALYSIS_ALL);
     if (base_ascii_valid(text))
         return put_ascii(analysis, text, out);

@@ -11,7 +11,7 @@ enum model_analysis {
     MODEL_ANALYSIS_LOWER_CASE = 1, /* case_sensitive = false */
     MODEL_ANALYSIS_NORMALIZE = 2,  /* normalize = true: Unicode normalization form C */
     MODEL_ANALYSIS_ASCII = 4,      /* ascii = true: characters become their ASCII equivalents */
-    MODEL_ANALYSIS_CASE_FOLD = 8,  /* SASI's normalize_uppercase; used with LOWER_CASE */
+    MODEL_ANALYSIS_CASE_FOLD = 8,  /* SASI: lower case with one sigma; full after LOWER_CASE */
     MODEL_ANALYSIS_ALL = 15,
 };
 

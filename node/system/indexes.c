@@ -92,11 +92,11 @@ static void put_column_index(const struct listed_index *listed, const struct lsm
     const unsigned analysis = listed->index->analysis;
     put_names(listed);
     if (analysis || listed->index->named_options)
-        nodei_fill_printf(fill, "analyzer",
-                          "NonTokenizingAnalyzer{caseSensitive=%s, normalized=%s, ascii=%s}",
-                          format_bool(!(analysis & MODEL_ANALYSIS_LOWER_CASE)),
-                          format_bool(analysis & MODEL_ANALYSIS_NORMALIZE),
-                          format_bool(analysis & MODEL_ANALYSIS_ASCII));
+        nodei_fill_printf(
+            fill, "analyzer", "NonTokenizingAnalyzer{caseSensitive=%s, normalized=%s, ascii=%s}",
+            format_bool(!(analysis & (MODEL_ANALYSIS_LOWER_CASE | MODEL_ANALYSIS_CASE_FOLD))),
+            format_bool(analysis & MODEL_ANALYSIS_NORMALIZE),
+            format_bool(analysis & MODEL_ANALYSIS_ASCII));
     else if (model_sasi_get(listed->index).delimiter.len)
         nodei_fill_text(fill, "analyzer", "DelimiterAnalyzer");
     else

@@ -42,7 +42,8 @@ const struct model_index *vtabi_find_index(const struct vtabi_table *table,
     const struct model_filter filter = {.column = column->id, .op = convert_op(op)};
     for (size_t i = 0; op == '^' && i < binding->table->index_count; i++) {
         const struct model_index *index = &binding->table->indexes[i];
-        if (index->column == column->id && (index->analysis & MODEL_ANALYSIS_LOWER_CASE) &&
+        if (index->column == column->id &&
+            (index->analysis & (MODEL_ANALYSIS_LOWER_CASE | MODEL_ANALYSIS_CASE_FOLD)) &&
             !node_is_foreign(table->link->node))
             return index;
     }
