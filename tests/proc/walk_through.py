@@ -47,8 +47,12 @@ class WalkThrough(ClusterCase):
 
     def run_section(self, document, title, block_count_min):
         """Runs the section with the heading "## TITLE", in the directory of `self.cluster`."""
+        self.run_sections([(document, title)], block_count_min)
+
+    def run_sections(self, sections, block_count_min):
+        """Runs several sections, given as (document, title), in one bash session."""
         directory = self.cluster.directory
-        steps = read_steps(document, title, self.cluster.subnet)
+        steps = [step for document, title in sections for step in read_steps(document, title, self.cluster.subnet)]
         self.assertGreaterEqual(len(steps), block_count_min)
         self.run_script("".join(f"{{\n{commands}}} >{directory}/{i}.out 2>&1\necho $? >{directory}/{i}.status\n"
                                 for i, (commands, _, _) in enumerate(steps)))
