@@ -1,5 +1,5 @@
 /* The sandbox of `ringlet sql --safe`, which also runs the dashboard's SQL console.
- * docs/operations.md, "Untrusted SQL", states what it allows.
+ * docs/security.md, "Untrusted SQL", states what it allows.
  *
  * Features that untrusted SQL must not use are removed rather than denied. Every list here is an
  * allow-list, so a feature added by another build or release of SQLite is unavailable.

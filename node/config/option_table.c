@@ -486,7 +486,7 @@ const size_t nodei_option_count = BASE_COUNT(nodei_options);
  *
  * An option is unsafe unless it is listed here. List one only if a standalone store uses it and no
  * value up to the limit can make the process listen, connect, use another path or exhaust the
- * machine. docs/operations.md, "Untrusted data directories", repeats this list. */
+ * machine. docs/security.md, "Untrusted data directories", repeats this list. */
 const struct nodei_safe_option nodei_safe_options[] = {
     {"auto_snapshot", 0},
     {"auto_snapshot_ttl", 0},

@@ -34,7 +34,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }}: the {{ $labels.file }} file of {{ $labels.listener }} TLS expires within a week or has expired"
-          description: New connections fail once it has expired. Renew it; no restart is needed (security.md, Monitor certificates).
+          description: New connections fail once it has expired. Renew it; no restart is needed (certificates.md, Monitor certificates).
       - alert: RingletRequestsFail
         expr: sum by (instance) (rate(ringlet_request_timeouts_total[5m]) + rate(ringlet_request_unavailables_total[5m]) + rate(ringlet_request_failures_total[5m])) > 0.01 * sum by (instance) (rate(ringlet_requests_total[5m]))
         for: 5m
