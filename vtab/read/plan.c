@@ -159,7 +159,7 @@ static bool compares_by_type(const struct planner *p, int i)
         return true;
     /* The column's type has its own collation, yet SQLite reports BINARY. That usually comes from
      * another table's column on the left of a join condition. Such an equality is still compared by
-     * type (docs/sql.md), so that the join can look the key up. The other possible cause is an
+     * type (docs/queries.md), so that the join can look the key up. The other possible cause is an
      * explicit COLLATE BINARY, which xFilter finds in the statement's text and refuses. */
     if (sqlite3_stricmp(collation, "BINARY") == 0)
         return is_equality(p->info->aConstraint[i].op) && !literal_operand(p, i);

@@ -17,7 +17,7 @@ from vectors import measure
 sys.path.append(os.path.dirname(os.path.abspath(__file__)) + "/../../proc")
 from feed_model import Mirror, OrderedMirror, normalize, read_table
 
-# Errors with which Ringlet declines a valid statement, as docs/sql.md describes. The reference then skips it.
+# Errors with which Ringlet declines a valid statement, as the SQL guides say. The reference then skips it.
 REFUSAL = re.compile("|".join([
     "allow_filtering",  # The plan needs a scan that the statement does not permit.
     "only by partition key",  # A scan of a transactional table inside a transaction.
