@@ -1,5 +1,5 @@
 /* The events of change data capture. A captured mutation is split into events, each of which writes
- * one row or deletes one thing. docs/cdc.md specifies the events and their JSON.
+ * one row or deletes one thing. docs/formats/events.md specifies the events.
  *
  * Splitting needs no schema, so an event has the same number whenever and wherever it is read. The
  * functions are thread-safe and do no I/O. */

@@ -1,4 +1,4 @@
-/* Formats events as JSON and as text (model/change/event.h, docs/cdc.md).
+/* Formats events as JSON and as text (model/change/event.h, docs/formats/events.md).
  *
  * The first error is kept in the formatter, and later steps go on to close what they have opened,
  * so the code that writes JSON needs no error paths. */
