@@ -42,6 +42,7 @@ EXTRA_DIST += \
 	examples/search/indexer.py \
 	examples/search/search.py \
 	examples/semantic/README.md \
+	examples/semantic/articles.txt \
 	examples/semantic/requirements.txt \
 	examples/semantic/semantic.py \
 	examples/sensors/README.md \

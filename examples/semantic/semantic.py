@@ -1,7 +1,6 @@
-"""Searches Ringlet's documentation by meaning, in an embedded store and on a cluster. See README.md."""
+"""Searches help articles by meaning, in an embedded store and on a cluster. See README.md."""
 
 import contextlib
-import re
 import sys
 import tempfile
 from pathlib import Path
@@ -23,25 +22,24 @@ def embed(text):
     return model.run(None, inputs)[0][0].mean(axis=0)
 
 
-def load_and_search(db, label, sections):
-    db.execute("""CREATE VIRTUAL TABLE sections USING ringlet(page TEXT, number INT, title TEXT,
-        embedding FLOAT[384] distance_metric=cosine, PRIMARY KEY (page, number))""")
+def load_and_search(db, label, articles):
+    db.execute("""CREATE VIRTUAL TABLE articles USING ringlet(title TEXT PRIMARY KEY,
+        embedding FLOAT[384] distance_metric=cosine)""")
     with db:
-        db.executemany("INSERT INTO sections VALUES (?, ?, ?, ?)", sections)
-    query = "SELECT page, title FROM sections WHERE embedding MATCH ? ORDER BY distance LIMIT 1"
+        db.executemany("INSERT INTO articles VALUES (?, ?)", articles)
+    query = "SELECT title FROM articles WHERE embedding MATCH ? ORDER BY distance LIMIT 1"
     for question in sys.argv[1:]:
-        for page, title in db.execute(query, [embed(question)]):
-            print(f"{label}: {question} -> {page}, {title}")
+        for (title,) in db.execute(query, [embed(question)]):
+            print(f"{label}: {question} -> {title}")
 
 
-sections = []
-for page in Path("docs").glob("*.md"):
-    for number, text in enumerate(re.split(r"\n##+ ", page.read_text(encoding="utf-8"))):
-        sections.append((page.stem, number, text.splitlines()[0].lstrip("# "), embed(text)))
+articles = []
+for line in Path(__file__).with_name("articles.txt").read_text(encoding="utf-8").splitlines():
+    articles.append((line.partition(":")[0], embed(line)))
 
 with tempfile.TemporaryDirectory() as directory, contextlib.closing(ringlet.connect(directory + "/docs.db")) as db:
-    load_and_search(db, "embedded", sections)
+    load_and_search(db, "embedded", articles)
 
 with ringlet.Cluster(3) as cluster, contextlib.closing(cluster.connect()) as db:
     cluster.execute("CREATE KEYSPACE public WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}")
-    load_and_search(db, "cluster", sections)
+    load_and_search(db, "cluster", articles)
