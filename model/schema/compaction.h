@@ -1,6 +1,6 @@
 /* The `compaction` table option: the strategies, option names and values of Cassandra 5. The same
- * parser validates a statement's map and reads a stored one. docs/operations.md describes the
- * effect of each option. */
+ * parser validates a statement's map and reads a stored one. docs/maintenance.md describes the
+ * strategies. */
 #ifndef MODEL_SCHEMA_COMPACTION_H
 #define MODEL_SCHEMA_COMPACTION_H
 

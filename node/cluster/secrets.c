@@ -1,6 +1,6 @@
 /* Cluster secrets and their rotation without downtime. The new secret is added as the second line
  * of each node's file, then moved to the first line, and finally the old one is removed
- * (docs/operations.md). When a secret is removed, peers must repeat the handshake, and are refused
+ * (docs/cluster.md). When a secret is removed, peers must repeat the handshake, and are refused
  * if they have no other valid secret. */
 #include "base/log.h"
 #include "node/cluster/cluster.h"

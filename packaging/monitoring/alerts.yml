@@ -8,7 +8,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.peer }} is down"
-          description: The other nodes store hints for it for up to max_hint_window, and tombstones are not purged while it is down. Start it or replace it (operations.md, Replace a dead node).
+          description: The other nodes store hints for it for up to max_hint_window, and tombstones are not purged while it is down. Start it or replace it (cluster.md, Replace a node).
       - alert: RingletWritesRefused
         expr: ringlet_store_stopped == 1 or ringlet_store_disk_full == 1
         labels: {severity: critical}
@@ -21,14 +21,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} is not ready: {{ $labels.state }}"
-          description: Run ringlet status on that node for the cause and the remedy (operations.md, Degraded states).
+          description: Run ringlet status on that node for the cause and the remedy (troubleshooting.md, Degraded states).
       - alert: RingletDegraded
         expr: ringlet_degraded == 1 and on (instance) ringlet_ready == 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is degraded: {{ $labels.state }}"
-          description: Run ringlet status on that node for the cause and the remedy (operations.md, Degraded states).
+          description: Run ringlet status on that node for the cause and the remedy (troubleshooting.md, Degraded states).
       - alert: RingletCertificateExpires
         expr: ringlet_certificate_expiry_timestamp_seconds - time() < 7 * 86400
         labels: {severity: critical}
