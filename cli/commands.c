@@ -270,7 +270,7 @@ static const struct {
           "reach files or other addresses. They cannot use node=, ringlet_open, ringlet_close, "
           "ringlet_connect, ringlet_source, ringlet_nodetool, load_extension, FTS, R-Tree or "
           "most pragmas. SQLite may allocate 256 MiB; time is not limited. See \"Untrusted "
-          "SQL\" in operations.md.",
+          "SQL\" in security.md.",
       .flags =
           NODE_COMMAND_FLAGS({"-e, --execute SQL", "Run these statements"},
                              {"-f, --file FILE", "Run the statements in FILE"},

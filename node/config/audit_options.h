@@ -1,4 +1,4 @@
-/* The values of audit_logging_options. docs/operations.md describes each of them. */
+/* The values of audit_logging_options. docs/access.md describes each of them. */
 #ifndef NODE_CONFIG_AUDIT_OPTIONS_H
 #define NODE_CONFIG_AUDIT_OPTIONS_H
 
