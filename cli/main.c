@@ -78,11 +78,22 @@ static int report_unknown_command(const char *name)
     struct base_err err = {0};
     if (admin_refuse_cassandra_command(name, &err) != BASE_OK)
         return cli_usage(NULL, "%s", base_err_text(&err));
+    static const struct {
+        const char *guess, *command;
+    } synonyms[] = {{"cql", "shell"}, {"cqlsh", "shell"}, {"init", "cluster create"},
+                    {"query", "sql"}, {"serve", "node"},  {"server", "node"},
+                    {"start", "node"}};
     struct cli_command all[CLI_COMMANDS_MAX];
     struct base_nearest nearest = base_nearest_begin(base_slice_str(name));
     for (size_t i = 0, n = cli_list_commands(all); i < n; i++)
         if (all[i].help->group != NODE_GROUP_NONE)
             base_nearest_offer(&nearest, base_slice_str(all[i].name));
+    for (size_t i = 0; i < BASE_COUNT(synonyms); i++)
+        if (strcmp(name, synonyms[i].guess) == 0)
+            nearest.found = base_slice_str(synonyms[i].command);
+    if (!nearest.found.len && access(name, F_OK) == 0)
+        return cli_usage(NULL, "unknown command \"%s\"; to open a database, run: ringlet sql %s",
+                         name, name);
     return cli_usage(NULL, "unknown command \"%s\"%s%.*s%s", name,
                      nearest.found.len ? "; did you mean " : "", BASE_SLICE_ARG(nearest.found),
                      nearest.found.len ? "?" : "");

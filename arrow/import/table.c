@@ -255,7 +255,9 @@ static int add_target(struct arrowi_load *load, const struct model_column *colum
             BASE_TRY(model_check_value(load->table, column, target.default_value, NULL, load->err));
     } else if (!target.field) {
         if (model_column_is_key(column))
-            return fail_column(load, column->name, "is in the primary key, but not in the frame");
+            return fail_column(
+                load, column->name,
+                "is in the primary key, but not in the frame; add it, or rename a column");
         return target.is_not_null
                    ? fail_column(load, column->name, "is NOT NULL, but is not in the frame")
                    : BASE_OK;

@@ -163,6 +163,7 @@ static void print_follow_result(const struct backup_copy_job *job,
 static bool is_constraint_violation(int rc, const struct base_err *err)
 {
     return rc == BASE_E_INVALID && (strstr(base_err_text(err), ": Constraint ") ||
+                                    strstr(base_err_text(err), "CHECK constraint failed") ||
                                     strstr(base_err_text(err), "' has a constraint"));
 }
 

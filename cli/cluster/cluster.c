@@ -728,7 +728,8 @@ int cli_cluster(const struct cli_options *options, const struct cli_command *com
         return cli_usage(command, "unknown command \"cluster %s\"", argv[0]);
     BASE_TRY(parse_arguments(&job, argc, argv));
     if (subcommands[which].names == NO_NODE && job.name_count)
-        return cli_usage(command, "cluster %s does not accept a NODE argument", argv[0]);
+        return cli_usage(command, "cluster %s does not accept a NODE argument%s", argv[0],
+                         subcommands[which].creates_cluster ? "; for three nodes, write -n 3" : "");
     if (subcommands[which].names == NODES_REQUIRED && !job.name_count)
         return cli_usage(command, "cluster %s requires a NODE argument, such as node2", argv[0]);
     if (!subcommands[which].creates_cluster &&

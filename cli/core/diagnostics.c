@@ -65,7 +65,8 @@ int cli_usage(const struct cli_command *command, const char *fmt, ...)
     vfprintf(stderr, fmt, ap);
     va_end(ap);
     if (command)
-        fprintf(stderr, " (usage: ringlet %s %s)\n", command->name, command->arguments);
+        fprintf(stderr, " (usage: ringlet %s %s; try: ringlet help %s)\n", command->name,
+                command->arguments, command->name);
     else
         fputs(" (try: ringlet help)\n", stderr);
     return CLI_USAGE;

@@ -41,7 +41,10 @@ static void report_improper_command(struct cli_shell *shell, const struct words 
     char name[16];
     snprintf(name, sizeof name, "%.*s", BASE_SLICE_ARG(w->at[0].text));
     shell->has_syntax_error = true;
-    cli_shell_fail(shell, "Improper %s command.", name);
+    cli_shell_fail(shell, "Improper %s command. Type HELP %s for its syntax%s.", name, name,
+                   base_slice_equal_nocase(w->at[0].text, BASE_SLICE_LIT("show"))
+                       ? ", or DESCRIBE TABLES or DESCRIBE KEYSPACES for the schema"
+                       : "");
 }
 
 /* Settings. */

@@ -457,12 +457,12 @@ void cli_shell_copy(struct cli_shell *shell, struct base_slice statement)
     bool failed = shell->failed, good = false;
     shell->failed = false;
     if (!parse_copy(c, &rest, names, &name_count))
-        cli_shell_fail(shell, "Improper COPY command.");
+        cli_shell_fail(shell, "Improper COPY command. Type HELP COPY for its syntax.");
     else if (!c->keyspace)
         cli_shell_fail(shell, "Not in any keyspace.");
     else if (!parse_options(c, rest)) {
         if (!shell->failed)
-            cli_shell_fail(shell, "Improper COPY command.");
+            cli_shell_fail(shell, "Improper COPY command. Type HELP COPY for its syntax.");
     } else {
         good = choose_columns(c, names, name_count);
     }

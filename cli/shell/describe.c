@@ -109,7 +109,7 @@ void cli_shell_describe(struct cli_shell *shell, struct base_slice statement)
     cli_token_next(&rest);
     struct cli_token object_kind = cli_token_next(&rest);
     if (object_kind.kind == CLI_TOKEN_END) {
-        cli_shell_fail(shell, "Improper DESCRIBE command.");
+        cli_shell_fail(shell, "Improper DESCRIBE command. Type HELP DESCRIBE for its syntax.");
         return;
     }
     struct cql_query query = cli_shell_make_query(shell, statement);

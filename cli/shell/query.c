@@ -3,6 +3,7 @@
  *
  * As in cqlsh, each page is formatted separately, so a result of any size needs memory for only the
  * first page and the current one. */
+#include <fnmatch.h>
 #include <strings.h>
 
 #include "base/consistency.h"
@@ -114,6 +115,29 @@ bool cli_shell_is_page_too_large(const struct cql_error *error)
            memcmp(error->message.data, text, strlen(text)) == 0;
 }
 
+/* Prints a remedy for a common error whose text is Cassandra's, and which the server therefore
+ * cannot extend. */
+static void print_hint(struct cli_shell *shell, struct base_slice message)
+{
+    static const struct {
+        const char *pattern, *text;
+    } hints[] = {
+        {"[Kk]eyspace * does not exist", "DESCRIBE KEYSPACES lists the keyspaces"},
+        {"table * does not exist", "DESCRIBE TABLES lists the tables"},
+        {"Undefined column name *", "DESCRIBE TABLE name lists the columns"},
+        {"Invalid STRING constant *",
+         "write numbers, booleans, UUIDs and collections without quotes"},
+        {"Some * are missing: *", "give a value for every column of the primary key"},
+        {"ORDER BY is only supported *", "add WHERE key = …, or sort with `ringlet sql`"},
+        {"* by is currently only supported *", "`ringlet sql` sorts and groups by any column"},
+    };
+    char text[256];
+    snprintf(text, sizeof text, "%.*s", BASE_SLICE_ARG(message));
+    for (size_t i = 0; i < BASE_COUNT(hints); i++)
+        if (fnmatch(hints[i].pattern, text, 0) == 0)
+            cli_shell_fail(shell, "Hint: %s.", hints[i].text);
+}
+
 /* Reports an error response from the server in the format of the Python driver. */
 static void report_server_error(struct cli_shell *shell, const struct cql_error *error)
 {
@@ -132,6 +156,8 @@ static void report_server_error(struct cli_shell *shell, const struct cql_error 
         cli_shell_fail(shell, "%s: Error from server: code=%04x [%s] message=\"%.*s\"%s",
                        error_class_name(error->code), (unsigned)error->code,
                        cass_error_description(error->code), BASE_SLICE_ARG(error->message), info);
+    if (shell->tty) /* The output of scripts is the same as in cqlsh. */
+        print_hint(shell, error->message);
     if (cli_shell_is_page_too_large(error))
         cli_shell_fail(shell,
                        "Run PAGING n, where n is at most the threshold, and repeat the query.");

@@ -480,6 +480,27 @@ static int parse_arguments(struct cli_shell *shell, struct arguments *a,
     return rc;
 }
 
+/* Adds the likeliest remedy to the error of the first connection, and returns `rc`. */
+static int explain_connect_failure(const struct cass_config *config, int rc, struct base_err *err)
+{
+    const char *colon = strchr(config->host, ':'), *remedy;
+    if (rc == BASE_E_UNAUTHORIZED || rc == BASE_E_INTERRUPTED)
+        return rc;
+    if (strchr(config->host, ' '))
+        remedy = "to run a statement, put -e before it";
+    else if (colon && !strchr(colon + 1, ':'))
+        remedy = "separate the port with a space: ringlet shell HOST PORT";
+    else if (access(config->host, F_OK) == 0)
+        remedy = "open a database with `ringlet sql PATH`, or run a script with -f FILE";
+    else if (config->port == 7000)
+        remedy = "the shell needs the CQL port, which is 9042 by default";
+    else if (rc == BASE_E_UNAVAILABLE)
+        remedy = "is the node running? To start one, run: ringlet node";
+    else
+        return rc;
+    return base_err_set(err, rc, "%s (%s)", base_err_text(err), remedy);
+}
+
 /* Prompts for a missing password and connects. An interactive shell also prints the banner and
  * opens the line editor. */
 static int start_shell(struct cli_shell *shell, const struct cli_options *options,
@@ -496,7 +517,9 @@ static int start_shell(struct cli_shell *shell, const struct cli_options *option
     }
     cli_limit_time(options, "the statements to finish",
                    "a statement that has begun may still take effect");
-    BASE_TRY(cli_shell_connect(shell, err));
+    const int rc = cli_shell_connect(shell, err);
+    if (rc != BASE_OK)
+        return explain_connect_failure(&shell->config, rc, err);
     if (!shell->tty || a->execute || a->file)
         return BASE_OK;
     cli_shell_show_host(shell);

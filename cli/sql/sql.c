@@ -202,8 +202,9 @@ static int open_directory(struct cli_sql *sql, const char *path, struct base_err
     char beside[PATH_MAX];
     const char *directory = access(path, F_OK) == 0 ? path : beside;
     if (directory == beside && !find_store(path, beside))
-        return base_err_set(err, BASE_E_NOTFOUND, "%s: no such database file or data directory",
-                            path);
+        return base_err_set(err, BASE_E_NOTFOUND, "%s: no such database file or data directory%s",
+                            path,
+                            strchr(path, ' ') ? "; to run a statement, put -e before it" : "");
     return run_internal_query(sql, "SELECT ringlet_open(?1)", &directory, 1, NULL, err);
 }
 
@@ -301,7 +302,9 @@ static int parse_arguments(struct cli_sql *sql, struct arguments *a,
     if (optind < argc + 1)
         a->target = words[optind++];
     if (optind < argc + 1)
-        return cli_usage(command, "unexpected argument \"%s\"", words[optind]);
+        return cli_usage(command,
+                         "unexpected argument \"%s\"; to run a statement, put -e before it",
+                         words[optind]);
     struct stat st;
     if (a->target && stat(a->target, &st) == 0 && S_ISREG(st.st_mode))
         sql->database_file = a->target;

@@ -130,6 +130,9 @@ static const struct {
     {"binary", "blob"},
     {"varbinary", "blob"},
     {"array", "list<…>"},
+    {"list", "list<text>"},
+    {"map", "map<text, text>"},
+    {"vector", "vector<float, DIMENSIONS>"},
     {"struct", "a user type defined with CREATE TYPE"},
     {"any", "blob"},
 };

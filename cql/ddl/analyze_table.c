@@ -208,8 +208,9 @@ static int set_primary_key(struct cqli_analysis *a, struct draft *draft)
         count += def->is_primary_key;
     if (count != 1)
         return base_err_set(a->err, BASE_E_INVALID,
-                            "%s PRIMARY KEY specified for table '%.*s' (exactly one required)",
-                            count ? "Multiple" : "No", BASE_SLICE_ARG(draft->table.name));
+                            "%s PRIMARY KEY specified for table '%.*s' (exactly one required)%s",
+                            count ? "Multiple" : "No", BASE_SLICE_ARG(draft->table.name),
+                            count ? "" : "; add PRIMARY KEY (column) after the last column");
     if (count_names(s->partition_key) + count_names(s->clustering) > MODEL_COLUMNS_MAX)
         return too_many_columns_error(a);
     for (const struct cql_column_def *def = s->columns; def; def = def->next)

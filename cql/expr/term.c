@@ -56,7 +56,8 @@ static int prepare_column(struct cqli_scope *scope, const struct cql_term *term,
         return prepare_let_reference(scope, term, out);
     if (!scope->selection || !p->table)
         return base_err_set(p->err, BASE_E_SYNTAX, /* a syntax error in Cassandra too */
-                            "expected a value, got column name '%.*s'", BASE_SLICE_ARG(term->text));
+                            "expected a value, got column name '%.*s'; put text in single quotes",
+                            BASE_SLICE_ARG(term->text));
     const struct model_column *column;
     BASE_TRY(cqli_column_find(p, term->text, &column));
     struct cqli_expr *expr = cqli_expr_new(p, CQLI_EXPR_COLUMN, column->type, 0);

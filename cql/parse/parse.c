@@ -199,6 +199,75 @@ static void format_expected_tokens(const struct cqli_parse *p, enum cqli_entry e
     cqli_grammar_free(grammar);
 }
 
+#define USE_SQL "run the query with `ringlet sql`"
+
+/* Remedies for common mistakes, most of which are habits from SQL. The first match applies. */
+static const struct remedy {
+    const char *verb;  /* the first token of the statement */
+    const char *after; /* a token that must precede the unexpected one, or NULL */
+    const char *token; /* the unexpected token; "" for the end of the statement; NULL for any */
+    const char *text;
+} remedies[] = {
+    {".", NULL, NULL, "CQL has no dot commands; try DESCRIBE TABLES, or HELP in the shell"},
+    {"alter", "column", NULL, "Omit the word COLUMN"},
+    {"begin", NULL, "",
+     "Send BEGIN BATCH … APPLY BATCH or BEGIN TRANSACTION … COMMIT TRANSACTION as one statement"},
+    {"commit", NULL, NULL, "Omit COMMIT, because each statement commits by itself"},
+    {"create", NULL, "database", "Write CREATE KEYSPACE"},
+    {"create", "keyspace", "",
+     "For example: CREATE KEYSPACE shop WITH replication = {'class': 'SimpleStrategy', "
+     "'replication_factor': 1}"},
+    {"create", NULL, "auto_increment", "Declare a uuid column, and insert uuid()"},
+    {"create", NULL, "autoincrement", "Declare a uuid column, and insert uuid()"},
+    {"create", NULL, "default", "Omit DEFAULT, and give the value in each INSERT"},
+    {"create", NULL, "references", "Omit REFERENCES, because CQL has no foreign keys"},
+    {"create", NULL, "unique", "Make the value a PRIMARY KEY, and write INSERT … IF NOT EXISTS"},
+    {"delete", NULL, "", "Write DELETE FROM t WHERE key = …, or TRUNCATE t to delete all rows"},
+    {"drop", NULL, "database", "Write DROP KEYSPACE"},
+    {"insert", NULL, "values", "List the columns: INSERT INTO t (a, b) VALUES (1, 2)"},
+    {"insert", "values", ",", "Write one INSERT for each row, with one value for each column"},
+    {"select", NULL, "having", "CQL has no HAVING; " USE_SQL},
+    {"select", NULL, "offset", "Continue from the last key with WHERE, or " USE_SQL},
+    {"select", NULL, "or", "Write column IN (a, b), or " USE_SQL},
+    {"select", "(", "select", "CQL has no subqueries; " USE_SQL},
+    {"select", "<", ">", "Write != instead of <>"},
+    {"select", "is", "null", "CQL cannot search for nulls; " USE_SQL},
+    {"select", NULL, "", "Write SELECT columns FROM t [WHERE key = …]"},
+    {"update", NULL, "", "Write UPDATE t SET column = … WHERE key = …"},
+};
+
+static bool is_spelled(struct cqli_token token, const char *word)
+{
+    if (token.kind == CQLI_TOKEN_END || token.kind == CQLI_TK_SEMI)
+        return !*word;
+    return base_slice_equal_nocase(base_slice(token.start, token.len), base_slice_str(word));
+}
+
+/* Returns true if `word` is among the first tokens between `start` and `end`. The limit keeps an
+ * error in a huge statement cheap. */
+static bool has_token(const uint8_t *start, const uint8_t *end, size_t count_max, const char *word)
+{
+    struct cqli_lexer lexer = {start, end};
+    for (struct cqli_token t; count_max-- && (t = cqli_lex(&lexer)).kind > CQLI_TOKEN_END;)
+        if (is_spelled(t, word))
+            return true;
+    return false;
+}
+
+/* Returns what to write instead of a statement that failed at p->token, or "". */
+static const char *find_remedy(const struct cqli_parse *p)
+{
+    enum { PREFIX_TOKENS_MAX = 1000, JOIN_TOKENS_MAX = 5 /* AS a LEFT OUTER JOIN */ };
+    const uint8_t *start = p->text.data, *end = start + p->text.len;
+    if (has_token(p->token.start, end, JOIN_TOKENS_MAX, "join"))
+        return "CQL has no joins; " USE_SQL;
+    for (const struct remedy *r = remedies; r < remedies + BASE_COUNT(remedies); r++)
+        if ((!r->token || is_spelled(p->token, r->token)) && has_token(start, end, 1, r->verb) &&
+            (!r->after || has_token(start, p->token.start, PREFIX_TOKENS_MAX, r->after)))
+            return r->text;
+    return "";
+}
+
 /* Builds the syntax error for p->token. The token is redacted if the text up to it may contain a
  * secret. */
 static void report_unexpected_token(struct cqli_parse *p, enum cqli_entry entry)
@@ -209,11 +278,15 @@ static void report_unexpected_token(struct cqli_parse *p, enum cqli_entry entry)
                                  ? BASE_SLICE_LIT("<EOF>")
                                  : base_slice(p->token.start, p->token.len);
     const size_t end = (size_t)(p->token.start - p->text.data) + p->token.len;
-    if (p->token.kind != CQLI_TOKEN_END && base_has_secret(base_slice(p->text.data, end)))
+    const char *remedy = entry == CQLI_ENTRY_STATEMENT ? find_remedy(p) : "";
+    if (p->token.kind != CQLI_TOKEN_END && base_has_secret(base_slice(p->text.data, end))) {
         text = BASE_SLICE_LIT(BASE_REDACTED);
+        remedy = ""; /* It could reveal the token. */
+    }
     p->rc = BASE_OK;
-    cqli_fail_at(p, p->token.start, BASE_E_SYNTAX, "no viable alternative at input '%.*s'%s",
-                 text.len > 40 ? 40 : (int)text.len, (const char *)text.data, expected);
+    cqli_fail_at(p, p->token.start, BASE_E_SYNTAX, "no viable alternative at input '%.*s'%s%s%s",
+                 text.len > 40 ? 40 : (int)text.len, (const char *)text.data, expected,
+                 *remedy ? ". " : "", remedy);
 }
 
 int cqli_parse(struct cqli_parse *p, enum cqli_entry entry)

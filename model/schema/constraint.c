@@ -71,23 +71,44 @@ static bool needs_quotes(const struct model_check_term *term)
            token.kind != BASE_JSON_NUMBER || token.text.len != text.len;
 }
 
-static void print_term(struct base_slice name, const struct model_check_term *term,
-                       struct base_buf *out)
+static void print_operand(const char *op, const struct model_check_term *term, struct base_buf *out)
 {
     const char *quote = needs_quotes(term) ? "'" : "";
-    base_buf_add_str(out, term->subject == MODEL_CHECK_NOT_NULL
-                              ? "NOT NULL"
-                              : model_check_subject_names[term->subject]);
-    if (!model_check_has_operand(term->subject))
-        return;
-    base_buf_add_slice(out, term->subject == MODEL_CHECK_VALUE ? name : BASE_SLICE_LIT("()"));
-    base_buf_addf(out, " %s %s", model_check_op_names[term->op], quote);
+    base_buf_addf(out, " %s %s", op, quote);
     for (size_t i = 0; i < term->literal.len; i++) {
         if (term->literal.data[i] == '\'')
             base_buf_add_u8(out, '\'');
         base_buf_add_u8(out, term->literal.data[i]);
     }
     base_buf_add_str(out, quote);
+}
+
+static void print_term(struct base_slice name, const struct model_check_term *term,
+                       struct base_buf *out)
+{
+    base_buf_add_str(out, term->subject == MODEL_CHECK_NOT_NULL
+                              ? "NOT NULL"
+                              : model_check_subject_names[term->subject]);
+    if (!model_check_has_operand(term->subject))
+        return;
+    base_buf_add_slice(out, term->subject == MODEL_CHECK_VALUE ? name : BASE_SLICE_LIT("()"));
+    print_operand(model_check_op_names[term->op], term, out);
+}
+
+/* Prints a term for a message. The subjects that exist for SQLite's sake are spelled as in SQL. */
+static void describe_term(struct base_slice name, const struct model_check_term *term,
+                          struct base_buf *out)
+{
+    if (term->subject == MODEL_CHECK_CHAR_LENGTH) {
+        base_buf_addf(out, "length(%.*s)", BASE_SLICE_ARG(name));
+        print_operand(model_check_op_names[term->op], term, out);
+    } else if (term->subject == MODEL_CHECK_REGEXP_FIND &&
+               (term->op == MODEL_CHECK_EQ || term->op == MODEL_CHECK_NE)) {
+        base_buf_add_slice(out, name);
+        print_operand(term->op == MODEL_CHECK_EQ ? "REGEXP" : "NOT REGEXP", term, out);
+    } else {
+        print_term(name, term, out);
+    }
 }
 
 void model_check_print(const struct model_column *column, struct base_slice name,
@@ -106,9 +127,21 @@ static int fail_term(const struct model_column *column, const struct model_check
 {
     char text[256];
     struct base_buf out = base_buf_fixed(text, sizeof text);
-    print_term(column->name, term, &out);
+    describe_term(column->name, term, &out);
     return base_err_set(err, rc, "Constraint %.*s of column '%.*s': %s", (int)out.len, text,
                         BASE_SLICE_ARG(column->name), reason);
+}
+
+/* Reports a value that violates `term`, in SQLite's words, and returns INVALID. */
+static int fail_violation(const struct model_column *column, const struct model_check_term *term,
+                          struct base_err *err)
+{
+    char text[256];
+    struct base_buf out = base_buf_fixed(text, sizeof text);
+    if (term->subject != MODEL_CHECK_VALUE)
+        base_buf_addf(&out, "column '%.*s' requires ", BASE_SLICE_ARG(column->name));
+    describe_term(column->name, term, &out);
+    return base_err_set(err, BASE_E_INVALID, "CHECK constraint failed: %.*s", (int)out.len, text);
 }
 
 /* Comparison. */
@@ -389,7 +422,7 @@ int model_check_find_violation(const struct model_table *table, const struct mod
         if (rc != BASE_OK)
             return fail_term(column, &term->source, rc, describe_failure(&term->source, rc), err);
         if (!holds)
-            return fail_term(column, &term->source, BASE_E_INVALID, "the value violates it", err);
+            return fail_violation(column, &term->source, err);
     }
     return BASE_OK;
 }

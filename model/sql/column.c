@@ -86,13 +86,23 @@ static int check_float(const struct model_type *type, const struct model_sql_val
                         "REAL");
 }
 
+static int convert_json(const struct model_type *type, struct base_slice text, struct base_buf *out,
+                        struct base_err *err)
+{
+    const int rc =
+        modeli_value_from_json(type, text, MODEL_JSON_OF_SQL, model_sql_check_value, out, err);
+    if (rc == BASE_OK || !strstr(base_err_text(err), "invalid JSON"))
+        return rc;
+    return base_err_set(err, rc, "%s; build the value with json_array(…) or json_object(…)",
+                        base_err_text(err));
+}
+
 int model_sql_to_column(const struct model_type *type, const struct model_sql_value *in,
                         struct base_buf *out, struct base_err *err)
 {
     const size_t start = out->len;
     if (!modeli_is_scalar(type) && (in->kind == MODEL_SQL_TEXT || in->kind == MODEL_SQL_JSON))
-        return modeli_value_from_json(type, in->bytes, MODEL_JSON_OF_SQL, model_sql_check_value,
-                                      out, err);
+        return convert_json(type, in->bytes, out, err);
     BASE_TRY(model_sql_check_value(type, in, err));
     int rc = model_value_from_sql(type, in, out, err);
     if (rc == BASE_OK && type->kind == MODEL_TYPE_FLOAT && out->len > start)

@@ -225,7 +225,8 @@ static int report_unknown_option(const char *name, struct base_err *err)
             base_nearest_offer(&nearest, base_slice_str(nodei_options[i].alias));
     }
     return base_err_set(err, BASE_E_CONFIG, "unknown option \"%s\"%s%.*s", name,
-                        nearest.found.len ? "; the closest match is " : "",
+                        nearest.found.len ? "; the closest match is "
+                                          : "; `ringlet config` lists the options",
                         BASE_SLICE_ARG(nearest.found));
 }
 

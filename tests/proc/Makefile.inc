@@ -27,6 +27,7 @@ script_tests += \
 	tests/proc/help_test \
 	tests/proc/identity_test \
 	tests/proc/nodetool_test \
+	tests/proc/mistakes_test \
 	tests/proc/open_files_test \
 	tests/proc/options_test \
 	tests/proc/owned_test \

@@ -44,7 +44,8 @@ static const enum model_check_op negations[MODEL_CHECK_OP_COUNT] = {
     [MODEL_CHECK_GT] = MODEL_CHECK_LE, [MODEL_CHECK_LE] = MODEL_CHECK_GT};
 
 #define ONLY_SIMPLE_TESTS                                                                          \
-    "use AND to combine json_valid(), REGEXP and comparisons of a column, its length() or its "    \
+    "use AND to combine json_valid(), IN, REGEXP and comparisons of a column, its length() or "    \
+    "its "                                                                                         \
     "octet_length() with constants, and test anything else in the application"
 
 /* Fails with `remedy` unless the condition holds. Returns true if the parser has no error. */

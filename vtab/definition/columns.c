@@ -290,6 +290,10 @@ static void parse_column(struct vtabi_parser *p)
     VTABI_PARSER_PRINT(p, &p->columns, " ");
     const struct vtabi_parser start = *p;
     const struct model_type *type = vtabi_parse_type(p, &column);
+    if (base_slice_equal(p->token, BASE_SLICE_LIT("[]")))
+        vtabi_parser_fail(p, BASE_E_SYNTAX,
+                          "column %.*s: declare an array as a list, such as LIST<TEXT>",
+                          BASE_SLICE_ARG(column.written_name));
     struct base_buf source;
     base_buf_init_in_arena(&source, p->arena, p->columns.len_max);
     vtabi_parser_put_tokens(p, start, &source);

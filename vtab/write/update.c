@@ -83,9 +83,8 @@ static int check_column(struct vtabi_write *w, const struct model_column *c)
         return rc;
     const struct vtabi_check *check = vtabi_find_check(vtabi_get_declaration(w->table, c), &term);
     if (check)
-        base_err_set(w->err, rc, "%.*s", BASE_SLICE_ARG(check->label));
-    return fail_constraint(w, SQLITE_CONSTRAINT_CHECK,
-                           base_err_wrap(w->err, rc, "CHECK constraint failed"));
+        base_err_set(w->err, rc, "CHECK constraint failed: %.*s", BASE_SLICE_ARG(check->label));
+    return fail_constraint(w, SQLITE_CONSTRAINT_CHECK, rc);
 }
 
 /* Applies the constraints of the schema. The rows must have been built, so that OR IGNORE cannot
@@ -203,11 +202,13 @@ static int put_key_value(struct vtabi_write *w, int column)
         return base_buf_put_slice(&w->w->value, value);
     vtabi_get_new_value(w, column, &sql);
     if (sql.kind == MODEL_SQL_NULL)
-        return fail_constraint(w, SQLITE_CONSTRAINT_NOTNULL,
-                               fail_column(w, column,
-                                           c->kind == MODEL_COLUMN_PARTITION_KEY
-                                               ? "a partition key column cannot be NULL"
-                                               : "a clustering column cannot be NULL"));
+        return fail_constraint(
+            w, SQLITE_CONSTRAINT_NOTNULL,
+            fail_column(w, column,
+                        c->kind == MODEL_COLUMN_PARTITION_KEY
+                            ? "a partition key column cannot be NULL; supply a value, because keys "
+                              "are not generated"
+                            : "a clustering column cannot be NULL; supply a value"));
     int rc = vtabi_serialize_new_value(w, column, &sql);
     return rc == BASE_OK ? rc : vtabi_wrap_write_error(w, column, rc);
 }

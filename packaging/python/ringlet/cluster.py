@@ -66,6 +66,8 @@ class Cluster:
         port: Optional[int] = None,
     ) -> None:
         files.check()
+        if isinstance(n, (list, tuple)):
+            raise TypeError('Cluster(3) starts new nodes; to use running ones, call ringlet.open("http://HOST:7000")')
         shape = ["--dc", dc] if dc else ["-n", str(n)]
         for name, value in (options or {}).items():
             shape += ["--set", f"{name}={str(value).lower() if isinstance(value, bool) else value}"]

@@ -36,6 +36,8 @@ def load(connection: Any) -> None:
     Raises ExtensionError if the connection cannot load extensions, or if the extension does not run on this system.
     """
     files.check()
+    if isinstance(connection, (str, os.PathLike)):
+        raise TypeError("load takes a connection; to open a file, call ringlet.connect(path)")
     if not hasattr(connection, "enable_load_extension"):
         kind = type(connection)
         raise ExtensionError(
@@ -58,6 +60,11 @@ def connect(database: Union[str, "os.PathLike[str]"] = ":memory:", **options: An
 
     The options are those of sqlite3.connect.
     """
+    if str(database).startswith(("http://", "https://", "cassandra://")):
+        raise dbapi.OperationalError(
+            'connect takes a file; for a cluster, call '
+            'db = ringlet.connect(), then db.execute("SELECT ringlet_connect(?)", [url])'
+        )
     connection = dbapi.connect(os.fspath(database), **options)
     try:
         load(connection)

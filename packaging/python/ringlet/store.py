@@ -48,6 +48,8 @@ class Store:
         certificate: Optional[_Path] = None,
         key: Optional[_Path] = None,
     ) -> None:
+        if not isinstance(location, (str, bytes, os.PathLike)):
+            raise TypeError('the location must be a path or a URL, as in ringlet.open("app.db", connection=db)')
         texts = map(capi.encode, (keyspace, consistency, secret_file, ca, certificate, key))
         options = capi.OpenOptions(*texts, read_only, interruptible)
         self._connection = connection
@@ -113,6 +115,8 @@ class Store:
         The write is atomic in an embedded store. An exception that ends it, including KeyboardInterrupt, has the
         attributes `written` and `uncertain` of StoreError.
         """
+        if not isinstance(name, str):
+            raise TypeError(f'a table name must be a string, not {type(name).__name__}: write("name", frame)')
         connection = connection or self._connection
         declared = connection and declarations.find(connection, name, self.location)
         if declared:

@@ -239,9 +239,9 @@ TEST(constraints_are_enforced)
     expect_cql("ALTER TABLE public.t ALTER t CHECK NOT NULL", "");
     expect_import(EINVAL, "row 1, column t: NOT NULL");
     expect_cql("ALTER TABLE public.t ALTER t CHECK LENGTH() < 4", "");
-    expect_import(EINVAL, "row 0, column t: Constraint");
+    expect_import(EINVAL, "row 0, column t: CHECK constraint failed");
     expect_cql("ALTER TABLE public.t ALTER k CHECK k > 0", "");
-    expect_import(EINVAL, "row 0, column k: Constraint");
+    expect_import(EINVAL, "row 0, column k: CHECK constraint failed");
     expect_cql("ALTER TABLE public.t ADD n int NOT NULL", "");
     expect_import(EINVAL, "is not in the frame");
 }
