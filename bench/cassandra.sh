@@ -170,7 +170,8 @@ member() { sed -E "s/.*${2:+\"$2\": \{[^\}]*}\"$1\": ([0-9.]+).*/\1/"; }
 measure() {
     name=$1 pid=$2 load=$3
     shift 3
-    json=$("$ringlet" --json stress "$@" cl=ONE -node "$address" -port native="$port" -log quiet -pid "$pid") || say "$name: $* failed"
+    json=$("$ringlet" --json stress "$@" cl=ONE -node "$address" -port native="$port" -log quiet -pid "$pid") ||
+        { say "$name: $* failed"; exit 1; }
     printf '| %s | %s | %.0f | %.1f | %.0f | %.2f | %.2f | %.2f |\n' "$name" "$load" "$(echo "$json" | member operations_per_second)" \
         "$(echo "$json" | member server_cpu_us_per_operation)" "$(echo "$json" | member operations_per_cpu_second)" \
         "$(echo "$json" | member p50 latency_ms)" "$(echo "$json" | member p99 latency_ms)" "$(echo "$json" | member p999 latency_ms)"
@@ -196,6 +197,7 @@ compare() {
     echo "|---|---|---|---|---|---|---|---|"
     stop
     rm -rf "$run"
+    trap stop EXIT
     start
     runs "Apache Cassandra $version" "$(cat "$run/pid")" "$n"
     stop

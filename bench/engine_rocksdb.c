@@ -1,5 +1,5 @@
 /* Implementation of bench/engine.h on RocksDB's C API, with 10-bit Bloom filters, LZ4 and otherwise
- * default settings. For a fair comparison, link the build that docs/performance.md describes, not
+ * default settings. For a fair comparison, link the build that bench/README.md describes, not
  * Debian's. */
 #include <rocksdb/c.h>
 #include <stdint.h>

@@ -14,7 +14,7 @@ def cpu_clock(pid):
 class Cluster(contextlib.ExitStack):
     """Starts the nodes with the `ringlet` program at the path `program`. Closing it stops them and removes their data."""
 
-    def __init__(self, program, hosts=HOSTS):
+    def __init__(self, program, hosts=HOSTS, options=()):
         super().__init__()
         seeds = ','.join(f'{host}:7000' for host in hosts)
         self.hosts, self.url = hosts, f'http://{seeds}'
@@ -22,7 +22,7 @@ class Cluster(contextlib.ExitStack):
         with contextlib.ExitStack() as stack:
             folder = stack.enter_context(tempfile.TemporaryDirectory())
             for host in hosts:
-                command = [program, 'node', '--data', f'{folder}/{host}', '--listen', f'{host}:7000', '--seeds', seeds]
+                command = [program, 'node', '--data', f'{folder}/{host}', '--listen', f'{host}:7000', '--seeds', seeds, *options]
                 node = stack.enter_context(subprocess.Popen(command, stderr=subprocess.DEVNULL))
                 stack.callback(node.terminate)
                 self.clocks.append(cpu_clock(node.pid))

@@ -15,8 +15,7 @@
  * directly. The token goes to the range with the lowest minimum.
  *
  * As in Cassandra, a member's target is proportional to its number of tokens. Replicas are spread
- * over racks as in placement.c. "Token allocation" in docs/performance.md has the results, also
- * with each of the three terms removed.
+ * over racks as in placement.c. bench/ringbench measures the resulting balance.
  *
  * Invariants:
  *  1. All arithmetic is in integers (a unit of load is 2^-40 of the ring), so every machine

@@ -61,7 +61,7 @@ static double max_to_mean(const char *factor)
 
 TEST_GROUP(.setup = setup, .teardown = teardown, .timeout_s = 120);
 
-/* The bounds are slightly above the measurements in docs/performance.md, and far below the ratio
+/* The bounds are slightly above the measurements made by bench/ringbench, and far below the ratio
  * for random tokens (1.2 to 1.4). */
 TEST(balance_from_1_to_100)
 {
