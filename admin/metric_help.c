@@ -1,4 +1,4 @@
-/* The HELP lines of /metrics, which a test compares with the table in docs/operations.md. The
+/* The HELP lines of /metrics, from which docs/reference/metrics.md is also generated. The
  * entries must be sorted by name, for a binary search.
  *
  * A "fence" is a token range of a table that is blocked for reads because this node may have lost

@@ -9,11 +9,16 @@ EXTRA_DIST += docs/ringlet.1.in docs/examples/web_app.py
 dist_doc_DATA = \
 	CHANGELOG.md \
 	README.md \
+	docs/access.md \
 	docs/architecture.md \
+	docs/backup.md \
 	docs/cdc.md \
+	docs/cluster.md \
+	docs/connecting.md \
+	docs/cql-queries.md \
 	docs/cql.md \
-	docs/cql_functions.md \
 	docs/dashboard.md \
+	docs/dataframes.md \
 	docs/dependencies.md \
 	docs/ecosystem.md \
 	docs/from-cassandra.md \
@@ -21,17 +26,30 @@ dist_doc_DATA = \
 	docs/from-sqlite.md \
 	docs/glossary.md \
 	docs/guarantees.md \
-	docs/guide.md \
+	docs/maintenance.md \
 	docs/operations.md \
+	docs/path.svg \
 	docs/performance.md \
+	docs/performance.svg \
+	docs/queries.md \
 	docs/quirks.md \
+	docs/restore.md \
+	docs/secure-cluster.md \
 	docs/security.md \
-	docs/backup.md \
 	docs/sql.md \
 	docs/testing.md \
+	docs/tools.md \
+	docs/transactions.md \
+	docs/troubleshooting.md \
 	docs/tutorial.md \
-	docs/dataframes.md \
 	docs/vectors.md
+docreferencedir = $(docdir)/reference
+dist_docreference_DATA = \
+	docs/reference/commands.md \
+	docs/reference/cql-functions.md \
+	docs/reference/metrics.md \
+	docs/reference/options.md \
+	docs/reference/sql-functions.md
 docexamplesdir = $(docdir)/examples
 dist_docexamples_SCRIPTS = \
 	docs/examples/add-node \
@@ -52,7 +70,8 @@ EXTRA_DIST += \
 	docs/data/zipcodes.csv \
 	docs/decisions \
 	docs/examples/weather.sql \
-	docs/formats
+	docs/formats \
+	docs/reference/generate
 # Builds the documentation as a static site in site/ of the build directory. Open site/index.html, or serve the directory.
 site-tools/.complete: $(srcdir)/docs/site/requirements.txt
 	$(AM_V_GEN)rm -rf site-tools && python3 -m venv site-tools && \

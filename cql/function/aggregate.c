@@ -200,6 +200,11 @@ int cqli_aggregation_result(struct cqli_aggregation *a, size_t index, struct cql
     {                                                                                              \
         name, CQLI_FN_AGGREGATE, NULL, MODEL_TYPE_BIGINT, 1, {0}, op                               \
     }
+/** `count(*)`, `count(x)`: Counts the rows, or those in which x is not null. */
+/** `min(x)`, `max(x)`: Returns the least or greatest value, or null if there are no rows. */
+/** `sum(x)`: Returns the sum in the type of x, or 0 if there are no rows. Integers wrap around. */
+/** `avg(x)`: Returns the mean in the type of x, or 0 if there are no rows. It is computed from the
+ * exact sum. Integers are truncated, and decimals are rounded half to even at the sum's scale. */
 static const struct cqli_function aggregates[] = {
     AGGREGATE("count", CQLI_COUNT), AGGREGATE("min", CQLI_MIN), AGGREGATE("max", CQLI_MAX),
     AGGREGATE("sum", CQLI_SUM),     AGGREGATE("avg", CQLI_AVG),

@@ -18,6 +18,7 @@ static int run_uuid(const struct cqli_expr *call, const struct cql_value *args,
 }
 
 static const struct cqli_function functions[] = {
+    /** `uuid()`: Returns a random uuid. */
     {"uuid", CQLI_FN_IMPURE, run_uuid, MODEL_TYPE_UUID, 0, {0}, 0},
 };
 const struct cqli_signatures cqli_functions_basic = {functions, BASE_COUNT(functions)};
@@ -131,16 +132,20 @@ static int infer_from_json(struct cqli_scope *scope, const struct cqli_factory *
 }
 
 static const struct cqli_factory factories[] = {
+    /** `to_json(x)`: Returns x as JSON text. A null, NaN or an infinity becomes `null`. */
     {{"to_json", CQLI_FN_ACCEPTS_NULLS | CQLI_FN_LEGACY_NAME, .run = run_to_json},
      "any",
      1,
      1,
      infer_to_json},
+    /** `from_json(text)`: Returns a value of the type that the context expects. It is not allowed
+     * in a select list. */
     {{"from_json", CQLI_FN_TYPE_FROM_RECEIVER | CQLI_FN_LEGACY_NAME, .run = run_from_json},
      "text",
      1,
      1,
      infer_from_json},
+    /** `token(column…)`: Returns the Murmur3 token of a partition key. */
     {{"token", .run = run_token}, "partition key", 0, UINT32_MAX, infer_token},
 };
 const struct cqli_factories cqli_factories_basic = {factories, BASE_COUNT(factories)};

@@ -36,6 +36,8 @@ static int run_from_blob(const struct cqli_expr *call, const struct cql_value *a
 }
 
 enum { FLAGS = CQLI_FN_ACCEPTS_NULLS | CQLI_FN_LEGACY_NAME };
+/** `TYPE_as_blob(x)`, `blob_as_TYPE(blob)`: Converts a value to or from its bytes. TYPE is any type
+ * except blob and the collections. */
 #define BLOB_CONVERSIONS(type, name, id)                                                           \
     {#name "_as_blob", FLAGS, run_as_blob, MODEL_TYPE_BLOB, 1, {MODEL_TYPE_##type}, 0},            \
         {"blob_as_" #name, FLAGS, run_from_blob, MODEL_TYPE_##type, 1, {MODEL_TYPE_BLOB}, 0},

@@ -3,6 +3,9 @@
  * A number can be cast to any other numeric type (narrowing as in Java), to text and to ascii.
  * Temporal types can be cast to timestamp or date (except time) and to text. uuid, inet, boolean
  * and ascii can be cast to text. A cast to the same type is a no-op. */
+/** `cast(x AS type)`: Converts between numbers, between times, or to text. Narrowed integers keep
+ * their low bits, floats saturate, and NaN becomes 0. A float becomes the decimal that it prints
+ * as. A cast from decimal to varint keeps all whole digits, whereas Cassandra keeps 64 bits. */
 #include "cql/function/function.h"
 
 #include "cql/core/message.h"

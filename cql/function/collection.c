@@ -119,9 +119,13 @@ static int infer(struct cqli_scope *scope, const struct cqli_factory *factory,
         {name, 0, run, MODEL_TYPE_INT, 1, {0}, op}, parameter_text, 1, 1, infer                    \
     }
 static const struct cqli_factory factories[] = {
+    /** `map_keys(map)`, `map_values(map)`: Returns the keys as a set, or the values as a list. */
     FACTORY("map_keys", run_keys_or_values, KEYS, "map"),
     FACTORY("map_values", run_keys_or_values, VALUES, "map"),
+    /** `collection_count(c)`: Returns the number of elements. */
     FACTORY("collection_count", run_count, COUNT, "collection"),
+    /** `collection_min(c)`, `collection_max(c)`, `collection_sum(c)`, `collection_avg(c)`:
+     * Aggregates the elements of a list or set, in the element type. */
     FACTORY("collection_min", run_aggregate, MIN, "numeric_set_or_list"),
     FACTORY("collection_max", run_aggregate, MAX, "numeric_set_or_list"),
     FACTORY("collection_sum", run_aggregate, SUM, "numeric_set_or_list"),

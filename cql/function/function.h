@@ -1,8 +1,8 @@
 /* CQL native functions. Functions with fixed signatures are listed in tables, and generic functions
  * have factories that infer their types. Internal to cql/.
  *
- * To add a function, implement it and add it to the table in its file, then add it to
- * docs/cql_functions.md and tests/unit/cql/function/function_test.c. */
+ * To add a function, implement it and add it to the table in its file, with a description for
+ * docs/reference/generate. Test it in tests/unit/cql/function/function_test.c. */
 #ifndef CQL_FUNCTION_FUNCTION_H
 #define CQL_FUNCTION_FUNCTION_H
 

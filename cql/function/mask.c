@@ -174,10 +174,16 @@ static int infer(struct cqli_scope *scope, const struct cqli_factory *factory,
             max, infer                                                                             \
     }
 static const struct cqli_factory factories[] = {
+    /** `mask_null(x)`, `mask_default(x)`, `mask_replace(x, y)`: Returns null, a fixed value of x's
+     * type, or y, even if x is null. */
     FACTORY("mask_null", run_null, 0, "any", 1, 1),
     FACTORY("mask_default", run_default, 0, "any", 1, 1),
     FACTORY("mask_replace", run_replace, 0, "any, same", 2, 2),
+    /** `mask_hash(x [, algorithm])`: Returns a hash as a blob. The default is `'SHA-256'`; MD5,
+     * SHA-1 and the other sizes of SHA-2 and SHA-3 have their Java names. */
     FACTORY("mask_hash", run_hash, 0, "any, [text]", 1, 2),
+    /** `mask_inner(text, begin, end [, padding])`, `mask_outer(…)`: Replaces with asterisks all but
+     * the first `begin` and last `end` characters, or only those. */
     FACTORY("mask_inner", run_partial, INNER, "[text|varchar|ascii], int, int, [text]", 3, 4),
     FACTORY("mask_outer", run_partial, OUTER, "[text|varchar|ascii], int, int, [text]", 3, 4),
 };

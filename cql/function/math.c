@@ -130,6 +130,9 @@ static int run(const struct cqli_expr *call, const struct cql_value *args, struc
     {                                                                                              \
         name, 0, run, type, 1, {type}, op                                                          \
     }
+/** `abs(x)`, `exp(x)`, `log(x)`, `log10(x)`, `round(x)`: Returns a number of the type of x.
+ * Decimals are computed to 32 digits or as many as x has, up to 1,000, and `exp` accepts them up to
+ * a million. */
 #define OVERLOADS(type, name, id)                                                                  \
     FUNCTION("abs", MODEL_TYPE_##type, ABS), FUNCTION("exp", MODEL_TYPE_##type, EXP),              \
         FUNCTION("log", MODEL_TYPE_##type, LOG), FUNCTION("log10", MODEL_TYPE_##type, LOG10),      \

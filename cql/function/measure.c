@@ -187,8 +187,14 @@ static int infer_format(struct cqli_scope *scope, const struct cqli_factory *fac
 #define FUNCTION(name, run, op)                                                                    \
     .function = {name, CQLI_FN_ACCEPTS_NULLS, run, MODEL_TYPE_INT, 1, {0}, op}
 static const struct cqli_factory factories[] = {
+    /** `length(text)`, `octet_length(x)`: Counts the UTF-16 code units of a text, or the bytes of
+     * any value. */
     {FUNCTION("length", run_length, UTF16_UNITS), "text", 1, 1, infer_length},
     {FUNCTION("octet_length", run_length, OCTETS), "any", 1, 1, infer_length},
+    /** `format_bytes(n [[, from], to])`, `format_time(…)`: Formats a non-negative integer with at
+     * most two decimals, as in `1.18 MiB`. The units are B, KiB, MiB and GiB, or ns, us, ms, s, m,
+     * h and d. By default `from` is B or ms, and `to` suits the value. A result of 2^64 or more is
+     * an error. */
     {FUNCTION("format_bytes", run_format, SIZE), "integer, [text], [text]", 1, 3, infer_format},
     {FUNCTION("format_time", run_format, TIME), "integer, [text], [text]", 1, 3, infer_format},
 };

@@ -10,6 +10,10 @@
  * 3. Arithmetic on numeric literals only takes its receiver's type. The type of an untyped operand
  *    (a bind marker or null) is inferred from the other operand and the receiver, if they allow
  *    only one type. */
+/** `x + y`, `x - y`, `x * y`, `x / y`, `x % y`: Computes in the wider of two numeric types,
+ * concatenates texts, or moves a timestamp or date by a duration, in UTC. Integers wrap around.
+ * Decimal quotients have at least 32 digits. Decimal sums and products are exact, whereas Cassandra
+ * rounds them to 10,000 digits; a result of more than 149,400 digits is an error. */
 #include "cql/function/function.h"
 
 #include "cql/core/message.h"

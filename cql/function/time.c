@@ -209,13 +209,19 @@ static int run_floor_time(const struct cqli_expr *call, const struct cql_value *
 #define UUID MODEL_TYPE_TIMEUUID
 #define DUR MODEL_TYPE_DURATION
 static const struct cqli_function functions[] = {
+    /** `now()`, `current_timeuuid()`: Returns a new timeuuid. The values increase on each node. */
     {"now", CQLI_FN_IMPURE, run_now, UUID, 0, {0}, 0},
     {"current_timeuuid", CQLI_FN_IMPURE | OLD, run_now, UUID, 0, {0}, 0},
+    /** `current_timestamp()`, `current_date()`, `current_time()`: Returns the statement's time. */
     {"current_timestamp", CQLI_FN_IMPURE | OLD, run_current, TS, 0, {0}, 0},
     {"current_date", CQLI_FN_IMPURE | OLD, run_current, DATE, 0, {0}, 0},
     {"current_time", CQLI_FN_IMPURE | OLD, run_current, MODEL_TYPE_TIME, 0, {0}, 0},
+    /** `min_timeuuid(timestamp)`, `max_timeuuid(timestamp)`: Returns the least or greatest timeuuid
+     * of a millisecond. */
     {"min_timeuuid", OLD, run_bound_uuid, UUID, 1, {TS}, 0},
     {"max_timeuuid", OLD, run_bound_uuid, UUID, 1, {TS}, 1},
+    /** `to_date(t)`, `to_timestamp(t)`, `to_unix_timestamp(t)`: Converts a timeuuid, timestamp or
+     * date to a date, a timestamp or milliseconds since 1970. */
     {"to_date", OLD, cqli_time_convert, DATE, 1, {UUID}, 0},
     {"to_date", OLD, cqli_time_convert, DATE, 1, {TS}, 0},
     {"to_timestamp", OLD, cqli_time_convert, TS, 1, {UUID}, 0},
@@ -223,6 +229,9 @@ static const struct cqli_function functions[] = {
     {"to_unix_timestamp", OLD, cqli_time_convert, MODEL_TYPE_BIGINT, 1, {UUID}, 0},
     {"to_unix_timestamp", OLD, cqli_time_convert, MODEL_TYPE_BIGINT, 1, {TS}, 0},
     {"to_unix_timestamp", OLD, cqli_time_convert, MODEL_TYPE_BIGINT, 1, {DATE}, 0},
+    /** `floor(t, duration [, start])`: Rounds a timeuuid, timestamp, date or time down to a
+     * multiple of the duration. It counts from `start` (by default 1970), which must not be after
+     * t. A time of day takes no `start`. */
     {"floor", 0, run_floor, TS, 2, {UUID, DUR}, 0},
     {"floor", 0, run_floor, TS, 3, {UUID, DUR, TS}, 0},
     {"floor", 0, run_floor, TS, 2, {TS, DUR}, 0},

@@ -113,6 +113,8 @@ static int infer(struct cqli_scope *scope, const struct cqli_factory *factory,
             infer                                                                                  \
     }
 static const struct cqli_factory factories[] = {
+    /** `similarity_cosine(v, w)`, `similarity_euclidean(v, w)`, `similarity_dot_product(v, w)`:
+     * Returns the similarity of two float vectors, as an index scores it. */
     FACTORY("similarity_cosine", MODEL_METRIC_COSINE),
     FACTORY("similarity_euclidean", MODEL_METRIC_EUCLIDEAN),
     FACTORY("similarity_dot_product", MODEL_METRIC_DOT_PRODUCT),

@@ -34,7 +34,7 @@ struct nodei_option {
     /* NODEI_KIND_WORD: the value is an index into this. NODEI_KIND_SIZE and NODEI_KIND_NUMBER: if
      * not NULL, words[0] is also accepted, and is stored as UINT64_MAX. */
     const char *const *words;
-    const char *what; /* one-line description for docs/operations.md */
+    const char *what; /* one-line description for docs/reference/options.md */
 };
 enum { NODEI_OPTIONS_MAX = 192, NODEI_OPTION_TEXT_SIZE = 1024 };
 extern const struct nodei_option nodei_options[];

@@ -1,6 +1,6 @@
 /* The table of configuration options. An option has its cassandra.yaml name if it does the same
  * thing. The table drives parsing, printing, comparison, `ringlet config` and the option reference
- * in docs/operations.md. The columns of a row are name, alias, kind, field, minimum, maximum,
+ * in docs/reference/. The columns of a row are name, alias, kind, field, minimum, maximum,
  * default, permitted words and description.
  *
  * Terms in the descriptions:

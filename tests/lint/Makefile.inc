@@ -2,6 +2,7 @@
 dist_check_SCRIPTS += \
 	tests/sql/documentation \
 	tests/lint/dependencies \
+	tests/lint/documents \
 	tests/lint/errors \
 	tests/lint/exports \
 	tests/lint/format \
@@ -13,6 +14,7 @@ dist_check_SCRIPTS += \
 	tests/lint/symbols
 TESTS += \
 	tests/lint/dependencies \
+	tests/lint/documents \
 	tests/lint/errors \
 	tests/lint/exports \
 	tests/lint/format \

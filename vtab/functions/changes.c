@@ -132,6 +132,7 @@ static int get_column(void *cursor, sqlite3_context *context, int column)
     }
 }
 
+/** `ringlet_changes('ks.table' [, cursor])`: Returns the events of a table's change feed. */
 const struct vtabi_table_function vtabi_changes_function = {
     .name = "ringlet_changes",
     .columns = "cursor TEXT, id TEXT, op TEXT, \"key\" TEXT, cells TEXT, writetime INTEGER, ttl "

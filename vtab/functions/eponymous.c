@@ -291,13 +291,18 @@ static int get_column(void *cursor, sqlite3_context *context, int column)
     .get_column = get_column
 
 static const struct listing listings[] = {
+    /** `ringlet_tables`: Lists the user tables. */
     {{"ringlet_tables",
       "keyspace TEXT, name TEXT, partition_key TEXT, clustering TEXT, columns TEXT, id TEXT, "
       "row_estimate INTEGER, disk_bytes INTEGER, definition TEXT",
       9, COMMON_MEMBERS},
      .fill = fill_tables},
+    /** `ringlet_metrics`: Lists the metrics. Those of the store are available only in the process
+     * that owns it. */
     {{"ringlet_metrics", "name TEXT, labels TEXT, value REAL", 3, COMMON_MEMBERS},
      .fill = fill_metrics},
+    /** `ringlet_status`: Lists the members, with nodetool's Status, State and Owns. A standalone
+     * node lists only itself. */
     {{"ringlet_status",
       "datacenter TEXT, rack TEXT, address TEXT, status TEXT, state TEXT, load_bytes INTEGER, "
       "tokens INTEGER, owns REAL, host_id TEXT, epoch INTEGER, self INTEGER",
@@ -305,11 +310,13 @@ static const struct listing listings[] = {
      .command = "status",
      .array = "nodes",
      .keys = status_columns},
+    /** `ringlet_ring`: Lists the tokens. */
     {{"ringlet_ring", "token INTEGER, address TEXT, datacenter TEXT", BASE_COUNT(ring_columns),
       COMMON_MEMBERS},
      .command = "ring",
      .array = "ring",
      .keys = ring_columns},
+    /** `ringlet_peers`: Lists the gossip state of each member and the hints stored for it. */
     {{"ringlet_peers",
       "address TEXT, datacenter TEXT, rack TEXT, host_id TEXT, alive INTEGER, state TEXT, "
       "generation INTEGER, heartbeat INTEGER, phi REAL, down_seconds INTEGER, epoch INTEGER, "

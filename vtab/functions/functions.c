@@ -705,30 +705,65 @@ static const struct function {
     int (*run)(struct call *call, struct base_err *err);
     enum trust_level trust_level;
 } functions[] = {
+    /** `ringlet_version()`: Returns Ringlet's version. */
     {"ringlet_version", 0, SQLITE_INNOCUOUS, version_function, ANY_SQL},
+    /** `ringlet_cql(text [, value…])`: Runs a CQL statement with one value for each `?`. Rows are
+     * returned as a JSON array. */
     {"ringlet_cql", -1, SQLITE_DIRECTONLY | SQLITE_SUBTYPE | SQLITE_RESULT_SUBTYPE, cql_function,
      ANY_SQL},
+    /** `ringlet_source(file)`: Runs a file of CQL statements. */
     {"ringlet_source", 1, SQLITE_DIRECTONLY, source_function, TRUSTED_SQL},
+    /** `ringlet_backup(file)`: Copies the database and its store to `file` and `file-ringlet/`, and
+     * returns their size in bytes. */
     {"ringlet_backup", 1, SQLITE_DIRECTONLY, backup_function, TRUSTED_SQL},
+    /** `ringlet_open(dir [, 'option=value' …])`, `ringlet_close()`: Opens or closes the session's
+     * data directory. With `listen=` and `seeds=`, the process becomes a member of a cluster. */
     {"ringlet_open", -1, SQLITE_DIRECTONLY, open_function, TRUSTED_SQL},
     {"ringlet_close", 0, SQLITE_DIRECTONLY, close_function, TRUSTED_SQL},
+    /** `ringlet_connect(url [, 'option=PATH' …])`: Connects to a Ringlet cluster as a coordinator
+     * (`http://`) or to Apache Cassandra (`cassandra://`), and waits until the cluster responds.
+     * `secret_file` holds the cluster secret (not a node's token) or, for `cassandra://`, the
+     * password. With `https://`, `cacert` is the certificate authority that verifies the nodes (by
+     * default, those of the system). `cert` and `key` are the client's certificate and key for
+     * mutual TLS. */
     {"ringlet_connect", -1, SQLITE_DIRECTONLY, connect_function, TRUSTED_SQL},
+    /** `ringlet_consistency([level])`: Returns or sets the session's consistency level. The default
+     * is LOCAL_QUORUM. */
     {"ringlet_consistency", -1, SQLITE_DIRECTONLY, consistency_function, ANY_SQL},
+    /** `ringlet_serial_consistency([level])`: Returns or sets the session's level for lightweight
+     * transactions: SERIAL (the default) or LOCAL_SERIAL. */
     {"ringlet_serial_consistency", -1, SQLITE_DIRECTONLY, serial_consistency_function, ANY_SQL},
+    /** `ringlet_batch([mode])`: Returns or sets the transaction mode: `logged` or `unlogged`. */
     {"ringlet_batch", -1, SQLITE_DIRECTONLY, batch_function, ANY_SQL},
+    /** `ringlet_allow_filtering([0 or 1])`: Returns or sets whether every statement of the
+     * connection may scan whole tables. The default is 0. */
     {"ringlet_allow_filtering", -1, SQLITE_DIRECTONLY, allow_filtering_function, ANY_SQL},
+    /** `ringlet_last_write_wins([0 or 1])`: Returns or sets whether the connection writes to a
+     * cluster without checking what it has read. `INSERT OR IGNORE` inside `BEGIN` is then not
+     * checked again either. The default is 0. */
     {"ringlet_last_write_wins", -1, SQLITE_DIRECTONLY, last_write_wins_function, ANY_SQL},
+    /** `ringlet_uuid()`, `ringlet_timeuuid([time])`: Returns a new UUID, or a new time UUID for the
+     * present or the given time. */
     {"ringlet_uuid", 0, SQLITE_INNOCUOUS, uuid_function, ANY_SQL},
     {"ringlet_timeuuid", 0, SQLITE_INNOCUOUS, timeuuid_function, ANY_SQL},
     {"ringlet_timeuuid", 1, SQLITE_INNOCUOUS, timeuuid_function, ANY_SQL},
+    /** `ringlet_token('ks.table', key…)`: Returns the Murmur3 token of a partition key. */
     {"ringlet_token", -1, SQLITE_DIRECTONLY | SQLITE_SUBTYPE, token_function, ANY_SQL},
+    /** `ringlet_endpoints('ks.table', key…)`: Returns the addresses of a partition's replicas as a
+     * JSON array. */
     {"ringlet_endpoints", -1, SQLITE_DIRECTONLY | SQLITE_SUBTYPE | SQLITE_RESULT_SUBTYPE,
      endpoints_function, ANY_SQL},
+    /** `ringlet_changes_cursor('ks.table' [, cursor])`: Returns a cursor for the present end of the
+     * table's change feed, or renews a cursor. */
     {"ringlet_changes_cursor", 1, SQLITE_DIRECTONLY, changes_cursor_function, ANY_SQL},
     {"ringlet_changes_cursor", 2, SQLITE_DIRECTONLY, changes_cursor_function, ANY_SQL},
+    /** `ringlet_changes_trim('ks.table', cursor)`: Releases the changes up to a cursor. */
     {"ringlet_changes_trim", 2, SQLITE_DIRECTONLY, changes_trim_function, ANY_SQL},
+    /** `ringlet_nodetool(command, arg…)`: Runs a nodetool command, such as `status`, `ring`,
+     * `info`, `tablestats` or `flush`, and returns JSON. */
     {"ringlet_nodetool", -1, SQLITE_DIRECTONLY | SQLITE_RESULT_SUBTYPE, nodetool_function,
      TRUSTED_SQL},
+    /** `ringlet_import(keyspace)`: Attaches all tables of the keyspace. */
     {"ringlet_import", 1, SQLITE_DIRECTONLY, import_function, ANY_SQL},
 };
 

@@ -259,6 +259,8 @@ static int get_row(void *cursor, sqlite3_context *context, int column)
     return SQLITE_OK;
 }
 
+/** `ringlet_query(cql [, value…])`: Returns the rows of a CQL SELECT as JSON objects in the column
+ * `row`. It takes up to 15 values. */
 const struct vtabi_table_function vtabi_query_function = {
     .name = "ringlet_query",
     .columns = "\"row\" TEXT, cql TEXT HIDDEN",

@@ -84,6 +84,9 @@ static int get_column(void *cursor, sqlite3_context *context, int column)
     return SQLITE_OK;
 }
 
+/** `ringlet_scan('ks.table' [, selected [, condition]])`: Reads a whole table by token ranges, and
+ * returns JSON objects in the column `row`. The CQL select list and condition are evaluated for
+ * each range, where its rows are stored. */
 const struct vtabi_table_function vtabi_scan_function = {
     .name = "ringlet_scan",
     .columns = "\"row\" TEXT, done REAL, source HIDDEN, selected HIDDEN, condition HIDDEN, "

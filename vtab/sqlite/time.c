@@ -342,9 +342,18 @@ int vtabi_time_functions_register(sqlite3 *db)
         int argc;
         void (*function)(sqlite3_context *, int, sqlite3_value **);
     } functions[] = {
+        /** `time_bucket(width, time [, origin])`: Rounds a time or time UUID down to a multiple of
+         * `width`, which is seconds or text such as `'5 minutes'`, `'1h30m'` or `'1 month'`. The
+         * result is in UTC and in the format of `time`. The default origin is Monday, 2000-01-03,
+         * or 2000-01-01 for months and years. If `time` is a number, the other arguments are
+         * numbers in its unit, and the default origin is 0. */
         {"time_bucket", 2, time_bucket_function},
         {"time_bucket", 3, time_bucket_function},
+        /** `ringlet_timeuuid_time(id)`: Returns the time of a time UUID in the format of
+         * DATETIME. */
         {"ringlet_timeuuid_time", 1, timeuuid_time_function},
+        /** `ringlet_min_timeuuid(time)`, `ringlet_max_timeuuid(time)`: Returns the least or the
+         * greatest time UUID of a millisecond. */
         {"ringlet_min_timeuuid", 1, min_timeuuid_function},
         {"ringlet_max_timeuuid", 1, max_timeuuid_function},
     };

@@ -92,9 +92,13 @@ static void call_function(sqlite3_context *context, int argc, sqlite3_value **ar
 int vtabi_vector_functions_register(sqlite3 *db)
 {
     static const struct function functions[] = {
+        /** `ringlet_distance_cosine(a, b)`, `ringlet_distance_l2(a, b)`, `ringlet_distance_dot(a,
+         * b)`: Returns the distance between two vectors. */
         {"ringlet_distance_cosine", MODEL_METRIC_COSINE, MODEL_SQL_REAL},
         {"ringlet_distance_dot", MODEL_METRIC_DOT_PRODUCT, MODEL_SQL_REAL},
         {"ringlet_distance_l2", MODEL_METRIC_EUCLIDEAN, MODEL_SQL_REAL},
+        /** `ringlet_vector_blob(v)`, `ringlet_vector_json(v)`: Converts a vector to a BLOB or to
+         * JSON. */
         {"ringlet_vector_blob", MODEL_METRIC_NONE, MODEL_SQL_BLOB},
         {"ringlet_vector_json", MODEL_METRIC_NONE, MODEL_SQL_JSON},
     };
