@@ -270,7 +270,7 @@ static const struct {
           "reach files or other addresses. They cannot use node=, ringlet_open, ringlet_close, "
           "ringlet_connect, ringlet_source, ringlet_nodetool, load_extension, FTS, R-Tree or "
           "most pragmas. SQLite may allocate 256 MiB; time is not limited. See \"Untrusted "
-          "SQL\" in security.md.",
+          "SQL\" in docs/security.md.",
       .flags =
           NODE_COMMAND_FLAGS({"-e, --execute SQL", "Run these statements"},
                              {"-f, --file FILE", "Run the statements in FILE"},
@@ -413,7 +413,7 @@ static const struct {
       .group = NODE_GROUP_QUERY,
       .summary = "Follow or trim the change feed of a table",
       .description = "A table with the option cdc = true has a feed of its writes, deletions and "
-                     "schema changes. The feed retains them until it is trimmed. See cdc.md.\n"
+                     "schema changes. The feed retains them until it is trimmed. See docs/cdc.md.\n"
                      "With --username, the role needs SELECT on the table, and also ALTER to trim.",
       .examples = "ringlet cdc tail shop.orders"},
      cli_cdc},

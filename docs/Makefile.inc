@@ -13,6 +13,7 @@ dist_doc_DATA = \
 	docs/architecture.md \
 	docs/backup.md \
 	docs/cdc.md \
+	docs/certificates.md \
 	docs/cluster.md \
 	docs/connecting.md \
 	docs/cql-queries.md \

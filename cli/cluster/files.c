@@ -314,8 +314,7 @@ static int make_configuration(const struct cli_cluster *cluster,
     struct base_buf text;
     base_buf_init(&text, FILE_SIZE_MAX);
     base_buf_addf(
-        &text,
-        "# %s, made by ringlet cluster. Options: docs/operations.md\ncluster_name: ", node->name);
+        &text, "# %s, made by ringlet cluster. See docs/operations.md\ncluster_name: ", node->name);
     /* A JSON string is a YAML string. */
     base_buf_record(&text, base_json_put_string(&text, base_slice_str(cluster->name)));
     base_buf_addf(&text,

@@ -46,6 +46,7 @@ PARTS = {
         "docs/backup",
         "docs/restore",
         "docs/secure-cluster",
+        "docs/certificates",
         "docs/access",
         "docs/tools",
         "docs/dashboard",
