@@ -3,6 +3,7 @@ EXTRA_DIST += \
 	tests/soak/README.md \
 	tests/soak/access_workloads.py \
 	tests/soak/faults.py \
+	tests/soak/feature_workloads.py \
 	tests/soak/harness.py \
 	tests/soak/levels.py \
 	tests/soak/release.py \

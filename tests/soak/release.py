@@ -5,6 +5,7 @@ import json
 from fixture import wait_until
 from access_workloads import Audit, Grants, Guardrails
 from faults import ThreeNodeFaults
+from feature_workloads import Arrow, Masks, Searches, Stock
 from harness import Client, Soak
 from levels import Levels
 from release_workloads import Backups, Feed, Pairs, Series
@@ -22,7 +23,7 @@ ROLES = (f"ALTER ROLE cassandra WITH PASSWORD = '{PASSWORDS['cassandra']}'",
 class ReleaseSoak(Soak):
     THINK = 0.15
     CALM = 12
-    WORKLOADS = (*WORKLOADS, Series, Pairs, Grants)  # those whose tables are checked in the backups too
+    WORKLOADS = (*WORKLOADS, Series, Pairs, Grants, Stock, Masks, Searches)  # those whose tables are checked in the backups too
 
     def __init__(self, arguments):
         super().__init__(arguments, SecureCluster, ThreeNodeFaults)
@@ -35,6 +36,7 @@ class ReleaseSoak(Soak):
     def create_workloads(self):
         client = SqlClient(self.cluster, "app")
         self.models = [workload(client) for workload in self.WORKLOADS]
+        self.models.append(Arrow(self.models[self.WORKLOADS.index(Searches)]))
         self.backups = Backups(client, self.models)
         pairs = self.models[self.WORKLOADS.index(Pairs)]
         return [*self.models, Feed(pairs), Guardrails(client), Audit(client), self.backups,
