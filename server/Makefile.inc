@@ -7,6 +7,8 @@ libserver_la_SOURCES = \
 	server/http/audit.c \
 	server/http/cql.c \
 	server/http/forward.c \
+	server/http/history.c \
+	server/http/history.h \
 	server/http/http.h \
 	server/http/http_private.h \
 	server/http/login.c \
@@ -35,6 +37,7 @@ dashboard_modules = \
 	server/dashboard/page/format.js \
 	server/dashboard/page/api.js \
 	server/dashboard/page/latencies.js \
+	server/dashboard/page/history.js \
 	server/dashboard/page/watch.js \
 	server/dashboard/page/dialog.js \
 	server/dashboard/page/login.js \

@@ -17,6 +17,8 @@
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "node/os/os.h"
+#include "replication/replication.h"
+#include "server/http/history.h"
 #include "server/http/http.h"
 #include "server/http/http_private.h"
 
@@ -45,6 +47,8 @@ struct serveri_api {
     struct net_loop *loop;
     struct serveri_logins *logins;
     struct serveri_forwards forwards;
+    struct serveri_history history;
+    struct net_timer history_timer;
     pthread_t workers[WORKERS_MAX];
     pthread_mutex_t lock;              /* protects the fields below */
     size_t worker_count, idle_workers; /* started workers; idle workers */
@@ -269,11 +273,12 @@ static void dispatch_command(struct auth_role_wait *wait)
         rc = check_access(command, &err);
     if (rc == BASE_OK)
         rc = begin_audit(command, &err);
-    if (rc == BASE_OK && route->respond) {
+    const bool runs_here = rc == BASE_OK && !(route->is_forwardable &&
+                                              serveri_try_forward(&api->forwards, call->request,
+                                                                  call->name, command->access));
+    if (runs_here && route->respond) {
         route->respond(call);
-    } else if (rc == BASE_OK &&
-               !(route->is_command &&
-                 serveri_try_forward(&api->forwards, call->request, call->name, command->access))) {
+    } else if (runs_here) {
         if (!atomic_load(&api->node->backend))
             rc = nodei_cluster_check_ready(api->node, &err);
         if (rc == BASE_OK && (rc = queue_command(api, command, &err)) == BASE_OK)
@@ -311,6 +316,7 @@ static int create_command(struct serveri_api *api, struct net_http_request *requ
     command->response_task.run = respond_to_command;
     command->call.node = api->node;
     command->call.logins = api->logins;
+    command->call.history = &api->history;
     command->call.stopping = &api->stopping;
     command->call.request = request;
     command->call.body = net_http_body(request);
@@ -337,6 +343,15 @@ static bool handle(struct nodei_cluster *cluster, struct net_http_request *reque
 
 /* Startup and shutdown. */
 
+static void sample_history(struct net_timer *timer)
+{
+    struct serveri_api *api = BASE_CONTAINER(timer, struct serveri_api, history_timer);
+    const struct repl *repl = api->forwards.cluster->repl;
+    if (repl)
+        serveri_history_add(&api->history, repl_get_stats(repl), net_loop_now(api->loop));
+    net_loop_arm(api->loop, timer, SERVERI_HISTORY_INTERVAL_S * UINT64_C(1000000000));
+}
+
 static int open_api(struct nodei_cluster *cluster, struct base_err *err)
 {
     struct serveri_api *api = calloc(1, sizeof *api);
@@ -351,6 +366,8 @@ static int open_api(struct nodei_cluster *cluster, struct base_err *err)
     api->queue_end = &api->queue;
     pthread_mutex_init(&api->lock, NULL);
     pthread_cond_init(&api->changed, NULL);
+    api->history_timer.fired = sample_history;
+    net_loop_arm(api->loop, &api->history_timer, 0);
     return BASE_OK;
 }
 
@@ -388,6 +405,7 @@ static void close_api(struct nodei_cluster *cluster)
         return;
     bool idle = stop_api(api);
     BASE_ASSERT(idle);
+    net_loop_disarm(api->loop, &api->history_timer);
     for (size_t i = 0; i < api->worker_count; i++)
         pthread_join(api->workers[i], NULL);
     pthread_mutex_destroy(&api->lock);

@@ -15,6 +15,7 @@
 struct net_http_request;
 struct node;
 struct nodei_cluster;
+struct serveri_history;
 
 /* Authentication (login.c). */
 
@@ -60,7 +61,8 @@ enum serveri_language { SERVERI_NO_LANGUAGE, SERVERI_CQL, SERVERI_SQL };
 struct serveri_call {
     struct node *node;
     struct serveri_logins *logins;
-    const atomic_bool *stopping; /* becomes true when the node begins to stop */
+    const struct serveri_history *history; /* only for the event loop */
+    const atomic_bool *stopping;           /* becomes true when the node begins to stop */
     struct net_http_request *request;
     struct serveri_sender sender;
     struct base_slice body;
@@ -80,8 +82,9 @@ struct serveri_route {
     const char *method;
     enum admin_access access;
     /* The route runs the nodetool commands. Each of them declares its own access, which replaces
-     * `access`, and may be forwarded to another member. */
+     * `access`. */
     bool is_command;
+    bool is_forwardable; /* ?node= sends the request to another member */
     enum serveri_language language;
     /* A route has one of these handlers. `respond` runs on the event loop, must not keep the call,
      * and responds now or later. `run` runs on a worker thread, may block, and fills `response` or

@@ -14,6 +14,7 @@
 #include "node/core/core.h"
 #include "replication/replication.h"
 #include "server/dashboard/dashboard.h"
+#include "server/http/history.h"
 #include "server/http/http_private.h"
 
 enum { PIECE_SIZE_MAX = 4 << 20 };
@@ -90,6 +91,18 @@ static void respond_with_commands(struct serveri_call *call)
         net_http_respond_error(call->request, &call->err);
 }
 
+static void respond_with_history(struct serveri_call *call)
+{
+    const int rc = serveri_history_write(call->history, net_loop_now(call->node->cluster->loop),
+                                         &call->response);
+    if (rc == BASE_OK) {
+        net_http_respond(call->request, 200, "application/json", base_buf_view(&call->response));
+    } else {
+        base_err_explain(&call->err, rc, "history");
+        net_http_respond_error(call->request, &call->err);
+    }
+}
+
 /* Handlers on a worker thread. */
 
 static bool parse_number(const char *text, uint64_t max, uint64_t *out)
@@ -142,6 +155,7 @@ const struct serveri_route serveri_routes[] = {
     {GET("/metrics", PUBLIC), .respond = serveri_http_metrics},
     {GET(NULL, PUBLIC), .matches = serveri_dashboard_has_file, .respond = respond_with_dashboard},
     {GET("/api/v1/commands", PUBLIC), .respond = respond_with_commands},
+    {GET("/api/v1/history", PUBLIC), .is_forwardable = true, .respond = respond_with_history},
     /* These three concern only the credentials that the request itself carries. */
     {POST("/api/v1/login", PUBLIC), .respond = serveri_handle_login},
     {POST("/api/v1/logout", PUBLIC), .respond = serveri_handle_logout},
@@ -153,7 +167,7 @@ const struct serveri_route serveri_routes[] = {
      .is_long = true},
     {POST("/api/v1/checkpoint-file", SUPERUSER), .run = read_checkpoint_file,
      .content_type = "application/octet-stream"},
-    {.matches = has_api_prefix, .is_command = true, .run = run_command},
+    {.matches = has_api_prefix, .is_command = true, .is_forwardable = true, .run = run_command},
 };
 const size_t serveri_route_count = BASE_COUNT(serveri_routes);
 

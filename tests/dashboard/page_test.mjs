@@ -29,6 +29,17 @@ async function newPage(options = {}) {
 const sees = (page, text) => page.getByText(text).first().waitFor();
 const asOwner = page => page.addInitScript(secret => sessionStorage.setItem('ringlet-token', secret), token);
 
+const api = async path => (await fetch(`${url}/api/v1/${path}`)).json();
+const sum = numbers => numbers.reduce((a, b) => a + b, 0);
+
+async function until(condition) {
+    const deadline = Date.now() + TIMEOUT_MS;
+    while (!(await condition())) {
+        assert.ok(Date.now() < deadline, `timed out: ${condition}`);
+        await new Promise(resolve => setTimeout(resolve, 200));
+    }
+}
+
 async function run(page, statement) {
     await page.getByLabel('CQL statements').fill(statement);
     await page.keyboard.press('Control+Enter');
@@ -126,6 +137,66 @@ const tests = {
             await page.getByLabel('CQL statements').inputValue(),
             'SELECT * FROM "lab"."readings" LIMIT 100',
         );
+    },
+
+    async 'charts are drawn from the history of the members, and name a member that has none'() {
+        const page = await newPage();
+        await page.route(/proxyhistograms/, route => route.abort()); /* the page takes no samples */
+        for (const number of [1, 2, 3])
+            await until(async () => {
+                const history = await api(`history?node=${member(number)}`);
+                for (const { reads, writes, buckets } of history)
+                    assert.equal(reads + writes, sum(buckets.map(([, n]) => n)));
+                return history.length >= 3 && history.at(-1).reads > 0;
+            });
+        assert.match((await api('history?node=192.0.2.1:7000')).error, /not a member/);
+        const chart = page.getByRole('img', { name: /^Requests per second.*: [1-9]/ }).locator('canvas');
+        await page.goto(`${url}/#/node/${member(2)}`);
+        await chart.waitFor();
+        await page.route(/history\?node=127.0.0.2/, route => route.fulfill({ status: 404, json: {} }));
+        await page.goto(url);
+        await chart.waitFor();
+        await sees(page, /the history of .*127.0.0.2.* is missing/);
+    },
+
+    async 'histories that were sampled at different moments add up'() {
+        const page = await newPage();
+        await page.goto(url);
+        const points = await page.evaluate(`{
+            const one = (age_ms, reads, us) =>
+                ({ age_ms, duration_ms: 5000, reads, writes: 0, buckets: [[us, reads]] });
+            const members = [[one(6000, 50, 10), one(1000, 100, 10)], [one(0, 5, 900)], []];
+            modules.history.points(members.map(list => modules.history.intervals(list, 100)));
+        }`);
+        assert.deepEqual(points, [
+            { time: 91.5, reads: 10, writes: 0, p50: 10, p99: 10 },
+            { time: 96.5, reads: 21, writes: 0, p50: 10, p99: 900 },
+        ]);
+    },
+
+    async 'the legend and the list of nodes fit on a laptop screen'() {
+        const page = await newPage({ viewport: { width: 1360, height: 900 } });
+        await page.goto(url);
+        await page.locator('.u-legend').nth(1).waitFor();
+        const legend = await page.getByRole('list', { name: 'Legend' }).getByRole('link').allTextContents();
+        assert.deepEqual(legend.sort(), [1, 2, 3].map(member));
+        const { y, height } = await page.getByRole('table', { name: 'nodes' }).boundingBox();
+        assert.ok(y + height <= 900, `the list ends at ${y + height}`);
+    },
+
+    async 'table sizes include all members and unflushed data, or say what is missing'() {
+        const page = await newPage();
+        const { readings } = (await api('tablestats?args=lab.readings')).lab.tables;
+        const t = { ...readings, space_used_live: 100, memtable_data_size: 11 };
+        await page.route(/tablestats/, route => route.fulfill({ json: { lab: { tables: { t } } } }));
+        await page.goto(`${url}/#/tables`);
+        await sees(page, /^333 B$/);
+        await page.getByLabel('Node').selectOption(member(2));
+        await sees(page, /^111 B$/);
+        await page.route(/tablestats\?node=127.0.0.3/, route => route.abort());
+        await page.getByLabel('Node').selectOption('All nodes');
+        await sees(page, '≥ 222 B');
+        await sees(page, `no statistics from ${member(3)} (request failed)`);
     },
 
     async 'a role logs in, and its statements give tables, charts and timelines'() {
@@ -488,6 +559,11 @@ const tests = {
         await sees(page, 'All 3 nodes are up.');
         cluster('kill', '3');
         await sees(page, `${member(3)} is down`);
+        await page.getByRole('link', { name: 'Tables' }).click();
+        await sees(page, `no statistics from ${member(3)} (down)`);
+        await sees(page, /^≥ [1-9]/);
+        await page.goBack();
+        await page.getByRole('list', { name: 'Legend' }).getByText('down').waitFor();
         cluster('kill', '1');
         await sees(page, /is not responding; unreachable for/);
         await page.getByRole('row', { name: member(2) }).waitFor(); /* what was known stays */

@@ -7,7 +7,7 @@ const browser = await launch();
 
 async function open(view, options = {}) {
     const page = await (
-        await browser.newContext({ viewport: { width: 1180, height: 800 }, ...options })
+        await browser.newContext({ viewport: { width: 1360, height: 760 }, ...options })
     ).newPage();
     await page.addInitScript(secret => sessionStorage.setItem('ringlet-token', secret), token);
     await page.goto(`${url}/#/${view}`);
@@ -16,14 +16,8 @@ async function open(view, options = {}) {
 
 const shoot = (page, name) => page.screenshot({ path: `${folder}/${name}.png`, fullPage: true });
 
+const recorded = new Promise(resolve => setTimeout(resolve, LINES_MS));
 await fill();
-const cluster = await open('cluster');
-const dark = await open(`node/${member(2)}`, { colorScheme: 'dark' });
-const phone = await open('cluster', {
-    viewport: { width: 375, height: 700 },
-    isMobile: true,
-    deviceScaleFactor: 1,
-});
 const console_ = await open('cql');
 await console_
     .getByLabel('CQL statements')
@@ -37,8 +31,17 @@ await console_.getByRole('button', { name: 'Chart' }).click();
 await console_.getByRole('list', { name: /Replica requests/ }).waitFor();
 await console_.waitForTimeout(1000);
 await shoot(console_, 'console');
-await cluster.waitForTimeout(LINES_MS);
-await shoot(cluster, 'cluster');
-await shoot(dark, 'node-dark');
-await shoot(phone, 'phone');
+await console_.close();
+await recorded;
+for (const [name, view, options] of [
+    ['cluster', 'cluster', {}],
+    ['node-dark', `node/${member(2)}`, { colorScheme: 'dark' }],
+    ['phone', 'cluster', { viewport: { width: 375, height: 700 }, isMobile: true }],
+]) {
+    const page = await open(view, options);
+    await page.locator('.u-legend').nth(1).waitFor();
+    await page.locator('.spread .bar, td.number:has-text("/s")').first().waitFor(); /* a live sample */
+    await shoot(page, name);
+    await page.close();
+}
 await browser.close();

@@ -1,9 +1,9 @@
 /* The cluster overview: problems, the ring, activity and members. */
 import { card, el, setText } from './dom.js';
-import { backupAge, bytes, count, duration, micros, percent, plural, rate } from './format.js';
+import { backupAge, bytes, count, duration, micros, percent, plural, rate, some } from './format.js';
 import { grid } from './grid.js';
 import { liveCharts } from './live.js';
-import { colour, drawRing } from './ring.js';
+import { drawRing, nodeLink } from './ring.js';
 import { cluster, lastBackupAge } from './watch.js';
 
 const QUIET_CLOCK_S = 0.1;
@@ -97,11 +97,7 @@ function stateOf(node) {
     return el('span', { class: isUp(node) ? 'state good' : 'state bad' }, state);
 }
 
-function address(node) {
-    const swatch = el('span.swatch', { 'aria-hidden': 'true' });
-    swatch.style.setProperty('--node', colour(cluster.nodes.indexOf(node)));
-    return el('a', { href: `#/node/${node.address}` }, swatch, node.address);
-}
+const address = node => nodeLink(node, cluster.nodes.indexOf(node));
 
 const requestsOf = node => cluster.requests.get(node.address);
 
@@ -162,6 +158,13 @@ const columns = [
     },
 ];
 
+function describeUnrecorded() {
+    const { addresses, until } = cluster.unrecorded;
+    if (addresses.length === 0 || !(cluster.history.time[0] < until)) return '';
+    const time = new Date(1000 * until).toLocaleTimeString('en-GB');
+    return `Before ${time}, the history of ${some(addresses)} is missing or incomplete.`;
+}
+
 export function open(view) {
     const news = el('ul.news', { 'aria-label': 'Alerts', 'aria-live': 'polite' });
     const sums = statistics();
@@ -173,6 +176,7 @@ export function open(view) {
         empty: 'No members are known yet.',
     });
     const live = liveCharts('the cluster');
+    const unrecorded = el('p.hint');
     let drawn = '';
     const pick = wanted =>
         members.element
@@ -198,6 +202,7 @@ export function open(view) {
             ringCard.querySelector('figure')?.remove();
             ringCard.append(drawRing(cluster, pick));
         }
+        setText(unrecorded, describeUnrecorded());
         members.update(cluster.nodes);
         if (cluster.history.time.length) live.update(cluster.history);
     }
@@ -205,7 +210,8 @@ export function open(view) {
     view.append(
         news,
         sums.element,
-        el('div.columns.ring-and-charts', ringCard, el('div.stack', live.elements)),
+        el('div.columns.ring-and-charts', ringCard, live.elements),
+        unrecorded,
         card('Nodes', members.element),
     );
     update();

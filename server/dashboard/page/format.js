@@ -57,3 +57,7 @@ export const percent = share =>
 export const cellText = value => (typeof value === 'object' ? JSON.stringify(value) : String(value));
 
 export const plural = (n, one, many = `${one}s`) => `${count(n)} ${n === 1 ? one : many}`;
+
+/* Lists the first few names. */
+export const some = names =>
+    names.slice(0, 3).join(', ') + (names.length > 3 ? ` and ${count(names.length - 3)} more` : '');

@@ -2,12 +2,15 @@
 import { el, select } from './dom.js';
 import { cluster, self } from './watch.js';
 
-export function memberSelect(label, chosen, onchange) {
+export const ALL = 'All nodes';
+
+/* `extra` lists choices that precede the members, such as ALL. */
+export function memberSelect(label, chosen, onchange, extra = []) {
     const element = select(label, [], { onchange });
     const list = element.querySelector('select');
     let known = '';
     function update() {
-        const addresses = cluster.nodes.map(node => node.address);
+        const addresses = [...extra, ...cluster.nodes.map(node => node.address)];
         if (known === addresses.join()) return;
         known = addresses.join();
         const value = list.value || chosen || self();

@@ -5,6 +5,8 @@ import { percent, plural } from './format.js';
 
 /* With this many ranges or more, the arcs are too narrow for separator lines. */
 const FINE = 300;
+/* The legend lists this many members. The table of nodes has the colours of all. */
+const LEGEND_MAX = 8;
 const TURN = 2 * Math.PI;
 const SIZE = 400,
     OUTER = 196,
@@ -15,9 +17,16 @@ const SIZE = 400,
 /* The colours are equally light and well separated for any number of nodes. The first ones avoid red,
  * which indicates a problem. */
 const HUES = [255, 75, 165, 310, 130, 210, 50, 340];
-export function colour(index) {
+function colour(index) {
     const hue = HUES[index] ?? (index * 137.508) % 360;
     return `light-dark(oklch(0.62 0.13 ${hue}), oklch(0.72 0.12 ${hue}))`;
+}
+
+/* Returns a link to a member's view, with the colour that the member has in the ring. */
+export function nodeLink(node, index) {
+    const swatch = el('span.swatch', { 'aria-hidden': 'true' });
+    swatch.style.setProperty('--node', colour(index));
+    return el('a', { href: `#/node/${node.address}` }, swatch, node.address);
 }
 
 const angle = token => (Number(token) / 2 ** 64 + 0.5) * TURN;
@@ -84,13 +93,25 @@ function circle(cluster, dc, outer, inner, highlight) {
 }
 
 /* Labels the circles if there are several. */
-function legend(nodes, dcs) {
+function describeCircles(nodes, dcs) {
     const describe = dc => {
         const members = nodes.filter(node => node.datacenter === dc);
         const down = members.filter(node => node.status !== 'Up').length;
         return `${dc} with ${plural(members.length, 'node')}${down ? `, ${down} down` : ''}`;
     };
     return el('p.hint', { hidden: dcs.length < 2 }, `From the outside in: ${dcs.map(describe).join('; ')}.`);
+}
+
+/* Lists the members with their colours. `part` formats a member's share of its circle. */
+function legend(nodes, part) {
+    const entry = (node, index) =>
+        el(
+            'li',
+            nodeLink(node, index),
+            node.status === 'Up' ? el('span', part(node)) : el('span.state.bad', 'down'),
+        );
+    const more = nodes.length > LEGEND_MAX ? el('li', `and ${nodes.length - LEGEND_MAX} more below`) : null;
+    return el('ul', { 'aria-label': 'Legend' }, nodes.slice(0, LEGEND_MAX).map(entry), more);
 }
 
 /* `picked` is called with an address, or with '' when no node is selected. */
@@ -101,7 +122,7 @@ export function drawRing(cluster, picked) {
     const owned = new Map(dcs.flatMap(dc => [...shares(ring.filter(entry => entry.datacenter === dc))]));
     const part = node => percent(owned.get(nodes.indexOf(node)) ?? 1);
     const title = svg('text.ring-title', { x: SIZE / 2, y: SIZE / 2 - 4 });
-    const under = svg('text.ring-under', { x: SIZE / 2, y: SIZE / 2 + 20 });
+    const under = svg('text.ring-under', { x: SIZE / 2, y: SIZE / 2 + 30 });
     /* The centre describes the node under the pointer, or else the whole ring. */
     const highlight = node => {
         title.textContent = node ? node.address.replace(/:7000$/, '') : plural(nodes.length, 'node');
@@ -120,5 +141,7 @@ export function drawRing(cluster, picked) {
         'aria-label': `The ring: ${first.join(', ')}`,
         class: ring.length > FINE ? 'fine' : null,
     };
-    return el('figure.ring', svg('svg', attributes, circles, title, under), legend(nodes, dcs));
+    const meaning = el('p.hint', 'Each arc is a token range, in the colour of its first replica.');
+    const caption = el('figcaption', legend(nodes, part), meaning, describeCircles(nodes, dcs));
+    return el('figure.ring', svg('svg', attributes, circles, title, under), caption);
 }

@@ -1,11 +1,10 @@
-/* One member's table statistics: sizes, reads and writes, and causes of slowness. */
-import { get } from './api.js';
-import { card, el, facts } from './dom.js';
-import { bytes, count, percent, plural, rate } from './format.js';
+/* Table statistics of the cluster or of one member: sizes, reads and writes, and causes of slowness. */
+import { card, el, facts, setText } from './dom.js';
+import { bytes, count, percent, plural, rate, some } from './format.js';
 import { grid } from './grid.js';
-import { memberSelect } from './members.js';
+import { ALL, memberSelect } from './members.js';
 import { quoted } from './statements.js';
-import { repeat } from './watch.js';
+import { POLLS_PER_INTERVAL, askMembers, cluster, repeat } from './watch.js';
 
 const INTERVAL_MS = 3000;
 /* The thresholds at which Cassandra warns. */
@@ -34,6 +33,56 @@ function flatten(stats, before, seconds) {
     return rows;
 }
 
+const SUMMED = [
+    'local_read_count',
+    'local_write_count',
+    'memtable_data_size',
+    'memtable_row_count',
+    'number_of_partitions_estimate',
+    'number_of_rows_estimate',
+    'pending_compactions',
+    'reads',
+    'space_used_live',
+    'sstable_count',
+    'tombstone_count',
+    'writes',
+];
+
+/* Combines the members' rows for one table. */
+function combine(parts) {
+    const sum = value => parts.reduce((n, t) => n + value(t), 0);
+    const total = key => (parts.some(t => t[key] === null) ? null : sum(t => t[key]));
+    const mean = (key, weight) => (sum(weight) ? sum(t => t[key] * weight(t)) / sum(weight) : null);
+    const uncompressed = t => t.sstable_compression_ratio && t.space_used_live / t.sstable_compression_ratio;
+    const partitions = t => uncompressed(t) / (t.compacted_partition_mean_bytes || 1);
+    const index = name => ({
+        built: parts.every(t => t.secondary_indexes?.[name]?.built),
+        space_used: sum(t => t.secondary_indexes?.[name]?.space_used ?? 0),
+    });
+    const { name, keyspace, table, secondary_indexes = {} } = parts[0];
+    return {
+        name,
+        keyspace,
+        table,
+        ...Object.fromEntries(SUMMED.map(key => [key, total(key)])),
+        compacted_partition_maximum_bytes: Math.max(...parts.map(t => t.compacted_partition_maximum_bytes)),
+        compacted_partition_mean_bytes: mean('compacted_partition_mean_bytes', partitions),
+        sstable_compression_ratio: mean('sstable_compression_ratio', uncompressed),
+        bloom_filter_false_ratio: mean('bloom_filter_false_ratio', t => t.bloom_filter_checks),
+        secondary_indexes: Object.fromEntries(Object.keys(secondary_indexes).map(one => [one, index(one)])),
+    };
+}
+
+/* Returns one row for each table in the members' reports. `isPartial` means that a report is missing. */
+function combineAll(reports, isPartial) {
+    const names = new Set(reports.flatMap(report => [...report.rows.keys()]));
+    const partsOf = name => reports.flatMap(report => report.rows.get(name) ?? []);
+    return [...names].map(name => ({ ...combine(partsOf(name)), isPartial }));
+}
+
+/* Some statistics come from SSTables alone. Before the first flush they are unknown, not zero. */
+const ifFlushed = (t, text) => (t.sstable_count ? text : '–');
+
 function warned(text, isBad, why) {
     return isBad ? el('span.state.bad', { title: why }, text) : text;
 }
@@ -44,8 +93,14 @@ const columns = [
     { title: 'Table', text: t => t.name },
     number(
         'Size',
-        t => bytes(t.space_used_live + t.memtable_data_size),
+        t => (t.isPartial ? '≥ ' : '') + bytes(t.space_used_live + t.memtable_data_size),
         t => t.space_used_live + t.memtable_data_size,
+    ),
+    number(
+        'Unflushed',
+        t => bytes(t.memtable_data_size),
+        t => t.memtable_data_size,
+        { minor: true },
     ),
     number(
         'Reads',
@@ -67,7 +122,7 @@ const columns = [
         'Largest partition',
         t =>
             warned(
-                bytes(t.compacted_partition_maximum_bytes),
+                ifFlushed(t, bytes(t.compacted_partition_maximum_bytes)),
                 t.compacted_partition_maximum_bytes >= WIDE_BYTES,
                 'A partition this large is slow to read and to compact.',
             ),
@@ -77,7 +132,7 @@ const columns = [
         'Tombstones',
         t =>
             warned(
-                count(t.tombstone_count),
+                ifFlushed(t, count(t.tombstone_count)),
                 t.tombstone_count >= TOMBSTONES && t.tombstone_count > t.number_of_rows_estimate,
                 'More tombstones than rows. Reads scan them until compaction can purge them.',
             ),
@@ -106,10 +161,10 @@ function details(t) {
             ['Compression ratio', percent(t.sstable_compression_ratio)],
             ['Memtable size', `${bytes(t.memtable_data_size)}, ${plural(t.memtable_row_count, 'row')}`],
             ['Estimated partitions', count(t.number_of_partitions_estimate)],
-            ['Estimated rows on disk', count(t.number_of_rows_estimate)],
-            ['Mean partition size', bytes(t.compacted_partition_mean_bytes)],
-            ['Largest partition', bytes(t.compacted_partition_maximum_bytes)],
-            ['Tombstones', count(t.tombstone_count)],
+            ['Estimated rows', count(t.number_of_rows_estimate)],
+            ['Mean partition size', ifFlushed(t, bytes(t.compacted_partition_mean_bytes))],
+            ['Largest partition', ifFlushed(t, bytes(t.compacted_partition_maximum_bytes))],
+            ['Tombstones', ifFlushed(t, count(t.tombstone_count))],
             ['Reads since startup', count(t.local_read_count)],
             ['Writes since startup', count(t.local_write_count)],
             ['Bloom filter false positives', percent(t.bloom_filter_false_ratio)],
@@ -133,12 +188,11 @@ function details(t) {
 
 export function open(view, chosen) {
     const own = el('input', { type: 'checkbox', onchange: () => show() });
-    const problem = el('p.error', { role: 'status', hidden: true });
+    const problem = el('p.error', { role: 'status' });
     const place = el('div', { hidden: !chosen });
-    const node = memberSelect('Node', '', () => {
-        last = null;
-        poller.again();
-    });
+    /* In a large cluster the sum is expensive, so the user has to select it. */
+    const initial = cluster.nodes.length <= POLLS_PER_INTERVAL ? ALL : '';
+    const node = memberSelect('Node', initial, () => poller.again(), [ALL]);
     const table = grid({
         label: 'tables',
         columns,
@@ -148,7 +202,7 @@ export function open(view, chosen) {
         empty: 'No tables yet.',
     });
     let rows = [],
-        last = null;
+        last = new Map(); /* address → the member's latest report */
 
     function show() {
         const one = rows.find(t => t.name === chosen);
@@ -156,20 +210,27 @@ export function open(view, chosen) {
         table.update(rows.filter(t => own.checked || !isSystemKeyspace(t.keyspace)));
     }
 
+    function toReport(stats, address) {
+        const now = performance.now(),
+            before = last.get(address);
+        const found = flatten(stats, before?.rows, (now - before?.now) / 1000);
+        return { now, rows: new Map(found.map(t => [t.name, t])) };
+    }
+
     async function refresh() {
         const from = node.value();
-        try {
-            const stats = await get('tablestats', [], from),
-                now = performance.now();
-            if (from !== node.value()) return; /* another member has been selected meanwhile */
-            rows = flatten(stats, last?.rows, last ? (now - last.now) / 1000 : 1);
-            last = { now, rows: new Map(rows.map(t => [t.name, t])) };
-            problem.hidden = true;
-            show();
-        } catch (error) {
-            problem.textContent = error.message;
-            problem.hidden = false;
-        }
+        const nodes = cluster.nodes.filter(one => from === ALL || from === one.address);
+        const reports = await askMembers(nodes, 'tablestats', toReport);
+        if (from !== node.value()) return; /* another member has been selected meanwhile */
+        const missing = nodes
+            .filter(one => !reports.has(one.address))
+            .map(one => `${one.address} (${one.status === 'Up' ? 'request failed' : 'down'})`);
+        const effect = reports.size ? 'The figures cover only the other nodes.' : 'Nothing was updated.';
+        setText(problem, missing.length ? `There are no statistics from ${some(missing)}. ${effect}` : '');
+        if (reports.size === 0) return;
+        last = reports;
+        rows = combineAll([...reports.values()], missing.length > 0);
+        show();
     }
 
     view.append(
@@ -179,6 +240,8 @@ export function open(view, chosen) {
             el('div.fields', node.element, el('label.check', own, el('span', 'Include system tables'))),
             problem,
             table.element,
+            el('p.hint', 'Size includes unflushed data in memory. Sizes and counts add up every replica.'),
+            el('p.hint', 'The largest partition and tombstones are known only for flushed data.'),
         ),
     );
     const poller = repeat(refresh, INTERVAL_MS);

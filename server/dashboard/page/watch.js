@@ -2,13 +2,18 @@
  * latencies. Polling stops while the page is hidden. If the node does not respond, polling backs off
  * and the last known state is kept. */
 import { get } from './api.js';
+import { combine, intervals, points } from './history.js';
 import { between, merge, percentile, total } from './latencies.js';
 
 const INTERVAL_MS = 2000;
 const BACKUP_INTERVAL_MS = 30000;
 const PAUSE_MS_MAX = 15000;
 /* The number of members polled at a time. Larger clusters are polled in rotation. */
-const POLLS_PER_INTERVAL = 20;
+export const POLLS_PER_INTERVAL = 20;
+/* A browser opens six connections to a host. askMembers() leaves some of them for polling. */
+const CONCURRENT_REQUESTS = 4;
+/* A history that starts this much later than the cluster's is reported as incomplete. */
+const LATE_START_S = 15;
 /* The maximum number of points in a history. */
 const POINTS_MAX = 450;
 const KINDS = ['read', 'write', 'range', 'cas_write'];
@@ -25,6 +30,8 @@ export const cluster = {
     /* The combined history of all responding members, and each member's history by address. */
     history: newHistory(),
     histories: new Map(),
+    /* The members that the combined history lacks, at least in part, before the time `until`. */
+    unrecorded: { addresses: [], until: 0 },
     /* The member that the open view shows. It is included in every poll. */
     watched: '',
     /* When the serving node stopped responding (0 while it responds), and the error. */
@@ -38,6 +45,11 @@ const notify = () => listeners.forEach(fn => fn());
 
 function newHistory() {
     return { time: [], reads: [], writes: [], p50: [], p99: [] };
+}
+
+function historyOf(address) {
+    if (!cluster.histories.has(address)) cluster.histories.set(address, newHistory());
+    return cluster.histories.get(address);
 }
 
 function remember(history, point) {
@@ -83,6 +95,22 @@ async function pollMembers() {
     cluster.warnings = status.warnings ?? []; /* older nodes report none */
 }
 
+/* Sends a read-only request to those of `nodes` that are up. Returns a Map from the address of each that
+ * responds to convert(response, address). */
+export async function askMembers(nodes, command, convert) {
+    const waiting = nodes.filter(node => node.status === 'Up').map(node => node.address);
+    const results = new Map();
+    async function work() {
+        while (waiting.length) {
+            const address = waiting.shift();
+            const response = await get(command, [], address).catch(() => null);
+            if (response) results.set(address, convert(response, address));
+        }
+    }
+    await Promise.all(Array.from({ length: CONCURRENT_REQUESTS }, work));
+    return results;
+}
+
 /* Backups. */
 
 const backups = new Map(); /* address → the age of its last backup, and when it was reported */
@@ -114,6 +142,7 @@ function summary(seconds, kinds, errors) {
     const all = merge(Object.values(kinds));
     return {
         kinds,
+        latencies: all,
         errors: errors / seconds,
         reads: rate(['read', 'range']),
         writes: rate(['write', 'cas_write']),
@@ -143,8 +172,7 @@ async function pollRequests(address) {
     const errors = Math.max(0, errorsOf(response) - errorsOf(before.response));
     const latest = summary((now - before.now) / 1000, kinds, errors);
     cluster.requests.set(address, latest);
-    if (!cluster.histories.has(address)) cluster.histories.set(address, newHistory());
-    remember(cluster.histories.get(address), { time: Date.now() / 1000, ...latest });
+    remember(historyOf(address), { time: Date.now() / 1000, ...latest });
 }
 
 async function pollAllRequests() {
@@ -160,21 +188,32 @@ async function pollAllRequests() {
     for (const address of cluster.requests.keys())
         if (!up.includes(address)) cluster.requests.delete(address);
     const latest = [...cluster.requests.values()];
-    if (latest.length === 0) return;
-    const all = merge(latest.flatMap(one => Object.values(one.kinds)));
-    const sum = name => latest.reduce((n, one) => n + one[name], 0);
-    remember(cluster.history, {
-        time: Date.now() / 1000,
-        reads: sum('reads'),
-        writes: sum('writes'),
-        p50: percentile(all, 0.5),
-        p99: percentile(all, 0.99),
-    });
+    if (latest.length) remember(cluster.history, combine(Date.now() / 1000, latest));
+}
+
+function prepend(history, recorded) {
+    const older = recorded.filter(point => point.time < (history.time[0] ?? Infinity));
+    for (const [name, values] of Object.entries(history)) values.unshift(...older.map(point => point[name]));
+}
+
+/* Fills in the time before the page was opened. Members of version 0.3.0 keep no history. */
+async function loadHistories() {
+    const now = () => Date.now() / 1000;
+    const recorded = await askMembers(cluster.nodes, 'history', response => intervals(response, now()));
+    for (const [address, list] of recorded) prepend(historyOf(address), points([list]));
+    prepend(cluster.history, points([...recorded.values()]));
+    const isComplete = address => recorded.get(address)?.[0]?.start < cluster.history.time[0] + LATE_START_S;
+    cluster.unrecorded = {
+        addresses: cluster.nodes.map(node => node.address).filter(address => !isComplete(address)),
+        until: now(),
+    };
+    notify();
 }
 
 /* Polling. */
 
 let timer = 0,
+    loading = null,
     running = false,
     pauseMs = INTERVAL_MS;
 
@@ -187,6 +226,7 @@ async function refresh() {
         cluster.silentSince = 0;
         pauseMs = INTERVAL_MS;
         notify();
+        loading ||= loadHistories();
         await pollAllRequests();
         notify();
     } catch (error) {

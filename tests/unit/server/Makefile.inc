@@ -1,6 +1,7 @@
 # The unit tests of server/.
 c_tests += \
 	tests/unit/server/http/cql_test \
+	tests/unit/server/http/history_test \
 	tests/unit/server/http/routes_test \
 	tests/unit/server/native/native_end_test \
 	tests/unit/server/native/native_events_test \
