@@ -23,8 +23,8 @@ bool backupi_copy_is_table_selected(const struct backup_copy_names *names,
  * name does not exist at the source. */
 BASE_MUST int backupi_copy_schema(const struct backup_copy_job *job, struct base_err *err);
 /* Gives the target's columns that have no constraints those of the source, and reports any that it
- * cannot. This follows the last pass, because a cassandra:// target would refuse rows that are older
- * than a constraint, and the parts of rows whose cells have different write times. */
+ * cannot. This follows the last pass, because a cassandra:// target would refuse rows that are
+ * older than a constraint, and the parts of rows whose cells have different write times. */
 void backupi_copy_constraints(const struct backup_copy_job *job);
 /* Creates the indexes and materialized views of `table` that the target lacks. One that cannot be
  * created is reported and skipped. */

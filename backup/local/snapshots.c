@@ -7,8 +7,8 @@
  *  3. Renaming data/.scratch to data/.ready commits the snapshots of several tables together. The
  *     entries of that directory are then moved into place, after a crash by the next owner.
  *
- * An entry of those two directories is named KEYSPACE.TABLE-ID.TAG. So that this fits in a file name,
- * TABLE is cut to STAGED_TABLE_LEN_MAX characters. */
+ * An entry of those two directories is named KEYSPACE.TABLE-ID.TAG. So that this fits in a file
+ * name, TABLE is cut to STAGED_TABLE_LEN_MAX characters. */
 #include "backup/local/snapshots.h"
 
 #include <stdio.h>

@@ -426,7 +426,8 @@ static int add_delete(const struct import *im, struct base_arena *arena, bool is
     return base_buf_end(&text);
 }
 
-/* Appends the body of a BATCH that executes `insert` and deletes the columns that it leaves unset. */
+/* Appends the body of a BATCH that executes `insert` and deletes the columns that it leaves
+ * unset. */
 static int put_batch(const struct import *im, const struct cql_execute *insert)
 {
     struct cass_connection *cql = &im->copy->shell->cql;

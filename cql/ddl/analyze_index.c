@@ -343,8 +343,8 @@ static struct model_table *copy_table(struct cqli_analysis *a, const struct mode
     return table;
 }
 
-/* Returns an existing index with the same column, target and kind (legacy, storage-attached, or SASI
- * with the same options), or NULL. */
+/* Returns an existing index with the same column, target and kind (legacy, storage-attached, or
+ * SASI with the same options), or NULL. */
 static const struct model_index *find_duplicate(const struct model_table *table,
                                                 const struct model_index *index)
 {

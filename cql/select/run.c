@@ -308,7 +308,8 @@ static int add_row_to_group(struct cqli_select_run *run, const struct model_live
 
 /* Completion. */
 
-/* Returns UNAUTHORIZED if a paging state would contain a masked key that the client did not name. */
+/* Returns UNAUTHORIZED if a paging state would contain a masked key that the client did not
+ * name. */
 static int check_key_is_visible(const struct cqli_select_run *run)
 {
     const struct model_table *table = run->select->table;

@@ -10,9 +10,9 @@
  *    of every column. A removed column is recorded as dropped. Stored rows depend on all of this.
  *    Likewise, index ids are never reused. An ALTER under an unused name renames the table that has
  *    its id (docs/decisions/0057). A cluster makes such a change only within TABLES_REPLACE.
- * 3. Materialized views inherit column renames, masks and truncation from their base table, and SELECT *
- *    views inherit new columns. Neither a table with views nor its columns can be dropped. Only the
- *    options of a view can be altered.
+ * 3. Materialized views inherit column renames, masks and truncation from their base table, and
+ *    SELECT * views inherit new columns. Neither a table with views nor its columns can be dropped.
+ *    Only the options of a view can be altered.
  * 4. An altered user type keeps the types and order of its fields. Fields may be renamed or
  *    appended. */
 #include "model/schema/schema.h"

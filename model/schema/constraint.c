@@ -202,7 +202,8 @@ static const char *find_misuse(const struct model_column *column,
     return model_type_is_string(type) ? NULL : "the column must be text, ascii or blob";
 }
 
-/* Fills in `term` from its source. An invalid pattern or a NaN is an error only if `is_new` is set. */
+/* Fills in `term` from its source. An invalid pattern or a NaN is an error only if `is_new` is
+ * set. */
 static int compile_term(struct base_arena *arena, const struct model_column *column, bool is_new,
                         struct compiled_term *term, struct base_err *err)
 {

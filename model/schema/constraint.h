@@ -1,8 +1,8 @@
 /* Column constraints, for both CQL and SQL (docs/decisions/0097).
  *
  * The constraint of a column is a conjunction of terms, encoded in model_column.check
- * (docs/formats/catalog.md). A snapshot holds it in compiled form. Every term can be written in CQL,
- * and means the same for a value from either language.
+ * (docs/formats/catalog.md). A snapshot holds it in compiled form. Every term can be written in
+ * CQL, and means the same for a value from either language.
  *
  * The rule for NULL belongs to the language of the write. In SQL, NULL violates only NOT NULL. In
  * CQL, an assigned null violates every term. Only the writes of clients are checked, so stored rows
@@ -92,7 +92,8 @@ bool model_check_is_not_null(const struct model_column *column);
  * derive from a masked one. */
 BASE_MUST int model_check_value(const struct model_table *table, const struct model_column *column,
                                 struct base_slice value, uint64_t *work, struct base_err *err);
-/* Like model_check_value(). If it returns INVALID, *violated is the term, which borrows from `column`. */
+/* Like model_check_value(). If it returns INVALID, *violated is the term, which borrows from
+ * `column`. */
 BASE_MUST int model_check_find_violation(const struct model_table *table,
                                          const struct model_column *column, struct base_slice value,
                                          uint64_t *work, struct model_check_term *violated,

@@ -600,7 +600,8 @@ static int receive_page(struct nodei_pages *pages, struct base_slice *page, bool
 }
 
 /* Receives a page. Starts again without the rank limit or the filters if the owner is too old for
- * them, or without the former if the result does not fit into one page (model_command_set_rank()). */
+ * them, or without the former if the result does not fit into one page
+ * (model_command_set_rank()). */
 static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *more,
                      struct base_err *err)
 {

@@ -64,7 +64,8 @@ int nodei_create_file(int dir_fd, const char *name, int flags)
 }
 
 /* Creates the directory under a temporary name, sets its owning user and mode, and renames it.
- * A long name is cut to leave room for the suffix. Returns 0, also if the name exists, or an errno. */
+ * A long name is cut to leave room for the suffix. Returns 0, also if the name exists, or an
+ * errno. */
 static int create_directory_at(int parent, const char *name, const struct stat *like, mode_t mode)
 {
     char temporary[NODEI_PATH_LEN_MAX];

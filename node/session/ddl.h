@@ -24,8 +24,8 @@ typedef int nodei_ddl_fn(struct node_session *session, struct base_arena *arena,
  * error from the metadata log, nothing has changed. */
 BASE_MUST int nodei_run_ddl(struct node_session *session, nodei_ddl_fn *analyze, void *ctx,
                             struct base_err *err);
-/* Waits until a table's indexes are built, if this process owns a standalone store. After an error or
- * an interrupt, the indexes still exist and the build continues in the background. */
+/* Waits until a table's indexes are built, if this process owns a standalone store. After an error
+ * or an interrupt, the indexes still exist and the build continues in the background. */
 BASE_MUST int nodei_await_indexes(struct node_session *session, struct base_slice keyspace,
                                   struct base_slice name, struct base_err *err);
 
