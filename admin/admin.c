@@ -58,7 +58,8 @@ const struct model_keyspace *admini_find_keyspace(struct admini_call *call, stru
 {
     const struct model_keyspace *keyspace = model_schema_keyspace(call->schema, name);
     if (!keyspace)
-        base_err_set(call->err, BASE_E_NOTFOUND, "keyspace %.*s does not exist",
+        base_err_set(call->err, BASE_E_NOTFOUND,
+                     "keyspace %.*s does not exist; `ringlet describecluster` lists the keyspaces",
                      BASE_SLICE_ARG(name));
     return keyspace;
 }

@@ -727,8 +727,10 @@ int admini_getendpoints(struct admini_call *call)
         keyspace ? model_schema_table(call->schema, names[0], names[1]) : NULL;
     int64_t token = 0;
     if (!table)
-        return keyspace ? base_err_set(call->err, BASE_E_NOTFOUND, "table %s.%s does not exist",
-                                       call->args[0], call->args[1])
+        return keyspace ? base_err_set(
+                              call->err, BASE_E_NOTFOUND,
+                              "table %s.%s does not exist; `ringlet tablestats` lists the tables",
+                              call->args[0], call->args[1])
                         : BASE_E_NOTFOUND;
     BASE_TRY(compute_token_of_args(call, table, &token));
     BASE_TRY(admini_read_cluster(call));

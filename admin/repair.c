@@ -53,7 +53,8 @@ static int add_table(struct admini_call *call, struct repair_call *r, const char
     const struct model_table *table =
         model_schema_table(call->schema, r->repair.keyspace, base_slice_str(name));
     if (!table)
-        return base_err_set(call->err, BASE_E_NOTFOUND, "table %.*s.%s does not exist",
+        return base_err_set(call->err, BASE_E_NOTFOUND,
+                            "table %.*s.%s does not exist; `ringlet tablestats` lists the tables",
                             BASE_SLICE_ARG(r->repair.keyspace), name);
     if (r->repair.table_count == TABLES_MAX)
         return base_err_set(call->err, BASE_E_LIMIT,

@@ -105,7 +105,8 @@ static const struct model_table *find_table(struct admini_call *call, struct bas
 {
     const struct model_table *table = model_schema_table(call->schema, keyspace, name);
     if (!table)
-        base_err_set(call->err, BASE_E_NOTFOUND, "table %.*s.%.*s does not exist",
+        base_err_set(call->err, BASE_E_NOTFOUND,
+                     "table %.*s.%.*s does not exist; `ringlet tablestats` lists the tables",
                      BASE_SLICE_ARG(keyspace), BASE_SLICE_ARG(name));
     return table;
 }

@@ -42,7 +42,8 @@ static int add_named_table(struct admini_call *call, struct base_slice keyspace,
     const struct model_table *table = model_schema_table(call->schema, keyspace, name);
     struct lsm_table *stored = table ? lsm_table_find(call->node->store, table->id) : NULL;
     if (!stored)
-        return base_err_set(call->err, BASE_E_NOTFOUND, "table %.*s.%.*s does not exist",
+        return base_err_set(call->err, BASE_E_NOTFOUND,
+                            "table %.*s.%.*s does not exist; `ringlet tablestats` lists the tables",
                             BASE_SLICE_ARG(keyspace), BASE_SLICE_ARG(name));
     return add_table(call, (struct admini_table){table, stored}, out);
 }

@@ -40,7 +40,10 @@ int arrowi_plan_use_column(struct arrowi_plan *plan, struct base_slice name,
     if (nearest.found.len)
         return base_err_set(err, BASE_E_INVALID, "column %.*s does not exist; did you mean %.*s?",
                             BASE_SLICE_ARG(name), BASE_SLICE_ARG(nearest.found));
-    return base_err_set(err, BASE_E_INVALID, "column %.*s does not exist", BASE_SLICE_ARG(name));
+    return base_err_set(
+        err, BASE_E_INVALID,
+        "column %.*s does not exist; DESCRIBE TABLE %.*s.%.*s in CQL lists the columns",
+        BASE_SLICE_ARG(name), BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
 }
 
 static struct base_buf make_buffer(const struct arrowi_plan *plan)

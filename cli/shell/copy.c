@@ -294,7 +294,9 @@ static bool load_columns(struct cli_copy *c, struct cli_copy_column *all, size_t
             return false;
     }
     if (*count == 0)
-        cli_shell_fail(c->shell, "Table '%s' not found in keyspace '%s'", c->table, c->keyspace);
+        cli_shell_fail(c->shell,
+                       "Table '%s' not found in keyspace '%s'; DESCRIBE TABLES lists the tables",
+                       c->table, c->keyspace);
     qsort(all, *count, sizeof *all, compare_columns);
     return *count > 0;
 }
@@ -331,7 +333,9 @@ static bool choose_columns(struct cli_copy *c, const char *const *names, size_t 
         while (name_count && at < count && strcmp(all[at].name, names[i]) != 0)
             at++;
         if (at >= count) {
-            cli_shell_fail(c->shell, "Invalid column name %s", names[i]);
+            cli_shell_fail(c->shell,
+                           "Invalid column name %s; DESCRIBE TABLE name lists the columns",
+                           names[i]);
             return false;
         }
         struct cli_copy_column *column = &c->columns[c->column_count++];

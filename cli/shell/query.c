@@ -122,8 +122,9 @@ static void print_hint(struct cli_shell *shell, struct base_slice message)
     static const struct {
         const char *pattern, *text;
     } hints[] = {
-        {"[Kk]eyspace * does not exist", "DESCRIBE KEYSPACES lists the keyspaces"},
-        {"table * does not exist", "DESCRIBE TABLES lists the tables"},
+        {"[Kk]eyspace * does*t exist", "DESCRIBE KEYSPACES lists the keyspaces"},
+        {"[Tt]able * does*t exist", "DESCRIBE TABLES lists the tables"},
+        {"Column * doesn't exist*", "DESCRIBE TABLE name lists the columns"},
         {"Undefined column name *", "DESCRIBE TABLE name lists the columns"},
         {"Invalid STRING constant *",
          "write numbers, booleans, UUIDs and collections without quotes"},

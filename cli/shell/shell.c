@@ -143,12 +143,25 @@ static bool needs_connection(struct base_slice statement)
     return true;
 }
 
+/* Returns true for a command of psql or sqlite3, such as \dt or .tables. It ends with its line. */
+static bool is_foreign_command(struct base_slice statement)
+{
+    const struct base_slice first = cli_token_next(&statement).text;
+    return first.len && (first.data[0] == '\\' || first.data[0] == '.');
+}
+
 /* Executes one CQL statement or shell command, given without its semicolon. Reconnects first if the
  * connection was lost. */
 static void execute_statement(struct cli_shell *shell, struct base_slice statement)
 {
     struct base_err err = {0};
-    shell->has_syntax_error = false;
+    shell->has_syntax_error = is_foreign_command(statement);
+    if (shell->has_syntax_error) {
+        cli_shell_fail(
+            shell,
+            "The shell has no backslash or dot commands. Type DESCRIBE TABLES, HELP or EXIT.");
+        return;
+    }
     if (shell->lost && needs_connection(statement) && cli_shell_connect(shell, &err) != BASE_OK) {
         cli_shell_fail(shell, "not connected: %s", err.text);
         return;
@@ -261,10 +274,11 @@ static void run_pending_statements(struct cli_shell *shell, struct cli_shell_inp
         if (shell->has_syntax_error && base_has_secret(statement))
             skip_rest_of_line(shell, &rest);
     }
-    if (!shell->stop && !cli_interrupted && step == CLI_STATEMENT_INCOMPLETE && at_end) {
-        if (input->file || !input->name)
+    if (!shell->stop && !cli_interrupted && step == CLI_STATEMENT_INCOMPLETE &&
+        (at_end || is_foreign_command(rest))) {
+        if (at_end && (input->file || !input->name))
             cli_shell_fail(shell, "Incomplete statement at end of file");
-        else /* -e needs no semicolon */
+        else /* -e and foreign commands need no semicolon */
             execute_statement(shell, trim_statement(rest));
         rest.len = 0;
     }

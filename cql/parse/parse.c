@@ -208,7 +208,6 @@ static const struct remedy {
     const char *token; /* the unexpected token; "" for the end of the statement; NULL for any */
     const char *text;
 } remedies[] = {
-    {".", NULL, NULL, "CQL has no dot commands; try DESCRIBE TABLES, or HELP in the shell"},
     {"alter", "column", NULL, "Omit the word COLUMN"},
     {"begin", NULL, "",
      "Send BEGIN BATCH … APPLY BATCH or BEGIN TRANSACTION … COMMIT TRANSACTION as one statement"},
@@ -259,7 +258,8 @@ static const char *find_remedy(const struct cqli_parse *p)
 {
     enum { PREFIX_TOKENS_MAX = 1000, JOIN_TOKENS_MAX = 5 /* AS a LEFT OUTER JOIN */ };
     const uint8_t *start = p->text.data, *end = start + p->text.len;
-    if (has_token(p->token.start, end, JOIN_TOKENS_MAX, "join"))
+    if (has_token(start, end, 1, "select") &&
+        has_token(p->token.start, end, JOIN_TOKENS_MAX, "join"))
         return "CQL has no joins; " USE_SQL;
     for (const struct remedy *r = remedies; r < remedies + BASE_COUNT(remedies); r++)
         if ((!r->token || is_spelled(p->token, r->token)) && has_token(start, end, 1, r->verb) &&

@@ -45,8 +45,7 @@ static const enum model_check_op negations[MODEL_CHECK_OP_COUNT] = {
 
 #define ONLY_SIMPLE_TESTS                                                                          \
     "use AND to combine json_valid(), IN, REGEXP and comparisons of a column, its length() or "    \
-    "its "                                                                                         \
-    "octet_length() with constants, and test anything else in the application"
+    "its octet_length() with constants, and test anything else in the application"
 
 /* Fails with `remedy` unless the condition holds. Returns true if the parser has no error. */
 static bool require(struct translator *t, bool condition, const char *remedy)

@@ -394,10 +394,13 @@ static int locate_partition(struct call *call, bool wants_token, struct base_err
     const struct base_slice name = vtabi_value_get_text(call->argv[0]);
     struct model_schema *schema = node_schema(link->node);
     const struct model_table *table = find_table(schema, name);
-    int rc = table
-                 ? vtabi_compute_partition_token(table, call->argc - 1, call->argv + 1, &token, err)
-                 : base_err_set(err, BASE_E_NOTFOUND, "%s: table %.*s does not exist", call->name,
-                                BASE_SLICE_ARG(name));
+    int rc =
+        table
+            ? vtabi_compute_partition_token(table, call->argc - 1, call->argv + 1, &token, err)
+            : base_err_set(
+                  err, BASE_E_NOTFOUND,
+                  "%s: table %.*s does not exist; ringlet_cql('DESCRIBE TABLES') lists the tables",
+                  call->name, BASE_SLICE_ARG(name));
     if (rc == BASE_OK && !wants_token)
         rc = admin_endpoints(link->node, schema, table->keyspace, token, &call->out, err);
     model_schema_release(schema);
@@ -606,8 +609,9 @@ static int import_keyspace(struct vtabi_host *host, const char *name, struct bas
     const struct model_keyspace *keyspace = model_schema_keyspace(schema, base_slice_str(name));
     int rc = keyspace ? attach_memory_database(host->db, name, err)
                       : base_err_set(err, BASE_E_NOTFOUND,
-                                     "ringlet_import: keyspace %s does not exist in %s", name,
-                                     link->dir);
+                                     "ringlet_import: keyspace %s does not exist in %s; "
+                                     "ringlet_cql('DESCRIBE KEYSPACES') lists the keyspaces",
+                                     name, link->dir);
     rc = vtabi_suggest_connect(link, rc, err);
     for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++)
         rc = import_table(host, name, keyspace->tables[i], err);
