@@ -244,7 +244,7 @@ for _ in range(300):  # the first role is created shortly after startup
                                        'LIST ROLES'], capture_output=True).stdout:
         break
     time.sleep(0.1)
-user = URL.replace('//', '//cassandra@')
+user = URL.replace('//', '//cassandra@') + '?timeout=60000'  # hashing a password is slow on a busy machine
 for opened in (db, other, near):  # open clients are shared within a process
     opened.close()
 fails('password', connect(), 'SELECT ringlet_connect(?)', URL)
