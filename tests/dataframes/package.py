@@ -13,6 +13,7 @@ import uuid
 from unittest import mock
 
 import duckdb
+import pandas
 import polars
 import pyarrow as pa
 import ringlet
@@ -126,6 +127,13 @@ class Package(unittest.TestCase):
                 transfer.run("import", ["app.db", f"t{last}", "t.csv", "--partition-key=k"])
             (row,) = pa.table(self.store.table(f"t{last}").where(k=last)).to_pylist()
             self.assertEqual([row[name] for name in names], list(cases.values()))
+
+    def test_range_index_in_parquet(self):
+        index = pandas.RangeIndex(5, 140_000, 2, name="k")  # more than one batch
+        pandas.DataFrame({"p": 0, "v": index}, index=index).to_parquet("t.parquet")
+        transfer.run("import", ["app.db", "t", "t.parquet", "--partition-key=p", "--clustering-key=k"])
+        stored = pa.table(self.store.table("t"))
+        self.assertTrue(stored["k"].to_pylist() == stored["v"].to_pylist() == list(index))
 
     def test_refused_arguments(self):
         self.create("t")

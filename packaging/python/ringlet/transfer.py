@@ -6,6 +6,7 @@ import os
 import sys
 import tempfile
 from decimal import Decimal
+from itertools import islice
 from typing import Any
 
 from ringlet.errors import RingletError, StoreError
@@ -143,12 +144,24 @@ def _read_csv(store: Store, args: argparse.Namespace) -> Any:
     return csv.open_csv(args.file, reading, parsing, conversion)
 
 
+def _read_parquet(path: str) -> Any:
+    """Read a file, including a named RangeIndex, which pandas saves as metadata rather than as a column."""
+    file = parquet.ParquetFile(path)
+    schema, batches = file.schema_arrow, file.iter_batches()
+    for index in (schema.pandas_metadata or {}).get("index_columns", ()):
+        if not isinstance(index, dict) or index["name"] is None or str(index["name"]) in schema.names:
+            continue
+        values = range(index["start"], index["stop"], index["step"])
+        if len(values) == file.metadata.num_rows:  # otherwise the metadata is stale, and pandas ignores it too
+            field, rest = pa.field(str(index["name"]), pa.int64()), iter(values)
+            schema = schema.append(field)
+            batches = (b.append_column(field, pa.array(islice(rest, len(b)), field.type)) for b in batches)
+            break
+    return pa.RecordBatchReader.from_batches(schema, batches)
+
+
 def _import(store: Store, args: argparse.Namespace) -> int:
-    if args.is_csv:
-        reader = _read_csv(store, args)
-    else:
-        file = parquet.ParquetFile(args.file)
-        reader = pa.RecordBatchReader.from_batches(file.schema_arrow, file.iter_batches())
+    reader = _read_csv(store, args) if args.is_csv else _read_parquet(args.file)
     return store.write(
         args.table,
         reader,
