@@ -29,9 +29,9 @@
 #include "node/os/os.h"
 
 #define STACK_SIZE (1024u * 1024)
-/* Nice increments. RocksDB uses 19 and Cassandra none; bench/clusterbench measures the effect on the
- * p99 latency of replicated writes. Flushes have the higher priority, because writers stall on a
- * flush sooner than on a compaction. */
+/* Nice increments. RocksDB uses 19 and Cassandra none; bench/clusterbench measures the effect on
+ * the p99 latency of replicated writes. Flushes have the higher priority, because writers stall on
+ * a flush sooner than on a compaction. */
 enum { DEFAULT_NICE_INCREMENT = 10, COMPACTION_NICE_INCREMENT = 19 };
 
 struct lane {

@@ -103,8 +103,16 @@ static int read_arguments(struct cursor *c, sqlite3_value **argv, struct base_er
         read_query(c, c->plan.orders[0].column, argv[plan->inputs[VTABI_SEARCH_QUERY] - 1], err));
     if (plan->inputs[VTABI_SEARCH_EFFORT])
         BASE_TRY(read_effort(c->search, argv[plan->inputs[VTABI_SEARCH_EFFORT] - 1], err));
-    for (size_t i = 0; i < plan->term_count; i++)
+    for (size_t i = 0; i < plan->term_count; i++) {
         BASE_TRY(copy_value(argv[plan->terms[i].argument], &c->search->operands[i], err));
+        if (vtabi_get_hidden_kind(get_table(c), plan->terms[i].column) != VTABI_DISTANCE)
+            continue;
+        /* SQLite sorts text and blobs after every number, so such a bound would have no effect. */
+        const int type = sqlite3_value_numeric_type(c->search->operands[i]);
+        if (type == SQLITE_TEXT || type == SQLITE_BLOB)
+            return base_err_set(err, BASE_E_INVALID,
+                                "compare distance with a number; in Python, bind float(x)");
+    }
     return BASE_OK;
 }
 

@@ -11,8 +11,9 @@ from ringlet.errors import RingletError
 def _is_transfer(command: str = "", *arguments: str) -> bool:
     """Tell the commands of transfer.py from the program's, whose own `import` takes the directories of a snapshot."""
     names_file = any(name.endswith((".parquet", ".csv", ".csv.gz")) and not os.path.isdir(name) for name in arguments)
+    names_key = any(name.startswith("--partition-key") for name in arguments)
     wants_help = __name__ == "__main__" and len(arguments) < 3
-    return command == "export" or (command == "import" and (names_file or wants_help))
+    return command == "export" or (command == "import" and (names_file or names_key or wants_help))
 
 
 def main() -> NoReturn:

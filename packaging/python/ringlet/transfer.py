@@ -45,6 +45,8 @@ def _parse(command: str, arguments: list[str]) -> argparse.Namespace:
     for flag in ("--secret-file", "--ca", "--certificate", "--key"):
         add(flag, metavar="FILE", help="as for ringlet_connect")
     args = parser.parse_args(arguments)
+    if command == "import" and os.path.isdir(args.file):
+        parser.error("import reads one file; for a directory, pass pandas.read_parquet(directory) to Store.write")
     args.is_csv = args.file.endswith((".csv", ".csv.gz"))
     if not args.is_csv and not args.file.endswith(".parquet"):
         parser.error("the name of the file must end in .parquet, .csv or .csv.gz")
