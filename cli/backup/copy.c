@@ -282,6 +282,9 @@ int cli_copy(const struct cli_options *options, const struct cli_command *comman
     cli_catch_signal(SIGTERM, 0);
     if (run(&job, &err) != BASE_OK)
         return cli_fail(&err);
+    if (job.different == 0 && job.follows && access(job.from.name, F_OK) == 0)
+        fprintf(stderr, "To switch over, move %s aside, so that no program goes on using it.\n",
+                job.from.name);
     if (job.different == 0)
         return CLI_OK;
     if (!job.follows)
