@@ -62,8 +62,9 @@ static int decode_bound(struct cassi_statement *s, struct base_arena *arena,
     if (!out->values)
         return base_err_no_memory(err, "range");
     while (base_reader_left(&in)) {
+        /* Only a position byte may follow the last value, and any column will do to read that. */
         const struct model_column *column =
-            clustering_column(table, out->count < max ? out->count : 0);
+            out->count < max ? clustering_column(table, out->count) : table->columns;
         size_t at = s->bytes.len;
         bool empty;
         BASE_TRY(model_ckey_get(column->type, column->descending, &in, &s->bytes, &empty,
