@@ -220,9 +220,16 @@ static int locate(const struct model_type *type, const struct model_sql_value *i
     *is_valid = true;
     if (get_text_ordered_range(type))
         return locate_time(type, in, is_valid, operand, out, err);
+    const size_t start = out->len;
     BASE_TRY(model_operand_from_sql(type, in, operand, out, err));
-    if (*operand != MODEL_OPERAND_ABOVE_ALL)
+    if (*operand != MODEL_OPERAND_ABOVE_ALL) {
+        /* A column accepts 'Inf', but SQLite compares it as text, which follows every number. */
+        if (in->kind == MODEL_SQL_TEXT && model_type_traits[type->kind]->sql == MODEL_SQL_REAL) {
+            *operand = MODEL_OPERAND_ABOVE_ALL;
+            out->len = start;
+        }
         return BASE_OK;
+    }
     if (type->kind == MODEL_TYPE_TIMEUUID)
         return locate_among_timeuuids(in, is_after, is_valid, operand, out, err);
     *is_valid = (in->kind == MODEL_SQL_INTEGER || in->kind == MODEL_SQL_REAL) &&

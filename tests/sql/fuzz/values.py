@@ -109,7 +109,8 @@ def parse_integer(value, low=None, high=None):
 
 
 def parse_double(value):
-    return float(parse_decimal(value))
+    """Also accepts the text that SQLite stores for an infinity in a TEXT column."""
+    return float(value if value in ("Inf", "-Inf") else parse_decimal(value))
 
 
 def parse_float(value):
