@@ -29,6 +29,7 @@ dist_doc_DATA = \
 	docs/guarantees.md \
 	docs/isolation.md \
 	docs/maintenance.md \
+	docs/migrations.md \
 	docs/operations.md \
 	docs/path.svg \
 	docs/performance.md \

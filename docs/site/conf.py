@@ -33,6 +33,7 @@ PARTS = {
         "docs/sql",
         "docs/queries",
         "docs/transactions",
+        "docs/migrations",
         "docs/isolation",
         "docs/connecting",
         "docs/vectors",
