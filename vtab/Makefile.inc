@@ -33,6 +33,7 @@ libvtab_la_SOURCES = \
 	vtab/functions/functions.h \
 	vtab/functions/indexes.c \
 	vtab/functions/query.c \
+	vtab/functions/reflection.c \
 	vtab/functions/scan.c \
 	vtab/functions/table_function.c \
 	vtab/owned/ownership.c \

@@ -71,6 +71,12 @@ void vtabi_index_put_renamed(const struct vtabi_index *index, struct base_slice 
 BASE_MUST int vtabi_definition_complete(struct base_arena *arena, const struct model_schema *schema,
                                         const struct model_table *table,
                                         struct vtabi_definition *definition, struct base_err *err);
+/* Makes a complete definition state the clustering order and the options that `table` has now, and
+ * its own flags, in a normal form. It omits defaults, and the options that locate the table. */
+BASE_MUST int vtabi_definition_update_options(struct base_arena *arena,
+                                              const struct model_table *table,
+                                              struct vtabi_definition *definition,
+                                              struct base_err *err);
 /* Adds the column that `text` defines after the last one. */
 BASE_MUST int vtabi_definition_add(struct base_arena *arena, struct vtabi_definition *definition,
                                    struct base_slice text, struct base_err *err);

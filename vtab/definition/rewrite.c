@@ -1,6 +1,7 @@
 /* Rewrites the text of a definition for ALTER TABLE (alter.h). Only the tokens that must change do
  * so, and the result is parsed again, so this file need not understand types or constraints. */
 #include "base/checksum.h"
+#include "model/schema/schema.h"
 #include "model/schema/sql_definition.h"
 #include "vtab/definition/alter.h"
 #include "vtab/definition/parser.h"
@@ -8,6 +9,8 @@
 #include "vtab/sqlite/value.h"
 
 #include <stdio.h>
+
+SQLITE_EXTENSION_INIT3
 
 /* References to columns. */
 
@@ -133,6 +136,15 @@ static void put_element(struct base_slice text, struct base_buf *out)
     base_buf_add_slice(out, text);
 }
 
+/* Adds `prefix`, and then `text` as a string literal. */
+static void put_string(const char *prefix, struct base_slice text, struct base_buf *out)
+{
+    base_buf_addf(out, "%s'", prefix);
+    for (size_t i = 0; i < text.len; i++)
+        base_buf_addf(out, "%s%c", text.data[i] == '\'' ? "'" : "", text.data[i]);
+    base_buf_add_u8(out, '\'');
+}
+
 static int parse_again(struct base_arena *arena, struct base_buf *text,
                        struct vtabi_definition *definition, struct base_err *err)
 {
@@ -165,10 +177,7 @@ static void put_with_option(struct vtabi_parser *p, struct base_slice with, stru
     base_buf_record(out, base_buf_end(&p->columns));
     base_buf_record(out, base_buf_end(&p->options));
 
-    put_element(BASE_SLICE_LIT("with='"), out);
-    for (size_t i = 0; i < p->options.len; i++)
-        base_buf_addf(out, "%s%c", p->options.data[i] == '\'' ? "'" : "", p->options.data[i]);
-    base_buf_add_u8(out, '\'');
+    put_string(out->len ? ", with=" : "with=", base_buf_view(&p->options), out);
 }
 
 int vtabi_definition_rename(struct base_arena *arena, struct vtabi_definition *definition,
@@ -233,7 +242,7 @@ static void put_column(const struct model_schema *schema, const struct model_tab
 static void put_primary_key(const struct model_table *table, struct base_buf *out)
 {
     for (size_t i = 0; i < table->partition_key_count + table->clustering_count; i++) {
-        base_buf_add_str(out, i ? ", " : ", PRIMARY KEY ((");
+        base_buf_add_str(out, i ? ", " : "PRIMARY KEY ((");
         base_buf_record(out, model_put_quoted(out, table->columns[i].name));
         base_buf_add_str(out, table->columns[i].descending ? " DESC" : "");
         base_buf_add_str(out, i + 1 == table->partition_key_count ? ")" : "");
@@ -279,12 +288,81 @@ int vtabi_definition_complete(struct base_arena *arena, const struct model_schem
     }
 
     if (!definition->column_count) {
+        base_buf_add_str(&added, ", ");
         put_primary_key(table, &added);
         return parse_again(arena, &added, definition, err);
     }
     BASE_TRY(base_err_explain(err, base_buf_end(&added), "rewrite the definition"));
     return added.len ? vtabi_definition_add(arena, definition, base_buf_view(&added), err)
                      : BASE_OK;
+}
+
+/* Adds an option to `out`, or in CQL syntax to `maps` if it is a map. */
+static void put_option(const struct model_table_option *option, union model_table_option_ref value,
+                       struct base_buf *out, struct base_buf *maps)
+{
+    char number[32];
+    if (option->kind == MODEL_OPTION_MAP) {
+        base_buf_addf(maps, "%s%s = {", maps->len ? " AND " : "", option->name);
+        for (size_t i = 0; i < value.map->count; i++) {
+            put_string(i ? ", " : "", value.map->items[i].key, maps);
+            put_string(": ", value.map->items[i].value, maps);
+        }
+        base_buf_add_u8(maps, '}');
+        return;
+    }
+
+    base_buf_addf(out,
+                  ", %s=", strcmp(option->name, "default_time_to_live") ? option->name : "ttl");
+    if (option->kind == MODEL_OPTION_TEXT)
+        put_string("", *value.text, out);
+    else if (option->kind == MODEL_OPTION_BOOL)
+        base_buf_addf(out, "'%s'", option->on ? option->on : *value.flag ? "true" : "false");
+    else if (option->kind == MODEL_OPTION_I32)
+        base_buf_addf(out, "%d", (int)*value.i32);
+    else /* unlike printf(), SQLite ignores the locale */
+        base_buf_add_str(out, sqlite3_snprintf(sizeof number, number, "%.15g", *value.number));
+}
+
+int vtabi_definition_update_options(struct base_arena *arena, const struct model_table *table,
+                                    struct vtabi_definition *definition, struct base_err *err)
+{
+    struct base_buf out, maps;
+    base_buf_init_in_arena(&out, arena, VTABI_BUF_MAX);
+    base_buf_init_in_arena(&maps, arena, VTABI_BUF_MAX);
+
+    /* The key is written again, because its order may have been a part of the option with=. */
+    for (const struct vtabi_element *e = definition->elements; e; e = e->next) {
+        struct base_slice rest, word = split_element(e, &rest);
+        if (vtabi_token_is(word, "constraint") && vtabi_next_token(&rest).len)
+            word = vtabi_next_token(&rest);
+
+        if (e->kind == VTABI_ELEMENT_CONSTRAINT && table->clustering_count &&
+            vtabi_token_is(word, "primary")) {
+            put_element(base_slice(e->text.data, (size_t)(word.data - e->text.data)), &out);
+            put_primary_key(table, &out);
+            base_buf_add_str(&out, definition->rejects_duplicates ? " ON CONFLICT ABORT" : "");
+        } else if (e->kind != VTABI_ELEMENT_OPTION) {
+            put_element(e->text, &out);
+        }
+    }
+
+    struct model_table_options defaults;
+    model_table_options_default(&defaults);
+    defaults.extensions = table->options.extensions;
+    for (size_t i = 0; i < model_table_option_count; i++) {
+        const struct model_table_option *option = &model_table_option_list[i];
+        if (!model_table_option_equal(option, &table->options, &defaults))
+            put_option(option, model_table_option_get_ref(&table->options, option), &out, &maps);
+    }
+
+    base_buf_record(&out, base_buf_end(&maps));
+    if (maps.len)
+        put_string(", with=", base_buf_view(&maps), &out);
+    base_buf_addf(&out, "%s%s%s", definition->last_write_wins ? ", last_write_wins=1" : "",
+                  definition->allows_filtering ? ", allow_filtering=1" : "",
+                  definition->long_names_only ? ", short_names='no'" : "");
+    return parse_again(arena, &out, definition, err);
 }
 
 /* Other forms. */

@@ -47,6 +47,12 @@ BASE_MUST int vtabi_alter_run_cql(struct vtabi_alter *a, const char *format, ...
 
 /* indexes.c. */
 
+/* Initializes `a`, and opens the table that the arguments (table [, schema]) of the cursor's
+ * function name. The caller must finalize `a` if a->host has been set. */
+BASE_MUST int vtabi_alter_open_argument(struct vtabi_alter *a,
+                                        const struct vtabi_function_cursor *cursor, int argc,
+                                        sqlite3_value **argv, struct base_err *err);
+
 /* Sets *out to the Ringlet table in `schema`, or in any database if that is NULL, that has the
  * statement's index. Sets it to NULL if there is none. The search changes the open table. */
 BASE_MUST int vtabi_alter_find_index(struct vtabi_alter *a, const char *schema,

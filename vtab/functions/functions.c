@@ -922,6 +922,8 @@ int vtabi_functions_register(struct vtabi_host *host)
     }
     BASE_TRY(vtabi_table_function_register(host, &vtabi_changes_function));
     BASE_TRY(vtabi_table_function_register(host, &vtabi_indexes_function));
+    BASE_TRY(vtabi_table_function_register(host, &vtabi_columns_function));
+    BASE_TRY(vtabi_table_function_register(host, &vtabi_definition_function));
     BASE_TRY(vtabi_table_function_register(host, &vtabi_query_function));
     BASE_TRY(vtabi_table_function_register(host, &vtabi_scan_function));
     return vtabi_eponymous_register(host);

@@ -257,19 +257,25 @@ static int append_other_indexes(struct vtabi_alter *a)
     return BASE_OK;
 }
 
-static int start_listing(void *cursor, int argc, sqlite3_value **argv, struct base_err *err)
+int vtabi_alter_open_argument(struct vtabi_alter *a, const struct vtabi_function_cursor *cursor,
+                              int argc, sqlite3_value **argv, struct base_err *err)
 {
-    struct index_cursor *c = cursor;
     struct vtabi_table_name *name;
     const char *table = argc ? (const char *)sqlite3_value_text(argv[0]) : NULL;
     if (!table)
-        return base_err_set(err, BASE_E_INVALID, "ringlet_indexes(table [, schema])");
+        return base_err_set(err, BASE_E_INVALID, "%s(table [, schema])", cursor->function->name);
 
-    c->a = (struct vtabi_alter){.host = c->base.host, .err = err};
-    base_arena_init(&c->a.arena);
-    BASE_TRY(vtabi_alter_list_tables(
-        &c->a, argc > 1 ? (const char *)sqlite3_value_text(argv[1]) : NULL, table, &name));
-    BASE_TRY(vtabi_alter_open(&c->a, name));
+    *a = (struct vtabi_alter){.host = cursor->host, .err = err};
+    base_arena_init(&a->arena);
+    BASE_TRY(vtabi_alter_list_tables(a, argc > 1 ? (const char *)sqlite3_value_text(argv[1]) : NULL,
+                                     table, &name));
+    return vtabi_alter_open(a, name);
+}
+
+static int start_listing(void *cursor, int argc, sqlite3_value **argv, struct base_err *err)
+{
+    struct index_cursor *c = cursor;
+    BASE_TRY(vtabi_alter_open_argument(&c->a, &c->base, argc, argv, err));
     return c->a.table ? append_other_indexes(&c->a) : BASE_OK;
 }
 

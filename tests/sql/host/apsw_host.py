@@ -28,7 +28,7 @@ DIRECT_ONLY = ["ringlet_cql('SELECT * FROM lab.t')", "ringlet_source('script.cql
                "ringlet_serial_consistency()", "ringlet_connect('http://127.0.0.1', 'nonsense')"]
 LISTINGS = ["ringlet_tables", "ringlet_metrics", "ringlet_status", "ringlet_ring", "ringlet_peers"]
 DIRECT_ONLY_MODULES = ["ringlet_query('SELECT * FROM lab.t')", "ringlet_scan('lab.t')", "ringlet_changes('lab.t')",
-                       "ringlet_indexes('t')"]
+                       "ringlet_indexes('t')", "ringlet_columns('t')", "ringlet_definition('t')"]
 
 
 def names(calls):
