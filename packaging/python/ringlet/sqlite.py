@@ -5,8 +5,10 @@ uses the package pysqlite3-binary, whose module has the same API as sqlite3.
 """
 
 import os
+import re
 import sqlite3
-from typing import Any, Union
+import urllib.parse
+from typing import Any, Dict, NamedTuple, Optional, Union
 
 from ringlet import files
 from ringlet.errors import ExtensionError
@@ -55,19 +57,51 @@ def load(connection: Any) -> None:
         connection.enable_load_extension(False)
 
 
+class ClusterURL(NamedTuple):
+    """The parts of a cluster's URL."""
+
+    address: str  #: The scheme and the hosts, such as `http://10.0.0.1:7000,10.0.0.2:7000`.
+    keyspace: str  #: Empty if the URL names none.
+    options: Dict[str, str]  #: The decoded query.
+
+
+def split_url(database: Union[str, "os.PathLike[str]"]) -> Optional[ClusterURL]:
+    """Split `SCHEME://HOST:PORT,…/KEYSPACE?OPTION=VALUE&…`. Return None if `database` is a file instead."""
+    match = re.fullmatch(r"((?:https?|cassandra)://(?:[^/?]|(?<=:)//)*)/*([^?]*?)/*(?:\?(.*))?", str(database), re.DOTALL)
+    if not match:
+        return None
+
+    pairs = (item.partition("=") for item in (match[3] or "").split("&") if item)
+    return ClusterURL(match[1], match[2], {name: urllib.parse.unquote(value) for name, _, value in pairs})
+
+
+def _connect_to_keyspace(connection: Any, url: ClusterURL) -> None:
+    if not url.keyspace:
+        raise dbapi.OperationalError("the cluster's URL must name a keyspace, as in http://10.0.0.1:7000/shop")
+
+    # The extension takes paths as separate arguments, and checks the other options.
+    paths = ("secret_file", "cacert", "cert", "key")
+    query = "&".join(f"{name}={value}" for name, value in url.options.items() if name not in paths)
+    arguments = [f"{url.address}/{url.keyspace}?{query}"]
+    arguments += [f"{name}={value}" for name, value in url.options.items() if name in paths]
+    connection.execute(f"SELECT ringlet_connect({', '.join('?' * len(arguments))})", arguments).fetchall()
+
+
 def connect(database: Union[str, "os.PathLike[str]"] = ":memory:", **options: Any) -> sqlite3.Connection:
     """Open a database file with Ringlet loaded. Ringlet stores its data next to the file, in `DATABASE-ringlet/`.
 
+    With a URL such as `http://10.0.0.1:7000,10.0.0.2:7000/shop?secret_file=PATH`, the main database is that keyspace of
+    a cluster instead. The query may also have `cacert`, `cert`, `key` and `dc`. Run `SELECT ringlet_refresh()` between
+    transactions to see the tables that other clients have changed.
+
     The options are those of sqlite3.connect.
     """
-    if str(database).startswith(("http://", "https://", "cassandra://")):
-        raise dbapi.OperationalError(
-            'connect takes a file; for a cluster, call '
-            'db = ringlet.connect(), then db.execute("SELECT ringlet_connect(?)", [url])'
-        )
-    connection = dbapi.connect(os.fspath(database), **options)
+    url = split_url(database)
+    connection = dbapi.connect(":memory:" if url else os.fspath(database), **options)
     try:
         load(connection)
+        if url:
+            _connect_to_keyspace(connection, url)
     except BaseException:
         connection.close()
         raise

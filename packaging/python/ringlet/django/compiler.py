@@ -1,0 +1,148 @@
+"""Replaces the clauses RETURNING and ON CONFLICT, which SQLite does not support on a virtual table."""
+
+import copy
+from itertools import chain
+
+from django.db import OperationalError
+from django.db.models import AutoField, UniqueConstraint
+from django.db.models.constants import OnConflict
+from django.db.models.expressions import DatabaseDefault
+from django.db.models.sql import compiler
+from django.db.models.sql.compiler import SQLAggregateCompiler, SQLCompiler, SQLDeleteCompiler  # noqa: F401
+
+
+class SQLUpdateCompiler(compiler.SQLUpdateCompiler):
+    def as_sql(self):
+        self.connection.unchecked_tables.add(self.query.get_meta().db_table)
+        return super().as_sql()
+
+
+class SQLInsertCompiler(compiler.SQLInsertCompiler):
+    """Chooses the keys before the INSERT, and then uses them to read the other values that Django wants returned."""
+
+    keys = None  # if they are wanted, the primary key of each object as a list of database values
+
+    def execute_sql(self, returning_fields=None):
+        opts = self.query.get_meta()
+        self.connection.unchecked_tables.add(opts.db_table)
+        fields = list(returning_fields or ())
+        is_upsert = self.query.on_conflict == OnConflict.UPDATE
+        has_auto_key = isinstance(opts.pk, AutoField) and opts.pk not in self.query.fields
+
+        if not is_upsert and not fields:
+            return super().execute_sql()
+        if not is_upsert and has_auto_key and fields == [opts.pk] and len(self.query.objs) == 1:
+            return self._convert([[self._insert().lastrowid]], fields)
+        if not opts.managed and self.connection.introspection.is_ordinary(opts.db_table):
+            return super().execute_sql(returning_fields)
+
+        if has_auto_key:
+            self.query.fields = [opts.pk, *self.query.fields]
+
+        def write():
+            keys = self._upsert() if is_upsert else self._insert_with_keys()
+            return self._convert([self._read(key, fields) for key in keys], fields) if fields else []
+
+        is_single_statement = not is_upsert and set(fields) <= set(opts.pk_fields)
+        return write() if is_single_statement else self.connection.atomically(write)
+
+    def _insert(self):
+        with self.connection.cursor() as cursor:
+            for sql, params in self.as_sql():
+                cursor.execute(sql, params)
+            return cursor
+
+    def _convert(self, rows, fields):
+        converters = self.get_converters([field.get_col(self.query.get_meta().db_table) for field in fields])
+        return [tuple(row) for row in self.apply_converters(rows, converters)]
+
+    def _match(self, fields, placeholders=None):
+        """Return an equality for each field."""
+        quote = self.connection.ops.quote_name
+        return [f"{quote(field.column)} = {value}" for field, value in zip(fields, placeholders or ["%s"] * len(fields))]
+
+    def _select(self, fields, conditions, params):
+        quote = self.connection.ops.quote_name
+        columns = ", ".join(quote(field.column) for field in fields)
+        table = quote(self.query.get_meta().db_table)
+        return self.connection.query(f"SELECT {columns} FROM {table} WHERE {' AND '.join(conditions)}", params)
+
+    def _read(self, key, fields):
+        key_fields = self.query.get_meta().pk_fields
+        if set(fields) <= set(key_fields):
+            return [key[key_fields.index(field)] for field in fields]
+        return self._select(fields, self._match(key_fields), key)[0]
+
+    # Keys.
+
+    def _insert_with_keys(self):
+        self.keys = []
+        self._insert()
+        return self.keys
+
+    def pre_save_val(self, field, obj):
+        """Write a key's default out, so that Django does not omit the column."""
+        value = super().pre_save_val(field, obj)
+        is_default_key = isinstance(value, DatabaseDefault) and field in self.query.get_meta().pk_fields
+        return value.expression if is_default_key else value
+
+    def assemble_as_sql(self, fields, value_rows):
+        if self.keys is not None:
+            value_rows = [list(row) for row in value_rows]
+            positions = [list(fields).index(field) for field in self.query.get_meta().pk_fields]
+            for row in value_rows:
+                for position in positions:
+                    row[position] = self._evaluate_key(fields[position], row[position])
+                self.keys.append([row[position] for position in positions])
+        return super().assemble_as_sql(fields, value_rows)
+
+    def _evaluate_key(self, field, value):
+        if value is None and field.db_type(self.connection) == "integer":
+            return self.connection.query("SELECT ringlet_next_key(%s)", [field.model._meta.db_table.strip('"')])[0][0]
+        if hasattr(value, "as_sql"):
+            sql, params = self.compile(value)
+            return self.connection.query(f"SELECT {sql}", params)[0][0]
+        return value
+
+    # bulk_create(update_conflicts=True).
+
+    def _upsert(self):
+        opts = self.query.get_meta()
+        unique = list(chain.from_iterable(getattr(field, "fields", [field]) for field in self.query.unique_fields))
+        self._check_unique(unique)
+        table = self.connection.ops.quote_name(opts.db_table)
+
+        keys = []
+        for obj in self.query.objs:
+            existing = self._select(opts.pk_fields, *self._match_object(unique, obj))
+            if existing:
+                assignments, params = self._match_object(self.query.update_fields, obj)
+                sql = f"UPDATE {table} SET {', '.join(assignments)} WHERE {' AND '.join(self._match(opts.pk_fields))}"
+                with self.connection.cursor() as cursor:
+                    cursor.execute(sql, [*params, *existing[0]])
+                keys.append(existing[0])
+            else:
+                query = copy.copy(self.query)
+                query.objs, query.on_conflict = [obj], None
+                keys += query.get_compiler(connection=self.connection)._insert_with_keys()
+        return keys
+
+    def _match_object(self, fields, obj):
+        """Return an equality of each field with the value that the INSERT has for it, and their parameters."""
+        values = [self.prepare_value(field, self.pre_save_val(field, obj)) for field in fields]
+        (placeholders,), (params,) = super().assemble_as_sql(fields, [values])
+        return self._match(fields, placeholders), params
+
+    def _check_unique(self, fields):
+        opts = self.query.get_meta().concrete_model._meta
+        names = [
+            *([field.name] for field in opts.local_concrete_fields if field.unique),
+            *opts.unique_together,
+            *(each.fields for each in opts.constraints if isinstance(each, UniqueConstraint) and not each.condition),
+        ]
+        is_unique = set(fields) in [set(opts.pk_fields), *({opts.get_field(name) for name in each} for each in names)]
+        if not is_unique or any(field.generated for field in fields):
+            raise OperationalError(
+                f"unique_fields must be the primary key of {opts.label} or one of its unique constraints, without "
+                "generated fields"
+            )

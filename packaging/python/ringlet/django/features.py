@@ -1,0 +1,31 @@
+"""What the backend supports, and the reason for each of Django's own tests that it does not pass."""
+
+from django.db.backends.sqlite3 import features as sqlite
+from django.utils.functional import cached_property
+
+import ringlet
+
+
+class DatabaseFeatures(sqlite.DatabaseFeatures):
+    minimum_database_version = (3, 38)
+    max_query_params = 32766
+    supports_json_field = True
+    supports_aggregate_order_by_clause = ringlet.sqlite_version_info >= (3, 44)
+    test_db_allows_multiple_connections = True
+
+    # A partition cannot refer to another one.
+    supports_foreign_keys = False
+    can_introspect_foreign_keys = False
+    supports_on_delete_db_cascade = supports_on_delete_db_default = supports_on_delete_db_null = False
+
+    # Every node must sort and compare a value in the same way, so a column cannot have a collation of its host.
+    supports_collation_on_charfield = supports_collation_on_textfield = False
+
+    # SQLite refuses UPDATE … RETURNING on a virtual table. Django then reads the value when it is first used.
+    can_return_rows_from_update = False
+
+    @cached_property
+    def django_test_skips(self):
+        return {**super().django_test_skips}
+
+    supports_expression_defaults = supports_stored_generated_columns = supports_virtual_generated_columns = False  # TEMP
