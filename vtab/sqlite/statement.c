@@ -364,28 +364,30 @@ bool vtabi_inserts_into(sqlite3 *db, const char *table)
     return writer && vtabi_may_be_name(read_insert_target(&text), base_slice_str(table));
 }
 
-bool vtabi_selects_into_column(sqlite3 *db, const char *table, const char *column)
+enum vtabi_source vtabi_find_source(sqlite3 *db, const char *table, struct base_slice column)
 {
     /* A statement that has produced a row has finished writing. */
     sqlite3_stmt *writer = next_running_statement(db, NULL);
     while (writer && (sqlite3_stmt_readonly(writer) || sqlite3_data_count(writer)))
         writer = next_running_statement(db, writer);
     if (!writer)
-        return false;
+        return VTABI_SOURCE_NONE;
 
     struct base_slice text = text_of(writer);
     if (!vtabi_may_be_name(read_insert_target(&text), base_slice_str(table)))
-        return false;
+        return VTABI_SOURCE_NONE;
     if (accept_word(&text, "as"))
         (void)vtabi_next_token(&text);
     if (!accept_word(&text, "("))
-        return false;
+        return accept_word(&text, "default") ? VTABI_SOURCE_NONE : VTABI_SOURCE_POSITION;
 
     bool is_listed = false;
     do
-        is_listed |= token_matches_name(vtabi_next_token(&text), column);
+        is_listed |= vtabi_may_be_name(vtabi_next_token(&text), column);
     while (accept_word(&text, ","));
-    return is_listed && accept_word(&text, ")") && !accept_word(&text, "values");
+    if (!is_listed || !accept_word(&text, ")"))
+        return VTABI_SOURCE_NONE;
+    return accept_word(&text, "values") ? VTABI_SOURCE_VALUES : VTABI_SOURCE_SELECT;
 }
 
 /* The session extension prepares a SELECT, a DELETE and an INSERT for each table, in this order.

@@ -79,8 +79,15 @@ bool vtabi_inserts_into(sqlite3 *db, const char *table);
 bool vtabi_writes_to(sqlite3 *db, const char *table);
 /* Returns true if a running write contains a SELECT. */
 bool vtabi_is_copying(sqlite3 *db);
-/* Returns true if a running statement is INSERT INTO table(..., column, ...) SELECT .... */
-bool vtabi_selects_into_column(sqlite3 *db, const char *table, const char *column);
+
+enum vtabi_source {
+    VTABI_SOURCE_NONE,     /* the column is omitted, or the INSERT is that of a trigger */
+    VTABI_SOURCE_POSITION, /* the INSERT lists no columns, and so supplies all visible ones */
+    VTABI_SOURCE_VALUES,   /* INSERT INTO table(..., column, ...) VALUES ... */
+    VTABI_SOURCE_SELECT,   /* INSERT INTO table(..., column, ...) SELECT ... */
+};
+/* Returns how the INSERT that is writing to `table` supplies a column. */
+enum vtabi_source vtabi_find_source(sqlite3 *db, const char *table, struct base_slice column);
 
 /* Returns the INSERT that sqlite3changeset_apply() has prepared for a table of the main database,
  * or NULL. It has one parameter for each column of the changeset, and need not be running. */

@@ -66,8 +66,15 @@ bool vtabi_token_is(struct base_slice token, const char *word)
 bool vtabi_may_be_name(struct base_slice token, struct base_slice name)
 {
     const struct base_slice bare = vtabi_strip_quotes(token);
-    return base_slice_equal_nocase(bare, name) || (bare.len < token.len && bare.len > name.len &&
-                                                   memchr(name.data, token.data[0], name.len));
+    if (bare.len == token.len || token.data[0] == '[')
+        return base_slice_equal_nocase(bare, name);
+
+    /* Within quotes, a quote is written twice. */
+    size_t at = 0, i = 0;
+    for (; at < bare.len && i < name.len; at += bare.data[at] == token.data[0] ? 2 : 1, i++)
+        if (!base_slice_equal_nocase(base_slice(bare.data + at, 1), base_slice(name.data + i, 1)))
+            return false;
+    return at == bare.len && i == name.len;
 }
 
 bool vtabi_skip_parenthesized(struct base_slice *text)

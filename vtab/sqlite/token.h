@@ -14,8 +14,7 @@ struct base_slice vtabi_next_token(struct base_slice *text);
 struct base_slice vtabi_strip_quotes(struct base_slice token);
 /* Returns true if the token equals `word`, ignoring ASCII case. */
 bool vtabi_token_is(struct base_slice token, const char *word);
-/* Returns true if the token may stand for `name`. Doubled quotes are not unescaped, so a longer
- * quoted token is assumed to match a name that contains its quote. */
+/* Returns true if the token spells `name`, with or without quotes and ignoring ASCII case. */
 bool vtabi_may_be_name(struct base_slice token, struct base_slice name);
 /* Advances *text past the parenthesis that closes one already read. Returns true if the word
  * COLLATE occurs in between. */

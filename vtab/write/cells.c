@@ -18,6 +18,7 @@
 #include "model/row/row.h"
 #include "model/schema/schema.h"
 #include "model/sql/column.h"
+#include "vtab/sqlite/statement.h"
 
 /* Expiry. */
 
@@ -225,9 +226,15 @@ bool vtabi_is_assigned(const struct vtabi_write *w, int column)
 
 bool vtabi_takes_default(const struct vtabi_write *w, int column)
 {
-    return w->insert || (w->conflict == SQLITE_REPLACE &&
-                         (w->table->declared[column - w->table->first_user_column].is_not_null ||
-                          model_check_is_not_null(vtabi_write_get_column(w, column))));
+    const struct vtabi_table *table = w->table;
+    if (w->conflict == SQLITE_REPLACE &&
+        (table->declared[column - table->first_user_column].is_not_null ||
+         model_check_is_not_null(vtabi_write_get_column(w, column))))
+        return true;
+
+    /* SQLite passes an omitted column as NULL (docs/decisions/0111). */
+    return w->insert && vtabi_find_source(table->host->db, table->name,
+                                          vtabi_column_name(table, column)) == VTABI_SOURCE_NONE;
 }
 
 void vtabi_get_new_value(struct vtabi_write *w, int column, struct model_sql_value *out)

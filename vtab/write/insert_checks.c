@@ -24,7 +24,8 @@ static int check_no_returned_default(const struct vtabi_write *w)
             break;
 
         const struct base_slice name = vtabi_column_name(table, column);
-        if (vtabi_may_return_column(clause, name))
+        if (vtabi_may_return_column(clause, name) && vtabi_write_get_column(w, column) &&
+            vtabi_takes_default(w, column))
             return base_err_set(w->err, BASE_E_INVALID,
                                 "%s.%.*s: RETURNING cannot show the default of a virtual table's "
                                 "column: supply the value, or SELECT it after the INSERT",
@@ -49,34 +50,20 @@ int vtabi_check_no_returned_key(const struct vtabi_write *w)
                         table->name, BASE_SLICE_ARG(name), table->name);
 }
 
-/* Sets w->is_from_changeset. Returns INVALID if a default would replace a NULL of the changeset. */
-static int check_changeset_row(struct vtabi_write *w)
+static bool is_from_changeset(struct vtabi_table *table)
 {
-    struct vtabi_table *table = w->table;
     if (BASE_LIKELY(table->plan_count_without_changeset == table->host->plan_count))
-        return BASE_OK;
+        return false;
 
     /* The session extension plans a read of the table before it inserts. */
     sqlite3_stmt *insert = vtabi_find_changeset_insert(table->host->db, table->name);
     if (!insert)
         table->plan_count_without_changeset = table->host->plan_count;
-    w->is_from_changeset = insert && sqlite3_stmt_busy(insert);
-
-    const int count = w->is_from_changeset ? sqlite3_bind_parameter_count(insert) : 0;
-    for (int i = 0; i < count && i < table->column_count; i++) {
-        const int column = table->first_user_column + i;
-        if (table->declared[i].default_value.kind != VTABI_DEFAULT_NONE &&
-            sqlite3_value_type(w->argv[column]) == SQLITE_NULL)
-            return base_err_set(w->err, BASE_E_INVALID,
-                                "%s.%.*s: the column's DEFAULT would replace a NULL of the "
-                                "changeset; apply it to a table without that DEFAULT",
-                                table->name, BASE_SLICE_ARG(vtabi_column_name(table, column)));
-    }
-    return BASE_OK;
+    return insert && sqlite3_stmt_busy(insert);
 }
 
 int vtabi_check_insert(struct vtabi_write *w)
 {
-    BASE_TRY(check_no_returned_default(w));
-    return check_changeset_row(w);
+    w->is_from_changeset = is_from_changeset(w->table);
+    return check_no_returned_default(w);
 }

@@ -50,7 +50,7 @@ bool vtabi_is_assigned(const struct vtabi_write *w, int column);
 bool vtabi_takes_default(const struct vtabi_write *w, int column);
 /* Returns the value to write to an assigned user column that has not been dropped. This is the
  * statement's value, except that an INSERT treats empty text for a non-text type as NULL, and that
- * the column's default replaces NULL in an INSERT, and in UPDATE OR REPLACE if it is NOT NULL. */
+ * the default replaces NULL if an INSERT omits it, or under OR REPLACE if it is NOT NULL. */
 void vtabi_get_new_value(struct vtabi_write *w, int column, struct model_sql_value *out);
 /* Returns true if that value is NULL. */
 bool vtabi_is_new_value_null(struct vtabi_write *w, int column);
@@ -117,8 +117,8 @@ BASE_MUST int vtabi_backfill(struct vtabi_table *table, uint32_t column_id, stru
 
 /* insert_checks.c. */
 
-/* Returns INVALID if a default would silently replace a NULL that the INSERT copies, or be missing
- * from its RETURNING clause. Sets w->is_from_changeset. */
+/* Returns INVALID if a default would be missing from the INSERT's RETURNING clause. Sets
+ * w->is_from_changeset. */
 BASE_MUST int vtabi_check_insert(struct vtabi_write *w);
 /* Returns INVALID if the RETURNING clause uses the key that is about to be generated. SQLite has
  * evaluated that clause already. */

@@ -46,15 +46,19 @@ static int inherit_expiry(struct vtabi_write *w)
     return BASE_OK;
 }
 
+static bool is_selected(const struct vtabi_table *table, const char *column)
+{
+    return vtabi_find_source(table->host->db, table->name, base_slice_str(column)) ==
+           VTABI_SOURCE_SELECT;
+}
+
 /* Returns true for an INSERT ... SELECT that names ttl. Its NULL is what a permanent row reads as,
  * and only the statement's text distinguishes it from an omitted column (docs/decisions/0111). */
 static bool selects_ttl(struct vtabi_table *table)
 {
-    sqlite3 *db = table->host->db;
     table->may_default_ttl =
-        table->may_default_ttl ||
-        (!vtabi_selects_into_column(db, table->name, "ringlet_ttl") &&
-         !(table->hidden[VTABI_TTL][1] >= 0 && vtabi_selects_into_column(db, table->name, "ttl")));
+        table->may_default_ttl || (!is_selected(table, "ringlet_ttl") &&
+                                   !(table->hidden[VTABI_TTL][1] >= 0 && is_selected(table, "ttl")));
     return !table->may_default_ttl;
 }
 

@@ -3,7 +3,10 @@ SELECT ringlet_cql('CREATE KEYSPACE lab WITH replication = {''class'': ''SimpleS
 CREATE VIRTUAL TABLE t USING ringlet(keyspace='lab', p INTEGER, c INTEGER DEFAULT -1, mustHave REAL NOT NULL,
   both TEXT NOT NULL DEFAULT 'it''s', level INTEGER DEFAULT (100), PRIMARY KEY (p, c));
 INSERT INTO t(p, mustHave) VALUES (1, 1.5);
-INSERT INTO t VALUES (1, 1, 2, NULL, NULL), (1, 2, 3, '', '');
+-- Only an omitted column takes its default, however the statement is spelled.
+INSERT INTO t VALUES (1, 1, 2, NULL, 1);
+WITH one AS (SELECT 1) INSERT INTO main."T" AS x (p, c, mustHave, [Level]) SELECT 1, 1, 2, NULL FROM one RETURNING level;
+INSERT INTO t VALUES (1, 2, 3, '', '');
 INSERT INTO t VALUES (1, 3, 4, 'lost', 1), (1, 4, NULL, 'x', 1);
 INSERT INTO t VALUES (1, 4, '', 'x', 1);
 INSERT OR REPLACE INTO t(p, c) VALUES (1, 1);

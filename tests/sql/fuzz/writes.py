@@ -27,15 +27,6 @@ def convert(column, expression):
     return f"{reference_only(f'as_{column.type.identifier}(')}{expression}{reference_only(')')}"
 
 
-def convert_inserted(column, expression):
-    """Like convert(), for an INSERT: empty text is NULL unless the type is text, and NULL takes the default."""
-    if column.type.name not in ("text", "ascii"):
-        expression = f"{reference_only('empty_as_null(')}{expression}{reference_only(')')}"
-    if column.default is not None:
-        expression = f"{reference_only('coalesce(')}{expression}{reference_only(f', {literal(column.default)})')}"
-    return convert(column, expression)
-
-
 def upsert_clause(table, columns):
     """Returns the clause that gives a reference INSERT Ringlet's meaning: NULL leaves a column, and counters add."""
     form = "{0} = coalesce(excluded.{0} + {0}, excluded.{0}, {0})" if table.kind == COUNTERS else \
@@ -84,6 +75,14 @@ class WriteBuilder(QueryBuilder):
 
     # INSERT.
 
+    def convert_inserted(self, column, expression):
+        """Like convert(), but empty text is NULL unless the type is text, and a trigger's NULL takes the default."""
+        if column.type.name not in ("text", "ascii"):
+            expression = f"{reference_only('empty_as_null(')}{expression}{reference_only(')')}"
+        if column.default is not None and self.trigger_row:
+            expression = f"{reference_only('coalesce(')}{expression}{reference_only(f', {literal(column.default)})')}"
+        return convert(column, expression)
+
     def begin_insert(self, table):
         """Returns the columns, the text before the rows and the text after them."""
         conflict = "" if table.kind == COUNTERS else self.pick(INSERT_CONFLICTS)
@@ -99,7 +98,7 @@ class WriteBuilder(QueryBuilder):
         for _ in range(row_count or self.pick([1, 1, 1, 2, 3, 6])):
             # A row has at most one invalid value, because it is unspecified which of two errors is reported.
             suspect = self.pick(columns) if self.random() < 0.06 and not row_count else None
-            values = ", ".join([self.value(table, column, 0.7 * (column is suspect), convert_inserted)
+            values = ", ".join([self.value(table, column, 0.7 * (column is suspect), self.convert_inserted)
                                 for column in columns])
             rows.append(f"({values}{ringlet_only(', 86400') * ttl})")
         text = "".join(optional(row + ", ") for row in rows[:-1]) + rows[-1]
@@ -114,15 +113,15 @@ class WriteBuilder(QueryBuilder):
             if partner and (table.kind == COUNTERS or column in table.key and (
                     table.kind == STATIC or column is not table.key[-1])):
                 required.append(f"length({partner}) > 0")  # Neither NULL nor empty.
-            values.append(convert_inserted(column, partner) if partner else
-                          self.value(table, column, conversion=convert_inserted))
+            values.append(self.convert_inserted(column, partner) if partner else
+                          self.value(table, column, conversion=self.convert_inserted))
         return WRITE, (f"{head}) SELECT {', '.join(values)} FROM {source.clause} WHERE"
                        f" {self.where(source, required=required)} ORDER BY {self.total_order(source)}"
                        f" LIMIT {self.pick([2, 5, 20])}{tail}")
 
     def copy_rows(self, source, table):
         """Copies all rows of a table that has the same columns."""
-        values = ", ".join(convert_inserted(column, column.name) for column in table.columns)
+        values = ", ".join(self.convert_inserted(column, column.name) for column in table.columns)
         tail = "" if table.rejects_duplicates else upsert_clause(table, table.columns)
         return WRITE, (f"INSERT INTO {table.name}({names(table.columns)}) SELECT {values} FROM {source.name}"
                        f" WHERE allow_filtering = 1{tail}")

@@ -60,8 +60,7 @@ class Session(unittest.TestCase):
     def test_a_default_does_not_replace_null(self):
         self.create("k INT PRIMARY KEY, v INT DEFAULT 7", ", added INT DEFAULT 8")
         self.assertEqual(self.apply("INSERT INTO t VALUES (1, 1)"), [(1, 1, 8)])
-        self.assertRaises(apsw.SQLError, self.apply, "INSERT INTO t VALUES (2, 2), (3, NULL)")
-        self.assertEqual(self.target.execute("SELECT k FROM t").fetchall(), [(1,)])
+        self.assertIn((3, None, 8), self.apply("INSERT INTO t VALUES (2, 2), (3, NULL)"))
 
     def test_what_sqlite_does_not_pass_to_a_virtual_table(self):
         self.create("p INT, c INT, PRIMARY KEY (p, c)")
