@@ -126,6 +126,8 @@ libnode_la_SOURCES = \
 	node/query/history.c \
 	node/query/internal.c \
 	node/query/internal.h \
+	node/query/keyspace.c \
+	node/query/keyspace.h \
 	node/query/migration.c \
 	node/query/migration.h \
 	node/query/otlp.c \
@@ -165,6 +167,8 @@ libnode_la_SOURCES = \
 	node/session/overwrite.c \
 	node/session/pages.c \
 	node/session/pages.h \
+	node/session/past_reads.c \
+	node/session/past_reads.h \
 	node/session/read.c \
 	node/session/read_record.c \
 	node/session/read_record.h \

@@ -90,6 +90,8 @@ libvtab_la_SOURCES = \
 	vtab/table/host.c \
 	vtab/table/migration.c \
 	vtab/table/migration.h \
+	vtab/table/mirror.c \
+	vtab/table/mirror.h \
 	vtab/table/owned.c \
 	vtab/table/sequence.h \
 	vtab/table/table.h \

@@ -25,6 +25,7 @@
 #include "vtab/sqlite/collation.h"
 #include "vtab/sqlite/statement.h"
 #include "vtab/table/migration.h"
+#include "vtab/table/mirror.h"
 #include "vtab/write/write.h"
 
 /* Create and connect. */
@@ -136,7 +137,8 @@ static bool can_own_table(const struct vtabi_table *table,
 /* Returns true if the CREATE of the definition can be part of a migration in a cluster. */
 static bool is_migrated(const struct vtabi_table *table)
 {
-    return !table->attached && !table->is_renamable && vtabi_can_migrate(table->link);
+    return (!table->attached || table->is_mirrored) && !table->is_renamable &&
+           vtabi_can_migrate(table->link);
 }
 
 /* Creates the CQL table of a definition that does not own it, or checks that the existing one
@@ -144,21 +146,31 @@ static bool is_migrated(const struct vtabi_table *table)
 static int create_or_compare(struct vtabi_table *table, const struct vtabi_definition *definition,
                              struct base_err *err)
 {
-    const struct node_definition cql = {.keyspace = table->keyspace,
-                                        .name = table->cql_name,
-                                        .columns = definition->columns,
-                                        .with = definition->with,
-                                        .sql = definition->stored_text,
-                                        .uniques = definition->uniques};
+    struct node_definition cql = {.keyspace = table->keyspace,
+                                  .name = table->cql_name,
+                                  .columns = definition->columns,
+                                  .with = definition->with,
+                                  .sql = definition->stored_text,
+                                  .uniques = definition->uniques};
+    if (table->is_mirrored) {
+        cql.sql_name = table->name;
+        cql.sql_options = vtabi_definition_get_own_options(definition);
+        BASE_TRY(vtabi_mirror_check_members(table->host, err));
+        BASE_TRY(vtabi_mirror_create_keyspace(table->host, err));
+    }
+
     bool exists;
     BASE_TRY(is_migrated(table) ? vtabi_migration_create(table, cql, &exists, err)
                                 : node_create_table(table->link->session, &cql, &exists, err));
     if (!exists)
         return BASE_OK;
+    if (table->is_mirrored && !vtabi_says_if_not_exists(table->host->db))
+        return base_err_set(err, BASE_E_EXISTS, "table %s already exists", table->name);
+
     struct model_schema *schema;
     const struct model_table *found;
     int rc = vtabi_table_look_up(table, &schema, &found, err);
-    if (rc == BASE_OK)
+    if (rc == BASE_OK && !table->is_mirrored)
         rc = vtabi_check_definition(table, definition, schema, found, err);
     model_schema_release(schema);
     return rc;
@@ -176,7 +188,7 @@ static int create_in_node(struct vtabi_table *table, struct vtabi_definition def
         BASE_TRY(translate_columns(table, &definition, &definition.columns, err));
     if (owns)
         return vtabi_owned_create(table, &definition, err);
-    if (table->is_anonymous && !is_migrated(table))
+    if (table->is_anonymous && !table->is_mirrored && !is_migrated(table))
         BASE_TRY(vtabi_owned_prepare_attach(table, err));
     if (!is_migrated(table))
         BASE_TRY(vtabi_owned_check_alias(table, err));
@@ -328,6 +340,7 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
     for (int i = 0; create && i < definition.column_count; i++)
         BASE_TRY(vtabi_try_default(table, &definition.declared[i], err));
 
+    BASE_TRY(vtabi_mirror_resolve(table, &definition, err));
     if (!definition.keyspace.len)
         definition.keyspace = BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE);
     table->keyspace = definition.keyspace;
@@ -340,11 +353,12 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
     table->last_write_wins = table->declares_last_write_wins = definition.last_write_wins;
     table->rejects_duplicates = definition.rejects_duplicates;
     table->declared_unique_count = definition.unique_count;
-    table->definition_to_store = definition.stored_text;
+    if (!table->is_mirrored)
+        table->definition_to_store = definition.stored_text;
     table->is_anonymous =
         definition.omits_keyspace && !definition.names_table && !definition.attach;
     table->is_temporary = table->is_anonymous && strcmp(table->schema, "temp") == 0;
-    if (!create && table->is_anonymous)
+    if (!create && table->is_anonymous && !table->is_mirrored)
         BASE_TRY(vtabi_registry_find(table->host->db, table->schema, table->name, &table->is_owned,
                                      &table->id, err));
     BASE_TRY(find_columns(table, &definition, create, err));

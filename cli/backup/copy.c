@@ -18,6 +18,7 @@
 #include "cli/core/command.h"
 #include "cli/core/wait.h"
 #include "node/client.h"
+#include "node/query/keyspace.h"
 #include "node/session/sync.h"
 
 /* The arguments and the state that the job itself does not need. */
@@ -25,6 +26,8 @@ struct request {
     const struct cli_options *options;
     const char *from_secret, *to_secret;
     bool has_consent; /* --yes */
+    /* The keyspace that a URL names, or empty, and a pointer to it for the job's list of names. */
+    char keyspace[MODEL_SHORT_NAME_LEN_MAX + 1], *keyspace_name;
 };
 
 /* Source and target. */
@@ -55,16 +58,47 @@ static int open_side(const struct request *request, struct backup_copy_side *sid
                      const char *secret, bool must_exist, struct base_err *err)
 {
     struct node_location location;
+    char keyspace[MODEL_SHORT_NAME_LEN_MAX + 1];
     struct node_config config = {.dir = side->name,
                                  .credentials = {.secret_file = secret, .uses_environment = true}};
     if (node_is_url(base_slice_str(side->name))) {
-        BASE_TRY(node_location_parse(base_slice_str(side->name), &location, err));
+        BASE_TRY(node_location_parse_with_keyspace(base_slice_str(side->name), &location, keyspace,
+                                                   err));
         config.location = &location;
     } else {
         BASE_TRY(check_directory(side->name, must_exist, err));
     }
     BASE_TRY(cli_open_session(request->options, &config, cli_is_interrupted, &side->session, err));
     side->node = node_session_node(side->session);
+    return BASE_OK;
+}
+
+/* Restricts the copy to the keyspace that the URL `name` has, if any. The source must be open. */
+static int select_keyspace(struct backup_copy_job *job, const char *name, struct base_err *err)
+{
+    struct request *request = job->ctx;
+    struct node_location location;
+    char keyspace[MODEL_SHORT_NAME_LEN_MAX + 1] = "";
+    if (node_is_url(base_slice_str(name)))
+        BASE_TRY(node_location_parse_with_keyspace(base_slice_str(name), &location, keyspace, err));
+    if (!keyspace[0] || strcmp(keyspace, request->keyspace) == 0)
+        return BASE_OK;
+
+    struct model_schema *schema = node_schema(job->from.node);
+    const bool exists = model_schema_keyspace(schema, base_slice_str(keyspace)) != NULL;
+    model_schema_release(schema);
+    if (!exists || request->keyspace[0])
+        return base_err_set(err, BASE_E_INVALID,
+                            "cannot copy to or from keyspace %s, because a copy keeps the name of "
+                            "the source's keyspace; end the URL in that name, which is "
+                            "/" NODE_DEFAULT_KEYSPACE " for a database file",
+                            keyspace);
+    if (job->names.count)
+        return base_err_set(err, BASE_E_INVALID,
+                            "specify either a keyspace in the URL, or keyspaces and tables");
+
+    request->keyspace_name = strcpy(request->keyspace, keyspace);
+    job->names = (struct backup_copy_names){&request->keyspace_name, 1};
     return BASE_OK;
 }
 
@@ -194,6 +228,8 @@ static int run(struct backup_copy_job *job, struct base_err *err)
     int rc = open_side(request, &job->from, request->from_secret, true, err);
     const bool lacks_target = job->is_dry_run && !node_is_url(base_slice_str(job->to.name)) &&
                               check_directory(job->to.name, true, NULL) == BASE_E_NOTFOUND;
+    if (rc == BASE_OK && (rc = select_keyspace(job, job->from.name, err)) == BASE_OK)
+        rc = select_keyspace(job, job->to.name, err);
     if (rc == BASE_OK && !lacks_target)
         rc = open_side(request, &job->to, request->to_secret, false, err);
     cli_wait_end();

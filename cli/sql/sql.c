@@ -21,6 +21,7 @@
 #include "cli/core/wait.h"
 #include "cli/sql/sql_private.h"
 #include "node/client.h"
+#include "node/query/keyspace.h"
 #include "vtab/extension.h"
 
 enum { BUSY_TIMEOUT_MS = 5000 };
@@ -174,10 +175,11 @@ static int connect_to_url(struct cli_sql *sql, const struct cli_options *options
 {
     /* $RINGLET_SECRET_FILE holds a cluster secret, which must not be sent as a password. */
     struct node_location location;
-    const bool uses_secret =
-        options->has_secret_file_argument || options->username ||
-        (node_location_parse(base_slice_str(target), &location, NULL) == BASE_OK &&
-         location.protocol == NODE_PROTOCOL_INTERNODE);
+    char keyspace[MODEL_SHORT_NAME_LEN_MAX + 1];
+    const bool uses_secret = options->has_secret_file_argument || options->username ||
+                             (node_location_parse_with_keyspace(base_slice_str(target), &location,
+                                                                keyspace, NULL) == BASE_OK &&
+                              location.protocol == NODE_PROTOCOL_INTERNODE);
     const char *const given[][2] = {
         {"secret_file", uses_secret ? cli_get_client_secret_file(options) : NULL},
         {"cacert", options->cacert},

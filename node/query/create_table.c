@@ -17,6 +17,7 @@
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/query/administer.h"
+#include "node/query/keyspace.h"
 #include "node/query/owned_tables.h"
 #include "node/session/ddl.h"
 #include "node/session/fence.h"
@@ -294,6 +295,11 @@ static int analyze_create(struct node_session *session, struct base_arena *arena
                             "Ringlet cluster with http://");
     if (table && node_set_extension(arena, &table->options.extensions,
                                     BASE_SLICE_LIT(MODEL_SQL_UNIQUE_KEY), d->uniques) != BASE_OK)
+        return base_err_no_memory(err, NULL);
+    if (table && d->sql_name &&
+        (node_set_sql_name(arena, table, d->sql_name) != BASE_OK ||
+         node_set_extension(arena, &table->options.extensions, BASE_SLICE_LIT(NODE_SQL_OPTIONS_KEY),
+                            base_slice_str(d->sql_options)) != BASE_OK))
         return base_err_no_memory(err, NULL);
     if (table && !model_uuid_is_zero(d->id))
         table->id = d->id;

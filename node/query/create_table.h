@@ -12,6 +12,8 @@ struct node_definition {
     struct base_slice columns, with; /* in CQL, as cql_analyze_table() takes them */
     struct base_slice sql;           /* the SQL definition to store with the table */
     struct base_slice uniques;       /* its constraints, as model_unique_add() lists them */
+    /* The name and the options that keyspace.h records. Both are NULL if it records none. */
+    const char *sql_name, *sql_options;
     /* The owning database of a new table, or NULL. An owned table (owned_tables.h) is marked if
      * `is_uncommitted` is set. A new table gets the ID `id`, unless that is zero. */
     const char *owning_db;

@@ -8,6 +8,7 @@
 #include "model/type/type.h"
 #include "node/client.h"
 #include "node/core/core.h"
+#include "node/query/keyspace.h"
 #include "node/query/owned_tables.h"
 #include "node/session/ddl.h"
 #include "node/session/fence.h"
@@ -153,10 +154,11 @@ static int check_name(const struct model_schema *schema, const struct node_migra
 /* Appends the part that gives a table which stays its final name and state. */
 static int finish_table(struct node_session *session, const struct model_schema *schema,
                         const struct node_migration *m, const struct model_table *table,
-                        struct base_slice name, struct model_table_changes *changes)
+                        const struct node_table_outcome *o, struct model_table_changes *changes)
 {
+    const struct base_slice name = o->name;
     struct model_table *draft = model_table_changes_alter(changes, table, name);
-    if (!draft)
+    if (!draft || (o->sql_name && node_set_sql_name(changes->arena, draft, o->sql_name) != BASE_OK))
         return BASE_E_NOMEM;
 
     if (node_fence_get_holding(session, table->id) == NODE_HOLDS_PRIVATE_TABLE)
@@ -228,8 +230,8 @@ static int analyze(struct node_session *session, struct base_arena *arena,
     for (size_t i = 0; rc == BASE_OK && i < m->count; i++)
         if (m->outcomes[i].name.len)
             rc = finish_table(session, schema, m,
-                              model_schema_table_by_id(schema, m->outcomes[i].id),
-                              m->outcomes[i].name, &changes);
+                              model_schema_table_by_id(schema, m->outcomes[i].id), &m->outcomes[i],
+                              &changes);
 
     *nothing = changes.parts.len == 0;
     return base_err_explain(err, rc == BASE_OK ? model_table_changes_end(&changes, change) : rc,

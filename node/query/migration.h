@@ -11,6 +11,7 @@ struct node_session;
 struct node_table_outcome {
     struct base_uuid id;
     struct base_slice name; /* its name afterwards, or empty if it is dropped */
+    const char *sql_name;   /* if it stays: its name in SQL, or NULL to keep the recorded one */
     /* If it is dropped: the table that has a copy of its rows and takes its place, or zero. */
     struct base_uuid successor_id;
 };

@@ -21,6 +21,7 @@
 #include "model/schema/table_changes.h"
 #include "node/client.h"
 #include "node/core/core.h"
+#include "node/query/keyspace.h"
 #include "node/session/ddl.h"
 
 #define OWNING_DB_KEY "sqlite_owner"
@@ -160,6 +161,7 @@ struct request {
     struct base_uuid id;
     const char *owning_db;
     struct base_slice name;
+    const char *sql_name;
     struct base_uuid original_id;
     bool is_dropping;
 };
@@ -317,6 +319,27 @@ static int analyze_rename(struct node_session *session, struct base_arena *arena
     return BASE_OK;
 }
 
+bool node_has_sql_name(const struct model_table *table, const char *sql_name)
+{
+    return base_slice_equal(model_options_get(&table->options.extensions, NODE_SQL_NAME_KEY),
+                            node_make_sql_name_entry(sql_name));
+}
+
+static int analyze_sql_name(struct node_session *session, struct base_arena *arena,
+                            const struct model_schema *schema, void *ctx,
+                            struct model_change *change, bool *nothing, struct base_err *err)
+{
+    const struct request *request = ctx;
+    const struct model_table *table = find_table(session, schema, request);
+    if ((*nothing = !table || node_has_sql_name(table, request->sql_name)))
+        return BASE_OK;
+
+    struct model_table *copy = node_begin_alter(arena, schema, table, change);
+    return copy && node_set_sql_name(arena, copy, request->sql_name) == BASE_OK
+               ? BASE_OK
+               : base_err_no_memory(err, NULL);
+}
+
 static int analyze_mark(struct node_session *session, struct base_arena *arena,
                         const struct model_schema *schema, void *ctx, struct model_change *change,
                         bool *nothing, struct base_err *err)
@@ -382,6 +405,13 @@ int node_rename_owned_table(struct node *node, struct base_uuid id, const char *
 {
     struct request request = {.id = id, .owning_db = owning_db, .name = name};
     return run_change(node, analyze_rename, &request, err);
+}
+
+int node_record_sql_name(struct node *node, struct base_uuid id, const char *owning_db,
+                         const char *sql_name, struct base_err *err)
+{
+    struct request request = {.id = id, .owning_db = owning_db, .sql_name = sql_name};
+    return run_change(node, analyze_sql_name, &request, err);
 }
 
 int node_set_dropping(struct node *node, struct base_uuid id, const char *owning_db,

@@ -53,6 +53,12 @@ bool node_is_uncommitted_table(const struct model_table *table);
  * node_drop_owned_table() has none. The caller must hold the write lock of `owning_db`. */
 BASE_MUST int node_set_dropping(struct node *node, struct base_uuid id, const char *owning_db,
                                 bool is_dropping, struct base_err *err);
+/* Records the name that SQL has for the table (keyspace.h). It has no effect where
+ * node_drop_owned_table() has none. */
+BASE_MUST int node_record_sql_name(struct node *node, struct base_uuid id, const char *owning_db,
+                                   const char *sql_name, struct base_err *err);
+/* Returns true if that function would change nothing. */
+bool node_has_sql_name(const struct model_table *table, const char *sql_name);
 /* Makes `owning_db` the owning database of a table in a standalone store, and sets its original ID.
  * The caller must have checked that it may write. Returns CONFLICT if the table no longer
  * exists. */

@@ -214,6 +214,8 @@ int nodei_pages_read(struct node_session *session, const struct model_table *tab
     cmd->live_only = cmd->pkey.len && !own && !stream->raw && !cmd->tombstones;
     cmd->takes_batches &= !own && !stream->raw;
     int rc = request_next(session, table, cmd, consistency, stream, err);
+    if (rc == BASE_OK && stream->recorder)
+        nodei_recorder_add_command(stream->recorder, cmd);
     if (rc == BASE_OK) {
         stream->pages->node = session->node;
         stream->pages->table = table;

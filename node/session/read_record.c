@@ -23,10 +23,13 @@
 #include "model/page/page.h"
 #include "model/row/rank.h"
 #include "model/schema/schema.h"
+#include "model/schema/unique.h"
 #include "model/type/key.h"
 #include "model/view/view.h"
 #include "node/client.h"
 #include "node/core/core.h"
+#include "node/session/fence.h"
+#include "node/session/past_reads.h"
 #include "node/session/row_digests.h"
 #include "node/session/session.h"
 
@@ -87,6 +90,8 @@ struct nodei_recorder {
     const struct model_read *range_cmd;     /* the command if its range is recorded, or NULL */
     bool has_begun, has_ended;              /* the range */
     uint64_t sum;
+    bool may_be_repeated;         /* its commands become past reads */
+    struct nodei_past_read *past; /* that of the current source, or NULL */
     struct base_buf last_ckey;
     struct base_arena scratch;
 };
@@ -102,6 +107,9 @@ struct nodei_record {
     struct base_hash_table contents; /* the same ranges, to find duplicates */
     struct nodei_row_digests rows;
     bool has_weak_read;
+    struct nodei_past_read *past_reads; /* the latest first */
+    size_t past_size_bytes;
+    bool lacks_past_reads;
     /* Why a read could not be recorded. Only a write to a table that was read fails for it. */
     struct base_err failure;
 };
@@ -288,7 +296,7 @@ static int record_row(struct nodei_recorder *r, struct base_slice ckey, struct b
 {
     struct nodei_row_digests *rows = get_destination(r);
     uint64_t partition = r->partition;
-    if (!rows)
+    if (!rows && !r->past)
         return BASE_OK;
 
     if (r->base) {
@@ -305,7 +313,12 @@ static int record_row(struct nodei_recorder *r, struct base_slice ckey, struct b
     const struct nodei_row_digest entry = {hash_row(partition, ckey), digest | 1,
                                            r->reading.columns};
     r->sum += digest;
-    if (!digest && ckey.len)
+    if (r->past && digest && r->past->row_count < r->past->row_count_max) {
+        r->past->row_count++;
+        r->past->digest += mix_times(partition, 0, 0, (int64_t)digest);
+    }
+
+    if (!rows || (!digest && ckey.len))
         return BASE_OK;
     if (!r->is_in_transaction)
         return nodei_digests_add(rows, entry, err);
@@ -323,6 +336,8 @@ static int pass_partition(struct model_source *source, struct model_partition *o
     BASE_TRY(r->stored->ops->partition(r->stored, out, err));
     r->has_ended |= !r->has_begun && !out->pkey.len;
     r->has_begun = true;
+    if (r->past)
+        r->past->has_ended |= !out->pkey.len;
     if (!out->pkey.len)
         return BASE_OK;
 
@@ -337,6 +352,8 @@ static int pass_item(struct model_source *source, struct model_item *out, struct
     struct nodei_recorder *r = BASE_CONTAINER(source, struct nodei_recorder, source);
     BASE_TRY(r->stored->ops->next(r->stored, out, err));
     r->has_ended |= out->kind == MODEL_ITEM_END;
+    if (r->past)
+        r->past->has_ended |= out->kind == MODEL_ITEM_END && r->past->cmd.pkey.len;
     if (out->kind != MODEL_ITEM_ROW)
         return BASE_OK;
 
@@ -352,7 +369,8 @@ static int pass_batch(struct model_source *source, const struct model_batch_limi
 {
     struct nodei_recorder *r = BASE_CONTAINER(source, struct nodei_recorder, source);
     *out = (struct model_batch){0};
-    return get_destination(r) ? BASE_OK : r->stored->ops->batch(r->stored, limits, out, err);
+    return get_destination(r) || r->past ? BASE_OK
+                                         : r->stored->ops->batch(r->stored, limits, out, err);
 }
 
 static void close_source(struct model_source *source)
@@ -392,6 +410,42 @@ static struct nodei_recorder *new_recorder(struct node_session *session,
     base_arena_init(&r->scratch);
     LIST_INSERT_HEAD(&r->record->recorders, r, link);
     return r;
+}
+
+struct nodei_recorder *nodei_recorder_new_for_repeat(struct node_session *session,
+                                                     const struct model_table *table,
+                                                     struct nodei_past_read *read)
+{
+    struct nodei_recorder *r = new_recorder(session, table);
+    if (r) {
+        r->reading = (struct reading){table->id, read->columns, read->cmd.now_s, false};
+        r->past = read;
+    }
+    return r;
+}
+
+void nodei_recorder_add_command(struct nodei_recorder *r, const struct model_read *cmd)
+{
+    struct nodei_record *record = r->record;
+    if (!r->may_be_repeated)
+        return;
+
+    r->past = cmd && record->past_size_bytes < RANGES_BYTES_MAX
+                  ? nodei_past_read_new(&record->arena, cmd, &record->past_size_bytes)
+                  : NULL;
+    record->lacks_past_reads |= !r->past;
+    if (r->past) {
+        r->past->columns = r->reading.columns;
+        r->past->earlier = record->past_reads;
+        record->past_reads = r->past;
+    }
+}
+
+const struct nodei_past_read *nodei_list_past_reads(const struct node_session *session,
+                                                    bool *is_complete)
+{
+    *is_complete = !session->record || !session->record->lacks_past_reads;
+    return session->record ? session->record->past_reads : NULL;
 }
 
 void nodei_recorder_free(struct nodei_recorder *r)
@@ -440,16 +494,25 @@ int nodei_begin_recording(struct node_session *session, const struct model_table
 {
     const struct node_tracker *tracker = session->tracker;
     *out = NULL;
-    if (!session->must_record && (!tracker || !tracker->is_checked(session->tracker_ctx, table)))
+    const bool is_checked =
+        session->must_record || (tracker && tracker->is_checked(session->tracker_ctx, table));
+    if (!is_checked && (!tracker || !nodei_has_checked_commits(session->node)))
         return BASE_OK;
-    const bool may_write =
-        session->must_record || tracker->choose(session->tracker_ctx, table) != NODE_TRACK_NONE;
+
+    const enum node_tracking tracking =
+        session->must_record ? NODE_TRACK_LOCKED : tracker->choose(session->tracker_ctx, table);
+    const bool may_write = is_checked && tracking != NODE_TRACK_NONE,
+               may_be_repeated = tracking == NODE_TRACK_RECORDED && !model_table_is_claims(table) &&
+                                 node_fence_get_holding(session, table->id) == NODE_HOLDS_NOTHING;
+    if (!is_checked && !may_be_repeated)
+        return BASE_OK;
+
     if (may_write && session->uses_guards && nodei_has_checked_commits(session->node))
         return base_err_set(err, BASE_E_CONFLICT,
                             "the cluster has been upgraded since this transaction began; nothing "
                             "was written: run the transaction again");
     if (may_write ? node_txn_uses_guards(session)
-                  : !trail || !nodei_has_checked_commits(session->node))
+                  : is_checked && (!trail || !nodei_has_checked_commits(session->node)))
         return BASE_OK;
 
     struct nodei_recorder *r = *out = new_recorder(session, table);
@@ -457,6 +520,11 @@ int nodei_begin_recording(struct node_session *session, const struct model_table
         r->reading = (struct reading){table->id, find_columns(r, cmd), cmd->now_s, cmd->reversed};
     if (!r || !r->reading.columns || (may_write && !join_transaction(r, cmd, consistency)))
         return base_err_no_memory(err, "read");
+
+    r->may_be_repeated = may_be_repeated;
+    cmd->takes_batches &= !may_be_repeated;
+    if (!is_checked)
+        return BASE_OK;
 
     if (trail && !*trail) {
         if (!(*trail = calloc(1, sizeof **trail)))
@@ -568,7 +636,8 @@ static void free_unused(struct node_session *session)
         free(trail);
     }
 
-    if (record->ranges.count || !LIST_EMPTY(&record->trails) || !LIST_EMPTY(&record->recorders))
+    if (record->ranges.count || record->past_reads || record->lacks_past_reads ||
+        !LIST_EMPTY(&record->trails) || !LIST_EMPTY(&record->recorders))
         return;
     for (struct nodei_columns *set; (set = record->column_sets) != NULL; free(set))
         record->column_sets = set->next;
@@ -780,7 +849,8 @@ void nodei_discard_record(struct node_session *session)
         return;
 
     LIST_FOREACH (r, &record->recorders, link) {
-        r->is_in_transaction = false;
+        r->is_in_transaction = r->may_be_repeated = false;
+        r->past = NULL;
         r->range_cmd = NULL;
     }
     LIST_FOREACH (trail, &record->trails, link)
@@ -791,8 +861,9 @@ void nodei_discard_record(struct node_session *session)
     base_arena_fini(&record->arena);
     base_arena_init(&record->arena);
     nodei_digests_fini(&record->rows);
-    record->size_bytes = 0;
-    record->has_weak_read = false;
+    record->size_bytes = record->past_size_bytes = 0;
+    record->has_weak_read = record->lacks_past_reads = false;
+    record->past_reads = NULL;
     base_err_clear(&record->failure);
     free_unused(session);
 }

@@ -10,6 +10,7 @@
 struct node_session;
 struct node_trail;
 struct nodei_columns;
+struct nodei_past_read;
 struct nodei_recorder;
 
 /* Unlogged mode commits at most this many partitions at once, and this many rows of an UPDATE or a
@@ -48,6 +49,18 @@ void nodei_recorder_free(struct nodei_recorder *recorder); /* accepts NULL */
  * taken from it. A recorder serves one such source at a time. */
 struct model_source *nodei_recorder_wrap(struct nodei_recorder *recorder,
                                          struct model_source *stored);
+/* Must be called with the command of each such source before it is wrapped, so that a migration can
+ * repeat the read (past_reads.h). `cmd` is NULL for a read that other sessions make. */
+void nodei_recorder_add_command(struct nodei_recorder *recorder, const struct model_read *cmd);
+/* Returns the latest of the transaction's past reads, or NULL. Sets *is_complete unless the list
+ * lacks some reads. */
+const struct nodei_past_read *nodei_list_past_reads(const struct node_session *session,
+                                                    bool *is_complete);
+/* Returns a recorder that only adds the rows of its source to `read`, or NULL if memory is
+ * exhausted. */
+struct nodei_recorder *nodei_recorder_new_for_repeat(struct node_session *session,
+                                                     const struct model_table *table,
+                                                     struct nodei_past_read *read);
 /* Must be called with each page of the source. Returns NOMEM on failure. */
 BASE_MUST int nodei_recorder_add_page(struct nodei_recorder *recorder, struct base_slice page,
                                       struct base_err *err);

@@ -82,6 +82,7 @@ slow_script_tests += \
 	tests/proc/index_admin_test \
 	tests/proc/index_order_test \
 	tests/proc/index_writes_test \
+	tests/proc/keyspace_test \
 	tests/proc/large_row_test \
 	tests/proc/late_commit_test \
 	tests/proc/serializable_test \

@@ -51,6 +51,8 @@ BASE_MUST int vtabi_statement_parse(struct base_arena *arena, struct base_slice 
  * malformed, or have lost a column through CQL. Returns NOMEM on failure. */
 BASE_MUST int vtabi_indexes_read(struct base_arena *arena, const struct model_table *table,
                                  struct vtabi_index **out, struct base_err *err);
+/* Returns false if the stored form of such a list has no index of this name. */
+bool vtabi_indexes_may_list(struct base_slice list, struct base_slice name);
 /* Adds an index to the stored form of such a list. */
 void vtabi_index_put(const struct vtabi_index *index, struct base_buf *out);
 /* Returns the column that has this name in SQL, where case does not matter, or NULL. */

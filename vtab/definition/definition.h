@@ -135,6 +135,9 @@ bool vtabi_is_altered(const struct model_table *table);
 bool vtabi_definition_is_known(const struct vtabi_definition *wanted,
                                const struct vtabi_definition *stored,
                                const struct model_table *table);
+/* Returns the options allow_filtering and short_names as a static string, if they are not the
+ * defaults. The stored definition omits them. */
+const char *vtabi_definition_get_own_options(const struct vtabi_definition *definition);
 /* Returns the column of `table` that a definition's column describes, or NULL. */
 const struct model_column *vtabi_find_listed_column(const struct model_table *table,
                                                     const struct vtabi_declared_column *listed);

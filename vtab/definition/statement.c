@@ -143,6 +143,14 @@ int vtabi_indexes_read(struct base_arena *arena, const struct model_table *table
     return BASE_OK;
 }
 
+bool vtabi_indexes_may_list(struct base_slice list, struct base_slice name)
+{
+    for (struct base_slice item; model_sql_take_item(&list, &item);)
+        if (base_slice_equal_nocase(item, name))
+            return true;
+    return false;
+}
+
 void vtabi_index_put(const struct vtabi_index *index, struct base_buf *out)
 {
     model_sql_put_item(base_slice_str(index->is_unique ? "UNIQUE" : ""), out);

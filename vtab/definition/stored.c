@@ -48,6 +48,14 @@ int vtabi_definition_parse_stored(struct base_arena *arena, const struct model_t
                              base_err_message(&cause, rc), err);
 }
 
+const char *vtabi_definition_get_own_options(const struct vtabi_definition *definition)
+{
+    if (definition->long_names_only)
+        return definition->allows_filtering ? "allow_filtering=1, short_names='no'"
+                                            : "short_names='no'";
+    return definition->allows_filtering ? "allow_filtering=1" : "";
+}
+
 size_t vtabi_get_key_position(const struct model_table *table, const struct model_column *column)
 {
     if (column->kind == MODEL_COLUMN_CLUSTERING)

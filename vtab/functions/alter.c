@@ -24,28 +24,57 @@ static const char *copy_text(struct vtabi_alter *a, sqlite3_stmt *row, int colum
     return text ? base_arena_strdup(&a->arena, base_slice_str(text)) : NULL;
 }
 
+static bool has_node_option(const unsigned char *sql)
+{
+    struct base_slice rest = base_slice_str(sql ? (const char *)sql : "");
+    for (struct base_slice token, last = {0}; (token = vtabi_next_token(&rest)).len; last = token)
+        if (vtabi_token_is(token, "=") && vtabi_token_is(vtabi_strip_quotes(last), "node"))
+            return true;
+    return false;
+}
+
+/* Adds the matching tables of one database at *end, and advances that. PRAGMA table_list would
+ * connect every virtual table. */
+static int list_database(struct vtabi_alter *a, const char *schema, const char *name,
+                         struct vtabi_table_name ***end)
+{
+    sqlite3_stmt *row;
+    int rc = vtabi_prepare(a->host->db, &row, a->err,
+                           "SELECT name, type = 'table' AND rootpage = 0, sql FROM "
+                           "\"%w\".sqlite_schema WHERE name = coalesce(%Q, name) COLLATE NOCASE "
+                           "AND type IN ('table', 'view')",
+                           schema, name);
+
+    while (rc == BASE_OK && sqlite3_step(row) == SQLITE_ROW) {
+        const struct vtabi_table_name item = {.schema = schema,
+                                              .name = copy_text(a, row, 0),
+                                              .is_virtual = sqlite3_column_int(row, 1),
+                                              .has_usual_link =
+                                                  strcmp(schema, "temp") != 0 &&
+                                                  !has_node_option(sqlite3_column_text(row, 2))};
+        if (!item.name || !(**end = base_arena_alloc(&a->arena, sizeof item))) {
+            rc = base_err_no_memory(a->err, NULL);
+        } else {
+            ***end = item;
+            *end = &(**end)->next;
+        }
+    }
+    return vtabi_finalize(a->host->db, row, rc, a->err);
+}
+
 int vtabi_alter_list_tables(struct vtabi_alter *a, const char *schema, const char *name,
                             struct vtabi_table_name **out)
 {
     sqlite3_stmt *row;
     *out = NULL;
     int rc = vtabi_prepare(a->host->db, &row, a->err,
-                           "SELECT schema, name, type = 'virtual' FROM pragma_table_list WHERE "
-                           "schema = coalesce(%Q, schema) COLLATE NOCASE AND name = coalesce(%Q, "
-                           "name) COLLATE NOCASE ORDER BY schema <> 'temp'",
-                           schema, name);
+                           "SELECT name FROM pragma_database_list WHERE name = coalesce(%Q, name) "
+                           "COLLATE NOCASE ORDER BY name <> 'temp', seq",
+                           schema);
 
-    while (rc == BASE_OK && sqlite3_step(row) == SQLITE_ROW) {
-        const struct vtabi_table_name item = {.schema = copy_text(a, row, 0),
-                                              .name = copy_text(a, row, 1),
-                                              .is_virtual = sqlite3_column_int(row, 2)};
-        if (!item.schema || !item.name || !(*out = base_arena_alloc(&a->arena, sizeof item))) {
-            rc = base_err_no_memory(a->err, NULL);
-        } else {
-            **out = item;
-            out = &(*out)->next;
-        }
-    }
+    while (rc == BASE_OK && sqlite3_step(row) == SQLITE_ROW)
+        rc = (schema = copy_text(a, row, 0)) ? list_database(a, schema, name, &out)
+                                             : base_err_no_memory(a->err, NULL);
     return vtabi_finalize(a->host->db, row, rc, a->err);
 }
 

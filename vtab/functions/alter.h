@@ -10,6 +10,7 @@
 struct vtabi_table_name {
     const char *schema, *name;
     bool is_virtual;
+    bool has_usual_link; /* all such Ringlet tables of its database have the same link */
     struct vtabi_table_name *next;
 };
 

@@ -8,6 +8,7 @@
 #include "vtab/backup/backup.h"
 #include "vtab/definition/times.h"
 #include "vtab/sqlite/time.h"
+#include "vtab/table/mirror.h"
 #include "vtab/table/sequence.h"
 
 #include <errno.h>
@@ -23,6 +24,7 @@
 #include "cql/cql.h"
 #include "model/row/multicell.h"
 #include "model/type/key.h"
+#include "node/query/keyspace.h"
 
 /* One call of a function. If the function fails, call_function() replaces its result with the
  * error. */
@@ -73,13 +75,14 @@ static int location_function(struct call *call, struct base_err *err)
 
 static int cql_function(struct call *call, struct base_err *err)
 {
-    bool has_rows;
+    bool has_rows, has_changed;
     if (call->argc < 1 || sqlite3_value_type(call->argv[0]) != SQLITE_TEXT)
         return base_err_set(err, BASE_E_INVALID,
                             "usage: ringlet_cql(text [, value…]) with one CQL statement and one "
                             "value for each ? in it");
     BASE_TRY(vtabi_run_cql(call->host, vtabi_value_get_text(call->argv[0]), call->argc - 1,
                            call->argv + 1, &call->out, &has_rows, err));
+    (void)!vtabi_mirror_refresh(call->host, &has_changed, NULL); /* the statement has succeeded */
     return return_output(call, has_rows ? MODEL_SQL_JSON : MODEL_SQL_TEXT);
 }
 
@@ -261,10 +264,11 @@ static int check_connect_options(const struct node_location *location,
 
 /* Implements ringlet_connect('http://…' or 'cassandra://…' [, 'secret_file=PATH', …]). The
  * connection coordinates requests to that cluster, which becomes the default for tables without
- * node=. */
+ * node=. If the URL names a keyspace, the main database mirrors it. */
 static int connect_function(struct call *call, struct base_err *err)
 {
     const char *options[VTABI_CONNECT_OPTIONS] = {NULL};
+    char keyspace[MODEL_SHORT_NAME_LEN_MAX + 1];
     struct node_location location;
     if (call->argc < 1 || !location_argument(call->argv[0]))
         return base_err_set(err, BASE_E_INVALID,
@@ -272,12 +276,23 @@ static int connect_function(struct call *call, struct base_err *err)
                             "'cassandra://[USER@]HOST[:PORT],…' [, 'secret_file=PATH', "
                             "'cacert=PATH', 'cert=PATH', 'key=PATH'])");
     BASE_TRY(parse_connect_options(call->argc, call->argv, options, err));
-    BASE_TRY(node_location_parse(vtabi_value_get_text(call->argv[0]), &location, err));
+    BASE_TRY(node_location_parse_with_keyspace(vtabi_value_get_text(call->argv[0]), &location,
+                                               keyspace, err));
     BASE_TRY(check_connect_options(&location, options, err));
-    BASE_TRY(vtabi_host_connect(call->host, &location, options, err));
+    BASE_TRY(keyspace[0] ? vtabi_mirror_connect(call->host, &location, keyspace, options, err)
+                         : vtabi_host_connect(call->host, &location, options, err));
+
     /* The result is the canonical URL without the default scheme. */
     const bool is_http = location.protocol == NODE_PROTOCOL_INTERNODE && !location.tls;
     return return_text(call, location.url + (is_http ? strlen("http://") : 0));
+}
+
+static int refresh_function(struct call *call, struct base_err *err)
+{
+    bool has_changed;
+    BASE_TRY(vtabi_mirror_refresh(call->host, &has_changed, err));
+    sqlite3_result_int(call->context, has_changed);
+    return BASE_OK;
 }
 
 static int close_function(struct call *call, struct base_err *err)
@@ -822,8 +837,11 @@ static const struct function {
      * `secret_file` holds the cluster secret (not a node's token) or, for `cassandra://`, the
      * password. With `https://`, `cacert` is the certificate authority that verifies the nodes (by
      * default, those of the system). `cert` and `key` are the client's certificate and key for
-     * mutual TLS. */
+     * mutual TLS. If the URL ends in `/KEYSPACE`, that becomes the main database. */
     {"ringlet_connect", -1, SQLITE_DIRECTONLY, connect_function, TRUSTED_SQL},
+    /** `ringlet_refresh()`: Updates a main database that is a keyspace, except in a transaction.
+     * Returns 1 if its tables may have changed. */
+    {"ringlet_refresh", 0, SQLITE_DIRECTONLY, refresh_function, TRUSTED_SQL},
     /** `ringlet_location()`: Returns the directory or URL that `ringlet_open` or `ringlet_connect`
      * has selected, or NULL. */
     {"ringlet_location", 0, SQLITE_DIRECTONLY, location_function, TRUSTED_SQL},

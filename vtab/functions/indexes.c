@@ -32,13 +32,35 @@ static const struct model_index *find_cql_index(const struct vtabi_alter *a)
     return NULL;
 }
 
+/* Returns false if no table of the open table's store or cluster has the statement's index. */
+static bool may_have_index(const struct vtabi_alter *a)
+{
+    const struct base_slice name = a->statement.index.name;
+    bool is_found = vtabi_edits_list_index(a->table->link, name);
+
+    for (size_t t = 0; !is_found && t < a->schema->table_count; t++) {
+        const struct model_table *table = a->schema->tables_by_id[t];
+        is_found = vtabi_indexes_may_list(
+            model_options_get(&table->options.extensions, MODEL_SQL_INDEXES_KEY), name);
+        for (size_t i = 0; i < table->index_count; i++)
+            is_found |= base_slice_equal_nocase(table->indexes[i].name, name);
+    }
+    return is_found;
+}
+
 int vtabi_alter_find_index(struct vtabi_alter *a, const char *schema,
                            const struct vtabi_table_name **out)
 {
     struct vtabi_table_name *tables;
     BASE_TRY(vtabi_alter_list_tables(a, schema, NULL, &tables));
 
+    /* The name of a new index must not cost the connection of every table. */
+    const char *tested_schema = NULL;
+    bool may_exist = true;
     for (*out = tables; *out; *out = (*out)->next) {
+        if (!may_exist && (*out)->schema == tested_schema && (*out)->has_usual_link)
+            continue;
+
         /* A table that does not exist or may not be used has no index, but one that cannot be
          * reached may have. */
         const int rc = vtabi_alter_open(a, *out);
@@ -47,6 +69,12 @@ int vtabi_alter_find_index(struct vtabi_alter *a, const char *schema,
         if (rc != BASE_E_NOTFOUND && rc != BASE_E_UNAUTHORIZED && rc != BASE_E_INVALID &&
             rc != BASE_E_STALE)
             BASE_TRY(rc);
+
+        if (rc == BASE_OK && a->table && (*out)->has_usual_link &&
+            (*out)->schema != tested_schema) {
+            tested_schema = (*out)->schema;
+            may_exist = may_have_index(a);
+        }
     }
     return BASE_OK;
 }

@@ -17,7 +17,8 @@ bool vtabi_needs_reconciling(const struct model_schema *schema, const struct vta
     const struct model_table *table = vtabi_find_recorded_table(schema, record);
     if (!table || !node_is_owned_by(table, owning_db))
         return false;
-    if (!record->name || node_is_uncommitted_table(table))
+    if (!record->name || node_is_uncommitted_table(table) ||
+        !node_has_sql_name(table, record->name))
         return true;
     const struct node_cql_name preferred = node_make_preferred_name(record->name, record->id);
     return !base_slice_equal(table->name, base_slice_str(preferred.text));
@@ -68,10 +69,13 @@ static int rename_table(struct node *node, const struct vtabi_record *record, co
                                                     base_slice_str(name.text));
     if (holder && holder != table)
         name = node_make_provisional_name(record->name, record->id);
-    const int rc =
-        vtabi_needs_reconciling(schema, record, owning_db)
-            ? node_rename_owned_table(node, table->id, owning_db, base_slice_str(name.text), err)
-            : BASE_OK;
+
+    int rc = BASE_OK;
+    if (vtabi_needs_reconciling(schema, record, owning_db)) {
+        rc = node_rename_owned_table(node, table->id, owning_db, base_slice_str(name.text), err);
+        if (rc == BASE_OK)
+            rc = node_record_sql_name(node, table->id, owning_db, record->name, err);
+    }
     model_schema_release(schema);
     return rc;
 }

@@ -79,6 +79,17 @@ bool vtabi_says_or_abort(sqlite3 *db)
     return false;
 }
 
+bool vtabi_says_if_not_exists(sqlite3 *db)
+{
+    for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s)) {
+        struct base_slice text = text_of(s);
+        if (vtabi_token_is(vtabi_next_token(&text), "create") && vtabi_next_token(&text).len &&
+            vtabi_next_token(&text).len && vtabi_token_is(vtabi_next_token(&text), "if"))
+            return true;
+    }
+    return false;
+}
+
 bool vtabi_is_deleting(sqlite3 *db)
 {
     for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s)) {

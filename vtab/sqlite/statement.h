@@ -32,6 +32,9 @@ bool vtabi_is_simple_write(sqlite3 *db, const char *table);
 /* Returns true if a running statement has the clause OR ABORT, which SQLite reports like none. */
 bool vtabi_says_or_abort(sqlite3 *db);
 
+/* Returns true if a running statement begins with CREATE VIRTUAL TABLE IF. */
+bool vtabi_says_if_not_exists(sqlite3 *db);
+
 /* Returns true if a running statement begins with DELETE. */
 bool vtabi_is_deleting(sqlite3 *db);
 

@@ -202,7 +202,8 @@ int vtabi_load_constraints(struct vtabi_table *table, const struct vtabi_binding
 {
     struct vtabi_definition stored;
     base_arena_reset(&table->constraint_arena);
-    table->follows_stored |= table->attached || vtabi_is_altered(binding->table);
+    table->follows_stored |=
+        table->attached || table->is_mirrored || vtabi_is_altered(binding->table);
     if (!table->follows_stored && binding->unique_count < table->declared_unique_count)
         return base_err_set(
             err, BASE_E_INVALID,
@@ -876,7 +877,7 @@ vtabi_list_columns(struct vtabi_table *table, const struct model_schema *schema,
 
     /* The attach form uses the stored definition, unless its shadow table was made without one. Its
      * declaration must not depend on whether the store is available. */
-    const bool is_altered = table->was_altered = vtabi_is_altered(found);
+    const bool is_altered = table->was_altered = table->is_mirrored || vtabi_is_altered(found);
     if ((is_altered || (table->attached && (!recorded->count || recorded->has_definition))) &&
         vtabi_definition_parse_stored(&table->arena, found, &definition, NULL) == BASE_E_NOMEM)
         return NULL;

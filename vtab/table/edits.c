@@ -81,6 +81,14 @@ bool vtabi_edits_include(const struct vtabi_link *link, enum node_edit_kind kind
     return false;
 }
 
+bool vtabi_edits_list_index(const struct vtabi_link *link, struct base_slice name)
+{
+    for (size_t i = 0; link->edits && i < link->edits->count; i++)
+        if (vtabi_indexes_may_list(link->edits->records[i].edit.value, name))
+            return true;
+    return false;
+}
+
 void vtabi_edits_release(struct vtabi_link *link, int level)
 {
     for (size_t i = 0; i < link->edits->count; i++)

@@ -24,6 +24,8 @@ BASE_MUST int vtabi_edits_raise_fence(struct vtabi_table *table, struct base_err
 /* Returns true if the transaction has such an edit of the table. */
 bool vtabi_edits_include(const struct vtabi_link *link, enum node_edit_kind kind,
                          struct base_uuid table_id);
+/* Returns false if no edit of the transaction gives a table an SQL index of this name. */
+bool vtabi_edits_list_index(const struct vtabi_link *link, struct base_slice name);
 
 /* If the transaction has edited *found, replaces it and the reference *schema with a private
  * snapshot that shows the edits. Returns CONFLICT, and sets *found to NULL, if they no longer

@@ -316,7 +316,8 @@ static int resolve_link(struct vtabi_host *host, const char *schema, struct base
 int vtabi_host_resolve_table_link(const struct vtabi_table *table, struct vtabi_link **out,
                                   struct base_err *err)
 {
-    if (table->is_temporary && !table->node_spec.len && !table->host->default_link)
+    if (table->is_temporary && !table->node_spec.len &&
+        (!table->host->default_link || table->host->keyspace[0]))
         return find_temporary_link(table->host, out, err);
     return resolve_link(table->host, table->schema, table->node_spec, out, err);
 }
@@ -580,6 +581,11 @@ static void set_default_link(struct vtabi_host *host, struct vtabi_link *link)
 
 int vtabi_host_close(struct vtabi_host *host, struct base_err *err)
 {
+    if (host->keyspace[0])
+        return base_err_set(err, BASE_E_INVALID,
+                            "the main database is the keyspace %s; close the connection instead",
+                            host->keyspace);
+
     for (struct vtabi_link *link = host->links; link; link = link->next)
         BASE_TRY(check_idle(link, err));
     for (struct vtabi_link *link = host->links; link; link = link->next)

@@ -6,7 +6,8 @@
  * COMMIT deletes a table in exactly three cases:
  *  1. The transaction has created it, and has dropped it or rolled its CREATE back.
  *  2. The transaction has dropped it, and the registry says that this file has created it. A file
- *     gives up that right when it copies the table, because others may write after the copy.
+ *     gives up that right when it copies the table, because others may write after the copy. A
+ *     mirror (mirror.h) has that right for all its tables.
  *  3. The transaction has copied it under a fence and dropped it, and another table takes its name.
  *     The file may drop that one only if it could drop the first. */
 #include "vtab/table/migration.h"
@@ -18,9 +19,11 @@
 #include "node/query/migration.h"
 #include "node/query/owned_tables.h"
 #include "node/session/fence.h"
+#include "node/session/past_reads.h"
 #include "vtab/owned/registry.h"
 #include "vtab/sqlite/statement.h"
 #include "vtab/table/fence.h"
+#include "vtab/table/mirror.h"
 
 /* The `node` of the marks in the registry. */
 #define STEP_MARK BASE_SLICE_LIT("(uncommitted)")
@@ -33,7 +36,8 @@ struct step {
     const char *schema, *sql_name; /* of the virtual table */
     struct base_slice name;        /* the CQL name that goes with them */
     bool is_undone;
-    bool is_owned; /* DROPPED, COPIED: the file has the right of case 2 */
+    bool is_owned;    /* DROPPED, COPIED: the file has the right of case 2 */
+    bool is_mirrored; /* DROPPED: it has that right even after a copy */
 };
 
 struct vtabi_migration {
@@ -183,7 +187,7 @@ int vtabi_migration_create(struct vtabi_table *table, struct node_definition cql
     for (struct base_uuid holder_id = {{0}};;) {
         bool is_freed;
         BASE_TRY(find_namesake(link, cql.keyspace, table->cql_name, &holder_id, &is_freed, err));
-        if (!is_freed && table->is_anonymous)
+        if (!is_freed && table->is_anonymous && !table->is_mirrored)
             BASE_TRY(vtabi_owned_prepare_attach(table, err));
         if ((*exists = !is_freed && !model_uuid_is_zero(holder_id)))
             return BASE_OK;
@@ -203,7 +207,7 @@ int vtabi_migration_create(struct vtabi_table *table, struct node_definition cql
     table->id = cql.id;
     table->is_pending = cql.is_private;
     table->is_unfilled = true;
-    return table->is_anonymous
+    return table->is_anonymous && !table->is_mirrored
                ? vtabi_registry_put(db, table->schema, make_creator_mark(db, table->schema, cql.id),
                                     table->name, true, CREATOR_MARK, err)
                : BASE_OK;
@@ -215,9 +219,9 @@ int vtabi_migration_connect(struct vtabi_table *table, struct base_err *err)
     BASE_TRY(find_undone_steps(link, err));
 
     for (const struct step *s = get_latest_step(link); s && !table->is_pending; s = s->earlier)
-        if (s->kind == NAMED && s == find_step(link, s->table_id, false) &&
+        if (s->kind == NAMED && !sqlite3_stricmp(s->sql_name, table->name) &&
             !sqlite3_stricmp(s->schema, table->schema) &&
-            !sqlite3_stricmp(s->sql_name, table->name)) {
+            s == find_step(link, s->table_id, false)) {
             table->is_pending = true;
             table->id = s->table_id;
         }
@@ -232,12 +236,35 @@ static bool is_in_cluster(struct vtabi_table *table)
            (link->location || (link->node && !node_is_standalone(link->node)));
 }
 
+/* Records the DROP of a mirror's table, unless another client has dropped it already. Its
+ * declaration need not be valid. */
+static int drop_from_mirror(struct vtabi_table *table, struct base_err *err)
+{
+    struct model_schema *schema;
+    const struct model_table *found;
+    BASE_TRY(vtabi_link_open(table->link, NULL, 0, false, err));
+    BASE_TRY(vtabi_mirror_check_members(table->host, err));
+
+    int rc = vtabi_table_look_up(table, &schema, &found, err);
+    if (rc == BASE_OK) {
+        const struct step step = {.kind = DROPPED,
+                                  .table_id = found->id,
+                                  .name = found->name,
+                                  .is_owned = true,
+                                  .is_mirrored = true};
+        rc = add_step(table, table->name, step, err);
+    }
+    model_schema_release(schema);
+    return rc == BASE_E_NOTFOUND ? BASE_OK : rc;
+}
+
 int vtabi_migration_drop(struct vtabi_table *table, bool *is_recorded, bool *is_deleted,
                          struct base_err *err)
 {
     sqlite3 *db = table->host->db;
     bool may_own = false;
-    *is_recorded = *is_deleted = false;
+    if ((*is_recorded = *is_deleted = table->is_mirrored))
+        return drop_from_mirror(table, err);
     if (!is_in_cluster(table))
         return BASE_OK;
 
@@ -290,6 +317,9 @@ static int check_new_name(struct vtabi_table *table, const char *sql_name, struc
         base_uuid_equal(holder_id, table->binding->table->id) ||
         (last && last->kind == DROPPED && find_step(link, holder_id, true)))
         return BASE_OK;
+    if (table->is_mirrored)
+        return base_err_set(err, BASE_E_EXISTS, "there is already another table with this name: %s",
+                            sql_name);
     return base_err_set(
         err, BASE_E_EXISTS,
         "cannot rename table %s: the cluster has a table %.*s.%.*s, whose rows DROP "
@@ -314,20 +344,24 @@ int vtabi_migration_rename(struct vtabi_table *table, const char *name, bool *is
                            struct base_err *err)
 {
     *is_recorded =
-        (table->is_anonymous || table->is_pending || table->is_unfilled) && is_in_cluster(table);
+        (table->is_anonymous || table->is_mirrored || table->is_pending || table->is_unfilled) &&
+        is_in_cluster(table);
     if (!*is_recorded)
         return BASE_OK;
 
-    const struct node_cql_name cql_name = node_make_preferred_name(name, table->id);
+    const struct node_cql_name cql_name = table->is_mirrored
+                                              ? vtabi_mirror_get_cql_name(table->host, name)
+                                              : node_make_preferred_name(name, table->id);
     const struct base_slice new_name = base_slice_str(cql_name.text);
-    if (!model_short_name_valid(base_slice_str(name)))
+    if (!table->is_mirrored && !model_short_name_valid(base_slice_str(name)))
         return base_err_set(err, BASE_E_INVALID, "the name %s is too long or not valid in CQL",
                             name);
     if (table->is_owned) /* from now on it is found by its name */
         BASE_TRY(vtabi_registry_forget(table->host->db, table->schema, table->name, err));
 
     const int rc = vtabi_table_bind_for_plan(table, err);
-    if (rc == BASE_E_NOTFOUND && table->link->node && has_renamed_table(table, new_name))
+    if (rc == BASE_E_NOTFOUND && !table->is_mirrored && table->link->node &&
+        has_renamed_table(table, new_name))
         return BASE_OK;
     BASE_TRY(rc);
     if (!vtabi_can_migrate(table->link))
@@ -365,7 +399,7 @@ int vtabi_migration_prepare_read(struct vtabi_table *table, bool is_scan, struct
 
     const struct vtabi_table *target = find_copy_target(table);
     struct step step = {.kind = COPIED, .table_id = id};
-    if (target && is_scan && table->is_anonymous)
+    if (target && is_scan && table->is_anonymous && !table->is_mirrored)
         BASE_TRY(take_right(db, table->schema, id, &step.is_owned, err));
     if (!target || sqlite3_get_autocommit(db) ||
         !(target->is_unfilled || (target->is_pending && is_private(link, target->id))))
@@ -444,15 +478,15 @@ static int decide_drop(const struct vtabi_link *link, const struct model_schema 
     if (copy && !table)
         return node_fence_check(link->session, NULL, err);
 
-    /* What was read before the fence may have shaped the copy, as through a temporary table. */
-    const bool is_moved =
-        copy ? successor || drop->is_owned : successor && was_written(link, successor->table_id);
-    if (is_moved && vtabi_txn_has_unfenced_read(link, drop->table_id))
-        return base_err_set(err, BASE_E_INVALID,
-                            "cannot replace table %s, because other clients may have written to it "
-                            "since the transaction read it; ROLLBACK, and do not read it before "
-                            "the INSERT ... SELECT into the new table, which keeps them away",
-                            drop->sql_name);
+    /* What was read without a fence may have shaped the copy, as through a temporary table, or may
+     * be the copy. It must therefore be what the table has in the end. */
+    const bool is_moved = copy ? successor || drop->is_owned
+                               : (successor && was_written(link, successor->table_id)) ||
+                                     (drop->is_mirrored && link->has_updated);
+    if (is_moved && vtabi_txn_has_unfenced_read(link, drop->table_id)) {
+        BASE_TRY(node_fence_raise(link->session, drop->table_id, err));
+        BASE_TRY(node_repeat_reads(link->session, drop->table_id, err));
+    }
 
     if (successor && copy)
         out->successor_id = successor->table_id;
@@ -492,6 +526,7 @@ static int list_outcomes(const struct vtabi_link *link, struct node_migration *o
         if (is_private(link, o->id) && is_to_be_deleted(link, o->id))
             continue;
         o->name = last->name;
+        o->sql_name = last->kind == NAMED ? last->sql_name : NULL;
         if (last->kind == DROPPED)
             rc = decide_drop(link, schema, last, o, err);
     }

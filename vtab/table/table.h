@@ -131,9 +131,13 @@ struct vtabi_host {
     struct vtabi_link *links;
     struct vtabi_table *tables;      /* all connected tables, linked by `next` */
     struct vtabi_link *default_link; /* set by ringlet_open or ringlet_connect, or NULL */
-    bool confined;                   /* by vtab_confine: SQL can reach only the default link */
-    bool is_listing_tables;          /* prevents recursion in access.c */
-    bool has_stale_plans;            /* a prepared statement may have a plan that cannot run */
+    /* The keyspace of that link which the main database mirrors (mirror.h), or empty. The other
+     * two members identify the schema that it last copied; the hash is 0 if that failed. */
+    char keyspace[MODEL_SHORT_NAME_LEN_MAX + 1];
+    uint64_t mirrored_epoch, mirrored_hash;
+    bool confined;          /* by vtab_confine: SQL can reach only the default link */
+    bool is_listing_tables; /* prevents recursion in access.c */
+    bool has_stale_plans;   /* a prepared statement may have a plan that cannot run */
     /* The connection's default consistency levels (BASE_CL_*). */
     int consistency, serial_consistency;
     bool unlogged; /* transactions are written as unlogged batches; set by ringlet_batch() */
@@ -238,6 +242,7 @@ struct vtabi_table {
      * `id`; this connection has created it and committed no write to it. */
     bool is_pending, is_unfilled;
     bool is_anonymous; /* it lists columns, and names neither a keyspace nor a table */
+    bool is_mirrored;  /* it is in a main database that mirrors a keyspace (mirror.h) */
     bool is_temporary; /* in temp, and kept in the temporary store by default */
     bool is_renamable; /* the definition names the CQL table, so RENAME is allowed */
     bool attached;     /* attach form; a shadow table records the columns */

@@ -1,0 +1,380 @@
+/* A main database that mirrors a keyspace (mirror.h).
+ *
+ * The rows of sqlite_schema are written directly, so a table costs nothing but its text until a
+ * statement uses it. The connection's own CREATE, DROP and RENAME change those rows as in any
+ * database. A refresh replaces them all, and never calls xDestroy. */
+#include "vtab/table/mirror.h"
+
+#include <ctype.h>
+#include <stdio.h>
+
+#include "admin/admin.h"
+#include "auth/auth.h"
+#include "backup/local/marks.h"
+#include "backup/local/replication.h"
+#include "base/checksum.h"
+#include "model/row/write_fence.h"
+#include "model/schema/sql_definition.h"
+#include "model/schema/unique.h"
+#include "node/query/keyspace.h"
+#include "vtab/sqlite/token.h"
+#include "vtab/table/migration.h"
+
+#define ORPHAN_PATTERN "orphan_*_" HEX_4 HEX_4 HEX_4
+#define HEX_4 "[0-9a-f][0-9a-f][0-9a-f][0-9a-f]"
+
+/* Names. */
+
+static struct base_slice get_entry(const struct model_table *table, const char *key)
+{
+    return model_options_get(&table->options.extensions, key);
+}
+
+static struct node_cql_name copy_cql_name(const struct model_table *table)
+{
+    struct node_cql_name name;
+    snprintf(name.text, sizeof name.text, "%.*s", BASE_SLICE_ARG(table->name));
+    return name;
+}
+
+/* Returns the table's name in SQL, or an empty slice if SQL does not show the table. A recorded
+ * name does not count once a restore has given the table another. */
+static struct base_slice get_sql_name(const struct model_table *table)
+{
+    const struct node_cql_name cql = copy_cql_name(table);
+    const struct base_slice recorded = get_entry(table, NODE_SQL_NAME_KEY);
+    if (model_table_is_claims(table) || model_table_get_fence(table).kind != MODEL_FENCE_SHARED)
+        return BASE_SLICE_LIT("");
+
+    char *text = recorded.len ? vtabi_strdup(recorded) : NULL;
+    const bool is_valid = text && node_may_be_named_after(table->name, text);
+    sqlite3_free(text);
+    if (is_valid)
+        return recorded;
+
+    const bool is_staged =
+        backup_get_mark(table).len && model_sql_has_prefix(table->name, BACKUP_STAGED_PREFIX);
+    return is_staged || sqlite3_strglob(ORPHAN_PATTERN, cql.text) == 0 ? BASE_SLICE_LIT("")
+                                                                       : table->name;
+}
+
+/* Returns the table that SQL calls `name`, or NULL. Of several tables whose names differ only in
+ * case, SQL has the one in lower case, or else the first. */
+static const struct model_table *find_table(const struct model_schema *schema,
+                                            struct base_slice keyspace, const char *name)
+{
+    const struct base_slice wanted = base_slice_str(name);
+    const struct node_cql_name usual = node_make_preferred_name(name, (struct base_uuid){{0}});
+    const struct model_table *table =
+        model_schema_table(schema, keyspace, base_slice_str(usual.text));
+    if (table && base_slice_equal_nocase(get_sql_name(table), wanted))
+        return table;
+
+    const struct model_keyspace *all = model_schema_keyspace(schema, keyspace);
+    for (size_t i = 0; all && i < all->table_count; i++) {
+        table = all->tables[i];
+        if ((base_slice_equal_nocase(table->name, wanted) ||
+             base_slice_equal_nocase(get_entry(table, NODE_SQL_NAME_KEY), wanted)) &&
+            base_slice_equal_nocase(get_sql_name(table), wanted))
+            return table;
+    }
+    return NULL;
+}
+
+struct node_cql_name vtabi_mirror_get_cql_name(const struct vtabi_host *host, const char *sql_name)
+{
+    uint64_t hash = 0;
+    for (const uint8_t *c = (const uint8_t *)sql_name; *c; c++)
+        hash = base_checksum_seeded(&(uint8_t){*c < 0x80 && isupper(*c) ? *c | 0x20 : *c}, 1, hash);
+    struct base_uuid suffix = {{0}};
+    base_put_le64(suffix.b, hash);
+
+    struct model_schema *schema = node_schema(host->default_link->node);
+    const struct model_table *table = find_table(schema, base_slice_str(host->keyspace), sql_name);
+    const struct node_cql_name name =
+        table ? copy_cql_name(table) : node_make_preferred_name(sql_name, suffix);
+    model_schema_release(schema);
+    return name;
+}
+
+int vtabi_mirror_resolve(struct vtabi_table *table, struct vtabi_definition *definition,
+                         struct base_err *err)
+{
+    const struct vtabi_host *host = table->host;
+    if (!(table->is_mirrored = host->keyspace[0] && strcmp(table->schema, "main") == 0))
+        return BASE_OK;
+    if (!definition->omits_keyspace || definition->names_table || definition->node_spec.len)
+        return base_err_set(err, BASE_E_INVALID,
+                            "the main database is the keyspace %s, so table %s cannot name a "
+                            "keyspace, a table or a node; omit these, or create it in temp",
+                            host->keyspace, table->name);
+
+    BASE_TRY(node_refresh_schema(host->default_link->session, false, err));
+    const struct node_cql_name name = vtabi_mirror_get_cql_name(host, table->name);
+    definition->keyspace = base_slice_str(host->keyspace);
+    return base_arena_copy(&table->arena, base_slice_str(name.text), &definition->table) == BASE_OK
+               ? BASE_OK
+               : base_err_no_memory(err, NULL);
+}
+
+/* Rewriting sqlite_schema. */
+
+static bool defines_ringlet_table(const unsigned char *sql)
+{
+    struct base_slice rest = base_slice_str(sql ? (const char *)sql : ""), token;
+    while ((token = vtabi_next_token(&rest)).len && !vtabi_token_is(token, "using"))
+        ;
+    return vtabi_token_is(vtabi_strip_quotes(vtabi_next_token(&rest)), "ringlet");
+}
+
+/* Deletes the rows of Ringlet's tables, and sets *last_rowid to that of the last other row. */
+static int delete_rows(sqlite3 *db, sqlite3_int64 *last_rowid, struct base_err *err)
+{
+    sqlite3_stmt *row;
+    sqlite3_str *rowids = sqlite3_str_new(NULL);
+    int rc = vtabi_prepare(db, &row, err,
+                           "SELECT rowid, type = 'table' AND rootpage = 0, sql FROM "
+                           "main.sqlite_schema ORDER BY rowid");
+    *last_rowid = 0;
+    while (rc == BASE_OK && sqlite3_step(row) == SQLITE_ROW)
+        if (sqlite3_column_int(row, 1) && defines_ringlet_table(sqlite3_column_text(row, 2)))
+            sqlite3_str_appendf(rowids, ", %lld", sqlite3_column_int64(row, 0));
+        else
+            *last_rowid = sqlite3_column_int64(row, 0);
+    rc = vtabi_finalize(db, row, rc, err);
+
+    if (rc == BASE_OK && sqlite3_str_errcode(rowids) != SQLITE_OK)
+        rc = base_err_no_memory(err, NULL);
+    if (rc == BASE_OK)
+        rc = vtabi_exec(db, err, "DELETE FROM main.sqlite_schema WHERE rowid IN (NULL%s)",
+                        sqlite3_str_value(rowids));
+    sqlite3_free(sqlite3_str_finish(rowids));
+    return rc;
+}
+
+/* Returns the table's arguments in their parentheses, or NULL if memory is exhausted. They are
+ * empty, which is the attach form, if it has no definition. So they are if SQLite cannot parse
+ * that, because one malformed row would make it refuse the whole schema. */
+static char *format_arguments(sqlite3 *db, const struct model_table *table)
+{
+    const struct base_slice definition = model_table_get_sql_definition(table),
+                            options = get_entry(table, NODE_SQL_OPTIONS_KEY);
+    char *text = sqlite3_mprintf("(%.*s%s%.*s)", BASE_SLICE_ARG(definition),
+                                 options.len ? ", " : "", BASE_SLICE_ARG(options));
+    if (!text)
+        return NULL;
+
+    /* SQLite only parses this statement, because the table exists. */
+    sqlite3_stmt *probe;
+    const int rc = vtabi_prepare(db, &probe, NULL,
+                                 "CREATE VIRTUAL TABLE IF NOT EXISTS main.sqlite_master USING "
+                                 "ringlet%s",
+                                 text);
+    sqlite3_finalize(probe);
+    if (rc == BASE_OK && definition.len)
+        return text;
+
+    sqlite3_free(text);
+    return rc == BASE_E_NOMEM ? NULL : sqlite3_mprintf("");
+}
+
+static int insert_row(sqlite3_stmt *insert, const struct model_schema *schema,
+                      const struct model_table *table, struct base_err *err)
+{
+    sqlite3 *db = sqlite3_db_handle(insert);
+    char *name = vtabi_strdup(get_sql_name(table)), *arguments = format_arguments(db, table);
+    char *sql = name && arguments ? sqlite3_mprintf("CREATE VIRTUAL TABLE \"%w\" USING ringlet%s",
+                                                    name, arguments)
+                                  : NULL;
+    int rc = sql ? BASE_OK : base_err_no_memory(err, NULL);
+
+    if (sql && name[0] && sqlite3_strnicmp(name, "sqlite_", strlen("sqlite_")) != 0 &&
+        find_table(schema, table->keyspace, name) == table) {
+        sqlite3_bind_text(insert, 1, name, -1, SQLITE_STATIC);
+        sqlite3_bind_text(insert, 2, sql, -1, SQLITE_STATIC);
+        if (sqlite3_step(insert) != SQLITE_DONE)
+            rc = base_err_set(err, BASE_E_INVALID, "cannot add table %s to the main database: %s",
+                              name, sqlite3_errmsg(db));
+        sqlite3_reset(insert);
+    }
+
+    sqlite3_free(sql);
+    sqlite3_free(arguments);
+    sqlite3_free(name);
+    return rc;
+}
+
+/* An ordinary table, view or index of the connection hides the table of its name. */
+static int replace_rows(sqlite3 *db, const struct model_schema *schema,
+                        const struct model_keyspace *keyspace, struct base_err *err)
+{
+    sqlite3_int64 last_rowid;
+    sqlite3_stmt *insert;
+    BASE_TRY(delete_rows(db, &last_rowid, err));
+
+    int rc = vtabi_prepare(db, &insert, err,
+                           "INSERT INTO main.sqlite_schema VALUES ('table', ?1, ?1, 0, ?2)");
+    for (size_t i = 0; rc == BASE_OK && keyspace && i < keyspace->table_count; i++)
+        rc = insert_row(insert, schema, keyspace->tables[i], err);
+    sqlite3_finalize(insert);
+    BASE_TRY(rc);
+
+    return vtabi_exec(db, err,
+                      "DELETE FROM main.sqlite_schema WHERE rowid > %lld AND name COLLATE NOCASE "
+                      "IN (SELECT name FROM main.sqlite_schema WHERE rowid <= %lld AND type <> "
+                      "'trigger')",
+                      last_rowid, last_rowid);
+}
+
+/* Replaces the rows in one transaction, whatever protects them from the application, and makes
+ * SQLite read them again. */
+static int rewrite_schema(const struct vtabi_host *host, const struct model_schema *schema,
+                          const struct model_keyspace *keyspace, struct base_err *err)
+{
+    sqlite3 *db = host->db;
+    const sqlite3_int64 last_rowid = sqlite3_last_insert_rowid(db);
+    const bool is_query_only = vtabi_check_writable(host->default_link, NULL) == BASE_E_READONLY;
+    int is_defensive = 0, is_writable = 0;
+    sqlite3_db_config(db, SQLITE_DBCONFIG_DEFENSIVE, -1, &is_defensive);
+    sqlite3_db_config(db, SQLITE_DBCONFIG_WRITABLE_SCHEMA, -1, &is_writable);
+    sqlite3_db_config(db, SQLITE_DBCONFIG_DEFENSIVE, 0, NULL);
+    sqlite3_db_config(db, SQLITE_DBCONFIG_WRITABLE_SCHEMA, 1, NULL);
+
+    int rc = vtabi_exec(db, err, "PRAGMA query_only = 0; BEGIN");
+    if (rc == BASE_OK)
+        rc = replace_rows(db, schema, keyspace, err);
+    if (rc == BASE_OK)
+        rc = vtabi_exec(db, err, "COMMIT; PRAGMA writable_schema = RESET");
+    if (rc != BASE_OK)
+        (void)!vtabi_exec(db, NULL, "ROLLBACK");
+
+    (void)!vtabi_exec(db, NULL, "PRAGMA query_only = %d", is_query_only);
+    sqlite3_db_config(db, SQLITE_DBCONFIG_WRITABLE_SCHEMA, is_writable, NULL);
+    sqlite3_db_config(db, SQLITE_DBCONFIG_DEFENSIVE, is_defensive, NULL);
+    sqlite3_set_last_insert_rowid(db, last_rowid);
+    return rc;
+}
+
+/* Refreshing. */
+
+static uint64_t mix(uint64_t hash, struct base_slice bytes)
+{
+    return base_checksum_seeded(bytes.data, bytes.len, hash);
+}
+
+/* Sets *hash to one of all that decides the rows and the declarations of the tables. It includes
+ * the number of the connection's own schema changes, which another client may have reversed. */
+static int hash_tables(sqlite3 *db, const struct model_keyspace *keyspace, uint64_t *hash,
+                       struct base_err *err)
+{
+    sqlite3_stmt *version;
+    BASE_TRY(vtabi_prepare(db, &version, err, "PRAGMA main.schema_version"));
+    *hash = sqlite3_step(version) == SQLITE_ROW ? (uint64_t)sqlite3_column_int(version, 0) + 1 : 0;
+    BASE_TRY(vtabi_finalize(db, version, BASE_OK, err));
+
+    for (size_t t = 0; keyspace && t < keyspace->table_count; t++) {
+        const struct model_table *table = keyspace->tables[t];
+        const struct base_slice name = get_sql_name(table);
+        if (!name.len)
+            continue;
+
+        *hash = mix(mix(*hash, name), base_slice(table->id.b, sizeof table->id.b));
+        *hash = mix(mix(*hash, model_table_get_sql_definition(table)),
+                    get_entry(table, NODE_SQL_OPTIONS_KEY));
+        for (size_t i = 0; i < table->column_count; i++)
+            *hash = mix(*hash + table->columns[i].id, table->columns[i].name);
+    }
+    return BASE_OK;
+}
+
+int vtabi_mirror_refresh(struct vtabi_host *host, bool *has_changed, struct base_err *err)
+{
+    struct vtabi_link *link = host->default_link;
+    *has_changed = false;
+    if (!host->keyspace[0] || !sqlite3_get_autocommit(host->db) ||
+        sqlite3_txn_state(host->db, NULL) != SQLITE_TXN_NONE)
+        return BASE_OK;
+
+    BASE_TRY(vtabi_link_open(link, NULL, 0, false, err));
+    if (host->mirrored_hash && host->mirrored_epoch == node_schema_epoch(link->node))
+        return BASE_OK;
+
+    struct model_schema *schema = node_schema(link->node);
+    const struct model_keyspace *keyspace =
+        model_schema_keyspace(schema, base_slice_str(host->keyspace));
+    uint64_t hash;
+    int rc = hash_tables(host->db, keyspace, &hash, err);
+    if (rc == BASE_OK && (*has_changed = hash != host->mirrored_hash))
+        rc = rewrite_schema(host, schema, keyspace, err);
+
+    host->mirrored_hash = rc == BASE_OK ? hash : 0;
+    host->mirrored_epoch = schema->epoch;
+    model_schema_release(schema);
+    return rc;
+}
+
+/* The keyspace. */
+
+int vtabi_mirror_connect(struct vtabi_host *host, const struct node_location *location,
+                         const char *keyspace, const char *const options[VTABI_CONNECT_OPTIONS],
+                         struct base_err *err)
+{
+    if (location->protocol == NODE_PROTOCOL_NATIVE)
+        return base_err_set(err, BASE_E_INVALID,
+                            "a keyspace cannot be the main database over cassandra://, which has "
+                            "no migrations and no UNIQUE; use the cluster's http:// URL, or omit "
+                            "the keyspace and call ringlet_import");
+
+    sqlite3_stmt *row;
+    BASE_TRY(vtabi_prepare(host->db, &row, err, "SELECT 1 FROM main.sqlite_schema"));
+    const bool is_empty = sqlite3_step(row) == SQLITE_DONE;
+    BASE_TRY(vtabi_finalize(host->db, row, BASE_OK, err));
+    if (!is_empty || vtabi_host_get_database_file(host, "main") ||
+        !sqlite3_get_autocommit(host->db))
+        return base_err_set(err, BASE_E_INVALID,
+                            "a URL with a keyspace replaces the main database; open an empty "
+                            "':memory:' database and begin no transaction, or omit the keyspace");
+
+    bool has_changed;
+    BASE_TRY(vtabi_host_connect(host, location, options, err));
+    snprintf(host->keyspace, sizeof host->keyspace, "%s", keyspace);
+    node_session_use_keyspace(host->default_link->session, keyspace);
+    return vtabi_mirror_refresh(host, &has_changed, err);
+}
+
+int vtabi_mirror_check_members(const struct vtabi_host *host, struct base_err *err)
+{
+    return vtabi_can_migrate(host->default_link)
+               ? BASE_OK
+               : base_err_set(err, BASE_E_INVALID,
+                              "cannot change the tables of keyspace %s while a member of the "
+                              "cluster runs release 0.4.0; upgrade it",
+                              host->keyspace);
+}
+
+int vtabi_mirror_create_keyspace(const struct vtabi_host *host, struct base_err *err)
+{
+    const struct vtabi_link *link = host->default_link;
+    struct model_keyspace keyspace = {
+        .name = base_slice_str(host->keyspace), .durable_writes = true, .grows = true};
+    struct model_schema *schema = node_schema(link->node);
+    const bool exists = model_schema_keyspace(schema, keyspace.name) != NULL;
+    model_schema_release(schema);
+    if (exists)
+        return BASE_OK;
+
+    struct backup_topology topology;
+    struct base_arena arena;
+    base_arena_init(&arena);
+    int rc = admin_get_topology(link->session, &arena, &topology, err);
+    if (rc == BASE_OK &&
+        backup_replication_get_default(&topology, &arena, &keyspace.replication) != BASE_OK)
+        rc = base_err_no_memory(err, NULL);
+    if (rc == BASE_OK)
+        rc = auth_create_keyspace(link->session, &keyspace, err);
+    base_arena_fini(&arena);
+
+    if (rc == BASE_E_EXISTS) /* another client has created it */
+        base_err_clear(err);
+    return rc == BASE_E_EXISTS ? BASE_OK : rc;
+}
