@@ -21,6 +21,7 @@
 #include "model/schema/constraint.h"
 #include "model/type/type.h"
 #include "node/client.h"
+#include "node/session/outcome.h"
 #include "node/session/session.h"
 #include "node/session/write_checks.h"
 
@@ -671,8 +672,9 @@ static int send_by_partition(struct write_state *w)
     if (rc == BASE_OK)
         return rc;
     if (w->stored_count)
-        base_err_wrap(w->err, rc, "partial write: %zu of %zu CQL statements were stored",
-                      w->stored_count, w->count);
+        rc = base_err_wrap(w->err, node_code_after_partial_write(rc),
+                           "partial write: %zu of %zu CQL statements were stored", w->stored_count,
+                           w->count);
     if (cassi_has_non_idempotent(w->statements, w->count))
         nodei_forbid_resending(w->session, rc, w->err);
     return rc;

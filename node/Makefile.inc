@@ -164,6 +164,7 @@ libnode_la_SOURCES = \
 	node/session/log_relay.h \
 	node/session/lookup.c \
 	node/session/lookup.h \
+	node/session/outcome.h \
 	node/session/overwrite.c \
 	node/session/pages.c \
 	node/session/pages.h \

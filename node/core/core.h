@@ -506,8 +506,9 @@ struct nodei_txn {
     /* Nonzero only while a read is being opened (node/session/overwrite.c). The read adds it to the
      * timestamps of the buffered writes, so that they supersede the stored data. */
     uint64_t read_shift_us;
-    bool has_sent; /* nodei_txn_send_selected() has sent a write */
-    bool aborted;  /* a write was rejected: the transaction can only be rolled back */
+    bool has_stored_chunk; /* in unlogged mode */
+    bool has_sent;         /* nodei_txn_send_selected() has sent a write */
+    bool aborted;          /* a write was rejected: the transaction can only be rolled back */
 };
 
 /* A session's state for groups of reads (node_read_group_begin()). */

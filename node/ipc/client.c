@@ -505,7 +505,7 @@ static int transact_at_owner(struct node_session *session, struct model_transact
         if (rc != BASE_OK || t->mutation_count == 0)
             break;
         if (is_retry && base_clock_mono(node->clock).ns > end)
-            rc = base_err_set(err, BASE_E_TIMEOUT,
+            rc = base_err_set(err, t->wait_ns ? BASE_E_BUSY : BASE_E_TIMEOUT,
                               "timed out: every attempt conflicted with concurrent writes to the "
                               "same rows; nothing was written");
     }

@@ -400,6 +400,7 @@ static int commit_partitions(struct commit *c, struct base_err *err)
     for (size_t at = 0; rc == BASE_OK && at < c->count; at += chunk) {
         c->begin = c->all + at;
         c->end = c->all + (at + chunk < c->count ? at + chunk : c->count);
+        session->txn.has_stored_chunk |= at > 0;
         rc = commit_chunk(c, err);
     }
     session->txn.was_raised = rc == BASE_OK && session->txn.open;

@@ -317,6 +317,10 @@ int nodei_transact_in_cluster(struct node_session *session, struct model_transac
             .loop.task.run = call_start,
             .repl = {.spec = spec, .admission.epoch = session->admitted_epoch, .done = call_done}};
         run_call(session, &call);
+
+        /* A node that shuts down may have proposed the writes, so nobody may send them again. */
+        if (call.repl.outcome.rc == BASE_E_CLOSED && spec->mutation_count)
+            return base_err_set(err, BASE_E_UNKNOWN, "%s", call.repl.outcome.err.text);
         if (is_retry || call.repl.outcome.rc != BASE_E_UNAVAILABLE ||
             !nodei_refresh_liveness(session))
             return nodei_copy_error(&call.repl.outcome, err);

@@ -20,6 +20,7 @@
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"
+#include "node/session/outcome.h"
 #include "node/session/read_values.h"
 #include "node/session/session.h"
 #include "node/session/sql_writes.h"
@@ -299,7 +300,8 @@ static int write_partitions(struct node_session *session, const struct model_wri
         rc = write_unguarded(session, spec, items, err);
     if (rc == BASE_OK || written == 0)
         return rc;
-    return base_err_wrap(err, rc, "partial write: %zu of %zu rows remain written", written, count);
+    return base_err_wrap(err, node_code_after_partial_write(rc),
+                         "partial write: %zu of %zu rows remain written", written, count);
 }
 
 static int commit_by_partition(struct node_session *session, const struct model_write *spec,

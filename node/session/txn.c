@@ -33,6 +33,7 @@
 #include "node/session/backend.h"
 #include "node/session/fence.h"
 #include "node/session/isolation.h"
+#include "node/session/outcome.h"
 #include "node/session/read_record.h"
 #include "node/session/session.h"
 #include "node/session/spill.h"
@@ -161,12 +162,19 @@ int nodei_write_unguarded(struct node_session *session, const struct model_write
 }
 
 /* Returns `rc`, the result of sending writes. If they failed in unlogged mode, adds to the error
- * that the failure is not atomic: earlier writes and a part of these may be stored. */
-static int report_unlogged_failure(const struct node_session *session, int rc, struct base_err *err)
+ * that the failure is not atomic: earlier writes and a part of these may be stored. CONFLICT asks
+ * for the whole transaction to be run again, so it becomes UNKNOWN once a chunk is stored. */
+static int report_unlogged_failure(struct node_session *session, int rc, struct base_err *err)
 {
-    return rc != BASE_OK && session->txn.open && node_session_is_batch_unlogged(session)
-               ? base_err_wrap(err, rc, "in unlogged mode, other writes may remain stored")
-               : rc;
+    if (!session->txn.open || !node_session_is_batch_unlogged(session))
+        return rc;
+
+    session->txn.has_stored_chunk |= rc == BASE_OK;
+    if (rc == BASE_E_CONFLICT && session->txn.has_stored_chunk)
+        rc = BASE_E_UNKNOWN;
+    return rc == BASE_OK
+               ? rc
+               : base_err_wrap(err, rc, "in unlogged mode, other writes may remain stored");
 }
 
 /* Commits a transaction that has spilled. */
@@ -678,10 +686,15 @@ void node_txn_rollback_to(struct node_session *session, int level)
     txn->tally = mark->tally;
 }
 
+bool node_txn_has_writes(const struct node_session *session)
+{
+    return session->txn.count > 0;
+}
+
 int node_txn_apply(struct node_session *session, struct base_err *err)
 {
     int rc = nodei_begin_request(session, err);
-    bool has_writes = session->txn.count > 0;
+    const bool has_writes = node_txn_has_writes(session);
     if (rc == BASE_OK)
         rc = nodei_check_not_aborted(session, err);
     if (rc == BASE_OK)
@@ -697,7 +710,7 @@ void node_txn_end(struct node_session *session)
     txn->savepoint_count = 0;
     discard_writes(session);
     txn->open = txn->aborted = txn->has_given_timestamps = txn->sets_writetime = false;
-    txn->needs_empty_table = txn->has_sent = false;
+    txn->needs_empty_table = txn->has_sent = txn->has_stored_chunk = false;
     session->admitted_epoch = 0;
     node_txn_discard_reads(session);
 }

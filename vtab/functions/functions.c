@@ -789,6 +789,64 @@ static int next_key_function(struct call *call, struct base_err *err)
     return BASE_OK;
 }
 
+/* Locks and errors. */
+
+/* Writes a row again as it is, with a new write time. The UPDATE reads `ttl`, so the commit checks
+ * the row's write time too, and fails if another transaction has written or locked the row. */
+static int lock_function(struct call *call, struct base_err *err)
+{
+    sqlite3 *db = call->host->db;
+    const char *name = (const char *)sqlite3_value_text(call->argv[0]);
+    struct vtabi_table *table = name ? resolve_table(call->host, name) : NULL;
+    if (!table)
+        return base_err_set(err, BASE_E_NOTFOUND, "ringlet_lock: no such Ringlet table: %s",
+                            name ? name : "NULL");
+    if (sqlite3_value_type(call->argv[1]) == SQLITE_NULL) /* a missing row of an outer join */
+        return BASE_OK;
+    if (sqlite3_get_autocommit(db))
+        return base_err_set(err, BASE_E_INVALID, "ringlet_lock must be called after BEGIN");
+
+    BASE_TRY(vtabi_table_bind(table, err));
+    struct vtabi_link *link = table->link;
+    if (node_is_standalone(link->node)) /* it checks every read anyway */
+        return BASE_OK;
+
+    const struct model_table *schema = table->binding->table;
+    if (!(schema->options.transactional || vtabi_txn_checks_read(link, schema)) ||
+        node_txn_uses_guards(link->session) || node_session_is_batch_unlogged(link->session))
+        return base_err_set(err, BASE_E_INVALID,
+                            "cannot lock rows of %s: that is not possible with last_write_wins, "
+                            "counters, unlogged mode, cassandra:// or members of release 0.4.0",
+                            name);
+
+    sqlite3_stmt *update;
+    BASE_TRY(
+        vtabi_prepare(db, &update, err,
+                      "UPDATE \"%w\".\"%w\" SET ringlet_ttl = ringlet_ttl WHERE ringlet_key = ?",
+                      table->schema, table->name));
+    sqlite3_bind_value(update, 1, call->argv[1]);
+    (void)sqlite3_step(update);
+    BASE_TRY(vtabi_finalize(db, update, BASE_OK, err));
+
+    return sqlite3_changes(db)
+               ? BASE_OK
+               : base_err_set(err, BASE_E_CONFLICT,
+                              "%s: the row to lock has been deleted; ROLLBACK and run the "
+                              "transaction again",
+                              name);
+}
+
+static int errcode_function(struct call *call, struct base_err *err)
+{
+    const char *message = (const char *)sqlite3_value_text(call->argv[0]);
+    const int code = message ? vtabi_recall_code(message) : 0;
+    (void)err;
+
+    if (code)
+        sqlite3_result_int(call->context, code);
+    return BASE_OK;
+}
+
 #ifndef SQLITE_RESULT_SUBTYPE
 #define SQLITE_RESULT_SUBTYPE 0x001000000
 #endif
@@ -868,6 +926,12 @@ static const struct function {
     /** `ringlet_next_key(table)`: Reserves and returns a value for the table's `INTEGER PRIMARY
      * KEY`. `table` is its name in SQL, or `schema.name`. */
     {"ringlet_next_key", 1, SQLITE_DIRECTONLY, next_key_function, ANY_SQL},
+    /** `ringlet_lock(table, ringlet_key)`: Locks a row as `SELECT … FOR UPDATE` does, but
+     * without waiting. COMMIT fails if another transaction has changed or locked the row first. */
+    {"ringlet_lock", 2, SQLITE_DIRECTONLY, lock_function, ANY_SQL},
+    /** `ringlet_errcode(message)`: Returns the extended result code of a recent error of this
+     * process, or NULL. It is for hosts that report only the message. */
+    {"ringlet_errcode", 1, SQLITE_DIRECTONLY, errcode_function, TRUSTED_SQL},
     /** `ringlet_token('ks.table', key…)`: Returns the Murmur3 token of a partition key. */
     {"ringlet_token", -1, SQLITE_DIRECTONLY | SQLITE_SUBTYPE, token_function, ANY_SQL},
     /** `ringlet_endpoints('ks.table', key…)`: Returns the addresses of a partition's replicas as a

@@ -731,6 +731,14 @@ static bool is_range_of_delete(const struct cursor *c)
            vtabi_is_deleting(get_table(c)->host->db);
 }
 
+/* Reports the failure of a read. A timeout leaves nothing in doubt, except in unlogged mode, where
+ * a read first sends the buffered writes. */
+static int report_read_error(struct vtabi_table *table, int rc, const struct base_err *err)
+{
+    const bool is_unavailable = rc == BASE_E_TIMEOUT && !table->host->unlogged;
+    return vtabi_report_status(&table->base, is_unavailable ? BASE_E_UNAVAILABLE : rc, err);
+}
+
 int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *idx_str, int argc,
                         sqlite3_value **argv)
 {
@@ -799,7 +807,7 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
         rc = advance(c, &err);
     if (rc != BASE_OK)
         c->eof = true;
-    return rc == BASE_OK ? SQLITE_OK : vtabi_report_status(&table->base, rc, &err);
+    return rc == BASE_OK ? SQLITE_OK : report_read_error(table, rc, &err);
 }
 
 /* This is not inlined, so that a step within a batch needs no stack frame. */
@@ -811,7 +819,7 @@ __attribute__((noinline)) static int next_slow(struct cursor *c)
     if (BASE_LIKELY(rc == BASE_OK))
         return SQLITE_OK;
     c->eof = true;
-    return vtabi_txn_note_result(get_table(c), vtabi_report_status(c->base.pVtab, rc, &err));
+    return vtabi_txn_note_result(get_table(c), report_read_error(get_table(c), rc, &err));
 }
 
 int vtabi_cursor_next(sqlite3_vtab_cursor *cursor)

@@ -1,6 +1,9 @@
 /* Conversions of values, result codes and messages between SQLite and Ringlet (value.h). */
 #include "vtab/sqlite/value.h"
 
+#include <stdatomic.h>
+
+#include "base/checksum.h"
 #include "model/schema/schema.h"
 #include "model/sql/column.h"
 #include "model/sql/time.h"
@@ -204,6 +207,12 @@ int vtabi_sqlite_code(int code)
         return SQLITE_AUTH;
     case BASE_E_READONLY:
         return SQLITE_READONLY;
+    case BASE_E_UNAVAILABLE:
+        return VTABI_ERROR_UNAVAILABLE;
+    case BASE_E_TIMEOUT:
+    case BASE_E_UNKNOWN:
+    case BASE_E_INTERNAL:
+        return VTABI_ERROR_UNKNOWN_OUTCOME;
     /* After SQLITE_TOOBIG, SQLite 3.55 rolls the transaction back, and the application's remaining
      * statements would commit one by one. */
     case BASE_E_LIMIT:
@@ -212,31 +221,60 @@ int vtabi_sqlite_code(int code)
     case BASE_E_CONFIG:
     case BASE_E_EXISTS:
     case BASE_E_NOTFOUND:
-    case BASE_E_UNAVAILABLE:
-    case BASE_E_TIMEOUT:
-    case BASE_E_UNKNOWN:
     case BASE_E_VERSION:
     case BASE_E_CLOSED:
     case BASE_E_STALE:
-    case BASE_E_INTERNAL:
     case BASE_E_FUNCTION:
         return SQLITE_ERROR;
     }
     return SQLITE_ERROR;
 }
 
+/* The errors that were reported last, for hosts whose exceptions have no extended result code. An
+ * entry is the hash of a message with the BASE_E_* code in its lowest byte. The table belongs to
+ * the process, because an exception does not know its connection and may change threads. */
+static _Atomic uint64_t reported_errors[1024];
+
+/* Returns the entry for a message, and sets *hash to the value that it has without a code. */
+static _Atomic uint64_t *find_reported_error(const char *message, uint64_t *hash)
+{
+    const uint64_t checksum = base_checksum(message, strlen(message));
+    *hash = checksum & ~(uint64_t)UINT8_MAX;
+    return &reported_errors[checksum % BASE_COUNT(reported_errors)];
+}
+
+/* Returns the message of an error, and remembers its code for vtabi_recall_code(). */
+static const char *remember_error(int code, const struct base_err *err)
+{
+    const char *message = base_err_message(err, code);
+    uint64_t hash;
+    _Atomic uint64_t *entry = find_reported_error(message, &hash);
+    atomic_store(entry, hash | (uint8_t)code);
+    return message;
+}
+
+int vtabi_recall_code(const char *message)
+{
+    if (strcmp(message, sqlite3_errstr(SQLITE_BUSY)) == 0) /* SQLite's own wait for a file lock */
+        return SQLITE_BUSY;
+
+    uint64_t hash;
+    const uint64_t entry = atomic_load(find_reported_error(message, &hash));
+    return (entry ^ hash) <= UINT8_MAX ? vtabi_sqlite_code((uint8_t)entry) : 0;
+}
+
 int vtabi_report_status(sqlite3_vtab *vtab, int code, const struct base_err *err)
 {
     if (code != BASE_OK) {
         sqlite3_free(vtab->zErrMsg);
-        vtab->zErrMsg = sqlite3_mprintf("%s", base_err_message(err, code));
+        vtab->zErrMsg = sqlite3_mprintf("%s", remember_error(code, err));
     }
     return vtabi_sqlite_code(code);
 }
 
 void vtabi_fail_function(sqlite3_context *context, int code, const struct base_err *err)
 {
-    sqlite3_result_error(context, base_err_message(err, code), -1);
+    sqlite3_result_error(context, remember_error(code, err), -1);
     int sqlite_rc = vtabi_sqlite_code(code);
     if (sqlite_rc != SQLITE_ERROR)
         sqlite3_result_error_code(context, sqlite_rc);
@@ -303,13 +341,16 @@ int vtabi_compute_partition_token(const struct model_table *table,
 /* Converts the connection's current error, keeping the codes on which applications act. */
 static int convert_error(sqlite3 *db, struct base_err *err)
 {
-    const int code = sqlite3_errcode(db) & 0xff;
-    const int rc = code == SQLITE_READONLY    ? BASE_E_READONLY
-                   : code == SQLITE_BUSY      ? BASE_E_BUSY
-                   : code == SQLITE_SCHEMA    ? BASE_E_STALE
-                   : code == SQLITE_NOMEM     ? BASE_E_NOMEM
-                   : code == SQLITE_INTERRUPT ? BASE_E_INTERRUPTED
-                                              : BASE_E_INVALID;
+    const int extended = sqlite3_extended_errcode(db), code = extended & 0xff;
+    const int rc = extended == SQLITE_BUSY_SNAPSHOT          ? BASE_E_CONFLICT
+                   : extended == VTABI_ERROR_UNAVAILABLE     ? BASE_E_UNAVAILABLE
+                   : extended == VTABI_ERROR_UNKNOWN_OUTCOME ? BASE_E_UNKNOWN
+                   : code == SQLITE_READONLY                 ? BASE_E_READONLY
+                   : code == SQLITE_BUSY                     ? BASE_E_BUSY
+                   : code == SQLITE_SCHEMA                   ? BASE_E_STALE
+                   : code == SQLITE_NOMEM                    ? BASE_E_NOMEM
+                   : code == SQLITE_INTERRUPT                ? BASE_E_INTERRUPTED
+                                                             : BASE_E_INVALID;
     return base_err_set(err, rc, "%s", sqlite3_errmsg(db));
 }
 

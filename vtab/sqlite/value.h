@@ -36,8 +36,16 @@ static inline void vtabi_set_text_result(sqlite3_context *context, enum model_sq
 {
     vtabi_set_result(context, &(struct model_sql_value){.kind = kind, .bytes = text});
 }
+/* Ringlet's own extended result codes. Applications know their values (docs/guarantees.md). */
+enum {
+    VTABI_ERROR_UNAVAILABLE = SQLITE_ERROR | 100 << 8,     /* nothing was written */
+    VTABI_ERROR_UNKNOWN_OUTCOME = SQLITE_ERROR | 101 << 8, /* the write may take effect */
+};
 /* Returns the SQLite result code for a BASE_E_* code. */
 int vtabi_sqlite_code(int code);
+/* Returns the extended result code with which the process has last reported an error with exactly
+ * this message, or 0 if it does not remember one. Any thread may call it. */
+int vtabi_recall_code(const char *message);
 /* Sets the virtual table's error message, unless `code` is BASE_OK, and returns SQLite's result
  * code. */
 int vtabi_report_status(sqlite3_vtab *vtab, int code, const struct base_err *err);

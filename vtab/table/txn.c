@@ -28,6 +28,7 @@
 #include "base/consistency.h"
 #include "model/schema/schema.h"
 #include "node/session/fence.h"
+#include "node/session/outcome.h"
 #include "node/session/sync.h"
 #include "vtab/sqlite/statement.h"
 #include "vtab/table/edits.h"
@@ -187,7 +188,7 @@ void vtabi_txn_leave(struct vtabi_table *table)
         node_txn_end(link->session);
         vtabi_migration_end(link);
         base_buf_reset(&link->unfenced_reads);
-        link->has_failed_copy = link->must_roll_back = false;
+        link->has_failed_copy = link->must_roll_back = link->has_stored = false;
         link->recorded_scope = NODE_READS_SEPARATE;
     }
 }
@@ -669,7 +670,22 @@ static int apply_writes(struct vtabi_link *link, struct base_err *err)
         BASE_TRY(check_not_replaced(link, err));
     }
 
-    return link->edits ? vtabi_edits_commit(link, err) : node_txn_apply(link->session, err);
+    const bool has_writes = node_txn_has_writes(link->session);
+    BASE_TRY(link->edits ? vtabi_edits_commit(link, err) : node_txn_apply(link->session, err));
+    link->has_stored |= has_writes;
+    return BASE_OK;
+}
+
+/* Returns the code for a COMMIT that has failed with `rc`. It must not invite a retry if an earlier
+ * step, or another link, has stored writes. */
+static int explain_failed_commit(const struct vtabi_host *host, int rc, struct base_err *err)
+{
+    for (const struct vtabi_link *link = host->links; link; link = link->next)
+        if (link->has_stored && node_code_after_partial_write(rc) != rc)
+            return base_err_wrap(err, BASE_E_UNKNOWN,
+                                 "partial write: the writes to %s are stored; for the rest",
+                                 link->dir);
+    return rc;
 }
 
 int vtabi_txn_sync(sqlite3_vtab *vtab)
@@ -703,7 +719,7 @@ int vtabi_txn_sync(sqlite3_vtab *vtab)
         rc = vtabi_owned_mark_drops(link, &err);
     if (rc == BASE_OK)
         rc = order_commits(link, &err);
-    return vtabi_report_status(vtab, rc, &err);
+    return vtabi_report_status(vtab, explain_failed_commit(link->host, rc, &err), &err);
 }
 
 /* Removes the table from a transaction that has ended. The last table completes its DDL,

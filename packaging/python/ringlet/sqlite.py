@@ -4,6 +4,7 @@ Ringlet requires a SQLite that can load extensions. Many Python builds, such as 
 uses the package pysqlite3-binary, whose module has the same API as sqlite3.
 """
 
+import contextlib
 import os
 import re
 import sqlite3
@@ -106,3 +107,31 @@ def connect(database: Union[str, "os.PathLike[str]"] = ":memory:", **options: An
         connection.close()
         raise
     return connection  # type: ignore[no-any-return]
+
+
+#: Extended result codes. docs/guarantees.md says what each promises.
+BUSY, BUSY_SNAPSHOT, UNAVAILABLE, UNKNOWN_OUTCOME = 5, 517, 25601, 25857
+
+
+def error_code(error: Optional[BaseException]) -> Optional[int]:
+    """Return the extended result code of an error of sqlite3, pysqlite3 or apsw, or of one that was raised from it.
+
+    Returns None for other exceptions. Before Python 3.11, it does so for most errors of SQLite itself too.
+    """
+    while error is not None and not (isinstance(error, (sqlite3.Error, dbapi.Error)) or hasattr(error, "extendedresult")):
+        error = error.__cause__
+    code: Optional[int] = getattr(error, "extendedresult", getattr(error, "sqlite_errorcode", None))
+
+    # pysqlite3 reports only the primary code, and older Pythons report none.
+    if isinstance(error, dbapi.OperationalError) and (code is None or dbapi is not sqlite3):
+        with contextlib.closing(connect()) as connection:
+            return connection.execute("SELECT ringlet_errcode(?)", [str(error)]).fetchone()[0] or code
+    return code
+
+
+def is_conflict(error: BaseException) -> bool:
+    """Return True if a transaction has lost a conflict or waited too long for a lock. Roll it back and run it again.
+
+    It has then written nothing, unless it is in unlogged mode. The result is False if the outcome is unknown.
+    """
+    return (error_code(error) or 0) & 0xFF == BUSY
