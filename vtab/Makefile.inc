@@ -68,6 +68,8 @@ libvtab_la_SOURCES = \
 	vtab/sqlite/commit_order.h \
 	vtab/sqlite/grouping.c \
 	vtab/sqlite/grouping.h \
+	vtab/sqlite/sandbox.c \
+	vtab/sqlite/sandbox.h \
 	vtab/sqlite/statement.c \
 	vtab/sqlite/statement.h \
 	vtab/sqlite/time.c \
@@ -85,6 +87,8 @@ libvtab_la_SOURCES = \
 	vtab/table/define.c \
 	vtab/table/edits.c \
 	vtab/table/edits.h \
+	vtab/table/expressions.c \
+	vtab/table/expressions.h \
 	vtab/table/fence.c \
 	vtab/table/fence.h \
 	vtab/table/host.c \
@@ -101,6 +105,7 @@ libvtab_la_SOURCES = \
 	vtab/write/backfill.c \
 	vtab/write/cells.c \
 	vtab/write/claims.c \
+	vtab/write/computed.c \
 	vtab/write/generated.c \
 	vtab/write/insert_checks.c \
 	vtab/write/update.c \

@@ -24,6 +24,7 @@
 #include "vtab/owned/registry.h"
 #include "vtab/sqlite/collation.h"
 #include "vtab/sqlite/statement.h"
+#include "vtab/table/expressions.h"
 #include "vtab/table/migration.h"
 #include "vtab/table/mirror.h"
 #include "vtab/write/write.h"
@@ -181,6 +182,7 @@ static int create_in_node(struct vtabi_table *table, struct vtabi_definition def
                           struct base_err *err)
 {
     BASE_TRY(vtabi_link_open(table->link, NULL, 0, true, err));
+    BASE_TRY(vtabi_try_expressions(table, &definition, NULL, err));
     const bool owns = can_own_table(table, &definition);
     if (owns)
         table->keyspace = definition.keyspace = BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE);
@@ -353,6 +355,7 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
     table->last_write_wins = table->declares_last_write_wins = definition.last_write_wins;
     table->rejects_duplicates = definition.rejects_duplicates;
     table->declared_unique_count = definition.unique_count;
+    table->declares_computed = definition.is_computed && !table->is_mirrored;
     if (!table->is_mirrored)
         table->definition_to_store = definition.stored_text;
     table->is_anonymous =

@@ -414,10 +414,12 @@ static int plan_append(struct arrowi_load *load)
     if (table->view)
         return base_err_set(load->err, BASE_E_INVALID,
                             "it is a materialized view: write to its base table");
-    if (model_table_has_uniques(table))
+    if (model_table_has_uniques(table) || model_table_is_computed(table))
         return base_err_set(load->err, BASE_E_INVALID,
-                            "a frame cannot keep its UNIQUE constraints: write the frame to a new "
-                            "table, and use INSERT … SELECT in SQL");
+                            "a frame cannot keep its %s: write the frame to a new table, and use "
+                            "INSERT … SELECT in SQL",
+                            model_table_has_uniques(table) ? "UNIQUE constraints"
+                                                           : MODEL_SQL_COMPUTED_FEATURES);
     if (!is_same_key(options->partition_key, options->partition_key_count, table->columns,
                      table->partition_key_count) ||
         !is_same_key(options->clustering_key, options->clustering_key_count,

@@ -340,6 +340,13 @@ int backupi_copy_find_target_table(const struct model_schema *schema,
     }
 
     *out = existing;
+    if (same && model_table_is_computed(existing) &&
+        !base_slice_equal(model_table_get_sql_definition(table),
+                          model_table_get_sql_definition(existing)))
+        return base_err_set(err, BASE_E_EXISTS,
+                            "table %.*s.%.*s has other " MODEL_SQL_COMPUTED_FEATURES
+                            " in the target; drop it first",
+                            BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
     if (same && !same_order)
         return base_err_set(
             err, BASE_E_EXISTS,

@@ -251,6 +251,7 @@ static int open_db(struct cli_sql *sql, struct base_err *err)
         rc = sqlite3_auto_extension((void (*)(void))load_extension);
     if (rc == SQLITE_OK)
         rc = sqlite3_open(sql->database_file ? sql->database_file : ":memory:", &sql->db);
+    sqlite3_reset_auto_extension(); /* the extension opens private connections */
     if (rc == SQLITE_OK)
         rc = sqlite3_busy_timeout(sql->db, BUSY_TIMEOUT_MS);
     if (rc == SQLITE_OK && sql->database_file) /* fails if the file is not a database */

@@ -283,6 +283,18 @@ static int check_uniques(struct cqli_prepare *p, const struct cqli_modify *m)
     return BASE_OK;
 }
 
+/* Refuses a statement that could leave a row which SQLite has not evaluated. */
+static int check_computed(struct cqli_prepare *p, const struct cqli_modify *m)
+{
+    if ((m->kind == CQL_DELETE && !m->operation_count) || !model_table_is_computed(p->table))
+        return BASE_OK;
+
+    return base_err_set(p->err, BASE_E_INVALID,
+                        "CQL cannot evaluate the " MODEL_SQL_COMPUTED_FEATURES
+                        " of %.*s.%.*s; run this statement in SQL",
+                        BASE_SLICE_ARG(p->table->keyspace), BASE_SLICE_ARG(p->table->name));
+}
+
 /* Entry point. */
 
 int cqli_modify_prepare(struct cqli_prepare *p, struct cql_prepared *out)
@@ -305,6 +317,7 @@ int cqli_modify_prepare(struct cqli_prepare *p, struct cql_prepared *out)
                                    : prepare_update_or_delete(p, m, out));
     BASE_TRY(cqli_using_prepare(p, m));
     BASE_TRY(check_counters(p, m));
+    BASE_TRY(check_computed(p, m));
     BASE_TRY(check_uniques(p, m));
     if (m->if_kind != CQLI_IF_NONE && m->timestamp)
         return invalid(p, "Cannot provide custom timestamp for conditional updates");

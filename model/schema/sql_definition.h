@@ -1,9 +1,10 @@
 /* The entries that the SQLite extension keeps in a table's `extensions` (docs/formats/catalog.md).
- * They have no effect on CQL. */
+ * CQL only refuses the statements that would invalidate them. */
 #ifndef MODEL_SCHEMA_SQL_DEFINITION_H
 #define MODEL_SCHEMA_SQL_DEFINITION_H
 
 #include "model/schema/schema.h"
+#include "model/type/type.h"
 
 #define MODEL_SQL_KEY_PREFIX "sqlite_"
 #define MODEL_SQL_DEFINITION_KEY MODEL_SQL_KEY_PREFIX "definition"
@@ -116,10 +117,18 @@ static inline bool model_table_has_dropped_name(const struct model_table *table,
 #define MODEL_SQL_PENDING_PREFIX "ringlet_pending_"
 #define MODEL_SQL_ORPHAN_PREFIX "ringlet_orphan_"
 #define MODEL_SQL_INDEX_PREFIX "ringlet_"
+/* With the name of a UNIQUE index, this names the column for its expressions and its condition. */
+#define MODEL_SQL_UNIQUE_PREFIX "ringlet_unique_"
 
 static inline bool model_sql_has_prefix(struct base_slice name, const char *prefix)
 {
     return name.len > strlen(prefix) && memcmp(name.data, prefix, strlen(prefix)) == 0;
+}
+
+static inline bool model_sql_is_index_column(const struct model_column *column)
+{
+    return column->kind == MODEL_COLUMN_REGULAR && column->type->kind == MODEL_TYPE_BLOB &&
+           model_sql_has_prefix(column->name, MODEL_SQL_UNIQUE_PREFIX);
 }
 
 /* Returns true if SQL does not show the column. */
@@ -127,7 +136,27 @@ static inline bool model_sql_is_hidden_column(const struct model_column *column)
 {
     return !model_column_is_key(column) &&
            (model_sql_has_prefix(column->name, MODEL_SQL_PENDING_PREFIX) ||
-            model_sql_has_prefix(column->name, MODEL_SQL_ORPHAN_PREFIX));
+            model_sql_has_prefix(column->name, MODEL_SQL_ORPHAN_PREFIX) ||
+            model_sql_has_prefix(column->name, MODEL_SQL_UNIQUE_PREFIX));
+}
+
+/* Begins a stored definition that has a generated column, or a CHECK that CQL cannot express. */
+#define MODEL_SQL_COMPUTED_MARK "/* computed */ "
+#define MODEL_SQL_COMPUTED_FEATURES "generated columns, general CHECKs and UNIQUE expressions"
+
+static inline bool model_table_has_computed_mark(const struct model_table *table)
+{
+    return model_sql_has_prefix(model_table_get_sql_definition(table), MODEL_SQL_COMPUTED_MARK);
+}
+
+/* Returns true if the table is *computed*: SQLite must evaluate expressions on each of its new
+ * rows, so no other writer may store one (docs/decisions/0118). */
+static inline bool model_table_is_computed(const struct model_table *table)
+{
+    for (size_t i = 0; i < table->column_count; i++)
+        if (model_sql_is_index_column(&table->columns[i]))
+            return true;
+    return model_table_has_computed_mark(table);
 }
 
 /* Returns true if the index exists only to serve those that SQL has declared. */

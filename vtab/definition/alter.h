@@ -15,7 +15,8 @@ struct vtabi_index {
     struct base_slice terms, condition; /* the text in its parentheses, and its WHERE clause */
     struct base_slice *columns;         /* the name in each term; empty for an expression */
     size_t column_count;
-    bool has_collation; /* other than BINARY */
+    struct base_slice expressions; /* the other terms, each after a comma and without its order */
+    bool has_collation;            /* a term has COLLATE, other than BINARY */
     struct vtabi_index *next;
 };
 

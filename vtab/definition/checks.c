@@ -1,5 +1,6 @@
 /* CHECK constraints. An expression in SQLite's syntax becomes terms of CQL's column constraints
- * (model/schema/constraint.h), and is refused unless these accept exactly the same values.
+ * (model/schema/constraint.h), if these accept exactly the same values. Any other is left to
+ * SQLite (vtab/table/expressions.h). This is the grammar of those that may be translated:
  *
  *     expression: [column IS NULL OR] factor {AND factor} [OR column IS NULL]
  *     factor:     NOT factor | (expression) | json_valid(column) | constant operator subject |
@@ -44,22 +45,17 @@ static const enum model_check_op negations[MODEL_CHECK_OP_COUNT] = {
     [MODEL_CHECK_LT] = MODEL_CHECK_GE, [MODEL_CHECK_GE] = MODEL_CHECK_LT,
     [MODEL_CHECK_GT] = MODEL_CHECK_LE, [MODEL_CHECK_LE] = MODEL_CHECK_GT};
 
-#define ONLY_SIMPLE_TESTS                                                                          \
-    "use AND to combine json_valid(), IN, REGEXP and comparisons of a column, its length() or "    \
-    "its octet_length() with constants, and test anything else in the application"
-
-/* Fails with `remedy` unless the condition holds. Returns true if the parser has no error. */
-static bool require(struct translator *t, bool condition, const char *remedy)
+/* Abandons the translation unless the condition holds. Returns true if it continues. */
+static bool require(struct translator *t, bool condition)
 {
     if (!condition)
-        vtabi_parser_fail(t->p, BASE_E_INVALID, "unsupported CHECK; %s: %.*s", remedy,
-                          BASE_SLICE_ARG(t->label));
+        vtabi_parser_fail(t->p, BASE_E_INVALID, "the CHECK has no equivalent in CQL");
     return t->p->rc == BASE_OK;
 }
 
 static void expect(struct translator *t, const char *phrase)
 {
-    require(t, vtabi_parser_accept(t->p, phrase), ONLY_SIMPLE_TESTS);
+    require(t, vtabi_parser_accept(t->p, phrase));
 }
 
 static bool is_at_name(const struct vtabi_parser *p)
@@ -72,10 +68,10 @@ static bool is_at_name(const struct vtabi_parser *p)
 static void parse_column(struct translator *t)
 {
     struct vtabi_parser *p = t->p;
-    require(t, is_at_name(p) && !vtabi_token_is(vtabi_parser_peek(p, 1), "("), ONLY_SIMPLE_TESTS);
+    require(t, is_at_name(p) && !vtabi_token_is(vtabi_parser_peek(p, 1), "("));
     struct vtabi_declared_column *column =
         vtabi_parser_find_column(p, vtabi_parser_unquote(p, vtabi_parser_take(p), true));
-    require(t, column && column->type, "name a column of the table that has a scalar type");
+    require(t, column && column->type && !column->generated.len);
     if (column != t->column)
         t->run_start = t->name_count;
     t->name_count++;
@@ -96,7 +92,7 @@ static void parse_subject(struct translator *t)
 static struct model_sql_value parse_constant(struct translator *t)
 {
     struct model_sql_value value = {0};
-    require(t, !is_at_name(t->p) && vtabi_parse_constant(t->p, &value), ONLY_SIMPLE_TESTS);
+    require(t, !is_at_name(t->p) && vtabi_parse_constant(t->p, &value));
     return value;
 }
 
@@ -105,8 +101,7 @@ static const struct comparison *parse_comparison(struct translator *t)
     for (size_t i = 0; i < BASE_COUNT(comparisons); i++)
         if (vtabi_parser_accept(t->p, comparisons[i].phrase))
             return &comparisons[i];
-    require(t, !vtabi_parser_is_at(t->p, "is not null"), "declare the column as NOT NULL");
-    require(t, false, ONLY_SIMPLE_TESTS);
+    require(t, false);
     return comparisons;
 }
 
@@ -119,9 +114,21 @@ static void add_term(struct translator *t, enum model_check_subject subject, enu
     if (!vtabi_parser_check(t->p, check ? BASE_OK : BASE_E_NOMEM))
         return;
     *check = (struct vtabi_check){.term = {subject, op, literal}, .label = t->label};
+
+    /* This fails if CQL has no such test for the type. A malformed pattern is reported later. */
+    struct base_buf encoded;
+    base_buf_init_in_arena(&encoded, t->p->arena, t->p->columns.len_max);
+    if (vtabi_parser_check(t->p, model_check_put_term(&check->term, &encoded)) &&
+        subject != MODEL_CHECK_REGEXP_FIND) {
+        const struct model_column column = {.name = t->column->name,
+                                            .type = model_sql_get_cql_type(t->column->type),
+                                            .check = base_buf_view(&encoded)};
+        vtabi_parser_check(t->p, model_check_validate(&column, NULL));
+    }
+
     struct vtabi_check **link = &t->column->checks;
     for (size_t count = 1; *link; link = &(*link)->next)
-        require(t, count++ < MODEL_CHECK_TERMS_MAX, "use fewer conditions for one column");
+        require(t, count++ < MODEL_CHECK_TERMS_MAX);
     t->last = *link = check;
     t->term_count++;
 }
@@ -152,7 +159,7 @@ static bool is_text(const struct translator *t)
 /* Appends a pattern that matches only the constant. CQL has no other way to compare text. */
 static void put_pattern(struct translator *t, struct model_sql_value constant, struct base_buf *out)
 {
-    if (!require(t, constant.kind == MODEL_SQL_TEXT, "compare text with a string"))
+    if (!require(t, constant.kind == MODEL_SQL_TEXT))
         return;
     for (size_t i = 0; i < constant.bytes.len; i++) {
         const uint8_t c = constant.bytes.data[i];
@@ -166,10 +173,10 @@ static void add_comparison(struct translator *t, enum model_check_op op,
     struct base_buf bytes, text;
     base_buf_init_in_arena(&bytes, t->p->arena, t->p->columns.len_max);
     base_buf_init_in_arena(&text, t->p->arena, t->p->columns.len_max);
-    if (!require(t, t->subject != MODEL_CHECK_JSON, ONLY_SIMPLE_TESTS))
+    if (!require(t, t->subject != MODEL_CHECK_JSON))
         return;
     if (is_text(t)) {
-        require(t, op <= MODEL_CHECK_NE, "compare text with =, <>, IN or REGEXP");
+        require(t, op <= MODEL_CHECK_NE);
         put_pattern(t, constant, &text);
         add_term(t, text.len ? MODEL_CHECK_REGEXP : MODEL_CHECK_OCTET_LENGTH, op,
                  text.len ? base_buf_view(&text) : BASE_SLICE_LIT("0"));
@@ -181,7 +188,7 @@ static void add_comparison(struct translator *t, enum model_check_op op,
     const bool is_exact = !(is_length && constant.kind == MODEL_SQL_TEXT) &&
                           model_sql_to_column(type, &constant, &bytes, NULL) == BASE_OK &&
                           !is_rounded(type, base_buf_view(&bytes), &constant, &text);
-    if (require(t, is_exact, "use a constant of the type with which it is compared"))
+    if (require(t, is_exact))
         vtabi_parser_check(t->p, model_value_to_text(model_sql_get_cql_type(type),
                                                      base_buf_view(&bytes), &text, NULL));
     add_term(t, t->subject, op, base_buf_view(&text));
@@ -207,12 +214,11 @@ static void compare_with_integer(struct translator *t, enum model_check_op op, i
 /* CQL has no IN, so the list becomes two bounds and an inequality for each gap between them. */
 static void parse_integer_list(struct translator *t)
 {
-    const char *remedy = "use IN only for text, or for integers that differ by less than 64";
     int64_t low = INT64_MAX, high = INT64_MIN;
     uint64_t listed = 0; /* has the bit n mod 64 for each n */
     do {
         const struct model_sql_value constant = parse_constant(t);
-        if (!require(t, constant.kind == MODEL_SQL_INTEGER, remedy))
+        if (!require(t, constant.kind == MODEL_SQL_INTEGER))
             return;
         low = constant.integer < low ? constant.integer : low;
         high = constant.integer > high ? constant.integer : high;
@@ -220,13 +226,13 @@ static void parse_integer_list(struct translator *t)
     } while (vtabi_parser_accept(t->p, ","));
     const struct model_type *type = get_subject_type(t);
     if (type->kind == MODEL_TYPE_BOOLEAN) { /* the type refuses all other values */
-        require(t, low == 0 && high == 1, "list both 0 and 1 for a boolean");
+        require(t, low == 0 && high == 1);
         t->omitted_count++;
         return;
     }
     const bool is_integer = model_type_is_number(type) && type->kind != MODEL_TYPE_DECIMAL &&
                             !model_type_traits[type->kind]->floating;
-    if (!require(t, is_integer && (uint64_t)high - (uint64_t)low < 64, remedy))
+    if (!require(t, is_integer && (uint64_t)high - (uint64_t)low < 64))
         return;
     compare_with_integer(t, MODEL_CHECK_GE, low);
     compare_with_integer(t, MODEL_CHECK_LE, high);
@@ -262,7 +268,7 @@ static void parse_test(struct translator *t)
         parse_list(t, op);
     } else if (vtabi_parser_accept(p, "regexp") || vtabi_parser_accept(p, "not regexp")) {
         const struct model_sql_value pattern = parse_constant(t);
-        require(t, is_text(t) && pattern.kind == MODEL_SQL_TEXT, "use REGEXP only for text");
+        require(t, is_text(t) && pattern.kind == MODEL_SQL_TEXT);
         add_term(t, MODEL_CHECK_REGEXP_FIND, op, pattern.bytes);
     } else if (vtabi_parser_accept(p, "between")) {
         add_comparison(t, MODEL_CHECK_GE, parse_constant(t));
@@ -281,13 +287,11 @@ static void parse_expression(struct translator *t, int depth);
 static void parse_factor(struct translator *t, int depth)
 {
     const struct translator start = *t;
-    require(t, depth < DEPTH_MAX, "use fewer parentheses");
+    require(t, depth < DEPTH_MAX);
     if (vtabi_parser_accept(t->p, "not")) {
         parse_factor(t, depth + 1);
-        if (require(t,
-                    t->term_count == start.term_count + 1 && t->subject != MODEL_CHECK_JSON &&
-                        t->omitted_count == start.omitted_count,
-                    "apply NOT only to a single comparison"))
+        if (require(t, t->term_count == start.term_count + 1 && t->subject != MODEL_CHECK_JSON &&
+                           t->omitted_count == start.omitted_count))
             t->last->term.op = negations[t->last->term.op];
     } else if (vtabi_parser_accept(t->p, "(")) {
         parse_expression(t, depth + 1);
@@ -326,18 +330,19 @@ static void parse_expression(struct translator *t, int depth)
         parse_null_test(t);
         has_or = true;
     }
-    require(t, !has_or || t->run_start <= first_name, ONLY_SIMPLE_TESTS);
+    require(t, !has_or || t->run_start <= first_name);
 }
 
 void vtabi_parse_check(struct vtabi_parser *p, struct base_slice name)
 {
-    struct base_slice text = base_slice(p->token.data, 0);
-    for (int depth = 0; p->token.len && (depth || !vtabi_parser_is_at(p, ")"));) {
-        const struct base_slice token = vtabi_parser_take(p);
-        depth += vtabi_token_is(token, "(") - vtabi_token_is(token, ")");
-        text.len = (size_t)(token.data + token.len - text.data);
-    }
-    vtabi_parser_expect(p, ")");
+    vtabi_parser_expect(p, "check");
+    struct base_slice text = vtabi_parser_take_expression(p);
+    if (p->rc != BASE_OK)
+        return;
+
+    const size_t start = 1 + (text.data[1] == ' ');
+    text = base_slice(text.data + start, text.len - start - 1);
+    text.len -= text.len && text.data[text.len - 1] == ' ';
     if (vtabi_parser_check(p, base_arena_array_reserve(p->arena, (void **)&p->checks, &p->check_cap,
                                                        p->check_count + 1, sizeof *p->checks)))
         p->checks[p->check_count++] = (struct vtabi_check_clause){
@@ -388,15 +393,43 @@ static void put_terms(struct vtabi_parser *p, struct vtabi_declared_column *decl
     declared->has_check = true;
 }
 
+/* Adds the terms of a CHECK to their columns. Returns false, having added none, if CQL cannot
+ * express it. */
+static bool translate(struct vtabi_parser *p, const struct vtabi_check_clause *clause)
+{
+    struct vtabi_parser trial = *p;
+    struct translator t = {.p = &trial, .label = clause->label};
+    trial.err = NULL;
+    trial.rest = clause->expression;
+    vtabi_parser_take(&trial);
+    parse_expression(&t, 0);
+    if (require(&t, trial.token.len == 0))
+        return true;
+
+    for (int i = 0; i < p->out->column_count; i++) {
+        struct vtabi_check **link = &p->out->declared[i].checks;
+        while (*link && (*link)->label.data != clause->label.data)
+            link = &(*link)->next;
+        *link = NULL;
+    }
+    vtabi_parser_check(p, trial.rc == BASE_E_NOMEM ? trial.rc : BASE_OK);
+    return false;
+}
+
 void vtabi_finish_checks(struct vtabi_parser *p)
 {
+    struct base_buf general;
+    base_buf_init_in_arena(&general, p->arena, p->columns.len_max);
     for (size_t i = 0; p->rc == BASE_OK && i < p->check_count; i++) {
-        struct translator t = {.p = p, .label = p->checks[i].label};
-        p->rest = p->checks[i].expression;
-        vtabi_parser_take(p);
-        parse_expression(&t, 0);
-        require(&t, p->token.len == 0, ONLY_SIMPLE_TESTS);
+        if (translate(p, &p->checks[i]))
+            continue;
+        VTABI_PARSER_PRINT(p, &general, ", CONSTRAINT ");
+        vtabi_parser_check(p, model_put_quoted(&general, p->checks[i].label));
+        VTABI_PARSER_PRINT(p, &general, " CHECK (%.*s)", BASE_SLICE_ARG(p->checks[i].expression));
     }
+    p->out->checks = base_buf_view(&general);
+    p->out->is_computed |= general.len > 0;
+
     if (p->rc != BASE_OK || !p->check_count)
         return;
     const uint8_t *text = p->columns.data;

@@ -17,8 +17,6 @@ static const struct refusal {
      "remove it, and maintain the reference in the application"},
     {"collate", NULL, "COLLATE",
      "write COLLATE in the query, or store a normalized value such as lower(…)"},
-    {"generated", NULL, "a generated column", "compute the value in a view or in the INSERT"},
-    {"as", NULL, "a generated column", "compute the value in a view or in the INSERT"},
 };
 
 void vtabi_refuse_constraint(struct vtabi_parser *p, struct base_slice column)
@@ -172,6 +170,9 @@ void vtabi_finish_primary_key(struct vtabi_parser *p)
         struct vtabi_declared_column *column = vtabi_parser_find_column(p, p->key[i].name);
         if (column)
             column->key_position = i + 1;
+        if (column && column->generated.len)
+            vtabi_parser_fail(p, BASE_E_INVALID,
+                              "generated columns cannot be part of the PRIMARY KEY");
         put_key_part(p, i, &p->columns);
         VTABI_PARSER_PRINT(p, &p->columns, "%s%s", i + 1 == p->partition_key_count ? ")" : "",
                            i + 1 < p->key_count ? ", " : ")");
@@ -236,8 +237,13 @@ static void parse_column_constraints(struct vtabi_parser *p, struct vtabi_declar
                 vtabi_parser_note_ignored(
                     p, "column %.*s: CONSTRAINT requires a name and then a constraint",
                     BASE_SLICE_ARG(column->written_name));
-        } else if (vtabi_parser_accept(p, "check (")) {
+        } else if (vtabi_parser_is_at(p, "check (")) {
             vtabi_parse_check(p, name);
+        } else if (!column->generated.len && (vtabi_parser_accept(p, "generated always as") ||
+                                              vtabi_parser_accept(p, "as"))) {
+            column->generated = vtabi_parser_take_expression(p);
+            p->out->is_computed = true;
+            (void)(vtabi_parser_accept(p, "stored") || vtabi_parser_accept(p, "virtual"));
         } else if (vtabi_parser_is_at(p, "check") && !check.len) {
             check = parse_cql_check(p);
         } else if (vtabi_parser_accept(p, "primary key")) {
@@ -267,6 +273,8 @@ static void parse_column_constraints(struct vtabi_parser *p, struct vtabi_declar
             vtabi_parser_fail_syntax(p, "PRIMARY KEY, NOT NULL, CHECK, DEFAULT, STATIC or a comma");
         }
     }
+    if (default_count && column->generated.len)
+        vtabi_parser_fail(p, BASE_E_INVALID, "cannot use DEFAULT on a generated column");
     if (default_count > 1 || metric_count > 1 || mask_count > 1)
         vtabi_parser_note_ignored(p, "column %.*s specifies %s more than once; remove one",
                                   BASE_SLICE_ARG(column->written_name),
@@ -277,6 +285,7 @@ static void parse_column_constraints(struct vtabi_parser *p, struct vtabi_declar
     VTABI_PARSER_PRINT(p, &p->columns, "%s %.*s", is_static ? " STATIC" : "", BASE_SLICE_ARG(mask));
     if ((column->has_check = check.len > 0))
         VTABI_PARSER_PRINT(p, &p->columns, " %.*s", BASE_SLICE_ARG(check));
+    p->out->has_static_or_counter |= is_static || p->has_counters;
     column->type = type;
     column->cql_end = p->columns.len;
 }
@@ -293,7 +302,8 @@ static void parse_column(struct vtabi_parser *p)
     struct vtabi_declared_column column = {.name = vtabi_parser_unquote(p, name, true),
                                            .written_name = vtabi_parser_unquote(p, name, false)};
     if (!vtabi_is_name(p->token) || vtabi_parser_is_at(p, "primary key") ||
-        vtabi_parser_is_at(p, "not null") || vtabi_parser_is_at(p, "check ("))
+        vtabi_parser_is_at(p, "not null") || vtabi_parser_is_at(p, "check (") ||
+        vtabi_parser_is_at(p, "as (") || vtabi_parser_is_at(p, "generated always"))
         vtabi_parser_fail(p, BASE_E_SYNTAX,
                           "column %.*s requires a type, such as TEXT, INTEGER, REAL or BLOB",
                           BASE_SLICE_ARG(column.written_name));
@@ -301,8 +311,6 @@ static void parse_column(struct vtabi_parser *p)
     if (twin && !base_slice_equal(twin->name, column.name)) /* CQL would accept both */
         vtabi_parser_fail(p, BASE_E_INVALID, "duplicate column name: %.*s",
                           BASE_SLICE_ARG(column.written_name));
-    if (vtabi_parser_is_at(p, "as ("))
-        vtabi_refuse_constraint(p, column.written_name);
     VTABI_PARSER_PRINT(p, &p->columns, "%s", p->columns.len ? ", " : "");
     vtabi_parser_check(p, model_put_quoted(&p->columns, column.name));
     VTABI_PARSER_PRINT(p, &p->columns, " ");
@@ -352,7 +360,7 @@ void vtabi_parse_table_element(struct vtabi_parser *p)
     if (vtabi_parser_accept(p, "primary key")) {
         vtabi_parser_expect(p, "(");
         parse_key(p);
-    } else if (vtabi_parser_accept(p, "check (")) {
+    } else if (vtabi_parser_is_at(p, "check (")) {
         vtabi_parse_check(p, name);
     } else if (vtabi_parser_accept(p, "unique (")) {
         vtabi_parse_unique(p, NULL);

@@ -1,6 +1,6 @@
 /* DEFAULT clauses. SQLite ignores those of a virtual table, so the extension parses and evaluates
  * them itself. A constant has the value that the same literal has in an INSERT. An expression is
- * only screened here, and vtab/write/generated.c has SQLite evaluate it. */
+ * left to SQLite (vtab/table/expressions.h). */
 #include "vtab/definition/parser.h"
 
 #include <ctype.h>
@@ -110,42 +110,6 @@ static bool parse_simple_default(struct vtabi_parser *p, struct vtabi_default *c
     return is_valid;
 }
 
-/* Returns true if an expression may contain the token. A definition is untrusted, so it must not
- * reach tables, parameters, the application's functions or a second statement. */
-static bool is_harmless(struct base_slice token)
-{
-    struct base_slice words = BASE_SLICE_LIT(
-        "( ) , . + - * / % | abs as cast current_date current_time current_timestamp date datetime "
-        "hex int integer julianday lower random randomblob real replace ringlet_timeuuid "
-        "ringlet_uuid round strftime substr text time unixepoch upper");
-    bool is_listed = token.len && (isdigit(token.data[0]) || token.data[0] == '\'');
-    while (!is_listed && words.len)
-        is_listed = base_slice_equal_nocase(token, vtabi_next_token(&words));
-    return is_listed;
-}
-
-/* Parses an expression in parentheses. Returns false if it has a token that is not allowed. */
-static bool parse_expression(struct vtabi_parser *p, struct vtabi_default *clause)
-{
-    const struct vtabi_parser start = *p;
-    if (!vtabi_parser_accept(p, "("))
-        return false;
-
-    for (int depth = 1; depth > 0;) {
-        const struct base_slice token = vtabi_parser_take(p);
-        if (!is_harmless(token) || (depth == 1 && vtabi_token_is(token, ",")))
-            return false;
-        depth += vtabi_token_is(token, "(") - vtabi_token_is(token, ")");
-    }
-
-    struct base_buf text;
-    base_buf_init_in_arena(&text, p->arena, p->columns.len_max);
-    vtabi_parser_put_tokens(p, start, &text);
-    *clause = (struct vtabi_default){.kind = VTABI_DEFAULT_EXPRESSION,
-                                     .expression = base_buf_view(&text)};
-    return true;
-}
-
 void vtabi_parse_default(struct vtabi_parser *p, struct vtabi_declared_column *column,
                          const struct model_type *type)
 {
@@ -154,7 +118,10 @@ void vtabi_parse_default(struct vtabi_parser *p, struct vtabi_declared_column *c
         *p = ahead;
         if (type && column->default_value.kind != VTABI_DEFAULT_NONE)
             check_default(p, column, type);
-    } else if (!parse_expression(p, &column->default_value)) {
+    } else if (vtabi_parser_is_at(p, "(")) {
+        column->default_value = (struct vtabi_default){
+            .kind = VTABI_DEFAULT_EXPRESSION, .expression = vtabi_parser_take_expression(p)};
+    } else {
         vtabi_parser_fail(p, BASE_E_INVALID,
                           "column %.*s: DEFAULT must be a constant, CURRENT_TIMESTAMP, or an "
                           "expression in parentheses such as (datetime('now')) or "

@@ -4,7 +4,7 @@
  * The arguments are therefore joined and parsed as one text. Each argument is an option (name =
  * value), the name of an existing table to attach (lab.readings), a column or a constraint. */
 #include "base/json.h"
-#include "model/schema/schema.h"
+#include "model/schema/sql_definition.h"
 #include "vtab/definition/parser.h"
 #include "vtab/definition/times.h"
 #include "vtab/sqlite/value.h"
@@ -72,6 +72,21 @@ static void add_element(struct vtabi_parser *p, struct vtabi_parser start,
     *end = &(**end)->next;
 }
 
+/* Sets the text to store. It is marked if CQL must not write the table. */
+static void set_stored_text(struct vtabi_parser *p, struct base_slice text)
+{
+    if (p->out->is_computed) {
+        struct base_buf marked;
+        base_buf_init_in_arena(&marked, p->arena, p->columns.len_max);
+        VTABI_PARSER_PRINT(p, &marked, MODEL_SQL_COMPUTED_MARK "%.*s", BASE_SLICE_ARG(text));
+        text = base_buf_view(&marked);
+    }
+
+    p->out->stored_text = text;
+    if (!base_utf8_valid(text)) /* DESCRIBE could not return it */
+        p->out->stored_text.len = 0;
+}
+
 /* Parses all arguments, and completes the CQL text and the text to store. */
 static void parse_arguments(struct vtabi_parser *p)
 {
@@ -108,12 +123,10 @@ static void parse_arguments(struct vtabi_parser *p)
                                               .is_stored = stored.len > stored_len};
         add_element(p, start, element, &end);
     }
-    p->out->stored_text = base_buf_view(&stored);
-    if (!base_utf8_valid(p->out->stored_text)) /* DESCRIBE could not return it */
-        p->out->stored_text.len = 0;
     vtabi_finish_uniques(p);
     vtabi_finish_checks(p);
     vtabi_finish_primary_key(p);
+    set_stored_text(p, base_buf_view(&stored));
     if (p->options.len && !p->columns.len)
         vtabi_parser_fail(p, BASE_E_INVALID, ATTACH_SETS_OPTIONS);
     if (p->with.len && !p->columns.len)

@@ -22,8 +22,7 @@ enum vtabi_default_kind {
 struct vtabi_default {
     enum vtabi_default_kind kind;
     struct model_sql_value constant; /* for VTABI_DEFAULT_CONSTANT; never NULL */
-    /* For VTABI_DEFAULT_EXPRESSION: SQL in parentheses that reads no table, and calls only
-     * functions without effects. It may still have a syntax error. */
+    /* For VTABI_DEFAULT_EXPRESSION: untrusted text in parentheses (vtab/table/expressions.h). */
     struct base_slice expression;
 };
 
@@ -64,7 +63,8 @@ struct vtabi_declared_column {
     bool is_replaced; /* CQL has dropped it, and the table's column of that name is a new one */
     uint8_t metric;   /* the enum model_metric of distance_metric=, which declares an index */
     struct vtabi_default default_value;
-    bool has_check; /* in the syntax of either language */
+    struct base_slice generated; /* its untrusted expression, in parentheses, or empty */
+    bool has_check;              /* in the syntax of either language */
     struct vtabi_check *checks;
     const struct model_type *type; /* the result of vtabi_parse_type() */
     int precision;                 /* the first number in the size of the type, or 0 */
@@ -98,6 +98,10 @@ struct vtabi_definition {
     struct base_slice columns, with;
     struct base_slice uniques; /* the UNIQUE constraints, as model_unique_add() lists them */
     size_t unique_count;
+    /* The CHECKs that CQL cannot express, each as `, CONSTRAINT "label" CHECK (expression)`. */
+    struct base_slice checks;
+    bool is_computed; /* it has such a CHECK, or a generated column */
+    bool has_static_or_counter;
     /* The text to store with the CQL table: the arguments without comments, and without the options
      * that concern only the virtual table. It is empty if that is not valid UTF-8. */
     struct base_slice stored_text;

@@ -1,7 +1,6 @@
 /* The definition parser's operations on tokens (parser.h). */
 #include "vtab/definition/parser.h"
 
-#include <ctype.h>
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -161,15 +160,20 @@ void vtabi_parser_put_tokens(struct vtabi_parser *p, struct vtabi_parser start,
     }
 }
 
-bool vtabi_is_quoted(struct base_slice token)
+struct base_slice vtabi_parser_take_expression(struct vtabi_parser *p)
 {
-    return token.len >= 2 && strchr("'\"`[", token.data[0]);
-}
+    const struct vtabi_parser start = *p;
+    vtabi_parser_expect(p, "(");
+    for (int depth = 0; p->token.len && (depth || !vtabi_parser_is_at(p, ")"));) {
+        const struct base_slice token = vtabi_parser_take(p);
+        depth += vtabi_token_is(token, "(") - vtabi_token_is(token, ")");
+    }
+    vtabi_parser_expect(p, ")");
 
-bool vtabi_is_name(struct base_slice token)
-{
-    return vtabi_is_quoted(token) ||
-           (token.len && vtabi_is_word_byte(token.data[0]) && !isdigit(token.data[0]));
+    struct base_buf text;
+    base_buf_init_in_arena(&text, p->arena, TEXT_LEN_MAX);
+    vtabi_parser_put_tokens(p, start, &text);
+    return base_buf_view(&text);
 }
 
 struct base_slice vtabi_parser_unquote(struct vtabi_parser *p, struct base_slice token, bool fold)

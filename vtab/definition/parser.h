@@ -16,7 +16,7 @@ struct vtabi_key_part {
 
 /* A CHECK that has yet to be translated. */
 struct vtabi_check_clause {
-    struct base_slice expression, label;
+    struct base_slice expression, label; /* without the parentheses */
 };
 
 struct vtabi_parser {
@@ -77,13 +77,11 @@ struct base_slice vtabi_parser_unquote(struct vtabi_parser *p, struct base_slice
  * becomes one space. */
 void vtabi_parser_put_tokens(struct vtabi_parser *p, struct vtabi_parser start,
                              struct base_buf *out);
+/* Takes an expression in parentheses, and returns it with them, as vtabi_parser_put_tokens()
+ * spells it. */
+struct base_slice vtabi_parser_take_expression(struct vtabi_parser *p);
 /* Appends formatted text to a buffer. */
 #define VTABI_PARSER_PRINT(p, buf, ...) vtabi_parser_check(p, base_buf_printf(buf, __VA_ARGS__))
-
-/* Returns true if the token is in any of SQLite's four kinds of quotes. */
-bool vtabi_is_quoted(struct base_slice token);
-/* Returns true if the token is quoted, or is a word that does not start with a digit. */
-bool vtabi_is_name(struct base_slice token);
 
 /* options.c. */
 
@@ -117,9 +115,10 @@ void vtabi_finish_uniques(struct vtabi_parser *p);
 
 /* checks.c. */
 
-/* Parses what follows "CHECK (". `name` is the token after CONSTRAINT, or is empty. */
+/* Parses CHECK (expression). `name` is the token after CONSTRAINT, or is empty. */
 void vtabi_parse_check(struct vtabi_parser *p, struct base_slice name);
-/* Adds the checks to their columns. Call it just before vtabi_finish_primary_key(). */
+/* Adds the checks to their columns, or else to p->out->checks. Call it just before
+ * vtabi_finish_primary_key(). */
 void vtabi_finish_checks(struct vtabi_parser *p);
 
 /* types.c: parses a column's type, appends it to p->columns and sets the column's SQL type and

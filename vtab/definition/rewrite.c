@@ -44,11 +44,14 @@ static bool is_reference(enum clause clause, struct base_slice previous, struct 
                          struct base_slice rest)
 {
     const bool starts_blob = rest.len && rest.data[0] == '\'';
+    const struct base_slice next = vtabi_next_token(&rest);
     return clause != CLAUSE_OTHER && vtabi_is_name(token) && !starts_blob &&
-           (clause == CLAUSE_LIST || token.data[0] != '\'') &&
-           !is_one_of(token, "null not in between") &&
-           is_one_of(previous, "( , . < > = + - * / % | & and or not check where") &&
-           !vtabi_token_is(vtabi_next_token(&rest), "(");
+           (token.data[0] != '\'' || (clause == CLAUSE_LIST && is_one_of(previous, "( ,") &&
+                                      is_one_of(next, ") , asc desc collate"))) &&
+           !is_one_of(token, "null not in between case when distinct") &&
+           is_one_of(previous, "( , . < > = + - * / % | & ~ and or not check where is from between "
+                               "case when then else like glob regexp match escape") &&
+           !is_one_of(next, "( .");
 }
 
 /* Returns true if `text`, which starts in `clause`, refers to the column `name`. Unless `out` is
@@ -56,14 +59,16 @@ static bool is_reference(enum clause clause, struct base_slice previous, struct 
 static bool replace_references(struct base_slice text, enum clause clause, struct base_slice name,
                                struct base_slice new_name, struct base_buf *out)
 {
+    const bool is_index = clause == CLAUSE_LIST;
     struct base_slice previous = {0};
     bool is_found = false;
 
     for (int depth = 0; text.len;) {
         const uint8_t *from = text.data;
         const struct base_slice token = vtabi_next_token(&text);
-        const bool matches =
-            is_reference(clause, previous, token, text) && is_token_for(token, name);
+        const bool matches = is_reference(is_index && depth > 1 ? CLAUSE_EXPRESSION : clause,
+                                          previous, token, text) &&
+                             is_token_for(token, name);
         is_found |= matches;
         if (out) {
             base_buf_add(out, from, (size_t)(token.data - from));
@@ -71,9 +76,11 @@ static bool replace_references(struct base_slice text, enum clause clause, struc
         }
 
         depth += vtabi_token_is(token, "(") - vtabi_token_is(token, ")");
-        if (!depth && !matches && is_one_of(token, "key unique by"))
+        if (is_index)
+            clause = depth ? clause : CLAUSE_EXPRESSION;
+        else if (!depth && !matches && is_one_of(token, "key unique by"))
             clause = CLAUSE_LIST;
-        else if (!depth && !matches && is_one_of(token, "check where"))
+        else if (!depth && !matches && is_one_of(token, "check as"))
             clause = CLAUSE_EXPRESSION;
         else if (!depth && (clause == CLAUSE_LIST || is_one_of(token, "default masked constraint")))
             clause = CLAUSE_OTHER;

@@ -56,9 +56,12 @@ static bool is_at_term_end(const struct vtabi_parser *p)
     return vtabi_parser_is_at_end(p) || vtabi_parser_is_at(p, ")");
 }
 
-/* Parses one term of an index. Returns the name of its column, or nothing for an expression. */
-static struct base_slice parse_term(struct vtabi_parser *p, struct vtabi_index *index)
+/* Parses one term of an index. Returns the name of its column, or else nothing, and then adds the
+ * term to `expressions`. */
+static struct base_slice parse_term(struct vtabi_parser *p, struct vtabi_index *index,
+                                    struct base_buf *expressions)
 {
+    const uint8_t *from = p->token.data, *end = from;
     struct base_slice name = {0};
     require(p, !is_at_term_end(p));
     if (vtabi_is_name(p->token))
@@ -71,7 +74,14 @@ static struct base_slice parse_term(struct vtabi_parser *p, struct vtabi_index *
     for (int depth = 0; p->token.len && (depth || !is_at_term_end(p)); name.len = 0) {
         const struct base_slice token = vtabi_parser_take(p);
         depth += vtabi_token_is(token, "(") - vtabi_token_is(token, ")");
+        index->has_collation |= vtabi_token_is(token, "collate");
+        if (depth || !is_at_term_end(p) ||
+            !(vtabi_token_is(token, "asc") || vtabi_token_is(token, "desc")))
+            end = token.data + token.len;
     }
+
+    if (!name.len)
+        VTABI_PARSER_PRINT(p, expressions, ", %.*s", (int)(end - from), (const char *)from);
     return name;
 }
 
@@ -86,7 +96,7 @@ static int parse_body(struct base_arena *arena, struct vtabi_index *index, struc
     require(&p, vtabi_parser_accept(&p, "("));
     const uint8_t *from = p.token.data;
     do {
-        const struct base_slice name = parse_term(&p, index);
+        const struct base_slice name = parse_term(&p, index, &p.columns);
         if (vtabi_parser_check(&p, base_arena_array_reserve(arena, (void **)&index->columns, &cap,
                                                             index->column_count + 1, sizeof name)))
             index->columns[index->column_count++] = name;
@@ -94,6 +104,7 @@ static int parse_body(struct base_arena *arena, struct vtabi_index *index, struc
 
     index->terms = base_slice(from, (size_t)(p.token.data - from));
     index->condition = p.rest;
+    index->expressions = base_buf_view(&p.columns);
     require(&p, vtabi_parser_accept(&p, ")"));
     require(&p, !p.token.len || vtabi_parser_is_at(&p, "where"));
     return p.rc;

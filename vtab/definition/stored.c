@@ -143,6 +143,8 @@ static const char *compare_column(const struct model_table *table,
         return wanted->is_not_null ? "allows NULL" : "is NOT NULL";
     if (wanted->is_autoincrement != (stored && stored->is_autoincrement))
         return wanted->is_autoincrement ? "lacks AUTOINCREMENT" : "has AUTOINCREMENT";
+    if (!base_slice_equal(wanted->generated, stored ? stored->generated : BASE_SLICE_LIT("")))
+        return stored && stored->generated.len ? "has another expression" : "is not generated";
     if (!wanted->has_check && stored && stored->has_check && column && column->check.len)
         return "has a CHECK, which ALTER … DROP CHECK removes";
     return is_same_default(&wanted->default_value, stored ? &stored->default_value : &no_default)
@@ -177,6 +179,7 @@ int vtabi_definition_compare(const struct vtabi_definition *wanted,
          !problem && i < table->column_count; i++) {
         name = table->columns[i].name;
         if ((was_rebuilt || vtabi_definition_find_column(stored, name, 0)) &&
+            !model_sql_is_index_column(&table->columns[i]) &&
             !vtabi_definition_find_column(wanted, name, 0))
             return base_err_set(err, BASE_E_EXISTS,
                                 "table %.*s.%.*s exists with a different definition: column %.*s "
@@ -188,6 +191,8 @@ int vtabi_definition_compare(const struct vtabi_definition *wanted,
     if (problem)
         snprintf(detail, sizeof detail, "column %.*s %s", name.len > 64 ? 64 : (int)name.len,
                  (const char *)name.data, problem);
+    else if (!base_slice_equal(wanted->checks, stored->checks))
+        snprintf(detail, sizeof detail, "it has other CHECK constraints");
     else if (wanted->rejects_duplicates != stored->rejects_duplicates)
         snprintf(detail, sizeof detail, "its primary key %s ON CONFLICT ABORT",
                  stored->rejects_duplicates ? "has" : "lacks");

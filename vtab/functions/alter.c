@@ -14,6 +14,7 @@
 #include "node/query/unique.h"
 #include "vtab/sqlite/statement.h"
 #include "vtab/sqlite/token.h"
+#include "vtab/table/expressions.h"
 #include "vtab/write/write.h"
 
 /* Tables. */
@@ -120,8 +121,7 @@ static int reload(struct vtabi_alter *a)
                               sqlite3_errmsg(a->host->db));
 }
 
-/* Declares the table again, with the transaction's edits, and binds it. */
-static int reopen(struct vtabi_alter *a, const struct vtabi_table_name *name)
+int vtabi_alter_reopen(struct vtabi_alter *a, const struct vtabi_table_name *name)
 {
     BASE_TRY(reload(a));
     BASE_TRY(vtabi_alter_open(a, name));
@@ -317,7 +317,7 @@ static int update_file(struct vtabi_alter *a, const struct vtabi_table_name *nam
     BASE_TRY(base_err_explain(a->err, base_buf_end(&sql), "ringlet_alter"));
 
     BASE_TRY(write_schema_row(a, row, "table", a->table->name, base_buf_view(&sql)));
-    BASE_TRY(reopen(a, name));
+    BASE_TRY(vtabi_alter_reopen(a, name));
     BASE_TRY(vtabi_shadow_drop(a->table, a->err));
     return vtabi_shadow_create(a->table, a->err);
 }
@@ -338,8 +338,7 @@ static int check_new_name(const struct vtabi_alter *a, const struct model_column
                : BASE_OK;
 }
 
-/* Creates the CQL column of `added`, a definition of one column, under a hidden name. */
-static int create_pending_column(struct vtabi_alter *a, struct vtabi_definition added, uint32_t *id)
+int vtabi_alter_create_column(struct vtabi_alter *a, struct vtabi_definition added, uint32_t *id)
 {
     char text[sizeof MODEL_SQL_PENDING_PREFIX + 12] = MODEL_SQL_PENDING_PREFIX;
     base_hex_print(base_slice(vtabi_make_random_uuid().b, 6), text + strlen(text));
@@ -386,16 +385,34 @@ static int add_column(struct vtabi_alter *a, struct vtabi_definition *definition
     if (problem)
         return base_err_set(a->err, BASE_E_INVALID, "%s", problem);
     BASE_TRY(vtabi_try_default(a->table, added.declared, a->err));
+
+    /* In the whole definition, CQL might get a CHECK for a column that is not being added. */
+    const size_t checks_len = definition->checks.len + added.checks.len;
     BASE_TRY(vtabi_definition_add(&a->arena, definition, a->statement.text, a->err));
+    if (definition->checks.len != checks_len)
+        return base_err_set(a->err, BASE_E_INVALID,
+                            "a new column's CHECK cannot compare another column with a constant; "
+                            "rebuild the table");
+    if (added.is_computed || added.has_static_or_counter)
+        BASE_TRY(vtabi_try_expressions(a->table, definition, NULL, a->err));
 
     /* A row that another connection is about to insert would lack the value. */
-    const bool needs_value =
-        added.declared->is_not_null || added.declared->default_value.kind != VTABI_DEFAULT_NONE;
+    const bool needs_value = added.is_computed || added.declared->is_not_null ||
+                             added.declared->default_value.kind != VTABI_DEFAULT_NONE;
     if (needs_value)
         BASE_TRY(vtabi_edits_raise_fence(a->table, a->err));
-    BASE_TRY(create_pending_column(a, added, &id));
+    BASE_TRY(vtabi_alter_create_column(a, added, &id));
     *fill_id = needs_value ? id : 0;
     return BASE_OK;
+}
+
+int vtabi_alter_hide_column(struct vtabi_alter *a, const struct model_column *column)
+{
+    struct base_buf orphan = make_buffer(a);
+    model_sql_put_orphan_name(column->id, column->name, &orphan);
+    BASE_TRY(base_err_explain(a->err, base_buf_end(&orphan), "ringlet_alter"));
+    return vtabi_alter_edit(a, NODE_EDIT_HIDE_COLUMN, column->id, base_buf_view(&orphan),
+                            VTABI_EDIT_PLAIN);
 }
 
 static int drop_column(struct vtabi_alter *a, struct vtabi_definition *definition,
@@ -421,13 +438,9 @@ static int drop_column(struct vtabi_alter *a, struct vtabi_definition *definitio
             "table",
             BASE_SLICE_ARG(name));
 
-    struct base_buf orphan = make_buffer(a);
-    model_sql_put_orphan_name(column->id, column->name, &orphan);
-    BASE_TRY(base_err_explain(a->err, base_buf_end(&orphan), "ringlet_alter"));
     BASE_TRY(vtabi_definition_rename(&a->arena, definition, name, BASE_SLICE_LIT(""), a->err));
     BASE_TRY(move_arrow_type(a, column->name, BASE_SLICE_LIT("")));
-    return vtabi_alter_edit(a, NODE_EDIT_HIDE_COLUMN, column->id, base_buf_view(&orphan),
-                            VTABI_EDIT_PLAIN);
+    return vtabi_alter_hide_column(a, column);
 }
 
 static int rename_column(struct vtabi_alter *a, struct vtabi_definition *definition,
@@ -525,7 +538,7 @@ static int alter_table(struct vtabi_alter *a, const struct vtabi_table_name *nam
     BASE_TRY(check_alterable(a));
     BASE_TRY(vtabi_exec(db, a->err, "SAVEPOINT ringlet_edit"));
     BASE_TRY(node_refresh_schema(link->session, true, a->err));
-    BASE_TRY(reopen(a, name));
+    BASE_TRY(vtabi_alter_reopen(a, name));
 
     if (a->statement.kind == VTABI_REINDEX) {
         BASE_TRY(vtabi_edits_raise_fence(a->table, a->err));
@@ -533,9 +546,9 @@ static int alter_table(struct vtabi_alter *a, const struct vtabi_table_name *nam
     }
     if (a->statement.kind < VTABI_RENAME_TABLE)
         return alter_columns(a, name, text);
-    BASE_TRY(a->statement.kind == VTABI_CREATE_INDEX ? vtabi_alter_create_index(a)
+    BASE_TRY(a->statement.kind == VTABI_CREATE_INDEX ? vtabi_alter_create_index(a, name)
                                                      : vtabi_alter_drop_index(a));
-    return reopen(a, name);
+    return vtabi_alter_reopen(a, name);
 }
 
 static int alter_in_savepoint(struct vtabi_alter *a, const struct vtabi_table_name *name,

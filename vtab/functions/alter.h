@@ -46,6 +46,15 @@ BASE_MUST int vtabi_alter_set_entry(struct vtabi_alter *a, const char *key, stru
 /* Runs a CQL statement at once. `format` is that of sqlite3_mprintf(). */
 BASE_MUST int vtabi_alter_run_cql(struct vtabi_alter *a, const char *format, ...);
 
+/* Declares the table again, with the transaction's edits, and binds it. */
+BASE_MUST int vtabi_alter_reopen(struct vtabi_alter *a, const struct vtabi_table_name *name);
+/* Creates the CQL column of `added`, a definition of one column, under a hidden name. The commit
+ * gives it its own. */
+BASE_MUST int vtabi_alter_create_column(struct vtabi_alter *a, struct vtabi_definition added,
+                                        uint32_t *id);
+/* Adds the edit that drops a column. */
+BASE_MUST int vtabi_alter_hide_column(struct vtabi_alter *a, const struct model_column *column);
+
 /* indexes.c. */
 
 /* Initializes `a`, and opens the table that the arguments (table [, schema]) of the cursor's
@@ -59,7 +68,7 @@ BASE_MUST int vtabi_alter_open_argument(struct vtabi_alter *a,
 BASE_MUST int vtabi_alter_find_index(struct vtabi_alter *a, const char *schema,
                                      const struct vtabi_table_name **out);
 /* These execute the statement on the open table, which must be bound. */
-BASE_MUST int vtabi_alter_create_index(struct vtabi_alter *a);
+BASE_MUST int vtabi_alter_create_index(struct vtabi_alter *a, const struct vtabi_table_name *name);
 BASE_MUST int vtabi_alter_drop_index(struct vtabi_alter *a);
 /* Returns the name of an index that prevents dropping the column, or an empty slice. */
 struct base_slice vtabi_alter_find_dependent_index(const struct vtabi_alter *a,

@@ -1,7 +1,8 @@
 /* ringlet_alter's CREATE INDEX and DROP INDEX, and the table-valued function ringlet_indexes.
  *
  * A table stores its SQL indexes as they were declared. A UNIQUE one is a constraint of the same
- * name (model/schema/unique.h). Any other is served by a CQL index of its first column, which all
+ * name (model/schema/unique.h), with a hidden column for its expressions and its condition
+ * (vtab/table/expressions.h). Any other is served by a CQL index of its first column, which all
  * SQL indexes that start with that column share. It is created unless the column has one or cannot
  * have one, and is dropped with the last of them (vtab/table/edits.c). */
 #include "vtab/functions/alter.h"
@@ -12,7 +13,9 @@
 #include "model/schema/sql_definition.h"
 #include "model/schema/unique.h"
 #include "node/query/owned_tables.h"
+#include "vtab/table/expressions.h"
 #include "vtab/table/unique.h"
+#include "vtab/write/write.h"
 
 /* Finding indexes. */
 
@@ -149,30 +152,61 @@ static int create_cql_index(struct vtabi_alter *a, const struct model_column *co
     return rc;
 }
 
-static int create_unique_index(struct vtabi_alter *a, const uint32_t *ids)
+/* Creates and fills the hidden column for the expressions and the condition of a UNIQUE index. */
+static int create_index_column(struct vtabi_alter *a, const struct vtabi_table_name *name,
+                               uint32_t *id)
 {
     const struct vtabi_index *index = &a->statement.index;
-    bool is_plain = !index->has_collation && !index->condition.len;
+    struct vtabi_definition definition;
+    BASE_TRY(vtabi_definition_parse_stored(&a->arena, a->found, &definition, a->err));
+    BASE_TRY(vtabi_definition_complete(&a->arena, a->schema, a->found, &definition, a->err));
+    BASE_TRY(vtabi_try_expressions(a->table, &definition, index, a->err));
+
+    char *text = sqlite3_mprintf("\"" MODEL_SQL_UNIQUE_PREFIX "%w\" BLOB", index->name.data);
+    const int rc =
+        text ? vtabi_definition_parse_columns(&a->arena, base_slice_str(text), &definition, a->err)
+             : base_err_no_memory(a->err, NULL);
+    sqlite3_free(text);
+    BASE_TRY(rc);
+
+    BASE_TRY(vtabi_alter_create_column(a, definition, id));
+    BASE_TRY(vtabi_alter_reopen(a, name));
+    return vtabi_backfill(a->table, *id, a->err);
+}
+
+/* `term_ids` has the id of each term's column, or 0 for an expression. */
+static int create_unique_index(struct vtabi_alter *a, const struct vtabi_table_name *name,
+                               const uint32_t *term_ids)
+{
+    const struct vtabi_index *index = &a->statement.index;
+    uint32_t *ids = base_arena_alloc(&a->arena, (index->column_count + 1) * sizeof *ids);
+    if (!ids)
+        return base_err_no_memory(a->err, NULL);
+    if (index->has_collation)
+        return base_err_set(a->err, BASE_E_INVALID,
+                            "index %.*s: a UNIQUE index cannot have COLLATE; index an expression "
+                            "such as lower(…)",
+                            BASE_SLICE_ARG(index->name));
+
+    /* vtabi_unique_fail() chooses SQLite's message by the place of the hidden column. */
+    size_t count = 0;
+    BASE_TRY(vtabi_edits_raise_fence(a->table, a->err));
+    if (index->expressions.len)
+        BASE_TRY(create_index_column(a, name, &ids[count++]));
     for (size_t i = 0; i < index->column_count; i++)
-        is_plain &= ids[i] != 0;
-    if (!is_plain)
-        return base_err_set(
-            a->err, BASE_E_INVALID,
-            "index %.*s: a UNIQUE index cannot have an expression, COLLATE or WHERE; "
-            "store the value in a column, with NULL for the rows to exempt, and "
-            "index that",
-            BASE_SLICE_ARG(index->name));
+        if (term_ids[i])
+            ids[count++] = term_ids[i];
+    if (index->condition.len && !index->expressions.len)
+        BASE_TRY(create_index_column(a, name, &ids[count++]));
 
     const bool has_built =
         vtabi_edits_include(a->table->link, NODE_EDIT_ENABLE_UNIQUE, a->found->id);
     uint32_t tag;
-    BASE_TRY(vtabi_edits_raise_fence(a->table, a->err));
-    BASE_TRY(vtabi_unique_build(a->table, index->name, ids, index->column_count, has_built, &tag,
-                                a->err));
+    BASE_TRY(vtabi_unique_build(a->table, index->name, ids, count, has_built, &tag, a->err));
     return vtabi_alter_edit(a, NODE_EDIT_ENABLE_UNIQUE, tag, index->name, VTABI_EDIT_PLAIN);
 }
 
-int vtabi_alter_create_index(struct vtabi_alter *a)
+int vtabi_alter_create_index(struct vtabi_alter *a, const struct vtabi_table_name *name)
 {
     const struct vtabi_index *index = &a->statement.index;
     uint32_t *ids = base_arena_zalloc(&a->arena, index->column_count * sizeof *ids);
@@ -192,7 +226,7 @@ int vtabi_alter_create_index(struct vtabi_alter *a)
         ids[i] = column ? column->id : 0;
     }
 
-    /* SQLite checks the expressions and the condition, although nothing evaluates them. */
+    /* SQLite checks the expressions and the condition, which only a UNIQUE index evaluates. */
     sqlite3_stmt *query;
     BASE_TRY(vtabi_prepare(a->host->db, &query, a->err,
                            "SELECT 1 FROM \"%w\".\"%w\" %.*s ORDER BY %.*s", a->table->schema,
@@ -202,10 +236,10 @@ int vtabi_alter_create_index(struct vtabi_alter *a)
 
     BASE_TRY(store_indexes(a, NULL, index));
     if (index->is_unique)
-        BASE_TRY(create_unique_index(a, ids));
+        BASE_TRY(create_unique_index(a, name, ids));
 
     /* The constraint of a UNIQUE index serves only lookups of all its columns. */
-    return ids[0] && (!index->is_unique || index->column_count > 1)
+    return ids[0] && (!index->is_unique || index->column_count > 1 || index->condition.len)
                ? create_cql_index(a, model_table_column_by_id(a->found, ids[0]))
                : BASE_OK;
 }
@@ -232,6 +266,10 @@ int vtabi_alter_drop_index(struct vtabi_alter *a)
         BASE_TRY(vtabi_edits_raise_fence(a->table, a->err));
         BASE_TRY(vtabi_alter_edit(a, NODE_EDIT_DROP_UNIQUE, unique.tag, name, VTABI_EDIT_PLAIN));
     }
+
+    const struct model_column *hidden = vtabi_find_index_column(a->found, index->name);
+    if (hidden)
+        BASE_TRY(vtabi_alter_hide_column(a, hidden));
     return store_indexes(a, index, NULL);
 }
 

@@ -177,10 +177,11 @@ static int find_cell_slot(struct vtabi_row *row, bool is_static, uint32_t id,
             upto = UINT32_MAX;
             break;
         }
-        upto = cell.column;
+        /* In a row that is being written, a collection's elements follow its tombstone. */
         if (cell.column >= row->binding->id_count ||
             (cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION)))
             continue;
+        upto = cell.column;
         struct vtabi_cell_slot *slot = &row->slots[cell.column];
         if (slot->number != row->number) {
             slot->number = row->number;

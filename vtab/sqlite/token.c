@@ -52,6 +52,17 @@ struct base_slice vtabi_next_token(struct base_slice *text)
     return base_slice(from, (size_t)(to - from));
 }
 
+bool vtabi_is_quoted(struct base_slice token)
+{
+    return token.len >= 2 && strchr("'\"`[", token.data[0]);
+}
+
+bool vtabi_is_name(struct base_slice token)
+{
+    return vtabi_is_quoted(token) ||
+           (token.len && vtabi_is_word_byte(token.data[0]) && !isdigit(token.data[0]));
+}
+
 struct base_slice vtabi_strip_quotes(struct base_slice token)
 {
     const bool is_quoted = token.len >= 2 && !vtabi_is_word_byte(token.data[0]);

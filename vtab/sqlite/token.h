@@ -10,6 +10,10 @@ bool vtabi_is_word_byte(uint8_t c);
 /* Returns the next token and advances *text past it. The token points into the text and includes
  * its quotes. It is empty at the end of the text. */
 struct base_slice vtabi_next_token(struct base_slice *text);
+/* Returns true if the token is in any of SQLite's four kinds of quotes. */
+bool vtabi_is_quoted(struct base_slice token);
+/* Returns true if the token is quoted, or is a word that does not start with a digit. */
+bool vtabi_is_name(struct base_slice token);
 /* Returns the token without its quotes, if it has any. Doubled quotes are not unescaped. */
 struct base_slice vtabi_strip_quotes(struct base_slice token);
 /* Returns true if the token equals `word`, ignoring ASCII case. */

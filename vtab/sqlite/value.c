@@ -338,8 +338,7 @@ int vtabi_compute_partition_token(const struct model_table *table,
 
 /* SQL statements that the extension runs on its host connection. */
 
-/* Converts the connection's current error, keeping the codes on which applications act. */
-static int convert_error(sqlite3 *db, struct base_err *err)
+int vtabi_convert_error(sqlite3 *db, struct base_err *err)
 {
     const int extended = sqlite3_extended_errcode(db), code = extended & 0xff;
     const int rc = extended == SQLITE_BUSY_SNAPSHOT          ? BASE_E_CONFLICT
@@ -364,7 +363,7 @@ int vtabi_exec(sqlite3 *db, struct base_err *err, const char *format, ...)
         return base_err_no_memory(err, NULL);
     const int code = sqlite3_exec(db, sql, NULL, NULL, NULL);
     sqlite3_free(sql);
-    return code == SQLITE_OK ? BASE_OK : convert_error(db, err);
+    return code == SQLITE_OK ? BASE_OK : vtabi_convert_error(db, err);
 }
 
 int vtabi_prepare(sqlite3 *db, sqlite3_stmt **out, struct base_err *err, const char *format, ...)
@@ -378,12 +377,13 @@ int vtabi_prepare(sqlite3 *db, sqlite3_stmt **out, struct base_err *err, const c
         return base_err_no_memory(err, NULL);
     const int code = sqlite3_prepare_v2(db, sql, -1, out, NULL);
     sqlite3_free(sql);
-    return code == SQLITE_OK ? BASE_OK : convert_error(db, err);
+    return code == SQLITE_OK ? BASE_OK : vtabi_convert_error(db, err);
 }
 
 int vtabi_finalize(sqlite3 *db, sqlite3_stmt *statement, int rc, struct base_err *err)
 {
-    return sqlite3_finalize(statement) == SQLITE_OK || rc != BASE_OK ? rc : convert_error(db, err);
+    return sqlite3_finalize(statement) == SQLITE_OK || rc != BASE_OK ? rc
+                                                                     : vtabi_convert_error(db, err);
 }
 
 const char *vtabi_get_schema_name(sqlite3 *db, int i)

@@ -64,6 +64,8 @@ BASE_MUST int vtabi_compute_partition_token(const struct model_table *table,
 /* Returns a NUL-terminated copy to be freed with sqlite3_free, or NULL if memory runs out. */
 char *vtabi_strdup(struct base_slice text);
 
+/* Returns the connection's current error, keeping the codes on which applications act. */
+int vtabi_convert_error(sqlite3 *db, struct base_err *err);
 /* These run or prepare SQL that is formatted as by sqlite3_mprintf. They return BASE_OK or a
  * BASE_E_* code. The caller finalizes a prepared statement. */
 BASE_MUST int vtabi_exec(sqlite3 *db, struct base_err *err, const char *format, ...);

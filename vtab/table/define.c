@@ -6,7 +6,6 @@
  * take `x IS NULL` to be false, although CQL and expiry can leave such a column NULL. */
 #include "model/schema/index_options.h"
 #include "model/schema/sql_definition.h"
-#include "model/sql/column.h"
 #include "node/query/create_table.h"
 #include "vtab/definition/times.h"
 #include "vtab/sqlite/collation.h"
@@ -94,6 +93,11 @@ int vtabi_check_definition(const struct vtabi_table *table,
         base_arena_fini(&arena);
         return BASE_OK;
     }
+    if (rc == BASE_OK && definition->is_computed && !stored.column_count)
+        rc = base_err_set(err, BASE_E_EXISTS,
+                          "table %.*s.%.*s exists without " MODEL_SQL_COMPUTED_FEATURES
+                          "; attach it, and add them with ringlet_alter or a rebuild",
+                          BASE_SLICE_ARG(found->keyspace), BASE_SLICE_ARG(found->name));
     if (rc == BASE_OK)
         rc = vtabi_definition_fit_times(&arena, &wanted, schema, found, err);
 
@@ -202,8 +206,9 @@ int vtabi_load_constraints(struct vtabi_table *table, const struct vtabi_binding
 {
     struct vtabi_definition stored;
     base_arena_reset(&table->constraint_arena);
-    table->follows_stored |=
-        table->attached || table->is_mirrored || vtabi_is_altered(binding->table);
+    table->follows_stored |= table->attached || table->is_mirrored ||
+                             vtabi_is_altered(binding->table) || table->declares_computed ||
+                             model_table_has_computed_mark(binding->table);
     if (!table->follows_stored && binding->unique_count < table->declared_unique_count)
         return base_err_set(
             err, BASE_E_INVALID,
@@ -226,11 +231,19 @@ int vtabi_load_constraints(struct vtabi_table *table, const struct vtabi_binding
                    : NULL;
         table->declared[i].is_not_null = listed && listed->is_not_null;
         table->declared[i].is_autoincrement = listed && listed->is_autoincrement;
+        table->declared[i].generated = listed ? listed->generated : (struct base_slice){0};
         table->declared[i].checks = listed ? listed->checks : NULL;
         table->declared[i].default_value =
             listed ? listed->default_value : (struct vtabi_default){0};
         table->has_not_null |= table->declared[i].is_not_null;
     }
+
+    if (rc == BASE_OK && table->declares_computed && !stored.is_computed &&
+        !vtabi_is_altered(binding->table))
+        return base_err_set(err, BASE_E_INVALID,
+                            "%s: the CQL table lacks the declared " MODEL_SQL_COMPUTED_FEATURES
+                            "; rebuild the table",
+                            table->name);
     return rc;
 }
 
@@ -266,28 +279,6 @@ void vtabi_store_definitions(const struct vtabi_link *link, const char *schema)
     for (struct vtabi_table *table = link->host->tables; table; table = table->next)
         if (table->definition_to_store.len && table->link == link && table->may_use_link)
             vtabi_store_definition(table);
-}
-
-int vtabi_try_default(struct vtabi_table *table, const struct vtabi_declared_column *column,
-                      struct base_err *err)
-{
-    if (column->default_value.kind != VTABI_DEFAULT_EXPRESSION)
-        return BASE_OK;
-
-    sqlite3_stmt *query;
-    int rc = vtabi_prepare(table->host->db, &query, err, "SELECT %.*s",
-                           BASE_SLICE_ARG(column->default_value.expression));
-    if (rc == BASE_OK && sqlite3_step(query) == SQLITE_ROW && column->type &&
-        sqlite3_column_type(query, 0) != SQLITE_NULL) {
-        struct model_sql_value value;
-        vtabi_value_get(sqlite3_column_value(query, 0), &value);
-        rc = model_sql_to_column(column->type, &value, &table->writer.value, err);
-    }
-
-    rc = vtabi_finalize(table->host->db, query, rc, err);
-    return rc == BASE_OK ? rc
-                         : base_err_wrap(err, rc, "column %.*s: invalid DEFAULT",
-                                         BASE_SLICE_ARG(column->written_name));
 }
 
 /* Vector indexes. */

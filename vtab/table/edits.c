@@ -244,7 +244,8 @@ static bool is_obsolete(const struct vtabi_edits *e, const struct model_table *t
                         const struct model_column *column, bool is_committed)
 {
     const bool is_pending = model_sql_has_prefix(column->name, MODEL_SQL_PENDING_PREFIX);
-    if (!model_sql_is_hidden_column(column) || !node_can_drop_column(table, column))
+    if (!model_sql_is_hidden_column(column) || model_sql_is_index_column(column) ||
+        !node_can_drop_column(table, column))
         return false;
 
     for (const struct record *r = e->records; r < e->records + e->count; r++) {

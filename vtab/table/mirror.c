@@ -159,8 +159,11 @@ static char *format_arguments(sqlite3 *db, const struct model_table *table)
 {
     const struct base_slice definition = model_table_get_sql_definition(table),
                             options = get_entry(table, NODE_SQL_OPTIONS_KEY);
-    char *text = sqlite3_mprintf("(%.*s%s%.*s)", BASE_SLICE_ARG(definition),
-                                 options.len ? ", " : "", BASE_SLICE_ARG(options));
+    const size_t from = model_table_has_computed_mark(table) ? strlen(MODEL_SQL_COMPUTED_MARK) : 0;
+    const struct base_slice listed =
+        from ? base_slice(definition.data + from, definition.len - from) : definition;
+    char *text = sqlite3_mprintf("(%.*s%s%.*s)", BASE_SLICE_ARG(listed), options.len ? ", " : "",
+                                 BASE_SLICE_ARG(options));
     if (!text)
         return NULL;
 

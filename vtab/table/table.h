@@ -139,6 +139,7 @@ struct vtabi_host {
     bool confined;          /* by vtab_confine: SQL can reach only the default link */
     bool is_listing_tables; /* prevents recursion in access.c */
     bool has_stale_plans;   /* a prepared statement may have a plan that cannot run */
+    bool is_in_expression;  /* an expression of a definition is calling a function of the host */
     /* The connection's default consistency levels (BASE_CL_*). */
     int consistency, serial_consistency;
     bool unlogged; /* transactions are written as unlogged batches; set by ringlet_batch() */
@@ -181,6 +182,8 @@ struct vtabi_binding {
     uint64_t key_layout;
     struct vtabi_unique *uniques; /* the UNIQUE constraints (unique.h), newest first */
     size_t unique_count;
+    bool is_computed;                  /* see model_table_is_computed() */
+    struct vtabi_evaluator *evaluator; /* NULL until a write needs it (expressions.h) */
     struct admin_replicas
         *replicas;           /* for EXPLAIN QUERY PLAN; NULL if not fetched or unavailable */
     bool replicas_requested; /* fetching `replicas` has been tried */
@@ -256,9 +259,10 @@ struct vtabi_table {
     bool allows_filtering; /* allow_filtering=1 */
     /* last_write_wins=1 is in the arguments; or in them or the stored definition */
     bool declares_last_write_wins, last_write_wins;
-    bool rejects_duplicates;                /* the primary key has ON CONFLICT ABORT */
-    size_t declared_unique_count;           /* the UNIQUE constraints in the arguments */
-    bool has_not_null;                      /* some column is NOT NULL */
+    bool rejects_duplicates;      /* the primary key has ON CONFLICT ABORT */
+    size_t declared_unique_count; /* the UNIQUE constraints in the arguments */
+    bool declares_computed;       /* the arguments have a generated column or a general CHECK */
+    bool has_not_null;            /* some column is NOT NULL */
     struct vtabi_declared_column *declared; /* the user columns with their types and collations */
     int column_count;                       /* number of user columns */
     int first_user_column;                  /* declared index of the first user column */
@@ -424,10 +428,6 @@ BASE_MUST int vtabi_load_constraints(struct vtabi_table *table, const struct vta
 bool vtabi_store_definition(struct vtabi_table *table);
 /* Does the same for all tables of the database `schema` that use the link. */
 void vtabi_store_definitions(const struct vtabi_link *link, const char *schema);
-/* Returns INVALID if SQLite cannot evaluate the DEFAULT expression of a new column, or if the
- * result is no value of the column's type. */
-BASE_MUST int vtabi_try_default(struct vtabi_table *table,
-                                const struct vtabi_declared_column *column, struct base_err *err);
 /* Creates the vector indexes that a new definition declares, unless its CQL table has them. Returns
  * EXISTS if one of them has another metric, or the error of CREATE INDEX. */
 BASE_MUST int vtabi_create_declared_indexes(const struct vtabi_table *table, struct base_err *err);
@@ -599,7 +599,8 @@ bool vtabi_txn_checks_read(struct vtabi_link *link, const struct model_table *sc
 static inline bool vtabi_table_is_blind(const struct vtabi_table *table)
 {
     return (table->last_write_wins || table->host->last_write_wins) &&
-           !table->binding->table->options.transactional && !table->binding->unique_count;
+           !table->binding->table->options.transactional && !table->binding->unique_count &&
+           !table->binding->is_computed;
 }
 /* Returns true if the transaction has read a table of a cluster while others could write it. The
  * reads of a statement that writes the same table do not count, because its writes are checked. */

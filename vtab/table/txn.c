@@ -451,7 +451,7 @@ static bool is_checked(void *arg, const struct model_table *schema)
     if (node_is_standalone(link->node) || model_table_has_counters(schema))
         return false;
     if (schema->options.transactional || model_table_is_claims(schema) ||
-        model_table_has_uniques(schema))
+        model_table_has_uniques(schema) || model_table_is_computed(schema))
         return true;
 
     for (const struct vtabi_table *table = link->host->tables; table; table = table->next)

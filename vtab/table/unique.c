@@ -74,7 +74,12 @@ int vtabi_unique_fail(const struct vtabi_table *table, const struct model_unique
     const struct vtabi_binding *binding = table->binding;
     struct base_buf names;
     base_buf_init(&names, VTABI_BUF_MAX);
-    for (size_t i = 0; i < unique->column_count; i++) {
+
+    /* The hidden column of an index comes first if it has an expression, and otherwise last. */
+    if (model_sql_is_index_column(unique->columns[0]))
+        base_buf_addf(&names, "index '%.*s'", BASE_SLICE_ARG(unique->name));
+    for (size_t i = 0; i < unique->column_count && !model_sql_is_index_column(unique->columns[i]);
+         i++) {
         const struct model_column *column = unique->columns[i];
         const int declared = binding->declared_by_id[column->id];
         const struct base_slice name =

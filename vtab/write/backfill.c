@@ -1,4 +1,4 @@
-/* Gives the existing rows the default of a column that ALTER TABLE has added (write.h).
+/* Gives the existing rows the default or the derived value of a new column (write.h).
  *
  * Each value gets the timestamp and the expiry time of its row. The row therefore keeps its
  * writetime and its ttl, and any later write or deletion prevails. Only a transaction that has
@@ -12,6 +12,7 @@
 #include "base/consistency.h"
 #include "model/row/mutation.h"
 #include "model/row/times.h"
+#include "model/schema/sql_definition.h"
 #include "node/query/edits.h"
 
 #define BATCH_BYTES (64u << 10)
@@ -19,6 +20,7 @@
 struct backfill {
     struct vtabi_write w; /* its writer holds the serialized default and the unsent mutations */
     const struct model_column *column;
+    bool has_default;
     const char *problem; /* why no row may exist, or NULL */
     bool is_in_transaction, has_written;
     size_t mutation_count;
@@ -31,8 +33,9 @@ static void note_part(struct vtabi_write *w, int64_t ts, int64_t expires_s)
 }
 
 /* Sets the times of the write to those of the row's other columns. Returns false if the row needs
- * no write, because the first pass has given it a value with that expiry time. */
-static bool adopt_row_times(struct backfill *b, const struct model_row *head)
+ * no write, because it has `value` with that expiry time. A value without data is NULL. */
+static bool adopt_row_times(struct backfill *b, const struct model_row *head,
+                            struct base_slice value)
 {
     struct vtabi_write *w = &b->w;
     struct model_cell cell;
@@ -46,7 +49,7 @@ static bool adopt_row_times(struct backfill *b, const struct model_row *head)
         const int64_t expires_s =
             cell.flags & MODEL_CELL_EXPIRING ? cell.local_s : MODEL_EXPIRY_NEVER;
         if (model_cell_is_live(&cell) && cell.column == b->column->id)
-            present_s = expires_s;
+            present_s = b->has_default || base_slice_equal(cell.value, value) ? expires_s : 0;
         else if (model_cell_is_live(&cell))
             note_part(w, cell.ts, expires_s);
     }
@@ -55,7 +58,7 @@ static bool adopt_row_times(struct backfill *b, const struct model_row *head)
      * may redate them, so this write takes its place in their order. */
     if (b->is_in_transaction && b->has_written)
         w->ts = node_table_timestamp(w->table->link->node, w->schema->id);
-    return w->expires_s && w->expires_s != present_s;
+    return w->expires_s && (value.data ? w->expires_s != present_s : present_s >= 0);
 }
 
 static int send_mutations(struct backfill *b)
@@ -86,14 +89,25 @@ static int fill_row(struct backfill *b, const struct model_live_row *live)
         return BASE_OK;
     if (!model_row_decode(live->row, &head))
         return BASE_E_CORRUPT;
-    if (!adopt_row_times(b, &head))
+
+    struct base_slice value = {0};
+    if (b->has_default)
+        value = buffers->value.len ? base_buf_view(&buffers->value) : BASE_SLICE_LIT("");
+    if (b->w.binding->is_computed) {
+        /* The transaction may have corrected the row, so the second pass decides. */
+        const int rc = vtabi_compute_row(&b->w, live, b->column, value);
+        if (rc != BASE_OK)
+            return rc == BASE_E_INVALID && b->has_written && !b->is_in_transaction ? BASE_OK : rc;
+        value = b->w.derived_values[b->column->id];
+    }
+    if (!adopt_row_times(b, &head, value))
         return BASE_OK;
 
     base_buf_reset(&buffers->row);
     BASE_TRY(model_row_begin(&row, &buffers->row, b->w.ts));
     if (head.originals.len)
         BASE_TRY(model_row_put_originals(&row, head.originals));
-    BASE_TRY(vtabi_put_value(&b->w, &row, b->column, base_buf_view(&buffers->value)));
+    BASE_TRY(vtabi_put_value_or_null(&b->w, &row, b->column, value));
     model_row_end(&row);
 
     BASE_TRY(model_mutation_put_row(&buffers->mutation, b->w.schema->id, live->pkey, live->ckey,
@@ -128,11 +142,14 @@ static int fill_rows(void *arg, struct base_err *err)
 static int prepare_value(struct backfill *b, int column)
 {
     struct vtabi_write *w = &b->w;
-    const struct vtabi_default *clause = &vtabi_get_declaration(w->table, b->column)->default_value;
+    const struct vtabi_declared_column *declared = vtabi_get_declaration(w->table, b->column);
+    const struct vtabi_default *clause = &declared->default_value;
     struct model_check_term term;
-    base_buf_reset(&w->w->value);
+    b->has_default = clause->kind != VTABI_DEFAULT_NONE;
+    if (!b->has_default && (declared->generated.len || !declared->is_not_null))
+        return BASE_OK;
 
-    if (clause->kind == VTABI_DEFAULT_NONE)
+    if (!b->has_default)
         b->problem = "Cannot add a NOT NULL column with default value NULL";
     else if (clause->kind != VTABI_DEFAULT_CONSTANT)
         b->problem = "Cannot add a column with non-constant default";
@@ -160,10 +177,10 @@ static bool has_written(const struct vtabi_table *table)
     return table->link->has_cql_write;
 }
 
-int vtabi_backfill(struct vtabi_table *table, uint32_t column_id, struct base_err *err)
+static int backfill(struct vtabi_table *table, uint32_t column_id, struct base_err *err)
 {
     const struct vtabi_link *link = table->link;
-    const struct vtabi_binding *binding = table->binding;
+    struct vtabi_binding *binding = table->binding;
     struct backfill b = {.w = {.table = table,
                                .binding = binding,
                                .schema = binding->table,
@@ -173,7 +190,9 @@ int vtabi_backfill(struct vtabi_table *table, uint32_t column_id, struct base_er
                          .column = model_table_column_by_id(binding->table, column_id),
                          .has_written = has_written(table)};
     base_buf_reset(&table->writer.mutation);
-    BASE_TRY(prepare_value(&b, binding->declared_by_id[column_id]));
+    base_buf_reset(&table->writer.value);
+    if (!model_sql_is_index_column(b.column))
+        BASE_TRY(prepare_value(&b, binding->declared_by_id[column_id]));
 
     /* A standalone transaction has no limit unless its table has one of these properties. Its
      * snapshot would not show the first pass. */
@@ -189,4 +208,13 @@ int vtabi_backfill(struct vtabi_table *table, uint32_t column_id, struct base_er
 
     b.is_in_transaction = true;
     return fill_rows(&b, err);
+}
+
+int vtabi_backfill(struct vtabi_table *table, uint32_t column_id, struct base_err *err)
+{
+    /* A function of the host may read the table, and so bind it again. */
+    struct vtabi_binding *binding = vtabi_binding_acquire(table->binding);
+    const int rc = backfill(table, column_id, err);
+    vtabi_binding_release(binding);
+    return rc;
 }

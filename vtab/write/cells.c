@@ -224,6 +224,40 @@ bool vtabi_is_assigned(const struct vtabi_write *w, int column)
     return has_differed ? *has_differed : differs;
 }
 
+/* Returns INVALID if the statement gives a value to a hidden column that a vector adds. */
+static int check_no_search_column_assigned(const struct vtabi_write *w)
+{
+    const struct vtabi_table *table = w->table;
+    for (int i = table->hidden[VTABI_K][0]; i >= 0 && i < table->row_image_column; i++)
+        if ((i < table->first_user_column || i >= table->first_user_column + table->column_count) &&
+            (w->insert ? sqlite3_value_type(w->argv[i]) != SQLITE_NULL : vtabi_is_assigned(w, i)))
+            return base_err_set(w->err, BASE_E_INVALID,
+                                "%s: the hidden columns distance, k, search_effort and NAME_blob "
+                                "cannot be written; the vector column itself accepts a BLOB",
+                                table->name);
+    return BASE_OK;
+}
+
+int vtabi_check_assignable(const struct vtabi_write *w)
+{
+    for (int i = 0; i < w->table->column_count; i++) {
+        int column = i + w->table->first_user_column;
+        if (!w->binding->columns[column] && vtabi_is_assigned(w, column) &&
+            sqlite3_value_type(w->argv[column]) != SQLITE_NULL)
+            return vtabi_wrap_write_error(
+                w, column, base_err_set(w->err, BASE_E_INVALID, "the column was dropped"));
+
+        if (w->table->declared[i].generated.len &&
+            (w->insert ? sqlite3_value_type(w->argv[column]) != SQLITE_NULL
+                       : vtabi_is_assigned(w, column)))
+            return base_err_set(w->err, BASE_E_INVALID, "cannot %s generated column \"%.*s\"%s",
+                                w->insert ? "INSERT into" : "UPDATE",
+                                BASE_SLICE_ARG(vtabi_column_name(w->table, column)),
+                                w->insert ? "; list the other columns, or give it NULL" : "");
+    }
+    return check_no_search_column_assigned(w);
+}
+
 bool vtabi_takes_default(const struct vtabi_write *w, int column)
 {
     const struct vtabi_table *table = w->table;
@@ -237,19 +271,26 @@ bool vtabi_takes_default(const struct vtabi_write *w, int column)
                                           vtabi_column_name(table, column)) == VTABI_SOURCE_NONE;
 }
 
+void vtabi_apply_affinity(const struct vtabi_write *w, int column, sqlite3_value *in,
+                          struct model_sql_value *out)
+{
+    if (w->table->declared[column - w->table->first_user_column].format == VTABI_FORMAT_NUMBER)
+        vtabi_value_get_numeric(in, out);
+    else
+        vtabi_value_get(in, out);
+
+    /* Comparisons convert a REAL to SQLite's text, so a write must store that text too. */
+    if (out->kind == MODEL_SQL_REAL && vtabi_write_get_column(w, column) &&
+        model_type_is_textual(vtabi_write_get_column(w, column)->type))
+        *out = (struct model_sql_value){.kind = MODEL_SQL_TEXT, .bytes = vtabi_value_get_text(in)};
+}
+
 void vtabi_get_new_value(struct vtabi_write *w, int column, struct model_sql_value *out)
 {
     const struct vtabi_declared_column *declared =
         &w->table->declared[column - w->table->first_user_column];
-    if (declared->format == VTABI_FORMAT_NUMBER)
-        vtabi_value_get_numeric(w->argv[column], out);
-    else
-        vtabi_value_get(w->argv[column], out);
-    /* Comparisons convert a REAL to SQLite's text, so a write must store that text too. */
-    if (out->kind == MODEL_SQL_REAL && vtabi_write_get_column(w, column) &&
-        model_type_is_textual(vtabi_write_get_column(w, column)->type))
-        *out = (struct model_sql_value){.kind = MODEL_SQL_TEXT,
-                                        .bytes = vtabi_value_get_text(w->argv[column])};
+    vtabi_apply_affinity(w, column, w->argv[column], out);
+
     /* A CSV file has an empty field for NULL, which an import passes as empty text. */
     if (out->kind == MODEL_SQL_TEXT && out->bytes.len == 0 && w->insert &&
         !model_type_is_textual(vtabi_write_get_column(w, column)->type))
@@ -331,6 +372,12 @@ int vtabi_put_value(struct vtabi_write *w, struct model_row_builder *row,
     return is_multicell ? put_collection(w, row, c, cell) : model_row_put_cell(row, &cell);
 }
 
+int vtabi_put_value_or_null(struct vtabi_write *w, struct model_row_builder *row,
+                            const struct model_column *c, struct base_slice value)
+{
+    return value.data ? vtabi_put_value(w, row, c, value) : put_null(w, row, c);
+}
+
 /* Writes the increment that changes a counter from the value that the statement read to `count`. */
 static int put_counter(struct vtabi_write *w, struct model_row_builder *row, int column,
                        uint64_t count, bool *wrote)
@@ -410,8 +457,8 @@ static int put_columns(struct vtabi_write *w, struct model_row_builder *row,
     return BASE_OK;
 }
 
-/* Writes all columns of one kind. Those that the statement does not assign are copied from w->old,
- * even if they were added after the virtual table was declared. */
+/* Writes all columns of one kind. Those that the statement does not assign are derived, or copied
+ * from w->old, even if they were added after the virtual table was declared. */
 static int put_all_columns(struct vtabi_write *w, struct model_row_builder *row,
                            enum model_column_kind kind, bool *wrote)
 {
@@ -420,8 +467,13 @@ static int put_all_columns(struct vtabi_write *w, struct model_row_builder *row,
         const int column = w->binding->declared_by_id[id];
         if (!c || c->kind != kind)
             continue;
-        BASE_TRY(column >= 0 && vtabi_is_assigned(w, column) ? put_column(w, row, column, wrote)
-                                                             : copy_cells(w, row, c, wrote));
+
+        if (w->is_derived && w->is_derived[id])
+            BASE_TRY(vtabi_put_value_or_null(w, row, c, w->derived_values[id]));
+        else if (column >= 0 && vtabi_is_assigned(w, column))
+            BASE_TRY(put_column(w, row, column, wrote));
+        else if (w->old)
+            BASE_TRY(copy_cells(w, row, c, wrote));
     }
     return BASE_OK;
 }
@@ -459,7 +511,7 @@ int vtabi_build_static_row(struct vtabi_write *w, bool *wrote)
     return BASE_OK;
 }
 
-int vtabi_build_row(struct vtabi_write *w, enum vtabi_extent extent, bool *wrote)
+static int build_row(struct vtabi_write *w, enum vtabi_extent extent, bool *wrote)
 {
     const bool is_whole = extent != VTABI_ASSIGNED_COLUMNS;
     struct model_row_builder row;
@@ -473,13 +525,30 @@ int vtabi_build_row(struct vtabi_write *w, enum vtabi_extent extent, bool *wrote
             &row, (struct model_deletion){w->ts - 1, vtabi_write_get_now_s(w)}));
     if (w->w->originals.len)
         BASE_TRY(model_row_put_originals(&row, base_buf_view(&w->w->originals)));
-    BASE_TRY(is_whole && w->old ? put_all_columns(w, &row, MODEL_COLUMN_REGULAR, wrote)
-                                : put_columns(w, &row, MODEL_COLUMN_REGULAR, wrote));
+    BASE_TRY(is_whole && (w->old || w->is_derived)
+                 ? put_all_columns(w, &row, MODEL_COLUMN_REGULAR, wrote)
+                 : put_columns(w, &row, MODEL_COLUMN_REGULAR, wrote));
     model_row_end(&row);
     BASE_TRY(model_index_check_row(w->schema, base_buf_view(&w->w->row), w->err));
     if (!*wrote)
         base_buf_reset(&w->w->row);
     return BASE_OK;
+}
+
+int vtabi_build_row(struct vtabi_write *w, enum vtabi_extent extent, bool *wrote)
+{
+    if (BASE_LIKELY(!w->binding->is_computed) || extent == VTABI_ASSIGNED_COLUMNS)
+        return build_row(w, extent, wrote);
+
+    /* The expressions see a first version of the row. The second replaces the stored row, so that
+     * no merge can mix it with the cells of another write. */
+    w->is_derived = NULL;
+    BASE_TRY(build_row(w, VTABI_WHOLE_ROW, wrote));
+    const struct model_live_row live = {.pkey = base_buf_view(&w->w->pkey),
+                                        .ckey = base_buf_view(&w->w->ckey),
+                                        .row = base_buf_view(&w->w->row)};
+    BASE_TRY(vtabi_compute_row(w, &live, NULL, (struct base_slice){0}));
+    return build_row(w, VTABI_REPLACING_ROW, wrote);
 }
 
 int vtabi_build_row_deletion(struct vtabi_write *w)

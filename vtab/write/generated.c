@@ -2,6 +2,7 @@
  * (docs/decisions/0110), and the results of DEFAULT expressions. */
 #include "vtab/write/write.h"
 
+#include "vtab/table/expressions.h"
 #include "vtab/table/sequence.h"
 
 /* Each retry takes a key that was unused a moment earlier, so only a rival can make it fail. */
@@ -96,8 +97,7 @@ static int replace_arguments(struct vtabi_write *w, sqlite3_stmt *query)
     return BASE_OK;
 }
 
-/* One statement computes all defaults of the row, so that they agree on the time. It is not kept,
- * because applications finalize the statements that they find on their connection. */
+/* One statement computes all defaults of the row, so that they agree on the time. */
 int vtabi_compute_defaults(struct vtabi_write *w)
 {
     char *sql = NULL;
@@ -110,14 +110,19 @@ int vtabi_compute_defaults(struct vtabi_write *w)
     if (!sql)
         return BASE_OK;
 
-    sqlite3 *db = w->table->host->db;
-    sqlite3_stmt *query;
-    int rc = vtabi_prepare(db, &query, w->err, "%z", sql);
+    struct vtabi_evaluator *evaluator;
+    sqlite3_stmt *query = NULL;
+    int rc = vtabi_get_evaluator(w->table, w->binding, &evaluator, w->err);
+    if (rc == BASE_OK)
+        rc = vtabi_prepare(evaluator->db, &query, w->err, "%s", sql);
+    sqlite3_free(sql);
     if (rc == BASE_OK && sqlite3_step(query) == SQLITE_ROW)
         rc = replace_arguments(w, query);
 
-    rc = vtabi_finalize(db, query, rc, w->err);
-    return rc == BASE_OK ? rc : base_err_wrap(w->err, rc, "%s: DEFAULT", w->table->name);
+    if (query && (rc = vtabi_finalize(evaluator->db, query, rc, w->err)) == BASE_OK)
+        return rc;
+    vtabi_discard_evaluator(w->binding); /* the application may yet register a missing function */
+    return base_err_wrap(w->err, rc, "%s: DEFAULT", w->table->name);
 }
 
 void vtabi_free_defaults(struct vtabi_write *w)

@@ -9,7 +9,7 @@
  * 2. INSERT writes the row marker and the non-NULL values. UPDATE writes only the cells that SET
  *    names, with the expiry time of the row that the scan found. An UPDATE that sets ttl reads the
  *    row again and writes all of it. So does an UPDATE of the key, which also deletes the old row
- *    (docs/decisions/0082).
+ *    (docs/decisions/0082), and any UPDATE of a computed table (docs/decisions/0118).
  * 3. UPDATE ... FROM is recognized by the new key argument, which a plain UPDATE leaves unchanged.
  *    It needs the help of vtab/sqlite/update_from.h, and a savepoint of our own, because SQLite
  *    opens none for it. If SQLite knows a user column as the primary key, a plain UPDATE of that
@@ -59,6 +59,7 @@ static int check_not_null(struct vtabi_write *w)
     for (int i = 0; w->table->has_not_null && i < w->table->column_count; i++) {
         const int column = i + w->table->first_user_column;
         if (w->table->declared[i].is_not_null && w->binding->columns[column] &&
+            !w->table->declared[i].generated.len &&
             !(w->insert && column == w->table->sql_key_column &&
               strcmp(w->table->declared[i].sql_type, "INTEGER") == 0) &&
             vtabi_is_assigned(w, column) && vtabi_is_new_value_null(w, column))
@@ -125,7 +126,7 @@ bool vtabi_is_conditional_insert(const struct vtabi_write *w)
     return w->generated_key ||
            (w->insert && w->conflict != SQLITE_REPLACE &&
             (w->conflict != SQLITE_ABORT || w->table->rejects_duplicates || w->is_from_changeset ||
-             w->binding->unique_count || has_reserved_key(w)));
+             w->binding->unique_count || w->binding->is_computed || has_reserved_key(w)));
 }
 
 /* Sets the write's consistency level from the value of the hidden column. */
@@ -406,32 +407,6 @@ static bool is_static_insert(struct vtabi_write *w)
     return true;
 }
 
-/* Returns INVALID if the statement assigns a non-NULL value to a dropped column. */
-static int check_no_dropped_column_assigned(const struct vtabi_write *w)
-{
-    for (int i = 0; i < w->table->column_count; i++) {
-        int column = i + w->table->first_user_column;
-        if (!w->binding->columns[column] && vtabi_is_assigned(w, column) &&
-            sqlite3_value_type(w->argv[column]) != SQLITE_NULL)
-            return fail_column(w, column, "the column was dropped");
-    }
-    return BASE_OK;
-}
-
-/* Returns INVALID if the statement gives a value to a hidden column that a vector adds. */
-static int check_no_search_column_assigned(const struct vtabi_write *w)
-{
-    const struct vtabi_table *table = w->table;
-    for (int i = table->hidden[VTABI_K][0]; i >= 0 && i < table->row_image_column; i++)
-        if ((i < table->first_user_column || i >= table->first_user_column + table->column_count) &&
-            (w->insert ? sqlite3_value_type(w->argv[i]) != SQLITE_NULL : vtabi_is_assigned(w, i)))
-            return base_err_set(w->err, BASE_E_INVALID,
-                                "%s: the hidden columns distance, k, search_effort and NAME_blob "
-                                "cannot be written; the vector column itself accepts a BLOB",
-                                table->name);
-    return BASE_OK;
-}
-
 /* Returns INVALID if INSERT OR REPLACE would erase the value of a column that was added after the
  * connection declared the table. Even `REPLACE ... SELECT *` cannot supply such a value. */
 static int check_replaceable(struct vtabi_write *w)
@@ -476,8 +451,7 @@ static int insert(struct vtabi_write *w)
             w->err, BASE_E_INVALID,
             "%s: cannot insert into ringlet_key: it is derived from the primary key",
             w->table->name);
-    BASE_TRY(check_no_dropped_column_assigned(w));
-    BASE_TRY(check_no_search_column_assigned(w));
+    BASE_TRY(vtabi_check_assignable(w));
     BASE_TRY(vtabi_check_counter_insert(w));
     BASE_TRY(check_not_null(w));
     BASE_TRY(set_consistency(w));
@@ -751,7 +725,8 @@ static int update_old_row(struct vtabi_write *w, struct base_slice pkey, struct 
                             "%s: Cassandra cannot change only the scale of a decimal key; assign "
                             "the key as it is stored",
                             w->table->name);
-    const bool is_whole = (w->has_ttl || changes_scale) && !model_table_has_counters(w->schema);
+    const bool is_whole = (w->has_ttl || changes_scale || w->binding->is_computed) &&
+                          !model_table_has_counters(w->schema);
     return update_in_place(w, pkey, ckey, is_whole ? VTABI_WHOLE_ROW : VTABI_ASSIGNED_COLUMNS);
 }
 
@@ -873,8 +848,7 @@ static int update_row(struct vtabi_write *w, sqlite3_value *old_key, sqlite3_val
         BASE_TRY(prepare_update_from(w, base_slice(pkey.data, pkey.len + ckey.len), &is_repeated));
     if (!is_repeated)
         BASE_TRY(check_not_replaced(w, base_slice(pkey.data, pkey.len + ckey.len)));
-    BASE_TRY(check_no_dropped_column_assigned(w));
-    BASE_TRY(check_no_search_column_assigned(w));
+    BASE_TRY(vtabi_check_assignable(w));
     if (!is_repeated)
         BASE_TRY(check_not_null(w));
     BASE_TRY(set_consistency(w));
@@ -882,7 +856,8 @@ static int update_row(struct vtabi_write *w, sqlite3_value *old_key, sqlite3_val
     if (is_repeated)
         return BASE_OK;
     w->has_ttl = vtabi_get_hidden_value(w, VTABI_TTL) != NULL;
-    if (w->has_ttl || assigns_key_column(w) || has_lossy_clustering(w->schema))
+    if (w->has_ttl || assigns_key_column(w) || has_lossy_clustering(w->schema) ||
+        w->binding->is_computed)
         return update_after_read(w, pkey, ckey);
     BASE_TRY(vtabi_set_write_times(w));
     return update_in_place(w, pkey, ckey, VTABI_ASSIGNED_COLUMNS);
@@ -921,7 +896,12 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
      * replaces the old value. */
     *rowid = sqlite3_last_insert_rowid(table->host->db);
     base_err_clear(&err);
-    int rc = vtabi_table_bind(table, &err);
+    int rc =
+        table->host->is_in_expression
+            ? base_err_set(&err, BASE_E_INVALID,
+                           "%s: a function in a table's definition cannot write a Ringlet table",
+                           table->name)
+            : vtabi_table_bind(table, &err);
     if (rc == BASE_OK && !table->wrote)
         rc = vtabi_txn_check_cluster_alias(table, &err);
     if (rc != BASE_OK)
@@ -940,6 +920,9 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
         (w.insert && (rc = vtabi_check_insert(&w)) != BASE_OK))
         return vtabi_report_status(vtab, rc, &err);
     base_buf_reset(&w.w->mutation);
+
+    /* A function of the host may read the table, and so bind it again. */
+    struct vtabi_binding *binding = vtabi_binding_acquire(table->binding);
     if (argc == 1)
         rc = delete_row(&w, argv[0]);
     else if (w.insert && (rc = vtabi_compute_defaults(&w)) == BASE_OK)
@@ -947,6 +930,7 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
     else if (!w.insert && (rc = update_row(&w, argv[0], argv[1])) != BASE_OK)
         undo_update_from(&w);
     vtabi_free_defaults(&w);
+    vtabi_binding_release(binding);
     table->link->has_updated = true;
     if (rc == BASE_OK)
         return SQLITE_OK;

@@ -9,7 +9,7 @@
 /* The state of one xUpdate call. */
 struct vtabi_write {
     struct vtabi_table *table;
-    const struct vtabi_binding *binding;
+    struct vtabi_binding *binding;
     const struct model_table *schema;
     struct vtabi_writer *w; /* the table's scratch buffers */
     sqlite3_value **argv;   /* the new row's values by declared column; NULL for DELETE */
@@ -33,6 +33,9 @@ struct vtabi_write {
     struct base_slice old_pkey;             /* UPDATE: the partition of the row */
     struct base_slice state;                /* UPDATE: see vtabi_row_put_state() */
     struct vtabi_current_time current_time; /* for DEFAULT CURRENT_TIMESTAMP */
+    /* The results of vtabi_compute_row() by column id, or NULL. A value without data is NULL. */
+    const struct base_slice *derived_values;
+    const bool *is_derived;
     struct base_err *err;
     int sqlite_rc; /* if not 0, overrides the SQLite result code derived from the error */
 };
@@ -46,8 +49,14 @@ static inline const struct model_column *vtabi_write_get_column(const struct vta
 
 /* Returns true if the statement gives the declared column a value. */
 bool vtabi_is_assigned(const struct vtabi_write *w, int column);
+/* Returns INVALID if the statement assigns a generated column or a hidden one that a vector adds,
+ * or gives a dropped column a value. An INSERT may give any of them NULL. */
+BASE_MUST int vtabi_check_assignable(const struct vtabi_write *w);
 /* Returns true if the default of this user column would replace a NULL. */
 bool vtabi_takes_default(const struct vtabi_write *w, int column);
+/* Converts a value as SQLite would for the affinity of this user column. */
+void vtabi_apply_affinity(const struct vtabi_write *w, int column, sqlite3_value *in,
+                          struct model_sql_value *out);
 /* Returns the value to write to an assigned user column that has not been dropped. This is the
  * statement's value, except that an INSERT treats empty text for a non-text type as NULL, and that
  * the default replaces NULL if an INSERT omits it, or under OR REPLACE if it is NOT NULL. */
@@ -66,6 +75,9 @@ int64_t vtabi_write_get_now_s(struct vtabi_write *w);
  * Returns INVALID if the latter is unknown. */
 BASE_MUST int vtabi_put_value(struct vtabi_write *w, struct model_row_builder *row,
                               const struct model_column *c, struct base_slice value);
+/* Works like vtabi_put_value(), but adds a tombstone if `value` has no data. */
+BASE_MUST int vtabi_put_value_or_null(struct vtabi_write *w, struct model_row_builder *row,
+                                      const struct model_column *c, struct base_slice value);
 /* How much of a row a write contains. A whole row has a row marker (its primary key liveness), and
  * in an UPDATE also the unassigned values of w->old. */
 enum vtabi_extent {
@@ -74,7 +86,9 @@ enum vtabi_extent {
     VTABI_REPLACING_ROW, /* a whole row, with a tombstone for the one that has its key */
 };
 /* These build w->w->row or w->w->static_row. They set *wrote, and leave the buffer empty if there
- * is nothing to write. They return INVALID if a value is invalid or its expiry time is unknown. */
+ * is nothing to write. They return INVALID if a value is invalid or its expiry time is unknown. A
+ * whole row of a computed table needs its keys in the writer, and can fail like
+ * vtabi_compute_row(). */
 BASE_MUST int vtabi_build_row(struct vtabi_write *w, enum vtabi_extent extent, bool *wrote);
 BASE_MUST int vtabi_build_static_row(struct vtabi_write *w, bool *wrote);
 /* These build the tombstones for a row, and for a partition's static values. */
@@ -108,11 +122,20 @@ BASE_MUST int vtabi_retire_key(const struct vtabi_write *w, struct base_slice pk
 BASE_MUST int vtabi_compute_defaults(struct vtabi_write *w);
 void vtabi_free_defaults(struct vtabi_write *w);
 
+/* computed.c. */
+
+/* Evaluates the expressions of a computed table on `live`, in which the column `added`, unless it
+ * is NULL, is taken to have `added_value`. Sets w->derived_values, which includes that value and is
+ * valid until the next call. Returns INVALID if an expression fails or its result does not fit its
+ * column, and also sets w->sqlite_rc if the row violates a constraint. */
+BASE_MUST int vtabi_compute_row(struct vtabi_write *w, const struct model_live_row *live,
+                                const struct model_column *added, struct base_slice added_value);
+
 /* backfill.c. */
 
-/* Gives every row of the bound table the default of a column that the transaction has added. The
- * table must be fenced. If there is a row, and the column has no constant default that passes its
- * CHECK, returns INVALID with SQLite's message. */
+/* Gives every row of the bound table the default or the derived value of a column that the
+ * transaction has added. The table must be fenced. Returns INVALID, with SQLite's message, if a row
+ * would violate a constraint or need a default that is not constant. */
 BASE_MUST int vtabi_backfill(struct vtabi_table *table, uint32_t column_id, struct base_err *err);
 
 /* insert_checks.c. */
@@ -136,8 +159,9 @@ BASE_MUST int vtabi_submit_with_claims(struct vtabi_write *w, size_t count);
 /* update.c: implements xUpdate. */
 
 /* Returns true for INSERT OR IGNORE, OR FAIL and OR ROLLBACK, and for a plain INSERT if the primary
- * key has ON CONFLICT ABORT or the table has a UNIQUE constraint. The session extension too needs
- * the error, to report a conflict. A generated key is always inserted conditionally. */
+ * key has ON CONFLICT ABORT or the table has a UNIQUE constraint or is computed. The session
+ * extension too needs the error, to report a conflict. A generated key is always inserted
+ * conditionally. */
 bool vtabi_is_conditional_insert(const struct vtabi_write *w);
 /* Returns the constraint error for a primary key that exists, with SQLite's message. */
 int vtabi_fail_duplicate_key(struct vtabi_write *w);

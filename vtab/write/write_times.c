@@ -56,9 +56,9 @@ static bool is_selected(const struct vtabi_table *table, const char *column)
  * and only the statement's text distinguishes it from an omitted column (docs/decisions/0111). */
 static bool selects_ttl(struct vtabi_table *table)
 {
-    table->may_default_ttl =
-        table->may_default_ttl || (!is_selected(table, "ringlet_ttl") &&
-                                   !(table->hidden[VTABI_TTL][1] >= 0 && is_selected(table, "ttl")));
+    table->may_default_ttl = table->may_default_ttl ||
+                             (!is_selected(table, "ringlet_ttl") &&
+                              !(table->hidden[VTABI_TTL][1] >= 0 && is_selected(table, "ttl")));
     return !table->may_default_ttl;
 }
 
@@ -101,12 +101,15 @@ static int set_writetime(struct vtabi_write *w)
     if (!w->has_writetime)
         return BASE_OK;
 
-    if (w->schema->options.transactional || w->binding->unique_count)
+    if (w->schema->options.transactional || w->binding->unique_count || w->binding->is_computed)
         return base_err_set(w->err, BASE_E_INVALID,
                             "%s.writetime: a %s orders writes by their commits; "
                             "remove writetime, and compare a version column instead",
                             w->table->name,
-                            w->binding->unique_count ? "table with UNIQUE" : "transactional table");
+                            w->binding->unique_count ? "table with UNIQUE"
+                            : w->binding->is_computed
+                                ? "table with a generated column or a general CHECK"
+                                : "transactional table");
     if (!get_integer(value, &w->ts) || w->ts <= MODEL_TS_UNKNOWN)
         return base_err_set(w->err, BASE_E_INVALID, "%s.writetime: must be microseconds since 1970",
                             w->table->name);

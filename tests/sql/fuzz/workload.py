@@ -3,6 +3,7 @@ import random
 import re
 
 from alterations import Alterations
+from computed import ComputedTable
 from keys import KeyTable
 from migrations import Migrations
 from queries import Source
@@ -59,6 +60,7 @@ class Workload:
         self.vectors = VectorTable(seed) if not self.wide and not self.schema.disconnects else None
         self.keys = KeyTable(seed, harness) if not features.uses_cql and not self.schema.disconnects else None
         self.unique = UniqueTable(seed, harness, features) if self.keys else None
+        self.computed = ComputedTable(seed, harness) if self.keys else None
         has_alterations = not features.uses_cql and seed % 2 == 1 and not self.schema.disconnects
         self.alterations = Alterations(random.Random(f"alterations {seed}"), harness) if has_alterations else None
         self.remembered = []
@@ -124,6 +126,7 @@ class Workload:
         if self.keys:
             yield from self.keys.generate()
             yield from self.unique.generate()
+            yield from self.computed.generate()
         if self.alterations:
             yield from self.alterations.run(ALTERATION_STEPS)
         if self.wide:
