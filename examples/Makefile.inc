@@ -16,6 +16,21 @@ EXTRA_DIST += \
 	examples/namesakes/namesakes.py \
 	examples/payments/README.md \
 	examples/payments/payments.py \
+	examples/polls/README.md \
+	examples/polls/manage.py \
+	examples/polls/polls/__init__.py \
+	examples/polls/polls/admin.py \
+	examples/polls/polls/migrations/0001_initial.py \
+	examples/polls/polls/migrations/__init__.py \
+	examples/polls/polls/models.py \
+	examples/polls/polls/settings.py \
+	examples/polls/polls/templates/polls/question_detail.html \
+	examples/polls/polls/templates/polls/question_list.html \
+	examples/polls/polls/templates/polls/question_results.html \
+	examples/polls/polls/urls.py \
+	examples/polls/polls/views.py \
+	examples/polls/requirements.txt \
+	examples/polls/run.py \
 	examples/reading/README.md \
 	examples/reading/manage.py \
 	examples/reading/reading/__init__.py \

@@ -21,6 +21,7 @@ PARTS = {
         "examples/everyday/README",
         "examples/payments/README",
         "examples/chat/README",
+        "examples/polls/README",
         "examples/reading/README",
         "examples/recommendations/README",
         "examples/search/README",

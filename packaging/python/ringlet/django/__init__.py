@@ -7,5 +7,6 @@ cluster's URL with a keyspace.
 """
 
 from ringlet.django.options import TableOptions
+from ringlet.django.transaction import Conflict, RetryMiddleware, UnknownOutcome, retry
 
-__all__ = ["TableOptions"]
+__all__ = ["Conflict", "RetryMiddleware", "TableOptions", "UnknownOutcome", "retry"]

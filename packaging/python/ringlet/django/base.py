@@ -1,5 +1,6 @@
 """Connections and cursors."""
 
+import contextlib
 import datetime
 import decimal
 import os
@@ -9,13 +10,13 @@ from itertools import chain
 
 from django.apps import apps
 from django.core.exceptions import ImproperlyConfigured
-from django.db import IntegrityError, transaction
+from django.db import IntegrityError
 from django.db.backends.sqlite3 import base as sqlite
 from django.db.models import Exists, OuterRef, QuerySet
 from django.utils.asyncio import async_unsafe
 
 import ringlet
-from ringlet.django import ddl, pool
+from ringlet.django import ddl, pool, transaction
 from ringlet.django.client import DatabaseClient
 from ringlet.django.creation import DatabaseCreation
 from ringlet.django.features import DatabaseFeatures
@@ -44,16 +45,15 @@ def _decimal_type(field):
     return f"{name}({field['max_digits']},{field['decimal_places']})"
 
 
-class Cursor(Database.Cursor):
+class Cursor(transaction.Cursor):
     """Takes Django's placeholders, and sends schema changes to the store."""
 
-    in_cluster = False
     convert_query = sqlite.SQLiteCursorWrapper.convert_query
 
     def execute(self, query, params=None):
         if params is not None:
             query = self.convert_query(query, param_names=list(params) if isinstance(params, Mapping) else None)
-        return super().execute(ddl.translate(query, self.in_cluster), () if params is None else params)
+        return super().execute(ddl.translate(query, self.db.in_cluster), () if params is None else params)
 
     def executemany(self, query, param_list):
         param_list = list(param_list)
@@ -61,7 +61,7 @@ class Cursor(Database.Cursor):
         return super().executemany(self.convert_query(query, param_names=names), param_list)
 
 
-class DatabaseWrapper(sqlite.DatabaseWrapper):
+class DatabaseWrapper(transaction.TransactionMixin, sqlite.DatabaseWrapper):
     # The vendor remains "sqlite", which selects the SQL of Django's functions and of other applications'.
     display_name = "Ringlet"
     is_ringlet = True
@@ -96,6 +96,7 @@ class DatabaseWrapper(sqlite.DatabaseWrapper):
     def get_new_connection(self, conn_params):
         self._pool_key = (conn_params, self.init_commands, os.getpid())
         if connection := pool.take(self._pool_key):
+            self._refresh(connection)
             return connection
 
         connection = ringlet.connect(**conn_params)
@@ -110,6 +111,16 @@ class DatabaseWrapper(sqlite.DatabaseWrapper):
                 "Run dumpdata with that backend. Then choose a new NAME for Ringlet, and run migrate and loaddata"
             )
         return connection
+
+    def _refresh(self, connection):
+        """Follow the migrations of the cluster's other clients. After a failure, the next statement reports the cause."""
+        if self.in_cluster and connection:
+            with contextlib.suppress(Database.Error):
+                connection.execute("SELECT ringlet_refresh()").fetchall()
+
+    def close_if_unusable_or_obsolete(self):
+        super().close_if_unusable_or_obsolete()
+        self._refresh(self.connection)
 
     def _close(self):
         """Return the connection to the pool. An unfinished query would hold its snapshot in the next request."""
@@ -128,7 +139,7 @@ class DatabaseWrapper(sqlite.DatabaseWrapper):
 
     def create_cursor(self, name=None):
         cursor = self.connection.cursor(factory=Cursor)
-        cursor.in_cluster = self.in_cluster
+        cursor.db = self
         self._cursors.add(cursor)
         return cursor
 
@@ -143,11 +154,6 @@ class DatabaseWrapper(sqlite.DatabaseWrapper):
     def _start_transaction_under_autocommit(self):
         self.unchecked_tables.clear()
         super()._start_transaction_under_autocommit()
-
-    def atomically(self, function):
-        """Return the result of a function whose statements stand for a single one."""
-        with transaction.atomic(using=self.alias, savepoint=False):
-            return function()
 
     # Foreign keys are not enforced, but loaddata and TestCase can check them by the models.
 

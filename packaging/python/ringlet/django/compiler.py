@@ -1,19 +1,80 @@
-"""Replaces the clauses RETURNING and ON CONFLICT, which SQLite does not support on a virtual table."""
+"""Replaces the clauses FOR UPDATE, RETURNING and ON CONFLICT, which SQLite does not support on a virtual table."""
 
+import contextlib
 import copy
 from itertools import chain
 
-from django.db import OperationalError
-from django.db.models import AutoField, UniqueConstraint
+from django.db import NotSupportedError, OperationalError
+from django.db.models import AutoField, UniqueConstraint, Value
 from django.db.models.constants import OnConflict
 from django.db.models.expressions import DatabaseDefault
 from django.db.models.sql import compiler
-from django.db.models.sql.compiler import SQLAggregateCompiler, SQLCompiler, SQLDeleteCompiler  # noqa: F401
+from django.db.models.sql.compiler import SQLAggregateCompiler, SQLDeleteCompiler  # noqa: F401
+from django.db.models.sql.constants import CURSOR, MULTI, SINGLE
+
+from ringlet.sqlite import error_code
+
+
+class SQLCompiler(compiler.SQLCompiler):
+    """Implements select_for_update(). In a cluster, it selects the key of each row too, and passes it to ringlet_lock.
+
+    An embedded transaction is serializable, so it needs nothing more.
+    """
+
+    locked_tables = None  # while the query runs, the table of each key that follows the selected columns
+
+    def as_sql(self, with_limits=True, with_col_aliases=False):
+        query = self.query
+        sql = super().as_sql(with_limits, with_col_aliases)
+        if query.select_for_update and self.connection.in_cluster:
+            if query.subquery or with_col_aliases or query.combinator or query.distinct or query.group_by or self.qualify:
+                raise NotSupportedError(
+                    "In a cluster, select_for_update() cannot be used in a subquery, or with union(), distinct(), "
+                    "aggregates or a filter on a window function."
+                )
+        return sql
+
+    def get_extra_select(self, order_by, select):
+        columns = super().get_extra_select(order_by, select)
+        if self.locked_tables is None:
+            return columns
+
+        chosen = {name.strip('"') for name in self.get_select_for_update_of_arguments()}
+        for alias, table in self.query.alias_map.items():
+            if self.query.alias_refcount[alias] and (not chosen or alias.strip('"') in chosen):
+                self.locked_tables.append(table.table_name.strip('"'))
+                columns.append((Value(None), (f"{self.connection.ops.quote_name(alias)}.ringlet_key", []), None))
+        return columns
+
+    def execute_sql(self, result_type=MULTI, *args, **kwargs):
+        db = self.connection
+        if not self.query.select_for_update or self.query.explain_info or result_type not in (MULTI, SINGLE):
+            return super().execute_sql(result_type, *args, **kwargs)
+        if not db.get_autocommit() and not db.connection.in_transaction:  # sqlite3 would begin only at the first write
+            db.query(f"BEGIN {db.transaction_mode or ''}")
+        if not db.in_cluster:
+            return super().execute_sql(result_type, *args, **kwargs)
+
+        self.locked_tables = []
+        with super().execute_sql(CURSOR) or contextlib.nullcontext() as cursor:
+            rows = cursor.fetchall() if cursor else []
+
+        try:
+            for lock in dict.fromkeys(chain.from_iterable(zip(self.locked_tables, row[self.col_count :]) for row in rows)):
+                db.query("SELECT ringlet_lock(%s, %s)", lock)
+        except OperationalError as error:
+            if error_code(error) == 1:  # SQLITE_ERROR: a refusal, not a conflict or an unavailable replica
+                raise NotSupportedError(*error.args) from error
+            raise
+
+        rows = [row[: self.col_count] for row in rows]
+        return [rows] if result_type == MULTI else next(iter(rows), None)
 
 
 class SQLUpdateCompiler(compiler.SQLUpdateCompiler):
     def as_sql(self):
         self.connection.unchecked_tables.add(self.query.get_meta().db_table)
+        self.query.select_for_update = False  # the subquery of a join would inherit it
         return super().as_sql()
 
 

@@ -13,6 +13,9 @@ class DatabaseFeatures(sqlite.DatabaseFeatures):
     supports_aggregate_order_by_clause = ringlet.sqlite_version_info >= (3, 44)
     test_db_allows_multiple_connections = True
 
+    # A lock is checked at COMMIT, so a query cannot know who else has it, as nowait and skip_locked would need.
+    has_select_for_update = has_select_for_update_of = has_select_for_no_key_update = True
+
     # A partition cannot refer to another one.
     supports_foreign_keys = False
     can_introspect_foreign_keys = False

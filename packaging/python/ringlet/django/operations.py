@@ -1,10 +1,16 @@
 """The SQL in which Ringlet differs from SQLite."""
 
+from django.db import NotSupportedError
 from django.db.backends.sqlite3 import operations as sqlite
 
 
 class DatabaseOperations(sqlite.DatabaseOperations):
     compiler_module = "ringlet.django.compiler"
+
+    def for_update_sql(self, nowait=False, skip_locked=False, of=(), no_key=False):
+        if nowait or skip_locked:
+            raise NotSupportedError("Ringlet supports neither NOWAIT nor SKIP LOCKED.")
+        return "/* FOR UPDATE */"  # the compiler takes the locks
 
     def integer_field_range(self, internal_type):
         return (-32768, 32767) if internal_type == "SmallIntegerField" else super().integer_field_range(internal_type)
