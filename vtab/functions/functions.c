@@ -847,10 +847,6 @@ static int errcode_function(struct call *call, struct base_err *err)
     return BASE_OK;
 }
 
-#ifndef SQLITE_RESULT_SUBTYPE
-#define SQLITE_RESULT_SUBTYPE 0x001000000
-#endif
-
 /* Which SQL may call a function. A connection that vtab_confine() has restricted to one directory
  * or cluster has only the functions marked ANY_SQL. */
 enum trust_level {

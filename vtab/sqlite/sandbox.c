@@ -119,8 +119,9 @@ int vtabi_sandbox_open(sqlite3 *host, bool *is_calling, sqlite3 **out, struct ba
         next = list->next;
         list->host = host;
         list->is_calling = is_calling;
-        if (sqlite3_create_function_v2(*out, list->name, list->argc, SQLITE_UTF8 | list->flags,
-                                       list, call_host, NULL, NULL, sqlite3_free) != SQLITE_OK)
+        if (sqlite3_create_function_v2(*out, list->name, list->argc,
+                                       SQLITE_UTF8 | SQLITE_RESULT_SUBTYPE | list->flags, list,
+                                       call_host, NULL, NULL, sqlite3_free) != SQLITE_OK)
             rc = BASE_E_NOMEM;
     }
     return base_err_explain(err, rc, "list the connection's functions");

@@ -11,6 +11,11 @@ struct model_table;
 
 #define VTABI_BUF_MAX ((size_t)1 << 30) /* SQLite's own limit on a value is below this */
 
+/* A function that returns JSON needs this flag, which the headers before SQLite 3.45 lack. */
+#ifndef SQLITE_RESULT_SUBTYPE
+#define SQLITE_RESULT_SUBTYPE 0x001000000
+#endif
+
 /* Converts an SQLite value. Text and blobs in `out` are borrowed from `in`. */
 void vtabi_value_get(sqlite3_value *in, struct model_sql_value *out);
 /* Handles the most common cases of vtabi_value_get() followed by model_value_from_sql(): ASCII text

@@ -69,8 +69,8 @@ static int init_evaluator(struct vtabi_evaluator *e, struct vtabi_host *host, st
     base_arena_init(&e->row_arena);
     BASE_TRY(vtabi_sandbox_open(host->db, &host->is_in_expression, &e->db, err));
 
-    return sqlite3_create_function(e->db, "ringlet_store", 2, flags, e, store_function, NULL,
-                                   NULL) == SQLITE_OK &&
+    return sqlite3_create_function(e->db, "ringlet_store", 2, flags | SQLITE_RESULT_SUBTYPE, e,
+                                   store_function, NULL, NULL) == SQLITE_OK &&
                    sqlite3_create_function(e->db, "ringlet_encode", -1, flags, NULL,
                                            encode_function, NULL, NULL) == SQLITE_OK
                ? BASE_OK
