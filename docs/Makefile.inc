@@ -40,6 +40,7 @@ dist_doc_DATA = \
 	docs/secure-cluster.md \
 	docs/security.md \
 	docs/sql.md \
+	docs/sqlalchemy.md \
 	docs/testing.md \
 	docs/tools.md \
 	docs/transactions.md \

@@ -36,6 +36,7 @@ include tests/upgrade/Makefile.inc
 include tests/drivers/Makefile.inc
 include tests/dashboard/Makefile.inc
 include tests/dataframes/Makefile.inc
+include tests/sqlalchemy/Makefile.inc
 include tests/linearizability/Makefile.inc
 include tests/transactions/Makefile.inc
 include tests/soak/Makefile.inc

@@ -263,6 +263,8 @@ static void parse_column_constraints(struct vtabi_parser *p, struct vtabi_declar
         } else if (vtabi_parser_accept(p, "distance_metric =")) {
             parse_metric(p, column);
             metric_count++;
+        } else if (vtabi_parser_accept(p, "hidden")) {
+            column->is_hidden = true;
         } else if (vtabi_parser_accept(p, "static")) {
             is_static = true;
         } else if (vtabi_parser_is_at(p, "masked")) {

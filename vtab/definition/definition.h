@@ -58,6 +58,7 @@ struct vtabi_declared_column {
     size_t key_position; /* its place in the primary key, counted from 1; 0 outside the key */
     bool is_sql_key;     /* SQLite knows this column, instead of a hidden one, as the primary key */
     bool is_not_null;
+    bool is_hidden;  /* SELECT *, and an INSERT without a list of columns, omit it */
     bool is_integer; /* its type is spelled INTEGER, so it is generated if it is the whole key */
     bool is_autoincrement;
     bool is_replaced; /* CQL has dropped it, and the table's column of that name is a new one */

@@ -492,7 +492,8 @@ static void declare_user_column(const struct vtabi_declared_column *column, stru
         column->written_type.len ? column->written_type : base_slice_str(column->sql_type);
     base_buf_record(sql, model_put_quoted(sql, vtabi_get_sql_name(column)));
     /* The type is quoted, because SQLite's grammar allows only numbers in its parentheses. */
-    base_buf_addf(sql, " \"%.*s\" COLLATE %s%s, ", BASE_SLICE_ARG(type), column->collation,
+    base_buf_addf(sql, " \"%.*s%s\" COLLATE %s%s, ", BASE_SLICE_ARG(type),
+                  column->is_hidden ? " HIDDEN" : "", column->collation,
                   column->is_sql_key ? " PRIMARY KEY" : "");
 }
 
@@ -625,9 +626,9 @@ static char *format_type(const struct vtabi_declared_column *column)
 {
     const struct base_slice name = vtabi_get_sql_name(column);
     if (column->source_type.len)
-        return sqlite3_mprintf("\"%.*w\" %.*s%s", BASE_SLICE_ARG(name),
-                               BASE_SLICE_ARG(column->source_type),
-                               column->is_sql_key ? " PRIMARY KEY" : "");
+        return sqlite3_mprintf(
+            "\"%.*w\" %.*s%s%s", BASE_SLICE_ARG(name), BASE_SLICE_ARG(column->source_type),
+            column->is_hidden ? " HIDDEN" : "", column->is_sql_key ? " PRIMARY KEY" : "");
     if (column->is_vector)
         return sqlite3_mprintf(VECTOR_TYPE);
     return strcmp(column->sql_type, "TEXT") == 0

@@ -266,9 +266,15 @@ bool vtabi_takes_default(const struct vtabi_write *w, int column)
          model_check_is_not_null(vtabi_write_get_column(w, column))))
         return true;
 
+    if (!w->insert)
+        return false;
+
     /* SQLite passes an omitted column as NULL (docs/decisions/0111). */
-    return w->insert && vtabi_find_source(table->host->db, table->name,
-                                          vtabi_column_name(table, column)) == VTABI_SOURCE_NONE;
+    const enum vtabi_source source =
+        vtabi_find_source(table->host->db, table->name, vtabi_column_name(table, column));
+    return source == VTABI_SOURCE_NONE ||
+           (source == VTABI_SOURCE_POSITION &&
+            table->declared[column - table->first_user_column].is_hidden);
 }
 
 void vtabi_apply_affinity(const struct vtabi_write *w, int column, sqlite3_value *in,

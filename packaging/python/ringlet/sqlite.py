@@ -25,8 +25,7 @@ def _choose() -> Any:
     return pysqlite3
 
 
-#: The DB-API module that `connect` uses: `sqlite3` if it can load extensions, otherwise `pysqlite3`. Catch its
-#: exceptions, and pass it to SQLAlchemy as `create_engine(…, module=ringlet.dbapi)`.
+#: The DB-API module that `connect` uses: `sqlite3` if it can load extensions, otherwise `pysqlite3`. Catch its exceptions.
 dbapi: Any = _choose()
 
 

@@ -7,7 +7,7 @@ import sys
 import pandas
 import pytest
 import ringlet
-from sqlalchemy import Column, Float, MetaData, String, Table, create_engine, event, insert, select
+from sqlalchemy import Column, Float, MetaData, String, Table, create_engine, insert, select
 
 KEYSPACE = (
     """SELECT ringlet_cql('CREATE KEYSPACE lab WITH replication = {''class'': ''SimpleStrategy'', ''replication_factor'': 1}')"""
@@ -86,8 +86,7 @@ def test_apsw():
 
 @pytest.fixture
 def engine(tmp_path):
-    engine = create_engine(f"sqlite:///{tmp_path}/app.db", module=ringlet.dbapi)
-    event.listen(engine, "connect", lambda connection, record: ringlet.load(connection))
+    engine = create_engine(f"ringlet:///{tmp_path}/app.db")
     with engine.begin() as connection:
         connection.exec_driver_sql(KEYSPACE)
         connection.exec_driver_sql(TABLE)
