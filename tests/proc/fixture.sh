@@ -164,6 +164,19 @@ install_once() (
 # arguments of one `pip install`.
 use_venv() { python=$cache/$1/bin/python; install_once "$1" create_venv "${@:2}"; }
 use_apsw() { use_venv apsw-3.55.0.0 "--only-binary :all: apsw==3.55.0.0"; } # its wheel has a recent, strict SQLite
+# use_django VERSION: sets $python to an interpreter with that release. Django 6 needs a newer Python than Debian's.
+use_django() {
+    [[ $1 == 6.* ]] || { use_venv "django-$1" "--no-compile Django==$1"; return; }
+    python=$cache/django-$1/env/bin/python
+    install_once pip-24.0 create_pip && install_once "django-$1" create_django_6 "$1"
+}
+create_django_6() { micromamba create -q -y -p "$PWD/env" -c conda-forge python=3.12 pip && env/bin/pip install -q "Django==$1"; }
+# assemble_package: puts the Python package in $tmp as the wheel has it, with the binaries of this build.
+assemble_package() {
+    cp -r "$source/packaging/python/ringlet" "$tmp" && rm -rf "$tmp/ringlet/native" &&
+        mkdir -p "$tmp"/ringlet/native/{bin,lib/ringlet} && ln -s "$ringlet" "$tmp/ringlet/native/bin" &&
+        ln -s "$build/ringlet.so" "$tmp/ringlet/native/lib/ringlet"
+}
 create_venv() {
     local packages
     install_once pip-24.0 create_pip || return

@@ -23,6 +23,7 @@ class DatabaseFeatures(sqlite.DatabaseFeatures):
 
     # Every node must sort and compare a value in the same way, so a column cannot have a collation of its host.
     supports_collation_on_charfield = supports_collation_on_textfield = False
+    test_collations = dict.fromkeys(["ci", "cs", "non_default", "swedish_ci", "virtual"])
 
     # SQLite refuses UPDATE … RETURNING on a virtual table. Django then reads the value when it is first used.
     can_return_rows_from_update = False
@@ -30,5 +31,3 @@ class DatabaseFeatures(sqlite.DatabaseFeatures):
     @cached_property
     def django_test_skips(self):
         return {**super().django_test_skips}
-
-    supports_expression_defaults = supports_stored_generated_columns = supports_virtual_generated_columns = False  # TEMP
