@@ -198,10 +198,14 @@ static struct base_slice qualify_type_name(struct vtabi_parser *p, const struct 
     if (type->kind == MODEL_TYPE_TIMEUUID)
         name = BASE_SLICE_LIT("UUID");
     base_buf_init_in_arena(&out, p->arena, p->columns.len_max);
-    /* ActiveRecord cannot reflect a type that has "timestamp" in parentheses. */
-    const bool is_timestamp = type->kind == MODEL_TYPE_TIMESTAMP;
-    VTABI_PARSER_PRINT(p, &out, "%s%s%.*s%s", vtabi_sql_type(type), is_timestamp ? " " : "(",
-                       BASE_SLICE_ARG(name), is_timestamp ? "" : ")");
+
+    /* Python's sqlite3 chooses a converter by the first word. ActiveRecord cannot reflect a type
+     * that has "timestamp" in parentheses. */
+    if (type->kind == MODEL_TYPE_DATE || type->kind == MODEL_TYPE_TIME)
+        VTABI_PARSER_PRINT(p, &out, "%.*s TEXT", BASE_SLICE_ARG(name));
+    else
+        VTABI_PARSER_PRINT(p, &out, type->kind == MODEL_TYPE_TIMESTAMP ? "%s %.*s" : "%s(%.*s)",
+                           vtabi_sql_type(type), BASE_SLICE_ARG(name));
     return has_affinity_of(base_buf_view(&out), type) ? base_buf_view(&out) : BASE_SLICE_LIT("");
 }
 

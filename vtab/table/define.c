@@ -67,7 +67,7 @@ static struct vtabi_declared_column describe_column(const struct model_table *sc
             declared.source_type = BASE_SLICE_LIT("DATETIME(6)");
             declared.format = VTABI_FORMAT_DATETIME;
         } else if (sql_type == &model_sql_time_us) {
-            declared.written_type = BASE_SLICE_LIT("TEXT(TIME)");
+            declared.written_type = BASE_SLICE_LIT("TIME TEXT");
             declared.source_type = BASE_SLICE_LIT("TIME(6)");
         } else {
             declared.type = NULL;

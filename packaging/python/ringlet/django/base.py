@@ -65,7 +65,8 @@ class DatabaseWrapper(transaction.TransactionMixin, sqlite.DatabaseWrapper):
     # The vendor remains "sqlite", which selects the SQL of Django's functions and of other applications'.
     display_name = "Ringlet"
     is_ringlet = True
-    data_types = {**sqlite.DatabaseWrapper.data_types, "DecimalField": _decimal_type}
+    # Ringlet's SMALLINT has 16 bits, whereas Django assumes that all integers of SQLite have 64.
+    data_types = {**sqlite.DatabaseWrapper.data_types, "DecimalField": _decimal_type, "SmallIntegerField": "smallinteger"}
 
     Database = Database
     SchemaEditorClass = DatabaseSchemaEditor

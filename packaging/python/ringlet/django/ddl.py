@@ -15,7 +15,10 @@ _FLAGS = re.IGNORECASE | re.DOTALL
 _SCHEMA_STATEMENT = re.compile(rf"{_SPACE}*((?:CREATE|ALTER|DROP\s+INDEX)\b.*)", _FLAGS)
 _CREATE_TABLE = re.compile(rf"CREATE\s+TABLE\s+((?:IF\s+NOT\s+EXISTS\s+)?{_NAME})\s*\((.*)\)[^()]*", _FLAGS)
 _ALTERATION = re.compile(r"ALTER|DROP|CREATE\s+(?:UNIQUE\s+)?INDEX", _FLAGS)
-_PORTABLE = re.compile(rf"CREATE\s+(?:TEMP|VIRTUAL\s+TABLE\s.*?\bUSING\s+ringlet\b)", _FLAGS)
+_PORTABLE = re.compile(r"CREATE\s+(?:TEMP|VIRTUAL\s+TABLE\s.*?\bUSING\s+ringlet\b)", _FLAGS)
+
+#: A table without a key gets this one. A migration that replaces a model's key has such a table in between.
+_HIDDEN_KEY = "ringlet_order TIMEUUID HIDDEN DEFAULT (ringlet_timeuuid())"
 
 # The last alternative of these two skips strings and quoted names.
 _TYPE = re.compile(
@@ -51,7 +54,9 @@ def translate(sql, in_cluster):
 
     if table := _CREATE_TABLE.fullmatch(statement):
         definition = _TYPE.sub(_widen_type, table[2])
-        if "last_write_wins=1" not in definition:
+        if not any(key[1] for key in _KEY.finditer(definition)):
+            definition = f"{_HIDDEN_KEY}, {definition}, PRIMARY KEY (ringlet_order)"
+        elif "last_write_wins=1" not in definition:
             definition = _KEY.sub(_reject_duplicates, definition)
         return f"CREATE VIRTUAL TABLE {table[1]} USING ringlet({definition}, allow_filtering=1, short_names='no')"
 

@@ -12,9 +12,6 @@ class DatabaseOperations(sqlite.DatabaseOperations):
             raise NotSupportedError("Ringlet supports neither NOWAIT nor SKIP LOCKED.")
         return "/* FOR UPDATE */"  # the compiler takes the locks
 
-    def integer_field_range(self, internal_type):
-        return (-32768, 32767) if internal_type == "SmallIntegerField" else super().integer_field_range(internal_type)
-
     def _quote_params_for_last_executed_query(self, params):
         """Django 6 would call getlimit(), which pysqlite3 lacks."""
         return tuple(self.connection.connection.execute("SELECT quote(?)", [each]).fetchone()[0] for each in params)

@@ -51,7 +51,8 @@ class TableOptions(BaseConstraint):
         if not getattr(schema_editor.connection, "is_ringlet", False):
             return None
 
-        self.key_sql(model, str)  # validates the fields, even if the key has only one
+        if self.partition_key or self.clustering:
+            self.key_sql(model, str)  # validates the fields, even if the key has only one
         options = ["last_write_wins=1"] if self.last_write_wins else []
         if self.ttl is not None:
             seconds = self.ttl.total_seconds() if isinstance(self.ttl, timedelta) else self.ttl

@@ -24,11 +24,11 @@ class DatabaseSchemaEditor(sqlite.DatabaseSchemaEditor):
         super().execute(ddl.translate(sql, self.connection.in_cluster) if self.collect_sql else sql, params)
 
     def table_sql(self, model):
-        self._key_sql = TableOptions.of(model).key_sql(model, self.quote_name)
+        self._model = model
         return super().table_sql(model)
 
     def _pk_constraint_sql(self, columns):
-        return self.sql_pk_constraint % {"columns": self._key_sql}
+        return self.sql_pk_constraint % {"columns": TableOptions.of(self._model).key_sql(self._model, self.quote_name)}
 
     def _unique_supported(self, *args, **kwargs):
         """Django would omit the constraint."""
