@@ -21,6 +21,7 @@ dist_doc_DATA = \
 	docs/dashboard.md \
 	docs/dataframes.md \
 	docs/dependencies.md \
+	docs/django.md \
 	docs/ecosystem.md \
 	docs/from-cassandra.md \
 	docs/from-postgresql.md \

@@ -37,6 +37,7 @@ PARTS = {
         "docs/migrations",
         "docs/isolation",
         "docs/connecting",
+        "docs/django",
         "docs/vectors",
         "docs/dataframes",
         "docs/cdc",
