@@ -66,7 +66,7 @@ class DatabaseWrapper(transaction.TransactionMixin, sqlite.DatabaseWrapper):
     display_name = "Ringlet"
     is_ringlet = True
     # Ringlet's SMALLINT has 16 bits, whereas Django assumes that all integers of SQLite have 64.
-    data_types = {**sqlite.DatabaseWrapper.data_types, "DecimalField": _decimal_type, "SmallIntegerField": "smallinteger"}
+    data_types = {**sqlite.DatabaseWrapper.data_types, "DecimalField": _decimal_type, "SmallIntegerField": "int2"}
 
     Database = Database
     SchemaEditorClass = DatabaseSchemaEditor
