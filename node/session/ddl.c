@@ -5,6 +5,7 @@
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"
+#include "node/session/fence.h"
 #include "node/session/isolation.h"
 #include "node/session/session.h"
 #include "node/session/spill.h"
@@ -53,6 +54,8 @@ int nodei_run_ddl(struct node_session *session, nodei_ddl_fn *analyze, void *ctx
     struct node *node = session->node;
     BASE_TRY(nodei_backend_wait(node->backend, node, session, err));
     for (int tries = 0;; tries++) {
+        nodei_fences_await_renewal(session);
+
         struct base_arena arena;
         struct model_change change = {0};
         bool nothing = false;

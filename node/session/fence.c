@@ -44,7 +44,7 @@ struct nodei_fences {
 
     struct node_session *helper; /* of the renewal thread */
     pthread_t thread;
-    pthread_mutex_t mutex;
+    pthread_mutex_t mutex; /* protects `must_stop`, and is held during a renewal */
     pthread_cond_t on_stop;
     bool must_stop;
 };
@@ -99,7 +99,7 @@ static int report_held(const struct model_table *table, struct base_err *err)
 
 /* Changing a fence. */
 
-enum action { RAISE, SEAL, RENEW, PROTECT, LOWER, LOWER_AND_KEEP, LIFT };
+enum action { RAISE, SEAL, RENEW, PROTECT, LOWER, LIFT_PROTECTED, LIFT };
 struct request {
     const struct nodei_fences *fences;
     struct base_uuid table_id;
@@ -118,6 +118,26 @@ static int check_buffered(const struct node_session *session, const struct model
     return BASE_OK;
 }
 
+/* Appends the part that applies the request to a table, unless that lifts its fence. */
+static int add_part(struct node_session *session, const struct request *r,
+                    const struct model_table *table, struct model_table_changes *changes)
+{
+    struct model_write_fence fence = model_table_get_fence(table);
+    const bool is_shared = fence.kind == MODEL_FENCE_SHARED;
+    if (r->action == LOWER && !is_shared)
+        return model_table_changes_drop(changes, table);
+
+    fence.holder = r->action < LOWER ? r->fences->holder : 0;
+    fence.expires_us = node_cluster_timestamp(session->node) + MODEL_WRITE_FENCE_LEASE_US;
+    fence.kind = r->action == PROTECT && !is_shared ? MODEL_FENCE_COMMITTING : fence.kind;
+    fence.raised_epoch = r->action == RAISE ? changes->epoch + 1 : fence.raised_epoch;
+    if (r->action == SEAL || (r->action == RAISE && node_is_standalone(session->node)))
+        fence.sealed_epoch = changes->epoch + 1;
+
+    struct model_table *draft = model_table_changes_alter(changes, table, table->name);
+    return draft ? model_table_set_fence(changes->arena, draft, fence) : BASE_E_NOMEM;
+}
+
 /* Implements nodei_ddl_fn for the request at `ctx`. */
 static int analyze(struct node_session *session, struct base_arena *arena,
                    const struct model_schema *schema, void *ctx, struct model_change *change,
@@ -126,7 +146,7 @@ static int analyze(struct node_session *session, struct base_arena *arena,
     const struct request *r = ctx;
     const struct model_table *table = model_schema_table_by_id(schema, r->table_id);
     const int64_t now_us = node_cluster_timestamp(session->node);
-    struct model_write_fence fence = model_table_get_fence(table);
+    const struct model_write_fence fence = model_table_get_fence(table);
 
     *nothing = r->action == LIFT && (!fence.holder || model_fence_get_remaining_us(fence, now_us));
     if (*nothing)
@@ -138,26 +158,41 @@ static int analyze(struct node_session *session, struct base_arena *arena,
     if (r->action <= SEAL)
         BASE_TRY(check_buffered(session, schema, r->action == SEAL ? table : NULL, err));
 
+    if (r->action == LIFT || r->action == LIFT_PROTECTED)
+        return base_err_explain(err, model_lift_fence(arena, schema, table, true, change), "fence");
+
     struct model_table_changes changes;
     model_table_changes_init(&changes, arena, schema);
-    int rc;
-    if (r->action == LIFT || (r->action == LOWER_AND_KEEP && fence.kind != MODEL_FENCE_SHARED))
-        return base_err_explain(err, model_lift_fence(arena, schema, table, true, change), "fence");
-    if (r->action == LOWER && fence.kind != MODEL_FENCE_SHARED) {
-        rc = model_table_changes_drop(&changes, table);
-    } else {
-        fence.holder = r->action < LOWER ? r->fences->holder : 0;
-        fence.expires_us = now_us + MODEL_WRITE_FENCE_LEASE_US;
-        fence.kind = r->action == PROTECT ? MODEL_FENCE_COMMITTING : fence.kind;
-        fence.raised_epoch = r->action == RAISE ? schema->epoch + 1 : fence.raised_epoch;
-        if (r->action == SEAL || (r->action == RAISE && node_is_standalone(session->node)))
-            fence.sealed_epoch = schema->epoch + 1;
-
-        struct model_table *draft = model_table_changes_alter(&changes, table, table->name);
-        rc = draft ? model_table_set_fence(arena, draft, fence) : BASE_E_NOMEM;
-    }
+    const int rc = add_part(session, r, table, &changes);
     return base_err_explain(err, rc == BASE_OK ? model_table_changes_end(&changes, change) : rc,
                             "fence");
+}
+
+/* Implements nodei_ddl_fn for a RENEW, PROTECT or LOWER of all fences of the request at `ctx`. A
+ * transaction may have created hundreds of tables, whose leases would end before as many changes. */
+static int analyze_all(struct node_session *session, struct base_arena *arena,
+                       const struct model_schema *schema, void *ctx, struct model_change *change,
+                       bool *nothing, struct base_err *err)
+{
+    const struct request *r = ctx;
+    for (size_t i = 0; r->action == PROTECT && i < r->fences->count; i++)
+        if (!is_held_by(r->fences,
+                        model_schema_table_by_id(schema, r->fences->holdings[i].table_id)))
+            return report_loss(err);
+
+    const int64_t due_us = node_cluster_timestamp(session->node) + RENEWAL_MARGIN_US;
+    struct model_table_changes changes;
+    model_table_changes_init(&changes, arena, schema);
+    *nothing = true;
+    for (size_t i = 0; i < schema->table_count; i++) {
+        const struct model_table *table = schema->tables_by_id[i];
+        if (!is_held_by(r->fences, table))
+            continue;
+        *nothing &= r->action == RENEW && model_table_get_fence(table).expires_us >= due_us;
+        BASE_TRY(base_err_explain(err, add_part(session, r, table, &changes), "fence"));
+    }
+    return *nothing ? BASE_OK
+                    : base_err_explain(err, model_table_changes_end(&changes, change), "fence");
 }
 
 static int change_fence(struct node_session *session, const struct nodei_fences *f,
@@ -166,19 +201,28 @@ static int change_fence(struct node_session *session, const struct nodei_fences 
     return nodei_run_ddl(session, analyze, &(struct request){f, table_id, action}, err);
 }
 
-/* Applies `action` to the fences of `f` that end before `before_us`, until the cluster fails. */
-static void change_all(struct node_session *session, const struct nodei_fences *f,
-                       enum action action, int64_t before_us)
+static int change_all(struct node_session *session, const struct nodei_fences *f,
+                      enum action action, struct base_err *err)
+{
+    return nodei_run_ddl(session, analyze_all, &(struct request){.fences = f, .action = action},
+                         err);
+}
+
+/* Lifts the fences of protected tables, which become orphans, until the cluster fails. */
+static int keep_protected(struct node_session *session, const struct nodei_fences *f,
+                          struct base_err *err)
 {
     struct model_schema *schema = node_schema(session->node);
     int rc = BASE_OK;
 
-    for (size_t i = 0; i < schema->table_count && (rc == BASE_OK || rc == BASE_E_CONFLICT); i++) {
+    for (size_t i = 0; i < schema->table_count && rc == BASE_OK; i++) {
         const struct model_table *table = schema->tables_by_id[i];
-        if (is_held_by(f, table) && model_table_get_fence(table).expires_us < before_us)
-            rc = change_fence(session, f, table->id, action, &(struct base_err){0});
+        if (is_held_by(f, table) && model_table_get_fence(table).kind == MODEL_FENCE_COMMITTING)
+            rc = change_fence(session, f, table->id, LIFT_PROTECTED, err);
+        rc = rc == BASE_E_CONFLICT ? BASE_OK : rc; /* the session no longer holds it */
     }
     model_schema_release(schema);
+    return rc;
 }
 
 /* The life cycle of session->fences. */
@@ -188,16 +232,19 @@ static void *renew_leases(void *arg)
     struct nodei_fences *f = arg;
     pthread_mutex_lock(&f->mutex);
     while (!f->must_stop) {
-        pthread_mutex_unlock(&f->mutex);
-        change_all(f->helper, f, RENEW,
-                   node_cluster_timestamp(f->helper->node) + RENEWAL_MARGIN_US);
-
-        pthread_mutex_lock(&f->mutex);
-        if (!f->must_stop)
-            nodei_cond_wait_for(&f->on_stop, &f->mutex, RENEWAL_POLL_NS);
+        (void)change_all(f->helper, f, RENEW, &(struct base_err){0});
+        nodei_cond_wait_for(&f->on_stop, &f->mutex, RENEWAL_POLL_NS);
     }
     pthread_mutex_unlock(&f->mutex);
     return NULL;
+}
+
+void nodei_fences_await_renewal(const struct node_session *session)
+{
+    if (!session->fences)
+        return;
+    pthread_mutex_lock(&session->fences->mutex);
+    pthread_mutex_unlock(&session->fences->mutex);
 }
 
 static void free_fences(struct nodei_fences *f)
@@ -253,7 +300,9 @@ void node_fences_release(struct node_session *session, bool may_have_applied)
     pthread_mutex_unlock(&f->mutex);
     pthread_join(f->thread, NULL);
 
-    change_all(f->helper, f, may_have_applied ? LOWER_AND_KEEP : LOWER, INT64_MAX);
+    struct base_err ignored = {0};
+    if (!may_have_applied || keep_protected(f->helper, f, &ignored) == BASE_OK)
+        (void)change_all(f->helper, f, LOWER, &ignored);
     session->fences = NULL;
     free_fences(f);
 }
@@ -501,8 +550,5 @@ int node_fences_prepare_commit(struct node_session *session, struct base_err *er
     BASE_TRY(nodei_txn_send_selected(session, is_private, session->txn.consistency, err));
 
     /* This also makes it unlikely that the other writes commit although a fence is lost. */
-    for (size_t i = 0; session->txn.count && i < f->count; i++)
-        BASE_TRY(change_fence(session, f, f->holdings[i].table_id,
-                              f->holdings[i].is_private ? PROTECT : RENEW, err));
-    return BASE_OK;
+    return session->txn.count ? change_all(session, f, PROTECT, err) : BASE_OK;
 }

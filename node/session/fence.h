@@ -49,6 +49,9 @@ void node_fences_release(struct node_session *session, bool may_have_applied);
 
 /* For the rest of node/. */
 
+/* Precedes a schema change. It waits for a running renewal of the session's fences, which a series
+ * of smaller changes could otherwise overtake until the leases end. */
+void nodei_fences_await_renewal(const struct node_session *session);
 /* Admits a write that is about to be buffered or sent, and sets session->admitted_epoch. `table` is
  * the definition from which it was built, or NULL. Returns BUSY if another session holds a fence,
  * and CONFLICT if `table` predates one or the session has lost its own. */

@@ -16,6 +16,12 @@ struct nodei_columns;
 BASE_MUST int node_repeat_reads(struct node_session *session, struct base_uuid table_id,
                                 struct base_err *err);
 
+/* Precedes the writes that fill a new column outside the transaction, under the table's fence. They
+ * then neither change nor end what the transaction has recorded of its reads. A call with the
+ * `column_id` 0 must follow them. (read_record.c) */
+void node_txn_set_filling(struct node_session *session, struct base_uuid table_id,
+                          uint32_t column_id);
+
 /* For the rest of node/. */
 
 /* A command, and the committed rows that its reader has consumed. read_record.c adds the rows. */

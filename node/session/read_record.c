@@ -43,7 +43,10 @@ static const struct base_slice only_row_key = {(const uint8_t[]){MODEL_KEY_AT}, 
 /* What a digest covers. The struct is compared bytewise from `has_times` on. */
 struct nodei_columns {
     struct nodei_columns *next;
+    struct base_uuid table_id; /* of the base table */
     size_t count;
+    /* The last of the later columns that the transaction has added and filled, or 0. */
+    uint32_t filled_id;
     bool has_times, is_view;
     /* The regular column of the base table that is in the view's key, or 0. A view has only the
      * timestamp of its cell. */
@@ -110,6 +113,7 @@ struct nodei_record {
     struct nodei_past_read *past_reads; /* the latest first */
     size_t past_size_bytes;
     bool lacks_past_reads;
+    bool is_filling; /* the session's writes are those of node_txn_set_filling() */
     /* Why a read could not be recorded. Only a write to a table that was read fails for it. */
     struct base_err failure;
 };
@@ -154,7 +158,8 @@ uint64_t nodei_digest_row(const struct nodei_columns *columns, int64_t now_s,
         is_live = true;
         if (cell.column == MODEL_COLUMN_VIEW_LIVENESS || cell.column == set->moving_id)
             digest += mix_times(0, 0, 0, cell.ts);
-        else if (cell.column >= set->count || set->is_wanted[cell.column])
+        else if (cell.column < set->count ? set->is_wanted[cell.column]
+                                          : !set->filled_id || cell.column > set->filled_id)
             digest += mix_times(mix(mix(0, cell.path), cell.value), cell.column, expires_s,
                                 set->has_times * cell.ts);
     }
@@ -175,6 +180,7 @@ static const struct nodei_columns *find_columns(const struct nodei_recorder *r,
     struct nodei_columns *set = calloc(1, sizeof *set + count);
     if (!set)
         return NULL;
+    set->table_id = (r->base ? r->base : table)->id;
     set->count = count;
     set->has_times = cmd->times;
     set->is_view = r->base != NULL;
@@ -197,7 +203,8 @@ static const struct nodei_columns *find_columns(const struct nodei_recorder *r,
 
     const size_t len = sizeof *set - offsetof(struct nodei_columns, has_times) + count;
     for (const struct nodei_columns *known = r->record->column_sets; known; known = known->next)
-        if (known->count == count && memcmp(&known->has_times, &set->has_times, len) == 0) {
+        if (known->count == count && base_uuid_equal(known->table_id, set->table_id) &&
+            memcmp(&known->has_times, &set->has_times, len) == 0) {
             free(set);
             return known;
         }
@@ -811,6 +818,18 @@ static void forget_row(struct nodei_record *record, uint64_t key)
     nodei_digests_remove(&record->rows, key);
 }
 
+void node_txn_set_filling(struct node_session *session, struct base_uuid table_id,
+                          uint32_t column_id)
+{
+    struct nodei_record *record = session->record;
+    if (!record || !(record->is_filling = column_id != 0))
+        return;
+
+    for (struct nodei_columns *set = record->column_sets; set; set = set->next)
+        if (base_uuid_equal(set->table_id, table_id) && column_id > set->filled_id)
+            set->filled_id = column_id;
+}
+
 void nodei_forget_written(struct node_session *session, struct base_slice mutations)
 {
     struct nodei_record *record = session->record;
@@ -819,7 +838,8 @@ void nodei_forget_written(struct node_session *session, struct base_slice mutati
     struct model_mutation m;
     struct nodei_recorder *r;
 
-    while (record && base_reader_left(&in) && model_mutation_decode(&in, &m)) {
+    while (record && !record->is_filling && base_reader_left(&in) &&
+           model_mutation_decode(&in, &m)) {
         const uint64_t partition = nodei_hash_partition(m.table_id, m.pkey);
         for (uint64_t i = 0; i < m.row_count && model_mutation_next_row(&m.rows, &ckey, &row); i++)
             forget_row(record, hash_row(partition, ckey));

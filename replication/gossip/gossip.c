@@ -502,7 +502,8 @@ static void gossip_handle(struct repl *repl, struct repl_inbound *in)
         handle_ack2(repl, in);
         return;
     case REPL_VERB_LIVENESS:
-        repli_lease_grant(repl);
+        if (!in->message.body.len) /* a body declines the lease */
+            repli_lease_grant(repl);
         repli_liveness_handle(repl, in);
         return;
     default:

@@ -67,6 +67,10 @@ struct repli_coordinator_only {
     uint64_t report_received_ns;             /* when the latest report arrived */
     /* the epoch of the latest report, and the end of its schema lease */
     uint64_t lease_epoch, lease_end_ns;
+    /* For one lease period after a change of its own, the node asks for reports without a lease,
+     * because its next change would have to wait for that. */
+    uint64_t declines_until_ns;
+    bool has_declined; /* in the latest request */
     /* A sweep queries the contacts in turn, without backoff, until one returns a liveness
      * report. */
     size_t sweep_tries;      /* attempts that the current sweep has left; 0: there is no sweep */
@@ -149,6 +153,7 @@ static void finish_change(struct forwarded_change *forwarded)
     free(forwarded);
     repl->client_requests--;
     change->state = NULL;
+    repl->coordinator_only->declines_until_ns = repli_now(repl) + repl->config.schema_lease_ns;
     change->done(change);
 }
 
@@ -417,6 +422,8 @@ static void record_lease(struct repl *repl, uint64_t sent_ns, uint64_t epoch)
 {
     const uint64_t lease_ns = repl->config.schema_lease_ns, trip_ns = repli_now(repl) - sent_ns;
     repl->coordinator_only->lease_epoch = epoch;
+    if (repl->coordinator_only->has_declined)
+        return;
     repl->coordinator_only->lease_end_ns =
         2 * trip_ns <= lease_ns ? sent_ns + lease_ns
                                 : repli_now(repl) + (trip_ns < lease_ns ? trip_ns : lease_ns);
@@ -519,9 +526,10 @@ static void send_next_request(struct repl *repl)
         fetch_entries(repl);
     } else if (node->liveness_wanted || !node->has_liveness) {
         const bool is_renewal = repl->config.schema_lease_ns && node->ready && node->attempts == 0;
+        node->has_declined = repli_now(repl) < node->declines_until_ns;
         node->liveness_call.done = on_liveness_response;
         repli_call_start(repl, &node->liveness_call, contact_peer(repl, node->contact),
-                         REPL_LANE_GOSSIP, REPL_VERB_LIVENESS, (struct base_slice){0},
+                         REPL_LANE_GOSSIP, REPL_VERB_LIVENESS, base_slice("\1", node->has_declined),
                          is_renewal ? RENEWAL_TIMEOUT_NS : CALL_TIMEOUT_NS);
     }
 }

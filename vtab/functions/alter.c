@@ -25,9 +25,9 @@ static const char *copy_text(struct vtabi_alter *a, sqlite3_stmt *row, int colum
     return text ? base_arena_strdup(&a->arena, base_slice_str(text)) : NULL;
 }
 
-static bool has_node_option(const unsigned char *sql)
+static bool has_node_option(const char *sql)
 {
-    struct base_slice rest = base_slice_str(sql ? (const char *)sql : "");
+    struct base_slice rest = base_slice_str(sql && strcasestr(sql, "node") ? sql : "");
     for (struct base_slice token, last = {0}; (token = vtabi_next_token(&rest)).len; last = token)
         if (vtabi_token_is(token, "=") && vtabi_token_is(vtabi_strip_quotes(last), "node"))
             return true;
@@ -47,12 +47,12 @@ static int list_database(struct vtabi_alter *a, const char *schema, const char *
                            schema, name);
 
     while (rc == BASE_OK && sqlite3_step(row) == SQLITE_ROW) {
-        const struct vtabi_table_name item = {.schema = schema,
-                                              .name = copy_text(a, row, 0),
-                                              .is_virtual = sqlite3_column_int(row, 1),
-                                              .has_usual_link =
-                                                  strcmp(schema, "temp") != 0 &&
-                                                  !has_node_option(sqlite3_column_text(row, 2))};
+        const struct vtabi_table_name item = {
+            .schema = schema,
+            .name = copy_text(a, row, 0),
+            .is_virtual = sqlite3_column_int(row, 1),
+            .has_usual_link = strcmp(schema, "temp") != 0 &&
+                              !has_node_option((const char *)sqlite3_column_text(row, 2))};
         if (!item.name || !(**end = base_arena_alloc(&a->arena, sizeof item))) {
             rc = base_err_no_memory(a->err, NULL);
         } else {

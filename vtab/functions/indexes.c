@@ -35,48 +35,66 @@ static const struct model_index *find_cql_index(const struct vtabi_alter *a)
     return NULL;
 }
 
-/* Returns false if no table of the open table's store or cluster has the statement's index. */
-static bool may_have_index(const struct vtabi_alter *a)
+/* Returns a table of the open table's store or cluster that may have the statement's index, or NULL
+ * if none has. */
+static const struct model_table *find_possible_holder(const struct vtabi_alter *a)
 {
     const struct base_slice name = a->statement.index.name;
-    bool is_found = vtabi_edits_list_index(a->table->link, name);
-
-    for (size_t t = 0; !is_found && t < a->schema->table_count; t++) {
+    for (size_t t = 0; t < a->schema->table_count; t++) {
         const struct model_table *table = a->schema->tables_by_id[t];
-        is_found = vtabi_indexes_may_list(
+        bool is_found = vtabi_indexes_may_list(
             model_options_get(&table->options.extensions, MODEL_SQL_INDEXES_KEY), name);
         for (size_t i = 0; i < table->index_count; i++)
             is_found |= base_slice_equal_nocase(table->indexes[i].name, name);
+        if (is_found)
+            return table;
     }
-    return is_found;
+    return vtabi_edits_list_index(a->table->link, name) ? a->found : NULL;
 }
 
+/* Moves the table that is named after `holder`, if any, to the front of the list at *at. */
+static void move_to_front(struct vtabi_table_name **at, const struct model_table *holder)
+{
+    struct vtabi_table_name **from = at, *moved;
+    while (*from && (strcmp((*from)->schema, (*at)->schema) != 0 ||
+                     !node_may_be_named_after(holder->name, (*from)->name)))
+        from = &(*from)->next;
+    if (!(moved = *from))
+        return;
+
+    *from = moved->next;
+    moved->next = *at;
+    *at = moved;
+}
+
+/* Connecting every table would be slow, so the first of each database is used to search the schema
+ * of its store or cluster. */
 int vtabi_alter_find_index(struct vtabi_alter *a, const char *schema,
                            const struct vtabi_table_name **out)
 {
-    struct vtabi_table_name *tables;
-    BASE_TRY(vtabi_alter_list_tables(a, schema, NULL, &tables));
-
-    /* The name of a new index must not cost the connection of every table. */
-    const char *tested_schema = NULL;
+    struct vtabi_table_name *name;
+    const char *searched = NULL;
     bool may_exist = true;
-    for (*out = tables; *out; *out = (*out)->next) {
-        if (!may_exist && (*out)->schema == tested_schema && (*out)->has_usual_link)
+    BASE_TRY(vtabi_alter_list_tables(a, schema, NULL, &name));
+
+    for (; (*out = name) != NULL; name = name->next) {
+        if (!may_exist && name->schema == searched && name->has_usual_link)
             continue;
 
         /* A table that does not exist or may not be used has no index, but one that cannot be
          * reached may have. */
-        const int rc = vtabi_alter_open(a, *out);
+        const int rc = vtabi_alter_open(a, name);
         if (rc == BASE_OK && a->table && (find_sql_index(a) || find_cql_index(a)))
             return BASE_OK;
         if (rc != BASE_E_NOTFOUND && rc != BASE_E_UNAUTHORIZED && rc != BASE_E_INVALID &&
             rc != BASE_E_STALE)
             BASE_TRY(rc);
 
-        if (rc == BASE_OK && a->table && (*out)->has_usual_link &&
-            (*out)->schema != tested_schema) {
-            tested_schema = (*out)->schema;
-            may_exist = may_have_index(a);
+        if (rc == BASE_OK && a->table && name->has_usual_link && name->schema != searched) {
+            const struct model_table *holder = find_possible_holder(a);
+            searched = name->schema;
+            if ((may_exist = holder != NULL))
+                move_to_front(&name->next, holder);
         }
     }
     return BASE_OK;

@@ -36,8 +36,18 @@ struct vtabi_edits {
     size_t count, cap;
     struct node_edit *batch; /* the edits of the next schema change */
     size_t batch_count, batch_cap;
+    /* The latest private snapshot, or NULL, and the table whose edits it shows. A change of the
+     * pending edits discards it. It saves copying the whole schema for each lookup. */
+    struct model_schema *preview;
+    struct base_uuid preview_id;
     bool may_have_applied; /* step 2 may have taken effect */
 };
+
+static void discard_preview(struct vtabi_edits *e)
+{
+    model_schema_release(e->preview);
+    e->preview = NULL;
+}
 
 int vtabi_edits_add(struct vtabi_link *link, struct node_edit edit, enum vtabi_edit_role role,
                     struct base_err *err)
@@ -55,6 +65,7 @@ int vtabi_edits_add(struct vtabi_link *link, struct node_edit edit, enum vtabi_e
                                  sizeof *e->records) != BASE_OK)
         return base_err_no_memory(err, NULL);
 
+    discard_preview(e);
     e->records[e->count++] =
         (struct record){edit, role, STATE_PENDING, link->savepoint_count, false};
     return BASE_OK;
@@ -98,6 +109,7 @@ void vtabi_edits_release(struct vtabi_link *link, int level)
 
 void vtabi_edits_rollback_to(struct vtabi_link *link, int level)
 {
+    discard_preview(link->edits);
     for (size_t i = 0; i < link->edits->count; i++) {
         struct record *r = &link->edits->records[i];
         if (r->level > level && r->state == STATE_PENDING)
@@ -146,14 +158,19 @@ static int preview(struct vtabi_link *link, struct model_schema *schema,
 int vtabi_edits_preview(struct vtabi_link *link, struct model_schema **schema,
                         const struct model_table **found, struct base_err *err)
 {
+    struct vtabi_edits *e = link->edits;
     const struct model_table *table = *found;
-    struct model_schema *edited;
     *found = NULL;
-    BASE_TRY(preview(link, *schema, table, &edited, err));
+    if (!e->preview || e->preview->epoch != (*schema)->epoch ||
+        !base_uuid_equal(e->preview_id, table->id)) {
+        discard_preview(e);
+        e->preview_id = table->id;
+        BASE_TRY(preview(link, *schema, table, &e->preview, err));
+    }
 
-    *found = model_schema_table_by_id(edited, table->id);
+    *found = model_schema_table_by_id(e->preview, table->id);
     model_schema_release(*schema);
-    *schema = edited;
+    *schema = model_schema_acquire(e->preview);
     return BASE_OK;
 }
 
@@ -364,6 +381,7 @@ void vtabi_edits_end(struct vtabi_link *link, bool is_committed)
                         base_err_message(&err, rc));
     }
 
+    discard_preview(e);
     base_arena_fini(&e->arena);
     sqlite3_free(e);
     link->edits = NULL;

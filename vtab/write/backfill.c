@@ -14,6 +14,7 @@
 #include "model/row/times.h"
 #include "model/schema/sql_definition.h"
 #include "node/query/edits.h"
+#include "node/session/past_reads.h"
 
 #define BATCH_BYTES (64u << 10)
 
@@ -201,9 +202,11 @@ static int backfill(struct vtabi_table *table, uint32_t column_id, struct base_e
         ((binding->table->view_count || binding->table->options.transactional) &&
          !node_session_has_snapshot(link->session) && !b.has_written);
     if (is_limited && !b.problem) {
-        BASE_TRY(node_run_outside_transaction(link->session, fill_rows, &b, err));
-        if (!b.has_written)
-            return BASE_OK;
+        node_txn_set_filling(link->session, binding->table->id, column_id);
+        const int rc = node_run_outside_transaction(link->session, fill_rows, &b, err);
+        node_txn_set_filling(link->session, binding->table->id, 0);
+        if (rc != BASE_OK || !b.has_written)
+            return rc;
     }
 
     b.is_in_transaction = true;

@@ -40,6 +40,20 @@ def test_a_driver_on_the_fixture(ringlet_cluster, ringlet_keyspace):
     assert ringlet_cluster.execute(f"SELECT v FROM {ringlet_keyspace}.t WHERE k = ?", 1) == [{"v": "a"}]
 
 
+def test_a_keyspace_as_the_main_database(ringlet_cluster, ringlet_keyspace):
+    url = f"{ringlet_cluster.url}/{ringlet_keyspace}"
+    db = ringlet.connect(url, timeout=TIMEOUT_S)
+    db.executescript("CREATE VIRTUAL TABLE Notes USING ringlet(k INT PRIMARY KEY); INSERT INTO notes VALUES (1)")
+    assert ringlet.connect(url).execute("SELECT k FROM notes WHERE k = 1").fetchall() == [(1,)]
+
+    with pytest.raises(ringlet.Error, match="must name a keyspace"):
+        ringlet.connect(ringlet_cluster.url)
+    with pytest.raises(ringlet.Error, match="/no such file"):
+        ringlet.connect(url + "?secret_file=/no%20such%20file")
+    assert ringlet.sqlite.split_url("app.db") is None
+    assert ringlet.sqlite.split_url("https://a:1,b/shop?dc=x") == ("https://a:1,b", "shop", {"dc": "x"})
+
+
 def test_the_fixture_is_as_large_as_configured(tmp_path):
     (tmp_path / "test_size.py").write_text("def test_size(ringlet_cluster): assert len(ringlet_cluster.nodes()) == 1")
     command = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", "-o", "ringlet_nodes=1", "test_size.py"]
