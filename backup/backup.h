@@ -5,6 +5,7 @@
 /* What a node saves on its own disk. */
 #include "backup/local/checkpoint.h"
 #include "backup/local/copy.h"
+#include "backup/local/marks.h"
 #include "backup/local/replication.h"
 #include "backup/local/snapshots.h"
 

@@ -81,6 +81,7 @@ EXTRA_DIST += \
 	packaging/python/ringlet/django/options.py \
 	packaging/python/ringlet/django/pool.py \
 	packaging/python/ringlet/django/schema.py \
+	packaging/python/ringlet/django/skips.py \
 	packaging/python/ringlet/django/transaction.py \
 	packaging/python/ringlet/errors.py \
 	packaging/python/ringlet/files.py \

@@ -11,7 +11,7 @@ struct node_session;
 /* Returns true if node_txn_apply() has something to store. */
 bool node_txn_has_writes(const struct node_session *session);
 
-/* Returns UNKNOWN if `code` would tell an application that nothing was written and invite it to
+/* Returns UNKNOWN if `code` would show an application that nothing was written and invite it to
  * retry, which would apply the stored writes twice. Returns any other code as it is. */
 static inline int node_code_after_partial_write(int code)
 {

@@ -1,4 +1,4 @@
-"""A runner for Django's own tests that writes the outcome of each one that uses a database to $RINGLET_DJANGO_RESULTS.
+"""A runner for Django's own tests that runs those with a database, and writes their outcomes to $RINGLET_DJANGO_RESULTS.
 
 With $RINGLET_DJANGO_COMMITS, TestCase commits each statement instead of rolling the whole test back.
 """
@@ -60,8 +60,13 @@ def commit_in_test_cases(aliases):
 
 
 class Runner(runner.DiscoverRunner):
+    def build_suite(self, *arguments, **options):
+        """Omits the tests that use no database, but not the stand-ins for modules that could not be imported."""
+        tests = iter_test_cases(super().build_suite(*arguments, **options))
+        return self.test_suite(test for test in tests if getattr(test, "databases", test.id().startswith("unittest.")))
+
     def run_suite(self, suite, **options):
-        tests = [test.id() for test in iter_test_cases(suite) if getattr(test, "databases", None)]
+        tests = [test.id() for test in suite]
         if os.environ.get("RINGLET_DJANGO_COMMITS"):
             commit_in_test_cases(self.get_databases(suite))
         result = super().run_suite(suite, **options)

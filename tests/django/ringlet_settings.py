@@ -2,6 +2,8 @@
 
 import os
 
+import django
+
 name = os.environ.get("RINGLET_DJANGO_NAME", "")
 DATABASES = {
     alias: {"ENGINE": "django.db.backends.sqlite3"} if name == "sqlite" else
@@ -10,6 +12,7 @@ DATABASES = {
 }
 SECRET_KEY = "for tests"
 PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
-DEFAULT_AUTO_FIELD = "django.db.models.AutoField"
 USE_TZ = False
 TEST_RUNNER = "recording_runner.Runner"
+if django.VERSION < (6,):
+    DEFAULT_AUTO_FIELD = "django.db.models.AutoField"

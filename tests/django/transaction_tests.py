@@ -54,7 +54,7 @@ from django.db.models.signals import post_save
 from django.http import HttpResponse
 from django.test import AsyncClient, Client, override_settings
 from django.urls import path
-from shop.models import Guest, Photo, Reading, Room, Suite, Tag
+from shop.models import Lodger, Photo, Reading, Room, Suite, Tag
 
 view = mock.Mock()
 urlpatterns = [path("admin/", admin.site.urls), path("", lambda request: view(request) or HttpResponse())]
@@ -141,15 +141,15 @@ class Operations(Case):
 
     def test_bulk_operations_with_iterators(self):
         with conflicts():
-            guests = Guest.objects.bulk_create((Guest() for _ in range(3)), batch_size=2)
-        for guest in guests:
-            guest.room = self.room
+            lodgers = Lodger.objects.bulk_create((Lodger() for _ in range(3)), batch_size=2)
+        for lodger in lodgers:
+            lodger.room = self.room
         with conflicts():
-            self.assertEqual(Guest.objects.bulk_update(objs=iter(guests), fields=["room"]), 3)
-        self.assertCountEqual(self.room.guest_set.all(), guests)
+            self.assertEqual(Lodger.objects.bulk_update(objs=iter(lodgers), fields=["room"]), 3)
+        self.assertCountEqual(self.room.lodger_set.all(), lodgers)
 
         with conflicts():
-            self.room.guest_set.set(iter(guests[:1]))
+            self.room.lodger_set.set(iter(lodgers[:1]))
         with conflicts():
             self.assertEqual(Room.objects.filter(pk=self.room.pk).delete()[0], 2)
 
@@ -195,7 +195,7 @@ class Blocks(Case):
         hook.assert_not_called()
 
     def test_decorator_restores_objects(self):
-        hook, old, new = mock.Mock(), Guest.objects.create(), Guest()
+        hook, old, new = mock.Mock(), Lodger.objects.create(), Lodger()
 
         @retry
         def change(room):
@@ -251,40 +251,40 @@ class Locks(Case):
 
             @retry(using=alias)
             def book(first_attempt):
-                guests = Room.objects.using(alias).select_for_update().get(pk=room.pk).guest_set
-                has_space = guests.count() < 2
+                lodgers = Room.objects.using(alias).select_for_update().get(pk=room.pk).lodger_set
+                has_space = lodgers.count() < 2
                 if alias == "default" and next(first_attempt(), False):
                     barrier.wait(120)  # all have seen an empty room
-                return has_space and bool(guests.create())
+                return has_space and bool(lodgers.create())
 
             self.assertEqual(sum(in_threads(lambda: book(iter([True]).__iter__), 4)), 2)
-            self.assertEqual(room.guest_set.count(), 2)
+            self.assertEqual(room.lodger_set.count(), 2)
 
     def test_which_rows_are_locked(self):
-        guest = Guest.objects.create(room=self.room)
-        guests = Guest.objects.filter(pk=guest.pk).select_related("room")
-        for read, is_locked in ((guests.select_for_update().get, True), (guests.get, False),
-                                (guests.select_for_update(of=["self"], no_key=True).get, False),
-                                (guests.select_for_update(of=["room"]).first, True),
-                                (guests.select_for_update().values("room__visits").get, True),
+        lodger = Lodger.objects.create(room=self.room)
+        lodgers = Lodger.objects.filter(pk=lodger.pk).select_related("room")
+        for read, is_locked in ((lodgers.select_for_update().get, True), (lodgers.get, False),
+                                (lodgers.select_for_update(of=["self"], no_key=True).get, False),
+                                (lodgers.select_for_update(of=["room"]).first, True),
+                                (lodgers.select_for_update().values("room__visits").get, True),
                                 (Room.objects.select_for_update().filter(pk=self.room.pk).exists, True)):
             with self.assertRaises(Conflict) if is_locked else contextlib.nullcontext(), transaction.atomic():
-                self.assertIn(read(), [guest, True, {"room__visits": 0}])
+                self.assertIn(read(), [lodger, True, {"room__visits": 0}])
                 rival.execute("UPDATE shop_room SET visits = 0 WHERE id = ?", [self.room.pk])
 
     def test_outer_join_and_no_rows(self):
-        guest = Guest.objects.create()
+        lodger = Lodger.objects.create()
         with transaction.atomic():
-            self.assertEqual(Guest.objects.select_related("room").select_for_update().get(pk=guest.pk), guest)
-            self.assertEqual(list(Guest.objects.select_for_update().filter(pk__in=[])), [])
-            self.assertEqual(Guest.objects.select_for_update().filter(room__visits=-1).update(room=None), 0)
+            self.assertEqual(Lodger.objects.select_related("room").select_for_update().get(pk=lodger.pk), lodger)
+            self.assertEqual(list(Lodger.objects.select_for_update().filter(pk__in=[])), [])
+            self.assertEqual(Lodger.objects.select_for_update().filter(room__visits=-1).update(room=None), 0)
 
     def test_refusals(self):
         Reading.objects.create()
         rooms = Room.objects.select_for_update()
         self.assertRaises(transaction.TransactionManagementError, rooms.first)
         for query in (rooms.select_for_update(nowait=True), rooms.select_for_update(skip_locked=True), rooms.distinct(),
-                      rooms.annotate(Count("guest")), Guest.objects.filter(room__in=rooms), rooms.union(rooms),
+                      rooms.annotate(Count("lodger")), Lodger.objects.filter(room__in=rooms), rooms.union(rooms),
                       Reading.objects.select_for_update()):
             with self.assertRaises(NotSupportedError), transaction.atomic():
                 list(query)

@@ -10,8 +10,7 @@
 
 #include "admin/admin.h"
 #include "auth/auth.h"
-#include "backup/local/marks.h"
-#include "backup/local/replication.h"
+#include "backup/backup.h"
 #include "base/checksum.h"
 #include "model/row/write_fence.h"
 #include "model/schema/sql_definition.h"

@@ -19,7 +19,7 @@ class Suite(Room):
     beds = models.IntegerField(default=2)
 
 
-class Guest(models.Model):
+class Lodger(models.Model):
     room = models.ForeignKey(Room, models.CASCADE, null=True)
 
 

@@ -1,0 +1,58 @@
+"""The reason for each of Django's own tests that the backend does not pass."""
+
+EVERYWHERE = {
+    "Without ORDER BY, rows do not come in the order of their keys.": {
+        "expressions.test_queryset_values.ValuesExpressionsTests.test_values_expression",
+        "expressions.tests.BasicExpressionsTests.test_nested_subquery_join_outer_ref",
+        "expressions.tests.BasicExpressionsTests.test_ticket_16731_startswith_lookup",
+        "expressions_window.tests.WindowFunctionTests.test_range_exclude_current",
+        "expressions_window.tests.WindowFunctionTests.test_row_number_no_ordering",
+        "many_to_one.tests.ManyToOneTests.test_create_after_prefetch",
+        "migrations.test_commands.MigrateTests.test_prune_respect_app_label",
+        "queries.test_qs_combinators.QuerySetSetOperationTests.test_union_empty_slice",
+    },
+    "The test expects the text RETURNING, CREATE TABLE or FOR UPDATE.": {
+        "bulk_create.tests.BulkCreateTests.test_db_default_field_excluded",
+        "migrations.test_commands.MigrateTests.test_sqlmigrate_forwards",
+        "queries.test_db_returning.ReturningValuesTests.test_insert_returning",
+        "queries.test_db_returning.ReturningValuesTests.test_insert_returning_multiple",
+        "select_for_update.tests.SelectForUpdateTests.test_for_update_after_from",
+    },
+    "The test expects an unsupported unique constraint to be omitted silently.": {
+        "migrations.test_operations.OperationTests.test_add_covering_unique_constraint",
+        "migrations.test_operations.OperationTests.test_add_deferred_unique_constraint",
+        "migrations.test_operations.OperationTests.test_create_model_with_deferred_unique_constraint",
+        "migrations.test_operations.OperationTests.test_remove_covering_unique_constraint",
+        "migrations.test_operations.OperationTests.test_remove_deferred_unique_constraint",
+        "schema.tests.SchemaTests.test_unique_constraint_nulls_distinct_unsupported",
+    },
+    "The test expects a row lock that blocks only the writers of that row.": {
+        "get_or_create.tests.UpdateOrCreateTransactionTests.test_creation_in_transaction",
+    },
+    "A partition key cannot be empty.": {
+        "model_fields.test_foreignkey.ForeignKeyTests.test_empty_string_fk",
+    },
+    "The expression of an index that is not unique is never evaluated.": {
+        "schema.tests.SchemaTests.test_func_index_nondeterministic",
+    },
+    "Foreign keys are not stored.": {
+        "inspectdb.tests.InspectDBTestCase.test_same_relations",
+    },
+    "Unlike SQLite, Ringlet reports the digits of a decimal.": {
+        "inspectdb.tests.InspectDBTestCase.test_number_field_types",
+    },
+}
+
+IN_CLUSTER = {
+    "A transaction in a cluster can check at most 2,048 partitions.": {
+        "auth_tests.test_management.CreatePermissionsMultipleDatabasesTests.test_set_permissions_fk_to_using_parameter",
+        "auth_tests.test_migrations.MultiDBProxyModelAppLabelTests.test_migrate_other_database",
+        "bulk_create.tests.BulkCreateTests.test_large_batch",
+        "bulk_create.tests.BulkCreateTests.test_large_batch_mixed",
+        "delete.tests.FastDeleteTests.test_fast_delete_large_batch",
+        "queries.tests.ConditionalTests.test_in_list_limit",
+    },
+    "In a cluster, a lock is checked at COMMIT instead of blocking.": {
+        "get_or_create.tests.UpdateOrCreateTransactionTests.test_updates_in_transaction",
+    },
+}
