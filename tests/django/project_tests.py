@@ -84,7 +84,7 @@ class Commands:
             from django.utils.timezone import now
             Item.objects.bulk_create([Item(name="a"), Item(name="b", stock=None)])
             at = now()
-            for celsius in 1, 2:
+            for celsius in 1, None:
                 Reading.objects.create(sensor="s1", day=at.date(), at=at, celsius=celsius)
         """)
         self.assertEqual(self.sql('SELECT name, "partition", descending FROM ringlet_columns(\'app_reading\') WHERE "key"'),
@@ -95,7 +95,7 @@ class Commands:
         self.write("app/models.py", changed)
         self.migrate()
         self.assertEqual(self.sql("SELECT name, stock, size FROM app_item ORDER BY id"), [("a", 10, 3), ("b", None, 3)])
-        self.assertEqual(self.sql("SELECT celsius, round(ringlet_ttl / 86400.0) FROM app_reading"), [(2, 30)])
+        self.assertEqual(self.sql("SELECT celsius, round(ringlet_ttl / 86400.0) FROM app_reading"), [(None, 30)])
         self.assertEqual(self.sql("SELECT sql FROM ringlet_definition('app_reading') WHERE sql LIKE 'ttl%'"), [("ttl=86400",)])
         self.manage("makemigrations", "--check")
 

@@ -12,6 +12,7 @@ from django.db.models.sql import compiler
 from django.db.models.sql.compiler import SQLAggregateCompiler, SQLDeleteCompiler  # noqa: F401
 from django.db.models.sql.constants import CURSOR, MULTI, SINGLE
 
+from ringlet.django.options import TableOptions
 from ringlet.sqlite import error_code
 
 
@@ -106,6 +107,19 @@ class SQLInsertCompiler(compiler.SQLInsertCompiler):
 
         is_single_statement = not is_upsert and set(fields) <= set(opts.pk_fields)
         return write() if is_single_statement else self.connection.atomically(write)
+
+    def as_sql(self):
+        statements = super().as_sql()
+        if self.query.on_conflict or not self._must_replace():
+            return statements
+        return [(sql.replace("INSERT", "INSERT OR REPLACE", 1), params) for sql, params in statements]
+
+    def _must_replace(self):
+        """Under last_write_wins, a plain INSERT of NULL would keep the existing value. With UNIQUE, it fails instead."""
+        if not (any(field.null for field in self.query.fields) and TableOptions.of(self.query.model).last_write_wins):
+            return False
+        table = self.query.get_meta().db_table.strip('"')
+        return not self.connection.query('SELECT 1 FROM ringlet_indexes(%s) WHERE "unique"', [table])
 
     def _insert(self):
         with self.connection.cursor() as cursor:
