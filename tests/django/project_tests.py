@@ -127,12 +127,13 @@ class Commands:
         self.assertEqual(os.listdir(self.directory / "tmp"), [])
 
     def check_fixtures(self):
-        dump = self.manage("dumpdata", "app.Item", "auth", "contenttypes")
+        dump = self.manage("dumpdata", "app")
         self.write("dump.json", dump)
         self.manage("flush", "--noinput")
         self.assertEqual(self.sql("SELECT count(*) FROM app_item"), [(0,)])
+        self.assertEqual(self.sql("SELECT min(id) FROM django_content_type"), [(1,)])
         self.manage("loaddata", "dump.json")
-        self.assertEqual(self.manage("dumpdata", "app.Item", "auth", "contenttypes"), dump)
+        self.assertEqual(self.manage("dumpdata", "app"), dump)
 
         self.write("orphan.json", json.dumps([{"model": "app.item", "pk": 7, "fields": {"name": "c", "parent": 99}}]))
         self.assertIn("invalid foreign key", self.manage("loaddata", "orphan.json", fails=True))

@@ -298,3 +298,11 @@ def test_documentation(cluster, tmp_path, monkeypatch, capsys):
         exec(code.replace("ringlet:///app.db", url), names)
         names["engine"].dispose()
         assert capsys.readouterr().out == "".join(re.findall(r"```text\n(.*?)```", page, re.S))
+
+
+def test_raw_table_is_refused_where_it_would_be_lost(engine):
+    with engine.connect() as connection:
+        if engine.dialect.is_cluster:
+            with pytest.raises(sa.exc.NotSupportedError, match="USING ringlet"):
+                connection.exec_driver_sql("CREATE TABLE raw (id INTEGER PRIMARY KEY)")
+        connection.exec_driver_sql("CREATE TEMP TABLE raw (id INTEGER PRIMARY KEY)")

@@ -9,7 +9,7 @@ import os
 import re
 import sqlite3
 import urllib.parse
-from typing import Any, Dict, NamedTuple, Optional, Union
+from typing import Any, Dict, List, NamedTuple, Optional, Union
 
 from ringlet import files
 from ringlet.errors import ExtensionError
@@ -75,16 +75,16 @@ def split_url(database: Union[str, "os.PathLike[str]"]) -> Optional[ClusterURL]:
     return ClusterURL(match[1], match[2], {name: urllib.parse.unquote(value) for name, _, value in pairs})
 
 
-def _connect_to_keyspace(connection: Any, url: ClusterURL) -> None:
+def connect_arguments(url: ClusterURL) -> List[str]:
+    """Return the arguments of the SQL function ringlet_connect."""
     if not url.keyspace:
         raise dbapi.OperationalError("the cluster's URL must name a keyspace, as in http://10.0.0.1:7000/shop")
 
     # The extension takes paths as separate arguments, and checks the other options.
     paths = ("secret_file", "cacert", "cert", "key")
     query = "&".join(f"{name}={value}" for name, value in url.options.items() if name not in paths)
-    arguments = [f"{url.address}/{url.keyspace}?{query}"]
-    arguments += [f"{name}={value}" for name, value in url.options.items() if name in paths]
-    connection.execute(f"SELECT ringlet_connect({', '.join('?' * len(arguments))})", arguments).fetchall()
+    options = [f"{name}={value}" for name, value in url.options.items() if name in paths]
+    return [f"{url.address}/{url.keyspace}?{query}", *options]
 
 
 def connect(database: Union[str, "os.PathLike[str]"] = ":memory:", **options: Any) -> sqlite3.Connection:
@@ -101,7 +101,8 @@ def connect(database: Union[str, "os.PathLike[str]"] = ":memory:", **options: An
     try:
         load(connection)
         if url:
-            _connect_to_keyspace(connection, url)
+            arguments = connect_arguments(url)
+            connection.execute(f"SELECT ringlet_connect({', '.join('?' * len(arguments))})", arguments).fetchall()
     except BaseException:
         connection.close()
         raise

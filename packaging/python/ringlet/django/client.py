@@ -5,7 +5,7 @@ import os
 from django.db.backends.sqlite3 import client as sqlite
 
 import ringlet
-from ringlet.sqlite import split_url
+from ringlet.sqlite import connect_arguments, split_url
 
 
 class DatabaseClient(sqlite.DatabaseClient):
@@ -13,9 +13,9 @@ class DatabaseClient(sqlite.DatabaseClient):
     def settings_to_cmd_args_env(cls, settings_dict, parameters):
         name = str(settings_dict["NAME"])
         commands = [f'.load "{ringlet.EXTENSION}"', ".timeout 30000"]
-        if split_url(name):
-            url = name.replace("'", "''")
-            commands += [f".once {os.devnull}", f"SELECT ringlet_connect('{url}')"]
+        if url := split_url(name):
+            arguments = ", ".join("'%s'" % each.replace("'", "''") for each in connect_arguments(url))
+            commands += [f".output {os.devnull}", f"SELECT ringlet_connect({arguments})", ".output"]
             name = ":memory:"
 
         options = [argument for command in commands for argument in ("-cmd", command)]

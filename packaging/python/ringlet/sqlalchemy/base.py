@@ -24,6 +24,7 @@ _CONTROL = re.compile(_START + r"(attach|begin|commit|detach|end|pragma|rollback
 _QUERY = re.compile(_START + r"(explain|select|values|with(?!.*\b(into|update|delete)\b))(?!.*ringlet_(alter|cql))")
 #: Matches the statements that SQLite cannot run on a virtual table, and that ringlet_alter takes.
 ALTERATION = re.compile(_START + r"(alter\s+table|(create|create\s+unique|drop)\s+index)\b")
+_ORDINARY_TABLE = re.compile(_START + r"create\s+table\b")
 
 
 class ExecutionContext(SQLiteExecutionContext):
@@ -161,6 +162,12 @@ class RingletDialect(ReflectingDialect):
     # Statements.
 
     def do_execute(self, cursor: Any, statement: str, parameters: Any, context: Any = None) -> None:
+        if self.is_cluster and _ORDINARY_TABLE.match(statement):
+            raise ringlet.NotSupportedError(
+                "in a cluster, an ordinary table would end with its connection; create it from a Table, or write "
+                "CREATE VIRTUAL TABLE … USING ringlet(…) or CREATE TEMP TABLE"
+            )
+
         self._begin_if_needed(cursor.connection, statement, context)
         if ALTERATION.match(statement) and not parameters:
             cursor.connection.execute("SELECT ringlet_alter(?)", [statement]).fetchall()
