@@ -132,6 +132,19 @@ def test_returning_shows_the_stored_rows(shop):
         assert execute(insert(t).values(id=sa.bindparam("n")).returning(t.c.id), [{"n": 500}, {"n": 501}]).all() == [(500,), (501,)]
 
 
+def test_keys_that_the_database_supplies():
+    engine = sa.create_engine("ringlet://", use_insertmanyvalues=True)
+    given = sa.Table("given", sa.MetaData(), Column("k", Integer, primary_key=True, server_default="5"))
+    counted = sa.Table("counted", given.metadata, Column("k", Integer, sa.Sequence("s"), primary_key=True, autoincrement=False))
+    with engine.begin() as connection:
+        given.metadata.create_all(connection)
+        assert connection.execute(insert(given)).inserted_primary_key == (5,)
+        assert connection.execute(insert(counted)).inserted_primary_key == (1,)
+        assert connection.scalars(insert(counted).returning(counted), [{"k": 7}, {"k": None}]).all() == [7, 8]
+        assert sa.Table("given", sa.MetaData(), autoload_with=connection).autoincrement_column is None
+    engine.dispose()
+
+
 def test_unsupported_statements_fail(embedded):
     Base.metadata.create_all(embedded)
     for statement in (sqlite.insert(User).values(id=1).on_conflict_do_update(set_={"name": "x"}),

@@ -14,3 +14,7 @@ class IsolationLevelTest(suite.IsolationLevelTest):
     @testing.skip_if(lambda config: config.db.dialect.is_cluster, "it needs two isolation levels, and a cluster has one")
     def test_dialect_user_setting_is_restored(self, testing_engine):
         super().test_dialect_user_setting_is_restored(testing_engine)
+
+
+class ComponentReflectionTest(suite.ComponentReflectionTest):
+    test_get_view_names = testing.requires.views(suite.ComponentReflectionTest.test_get_view_names)

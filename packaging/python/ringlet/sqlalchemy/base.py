@@ -95,6 +95,10 @@ class RingletDialect(ReflectingDialect):
     #: Set by the first connection.
     is_cluster = False
 
+    def __init__(self, use_insertmanyvalues: Any = None, **options: Any) -> None:
+        """Ignore the option use_insertmanyvalues, because its batches would bypass the query for RETURNING."""
+        super().__init__(**options)
+
     # Connections.
 
     @classmethod

@@ -6,6 +6,8 @@ from sqlalchemy import BinaryExpression, DefaultClause, Join, TableClause, exc, 
 from sqlalchemy.dialects.sqlite.base import SQLiteCompiler
 from sqlalchemy.sql import operators
 
+from ringlet.sqlalchemy import tokens
+
 #: Separates two statements. The second runs if the first has changed something.
 NEXT = ";\n/* next */ "
 #: Separates two statements. The second runs for each row of the first, whose values are its last parameters.
@@ -21,7 +23,9 @@ def _is_column(expression: Any) -> bool:
 
 
 def _is_generated(column: Any) -> bool:
-    return column is column.table.autoincrement_column and (column.default is None or column.default.is_sequence)
+    """Return True for a key column that is generated if it is omitted, even without `autoincrement`."""
+    has_default = isinstance(column.server_default, DefaultClause) or not getattr(column.default, "is_sequence", True)
+    return len(column.table.primary_key) == 1 and column.type._type_affinity is types.Integer and not has_default
 
 
 class Compiler(SQLiteCompiler):
@@ -73,6 +77,7 @@ class Compiler(SQLiteCompiler):
         for column in insert.table.primary_key if insert.select is None else ():
             if isinstance(column.server_default, DefaultClause) and column.default is None:
                 value = column.server_default.arg
+                value = literal_column(tokens.quote_string(value)) if isinstance(value, str) else value
             elif insert._multi_values and insert._returning and _is_generated(column):
                 value = func.ringlet_next_key(column.table.fullname)
             else:

@@ -68,8 +68,9 @@ class ReflectingDialect(SQLiteDialect_pysqlite):
         is_known = re.match(r"BLOB|BOOL|DATE|DEC|DOUB|FLOAT|.*INT|JSON|NUM|N?(VAR)?CHAR|REAL", declared)
         kind = special() if special else self._resolve_type_affinity(declared if is_known else "TEXT")
         default = row.default and (row.default[1:-1] if row.default[0] == "(" else row.default)
+        is_generated = declared == "INTEGER" and row.key == key_length == 1 and not default
         column = dict(name=row.name, type=kind, nullable=not row.not_null and not row.key, default=default)
-        column.update(primary_key=row.key, autoincrement=declared == "INTEGER" and row.key == key_length == 1)
+        column.update(primary_key=row.key, autoincrement=is_generated)
         if row.generated:
             column["computed"] = {"sqltext": _escape(row.generated[1:-1]), "persisted": "STORED" in words}
 
