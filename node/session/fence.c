@@ -169,7 +169,8 @@ static int analyze(struct node_session *session, struct base_arena *arena,
 }
 
 /* Implements nodei_ddl_fn for a RENEW, PROTECT or LOWER of all fences of the request at `ctx`. A
- * transaction may have created hundreds of tables, whose leases would end before as many changes. */
+ * transaction may have created hundreds of tables, whose leases would end before that many
+ * separate changes. */
 static int analyze_all(struct node_session *session, struct base_arena *arena,
                        const struct model_schema *schema, void *ctx, struct model_change *change,
                        bool *nothing, struct base_err *err)

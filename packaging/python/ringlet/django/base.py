@@ -125,18 +125,22 @@ class DatabaseWrapper(transaction.TransactionMixin, sqlite.DatabaseWrapper):
 
     def _close(self):
         """Return the connection to the pool. An unfinished query would hold its snapshot in the next request."""
-        try:
-            for cursor in list(self._cursors):
+        cursors, self._cursors = self._cursors, weakref.WeakSet()
+        if self.in_atomic_block or not self.is_usable():  # in a block, Django keeps its reference to the connection
+            return super()._close()
+
+        with self.wrap_database_errors:
+            for cursor in cursors:
                 cursor.close()
             self.connection.rollback()
+        pool.give(self._pool_key, self.connection)
+
+    def is_usable(self):
+        """Ringlet reconnects to a cluster by itself, so only a closed connection is unusable."""
+        try:
+            return self.connection is not None and bool(self.connection.cursor())
         except Database.Error:
-            super()._close()
-        else:
-            if self.in_atomic_block:  # Django keeps its reference to the connection until the block ends
-                super()._close()
-            else:
-                pool.give(self._pool_key, self.connection)
-        self._cursors.clear()
+            return False
 
     def create_cursor(self, name=None):
         cursor = self.connection.cursor(factory=Cursor)

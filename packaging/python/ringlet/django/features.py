@@ -21,7 +21,6 @@ def _is_installed_test(name):
 
 
 class DatabaseFeatures(sqlite.DatabaseFeatures):
-    minimum_database_version = (3, 38)
     max_query_params = 32766
     supports_json_field = True
     supports_aggregate_order_by_clause = ringlet.sqlite_version_info >= (3, 44)

@@ -27,6 +27,7 @@ EVERYWHERE = {
         "schema.tests.SchemaTests.test_unique_constraint_nulls_distinct_unsupported",
     },
     "The test expects a row lock that blocks only the writers of that row.": {
+        "delete_regress.tests.DeleteLockingTest.test_concurrent_delete",
         "get_or_create.tests.UpdateOrCreateTransactionTests.test_creation_in_transaction",
     },
     "A partition key cannot be empty.": {
@@ -40,6 +41,26 @@ EVERYWHERE = {
     },
     "Unlike SQLite, Ringlet reports the digits of a decimal.": {
         "inspectdb.tests.InspectDBTestCase.test_number_field_types",
+    },
+    "The test is about SQLite's own backend, whose vendor name this one shares.": {
+        "backends.sqlite.test_features.FeaturesTests.test_supports_json_field_operational_error",
+        "backends.sqlite.test_operations.SQLiteOperationsTests.test_sql_flush_allow_cascade",
+        "backends.sqlite.test_operations.SQLiteOperationsTests.test_sql_flush_sequences",
+        "backends.sqlite.test_operations.SQLiteOperationsTests.test_sql_flush_sequences_allow_cascade",
+        "backends.sqlite.tests.SchemaTests.test_autoincrement",
+        "backends.sqlite.tests.SchemaTests.test_constraint_checks_disabled_atomic_allowed",
+        "backends.sqlite.tests.SchemaTests.test_disable_constraint_checking_failure_disallowed",
+        "backends.sqlite.tests.Tests.test_check_database_version_supported",
+    },
+    "A closed connection is reused.": {
+        "backends.base.test_base.ConnectionHealthChecksTests.test_health_checks_enabled",
+        "backends.base.test_base.ConnectionHealthChecksTests.test_set_autocommit_health_checks_enabled",
+        "backends.tests.ThreadTests.test_default_connection_thread_local",
+    },
+    "The backend begins with BEGIN IMMEDIATE, also around executemany().": {
+        "backends.base.test_base.DatabaseWrapperLoggingTests.test_commit_debug_log",
+        "backends.sqlite.tests.TestTransactionMode.test_default_transaction_mode",
+        "backends.tests.BackendTestCase.test_queries",
     },
 }
 
