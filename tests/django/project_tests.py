@@ -26,6 +26,11 @@ SECRET_KEY = "for tests"
 """
 
 MODELS = READING + """
+class Lap(models.Model):
+    name = models.TextField(unique=True)
+    time = models.DurationField()
+    double = models.GeneratedField(expression=models.F("time") * 2, output_field=models.DurationField(), db_persist=True)
+
 class Item(models.Model):
     name = models.CharField(max_length=20, unique=True)
     stock = models.IntegerField(null=True, db_default=10)
@@ -150,6 +155,19 @@ class Commands:
 class Embedded(Commands, unittest.TestCase):
     def choose_name(self):
         return str(self.directory / "app.db")
+
+    def test_tests_refuse_the_live_file(self):
+        self.write("app/tests.py", TESTS)
+        self.write("settings.py", SETTINGS % self.name + f"DATABASES['default']['TEST'] = {{'NAME': 'file:{self.name}?x=1'}}")
+        self.assertIn("Tests would delete", self.manage("test", "--noinput", fails=True))
+
+    def test_computed_values(self):
+        self.assertEqual(self.python("""
+            rows = [Lap(name="a", time=timedelta(seconds=n)) for n in (1, 2)]
+            Lap.objects.bulk_create(rows, update_conflicts=True, unique_fields=["name"], update_fields=["time"])
+            Lap.objects.update(time=models.F("time") / 3)
+            print(*(row.double for row in rows), Lap.objects.get().time)
+        """), "0:00:02 0:00:04 0:00:00.666667")
 
     def test_a_file_of_the_sqlite_backend_is_refused(self):
         settings = SETTINGS % "old.db"

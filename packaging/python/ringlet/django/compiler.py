@@ -103,7 +103,8 @@ class SQLInsertCompiler(compiler.SQLInsertCompiler):
 
         def write():
             keys = self._upsert() if is_upsert else self._insert_with_keys()
-            return self._convert([self._read(key, fields) for key in keys], fields) if fields else []
+            rows = [self._read(key, fields) for key in keys]
+            return self._convert(rows, fields) if fields else []
 
         is_single_statement = not is_upsert and set(fields) <= set(opts.pk_fields)
         return write() if is_single_statement else self.connection.atomically(write)
@@ -182,12 +183,12 @@ class SQLInsertCompiler(compiler.SQLInsertCompiler):
     # bulk_create(update_conflicts=True).
 
     def _upsert(self):
+        """Write each object, and yield its key before a later one can change the row."""
         opts = self.query.get_meta()
         unique = list(chain.from_iterable(getattr(field, "fields", [field]) for field in self.query.unique_fields))
         self._check_unique(unique)
         table = self.connection.ops.quote_name(opts.db_table)
 
-        keys = []
         for obj in self.query.objs:
             existing = self._select(opts.pk_fields, *self._match_object(unique, obj))
             if existing:
@@ -195,12 +196,11 @@ class SQLInsertCompiler(compiler.SQLInsertCompiler):
                 sql = f"UPDATE {table} SET {', '.join(assignments)} WHERE {' AND '.join(self._match(opts.pk_fields))}"
                 with self.connection.cursor() as cursor:
                     cursor.execute(sql, [*params, *existing[0]])
-                keys.append(existing[0])
+                yield existing[0]
             else:
                 query = copy.copy(self.query)
                 query.objs, query.on_conflict = [obj], None
-                keys += query.get_compiler(connection=self.connection)._insert_with_keys()
-        return keys
+                yield from query.get_compiler(connection=self.connection)._insert_with_keys()
 
     def _match_object(self, fields, obj):
         """Return an equality of each field with the value that the INSERT has for it, and their parameters."""

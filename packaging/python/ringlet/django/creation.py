@@ -6,9 +6,10 @@ import shutil
 import sys
 import tempfile
 from contextlib import closing
-from urllib.parse import urlsplit
+from urllib.parse import unquote, urlsplit
 
 from django.core.exceptions import ImproperlyConfigured
+from django.db import connections
 from django.db.backends.base.creation import TEST_DATABASE_PREFIX, BaseDatabaseCreation
 from django.db.backends.sqlite3 import creation as sqlite
 from django.utils.functional import cached_property
@@ -22,9 +23,14 @@ def _with_keyspace(url, keyspace):
     return urlsplit(url)._replace(path=f"/{keyspace}").geturl()
 
 
+def _without_uri(name):
+    """Return the path of a file that is named by a URI, and any other name unchanged."""
+    return unquote(urlsplit(name).path) if name.startswith("file:") else name
+
+
 def _identify(name):
     """Return a value that is equal for two names of one database. A cluster has many addresses."""
-    return split_url(name).keyspace.lower() if split_url(name) else os.path.realpath(name)
+    return split_url(name).keyspace.lower() if split_url(name) else os.path.realpath(_without_uri(name))
 
 
 def _exists(name):
@@ -60,7 +66,7 @@ class DatabaseCreation(BaseDatabaseCreation):
     def _get_test_db_name(self):
         name, chosen = str(self.connection.settings_dict["NAME"]), self.connection.settings_dict["TEST"]["NAME"]
         if chosen and not self.is_in_memory_db(chosen):
-            return str(chosen)
+            return _without_uri(str(chosen))
         if self.connection.in_cluster and not chosen:
             return _with_keyspace(name, TEST_DATABASE_PREFIX + split_url(name).keyspace)
         return os.path.join(self._directory, "test.db")
@@ -68,10 +74,14 @@ class DatabaseCreation(BaseDatabaseCreation):
     def test_db_signature(self):
         return self.connection.settings_dict["ENGINE"], self._get_test_db_name()
 
+    @staticmethod
+    def _check_not_live(name):
+        if any(_identify(name) == _identify(str(db.settings_dict["NAME"])) for db in connections.all()):
+            raise ImproperlyConfigured(f"Tests would delete {name}; choose a TEST NAME that differs from every NAME")
+
     def _create_test_db(self, verbosity, autoclobber, keepdb=False):
         name = self._get_test_db_name()
-        if _identify(name) == _identify(str(self.connection.settings_dict["NAME"])):
-            raise ImproperlyConfigured(f"Tests would delete {name}; choose a TEST NAME that differs from NAME")
+        self._check_not_live(name)
 
         if not keepdb and _exists(name):
             question = f"Type 'yes' if you would like to try deleting the test database '{name}', or 'no' to cancel: "
@@ -94,6 +104,7 @@ class DatabaseCreation(BaseDatabaseCreation):
 
     def _clone_test_db(self, suffix, verbosity, keepdb=False):
         settings = self.get_test_db_clone_settings(suffix)
+        self._check_not_live(settings["NAME"])
         _remove(settings["NAME"])  # even under keepdb, because the original may have been migrated since
         if not self.connection.in_cluster:
             self.connection.query("SELECT ringlet_backup(%s)", [settings["NAME"]])

@@ -12,6 +12,11 @@ class DatabaseOperations(sqlite.DatabaseOperations):
             raise NotSupportedError("Ringlet supports neither NOWAIT nor SKIP LOCKED.")
         return "/* FOR UPDATE */"  # the compiler takes the locks
 
+    def combine_duration_expression(self, connector, sub_expressions):
+        """A duration is a whole number of microseconds."""
+        sql = super().combine_duration_expression(connector, sub_expressions)
+        return f"CAST(round({sql}) AS INTEGER)" if connector in "*/" else sql
+
     def _quote_params_for_last_executed_query(self, params):
         """Django 6 would call getlimit(), which pysqlite3 lacks."""
         return tuple(self.connection.connection.execute("SELECT quote(?)", [each]).fetchone()[0] for each in params)

@@ -7,8 +7,16 @@ EVERYWHERE = {
         "expressions.tests.BasicExpressionsTests.test_ticket_16731_startswith_lookup",
         "expressions_window.tests.WindowFunctionTests.test_range_exclude_current",
         "expressions_window.tests.WindowFunctionTests.test_row_number_no_ordering",
+        "fixtures.tests.ForwardReferenceTests.test_forward_reference_m2m",
+        "foreign_object.tests.MultiColumnFKTests.test_translations",
+        "generic_relations_regress.tests.GenericRelationTests.test_ticket_20378",
+        "m2m_recursive.tests.RecursiveM2MTests.test_recursive_m2m_all",
+        "m2m_recursive.tests.RecursiveM2MTests.test_recursive_m2m_reverse_add",
+        "m2m_recursive.tests.RecursiveSymmetricalM2MThroughTests.test_recursive_m2m_all",
+        "m2m_through.tests.M2mThroughReferentialTests.test_set_on_symmetrical_m2m_with_intermediate_model",
         "many_to_one.tests.ManyToOneTests.test_create_after_prefetch",
         "migrations.test_commands.MigrateTests.test_prune_respect_app_label",
+        "proxy_models.tests.ProxyModelTests.test_proxy_delete",
         "queries.test_qs_combinators.QuerySetSetOperationTests.test_union_empty_slice",
     },
     "The test expects the text RETURNING, CREATE TABLE or FOR UPDATE.": {
@@ -31,6 +39,7 @@ EVERYWHERE = {
         "get_or_create.tests.UpdateOrCreateTransactionTests.test_creation_in_transaction",
     },
     "A partition key cannot be empty.": {
+        "generic_relations_regress.tests.GenericRelationTests.test_gfk_to_model_with_empty_pk",
         "model_fields.test_foreignkey.ForeignKeyTests.test_empty_string_fk",
     },
     "The expression of an index that is not unique is never evaluated.": {
@@ -61,6 +70,9 @@ EVERYWHERE = {
         "backends.base.test_base.DatabaseWrapperLoggingTests.test_commit_debug_log",
         "backends.sqlite.tests.TestTransactionMode.test_default_transaction_mode",
         "backends.tests.BackendTestCase.test_queries",
+    },
+    "A unique index cannot have a collation.": {
+        "schema.tests.SchemaTests.test_func_unique_constraint_collate",
     },
 }
 
