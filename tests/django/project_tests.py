@@ -161,6 +161,26 @@ class Embedded(Commands, unittest.TestCase):
         self.write("settings.py", SETTINGS % self.name + f"DATABASES['default']['TEST'] = {{'NAME': 'file:{self.name}?x=1'}}")
         self.assertIn("Tests would delete", self.manage("test", "--noinput", fails=True))
 
+        # The first worker's copy would have the name of the live file.
+        self.write("settings.py", SETTINGS % "db_1" + "DATABASES['default']['TEST'] = {'NAME': 'db'}")
+        self.assertIn("Tests would delete db_1", self.manage("test", "--noinput", "--parallel=2", fails=True))
+
+    def test_migration_is_recorded_after_its_commit(self):
+        self.write("app/models.py", MODELS + "    size = models.IntegerField(default=3)\n")
+        self.manage("makemigrations", "app")
+        self.assertEqual(self.python("""
+            from django.core.management import call_command
+            from django.db import connection
+
+            def watch(execute, sql, *arguments):
+                if sql.startswith('INSERT INTO "django_migrations"'):
+                    print(connection.in_atomic_block)
+                return execute(sql, *arguments)
+
+            with connection.execute_wrapper(watch):
+                call_command("migrate", verbosity=0)
+        """), "False")
+
     def test_computed_values(self):
         self.assertEqual(self.python("""
             rows = [Lap(name="a", time=timedelta(seconds=n)) for n in (1, 2)]

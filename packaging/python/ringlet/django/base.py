@@ -45,6 +45,11 @@ def _decimal_type(field):
     return f"{name}({field['max_digits']},{field['decimal_places']})"
 
 
+def _round_duration(microseconds):
+    """Round a half to the even neighbour, as timedelta does and SQLite's round() does not."""
+    return None if microseconds is None else round(microseconds)
+
+
 class Cursor(transaction.Cursor):
     """Takes Django's placeholders, and sends schema changes to the store."""
 
@@ -102,6 +107,7 @@ class DatabaseWrapper(transaction.TransactionMixin, sqlite.DatabaseWrapper):
 
         connection = ringlet.connect(**conn_params)
         sqlite.register_functions(connection)
+        connection.create_function("django_round_duration", 1, _round_duration, deterministic=True)
         for command in "SELECT ringlet_allow_filtering(1)", "PRAGMA legacy_alter_table = OFF", *self.init_commands:
             connection.execute(command)
 

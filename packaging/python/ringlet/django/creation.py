@@ -18,6 +18,9 @@ import ringlet
 from ringlet.django import pool
 from ringlet.sqlite import split_url
 
+#: The live databases whose NAME has been replaced by that of a test database.
+_replaced_names = set()
+
 
 def _with_keyspace(url, keyspace):
     return urlsplit(url)._replace(path=f"/{keyspace}").geturl()
@@ -76,12 +79,14 @@ class DatabaseCreation(BaseDatabaseCreation):
 
     @staticmethod
     def _check_not_live(name):
-        if any(_identify(name) == _identify(str(db.settings_dict["NAME"])) for db in connections.all()):
+        names = [*_replaced_names, *(str(db.settings_dict["NAME"]) for db in connections.all())]
+        if _identify(name) in map(_identify, names):
             raise ImproperlyConfigured(f"Tests would delete {name}; choose a TEST NAME that differs from every NAME")
 
     def _create_test_db(self, verbosity, autoclobber, keepdb=False):
         name = self._get_test_db_name()
         self._check_not_live(name)
+        _replaced_names.add(str(self.connection.settings_dict["NAME"]))
 
         if not keepdb and _exists(name):
             question = f"Type 'yes' if you would like to try deleting the test database '{name}', or 'no' to cancel: "

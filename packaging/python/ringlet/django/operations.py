@@ -15,7 +15,7 @@ class DatabaseOperations(sqlite.DatabaseOperations):
     def combine_duration_expression(self, connector, sub_expressions):
         """A duration is a whole number of microseconds."""
         sql = super().combine_duration_expression(connector, sub_expressions)
-        return f"CAST(round({sql}) AS INTEGER)" if connector in "*/" else sql
+        return f"django_round_duration({sql})" if connector in "*/" else sql
 
     def _quote_params_for_last_executed_query(self, params):
         """Django 6 would call getlimit(), which pysqlite3 lacks."""

@@ -8,6 +8,11 @@ from ringlet.django import ddl
 from ringlet.django.options import TableOptions
 
 
+class _NeverEmpty(list):
+    def __bool__(self):
+        return True
+
+
 class DatabaseSchemaEditor(sqlite.DatabaseSchemaEditor):
     sql_create_inline_fk = sql_create_column_inline_fk = None
 
@@ -18,6 +23,11 @@ class DatabaseSchemaEditor(sqlite.DatabaseSchemaEditor):
     _is_rebuilding = False
 
     def execute(self, sql, params=()):
+        # A crash in COMMIT can store the rows of a transaction without its schema changes, which must not leave the
+        # migration recorded. Django records it in a later transaction if there is deferred SQL.
+        if type(getattr(self, "deferred_sql", None)) is list:
+            self.deferred_sql = _NeverEmpty(self.deferred_sql)
+
         sql = str(sql)
         if self._is_rebuilding and sql.startswith("INSERT INTO "):
             sql = self._keep_rows_intact(sql)
@@ -48,6 +58,7 @@ class DatabaseSchemaEditor(sqlite.DatabaseSchemaEditor):
                 super()._remake_table(model, *args, **kwargs)
         finally:
             self._is_rebuilding = False
+            self.deferred_sql = _NeverEmpty(self.deferred_sql)
 
     @staticmethod
     def _keep_rows_intact(sql):

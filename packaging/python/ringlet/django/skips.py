@@ -74,6 +74,9 @@ EVERYWHERE = {
     "A unique index cannot have a collation.": {
         "schema.tests.SchemaTests.test_func_unique_constraint_collate",
     },
+    "A migration is recorded after its schema changes have committed.": {
+        "migrations.test_executor.ExecutorTests.test_migrations_applied_and_recorded_atomically",
+    },
 }
 
 IN_CLUSTER = {
