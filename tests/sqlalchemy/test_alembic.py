@@ -85,7 +85,16 @@ def test_autogenerate_and_upgrade(engine, tmp_path):
     teams.c.doc.nullable, teams.c.price.type = False, String()
     assert len(get_differences(engine, teams.metadata)) == 5
     command.revision(config, autogenerate=True, rev_id="two")
+
+    def note_transaction(connection, cursor, statement, *_):
+        if statement.startswith("UPDATE alembic_version"):
+            in_transaction.append(cursor.connection.in_transaction)
+
+    in_transaction = []
+    sa.event.listen(sa.Engine, "before_cursor_execute", note_transaction)
     command.upgrade(config, "head")
+    sa.event.remove(sa.Engine, "before_cursor_execute", note_transaction)
+    assert in_transaction == [False], "the version must follow the commit of the schema"
     assert get_differences(engine, teams.metadata) == []
 
     command.downgrade(config, "one")

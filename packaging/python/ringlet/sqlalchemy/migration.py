@@ -40,6 +40,22 @@ class RingletImpl(SQLiteImpl):
             sql = f"SELECT ringlet_alter({tokens.quote_string(sql.removesuffix(';'))});"
         super().static_output(sql)
 
+    _may_have_changed_schema = False
+
+    def _exec(self, construct: Any, *args: Any, **kw: Any) -> Any:
+        """Commit a revision's schema changes before its version: a crash in COMMIT can keep the rows without them."""
+        is_dml = getattr(construct, "is_dml", False)
+        is_version = is_dml and construct.table.name == self.context_opts.get("version_table", "alembic_version")
+        if self.as_sql or not (is_version and self._may_have_changed_schema):
+            self._may_have_changed_schema |= not is_dml
+            return super()._exec(construct, *args, **kw)
+
+        self.connection.connection.commit()
+        result = super()._exec(construct, *args, **kw)
+        self.connection.connection.commit()
+        self._may_have_changed_schema = False
+        return result
+
     # Operations outside batch mode.
 
     @contextlib.contextmanager
@@ -50,6 +66,7 @@ class RingletImpl(SQLiteImpl):
         operations = Operations(MigrationContext.configure(self.connection))
         with operations.batch_alter_table(table, schema, recreate="always") as batch:
             yield batch.impl
+        self._may_have_changed_schema = True
 
     def add_column(self, table_name: str, column: Any, *, schema: Any = None, **kw: Any) -> None:
         default = self.dialect.ddl_compiler(self.dialect, None).get_column_default_string(column) or "0"
