@@ -29,7 +29,8 @@ class ComputedTable:
         return [row[1] for row in self.harness.query_reference(connection, "SELECT * FROM pragma_table_xinfo('computed')")]
 
     def value(self, column):
-        return literal(self.rng.choice(VALUES[column]))
+        value = self.rng.choice(VALUES[column])
+        return literal(value[:2] if isinstance(value, str) and not self.harness.backend.long_values else value)
 
     def draw_write(self, columns):
         a = columns[2]

@@ -2,6 +2,8 @@
 
 EVERYWHERE = {
     "Without ORDER BY, rows do not come in the order of their keys.": {
+        "admin_views.test_autocomplete_view.AutocompleteJsonViewTests.test_get_paginator",
+        "aggregation.tests.AggregateTestCase.test_any_value_filter",
         "expressions.test_queryset_values.ValuesExpressionsTests.test_values_expression",
         "expressions.tests.BasicExpressionsTests.test_nested_subquery_join_outer_ref",
         "expressions.tests.BasicExpressionsTests.test_ticket_16731_startswith_lookup",
@@ -16,6 +18,8 @@ EVERYWHERE = {
         "m2m_through.tests.M2mThroughReferentialTests.test_set_on_symmetrical_m2m_with_intermediate_model",
         "many_to_one.tests.ManyToOneTests.test_create_after_prefetch",
         "migrations.test_commands.MigrateTests.test_prune_respect_app_label",
+        "model_fields.test_jsonfield.JSONNullTests.test_filter_in",
+        "model_fields.test_jsonfield.JSONNullTests.test_key_in",
         "proxy_models.tests.ProxyModelTests.test_proxy_delete",
         "queries.test_qs_combinators.QuerySetSetOperationTests.test_union_empty_slice",
     },
@@ -76,6 +80,10 @@ EVERYWHERE = {
     },
     "A migration is recorded after its schema changes have committed.": {
         "migrations.test_executor.ExecutorTests.test_migrations_applied_and_recorded_atomically",
+    },
+    "A decimal of more than 15 digits is a double, which refuses an integer that it would round.": {
+        "model_fields.test_decimalfield.DecimalFieldTests.test_large_integer_precision",
+        "model_fields.test_decimalfield.DecimalFieldTests.test_large_integer_precision_aggregation",
     },
 }
 
