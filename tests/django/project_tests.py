@@ -1,5 +1,6 @@
 """Uses a project as its developer does, through manage.py. The model Reading is the example of docs/django.md."""
 
+import itertools
 import json
 import os
 import re
@@ -13,6 +14,9 @@ from contextlib import closing
 from pathlib import Path
 
 import ringlet
+
+sys.path.append(str(Path(__file__).parents[1] / "proc"))
+from fixture import build_killer
 
 PAGE = (Path(__file__).parents[2] / "docs/django.md").read_text()
 READING = next(code for code in re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL) if "class Reading" in code)
@@ -51,6 +55,15 @@ class Second(TransactionTestCase):
         Item.objects.create(name="of a test")
 """
 
+MIXED_MIGRATION = """
+from django.db import migrations, models
+
+class Migration(migrations.Migration):
+    dependencies = [("app", "0001_initial")]
+    operations = [migrations.RunSQL("UPDATE app_item SET stock = stock + 1"),
+                  migrations.AddField("Lap", "extra", models.IntegerField(null=True))]
+"""
+
 
 class Commands:
     def setUp(self):
@@ -66,10 +79,13 @@ class Commands:
     def write(self, path, text):
         (self.directory / path).write_text(text)
 
+    def run_command(self, arguments, stdin="", **variables):
+        variables.update(DJANGO_SETTINGS_MODULE="settings", TMPDIR=str(self.directory / "tmp"))
+        return subprocess.run([sys.executable, "-m", "django", *arguments], cwd=self.directory,
+                              env={**os.environ, **variables}, input=stdin, capture_output=True, text=True)
+
     def manage(self, *arguments, fails=False, stdin=""):
-        environment = {**os.environ, "DJANGO_SETTINGS_MODULE": "settings", "TMPDIR": str(self.directory / "tmp")}
-        done = subprocess.run([sys.executable, "-m", "django", *arguments], cwd=self.directory, env=environment,
-                              input=stdin, capture_output=True, text=True)
+        done = self.run_command(arguments, stdin)
         self.assertEqual(done.returncode != 0, fails, done.stdout + done.stderr)
         return done.stderr if fails else done.stdout
 
@@ -165,21 +181,24 @@ class Embedded(Commands, unittest.TestCase):
         self.write("settings.py", SETTINGS % "db_1" + "DATABASES['default']['TEST'] = {'NAME': 'db'}")
         self.assertIn("Tests would delete db_1", self.manage("test", "--noinput", "--parallel=2", fails=True))
 
-    def test_migration_is_recorded_after_its_commit(self):
-        self.write("app/models.py", MODELS + "    size = models.IntegerField(default=3)\n")
-        self.manage("makemigrations", "app")
-        self.assertEqual(self.python("""
-            from django.core.management import call_command
-            from django.db import connection
+    def test_crash_in_a_migration(self):
+        """After a kill, `migrate` completes the migration, until the kill follows the rows. It must then stop."""
+        self.python("Item.objects.create(name='a')")
+        self.write("app/migrations/0002_mixed.py", MIXED_MIGRATION)
+        template, killer = self.directory, build_killer(str(self.directory))
 
-            def watch(execute, sql, *arguments):
-                if sql.startswith('INSERT INTO "django_migrations"'):
-                    print(connection.in_atomic_block)
-                return execute(sql, *arguments)
+        for step in itertools.count(1, 2):
+            self.directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
+            shutil.copytree(template, self.directory, dirs_exist_ok=True, ignore=shutil.ignore_patterns("socket"))
+            self.name = self.choose_name()
+            self.write("settings.py", SETTINGS % self.name)
+            self.assertNotEqual(self.run_command(["migrate"], **killer, KILL_AT=str(step)).returncode, 0)
 
-            with connection.execute_wrapper(watch):
-                call_command("migrate", verbosity=0)
-        """), "False")
+            again = self.run_command(["migrate"])
+            self.assertEqual(self.sql("SELECT stock FROM app_item"), [(11,)], step)
+            if again.returncode:
+                return self.assertIn("interrupted in COMMIT", again.stderr)
+            self.assertEqual(self.sql("SELECT count(extra) FROM app_lap"), [(0,)])
 
     def test_computed_values(self):
         self.assertEqual(self.python("""

@@ -289,6 +289,9 @@ class Locks(Case):
             with self.assertRaises(NotSupportedError), transaction.atomic():
                 list(query)
 
+        with self.assertRaisesRegex(NotSupportedError, "select_for_update"), transaction.atomic():
+            list(Room.objects.raw("SELECT * FROM shop_room " + connections["default"].ops.for_update_sql()))
+
 
 class Waiting(unittest.TestCase):
     def test_embedded_atomic_waits(self):

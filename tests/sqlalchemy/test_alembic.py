@@ -86,15 +86,19 @@ def test_autogenerate_and_upgrade(engine, tmp_path):
     assert len(get_differences(engine, teams.metadata)) == 5
     command.revision(config, autogenerate=True, rev_id="two")
 
-    def note_transaction(connection, cursor, statement, *_):
+    def crash(connection, cursor, statement, *_):
         if statement.startswith("UPDATE alembic_version"):
-            in_transaction.append(cursor.connection.in_transaction)
+            raise InterruptedError
 
-    in_transaction = []
-    sa.event.listen(sa.Engine, "before_cursor_execute", note_transaction)
+    # A revision whose commit is not confirmed must not run twice.
+    sa.event.listen(sa.Engine, "before_cursor_execute", crash)
+    with pytest.raises(InterruptedError):
+        command.upgrade(config, "head")
+    sa.event.remove(sa.Engine, "before_cursor_execute", crash)
+    with pytest.raises(CommandError, match="interrupted in COMMIT"):
+        command.upgrade(config, "head")
+    command.stamp(config, "two", purge=True)
     command.upgrade(config, "head")
-    sa.event.remove(sa.Engine, "before_cursor_execute", note_transaction)
-    assert in_transaction == [False], "the version must follow the commit of the schema"
     assert get_differences(engine, teams.metadata) == []
 
     command.downgrade(config, "one")

@@ -10,7 +10,7 @@ from itertools import chain
 
 from django.apps import apps
 from django.core.exceptions import ImproperlyConfigured
-from django.db import IntegrityError
+from django.db import IntegrityError, NotSupportedError
 from django.db.backends.sqlite3 import base as sqlite
 from django.db.models import Exists, OuterRef, QuerySet
 from django.utils.asyncio import async_unsafe
@@ -21,8 +21,8 @@ from ringlet.django.client import DatabaseClient
 from ringlet.django.creation import DatabaseCreation
 from ringlet.django.features import DatabaseFeatures
 from ringlet.django.introspection import DatabaseIntrospection
-from ringlet.django.operations import DatabaseOperations
-from ringlet.django.schema import DatabaseSchemaEditor
+from ringlet.django.operations import FOR_UPDATE, DatabaseOperations
+from ringlet.django.schema import DatabaseSchemaEditor, check_last_commit
 
 Database = ringlet.dbapi
 
@@ -56,6 +56,8 @@ class Cursor(transaction.Cursor):
     convert_query = sqlite.SQLiteCursorWrapper.convert_query
 
     def execute(self, query, params=None):
+        if FOR_UPDATE in query and self.db.in_cluster and "ringlet_key" not in query and not query.startswith("EXPLAIN"):
+            raise NotSupportedError("In a cluster, raw SQL cannot lock rows with FOR UPDATE; use select_for_update().")
         if params is not None:
             query = self.convert_query(query, param_names=list(params) if isinstance(params, Mapping) else None)
         return super().execute(ddl.translate(query, self.db.in_cluster), () if params is None else params)
@@ -161,6 +163,10 @@ class DatabaseWrapper(transaction.TransactionMixin, sqlite.DatabaseWrapper):
             return self.create_cursor().execute(sql, params).fetchall()
 
     # Transactions.
+
+    def prepare_database(self):
+        """`migrate` calls this first."""
+        check_last_commit(self)
 
     def _start_transaction_under_autocommit(self):
         self.unchecked_tables.clear()

@@ -3,6 +3,8 @@
 from django.db import NotSupportedError
 from django.db.backends.sqlite3 import operations as sqlite
 
+FOR_UPDATE = "/* FOR UPDATE */"  # the compiler takes the locks
+
 
 class DatabaseOperations(sqlite.DatabaseOperations):
     compiler_module = "ringlet.django.compiler"
@@ -10,7 +12,7 @@ class DatabaseOperations(sqlite.DatabaseOperations):
     def for_update_sql(self, nowait=False, skip_locked=False, of=(), no_key=False):
         if nowait or skip_locked:
             raise NotSupportedError("Ringlet supports neither NOWAIT nor SKIP LOCKED.")
-        return "/* FOR UPDATE */"  # the compiler takes the locks
+        return FOR_UPDATE
 
     def combine_duration_expression(self, connector, sub_expressions):
         """A duration is a whole number of microseconds."""

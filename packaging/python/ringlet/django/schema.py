@@ -1,6 +1,8 @@
 """Migrations. The editor writes SQLite's statements, which ddl.py translates."""
 
-from django.db import NotSupportedError, transaction
+import contextlib
+
+from django.db import NotSupportedError, OperationalError, transaction
 from django.db.backends.base.schema import BaseDatabaseSchemaEditor
 from django.db.backends.sqlite3 import schema as sqlite
 
@@ -8,26 +10,52 @@ from ringlet.django import ddl
 from ringlet.django.options import TableOptions
 
 
-class _NeverEmpty(list):
-    def __bool__(self):
-        return True
+# A crash in COMMIT can store the rows of a transaction without its schema changes. A migration therefore adds a row
+# with this `app` to django_migrations, and deletes it when the COMMIT has returned.
+_UNCONFIRMED = "ringlet.unconfirmed"
+_DELETE_MARK = f"DELETE FROM django_migrations WHERE app = '{_UNCONFIRMED}'"
+
+
+def _has_records(db):
+    return bool(db.query("SELECT 1 FROM sqlite_master WHERE name = 'django_migrations'"))
+
+
+def check_last_commit(db):
+    """Raise OperationalError if the COMMIT of a migration was interrupted."""
+    if _has_records(db) and db.query("SELECT 1 FROM django_migrations WHERE app = %s", [_UNCONFIRMED]):
+        raise OperationalError(
+            "A migration was interrupted in COMMIT: its changes to rows are stored, but its schema changes may be "
+            "missing. It is the last one that showmigrations marks as applied, or the next. Compare sqlmigrate with "
+            f"inspectdb, run {_DELETE_MARK}, and correct the record with migrate --fake. If the schema is still the "
+            "old one, run the migration again without the steps that change rows."
+        )
 
 
 class DatabaseSchemaEditor(sqlite.DatabaseSchemaEditor):
     sql_create_inline_fk = sql_create_column_inline_fk = None
 
-    # SQLite's editor would check the foreign keys, by models that a migration need not match.
-    __enter__ = BaseDatabaseSchemaEditor.__enter__
-    __exit__ = BaseDatabaseSchemaEditor.__exit__
+    _is_rebuilding = _is_marked = False
 
-    _is_rebuilding = False
+    # These two bypass SQLite's editor, which would check the foreign keys, by models that a migration need not match.
+
+    def __enter__(self):
+        db = self.connection
+        self._is_marked = self.atomic_migration and not self.collect_sql and db.get_autocommit() and _has_records(db)
+        BaseDatabaseSchemaEditor.__enter__(self)
+
+        with contextlib.ExitStack() as rollback:
+            if self._is_marked:
+                rollback.push(self.atomic)
+                db.query("INSERT INTO django_migrations (app, name, applied) VALUES (%s, '', datetime())", [_UNCONFIRMED])
+            rollback.pop_all()
+        return self
+
+    def __exit__(self, kind, error, traceback):
+        BaseDatabaseSchemaEditor.__exit__(self, kind, error, traceback)
+        if self._is_marked and not kind and _has_records(self.connection):
+            self.connection.query(_DELETE_MARK)
 
     def execute(self, sql, params=()):
-        # A crash in COMMIT can store the rows of a transaction without its schema changes, which must not leave the
-        # migration recorded. Django records it in a later transaction if there is deferred SQL.
-        if type(getattr(self, "deferred_sql", None)) is list:
-            self.deferred_sql = _NeverEmpty(self.deferred_sql)
-
         sql = str(sql)
         if self._is_rebuilding and sql.startswith("INSERT INTO "):
             sql = self._keep_rows_intact(sql)
@@ -58,7 +86,6 @@ class DatabaseSchemaEditor(sqlite.DatabaseSchemaEditor):
                 super()._remake_table(model, *args, **kwargs)
         finally:
             self._is_rebuilding = False
-            self.deferred_sql = _NeverEmpty(self.deferred_sql)
 
     @staticmethod
     def _keep_rows_intact(sql):

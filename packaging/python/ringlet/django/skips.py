@@ -78,9 +78,6 @@ EVERYWHERE = {
     "A unique index cannot have a collation.": {
         "schema.tests.SchemaTests.test_func_unique_constraint_collate",
     },
-    "A migration is recorded after its schema changes have committed.": {
-        "migrations.test_executor.ExecutorTests.test_migrations_applied_and_recorded_atomically",
-    },
     "A decimal of more than 15 digits is a double, which refuses an integer that it would round.": {
         "model_fields.test_decimalfield.DecimalFieldTests.test_large_integer_precision",
         "model_fields.test_decimalfield.DecimalFieldTests.test_large_integer_precision_aggregation",

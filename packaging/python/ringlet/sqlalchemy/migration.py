@@ -19,6 +19,13 @@ from ringlet.sqlalchemy.base import ALTERATION
 
 compiles(base.RenameTable, "ringlet")(visit_rename_table)
 
+# A crash in COMMIT can store the rows of a transaction without its schema changes. Alembic then finds this in place of
+# a version, and prints it in its error.
+_INTERRUPTED = (
+    "(a revision was interrupted in COMMIT: its changes to rows are stored, but its schema changes may be missing; "
+    "check the tables, and run alembic stamp --purge with the revision that they match)"
+)
+
 
 @event.listens_for(CheckConstraint, "after_parent_attach")
 def _keep_unnamed_check(constraint: Any, parent: Any) -> None:
@@ -43,14 +50,18 @@ class RingletImpl(SQLiteImpl):
     _may_have_changed_schema = False
 
     def _exec(self, construct: Any, *args: Any, **kw: Any) -> Any:
-        """Commit a revision's schema changes before its version: a crash in COMMIT can keep the rows without them."""
+        """Commit a revision's schema changes before its version, with a mark that only the version's commit removes."""
         is_dml = getattr(construct, "is_dml", False)
         is_version = is_dml and construct.table.name == self.context_opts.get("version_table", "alembic_version")
         if self.as_sql or not (is_version and self._may_have_changed_schema):
             self._may_have_changed_schema |= not is_dml
             return super()._exec(construct, *args, **kw)
 
+        versions = construct.table
+        super()._exec(versions.insert().inline().values(version_num=_INTERRUPTED))
         self.connection.connection.commit()
+
+        super()._exec(versions.delete().where(versions.c.version_num == _INTERRUPTED))
         result = super()._exec(construct, *args, **kw)
         self.connection.connection.commit()
         self._may_have_changed_schema = False
