@@ -95,5 +95,10 @@ IN_CLUSTER = {
     },
     "In a cluster, a lock is checked at COMMIT instead of blocking.": {
         "get_or_create.tests.UpdateOrCreateTransactionTests.test_updates_in_transaction",
+        "select_for_update.tests.SelectForUpdateTests.test_block",
+        "select_for_update.tests.SelectForUpdateTests.test_raw_lock_not_available",
+    },
+    "In a cluster, select_for_update() in a subquery raises NotSupportedError.": {
+        "select_for_update.tests.SelectForUpdateTests.test_ordered_select_for_update",
     },
 }
