@@ -20,6 +20,7 @@
 #include "node/query/owned_tables.h"
 #include "node/session/fence.h"
 #include "vtab/backup/backup.h"
+#include "vtab/definition/alter.h"
 #include "vtab/definition/times.h"
 #include "vtab/owned/registry.h"
 #include "vtab/sqlite/collation.h"
@@ -339,8 +340,10 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
     BASE_TRY(vtabi_definition_parse(&table->arena, argc, argv, &definition, err));
     if (create && definition.ignored_text_error)
         return base_err_set(err, BASE_E_SYNTAX, "%s", definition.ignored_text_error);
-    for (int i = 0; create && i < definition.column_count; i++)
+    for (int i = 0; create && i < definition.column_count; i++) {
+        BASE_TRY(vtabi_check_visible(&definition.declared[i], err));
         BASE_TRY(vtabi_try_default(table, &definition.declared[i], err));
+    }
 
     BASE_TRY(vtabi_mirror_resolve(table, &definition, err));
     if (!definition.keyspace.len)

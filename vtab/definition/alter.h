@@ -59,6 +59,9 @@ void vtabi_index_put(const struct vtabi_index *index, struct base_buf *out);
 /* Returns the column that has this name in SQL, where case does not matter, or NULL. */
 const struct model_column *vtabi_find_sql_column(const struct model_table *table,
                                                  struct base_slice name);
+/* Returns INVALID if the name of a new column has a prefix that would hide it from SQL. A later
+ * migration could then drop it. */
+BASE_MUST int vtabi_check_visible(const struct vtabi_declared_column *column, struct base_err *err);
 
 /* rewrite.c. The functions that change a definition replace it with the result of parsing the new
  * text, and return the errors of vtabi_definition_parse(). */

@@ -120,6 +120,15 @@ const struct model_column *vtabi_find_sql_column(const struct model_table *table
     return found && !model_sql_is_hidden_column(found) ? found : NULL;
 }
 
+int vtabi_check_visible(const struct vtabi_declared_column *column, struct base_err *err)
+{
+    const struct model_column stored = {.name = column->name, .kind = MODEL_COLUMN_REGULAR};
+    return !column->key_position && model_sql_is_hidden_column(&stored)
+               ? base_err_set(err, BASE_E_INVALID, "column name reserved for internal use: %.*s",
+                              BASE_SLICE_ARG(column->name))
+               : BASE_OK;
+}
+
 static bool has_all_columns(const struct model_table *table, const struct vtabi_index *index)
 {
     for (size_t i = 0; i < index->column_count; i++) {

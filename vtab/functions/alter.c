@@ -329,9 +329,6 @@ static int check_new_name(const struct vtabi_alter *a, const struct model_column
                           struct base_slice name)
 {
     const struct model_column *twin = vtabi_find_sql_column(a->found, name);
-    if (model_sql_is_hidden_column(&(struct model_column){.name = name}))
-        return base_err_set(a->err, BASE_E_INVALID, "column name reserved for internal use: %.*s",
-                            BASE_SLICE_ARG(name));
     return twin && twin != column
                ? base_err_set(a->err, BASE_E_INVALID, "duplicate column name: %.*s",
                               BASE_SLICE_ARG(name))
@@ -384,6 +381,7 @@ static int add_column(struct vtabi_alter *a, struct vtabi_definition *definition
                                                          : added.ignored_text_error;
     if (problem)
         return base_err_set(a->err, BASE_E_INVALID, "%s", problem);
+    BASE_TRY(vtabi_check_visible(added.declared, a->err));
     BASE_TRY(vtabi_try_default(a->table, added.declared, a->err));
 
     /* In the whole definition, CQL might get a CHECK for a column that is not being added. */
@@ -455,6 +453,7 @@ static int rename_column(struct vtabi_alter *a, struct vtabi_definition *definit
     if (rc != BASE_OK)
         return base_err_wrap(a->err, rc, "error in table %s after rename", a->table->name);
     BASE_TRY(vtabi_definition_rename(&a->arena, definition, name, a->statement.text, a->err));
+    BASE_TRY(vtabi_check_visible(&definition->declared[position], a->err));
 
     struct base_buf list = make_buffer(a);
     for (struct vtabi_index *index = a->indexes; index; index = index->next) {
