@@ -25,6 +25,7 @@ struct backfill {
     const char *problem; /* why no row may exist, or NULL */
     bool is_in_transaction, has_written;
     size_t mutation_count;
+    int64_t first_expiry_s; /* of the other values of the current row */
 };
 
 static void note_part(struct vtabi_write *w, int64_t ts, int64_t expires_s)
@@ -43,16 +44,19 @@ static bool adopt_row_times(struct backfill *b, const struct model_row *head,
     int64_t present_s = -1;
     w->ts = MODEL_TS_NONE;
     w->expires_s = 0;
+    b->first_expiry_s = MODEL_EXPIRY_NEVER;
 
     if (head->flags & MODEL_ROW_LIVENESS)
         note_part(w, head->row_ts, head->ttl ? head->expires_s : MODEL_EXPIRY_NEVER);
     for (struct model_cells it = model_cells_begin(head); model_cells_next(&it, &cell) > 0;) {
         const int64_t expires_s =
             cell.flags & MODEL_CELL_EXPIRING ? cell.local_s : MODEL_EXPIRY_NEVER;
-        if (model_cell_is_live(&cell) && cell.column == b->column->id)
+        if (model_cell_is_live(&cell) && cell.column == b->column->id) {
             present_s = b->has_default || base_slice_equal(cell.value, value) ? expires_s : 0;
-        else if (model_cell_is_live(&cell))
+        } else if (model_cell_is_live(&cell)) {
             note_part(w, cell.ts, expires_s);
+            b->first_expiry_s = expires_s < b->first_expiry_s ? expires_s : b->first_expiry_s;
+        }
     }
 
     /* A read may show the transaction's own writes with timestamps in the future, and the commit
@@ -94,15 +98,22 @@ static int fill_row(struct backfill *b, const struct model_live_row *live)
     struct base_slice value = {0};
     if (b->has_default)
         value = buffers->value.len ? base_buf_view(&buffers->value) : BASE_SLICE_LIT("");
-    if (b->w.binding->is_computed) {
-        /* The transaction may have corrected the row, so the second pass decides. */
-        const int rc = vtabi_compute_row(&b->w, live, b->column, value);
-        if (rc != BASE_OK)
-            return rc == BASE_E_INVALID && b->has_written && !b->is_in_transaction ? BASE_OK : rc;
+    const bool is_computed = b->w.binding->is_computed;
+    int rc = is_computed ? vtabi_compute_row(&b->w, live, b->column, value) : BASE_OK;
+    if (rc == BASE_OK && is_computed)
         value = b->w.derived_values[b->column->id];
-    }
-    if (!adopt_row_times(b, &head, value))
-        return BASE_OK;
+
+    /* Nothing would evaluate the expressions again when a single value expires. */
+    const bool needs_write = adopt_row_times(b, &head, value);
+    if (rc == BASE_OK && is_computed && b->first_expiry_s < b->w.expires_s)
+        rc = base_err_set(b->w.err, BASE_E_INVALID,
+                          "%s: a value expires before its row, which " MODEL_SQL_COMPUTED_FEATURES
+                          " cannot follow; first run UPDATE with SET ringlet_ttl = ringlet_ttl",
+                          b->w.table->name);
+
+    /* The transaction may have corrected the row, so the second pass decides. */
+    if (rc != BASE_OK || !needs_write)
+        return rc == BASE_E_INVALID && b->has_written && !b->is_in_transaction ? BASE_OK : rc;
 
     base_buf_reset(&buffers->row);
     BASE_TRY(model_row_begin(&row, &buffers->row, b->w.ts));

@@ -135,7 +135,8 @@ BASE_MUST int vtabi_compute_row(struct vtabi_write *w, const struct model_live_r
 
 /* Gives every row of the bound table the default or the derived value of a column that the
  * transaction has added. The table must be fenced. Returns INVALID, with SQLite's message, if a row
- * would violate a constraint or need a default that is not constant. */
+ * would violate a constraint or need a default that is not constant. It also does if the table is
+ * computed, and a value expires before its row. */
 BASE_MUST int vtabi_backfill(struct vtabi_table *table, uint32_t column_id, struct base_err *err);
 
 /* insert_checks.c. */
