@@ -69,7 +69,8 @@ int nodei_report_too_many_partitions(const struct node_session *session, bool is
     return base_err_set(
         err, BASE_E_LIMIT,
         "a transaction that %s is limited to %zu partitions: commit more often, or SELECT "
-        "ringlet_batch('unlogged'), which commits checked chunks without atomicity%s",
+        "ringlet_batch('unlogged'), which commits checked chunks without atomicity until you "
+        "select 'logged'%s",
         is_transactional || session->checked ? "uses a transactional table"
                                              : "writes what it has read",
         nodei_max_transaction_partitions(session->node),

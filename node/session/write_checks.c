@@ -25,7 +25,7 @@
 
 #define SIZE_REMEDY                                                                                \
     "commit more often, or SELECT ringlet_batch('unlogged'), which streams writes without "        \
-    "atomicity"
+    "atomicity until you select 'logged'"
 
 /* Aborted transactions. */
 

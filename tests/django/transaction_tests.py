@@ -54,6 +54,7 @@ from django.db.models.signals import post_save
 from django.http import HttpResponse
 from django.test import AsyncClient, Client, override_settings
 from django.urls import path
+from ringlet.django.compiler import SQLInsertCompiler
 from shop.models import Lodger, Photo, Reading, Room, Suite, Tag
 
 view = mock.Mock()
@@ -294,6 +295,23 @@ class Locks(Case):
 
 
 class Waiting(unittest.TestCase):
+    def test_unlogged_mode_ends_with_the_request(self):
+        connection.query("SELECT ringlet_batch('unlogged')")
+        connection.close_if_unusable_or_obsolete()
+        self.assertEqual(connection.query("SELECT ringlet_batch()"), [("logged",)])
+
+    def test_upsert_of_a_row_that_appears_meanwhile(self):
+        select = SQLInsertCompiler._select
+
+        def overtake(*args):
+            rows = select(*args)
+            rival.execute("INSERT OR IGNORE INTO shop_tag(name) VALUES ('raced')")
+            return rows
+
+        with mock.patch.object(SQLInsertCompiler, "_select", overtake):
+            Tag.objects.bulk_create([Tag(name="raced")], update_conflicts=True, unique_fields=["name"], update_fields=["name"])
+        self.assertEqual(Tag.objects.filter(name="raced").count(), 1)
+
     def test_embedded_atomic_waits(self):
         room = Room.objects.using("file").create()
 

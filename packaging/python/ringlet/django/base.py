@@ -122,10 +122,13 @@ class DatabaseWrapper(transaction.TransactionMixin, sqlite.DatabaseWrapper):
         return connection
 
     def _refresh(self, connection):
-        """Follow the migrations of the cluster's other clients. After a failure, the next statement reports the cause."""
+        """Follow the migrations of the cluster's other clients, and end an earlier request's unlogged mode.
+
+        After a failure, the next statement reports the cause.
+        """
         if self.in_cluster and connection:
             with contextlib.suppress(Database.Error):
-                connection.execute("SELECT ringlet_refresh()").fetchall()
+                connection.execute("SELECT ringlet_batch('logged'), ringlet_refresh()").fetchall()
 
     def close_if_unusable_or_obsolete(self):
         super().close_if_unusable_or_obsolete()

@@ -4,7 +4,7 @@ import contextlib
 import copy
 from itertools import chain
 
-from django.db import NotSupportedError, OperationalError
+from django.db import IntegrityError, NotSupportedError, OperationalError
 from django.db.models import AutoField, UniqueConstraint, Value
 from django.db.models.constants import OnConflict
 from django.db.models.expressions import DatabaseDefault
@@ -13,6 +13,7 @@ from django.db.models.sql.compiler import SQLAggregateCompiler, SQLDeleteCompile
 from django.db.models.sql.constants import CURSOR, MULTI, SINGLE
 
 from ringlet.django.options import TableOptions
+from ringlet.django.transaction import Conflict
 from ringlet.sqlite import error_code
 
 
@@ -190,7 +191,8 @@ class SQLInsertCompiler(compiler.SQLInsertCompiler):
         table = self.connection.ops.quote_name(opts.db_table)
 
         for obj in self.query.objs:
-            existing = self._select(opts.pk_fields, *self._match_object(unique, obj))
+            lookup = self._match_object(unique, obj)
+            existing = self._select(opts.pk_fields, *lookup)
             if existing:
                 assignments, params = self._match_object(self.query.update_fields, obj)
                 sql = f"UPDATE {table} SET {', '.join(assignments)} WHERE {' AND '.join(self._match(opts.pk_fields))}"
@@ -200,7 +202,12 @@ class SQLInsertCompiler(compiler.SQLInsertCompiler):
             else:
                 query = copy.copy(self.query)
                 query.objs, query.on_conflict = [obj], None
-                yield from query.get_compiler(connection=self.connection)._insert_with_keys()
+                try:
+                    yield from query.get_compiler(connection=self.connection)._insert_with_keys()
+                except IntegrityError as error:
+                    if not self._select(opts.pk_fields, *lookup):
+                        raise
+                    raise Conflict("another client has inserted the row", alias=self.connection.alias) from error
 
     def _match_object(self, fields, obj):
         """Return an equality of each field with the value that the INSERT has for it, and their parameters."""

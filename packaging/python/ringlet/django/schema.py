@@ -24,10 +24,10 @@ def check_last_commit(db):
     """Raise OperationalError if the COMMIT of a migration was interrupted."""
     if _has_records(db) and db.query("SELECT 1 FROM django_migrations WHERE app = %s", [_UNCONFIRMED]):
         raise OperationalError(
-            "A migration was interrupted in COMMIT: its changes to rows are stored, but its schema changes may be "
-            "missing. It is the last one that showmigrations marks as applied, or the next. Compare sqlmigrate with "
-            f"inspectdb, run {_DELETE_MARK}, and correct the record with migrate --fake. If the schema is still the "
-            "old one, run the migration again without the steps that change rows."
+            "A migration was interrupted in COMMIT, and may be partly applied. It is the last one that showmigrations "
+            "marks as applied, or the next. Running it again could lose values or change rows twice. Restore a backup, "
+            'or complete it as described under "After a crash in COMMIT" in docs/migrations.md. '
+            f"Then correct its record with migrate --fake, after running {_DELETE_MARK}."
         )
 
 

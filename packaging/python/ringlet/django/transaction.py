@@ -42,7 +42,9 @@ _running = contextvars.ContextVar("ringlet_retries", default=())
 class Conflict(OperationalError):
     """The transaction has lost a conflict or waited too long. It stores nothing, and can be run again."""
 
-    alias = None  #: The name of the database.
+    def __init__(self, *args, alias=None):
+        super().__init__(*args)
+        self.alias = alias  #: The name of the database.
 
 
 class UnknownOutcome(OperationalError):
@@ -294,9 +296,7 @@ class _ErrorWrapper(DatabaseErrorWrapper):
                 db.needs_rollback = True
 
         if sqlite.is_conflict(error):
-            conflict = Conflict(*error.args)
-            conflict.alias = db.alias
-            raise conflict.with_traceback(traceback) from error
+            raise Conflict(*error.args, alias=db.alias).with_traceback(traceback) from error
 
         if isinstance(error, sqlite.dbapi.OperationalError):  # an I/O error, too, may leave a write behind
             _forbid_retry()

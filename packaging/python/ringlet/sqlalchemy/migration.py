@@ -22,8 +22,9 @@ compiles(base.RenameTable, "ringlet")(visit_rename_table)
 # A crash in COMMIT can store the rows of a transaction without its schema changes. Alembic then finds this in place of
 # a version, and prints it in its error.
 _INTERRUPTED = (
-    "(a revision was interrupted in COMMIT: its changes to rows are stored, but its schema changes may be missing; "
-    "check the tables, and run alembic stamp --purge with the revision that they match)"
+    "(a revision was interrupted in COMMIT, and may be partly applied; running it again could lose values or change "
+    "rows twice; restore a backup, or complete it as described under After a crash in COMMIT in docs/migrations.md, "
+    "and then run alembic stamp --purge with its revision)"
 )
 
 
