@@ -1,5 +1,6 @@
 """The places where Ringlet's tables can live. A backend lasts for a whole run and serves many histories."""
 import os
+import re
 import socket
 import subprocess
 import sys
@@ -16,6 +17,7 @@ class Standalone:
     transactional_tables = materialized_views = counters = changes_indexes = long_values = change_feeds = True
     large_values = stores_definitions = True
     is_remote = is_foreign = False  # The tables are in a cluster; it is reached over cassandra://.
+    is_main_database = False  # The keyspace replaces the database file.
     reads_batches = True  # Scans read columnar blocks directly.
 
     def __init__(self, options, scratch):
@@ -133,6 +135,26 @@ class Http(Shared):
                        stdout=subprocess.DEVNULL, check=True)
 
 
+class Keyspace(Http):
+    """The same, but the keyspace is each connection's main database. The ordinary tables are in an attached file."""
+
+    is_main_database = True
+    stores_definitions = False  # The test of that would drop a table, and here DROP TABLE deletes it.
+
+    def begin_history(self, database):
+        self.keyspace, self.database = DEFAULT_KEYSPACE, database
+
+    def prepare_connection(self, connection):
+        connection.execute("SELECT ringlet_connect(?)", (f"{self.node}/{self.keyspace}",)).fetchall()
+        connection.execute("ATTACH ? AS file", (self.database,)).fetchall()
+        connection.execute("PRAGMA file.journal_mode = WAL").fetchall()
+
+    def localize(self, sql):
+        """The tables of CQL need not be attached, and a definition cannot name the keyspace."""
+        sql = re.sub(rf"CREATE VIRTUAL TABLE \w+ USING ringlet\(({KEYSPACE}\.|keyspace='\w+', table=)[^)]*\)", "SELECT 1", sql)
+        return super().localize(re.sub("^CREATE TABLE ", r"\g<0>file.", sql).replace(f"keyspace='{KEYSPACE}', ", ""))
+
+
 class Cassandra(Http):
     """A node of our own, reached through Cassandra's native protocol."""
 
@@ -163,4 +185,4 @@ class ExistingServer(Shared):
 
 
 BACKENDS = {"standalone": Standalone, "second-process": SecondProcess, "http": Http, "cassandra": Cassandra,
-            "spilling": Spilling}
+            "spilling": Spilling, "keyspace": Keyspace}

@@ -26,6 +26,7 @@ REFUSAL = re.compile("|".join([
     "many time UUIDs have the same time",  # An equality compares a time UUID with a time.
     "treated it as a rowid table",  # SQLite 3.40 compiled UPDATE or DELETE with LIMIT before it knew the table.
     "sees only after COMMIT",  # CQL uses the name of a table that the transaction has dropped or renamed.
+    "do not read it before",  # A cluster cannot repeat the reads of a transactional table that is then replaced.
 ]))
 # SQLite does not show that a number with a COLLATE is a literal, so a time cannot be compared with it by <> or IS.
 COLLATED_NUMBER = re.compile(r"[ (]-?[\d.e]+ COLLATE")
@@ -140,13 +141,14 @@ class Harness:
         self.driver, self.backend = driver, backend
         self.statistics = collections.Counter() if statistics is None else statistics
         self.directory = tempfile.mkdtemp(dir=scratch)
-        self.ringlet = Database(driver, os.path.join(self.directory, "app.db"), self.prepare_ringlet)
+        path = os.path.join(self.directory, "app.db")
+        self.ringlet = Database(driver, ":memory:" if backend.is_main_database else path, self.prepare_ringlet)
         self.reference = Database(driver, os.path.join(self.directory, "reference.db"), self.prepare_reference)
         self.last_step_failed = self.is_disconnected = False
         # An INSERT into a local table sets last_insert_rowid() even if Ringlet then refuses a statement of its trigger.
         self.rowids_after_refusal = {}
         self.consumers = {}  # Of the change feeds, by table.
-        backend.begin_history(self.ringlet.path)
+        backend.begin_history(path)
 
     def __enter__(self):
         return self
@@ -195,6 +197,8 @@ class Harness:
             return  # Only a shrunk history has two writers at once. race.py tests those.
         if self.in_transaction(step.connection) and MATERIALIZED_VIEW.search(step.ringlet):
             return  # Only a shrunk history reads the view here, where it lacks the transaction's writes.
+        if self.backend.is_main_database and (error := self.ringlet.execute(step.connection, "SELECT ringlet_refresh()", {})[1]):
+            raise Difference("success", error, "succeeded")
         if step.kind in (REOPEN, DISCONNECT):
             self.is_disconnected |= step.kind == DISCONNECT
             self.ringlet.close()

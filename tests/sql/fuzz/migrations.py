@@ -86,5 +86,5 @@ class Migrations:
     def check_cql_names(self, connection):
         """Returns a step that compares the tables of the store with the committed definitions."""
         return Step(CONTENTS, either(
-            f"SELECT name FROM ringlet_tables WHERE keyspace = '{DEFAULT_KEYSPACE}' AND name NOT GLOB 't[0-9]'",
+            f"SELECT name FROM ringlet_tables WHERE keyspace = '{DEFAULT_KEYSPACE}' AND name NOT GLOB '[tm][0-9]'",
             "SELECT lower(name) FROM sqlite_schema WHERE type = 'table' AND lower(name) GLOB 'a[0-9]'"), None, connection)

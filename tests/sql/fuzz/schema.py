@@ -214,18 +214,17 @@ class Schema:
             f"CREATE KEYSPACE {KEYSPACE} WITH replication = {replication}",
             f"CREATE TYPE {KEYSPACE}.place (room text, floor int)")]
 
-        # In an embedded store, a definition without a keyspace owns its table.
-        self.has_owned_tables = not features.is_remote and rng.random() < 0.6
+        # In an embedded store or a main database, a definition without a keyspace owns its table.
+        self.has_owned_tables = features.is_main_database or not features.is_remote and rng.random() < 0.6
         if self.has_owned_tables:
-            self.steps.append(Step(DEFINE, ringlet_only(cql("CREATE TYPE place (room text, floor int)"))))
-
+            self.steps.append(Step(DEFINE, ringlet_only(cql("CREATE TYPE IF NOT EXISTS place (room text, floor int)"))))
 
         self.allows_filtering = rng.random() < 0.25
         if self.allows_filtering:
             self.steps.append(Step(SESSION, ringlet_only("SELECT ringlet_allow_filtering(1)")))
 
         # If every table names its node, connections need no ringlet_connect and read the columns from shadow tables.
-        self.disconnects = features.is_remote and rng.random() < 0.3
+        self.disconnects = features.is_remote and not features.is_main_database and rng.random() < 0.3
 
         first = self.add_table(PLAIN)
         self.add_table(PLAIN, like=first)

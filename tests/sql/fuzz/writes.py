@@ -240,7 +240,8 @@ class WriteBuilder(QueryBuilder):
     # CQL. These statements store what SQL cannot: rows without a marker, and range and partition tombstones.
 
     def can_use_cql(self, table):
-        return table.kind == PLAIN and not self.trigger_row and not self.schema.disconnects
+        has_microseconds = any(c.type.name in ("timestamp(6)", "datetime(6)") for c in table.columns)  # CQL has a bigint.
+        return table.kind == PLAIN and not self.trigger_row and not self.schema.disconnects and not has_microseconds
 
     def call_cql(self, text, values):
         return f"SELECT ringlet_cql('{text}', {', '.join(map(literal, values))})"
