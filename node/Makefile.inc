@@ -153,7 +153,9 @@ libnode_la_SOURCES = \
 	node/session/commit_order.h \
 	node/session/ddl.c \
 	node/session/ddl.h \
+	node/session/deletion_runs.c \
 	node/session/fence.c \
+	node/session/deletion_runs.h \
 	node/session/fence.h \
 	node/session/guards.c \
 	node/session/held_reads.c \

@@ -71,7 +71,7 @@ void lsmi_dead_watch_report_dead(struct lsmi_dead_watch *watch, struct model_ran
 struct lsmi_live_rows {
     struct model_range range;
     struct base_slice keys; /* ascending clustering keys, each as varint length and bytes */
-    int64_t ts_max;         /* the greatest timestamp in these rows */
+    int64_t ts_max;         /* an upper bound of the timestamps in these rows */
     int64_t from_s;         /* as for lsmi_dead_watch_report_dead() */
 };
 /* Reports the live rows of a range in the read's snapshot. If they are then deleted in ascending

@@ -22,7 +22,7 @@ void lsmi_dead_tracker_init(struct lsmi_dead_tracker *t)
     *t = (struct lsmi_dead_tracker){.threshold = UINT64_MAX};
     lsmi_dead_watch_init(&t->watch);
     lsmi_range_set_init(&t->known);
-    struct base_buf *buffers[] = {&t->gap_start, &t->start, &t->end, &t->keys};
+    struct base_buf *buffers[] = {&t->gap_start, &t->start, &t->end, &t->batch_key, &t->keys};
     for (size_t i = 0; i < BASE_COUNT(buffers); i++)
         base_buf_init(buffers[i], SIZE_MAX);
 }
@@ -31,7 +31,7 @@ void lsmi_dead_tracker_fini(struct lsmi_dead_tracker *t)
 {
     lsmi_dead_watch_fini(&t->watch);
     lsmi_range_set_fini(&t->known);
-    struct base_buf *buffers[] = {&t->gap_start, &t->start, &t->end, &t->keys};
+    struct base_buf *buffers[] = {&t->gap_start, &t->start, &t->end, &t->batch_key, &t->keys};
     for (size_t i = 0; i < BASE_COUNT(buffers); i++)
         base_buf_fini(buffers[i]);
     free(t->slices);
@@ -89,7 +89,7 @@ bool lsmi_dead_tracker_watch(struct lsmi_dead_tracker *t, struct model_range unc
         return false;
     t->threshold = 0;
     t->has_row = false;
-    t->ts_max = MODEL_TS_NONE;
+    t->ts_max = INT64_MAX;
     base_buf_reset(&t->keys);
     return true;
 }
@@ -153,30 +153,26 @@ static void report_gap(struct lsmi_dead_tracker *t, const struct model_item *ite
                                 get_dead_from_s(t));
 }
 
-/* Adds a row to the collected keys. Returns false if that is impossible. */
-static bool collect_key(struct lsmi_dead_tracker *t, const struct model_item *item)
-{
-    struct model_row_stats stats = MODEL_ROW_STATS_INIT;
-    if (item->row.data[0] == MODEL_ROW_LIVENESS) /* all cells have the row's timestamp */
-        stats.ts_max = (int64_t)base_get_le64(item->row.data + 1);
-    else if (!model_row_stats(item->row, &stats))
-        return false;
-    t->ts_max = stats.ts_max > t->ts_max ? stats.ts_max : t->ts_max;
-    return t->keys.len + item->ckey.len < lsmi_dead_watch_get_keys_max(&t->watch) &&
-           base_buf_put_bytes(&t->keys, item->ckey) == BASE_OK;
-}
-
-/* Reports the collected keys as the live rows from the start of the slice up to `item`. */
-static void report_keys(struct lsmi_dead_tracker *t, const struct model_item *item)
+/* Ends the collection, and reports its keys as the live rows from the start of the slice up to
+ * t->end, if that could be set. */
+static void report_keys(struct lsmi_dead_tracker *t, bool has_end)
 {
     t->collects_keys = false;
-    if (t->keys.len == 0 || !get_slice_bound(t, false, &t->start) || !set_end(t, item))
+    if (t->keys.len == 0 || !has_end || !get_slice_bound(t, false, &t->start))
         return;
     const struct lsmi_live_rows rows = {.range = {base_buf_view(&t->start), base_buf_view(&t->end)},
                                         .keys = base_buf_view(&t->keys),
                                         .ts_max = t->ts_max,
                                         .from_s = get_dead_from_s(t)};
     lsmi_dead_watch_report_live(&t->watch, &rows);
+}
+
+/* Adds a live row to the collected keys. If that is impossible, the collection ends before it. */
+static void collect_key(struct lsmi_dead_tracker *t, struct base_slice ckey)
+{
+    if (t->keys.len + ckey.len >= lsmi_dead_watch_get_keys_max(&t->watch) ||
+        base_buf_put_bytes(&t->keys, ckey) != BASE_OK)
+        report_keys(t, lsmi_position_set(&t->end, ckey, MODEL_KEY_BEFORE));
 }
 
 void lsmi_dead_tracker_observe(struct lsmi_dead_tracker *t, const struct model_item *item)
@@ -189,8 +185,10 @@ void lsmi_dead_tracker_observe(struct lsmi_dead_tracker *t, const struct model_i
     const bool is_end = item->kind == MODEL_ITEM_END || item->row.len == 0;
     if (t->dropped.count >= (t->has_row ? OTHER_GAP_ROWS : FIRST_GAP_ROWS))
         report_gap(t, item);
-    if (t->collects_keys && (is_end || !collect_key(t, item)))
-        report_keys(t, item);
+    if (t->collects_keys && is_end)
+        report_keys(t, set_end(t, item));
+    else if (t->collects_keys)
+        collect_key(t, item->ckey);
     t->dropped.count = 0;
     t->has_row = true;
     if (is_end || !lsmi_position_set(&t->gap_start, item->ckey,
@@ -198,21 +196,35 @@ void lsmi_dead_tracker_observe(struct lsmi_dead_tracker *t, const struct model_i
         lsmi_dead_tracker_end(t);
 }
 
+/* Returns the key of a row of the batch. For a block, t->batch_key must begin with its prefix. */
+static struct base_slice get_batch_key(struct lsmi_dead_tracker *t, const struct model_batch *batch,
+                                       uint32_t row)
+{
+    return batch->block ? model_columnar_get_ckey(batch->block, row, t->batch_key.data)
+                        : batch->rows[row].ckey;
+}
+
 void lsmi_dead_tracker_observe_batch(struct lsmi_dead_tracker *t, const struct model_batch *batch)
 {
     if (t->threshold > 0) /* the read is not watched */
         return;
+
+    const struct model_columnar *block = batch->block;
     const bool reversed = t->cmd->reversed;
     t->has_row = true;
-    base_buf_reset(&t->end);
-    struct base_slice last = {0};
-    if (!batch->block)
-        last = batch->rows[batch->end - 1].ckey;
-    else if (base_buf_reserve(&t->end, model_columnar_get_ckey_capacity(batch->block)) == BASE_OK &&
-             base_buf_put_slice(&t->end, batch->block->ckey_prefix) == BASE_OK)
-        last = model_columnar_get_ckey(batch->block, reversed ? batch->begin : batch->end - 1,
-                                       t->end.data);
-    if (!last.len ||
-        !lsmi_position_set(&t->gap_start, last, reversed ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER))
+    base_buf_reset(&t->batch_key);
+    if (block &&
+        (base_buf_reserve(&t->batch_key, model_columnar_get_ckey_capacity(block)) != BASE_OK ||
+         base_buf_put_slice(&t->batch_key, block->ckey_prefix) != BASE_OK)) {
+        lsmi_dead_tracker_end(t);
+        return;
+    }
+
+    for (uint32_t row = batch->begin; t->collects_keys && row < batch->end; row++)
+        collect_key(t, get_batch_key(t, batch, row));
+
+    const struct base_slice last =
+        get_batch_key(t, batch, block && reversed ? batch->begin : batch->end - 1);
+    if (!lsmi_position_set(&t->gap_start, last, reversed ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER))
         lsmi_dead_tracker_end(t);
 }

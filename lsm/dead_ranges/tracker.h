@@ -23,7 +23,9 @@ struct lsmi_dead_tracker {
     struct base_buf gap_start;
     bool has_row;               /* the read has returned a row */
     struct base_buf start, end; /* scratch positions */
-    /* For cmd->precedes_deletion: the keys of the rows so far, and their greatest timestamp. */
+    struct base_buf batch_key;  /* scratch key of a row of a columnar block */
+    /* For cmd->precedes_deletion: the keys of the rows so far, and an upper bound of their
+     * timestamps, which the caller of lsmi_dead_tracker_watch() lowers from INT64_MAX. */
     bool collects_keys;
     struct base_buf keys;
     int64_t ts_max;
@@ -43,12 +45,12 @@ bool lsmi_dead_tracker_watch(struct lsmi_dead_tracker *t, struct model_range unc
 const struct model_read *lsmi_dead_tracker_narrow(struct lsmi_dead_tracker *t);
 /* Processes a live row, the end of the partition, or the dead item that ends a `live_only` read. */
 void lsmi_dead_tracker_observe(struct lsmi_dead_tracker *t, const struct model_item *item);
-/* Returns whether the read may continue with a batch, of which the tracker sees only the end. Live
+/* Returns whether the read may continue with a batch, in which the tracker sees no gaps. Live
  * rows that a filter discards unseen would look like a dead range. */
 static inline bool lsmi_dead_tracker_allows_batch(const struct lsmi_dead_tracker *t,
                                                   const struct model_batch_limits *limits)
 {
-    return t->threshold > 0 || (!t->collects_keys && t->dropped.count == 0 && !limits->rejected);
+    return t->threshold > 0 || (t->dropped.count == 0 && !limits->rejected);
 }
 /* Processes a batch of live rows that is not empty. */
 void lsmi_dead_tracker_observe_batch(struct lsmi_dead_tracker *t, const struct model_batch *batch);

@@ -296,16 +296,27 @@ static int shard_apply(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, ui
         BASE_TRY(lsmi_mt_index_apply(mt, shard, m));
     if (!model_deletion_is_none(m->deletion) || m->static_row.len || m->range_count)
         BASE_TRY(apply_partition_data(mt, shard, seq, part, m));
+
+    /* Equal rows, such as the tombstones of one DELETE, share their first version. An overlay needs
+     * an entry in its undo list for each. */
+    struct lsmi_row_version *shared = NULL;
     struct base_reader rows = m->rows;
     for (uint64_t i = 0; i < m->row_count; i++) {
         struct base_slice ckey, bytes;
         if (!model_mutation_next_row(&rows, &ckey, &bytes))
             return BASE_E_CORRUPT;
-        note_row_times(mt, shard, bytes);
         struct lsmi_mt_row *row = find_or_add_row(shard, part, ckey);
         if (!row)
             return BASE_E_NOMEM;
-        BASE_TRY(merge_row_version(mt, shard, seq, &row->head, bytes));
+
+        const bool is_new = !row->head;
+        if (shared && is_new && base_slice_equal(bytes, base_slice(shared->bytes, shared->len))) {
+            row->head = shared;
+        } else {
+            note_row_times(mt, shard, bytes);
+            BASE_TRY(merge_row_version(mt, shard, seq, &row->head, bytes));
+            shared = is_new && mt->shard_count > 1 ? row->head : NULL;
+        }
         note_row_size(shard, m->pkey, row->head);
         if (shard->indexes)
             BASE_TRY(lsmi_mt_sketches_add(mt, shard, part, row, bytes));

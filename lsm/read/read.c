@@ -413,7 +413,10 @@ static const struct model_read *skip_dead_ranges(struct lsmi_read *s, struct lsm
     lsmi_memtable_unlock_shard(active, cmd->pkey);
     if (!is_watched)
         return cmd;
-    /* The ranges and the watch belong to the pinned version only if that was still current. */
+    if (tracker->collects_keys)
+        tracker->ts_max = lsm_table_get_timestamp_bound(table);
+
+    /* The ranges, the watch and the bound belong to the pinned version only if that was still current. */
     pthread_mutex_lock(&table->lock);
     const bool is_current = table->generation == generation;
     pthread_mutex_unlock(&table->lock);

@@ -593,6 +593,8 @@ int64_t model_find_next_expiry(const struct model_live_row *row, const struct mo
         } else if (v->batch.block) {
             const int64_t expires_s = model_columnar_get_first_expiry(v->batch.block, *i);
             offer_expiry(expires_s > now_s ? expires_s : now_s + 1, now_s, &next_s);
+            if (next_s <= v->batch.block->summary.expires_s)
+                break; /* no row of the block expires earlier */
         } else {
             offer_row_expiry(v->batch.rows[*i].row, now_s, &next_s);
         }

@@ -250,12 +250,26 @@ static inline bool can_pass_through(const struct merge *m, struct base_slice row
                                                 (int64_t)base_get_le64(row.data + 1) > covering.ts);
 }
 
+/* Returns whether a single version of a row is only a tombstone, which the merge must return and
+ * need not count. */
+static inline bool is_kept_tombstone(const struct merge *m, struct base_slice encoded,
+                                     struct model_deletion covering)
+{
+    const struct model_merge_options *options = &m->options;
+    struct model_row row;
+    return options->keep_tombstones && !options->dead && model_deletion_is_none(covering) &&
+           encoded.len && encoded.data[0] == MODEL_ROW_DELETION &&
+           model_row_decode_slow(encoded, &row) && row.cells.len == 0 &&
+           row.deletion.local_s >= options->purge.gc_before_s;
+}
+
 /* Like resolve_row_slow(), but passes a single unaffected version through without copying it. */
 static int resolve_row(struct merge *m, const struct base_slice *versions, size_t n,
                        struct model_deletion covering, struct scratch *scratch,
                        struct base_slice *out)
 {
-    if (BASE_LIKELY(n == 1 && can_pass_through(m, versions[0], covering))) {
+    if (BASE_LIKELY(n == 1 && (can_pass_through(m, versions[0], covering) ||
+                               is_kept_tombstone(m, versions[0], covering)))) {
         *out = versions[0];
         return BASE_OK;
     }

@@ -20,9 +20,42 @@ static bool get_ts(struct base_reader *in, int64_t row_ts, int64_t *ts)
     return true;
 }
 
-static bool get_seconds(struct base_reader *in, int64_t *seconds)
+/* The length of the varint of every time since 1978. */
+enum { SECONDS_LEN = 5 };
+
+/* Returns the value of a varint of SECONDS_LEN bytes, or more than MODEL_EXPIRES_MAX if the varint
+ * at `p` has another length. */
+static inline uint64_t get_usual_seconds(const uint8_t *p)
 {
-    uint64_t v;
+    const uint32_t low = base_get_le32(p);
+    if ((low & 0x80808080) != 0x80808080)
+        return UINT64_MAX;
+    return (low & 0x7f) | (low >> 1 & 0x3f80) | (low >> 2 & 0x1fc000) | (low >> 3 & 0xfe00000) |
+           (uint64_t)p[4] << 28;
+}
+
+/* Returns true, and sets *out, if the row is only a deletion and has its usual encoding. A DELETE
+ * leaves many such rows, and each is decoded several times by its commit, flush and compaction. */
+static inline bool decode_tombstone(struct base_slice encoded, struct model_deletion *out)
+{
+    if (encoded.len != MODEL_ROW_HEAD_LEN + 1 + SECONDS_LEN ||
+        encoded.data[0] != MODEL_ROW_DELETION || encoded.data[MODEL_ROW_HEAD_LEN] != 0)
+        return false;
+
+    const uint64_t local_s = get_usual_seconds(encoded.data + MODEL_ROW_HEAD_LEN + 1);
+    *out = (struct model_deletion){(int64_t)base_get_le64(encoded.data + 1), (int64_t)local_s};
+    return out->ts != MODEL_TS_NONE && local_s <= (uint64_t)MODEL_EXPIRES_MAX;
+}
+
+static inline bool get_seconds(struct base_reader *in, int64_t *seconds)
+{
+    uint64_t v = base_reader_left(in) >= SECONDS_LEN ? get_usual_seconds(in->p) : UINT64_MAX;
+    if (BASE_LIKELY(v <= (uint64_t)MODEL_EXPIRES_MAX)) {
+        in->p += SECONDS_LEN;
+        *seconds = (int64_t)v;
+        return true;
+    }
+
     bool ok = base_get_varint(in, &v) && v <= (uint64_t)MODEL_EXPIRES_MAX;
     *seconds = ok ? (int64_t)v : 0;
     return ok;
@@ -36,8 +69,9 @@ static bool get_ttl(struct base_reader *in, int32_t *ttl)
     return ok;
 }
 
-/* Decodes into the empty row `r`, which may be partly filled after a failure. */
-static bool decode_row(struct base_slice encoded, struct model_row *r)
+/* Decodes into the empty row `r`, which may be partly filled after a failure. This is not
+ * inlined, so that a tombstone needs no stack frame. */
+__attribute__((noinline)) static bool decode_row(struct base_slice encoded, struct model_row *r)
 {
     if (encoded.len < MODEL_ROW_HEAD_LEN)
         return false;
@@ -71,7 +105,16 @@ static bool decode_row(struct base_slice encoded, struct model_row *r)
 bool model_row_decode_slow(struct base_slice encoded, struct model_row *row)
 {
     static const struct model_row empty = {.deletion.ts = MODEL_TS_NONE};
+    struct model_deletion deletion;
     *row = empty;
+    if (decode_tombstone(encoded, &deletion)) {
+        row->flags = MODEL_ROW_DELETION;
+        row->row_ts = deletion.ts;
+        row->deletion = deletion;
+        row->cells.data = encoded.data + encoded.len;
+        return true;
+    }
+
     if (BASE_LIKELY(decode_row(encoded, row)))
         return true;
     *row = empty;
@@ -98,31 +141,35 @@ int model_cells_next_slow(struct model_cells *it, struct model_cell *cell)
     *cell = (struct model_cell){0};
     if (base_reader_left(in) == 0)
         return 0;
-    struct model_cell c = {.ts = it->row_ts};
+
+    /* The cell is filled in place, because copying a struct that was just written in parts stalls. */
+    cell->ts = it->row_ts;
     uint64_t delta;
     if (!base_get_varint(in, &delta) || delta > UINT32_MAX - it->column ||
-        !base_get_u8(in, &c.flags) || !are_cell_flags_valid(c.flags))
+        !base_get_u8(in, &cell->flags) || !are_cell_flags_valid(cell->flags))
         goto corrupt;
     it->column += (uint32_t)delta;
-    c.column = it->column;
-    if ((c.flags & MODEL_CELL_OWN_TS) && (!get_ts(in, it->row_ts, &c.ts) || c.ts == MODEL_TS_NONE))
+    cell->column = it->column;
+    if ((cell->flags & MODEL_CELL_OWN_TS) &&
+        (!get_ts(in, it->row_ts, &cell->ts) || cell->ts == MODEL_TS_NONE))
         goto corrupt;
-    if ((c.flags & MODEL_CELL_EXPIRING) && !get_ttl(in, &c.ttl))
+    if ((cell->flags & MODEL_CELL_EXPIRING) && !get_ttl(in, &cell->ttl))
         goto corrupt;
-    if ((c.flags & (MODEL_CELL_DEAD | MODEL_CELL_EXPIRING | MODEL_CELL_COMPLEX_DELETION)) &&
-        !get_seconds(in, &c.local_s))
+    if ((cell->flags & (MODEL_CELL_DEAD | MODEL_CELL_EXPIRING | MODEL_CELL_COMPLEX_DELETION)) &&
+        !get_seconds(in, &cell->local_s))
         goto corrupt;
-    if ((c.flags & MODEL_CELL_PATH) && (!base_get_bytes(in, &c.path) || c.path.len == 0))
+    if ((cell->flags & MODEL_CELL_PATH) &&
+        (!base_get_bytes(in, &cell->path) || cell->path.len == 0))
         goto corrupt;
-    if ((c.flags & MODEL_CELL_PATH_ORIGINAL) &&
-        (!base_get_bytes(in, &c.path_original) || c.path_original.len == 0))
+    if ((cell->flags & MODEL_CELL_PATH_ORIGINAL) &&
+        (!base_get_bytes(in, &cell->path_original) || cell->path_original.len == 0))
         goto corrupt;
-    if (!(c.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION | MODEL_CELL_EMPTY)) &&
-        !base_get_bytes(in, &c.value))
+    if (!(cell->flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION | MODEL_CELL_EMPTY)) &&
+        !base_get_bytes(in, &cell->value))
         goto corrupt;
-    *cell = c;
     return 1;
 corrupt:
+    *cell = (struct model_cell){0};
     base_reader_fail(in);
     return -1;
 }

@@ -467,6 +467,16 @@ struct nodei_order {
     struct base_slice given;
 };
 
+/* The last mutation of a transaction's buffer, if it may take more tombstones
+ * (node/session/deletion_runs.h). The offsets and lengths are in bytes of that buffer. */
+struct nodei_deletion_run {
+    struct base_uuid table_id;
+    size_t pkey_at, pkey_len;
+    size_t count_at;          /* of the number of rows */
+    size_t ckey_at, ckey_len; /* of the last row */
+    size_t end;               /* there is no run unless this is the buffer's length, and not 0 */
+};
+
 /* A session's transaction, which buffers its writes until the commit. */
 struct nodei_txn {
     bool open;
@@ -503,6 +513,7 @@ struct nodei_txn {
     int64_t began_us;            /* the timestamp counter at that time */
     bool was_raised;             /* the latest chunk of unlogged mode got the time of its commit */
     struct nodei_write_totals tally;
+    struct nodei_deletion_run run;
     /* Nonzero only while a read is being opened (node/session/overwrite.c). The read adds it to the
      * timestamps of the buffered writes, so that they supersede the stored data. */
     uint64_t read_shift_us;

@@ -385,6 +385,7 @@ static int append_write(struct node_session *session, const struct model_table *
     const bool counts = model_table_has_counters(table);
     const int consistency =
         txn->count ? stronger_consistency(txn->consistency, spec->consistency) : spec->consistency;
+    txn->run.end = 0;
     if (txn->count && txn->counts != counts) /* Cassandra's rule for batches */
         return base_err_set(
             err, BASE_E_INVALID,

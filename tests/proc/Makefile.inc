@@ -73,6 +73,7 @@ slow_script_tests += \
 	tests/proc/consent_test \
 	tests/proc/copy_test \
 	tests/proc/dc_test \
+	tests/proc/deletion_runs_test \
 	tests/proc/default_replication_test \
 	tests/proc/expiry_test \
 	tests/proc/feed_cluster_test \

@@ -140,19 +140,36 @@ void vtabi_set_hex_result(sqlite3_context *context, struct base_slice bytes)
     size_t i = 0;
     for (; i + HEX_BLOCK <= bytes.len; i += HEX_BLOCK)
         encode_hex(bytes.data + i, HEX_BLOCK, text + 2 * i);
-    encode_hex(bytes.data + i, bytes.len - i, text + 2 * i);
+    if (i) /* the last block overlaps the one before it */
+        encode_hex(bytes.data + bytes.len - HEX_BLOCK, HEX_BLOCK,
+                   text + 2 * (bytes.len - HEX_BLOCK));
+    else
+        encode_hex(bytes.data, bytes.len, text);
+
     /* With a terminator, SQLite need not copy the text to add one. */
     text[2 * bytes.len] = 0;
     sqlite3_result_text(context, text, -1, is_small ? SQLITE_TRANSIENT : sqlite3_free);
 }
 
-/* For each digit that SQLite's hex() could have written, its value plus HEX_DIGIT; otherwise 0. */
-enum { HEX_DIGIT = 0x10 };
-static const uint8_t hex_values[256] = {
-    ['0'] = 0x10, ['1'] = 0x11, ['2'] = 0x12, ['3'] = 0x13, ['4'] = 0x14, ['5'] = 0x15,
-    ['6'] = 0x16, ['7'] = 0x17, ['8'] = 0x18, ['9'] = 0x19, ['A'] = 0x1a, ['B'] = 0x1b,
-    ['C'] = 0x1c, ['D'] = 0x1d, ['E'] = 0x1e, ['F'] = 0x1f,
-};
+/* Decodes HEX_BLOCK digits. Returns false unless SQLite's hex() could have written them all. */
+static inline bool decode_hex(const uint8_t *text, uint8_t *bytes)
+{
+    typedef uint8_t digits __attribute__((vector_size(HEX_BLOCK)));
+    typedef uint16_t pairs __attribute__((vector_size(HEX_BLOCK)));
+    typedef uint64_t words __attribute__((vector_size(HEX_BLOCK)));
+    typedef uint8_t decoded __attribute__((vector_size(HEX_BLOCK / 2)));
+    digits in;
+    memcpy(&in, text, sizeof in);
+
+    /* A comparison of vectors sets all bits of the elements for which it holds. */
+    const digits is_letter = (digits)(in - 'A' <= 5), is_digit = (digits)(in - '0' <= 9);
+    const pairs values = (pairs)((in & 15) + (is_letter & 9));
+    const decoded out = __builtin_convertvector(values << 4 | values >> 8, decoded);
+    memcpy(bytes, &out, sizeof out);
+
+    const words is_valid = (words)(is_letter | is_digit);
+    return (is_valid[0] & is_valid[1]) == UINT64_MAX;
+}
 
 int vtabi_value_decode_hex(sqlite3_value *in, struct base_buf *out)
 {
@@ -162,18 +179,15 @@ int vtabi_value_decode_hex(sqlite3_value *in, struct base_buf *out)
     const size_t len = (size_t)sqlite3_value_bytes(in);
     if (!text)
         return BASE_E_NOMEM;
-    if (len % 2)
+    if (len % 2 || len < HEX_BLOCK)
         return BASE_E_INVALID;
     BASE_TRY(base_buf_reserve(out, len / 2));
-    uint8_t *restrict bytes = out->data + out->len;
-    unsigned all_digits = HEX_DIGIT;
-    for (size_t i = 0; i < len / 2; i++) {
-        const unsigned high = hex_values[text[2 * i]], low = hex_values[text[2 * i + 1]];
-        all_digits &= high & low;
-        bytes[i] = (uint8_t)(high << 4 | (low & 15));
+
+    for (size_t i = 0; i < len; i += HEX_BLOCK) {
+        const size_t at = i < len - HEX_BLOCK ? i : len - HEX_BLOCK; /* the last blocks overlap */
+        if (!decode_hex(text + at, out->data + out->len + at / 2))
+            return BASE_E_INVALID;
     }
-    if (!all_digits)
-        return BASE_E_INVALID;
     out->len += len / 2;
     return BASE_OK;
 }

@@ -30,8 +30,8 @@ struct base_slice vtabi_value_get_text(sqlite3_value *in);
 void vtabi_value_get_numeric(sqlite3_value *in, struct model_sql_value *out);
 /* Sets the result to the text that SQLite's hex() returns for the bytes. */
 void vtabi_set_hex_result(sqlite3_context *context, struct base_slice bytes);
-/* Appends the bytes for which hex() returns `in`. Returns INVALID if there are none, or NOMEM or
- * LIMIT. After a failure the contents of `out` are unchanged. */
+/* Appends the key for which hex() returns `in`. Returns INVALID if there is none or if it is
+ * shorter than a token, or NOMEM or LIMIT. After a failure the contents of `out` are unchanged. */
 BASE_MUST int vtabi_value_decode_hex(sqlite3_value *in, struct base_buf *out);
 /* Sets the result of a function or an xColumn call to a copy of the value. */
 void vtabi_set_result(sqlite3_context *context, const struct model_sql_value *value);

@@ -14,7 +14,9 @@
  *    It needs the help of vtab/sqlite/update_from.h, and a savepoint of our own, because SQLite
  *    opens none for it. If SQLite knows a user column as the primary key, a plain UPDATE of that
  *    column looks the same, and the same treatment does it no harm.
- * 4. Each row takes its own timestamp, in order, so that the last of two writes to one key wins. */
+ * 4. Each row takes its own timestamp, in order, so that the last of two writes to one key wins.
+ *    Consecutive deletions in one partition may share a timestamp and a mutation instead
+ *    (node/session/deletion_runs.h). */
 #include "vtab/write/write.h"
 
 #include <limits.h>
@@ -24,6 +26,7 @@
 #include "model/row/mutation.h"
 #include "model/schema/sql_definition.h"
 #include "model/type/key.h"
+#include "node/session/deletion_runs.h"
 #include "vtab/sqlite/statement.h"
 #include "vtab/table/migration.h"
 
@@ -551,7 +554,28 @@ static int delete_row(struct vtabi_write *w, sqlite3_value *key_argument)
     w->ts = node_table_timestamp(w->table->link->node, w->schema->id);
     BASE_TRY(ckey.len ? vtabi_build_row_deletion(w) : vtabi_build_static_deletion(w));
     BASE_TRY(put_mutation(w, pkey, ckey));
-    return submit_mutations(w, 1);
+    BASE_TRY(submit_mutations(w, 1));
+
+    /* The buffer is empty if the session has taken it. The next row then begins the run. */
+    if (ckey.len && w->schema->clustering_count && !w->binding->unique_count &&
+        !w->schema->options.cdc)
+        node_begin_deletion_run(w->table->link->session, base_buf_view(&w->w->mutation));
+    return BASE_OK;
+}
+
+/* Deletes a row by adding it to the transaction's run of deletions, whose first row has passed the
+ * checks of xUpdate. Returns false, having deleted nothing, if that is not possible. */
+static bool extend_deletion_run(struct vtabi_table *table, sqlite3_value *key_argument)
+{
+    struct base_buf *key = &table->writer.old_key;
+    if (!table->wrote || !table->link->session || table->hex_key_column < 0 ||
+        table->dropped_column_read || table->host->is_in_expression)
+        return false;
+
+    base_buf_reset(key);
+    return vtabi_value_decode_hex(key_argument, key) == BASE_OK &&
+           node_extend_deletion_run(table->link->session, table->binding->table,
+                                    base_buf_view(key));
 }
 
 /* UPDATE. */
@@ -892,6 +916,9 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     struct base_err err;
+    if (argc == 1 && extend_deletion_run(table, argv[0]))
+        return SQLITE_OK;
+
     /* SQLite stores this as last_insert_rowid() after an INSERT. Only an INTEGER PRIMARY KEY
      * replaces the old value. */
     *rowid = sqlite3_last_insert_rowid(table->host->db);

@@ -9,7 +9,7 @@ import math
 import random
 
 from schema import cql
-from script import ACTION, CONTENTS, DEFINE, EXPIRE, KEYSPACE, NEXT, NODETOOL, ORDERED, ROWS, Step
+from script import ACTION, CONTENTS, DEFINE, EXPIRE, KEYSPACE, NEXT, NODETOOL, ORDERED, ROWS, WRITE, Step
 from script import either, optional, ringlet_only
 from values import literal
 
@@ -53,6 +53,8 @@ class WideTable:
                 yield Step(ACTION, "BEGIN")
             if rng.random() < 0.6:  # These rows stay in the memtable or in the transaction.
                 yield Step(ACTION, self.write())
+            if rng.random() < 0.5:
+                yield from self.delete_ranges(in_transaction)
             forms = [self.select_rows, self.select_ordered, self.select_groups] + [self.select_in_cql] * (not in_transaction)
             for _ in range(QUERIES_PER_ROUND):
                 yield Step(*rng.choice(forms)())
@@ -112,6 +114,23 @@ class WideTable:
             keys = tuple(rng.sample(range(100), 8))
             delete = f"DELETE FROM {NAME} WHERE p = 'n' AND q IN {keys}{rng.choice(['', ' AND c > 25'])}"
         return either(cql(delete), delete.replace(NAME, "wide"))  # CQL writes a range or partition tombstone.
+
+    def delete_ranges(self, in_transaction):
+        """Deletes long runs of rows, whose tombstones share mutations, among other writes, reads and savepoints."""
+        rng, partition = self.rng, self.rng.choice(PARTITIONS)
+        has_savepoint = False
+        for _ in range(rng.randint(1, 4)):
+            begin, end = self.draw_range()
+            if in_transaction and rng.random() < 0.5:
+                yield Step(ACTION, "ROLLBACK TO runs" if has_savepoint else "SAVEPOINT runs")
+                has_savepoint = True
+            if rng.random() < 0.3:
+                yield Step(ACTION, self.insert(partition, begin, end))
+            partitions = rng.choice([self.match_partition(partition)] * 2 + ["p IN ('a', 'b') AND q IN (1, 2)"])
+            spared = rng.choice(["", "", " AND c % 9 != 0", " AND d = 'x'", " AND i > 0", " AND (c + 1, d) > (20, '')"])
+            yield Step(WRITE, f"DELETE FROM wide WHERE {partitions} AND c >= {begin // 2} AND c <= {end // 2}{optional(spared)}")
+            if rng.random() < 0.5:
+                yield Step(ROWS, f"SELECT c, d FROM wide WHERE {self.match_partition(partition)}")
 
     def expire(self):
         partition, (begin, end) = self.rng.choice(PARTITIONS), self.draw_range()
