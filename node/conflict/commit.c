@@ -89,8 +89,10 @@ int nodei_commit_end(struct node *node, struct node_session *session, struct nod
     pthread_mutex_lock(&conflicts->mutex);
     if (lock->number)
         settle(conflicts, lock);
-    if (moves_txn && session->txn_state->flags & NODEI_TXN_UNLOCKS)
+    if (moves_txn && session->txn_state->flags & NODEI_TXN_UNLOCKS) {
         nodei_release_held_locks(conflicts, lock->txn);
+        session->txn_state->scope = NODEI_LOCK_NOTHING; /* this spares the session a request */
+    }
 
     /* The next snapshot is taken under the locks, so that it differs from the last one only by this
      * commit, as far as the transaction has read. */

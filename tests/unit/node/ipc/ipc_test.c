@@ -17,6 +17,7 @@
 #include "node/client.h"
 #include "node/ipc/ipc_private.h"
 #include "node/os/os.h"
+#include "node/session/isolation.h"
 #include "tests/lib/ck.h"
 #include "tests/unit/node/node_fixture.h"
 
@@ -69,6 +70,26 @@ static int in_transaction(void)
     OK(node_txn_apply(fixture.session, &fixture.err));
     node_txn_end(fixture.session);
     return seen;
+}
+
+static enum node_isolation lock_partition(void *ctx)
+{
+    (void)ctx;
+    return NODE_ISOLATION_LOCK_PARTITION;
+}
+
+/* Increments a row under a lock, as an UPDATE does. Returns true if the commit has ended the
+ * transaction, so that no further request is needed. */
+static int increment_under_lock(void)
+{
+    static const struct node_tracker tracker = {.choose_isolation = lock_partition};
+    node_session_set_tracker(fixture.session, &tracker, NULL);
+
+    OK(node_txn_begin(fixture.session, &fixture.err));
+    OK(fixture_write(fixture.session, "s1", 5, fixture_get(fixture.session, "s1", 5) + 1));
+    const bool had_snapshot = node_session_has_snapshot(fixture.session);
+    OK(node_txn_apply(fixture.session, &fixture.err));
+    return had_snapshot && !node_session_has_snapshot(fixture.session);
 }
 
 /* insert_contested() tries to insert this many keys with IF NOT EXISTS and returns the number of
@@ -163,6 +184,8 @@ static int act(char what)
         return 0;
     case 't':
         return in_transaction();
+    case 'u':
+        return increment_under_lock();
     case 'g':
         return fixture_get(fixture.session, "s1", 5);
     case 'd':
@@ -281,6 +304,17 @@ TEST(the_second_does_what_the_owner_can)
     ck_assert_int_eq(fixture_get(fixture.session, "txn", 2), -1);
     ck_assert_int_eq(ask('q'), 1);
     ck_assert_int_eq(ask('n'), 1);
+    fixture_close();
+}
+
+TEST(a_commit_releases_its_locks_without_another_request)
+{
+    own();
+    ck_assert_int_eq(ask('o'), 1);
+    ck_assert_int_eq(ask('u'), 1);
+
+    ck_assert_int_eq(fixture_get(fixture.session, "s1", 5), 6);
+    OK(fixture_write(fixture.session, "s1", 5, 55)); /* a remaining lock would make this BUSY */
     fixture_close();
 }
 
