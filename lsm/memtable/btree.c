@@ -363,8 +363,11 @@ void lsmi_btree_seek_end(const struct lsmi_btree *tree, struct lsmi_btree_cursor
         return;
     }
     const struct lsmi_btree_node *node = tree->root;
-    while (!node->leaf)
+    while (!node->leaf) {
         node = node_children(node)[node->count - 1];
+        for (size_t at = 0; at < NODE_CAP; at += 8) /* the items are needed right after the count */
+            __builtin_prefetch(node->prefix + NODE_CAP + at);
+    }
     cursor->leaf = node;
     cursor->at = node->count;
 }
@@ -390,9 +393,16 @@ void lsmi_btree_next(struct lsmi_btree_cursor *cursor)
     }
 }
 
-void lsmi_btree_prefetch(const struct lsmi_btree_cursor *cursor)
+uint64_t lsmi_btree_get_current_prefix(const struct lsmi_btree_cursor *cursor)
 {
-    for (unsigned at = cursor->at; cursor->leaf && at < cursor->leaf->count; at++) {
+    return cursor->leaf->prefix[cursor->at];
+}
+
+void lsmi_btree_prefetch(const struct lsmi_btree_cursor *cursor, unsigned count, bool reversed)
+{
+    /* In reverse, `at` wraps around after 0, which ends the loop too. */
+    for (unsigned at = cursor->at; cursor->leaf && at < cursor->leaf->count && count--;
+         at += reversed ? -1u : 1u) {
         const uintptr_t item = (uintptr_t)node_items(cursor->leaf)[at];
         __builtin_prefetch((const void *)item);
         __builtin_prefetch((const void *)(item + 64)); /* a row's first version follows its key */

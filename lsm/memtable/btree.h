@@ -71,8 +71,12 @@ void lsmi_btree_seek_end(const struct lsmi_btree *tree, struct lsmi_btree_cursor
 /* Returns the current item, or NULL if the cursor is past the last one. */
 struct lsmi_btree_item *lsmi_btree_get_current(const struct lsmi_btree_cursor *cursor);
 void lsmi_btree_next(struct lsmi_btree_cursor *cursor);
-/* Starts loading the current item and the later items of its leaf into the processor's cache. */
-void lsmi_btree_prefetch(const struct lsmi_btree_cursor *cursor);
+/* Returns the first 8 bytes of the current key as a big-endian integer, without accessing the item.
+ * The cursor must be on an item, in a tree of at least two. */
+uint64_t lsmi_btree_get_current_prefix(const struct lsmi_btree_cursor *cursor);
+/* Starts loading up to `count` items of the cursor's leaf into the processor's cache, from the
+ * current one on in the given direction. */
+void lsmi_btree_prefetch(const struct lsmi_btree_cursor *cursor, unsigned count, bool reversed);
 /* Stores up to `max` of the items after the current one in `out`, and returns their number. */
 size_t lsmi_btree_list_following(const struct lsmi_btree_cursor *cursor,
                                  struct lsmi_btree_item **out, size_t max);

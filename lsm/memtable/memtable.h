@@ -72,6 +72,10 @@ struct lsmi_mt_shard {
     pthread_rwlock_t lock;
     struct base_arena arena;
     struct lsmi_btree partitions;
+    /* A Bloom filter of their tokens, in the arena. It has 2^filter_log words, and is NULL while
+     * there are few partitions. */
+    uint64_t *filter;
+    unsigned filter_log;
     _Atomic uint64_t seq; /* sequence number of the last published mutation */
     uint64_t row_count;
     struct base_buf scratch;         /* holds a merged row until it is copied to the arena */
@@ -80,6 +84,10 @@ struct lsmi_mt_shard {
     _Atomic int64_t ts_max;          /* the greatest timestamp applied, but at least 0 */
     _Atomic uint64_t large_row_size_max, large_row_tokens; /* as in struct lsm_sstable_info */
 };
+
+/* Returns the shard's partition with this key, or NULL. The caller holds the shard's lock. */
+struct lsmi_mt_partition *lsmi_mt_find_partition(const struct lsmi_mt_shard *shard,
+                                                 struct base_slice pkey);
 
 struct lsmi_memtable {
     atomic_int refs;

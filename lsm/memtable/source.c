@@ -78,9 +78,10 @@ static void page_fill_forward(struct lsmi_mt_source *src, struct model_range ran
         lsmi_btree_next(&src->row_cursor);
     src->page_more = false;
     for (;;) {
-        /* The read is long, and the rows lie in the order of their writes. */
-        if (cap == LSMI_PAGE_ROWS && (src->page_count == 0 || src->row_cursor.at == 0))
-            lsmi_btree_prefetch(&src->row_cursor);
+        /* The rows lie in the order of their writes. A slice may end after the first of them. */
+        if (cap > 1 && (last.len || !range.hi.len) &&
+            (src->page_count == 0 || src->row_cursor.at == 0))
+            lsmi_btree_prefetch(&src->row_cursor, cap - src->page_count, false);
         struct lsmi_mt_row *row = (void *)lsmi_btree_get_current(&src->row_cursor);
         if (!row || (range.hi.len && base_slice_compare(lsmi_btree_key(&row->item), range.hi) > 0))
             return;
@@ -111,6 +112,9 @@ static void page_fill_reverse(struct lsmi_mt_source *src, struct model_range ran
         lsmi_btree_seek_end(rows, &src->row_cursor);
         has_row = lsmi_btree_prev(&src->row_cursor);
     }
+    if (has_row && cap > 1 && (last.len || !range.lo.len))
+        lsmi_btree_prefetch(&src->row_cursor, cap, true);
+
     src->page_more = false;
     while (has_row) {
         struct lsmi_mt_row *row = (void *)lsmi_btree_get_current(&src->row_cursor);
@@ -596,7 +600,7 @@ bool lsmi_mt_source_init(struct lsmi_mt_source *src, struct lsmi_memtable *mt,
         shard_lock(src);
         src->seq[src->shard] =
             seq ? seq[src->shard] : atomic_load_explicit(&shard->seq, memory_order_relaxed);
-        struct lsmi_mt_partition *part = (void *)lsmi_btree_find(&shard->partitions, cmd->pkey);
+        struct lsmi_mt_partition *part = lsmi_mt_find_partition(shard, cmd->pkey);
         if (part)
             partition_load(src, part, &runs);
         shard_unlock(src);

@@ -77,12 +77,13 @@ static void release_version(struct lsmi_read *s)
 
 void lsmi_read_close_sources(struct lsmi_read *s)
 {
+    static const struct model_merge_options none = {0};
+    if (s->source_count == 0)
+        return;
+
     if (BASE_UNLIKELY(s->activity.weight))
         s->activity.sstables += count_sstables_read(s);
-    if (s->merge) {
-        static const struct model_merge_options none = {0};
-        (void)!model_merge_reopen(s->merge, NULL, 0, &none, NULL);
-    }
+    (void)!model_merge_reopen(s->merge, NULL, 0, &none, NULL);
     s->source_count = 0;
 }
 

@@ -420,6 +420,40 @@ TEST(test_snapshot)
     }
 }
 
+/* The shards' Bloom filters are created and replaced several times. A partition that one of them
+ * lacked would be invisible to point reads. */
+TEST(test_point_reads_of_many_partitions)
+{
+    enum { PARTITIONS = 40000 };
+    for (unsigned shards = 1; shards <= LSMI_SHARDS_MAX; shards *= LSMI_SHARDS_MAX) {
+        struct lsmi_memtable *mt = lsmi_memtable_new(shards, NULL, NULL);
+        struct lsmi_mt_source src = {0};
+        struct base_buf m;
+        base_buf_init(&m, 1 << 20);
+
+        for (uint64_t i = 0; i < PARTITIONS; i += 2) {
+            base_buf_reset(&m);
+            put_row(&m, i, 1, 1, 1);
+            apply_bytes(mt, &m);
+        }
+        ck_assert_ptr_nonnull(mt->shards[0].filter);
+
+        for (uint64_t i = 0; i < PARTITIONS; i++) {
+            struct model_read cmd = MODEL_READ_INIT;
+            struct base_buf pkey = pkey_of(i);
+            cmd.slices = slices_whole;
+            cmd.pkey = base_buf_view(&pkey);
+            ck_assert(lsmi_mt_source_init(&src, mt, &cmd, NULL) == (i % 2 == 0));
+            base_buf_fini(&pkey);
+        }
+
+        lsmi_mt_source_fini(&src);
+        lsmi_memtable_check(mt);
+        lsmi_memtable_release(mt);
+        base_buf_fini(&m);
+    }
+}
+
 /* Concurrency: a mutation becomes visible atomically. */
 
 enum { PAIRS = 50, WRITES = 4000 };
