@@ -93,12 +93,15 @@ static void cursor_reset(struct cursor *c)
     if (c->search)
         vtabi_search_free(c->search);
     c->search = NULL;
-    vtabi_filters_free(c->filters, c->plan.filter_count);
+    if (c->filters)
+        vtabi_filters_free(c->filters, c->plan.filter_count);
     c->filters = NULL;
-    sqlite3_free(c->index_filters);
+    if (c->index_filters)
+        sqlite3_free(c->index_filters);
     c->index_filters = NULL;
     c->indexed_list = NULL;
-    sqlite3_value_free(c->consistency_value);
+    if (c->consistency_value)
+        sqlite3_value_free(c->consistency_value);
     c->consistency_value = NULL;
     base_buf_reset(&c->resume_key);
     c->eof = true;
@@ -351,6 +354,9 @@ static int parse_filter_arguments(struct cursor *c, int argc, sqlite3_value **ar
     if (c->plan.consistency)
         BASE_TRY(read_consistency(c, argv[limit_at - 1], err));
     BASE_TRY(vtabi_request_build(&c->request, table, c->binding, &c->plan, argv, &at, err));
+    c->has_single_rows = c->is_standalone && c->plan.kind == VTABI_PLAN_PARTITION &&
+                         c->plan.prefix_count == c->binding->table->clustering_count &&
+                         c->request.range_count <= 1 && !c->plan.order_count;
     if (c->plan.has_allow_filtering) {
         bool allowed = sqlite3_value_int(argv[at++]) != 0;
         if (!allowed && c->plan.kind == VTABI_PLAN_SCAN)
@@ -520,6 +526,8 @@ static int open_transactional_lookups(struct cursor *c, struct base_err *err)
 static int open_next_reads(struct cursor *c, struct base_err *err)
 {
     const struct model_table *table = c->binding->table;
+    if (c->has_single_rows && c->next_part == c->request.part_count)
+        return BASE_OK;
     if (BASE_UNLIKELY(table->options.transactional) && !c->is_standalone &&
         c->plan.kind == VTABI_PLAN_PARTITION && c->plan.prefix_count == table->clustering_count)
         return open_transactional_lookups(c, err);
@@ -603,8 +611,11 @@ next_row(struct cursor *c, struct model_live_row *live, struct base_err *err)
             return rc == BASE_OK ? confirm_misses(c, err) : rc;
         }
         struct part_read *part = get_part(c, 0);
-        rc = node_read_next_or_batch(part->read, live, c->accepts_batches ? &c->row.vectors : NULL,
-                                     err);
+        if (c->has_single_rows && !part->is_unread)
+            *live = (struct model_live_row){0};
+        else
+            rc = node_read_next_or_batch(part->read, live,
+                                         c->accepts_batches ? &c->row.vectors : NULL, err);
         if (BASE_UNLIKELY(part->is_unread) && rc == BASE_OK)
             rc = check_first_result(c, part, live->pkey.len > 0, err);
         if (BASE_UNLIKELY(c->notes_values) && rc == BASE_OK)
@@ -616,7 +627,8 @@ next_row(struct cursor *c, struct model_live_row *live, struct base_err *err)
         vtabi_link_release_read(c->link, part->read);
         c->first_open++;
         c->open_count--;
-        BASE_TRY(open_next_reads(c, err));
+        if (c->open_count)
+            BASE_TRY(open_next_reads(c, err));
     }
 }
 

@@ -48,6 +48,7 @@ struct cursor {
     int64_t now_s;              /* 0 until the clock is first read */
     bool eof;
     bool is_standalone;    /* of the store, when xFilter began */
+    bool has_single_rows;  /* each part is one row of a standalone store, so it ends after that */
     bool notes_values;     /* for guards; see vtabi_txn_checks_read() */
     bool accepts_batches;  /* batches provide all that the statement reads */
     uint64_t filter_calls; /* xFilter calls since the cursor was opened */

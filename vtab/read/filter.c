@@ -126,6 +126,15 @@ int vtabi_convert_operand(const struct vtabi_table *table, const struct model_co
 {
     struct model_sql_value sql;
     const struct model_type *type = vtabi_get_sql_type(table->binding, column);
+
+    /* An integer for an integer column needs no affinity, and is always a valid operand. */
+    if (sqlite3_value_type(in) == SQLITE_INTEGER &&
+        (type->kind == MODEL_TYPE_BIGINT || type->kind == MODEL_TYPE_INT)) {
+        sql =
+            (struct model_sql_value){.kind = MODEL_SQL_INTEGER, .integer = sqlite3_value_int64(in)};
+        return model_operand_from_sql(type, &sql, operand, out, err);
+    }
+
     const enum vtabi_format format = get_format(table, column);
     if (format == VTABI_FORMAT_NUMBER)
         vtabi_value_get_numeric(in, &sql);

@@ -122,7 +122,16 @@ struct vtabi_key_span {
     /* `at` and `len` locate a key in `keys`. Its first `pkey_len` bytes are the partition key. */
     size_t at, len, pkey_len;
 };
-/* The keys and clustering ranges that one xFilter call reads. */
+/* The possible values of a key column, and its position in an iteration over the combinations. */
+struct vtabi_value_list {
+    size_t first, count; /* range of request->spans */
+    size_t current;      /* below `count` */
+};
+struct vtabi_value_span {
+    size_t at, len; /* in request->values */
+};
+/* The keys and clustering ranges that one xFilter call reads. All its arrays and buffers keep their
+ * memory for the next call. */
 struct vtabi_request {
     const struct vtabi_table *table;
     const struct vtabi_plan *plan;
@@ -135,6 +144,14 @@ struct vtabi_request {
     struct model_range *ranges; /* PARTITION plan: the slices of every partition */
     size_t range_count, range_cap;
     bool whole_partitions; /* PARTITION plan: read whole partitions, without slices */
+
+    /* The remaining members are used only while the request is built. */
+    struct vtabi_value_list *lists; /* by key column */
+    struct base_slice *tuple;       /* by key column: its current value */
+    struct vtabi_value_span *spans;
+    size_t list_cap, tuple_cap, span_count, span_cap;
+    struct base_buf scratch;      /* a composite partition key, or a serialized bound */
+    struct base_buf lower, upper; /* the encoded bounds */
 };
 void vtabi_request_init(struct vtabi_request *request);
 void vtabi_request_fini(struct vtabi_request *request);
@@ -263,6 +280,19 @@ void vtabi_row_set_projection(struct vtabi_row *row, uint64_t columns_used);
 /* Makes row->batch_columns[declared] valid for the current batch. It must be a user column. */
 BASE_MUST int vtabi_row_prepare_batch_column(struct vtabi_row *row, const struct vtabi_table *table,
                                              int declared, struct base_err *err);
+/* Sets SQLite's result to the serialized double at `bytes`. Returns false if that is a NaN. */
+static inline bool vtabi_try_double_result(const uint8_t *bytes, sqlite3_context *context)
+{
+    const union {
+        uint64_t bits;
+        double real;
+    } number = {base_get_be64(bytes)};
+    if (__builtin_isnan(number.real))
+        return false;
+
+    sqlite3_result_double(context, number.real);
+    return true;
+}
 /* Implements xColumn for a prepared column of the current batch, as vtabi_row_try_fast_result()
  * does. It handles only constants, NULL and common numbers, which need few registers. */
 static inline bool vtabi_row_try_batch_result(const struct vtabi_row *row,
@@ -284,15 +314,9 @@ static inline bool vtabi_row_try_batch_result(const struct vtabi_row *row,
     }
     const struct base_slice value = column->values[row->batch_row];
     const enum model_type_kind kind = column->kind;
-    if (kind == MODEL_TYPE_DOUBLE && value.len == sizeof(double)) {
-        const union {
-            uint64_t bits;
-            double real;
-        } number = {base_get_be64(value.data)};
-        if (__builtin_isnan(number.real))
-            return false;
-        sqlite3_result_double(context, number.real);
-    } else if (kind == MODEL_TYPE_BIGINT && value.len == sizeof(int64_t)) {
+    if (kind == MODEL_TYPE_DOUBLE && value.len == sizeof(double))
+        return vtabi_try_double_result(value.data, context);
+    if (kind == MODEL_TYPE_BIGINT && value.len == sizeof(int64_t)) {
         sqlite3_result_int64(context, (int64_t)base_get_be64(value.data));
     } else if (kind == MODEL_TYPE_INT && value.len == sizeof(int32_t)) {
         sqlite3_result_int64(context, (int32_t)base_get_be32(value.data));

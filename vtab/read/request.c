@@ -22,21 +22,6 @@
 
 #define PRODUCT_MAX 1000000u /* most keys or slices that a query's IN lists may produce */
 
-/* Values that one key column may have. */
-struct list {
-    size_t first, count; /* range of `spans` */
-};
-/* The possible values of all key columns, and an iterator over their combinations. */
-struct lists {
-    struct list *lists; /* one per key column */
-    struct value_span {
-        size_t at, len;
-    } * spans; /* in request->values */
-    size_t span_count, span_cap;
-    size_t *value_indexes;    /* by key column: the index of its current value in its list */
-    struct base_slice *tuple; /* by key column: its current value */
-};
-
 void vtabi_request_init(struct vtabi_request *request)
 {
     *request = (struct vtabi_request){0};
@@ -44,6 +29,9 @@ void vtabi_request_init(struct vtabi_request *request)
     base_buf_init(&request->keys, VTABI_BUF_MAX);
     base_buf_init(&request->bounds, VTABI_BUF_MAX);
     base_buf_init(&request->key_lists, VTABI_BUF_MAX);
+    base_buf_init(&request->scratch, VTABI_BUF_MAX);
+    base_buf_init(&request->lower, VTABI_BUF_MAX);
+    base_buf_init(&request->upper, VTABI_BUF_MAX);
 }
 
 void vtabi_request_fini(struct vtabi_request *request)
@@ -52,6 +40,12 @@ void vtabi_request_fini(struct vtabi_request *request)
     base_buf_fini(&request->keys);
     base_buf_fini(&request->bounds);
     base_buf_fini(&request->key_lists);
+    base_buf_fini(&request->scratch);
+    base_buf_fini(&request->lower);
+    base_buf_fini(&request->upper);
+    free(request->lists);
+    free(request->tuple);
+    free(request->spans);
     free(request->parts);
     free(request->ranges);
     *request = (struct vtabi_request){0};
@@ -118,20 +112,20 @@ static int build_row_keys(struct vtabi_request *request, const struct vtabi_plan
 /* Values of key columns. */
 
 /* Adds the value that occupies request->values from offset `at` to the end to the list. */
-static int add_span(struct vtabi_request *request, struct lists *lists, struct list *list,
-                    size_t at, struct base_err *err)
+static int add_span(struct vtabi_request *request, struct vtabi_value_list *list, size_t at,
+                    struct base_err *err)
 {
-    if (base_array_reserve((void **)&lists->spans, &lists->span_cap, lists->span_count + 1,
-                           sizeof *lists->spans) != BASE_OK)
+    if (base_array_reserve((void **)&request->spans, &request->span_cap, request->span_count + 1,
+                           sizeof *request->spans) != BASE_OK)
         return base_err_no_memory(err, NULL);
-    lists->spans[lists->span_count++] = (struct value_span){at, request->values.len - at};
+    request->spans[request->span_count++] = (struct vtabi_value_span){at, request->values.len - at};
     list->count++;
     return BASE_OK;
 }
 
 /* Adds an equality's operand to the list, unless it equals no value of the column's type. A
  * floating-point zero adds both 0.0 and -0.0. */
-static int add_operand(struct vtabi_request *request, struct lists *lists, struct list *list,
+static int add_operand(struct vtabi_request *request, struct vtabi_value_list *list,
                        const struct model_column *column, sqlite3_value *in, bool is_literal,
                        struct base_err *err)
 {
@@ -141,7 +135,7 @@ static int add_operand(struct vtabi_request *request, struct lists *lists, struc
     BASE_TRY(
         vtabi_convert_equality_operand(request->table, column, in, &request->values, &none, err));
     if (!none)
-        BASE_TRY(add_span(request, lists, list, at, err));
+        BASE_TRY(add_span(request, list, at, err));
     size_t len = request->values.len - at;
     if (none || !vtabi_has_signed_zeros(column->type) ||
         !model_rank_is_signed_zero(column->type, base_slice(request->values.data + at, len)))
@@ -152,7 +146,7 @@ static int add_operand(struct vtabi_request *request, struct lists *lists, struc
     if (base_buf_put(&request->values, zeros, len) != BASE_OK)
         return base_err_no_memory(err, NULL);
     vtabi_set_zero_sign(&request->values, other, true);
-    return add_span(request, lists, list, other, err);
+    return add_span(request, list, other, err);
 }
 
 /* Sets *has_any if the statement's text has one of the `constructs` (vtab/sqlite/statement.h). The
@@ -215,72 +209,51 @@ static int check_assumed_row_value(const struct vtabi_request *request, struct b
 }
 
 /* Fills the list of key column `index` from its argument, which is a value or an IN list. */
-static int fill_value_list(struct vtabi_request *request, struct lists *lists,
-                           const struct model_table *schema, size_t index, sqlite3_value *in,
-                           struct base_err *err)
+static int fill_value_list(struct vtabi_request *request, const struct model_table *schema,
+                           size_t index, sqlite3_value *in, struct base_err *err)
 {
-    struct list *list = &lists->lists[index];
+    struct vtabi_value_list *list = &request->lists[index];
     const struct model_column *column = &schema->columns[index];
     sqlite3_value *value = NULL;
-    *list = (struct list){.first = lists->span_count};
+    *list = (struct vtabi_value_list){.first = request->span_count};
     int sqlite_rc = request->plan->in ? sqlite3_vtab_in_first(in, &value) : SQLITE_ERROR;
     const bool is_list = sqlite_rc == SQLITE_OK || sqlite_rc == SQLITE_DONE;
     int rc = vtabi_request_check_collation(request, column, is_list ? NULL : in, index, err);
     if (rc == BASE_OK && !is_list)
-        return add_operand(request, lists, list, column, in,
-                           vtabi_plan_is_literal(request->plan, index), err);
+        return add_operand(request, list, column, in, vtabi_plan_is_literal(request->plan, index),
+                           err);
     for (; rc == BASE_OK && sqlite_rc == SQLITE_OK && value;
          sqlite_rc = sqlite3_vtab_in_next(in, &value))
-        rc = add_operand(request, lists, list, column, value, false, err);
+        rc = add_operand(request, list, column, value, false, err);
     return rc;
 }
 
-static int lists_init(struct lists *lists, size_t count)
+static void select_value(struct vtabi_request *request, size_t column, size_t index)
 {
-    *lists = (struct lists){0};
-    uint8_t *block =
-        sqlite3_malloc64((count + 1) * (sizeof lists->lists[0] + sizeof lists->value_indexes[0] +
-                                        sizeof lists->tuple[0]));
-    if (!block)
-        return BASE_E_NOMEM;
-    lists->lists = (struct list *)(void *)block;
-    lists->tuple = (struct base_slice *)(void *)(lists->lists + count + 1);
-    lists->value_indexes = (size_t *)(void *)(lists->tuple + count + 1);
-    return BASE_OK;
-}
-
-static void lists_fini(struct lists *lists)
-{
-    sqlite3_free(lists->lists);
-    free(lists->spans);
+    const struct vtabi_value_span span = request->spans[request->lists[column].first + index];
+    request->lists[column].current = index;
+    request->tuple[column] = base_slice(request->values.data + span.at, span.len);
 }
 
 /* tuple_first() and tuple_next() iterate over the Cartesian product of the lists [first, first +
- * n), storing each combination in lists->tuple. They return false when none remains. */
-static bool tuple_first(const struct vtabi_request *request, struct lists *lists, size_t first,
-                        size_t n)
+ * n), storing each combination in request->tuple. They return false when none remains. */
+static bool tuple_first(struct vtabi_request *request, size_t first, size_t n)
 {
     for (size_t i = first; i < first + n; i++) {
-        if (lists->lists[i].count == 0)
+        if (request->lists[i].count == 0)
             return false;
-        lists->value_indexes[i] = 0;
-        struct value_span span = lists->spans[lists->lists[i].first];
-        lists->tuple[i] = base_slice(request->values.data + span.at, span.len);
+        select_value(request, i, 0);
     }
     return true;
 }
 
-static bool tuple_next(const struct vtabi_request *request, struct lists *lists, size_t first,
-                       size_t n)
+static bool tuple_next(struct vtabi_request *request, size_t first, size_t n)
 {
     for (size_t i = first + n; i-- > first;) {
-        bool carry = ++lists->value_indexes[i] == lists->lists[i].count;
-        if (carry)
-            lists->value_indexes[i] = 0;
-        struct value_span span = lists->spans[lists->lists[i].first + lists->value_indexes[i]];
-        lists->tuple[i] = base_slice(request->values.data + span.at, span.len);
-        if (!carry)
-            return true;
+        if (request->lists[i].current + 1 < request->lists[i].count) {
+            select_value(request, i, request->lists[i].current + 1);
+            return tuple_first(request, i + 1, first + n - i - 1);
+        }
     }
     return false;
 }
@@ -294,30 +267,22 @@ static int fail_too_many_keys(struct base_err *err)
 /* Partitions. */
 
 /* Adds a partition key to the request for each combination of the first `n` lists. */
-static int build_partition_keys(struct vtabi_request *request, struct lists *lists, size_t n,
-                                struct base_err *err)
+static int build_partition_keys(struct vtabi_request *request, size_t n, struct base_err *err)
 {
-    struct base_buf pk;
-    int rc = BASE_OK;
-    base_buf_init(&pk, MODEL_PKEY_LEN_MAX);
-    for (bool more = tuple_first(request, lists, 0, n); more && rc == BASE_OK;
-         more = tuple_next(request, lists, 0, n)) {
-        size_t at = request->keys.len;
-        base_buf_reset(&pk);
-        rc = model_pk_compose(lists->tuple, n, &pk, err);
-        if (rc == BASE_E_INVALID || rc == BASE_E_LIMIT) { /* no partition can have this key */
-            rc = BASE_OK;
+    for (bool more = tuple_first(request, 0, n); more; more = tuple_next(request, 0, n)) {
+        base_buf_reset(&request->scratch);
+        const int rc = model_pk_compose(request->tuple, n, &request->scratch, err);
+        if (rc == BASE_E_INVALID || rc == BASE_E_LIMIT) /* no partition can have this key */
             continue;
-        }
-        if (rc == BASE_OK)
-            rc = model_pkey_put(base_buf_view(&pk), &request->keys);
-        if (rc == BASE_OK)
-            rc = add_part(request, at, request->keys.len - at);
-        if (rc == BASE_OK && request->part_count > PRODUCT_MAX)
-            rc = fail_too_many_keys(err);
+        BASE_TRY(rc);
+
+        const size_t at = request->keys.len;
+        BASE_TRY(model_pkey_put(base_buf_view(&request->scratch), &request->keys));
+        BASE_TRY(add_part(request, at, request->keys.len - at));
+        if (request->part_count > PRODUCT_MAX)
+            return fail_too_many_keys(err);
     }
-    base_buf_fini(&pk);
-    return rc;
+    return BASE_OK;
 }
 
 static int compare_parts(const void *a, const void *b, void *keys)
@@ -366,23 +331,23 @@ int vtabi_request_list_partitions(struct vtabi_request *request, size_t first, s
 struct bound {
     bool is_bounded; /* false if this end is unbounded after conversion */
     bool strict;
-    struct base_buf bytes; /* in clustering key encoding */
+    struct base_buf *bytes; /* in clustering key encoding */
 };
 
 /* Converts argv[argument] to *bound. Sets *matches_nothing if no value satisfies the bound. */
-static int convert_bound(const struct vtabi_request *request, struct bound *bound, bool is_lower,
+static int convert_bound(struct vtabi_request *request, struct bound *bound, bool is_lower,
                          bool strict, const struct model_column *column, sqlite3_value **argv,
                          size_t argument, bool *matches_nothing, struct base_err *err)
 {
-    struct base_buf value;
+    struct base_buf *value = &request->scratch;
     enum model_operand operand;
     if (vtabi_is_unusable_bound(column, argv[argument],
                                 vtabi_plan_is_literal(request->plan, argument)))
         return BASE_OK;
-    base_buf_init(&value, VTABI_BUF_MAX);
+    base_buf_reset(value);
     int rc = vtabi_convert_operand(request->table, column, argv[argument],
                                    is_lower == strict ? VTABI_CUT_AFTER : VTABI_CUT_BEFORE,
-                                   &operand, &value, err);
+                                   &operand, value, err);
     switch (rc == BASE_OK ? operand : MODEL_OPERAND_BELOW_ALL) {
     case MODEL_OPERAND_NONE:
         *matches_nothing = true;
@@ -398,13 +363,12 @@ static int convert_bound(const struct vtabi_request *request, struct bound *boun
         bound->is_bounded = true;
         bound->strict = operand == MODEL_OPERAND_EXACT ? strict : is_lower;
         if (operand == MODEL_OPERAND_EXACT &&
-            model_rank_is_signed_zero(column->type, base_buf_view(&value)))
-            vtabi_set_zero_sign(&value, 0, is_lower != strict); /* include or exclude both zeros */
-        rc = model_ckey_put_bound(column->type, column->descending, base_buf_view(&value), 0,
-                                  &bound->bytes, err);
+            model_rank_is_signed_zero(column->type, base_buf_view(value)))
+            vtabi_set_zero_sign(value, 0, is_lower != strict); /* include or exclude both zeros */
+        rc = model_ckey_put_bound(column->type, column->descending, base_buf_view(value), 0,
+                                  bound->bytes, err);
         break;
     }
-    base_buf_fini(&value);
     return rc;
 }
 
@@ -418,7 +382,7 @@ static int put_position(struct base_buf *out, size_t prefix_at, size_t prefix_le
         out->len += prefix_len;
     }
     if (bound)
-        BASE_TRY(base_buf_put_slice(out, base_buf_view(&bound->bytes)));
+        BASE_TRY(base_buf_put_slice(out, base_buf_view(bound->bytes)));
     return model_ckey_end(position, out);
 }
 
@@ -490,9 +454,9 @@ static int put_prefix(struct vtabi_request *request, const struct model_table *s
 }
 
 /* Builds one slice between the bounds for each combination of the clustering prefix's values. */
-static int build_slices(struct vtabi_request *request, struct lists *lists,
-                        const struct model_table *schema, const struct vtabi_plan *plan,
-                        const struct bound *lower, const struct bound *upper, struct base_err *err)
+static int build_slices(struct vtabi_request *request, const struct model_table *schema,
+                        const struct vtabi_plan *plan, const struct bound *lower,
+                        const struct bound *upper, struct base_err *err)
 {
     size_t first = schema->partition_key_count, n = plan->prefix_count, count = 0, cap = 0;
     bool is_full_key = n == schema->clustering_count;
@@ -500,8 +464,8 @@ static int build_slices(struct vtabi_request *request, struct lists *lists,
     struct range_span one, *spans = &one;
     int rc = BASE_OK;
     void *heap_spans = NULL;
-    for (bool more = tuple_first(request, lists, first, n); more && rc == BASE_OK;
-         more = tuple_next(request, lists, first, n)) {
+    for (bool more = tuple_first(request, first, n); more && rc == BASE_OK;
+         more = tuple_next(request, first, n)) {
         size_t at = request->bounds.len;
         if (count > 0 && count >= cap) { /* a second slice moves the array to the heap */
             rc = base_array_reserve(&heap_spans, &cap, count + 1, sizeof *spans);
@@ -511,7 +475,7 @@ static int build_slices(struct vtabi_request *request, struct lists *lists,
                 *(struct range_span *)heap_spans = one;
             spans = heap_spans;
         }
-        rc = put_prefix(request, schema, lists->tuple + first, n, err);
+        rc = put_prefix(request, schema, request->tuple + first, n, err);
         if (rc == BASE_OK)
             rc = put_range(&request->bounds, at, is_full_key, descending, lower, upper,
                            &spans[count]);
@@ -531,13 +495,15 @@ static int build_slices(struct vtabi_request *request, struct lists *lists,
 
 /* Building the request. */
 
-static int convert_bounds(const struct vtabi_request *request, const struct vtabi_plan *plan,
+static int convert_bounds(struct vtabi_request *request, const struct vtabi_plan *plan,
                           const struct model_table *schema, sqlite3_value **argv, int *used,
                           struct bound *lower, struct bound *upper, bool *matches_nothing,
                           struct base_err *err)
 {
     if (!plan->lower && !plan->upper)
         return BASE_OK;
+    base_buf_reset(lower->bytes);
+    base_buf_reset(upper->bytes);
     const struct model_column *column =
         &schema->columns[schema->partition_key_count + plan->prefix_count];
     if (plan->lower)
@@ -553,7 +519,7 @@ static int convert_bounds(const struct vtabi_request *request, const struct vtab
                                       column->type->kind == MODEL_TYPE_FLOAT
                                           ? BASE_SLICE_LIT("\x7f\x80\0\0")
                                           : BASE_SLICE_LIT("\x7f\xf0\0\0\0\0\0\0"),
-                                      0, &upper->bytes, err));
+                                      0, upper->bytes, err));
     }
     return BASE_OK;
 }
@@ -563,28 +529,28 @@ static int build_partition_request(struct vtabi_request *request, const struct m
                                    const struct vtabi_plan *plan, sqlite3_value **argv, int *used,
                                    struct base_err *err)
 {
-    struct lists lists;
-    struct bound lower = {0}, upper = {0};
-    size_t keys = schema->partition_key_count + plan->prefix_count;
+    struct bound lower = {.bytes = &request->lower}, upper = {.bytes = &request->upper};
+    const size_t keys = schema->partition_key_count + plan->prefix_count;
     bool matches_nothing = false;
-    int rc = lists_init(&lists, keys);
-    if (rc != BASE_OK)
+    if (base_array_reserve((void **)&request->lists, &request->list_cap, keys,
+                           sizeof *request->lists) != BASE_OK ||
+        base_array_reserve((void **)&request->tuple, &request->tuple_cap, keys,
+                           sizeof *request->tuple) != BASE_OK)
         return base_err_no_memory(err, NULL);
-    base_buf_init(&lower.bytes, VTABI_BUF_MAX);
-    base_buf_init(&upper.bytes, VTABI_BUF_MAX);
+
     *used = (int)keys;
-    rc = convert_bounds(request, plan, schema, argv, used, &lower, &upper, &matches_nothing, err);
-    for (size_t i = 0; rc == BASE_OK && i < keys && !matches_nothing; i++)
-        rc = fill_value_list(request, &lists, schema, i, argv[i], err);
-    if (rc == BASE_OK && !matches_nothing)
-        rc = build_partition_keys(request, &lists, schema->partition_key_count, err);
     request->whole_partitions = plan->prefix_count == 0 && !plan->lower && !plan->upper;
-    if (rc == BASE_OK && !matches_nothing && !request->whole_partitions)
-        rc = build_slices(request, &lists, schema, plan, &lower, &upper, err);
-    base_buf_fini(&lower.bytes);
-    base_buf_fini(&upper.bytes);
-    lists_fini(&lists);
-    return rc;
+    BASE_TRY(
+        convert_bounds(request, plan, schema, argv, used, &lower, &upper, &matches_nothing, err));
+    if (matches_nothing)
+        return BASE_OK;
+
+    request->span_count = 0;
+    for (size_t i = 0; i < keys; i++)
+        BASE_TRY(fill_value_list(request, schema, i, argv[i], err));
+    BASE_TRY(build_partition_keys(request, schema->partition_key_count, err));
+    return request->whole_partitions ? BASE_OK
+                                     : build_slices(request, schema, plan, &lower, &upper, err);
 }
 
 int vtabi_request_build(struct vtabi_request *request, const struct vtabi_table *table,

@@ -370,6 +370,8 @@ bool vtabi_row_try_fast_result(struct vtabi_row *row, const struct model_column 
     }
     if (fast_result == FAST_NULL)
         return true; /* SQLite's result is NULL by default */
+    if (column->type->kind == MODEL_TYPE_DOUBLE && bytes.len == sizeof(double))
+        return vtabi_try_double_result(bytes.data, context);
     if (!model_value_to_sql_quick(column->type, bytes, &value))
         return false;
     if (value.kind == MODEL_SQL_INTEGER)
