@@ -1,36 +1,27 @@
-/* sharebench measures several processes that share one data directory, compared with the owning
- * process and with a native SQLite table in WAL mode (synchronous=NORMAL).
+/* sharebench compares a second process that uses a data directory with the process that owns it.
+ * bench/concurrent_writers measures processes that write at the same time.
  *
- *   sharebench [--dir DIR] [--rounds N] [--seconds N] [--extension build/ringlet]
+ *   sharebench [--dir DIR] [--rounds N] [--extension build/ringlet]
  *
  * In each round, first the owner and then a second process run point selects (p50), inserts in
- * transactions of 1,000 rows, and a scan of a partition of 100,000 rows. Then eight concurrent
- * processes commit three-row transactions as fast as they can, on SQLite's table and on a Ringlet
- * table. The output gives the medians. */
+ * transactions of 1,000 rows, and a scan of a partition of 100,000 rows. The output gives the
+ * medians. */
 #include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "bench/bench_sql.h"
 
-enum {
-    POINTS = 20000,
-    TXNS = 100,
-    TXN_ROWS = 1000,
-    SCAN_ROWS = 100000,
-    WRITERS = 8,
-    ROUNDS_MAX = 15
-};
+enum { POINTS = 20000, TXNS = 100, TXN_ROWS = 1000, SCAN_ROWS = 100000, ROUNDS_MAX = 15 };
 enum test { POINT, INSERT, SCAN, TESTS };
 
 static const char *root = "/tmp/sharebench", *extension = "./ringlet";
 static char path[512];
-static int rounds = 5, seconds = 3;
+static int rounds = 5;
 
 static double now_s(void)
 {
@@ -51,16 +42,13 @@ static double median(double *values, int n)
     return values[n / 2];
 }
 
-static sqlite3 *open_database(int ringlet)
+static sqlite3 *open_database(void)
 {
     sqlite3 *db;
     if (sqlite3_open(path, &db) != SQLITE_OK)
         bench_fail(db, "open");
     sqlite3_busy_timeout(db, 30000);
-    if (ringlet)
-        bench_load(db, extension);
-    else
-        bench_exec(db, "PRAGMA synchronous=NORMAL");
+    bench_load(db, extension);
     return db;
 }
 
@@ -90,8 +78,6 @@ static void insert(sqlite3 *db, sqlite3_stmt *stmt, int k, int c)
     sqlite3_bind_text(stmt, 3, value, -1, SQLITE_STATIC);
     run(db, stmt);
 }
-
-/* Two processes. */
 
 static void load(sqlite3 *db)
 {
@@ -154,13 +140,13 @@ static void measure_two_processes(double own[TESTS], double second[TESTS])
     if (child == 0) {
         if (read(ask[0], &go, 1) != 1)
             _exit(1);
-        sqlite3 *db = open_database(1);
+        sqlite3 *db = open_database();
         measure(db, second);
         sqlite3_close(db);
         put_all(answer[1], second, TESTS * sizeof *second);
         _exit(0);
     }
-    sqlite3 *db = open_database(1);
+    sqlite3 *db = open_database();
     bench_exec(db, "SELECT ringlet_cql('CREATE KEYSPACE b WITH replication = {''class'': "
                    "''SimpleStrategy'', ''replication_factor'': 1}')");
     bench_exec(db, "CREATE VIRTUAL TABLE t USING ringlet(keyspace='b', k int, c int, v text, "
@@ -178,60 +164,6 @@ static void measure_two_processes(double own[TESTS], double second[TESTS])
     }
 }
 
-/* Eight writers. */
-
-struct writer {
-    long transactions;
-    double longest_s;
-};
-
-static void run_writer(int ringlet, int number, struct writer *out)
-{
-    sqlite3 *db = open_database(ringlet);
-    /* Imported tables are not in a database file, so SQLite takes no file lock for them. */
-    if (ringlet)
-        bench_exec(db, "SELECT ringlet_import('b')");
-    sqlite3_stmt *put = prepare(db, ringlet ? "INSERT INTO b.t VALUES (?, ?, ?)"
-                                            : "INSERT OR REPLACE INTO n VALUES (?, ?, ?)");
-    unsigned x = (unsigned)number + 1;
-    for (double end = now_s() + seconds, start = now_s(); start < end;) {
-        bench_exec(db, ringlet ? "BEGIN" : "BEGIN IMMEDIATE");
-        for (int i = 0; i < 3; i++) {
-            x = x * 1103515245 + 12345;
-            insert(db, put, (int)(x >> 12), i);
-        }
-        bench_exec(db, "COMMIT");
-        double now = now_s();
-        out->transactions++;
-        if (now - start > out->longest_s)
-            out->longest_s = now - start;
-        start = now;
-    }
-    sqlite3_finalize(put);
-    sqlite3_close(db);
-}
-
-static struct writer measure_concurrent_writers(int ringlet)
-{
-    struct writer *each = mmap(NULL, WRITERS * sizeof *each, PROT_READ | PROT_WRITE,
-                               MAP_SHARED | MAP_ANONYMOUS, -1, 0),
-                  sum = {0};
-    for (int i = 0; i < WRITERS; i++)
-        if (fork() == 0) {
-            run_writer(ringlet, i, &each[i]);
-            _exit(0);
-        }
-    for (int i = 0; i < WRITERS; i++)
-        wait(NULL);
-    for (int i = 0; i < WRITERS; i++) {
-        sum.transactions += each[i].transactions;
-        if (each[i].longest_s > sum.longest_s)
-            sum.longest_s = each[i].longest_s;
-    }
-    munmap(each, WRITERS * sizeof *each);
-    return sum;
-}
-
 static void begin_round(void)
 {
     char command[1600];
@@ -244,7 +176,6 @@ int main(int argc, char **argv)
 {
     static const struct option options[] = {{"dir", required_argument, NULL, 'd'},
                                             {"rounds", required_argument, NULL, 'r'},
-                                            {"seconds", required_argument, NULL, 's'},
                                             {"extension", required_argument, NULL, 'e'},
                                             {0}};
     for (int c; (c = getopt_long(argc, argv, "", options, NULL)) != -1;) {
@@ -254,16 +185,13 @@ int main(int argc, char **argv)
             extension = optarg;
         else if (c == 'r')
             rounds = atoi(optarg);
-        else if (c == 's')
-            seconds = atoi(optarg);
         else
             return 2;
     }
-    if (rounds < 1 || rounds > ROUNDS_MAX || seconds < 1)
+    if (rounds < 1 || rounds > ROUNDS_MAX)
         return 2;
     snprintf(path, sizeof path, "%s/app.db", root);
-    double own[TESTS][ROUNDS_MAX], second[TESTS][ROUNDS_MAX], rate[2][ROUNDS_MAX],
-        wait[2][ROUNDS_MAX];
+    double own[TESTS][ROUNDS_MAX], second[TESTS][ROUNDS_MAX];
     for (int round = 0; round < rounds; round++) {
         double a[TESTS], b[TESTS];
         begin_round();
@@ -272,16 +200,6 @@ int main(int argc, char **argv)
             own[i][round] = a[i];
             second[i][round] = b[i];
         }
-        sqlite3 *db = open_database(0);
-        bench_exec(db, "PRAGMA journal_mode=WAL");
-        bench_exec(db, "CREATE TABLE n (k INT, c INT, v TEXT, PRIMARY KEY (k, c)) WITHOUT ROWID");
-        sqlite3_close(db);
-        for (int ringlet = 0; ringlet < 2; ringlet++) {
-            sync(); /* flush the dirty pages of the previous test */
-            struct writer sum = measure_concurrent_writers(ringlet);
-            rate[ringlet][round] = (double)sum.transactions / seconds;
-            wait[ringlet][round] = sum.longest_s * 1e3;
-        }
     }
     printf("                                     owner     second     wanted\n"
            "point select, p50 us             %9.1f  %9.1f     + 15\n"
@@ -289,10 +207,5 @@ int main(int argc, char **argv)
            "scan of a partition, rows/s      %9.0f  %9.0f     x 0.5\n",
            median(own[POINT], rounds), median(second[POINT], rounds), median(own[INSERT], rounds),
            median(second[INSERT], rounds), median(own[SCAN], rounds), median(second[SCAN], rounds));
-    printf("                                    SQLite    Ringlet\n"
-           "8 processes, transactions/s      %9.0f  %9.0f     x 5\n"
-           "longest, ms                      %9.1f  %9.1f     / 10\n",
-           median(rate[0], rounds), median(rate[1], rounds), median(wait[0], rounds),
-           median(wait[1], rounds));
     return 0;
 }
