@@ -6,6 +6,7 @@ libnet_la_SOURCES = \
 	net/byte_stream.c \
 	net/byte_stream.h \
 	net/duplex.h \
+	net/duplex_chunks.c \
 	net/duplex_client.c \
 	net/duplex_server.c \
 	net/fork.c \

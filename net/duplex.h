@@ -18,11 +18,36 @@ enum {
     /* A larger body gains nothing. An unauthenticated client may send this much, so it must not
      * exceed NET_HTTP_PROBE_SIZE. */
     NETI_DUPLEX_BODY_SIZE_MAX = 32768,
+    /* The largest TLS record, so that GnuTLS never holds back decrypted data. */
+    NETI_DUPLEX_READ_SIZE = 16384,
 };
 enum neti_duplex_flag {
     NETI_DUPLEX_LAST = 1,    /* the record ends the response */
     NETI_DUPLEX_CLOSING = 2, /* the server accepts no further request on this exchange */
 };
+
+/* The chunked coding (duplex_chunks.c). */
+
+/* The position in a chunked body. A zeroed struct is at its beginning. */
+struct neti_chunk_reader {
+    enum {
+        NETI_CHUNK_SIZE,
+        NETI_CHUNK_SIZE_LF,
+        NETI_CHUNK_DATA,
+        NETI_CHUNK_DATA_CR,
+        NETI_CHUNK_DATA_LF
+    } part; /* the next element */
+    size_t left, digit_count;
+};
+/* Passes the data in the next `bytes` of the body to `on_data`. Returns false if that does, or if
+ * the body is malformed, has a chunk extension or ends. */
+bool neti_duplex_read_chunks(struct neti_chunk_reader *reader, struct base_slice bytes,
+                             bool (*on_data)(void *ctx, struct base_slice data), void *ctx);
+/* Appends a chunk with one record, which has less than 4 GiB. Returns NOMEM or LIMIT on failure. */
+BASE_MUST int neti_duplex_put_chunk(struct base_buf *out, struct base_slice header,
+                                    struct base_slice bytes);
+/* Empties the buffer, and frees its memory if it is large. */
+void neti_duplex_empty_buffer(struct base_buf *buf);
 
 /* Server side (duplex_server.c). */
 
@@ -62,34 +87,41 @@ enum neti_duplex_state {
     NETI_DUPLEX_RETIRED, /* accepts no request, and is about to be closed */
 };
 
-/* The caller zeroes the struct and sets its first five members. It also provides `transfer.easy`,
- * configured for a POST with the header "Transfer-Encoding: chunked". */
+/* Before each opening, the caller zeroes the struct and sets its first six members. The exchange
+ * takes over `transfer.easy`, which must have the server's URL and the options of TLS. */
 struct neti_duplex_client {
     struct net_loop *loop;
     struct net_http_client *http;
-    /* Receives a piece of the response. Returns false to abort the exchange. Must not call libcurl
-     * or a function below. */
+    /* Receives a piece of the response. Returns false to abort the exchange. Must not call a
+     * function below. */
     bool (*on_body)(struct neti_duplex_client *client, long status, struct base_slice bytes);
     /* Called once for each request. `status` is 0 if no response has begun. If `code` is CURLE_OK,
      * the restrictions of `on_body` apply. */
     void (*on_done)(struct neti_duplex_client *client, long status, CURLcode code);
     struct neti_transfer transfer;
+    bool has_tls;
 
     enum neti_duplex_state state;
     struct net_timer timer; /* closes an exchange that is overdue, idle or retired */
-    /* The request: its body, and how many bytes of its record libcurl has yet to take. */
-    struct base_slice body;
-    size_t unsent;
-    /* The response: the current record's header, and the bytes missing from its payload. */
-    uint8_t header[NETI_DUPLEX_RESPONSE_HEADER];
+    struct net_watch watch;
+    int watched; /* the events that the loop watches; 0 for none */
+    /* Output: */
+    struct base_buf out;
+    size_t out_sent;
+    /* Input: */
+    uint32_t head_end; /* the last four bytes of the response's headers so far */
+    struct neti_chunk_reader chunks;
+    uint8_t header[NETI_DUPLEX_RESPONSE_HEADER]; /* of the current record */
     size_t header_len, payload_left;
     long status;
 };
-/* Starts a CLOSED exchange. It becomes READY, or CLOSED after a failure or `timeout_ns`. */
-void neti_duplex_client_open(struct neti_duplex_client *client, uint64_t timeout_ns);
-/* Starts a request on a READY exchange. `body` has at most NETI_DUPLEX_BODY_SIZE_MAX bytes and must
- * stay valid until `on_done`. Returns false if nothing will be sent; `on_done` is then not called.
- * Must not be called from libcurl's callbacks. */
+/* Starts a CLOSED exchange with a POST to `path` of the server `authority` (HOST:PORT). It becomes
+ * READY, or CLOSED after a failure or `timeout_ns`. */
+void neti_duplex_client_open(struct neti_duplex_client *client, const char *authority,
+                             const char *path, uint64_t timeout_ns);
+/* Starts a request on a READY exchange, with a copy of `body`, which has at most
+ * NETI_DUPLEX_BODY_SIZE_MAX bytes. Returns false if nothing will be sent; `on_done` is then not
+ * called. Must not be called from libcurl's callbacks. */
 bool neti_duplex_client_send(struct neti_duplex_client *client, struct base_slice body,
                              uint64_t timeout_ns);
 /* Closes the exchange, in any state, without calling `on_done`. */

@@ -1,15 +1,19 @@
-/* The client side of a duplex exchange (duplex.h): one libcurl transfer whose upload is paused
- * between requests.
+/* The client side of a duplex exchange (duplex.h). libcurl opens the connection and provides its
+ * TLS. This file speaks HTTP on it, so that a request costs one write and its response one read.
  *
  * Invariants:
- * 1. The timer is armed unless the exchange is CLOSED. libcurl's callbacks cannot cancel their
- *    transfer, so they leave that to the timer.
- * 2. A response is accepted only after libcurl has taken the whole request, so libcurl never reads
- *    a body that its caller has released. */
+ * 1. The timer is armed unless the exchange is CLOSED.
+ * 2. A response is accepted only after the whole request has been written.
+ * 3. The transfer stays active while the exchange is open, or libcurl would close the socket. */
 #include "net/duplex.h"
+
+#include <errno.h>
+#include <sys/socket.h>
 
 /* Shorter than the server's timeouts, so that it does not close an exchange that is still used. */
 #define IDLE_NS UINT64_C(5000000000)
+
+enum { READS_PER_EVENT_MAX = 16 };
 
 static void enter_state(struct neti_duplex_client *client, enum neti_duplex_state state,
                         uint64_t timeout_ns)
@@ -22,9 +26,14 @@ void neti_duplex_client_close(struct neti_duplex_client *client)
 {
     if (client->state == NETI_DUPLEX_CLOSED)
         return;
-    client->state = NETI_DUPLEX_CLOSED;
-    neti_transfer_cancel(client->http, &client->transfer);
+
+    if (client->watched)
+        net_loop_unwatch(client->loop, &client->watch);
     net_loop_disarm(client->loop, &client->timer);
+    neti_transfer_cancel(client->http, &client->transfer);
+    curl_easy_cleanup(client->transfer.easy);
+    base_buf_fini(&client->out);
+    client->state = NETI_DUPLEX_CLOSED;
 }
 
 /* Closes the exchange, and fails the request in flight, if there is one, with `code`. */
@@ -41,31 +50,59 @@ static void on_timer(struct net_timer *timer)
     fail(BASE_CONTAINER(timer, struct neti_duplex_client, timer), CURLE_OPERATION_TIMEDOUT);
 }
 
-static void on_transfer_done(struct neti_transfer *transfer, CURLcode code)
+/* The connection. libcurl searches all its connections for each read and write, so it serves only
+ * for TLS. */
+
+static CURLcode translate_result(ssize_t n, size_t *count)
 {
-    fail(BASE_CONTAINER(transfer, struct neti_duplex_client, transfer),
-         code == CURLE_OK ? CURLE_PARTIAL_FILE : code);
+    *count = n > 0 ? (size_t)n : 0;
+    return n >= 0 ? CURLE_OK : errno == EAGAIN || errno == EINTR ? CURLE_AGAIN : CURLE_RECV_ERROR;
 }
 
-/* libcurl's CURLOPT_READFUNCTION. Supplies the next bytes of the request's record. */
-static size_t on_upload(char *out, size_t one, size_t size, void *ctx)
+static CURLcode write_socket(const struct neti_duplex_client *client, const uint8_t *data,
+                             size_t len, size_t *count)
 {
-    (void)one;
-    struct neti_duplex_client *client = ctx;
-    const struct base_slice body = client->body;
-    uint8_t header[NETI_DUPLEX_REQUEST_HEADER];
-    size_t len = 0;
-    if (client->unsent == 0)
-        return CURL_READFUNC_PAUSE;
-    base_put_le32(header, (uint32_t)body.len);
-    for (; len < size && client->unsent > body.len; client->unsent--)
-        out[len++] = (char)header[sizeof header + body.len - client->unsent];
-    const size_t count = size - len < client->unsent ? size - len : client->unsent;
-    if (count > 0)
-        memcpy(out + len, body.data + body.len - client->unsent, count);
-    client->unsent -= count;
-    return len + count;
+    /* The first write also makes libcurl regard the connection as being in use. */
+    return client->has_tls || !client->watched
+               ? curl_easy_send(client->transfer.easy, data, len, count)
+               : translate_result(send(client->watch.fd, data, len, MSG_NOSIGNAL), count);
 }
+
+static CURLcode read_socket(const struct neti_duplex_client *client, uint8_t *out, size_t size,
+                            size_t *count)
+{
+    return client->has_tls ? curl_easy_recv(client->transfer.easy, out, size, count)
+                           : translate_result(recv(client->watch.fd, out, size, 0), count);
+}
+
+/* Output. */
+
+/* Writes as much as the socket accepts. Returns false if the exchange must end. */
+static bool write_output(struct neti_duplex_client *client)
+{
+    struct base_buf *out = &client->out;
+    CURLcode code = CURLE_OK;
+    for (size_t n; code == CURLE_OK && client->out_sent < out->len; client->out_sent += n) {
+        n = 0;
+        code = write_socket(client, out->data + client->out_sent, out->len - client->out_sent, &n);
+    }
+    if (code != CURLE_OK && code != CURLE_AGAIN)
+        return false;
+
+    if (code == CURLE_OK) {
+        neti_duplex_empty_buffer(out);
+        client->out_sent = 0;
+    }
+
+    const int events = out->len ? NET_READABLE | NET_WRITABLE : NET_READABLE;
+    if (events != client->watched &&
+        net_loop_watch(client->loop, &client->watch, events, NULL) != BASE_OK)
+        return false;
+    client->watched = events;
+    return true;
+}
+
+/* Input. */
 
 /* Completes a record, and with the last one the response. */
 static void end_record(struct neti_duplex_client *client)
@@ -75,6 +112,7 @@ static void end_record(struct neti_duplex_client *client)
     client->header_len = 0;
     if (!(flags & NETI_DUPLEX_LAST))
         return;
+
     if (flags & NETI_DUPLEX_CLOSING)
         enter_state(client, NETI_DUPLEX_RETIRED, 0);
     else
@@ -89,71 +127,132 @@ static bool take_header_byte(struct neti_duplex_client *client, uint8_t byte)
     client->header[client->header_len++] = byte;
     if (client->header_len < sizeof client->header)
         return true;
+
     const long status = base_get_le16(client->header + 4);
     if (status == 0 || (client->status != 0 && client->status != status))
         return false;
+
     client->status = status;
     client->payload_left = base_get_le32(client->header);
     return client->state == NETI_DUPLEX_BUSY || (status == 200 && client->payload_left == 0);
 }
 
-/* libcurl's CURLOPT_WRITEFUNCTION. Returns `len`, or 0 to abort the transfer. */
-static size_t on_download(char *data, size_t one, size_t len, void *ctx)
+/* Consumes bytes of records. Returns false if the exchange must end. */
+static bool take_records(void *ctx, struct base_slice bytes)
 {
-    (void)one;
     struct neti_duplex_client *client = ctx;
-    client->transfer.needs_input = true;
-    for (size_t at = 0; at < len;) {
+    for (size_t at = 0; at < bytes.len;) {
         if ((client->state != NETI_DUPLEX_BUSY && client->state != NETI_DUPLEX_OPENING) ||
-            client->unsent > 0)
-            return 0;
+            client->out.len > 0)
+            return false;
+
         if (client->header_len < sizeof client->header) {
-            if (!take_header_byte(client, (uint8_t)data[at++]))
-                return 0;
+            if (!take_header_byte(client, bytes.data[at++]))
+                return false;
         } else {
-            const size_t count = len - at < client->payload_left ? len - at : client->payload_left;
-            if (!client->on_body(client, client->status, base_slice(data + at, count)))
-                return 0;
+            const size_t left = bytes.len - at,
+                         count = left < client->payload_left ? left : client->payload_left;
+            if (!client->on_body(client, client->status, base_slice(bytes.data + at, count)))
+                return false;
             client->payload_left -= count;
             at += count;
         }
+
         if (client->header_len == sizeof client->header && client->payload_left == 0)
             end_record(client);
     }
-    return len;
+    return true;
 }
 
-void neti_duplex_client_open(struct neti_duplex_client *client, uint64_t timeout_ns)
+/* Returns the part of `bytes` that follows the response's headers. Those need no parsing, because
+ * only an exchange that the server has accepted continues with a valid record. */
+static struct base_slice skip_head(struct neti_duplex_client *client, struct base_slice bytes)
 {
-    CURL *easy = client->transfer.easy;
+    static const uint32_t empty_line = '\r' << 24 | '\n' << 16 | '\r' << 8 | '\n';
+    size_t at = 0;
+    while (client->head_end != empty_line && at < bytes.len)
+        client->head_end = client->head_end << 8 | bytes.data[at++];
+    return base_slice(bytes.data + at, bytes.len - at);
+}
+
+/* Reads again only after a full buffer. Returns false if the exchange must end. */
+static bool read_input(struct neti_duplex_client *client)
+{
+    uint8_t data[NETI_DUPLEX_READ_SIZE];
+    size_t n = sizeof data;
+
+    for (int i = 0; n == sizeof data && i < READS_PER_EVENT_MAX; i++) {
+        const CURLcode code = read_socket(client, data, sizeof data, &n);
+        if (code != CURLE_OK || n == 0)
+            return code == CURLE_AGAIN;
+        if (!neti_duplex_read_chunks(&client->chunks, skip_head(client, base_slice(data, n)),
+                                     take_records, client))
+            return false;
+    }
+    return true;
+}
+
+static void on_ready(struct net_watch *watch, int events)
+{
+    struct neti_duplex_client *client = BASE_CONTAINER(watch, struct neti_duplex_client, watch);
+    if (((events & NET_WRITABLE) && !write_output(client)) ||
+        ((events & NET_READABLE) && !read_input(client)))
+        fail(client, CURLE_RECV_ERROR);
+}
+
+/* Opening and sending. */
+
+static void on_connected(struct neti_transfer *transfer, CURLcode code)
+{
+    struct neti_duplex_client *client =
+        BASE_CONTAINER(transfer, struct neti_duplex_client, transfer);
+    curl_socket_t fd = CURL_SOCKET_BAD;
+    if (code == CURLE_OK)
+        curl_easy_getinfo(transfer->easy, CURLINFO_ACTIVESOCKET, &fd);
+
+    client->watch = (struct net_watch){.fd = fd, .ready = on_ready};
+    if (fd == CURL_SOCKET_BAD || !write_output(client))
+        neti_duplex_client_close(client);
+}
+
+void neti_duplex_client_open(struct neti_duplex_client *client, const char *authority,
+                             const char *path, uint64_t timeout_ns)
+{
     BASE_ASSERT(client->state == NETI_DUPLEX_CLOSED);
-    client->transfer.done = on_transfer_done;
-    client->transfer.needs_input = false; /* libcurl only writes while it connects */
+    client->transfer.done = on_connected;
+    client->transfer.keeps_connection = true;
     client->timer.fired = on_timer;
-    client->unsent = client->header_len = client->payload_left = 0;
-    client->status = 0;
-    curl_easy_setopt(easy, CURLOPT_READFUNCTION, on_upload);
-    curl_easy_setopt(easy, CURLOPT_READDATA, client);
-    curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, on_download);
-    curl_easy_setopt(easy, CURLOPT_WRITEDATA, client);
-    curl_easy_setopt(easy, CURLOPT_FRESH_CONNECT, 1L);
-    curl_easy_setopt(easy, CURLOPT_FORBID_REUSE, 1L);
-    if (neti_transfer_start(client->http, &client->transfer) == BASE_OK)
-        enter_state(client, NETI_DUPLEX_OPENING, timeout_ns);
+    enter_state(client, NETI_DUPLEX_OPENING, timeout_ns);
+
+    base_buf_init(&client->out, 2 * NETI_DUPLEX_BODY_SIZE_MAX);
+    base_buf_addf(&client->out,
+                  "POST %s HTTP/1.1\r\nHost: %s\r\nContent-Type: application/octet-stream\r\n"
+                  "Transfer-Encoding: chunked\r\n\r\n",
+                  path, authority);
+
+    curl_easy_setopt(client->transfer.easy, CURLOPT_CONNECT_ONLY, 1L);
+    curl_easy_setopt(client->transfer.easy, CURLOPT_FRESH_CONNECT, 1L);
+    if (base_buf_end(&client->out) != BASE_OK ||
+        neti_transfer_start(client->http, &client->transfer) != BASE_OK)
+        neti_duplex_client_close(client);
 }
 
 bool neti_duplex_client_send(struct neti_duplex_client *client, struct base_slice body,
                              uint64_t timeout_ns)
 {
+    uint8_t header[NETI_DUPLEX_REQUEST_HEADER];
     BASE_ASSERT(client->state == NETI_DUPLEX_READY);
     BASE_ASSERT(body.len <= NETI_DUPLEX_BODY_SIZE_MAX);
-    client->body = body;
-    client->unsent = NETI_DUPLEX_REQUEST_HEADER + body.len;
+
+    base_put_le32(header, (uint32_t)body.len);
     client->status = 0;
-    if (curl_easy_pause(client->transfer.easy, CURLPAUSE_CONT) != CURLE_OK) {
+    if (neti_duplex_put_chunk(&client->out, base_slice(header, sizeof header), body) != BASE_OK) {
         neti_duplex_client_close(client);
         return false;
     }
-    enter_state(client, NETI_DUPLEX_BUSY, timeout_ns);
+
+    /* After a failed write, the record may be complete although its chunk is not. The request
+     * therefore counts as sent, and the next iteration reports the failure. */
+    enter_state(client, NETI_DUPLEX_BUSY, write_output(client) ? timeout_ns : 0);
     return true;
 }

@@ -1,6 +1,5 @@
 /* The server side of a duplex exchange (duplex.h). libmicrohttpd cannot respond before it has read
- * a request's whole body, so this file implements the chunked transfer coding (RFC 9112, section
- * 7.1) in both directions.
+ * a request's whole body, so this file takes the connection over.
  *
  * Invariants:
  * 1. At most one request is buffered, and at most one response. A client that sends a request
@@ -8,22 +7,12 @@
  * 2. Output is written at the end of the loop iteration, or when the socket becomes writable.
  * 3. The timer is armed while the exchange waits for the client, and not while it waits for the
  *    caller's response. */
-#include "base/hex.h"
 #include "net/duplex.h"
 
 #include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <sys/socket.h>
-
-enum {
-    READ_SIZE = 16384, /* the largest TLS record, so that GnuTLS never holds back decrypted data */
-    CHUNK_DIGITS_MAX = 8,
-    KEPT_BYTES_MAX = 16384, /* a larger buffer is freed after use */
-};
-
-/* The next element of the chunked coding. */
-enum chunk_part { CHUNK_SIZE, CHUNK_SIZE_LF, CHUNK_DATA, CHUNK_DATA_CR, CHUNK_DATA_LF };
 
 struct neti_duplex_server {
     struct neti_duplex_server_config config;
@@ -32,8 +21,7 @@ struct neti_duplex_server {
     struct net_hook flush;
     struct net_timer timer;
     /* Input: */
-    enum chunk_part part;
-    size_t chunk_left, digit_count;
+    struct neti_chunk_reader chunks;
     struct base_buf in; /* the beginning of a request's record */
     struct base_mono_ns arrived;
     /* Output: */
@@ -72,21 +60,14 @@ static void on_timeout(struct net_timer *timer)
     end_exchange(BASE_CONTAINER(timer, struct neti_duplex_server, timer));
 }
 
-static void empty_buffer(struct base_buf *buf)
-{
-    if (buf->cap > KEPT_BYTES_MAX)
-        base_buf_fini(buf);
-    base_buf_reset(buf);
-}
-
 /* The socket. Both functions return the number of bytes transferred, 0 if the call would block, or
  * -1 if the connection has ended. */
 
-static ssize_t read_socket(const struct neti_duplex_server *server, uint8_t out[READ_SIZE])
+static ssize_t read_socket(const struct neti_duplex_server *server, uint8_t *out, size_t size)
 {
     gnutls_session_t tls = server->config.tls;
     const ssize_t n =
-        tls ? gnutls_record_recv(tls, out, READ_SIZE) : recv(server->watch.fd, out, READ_SIZE, 0);
+        tls ? gnutls_record_recv(tls, out, size) : recv(server->watch.fd, out, size, 0);
     if (n >= 0)
         return n > 0 ? n : -1;
     return (tls ? !gnutls_error_is_fatal((int)n) : errno == EAGAIN || errno == EINTR) ? 0 : -1;
@@ -129,7 +110,7 @@ static bool write_output(struct neti_duplex_server *server)
         net_loop_disarm(config->loop, &server->timer);
     if (is_blocked)
         return true;
-    empty_buffer(out);
+    neti_duplex_empty_buffer(out);
     server->out_sent = 0;
     if (is_last && server->is_busy) {
         server->is_busy = false;
@@ -148,24 +129,16 @@ static void on_flush(struct net_hook *hook)
 void neti_duplex_server_put(struct neti_duplex_server *server, unsigned status,
                             struct base_slice bytes, unsigned flags)
 {
-    uint8_t head[CHUNK_DIGITS_MAX + 2 + NETI_DUPLEX_RESPONSE_HEADER];
-    uint8_t *header = head + sizeof head - NETI_DUPLEX_RESPONSE_HEADER, *start = header;
-    BASE_ASSERT(bytes.len <= UINT32_MAX - NETI_DUPLEX_RESPONSE_HEADER);
+    uint8_t header[NETI_DUPLEX_RESPONSE_HEADER];
     if (server->has_ended || server->is_out_of_memory)
         return;
+
     base_put_le32(header, (uint32_t)bytes.len);
     base_put_le16(header + 4, (uint16_t)status);
     base_put_le16(header + 6, (uint16_t)flags);
-    *--start = '\n';
-    *--start = '\r';
-    for (size_t size = NETI_DUPLEX_RESPONSE_HEADER + bytes.len; size > 0; size /= 16)
-        *--start = (uint8_t) "0123456789abcdef"[size % 16];
-    const size_t head_len = (size_t)(head + sizeof head - start);
     server->is_out_of_memory =
-        base_buf_reserve(&server->out, head_len + bytes.len + 2) != BASE_OK ||
-        base_buf_put(&server->out, start, head_len) != BASE_OK ||
-        base_buf_put_slice(&server->out, bytes) != BASE_OK ||
-        base_buf_put(&server->out, "\r\n", 2) != BASE_OK;
+        neti_duplex_put_chunk(&server->out, base_slice(header, sizeof header), bytes) != BASE_OK;
+
     server->flags = flags;
     net_loop_schedule_hook(server->config.loop, &server->flush);
 }
@@ -174,8 +147,9 @@ void neti_duplex_server_put(struct neti_duplex_server *server, unsigned status,
 
 /* Appends bytes of the request's record, and passes the request on when it is complete. Returns
  * false if the bytes are not acceptable. */
-static bool take_data(struct neti_duplex_server *server, struct base_slice bytes)
+static bool take_data(void *ctx, struct base_slice bytes)
 {
+    struct neti_duplex_server *server = ctx;
     struct base_buf *in = &server->in;
     if (in->len == 0)
         server->arrived = net_loop_now(server->config.loop);
@@ -192,58 +166,17 @@ static bool take_data(struct neti_duplex_server *server, struct base_slice bytes
     server->config.on_request(server->config.ctx,
                               base_slice(in->data + NETI_DUPLEX_REQUEST_HEADER, size),
                               server->arrived);
-    empty_buffer(in);
+    neti_duplex_empty_buffer(in);
     return true;
-}
-
-/* Consumes a byte of the chunked coding that is not data. Returns false if it is invalid, begins a
- * chunk extension, or ends the body. */
-static bool take_framing(struct neti_duplex_server *server, uint8_t byte)
-{
-    const int digit = base_hex_digit(byte);
-    switch (server->part) {
-    case CHUNK_SIZE:
-        if (digit < 0) {
-            server->part = CHUNK_SIZE_LF;
-            return byte == '\r' && server->chunk_left > 0;
-        }
-        server->chunk_left = server->chunk_left * 16 + (size_t)digit;
-        return ++server->digit_count <= CHUNK_DIGITS_MAX;
-    case CHUNK_SIZE_LF:
-        server->part = CHUNK_DATA;
-        return byte == '\n';
-    case CHUNK_DATA_CR:
-        server->part = CHUNK_DATA_LF;
-        return byte == '\r';
-    case CHUNK_DATA_LF:
-        server->part = CHUNK_SIZE;
-        server->digit_count = 0;
-        return byte == '\n';
-    case CHUNK_DATA:
-        break;
-    }
-    return false;
 }
 
 /* Reads once, so that one client cannot occupy the loop. Returns false if the exchange must end. */
 static bool read_input(struct neti_duplex_server *server)
 {
-    uint8_t data[READ_SIZE];
-    const ssize_t n = read_socket(server, data);
-    bool ok = n >= 0;
-    for (size_t at = 0, len = (size_t)n; ok && at < len;) {
-        if (server->part != CHUNK_DATA) {
-            ok = take_framing(server, data[at++]);
-            continue;
-        }
-        const size_t count = len - at < server->chunk_left ? len - at : server->chunk_left;
-        ok = take_data(server, base_slice(data + at, count));
-        at += count;
-        server->chunk_left -= count;
-        if (server->chunk_left == 0)
-            server->part = CHUNK_DATA_CR;
-    }
-    return ok;
+    uint8_t data[NETI_DUPLEX_READ_SIZE];
+    const ssize_t n = read_socket(server, data, sizeof data);
+    return n >= 0 &&
+           neti_duplex_read_chunks(&server->chunks, base_slice(data, (size_t)n), take_data, server);
 }
 
 static void on_ready(struct net_watch *watch, int events)

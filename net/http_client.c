@@ -20,6 +20,7 @@ struct net_http_client {
     LIST_HEAD(, net_http_exchange) exchanges; /* in flight */
     struct neti_transfer *unwatched; /* transfers whose socket is not watched as it must be */
     struct net_hook fail_unwatched;
+    bool has_new_transfer; /* since neti_client_run_transfers() */
 };
 
 /* The libcurl state of one call in flight. */
@@ -37,9 +38,6 @@ struct net_http_exchange {
 struct socket_watch {
     struct net_watch watch;
     struct net_http_client *client;
-    CURL *easy;           /* the transfer that uses the socket */
-    int wanted, watched;  /* the events that libcurl waits for, and those that the loop watches */
-    struct net_hook hook; /* scheduled while they differ */
 };
 
 static void complete_finished_transfers(struct net_http_client *client);
@@ -92,37 +90,12 @@ static void fail_unwatched(struct net_hook *hook)
     complete_finished_transfers(BASE_CONTAINER(hook, struct net_http_client, fail_unwatched));
 }
 
-static void update_watch(struct net_hook *hook)
-{
-    struct socket_watch *w = BASE_CONTAINER(hook, struct socket_watch, hook);
-    if (net_loop_watch(w->client->loop, &w->watch, w->wanted, NULL) == BASE_OK) {
-        w->watched = w->wanted;
-        return;
-    }
-    mark_unwatched(w->client, w->easy);
-}
-
-/* Lets libcurl write to an established connection without asking epoll, because the socket is
- * almost always writable. The watch is changed only if libcurl then has more to write. */
-static void try_write(struct net_hook *hook)
-{
-    struct socket_watch *w = BASE_CONTAINER(hook, struct socket_watch, hook);
-    hook->run = update_watch;
-    net_loop_schedule_hook(w->client->loop, hook);
-    on_socket_ready(&w->watch, NET_WRITABLE);
-}
-
 /* libcurl's CURLMOPT_SOCKETFUNCTION. Starts, changes or stops watching a socket. It never returns
  * an error, because that would abort every transfer of the multi handle. */
 static int on_socket(CURL *easy, curl_socket_t fd, int what, void *ctx, void *socket_ctx)
 {
     struct net_http_client *client = ctx;
     struct socket_watch *w = socket_ctx;
-    const struct neti_transfer *transfer = get_transfer(easy);
-    if (transfer && transfer->needs_input && what != CURL_POLL_IN && what != CURL_POLL_INOUT)
-        mark_unwatched(client, easy);
-    if (w)
-        net_loop_cancel_hook(client->loop, &w->hook);
     if (what == CURL_POLL_REMOVE) {
         if (w) {
             net_loop_unwatch(client->loop, &w->watch);
@@ -141,15 +114,10 @@ static int on_socket(CURL *easy, curl_socket_t fd, int what, void *ctx, void *so
         mark_unwatched(client, easy);
         return 0;
     }
-    w->easy = easy;
-    w->wanted =
+    const int events =
         (what & CURL_POLL_IN ? NET_READABLE : 0) | (what & CURL_POLL_OUT ? NET_WRITABLE : 0);
-    if (w->watched == NET_READABLE && w->wanted == (NET_READABLE | NET_WRITABLE)) {
-        w->hook.run = try_write;
-        net_loop_schedule_hook(client->loop, &w->hook);
-    } else if (w->wanted != w->watched) {
-        update_watch(&w->hook);
-    }
+    if (net_loop_watch(client->loop, &w->watch, events, NULL) != BASE_OK)
+        mark_unwatched(client, easy);
     return 0;
 }
 
@@ -258,13 +226,14 @@ static void complete_finished_transfers(struct net_http_client *client)
             continue;
         CURLcode code = msg->data.result;
         struct neti_transfer *transfer = get_transfer(msg->easy_handle);
-        neti_transfer_cancel(client, transfer);
+        if (!transfer->keeps_connection)
+            neti_transfer_cancel(client, transfer);
         transfer->done(transfer, code);
     }
     while (client->unwatched) {
         struct neti_transfer *transfer = client->unwatched;
         neti_transfer_cancel(client, transfer);
-        transfer->done(transfer, transfer->needs_input ? CURLE_RECV_ERROR : CURLE_OUT_OF_MEMORY);
+        transfer->done(transfer, CURLE_OUT_OF_MEMORY);
     }
 }
 
@@ -276,7 +245,7 @@ int neti_transfer_start(struct net_http_client *client, struct neti_transfer *tr
     CURLMcode code = curl_multi_add_handle(client->multi, transfer->easy);
     if (code != CURLM_OK)
         return code == CURLM_OUT_OF_MEMORY ? BASE_E_NOMEM : BASE_E_INVALID;
-    transfer->active = true;
+    transfer->active = client->has_new_transfer = true;
     return BASE_OK;
 }
 
@@ -293,6 +262,10 @@ void neti_transfer_cancel(struct net_http_client *client, struct neti_transfer *
 
 void neti_client_run_transfers(struct net_http_client *client)
 {
+    if (!client->has_new_transfer)
+        return;
+
+    client->has_new_transfer = false;
     on_timer(&client->timer);
 }
 

@@ -19,9 +19,8 @@ struct neti_transfer {
     /* Called when the transfer is no longer active. May restart it. */
     void (*done)(struct neti_transfer *transfer, CURLcode code);
     bool active;
-    /* Fails the transfer with CURLE_RECV_ERROR as soon as libcurl stops reading its socket. libcurl
-     * does not end a transfer whose upload is paused, even if the server has disconnected. */
-    bool needs_input;
+    /* The transfer only connects. It stays active after `done`, and so keeps its connection. */
+    bool keeps_connection;
     struct neti_transfer *next_unwatched; /* private to the client */
 };
 

@@ -382,8 +382,6 @@ static void peer_free(struct neti_peer *peer)
     neti_transfer_cancel(internode->http, &peer->transfer);
     for (int i = 0; i < NET_INTERNODE_LANES; i++) {
         struct neti_lane *lane = &peer->lanes[i];
-        neti_duplex_client_close(&lane->duplex);
-        curl_easy_cleanup(lane->duplex.transfer.easy);
         while (!LIST_EMPTY(&lane->in_flight)) {
             struct neti_post *post = LIST_FIRST(&lane->in_flight);
             neti_transfer_cancel(internode->http, &post->transfer);
@@ -403,7 +401,6 @@ static void peer_free(struct neti_peer *peer)
     neti_session_release(peer->session);
     base_buf_fini(&peer->response_body);
     curl_slist_free_all(peer->headers);
-    curl_slist_free_all(peer->duplex_headers);
     free(peer->address);
     free(peer);
 }
@@ -453,10 +450,9 @@ void neti_peers_evict_idle(struct net_internode *internode, uint64_t now_ns)
 static void format_url(const struct neti_peer *peer, const char *path, char url[NETI_URL_SIZE])
 {
     const struct net_internode_config *config = &peer->internode->config;
-    bool v6 = strchr(peer->host, ':') != NULL,
-         https = config->https || config->tls.certificate || config->tls.ca;
-    snprintf(url, NETI_URL_SIZE, "%s://%s%.63s%s:%u/internode/v1/%s", https ? "https" : "http",
-             v6 ? "[" : "", peer->host, v6 ? "]" : "", peer->port, path);
+    const bool https = config->https || config->tls.certificate || config->tls.ca;
+    snprintf(url, NETI_URL_SIZE, "%s://%s/internode/v1/%s", https ? "https" : "http",
+             peer->authority, path);
 }
 
 static bool append_header(struct curl_slist **headers, const char *line)
@@ -465,12 +461,6 @@ static bool append_header(struct curl_slist **headers, const char *line)
     if (more)
         *headers = more;
     return more != NULL;
-}
-
-static bool append_common_headers(struct curl_slist **headers)
-{
-    return append_header(headers, "Expect:") && append_header(headers, "Accept:") &&
-           append_header(headers, "Content-Type: application/octet-stream");
 }
 
 static int peer_init(struct neti_peer *peer, struct net_internode *internode,
@@ -488,12 +478,15 @@ static int peer_init(struct neti_peer *peer, struct net_internode *internode,
     if (!peer->address)
         return BASE_E_NOMEM;
     BASE_TRY(net_address_parse(peer->address, peer->host, &peer->port, NULL));
-    if (!append_common_headers(&peer->headers) || !append_common_headers(&peer->duplex_headers) ||
-        !append_header(&peer->duplex_headers, "Transfer-Encoding: chunked"))
+    if (!append_header(&peer->headers, "Expect:") || !append_header(&peer->headers, "Accept:") ||
+        !append_header(&peer->headers, "Content-Type: application/octet-stream"))
         return BASE_E_NOMEM;
+
+    const bool is_v6 = strchr(peer->host, ':') != NULL;
+    snprintf(peer->authority, sizeof peer->authority, "%s%.63s%s:%u", is_v6 ? "[" : "", peer->host,
+             is_v6 ? "]" : "", peer->port);
     format_url(peer, "hello", peer->hello_url);
     format_url(peer, "messages", peer->messages_url);
-    format_url(peer, "duplex", peer->duplex_url);
     return BASE_OK;
 }
 

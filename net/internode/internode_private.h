@@ -34,7 +34,7 @@ enum {
         64,                   /* above this count, peers idle for NETI_PEER_IDLE_NS are evicted */
     NETI_SESSIONS_MAX = 1024, /* limit on sessions whose client has proven that it has the key */
     NETI_SESSIONS_UNPROVEN_MAX = 256,
-    NETI_DUPLEX_AFTER_POSTS = 16, /* a lane opens a duplex exchange after so many quick POSTs */
+    NETI_DUPLEX_AFTER_POSTS = 16, /* a duplex exchange opens after so many quick POSTs */
 };
 #define NETI_SESSION_IDLE_NS 600000000000u /* 10 minutes */
 #define NETI_PEER_IDLE_NS 600000000000u
@@ -201,6 +201,10 @@ struct neti_post {
     struct neti_session *session;
     uint64_t sequence, started_ns, deadline_ns;
     bool is_resent; /* it was first sent on a duplex exchange, which broke */
+    /* The exchange outlives each use of the struct. It opens after `quick_uses` have followed each
+     * other quickly, but not before `duplex_retry_ns`. */
+    struct neti_duplex_client duplex;
+    uint64_t quick_uses, duplex_retry_ns;
     /* Response state: */
     struct base_buf in;    /* bytes of an incomplete chunk */
     uint32_t chunk_number; /* number of the next expected chunk */
@@ -224,11 +228,6 @@ struct neti_lane {
     struct neti_post *idle;           /* pooled POSTs, linked by `next` */
     unsigned in_flight_count;
     uint64_t completed, dropped; /* replies received, and requests dropped, in total */
-    struct neti_duplex_client duplex;
-    struct neti_post *duplex_post; /* the POST in flight on `duplex`, or NULL */
-    /* When the last POST started, and how many in a row have followed each other quickly. */
-    uint64_t last_post_ns, quick_posts;
-    uint64_t duplex_retry_ns; /* `duplex` is not opened again before this time */
 };
 
 /* The outbound state for one remote address. */
@@ -240,7 +239,8 @@ struct neti_peer {
     bool pending;
     uint64_t used_ns; /* when a message was last queued for it */
     char *address;
-    char hello_url[NETI_URL_SIZE], messages_url[NETI_URL_SIZE], duplex_url[NETI_URL_SIZE];
+    char hello_url[NETI_URL_SIZE], messages_url[NETI_URL_SIZE];
+    char authority[72]; /* HOST:PORT as in a URL */
     char host[64];
     uint16_t port;
     bool compress;     /* compress POSTs; set by the latest send */
@@ -255,7 +255,7 @@ struct neti_peer {
     struct neti_hello hello;
     struct base_buf response_body;
     char message[CURL_ERROR_SIZE]; /* libcurl's error buffer */
-    struct curl_slist *headers, *duplex_headers;
+    struct curl_slist *headers;
     struct neti_lane lanes[NET_INTERNODE_LANES];
 };
 

@@ -13,8 +13,8 @@
  *    and are resent after a new handshake.
  * 3. A reply is accepted only after its chunk's MAC has been verified, and only if its sender is
  *    the session's peer.
- * 4. A small POST travels on its lane's duplex exchange if that is ready, and otherwise as an HTTP
- *    request of its own. If the exchange breaks before the response begins, the same body is resent
+ * 4. A small POST travels on a duplex exchange if one is ready, and otherwise as an HTTP request of
+ *    its own. Each pooled struct neti_post has one exchange, so a lane has as many as it needs. If the exchange breaks before the response begins, the same body is resent
  *    as such a request. The first copy may have been executed, so the requests are then never
  *    requeued or reported as undelivered. */
 #include "base/log.h"
@@ -123,6 +123,7 @@ static size_t on_body(char *data, size_t one, size_t len, void *ctx)
 
 void neti_post_free(struct neti_post *post)
 {
+    neti_duplex_client_close(&post->duplex);
     curl_easy_cleanup(post->transfer.easy);
     base_buf_fini(&post->body);
     base_buf_fini(&post->in);
@@ -265,62 +266,54 @@ static bool start_request(struct neti_post *post, uint64_t now_ns)
 
 static bool on_duplex_body(struct neti_duplex_client *duplex, long status, struct base_slice bytes)
 {
-    struct neti_lane *lane = BASE_CONTAINER(duplex, struct neti_lane, duplex);
-    return receive_body(lane->duplex_post, status, bytes);
+    return receive_body(BASE_CONTAINER(duplex, struct neti_post, duplex), status, bytes);
 }
 
 static void on_duplex_done(struct neti_duplex_client *duplex, long status, CURLcode code)
 {
-    struct neti_lane *lane = BASE_CONTAINER(duplex, struct neti_lane, duplex);
-    struct neti_post *post = lane->duplex_post;
-    const uint64_t now_ns = neti_now(lane->peer->internode);
-    lane->duplex_post = NULL;
+    struct neti_post *post = BASE_CONTAINER(duplex, struct neti_post, duplex);
+    const uint64_t now_ns = neti_now(post->lane->peer->internode);
+
     post->is_resent = code != CURLE_OK && status == 0 && now_ns < post->deadline_ns;
     if (!post->is_resent || !start_request(post, now_ns))
         finish_post(post, status, code, false);
 }
 
-/* Starts to open the lane's duplex exchange. After a failure, the lane continues without one. */
-static void open_duplex(struct neti_lane *lane)
+/* Counts a use of the struct, and opens its duplex exchange once that is worth while. After a
+ * failure, it continues without one. */
+static void open_duplex_if_busy(struct neti_post *post, uint64_t now_ns)
 {
-    struct neti_peer *peer = lane->peer;
-    struct neti_duplex_client *duplex = &lane->duplex;
-    BASE_ASSERT(duplex->state == NETI_DUPLEX_CLOSED);
-    curl_easy_cleanup(duplex->transfer.easy);
+    struct neti_peer *peer = post->lane->peer;
+    struct neti_duplex_client *duplex = &post->duplex;
+    post->quick_uses = now_ns - post->started_ns < QUICK_POST_NS ? post->quick_uses + 1 : 1;
+    if (duplex->state != NETI_DUPLEX_CLOSED || !peer->session->accepts_duplex ||
+        post->quick_uses < NETI_DUPLEX_AFTER_POSTS || now_ns < post->duplex_retry_ns)
+        return;
+
+    post->duplex_retry_ns = now_ns + DUPLEX_RETRY_NS;
     *duplex = (struct neti_duplex_client){.loop = peer->internode->config.loop,
                                           .http = peer->internode->http,
                                           .on_body = on_duplex_body,
                                           .on_done = on_duplex_done,
-                                          .transfer.easy = neti_transfer_new_handle()};
+                                          .transfer.easy = neti_transfer_new_handle(),
+                                          .has_tls = strncmp(peer->messages_url, "https:", 6) == 0};
     if (duplex->transfer.easy &&
-        neti_peer_configure_transfer(&duplex->transfer, peer, peer->duplex_url, NULL) == BASE_OK &&
-        curl_easy_setopt(duplex->transfer.easy, CURLOPT_HTTPHEADER, peer->duplex_headers) ==
-            CURLE_OK)
-        neti_duplex_client_open(duplex, peer->internode->config.connect_timeout_ns);
+        neti_peer_configure_transfer(&duplex->transfer, peer, peer->messages_url, NULL) == BASE_OK)
+        neti_duplex_client_open(duplex, peer->authority, NET_INTERNODE_DUPLEX_PATH,
+                                peer->internode->config.connect_timeout_ns);
+    else
+        curl_easy_cleanup(duplex->transfer.easy);
 }
 
-/* Counts a POST, and opens the duplex exchange once the lane is busy enough to profit from it. */
-static void track_post_rate(struct neti_lane *lane, uint64_t now_ns)
-{
-    lane->quick_posts = now_ns - lane->last_post_ns < QUICK_POST_NS ? lane->quick_posts + 1 : 1;
-    lane->last_post_ns = now_ns;
-    if (lane->duplex.state != NETI_DUPLEX_CLOSED || !lane->peer->session->accepts_duplex ||
-        lane->quick_posts < NETI_DUPLEX_AFTER_POSTS || now_ns < lane->duplex_retry_ns)
-        return;
-    lane->duplex_retry_ns = now_ns + DUPLEX_RETRY_NS;
-    open_duplex(lane);
-}
-
-/* Sends the POST on the duplex exchange if possible. Returns false if nothing was sent. */
+/* Sends the POST on its duplex exchange if possible. Returns false if nothing was sent. */
 static bool start_on_duplex(struct neti_post *post, uint64_t now_ns)
 {
-    struct neti_lane *lane = post->lane;
-    if (lane->duplex.state != NETI_DUPLEX_READY || post->body.len > NETI_DUPLEX_BODY_SIZE_MAX ||
-        !neti_duplex_client_send(&lane->duplex, base_buf_view(&post->body),
+    if (post->duplex.state != NETI_DUPLEX_READY || post->body.len > NETI_DUPLEX_BODY_SIZE_MAX ||
+        !neti_duplex_client_send(&post->duplex, base_buf_view(&post->body),
                                  post->deadline_ns - now_ns))
         return false;
-    lane->duplex_post = post;
-    lane->peer->internode->stats.duplex_posts_sent++;
+
+    post->lane->peer->internode->stats.duplex_posts_sent++;
     return true;
 }
 
@@ -389,16 +382,30 @@ static void fail_unsent_post(struct neti_post *post)
     }
 }
 
+/* Takes a struct from the lane's pool, if possible one whose exchange is ready, or creates one. */
+static struct neti_post *take_post(struct neti_lane *lane)
+{
+    struct neti_post **at = &lane->idle;
+    while (*at && (*at)->duplex.state != NETI_DUPLEX_READY)
+        at = &(*at)->next;
+    if (!*at)
+        at = &lane->idle;
+
+    struct neti_post *post = *at;
+    if (post)
+        *at = post->next;
+    return post ? post : post_new(lane);
+}
+
 bool neti_post_send(struct neti_lane *lane, uint64_t now_ns)
 {
     struct neti_peer *peer = lane->peer;
     struct net_internode *internode = peer->internode;
-    struct neti_post *post = lane->idle;
+    struct neti_post *post = take_post(lane);
     uint64_t deadline_ns = 0;
-    if (post)
-        lane->idle = post->next;
-    else if (!(post = post_new(lane)))
+    if (!post)
         return false; /* out of memory; retried later unless the requests expire */
+
     uint64_t sequence = peer->session->sequence[lane->number] + 1;
     if (fill_post(post, now_ns, &deadline_ns) != BASE_OK || !post->frames.first ||
         neti_body_seal(&post->body, peer->session, lane->number, sequence, peer->compress) !=
@@ -417,11 +424,11 @@ bool neti_post_send(struct neti_lane *lane, uint64_t now_ns)
     }
     post->session = peer->session;
     post->session->refs++;
+    open_duplex_if_busy(post, now_ns);
     post->started_ns = now_ns;
     LIST_INSERT_HEAD(&lane->in_flight, post, link);
     lane->in_flight_count++;
     internode->stats.posts_sent++;
     internode->stats.bytes_sent += post->body.len;
-    track_post_rate(lane, now_ns);
     return true;
 }

@@ -1,7 +1,6 @@
 /* Tests POSTs that travel on a duplex exchange (net/duplex.h). They must have the same outcomes as
  * ordinary ones: no request is executed twice or wrongly reported as undelivered, and neither a
  * slow reply nor a hostile client affects other requests. */
-#include <netinet/in.h>
 #include <sys/socket.h>
 
 #include "tests/lib/ck.h"
@@ -11,6 +10,7 @@ enum { LANE = 1, WAIT_MS = PEER_TIMEOUT_MS };
 
 static struct peer_node a, b;
 static uint64_t last_id;
+static struct neti_post *first_post;
 
 static void start(void)
 {
@@ -36,9 +36,10 @@ static uint64_t count_duplex_posts(void)
     return a.internode->stats.duplex_posts_sent;
 }
 
-static struct neti_lane *get_lane(void)
+/* Returns the exchange that the first POSTs have opened. */
+static struct neti_duplex_client *get_exchange(void)
 {
-    return &a.internode->peers->lanes[LANE];
+    return &first_post->duplex;
 }
 
 static void send_request(size_t len, uint32_t timeout_ms)
@@ -62,6 +63,7 @@ static void open_exchange(void)
     for (int i = 0; i < 10000 && count_duplex_posts() == 0; i++)
         round_trip(10);
     ck_assert_uint_eq(count_duplex_posts(), 1);
+    first_post = a.internode->peers->lanes[LANE].idle;
     a.replies = b.requests = 0;
 }
 
@@ -79,16 +81,7 @@ static void hold_request(uint32_t timeout_ms)
 /* Breaks the exchange's connection at the sender. */
 static void break_connection(void)
 {
-    long port = 0;
-    curl_easy_getinfo(get_lane()->duplex.transfer.easy, CURLINFO_LOCAL_PORT, &port);
-    for (int fd = 3; fd < 256; fd++) {
-        struct sockaddr_in own = {0};
-        socklen_t len = sizeof own;
-        if (getsockname(fd, (struct sockaddr *)&own, &len) == 0 && own.sin_family == AF_INET &&
-            ntohs(own.sin_port) == port && shutdown(fd, SHUT_RDWR) == 0)
-            return;
-    }
-    ck_abort_msg("the exchange has no socket");
+    ck_assert_int_eq(shutdown(get_exchange()->watch.fd, SHUT_RDWR), 0);
 }
 
 TEST_GROUP(.setup = start, .teardown = stop, .timeout_s = 120);
@@ -111,7 +104,7 @@ TEST(earlier_release_gets_ordinary_posts)
     b.internode->config.accepts_duplex = false;
     for (int i = 0; i < 4 * NETI_DUPLEX_AFTER_POSTS; i++)
         round_trip(10);
-    ck_assert_ptr_null(get_lane()->duplex.transfer.easy);
+    ck_assert_ptr_null(a.internode->peers->lanes[LANE].idle->duplex.transfer.easy);
 }
 
 /* The replies exceed the socket's buffers, and the first is sent before the second is ready. */
@@ -151,13 +144,37 @@ TEST(slow_reply_does_not_block_others)
     wait_for_one_more(&a.replies);
 }
 
+TEST(overlapping_posts_get_a_second_exchange)
+{
+    open_exchange();
+    hold_request(WAIT_MS);
+    for (int i = 0; i < 10000 && count_duplex_posts() == 2; i++)
+        round_trip(10);
+    ck_assert_uint_eq(count_duplex_posts(), 3);
+
+    peer_answer_held(&b);
+    wait_for_one_more(&a.replies);
+}
+
+/* The socket accepts only a part of each request. */
+TEST(blocked_request_is_completed)
+{
+    const int size = 1;
+    open_exchange();
+    setsockopt(get_exchange()->watch.fd, SOL_SOCKET, SO_SNDBUF, &size, sizeof size);
+    for (int i = 0; i < 5; i++)
+        round_trip(30000);
+    ck_assert_uint_eq(count_duplex_posts(), 6);
+    ck_assert_int_eq(get_exchange()->state, NETI_DUPLEX_READY);
+}
+
 TEST(timeout_closes_the_exchange)
 {
     open_exchange();
     b.mode = PEER_HOLD;
     send_request(10, 300);
     wait_for_one_more(&a.unanswered);
-    ck_assert_int_eq(get_lane()->duplex.state, NETI_DUPLEX_CLOSED);
+    ck_assert_int_eq(get_exchange()->state, NETI_DUPLEX_CLOSED);
     b.mode = PEER_ECHO;
     round_trip(10);
     peer_answer_held(&b); /* the receiver has seen the connection end */
@@ -209,7 +226,7 @@ TEST(draining_node_ends_the_exchange)
     ck_assert(net_http_server_drain(b.server));
     peer_answer_held(&b);
     wait_for_one_more(&a.replies);
-    ck_assert_int_ne(get_lane()->duplex.state, NETI_DUPLEX_READY);
+    ck_assert_int_ne(get_exchange()->state, NETI_DUPLEX_READY);
     for (int i = 0; net_http_server_drain(b.server); i++) {
         ck_assert_int_lt(i, WAIT_MS / 10);
         peers_run_for(10);
@@ -326,7 +343,7 @@ TEST(server_closes_with_an_open_exchange)
     open_exchange();
     peer_close(&b);
     peer_open(&b);
-    for (int i = 0; get_lane()->duplex.state != NETI_DUPLEX_CLOSED; i++) {
+    for (int i = 0; get_exchange()->state != NETI_DUPLEX_CLOSED; i++) {
         ck_assert_int_lt(i, 100); /* each iteration can see the end, long before the idle timeout */
         peers_run_for(10);
     }
