@@ -29,10 +29,19 @@ struct record {
 static bool get_record(struct base_reader *in, struct record *out)
 {
     uint8_t tag;
-    *out = (struct record){.before = MODEL_DELETION_NONE, .after = MODEL_DELETION_NONE};
     if (!base_get_u8(in, &tag))
         return false;
-    out->tag = (enum model_page_tag)(tag & 0x0F);
+
+    /* Most records are rows, which leave the other members unset. */
+    if (tag == MODEL_PAGE_ROW) {
+        out->tag = MODEL_PAGE_ROW;
+        out->before = out->after = MODEL_DELETION_NONE;
+        return base_get_bytes(in, &out->ckey) && base_get_bytes(in, &out->row);
+    }
+
+    *out = (struct record){.tag = (enum model_page_tag)(tag & 0x0F),
+                           .before = MODEL_DELETION_NONE,
+                           .after = MODEL_DELETION_NONE};
     unsigned known =
         out->tag == MODEL_PAGE_PARTITION || out->tag == MODEL_PAGE_MARKER ? 0x3F : 0x0F;
     if (tag & ~known)
