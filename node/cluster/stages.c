@@ -30,6 +30,7 @@
 #include "lsm/cdc/changes.h"
 #include "lsm/fence.h"
 #include "lsm/lsm.h"
+#include "model/type/key.h"
 #include "node/client.h"
 #include "node/cluster/blocks_port.h"
 #include "node/cluster/cluster.h"
@@ -295,10 +296,20 @@ static void execute_read(struct nodei_writer *writer, struct repl_store_op *op)
  * it to a stage. Returns false if the read may block and was not executed. */
 static bool try_read_on_loop(struct nodei_stages *work, struct repl_store_op *op)
 {
+    /* A partition of a table without clustering columns has one row, whatever the slices. */
+    static const uint8_t only_key[] = {MODEL_KEY_AT};
+    static const struct model_range only_row = {{only_key, 1}, {only_key, 1}};
+    const struct model_table *schema =
+        op->repl ? model_schema_table_by_id(repl_schema(op->repl), op->cmd->table_id) : NULL;
+    struct model_read cmd = *op->cmd;
+    if (schema && schema->clustering_count == 0)
+        cmd.slices = (struct model_slices){&only_row, 1};
+
     nodei_enter_store(work->writer.session);
     struct lsm_table *table = lsm_table_find(work->node->store, op->cmd->table_id);
-    bool is_in_memory = table && !lsm_read_may_wait(table, op->cmd);
+    bool is_in_memory = table && !lsm_read_may_wait(table, &cmd);
     nodei_leave_store(work->writer.session);
+
     if (is_in_memory)
         execute_read(&work->writer, op);
     return is_in_memory;
