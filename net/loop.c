@@ -60,6 +60,7 @@ struct net_loop {
     struct base_timer_heap timers;
     TAILQ_HEAD(hook_queue, net_hook) hooks;
     struct net_hook *round_last; /* the last queued hook of the running round, or NULL */
+    bool defers_hooks;           /* net_loop_defer_hooks() was called in this iteration */
     pthread_mutex_t lock;        /* protects the task list and `loan` */
     struct net_task *tasks, **tasks_end;
     struct loan loan;
@@ -351,7 +352,9 @@ static int iterate(struct net_loop *loop, uint64_t until_ns, struct base_err *er
     loop->event_count = loop->event_at = 0;
     run_timers(loop);
     run_tasks(loop);
-    run_hooks(loop);
+    if (!loop->defers_hooks)
+        run_hooks(loop);
+    loop->defers_hooks = false;
     return BASE_OK;
 }
 
@@ -431,6 +434,13 @@ void net_loop_allow_loans(struct net_loop *loop)
     loop->loan.is_allowed = true;
 }
 
+void net_loop_defer_hooks(struct net_loop *loop)
+{
+    pthread_mutex_lock(&loop->lock);
+    loop->defers_hooks = loop->loan.holder == HOLDER_BORROWER;
+    pthread_mutex_unlock(&loop->lock);
+}
+
 bool net_loop_is_current(struct net_loop *loop)
 {
     const struct loan *loan = &loop->loan;
@@ -475,9 +485,18 @@ static bool run_borrowed(struct net_loop *loop, sem_t *done, uint64_t until_ns)
 {
     struct loan *loan = &loop->loan;
     bool is_done, is_late;
+
+    /* The borrower's request is sent before the first poll, which can then wait for its reply. */
+    pthread_mutex_unlock(&loop->lock);
+    loop->now_ns = mono_now();
+    run_timers(loop);
+    run_tasks(loop);
+    run_hooks(loop);
+    pthread_mutex_lock(&loop->lock);
+
     do {
-        /* No wake-up is pending for a task that was posted between two loans. The runner may also
-         * have posted `done` just before it lent the loop. */
+        /* A task may have been posted between two loans, with no wake-up. `done` may have been
+         * posted already. */
         int posted = 0;
         sem_getvalue(done, &posted);
         const bool may_sleep = !loop->tasks && posted <= 0 && !loan->is_recalled;

@@ -71,6 +71,9 @@ void net_loop_post_awaited(struct net_loop *loop, struct net_task *task);
  * `timeout_ns` passes first; UINT64_MAX means no timeout. A thread that waits repeatedly and alone
  * borrows the loop, if that is allowed. Safe to call from any thread but the loop's. */
 bool net_loop_await(struct net_loop *loop, sem_t *done, uint64_t timeout_ns);
+/* If the loop is borrowed, leaves the hooks of this iteration to the next one, so that its output
+ * can join that of the borrower's next request. Call it when posting the borrower's `done`. */
+void net_loop_defer_hooks(struct net_loop *loop);
 /* Returns true if the calling thread is running the loop. Safe to call from any thread. */
 bool net_loop_is_current(struct net_loop *loop);
 /* Returns the monotonic time at the start of the current iteration. */

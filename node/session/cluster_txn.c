@@ -277,6 +277,8 @@ static void call_done(struct repl_transaction *repl)
 {
     struct transaction_call *call = BASE_CONTAINER(repl, struct transaction_call, repl);
     nodei_transaction_check_dropped(call->loop.cluster->node, repl);
+    if (repl->is_in_series)
+        net_loop_defer_hooks(call->loop.cluster->loop);
     sem_post(&call->loop.done);
 }
 

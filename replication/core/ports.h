@@ -589,6 +589,9 @@ struct repl_transaction {
     uint64_t timeout_ns; /* 0 uses the configured timeout */
     void (*done)(struct repl_transaction *transaction);
     struct repl_outcome outcome;
+    /* Set before `done` if the commit has closely followed another, and has met no rival. Its
+     * remaining messages may then wait briefly for those of the next request. */
+    bool is_in_series;
     void *ctx;
 };
 

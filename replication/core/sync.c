@@ -2,7 +2,7 @@
  *
  * Invariants:
  *  1. A receipt is covered only by a sync that started after it was added, and that the receipt's
- *     own process performed.
+ *     own process performed. Besides SYNC, any request that syncs the commit log can serve.
  *  2. At most one sync of each node is in flight, and it serves all receipts that were waiting. The
  *     cost is thus one message and one fsync for any number of writes. */
 #include "replication/core/sync.h"
@@ -12,7 +12,6 @@
 #include "replication/replication.h"
 #include "ring/members.h"
 
-#define LAZY_DELAY_NS (UINT64_C(10) * 1000000u)
 #define WAITERS_MAX 65536u /* for one node; only a stalled disk reaches it */
 /* A slow disk still acknowledges writes, so its barriers must succeed eventually. The timeout of
  * SYNC therefore doubles after each expiry, this many times at most. */
@@ -21,6 +20,7 @@
 struct waiter {
     struct repli_sync *sync;
     uint32_t generation;
+    uint64_t added_ns;
 };
 
 /* The receipts of one node, which may be this one. Both buffers are arrays of struct waiter. */
@@ -37,19 +37,50 @@ struct repli_syncs {
     struct host *hosts;
     size_t waiter_count, urgent_count; /* receipts of all hosts; urgent barriers */
     struct repli_timer timer;          /* starts the syncs of the waiting receipts */
+    bool is_hurried;                   /* those receipts count as urgent */
     struct repl_store_op store_op;
     uint64_t started_ns, durable_ns; /* starts of the last local sync and the last successful one */
 };
 
 static void start_syncs(struct repl *repl, struct repli_timer *timer);
 
+static struct waiter get_waiter(const struct base_buf *waiters, size_t at)
+{
+    struct waiter waiter;
+    memcpy(&waiter, waiters->data + at, sizeof waiter);
+    return waiter;
+}
+
+/* Sets the timer for the oldest receipt whose node has no sync in flight. */
 static void schedule_syncs(struct repl *repl)
 {
     struct repli_syncs *syncs = repl->syncs;
-    const bool is_urgent = syncs->urgent_count || repl->draining;
+    uint64_t oldest_ns = UINT64_MAX;
+    bool has_waiting = false;
+    for (const struct host *host = syncs->hosts; host; host = host->next) {
+        has_waiting |= host->waiting.len > 0;
+        if (host->waiting.len && !host->covered.len &&
+            get_waiter(&host->waiting, 0).added_ns < oldest_ns)
+            oldest_ns = get_waiter(&host->waiting, 0).added_ns;
+    }
 
-    if (is_urgent || !repli_timer_is_armed(&syncs->timer))
-        repli_timer_start(repl, &syncs->timer, start_syncs, is_urgent ? 0 : LAZY_DELAY_NS);
+    syncs->is_hurried &= has_waiting;
+    syncs->timer.fired = start_syncs;
+    const bool is_urgent = syncs->urgent_count || syncs->is_hurried || repl->draining;
+    if (oldest_ns == UINT64_MAX)
+        repli_timer_disarm(repl, &syncs->timer);
+    else
+        repli_timer_arm(repl, &syncs->timer,
+                        is_urgent ? repli_now(repl) : oldest_ns + REPLI_SYNC_LAZY_NS);
+}
+
+void repli_sync_hurry(struct repl *repl)
+{
+    if (repl->closing)
+        return;
+
+    repl->syncs->is_hurried = true;
+    schedule_syncs(repl);
 }
 
 /* Completion. */
@@ -71,9 +102,7 @@ static void release_waiters(struct repl *repl, struct base_buf *waiters, int rc,
                             uint32_t generation)
 {
     for (size_t at = 0; at < waiters->len; at += sizeof(struct waiter)) {
-        struct waiter waiter;
-        memcpy(&waiter, waiters->data + at, sizeof waiter);
-
+        const struct waiter waiter = get_waiter(waiters, at);
         const bool has_restarted = waiter.generation && waiter.generation != generation;
         if (waiter.sync->rc == BASE_OK)
             waiter.sync->rc = rc == BASE_OK && has_restarted ? BASE_E_STALE : rc;
@@ -88,8 +117,30 @@ static void release_waiters(struct repl *repl, struct base_buf *waiters, int rc,
 static void finish_sync(struct repl *repl, struct host *host, int rc, uint32_t generation)
 {
     release_waiters(repl, &host->covered, rc, generation);
-    if (host->waiting.len)
-        schedule_syncs(repl);
+    schedule_syncs(repl);
+}
+
+void repli_sync_credit(struct repl *repl, struct repli_receipt receipt, uint64_t sent_ns)
+{
+    struct host *host = repl->closing ? NULL : repl->syncs->hosts;
+    while (host && !base_uuid_equal(host->host_id, receipt.host_id))
+        host = host->next;
+
+    size_t len = 0;
+    while (host && len < host->waiting.len && get_waiter(&host->waiting, len).added_ns < sent_ns)
+        len += sizeof(struct waiter);
+
+    /* The callbacks may add receipts, so these are first moved out of the way. */
+    struct base_buf covered;
+    base_buf_init(&covered, len);
+    if (len == 0 || base_buf_put(&covered, host->waiting.data, len) != BASE_OK)
+        return;
+    host->waiting.len -= len;
+    memmove(host->waiting.data, host->waiting.data + len, host->waiting.len);
+
+    release_waiters(repl, &covered, BASE_OK, receipt.generation);
+    base_buf_fini(&covered);
+    schedule_syncs(repl);
 }
 
 static void on_peer_synced(struct repl *repl, struct repli_call *call, int rc,
@@ -169,7 +220,7 @@ static struct host *find_or_add_host(struct repli_syncs *syncs, struct base_uuid
 
 void repli_sync_add(struct repl *repl, struct repli_sync *sync, struct repli_receipt receipt)
 {
-    const struct waiter waiter = {sync, receipt.generation};
+    const struct waiter waiter = {sync, receipt.generation, repli_now(repl)};
     struct host *host = repl->closing ? NULL : find_or_add_host(repl->syncs, receipt.host_id);
     if (!host || base_buf_put(&host->waiting, &waiter, sizeof waiter) != BASE_OK) {
         sync->rc = repl->closing ? BASE_E_CLOSED : BASE_E_OVERLOADED;
@@ -178,7 +229,8 @@ void repli_sync_add(struct repl *repl, struct repli_sync *sync, struct repli_rec
 
     sync->pending++;
     repl->syncs->waiter_count++;
-    schedule_syncs(repl);
+    if (host->waiting.len == sizeof waiter)
+        schedule_syncs(repl);
 }
 
 void repli_sync_add_members(struct repl *repl, struct repli_sync *sync)

@@ -36,7 +36,8 @@ struct repli_sync {
     bool is_urgent;
 };
 
-/* A lazy barrier waits up to 10 ms for others, with which it shares its messages and syncs. */
+/* A lazy barrier waits up to this long for others, with which it shares its messages and syncs. */
+#define REPLI_SYNC_LAZY_NS UINT64_C(10000000)
 enum repli_sync_pace { REPLI_SYNC_LAZY, REPLI_SYNC_URGENT };
 
 /* Adds to the barrier everything that the receipt's process has acknowledged so far. */
@@ -49,6 +50,12 @@ void repli_sync_add_members(struct repl *repl, struct repli_sync *sync);
  * a request or a sync. A peer has one to four write timeouts to respond. */
 void repli_sync_wait(struct repl *repl, struct repli_sync *sync, enum repli_sync_pace pace,
                      void (*done)(struct repl *repl, struct repli_sync *sync, int rc));
+
+/* Makes the lazy barriers that are waiting now start their syncs at once. */
+void repli_sync_hurry(struct repl *repl);
+/* Reports that a peer's process has synced its commit log for a request that was sent at `sent_ns`.
+ * That covers the receipts which were added earlier, and may complete their barriers. */
+void repli_sync_credit(struct repl *repl, struct repli_receipt receipt, uint64_t sent_ns);
 
 /* Waits urgently, like repli_sync_wait(), for the local writes that have completed so far. */
 void repli_sync_local(struct repl *repl, struct repli_sync *sync,

@@ -5,6 +5,7 @@
  * queue (for example, the responses to its first round were lost) delays the others by at most
  * STALL_NS. */
 #include "model/type/key.h"
+#include "replication/core/sync.h"
 #include "replication/paxos/paxos_private.h"
 
 #define STALL_NS (2 * REPLI_PAXOS_LEASE_NS)
@@ -24,6 +25,16 @@ void repli_contention_queue_enter(struct repl *repl, struct repli_round *r,
         queue->advanced_ns = repli_now(repl);
     TAILQ_INSERT_TAIL(&queue->rounds, r, queue_link);
     r->call = call;
+
+    if (queue->delayed_until_ns > repli_now(repl))
+        repli_sync_hurry(repl);
+}
+
+bool repli_contention_queue_allow_delay(struct repl *repl, const struct repli_round *r)
+{
+    struct repli_contention_queue *queue = find_queue(repl, r);
+    queue->delayed_until_ns = repli_now(repl) + REPLI_SYNC_LAZY_NS;
+    return TAILQ_EMPTY(&queue->rounds);
 }
 
 uint64_t repli_contention_queue_wait_ns(struct repl *repl, const struct repli_round *r)

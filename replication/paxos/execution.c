@@ -22,6 +22,7 @@
 #define PAUSE_NS UINT64_C(1000000000) /* the least lease of a transaction that may pause */
 #define SMALL_REQUESTS_MAX 32u        /* partitions plus reads; more make a transaction large */
 #define ORDINARY_ATTEMPTS 2u          /* after these, a transaction insists */
+#define CONTENDED_US 50000u /* a partition is contended if ballots follow each other so closely */
 #define WAIT_MAX_NS (UINT64_C(86400) * 1000000000u)
 
 /* Reads and footprints. */
@@ -218,12 +219,13 @@ static bool has_ageing_lease(const struct repli_txn *t)
 }
 
 /* Returns whether the partition has another proposer's unfinished value, and if so starts a
- * recovery round for it. */
+ * recovery round for it. Also notes whether the partition is contended. */
 static bool recover_if_unfinished(struct repli_txn *t, struct repli_round *r)
 {
     uint64_t done;
     struct repli_value value;
     const struct repli_vote *last = repli_round_find_accepted(r, &done);
+    t->is_contended |= last || r->ballot < done + CONTENDED_US;
     if (!last || !repli_value_get(last->promise.value, &value) ||
         (!value.transaction.len && repli_round_is_met(t->repl, r, &r->serial, repli_vote_written)))
         return false;
@@ -542,6 +544,7 @@ void repl_transaction_start(struct repl *repl, struct repl_transaction *client)
 
     struct repli_txn *paused = repl->closing ? NULL : find_paused(repl, spec->hold);
     spec->hold = 0;
+    client->is_in_series = false;
     client->outcome = (struct repl_outcome){.write_type = REPL_WRITE_CAS};
     client->outcome.rc =
         repli_fences_admit(repl, spec->footprint, &client->admission, &client->outcome.err);

@@ -176,11 +176,13 @@ struct repli_paxos {
     /* contention_queue.c; shared by partitions that hash together */
     struct repli_contention_queue {
         TAILQ_HEAD(, repli_round) rounds;
-        uint64_t advanced_ns; /* when a round last left the queue */
+        uint64_t advanced_ns;      /* when a round last left the queue */
+        uint64_t delayed_until_ns; /* a transaction's DONE may be held back until then */
     } queues[REPLI_PAXOS_QUEUES];
     LIST_HEAD(, repli_txn) transactions; /* in progress (transaction.c) */
     size_t transaction_count;
-    uint64_t last_ballot; /* the highest ballot that this node has picked as a proposer */
+    uint64_t last_commit_ns; /* of a transaction that this node has coordinated */
+    uint64_t last_ballot;    /* the highest ballot that this node has picked as a proposer */
     /* Unsent DONE notifications, one batch per member, and the timer that sends them (prune.c). */
     struct repli_paxos_done_batch *batches;
     struct repli_timer notify_done;
@@ -545,6 +547,9 @@ void repli_contention_queue_enter(struct repl *repl, struct repli_round *round,
  * start now. */
 uint64_t repli_contention_queue_wait_ns(struct repl *repl, const struct repli_round *round);
 void repli_contention_queue_leave(struct repl *repl, struct repli_round *round);
+/* Returns true if no local proposer is waiting for the round's partition. The caller may then use
+ * a lazy sync barrier, because the next one to enter the queue hurries it. */
+bool repli_contention_queue_allow_delay(struct repl *repl, const struct repli_round *round);
 
 /* Rows (rows.c). */
 

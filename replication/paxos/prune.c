@@ -15,6 +15,8 @@
  * receive DONE at different times, so another one may still report the value as accepted. The
  * cached ballot shows the proposer that this value needs no completion. */
 #define DONE_CACHE_NS (UINT64_C(200) * 1000000u)
+/* The caches expire at multiples of this, so that one wake-up frees many instances. */
+#define DONE_CACHE_STEP_NS (UINT64_C(1) << 24)
 
 enum round_end {
     END_RELEASED, /* the promise is released */
@@ -180,7 +182,7 @@ static int end_round(struct repl *repl, struct prune_write *prune_write,
     repli_instance_abandon_ballot(repl, i, ballot);
     if (written && i->done < ballot) {
         i->done = ballot;
-        i->done_until_ns = repli_now(repl) + DONE_CACHE_NS;
+        i->done_until_ns = (repli_now(repl) + DONE_CACHE_NS) | (DONE_CACHE_STEP_NS - 1);
     }
     if (written && i->accepted && i->accepted < ballot && !i->written)
         repli_instance_reject_waiters(repl, i);

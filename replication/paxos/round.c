@@ -7,6 +7,7 @@
 #include "model/row/read.h"
 #include "model/type/key.h"
 #include "replication/core/reservations.h"
+#include "replication/core/sync.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
 #include "ring/members.h"
@@ -367,8 +368,15 @@ void repli_vote_record(struct repl *repl, struct repli_vote *vote, int rc, struc
 static void on_peer_response(struct repl *repl, struct repli_call *call, int rc,
                              const struct base_message *reply)
 {
+    struct repli_promise promise;
+    const uint64_t sent_ns = call->sent_ns;
+    const bool has_synced = rc == BASE_OK && call->verb == REPL_VERB_PAXOS_ACCEPT &&
+                            repli_promise_get(reply->body, &promise) && promise.agreed;
+
     repli_vote_record(repl, BASE_CONTAINER(call, struct repli_vote, call), rc,
                       rc == BASE_OK ? reply->body : (struct base_slice){0});
+    if (has_synced)
+        repli_sync_credit(repl, repli_receipt_of(reply), sent_ns);
 }
 
 static void on_call_extended(struct repl *repl, struct repli_call *call, uint64_t deadline_ns)

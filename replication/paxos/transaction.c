@@ -40,6 +40,8 @@
 /* The number of partitions that may await a majority at once. More would exhaust the acceptors'
  * admission limits and delay other requests. */
 #define OPEN_PARTS_MAX 256u
+/* A transaction that starts so soon after the previous commit belongs to a series. */
+#define SERIES_GAP_NS UINT64_C(2000000)
 
 /* Completion. */
 
@@ -102,6 +104,7 @@ void repli_txn_respond(struct repli_txn *t, int rc)
     t->client = NULL;
     client->outcome.rc = rc;
     client->outcome.write_type = REPL_WRITE_CAS;
+    client->is_in_series = t->is_unhurried;
     if (t->parts[0].round.placement)
         client->outcome.consistency = t->parts[0].round.serial.consistency;
     repli_count_write_result(t->repl, rc, &t->repl->stats.conditional_latency, t->started_ns);
@@ -233,13 +236,20 @@ static void on_majority_synced(struct repl *repl, struct repli_sync *sync, int r
     free_commit_write(h);
 }
 
-/* The barrier is urgent, because the next transaction on these partitions waits for DONE. */
+/* The next transaction on these partitions waits for DONE, so the barrier is normally urgent. In a
+ * series on different partitions, the next ACCEPT does the work of its SYNC. */
 static void on_majority_written(struct repl_write *write)
 {
     struct commit_write *h = BASE_CONTAINER(write, struct commit_write, write);
+    struct repli_txn *t = h->of;
     if (h->responds)
-        respond_committed(h->of, write->outcome.rc == BASE_OK);
-    repli_sync_wait(h->repl, &h->sync, REPLI_SYNC_URGENT, on_majority_synced);
+        respond_committed(t, write->outcome.rc == BASE_OK);
+
+    bool is_lazy = t->is_unhurried;
+    for (size_t i = 0; is_lazy && i < t->part_count; i++)
+        is_lazy = repli_contention_queue_allow_delay(h->repl, &t->parts[i].round);
+    repli_sync_wait(h->repl, &h->sync, is_lazy ? REPLI_SYNC_LAZY : REPLI_SYNC_URGENT,
+                    on_majority_synced);
 }
 
 static void on_level_synced(struct repl *repl, struct repli_sync *sync, int rc)
@@ -331,6 +341,10 @@ static void commit(struct repl *repl, struct repli_txn *t)
     stop_rounds(t);
     leave_queues(t);
     unlist_transaction(repl, t);
+
+    t->is_unhurried = t->client && !t->is_contended && repl->paxos->last_commit_ns &&
+                      t->started_ns < repl->paxos->last_commit_ns + SERIES_GAP_NS;
+    repl->paxos->last_commit_ns = repli_now(repl);
 
     t->busy++;
     const bool writes_once = t->client && is_majority_the_level(repl, t);

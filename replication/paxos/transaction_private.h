@@ -83,6 +83,8 @@ struct repli_txn {
     unsigned busy;               /* send loops in progress; after the commit, a reference count */
 
     unsigned attempts;    /* begun for the client */
+    bool is_contended;    /* one of its partitions has just had another transaction */
+    bool is_unhurried;    /* it has committed in a series, and is not contended */
     bool is_renewed;      /* the current attempt has renewed its promises */
     bool may_be_accepted; /* some acceptor may have accepted a part */
     bool is_final;        /* it has taken effect, or never will */

@@ -107,6 +107,36 @@ TEST(work_continues_after_a_timeout)
     ck_assert_int_eq(sem_wait(&call.done), 0);
 }
 
+static sem_t hook_ran;
+
+static void post_hook_ran(struct net_hook *hook)
+{
+    (void)hook;
+    sem_post(&hook_ran);
+}
+
+static void complete_with_deferred_hook(struct net_timer *timer)
+{
+    static struct net_hook hook = {.run = post_hook_ran};
+    net_loop_schedule_hook(loop, &hook);
+    net_loop_defer_hooks(loop);
+    complete_call(timer);
+}
+
+TEST(deferred_hook_runs_without_another_loan)
+{
+    struct call call;
+    sem_init(&hook_ran, 0, 0);
+    do {
+        borrow_loop();
+        init_call(&call, 100000);
+        call.timer.fired = complete_with_deferred_hook;
+        net_loop_post_awaited(loop, &call.task);
+        ck_assert(net_loop_await(loop, &call.done, UINT64_MAX));
+        ck_assert_int_eq(sem_wait(&hook_ran), 0);
+    } while (!pthread_equal(call.completed_by, pthread_self()));
+}
+
 enum { THREADS = 3, ROUNDS = 8, CALLS = 100 };
 
 /* The pauses let each thread be alone at times, and overlap with the others at times. */

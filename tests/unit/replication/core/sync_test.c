@@ -6,12 +6,15 @@
 #include "tests/unit/replication/write/write_lib.h"
 
 #include "base/consistency.h"
+#include "model/row/mutation.h"
+#include "model/row/transaction.h"
+#include "replication/core/sync.h"
 #include "replication/replication.h"
 
 enum { MOMENTS = 40, ROWS = 12 };
 
 static enum cluster_canary canary;
-static bool has_hints;
+static bool has_hints, is_fast;
 
 static void tune(struct cluster_options *o)
 {
@@ -19,6 +22,8 @@ static void tune(struct cluster_options *o)
     o->lsm.sync_period_ns = 10 * CLUSTER_S;
     o->config.hinted_handoff_enabled = has_hints;
     o->canary = canary;
+    if (is_fast)
+        o->delay_min_ns = o->delay_max_ns = CLUSTER_MS / 20;
 }
 
 static void begin(unsigned nodes, unsigned rf, unsigned moment)
@@ -215,4 +220,97 @@ TEST_LOOP(something_is_lost_without_syncs, 0, BASE_COUNT(scenarios))
 {
     canary = CLUSTER_CANARY_UNSYNCED;
     ck_assert_uint_lt(find_loss(_i), MOMENTS);
+}
+
+/* Syncs that other requests perform. */
+
+static int barrier_rc = -1;
+
+static void note_barrier(struct repl *repl, struct repli_sync *sync, int rc)
+{
+    (void)repl, (void)sync;
+    barrier_rc = rc;
+}
+
+/* A request covers a receipt only if it was sent later (0), and reached the same process (1). */
+TEST_LOOP(only_a_later_sync_is_credited, 0, 2)
+{
+    struct repli_sync sync = {0};
+    begin(3, 3, 0);
+    struct repl *repl = w.nodes[0].repl;
+    struct repli_receipt receipt = repli_own_receipt(w.nodes[1].repl);
+
+    repli_event_begin(repl);
+    repli_sync_add(repl, &sync, receipt);
+    repli_sync_wait(repl, &sync, REPLI_SYNC_LAZY, note_barrier);
+    repli_sync_credit(repl, receipt, repli_now(repl));
+    repli_sync_credit(repl, repli_own_receipt(w.nodes[2].repl), repli_now(repl) + 1);
+    ck_assert_int_eq(barrier_rc, -1);
+
+    receipt.generation += (uint32_t)_i;
+    repli_sync_credit(repl, receipt, repli_now(repl) + 1);
+    repli_event_end(repl);
+    ck_assert_int_eq(barrier_rc, _i ? BASE_E_STALE : BASE_OK);
+    wt_end();
+}
+
+static int write_footprint(struct model_transaction *spec, struct base_err *err)
+{
+    (void)err;
+    spec->mutations = spec->footprint;
+    spec->mutation_count = 1;
+    return BASE_OK;
+}
+
+static void note_commit(struct repl_transaction *transaction)
+{
+    *(bool *)transaction->ctx = true;
+}
+
+/* Writes a row of partition `k` in a transaction of node 3. Returns its `is_in_series`. */
+static bool transact(int k)
+{
+    struct wt_write write;
+    struct model_mutation m;
+    wt_write_init(&write, BASE_CL_QUORUM);
+    wt_add(&write, 3, k, 1, "x", 0);
+    struct base_reader in = base_reader(base_buf_view(&write.mutations));
+    ck_assert(model_mutation_decode(&in, &m));
+
+    bool is_done = false;
+    struct model_transaction spec = {.partitions =
+                                         &(struct model_transaction_partition){m.table_id, m.pkey},
+                                     .partition_count = 1,
+                                     .footprint = base_buf_view(&write.mutations),
+                                     .consistency = BASE_CL_QUORUM,
+                                     .decide = write_footprint};
+    struct repl_transaction transaction = {.spec = &spec, .done = note_commit, .ctx = &is_done};
+    cluster_node_sync_clock(&w.nodes[3]);
+    repl_transaction_start(w.nodes[3].repl, &transaction);
+    ck_assert(cluster_run_until(&w, has_ended, &is_done, 10 * CLUSTER_S));
+
+    ck_assert_int_eq(transaction.outcome.rc, BASE_OK);
+    wt_write_fini(&write);
+    return transaction.is_in_series;
+}
+
+TEST(series_of_transactions_shares_syncs)
+{
+    enum { COUNT = 60 };
+    is_fast = true;
+    wt_init(&(struct wt_options){.nodes = 3, .coordinator_only_count = 1, .rf = 3, .tune = tune});
+    wt_start_all();
+    wt_settle();
+    ck_assert(!transact(0));
+
+    const uint64_t before = w.net.by_verb[REPL_VERB_SYNC];
+    for (int k = 1; k < COUNT; k++)
+        ck_assert(transact(k));
+    ck_assert_uint_lt(w.net.by_verb[REPL_VERB_SYNC] - before, COUNT / 2);
+
+    /* The series ends at a partition that has just been written, and at a pause. */
+    ck_assert(!transact(COUNT - 1));
+    cluster_run(&w, CLUSTER_S);
+    ck_assert(!transact(COUNT));
+    wt_end();
 }
