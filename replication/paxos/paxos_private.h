@@ -181,8 +181,8 @@ struct repli_paxos {
     } queues[REPLI_PAXOS_QUEUES];
     LIST_HEAD(, repli_txn) transactions; /* in progress (transaction.c) */
     size_t transaction_count;
-    uint64_t last_commit_ns; /* of a transaction that this node has coordinated */
-    uint64_t last_ballot;    /* the highest ballot that this node has picked as a proposer */
+    uint64_t series_until_ns; /* a transaction that begins earlier continues a series */
+    uint64_t last_ballot;     /* the highest ballot that this node has picked as a proposer */
     /* Unsent DONE notifications, one batch per member, and the timer that sends them (prune.c). */
     struct repli_paxos_done_batch *batches;
     struct repli_timer notify_done;

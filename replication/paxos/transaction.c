@@ -342,9 +342,8 @@ static void commit(struct repl *repl, struct repli_txn *t)
     leave_queues(t);
     unlist_transaction(repl, t);
 
-    t->is_unhurried = t->client && !t->is_contended && repl->paxos->last_commit_ns &&
-                      t->started_ns < repl->paxos->last_commit_ns + SERIES_GAP_NS;
-    repl->paxos->last_commit_ns = repli_now(repl);
+    t->is_unhurried = t->client && t->follows_commit && !t->is_contended;
+    repl->paxos->series_until_ns = repli_now(repl) + SERIES_GAP_NS;
 
     t->busy++;
     const bool writes_once = t->client && is_majority_the_level(repl, t);
@@ -697,6 +696,7 @@ struct repli_txn *repli_txn_new(struct repl *repl, size_t capacity)
     }
 
     t->is_extended = repl_has_feature(repl, REPL_FEATURE_CHECKED_COMMITS);
+    t->follows_commit = repli_now(repl) < subsystem->series_until_ns;
     t->deadline.fired = on_deadline;
     t->retry_timer.fired = on_retry;
     t->split_timer.fired = on_split_timer;

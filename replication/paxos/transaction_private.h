@@ -83,6 +83,7 @@ struct repli_txn {
     unsigned busy;               /* send loops in progress; after the commit, a reference count */
 
     unsigned attempts;    /* begun for the client */
+    bool follows_commit;  /* it began right after a commit of this node */
     bool is_contended;    /* one of its partitions has just had another transaction */
     bool is_unhurried;    /* it has committed in a series, and is not contended */
     bool is_renewed;      /* the current attempt has renewed its promises */
