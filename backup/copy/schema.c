@@ -325,6 +325,21 @@ void backupi_copy_constraints(const struct backup_copy_job *job)
     model_schema_release(schema);
 }
 
+/* Returns true if the derived values of `table` are valid in `target`, which has its columns. */
+static bool computes_alike(const struct model_table *table, const struct model_table *target)
+{
+    for (size_t i = 0; i < target->column_count; i++)
+        if (model_sql_is_index_column(&target->columns[i]) &&
+            !base_slice_equal(
+                model_options_get(&table->options.extensions, MODEL_SQL_INDEXES_KEY),
+                model_options_get(&target->options.extensions, MODEL_SQL_INDEXES_KEY)))
+            return false;
+
+    return !model_table_is_computed(target) ||
+           base_slice_equal(model_table_get_sql_definition(table),
+                            model_table_get_sql_definition(target));
+}
+
 int backupi_copy_find_target_table(const struct model_schema *schema,
                                    const struct model_table *table, const struct model_table **out,
                                    struct base_err *err)
@@ -340,9 +355,7 @@ int backupi_copy_find_target_table(const struct model_schema *schema,
     }
 
     *out = existing;
-    if (same && model_table_is_computed(existing) &&
-        !base_slice_equal(model_table_get_sql_definition(table),
-                          model_table_get_sql_definition(existing)))
+    if (same && !computes_alike(table, existing))
         return base_err_set(err, BASE_E_EXISTS,
                             "table %.*s.%.*s has other " MODEL_SQL_COMPUTED_FEATURES
                             " in the target; drop it first",

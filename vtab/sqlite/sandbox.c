@@ -112,6 +112,8 @@ int vtabi_sandbox_open(sqlite3 *host, bool *is_calling, sqlite3 **out, struct ba
     int rc = list_functions(*out, SQLITE_DIRECTONLY, &end);
     for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(host_functions); i++)
         rc = add_proxy(&end, host_functions[i], 0, SQLITE_INNOCUOUS);
+    if (rc == BASE_OK) /* PRAGMA case_sensitive_like may replace it at any time */
+        rc = add_proxy(&end, "like", -1, SQLITE_DETERMINISTIC | SQLITE_INNOCUOUS);
     if (rc == BASE_OK)
         rc = list_functions(host, 0, &end);
 
