@@ -400,10 +400,14 @@ uint64_t lsmi_btree_get_current_prefix(const struct lsmi_btree_cursor *cursor)
 
 void lsmi_btree_prefetch(const struct lsmi_btree_cursor *cursor, unsigned count, bool reversed)
 {
-    /* In reverse, `at` wraps around after 0, which ends the loop too. */
-    for (unsigned at = cursor->at; cursor->leaf && at < cursor->leaf->count && count--;
-         at += reversed ? -1u : 1u) {
-        const uintptr_t item = (uintptr_t)node_items(cursor->leaf)[at];
+    if (!cursor->leaf)
+        return;
+
+    const unsigned from = !reversed ? cursor->at : cursor->at < count ? 0 : cursor->at + 1 - count;
+    const unsigned upto = reversed ? cursor->at + 1 : from + count, size = cursor->leaf->count;
+    struct lsmi_btree_item **items = node_items(cursor->leaf);
+    for (unsigned at = from, end = upto < size ? upto : size; at < end; at++) {
+        const uintptr_t item = (uintptr_t)items[at];
         __builtin_prefetch((const void *)item);
         __builtin_prefetch((const void *)(item + 64)); /* a row's first version follows its key */
     }

@@ -77,10 +77,14 @@ static void page_fill_forward(struct lsmi_mt_source *src, struct model_range ran
     else if (src->row_count != rows->count && lsmi_btree_seek(rows, last, &src->row_cursor))
         lsmi_btree_next(&src->row_cursor);
     src->page_more = false;
+
+    /* The rows lie in the order of their writes. A bounded slice may end after its first row. */
+    const bool prefetches = cap > 1 && (last.len || !range.hi.len);
+    if (prefetches && src->row_cursor.at)
+        lsmi_btree_prefetch(&src->row_cursor, cap, false);
+
     for (;;) {
-        /* The rows lie in the order of their writes. A slice may end after the first of them. */
-        if (cap > 1 && (last.len || !range.hi.len) &&
-            (src->page_count == 0 || src->row_cursor.at == 0))
+        if (src->row_cursor.at == 0 && prefetches)
             lsmi_btree_prefetch(&src->row_cursor, cap - src->page_count, false);
         struct lsmi_mt_row *row = (void *)lsmi_btree_get_current(&src->row_cursor);
         if (!row || (range.hi.len && base_slice_compare(lsmi_btree_key(&row->item), range.hi) > 0))
