@@ -69,8 +69,10 @@ static inline bool model_table_has_column_order(const struct model_table *table)
  * table's ID, so it does not apply to a restored table. */
 static inline bool model_table_is_dropping(const struct model_table *table)
 {
-    return base_slice_equal(model_options_get(&table->options.extensions, MODEL_SQL_DROPPING_KEY),
-                            base_slice(table->id.b, sizeof table->id.b));
+    const struct base_slice mark =
+        model_options_get(&table->options.extensions, MODEL_SQL_DROPPING_KEY);
+    struct base_uuid id;
+    return mark.len && base_uuid_parse(mark, &id) && base_uuid_equal(id, table->id);
 }
 
 /* An entry is text, so a list in it has items of the form LENGTH:TEXT. */

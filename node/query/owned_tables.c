@@ -350,11 +350,15 @@ static int analyze_mark(struct node_session *session, struct base_arena *arena,
     if (*nothing)
         return BASE_OK;
 
+    char *id = base_arena_zalloc(arena, 37);
+    if (id && request->is_dropping)
+        base_uuid_print(table->id, id);
+
     struct model_table *copy = node_begin_alter(arena, schema, table, change);
-    const struct base_slice id =
-        base_slice(table->id.b, request->is_dropping ? sizeof table->id : 0);
-    return copy && node_set_extension(arena, &copy->options.extensions,
-                                      BASE_SLICE_LIT(MODEL_SQL_DROPPING_KEY), id) == BASE_OK
+    return id && copy &&
+                   node_set_extension(arena, &copy->options.extensions,
+                                      BASE_SLICE_LIT(MODEL_SQL_DROPPING_KEY),
+                                      base_slice_str(id)) == BASE_OK
                ? BASE_OK
                : base_err_no_memory(err, NULL);
 }
