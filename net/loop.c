@@ -9,7 +9,8 @@
  *    wakes up.
  * 4. An iteration runs events, timers, tasks and hooks, in that order. A hook scheduled by another
  *    hook runs in the same iteration, for at most HOOK_ROUNDS_MAX rounds. Remaining hooks run in
- *    the next iteration, which polls the descriptors without sleeping.
+ *    the next iteration, which polls the descriptors without sleeping. So do those that a borrower
+ *    has deferred. A loan runs timers, tasks and hooks once before its first iteration.
  * 5. The runner is the thread in net_loop_run(). It may lend the loop, between two iterations, to a
  *    thread in net_loop_await(), which saves two context switches per wait. `holder` says who may
  *    run the loop, and `lock` orders each transfer.
