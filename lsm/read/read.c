@@ -417,7 +417,8 @@ static const struct model_read *skip_dead_ranges(struct lsmi_read *s, struct lsm
     if (tracker->collects_keys)
         tracker->ts_max = lsm_table_get_timestamp_bound(table);
 
-    /* The ranges, the watch and the bound belong to the pinned version only if that was still current. */
+    /* The ranges, the watch and the bound belong to the pinned version only if that was still
+     * current. */
     pthread_mutex_lock(&table->lock);
     const bool is_current = table->generation == generation;
     pthread_mutex_unlock(&table->lock);

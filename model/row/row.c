@@ -142,7 +142,7 @@ int model_cells_next_slow(struct model_cells *it, struct model_cell *cell)
     if (base_reader_left(in) == 0)
         return 0;
 
-    /* The cell is filled in place, because copying a struct that was just written in parts stalls. */
+    /* The cell is filled in place, because copying a struct just after writing it stalls. */
     cell->ts = it->row_ts;
     uint64_t delta;
     if (!base_get_varint(in, &delta) || delta > UINT32_MAX - it->column ||

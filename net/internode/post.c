@@ -14,9 +14,10 @@
  * 3. A reply is accepted only after its chunk's MAC has been verified, and only if its sender is
  *    the session's peer.
  * 4. A small POST travels on a duplex exchange if one is ready, and otherwise as an HTTP request of
- *    its own. Each pooled struct neti_post has one exchange, so a lane has as many as it needs. If the exchange breaks before the response begins, the same body is resent
- *    as such a request. The first copy may have been executed, so the requests are then never
- *    requeued or reported as undelivered. */
+ *    its own. Each pooled struct neti_post has one exchange, so a lane has as many as it needs. If
+ *    the exchange breaks before the response begins, the same body is resent as such a request. The
+ *    first copy may have been executed, so the requests are then never requeued or reported as
+ *    undelivered. */
 #include "base/log.h"
 #include "net/internode/internode_private.h"
 
