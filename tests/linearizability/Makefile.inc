@@ -14,4 +14,5 @@ EXTRA_DIST += \
 	tests/linearizability/models.go \
 	tests/linearizability/plant.go \
 	tests/linearizability/run \
-	tests/linearizability/nemesis
+	tests/linearizability/nemesis \
+	tests/linearizability/set_test.go

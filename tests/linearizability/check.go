@@ -58,6 +58,68 @@ func linearizable(model porcupine.Model) func([]Operation, string) string {
 	}
 }
 
+// grown checks a set to which each value is added once. Porcupine can take hours over the operations that a fault has
+// delayed, whereas here their order is known: the reads sort by size, and each insertion precedes the first read that
+// has its value. It remains to give each operation the earliest moment that this order allows.
+func grown(history []Operation, _ string) string {
+	var reads []porcupine.Operation
+	absent := map[string]porcupine.Operation{}
+	for _, each := range possible(history) {
+		if op := each.Input.(Operation); op.Read {
+			reads = append(reads, each)
+		} else if _, twice := absent[op.Value]; twice || op.Outcome == done && !op.Applied {
+			return fmt.Sprintf("not linearizable: %q was found before its insertion", op.Value)
+		} else {
+			absent[op.Value] = each
+		}
+	}
+	members := func(i int) []string { return reads[i].Input.(Operation).Found }
+	sort.Slice(reads, func(i, j int) bool {
+		if len(members(i)) != len(members(j)) {
+			return len(members(i)) < len(members(j))
+		}
+		return reads[i].Call < reads[j].Call
+	})
+
+	// place schedules operations that may have any order among themselves, but follow all earlier ones.
+	var now int64
+	place := func(group ...porcupine.Operation) bool {
+		start := now
+		for _, each := range group {
+			if each.Return < start {
+				return false
+			}
+			if each.Call > now {
+				now = each.Call
+			}
+		}
+		return true
+	}
+
+	present := map[string]bool{}
+	for i, read := range reads {
+		var added []porcupine.Operation
+		for _, value := range members(i) {
+			if write, ok := absent[value]; ok {
+				added, present[value] = append(added, write), true
+				delete(absent, value)
+			} else if !present[value] {
+				return fmt.Sprintf("not linearizable: %q was never inserted", value)
+			}
+		}
+		if len(present) != len(members(i)) || !place(added...) || !place(read) {
+			return fmt.Sprintf("not linearizable: the read at %d found %q", read.Call, members(i))
+		}
+	}
+
+	for value, write := range absent {
+		if write.Return < now {
+			return fmt.Sprintf("not linearizable: a read lacks %q, which was inserted earlier", value)
+		}
+	}
+	return ""
+}
+
 // counted checks that each read includes the increments acknowledged before it began, and at most those that had
 // begun when it ended.
 func counted(history []Operation, _ string) string {

@@ -33,7 +33,7 @@ var kinds = map[string]kind{
 		},
 		read:        selecting("SELECT v FROM members WHERE k = ?", gocql.Consistency(gocql.Serial)),
 		conditional: true,
-		check:       linearizable(setModel),
+		check:       grown,
 	},
 	"counter": {
 		table: "counter (k text PRIMARY KEY, v counter)",

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"sort"
 	"strings"
 
 	"github.com/anishathalye/porcupine"
@@ -31,25 +30,6 @@ var registerModel = porcupine.Model{
 			return holds, op.Value
 		}
 		return !holds && value == strings.Join(op.Found, " "), value
-	},
-	DescribeOperation: func(input, _ interface{}) string { return describe(input.(Operation)) },
-}
-
-// The state of a set is all of its members, in the order in which the partition returns them.
-var setModel = porcupine.Model{
-	Init: func() interface{} { return "" },
-	Step: func(state, input, _ interface{}) (bool, interface{}) {
-		members, op := strings.Fields(state.(string)), input.(Operation)
-		if op.Read {
-			return state == strings.Join(op.Found, " "), state
-		}
-		i := sort.SearchStrings(members, op.Value)
-		has := i < len(members) && members[i] == op.Value
-		if op.Outcome == done && !op.Applied {
-			return has, state
-		}
-		more := append(append(append([]string{}, members[:i]...), op.Value), members[i:]...)
-		return !has, strings.Join(more, " ")
 	},
 	DescribeOperation: func(input, _ interface{}) string { return describe(input.(Operation)) },
 }
