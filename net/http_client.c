@@ -18,9 +18,8 @@ struct net_http_client {
     CURLM *multi;
     struct net_timer timer;
     LIST_HEAD(, net_http_exchange) exchanges; /* in flight */
-    struct neti_transfer *unwatched; /* transfers whose socket is not watched as it must be */
-    struct net_hook fail_unwatched;
-    bool has_new_transfer; /* since neti_client_run_transfers() */
+    struct neti_transfer *unwatched;          /* transfers whose socket the loop could not watch */
+    bool has_new_transfer;                    /* since neti_client_run_transfers() */
 };
 
 /* The libcurl state of one call in flight. */
@@ -82,12 +81,6 @@ static void mark_unwatched(struct net_http_client *client, CURL *easy)
         transfer->next_unwatched = NULL;
         *link = transfer;
     }
-    net_loop_schedule_hook(client->loop, &client->fail_unwatched);
-}
-
-static void fail_unwatched(struct net_hook *hook)
-{
-    complete_finished_transfers(BASE_CONTAINER(hook, struct net_http_client, fail_unwatched));
 }
 
 /* libcurl's CURLMOPT_SOCKETFUNCTION. Starts, changes or stops watching a socket. It never returns
@@ -418,7 +411,6 @@ int net_http_client_new(struct net_loop *loop, struct net_http_client **out, str
     }
     client->loop = loop;
     client->timer.fired = on_timer;
-    client->fail_unwatched.run = fail_unwatched;
     curl_multi_setopt(client->multi, CURLMOPT_SOCKETFUNCTION, on_socket);
     curl_multi_setopt(client->multi, CURLMOPT_SOCKETDATA, client);
     curl_multi_setopt(client->multi, CURLMOPT_TIMERFUNCTION, on_set_timeout);
@@ -436,7 +428,6 @@ void net_http_client_free(struct net_http_client *client)
         exchange_free(LIST_FIRST(&client->exchanges));
     curl_multi_cleanup(client->multi);
     net_loop_disarm(client->loop, &client->timer);
-    net_loop_cancel_hook(client->loop, &client->fail_unwatched);
     free(client);
 }
 

@@ -280,7 +280,7 @@ static void on_duplex_done(struct neti_duplex_client *duplex, long status, CURLc
         finish_post(post, status, code, false);
 }
 
-/* Counts a use of the struct, and opens its duplex exchange once that is worth while. After a
+/* Counts a use of the struct, and opens its duplex exchange once that is worthwhile. After a
  * failure, it continues without one. */
 static void open_duplex_if_busy(struct neti_post *post, uint64_t now_ns)
 {

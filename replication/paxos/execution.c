@@ -219,13 +219,13 @@ static bool has_ageing_lease(const struct repli_txn *t)
 }
 
 /* Returns whether the partition has another proposer's unfinished value, and if so starts a
- * recovery round for it. Also notes whether the partition is contended. */
+ * recovery round for it. A contended partition also ends a series of commits. */
 static bool recover_if_unfinished(struct repli_txn *t, struct repli_round *r)
 {
     uint64_t done;
     struct repli_value value;
     const struct repli_vote *last = repli_round_find_accepted(r, &done);
-    t->is_contended |= last || r->ballot < done + CONTENDED_US;
+    t->is_in_series &= !last && r->ballot >= done + CONTENDED_US;
     if (!last || !repli_value_get(last->promise.value, &value) ||
         (!value.transaction.len && repli_round_is_met(t->repl, r, &r->serial, repli_vote_written)))
         return false;

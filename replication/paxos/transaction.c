@@ -104,7 +104,6 @@ void repli_txn_respond(struct repli_txn *t, int rc)
     t->client = NULL;
     client->outcome.rc = rc;
     client->outcome.write_type = REPL_WRITE_CAS;
-    client->is_in_series = t->is_unhurried;
     if (t->parts[0].round.placement)
         client->outcome.consistency = t->parts[0].round.serial.consistency;
     repli_count_write_result(t->repl, rc, &t->repl->stats.conditional_latency, t->started_ns);
@@ -245,7 +244,7 @@ static void on_majority_written(struct repl_write *write)
     if (h->responds)
         respond_committed(t, write->outcome.rc == BASE_OK);
 
-    bool is_lazy = t->is_unhurried;
+    bool is_lazy = t->is_in_series;
     for (size_t i = 0; is_lazy && i < t->part_count; i++)
         is_lazy = repli_contention_queue_allow_delay(h->repl, &t->parts[i].round);
     repli_sync_wait(h->repl, &h->sync, is_lazy ? REPLI_SYNC_LAZY : REPLI_SYNC_URGENT,
@@ -342,7 +341,9 @@ static void commit(struct repl *repl, struct repli_txn *t)
     leave_queues(t);
     unlist_transaction(repl, t);
 
-    t->is_unhurried = t->client && t->follows_commit && !t->is_contended;
+    t->is_in_series &= t->client != NULL;
+    if (t->client)
+        t->client->is_in_series = t->is_in_series;
     repl->paxos->series_until_ns = repli_now(repl) + SERIES_GAP_NS;
 
     t->busy++;
@@ -696,7 +697,7 @@ struct repli_txn *repli_txn_new(struct repl *repl, size_t capacity)
     }
 
     t->is_extended = repl_has_feature(repl, REPL_FEATURE_CHECKED_COMMITS);
-    t->follows_commit = repli_now(repl) < subsystem->series_until_ns;
+    t->is_in_series = repli_now(repl) < subsystem->series_until_ns;
     t->deadline.fired = on_deadline;
     t->retry_timer.fired = on_retry;
     t->split_timer.fired = on_split_timer;

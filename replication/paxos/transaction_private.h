@@ -83,9 +83,7 @@ struct repli_txn {
     unsigned busy;               /* send loops in progress; after the commit, a reference count */
 
     unsigned attempts;    /* begun for the client */
-    bool follows_commit;  /* it began right after a commit of this node */
-    bool is_contended;    /* one of its partitions has just had another transaction */
-    bool is_unhurried;    /* it has committed in a series, and is not contended */
+    bool is_in_series;    /* it began right after a commit, and no partition is contended */
     bool is_renewed;      /* the current attempt has renewed its promises */
     bool may_be_accepted; /* some acceptor may have accepted a part */
     bool is_final;        /* it has taken effect, or never will */

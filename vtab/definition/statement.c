@@ -124,7 +124,8 @@ int vtabi_check_visible(const struct vtabi_declared_column *column, struct base_
 {
     const struct model_column stored = {.name = column->name, .kind = MODEL_COLUMN_REGULAR};
     return !column->key_position && model_sql_is_hidden_column(&stored)
-               ? base_err_set(err, BASE_E_INVALID, "column name reserved for internal use: %.*s",
+               ? base_err_set(err, BASE_E_INVALID,
+                              "column name reserved for internal use: %.*s; choose another",
                               BASE_SLICE_ARG(column->name))
                : BASE_OK;
 }

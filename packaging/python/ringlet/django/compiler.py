@@ -207,7 +207,7 @@ class SQLInsertCompiler(compiler.SQLInsertCompiler):
                 except IntegrityError as error:
                     if not self._select(opts.pk_fields, *lookup):
                         raise
-                    raise Conflict("another client has inserted the row", alias=self.connection.alias) from error
+                    raise Conflict("another client has inserted the row; run the transaction again", alias=self.connection.alias) from error
 
     def _match_object(self, fields, obj):
         """Return an equality of each field with the value that the INSERT has for it, and their parameters."""
