@@ -45,6 +45,7 @@ include node/Makefile.inc
 include cassandra/Makefile.inc
 include auth/Makefile.inc
 include cdc/Makefile.inc
+include push/Makefile.inc
 include backup/Makefile.inc
 include admin/Makefile.inc
 include server/Makefile.inc

@@ -1,0 +1,5 @@
+# push/: sending a device's changes to a cluster
+noinst_LTLIBRARIES += libpush.la
+libpush_la_SOURCES = \
+	push/push.h \
+	push/target.h

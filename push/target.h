@@ -1,0 +1,53 @@
+/* The cluster to which a device pushes: the CQL port of Ringlet or of Apache Cassandra.
+ *
+ * A target connects when it is first used, stays connected between passes, and connects again after
+ * a failure. One thread may use it at a time. Its functions block for at most the request timeout
+ * of each request. */
+#ifndef PUSH_TARGET_H
+#define PUSH_TARGET_H
+
+#include "base/bytes.h"
+#include "base/err.h"
+
+struct model_table;
+struct node_session;
+struct push_target;
+
+/* Returns the target's address and user for messages, without a password. */
+const char *push_target_describe(const struct push_target *target);
+
+/* What a target has reported at the start of a pass. */
+struct push_contact {
+    /* The cluster's clock, in microseconds since 1970. It was read before push_target_begin()
+     * returned, and at most one round trip earlier. */
+    int64_t now_us;
+    /* The ID that the cluster has assigned to its table. It differs after DROP and CREATE, and in
+     * another cluster. */
+    struct base_uuid table_id;
+};
+
+/* Prepares to send the rows of the device's `table` to the target's table `name`, which it creates
+ * if that is missing and `may_create` is set. `table` must stay valid until the next call. With an
+ * open connection and an unchanged schema, it transfers a few hundred bytes.
+ *
+ * Returns the errors of connecting and logging in, NOTFOUND, UNAUTHORIZED, and INVALID if the
+ * tables do not match or the target's table cannot receive pushed rows. */
+BASE_MUST int push_target_begin(struct push_target *target, const struct model_table *table,
+                                struct base_slice name, bool may_create, struct push_contact *out,
+                                struct base_err *err);
+
+/* Writes `count` encoded mutations of the table of push_target_begin(). They have the device's
+ * column IDs, rows and static rows, but no partition or range deletions. They are in any order, and
+ * may repeat a row. Cells of columns that `table` no longer has are omitted. Their timestamps are
+ * final, and their expiry times are those of the cluster's clock. Data that has expired by the time
+ * it is sent still hides older data. Repeating a call has no further effect.
+ *
+ * OK means that all were acknowledged at the target's consistency level. After an error, any of
+ * them may have been applied. *is_row_fault is set if the cause is in the rows: a constraint, a
+ * guardrail, a limit on their size, or a partition that the role may not write. A part of the
+ * mutations may then succeed. It is not set for errors of login, permission, schema, availability
+ * or the clock, which all rows would meet. */
+BASE_MUST int push_target_send(struct push_target *target, struct base_slice mutations,
+                               size_t count, bool *is_row_fault, struct base_err *err);
+
+#endif
