@@ -217,6 +217,14 @@ int auth_authorize(const struct auth_principal *principal, enum cql_permission p
     return authorize(principal, permission, resource, NULL, err);
 }
 
+int auth_authorize_write(const struct auth_principal *principal, const struct model_table *table,
+                         struct base_slice pkey, struct base_err *err)
+{
+    const struct cql_resource resource = cql_resource_of_table(table);
+    (void)pkey;
+    return auth_authorize(principal, CQL_PERMISSION_MODIFY, &resource, err);
+}
+
 int authi_deny_role_statement(const struct auth_principal *principal, struct base_err *err)
 {
     return base_err_set(
