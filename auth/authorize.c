@@ -217,14 +217,6 @@ int auth_authorize(const struct auth_principal *principal, enum cql_permission p
     return authorize(principal, permission, resource, NULL, err);
 }
 
-int auth_authorize_write(const struct auth_principal *principal, const struct model_table *table,
-                         struct base_slice pkey, struct base_err *err)
-{
-    const struct cql_resource resource = cql_resource_of_table(table);
-    (void)pkey;
-    return auth_authorize(principal, CQL_PERMISSION_MODIFY, &resource, err);
-}
-
 int authi_deny_role_statement(const struct auth_principal *principal, struct base_err *err)
 {
     return base_err_set(
@@ -239,6 +231,50 @@ int authi_require_superuser(const struct auth_principal *principal, const char *
     return auth_principal_get_rights(principal) == AUTH_RIGHTS_ORDINARY
                ? base_err_set(err, BASE_E_UNAUTHORIZED, "%s", denial)
                : auth_principal_check(principal, AUTH_RIGHTS_SUPERUSER, err);
+}
+
+/* Writes. */
+
+static bool has_permission(const struct auth_principal *principal, unsigned permission,
+                           const struct cql_resource *resource)
+{
+    const enum auth_rights rights = auth_principal_get_rights(principal);
+    return rights == AUTH_RIGHTS_SUPERUSER ||
+           (rights != AUTH_RIGHTS_NONE &&
+            decide(principal, (enum cql_permission)permission, resource) == VERDICT_ALLOWED);
+}
+
+/* Checks a requirement that a limited permission on r->written can meet too. */
+static int authorize_write(const struct auth_principal *principal, const struct cql_requirement *r,
+                           struct base_err *err)
+{
+    if (has_permission(principal, r->permission, &r->resource))
+        return BASE_OK;
+
+    const struct model_table *table = r->written;
+    const struct cql_resource resource = cql_resource_of_table(table);
+    const struct model_column *limit = NULL;
+    for (size_t i = 0; i < table->partition_key_count; i++) {
+        const unsigned permission = cql_permission_of_column(table, &table->columns[i]);
+        if (!permission || !has_permission(principal, permission, &resource))
+            continue;
+
+        limit = &table->columns[i];
+        const int rc = r->pkey.len ? cql_check_partition_owner(table, limit, r->pkey,
+                                                               base_slice_str(principal->role))
+                                   : BASE_OK;
+        if (rc != BASE_E_UNAUTHORIZED)
+            return rc == BASE_OK ? rc : base_err_no_memory(err, NULL);
+    }
+
+    char text[CQL_RESOURCE_TEXT_SIZE];
+    return limit
+               ? base_err_set(err, BASE_E_UNAUTHORIZED,
+                              "User %s has no MODIFY permission on this partition of %s, but only "
+                              "on those whose %.*s is %s",
+                              principal->role, cql_resource_format(&resource, text),
+                              BASE_SLICE_ARG(limit->name), principal->role)
+               : authorize(principal, r->permission, &r->resource, r, err);
 }
 
 /* Statements. */
@@ -258,6 +294,8 @@ static int check_requirement(void *ctx, const struct cql_requirement *r, struct 
         return auth_principal_check(principal, AUTH_RIGHTS_ORDINARY, err);
     if (r->kind == CQL_REQUIRES_SUPERUSER)
         return authi_require_superuser(principal, r->denial, err);
+    if (r->written)
+        return authorize_write(principal, r, err);
     if (r->resource.kind != CQL_RESOURCE_ROLE)
         return authorize(principal, r->permission, &r->resource, r, err);
     struct cql_resource resource = r->resource;
@@ -266,6 +304,13 @@ static int check_requirement(void *ctx, const struct cql_requirement *r, struct 
     if (role || !checker->roles)
         resource.id = role ? role->id : unread_id;
     return authorize(principal, r->permission, &resource, r, err);
+}
+
+int auth_authorize_write(const struct auth_principal *principal, const struct model_table *table,
+                         struct base_slice pkey, struct base_err *err)
+{
+    struct checker checker = {principal, NULL};
+    return cql_check_write_requirements(table, pkey, check_requirement, &checker, err);
 }
 
 /* Roles that a statement names are compared by name alone here. Its executor reads their IDs and

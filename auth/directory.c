@@ -144,6 +144,16 @@ const struct authi_stored_role *authi_grant_find_holder(const struct authi_direc
     return grant->is_bound && role && is_id(grant->role_id, role->id) ? role : NULL;
 }
 
+bool authi_grant_covers(const struct authi_stored_grant *grant, struct cql_resource resource,
+                        bool includes_parents)
+{
+    while (resource.kind != grant->resource.kind)
+        if (!includes_parents || !cql_resource_move_to_parent(&resource))
+            return false;
+    return base_slice_equal(grant->resource.keyspace, resource.keyspace) &&
+           base_slice_equal(grant->resource.name, resource.name);
+}
+
 enum authi_grant_state authi_grant_get_state(const struct authi_directory *directory,
                                              const struct authi_stored_grant *grant,
                                              const struct model_schema *schema)

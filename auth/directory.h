@@ -69,6 +69,10 @@ bool authi_resource_needs_id(const struct cql_resource *resource);
 /* Returns the role that holds `grant`, or NULL if the directory does not have that very role. */
 const struct authi_stored_role *authi_grant_find_holder(const struct authi_directory *directory,
                                                         const struct authi_stored_grant *grant);
+/* Returns true if `grant` is on `resource` or, with `includes_parents`, on one of its parents. Only
+ * names are compared. */
+bool authi_grant_covers(const struct authi_stored_grant *grant, struct cql_resource resource,
+                        bool includes_parents);
 enum authi_grant_state {
     AUTHI_GRANT_LIVE,
     AUTHI_GRANT_STALE, /* its role or resource has been dropped, or it is not bound */

@@ -51,7 +51,8 @@ struct grant_op {
     struct authi_directory_read read;
     struct nodei_query query;
     bool is_last_write;
-    unsigned unchanged; /* permissions that were already granted, or are revoked but not held */
+    unsigned unchanged;     /* permissions that were already granted, or are revoked but not held */
+    struct base_err bypass; /* the warning of a limited GRANT that has no effect on some role */
     struct nodei_change change;
     struct model_change change_spec;
     struct model_keyspace keyspace;
@@ -137,6 +138,8 @@ static enum cql_progress finish_op(struct grant_op *op, int rc)
         admin->outcome = op->outcome;
         if (rc == BASE_OK && op->unchanged)
             warn_of_unchanged(op);
+        if (rc == BASE_OK && op->bypass.text[0])
+            warn(admin, "%s", op->bypass.text);
         if (rc == BASE_OK && (op->kind == CQL_REVOKE || op->kind == CQL_REVOKE_ROLE))
             authi_warn_of_isolated_dc(op->node, admin);
     } else if (rc != BASE_OK) {
@@ -361,12 +364,24 @@ static enum cql_progress write_grant(struct grant_op *op, const struct authi_sto
     const struct authi_directory *directory = &op->read.directory;
     const struct authi_stored_grant absent = {.role = grantee->name,
                                               .resource_name = base_slice_str(op->resource_name)};
-    const struct authi_stored_grant *old = directory->grant_count ? directory->grants : &absent;
+    const struct authi_stored_grant *old = &absent;
+    for (size_t i = 0; i < directory->grant_count; i++)
+        if (base_slice_equal(directory->grants[i].role, absent.role) &&
+            base_slice_equal(directory->grants[i].resource_name, absent.resource_name))
+            old = &directory->grants[i];
+
     const enum authi_grant_state state = authi_grant_get_state(directory, old, op->schema);
     const unsigned held = state == AUTHI_GRANT_LIVE ? old->permissions : 0;
     if (state == AUTHI_GRANT_AHEAD)
         return fail(op, BASE_E_OVERLOADED, "the schema of this node is out of date; try again");
     op->unchanged = op->permissions & (op->kind == CQL_GRANT ? held : ~held);
+    if (op->kind == CQL_REVOKE && op->permissions & CQL_PERMISSION_MODIFY) {
+        /* This also revokes the limited forms of MODIFY. */
+        op->permissions |= CQL_PERMISSIONS_LIMITED;
+        op->unchanged &= ~(CQL_PERMISSIONS_LIMITED |
+                           (held & CQL_PERMISSIONS_LIMITED ? CQL_PERMISSION_MODIFY : 0u));
+    }
+
     op->is_last_write = true;
     if (op->kind == CQL_GRANT)
         return update_grant(
@@ -377,11 +392,66 @@ static enum cql_progress write_grant(struct grant_op *op, const struct authi_sto
     return await_write(op, authi_grant_start_delete(&op->query, op->node, old));
 }
 
+/* Grants add up, so a limited permission does not restrain a role that has wider ones, as the
+ * creator of the table does. Sets op->bypass if the grantee, a role that it inherits or one of its
+ * members has such a permission. The directory must have all roles and grants. */
+static void find_bypass(struct grant_op *op)
+{
+    const unsigned wider = CQL_PERMISSION_MODIFY | CQL_PERMISSION_ALTER | CQL_PERMISSION_DROP;
+    struct authi_directory *directory = &op->read.directory;
+    char text[CQL_RESOURCE_TEXT_SIZE];
+    base_err_clear(&op->bypass);
+
+    for (size_t i = 0; i < directory->grant_count; i++) {
+        const struct authi_stored_grant *grant = &directory->grants[i];
+        if (!(grant->permissions & wider) || !authi_grant_covers(grant, op->resource, true) ||
+            authi_grant_get_state(directory, grant, op->schema) != AUTHI_GRANT_LIVE)
+            continue;
+
+        (void)authi_directory_mark(directory, grant->role);
+        const bool is_member = authi_directory_get_level(directory, op->grantee) > 0;
+        (void)authi_directory_mark(directory, op->grantee);
+        if (is_member || authi_directory_get_level(directory, grant->role)) {
+            (void)base_err_set(
+                &op->bypass, BASE_E_INVALID,
+                "Role '%.*s' is not limited to its own partitions, because it has "
+                "MODIFY, ALTER or DROP on %s; revoke those and repeat this statement",
+                BASE_SLICE_ARG(grant->role), cql_resource_format(&grant->resource, text));
+            return;
+        }
+    }
+}
+
+/* Sets op->permissions to the limited permission that the WHERE clause of the statement names. */
+static int resolve_limit(struct grant_op *op, struct base_slice name)
+{
+    const struct model_table *table = model_schema_table_by_id(op->schema, op->resource.id);
+    const struct model_column *column = table ? model_table_column(table, name) : NULL;
+    op->permissions = column ? cql_permission_of_column(table, column) : 0;
+    if (!op->permissions)
+        return base_err_set(&op->err, BASE_E_INVALID,
+                            "cannot limit MODIFY by %.*s: name a column of type text, ascii, uuid, "
+                            "timeuuid, tinyint, smallint, int or bigint in the partition key of a "
+                            "table, which may have at most %d columns",
+                            BASE_SLICE_ARG(name), CQL_LIMITED_KEY_COLUMNS_MAX);
+
+    /* The warning reveals the permissions of other roles. */
+    const struct cql_resource all_roles = {.kind = CQL_RESOURCE_ALL_ROLES};
+    if (op->kind == CQL_GRANT &&
+        auth_authorize(op->client->principal, CQL_PERMISSION_DESCRIBE, &all_roles, NULL) == BASE_OK)
+        find_bypass(op);
+    return BASE_OK;
+}
+
 /* `role` is the role that the resource names, if any. */
 static enum cql_progress change_permissions(struct grant_op *op,
                                             const struct authi_stored_role *grantee,
                                             const struct authi_stored_role *role)
 {
+    const struct cql_name_item *limit = op->is_automatic ? NULL : op->admin->statement->names;
+    if (limit && resolve_limit(op, limit->name) != BASE_OK)
+        return finish_op(op, BASE_E_INVALID);
+
     if (op->kind == CQL_REVOKE)
         return write_grant(op, grantee);
     if (cql_keyspace_is_system(op->resource.keyspace) &&
@@ -524,6 +594,10 @@ enum cql_progress authi_grants_change(struct nodei_client *client, struct cql_ad
         return CQL_DONE;
     }
     op->permissions = statement->role.permissions;
+    if (statement->names && op->kind == CQL_GRANT) { /* find_bypass() needs all roles and grants. */
+        op->read.name_count = 0;
+        op->read.resource = NULL;
+    }
     op->own_role_wait.done = on_own_role_read;
     return authi_principal_refresh(client->principal, &op->own_role_wait) == CQL_PENDING
                ? mark_pending(op)

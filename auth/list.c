@@ -5,6 +5,7 @@
 
 #include "auth/auth_private.h"
 #include "cql/auth/requirements.h"
+#include "cql/cql.h"
 #include "cql/wire/wire.h"
 #include "model/type/type.h"
 #include "node/client.h"
@@ -154,15 +155,24 @@ static int compare_grants(const void *a, const void *b)
     return order ? order : base_slice_compare(x->resource_name, y->resource_name);
 }
 
-/* Returns true if `granted` is `resource` or, with `includes_parents`, one of its parents. */
-static bool covers(const struct cql_resource *granted, struct cql_resource resource,
-                   bool includes_parents)
+/* Appends one row for each limited permission of `grant`. `cells` has the first three values. */
+static int put_limited_permissions(struct cql_admin *admin, const struct model_schema *schema,
+                                   const struct authi_stored_grant *grant, struct base_slice *cells)
 {
-    while (resource.kind != granted->kind)
-        if (!includes_parents || !cql_resource_move_to_parent(&resource))
-            return false;
-    return base_slice_equal(granted->keyspace, resource.keyspace) &&
-           base_slice_equal(granted->name, resource.name);
+    const struct model_table *table = model_schema_table_by_id(schema, grant->resource.id);
+    for (size_t i = 0; table && i < table->partition_key_count; i++) {
+        if (!(grant->permissions & cql_permission_of_column(table, &table->columns[i])))
+            continue;
+
+        struct base_buf text;
+        base_buf_init_in_arena(&text, admin->arena, SIZE_MAX);
+        BASE_TRY(base_buf_printf(&text, "MODIFY WHERE "));
+        BASE_TRY(cql_put_identifier(table->columns[i].name, &text));
+        BASE_TRY(base_buf_printf(&text, " = CURRENT_ROLE"));
+        cells[3] = base_buf_view(&text);
+        BASE_TRY(put_row(admin->result, cells));
+    }
+    return BASE_OK;
 }
 
 /* Appends the permissions that the statement selects. `resource` is NULL without an ON clause. */
@@ -182,7 +192,7 @@ static int put_permissions(struct list *list, const struct model_schema *schema,
         const struct authi_stored_grant *grant = &directory->grants[i];
         if (authi_grant_get_state(directory, grant, schema) != AUTHI_GRANT_LIVE ||
             (def->of.data && !authi_directory_get_level(directory, grant->role)) ||
-            (resource && !covers(&grant->resource, *resource, def->list_recursive)))
+            (resource && !authi_grant_covers(grant, *resource, def->list_recursive)))
             continue;
         struct base_slice cells[] = {grant->role,
                                      grant->role,
@@ -193,6 +203,8 @@ static int put_permissions(struct list *list, const struct model_schema *schema,
             if (grant->permissions & def->permissions & bit)
                 rc = put_row(result, cells);
         }
+        if (rc == BASE_OK && def->permissions & CQL_PERMISSION_MODIFY)
+            rc = put_limited_permissions(list->admin, schema, grant, cells);
     }
     if (!result->row_count) { /* As in Cassandra, no match gives no result set. */
         result->kind = CQL_RESULT_VOID;

@@ -364,7 +364,7 @@ static int write_role(struct auth_restore *r, const struct row *role)
 /* Warnings. */
 
 /* Appends the words of a GRANT of permissions that precede TO. */
-static int put_permissions(const struct cql_value *set, const struct cql_resource *resource,
+static int put_permissions(const char *permissions, const struct cql_resource *resource,
                            struct base_buf *out)
 {
     static const char *const kinds[] = {[CQL_RESOURCE_ALL_KEYSPACES] = "ALL KEYSPACES",
@@ -373,16 +373,7 @@ static int put_permissions(const struct cql_value *set, const struct cql_resourc
                                         [CQL_RESOURCE_TABLE] = "TABLE ",
                                         [CQL_RESOURCE_ALL_ROLES] = "ALL ROLES",
                                         [CQL_RESOURCE_ROLE] = "ROLE "};
-    struct base_reader in = open_set(set);
-    const char *separator = "";
-    for (struct cql_value name; (name = take_value(&in)).state == CQL_VALUE_SET;) {
-        const unsigned permission = cql_permission_find(name.bytes);
-        if (permission) {
-            base_buf_addf(out, "%s%s", separator, cql_permission_get_name(permission));
-            separator = ", ";
-        }
-    }
-    base_buf_addf(out, " ON %s", kinds[resource->kind]);
+    base_buf_addf(out, "%s ON %s", permissions, kinds[resource->kind]);
     if (resource->keyspace.len)
         base_buf_record(out, cql_put_identifier(resource->keyspace, out));
     if (resource->kind == CQL_RESOURCE_TABLE)
@@ -393,9 +384,9 @@ static int put_permissions(const struct cql_value *set, const struct cql_resourc
 }
 
 /* Warns that `holder` does not get `permissions` on `resource`, or if they are NULL, the membership
- * in that role. `exists` is false if the reason is that the target lacks the resource. */
+ * in that role. `limit` is the column of a limited permission, or NULL. `exists` is false if the reason is that the target lacks the resource. */
 static int warn_of_omission(struct auth_restore *r, const struct row *holder,
-                            const struct cql_value *permissions,
+                            const char *permissions, const struct model_column *limit,
                             const struct cql_resource *resource, bool exists)
 {
     const struct cql_resource role = {.kind = CQL_RESOURCE_ROLE,
@@ -413,12 +404,42 @@ static int warn_of_omission(struct auth_restore *r, const struct row *holder,
     if (rc == BASE_OK)
         rc = permissions ? put_permissions(permissions, resource, &text)
                          : cql_put_identifier(resource->name, &text);
-    if (rc == BASE_OK && (rc = base_buf_printf(&text, " TO ")) == BASE_OK &&
-        (rc = cql_put_identifier(role.name, &text)) == BASE_OK &&
-        (rc = base_buf_put(&text, "", 1)) == BASE_OK)
+    if (rc == BASE_OK && (rc = base_buf_printf(&text, " TO ")) == BASE_OK)
+        rc = cql_put_identifier(role.name, &text);
+    if (rc == BASE_OK && limit && (rc = base_buf_printf(&text, " WHERE ")) == BASE_OK &&
+        (rc = cql_put_identifier(limit->name, &text)) == BASE_OK)
+        rc = base_buf_printf(&text, " = CURRENT_ROLE");
+    if (rc == BASE_OK && (rc = base_buf_put(&text, "", 1)) == BASE_OK)
         r->selection->target->warn(r->selection->target->ctx, (const char *)text.data);
     base_buf_fini(&text);
     return rc == BASE_OK ? rc : base_err_no_memory(r->err, "restore roles");
+}
+
+/* Warns that the backup's `grant` is not restored. Each limited permission needs its own GRANT. */
+static int warn_of_grant(struct auth_restore *r, const struct row *holder, const struct row *grant,
+                         const struct cql_resource *resource, bool exists)
+{
+    struct base_uuid id = {{0}};
+    if (grant->values[RESOURCE_ID_AT].bytes.len == sizeof id.b)
+        memcpy(id.b, grant->values[RESOURCE_ID_AT].bytes.data, sizeof id.b);
+    const struct model_table *table = model_schema_table_by_id(r->selection->backup->schema, id);
+
+    char names[128] = "";
+    size_t len = 0;
+    unsigned all = 0;
+    struct base_reader in = open_set(&grant->values[PERMISSIONS_AT]);
+    for (struct cql_value name; (name = take_value(&in)).state == CQL_VALUE_SET;) {
+        const unsigned permission = cql_permission_find(name.bytes);
+        if (permission & CQL_PERMISSIONS_ALL & ~all)
+            len += (size_t)snprintf(names + len, sizeof names - len, "%s%s", len ? ", " : "",
+                                    cql_permission_get_name(permission));
+        all |= permission;
+    }
+
+    for (size_t i = 0; table && i < table->partition_key_count; i++)
+        if (all & cql_permission_of_column(table, &table->columns[i]))
+            BASE_TRY(warn_of_omission(r, holder, "MODIFY", &table->columns[i], resource, exists));
+    return len ? warn_of_omission(r, holder, names, NULL, resource, exists) : BASE_OK;
 }
 
 /* Warns of the memberships of `member` that have no effect, because a role is displaced. */
@@ -430,7 +451,7 @@ static int warn_of_memberships(struct auth_restore *r, const struct row *member)
         const struct cql_resource resource = {.kind = CQL_RESOURCE_ROLE, .name = name.bytes};
         if (role && set_contains(&member->values[MEMBER_OF_IDS_AT], &role->values[ID_AT]) &&
             (is_displaced(r, member) || (is_written(r, member) && is_displaced(r, role))))
-            BASE_TRY(warn_of_omission(r, member, NULL, &resource, true));
+            BASE_TRY(warn_of_omission(r, member, NULL, NULL, &resource, true));
     }
     return BASE_OK;
 }
@@ -574,7 +595,7 @@ static int warn_unless_held(struct auth_restore *r, const struct row *holder,
             is_equal(&found[i].values[ROLE_ID_AT], &grant->values[ROLE_ID_AT]) &&
             is_equal(&found[i].values[PERMISSIONS_AT], &grant->values[PERMISSIONS_AT]))
             return BASE_OK;
-    return warn_of_omission(r, holder, &grant->values[PERMISSIONS_AT], resource, true);
+    return warn_of_grant(r, holder, grant, resource, true);
 }
 
 /* Writes `grant` and adds it to r->written_grants, of which only the keys remain valid. */
@@ -604,13 +625,13 @@ static int restore_grant(struct auth_restore *r, struct row grant)
         return BASE_OK;
     if (is_displaced(r, holder) ||
         (resource.kind == CQL_RESOURCE_ROLE && is_displaced(r, find_role(r, resource.name))))
-        return warn_of_omission(r, holder, &values[PERMISSIONS_AT], &resource, true);
+        return warn_of_grant(r, holder, &grant, &resource, true);
     if (!is_in_schema(&resource))
         return write_grant(r, &grant, 0);
     const int rc =
         auth_identify_resource(r->session, &resource, fate == FATE_CREATED, &epoch, r->err);
     if (rc == BASE_E_NOTFOUND)
-        return warn_of_omission(r, holder, &values[PERMISSIONS_AT], &resource, false);
+        return warn_of_grant(r, holder, &grant, &resource, false);
     if (rc != BASE_OK)
         return rc;
     if (base_arena_copy(&r->arena, base_slice_str(cql_resource_encode(&resource, name)),

@@ -4,29 +4,74 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "model/type/key.h"
+
 #define LIT(text) BASE_SLICE_LIT(text)
 
 /* Permissions. */
 
-static const char *const permission_names[CQL_PERMISSION_COUNT] = {
-    "CREATE",    "ALTER",    "DROP",    "SELECT", "MODIFY",
-    "AUTHORIZE", "DESCRIBE", "EXECUTE", "UNMASK", "SELECT_MASKED"};
+#define LIMITED(n) "MODIFY WHERE KEY " #n " = CURRENT_ROLE"
+static const char *const permission_names[CQL_PERMISSION_COUNT + CQL_LIMITED_KEY_COLUMNS_MAX] = {
+    "CREATE",   "ALTER",    "DROP",     "SELECT",        "MODIFY",   "AUTHORIZE",
+    "DESCRIBE", "EXECUTE",  "UNMASK",   "SELECT_MASKED", LIMITED(1), LIMITED(2),
+    LIMITED(3), LIMITED(4), LIMITED(5), LIMITED(6),      LIMITED(7), LIMITED(8)};
 
 const char *cql_permission_get_name(enum cql_permission permission)
 {
     unsigned bit = 0;
-    while (bit < CQL_PERMISSION_COUNT && permission != 1u << bit)
+    while (bit < BASE_COUNT(permission_names) && permission != 1u << bit)
         bit++;
-    BASE_ASSERT(bit < CQL_PERMISSION_COUNT);
+    BASE_ASSERT(bit < BASE_COUNT(permission_names));
     return permission_names[bit];
 }
 
 unsigned cql_permission_find(struct base_slice name)
 {
-    for (unsigned bit = 0; bit < CQL_PERMISSION_COUNT; bit++)
+    for (unsigned bit = 0; bit < BASE_COUNT(permission_names); bit++)
         if (base_slice_equal_nocase(name, base_slice_str(permission_names[bit])))
             return 1u << bit;
     return 0;
+}
+
+/* Limited permissions. */
+
+unsigned cql_permission_of_column(const struct model_table *table,
+                                  const struct model_column *column)
+{
+    const enum model_type_kind kind = column->type->kind;
+    const bool can_be_name = kind == MODEL_TYPE_TEXT || kind == MODEL_TYPE_ASCII ||
+                             kind == MODEL_TYPE_UUID || kind == MODEL_TYPE_TIMEUUID ||
+                             kind == MODEL_TYPE_TINYINT || kind == MODEL_TYPE_SMALLINT ||
+                             kind == MODEL_TYPE_INT || kind == MODEL_TYPE_BIGINT;
+    return can_be_name && column->kind == MODEL_COLUMN_PARTITION_KEY && !table->view &&
+                   table->partition_key_count <= CQL_LIMITED_KEY_COLUMNS_MAX
+               ? 1u << (CQL_PERMISSION_COUNT + column->position)
+               : 0;
+}
+
+int cql_check_partition_owner(const struct model_table *table, const struct model_column *column,
+                              struct base_slice pkey, struct base_slice role)
+{
+    BASE_ASSERT(cql_permission_of_column(table, column));
+    struct base_slice values[CQL_LIMITED_KEY_COLUMNS_MAX];
+    struct base_buf key, text;
+    base_buf_init(&key, MODEL_PKEY_LEN_MAX);
+    base_buf_init(&text, MODEL_PKEY_LEN_MAX);
+
+    int rc = model_pkey_decode(pkey, &key, NULL);
+    if (rc == BASE_OK)
+        rc = model_pk_split(base_buf_view(&key), values, table->partition_key_count, NULL);
+    if (rc == BASE_OK)
+        rc = model_value_validate(column->type, values[column->position], NULL);
+    if (rc == BASE_OK)
+        rc = model_value_to_text(column->type, values[column->position], &text, NULL);
+
+    /* An empty value has no name, although its text is not empty for some types. */
+    const bool is_owner = rc == BASE_OK && values[column->position].len &&
+                          base_slice_equal(base_buf_view(&text), role);
+    base_buf_fini(&key);
+    base_buf_fini(&text);
+    return is_owner ? BASE_OK : rc == BASE_E_NOMEM ? rc : BASE_E_UNAUTHORIZED;
 }
 
 /* Resources. */

@@ -94,19 +94,64 @@ bool cqli_get_selected_trace(const struct cql_exec *exec, struct base_uuid *sess
     return true;
 }
 
+/* A table with views is read and its views are written. A limited permission needs no more, because
+ * the key of a view includes the table's, and SELECT would reveal the partitions of others. */
+int cql_check_write_requirements(const struct model_table *table, struct base_slice pkey,
+                                 cql_requirement_fn *check, void *ctx, struct base_err *err)
+{
+    struct cql_requirement requirement = {.kind = CQL_REQUIRES_PERMISSION,
+                                          .permission = CQL_PERMISSION_MODIFY,
+                                          .resource = cql_resource_of_table(table),
+                                          .written = table,
+                                          .pkey = pkey};
+    BASE_TRY(check(ctx, &requirement, err));
+    requirement.permission = CQL_PERMISSION_SELECT;
+    if (table->view_count)
+        BASE_TRY(check(ctx, &requirement, err));
+
+    requirement.permission = CQL_PERMISSION_MODIFY;
+    for (size_t i = 0; i < table->view_count; i++) {
+        requirement.resource = cql_resource_of_table(table->views[i]);
+        BASE_TRY(check(ctx, &requirement, err));
+    }
+    return BASE_OK;
+}
+
+/* The `authorize` port takes a prepared statement, so a partition is passed to it as one. Its
+ * `statement` is `partition_write`. */
+struct partition_request {
+    struct cql_prepared prepared;
+    struct base_slice pkey;
+};
+static const struct cql_statement partition_write = {.kind = CQL_UPDATE};
+
+int cqli_authorize_partition(struct cql_exec *exec, const struct model_table *table,
+                             struct base_slice pkey)
+{
+    struct cql_ports *ports = (exec->enclosing ? exec->enclosing : exec)->ports;
+    const struct partition_request request = {
+        {.kind = CQL_UPDATE, .statement = &partition_write, .table = table}, pkey};
+    BASE_ASSERT(pkey.len);
+    return ports->ops->authorize
+               ? ports->ops->authorize(ports, &request.prepared, exec->keyspace, &exec->err)
+               : BASE_OK;
+}
+
 /* A condition reveals the row, and so does a sum with a stored value, because it fails for some
- * values and not for others. A table with views is read and its views are written. */
+ * values and not for others. */
 static int require_write(const struct request *r, const struct cql_prepared *p,
                          enum cql_permission permission)
 {
     const struct cql_modify *m = &p->statement->modify;
     const struct model_table *table = p->table;
-    BASE_TRY(require(r, permission, cql_resource_of_table(table)));
-    const bool reads = m->if_exists || m->if_not_exists || m->conditions || p->computes_from_row;
-    if (reads || table->view_count)
+    (void)permission;
+    if (p->statement == &partition_write)
+        return cql_check_write_requirements(table, ((const struct partition_request *)p)->pkey,
+                                            r->check, r->ctx, r->err);
+
+    BASE_TRY(cql_check_write_requirements(table, (struct base_slice){0}, r->check, r->ctx, r->err));
+    if (m->if_exists || m->if_not_exists || m->conditions || p->computes_from_row)
         BASE_TRY(require(r, CQL_PERMISSION_SELECT, cql_resource_of_table(table)));
-    for (size_t i = 0; i < table->view_count; i++)
-        BASE_TRY(require(r, permission, cql_resource_of_table(table->views[i])));
     return table->has_masks ? require_for_masks(r, p, table) : BASE_OK;
 }
 
@@ -368,9 +413,9 @@ static const struct {
     enum cql_permission permission;
 } rules[CQL_STATEMENT_KIND_COUNT] = {
     [CQL_SELECT] = {require_read, CQL_PERMISSION_SELECT},
-    [CQL_INSERT] = {require_write, CQL_PERMISSION_MODIFY},
-    [CQL_UPDATE] = {require_write, CQL_PERMISSION_MODIFY},
-    [CQL_DELETE] = {require_write, CQL_PERMISSION_MODIFY},
+    [CQL_INSERT] = {.rule = require_write},
+    [CQL_UPDATE] = {.rule = require_write},
+    [CQL_DELETE] = {.rule = require_write},
     [CQL_BATCH] = {.rule = require_parts},
     [CQL_TRANSACTION] = {.rule = require_parts},
     [CQL_TRUNCATE] = {require_on_table, CQL_PERMISSION_MODIFY},

@@ -21,6 +21,10 @@ struct cql_requirement {
     /* Cassandra words the denial as a lack of "sufficient privileges". */
     bool is_about_roles;
     const char *denial; /* the message of a denial, or NULL for the usual one */
+    /* If not NULL, a limited permission (permission.h) on this table also meets the requirement. It
+     * must cover the encoded partition key `pkey`, unless that is empty. */
+    const struct model_table *written;
+    struct base_slice pkey;
 };
 
 /* Returns OK if the client meets `requirement`, and otherwise UNAUTHORIZED. */
@@ -34,6 +38,18 @@ typedef int cql_requirement_fn(void *ctx, const struct cql_requirement *requirem
 BASE_MUST int cql_check_requirements(const struct cql_prepared *prepared,
                                      struct base_slice keyspace, cql_requirement_fn *check,
                                      void *ctx, struct base_err *err);
+
+/* Like cql_check_requirements(), for an unconditional write to the partition `pkey` of `table`, or
+ * to some partition if `pkey` is empty. */
+BASE_MUST int cql_check_write_requirements(const struct model_table *table, struct base_slice pkey,
+                                           cql_requirement_fn *check, void *ctx,
+                                           struct base_err *err);
+
+/* Returns UNAUTHORIZED, in exec->err, unless the client may write to the partition `pkey`. The keys
+ * of a statement are unknown when its execution is authorized, so the executor must call this for
+ * each of them, before it reads or writes the partition. */
+BASE_MUST int cqli_authorize_partition(struct cql_exec *exec, const struct model_table *table,
+                                       struct base_slice pkey);
 
 /* Returns true, and sets *session_id, if the execution is a SELECT of system_traces whose only
  * restriction is `session_id =` a literal or a bound value. Drivers read a trace in this way. */

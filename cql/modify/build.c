@@ -8,6 +8,7 @@
  *     the arena. */
 #include "cql/modify/modify_private.h"
 
+#include "cql/auth/requirements.h"
 #include "cql/core/guard.h"
 #include "cql/exec.h"
 #include "model/row/index_terms.h"
@@ -318,6 +319,8 @@ static int eval_target(struct cqli_update *u)
         return BASE_OK;
     }
     BASE_TRY(u->m->kind == CQL_INSERT ? eval_insert_target(u) : eval_where_target(u));
+    for (size_t i = 0; i < u->target.pkey_count; i++)
+        BASE_TRY(cqli_authorize_partition(u->run->exec, u->m->table, u->target.pkeys[i]));
     if (saved)
         *saved = (struct cqli_saved_keys){u->target, u->originals};
     return BASE_OK;

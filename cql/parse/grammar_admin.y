@@ -108,8 +108,8 @@ user_superuser ::= NOSUPERUSER(T). { role_option(p, "superuser", boolean(p, T, f
 
 /* Permissions. */
 
-statement ::= GRANT permissions ON resource TO role(R). { grant_statement(p, CQL_GRANT, R); }
-statement ::= REVOKE permissions ON resource FROM role(R). { grant_statement(p, CQL_REVOKE, R); }
+statement ::= GRANT permissions ON resource TO role(R) own_partitions. { grant_statement(p, CQL_GRANT, R); }
+statement ::= REVOKE permissions ON resource FROM role(R) own_partitions. { grant_statement(p, CQL_REVOKE, R); }
 statement ::= LIST permissions on_resource of_role norecursive. { p->statement->kind = CQL_LIST_PERMISSIONS; }
 statement ::= GRANT role_target TO role(R). {
     p->statement->kind = CQL_GRANT_ROLE;
@@ -118,6 +118,15 @@ statement ::= GRANT role_target TO role(R). {
 statement ::= REVOKE role_target FROM role(R). {
     p->statement->kind = CQL_REVOKE_ROLE;
     p->statement->role.of = R;
+}
+own_partitions ::= .
+own_partitions ::= WHERE(W) ident(C) EQ ident(V). {
+    const struct cql_role_def *def = &p->statement->role;
+    p->statement->names = cqli_new_name_item(p, C);
+    if (def->permissions != CQL_PERMISSION_MODIFY || def->resource_kind != CQL_RESOURCE_TABLE ||
+        !base_slice_equal(V, BASE_SLICE_LIT("current_role")))
+        cqli_fail_at(p, W.start, BASE_E_SYNTAX,
+                     "only MODIFY on a table can be limited, and only by WHERE column = CURRENT_ROLE");
 }
 permissions ::= all_permissions. { p->statement->role.permissions = CQL_PERMISSIONS_ALL; }
 permissions ::= permission_list.

@@ -1,6 +1,7 @@
 # tests/authorization: permissions, compared with results recorded from Apache Cassandra
 script_tests += \
 	tests/authorization/mask_test \
+	tests/authorization/own_partitions_test \
 	tests/authorization/role_clients_test
 slow_script_tests += \
 	tests/authorization/leak_test \
