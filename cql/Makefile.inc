@@ -84,6 +84,8 @@ libcql_la_SOURCES = \
 	cql/modify/mutations.c \
 	cql/modify/operation.c \
 	cql/modify/result.c \
+	cql/modify/rows.c \
+	cql/modify/rows.h \
 	cql/modify/run.c \
 	cql/modify/sequence.c \
 	cql/parse/feed.c \

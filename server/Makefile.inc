@@ -25,6 +25,7 @@ libserver_la_SOURCES = \
 	server/native/native_private.h \
 	server/native/prepare.c \
 	server/native/prepared.c \
+	server/native/push.c \
 	server/native/receive.c \
 	server/native/request.c \
 	server/native/response.c \

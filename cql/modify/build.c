@@ -21,9 +21,7 @@ static int fail(const struct cqli_update *u, const char *text)
 
 /* USING TIMESTAMP and USING TTL. */
 
-/* Checks a USING TIMESTAMP value against its valid range and the timestamp guardrails, which may
- * add a client warning. */
-static int check_timestamp(struct cqli_update *u)
+int cqli_update_check_timestamp(struct cqli_update *u)
 {
     const struct cql_limits *limits = u->run->exec->ports->limits;
     struct base_err warning = {0};
@@ -54,7 +52,7 @@ static int eval_timestamp(struct cqli_update *u, int64_t default_ts)
             return fail(u, "Invalid timestamp value: expected 8 bytes");
         if (value.state == CQL_VALUE_SET) {
             u->ts = (int64_t)base_get_be64(value.bytes.data);
-            return check_timestamp(u);
+            return cqli_update_check_timestamp(u);
         }
     }
     /* The timestamp may come from the batch or from the protocol. The configured timestamp
@@ -155,10 +153,8 @@ static int encode_original_clustering(struct cqli_update *u, const struct base_s
     return cqli_check_alloc(u->eval.err, base_buf_end(&out));
 }
 
-/* Encodes clustering values as an order-preserving key (ckey). Sets *originals only if the key does
- * not preserve their bytes. */
-static int build_ckey(struct cqli_update *u, const struct base_slice *values,
-                      struct base_slice *out, struct base_slice *originals)
+int cqli_update_build_ckey(struct cqli_update *u, const struct base_slice *values,
+                           struct base_slice *out, struct base_slice *originals)
 {
     const struct model_table *table = u->m->table;
     const struct model_column *columns = table->columns + table->partition_key_count;
@@ -200,7 +196,7 @@ static int eval_insert_target(struct cqli_update *u)
     for (size_t i = partition; i < count; i++)
         values[i - partition] = keys[i].bytes;
     if (u->m->has_row)
-        BASE_TRY(build_ckey(u, values, &range->lo, u->originals));
+        BASE_TRY(cqli_update_build_ckey(u, values, &range->lo, u->originals));
     range->hi = range->lo;
     u->target = (struct cqli_target){.pkeys = pkey,
                                      .pkey_count = 1,
@@ -237,7 +233,7 @@ static int save_original_clustering(struct cqli_update *u)
         return cqli_eval_no_memory(&u->eval);
     BASE_TRY(cqli_restrictions_clustering_values(u->m->where, &u->eval, rows, values));
     for (size_t i = 0; i < rows->count; i++)
-        BASE_TRY(build_ckey(u, values + i * columns, &ckey, &u->originals[i]));
+        BASE_TRY(cqli_update_build_ckey(u, values + i * columns, &ckey, &u->originals[i]));
     return BASE_OK;
 }
 

@@ -3,7 +3,9 @@
  * 1. The cells are checked rather than the operands, so that computed values are covered.
  * 2. An assigned null violates every constraint. DELETE of a column violates only NOT NULL.
  * 3. A statement that may create a row must set its NOT NULL columns, including the static ones.
- * 4. The keys of a DELETE are not checked, so that rows older than a constraint can be removed. */
+ * 4. The keys of a DELETE are not checked, so that rows older than a constraint can be removed.
+ * 5. In rows that a client has encoded, a tombstone counts as a DELETE of its column, and a static
+ *    column may be set separately. */
 #include "cql/modify/constraints.h"
 
 #include "cql/modify/modify_private.h"
@@ -51,7 +53,7 @@ static bool has_value_elsewhere(const struct cqli_update *u, const struct model_
         return bind >= 0 &&
                base_slice_equal(u->m->binds[bind].name, BASE_SLICE_LIT(CQL_UNCHANGED_MARKER));
     }
-    return false;
+    return u->m->rows && column->kind == MODEL_COLUMN_STATIC;
 }
 
 static int fail_not_null(struct cqli_update *u, const struct model_column *column,
@@ -70,7 +72,7 @@ static int check_cell(struct cqli_update *u, const struct model_column *column,
                                  u->eval.err);
     if (model_check_is_not_null(column))
         return fail_not_null(u, column, "give the column a value, or delete the whole row");
-    if (u->m->kind == CQL_DELETE)
+    if (u->m->kind == CQL_DELETE || u->m->rows)
         return BASE_OK;
     return base_err_set(u->eval.err, BASE_E_INVALID,
                         "Column '%.*s' has a constraint, so it cannot be set to null: %s",

@@ -7,15 +7,7 @@
 
 #define LIST_PATH_LEN 16 /* a list element's path is a time UUID */
 
-/* What the operations of one statement write to one column. Sizes are in bytes. */
-struct column_usage {
-    uint64_t
-        largest_value; /* among the values, elements, keys and fields, including removed keys */
-    uint64_t item_count, size; /* of the live elements */
-    bool has_whole_value;      /* an operand is a whole value rather than one element */
-};
-
-static void note_value(struct column_usage *usage, size_t len)
+static void note_value(struct cqli_column_usage *usage, size_t len)
 {
     if (len > usage->largest_value)
         usage->largest_value = len;
@@ -23,8 +15,8 @@ static void note_value(struct column_usage *usage, size_t len)
 
 /* Measures one cell of a multi-cell column. `key_len` is 0 in a list. A tombstone stores its key,
  * but does not make the collection larger. */
-static void measure_cell(struct column_usage *usage, const struct model_type *type, size_t key_len,
-                         size_t value_len, bool is_live)
+static void measure_cell(struct cqli_column_usage *usage, const struct model_type *type,
+                         size_t key_len, size_t value_len, bool is_live)
 {
     note_value(usage, key_len);
     if (!is_live)
@@ -37,7 +29,7 @@ static void measure_cell(struct column_usage *usage, const struct model_type *ty
 
 /* Measures a value that becomes one cell for each element or field. A malformed value is left for
  * cells.c to reject. */
-static void measure_elements(struct column_usage *usage, const struct model_type *type,
+static void measure_elements(struct cqli_column_usage *usage, const struct model_type *type,
                              struct base_slice value, bool are_live)
 {
     const bool has_keys = type->kind == MODEL_TYPE_MAP || type->kind == MODEL_TYPE_SET;
@@ -53,7 +45,7 @@ static void measure_elements(struct column_usage *usage, const struct model_type
 }
 
 /* Measures a value that is assigned to the whole column, or appended or prepended to it. */
-static void measure_whole_value(struct column_usage *usage, const struct model_type *type,
+static void measure_whole_value(struct cqli_column_usage *usage, const struct model_type *type,
                                 struct base_slice value)
 {
     struct model_elements elements;
@@ -68,7 +60,7 @@ static void measure_whole_value(struct column_usage *usage, const struct model_t
         usage->item_count += (uint64_t)elements.left / (type->kind == MODEL_TYPE_MAP ? 2 : 1);
 }
 
-static void measure_operation(struct column_usage *usage, const struct cqli_operation *op,
+static void measure_operation(struct cqli_column_usage *usage, const struct cqli_operation *op,
                               const struct cqli_operands *operands)
 {
     const struct model_type *type = op->column->type;
@@ -110,10 +102,21 @@ static void measure_operation(struct column_usage *usage, const struct cqli_oper
     }
 }
 
+void cqli_measure_built_cell(struct cqli_column_usage *usage, const struct model_type *type,
+                             const struct model_cell *cell, size_t key_len)
+{
+    if (cell->path.len)
+        measure_cell(usage, type, key_len, cell->value.len, model_cell_is_live(cell));
+    else if (model_cell_is_live(cell))
+        measure_whole_value(usage, type, cell->value);
+    else
+        usage->has_whole_value = cell->flags & MODEL_CELL_COMPLEX_DELETION;
+}
+
 /* Checks a column in Cassandra's order. As there, a single element that is assigned by its key or
  * index is checked only as a value. */
-static int guard_column(struct cql_exec *exec, const struct model_column *column,
-                        const struct column_usage *usage)
+int cqli_guard_column(struct cql_exec *exec, const struct model_column *column,
+                      const struct cqli_column_usage *usage)
 {
     const bool is_collection =
         model_type_is_collection(column->type) && (usage->has_whole_value || usage->item_count > 1);
@@ -133,10 +136,10 @@ static int guard_columns(struct cqli_update *u)
     const struct cqli_modify *m = u->m;
     for (size_t i = 0; i < m->operation_count;) {
         const struct model_column *column = m->operations[i].column;
-        struct column_usage usage = {0};
+        struct cqli_column_usage usage = {0};
         for (; i < m->operation_count && m->operations[i].column == column; i++)
             measure_operation(&usage, &m->operations[i], &u->operands[i]);
-        BASE_TRY(guard_column(u->run->exec, column, &usage));
+        BASE_TRY(cqli_guard_column(u->run->exec, column, &usage));
     }
     return BASE_OK;
 }
@@ -153,9 +156,9 @@ int cqli_update_guard(struct cqli_update *u)
 int cqli_update_guard_sum(struct cqli_update *u, const struct model_column *column,
                           struct base_slice sum)
 {
-    struct column_usage usage = {0};
+    struct cqli_column_usage usage = {0};
     if (!cqli_has_guardrails(u->run->exec))
         return BASE_OK;
     measure_whole_value(&usage, column->type, sum);
-    return guard_column(u->run->exec, column, &usage);
+    return cqli_guard_column(u->run->exec, column, &usage);
 }

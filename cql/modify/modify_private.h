@@ -9,6 +9,7 @@
  *   guardrails.c checks a statement's target and values against the guardrails
  *   constraints.c checks the built rows against the constraints of their columns
  *   mutations.c  combines rows and deletions into one mutation per partition
+ *   rows.c       validates and collects rows that a client has encoded
  *   run.c        runs the state machine: read before write, write, result
  *   sequence.c   shows a write of a transaction the earlier writes to its row
  *   result.c     builds the result of a lightweight transaction (LWT)
@@ -116,6 +117,8 @@ struct cqli_modify {
     enum cqli_if if_kind;
     struct cqli_condition *conditions; /* for CQLI_IF_COLUMNS; regular columns first */
     size_t condition_count;
+    /* If not NULL, these are written in place of a target and operations (rows.h). */
+    struct cql_rows *rows;
     /* BATCH only. */
     enum cql_batch_kind batch;
     struct cql_prepared *children;
@@ -166,6 +169,11 @@ BASE_MUST int cqli_mutations_find_or_add_partition(struct cqli_mutations *collec
                                                    const struct model_table *table,
                                                    struct base_slice pkey,
                                                    struct cqli_partition **out);
+/* Adds an entry that becomes a mutation of its own, even if the partition has others. It cannot be
+ * found by its key. `pkey` is borrowed. Fails with NOMEM. */
+BASE_MUST int cqli_mutations_append_partition(struct cqli_mutations *collector,
+                                              const struct model_table *table,
+                                              struct base_slice pkey, struct cqli_partition **out);
 /* Adds an encoded row to a partition, unless the row is empty. The slices are borrowed. Fails with
  * NOMEM. */
 BASE_MUST int cqli_mutations_add_row(struct cqli_mutations *collector, struct cqli_partition *to,
@@ -247,6 +255,27 @@ struct cqli_run;
  * the statement has no USING TIMESTAMP. */
 BASE_MUST int cqli_update_begin(struct cqli_run *run, const struct cqli_item *item, int64_t ts,
                                 struct cqli_update *u);
+/* Checks u->ts, which the client has chosen, against its valid range and the timestamp guardrails.
+ * These may add a client warning. Fails with INVALID. */
+BASE_MUST int cqli_update_check_timestamp(struct cqli_update *u);
+/* Encodes the values of all clustering columns as a ckey in the arena. Sets *originals only if the
+ * key does not preserve their bytes. Fails with INVALID, LIMIT or NOMEM. */
+BASE_MUST int cqli_update_build_ckey(struct cqli_update *u, const struct base_slice *values,
+                                     struct base_slice *out, struct base_slice *originals);
+/* What the operations of one statement write to one column. Sizes are in bytes. */
+struct cqli_column_usage {
+    uint64_t
+        largest_value; /* among the values, elements, keys and fields, including removed keys */
+    uint64_t item_count, size; /* of the live elements */
+    bool has_whole_value;      /* an operand is a whole value rather than one element */
+};
+/* Adds a valid cell of a column of `type` to *usage. `key_len` is the length of its set element or
+ * map key, or 0. */
+void cqli_measure_built_cell(struct cqli_column_usage *usage, const struct model_type *type,
+                             const struct model_cell *cell, size_t key_len);
+/* Checks what is written to one column like cqli_guard(), whose precondition applies. */
+BASE_MUST int cqli_guard_column(struct cql_exec *exec, const struct model_column *column,
+                                const struct cqli_column_usage *usage);
 /* Checks the evaluated statement like cqli_guard(), whose precondition applies. */
 BASE_MUST int cqli_update_guard(struct cqli_update *u);
 /* Checks the result of a CQLI_ADD operation like cqli_guard(), if any guardrail is on. */
@@ -329,6 +358,8 @@ struct cqli_run {
 enum cql_progress cqli_run_start(struct cql_exec *exec, const struct cqli_item *items, size_t count,
                                  bool is_batch, enum cql_batch_kind kind,
                                  const struct cqli_expr *timestamp);
+/* Validates m->rows and adds them to run->mutations. Reports errors in the execution. */
+BASE_MUST int cqli_rows_collect(struct cqli_run *run, const struct cqli_modify *m);
 /* Sets exec->result and exec->rc for an LWT: the [applied] column and, if it is false, the current
  * values. This may need a read. If it returns CQL_PENDING, it calls cqli_exec_finish() itself. */
 enum cql_progress cqli_build_lwt_result(struct cqli_run *run, bool applied);

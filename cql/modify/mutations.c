@@ -2,7 +2,7 @@
  * partition and table, so that a batch's changes to one partition become visible together.
  *
  * Invariants:
- *  1. Each partition has one entry.
+ *  1. Each partition of a statement has one entry.
  *  2. Rows that were added in order and without duplicates (the common case) are encoded as they
  *     are. Otherwise they are sorted, and versions of one row are combined by the shared row merge
  *     (model/row/row.h). */
@@ -11,6 +11,22 @@
 #include "model/schema/schema.h"
 
 #include <stdlib.h>
+
+int cqli_mutations_append_partition(struct cqli_mutations *collector,
+                                    const struct model_table *table, struct base_slice pkey,
+                                    struct cqli_partition **out)
+{
+    struct cqli_partition *p = *out = base_arena_alloc(collector->arena, sizeof *p);
+    if (!p)
+        return base_err_no_memory(collector->err, NULL);
+    *p = (struct cqli_partition){.table = table, .pkey = pkey, .deletion = MODEL_DELETION_NONE};
+    if (collector->last)
+        collector->last->next = p;
+    else
+        collector->first = p;
+    collector->last = p;
+    return BASE_OK;
+}
 
 int cqli_mutations_find_or_add_partition(struct cqli_mutations *collector,
                                          const struct model_table *table, struct base_slice pkey,
@@ -25,16 +41,8 @@ int cqli_mutations_find_or_add_partition(struct cqli_mutations *collector,
             return BASE_OK;
         }
     }
-    struct cqli_partition *p = *out = base_arena_alloc(collector->arena, sizeof *p);
-    if (!p)
-        return base_err_no_memory(collector->err, NULL);
-    *p = (struct cqli_partition){.table = table, .pkey = pkey, .deletion = MODEL_DELETION_NONE};
-    if (collector->last)
-        collector->last->next = p;
-    else
-        collector->first = p;
-    collector->last = p;
-    base_hash_insert(&collector->partitions, &p->by_pkey, hash);
+    BASE_TRY(cqli_mutations_append_partition(collector, table, pkey, out));
+    base_hash_insert(&collector->partitions, &(*out)->by_pkey, hash);
     return BASE_OK;
 }
 

@@ -484,6 +484,8 @@ static enum cql_progress start(struct cqli_run *run, struct cql_exec *exec,
         exec->rc = base_err_no_memory(&run->exec->err, NULL);
     if (exec->rc == BASE_OK)
         exec->rc = choose_timestamp(run, timestamp);
+    if (exec->rc == BASE_OK && count == 1 && items[0].m->rows)
+        exec->rc = cqli_rows_collect(run, items[run->next++].m);
     return exec->rc == BASE_OK ? continue_run(run) : CQL_DONE;
 }
 

@@ -8,6 +8,7 @@
  *   request.c     QUERY, EXECUTE, BATCH
  *   prepare.c     PREPARE
  *   change_logs.c the requests of clients that read a change feed
+ *   push.c        batches of rows from devices
  *   response.c    encoding of results and errors
  *   audit.c       records for the audit log
  *   prepared.c    prepared statement cache
@@ -30,6 +31,7 @@ struct net_loop;
 struct net_stream_server;
 struct node;
 struct auth_audit;
+struct push_batch;
 struct serveri_prepared_cache;
 struct nodei_settings;
 
@@ -142,6 +144,8 @@ struct serveri_native_request {
     struct cql_query_options options;
     struct base_slice id, metadata_id; /* EXECUTE */
     struct cql_batch_request batch;
+    bool is_push;            /* a QUERY with the text PUSH_BATCH_REQUEST */
+    struct push_batch *push; /* its batch, once it has been opened */
     /* The statements and the schema that the request is bound to. */
     struct model_schema *schema;             /* QUERY, BATCH */
     const struct cql_prepared *prepared;     /* QUERY, EXECUTE */
@@ -386,6 +390,15 @@ void serveri_prepare_handle(struct serveri_native_conn *conn, const struct cql_m
 /* Handles a decoded QUERY that is a request of node/session/log_relay.h: responds now or later, and
  * ends it. Returns false for any other request (change_logs.c). */
 bool serveri_change_logs_handle(struct serveri_native_request *r);
+/* push.c. These are the steps in which a request that `is_push` differs from a statement. */
+/* Opens the batch, and charges the memory that it will need. r->capacity must be set. Returns
+ * INVALID, OVERLOADED or NOMEM. */
+BASE_MUST int serveri_push_admit(struct serveri_native_request *r, struct base_err *err);
+/* Sets r->schema and r->prepared. Any thread may call this. Returns INVALID if the table does not
+ * exist or cannot receive pushed rows, or NOMEM. */
+BASE_MUST int serveri_push_prepare(struct serveri_native_request *r, struct base_err *err);
+/* Works like serveri_request_respond(), but reports success or a row fault as a row. */
+void serveri_push_respond(struct serveri_native_request *r);
 /* audit.c */
 /* Records the outcome of a request, whose statements must still be bound. Only the first call for a
  * request has an effect. `err` may be NULL. */

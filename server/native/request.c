@@ -27,6 +27,7 @@
 #include "node/core/core.h"
 #include "node/query/administer.h"
 #include "node/query/otlp.h"
+#include "push/batch.h"
 
 enum { POOL_MAX = 256, KEEP_BYTES = 64 << 10, LARGE_BYTES = 1 << 20, TRIES_MAX = 5 };
 /* Estimated memory per byte of a long request, for text once it is parsed and prepared (based on a
@@ -378,7 +379,7 @@ static int init_exec(struct serveri_native_request *r, struct base_err *err)
 static int bind_and_start(struct serveri_native_request *r, enum cql_progress *progress,
                           struct base_err *err)
 {
-    BASE_TRY(prepare_texts(r, err));
+    BASE_TRY(r->is_push ? serveri_push_prepare(r, err) : prepare_texts(r, err));
     BASE_TRY(init_exec(r, err));
     r->arena_at_start = r->arena.size_bytes;
     *progress = r->opcode == CQL_OPCODE_BATCH
@@ -573,7 +574,9 @@ static bool start_exec(struct serveri_native_request *r)
     r->capacity = r->arena.size_bytes + (capacity < most ? capacity : most);
     /* The count includes this request and the reservation made while it was arriving. */
     r->is_only_request = r->conn->address->use.admitted <= 1u + (r->conn->reserved > 0);
-    if (rc == BASE_OK && r->body.len >= SERVERI_LONG_REQUEST && !r->client->trace &&
+    if (rc == BASE_OK && r->is_push)
+        rc = serveri_push_admit(r, &err);
+    if (rc == BASE_OK && (r->body.len >= SERVERI_LONG_REQUEST || r->is_push) && !r->client->trace &&
         offload_request(r))
         return false;
     if (rc == BASE_OK)
@@ -587,7 +590,7 @@ static void drive_request(struct serveri_native_request *r, bool ended)
 {
     while (ended || start_exec(r)) {
         if (r->exec.rc != BASE_E_STALE || r->tries++ >= TRIES_MAX || r->conn->is_closed) {
-            serveri_request_respond(r);
+            (r->is_push ? serveri_push_respond : serveri_request_respond)(r);
             serveri_request_end(r);
             return;
         }
@@ -622,7 +625,8 @@ struct serveri_native_request *serveri_request_begin(struct serveri_native_conn 
     r->opcode = m->opcode;
     r->began_ns = net_loop_now(native->loop).ns;
     r->tries = 0;
-    r->started = r->is_audited = false;
+    r->started = r->is_audited = r->is_push = false;
+    r->push = NULL;
     r->client = &conn->client;
     r->has_tracing_id = false;
     r->exec.result = (struct cql_result){0};
@@ -805,7 +809,11 @@ void serveri_request_handle(struct serveri_native_conn *conn, struct cql_message
     }
     if (r->opcode == CQL_OPCODE_QUERY && serveri_change_logs_handle(r))
         return;
-    trace_request(r, m->flags & CQL_FLAG_TRACING, has_parent ? &parent : NULL);
+
+    /* A traced request runs on the loop, which a batch of rows must not hold up. */
+    r->is_push = base_slice_equal(r->text, BASE_SLICE_LIT(PUSH_BATCH_REQUEST));
+    if (!r->is_push)
+        trace_request(r, m->flags & CQL_FLAG_TRACING, has_parent ? &parent : NULL);
     drive_request(r, false);
 }
 

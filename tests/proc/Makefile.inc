@@ -35,6 +35,7 @@ script_tests += \
 	tests/proc/options_test \
 	tests/proc/owned_test \
 	tests/proc/permissions_test \
+	tests/proc/push_batch_test \
 	tests/proc/read_only_test \
 	tests/proc/redaction_test \
 	tests/proc/reopen_test \

@@ -1,0 +1,48 @@
+/* Writes of rows that a client has encoded itself, with their timestamps and expiry times. They are
+ * executed like a statement (cql/exec.h), and pass the same permissions, validation, constraints
+ * and guardrails. The write is unlogged, and nothing is written unless every row is accepted. */
+#ifndef CQL_MODIFY_ROWS_H
+#define CQL_MODIFY_ROWS_H
+
+#include "cql/core/execution.h"
+
+struct model_column;
+
+/* How far a row's timestamps may be ahead of the node's clock. */
+#define CQL_ROWS_AHEAD_MAX_S 10
+
+/* One untrusted row. */
+struct cql_row {
+    struct base_slice pk;   /* the serialized partition key (model/type/key.h) */
+    struct base_slice ckey; /* encoded; empty for the static row */
+    struct base_slice row;  /* encoded with the client's column IDs */
+    /* The table's column for each of the client's IDs below `column_count`, or NULL. */
+    const struct model_column *const *columns;
+    size_t column_count;
+};
+
+/* The source of the rows of one write. */
+struct cql_rows {
+    /* Calls `visit` for each row of `table`, and returns the first error. It runs only after the
+     * client has been authorized. A row must be valid only during its call. Rows are cheapest to
+     * write if they are grouped by partition and ascend within it. */
+    int (*read)(struct cql_rows *rows, const struct model_table *table,
+                int (*visit)(void *ctx, const struct cql_row *row), void *ctx,
+                struct base_err *err);
+    /* The execution has failed because of the rows themselves, so that others might succeed. Either
+     * the execution or `read` sets it. */
+    bool is_row_fault;
+};
+
+/* Prepares a write of `rows` to `table`, which belongs to `schema`. The table must be one that
+ * INSERT can write with a timestamp of the client's. *out is allocated in `arena`, has no bind
+ * markers, and serves one execution, which `rows` must outlive. Fails with NOMEM.
+ *
+ * The execution fails with INVALID, but without a row fault, if a timestamp is more than
+ * CQL_ROWS_AHEAD_MAX_S ahead. It dates tombstones and expired data at its own time, so that
+ * gc_grace_seconds counts from their arrival. */
+BASE_MUST int cql_prepare_rows(struct base_arena *arena, const struct model_schema *schema,
+                               const struct model_table *table, struct cql_rows *rows,
+                               const struct cql_prepared **out, struct base_err *err);
+
+#endif
