@@ -30,6 +30,22 @@ static const uint8_t static_ckey[] = {MODEL_KEY_STATIC, MODEL_KEY_AT};
 
 /* Tables. */
 
+/* Returns the offset of the first byte from `at` that is not white space, a quote or a comment. */
+static size_t skip_to_word(struct base_slice text, size_t at)
+{
+    for (const char *end; at + 1 < text.len; at++) {
+        if ((end = !memcmp(text.data + at, "/*", 2)   ? "*/"
+                   : !memcmp(text.data + at, "--", 2) ? "\n"
+                                                      : NULL)) {
+            const uint8_t *found = memmem(text.data + at + 2, text.len - at - 2, end, strlen(end));
+            at = (found ? (size_t)(found - text.data) + strlen(end) : text.len) - 1;
+        } else if (!strchr(" \t\n\f\r\"'`]", text.data[at])) {
+            break;
+        }
+    }
+    return at;
+}
+
 /* Returns true if SQL declares the table's only key column as INTEGER. The definition is searched
  * for the column's name, followed by that word. */
 static bool has_integer_key(const struct model_table *table)
@@ -44,9 +60,7 @@ static bool has_integer_key(const struct model_table *table)
         if ((i && (isalnum(text.data[i - 1]) || text.data[i - 1] == '_')) ||
             !base_slice_equal_nocase(base_slice(text.data + i, name.len), name))
             continue;
-        size_t at = i + name.len;
-        while (at < text.len && (isspace(text.data[at]) || strchr("\"'`]", text.data[at])))
-            at++;
+        const size_t at = skip_to_word(text, i + name.len);
         if (at > i + name.len && text.len - at >= type.len &&
             base_slice_equal_nocase(base_slice(text.data + at, type.len), type))
             return true;
@@ -295,6 +309,15 @@ static int report_malformed(struct base_err *err)
     return base_err_set(err, BASE_E_INVALID, "the pushed batch is malformed");
 }
 
+static int report_mismatch(struct decoder *d, struct base_slice name, struct base_slice definition)
+{
+    return base_err_set(d->err, BASE_E_INVALID,
+                        "table %.*s.%.*s does not match the pushed rows (%.*s %.*s); give both "
+                        "tables the same primary key, and their columns the same types",
+                        BASE_SLICE_ARG(d->table->keyspace), BASE_SLICE_ARG(d->table->name),
+                        BASE_SLICE_ARG(name), BASE_SLICE_ARG(definition));
+}
+
 /* Finds the table's column for the client's column number `index`, and records it under `id`. */
 static int match_column(struct decoder *d, size_t index, size_t id, struct base_slice name,
                         struct base_slice definition)
@@ -306,11 +329,7 @@ static int match_column(struct decoder *d, size_t index, size_t id, struct base_
         BASE_TRY(base_err_explain(d->err, print_definition(column, &d->scratch), "column type"));
     if (!column || !base_slice_equal(definition, base_buf_view(&d->scratch)) ||
         (is_key && column != &table->columns[index]))
-        return base_err_set(d->err, BASE_E_INVALID,
-                            "table %.*s.%.*s does not match the pushed column %.*s %.*s; give both "
-                            "tables the same primary key and types",
-                            BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name),
-                            BASE_SLICE_ARG(name), BASE_SLICE_ARG(definition));
+        return report_mismatch(d, name, definition);
 
     if (base_array_reserve((void **)&d->columns, &d->column_cap, id + 1, sizeof *d->columns))
         return base_err_no_memory(d->err, NULL);
@@ -323,17 +342,18 @@ static int match_column(struct decoder *d, size_t index, size_t id, struct base_
 static int read_columns(struct decoder *d)
 {
     const struct model_table *table = d->table;
-    uint64_t count, id;
     bool is_listed[MODEL_COLUMNS_MAX] = {0};
+    uint64_t count, id;
     if (!base_get_varint(&d->in, &count) || table->column_count > MODEL_COLUMNS_MAX)
         return report_malformed(d->err);
+    if (count < table->partition_key_count + table->clustering_count)
+        return report_mismatch(d, BASE_SLICE_LIT("primary"), BASE_SLICE_LIT("key"));
 
-    for (size_t i = 0; i < count || i < table->partition_key_count + table->clustering_count; i++) {
-        struct base_slice name = {0}, definition = {0};
-        id = 0;
-        if (i < count && (!base_get_varint(&d->in, &id) || id > COLUMN_ID_MAX ||
-                          !base_get_bytes(&d->in, &name) || !base_get_bytes(&d->in, &definition) ||
-                          !base_utf8_valid(name) || !base_utf8_valid(definition)))
+    for (size_t i = 0; i < count; i++) {
+        struct base_slice name, definition;
+        if (!base_get_varint(&d->in, &id) || id > COLUMN_ID_MAX || !base_get_bytes(&d->in, &name) ||
+            !base_get_bytes(&d->in, &definition) || !base_utf8_valid(name) ||
+            !base_utf8_valid(definition))
             return report_malformed(d->err);
         BASE_TRY(match_column(d, i, id, name, definition));
 

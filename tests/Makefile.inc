@@ -22,6 +22,7 @@ include tests/unit/node/Makefile.inc
 include tests/unit/cassandra/Makefile.inc
 include tests/unit/auth/Makefile.inc
 include tests/unit/cdc/Makefile.inc
+include tests/unit/push/Makefile.inc
 include tests/unit/arrow/Makefile.inc
 include tests/unit/backup/Makefile.inc
 include tests/unit/admin/Makefile.inc

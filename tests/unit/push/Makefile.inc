@@ -1,0 +1,2 @@
+# The unit tests of push/.
+c_tests += tests/unit/push/batch_test
