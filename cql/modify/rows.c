@@ -331,7 +331,7 @@ static int blame_rows(struct validator *v, int rc)
     if (rc == BASE_OK || rc == BASE_E_NOMEM || rc == BASE_E_VERSION)
         return rc;
     v->m.rows->is_row_fault = true;
-    return v->err->code = rc == BASE_E_UNAUTHORIZED ? rc : BASE_E_INVALID;
+    return rc == BASE_E_UNAUTHORIZED ? rc : refuse(v, base_err_text(v->err));
 }
 
 static int visit_row(void *ctx, const struct cql_row *in)

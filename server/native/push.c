@@ -4,6 +4,7 @@
  * A batch may expand to the size of the largest message, and no further. Its header declares that
  * size, which is charged before anything is decompressed. Replicas receive ordinary mutations, so
  * they may run any release. */
+#include "base/json.h"
 #include "model/type/type.h"
 #include "node/client.h"
 #include "node/core/core.h"
@@ -71,8 +72,10 @@ void serveri_push_respond(struct serveri_native_request *r)
     serveri_audit_request(r, exec->rc, &exec->err);
 
     if (exec->rc == BASE_OK || r->push->rows.is_row_fault) {
-        const struct cql_value fault = {CQL_VALUE_SET,
-                                        base_slice_str(exec->rc ? exec->err.text : "")};
+        struct cql_value fault = {CQL_VALUE_SET, base_slice_str(exec->rc ? exec->err.text : "")};
+        while (!base_utf8_valid(fault.bytes)) /* a long message may end inside a character */
+            fault.bytes.len--;
+
         exec->rc = base_err_explain(&exec->err, cqli_put_value(&exec->result.rows, &fault), "push");
         exec->result.kind = CQL_RESULT_ROWS;
         exec->result.columns = &column;
