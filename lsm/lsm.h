@@ -388,6 +388,14 @@ BASE_MUST int lsm_load_open(struct lsm_store *store, struct lsm_spill *spill, st
 /* Writes and syncs the SSTables and their indexes. They are not yet part of the store. */
 BASE_MUST int lsm_load_write(struct lsm_load *load, const struct lsm_wait *wait,
                              struct base_err *err);
+/* Opens a scan of what lsm_load_write() has written for a table, including tombstones. Sets *out to
+ * NULL if that is nothing. The source must be closed before the load is written again. */
+BASE_MUST int lsm_load_read(struct lsm_load *load, struct base_uuid table_id,
+                            struct model_source **out, struct base_err *err);
+/* Writes a table whose runs were added to the spill after lsm_load_write(). The runs may then be
+ * removed again. A load can gain one such table for each that it had. */
+BASE_MUST int lsm_load_add_table(struct lsm_load *load, struct base_uuid table_id,
+                                 const struct lsm_wait *wait, struct base_err *err);
 /* Makes all data durable and readable, together with every logged write that precedes it. Fails
  * like lsm_write if a table accepts no writes. After a failure none of the data is readable. It
  * can reappear, as a whole, after a restart only if the error message says so. */

@@ -99,6 +99,8 @@ libmodel_la_SOURCES = \
 	model/schema/index_rules.c \
 	model/schema/mask.c \
 	model/schema/mask.h \
+	model/schema/outbox.c \
+	model/schema/outbox.h \
 	model/schema/sasi.c \
 	model/schema/sasi.h \
 	model/schema/schema.c \

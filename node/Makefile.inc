@@ -166,6 +166,8 @@ libnode_la_SOURCES = \
 	node/session/log_relay.h \
 	node/session/lookup.c \
 	node/session/lookup.h \
+	node/session/outbox.c \
+	node/session/outbox.h \
 	node/session/outcome.h \
 	node/session/overwrite.c \
 	node/session/pages.c \
@@ -180,6 +182,8 @@ libnode_la_SOURCES = \
 	node/session/read_values.h \
 	node/session/row_digests.c \
 	node/session/row_digests.h \
+	node/session/row_effect.c \
+	node/session/row_effect.h \
 	node/session/session.c \
 	node/session/session.h \
 	node/session/spill.c \

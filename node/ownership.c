@@ -379,7 +379,14 @@ static int open_components(struct node *node, const struct nodei_daemon *daemon,
         BASE_TRY(nodei_begin_generation(node, err));
     BASE_TRY(open_store(node, err));
     BASE_TRY(node->features->backup.open(node, err));
-    return nodei_schema_open(node, err);
+    BASE_TRY(nodei_schema_open(node, err));
+
+    /* Only the commits of a standalone store are recorded. */
+    return node->settings.is_cluster_member && atomic_load(&node->has_outboxes)
+               ? base_err_set(err, BASE_E_CONFIG,
+                              "a table of this store is being pushed, which a node of a cluster "
+                              "cannot do; push its last changes, and run `ringlet push --forget`")
+               : BASE_OK;
 }
 
 /* Shows other processes how late the stored timestamps are. */

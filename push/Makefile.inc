@@ -3,5 +3,11 @@ noinst_LTLIBRARIES += libpush.la
 libpush_la_SOURCES = \
 	push/batch.c \
 	push/batch.h \
+	push/dating.c \
+	push/dating.h \
+	push/device.c \
+	push/device.h \
+	push/keep.c \
+	push/pass.c \
 	push/push.h \
 	push/target.h

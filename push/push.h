@@ -8,8 +8,6 @@
 
 #include "push/target.h"
 
-#define PUSH_BACKLOG_LIMIT_DEFAULT (UINT64_C(1) << 30)
-
 struct push_report {
     uint64_t sent_rows, rejected_rows, expired_rows, freed_rows;
 };

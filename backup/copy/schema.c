@@ -6,7 +6,7 @@
 #include "backup/copy/copy_private.h"
 #include "cql/cql.h"
 #include "cql/ddl/describe.h"
-#include "model/schema/sql_definition.h"
+#include "model/schema/outbox.h"
 #include "model/schema/unique.h"
 #include "model/type/type.h"
 #include "node/client.h"
@@ -49,7 +49,7 @@ static bool is_selected(const struct backup_copy_names *names, struct base_slice
 bool backupi_copy_is_table_selected(const struct backup_copy_names *names,
                                     const struct model_table *table)
 {
-    return !table->view && !model_table_is_claims(table) &&
+    return !table->view && !model_table_is_claims(table) && !model_table_is_outbox(table) &&
            is_selected(names, table->keyspace, table->name);
 }
 

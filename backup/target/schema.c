@@ -29,7 +29,7 @@
 #include "cql/cql.h"
 #include "cql/ddl/describe.h"
 #include "model/row/read.h"
-#include "model/schema/sql_definition.h"
+#include "model/schema/outbox.h"
 #include "model/schema/unique.h"
 #include "model/type/type.h"
 #include "node/query/owned_tables.h"
@@ -334,6 +334,15 @@ static int replace_mark(struct editor *e, struct model_options *extensions, stru
     return node_set_extension(&e->arena, extensions, BASE_SLICE_LIT(CQL_RESTORE_MARK_KEY), mark);
 }
 
+/* Links a restored table to its restored outbox, if it has one. That is the last step, because the
+ * rows that the restore writes are no new changes. */
+static int link_outbox(struct editor *e, const struct backup_target_table *t, struct base_uuid id,
+                       struct model_options *extensions)
+{
+    const struct model_table *outbox = backupi_find_outbox(e->selection, t->from);
+    return outbox ? model_link_outbox(&e->arena, id, outbox->name, extensions) : BASE_OK;
+}
+
 static int write_mark(struct editor *e, const struct backup_target_table *t, struct base_slice mark)
 {
     const struct model_table *table;
@@ -347,6 +356,8 @@ static int write_mark(struct editor *e, const struct backup_target_table *t, str
                                 model_table_get_sql_definition(t->from));
     if (rc == BASE_OK)
         rc = node_merge_sequence_mark(&e->arena, t->from, table, &extensions);
+    if (rc == BASE_OK && !mark.len)
+        rc = link_outbox(e, t, table->id, &extensions);
     if (rc == BASE_OK)
         rc = put_command(e, "ALTER TABLE", table);
     const bool becomes_transactional =
@@ -740,6 +751,9 @@ static int describe_replacement(struct editor *e, const struct backup_target_tab
         BASE_OK)
         return base_err_no_memory(e->err, NULL);
     BASE_TRY(make_final_definition(e, staged, out));
+    if (link_outbox(e, t, staged->id, &out->options.extensions) != BASE_OK)
+        return base_err_no_memory(e->err, NULL);
+
     for (size_t i = 0; i < t->from->view_count; i++) {
         struct model_table *view = &out[1 + i];
         *view = *t->from->views[i];

@@ -5,6 +5,7 @@
 #include "backup/local/marks.h"
 #include "backup/target/target_private.h"
 #include "base/checksum.h"
+#include "model/schema/outbox.h"
 
 /* Splits KEYSPACE[.TABLE]. The data of *table is NULL if there is no dot. */
 static struct base_slice split_name(const char *text, struct base_slice *table)
@@ -14,6 +15,14 @@ static struct base_slice split_name(const char *text, struct base_slice *table)
     return dot ? base_slice(text, (size_t)(dot - text)) : base_slice_str(text);
 }
 
+const struct model_table *backupi_find_outbox(const struct backupi_selection *s,
+                                              const struct model_table *table)
+{
+    return s->has_new_name || s->target->is_cluster
+               ? NULL
+               : model_table_get_outbox(s->backup->schema, table);
+}
+
 static void add_table(struct backupi_selection *s, const struct model_table *table)
 {
     for (size_t i = 0; i < s->table_count; i++)
@@ -21,6 +30,10 @@ static void add_table(struct backupi_selection *s, const struct model_table *tab
             return;
     s->tables[s->table_count++] = (struct backup_target_table){
         .from = table, .keyspace = table->keyspace, .name = table->name};
+
+    const struct model_table *outbox = backupi_find_outbox(s, table);
+    if (outbox)
+        add_table(s, outbox);
 }
 
 /* Adds one table of the keyspace, or all of them if `table` is NULL. */
@@ -43,7 +56,8 @@ static void add_keyspace(struct backupi_selection *s, const struct model_keyspac
     k->is_whole |= !table;
     for (size_t i = 0; i < keyspace->table_count; i++)
         if (table ? keyspace->tables[i] == table
-                  : !keyspace->tables[i]->view && !backup_is_staged(keyspace->tables[i]))
+                  : !keyspace->tables[i]->view && !backup_is_staged(keyspace->tables[i]) &&
+                        !model_table_is_outbox(keyspace->tables[i]))
             add_table(s, keyspace->tables[i]);
 }
 

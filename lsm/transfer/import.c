@@ -269,6 +269,8 @@ struct lsm_load {
     struct lsm_store *store;
     struct lsm_spill *spill;
     bool may_be_committed; /* the manifest may reference the files, so they must not be removed */
+    struct model_read all; /* these two serve lsm_load_read() */
+    struct lsmi_sst_source scan;
     size_t table_count;
     struct load_table tables[];
 };
@@ -288,6 +290,7 @@ void lsm_load_close(struct lsm_load *load)
 {
     if (!load)
         return;
+    lsmi_sst_source_fini(&load->scan);
     for (size_t i = 0; i < load->table_count; i++) {
         struct load_table *t = &load->tables[i];
         lsmi_version_release(t->version);
@@ -298,17 +301,29 @@ void lsm_load_close(struct lsm_load *load)
     free(load);
 }
 
-static struct lsm_table *find_load_table(const struct lsm_load *load, struct base_uuid id)
+static struct load_table *find_load_table(struct lsm_load *load, struct base_uuid id)
 {
     for (size_t i = 0; i < load->table_count; i++)
         if (base_uuid_equal(load->tables[i].table->id, id))
-            return load->tables[i].table;
+            return &load->tables[i];
     return NULL;
 }
 
 static int report_dropped(struct base_err *err)
 {
     return base_err_set(err, BASE_E_NOTFOUND, "a table that the transaction wrote was dropped");
+}
+
+/* Adds a table to the load unless it has it. */
+static int include_table(struct lsm_load *load, struct base_uuid id, struct base_err *err)
+{
+    if (find_load_table(load, id))
+        return BASE_OK;
+
+    struct lsm_table *table = lsmi_table_acquire(load->store, id);
+    if (table)
+        load->tables[load->table_count++].table = table;
+    return table ? BASE_OK : report_dropped(err);
 }
 
 int lsm_load_open(struct lsm_store *store, struct lsm_spill *spill, struct lsm_load **out,
@@ -319,21 +334,18 @@ int lsm_load_open(struct lsm_store *store, struct lsm_spill *spill, struct lsm_l
     *out = NULL;
     if (store->options.read_only)
         return base_err_set(err, BASE_E_READONLY, "cannot write: the store is open read-only");
-    struct lsm_load *load = calloc(1, sizeof *load + run_count * sizeof *load->tables);
+    struct lsm_load *load = calloc(1, sizeof *load + 2 * run_count * sizeof *load->tables);
     if (!load)
         return base_err_no_memory(err, "load");
     load->store = store;
     load->spill = spill;
     atomic_fetch_add(&store->open_reads, 1);
     for (size_t i = 0; i < run_count; i++) {
-        if (find_load_table(load, runs[i].table_id))
-            continue;
-        struct lsm_table *table = lsmi_table_acquire(store, runs[i].table_id);
-        if (!table) {
+        const int rc = include_table(load, runs[i].table_id, err);
+        if (rc != BASE_OK) {
             lsm_load_close(load);
-            return report_dropped(err);
+            return rc;
         }
-        load->tables[load->table_count++].table = table;
     }
     *out = load;
     return BASE_OK;
@@ -424,23 +436,45 @@ int lsm_load_write(struct lsm_load *load, const struct lsm_wait *wait, struct ba
     return BASE_OK;
 }
 
-/* Writes the changes of a table again, as the effects that its SSTable has on the stored data. */
-static int capture_effects(struct load_table *t, const struct lsm_wait *wait, struct base_err *err)
+int lsm_load_add_table(struct lsm_load *load, struct base_uuid table_id,
+                       const struct lsm_wait *wait, struct base_err *err)
 {
-    struct model_read all = MODEL_READ_INIT;
-    struct lsmi_sst_source scan = {0};
-    struct model_source *rows = &scan.source;
+    BASE_TRY(include_table(load, table_id, err));
+    return write_load_table(load, find_load_table(load, table_id), wait, err);
+}
+
+int lsm_load_read(struct lsm_load *load, struct base_uuid table_id, struct model_source **out,
+                  struct base_err *err)
+{
+    const struct load_table *t = find_load_table(load, table_id);
+    *out = NULL;
+    if (!t || !t->sstable)
+        return BASE_OK;
+
+    load->all = MODEL_READ_INIT;
+    load->all.slices = model_slices_all;
+    BASE_TRY(lsmi_sst_source_init_scan(&load->scan, t->sstable, &load->all, err));
+    *out = &load->scan.source;
+    return BASE_OK;
+}
+
+/* Writes the changes of a table again, as the effects that its SSTable has on the stored data. */
+static int capture_effects(struct lsm_load *load, struct load_table *t, const struct lsm_wait *wait,
+                           struct base_err *err)
+{
+    struct model_source *rows;
     struct model_partition partition;
     struct model_item item;
     uint64_t count = 0;
-    all.slices = model_slices_all;
     lsmi_load_changes_free(t->changes);
     BASE_TRY(lsmi_changes_open_load(t->table, lsmi_sst_info(t->sstable)->id, &t->changes, err));
     if (!t->changes)
         return BASE_OK;
     t->changes->rewrite = lsmi_changes_put_effect;
     t->changes->table = t->table;
-    int rc = lsmi_sst_source_init_scan(&scan, t->sstable, &all, err);
+    BASE_TRY(lsm_load_read(load, t->table->id, &rows, err));
+
+    int rc = BASE_OK;
     while (rc == BASE_OK && (rc = rows->ops->partition(rows, &partition, err)) == BASE_OK &&
            partition.pkey.len) {
         rc = lsmi_load_changes_add_partition(t->changes, &partition, err);
@@ -452,7 +486,7 @@ static int capture_effects(struct load_table *t, const struct lsm_wait *wait, st
         } while (rc == BASE_OK && item.kind != MODEL_ITEM_END &&
                  (rc = lsmi_load_changes_add_item(t->changes, &item, err)) == BASE_OK);
     }
-    lsmi_sst_source_fini(&scan);
+    rows->ops->close(rows);
     return rc == BASE_OK ? lsmi_load_changes_finish(t->changes, err) : rc;
 }
 
@@ -463,7 +497,7 @@ int lsm_changes_order_load(struct lsm_load *load, int64_t now_us, const struct l
         struct load_table *t = &load->tables[i];
         if (t->changes && t->sstable &&
             lsmi_changes_note_load(t->table, lsmi_sst_info(t->sstable), now_us))
-            BASE_TRY(capture_effects(t, wait, err));
+            BASE_TRY(capture_effects(load, t, wait, err));
     }
     return BASE_OK;
 }

@@ -1,6 +1,8 @@
 /* The steps of a commit to a standalone store (conflict.h). A commit locks its reads as well as its
  * writes until it is visible, so the order in which commits become visible is a serial order. */
 #include "model/row/mutation.h"
+#include "model/schema/outbox.h"
+#include "node/client.h"
 #include "node/conflict/conflict_private.h"
 
 bool nodei_commit_init(struct nodei_commit *commit, struct base_slice mutations)
@@ -24,8 +26,35 @@ void nodei_commit_init_table(struct nodei_commit *commit, struct base_uuid table
     nodei_id_set_add(&commit->writes, nodei_identify(table_id, (struct base_slice){0}));
 }
 
-int nodei_commit_lock(struct node *node, struct node_session *session, struct nodei_commit *commit,
-                      struct base_err *err)
+/* Makes the commit write the outbox of each table that it writes. Returns true if that is new. */
+static bool add_outboxes(struct node *node, struct nodei_commit *commit)
+{
+    if (BASE_LIKELY(!atomic_load(&node->has_outboxes)))
+        return false;
+
+    const struct base_slice whole = {0};
+    struct model_schema *schema = node_schema(node);
+    bool has_added = false;
+    for (size_t i = 0; i < schema->table_count; i++) {
+        const struct model_table *table = schema->tables_by_id[i];
+        const struct model_table *outbox =
+            nodei_id_set_overlaps(&commit->writes, nodei_identify(table->id, whole))
+                ? model_table_get_outbox(schema, table)
+                : NULL;
+        if (!outbox)
+            continue;
+
+        has_added |= !nodei_id_set_covers(&commit->writes, nodei_identify(outbox->id, whole));
+        nodei_id_set_add(&commit->writes, nodei_identify(outbox->id, whole));
+        commit->lock.mutations = whole; /* they no longer say all that the commit needs */
+    }
+
+    model_schema_release(schema);
+    return has_added;
+}
+
+static int acquire_locks(struct node *node, struct node_session *session,
+                         struct nodei_commit *commit, struct base_err *err)
 {
     struct nodei_lock *lock = &commit->lock;
     lock->ids.count = commit->writes.count;
@@ -38,7 +67,23 @@ int nodei_commit_lock(struct node *node, struct node_session *session, struct no
         nodei_lock_add_reads(lock, lock->reads, NODEI_LOCK_PARTITIONS);
     }
 
-    BASE_TRY(nodei_lock_acquire(node, session, lock, err));
+    return nodei_lock_acquire(node, session, lock, err);
+}
+
+int nodei_commit_lock(struct node *node, struct node_session *session, struct nodei_commit *commit,
+                      struct base_err *err)
+{
+    const uint64_t epoch = atomic_load(&node->schema_epoch);
+    (void)add_outboxes(node, commit);
+    BASE_TRY(acquire_locks(node, session, commit, err));
+
+    /* A table gets an outbox only under its lock, for which this commit may have waited. */
+    while (atomic_load(&node->schema_epoch) != epoch && add_outboxes(node, commit)) {
+        (void)nodei_commit_end(node, session, commit, BASE_E_STALE);
+        nodei_lock_init(&commit->lock, true);
+        BASE_TRY(acquire_locks(node, session, commit, err));
+    }
+
     if (session)
         session->commit = commit;
     return BASE_OK;

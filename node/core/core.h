@@ -252,6 +252,7 @@ struct node {
     _Atomic bool transactional;
     _Atomic uint64_t conflict_digest;   /* what the last checked commit that failed had expected */
     _Atomic bool has_feeds;             /* likewise for a table with cdc = true */
+    _Atomic bool has_outboxes;          /* likewise for a table that is being pushed */
     _Atomic uint64_t write_fence_bound; /* model_schema_get_fence_bound() of the schema */
     LIST_HEAD(, node_session) sessions;
     struct nodei_guardrails guardrails;

@@ -51,6 +51,7 @@
 #include "lsm/lsm.h"
 #include "model/row/index_terms.h"
 #include "model/row/write_fence.h"
+#include "model/schema/outbox.h"
 #include "model/schema/tombstone_gc.h"
 #include "model/schema/unique.h"
 #include "node/client.h"
@@ -98,13 +99,15 @@ static struct model_schema *swap_schema(struct node *node, struct model_schema *
     struct model_schema *before = node->schema;
     node->schema = schema;
     atomic_store(&node->view_count, schema->view_count); /* set first: visible with the new epoch */
-    bool transactional = false, has_feeds = false;
+    bool transactional = false, has_feeds = false, has_outboxes = false;
     for (size_t i = 0; i < schema->table_count; i++) {
         transactional = transactional || schema->tables_by_id[i]->options.transactional;
         has_feeds = has_feeds || schema->tables_by_id[i]->options.cdc;
+        has_outboxes = has_outboxes || model_table_get_outbox(schema, schema->tables_by_id[i]);
     }
     atomic_store(&node->write_fence_bound, model_schema_get_fence_bound(schema));
     atomic_store(&node->has_feeds, has_feeds);
+    atomic_store(&node->has_outboxes, has_outboxes);
     atomic_store(&node->transactional, transactional);
     atomic_store(&node->schema_epoch, schema->epoch);
     return before;

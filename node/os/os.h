@@ -160,6 +160,10 @@ void nodei_dirlock_release(int fd); /* unlocks and closes; for the owner */
 /* Writes the text that identifies this boot of the kernel, or "unknown" and returns false. */
 #define NODEI_BOOT_ID_SIZE 40
 bool nodei_read_boot_id(char out[NODEI_BOOT_ID_SIZE]);
+/* Returns a hash of that text, or 0 if it is unknown. Only the first call reads it. */
+uint64_t nodei_get_boot_hash(void);
+/* Returns the time since that boot, including the time for which the machine was suspended. */
+int64_t nodei_get_uptime_us(void);
 
 /* Opens a file for reading and writing like openat(2) with O_CREAT, O_NOFOLLOW, O_CLOEXEC and
  * `flags`. A new file has mode 0600 plus the read and write permissions that its directory gives to

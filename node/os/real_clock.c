@@ -1,6 +1,8 @@
 /* The clock port implemented with clock_gettime(), which the vDSO serves without a system call. */
+#include <stdatomic.h>
 #include <time.h>
 
+#include "base/checksum.h"
 #include "base/clock.h"
 #include "node/client.h"
 #include "node/os/os.h"
@@ -34,4 +36,22 @@ struct base_clock *node_real_clock(void)
 int64_t node_wall_us(void)
 {
     return real_wall(NULL).us;
+}
+
+uint64_t nodei_get_boot_hash(void)
+{
+    static _Atomic uint64_t known;
+    char text[NODEI_BOOT_ID_SIZE];
+    if (!known && nodei_read_boot_id(text))
+        known = base_checksum(text, strlen(text));
+    return known;
+}
+
+int64_t nodei_get_uptime_us(void)
+{
+    struct timespec ts = {0};
+#ifdef CLOCK_BOOTTIME /* where it is missing, so is the boot ID, and the result is not used */
+    clock_gettime(CLOCK_BOOTTIME, &ts);
+#endif
+    return (int64_t)ts.tv_sec * 1000000 + ts.tv_nsec / 1000;
 }

@@ -33,6 +33,7 @@
 #include "node/session/backend.h"
 #include "node/session/commit_order.h"
 #include "node/session/fence.h"
+#include "node/session/outbox.h"
 #include "node/session/session.h"
 #include "node/session/spill.h"
 #include "node/session/sync.h"
@@ -68,7 +69,8 @@ static void publish_given_timestamp(struct node *node, int64_t ts_us)
 /* Writes. Each layer calls the next:
  *  - write_with_retry() locks, and repeats an attempt that a concurrent TRUNCATE has invalidated.
  *  - write_once() makes one attempt as a counter, conditional or plain write.
- *  - write_validated() validates the reads of the transaction, and dates the write.
+ *  - write_validated() validates the reads of the transaction, dates the write, and records it if
+ *    its table is being pushed.
  *  - write_in_order() adapts the mutations of tables with a change feed.
  *  - write_group() passes the resulting mutations to the store. */
 
@@ -170,11 +172,17 @@ static int write_validated(struct node_session *session, struct model_write spec
                 publish_given_timestamp(session->node, newest_us);
     }
 
-    struct base_buf redated;
+    struct base_buf redated, recorded;
     base_buf_init(&redated, SIZE_MAX / 2);
+    base_buf_init(&recorded, SIZE_MAX / 2);
     rc = nodei_order_group(session, &spec, &redated, err);
+    if (rc == BASE_OK && atomic_load(&session->node->has_outboxes))
+        rc = nodei_outbox_record_group(session, &spec, &recorded, err);
+
+    /* Without the commit log, a crash could keep a row and lose its entry in the outbox. */
     if (rc == BASE_OK)
-        rc = write_in_order(session, spec, durable, err);
+        rc = write_in_order(session, spec, durable || recorded.len, err);
+    base_buf_fini(&recorded);
     base_buf_fini(&redated);
     return rc;
 }
@@ -483,6 +491,8 @@ static int commit_load_in_order(struct node_session *session, struct lsm_load *l
 
     int rc = is_late || !is_written ? lsm_load_write(load, &wait, err) : BASE_OK;
     if (rc == BASE_OK)
+        rc = nodei_outbox_record_load(session, load, spill, err);
+    if (rc == BASE_OK)
         rc = lsm_changes_order_load(load, node_timestamp(node), &wait, err);
     if (rc == BASE_OK)
         rc = commit_load(session, load, spill, err);
@@ -751,10 +761,37 @@ static struct model_change complete_change(const struct model_schema *schema,
 }
 
 static int change_schema_now(struct node *node, const struct model_change *requested,
+                             struct base_err *err);
+
+/* Drops the outboxes of the tables that `before` has and the node no longer has. One that stays
+ * after a failure is empty, and does no harm. */
+static void drop_unused_outboxes(struct node *node, const struct model_schema *before)
+{
+    for (size_t i = 0; i < before->table_count; i++) {
+        const struct model_table *table = before->tables_by_id[i];
+        const struct model_table *outbox = model_table_get_outbox(before, table);
+        if (!outbox)
+            continue;
+
+        struct model_schema *schema = node_schema(node);
+        const struct model_change drop = {.kind = MODEL_CHANGE_TABLE_DROP,
+                                          .expected_epoch = schema->epoch,
+                                          .keyspace = outbox->keyspace,
+                                          .name = outbox->name,
+                                          .table_id = outbox->id};
+        if (!model_schema_table_by_id(schema, table->id) &&
+            model_schema_table_by_id(schema, outbox->id))
+            (void)change_schema_now(node, &drop, NULL);
+        model_schema_release(schema);
+    }
+}
+
+static int change_schema_now(struct node *node, const struct model_change *requested,
                              struct base_err *err)
 {
     struct model_schema *after;
     pthread_mutex_lock(&node->ddl_mutex);
+    struct model_schema *before = model_schema_acquire(node->schema);
     const struct model_change completed = complete_change(node->schema, *requested),
                               *change = &completed;
     int rc =
@@ -771,23 +808,45 @@ static int change_schema_now(struct node *node, const struct model_change *reque
     if (rc == BASE_OK)
         rc = model_schema_apply(node->schema, change, &after, err);
     if (rc == BASE_OK) {
-        rc = apply_change(node, change, after, err);
+        rc = nodei_outbox_check_change(node, after, err);
+        if (rc == BASE_OK)
+            rc = apply_change(node, change, after, err);
         model_schema_release(after);
     }
     pthread_mutex_unlock(&node->ddl_mutex);
+
+    if (rc == BASE_OK)
+        drop_unused_outboxes(node, before);
+    model_schema_release(before);
     if (rc == BASE_OK && change->kind == MODEL_CHANGE_TABLE_CREATE && change->table_new->view)
         rc = nodei_build_view(node, change->table_new->id, err);
     return rc;
 }
 
-/* A TRUNCATE is also a commit, which waits for the locks of its table. */
+/* Returns true if the change gives a table another outbox, or none. */
+static bool relinks_outbox(struct node *node, const struct model_change *change)
+{
+    if (change->kind != MODEL_CHANGE_TABLE_ALTER)
+        return false;
+
+    struct model_schema *schema = node_schema(node);
+    const struct model_table *old = model_schema_table_by_id(schema, change->table_new->id);
+    const bool differs =
+        model_table_get_outbox(schema, old) != model_table_get_outbox(schema, change->table_new);
+    model_schema_release(schema);
+    return differs;
+}
+
+/* A TRUNCATE is also a commit, which waits for the locks of its table. So is a change of its
+ * outbox, which must not happen during another commit. */
 static int change_schema(struct node *node, const struct model_change *change, struct base_err *err)
 {
-    if (change->kind != MODEL_CHANGE_TABLE_TRUNCATE)
+    const bool relinks = relinks_outbox(node, change);
+    if (change->kind != MODEL_CHANGE_TABLE_TRUNCATE && !relinks)
         return change_schema_now(node, change, err);
 
     struct nodei_commit locked;
-    nodei_commit_init_table(&locked, change->table_id);
+    nodei_commit_init_table(&locked, relinks ? change->table_new->id : change->table_id);
     BASE_TRY(nodei_commit_lock(node, NULL, &locked, err));
 
     int rc = nodei_commit_announce(node, NULL, &locked, err);

@@ -110,8 +110,8 @@ static int64_t get_timestamp_bound(struct node_session *session, struct base_uui
     return bound_us;
 }
 
-static int open_read(struct node_session *session, const struct model_read *cmd,
-                     bool keeps_tombstones, struct model_source **out, struct base_err *err)
+int nodei_read_stored(struct node_session *session, const struct model_read *cmd,
+                      bool keeps_tombstones, struct model_source **out, struct base_err *err)
 {
     BASE_TRY(nodei_store_enter(session, err));
 
@@ -132,7 +132,7 @@ static int read_summary(struct node_session *session, const struct model_table *
     cmd.table_id = m->table_id;
     cmd.pkey = m->pkey;
     BASE_TRY(describe_failure(model_overwrite_find_slices(m, 1, arena, &cmd.slices), err));
-    BASE_TRY(open_read(session, &cmd, true, &stored, err));
+    BASE_TRY(nodei_read_stored(session, &cmd, true, &stored, err));
 
     const int rc = model_overwrite_summarize(table, m, stored, since_us, arena, out, err);
     stored->ops->close(stored);
@@ -148,7 +148,7 @@ static int check_empty(struct node_session *session, struct base_uuid table_id,
     cmd.table_id = table_id;
     cmd.slices = model_slices_all;
     cmd.now_s = node_now_s(session->node);
-    BASE_TRY(open_read(session, &cmd, false, &live, err));
+    BASE_TRY(nodei_read_stored(session, &cmd, false, &live, err));
 
     struct model_partition partition;
     struct model_item item;

@@ -13,9 +13,18 @@
 #include "base/bytes.h"
 
 struct lsm_spill;
+struct model_read;
+struct model_source;
 struct model_write;
 struct node;
 struct node_session;
+
+/* Opens a read of the store's present state, which ignores the session's snapshot and its buffered
+ * writes. It may be called at any time. `cmd` must outlive *out. The errors are those of lsm_read,
+ * and NOTFOUND. */
+BASE_MUST int nodei_read_stored(struct node_session *session, const struct model_read *cmd,
+                                bool keeps_tombstones, struct model_source **out,
+                                struct base_err *err);
 
 /* Notes that any row may have been written up to now. A new owner calls it before its first
  * commit. */

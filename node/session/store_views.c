@@ -11,25 +11,13 @@
 #include "model/view/view.h"
 #include "node/client.h"
 #include "node/core/core.h"
+#include "node/session/commit_order.h"
 #include "node/session/session.h"
 #include "replication/replication.h"
 
 #define UPDATES_MAX (256u << 20) /* model_view_writer.size_max of a write with its view updates */
 #define GROUP_MAX ((size_t)2047 << 20) /* has room for the largest row */
 #define PAGE_BYTES (1u << 20)
-
-/* Opens a source over the stored rows, including tombstones. */
-static int open_source(struct node_session *session, const struct model_read *cmd,
-                       struct model_source **out, struct base_err *err)
-{
-    *out = NULL;
-    BASE_TRY(nodei_store_enter(session, err));
-    struct lsm_table *table = lsm_table_find(session->node->store, cmd->table_id);
-    int rc = table ? lsm_read(table, cmd, true, NULL, 0, NULL, out, err)
-                   : base_err_set(err, BASE_E_NOTFOUND, "the table does not exist on this node");
-    nodei_leave_store(session);
-    return rc;
-}
 
 /* Reads the stored rows of one base partition, and writes the view updates that its mutations cause
  * to `w`. */
@@ -42,7 +30,7 @@ static int add_updates(struct node_session *session, const struct model_view_par
     int rc = model_view_prepare_read(arena, partition, &cmd);
     if (rc != BASE_OK)
         return base_err_explain(err, rc, "materialized views");
-    BASE_TRY(open_source(session, &cmd, &before, err));
+    BASE_TRY(nodei_read_stored(session, &cmd, true, &before, err));
     rc = model_view_update(w, base_buf_view(&partition->mutations), before, err);
     before->ops->close(before);
     return rc;
@@ -107,7 +95,7 @@ static int read_progress(struct node_session *session, struct progress *p, struc
     cmd.table_id = repl_views_table_id;
     cmd.slices = model_slices_all;
     cmd.now_s = base_clock_wall_s(session->node->clock);
-    BASE_TRY(open_source(session, &cmd, &source, err));
+    BASE_TRY(nodei_read_stored(session, &cmd, true, &source, err));
     const int rc = repl_view_progress_read(source, cmd.now_s, take_progress, p, err);
     source->ops->close(source);
     return rc;
@@ -132,7 +120,7 @@ static int build_page(struct node_session *session, const struct model_schema *s
                                   .out = &group};
     int rc = model_view_scan_prepare_read(scan, after, upto, &cmd);
     if (rc == BASE_OK)
-        rc = open_source(session, &cmd, &source, err);
+        rc = nodei_read_stored(session, &cmd, true, &source, err);
     if (rc == BASE_OK) {
         rc = model_view_scan_rows(scan, &w, source, PAGE_BYTES, &end, err);
         source->ops->close(source);

@@ -1,0 +1,47 @@
+/* The link from a table to its outbox (outbox.h). */
+#include "model/schema/outbox.h"
+
+#include "model/schema/table_changes.h"
+
+enum { ID_LEN = 36 };
+
+bool model_table_is_outbox(const struct model_table *table)
+{
+    const struct model_column *columns = table->columns;
+    return model_sql_has_prefix(table->name, MODEL_OUTBOX_PREFIX) && table->column_count == 3 &&
+           table->partition_key_count == 1 && table->clustering_count == 1 &&
+           columns[0].type->kind == MODEL_TYPE_INT && columns[1].type->kind == MODEL_TYPE_BIGINT &&
+           columns[2].type->kind == MODEL_TYPE_BLOB && !columns[1].descending;
+}
+
+const struct model_table *model_table_get_outbox(const struct model_schema *schema,
+                                                 const struct model_table *table)
+{
+    if (!table)
+        return NULL;
+
+    const struct base_slice link = model_options_get(&table->options.extensions, MODEL_OUTBOX_KEY);
+    struct base_uuid id;
+    if (link.len <= ID_LEN || !base_uuid_parse(base_slice(link.data, ID_LEN), &id) ||
+        !base_uuid_equal(id, table->id))
+        return NULL;
+
+    const struct base_slice name = base_slice(link.data + ID_LEN + 1, link.len - ID_LEN - 1);
+    const struct model_table *outbox = model_schema_table(schema, table->keyspace, name);
+    return outbox && model_table_is_outbox(outbox) ? outbox : NULL;
+}
+
+int model_link_outbox(struct base_arena *arena, struct base_uuid id, struct base_slice outbox_name,
+                      struct model_options *extensions)
+{
+    const size_t len = ID_LEN + 1 + outbox_name.len;
+    char *link = base_arena_alloc(arena, len);
+    if (!link)
+        return BASE_E_NOMEM;
+
+    base_uuid_print(id, link);
+    link[ID_LEN] = ' ';
+    memcpy(link + ID_LEN + 1, outbox_name.data, outbox_name.len);
+    return model_options_set(arena, extensions, BASE_SLICE_LIT(MODEL_OUTBOX_KEY),
+                             base_slice(link, outbox_name.len ? len : 0));
+}

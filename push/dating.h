@@ -1,0 +1,49 @@
+/* The write times and expiry times with which a device sends its rows (README.md, "Clocks").
+ *
+ * The functions are pure: the same rows, calendar and order give the same dates. A pass relies on
+ * that to repeat a step after a crash, so a change of the rules is a change of the outbox's format.
+ * Times are in microseconds since 1970. */
+#ifndef PUSH_DATING_H
+#define PUSH_DATING_H
+
+#include "node/session/outbox.h"
+
+#define PUSHI_SECOND_US INT64_C(1000000)
+/* 2026-01-01. No store was written earlier, so an earlier wall clock is wrong. */
+#define PUSHI_EARLIEST_US (INT64_C(1767225600) * PUSHI_SECOND_US)
+
+/* The structs are stored with node_outbox_put_numbers(). */
+
+/* A comparison of the device's clocks with the cluster's. */
+struct pushi_reading {
+    int64_t cluster_us; /* 0 if there has been no comparison */
+    struct node_clocks clocks;
+    int64_t since_us; /* by the cluster's clock, entries of later rounds are not older */
+};
+/* All that the date of the next row depends on. */
+struct pushi_calendar {
+    struct pushi_reading current, previous; /* at the start of this round, and of the one before */
+    int64_t floor_us;                       /* the latest date so far */
+    int64_t raised_us;     /* the latest date that exceeds the timestamp which it replaced */
+    int64_t copy_limit_us; /* the latest date for an existing row */
+    int64_t was_slow;      /* 1 once a row may have been written under a slow clock */
+};
+
+/* Prepares `calendar` for sending the rows that existed at the time of `clocks`. */
+void pushi_calendar_begin_copy(struct pushi_calendar *calendar, struct node_clocks clocks);
+
+/* The dating of the rows of one entry, or of the existing rows. */
+struct pushi_dating {
+    struct pushi_calendar *calendar;
+    const struct model_table *table;
+    struct node_clocks clocks; /* of the entry, or as for pushi_calendar_begin_copy() */
+    bool is_copy;
+    int64_t bound_us; /* for a copy: later data is omitted, because the entries have it */
+};
+/* Appends the encoded `row` with its dates, or nothing if none of its data is to be sent, and
+ * advances the calendar. Sets *expires_s to the time by the cluster's clock at which its last value
+ * expires, or to INT64_MAX. Returns CORRUPT, NOMEM or LIMIT. */
+BASE_MUST int pushi_date_row(const struct pushi_dating *dating, struct base_slice row,
+                             struct base_buf *out, int64_t *expires_s);
+
+#endif

@@ -1,0 +1,445 @@
+/* One pass over a table (push.h).
+ *
+ * A pass works in *rounds*. A round fixes a reading of the clocks and the end of its entries, and
+ * syncs them before it sends anything, so the dates of its rows never change. It proceeds in
+ * *steps*: a step fills a batch and advances a copy of the state, sends the batch, and then saves
+ * that state. A crash or an error therefore only repeats steps. */
+#include "push/push.h"
+
+#include "base/checksum.h"
+#include "node/core/core.h"
+#include "node/session/row_effect.h"
+#include "node/session/sync.h"
+#include "push/batch.h"
+#include "push/device.h"
+
+/* Each pass starts with a small step, so that it advances over a link that keeps dropping. A step
+ * grows after one that was quick. */
+#define STEP_BYTES_MIN 4096
+#define STEP_BYTES_MAX (1 << 20)
+#define STEP_GROWTH 4
+#define QUICK_STEP_US PUSHI_SECOND_US
+#define AHEAD_MAX_US (10 * PUSHI_SECOND_US)
+
+struct pass {
+    struct pushi_device device;
+    struct push_target *target;
+    const struct push_options *options;
+    struct push_report *report;
+    struct base_err *err;
+    struct pushi_reading reading; /* of this pass, which an unfinished round may precede */
+    /* The step: */
+    size_t step_bytes;
+    struct pushi_state next;
+    struct pushi_dating dating;
+    struct base_buf batch, row, copy_position;
+    size_t batch_count;
+    uint64_t expired_rows, rejected_rows;
+};
+
+static int64_t read_monotonic_us(const struct pass *p)
+{
+    return (int64_t)(base_clock_mono(p->device.node->clock).ns / 1000);
+}
+
+/* Filling a batch. */
+
+static int continue_step(const struct pass *p)
+{
+    return p->batch.len < p->step_bytes ? BASE_OK : PUSHI_STOP;
+}
+
+static int add_dated(struct pass *p, struct pushi_change change)
+{
+    /* A row that is already old enough for --keep makes a scan due. */
+    struct model_row_stats stats = MODEL_ROW_STATS_INIT;
+    if (p->options->keep_us && model_row_stats(change.row, &stats) &&
+        stats.ts_max <= p->next.freed_upto_us)
+        p->next.freed_upto_us = 0;
+
+    p->batch_count++;
+    return base_err_explain(
+        p->err,
+        nodei_put_row_change(&p->batch, p->device.table->id, change.pkey, change.ckey, change.row),
+        "push");
+}
+
+static int add_undated(struct pass *p, struct pushi_change change)
+{
+    int64_t expires_s;
+    base_buf_reset(&p->row);
+    BASE_TRY(base_err_explain(p->err, pushi_date_row(&p->dating, change.row, &p->row, &expires_s),
+                              "date a row"));
+
+    p->expired_rows += expires_s <= p->reading.cluster_us / PUSHI_SECOND_US;
+    change.row = base_buf_view(&p->row);
+    return change.row.len ? add_dated(p, change) : BASE_OK;
+}
+
+static int add_existing(void *pass, const struct model_live_row *row)
+{
+    struct pass *p = pass;
+    if (row->static_row.len)
+        BASE_TRY(add_undated(p, (struct pushi_change){.pkey = row->pkey, .row = row->static_row}));
+    if (row->ckey.len)
+        BASE_TRY(add_undated(p, (struct pushi_change){row->pkey, row->ckey, row->row}));
+    return continue_step(p);
+}
+
+static int add_entry(void *pass, int64_t position, struct base_slice data)
+{
+    struct pass *p = pass;
+    struct base_reader in = base_reader(data);
+    if (position != p->next.acked ||
+        !node_outbox_get_numbers(&in, &p->dating.clocks, sizeof p->dating.clocks))
+        return BASE_E_CORRUPT;
+
+    for (struct pushi_change change; base_reader_left(&in); p->next.acked_rows++) {
+        if (!pushi_get_change(&in, &change))
+            return BASE_E_CORRUPT;
+        BASE_TRY(add_undated(p, change));
+    }
+
+    p->next.acked += (int64_t)data.len;
+    return continue_step(p);
+}
+
+static int add_reject(void *pass, int64_t position, struct base_slice data)
+{
+    struct pass *p = pass;
+    struct pushi_change change;
+    struct base_slice reason;
+    if (position != p->next.rejects_begin || !pushi_decode_reject(data, &reason, &change))
+        return BASE_E_CORRUPT;
+
+    p->next.rejects_begin += (int64_t)data.len;
+    p->next.rejected_rows--;
+    BASE_TRY(add_dated(p, change));
+    return continue_step(p);
+}
+
+/* Sending a batch. */
+
+/* Keeps a mutation that the target has refused, with the reason in p->err. */
+static int set_aside(struct pass *p, struct base_slice mutation)
+{
+    base_buf_reset(&p->row);
+    base_buf_add_bytes(&p->row, base_slice_str(base_err_text(p->err)));
+    base_buf_add_slice(&p->row, mutation);
+    BASE_TRY(base_err_explain(p->err, base_buf_end(&p->row), "set a row aside"));
+
+    pushi_add_row(&p->device, NODE_OUTBOX_REJECTS, p->next.rejects_end, base_buf_view(&p->row));
+    p->next.rejects_end += (int64_t)p->row.len;
+    p->next.rejected_rows++;
+    p->rejected_rows++;
+    base_err_clear(p->err);
+    return BASE_OK;
+}
+
+/* Sends `count` mutations, and finds those that are at fault by halving. */
+static int deliver(struct pass *p, struct base_slice mutations, size_t count)
+{
+    bool is_row_fault = false;
+    const int rc = push_target_send(p->target, mutations, count, &is_row_fault, p->err);
+    if (rc == BASE_OK || !is_row_fault)
+        return rc;
+    if (count == 1)
+        return set_aside(p, mutations);
+
+    struct base_reader in = base_reader(mutations);
+    struct model_mutation m;
+    for (size_t i = 0; i < count / 2 && model_mutation_decode(&in, &m);)
+        i++;
+
+    const size_t rest_len = base_reader_left(&in);
+    base_err_clear(p->err);
+    BASE_TRY(deliver(p, base_slice(mutations.data, mutations.len - rest_len), count / 2));
+    return deliver(p, base_slice(in.p, rest_len), count - count / 2);
+}
+
+static int report_progress(struct pass *p)
+{
+    if (p->options->on_progress)
+        p->options->on_progress(p->options->ctx, p->report);
+    return nodei_interrupted(p->device.session)
+               ? base_err_set(p->err, BASE_E_INTERRUPTED, "interrupted")
+               : BASE_OK;
+}
+
+static void begin_step(struct pass *p, bool is_copy)
+{
+    p->next = p->device.state;
+    p->dating = (struct pushi_dating){.calendar = &p->next.calendar,
+                                      .table = p->device.table,
+                                      .clocks = p->next.copy_clocks,
+                                      .is_copy = is_copy,
+                                      .bound_us = INT64_MAX};
+    base_buf_reset(&p->batch);
+    p->batch_count = p->expired_rows = p->rejected_rows = 0;
+}
+
+/* Sends the batch, and saves the state that follows it. */
+static int end_step(struct pass *p)
+{
+    /* The batch was read with the columns that the table had at the start of the pass. */
+    const struct model_table *table = p->device.table;
+    struct model_schema *schema = node_schema(p->device.node);
+    const struct model_table *now = model_schema_table_by_id(schema, table->id);
+    const bool is_same = now && now->next_column_id == table->next_column_id &&
+                         now->column_count == table->column_count;
+    model_schema_release(schema);
+    if (!is_same)
+        return base_err_set(p->err, BASE_E_STALE, "the table was altered during the pass");
+
+    const int64_t start_us = read_monotonic_us(p);
+    if (p->batch_count)
+        BASE_TRY(deliver(p, base_buf_view(&p->batch), p->batch_count));
+    if (p->rejected_rows)
+        p->step_bytes = STEP_BYTES_MIN;
+    else if (read_monotonic_us(p) - start_us < QUICK_STEP_US && p->step_bytes < STEP_BYTES_MAX)
+        p->step_bytes *= STEP_GROWTH;
+
+    const uint64_t unsent_rows = p->rejected_rows + p->expired_rows;
+    const uint64_t sent_rows = p->batch_count > unsent_rows ? p->batch_count - unsent_rows : 0;
+    p->next.sent_rows += (int64_t)sent_rows;
+    p->next.expired_rows += (int64_t)p->expired_rows;
+    BASE_TRY(pushi_save(&p->device, &p->next, p->err));
+
+    p->report->sent_rows += sent_rows;
+    p->report->expired_rows += p->expired_rows;
+    p->report->rejected_rows += p->rejected_rows;
+    return report_progress(p);
+}
+
+/* The three kinds of steps. */
+
+static int send_existing(struct pass *p)
+{
+    struct pushi_device *d = &p->device;
+    struct node_outbox_tail tail;
+    begin_step(p, true);
+    BASE_TRY(pushi_read_header(d, PUSHI_ROW_COPY_POSITION, &p->copy_position, p->err));
+    BASE_TRY(pushi_read_tail(d, &tail, p->err));
+    if (!p->next.is_resend)
+        p->dating.bound_us = tail.bound_us;
+
+    /* Rows that have expired since the copy was requested are read too, and counted. */
+    const int64_t requested_s = p->next.copy_clocks.wall_us / PUSHI_SECOND_US;
+    const int64_t now_s = requested_s < node_now_s(d->node) ? requested_s : 0;
+    BASE_TRY(pushi_scan_table(d, &p->copy_position, now_s, add_existing, p, p->err));
+
+    if (!p->copy_position.len)
+        p->next.copy_stage = PUSHI_COPY_DONE;
+    pushi_add_row(d, NODE_OUTBOX_HEADER, PUSHI_ROW_COPY_POSITION, base_buf_view(&p->copy_position));
+    return end_step(p);
+}
+
+/* Sends some rows of a partition of the outbox, and removes them. *position is the member of
+ * p->next that `add` advances. */
+static int send_stored(struct pass *p, enum node_outbox_part part, const int64_t *position,
+                       int64_t end, int (*add)(void *ctx, int64_t position, struct base_slice data))
+{
+    struct pushi_device *d = &p->device;
+    begin_step(p, false);
+    const int64_t start = *position;
+    int rc = pushi_read_outbox(d, part, start, end, add, p, p->err);
+    if (rc == BASE_OK && *position == start)
+        rc = node_outbox_report_corrupt(d->outbox, p->err);
+
+    /* The rows may be missing because another pass has removed them, which a save reveals. */
+    if (rc == BASE_E_CORRUPT)
+        BASE_TRY(pushi_save(d, &d->state, p->err));
+    BASE_TRY(rc);
+
+    pushi_add_deletion(d, part, *position);
+    return end_step(p);
+}
+
+/* Rounds. */
+
+static int finish_round(struct pass *p)
+{
+    const struct pushi_state *state = &p->device.state;
+    if (state->copy_stage != PUSHI_COPY_RUNNING && state->acked >= state->round_end)
+        return BASE_OK;
+
+    if (state->calendar.floor_us > p->reading.cluster_us + AHEAD_MAX_US)
+        return base_err_set(p->err, BASE_E_UNAVAILABLE,
+                            "the cluster's clock is behind the write times of earlier passes; "
+                            "correct it, or wait until it has caught up");
+    BASE_TRY(node_sync(p->device.session, p->err));
+
+    while (state->copy_stage == PUSHI_COPY_RUNNING)
+        BASE_TRY(send_existing(p));
+    while (state->acked < state->round_end)
+        BASE_TRY(send_stored(p, NODE_OUTBOX_ENTRIES, &p->next.acked, state->round_end, add_entry));
+    return BASE_OK;
+}
+
+/* Starts a round that ends at the position `end`. No timestamp of the table exceeded `ts_us` when
+ * that was read. */
+static int begin_round(struct pass *p, int64_t end, int64_t ts_us)
+{
+    struct pushi_state next = p->device.state;
+    next.calendar.previous = next.calendar.current;
+    next.calendar.current = p->reading;
+    next.round_end = end;
+
+    if (next.copy_stage == PUSHI_COPY_WANTED) {
+        next.copy_stage = PUSHI_COPY_RUNNING;
+        pushi_calendar_begin_copy(&next.calendar, next.copy_clocks);
+        pushi_add_row(&p->device, NODE_OUTBOX_HEADER, PUSHI_ROW_COPY_POSITION,
+                      (struct base_slice){0});
+    }
+    if (p->options->keep_us)
+        pushi_add_mark(&next, ts_us, p->options->keep_us);
+    return pushi_save(&p->device, &next, p->err);
+}
+
+/* Contacts the target, and sets p->reading. */
+static int contact_target(struct pass *p, struct base_slice name)
+{
+    struct pushi_state *state = &p->device.state;
+    struct push_contact contact;
+    const int64_t start_us = read_monotonic_us(p);
+    const bool may_change = !state->target_hash || p->options->resends;
+    BASE_TRY(push_target_begin(p->target, p->device.table, name, may_change, &contact, p->err));
+
+    if (contact.now_us <= 0 || contact.now_us / PUSHI_SECOND_US > MODEL_EXPIRES_MAX)
+        return base_err_set(p->err, BASE_E_INVALID, "the cluster's clock is wrong; correct it");
+    p->reading = (struct pushi_reading){contact.now_us, node_read_clocks(p->device.node),
+                                        contact.now_us - (read_monotonic_us(p) - start_us)};
+
+    /* Otherwise the two tables would each get a part of the changes. */
+    const int64_t hash = (int64_t)(base_checksum(&contact.table_id, sizeof contact.table_id) >> 5);
+    if (!may_change && hash != state->target_hash)
+        return base_err_set(p->err, BASE_E_INVALID,
+                            "the target's table is not the one that earlier passes wrote, so it "
+                            "lacks their rows; check the URL, or send all rows with --resend");
+    state->target_hash = hash;
+    return BASE_OK;
+}
+
+/* The pass. */
+
+/* Applies the options that need no target. */
+static int apply_options(struct pass *p)
+{
+    struct pushi_device *d = &p->device;
+    const struct push_options *options = p->options;
+    struct pushi_state next = d->state;
+    if (options->backlog_limit_bytes)
+        next.limit_bytes = options->backlog_limit_bytes >> 56
+                               ? INT64_C(1) << 56
+                               : (int64_t)options->backlog_limit_bytes;
+
+    if (options->discards_rejected && next.rejected_rows) {
+        pushi_add_deletion(d, NODE_OUTBOX_REJECTS, next.rejects_end);
+        next.rejects_begin = next.rejects_end;
+        next.rejected_rows = 0;
+    }
+
+    if (options->resends && next.target_hash) {
+        next.copy_stage = PUSHI_COPY_WANTED;
+        next.is_resend = true;
+        next.copy_clocks = node_read_clocks(d->node);
+    }
+    return !next.serial || memcmp(&next, &d->state, sizeof next) ? pushi_save(d, &next, p->err)
+                                                                 : BASE_OK;
+}
+
+static int count_freed(void *pass, uint64_t rows)
+{
+    struct pass *p = pass;
+    p->report->freed_rows += rows;
+    return report_progress(p);
+}
+
+static int send_everything(struct pass *p, struct base_slice target_name)
+{
+    struct pushi_device *d = &p->device;
+    struct node_outbox_tail tail;
+    BASE_TRY(apply_options(p));
+    BASE_TRY(pushi_read_tail(d, &tail, p->err));
+    const int64_t ts_us = node_table_timestamp(d->node, d->table->id);
+    const int64_t retry_end = p->options->retries_rejected ? d->state.rejects_end : 0;
+
+    BASE_TRY(contact_target(p, target_name));
+    BASE_TRY(finish_round(p));
+    BASE_TRY(begin_round(p, tail.end, ts_us));
+    BASE_TRY(finish_round(p));
+    while (d->state.rejects_begin < retry_end)
+        BASE_TRY(
+            send_stored(p, NODE_OUTBOX_REJECTS, &p->next.rejects_begin, retry_end, add_reject));
+
+    d->state.last_success_us = p->reading.cluster_us;
+    return p->options->keep_us ? pushi_free_old_rows(d, p->options->keep_us, count_freed, p, p->err)
+                               : BASE_OK;
+}
+
+/* Saves the outcome of the pass, whose result is `rc`, and returns the first error. */
+static int record_outcome(struct pass *p, int rc)
+{
+    struct pushi_device *d = &p->device;
+    pushi_abandon(d);
+    if (rc == BASE_E_INTERRUPTED)
+        return rc;
+
+    pushi_add_row(d, NODE_OUTBOX_HEADER, PUSHI_ROW_TARGET,
+                  base_slice_str(push_target_describe(p->target)));
+    pushi_add_row(d, NODE_OUTBOX_HEADER, PUSHI_ROW_ERROR,
+                  base_slice_str(rc == BASE_OK ? "" : base_err_message(p->err, rc)));
+    const int saved = pushi_save(d, &d->state, rc == BASE_OK ? p->err : NULL);
+    return rc == BASE_OK ? saved : rc;
+}
+
+static int run_pass(struct pass *p, struct node_session *session, struct base_uuid table_id,
+                    struct base_slice target_name)
+{
+    struct pushi_device *d = &p->device;
+    BASE_TRY(pushi_device_open(d, session, table_id, p->err));
+
+    const char *refusal =
+        model_table_is_outbox(d->table) ? "it is an outbox" : push_table_get_refusal(d->table);
+    int rc = refusal ? base_err_set(p->err, BASE_E_INVALID, "%.*s.%.*s cannot be pushed: %s",
+                                    BASE_SLICE_ARG(d->table->keyspace),
+                                    BASE_SLICE_ARG(d->table->name), refusal)
+                     : BASE_OK;
+    if (rc == BASE_OK && !d->outbox)
+        BASE_TRY(pushi_device_add_outbox(d, p->err));
+
+    if (rc == BASE_OK)
+        rc = send_everything(p, target_name);
+    return d->outbox ? record_outcome(p, rc) : rc;
+}
+
+int push_run(struct node_session *session, const struct model_table *table,
+             struct push_target *target, struct base_slice target_name,
+             const struct push_options *options, struct push_report *report, struct base_err *err)
+{
+    *report = (struct push_report){0};
+    BASE_TRY(node_prepare_write(session, err));
+
+    /* An ALTER TABLE costs one more attempt, which starts where the last has stopped. */
+    for (;;) {
+        const uint64_t epoch = node_schema_epoch(node_session_node(session));
+        struct pass p = {.target = target,
+                         .options = options,
+                         .report = report,
+                         .err = err,
+                         .step_bytes = STEP_BYTES_MIN};
+        base_buf_init(&p.batch, SIZE_MAX / 2);
+        base_buf_init(&p.row, SIZE_MAX / 2);
+        base_buf_init(&p.copy_position, SIZE_MAX / 2);
+
+        const int rc = run_pass(&p, session, table->id, target_name);
+        pushi_device_close(&p.device);
+        base_buf_fini(&p.batch);
+        base_buf_fini(&p.row);
+        base_buf_fini(&p.copy_position);
+
+        if (rc != BASE_E_STALE || node_schema_epoch(node_session_node(session)) == epoch)
+            return rc;
+        base_err_clear(err);
+    }
+}
