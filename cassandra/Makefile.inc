@@ -19,6 +19,8 @@ libcassandra_la_SOURCES = \
 	cassandra/select.c \
 	cassandra/statement.c \
 	cassandra/topology.c \
+	cassandra/uplink.c \
+	cassandra/uplink.h \
 	cassandra/where.c \
 	cassandra/write.c \
 	cassandra/write_checks.c \

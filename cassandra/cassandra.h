@@ -7,6 +7,7 @@
 #include "cassandra/driver/client.h"
 #include "cassandra/driver/cluster.h"
 #include "cassandra/driver/server_error.h"
+#include "cassandra/uplink.h"
 
 /* Opens and closes the backend of a node (node/core/features.h). */
 extern const struct nodei_foreign_ops cass_foreign_ops;

@@ -19,6 +19,7 @@ struct model_mutation;
 enum {
     CASSI_BATCH_STATEMENTS_MAX = 65535, /* the protocol's count has 16 bits */
     CASSI_KEYS_AHEAD = 64,              /* partitions per SELECT; Cassandra advises at most 100 */
+    CASSI_PASSWORD_SIZE = 256,
 };
 
 /* What the server's guardrails permit in a SELECT, as far as is known (guardrails.c). */
@@ -149,6 +150,14 @@ BASE_MUST int cassi_check_buffered_writes(struct node_session *session, struct b
 BASE_MUST int cassi_measure_mutation(struct node_session *session,
                                      const struct model_mutation *mutation, size_t *statement_count,
                                      size_t *message_size, struct base_err *err);
+/* Consumes mutations from `in` until they add up to `size_bytes`, and passes their statements, if
+ * there are any, to `send`, which may reorder them. TTLs count from `now_s`. Returns the errors of
+ * the translation or the result of `send`. (write.c) */
+BASE_MUST int cassi_translate_mutations(struct model_schema *schema, struct base_reader *in,
+                                        size_t size_bytes, int64_t now_s,
+                                        int (*send)(void *ctx, struct cassi_statement *statements,
+                                                    size_t count, struct base_err *err),
+                                        void *ctx, struct base_err *err);
 /* Returns the bytes that Apache Cassandra 5.0 counts against batch_size_fail_threshold for the
  * mutation, or 0 if its table is not in the schema. (data_size.c) */
 size_t cassi_data_size(const struct model_schema *schema, const struct model_mutation *m);
@@ -165,7 +174,7 @@ struct cassi_pooled { /* a connection to one node, used by one thread at a time 
 };
 struct cassi_client {
     const struct node_location *location; /* borrowed from `node` */
-    char password[256];
+    char password[CASSI_PASSWORD_SIZE];
     struct node *node;
     struct cass_cluster cluster;     /* the known nodes */
     struct base_hash_table prepared; /* by statement text; the newest entry is the valid one */
@@ -207,6 +216,18 @@ struct cassi_connection_spec { /* requirements for a connection */
     bool only_up;                       /* only nodes that are known to be up */
     int timeout_ms; /* replaces the request timeout in cassi_run_unprepared(), unless 0 */
 };
+/* Sets `password` to the first line of the file `path` or, if that is NULL or empty and
+ * `uses_environment` is set, to $RINGLET_PASSWORD. Does nothing if the location has no user. Returns
+ * UNAUTHORIZED, CONFIG, or the error of opening the file. */
+BASE_MUST int cassi_read_password(const struct node_location *location, const char *path,
+                                  bool uses_environment, char password[CASSI_PASSWORD_SIZE],
+                                  struct base_err *err);
+/* Calls cass_open() with the protocol version, the user and the TLS mode of `location` added to
+ * `config`, and appends a remedy to a TLS or authentication error. */
+BASE_MUST int cassi_connect(struct cass_connection *c, const struct node_location *location,
+                            const char *password, struct cass_config config, struct base_err *err);
+/* Returns true if connecting to another node would not change the result. */
+bool cassi_is_final_connect_result(int rc);
 /* Takes an idle connection to the next node on wanted->route, or opens one, trying further nodes
  * after a failure. The caller returns it with cassi_connection_release(). Returns UNAVAILABLE if no
  * node can be reached. */
@@ -275,6 +296,10 @@ BASE_MUST int cassi_receive(struct cassi_client *f, struct cassi_pooled *conn,
 BASE_MUST int cassi_describe(struct cassi_client *f, struct base_slice text,
                              struct node_session *session, struct base_arena *arena,
                              struct cass_reply *reply, struct base_err *err);
+/* Returns the statement's values in the codec's format, or NULL if out of memory. The result is
+ * `inline_values` if they fit there; otherwise the caller frees it. */
+struct cql_value *cassi_convert_values(const struct cassi_statement *s,
+                                       struct cql_value *inline_values, size_t inline_capacity);
 /* Returns true if any of the statements is not idempotent. */
 bool cassi_has_non_idempotent(const struct cassi_statement *statements, size_t count);
 /* Executes the statements as one batch. Resends it after a broken connection unless a statement has

@@ -27,20 +27,28 @@ static bool is_interrupted(void *session)
     return session && nodei_interrupted(session);
 }
 
-/* Appends a remedy to a TLS or authentication error. */
-static int add_remedy(const struct cassi_client *f, enum cass_denial denial, int rc,
-                      struct base_err *err)
+int cassi_connect(struct cass_connection *c, const struct node_location *location,
+                  const char *password, struct cass_config config, struct base_err *err)
 {
+    config.version = (int)location->version;
+    config.user = location->user[0] ? location->user : NULL;
+    config.password = password;
+    config.ssl = location->tls;
+    const int rc = cass_open(c, &config, err);
+    c->config.password = NULL; /* Only the handshake needs it. */
+    if (rc != BASE_E_UNAUTHORIZED)
+        return rc;
+
     const char *text = base_err_message(err, rc);
     const char *advice =
-        denial == CASS_DENIAL_CLIENT_CERTIFICATE
+        c->denial == CASS_DENIAL_CLIENT_CERTIFICATE
             ? "specify a client certificate with 'cert=PATH' and 'key=PATH'"
-        : denial == CASS_DENIAL_SERVER_CERTIFICATE
+        : c->denial == CASS_DENIAL_SERVER_CERTIFICATE
             ? "specify the CA that signed the nodes' certificates with 'cacert=PATH'"
-        : f->location->user[0] ? "the password is read from the first line of 'secret_file=PATH', "
-                                 "or else from RINGLET_PASSWORD"
-                               : "use cassandra://USER@HOST, and supply the password with "
-                                 "'secret_file=PATH' or in RINGLET_PASSWORD";
+        : location->user[0] ? "the password is read from the first line of 'secret_file=PATH', "
+                              "or else from RINGLET_PASSWORD"
+                            : "use cassandra://USER@HOST, and supply the password with "
+                              "'secret_file=PATH' or in RINGLET_PASSWORD";
     size_t len = strlen(text);
     while (len && strchr(". ", text[len - 1]))
         len--;
@@ -56,21 +64,16 @@ static int connect_host(struct cassi_client *f, struct cassi_pooled *conn, uint1
     const struct cass_config config = {
         .host = conn->name,
         .port = port,
-        .version = (int)f->location->version,
         .lz4 = !net_address_is_loopback(conn->name),
-        .user = f->location->user[0] ? f->location->user : NULL,
-        .password = f->password,
         .connect_timeout_ms = given_ms ? given_ms : connect_ms,
         .request_timeout_ms = given_ms ? given_ms : (int)(s->range_request_timeout_ns / 1000000u),
-        .ssl = f->location->tls,
         .tls = {.certificate = s->internode_certificate[0] ? s->internode_certificate : NULL,
                 .key = s->internode_key[0] ? s->internode_key : NULL,
                 .ca = s->internode_ca[0] ? s->internode_ca : NULL},
         .interrupted = is_interrupted,
         .interrupted_ctx = (void *)(uintptr_t)session,
     };
-    int rc = cass_open(&conn->c, &config, err);
-    return rc == BASE_E_UNAUTHORIZED ? add_remedy(f, conn->c.denial, rc, err) : rc;
+    return cassi_connect(&conn->c, f->location, f->password, config, err);
 }
 
 void cassi_connection_free(struct cassi_client *f, struct cassi_pooled *conn)
@@ -131,8 +134,7 @@ void cassi_connection_suspect_host(struct cassi_client *f, size_t host)
         cassi_connection_free(f, conn);
 }
 
-/* Returns true if trying another node would not change the result. */
-static bool is_final(int rc)
+bool cassi_is_final_connect_result(int rc)
 {
     return rc == BASE_OK || rc == BASE_E_UNAUTHORIZED || rc == BASE_E_INTERRUPTED ||
            rc == BASE_E_NOMEM;
@@ -169,7 +171,7 @@ static int open_connection(struct cassi_client *f, size_t host, const struct nod
         cass_host_on_connected(&f->cluster.hosts[host]);
     else if (!is_full)
         f->cluster.hosts[host].connections--;
-    if (!is_final(rc) && !is_full)
+    if (!cassi_is_final_connect_result(rc) && !is_full)
         cass_host_on_failure(&f->cluster.hosts[host], cassi_now_ms(f));
     pthread_mutex_unlock(&f->pool.mutex);
     if (rc != BASE_OK) {
@@ -189,7 +191,7 @@ int cassi_connection_take(struct cassi_client *f, struct cassi_connection_spec *
               : &local_err;
     struct cassi_pooled *conn = NULL;
     int rc = BASE_E_UNAVAILABLE;
-    while (!is_final(rc)) {
+    while (!cassi_is_final_connect_result(rc)) {
         pthread_mutex_lock(&f->pool.mutex);
         size_t host = cass_cluster_next_host(&f->cluster, &wanted->route);
         pthread_mutex_unlock(&f->pool.mutex);
@@ -246,31 +248,32 @@ static void handle_fork(struct node *node, enum nodei_fork_phase phase)
         f->cluster.hosts[i].connections = 0;
 }
 
-/* Reads the first line of the secret file, or else $RINGLET_PASSWORD if it is meant for this
- * cluster. */
-static int read_password(struct cassi_client *f, struct base_err *err)
+int cassi_read_password(const struct node_location *location, const char *path,
+                        bool uses_environment, char password[CASSI_PASSWORD_SIZE],
+                        struct base_err *err)
 {
-    const char *path = f->node->settings.cluster_secret_file, *given = getenv("RINGLET_PASSWORD");
-    if (!f->location->user[0])
+    const char *given = getenv("RINGLET_PASSWORD");
+    const bool has_file = path && path[0];
+    if (!location->user[0])
         return BASE_OK;
-    if (!path[0] && !f->node->uses_environment)
+    if (!has_file && !uses_environment)
         return base_err_set(err, BASE_E_UNAUTHORIZED,
                             "no password was given for this destination, and RINGLET_PASSWORD is "
                             "not used for a stored table definition; call ringlet_connect('%s') "
                             "first, or add the URL to ~/.config/ringlet/allowed_hosts",
-                            f->location->url);
+                            location->url);
     FILE *in = NULL;
-    if (path[0])
+    if (has_file)
         BASE_TRY(net_open_credential_file(path, &in, err));
-    bool read = in && fgets(f->password, sizeof f->password, in);
+    bool read = in && fgets(password, CASSI_PASSWORD_SIZE, in);
     if (in)
         fclose(in);
-    if (path[0] && !read)
+    if (has_file && !read)
         return base_err_set(err, BASE_E_CONFIG, "cannot read a password from %s", path);
-    if (!path[0] && given &&
-        snprintf(f->password, sizeof f->password, "%s", given) >= (int)sizeof f->password)
+    if (!has_file && given &&
+        snprintf(password, CASSI_PASSWORD_SIZE, "%s", given) >= CASSI_PASSWORD_SIZE)
         return base_err_set(err, BASE_E_CONFIG, "RINGLET_PASSWORD is too long");
-    f->password[strcspn(f->password, "\r\n")] = 0;
+    password[strcspn(password, "\r\n")] = 0;
     return BASE_OK;
 }
 
@@ -309,7 +312,8 @@ static int open_backend(struct node *node, struct base_err *err)
     f->schema_host = CASS_NO_HOST;
     cass_cluster_init(&f->cluster);
     init_process_state(f);
-    BASE_TRY(read_password(f, err));
+    BASE_TRY(cassi_read_password(f->location, node->settings.cluster_secret_file,
+                                 node->uses_environment, f->password, err));
     BASE_TRY(add_contact_points(f, err));
     if (f->location->dc[0]) /* a contact point may be in another data center */
         BASE_TRY(cassi_discover(f, err));

@@ -136,10 +136,8 @@ static int prepare(struct cassi_client *f, struct cassi_pooled *conn, struct bas
     return rc;
 }
 
-/* Returns the statement's values in the codec's format, or NULL if out of memory. The result is
- * `inline_values` if they fit there; otherwise the caller frees it. */
-static struct cql_value *convert_values(const struct cassi_statement *s,
-                                        struct cql_value *inline_values, size_t inline_capacity)
+struct cql_value *cassi_convert_values(const struct cassi_statement *s,
+                                       struct cql_value *inline_values, size_t inline_capacity)
 {
     struct cql_value *values =
         s->count <= inline_capacity ? inline_values : malloc(s->count * sizeof *values);
@@ -163,7 +161,7 @@ static int send_on_connection(struct cassi_client *f, struct cassi_pooled *conn,
     struct base_slice text = base_buf_view(&s->text);
     if (reprepare || !find_prepared(f, text, &prepared))
         BASE_TRY(prepare(f, conn, text, &prepared, err));
-    struct cql_value *values = convert_values(s, inline_values, BASE_COUNT(inline_values));
+    struct cql_value *values = cassi_convert_values(s, inline_values, BASE_COUNT(inline_values));
     if (!values)
         return base_err_no_memory(err, "statement");
     const struct cql_execute execute = {
@@ -322,7 +320,7 @@ static int build_batch_entries(struct cassi_client *f, struct cassi_pooled *conn
         if (!values ||
             base_arena_copy(arena, base_slice(prepared.id, prepared.id_len), &items[i].id))
             return base_err_no_memory(err, "batch");
-        items[i].values = convert_values(s, values, s->count);
+        items[i].values = cassi_convert_values(s, values, s->count);
         items[i].value_count = s->count;
     }
     return BASE_OK;

@@ -132,14 +132,13 @@ static void take_annotations(struct base_arena *arena, struct base_slice *script
  * object's annotations from *rest, which holds the statements after `text`. */
 static int apply_create_statement(const struct model_schema *before, struct model_schema **schema,
                                   struct base_arena *arena, struct base_slice keyspace,
-                                  struct base_slice name, struct base_slice text,
+                                  struct base_uuid id, struct base_slice text,
                                   struct base_slice *rest, struct base_err *err)
 {
     struct cql_statement *statement;
     struct cql_ddl ddl;
     struct model_schema *after;
-    const struct cql_context context = {
-        .schema = *schema, .new_id = derive_table_id(keyspace, name), .keyspace = keyspace};
+    const struct cql_context context = {.schema = *schema, .new_id = id, .keyspace = keyspace};
     BASE_TRY(cql_parse(arena, text, &statement, err));
     BASE_TRY(cql_analyze_ddl(arena, statement, &context, &ddl, err));
     if (ddl.nothing)
@@ -151,6 +150,18 @@ static int apply_create_statement(const struct model_schema *before, struct mode
     model_schema_release(*schema);
     *schema = after;
     return BASE_OK;
+}
+
+int cass_schema_add_object(struct model_schema **schema, struct base_slice keyspace,
+                           struct base_uuid id, struct base_slice text, struct base_err *err)
+{
+    struct base_arena arena;
+    struct base_slice rest = {0};
+    base_arena_init(&arena);
+    const int rc = apply_create_statement(NULL, schema, &arena, keyspace, id,
+                                          base_slice(text.data, cql_split(text)), &rest, err);
+    base_arena_fini(&arena);
+    return rc;
 }
 
 /* Applies one row of DESCRIBE, which may hold several statements: a table and then its indexes.
@@ -166,8 +177,9 @@ static int apply_describe_row(struct node *node, struct model_schema **schema,
         struct base_arena arena;
         struct base_err err = {0};
         base_arena_init(&arena);
-        rc = apply_create_statement(node->schema, schema, &arena, cells[0].bytes, cells[2].bytes,
-                                    text, &rest, &err);
+        rc = apply_create_statement(node->schema, schema, &arena, cells[0].bytes,
+                                    derive_table_id(cells[0].bytes, cells[2].bytes), text, &rest,
+                                    &err);
         if (rc != BASE_OK)
             base_logf(node->log, BASE_LOG_INFO,
                       "%s: skipped %.*s %.*s.%.*s while loading the schema: %s", node->dir,

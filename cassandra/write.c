@@ -732,6 +732,30 @@ int cassi_measure_mutation(struct node_session *session, const struct model_muta
     return rc;
 }
 
+int cassi_translate_mutations(struct model_schema *schema, struct base_reader *in,
+                              size_t size_bytes, int64_t now_s,
+                              int (*send)(void *ctx, struct cassi_statement *statements,
+                                          size_t count, struct base_err *err),
+                              void *ctx, struct base_err *err)
+{
+    struct base_err local_err = {0};
+    struct write_state w = {
+        .schema = model_schema_acquire(schema), .now_s = now_s, .err = &local_err};
+    struct model_mutation m;
+    const uint8_t *start = in->p;
+    int rc = BASE_OK;
+    base_arena_init(&w.arena);
+    while (rc == BASE_OK && base_reader_left(in) && (size_t)(in->p - start) < size_bytes)
+        rc = model_mutation_decode(in, &m) ? translate_mutation(&w, &m) : corrupt_mutation(&w);
+
+    if (rc != BASE_OK)
+        base_err_copy(err, &local_err);
+    else if (w.count)
+        rc = send(ctx, w.statements, w.count, err);
+    free_write_state(&w);
+    return rc;
+}
+
 int cassi_check_conditional(struct node_session *session, const struct model_write *spec,
                             struct base_err *err)
 {

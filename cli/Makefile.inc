@@ -34,6 +34,7 @@ ringlet_SOURCES = \
 	cli/aliases.c \
 	cli/nodetool.c \
 	cli/nodetool_arguments.c \
+	cli/push/push.c \
 	cli/recover.c \
 	cli/shell/command.c \
 	cli/shell/complete.c \

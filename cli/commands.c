@@ -326,6 +326,39 @@ static const struct {
                   "ringlet copy --delete --jobs 8 app.db-ringlet http://127.0.0.1:7000 "
                   "lab.readings"},
      cli_copy},
+    {{.name = "push",
+      .arguments = "[OPTIONS] SOURCE URL TABLE…",
+      .group = NODE_GROUP_QUERY,
+      .summary = "Send the changes of an embedded store to a cluster",
+      .description =
+          "Sends the changes of each TABLE, including deletions, with their write times and "
+          "remaining TTLs. The first pass sends the existing rows, and creates a missing table if "
+          "the role may. From then on the store records the table's changes until the cluster has "
+          "acknowledged them. A pass that is interrupted continues where it stopped.\n"
+          "SOURCE is an SQLite database or a data directory, and may be in use. TABLE is a name in "
+          "SQL, or KEYSPACE.TABLE. URL is cassandra://[USER@]HOST[:PORT],…[/KEYSPACE], the CQL "
+          "port "
+          "of Ringlet or of Apache Cassandra. Only these hosts are contacted. The password is read "
+          "from --password-file or $RINGLET_PASSWORD, and --ssl, --cacert or --cert selects TLS.\n"
+          "A row that the cluster refuses is set aside. An error in one table does not stop the "
+          "others. Without --every, the command exits with status 1 if a table has failed or a row "
+          "was set aside.",
+      .flags = NODE_COMMAND_FLAGS(
+          {"--every DURATION", "Repeat at this interval, such as 30s, until SIGINT or SIGTERM"},
+          {"--keep DURATION", "Remove acknowledged rows of this age from SOURCE, such as 7d"},
+          {"--consistency LEVEL", "Write at this consistency level (default LOCAL_QUORUM)"},
+          {"--backlog-limit SIZE", "Refuse writes while this much is unsent (initially 1GiB)"},
+          {"--retry-rejected", "Send the rows that were set aside again"},
+          {"--discard-rejected", "Give up sending the rows that were set aside"},
+          {"--resend", "Send all existing rows again, as after a restore of the cluster"},
+          {"--password-file FILE", "Read the password from FILE"},
+          {"--status", "Show the backlogs and the rows that are set aside; takes only SOURCE"},
+          {"--forget", "Stop recording each TABLE and discard its unsent changes; takes no URL"}),
+      .examples =
+          "ringlet push app.db cassandra://till-4@hub readings sales --every 30s --keep 7d\n"
+          "ringlet push app.db --status\n"
+          "ringlet push app.db --forget readings"},
+     cli_push},
     {{.name = "backup",
       .arguments = "SUBCOMMAND [OPTIONS] …",
       .group = NODE_GROUP_QUERY,

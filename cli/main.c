@@ -221,8 +221,9 @@ static int extract_global_options(struct cli_options *options, struct cli_comman
 static bool accepts_timeout(const struct cli_command *command)
 {
     return command->run == cli_nodetool || command->run == cli_dispatch_cluster ||
-           command->run == cli_copy || command->run == cli_shell || command->run == cli_sql ||
-           command->run == cli_stress || command->run == cli_backup || command->run == cli_restore;
+           command->run == cli_copy || command->run == cli_push || command->run == cli_shell ||
+           command->run == cli_sql || command->run == cli_stress || command->run == cli_backup ||
+           command->run == cli_restore;
 }
 
 /* Returns why the command cannot run as the role of --username, or NULL if it can. */
@@ -237,6 +238,8 @@ static const char *explain_refusal_of_role(const struct cli_command *command)
     if (command->run == cli_copy)
         return "name the role in a URL, cassandra://ROLE@HOST, and its password file with "
                "--from-secret or --to-secret";
+    if (command->run == cli_push)
+        return "name the role in the URL, cassandra://ROLE@HOST";
     return command->run == cli_shell ? "put the option after the word shell" : "omit the option";
 }
 

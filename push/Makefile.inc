@@ -10,4 +10,9 @@ libpush_la_SOURCES = \
 	push/keep.c \
 	push/pass.c \
 	push/push.h \
+	push/request.c \
+	push/request.h \
+	push/target.c \
+	push/target_private.h \
+	push/target_schema.c \
 	push/target.h

@@ -1,8 +1,8 @@
 /* The cluster to which a device pushes: the CQL port of Ringlet or of Apache Cassandra.
  *
  * A target connects when it is first used, stays connected between passes, and connects again after
- * a failure. One thread may use it at a time. Its functions block for at most the request timeout
- * of each request. */
+ * a failure. It uses only the hosts of its URL. One thread may use it at a time. Its functions
+ * block for at most the timeout of each request (cassandra/uplink.h). */
 #ifndef PUSH_TARGET_H
 #define PUSH_TARGET_H
 
@@ -12,6 +12,27 @@
 struct model_table;
 struct node_session;
 struct push_target;
+
+struct push_target_config {
+    const char *url; /* cassandra://[USER@]HOST[:PORT],…[/KEYSPACE][?OPTIONS] */
+    /* The file with the password, which each new connection reads. If it is NULL, the password is
+     * $RINGLET_PASSWORD. */
+    const char *password_file;
+    /* PEM files, each of which may be NULL. Any of them selects TLS, as do `requires_tls` and the
+     * URL's tls=1. */
+    const char *ca, *certificate, *key;
+    bool requires_tls;
+    int consistency; /* enum base_consistency */
+    /* If not NULL, it is polled during waits, which fail with INTERRUPTED once it returns true. */
+    bool (*is_interrupted)(void *ctx);
+    void *ctx;
+};
+/* Creates a target without connecting, and copies the strings of `config`. Returns INVALID if the
+ * URL is malformed or has another scheme, or NOMEM. */
+BASE_MUST int push_target_new(const struct push_target_config *config, struct push_target **out,
+                              struct base_err *err);
+/* Closes the connection and frees the target, which may be NULL. */
+void push_target_free(struct push_target *target);
 
 /* Returns the target's address and user for messages, without a password. */
 const char *push_target_describe(const struct push_target *target);

@@ -32,6 +32,7 @@ libvtab_la_SOURCES = \
 	vtab/functions/functions.c \
 	vtab/functions/functions.h \
 	vtab/functions/indexes.c \
+	vtab/functions/push.c \
 	vtab/functions/query.c \
 	vtab/functions/reflection.c \
 	vtab/functions/scan.c \

@@ -236,17 +236,18 @@ static int send_all(struct cass_connection *c, int64_t until_ms, struct base_err
     return rc;
 }
 
-/* Waits for the response on the last call's stream. Skips events and responses to abandoned
- * calls. */
-static int receive(struct cass_connection *c, int64_t until_ms, struct cql_message *message,
-                   struct base_err *err)
+/* Waits for a response on a stream from `first_stream` up to that of the last request. Skips events
+ * and responses to abandoned calls. */
+static int receive(struct cass_connection *c, int first_stream, int64_t until_ms,
+                   struct cql_message *message, struct base_err *err)
 {
     for (;;) {
         enum cql_wire_step step = cass_next_message(c, message, err);
         if (step == CQL_WIRE_BAD)
             return base_err_wrap(err, BASE_E_INVALID, "%s:%u", c->config.host, c->config.port);
         if (step == CQL_WIRE_MESSAGE) {
-            if (message->is_response && message->stream == c->stream)
+            if (message->is_response && message->stream >= first_stream &&
+                message->stream <= c->stream)
                 return BASE_OK;
             if (now_ms() <= until_ms)
                 continue;
@@ -285,7 +286,7 @@ static int send_and_receive(struct cass_connection *c, int rc, int timeout_ms,
 {
     int64_t until_ms = now_ms() + timeout_ms;
     rc = send_request(c, rc, until_ms, err);
-    return rc == BASE_OK ? receive(c, until_ms, message, err) : rc;
+    return rc == BASE_OK ? receive(c, c->stream, until_ms, message, err) : rc;
 }
 
 /* Rejects a result that decodes but that no correct server sends (README.md, invariant 4). */
@@ -376,7 +377,7 @@ int cass_execute_end(struct cass_connection *c, struct base_arena *arena, struct
 {
     struct cql_message message;
     memset(reply, 0, sizeof *reply);
-    BASE_TRY(receive(c, now_ms() + c->config.request_timeout_ms, &message, err));
+    BASE_TRY(receive(c, c->stream, now_ms() + c->config.request_timeout_ms, &message, err));
     return decode_reply(c, arena, &message, true, reply, err);
 }
 
@@ -386,6 +387,34 @@ int cass_batch(struct cass_connection *c, struct base_arena *arena,
 {
     BASE_TRY(begin_request(c, CQL_OPCODE_BATCH, 0, err));
     return complete_call(c, arena, cql_put_batch(&c->out.bytes, c->version, batch), reply, err);
+}
+
+int cass_batches(struct cass_connection *c, struct base_arena *arena,
+                 const struct cql_batch_request *batches, size_t count, struct cass_reply *reply,
+                 struct base_err *err)
+{
+    const int64_t until_ms = now_ms() + c->config.request_timeout_ms;
+    BASE_ASSERT(count < CASS_CALL_STREAM_MAX / 2);
+    if ((size_t)c->stream + count > CASS_CALL_STREAM_MAX) /* The streams must be consecutive. */
+        c->stream = 0;
+    const int first_stream = c->stream + 1;
+
+    for (size_t i = 0; i < count; i++) {
+        BASE_TRY(begin_request(c, CQL_OPCODE_BATCH, 0, err));
+        if (cql_put_batch(&c->out.bytes, c->version, &batches[i]) != BASE_OK ||
+            cql_wire_end(&c->out) != BASE_OK)
+            return base_err_set(err, BASE_E_LIMIT, "the request is too large");
+    }
+    BASE_TRY(send_all(c, until_ms, err));
+
+    memset(reply, 0, sizeof *reply);
+    for (size_t i = 0; i < count; i++) {
+        struct cql_message message;
+        BASE_TRY(receive(c, first_stream, until_ms, &message, err));
+        if (!reply->is_error)
+            BASE_TRY(cass_decode_reply(c, arena, &message, reply, err));
+    }
+    return BASE_OK;
 }
 
 int cass_simple_query(struct cass_connection *c, struct base_arena *arena, const char *text,

@@ -50,6 +50,7 @@ struct cli_command {
 extern cli_command_fn cli_backup;
 extern cli_command_fn cli_restore;
 extern cli_command_fn cli_copy;    /* returns CLI_FAILED if the two sides still differ */
+extern cli_command_fn cli_push;    /* sends the changes of an embedded store to a cluster */
 extern cli_command_fn cli_cdc;     /* follows and trims the change feed of a table (docs/cdc.md) */
 extern cli_command_fn cli_cluster; /* manages a development cluster on loopback addresses */
 extern cli_command_fn cli_shell;   /* returns 2 if a statement failed in a non-interactive run */

@@ -62,6 +62,7 @@ static const char *const allowed_functions[] = {
 static const char *allowed_modules[] = {
     "json_each", "json_tree",
     "ringlet", "ringlet_changes", "ringlet_enlist", "ringlet_metrics", "ringlet_peers",
+    "ringlet_push_rejects", "ringlet_pushes",
     "ringlet_query", "ringlet_ring", "ringlet_scan", "ringlet_status", "ringlet_tables",
     NULL,
 };

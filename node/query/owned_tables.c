@@ -14,6 +14,7 @@
 #include <limits.h>
 #include <stdio.h>
 
+#include "base/checksum.h"
 #include "base/consistency.h"
 #include "base/hex.h"
 #include "model/row/read.h"
@@ -62,6 +63,16 @@ struct node_cql_name node_make_preferred_name(const char *sql_name, struct base_
     return model_short_name_valid(base_slice_str(sql_name))
                ? fold_name(sql_name, MODEL_SHORT_NAME_LEN_MAX)
                : node_make_provisional_name(sql_name, id);
+}
+
+struct node_cql_name node_make_shared_name(const char *sql_name)
+{
+    uint64_t hash = 0;
+    for (const uint8_t *c = (const uint8_t *)sql_name; *c; c++)
+        hash = base_checksum_seeded(&(uint8_t){*c < 0x80 && isupper(*c) ? *c | 0x20 : *c}, 1, hash);
+    struct base_uuid suffix = {{0}};
+    base_put_le64(suffix.b, hash);
+    return node_make_preferred_name(sql_name, suffix);
 }
 
 bool node_may_be_named_after(struct base_slice name, const char *sql_name)

@@ -18,6 +18,9 @@ struct node_cql_name node_make_preferred_name(const char *sql_name, struct base_
 /* Returns the CQL name that an owned table has while the preferred one is taken. It consists of the
  * start of the SQL name and a part of the ID. */
 struct node_cql_name node_make_provisional_name(const char *sql_name, struct base_uuid id);
+/* Returns the preferred name of a table in a cluster, where all who create it must choose the same
+ * name. A hash of `sql_name` takes the place of the ID. */
+struct node_cql_name node_make_shared_name(const char *sql_name);
 /* Returns true if `name` is the preferred name of `sql_name` for some ID. */
 bool node_may_be_named_after(struct base_slice name, const char *sql_name);
 /* Returns an owned table's name without the digits of its ID, or an empty slice if it has none. */

@@ -88,6 +88,7 @@ slow_script_tests += \
 	tests/proc/keyspace_test \
 	tests/proc/large_row_test \
 	tests/proc/late_commit_test \
+	tests/proc/push_target_test \
 	tests/proc/serializable_test \
 	tests/proc/left_out_test \
 	tests/proc/memory_test \

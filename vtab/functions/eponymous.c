@@ -1,7 +1,7 @@
 /* Eponymous virtual tables that describe the connection's default node: ringlet_tables,
- * ringlet_metrics, ringlet_status, ringlet_ring and ringlet_peers. The last three are built from
- * the output of nodetool commands. xFilter materializes all rows at once; there is one per table,
- * metric, member or token.
+ * ringlet_metrics, ringlet_pushes, ringlet_push_rejects, ringlet_status, ringlet_ring and
+ * ringlet_peers. The last three are built from the output of nodetool commands. xFilter
+ * materializes all rows at once; there is one per table, metric, rejected row, member or token.
  *
  * Each such table is called a listing. A link is a data directory or cluster as one SQLite
  * connection uses it. */
@@ -12,11 +12,12 @@
 #include "admin/admin.h"
 #include "base/json.h"
 #include "cql/cql.h"
+#include "push/request.h"
 
 struct listing {
     struct vtabi_table_function function; /* must be first */
     /* Appends the cells of all rows to `rows`. It is NULL if the rows come from `command`. */
-    int (*fill)(struct vtabi_link *link, struct base_buf *rows);
+    int (*fill)(struct vtabi_link *link, struct base_buf *rows, struct base_err *err);
     const char *command, *array; /* see fill_from_command() */
     const char *const *keys;
 };
@@ -162,8 +163,9 @@ static void put_table_row(struct base_buf *rows, struct vtabi_link *link,
         base_buf_add_u8(rows, MODEL_SQL_NULL);
 }
 
-static int fill_tables(struct vtabi_link *link, struct base_buf *rows)
+static int fill_tables(struct vtabi_link *link, struct base_buf *rows, struct base_err *err)
 {
+    (void)err;
     struct model_schema *schema = node_schema(link->node);
     for (size_t k = 0; k < schema->keyspace_count; k++) {
         struct base_slice name = schema->keyspaces[k].name;
@@ -186,9 +188,61 @@ static int put_metric_row(void *rows, const char *name, const char *labels, doub
     return base_buf_end(rows);
 }
 
-static int fill_metrics(struct vtabi_link *link, struct base_buf *rows)
+static int fill_metrics(struct vtabi_link *link, struct base_buf *rows, struct base_err *err)
 {
+    (void)err;
     return admin_metrics(link->node, put_metric_row, rows);
+}
+
+/* ringlet_pushes, ringlet_push_rejects. */
+
+static void put_text_or_null(struct base_buf *rows, struct base_slice text)
+{
+    if (text.len)
+        put_text(rows, text);
+    else
+        base_buf_add_u8(rows, MODEL_SQL_NULL);
+}
+
+static int put_push_row(void *rows, const struct push_status *status)
+{
+    const uint64_t numbers[] = {status->is_copying,    status->backlog_rows,
+                                status->backlog_bytes, status->backlog_limit_bytes,
+                                status->rejected_rows, status->sent_rows,
+                                status->expired_rows};
+    char time[PUSH_TIME_SIZE];
+    put_text(rows, status->table->keyspace);
+    put_text(rows, push_get_sql_name(status->table));
+    put_text_or_null(rows, status->target);
+    for (size_t i = 0; i < BASE_COUNT(numbers); i++)
+        put_integer(rows, (int64_t)numbers[i]);
+    put_text_or_null(rows, push_format_time(status->last_success_us, time));
+    put_text_or_null(rows, status->last_error);
+    return base_buf_end(rows);
+}
+
+static int fill_pushes(struct vtabi_link *link, struct base_buf *rows, struct base_err *err)
+{
+    return push_list_tables(link->session, put_push_row, rows, err);
+}
+
+static int put_reject_row(void *rows, const struct push_reject *reject)
+{
+    struct base_buf key;
+    base_buf_init(&key, VTABI_BUF_MAX);
+    base_buf_record(rows, push_put_reject_key(reject, &key));
+
+    put_text(rows, reject->table->keyspace);
+    put_text(rows, push_get_sql_name(reject->table));
+    put_text(rows, base_buf_view(&key));
+    put_text(rows, reject->reason);
+    base_buf_fini(&key);
+    return base_buf_end(rows);
+}
+
+static int fill_rejects(struct vtabi_link *link, struct base_buf *rows, struct base_err *err)
+{
+    return push_list_rejects(link->session, put_reject_row, rows, err);
 }
 
 /* ringlet_status, ringlet_ring, ringlet_peers. */
@@ -264,8 +318,8 @@ static int start_listing(void *cursor, int argc, sqlite3_value **argv, struct ba
     (void)argc, (void)argv;
     BASE_ASSERT((size_t)listing->function.result_count <= BASE_COUNT(c->row));
     BASE_TRY(vtabi_host_open_default_link(c->base.host, false, &link, err));
-    const int rc =
-        listing->fill ? listing->fill(link, rows) : fill_from_command(link, listing, rows, err);
+    const int rc = listing->fill ? listing->fill(link, rows, err)
+                                 : fill_from_command(link, listing, rows, err);
     if (rows->len)
         c->rest = base_reader(base_buf_view(rows));
     if (rc == BASE_OK || base_err_code(err))
@@ -308,6 +362,18 @@ static const struct listing listings[] = {
      * that owns it. */
     {{"ringlet_metrics", "name TEXT, labels TEXT, value REAL", 3, COMMON_MEMBERS},
      .fill = fill_metrics},
+    /** `ringlet_pushes`: Lists the tables that are being pushed, with their backlogs. `last_success`
+     * is in UTC by the cluster's clock, and `last_error` is NULL if the latest pass succeeded. */
+    {{"ringlet_pushes",
+      "keyspace_name TEXT, table_name TEXT, target TEXT, is_copying INTEGER, backlog_rows INTEGER, "
+      "backlog_bytes INTEGER, backlog_limit INTEGER, rejected_rows INTEGER, sent_rows INTEGER, "
+      "expired_rows INTEGER, last_success TEXT, last_error TEXT",
+      12, COMMON_MEMBERS},
+     .fill = fill_pushes},
+    /** `ringlet_push_rejects`: Lists the rows that a push has set aside. `key` is a JSON object. */
+    {{"ringlet_push_rejects", "keyspace_name TEXT, table_name TEXT, key TEXT, reason TEXT", 4,
+      COMMON_MEMBERS},
+     .fill = fill_rejects},
     /** `ringlet_status`: Lists the members, with nodetool's Status, State and Owns. A standalone
      * node lists only itself. */
     {{"ringlet_status",

@@ -790,6 +790,43 @@ static int next_key_function(struct call *call, struct base_err *err)
     return BASE_OK;
 }
 
+/* Pushing. */
+
+static int find_pushed_table(struct call *call, int index, struct vtabi_table **out,
+                             struct base_err *err)
+{
+    const char *name = (const char *)sqlite3_value_text(call->argv[index]);
+    *out = name ? resolve_table(call->host, name) : NULL;
+
+    /* The message omits the argument, which may be a misplaced URL with a password. */
+    return *out ? BASE_OK
+                : base_err_set(err, BASE_E_NOTFOUND,
+                               "%s: argument %d is not the name of a Ringlet table", call->name,
+                               index + 1);
+}
+
+static int push_function(struct call *call, struct base_err *err)
+{
+    struct vtabi_table *table;
+    int64_t sent_rows = 0;
+    const char *url = call->argc >= 2 ? location_argument(call->argv[0]) : NULL;
+    if (!url)
+        return base_err_set(err, BASE_E_INVALID, "ringlet_push(url, table [, 'option=value', …])");
+    BASE_TRY(find_pushed_table(call, 1, &table, err));
+
+    const int rc = vtabi_push(sqlite3_user_data(call->context), table, url, call->argc - 2,
+                              call->argv + 2, &sent_rows, err);
+    sqlite3_result_int64(call->context, sent_rows);
+    return rc == BASE_OK ? rc : base_err_wrap(err, rc, "ringlet_push");
+}
+
+static int push_forget_function(struct call *call, struct base_err *err)
+{
+    struct vtabi_table *table;
+    BASE_TRY(find_pushed_table(call, 0, &table, err));
+    return vtabi_push_forget(table, err);
+}
+
 /* Locks and errors. */
 
 /* Writes a row again as it is, with a new write time. The UPDATE reads `ttl`, so the commit checks
@@ -941,6 +978,14 @@ static const struct function {
     {"ringlet_changes_cursor", 2, SQLITE_DIRECTONLY, changes_cursor_function, ANY_SQL},
     /** `ringlet_changes_trim('ks.table', cursor)`: Releases the changes up to a cursor. */
     {"ringlet_changes_trim", 2, SQLITE_DIRECTONLY, changes_trim_function, ANY_SQL},
+    /** `ringlet_push(url, table [, option…])`: Sends the table's unsent changes to a cluster, and
+     * returns the number of rows sent. The options are `keep=7d`, `consistency=ONE`,
+     * `backlog_limit=1GiB`, `retry_rejected`, `discard_rejected`, `resend`, and those of
+     * `ringlet_connect`. The connection to the cluster stays open for the next call. */
+    {"ringlet_push", -1, SQLITE_DIRECTONLY, push_function, TRUSTED_SQL},
+    /** `ringlet_push_forget(table)`: Stops recording the table's changes for `ringlet_push`, and
+     * discards those that are unsent. */
+    {"ringlet_push_forget", 1, SQLITE_DIRECTONLY, push_forget_function, TRUSTED_SQL},
     /** `ringlet_nodetool(command, arg…)`: Runs a nodetool command, such as `status`, `ring`,
      * `info`, `tablestats` or `flush`, and returns JSON. */
     {"ringlet_nodetool", -1, SQLITE_DIRECTONLY | SQLITE_RESULT_SUBTYPE, nodetool_function,

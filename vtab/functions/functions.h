@@ -10,6 +10,9 @@
 struct vtabi_registration {
     struct vtabi_host *host;
     const void *function; /* its static description */
+    /* What the function keeps between its calls, or NULL, and the function that frees it. */
+    void *state;
+    void (*free_state)(void *state);
 };
 /* Returns NULL if memory is exhausted. */
 struct vtabi_registration *vtabi_registration_new(struct vtabi_host *host, const void *function);
@@ -87,6 +90,16 @@ int vtabi_eponymous_register(struct vtabi_host *host);
 /* Executes one statement of ringlet_alter. After a failure it has no effect. Returns CONDITION if
  * the rows violate a new UNIQUE index. */
 BASE_MUST int vtabi_run_alter(struct vtabi_host *host, const char *text, struct base_err *err);
+
+/* push.c. */
+
+/* Implements ringlet_push(), whose `registration` keeps the target. `options` are the arguments
+ * after the table. Returns INVALID, READONLY, or the errors of push_run(). */
+BASE_MUST int vtabi_push(struct vtabi_registration *registration, struct vtabi_table *table,
+                         const char *url, int option_count, sqlite3_value **options,
+                         int64_t *sent_rows, struct base_err *err);
+/* Implements ringlet_push_forget(). Returns INVALID, READONLY, or the errors of push_forget(). */
+BASE_MUST int vtabi_push_forget(struct vtabi_table *table, struct base_err *err);
 
 /* query.c: CQL statements with bound values. */
 

@@ -17,7 +17,7 @@ struct vtabi_registration *vtabi_registration_new(struct vtabi_host *host, const
 {
     struct vtabi_registration *registration = sqlite3_malloc64(sizeof *registration);
     if (registration) {
-        *registration = (struct vtabi_registration){host, function};
+        *registration = (struct vtabi_registration){.host = host, .function = function};
         vtabi_host_acquire(host);
     }
     return registration;
@@ -26,6 +26,8 @@ struct vtabi_registration *vtabi_registration_new(struct vtabi_host *host, const
 void vtabi_registration_free(void *arg)
 {
     struct vtabi_registration *registration = arg;
+    if (registration->state)
+        registration->free_state(registration->state);
     vtabi_host_release(registration->host);
     sqlite3_free(registration);
 }

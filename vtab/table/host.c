@@ -326,7 +326,7 @@ int vtabi_host_resolve_table_link(const struct vtabi_table *table, struct vtabi_
  * scan that filters out every row must check it itself. Before SQLite 3.41 there is no API for
  * this. The function then runs a trivial statement as a probe, which fails at once if an interrupt
  * is pending. The probe costs microseconds, so it runs at most once every INTERRUPT_CHECK_US. */
-static bool is_interrupted(void *arg)
+bool vtabi_host_is_interrupted(void *arg)
 {
     struct vtabi_host *host = arg;
 #if SQLITE_VERSION_NUMBER >= 3041000
@@ -364,7 +364,7 @@ int vtabi_host_retry_while_busy(struct vtabi_host *host,
     int rc = attempt(arg, err);
     int left_ms = rc == BASE_E_BUSY ? vtabi_get_busy_timeout_ms(host->db) : 0;
     for (; rc == BASE_E_BUSY && left_ms > 0; rc = attempt(arg, err)) {
-        if (is_interrupted(host))
+        if (vtabi_host_is_interrupted(host))
             return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
         left_ms -= sqlite3_sleep(1);
     }
@@ -457,7 +457,7 @@ static void report_wait(const char *reason)
 }
 
 /* Waits until the node can serve requests, and keeps a dummy statement running meanwhile if the
- * link is a cluster. The wait polls is_interrupted(), which may run a probe statement. SQLite
+ * link is a cluster. The wait polls vtabi_host_is_interrupted(), which may run a probe statement. SQLite
  * clears a pending interrupt whenever a statement starts while no other is running, as is the case
  * during planning. Without the dummy, the probe would therefore clear the interrupt that it checks
  * for. */
@@ -486,7 +486,7 @@ static int open_session(struct vtabi_link *link, const struct node_config *confi
         node_release(node);
         return rc;
     }
-    node_session_on_interrupt(session, is_interrupted, link->host);
+    node_session_on_interrupt(session, vtabi_host_is_interrupted, link->host);
     node_session_on_transactional_access(session, vtabi_txn_prepare_access, link);
     node_session_set_tracker(session, &vtabi_txn_tracker, link);
     node_session_on_write(session, check_write, link);

@@ -82,16 +82,10 @@ static const struct model_table *find_table(const struct model_schema *schema,
 
 struct node_cql_name vtabi_mirror_get_cql_name(const struct vtabi_host *host, const char *sql_name)
 {
-    uint64_t hash = 0;
-    for (const uint8_t *c = (const uint8_t *)sql_name; *c; c++)
-        hash = base_checksum_seeded(&(uint8_t){*c < 0x80 && isupper(*c) ? *c | 0x20 : *c}, 1, hash);
-    struct base_uuid suffix = {{0}};
-    base_put_le64(suffix.b, hash);
-
     struct model_schema *schema = node_schema(host->default_link->node);
     const struct model_table *table = find_table(schema, base_slice_str(host->keyspace), sql_name);
     const struct node_cql_name name =
-        table ? copy_cql_name(table) : node_make_preferred_name(sql_name, suffix);
+        table ? copy_cql_name(table) : node_make_shared_name(sql_name);
     model_schema_release(schema);
     return name;
 }

@@ -359,6 +359,8 @@ bool vtabi_host_reset_schema(struct vtabi_host *host);
 int vtabi_get_busy_timeout_ms(sqlite3 *db);
 /* Returns true if the connection stores and compares text as UTF-8. */
 bool vtabi_host_is_utf8(struct vtabi_host *host);
+/* Returns true if the connection of `host`, a struct vtabi_host, was interrupted. */
+bool vtabi_host_is_interrupted(void *host);
 /* Closes the node of every link except the temporary one, and clears the default link. Returns BUSY
  * if a cursor or a transaction is using any link. */
 BASE_MUST int vtabi_host_close(struct vtabi_host *host, struct base_err *err);

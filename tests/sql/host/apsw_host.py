@@ -27,7 +27,9 @@ DIRECT_ONLY = ["ringlet_cql('SELECT * FROM lab.t')", "ringlet_source('script.cql
                "ringlet_next_key('t')", "ringlet_last_write_wins()",
                "ringlet_lock('t', NULL)", "ringlet_errcode('')",
                "ringlet_serial_consistency()", "ringlet_connect('http://127.0.0.1', 'nonsense')"]
-LISTINGS = ["ringlet_tables", "ringlet_metrics", "ringlet_status", "ringlet_ring", "ringlet_peers"]
+NEED_A_PUSH = ["ringlet_push('cassandra://127.0.0.1:1', 't')", "ringlet_push_forget('t')"]
+LISTINGS = ["ringlet_tables", "ringlet_metrics", "ringlet_status", "ringlet_ring", "ringlet_peers", "ringlet_pushes",
+            "ringlet_push_rejects"]
 DIRECT_ONLY_MODULES = ["ringlet_query('SELECT * FROM lab.t')", "ringlet_scan('lab.t')", "ringlet_changes('lab.t')",
                        "ringlet_indexes('t')", "ringlet_columns('t')", "ringlet_definition('t')"]
 
@@ -65,7 +67,7 @@ class Default(unittest.TestCase):
 
     def test_every_function_and_module_is_covered(self):
         self.db.authorizer = None
-        for pragma, calls in ("function_list", INNOCUOUS + DIRECT_ONLY), (
+        for pragma, calls in ("function_list", INNOCUOUS + DIRECT_ONLY + NEED_A_PUSH), (
                 "module_list", LISTINGS + DIRECT_ONLY_MODULES + ["ringlet", "ringlet_enlist"]):
             public = {row[0] for row in self.rows("PRAGMA " + pragma) if row[0].startswith("ringlet")}
             self.assertEqual(public, names(calls))
@@ -157,7 +159,7 @@ class Default(unittest.TestCase):
         self.assertEqual(self.rows("SELECT id FROM files WHERE allow_filtering = 1"), [])
 
     def test_schema_may_not_use_the_rest(self):
-        for i, source in enumerate(DIRECT_ONLY + ["* FROM " + module for module in DIRECT_ONLY_MODULES]):
+        for i, source in enumerate(DIRECT_ONLY + NEED_A_PUSH + ["* FROM " + module for module in DIRECT_ONLY_MODULES]):
             self.rows(f"CREATE VIEW v{i} AS SELECT {source}")
             with self.assertRaisesRegex(apsw.SQLError, "unsafe use"):
                 self.rows(f"SELECT * FROM v{i}")
