@@ -89,7 +89,7 @@ static void check_true_dates(struct dates dates, struct change change)
     ck_assert_int_le(llabs(dates.expires_s - change.true_us / SECOND - TTL_S), 1);
 }
 
-START_TEST(a_right_clock_keeps_its_dates_across_reboots)
+TEST(a_right_clock_keeps_its_dates_across_reboots)
 {
     struct device d = make_device(SECOND / 2);
     begin_round(&d);
@@ -108,7 +108,7 @@ START_TEST(a_right_clock_keeps_its_dates_across_reboots)
 }
 END_TEST
 
-START_TEST(the_uptime_corrects_a_clock_that_has_stepped)
+TEST(the_uptime_corrects_a_clock_that_has_stepped)
 {
     static const int64_t errors_us[] = {-50 * YEAR, -DAY, DAY, 20 * YEAR};
     for (size_t i = 0; i < BASE_COUNT(errors_us); i++) {
@@ -126,7 +126,7 @@ START_TEST(the_uptime_corrects_a_clock_that_has_stepped)
 }
 END_TEST
 
-START_TEST(a_constant_error_is_corrected_across_reboots)
+TEST(a_constant_error_is_corrected_across_reboots)
 {
     for (int64_t error_us = -3 * YEAR; error_us <= 3 * YEAR; error_us += 6 * YEAR) {
         struct device d = make_device(error_us);
@@ -144,7 +144,7 @@ START_TEST(a_constant_error_is_corrected_across_reboots)
 }
 END_TEST
 
-START_TEST(an_unknown_time_is_early_for_the_write_and_late_for_the_ttl)
+TEST(an_unknown_time_is_early_for_the_write_and_late_for_the_ttl)
 {
     struct device d = make_device(0);
     begin_round(&d);
@@ -163,7 +163,7 @@ START_TEST(an_unknown_time_is_early_for_the_write_and_late_for_the_ttl)
 }
 END_TEST
 
-START_TEST(a_restored_device_does_not_overtake_its_later_writes)
+TEST(a_restored_device_does_not_overtake_its_later_writes)
 {
     struct device d = make_device(3 * YEAR);
     begin_round(&d);
@@ -200,10 +200,10 @@ static void disturb_clock(struct device *d, struct rng *rng)
         reboot(d, rng_one_in(rng, 2) ? error_us : d->error_us);
 }
 
-START_TEST(dates_ascend_and_are_never_far_ahead)
+TEST(dates_ascend_and_are_never_far_ahead)
 {
     for (uint64_t seed = 0; seed < 2000; seed++) {
-        struct rng rng = rng_new(seed);
+        struct rng rng = rng_seeded(seed);
         struct device d = make_device(0);
         disturb_clock(&d, &rng);
         const struct change existing = write_cell(&d);
