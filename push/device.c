@@ -6,7 +6,7 @@
 #include "base/hex.h"
 #include "model/schema/table_changes.h"
 #include "model/type/key.h"
-#include "node/core/core.h"
+#include "node/core/features.h"
 #include "node/query/owned_tables.h"
 #include "node/session/ddl.h"
 #include "node/session/row_effect.h"
@@ -280,6 +280,23 @@ void pushi_abandon(struct pushi_device *d)
     d->isolation = NODE_ISOLATION_NONE;
     base_buf_reset(&d->writes);
     d->write_count = 0;
+}
+
+bool pushi_compact(struct pushi_device *d, const struct model_table *table)
+{
+    char name[2 * MODEL_NAME_LEN_MAX + 2];
+    const char *args[] = {name};
+    snprintf(name, sizeof name, "%.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
+             BASE_SLICE_ARG(table->name));
+
+    struct base_err err = {0};
+    struct base_buf output;
+    base_buf_init(&output, SIZE_MAX / 2);
+    int rc = d->node->features->run_admin(d->node, d->session, "flush", args, 1, &output, &err);
+    if (rc == BASE_OK)
+        rc = d->node->features->run_admin(d->node, d->session, "compact", args, 1, &output, &err);
+    base_buf_fini(&output);
+    return rc == BASE_OK;
 }
 
 /* Opening. */

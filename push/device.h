@@ -39,8 +39,10 @@ struct pushi_state {
     struct pushi_mark {
         int64_t ts_us, cluster_us;
     } marks[PUSHI_MARKS_MAX];
-    int64_t aged_ts_us;    /* that of the last mark that was old enough to be removed */
-    int64_t freed_upto_us; /* by the cluster's clock, the cutoff of the last complete scan */
+    int64_t aged_ts_us;       /* that of the last mark that was old enough to be removed */
+    int64_t freed_upto_us;    /* by the cluster's clock, the cutoff of the last complete scan */
+    int64_t uncompacted_rows; /* freed since the table was last compacted */
+    int64_t compacted_at;     /* the value of `acked` when the outbox was last compacted */
 };
 
 /* A table that is being pushed, with a session of its own. */
@@ -110,6 +112,10 @@ BASE_MUST int pushi_save(struct pushi_device *device, const struct pushi_state *
                          struct base_err *err);
 /* Ends the session's transaction without writing, and empties device->writes. */
 void pushi_abandon(struct pushi_device *device);
+
+/* Returns the space of deleted rows to the file system, which a size-tiered compaction might not
+ * do for a long time. Returns false if that has failed. */
+bool pushi_compact(struct pushi_device *device, const struct model_table *table);
 
 /* Freeing old rows (keep.c). */
 

@@ -185,6 +185,7 @@ static int free_some_rows(struct sweep *s, struct base_err *err)
     const struct model_write spec = {.mutations = base_buf_view(&s->deletions),
                                      .mutation_count = s->deletion_count};
     BASE_TRY(node_write_rows(d->session, d->table, &spec, NODE_WRITE_GIVEN_TIMESTAMP, err));
+    d->state.uncompacted_rows += (int64_t)s->freed_rows;
     return pushi_save(d, &d->state, err);
 }
 
@@ -206,17 +207,25 @@ int pushi_free_old_rows(struct pushi_device *d, int64_t keep_us,
     s->seed = (uint64_t)d->state.serial;
     s->filtered_end = d->state.acked;
 
+    int64_t kept_rows = 0;
     int rc = pushi_read_outbox(d, NODE_OUTBOX_REJECTS, d->state.rejects_begin, d->state.rejects_end,
                                note_reject, s, err);
     for (bool has_more = true; rc == BASE_OK && has_more; has_more = s->position.len > 0) {
         rc = free_some_rows(s, err);
         pushi_abandon(d);
+        kept_rows += (int64_t)(s->seen_rows - s->freed_rows);
         if (rc == BASE_OK)
             rc = count(ctx, s->freed_rows);
     }
 
     if (rc == BASE_OK)
         d->state.freed_upto_us = cutoff_us;
+
+    /* A compaction then copies at most two rows for each that was freed. */
+    if (rc == BASE_OK && d->state.uncompacted_rows >= STEP_ROWS + kept_rows / 2 &&
+        pushi_compact(d, d->table))
+        d->state.uncompacted_rows = 0;
+
     for (size_t i = 0; i < BASE_COUNT(buffers); i++)
         base_buf_fini(buffers[i]);
     free(s);

@@ -19,6 +19,7 @@
 #define STEP_BYTES_MAX (1 << 20)
 #define STEP_GROWTH 4
 #define QUICK_STEP_US PUSHI_SECOND_US
+#define COMPACTION_BYTES (4 << 20) /* of removed entries, after which the outbox is compacted */
 #define AHEAD_MAX_US (10 * PUSHI_SECOND_US)
 
 struct pass {
@@ -178,18 +179,27 @@ static void begin_step(struct pass *p, bool is_copy)
     p->batch_count = p->expired_rows = p->rejected_rows = 0;
 }
 
+/* Returns STALE if the table's columns are no longer those that were matched with the target's. */
+static int check_columns(const struct pass *p)
+{
+    const struct model_table *old = p->device.table;
+    struct model_schema *schema = node_schema(p->device.node);
+    const struct model_table *now = model_schema_table_by_id(schema, old->id);
+
+    bool is_same = now && now->column_count == old->column_count;
+    for (size_t i = 0; is_same && i < old->column_count; i++)
+        is_same = now->columns[i].id == old->columns[i].id &&
+                  base_slice_equal(now->columns[i].name, old->columns[i].name);
+
+    model_schema_release(schema);
+    return is_same ? BASE_OK
+                   : base_err_set(p->err, BASE_E_STALE, "the table was altered during the pass");
+}
+
 /* Sends the batch, and saves the state that follows it. */
 static int end_step(struct pass *p)
 {
-    /* The batch was read with the columns that the table had at the start of the pass. */
-    const struct model_table *table = p->device.table;
-    struct model_schema *schema = node_schema(p->device.node);
-    const struct model_table *now = model_schema_table_by_id(schema, table->id);
-    const bool is_same = now && now->next_column_id == table->next_column_id &&
-                         now->column_count == table->column_count;
-    model_schema_release(schema);
-    if (!is_same)
-        return base_err_set(p->err, BASE_E_STALE, "the table was altered during the pass");
+    BASE_TRY(check_columns(p));
 
     const int64_t start_us = read_monotonic_us(p);
     if (p->batch_count)
@@ -371,6 +381,9 @@ static int send_everything(struct pass *p, struct base_slice target_name)
     while (d->state.rejects_begin < retry_end)
         BASE_TRY(
             send_stored(p, NODE_OUTBOX_REJECTS, &p->next.rejects_begin, retry_end, add_reject));
+
+    if (d->state.acked - d->state.compacted_at >= COMPACTION_BYTES && pushi_compact(d, d->outbox))
+        d->state.compacted_at = d->state.acked;
 
     d->state.last_success_us = p->reading.cluster_us;
     return p->options->keep_us ? pushi_free_old_rows(d, p->options->keep_us, count_freed, p, p->err)

@@ -190,8 +190,8 @@ END_TEST
 
 static void disturb_clock(struct device *d, struct rng *rng)
 {
-    static const int64_t errors_us[] = {0, 0, 3 * SECOND, -4 * SECOND, 7 * SECOND, -7 * SECOND,
-                                        DAY, -DAY, 9 * YEAR, -50 * YEAR};
+    static const int64_t errors_us[] = {0,           0,   3 * SECOND, -4 * SECOND, 7 * SECOND,
+                                        -7 * SECOND, DAY, -DAY,       9 * YEAR,    -50 * YEAR};
     const int64_t error_us = errors_us[rng_below(rng, BASE_COUNT(errors_us))];
     d->true_us += (int64_t)rng_below(rng, rng_one_in(rng, 4) ? DAY : 1000);
     if (rng_one_in(rng, 5))
