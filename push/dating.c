@@ -165,12 +165,14 @@ static int64_t get_date(const struct rule *rule, int64_t ts_us)
 }
 
 /* Converts an expiry to the cluster's clock. A value that was written later than the clocks were
- * read belongs to another setting of the wall clock, and stays as it is. */
+ * read belongs to another setting of the wall clock, and gets at most its whole TTL. */
 static int64_t get_expiry(const struct rule *rule, int32_t ttl, int64_t expires_s)
 {
     const int64_t wall_us = rule->dating->clocks.wall_us;
     const bool is_wrong = rule->lag_us > PUSHI_SECOND_US || rule->lag_us < -TOLERANCE_US;
-    if (!is_wrong || (expires_s - ttl) * PUSHI_SECOND_US > wall_us + TOLERANCE_US)
+    if ((expires_s - ttl) * PUSHI_SECOND_US > wall_us + TOLERANCE_US)
+        return min_of(expires_s, rule->time.latest_us / PUSHI_SECOND_US + ttl);
+    if (!is_wrong)
         return expires_s;
 
     if (expires_s == MODEL_EXPIRES_MAX) /* it was capped */

@@ -56,7 +56,8 @@ static void begin_round(struct device *d)
     d->calendar.current = (struct pushi_reading){d->true_us, read_clocks(d), d->true_us};
 }
 
-static struct dates date(struct device *d, struct change change, bool is_copy)
+static struct dates date_as_of(struct device *d, struct change change, struct node_clocks clocks,
+                               bool is_copy)
 {
     static const struct model_table table;
     uint8_t bytes[2][128];
@@ -71,7 +72,7 @@ static struct dates date(struct device *d, struct change change, bool is_copy)
     ck_assert_int_eq(model_row_put_cell(&builder, &cell), BASE_OK);
     model_row_end(&builder);
 
-    const struct pushi_dating dating = {&d->calendar, &table, change.clocks, is_copy, INT64_MAX};
+    const struct pushi_dating dating = {&d->calendar, &table, clocks, is_copy, INT64_MAX};
     struct model_row header;
     int64_t expires_s;
     ck_assert_int_eq(pushi_date_row(&dating, base_buf_view(&row), &dated, &expires_s), BASE_OK);
@@ -81,6 +82,11 @@ static struct dates date(struct device *d, struct change change, bool is_copy)
     ck_assert_int_eq(model_cells_next(&cells, &cell), 1);
     ck_assert_int_eq(cell.local_s, expires_s);
     return (struct dates){cell.ts, expires_s};
+}
+
+static struct dates date(struct device *d, struct change change, bool is_copy)
+{
+    return date_as_of(d, change, change.clocks, is_copy);
 }
 
 static void check_true_dates(struct dates dates, struct change change)
@@ -141,6 +147,20 @@ TEST(a_constant_error_is_corrected_across_reboots)
         begin_round(&d);
         check_true_dates(date(&d, change, false), change);
     }
+}
+END_TEST
+
+TEST(an_existing_row_from_the_future_gets_the_present)
+{
+    struct device d = make_device(3 * YEAR);
+    const struct change existing = write_cell(&d);
+    reboot(&d, 0);
+    begin_round(&d);
+    pushi_calendar_begin_copy(&d.calendar, read_clocks(&d));
+
+    const struct dates dates = date_as_of(&d, existing, read_clocks(&d), true);
+    ck_assert_int_eq(dates.ts_us, d.true_us);
+    ck_assert_int_eq(dates.expires_s, d.true_us / SECOND + TTL_S);
 }
 END_TEST
 
