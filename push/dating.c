@@ -182,11 +182,10 @@ static int64_t get_expiry(const struct rule *rule, int32_t ttl, int64_t expires_
 
 /* Writing the row. */
 
-static bool is_omitted(const struct pushi_dating *dating, uint32_t column, int64_t ts_us)
+static bool is_dropped(const struct model_table *table, const struct model_cell *cell)
 {
-    const struct model_dropped_column *dropped = model_table_find_dropped(dating->table, column);
-    return (dating->is_copy && ts_us > dating->bound_us) ||
-           (dropped && ts_us <= dropped->dropped_us);
+    const struct model_dropped_column *dropped = model_table_find_dropped(table, cell->column);
+    return dropped && cell->ts <= dropped->dropped_us;
 }
 
 /* Raises *expires_s to the expiry of each value. */
@@ -195,7 +194,7 @@ static int put_dated_row(const struct rule *rule, const struct model_row *row, s
 {
     struct model_row_builder builder;
     BASE_TRY(model_row_begin(&builder, out, get_date(rule, row->row_ts)));
-    if (row->flags & MODEL_ROW_LIVENESS && !is_omitted(rule->dating, 0, row->row_ts)) {
+    if (row->flags & MODEL_ROW_LIVENESS) {
         *expires_s = row->ttl ? get_expiry(rule, row->ttl, row->expires_s) : INT64_MAX;
         BASE_TRY(model_row_put_liveness(&builder, row->ttl, *expires_s));
     }
@@ -208,7 +207,7 @@ static int put_dated_row(const struct rule *rule, const struct model_row *row, s
 
     struct model_cells cells = model_cells_begin(row);
     for (struct model_cell cell; model_cells_next(&cells, &cell) > 0;) {
-        if (is_omitted(rule->dating, cell.column, cell.ts))
+        if (is_dropped(rule->dating->table, &cell))
             continue;
 
         const bool is_expiring = cell.flags & MODEL_CELL_EXPIRING;

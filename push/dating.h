@@ -38,9 +38,8 @@ struct pushi_dating {
     const struct model_table *table;
     struct node_clocks clocks; /* of the entry, or as for pushi_calendar_begin_copy() */
     bool is_copy;
-    int64_t bound_us; /* for a copy: later data is omitted, because the entries have it */
 };
-/* Appends the encoded `row` with its dates, or nothing if none of its data is to be sent, and
+/* Appends the encoded `row` with its dates, or nothing if it has only cells of dropped columns, and
  * advances the calendar. Sets *expires_s to the time by the cluster's clock at which its last value
  * expires, or to INT64_MAX. Returns CORRUPT, NOMEM or LIMIT. */
 BASE_MUST int pushi_date_row(const struct pushi_dating *dating, struct base_slice row,

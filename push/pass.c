@@ -35,6 +35,7 @@ struct pass {
     struct pushi_dating dating;
     struct base_buf batch, row, copy_position;
     size_t batch_count;
+    int64_t copy_bound_us; /* the entries have all data that is newer */
     uint64_t expired_rows, rejected_rows;
 };
 
@@ -77,13 +78,20 @@ static int add_undated(struct pass *p, struct pushi_change change)
     return change.row.len ? add_dated(p, change) : BASE_OK;
 }
 
+/* Adds a row, which may be empty, unless the entries have all of it. */
+static int add_unrecorded(struct pass *p, struct pushi_change change)
+{
+    struct model_row_stats stats = MODEL_ROW_STATS_INIT;
+    const bool is_recorded =
+        !change.row.len || (model_row_stats(change.row, &stats) && stats.ts_min > p->copy_bound_us);
+    return is_recorded ? BASE_OK : add_undated(p, change);
+}
+
 static int add_existing(void *pass, const struct model_live_row *row)
 {
     struct pass *p = pass;
-    if (row->static_row.len)
-        BASE_TRY(add_undated(p, (struct pushi_change){.pkey = row->pkey, .row = row->static_row}));
-    if (row->ckey.len)
-        BASE_TRY(add_undated(p, (struct pushi_change){row->pkey, row->ckey, row->row}));
+    BASE_TRY(add_unrecorded(p, (struct pushi_change){.pkey = row->pkey, .row = row->static_row}));
+    BASE_TRY(add_unrecorded(p, (struct pushi_change){row->pkey, row->ckey, row->row}));
     return continue_step(p);
 }
 
@@ -173,8 +181,7 @@ static void begin_step(struct pass *p, bool is_copy)
     p->dating = (struct pushi_dating){.calendar = &p->next.calendar,
                                       .table = p->device.table,
                                       .clocks = p->next.copy_clocks,
-                                      .is_copy = is_copy,
-                                      .bound_us = INT64_MAX};
+                                      .is_copy = is_copy};
     base_buf_reset(&p->batch);
     p->batch_count = p->expired_rows = p->rejected_rows = 0;
 }
@@ -230,8 +237,7 @@ static int send_existing(struct pass *p)
     begin_step(p, true);
     BASE_TRY(pushi_read_header(d, PUSHI_ROW_COPY_POSITION, &p->copy_position, p->err));
     BASE_TRY(pushi_read_tail(d, &tail, p->err));
-    if (!p->next.is_resend)
-        p->dating.bound_us = tail.bound_us;
+    p->copy_bound_us = p->next.is_resend ? INT64_MAX : tail.bound_us;
 
     /* Rows that have expired since the copy was requested are read too, and counted. */
     const int64_t requested_s = p->next.copy_clocks.wall_us / PUSHI_SECOND_US;

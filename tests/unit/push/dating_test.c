@@ -72,7 +72,7 @@ static struct dates date_as_of(struct device *d, struct change change, struct no
     ck_assert_int_eq(model_row_put_cell(&builder, &cell), BASE_OK);
     model_row_end(&builder);
 
-    const struct pushi_dating dating = {&d->calendar, &table, clocks, is_copy, INT64_MAX};
+    const struct pushi_dating dating = {&d->calendar, &table, clocks, is_copy};
     struct model_row header;
     int64_t expires_s;
     ck_assert_int_eq(pushi_date_row(&dating, base_buf_view(&row), &dated, &expires_s), BASE_OK);
