@@ -13,6 +13,6 @@ libpush_la_SOURCES = \
 	push/request.c \
 	push/request.h \
 	push/target.c \
+	push/target.h \
 	push/target_private.h \
-	push/target_schema.c \
-	push/target.h
+	push/target_schema.c

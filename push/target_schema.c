@@ -5,7 +5,7 @@
  * letters, digits and underscores, so they need no escaping. */
 #include <stdio.h>
 
-#include "backup/local/replication.h"
+#include "backup/backup.h"
 #include "base/consistency.h"
 #include "cql/cql.h"
 #include "cql/ddl/describe.h"

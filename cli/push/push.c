@@ -55,19 +55,25 @@ static int open_device(struct job *job, struct base_err *err)
     return job->shows_status ? BASE_OK : node_prepare_write(job->device, err);
 }
 
-/* Returns the table with this name in SQL, or else with the CQL name KEYSPACE.TABLE, or NULL. */
+/* Returns the table with this name in SQL, or else with the CQL name KEYSPACE.TABLE, or NULL. A
+ * name that several keyspaces have refers to the default keyspace. */
 static const struct model_table *find_table(const struct model_schema *schema, const char *name)
 {
-    const struct model_keyspace *all =
-        model_schema_keyspace(schema, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE));
-    for (size_t i = 0; all && i < all->table_count; i++)
-        if (base_slice_equal_nocase(push_get_sql_name(all->tables[i]), base_slice_str(name)))
-            return all->tables[i];
+    const struct model_table *found = NULL;
+    size_t count = 0;
+    for (size_t i = 0; i < schema->table_count; i++) {
+        const struct model_table *table = schema->tables_by_id[i];
+        if (!base_slice_equal_nocase(push_get_sql_name(table), base_slice_str(name)))
+            continue;
+        if (base_slice_equal(table->keyspace, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE)))
+            return table;
+        found = count++ ? NULL : table;
+    }
 
     const char *dot = strchr(name, '.');
-    return dot ? model_schema_table(schema, base_slice(name, (size_t)(dot - name)),
-                                    base_slice_str(dot + 1))
-               : NULL;
+    return found || !dot ? found
+                         : model_schema_table(schema, base_slice(name, (size_t)(dot - name)),
+                                              base_slice_str(dot + 1));
 }
 
 /* Passes. */
@@ -103,12 +109,14 @@ static int run_pass(struct job *job, struct table_job *table_job, struct push_re
     return rc;
 }
 
-/* Prints the members that follow as one JSON object, or else as a line of names and values. */
+/* A named value in the output. */
 struct member {
     const char *name;
     uint64_t number;
     struct base_slice text; /* replaces `number` unless its data is NULL */
 };
+
+/* Prints the members as one JSON object, or else as a line of names and values. */
 static int print_record(struct job *job, struct base_slice table, const struct member *members,
                         size_t count)
 {

@@ -48,6 +48,11 @@ SELECT json_valid(ringlet_nodetool('info'));
 SELECT json_valid(ringlet_nodetool('tablestats')), json_valid(ringlet_nodetool('flush'));
 .like
 SELECT ringlet_nodetool('frobnicate');
+SELECT count(*) FROM ringlet_pushes;
+SELECT count(*) FROM ringlet_push_rejects;
+SELECT ringlet_push('cassandra://127.0.0.1:1');
+SELECT ringlet_push('cassandra://127.0.0.1:1', 'none');
+SELECT ringlet_push_forget('none');
 -- DIRECTONLY: not from a view of an untrusted database
 CREATE VIEW v AS SELECT ringlet_cql('DROP TABLE lab.one');
 SELECT * FROM v;
