@@ -1,8 +1,8 @@
 /* The dates of pushed rows (dating.h).
  *
  * Invariant: if one entry overwrites another, it gets the later date. It has the later timestamp
- * (node/session/outbox.h), so that holds if it keeps a timestamp above `raised_us`, and also if it
- * gets a date above `floor_us`. */
+ * (node/session/outbox.h), so that holds if it keeps a timestamp that follows no raised one or is
+ * above all their dates, and also if it gets a date above `floor_us`. */
 #include "push/dating.h"
 
 #include <stdlib.h>
@@ -63,18 +63,6 @@ static struct interval estimate(const struct pushi_calendar *calendar, struct no
     return known.latest_us == INT64_MIN ? possible : known;
 }
 
-void pushi_calendar_begin_copy(struct pushi_calendar *calendar, struct node_clocks clocks)
-{
-    /* Rows that are sent again must not overtake what others have written since their dates. */
-    const int64_t now_us = calendar->current.cluster_us;
-    calendar->copy_limit_us = calendar->floor_us ? min_of(calendar->floor_us, now_us) : now_us;
-
-    /* A repeated step may not find the rows that it has sent, so this covers any. */
-    calendar->floor_us = max_of(calendar->floor_us, calendar->copy_limit_us);
-    if (estimate(calendar, clocks).latest_us - clocks.wall_us > TOLERANCE_US)
-        calendar->raised_us = max_of(calendar->raised_us, calendar->copy_limit_us);
-}
-
 /* Choosing the dates of a row. */
 
 struct rule {
@@ -93,12 +81,27 @@ static int compare_times(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
+/* Records in the calendar that a timestamp is sent as `date_us`, and returns that. */
+static int64_t note_date(struct pushi_calendar *calendar, int64_t ts_us, int64_t date_us)
+{
+    calendar->floor_us = max_of(calendar->floor_us, date_us);
+    if (date_us == ts_us)
+        return date_us;
+
+    struct pushi_replaced *r = date_us > ts_us ? &calendar->raised : &calendar->lowered;
+    ts_us = max_of(-NODE_OUTBOX_NUMBER_MAX, min_of(ts_us, NODE_OUTBOX_NUMBER_MAX));
+    if (!r->is_set)
+        *r = (struct pushi_replaced){true, ts_us, ts_us, date_us, date_us};
+    *r = (struct pushi_replaced){true, min_of(r->ts_min_us, ts_us), max_of(r->ts_max_us, ts_us),
+                                 min_of(r->date_min_us, date_us), max_of(r->date_max_us, date_us)};
+    return date_us;
+}
+
 /* Lists `ts_us` for replacement if it is at least `from_us`, and otherwise keeps it. */
 static int sort_timestamp(struct rule *rule, int64_t ts_us, int64_t from_us)
 {
-    struct pushi_calendar *calendar = rule->dating->calendar;
     if (ts_us < from_us) {
-        calendar->floor_us = max_of(calendar->floor_us, ts_us);
+        (void)note_date(rule->dating->calendar, ts_us, ts_us);
         return BASE_OK;
     }
 
@@ -114,8 +117,9 @@ static int choose_dates(struct rule *rule, const struct model_row *row,
 {
     struct pushi_calendar *calendar = rule->dating->calendar;
     const bool is_slow = rule->dating->clocks.wall_us < rule->time.earliest_us - TOLERANCE_US;
-    const bool replaces_all =
-        is_slow || (calendar->raised_us && stats.ts_min <= calendar->raised_us);
+    const struct pushi_replaced *raised = &calendar->raised;
+    const bool replaces_all = is_slow || (raised->is_set && stats.ts_max >= raised->ts_min_us &&
+                                          stats.ts_min <= raised->date_max_us);
     const int64_t from_us = replaces_all ? INT64_MIN : rule->time.latest_us + TOLERANCE_US;
     if (stats.ts_max < from_us)
         return sort_timestamp(rule, stats.ts_max, from_us);
@@ -136,26 +140,39 @@ static int choose_dates(struct rule *rule, const struct model_row *row,
     rule->replaced_count = distinct;
 
     rule->first_us = max_of(rule->time.earliest_us, calendar->floor_us + 1);
-    calendar->floor_us = rule->first_us + (int64_t)distinct - 1;
-    if (rule->first_us > rule->replaced[0])
-        calendar->raised_us = calendar->floor_us;
+    for (size_t i = 0; i < distinct; i++)
+        (void)note_date(calendar, rule->replaced[i], rule->first_us + (int64_t)i);
     return BASE_OK;
 }
 
 /* An existing row has no tombstones, so the order of its dates does not matter. */
 static int64_t date_existing(const struct rule *rule, int64_t ts_us)
 {
-    const int64_t limit_us = rule->dating->calendar->copy_limit_us;
-    const bool is_by_clock = ts_us <= rule->dating->clocks.wall_us + TOLERANCE_US;
-    const bool is_wrong =
-        rule->lag_us > TOLERANCE_US || (rule->lag_us < -TOLERANCE_US && ts_us > limit_us);
-    return min_of(is_by_clock && is_wrong ? ts_us + rule->lag_us : ts_us, limit_us);
+    const int64_t wall_us = rule->dating->clocks.wall_us, earliest_us = rule->time.earliest_us;
+    const bool is_by_clock = ts_us <= wall_us + TOLERANCE_US;
+    const bool is_slow = wall_us < earliest_us - TOLERANCE_US;
+    if (ts_us < rule->time.latest_us + TOLERANCE_US && !(is_by_clock && is_slow))
+        return ts_us;
+
+    return is_by_clock ? min_of(ts_us + (earliest_us - wall_us), earliest_us) : earliest_us;
+}
+
+/* Returns a date that is not later than the one that the timestamp had when it was first sent. */
+static int64_t date_resent(const struct pushi_calendar *calendar, int64_t ts_us)
+{
+    const struct pushi_replaced *lowered = &calendar->lowered;
+    const bool may_be_lowered = lowered->is_set && ts_us >= lowered->ts_min_us &&
+                                min_of(ts_us, NODE_OUTBOX_NUMBER_MAX) <= lowered->ts_max_us;
+    return min_of(ts_us, may_be_lowered ? lowered->date_min_us : calendar->floor_us);
 }
 
 static int64_t get_date(const struct rule *rule, int64_t ts_us)
 {
-    if (rule->dating->is_copy)
-        return date_existing(rule, ts_us);
+    struct pushi_calendar *calendar = rule->dating->calendar;
+    if (rule->dating->origin == PUSHI_FIRST_COPY)
+        return note_date(calendar, ts_us, date_existing(rule, ts_us));
+    if (rule->dating->origin == PUSHI_RESEND)
+        return date_resent(calendar, ts_us);
 
     const int64_t *found =
         rule->replaced_count
@@ -237,7 +254,7 @@ int pushi_date_row(const struct pushi_dating *dating, struct base_slice encoded,
     rule.lag_us = rule.time.latest_us - dating->clocks.wall_us;
     dating->calendar->was_slow |= rule.lag_us > TOLERANCE_US;
 
-    int rc = dating->is_copy ? BASE_OK : choose_dates(&rule, &row, stats);
+    int rc = dating->origin == PUSHI_ENTRY ? choose_dates(&rule, &row, stats) : BASE_OK;
     if (rc == BASE_OK)
         rc = put_dated_row(&rule, &row, out, expires_s);
     if (!*expires_s) /* the row has only tombstones */

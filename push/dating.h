@@ -24,20 +24,22 @@ struct pushi_reading {
 struct pushi_calendar {
     struct pushi_reading current, previous; /* at the start of this round, and of the one before */
     int64_t floor_us;                       /* the latest date so far */
-    int64_t raised_us;     /* the latest date that exceeds the timestamp which it replaced */
-    int64_t copy_limit_us; /* the latest date for an existing row */
-    int64_t was_slow;      /* 1 once a row may have been written under a slow clock */
+    /* The timestamps that have been replaced by later dates, and by earlier ones. */
+    struct pushi_replaced {
+        int64_t is_set;
+        int64_t ts_min_us, ts_max_us, date_min_us, date_max_us;
+    } raised, lowered;
+    int64_t was_slow; /* 1 once a row may have been written under a slow clock */
 };
 
-/* Prepares `calendar` for sending the rows that existed at the time of `clocks`. */
-void pushi_calendar_begin_copy(struct pushi_calendar *calendar, struct node_clocks clocks);
+enum pushi_origin { PUSHI_ENTRY, PUSHI_FIRST_COPY, PUSHI_RESEND };
 
 /* The dating of the rows of one entry, or of the existing rows. */
 struct pushi_dating {
     struct pushi_calendar *calendar;
     const struct model_table *table;
-    struct node_clocks clocks; /* of the entry, or as for pushi_calendar_begin_copy() */
-    bool is_copy;
+    struct node_clocks clocks; /* of the entry, or when the copy was requested */
+    enum pushi_origin origin;
 };
 /* Appends the encoded `row` with its dates, or nothing if it has only cells of dropped columns, and
  * advances the calendar. Sets *expires_s to the time by the cluster's clock at which its last value

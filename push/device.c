@@ -94,7 +94,7 @@ static int read_state(struct pushi_device *d, struct pushi_state *out, struct ba
 {
     *out = (struct pushi_state){.version = STATE_VERSION,
                                 .limit_bytes = NODE_OUTBOX_LIMIT_DEFAULT,
-                                .copy_stage = PUSHI_COPY_WANTED,
+                                .needs_copy = true,
                                 .copy_clocks = node_read_clocks(d->node)};
     return pushi_read_outbox(d, NODE_OUTBOX_HEADER, PUSHI_ROW_STATE, PUSHI_ROW_STATE + 1,
                              decode_state, out, err);
@@ -248,7 +248,7 @@ static int commit_state(struct pushi_device *d, const struct pushi_state *next,
         return report_rival(err);
 
     const int64_t rejected_bytes = next->rejects_end - next->rejects_begin;
-    const bool has_more = rejected_bytes || next->copy_stage != PUSHI_COPY_DONE;
+    const bool has_more = rejected_bytes || next->needs_copy || next->needs_resend;
     const struct node_outbox_gate gate = {next->acked + next->limit_bytes - rejected_bytes,
                                           has_more ? -1 : next->acked};
     add_numbers(d, NODE_OUTBOX_GATE, &gate, sizeof gate);
@@ -460,7 +460,7 @@ static int report_status(struct listing *l, struct base_err *err)
     const struct push_status status = {
         .table = d->table,
         .target = base_buf_view(&target),
-        .is_copying = state->copy_stage != PUSHI_COPY_DONE,
+        .is_copying = state->needs_copy || state->needs_resend,
         .backlog_rows = (uint64_t)(tail.row_count - state->acked_rows),
         .backlog_bytes =
             (uint64_t)(tail.end - state->acked + state->rejects_end - state->rejects_begin),

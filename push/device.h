@@ -16,7 +16,6 @@ enum pushi_header_row {
     PUSHI_ROW_ERROR,
 };
 
-enum pushi_copy_stage { PUSHI_COPY_DONE, PUSHI_COPY_WANTED, PUSHI_COPY_RUNNING };
 enum { PUSHI_MARKS_PER_KEEP = 16, PUSHI_MARKS_MAX = PUSHI_MARKS_PER_KEEP + 2 };
 
 /* The durable state of a table's push. It is stored with node_outbox_put_numbers(). */
@@ -29,8 +28,9 @@ struct pushi_state {
      * entry before `round_end`. */
     int64_t acked, acked_rows, round_end;
     struct pushi_calendar calendar;
-    int64_t copy_stage, is_resend;
-    struct node_clocks copy_clocks; /* when the copy was requested */
+    /* Each is 1 while it is due. A resend follows the first copy and the entries of its round. */
+    int64_t needs_copy, needs_resend;
+    struct node_clocks copy_clocks; /* when the recording began */
     /* The position of a row that is set aside is the total size of all earlier ones. */
     int64_t rejects_begin, rejects_end, rejected_rows;
     int64_t sent_rows, expired_rows, last_success_us;

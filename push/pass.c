@@ -175,13 +175,14 @@ static int report_progress(struct pass *p)
                : BASE_OK;
 }
 
-static void begin_step(struct pass *p, bool is_copy)
+static void begin_step(struct pass *p, enum pushi_origin origin)
 {
     p->next = p->device.state;
     p->dating = (struct pushi_dating){.calendar = &p->next.calendar,
                                       .table = p->device.table,
-                                      .clocks = p->next.copy_clocks,
-                                      .is_copy = is_copy};
+                                      .clocks = origin == PUSHI_RESEND ? p->reading.clocks
+                                                                       : p->next.copy_clocks,
+                                      .origin = origin};
     base_buf_reset(&p->batch);
     p->batch_count = p->expired_rows = p->rejected_rows = 0;
 }
@@ -230,22 +231,31 @@ static int end_step(struct pass *p)
 
 /* The three kinds of steps. */
 
-static int send_existing(struct pass *p)
+static int send_existing(struct pass *p, enum pushi_origin origin)
 {
     struct pushi_device *d = &p->device;
     struct node_outbox_tail tail;
-    begin_step(p, true);
+    begin_step(p, origin);
     BASE_TRY(pushi_read_header(d, PUSHI_ROW_COPY_POSITION, &p->copy_position, p->err));
     BASE_TRY(pushi_read_tail(d, &tail, p->err));
-    p->copy_bound_us = p->next.is_resend ? INT64_MAX : tail.bound_us;
+    p->copy_bound_us = origin == PUSHI_RESEND ? INT64_MAX : tail.bound_us;
 
     /* Rows that have expired since the copy was requested are read too, and counted. */
-    const int64_t requested_s = p->next.copy_clocks.wall_us / PUSHI_SECOND_US;
+    const int64_t requested_s = p->dating.clocks.wall_us / PUSHI_SECOND_US;
     const int64_t now_s = requested_s < node_now_s(d->node) ? requested_s : 0;
     BASE_TRY(pushi_scan_table(d, &p->copy_position, now_s, add_existing, p, p->err));
 
-    if (!p->copy_position.len)
-        p->next.copy_stage = PUSHI_COPY_DONE;
+    /* A repeated step may no longer find these rows, but later changes must follow their dates. */
+    if (memcmp(&p->next.calendar, &d->state.calendar, sizeof p->next.calendar) != 0) {
+        d->state.calendar = p->next.calendar;
+        BASE_TRY(pushi_save(d, &d->state, p->err));
+        BASE_TRY(node_sync(d->session, p->err));
+    }
+
+    if (origin == PUSHI_FIRST_COPY)
+        p->next.needs_copy = p->copy_position.len > 0;
+    else
+        p->next.needs_resend = p->copy_position.len > 0;
     pushi_add_row(d, NODE_OUTBOX_HEADER, PUSHI_ROW_COPY_POSITION, base_buf_view(&p->copy_position));
     return end_step(p);
 }
@@ -256,7 +266,7 @@ static int send_stored(struct pass *p, enum node_outbox_part part, const int64_t
                        int64_t end, int (*add)(void *ctx, int64_t position, struct base_slice data))
 {
     struct pushi_device *d = &p->device;
-    begin_step(p, false);
+    begin_step(p, PUSHI_ENTRY);
     const int64_t start = *position;
     int rc = pushi_read_outbox(d, part, start, end, add, p, p->err);
     if (rc == BASE_OK && *position == start)
@@ -276,17 +286,21 @@ static int send_stored(struct pass *p, enum node_outbox_part part, const int64_t
 static int finish_round(struct pass *p)
 {
     const struct pushi_state *state = &p->device.state;
-    if (state->copy_stage != PUSHI_COPY_RUNNING && state->acked >= state->round_end)
+    if (!state->calendar.current.cluster_us ||
+        (!state->needs_copy && state->acked >= state->round_end))
         return BASE_OK;
 
     if (state->calendar.floor_us > p->reading.cluster_us + AHEAD_MAX_US)
         return base_err_set(p->err, BASE_E_UNAVAILABLE,
                             "the cluster's clock is behind the write times of earlier passes; "
                             "correct it, or wait until it has caught up");
-    BASE_TRY(node_sync(p->device.session, p->err));
 
-    while (state->copy_stage == PUSHI_COPY_RUNNING)
-        BASE_TRY(send_existing(p));
+    if (state->needs_copy)
+        BASE_TRY(node_sync(p->device.session, p->err));
+    while (state->needs_copy)
+        BASE_TRY(send_existing(p, PUSHI_FIRST_COPY));
+
+    BASE_TRY(node_sync(p->device.session, p->err));
     while (state->acked < state->round_end)
         BASE_TRY(send_stored(p, NODE_OUTBOX_ENTRIES, &p->next.acked, state->round_end, add_entry));
     return BASE_OK;
@@ -301,12 +315,6 @@ static int begin_round(struct pass *p, int64_t end, int64_t ts_us)
     next.calendar.current = p->reading;
     next.round_end = end;
 
-    if (next.copy_stage == PUSHI_COPY_WANTED) {
-        next.copy_stage = PUSHI_COPY_RUNNING;
-        pushi_calendar_begin_copy(&next.calendar, next.copy_clocks);
-        pushi_add_row(&p->device, NODE_OUTBOX_HEADER, PUSHI_ROW_COPY_POSITION,
-                      (struct base_slice){0});
-    }
     if (p->options->keep_us)
         pushi_add_mark(&next, ts_us, p->options->keep_us);
     return pushi_save(&p->device, &next, p->err);
@@ -355,13 +363,13 @@ static int apply_options(struct pass *p)
         next.rejected_rows = 0;
     }
 
-    if (options->resends && next.target_hash) {
-        next.copy_stage = PUSHI_COPY_WANTED;
-        next.is_resend = true;
-        next.copy_clocks = node_read_clocks(d->node);
-    }
-    return !next.serial || memcmp(&next, &d->state, sizeof next) ? pushi_save(d, &next, p->err)
-                                                                 : BASE_OK;
+    /* An unfinished first copy continues, and leaves the position empty for the resend. */
+    next.needs_resend |= options->resends && next.target_hash;
+    if (options->resends && !next.needs_copy)
+        pushi_add_row(d, NODE_OUTBOX_HEADER, PUSHI_ROW_COPY_POSITION, (struct base_slice){0});
+    return !next.serial || d->write_count || memcmp(&next, &d->state, sizeof next)
+               ? pushi_save(d, &next, p->err)
+               : BASE_OK;
 }
 
 static int count_freed(void *pass, uint64_t rows)
@@ -384,6 +392,8 @@ static int send_everything(struct pass *p, struct base_slice target_name)
     BASE_TRY(finish_round(p));
     BASE_TRY(begin_round(p, tail.end, ts_us));
     BASE_TRY(finish_round(p));
+    while (d->state.needs_resend)
+        BASE_TRY(send_existing(p, PUSHI_RESEND));
     while (d->state.rejects_begin < retry_end)
         BASE_TRY(
             send_stored(p, NODE_OUTBOX_REJECTS, &p->next.rejects_begin, retry_end, add_reject));

@@ -17,12 +17,11 @@
 #define ENTRY_BYTES 4096          /* an entry ends with the first row that reaches this size */
 #define RUN_BYTES (8u << 20)      /* of the entries that a load keeps in memory */
 #define GROUP_EXCESS (256u << 20) /* by which the entries of a group may outgrow the group */
-#define NUMBER_MAX ((INT64_C(1) << 60) - 1)
 
 struct node_clocks node_read_clocks(struct node *node)
 {
     return (struct node_clocks){.wall_us = base_clock_wall(node->clock).us,
-                                .boot = (int64_t)(nodei_get_boot_hash() & NUMBER_MAX),
+                                .boot = (int64_t)(nodei_get_boot_hash() & NODE_OUTBOX_NUMBER_MAX),
                                 .uptime_us = nodei_get_uptime_us()};
 }
 
@@ -40,7 +39,7 @@ bool node_outbox_get_numbers(struct base_reader *in, void *numbers, size_t size)
     int64_t *all = numbers;
     for (size_t i = 0; i < size / sizeof *all; i++) {
         uint64_t encoded;
-        if (!base_get_varint(in, &encoded) || encoded > base_zigzag(NUMBER_MAX))
+        if (!base_get_varint(in, &encoded) || encoded > base_zigzag(NODE_OUTBOX_NUMBER_MAX))
             return false;
         all[i] = base_unzigzag(encoded);
     }
@@ -115,7 +114,7 @@ bool node_outbox_decode_row(const struct model_table *outbox, struct base_slice 
 {
     struct model_row header;
     if (!model_ckey_first_integer(outbox->columns[1].type, false, ckey, position) ||
-        *position < 0 || *position > NUMBER_MAX || !model_row_decode(row, &header))
+        *position < 0 || *position > NODE_OUTBOX_NUMBER_MAX || !model_row_decode(row, &header))
         return false;
 
     struct model_cells cells = model_cells_begin(&header);
@@ -246,9 +245,9 @@ static int begin_recording(struct recorder *r, struct node_session *session,
     r->ts_us = node_table_timestamp(session->node, outbox->id);
 
     const int64_t bound_us = r->effects.bound_us;
-    r->tail.bound_us = bound_us > NUMBER_MAX    ? NUMBER_MAX
-                       : bound_us < -NUMBER_MAX ? -NUMBER_MAX
-                                                : bound_us;
+    r->tail.bound_us = bound_us > NODE_OUTBOX_NUMBER_MAX    ? NODE_OUTBOX_NUMBER_MAX
+                       : bound_us < -NODE_OUTBOX_NUMBER_MAX ? -NODE_OUTBOX_NUMBER_MAX
+                                                            : bound_us;
     r->gate.ceiling = NODE_OUTBOX_LIMIT_DEFAULT;
     return read_header(session, outbox, &r->tail, &r->gate, err);
 }

@@ -54,10 +54,11 @@ struct node_clocks {
 };
 struct node_clocks node_read_clocks(struct node *node);
 
+#define NODE_OUTBOX_NUMBER_MAX ((INT64_C(1) << 60) - 1)
 /* Appends a struct of `size` bytes, as base_buf_add() does. */
 void node_outbox_put_numbers(struct base_buf *out, const void *numbers, size_t size);
-/* Consumes such a struct. Returns false if it is truncated, or if a number is not below 2^60 in
- * magnitude, so that sums of a few cannot overflow. */
+/* Consumes such a struct. Returns false if it is truncated, or if a number exceeds
+ * NODE_OUTBOX_NUMBER_MAX in magnitude, so that sums of a few cannot overflow. */
 BASE_MUST bool node_outbox_get_numbers(struct base_reader *in, void *numbers, size_t size);
 /* Returns CORRUPT, with a message that names the remedy. */
 int node_outbox_report_corrupt(const struct model_table *outbox, struct base_err *err);

@@ -57,7 +57,7 @@ static void begin_round(struct device *d)
 }
 
 static struct dates date_as_of(struct device *d, struct change change, struct node_clocks clocks,
-                               bool is_copy)
+                               enum pushi_origin origin)
 {
     static const struct model_table table;
     uint8_t bytes[2][128];
@@ -72,7 +72,7 @@ static struct dates date_as_of(struct device *d, struct change change, struct no
     ck_assert_int_eq(model_row_put_cell(&builder, &cell), BASE_OK);
     model_row_end(&builder);
 
-    const struct pushi_dating dating = {&d->calendar, &table, clocks, is_copy};
+    const struct pushi_dating dating = {&d->calendar, &table, clocks, origin};
     struct model_row header;
     int64_t expires_s;
     ck_assert_int_eq(pushi_date_row(&dating, base_buf_view(&row), &dated, &expires_s), BASE_OK);
@@ -84,9 +84,9 @@ static struct dates date_as_of(struct device *d, struct change change, struct no
     return (struct dates){cell.ts, expires_s};
 }
 
-static struct dates date(struct device *d, struct change change, bool is_copy)
+static struct dates date(struct device *d, struct change change, enum pushi_origin origin)
 {
-    return date_as_of(d, change, change.clocks, is_copy);
+    return date_as_of(d, change, change.clocks, origin);
 }
 
 static void check_true_dates(struct dates dates, struct change change)
@@ -107,10 +107,10 @@ TEST(a_right_clock_keeps_its_dates_across_reboots)
     d.true_us += 30 * DAY;
     reboot(&d, d.error_us);
     begin_round(&d);
-    const struct dates dates = date(&d, change, false);
+    const struct dates dates = date(&d, change, PUSHI_ENTRY);
     ck_assert_int_eq(dates.ts_us, change.ts_us);
     ck_assert_int_eq(dates.expires_s, change.clocks.wall_us / SECOND + TTL_S);
-    ck_assert_int_eq(date(&d, given, false).ts_us, 1000);
+    ck_assert_int_eq(date(&d, given, PUSHI_ENTRY).ts_us, 1000);
 }
 END_TEST
 
@@ -127,7 +127,7 @@ TEST(the_uptime_corrects_a_clock_that_has_stepped)
         d.true_us += 600 * SECOND;
         d.error_us = 0;
         begin_round(&d);
-        check_true_dates(date(&d, change, false), change);
+        check_true_dates(date(&d, change, PUSHI_ENTRY), change);
     }
 }
 END_TEST
@@ -138,14 +138,13 @@ TEST(a_constant_error_is_corrected_across_reboots)
         struct device d = make_device(error_us);
         const struct change existing = write_cell(&d);
         begin_round(&d);
-        pushi_calendar_begin_copy(&d.calendar, existing.clocks);
-        check_true_dates(date(&d, existing, true), existing);
+        check_true_dates(date(&d, existing, PUSHI_FIRST_COPY), existing);
 
         reboot(&d, error_us);
         const struct change change = write_cell(&d);
         reboot(&d, error_us);
         begin_round(&d);
-        check_true_dates(date(&d, change, false), change);
+        check_true_dates(date(&d, change, PUSHI_ENTRY), change);
     }
 }
 END_TEST
@@ -156,9 +155,8 @@ TEST(an_existing_row_from_the_future_gets_the_present)
     const struct change existing = write_cell(&d);
     reboot(&d, 0);
     begin_round(&d);
-    pushi_calendar_begin_copy(&d.calendar, read_clocks(&d));
 
-    const struct dates dates = date_as_of(&d, existing, read_clocks(&d), true);
+    const struct dates dates = date_as_of(&d, existing, read_clocks(&d), PUSHI_FIRST_COPY);
     ck_assert_int_eq(dates.ts_us, d.true_us);
     ck_assert_int_eq(dates.expires_s, d.true_us / SECOND + TTL_S);
 }
@@ -176,7 +174,7 @@ TEST(an_unknown_time_is_early_for_the_write_and_late_for_the_ttl)
     d.true_us += DAY;
     reboot(&d, 0);
     begin_round(&d);
-    const struct dates dates = date(&d, change, false);
+    const struct dates dates = date(&d, change, PUSHI_ENTRY);
     ck_assert_int_eq(dates.ts_us, contact_us);
     ck_assert_int_le(llabs(dates.expires_s - d.true_us / SECOND - TTL_S), 1);
     ck_assert(d.calendar.was_slow);
@@ -195,16 +193,16 @@ TEST(a_restored_device_does_not_overtake_its_later_writes)
     d.true_us += SECOND;
     const struct change later = write_cell(&d);
     begin_round(&d);
-    (void)date(&d, unsent, false);
-    const int64_t later_us = date(&d, later, false).ts_us;
+    (void)date(&d, unsent, PUSHI_ENTRY);
+    const int64_t later_us = date(&d, later, PUSHI_ENTRY).ts_us;
 
     restored.true_us += 7 * DAY;
     reboot(&restored, 0);
     begin_round(&restored);
-    ck_assert_int_lt(date(&restored, unsent, false).ts_us, later_us);
+    ck_assert_int_lt(date(&restored, unsent, PUSHI_ENTRY).ts_us, later_us);
     const struct change newest = write_cell(&restored);
     begin_round(&restored);
-    ck_assert_int_gt(date(&restored, newest, false).ts_us, later_us);
+    ck_assert_int_gt(date(&restored, newest, PUSHI_ENTRY).ts_us, later_us);
 }
 END_TEST
 
@@ -229,9 +227,8 @@ TEST(dates_ascend_and_are_never_far_ahead)
         const struct change existing = write_cell(&d);
         disturb_clock(&d, &rng);
         begin_round(&d);
-        pushi_calendar_begin_copy(&d.calendar, existing.clocks);
-        int64_t last_us = date(&d, existing, true).ts_us;
-        ck_assert_int_le(last_us, d.true_us);
+        int64_t last_us = date(&d, existing, PUSHI_FIRST_COPY).ts_us;
+        ck_assert_int_le(last_us, d.true_us + 10 * SECOND);
 
         for (int round = 0; round < 6; round++) {
             struct change changes[5];
@@ -242,10 +239,11 @@ TEST(dates_ascend_and_are_never_far_ahead)
 
             begin_round(&d);
             for (size_t i = 0; i < BASE_COUNT(changes); i++) {
-                const int64_t date_us = date(&d, changes[i], false).ts_us;
+                const int64_t date_us = date(&d, changes[i], PUSHI_ENTRY).ts_us;
                 ck_assert_msg(date_us > last_us && date_us <= d.true_us + 10 * SECOND,
                               "seed %d, round %d, change %zu", (int)seed, round, i);
                 last_us = date_us;
+                ck_assert_int_le(date(&d, changes[i], PUSHI_RESEND).ts_us, date_us);
             }
         }
     }
