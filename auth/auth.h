@@ -46,19 +46,6 @@ void auth_login_report_failure(struct node *node, enum auth_login_method method,
 /* Returns the number of failed logins since the start. Call it on the loop's thread. */
 uint64_t auth_login_count_failures(const struct node *node, enum auth_login_method method);
 
-/* Checks that `principal` may write unconditionally to the partition `pkey` of `table`, by the rules
- * of INSERT, UPDATE and DELETE. `pkey` is an encoded partition key (model/type/key.h), whose token
- * is not verified. If `pkey` is empty, the function checks only that the principal may write to
- * some partition. Make that call first: if it succeeds, a denial of a key concerns only that key.
- *
- * Returns OK, UNAUTHORIZED with a message for the client, or NOMEM. A NULL principal may write
- * everything. Any thread may call this while it holds a reference to the principal and to the
- * table's schema. As with auth_authorize(), the request must first have passed
- * auth_principal_is_current(). The function performs no I/O. */
-BASE_MUST int auth_authorize_write(const struct auth_principal *principal,
-                                   const struct model_table *table, struct base_slice pkey,
-                                   struct base_err *err);
-
 /* The role-based authorizer, which also executes role statements (authorize.c). */
 extern const struct nodei_authorizer authi_roles_authorizer;
 extern const struct nodei_service auth_service;

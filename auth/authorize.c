@@ -306,13 +306,6 @@ static int check_requirement(void *ctx, const struct cql_requirement *r, struct 
     return authorize(principal, r->permission, &resource, r, err);
 }
 
-int auth_authorize_write(const struct auth_principal *principal, const struct model_table *table,
-                         struct base_slice pkey, struct base_err *err)
-{
-    struct checker checker = {principal, NULL};
-    return cql_check_write_requirements(table, pkey, check_requirement, &checker, err);
-}
-
 /* Roles that a statement names are compared by name alone here. Its executor reads their IDs and
  * calls authi_authorize_again(). */
 static int authorize_execution(const struct nodei_client *client,

@@ -11,6 +11,7 @@
 #include "push/target_private.h"
 
 #define BUFFER_LEN_MAX (SIZE_MAX / 2)
+#define LARGE_BATCH_BYTES (64 << 10)
 
 /* Replaces *text with a copy that belongs to the target. Returns false if memory is exhausted. */
 static bool keep_string(struct push_target *t, const char **text)
@@ -183,7 +184,12 @@ static int send_batch(struct push_target *t, struct base_slice mutations, size_t
                                                 .value_count = 1,
                                                 .serial_consistency = CQL_SERIAL_DEFAULT}};
     struct cass_reply reply;
-    BASE_TRY(cass_uplink_query(&t->uplink, &t->arena, &query, &reply, err));
+    rc = cass_uplink_query(&t->uplink, &t->arena, &query, &reply, err);
+
+    /* A node refuses a message above its own limit without reading it. If there is another cause,
+     * a smaller part of the rows meets it too. */
+    *is_row_fault = rc == BASE_E_INVALID && blob.len >= LARGE_BATCH_BYTES;
+    BASE_TRY(rc);
 
     struct base_reader rows = base_reader(reply.result.rows);
     if (reply.result.column_count != 1 || !cql_next_row(&rows, &value, 1))

@@ -94,10 +94,12 @@ bool cqli_get_selected_trace(const struct cql_exec *exec, struct base_uuid *sess
     return true;
 }
 
-/* A table with views is read and its views are written. A limited permission needs no more, because
+/* Checks a write to the partition `pkey`, or to some partition if that is empty.
+ *
+ * A table with views is read and its views are written. A limited permission needs no more, because
  * the key of a view includes the table's, and SELECT would reveal the partitions of others. */
-int cql_check_write_requirements(const struct model_table *table, struct base_slice pkey,
-                                 cql_requirement_fn *check, void *ctx, struct base_err *err)
+static int check_write_requirements(const struct model_table *table, struct base_slice pkey,
+                                    cql_requirement_fn *check, void *ctx, struct base_err *err)
 {
     struct cql_requirement requirement = {.kind = CQL_REQUIRES_PERMISSION,
                                           .permission = CQL_PERMISSION_MODIFY,
@@ -146,10 +148,10 @@ static int require_write(const struct request *r, const struct cql_prepared *p,
     const struct model_table *table = p->table;
     (void)permission;
     if (p->statement == &partition_write)
-        return cql_check_write_requirements(table, ((const struct partition_request *)p)->pkey,
-                                            r->check, r->ctx, r->err);
+        return check_write_requirements(table, ((const struct partition_request *)p)->pkey,
+                                        r->check, r->ctx, r->err);
 
-    BASE_TRY(cql_check_write_requirements(table, (struct base_slice){0}, r->check, r->ctx, r->err));
+    BASE_TRY(check_write_requirements(table, (struct base_slice){0}, r->check, r->ctx, r->err));
     if (m->if_exists || m->if_not_exists || m->conditions || p->computes_from_row)
         BASE_TRY(require(r, CQL_PERMISSION_SELECT, cql_resource_of_table(table)));
     return table->has_masks ? require_for_masks(r, p, table) : BASE_OK;

@@ -39,12 +39,6 @@ BASE_MUST int cql_check_requirements(const struct cql_prepared *prepared,
                                      struct base_slice keyspace, cql_requirement_fn *check,
                                      void *ctx, struct base_err *err);
 
-/* Like cql_check_requirements(), for an unconditional write to the partition `pkey` of `table`, or
- * to some partition if `pkey` is empty. */
-BASE_MUST int cql_check_write_requirements(const struct model_table *table, struct base_slice pkey,
-                                           cql_requirement_fn *check, void *ctx,
-                                           struct base_err *err);
-
 /* Returns UNAUTHORIZED, in exec->err, unless the client may write to the partition `pkey`. The keys
  * of a statement are unknown when its execution is authorized, so the executor must call this for
  * each of them, before it reads or writes the partition. */

@@ -96,44 +96,14 @@ TEST(every_statement_declares_a_requirement)
     model_schema_release(schema);
 }
 
-/* Returns the decision about the partition of lab.t whose serialized key is `pk`. */
-static int authorize_key(const struct loop_client *c, struct base_slice pk, size_t cut_bytes)
-{
-    struct model_schema *schema = node_schema(daemons[0].node);
-    struct base_buf pkey;
-    base_buf_init(&pkey, 1024);
-    if (pk.len)
-        OK(model_pkey_put(pk, &pkey));
-    pkey.len -= cut_bytes;
-
-    const int rc = auth_authorize_write(
-        c->client.principal, model_schema_table(schema, BASE_SLICE_LIT("lab"), BASE_SLICE_LIT("t")),
-        base_buf_view(&pkey), NULL);
-    base_buf_fini(&pkey);
-    model_schema_release(schema);
-    return rc;
-}
-
 TEST(limited_permission_covers_only_own_keys)
 {
-    const struct base_slice any = {0}, own = base_slice("\0\0\0\7", 4);
     loop_run(&su, "CREATE ROLE '7'" WITH_LOGIN);
     loop_run(&su, "GRANT MODIFY ON lab.t TO '7' WHERE k = CURRENT_ROLE");
     struct loop_client seven = log_in("7", "ringlet");
     loop_run(&seven, "INSERT INTO lab.t (k, v) VALUES (7, 1)");
     is_denied(&seven, "INSERT INTO lab.t (k, v) VALUES (8, 1)", "only on those whose k is 7");
-
-    OK(authorize_key(&seven, any, 0));
-    OK(authorize_key(&seven, own, 0));
-    OK(authorize_key(&su, own, 0));
-    ck_assert_int_eq(authorize_key(&ann, any, 0), BASE_E_UNAUTHORIZED);
-    ck_assert_int_eq(authorize_key(&ann, own, 0), BASE_E_UNAUTHORIZED);
-    ck_assert_int_eq(authorize_key(&seven, base_slice("\0\0\0\6", 4), 0), BASE_E_UNAUTHORIZED);
-
-    /* Malformed keys belong to nobody. */
-    ck_assert_int_eq(authorize_key(&seven, own, 1), BASE_E_UNAUTHORIZED);
-    ck_assert_int_eq(authorize_key(&seven, base_slice("\7", 1), 0), BASE_E_UNAUTHORIZED);
-    ck_assert_int_eq(authorize_key(&seven, base_slice("\0\0\0\7\7", 5), 0), BASE_E_UNAUTHORIZED);
+    is_denied(&ann, "INSERT INTO lab.t (k, v) VALUES (7, 1)", "no MODIFY permission");
 }
 
 TEST(grant_and_revoke)
