@@ -34,6 +34,10 @@ const struct model_table *model_table_get_outbox(const struct model_schema *sche
 int model_link_outbox(struct base_arena *arena, struct base_uuid id, struct base_slice outbox_name,
                       struct model_options *extensions)
 {
+    const struct base_slice key = BASE_SLICE_LIT(MODEL_OUTBOX_KEY);
+    if (!outbox_name.len)
+        return model_options_set(arena, extensions, key, outbox_name);
+
     const size_t len = ID_LEN + 1 + outbox_name.len;
     char *link = base_arena_alloc(arena, len);
     if (!link)
@@ -42,6 +46,5 @@ int model_link_outbox(struct base_arena *arena, struct base_uuid id, struct base
     base_uuid_print(id, link);
     link[ID_LEN] = ' ';
     memcpy(link + ID_LEN + 1, outbox_name.data, outbox_name.len);
-    return model_options_set(arena, extensions, BASE_SLICE_LIT(MODEL_OUTBOX_KEY),
-                             base_slice(link, outbox_name.len ? len : 0));
+    return model_options_set(arena, extensions, key, base_slice(link, len));
 }
