@@ -324,6 +324,8 @@ static enum cql_progress write_all(struct cqli_run *run)
          * partitions. */
         .logged = run->is_batch && run->kind == CQL_BATCH_LOGGED && !run->conditional &&
                   run->mutations.partitions.count > 1,
+        /* The sender of pushed rows discards its record of them after the response. */
+        .is_synced = run->items[0].m->rows != NULL,
     };
     write->spec.bytes = base_buf_share(&bytes);
     write->table = run->mutations.first->table;

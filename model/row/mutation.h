@@ -146,6 +146,9 @@ struct model_write {
     bool logged;
     /* A copy of stored data: its timestamps stay unchanged, and its counters are shards. */
     bool keeps_timestamps;
+    /* A cluster's plain write succeeds only once the replicas that have acknowledged it have synced
+     * their commit logs. */
+    bool is_synced;
 };
 
 #endif

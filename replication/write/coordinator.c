@@ -110,6 +110,46 @@ static uint64_t get_replica_timeout_ns(const struct repl *repl, const struct rep
 
 /* Answering the client. */
 
+/* A write with spec.is_synced that has met its consistency level. */
+struct unsynced_write {
+    struct repli_sync sync;
+    struct repl_write *write;
+};
+
+static void complete_synced(struct repl *repl, struct repl_write *write, int rc)
+{
+    repl->client_requests--;
+    write->outcome.repeat_safe = rc != BASE_OK;
+    if (rc != BASE_OK)
+        write->outcome.rc = base_err_set(&write->outcome.err, BASE_E_TIMEOUT,
+                                         "write: a replica did not sync it (%s); retrying is safe",
+                                         base_err_describe(rc));
+    write->done(write);
+}
+
+static void on_write_synced(struct repl *repl, struct repli_sync *sync, int rc)
+{
+    struct unsynced_write *unsynced = BASE_CONTAINER(sync, struct unsynced_write, sync);
+    struct repl_write *write = unsynced->write;
+    free(unsynced);
+    complete_synced(repl, write, rc);
+}
+
+/* Completes a successful write once the replicas that have acknowledged it have synced. */
+static void await_sync(struct repl *repl, const struct repli_write_op *op, struct repl_write *write)
+{
+    struct unsynced_write *unsynced = calloc(1, sizeof *unsynced);
+    repl->client_requests++;
+    if (!unsynced) {
+        complete_synced(repl, write, BASE_E_NOMEM);
+        return;
+    }
+
+    unsynced->write = write;
+    repli_write_add_receipts(repl, op, &unsynced->sync);
+    repli_sync_wait(repl, &unsynced->sync, REPLI_SYNC_URGENT, on_write_synced);
+}
+
 /* Completes the write with `rc`, reporting the replica counts of `unit`. */
 static void complete_write(struct repl *repl, struct repli_write_op *op, int rc,
                            const struct repli_write_unit *unit)
@@ -155,7 +195,10 @@ static void complete_write(struct repl *repl, struct repli_write_op *op, int rc,
 
     if (rc == BASE_OK && op->sync)
         repli_write_add_receipts(repl, op, op->sync);
-    write->done(write);
+    if (rc == BASE_OK && op->is_synced)
+        await_sync(repl, op, write);
+    else
+        write->done(write);
 }
 
 /* Answers the write if this unit was the last to meet its consistency level, or can no longer meet
@@ -629,6 +672,7 @@ static void start_write(struct repl *repl, struct repl_write *write, enum origin
         op->deliver_or_hint = origin == ORIGIN_INTERNAL;
         op->is_counter_leader = origin == ORIGIN_COUNTER_LEADER;
         op->is_committed = origin == ORIGIN_COMMITTED;
+        op->is_synced = origin == ORIGIN_CLIENT && write->spec.is_synced;
         op->deferred_us = deferred_us;
         op->sync = sync;
         op->is_replanned = deadline_ns > 0;

@@ -106,13 +106,14 @@ const struct repli_write_unit *repli_write_find_undelivered(const struct repli_w
 }
 
 /* Returns whether a barrier must wait for this node. At a local consistency level, the client of a
- * conditional write must not wait for another data centre, even if that has acknowledged first. */
+ * conditional or synced write must not wait for another data centre, even if that has acknowledged
+ * first. */
 static bool needs_receipt(const struct repl *repl, const struct repli_write_op *op,
                           struct base_uuid host_id)
 {
     if (base_uuid_equal(host_id, (struct base_uuid){0}))
         return false;
-    if (!op->is_committed || !repli_is_local_level(op->consistency))
+    if (!(op->is_committed || op->is_synced) || !repli_is_local_level(op->consistency))
         return true;
 
     const int member = ring_member_find(repl->ring, host_id);

@@ -150,6 +150,7 @@ struct repli_write_op {
     bool deliver_or_hint;
     bool is_counter_leader; /* counter write that the local replica has already applied */
     bool is_committed;      /* started by repli_write_start_committed() */
+    bool is_synced;         /* model_write.is_synced */
     bool is_local;          /* this node is the only replica of all mutations */
     bool needs_timer;       /* an operation in flight has no timer of its own */
     bool outdated;          /* a replica reported that ownership has changed since planning */
