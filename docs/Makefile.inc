@@ -35,6 +35,7 @@ dist_doc_DATA = \
 	docs/path.svg \
 	docs/performance.md \
 	docs/performance.svg \
+	docs/push.md \
 	docs/queries.md \
 	docs/quirks.md \
 	docs/restore.md \

@@ -5,6 +5,8 @@ EXTRA_DIST += \
 	examples/chat/chat.js \
 	examples/everyday/README.md \
 	examples/everyday/everyday.py \
+	examples/fleet/README.md \
+	examples/fleet/fleet.py \
 	examples/flights/README.md \
 	examples/flights/delays.png \
 	examples/flights/flights.py \
