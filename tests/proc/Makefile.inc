@@ -93,6 +93,8 @@ slow_script_tests += \
 	tests/proc/left_out_test \
 	tests/proc/memory_test \
 	tests/proc/overload_test \
+	tests/proc/push_model_test \
+	tests/proc/push_test \
 	tests/proc/recover_test \
 	tests/proc/restore_model_test \
 	tests/proc/restore_test \
@@ -115,6 +117,7 @@ sanitized_tests_more += \
 EXTRA_DIST += \
 	tests/proc/chaos \
 	tests/proc/cluster_sql.expected \
+	tests/proc/faulty_proxy.py \
 	tests/proc/feed_model.py \
 	tests/proc/fixture.py \
 	tests/proc/fixture.sh \
