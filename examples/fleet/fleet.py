@@ -25,7 +25,7 @@ class BadLink(socketserver.BaseRequestHandler):
     """Forwards a connection to the cluster, and cuts it after a few kilobytes."""
 
     def handle(self):
-        remaining = random.randrange(16000)
+        remaining = random.randrange(5000)
         with contextlib.suppress(OSError), socket.create_connection((cluster.contact_points[0], cluster.port)) as node:
             while remaining:
                 source = select.select([self.request, node], [], [])[0][0]
@@ -79,7 +79,7 @@ with ringlet.Cluster(3) as cluster, tempfile.TemporaryDirectory() as directory:
         held = sorted(row for rows in stations.map(run_station, range(STATION_COUNT)) for row in rows)
         link.shutdown()
 
-    print(f"The stations hold {len(held)} rows. The link was cut {'often' if len(cuts) >= 5 else 'seldom'}.")
+    print(f"The stations hold {len(held)} rows. The link was cut {'often' if len(cuts) >= 10 else 'seldom'}.")
     print("The cluster has the same rows:", held == sorted(hub.execute("SELECT * FROM days WHERE allow_filtering = 1")))
     for city, days, station_count, rain, highest in hub.execute(SUMMARY):
         print(f"  {city:<9} {days} days from {station_count} stations, {rain:.0f} mm of rain, at most {highest} degrees")
