@@ -217,8 +217,8 @@ struct cassi_connection_spec { /* requirements for a connection */
     int timeout_ms; /* replaces the request timeout in cassi_run_unprepared(), unless 0 */
 };
 /* Sets `password` to the first line of the file `path` or, if that is NULL or empty and
- * `uses_environment` is set, to $RINGLET_PASSWORD. Does nothing if the location has no user. Returns
- * UNAUTHORIZED, CONFIG, or the error of opening the file. */
+ * `uses_environment` is set, to $RINGLET_PASSWORD. Does nothing if the location has no user.
+ * Returns UNAUTHORIZED, CONFIG, or the error of opening the file. */
 BASE_MUST int cassi_read_password(const struct node_location *location, const char *path,
                                   bool uses_environment, char password[CASSI_PASSWORD_SIZE],
                                   struct base_err *err);

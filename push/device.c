@@ -2,6 +2,7 @@
  * target. */
 #include "push/device.h"
 
+#include "base/checksum.h"
 #include "base/consistency.h"
 #include "base/hex.h"
 #include "model/schema/table_changes.h"
@@ -110,6 +111,12 @@ bool pushi_get_change(struct base_reader *in, struct pushi_change *out)
     return out->row.len || (m.row_count && model_mutation_next_row(&m.rows, &out->ckey, &out->row));
 }
 
+int64_t pushi_hash_keys(struct base_slice pkey, struct base_slice ckey)
+{
+    const uint64_t hash = base_checksum(pkey.data, pkey.len);
+    return (int64_t)((ckey.len ? base_checksum_seeded(ckey.data, ckey.len, hash) : hash) >> 5);
+}
+
 bool pushi_decode_reject(struct base_slice data, struct base_slice *reason,
                          struct pushi_change *change)
 {
@@ -208,10 +215,11 @@ void pushi_add_row(struct pushi_device *d, enum node_outbox_part part, int64_t p
     d->write_count++;
 }
 
-void pushi_add_deletion(struct pushi_device *d, enum node_outbox_part part, int64_t end)
+void pushi_add_deletion(struct pushi_device *d, enum node_outbox_part part, int64_t from,
+                        int64_t to)
 {
     struct node_outbox_span span;
-    node_outbox_span_init(&span, d->outbox, part, 0, end);
+    node_outbox_span_init(&span, d->outbox, part, from, to);
     const struct model_range_deletion range = {
         span.range.lo,
         span.range.hi,
@@ -247,9 +255,9 @@ static int commit_state(struct pushi_device *d, const struct pushi_state *next,
     if (stored.serial != d->state.serial)
         return report_rival(err);
 
-    const int64_t rejected_bytes = next->rejects_end - next->rejects_begin;
-    const bool has_more = rejected_bytes || next->needs_copy || next->needs_resend;
-    const struct node_outbox_gate gate = {next->acked + next->limit_bytes - rejected_bytes,
+    const bool has_more = next->rejected_rows || next->needs_copy || next->needs_resend;
+    const struct node_outbox_gate gate = {next->acked,
+                                          next->acked + next->limit_bytes - next->rejected_bytes,
                                           has_more ? -1 : next->acked};
     add_numbers(d, NODE_OUTBOX_GATE, &gate, sizeof gate);
     add_numbers(d, PUSHI_ROW_STATE, next, sizeof *next);
@@ -362,6 +370,7 @@ void pushi_device_close(struct pushi_device *d)
 struct link {
     struct base_uuid table_id;
     struct base_slice outbox_name; /* empty to remove the link */
+    bool awaits_copy;
 };
 
 /* Implements nodei_ddl_fn. */
@@ -376,7 +385,7 @@ static int build_link(struct node_session *session, struct base_arena *arena,
         return BASE_OK;
 
     struct model_table *copy = node_begin_alter(arena, schema, table, change);
-    return copy && model_link_outbox(arena, table->id, link->outbox_name,
+    return copy && model_link_outbox(arena, table->id, link->outbox_name, link->awaits_copy,
                                      &copy->options.extensions) == BASE_OK
                ? BASE_OK
                : base_err_no_memory(err, NULL);
@@ -398,7 +407,7 @@ int pushi_device_add_outbox(struct pushi_device *d, struct base_err *err)
     const struct base_uuid id = d->table->id;
     char text[sizeof MODEL_OUTBOX_PREFIX + 2 * sizeof id.b] = MODEL_OUTBOX_PREFIX;
     base_hex_print(base_slice(id.b, sizeof id.b), text + strlen(MODEL_OUTBOX_PREFIX));
-    struct link link = {id, base_slice(text, sizeof text - 1)};
+    struct link link = {id, base_slice(text, sizeof text - 1), true};
 
     /* A crash in push_forget() may have left an outbox. */
     if (model_schema_table(d->schema, d->table->keyspace, link.outbox_name))
@@ -410,6 +419,13 @@ int pushi_device_add_outbox(struct pushi_device *d, struct base_err *err)
 
     BASE_TRY(bind_table(d, id, err));
     return d->outbox ? BASE_OK : report_rival(err);
+}
+
+int pushi_device_end_copy(struct pushi_device *d, struct base_err *err)
+{
+    struct link link = {d->table->id, d->outbox->name, false};
+    return model_table_awaits_copy(d->table) ? nodei_run_ddl(d->session, build_link, &link, err)
+                                             : BASE_OK;
 }
 
 int push_forget(struct node_session *session, const struct model_table *table, struct base_err *err)
@@ -434,7 +450,8 @@ int push_forget(struct node_session *session, const struct model_table *table, s
 
 /* Status. */
 
-/* The arguments of push_list_tables() or push_list_rejects(), and the table that is being listed. */
+/* The arguments of push_list_tables() or push_list_rejects(), and the table that is being
+ * listed. */
 struct listing {
     int (*visit_status)(void *ctx, const struct push_status *status);
     int (*visit_reject)(void *ctx, const struct push_reject *reject);
@@ -462,8 +479,7 @@ static int report_status(struct listing *l, struct base_err *err)
         .target = base_buf_view(&target),
         .is_copying = state->needs_copy || state->needs_resend,
         .backlog_rows = (uint64_t)(tail.row_count - state->acked_rows),
-        .backlog_bytes =
-            (uint64_t)(tail.end - state->acked + state->rejects_end - state->rejects_begin),
+        .backlog_bytes = (uint64_t)(tail.end - state->acked + state->rejected_bytes),
         .backlog_limit_bytes = (uint64_t)state->limit_bytes,
         .rejected_rows = (uint64_t)state->rejected_rows,
         .sent_rows = (uint64_t)state->sent_rows,
@@ -504,8 +520,8 @@ static int list_pushed_tables(struct node_session *session, struct listing *l, s
         rc = pushi_device_open(d, session, schema->tables_by_id[i]->id, err);
         if (rc == BASE_OK && d->outbox)
             rc = l->visit_status ? report_status(l, err)
-                                 : pushi_read_outbox(d, NODE_OUTBOX_REJECTS, d->state.rejects_begin,
-                                                     d->state.rejects_end, report_reject, l, err);
+                                 : pushi_read_outbox(d, NODE_OUTBOX_REJECTS, 0, INT64_MAX,
+                                                     report_reject, l, err);
         pushi_device_close(d);
     }
 

@@ -31,8 +31,7 @@ struct pushi_state {
     /* Each is 1 while it is due. A resend follows the first copy and the entries of its round. */
     int64_t needs_copy, needs_resend;
     struct node_clocks copy_clocks; /* when the recording began */
-    /* The position of a row that is set aside is the total size of all earlier ones. */
-    int64_t rejects_begin, rejects_end, rejected_rows;
+    int64_t rejected_rows, rejected_bytes;
     int64_t sent_rows, expired_rows, last_success_us;
     /* For keep.c. What the device has dated up to a mark's `ts_us` was written before its
      * `cluster_us`. The marks are in ascending order, and an unused one is zero. */
@@ -65,6 +64,8 @@ BASE_MUST int pushi_device_open(struct pushi_device *device, struct node_session
 void pushi_device_close(struct pushi_device *device);
 /* Gives a table that has no outbox one, so that its commits are recorded from now on. */
 BASE_MUST int pushi_device_add_outbox(struct pushi_device *device, struct base_err *err);
+/* Lets the store remove the table's expired rows again, once the existing rows have been sent. */
+BASE_MUST int pushi_device_end_copy(struct pushi_device *device, struct base_err *err);
 
 /* Reading. A visitor's arguments are valid during the call. It must not read the device itself, and
  * returns PUSHI_STOP to end the reading after its row, which is then no error. */
@@ -87,6 +88,8 @@ struct pushi_change {
 };
 /* Consumes and validates an encoded mutation of one row. Returns false if it is malformed. */
 BASE_MUST bool pushi_get_change(struct base_reader *in, struct pushi_change *out);
+/* Returns the position of the row among the rejects, which is a hash of its keys. */
+int64_t pushi_hash_keys(struct base_slice pkey, struct base_slice ckey);
 /* Decodes and validates a row that is set aside. */
 BASE_MUST bool pushi_decode_reject(struct base_slice data, struct base_slice *reason,
                                    struct pushi_change *change);
@@ -103,11 +106,12 @@ BASE_MUST int pushi_scan_table(struct pushi_device *device, struct base_buf *pos
 
 void pushi_add_row(struct pushi_device *device, enum node_outbox_part part, int64_t position,
                    struct base_slice data);
-/* Removes the rows of a partition that precede the position `end`. */
-void pushi_add_deletion(struct pushi_device *device, enum node_outbox_part part, int64_t end);
+/* Removes the rows of a partition at the positions [from, to). */
+void pushi_add_deletion(struct pushi_device *device, enum node_outbox_part part, int64_t from,
+                        int64_t to);
 /* Commits `next` as the state, together with device->writes and the session's open transaction, if
- * any. On success device->state equals it. Returns BUSY if another pass has saved a state since this
- * one has read its own. The commit is as durable as the store's sync mode specifies. */
+ * any. On success device->state equals it. Returns BUSY if another pass has saved a state since
+ * this one has read its own. The commit is as durable as the store's sync mode specifies. */
 BASE_MUST int pushi_save(struct pushi_device *device, const struct pushi_state *next,
                          struct base_err *err);
 /* Ends the session's transaction without writing, and empties device->writes. */

@@ -48,16 +48,18 @@ struct sweep {
 
 /* Rows with unsent changes. */
 
-static size_t find_bit(const struct sweep *s, struct base_slice pkey, struct base_slice ckey)
+static size_t find_bit(const struct sweep *s, int64_t key_hash)
 {
-    const uint64_t hash = base_checksum_seeded(pkey.data, pkey.len, s->seed);
-    return (ckey.len ? base_checksum_seeded(ckey.data, ckey.len, hash) : hash) % FILTER_BITS;
+    return base_checksum_seeded(&key_hash, sizeof key_hash, s->seed) % FILTER_BITS;
 }
 
-static void note_unsent(struct sweep *s, const struct pushi_change *change)
+static int note_unsent(void *sweep, int64_t key_hash, struct base_slice data)
 {
-    const size_t bit = find_bit(s, change->pkey, change->ckey);
+    struct sweep *s = sweep;
+    const size_t bit = find_bit(s, key_hash);
+    (void)data;
     s->unsent[bit / 8] |= (uint8_t)(1 << bit % 8);
+    return BASE_OK;
 }
 
 static int note_entry(void *sweep, int64_t position, struct base_slice data)
@@ -68,22 +70,13 @@ static int note_entry(void *sweep, int64_t position, struct base_slice data)
     if (!node_outbox_get_numbers(&in, &clocks, sizeof clocks))
         return BASE_E_CORRUPT;
 
-    for (struct pushi_change change; base_reader_left(&in); note_unsent(s, &change))
+    for (struct pushi_change change; base_reader_left(&in);) {
         if (!pushi_get_change(&in, &change))
             return BASE_E_CORRUPT;
+        (void)note_unsent(s, pushi_hash_keys(change.pkey, change.ckey), change.row);
+    }
+
     s->filtered_end = position + (int64_t)data.len;
-    return BASE_OK;
-}
-
-static int note_reject(void *sweep, int64_t position, struct base_slice data)
-{
-    struct pushi_change change;
-    struct base_slice reason;
-    (void)position;
-    if (!pushi_decode_reject(data, &reason, &change))
-        return BASE_E_CORRUPT;
-
-    note_unsent(sweep, &change);
     return BASE_OK;
 }
 
@@ -94,7 +87,7 @@ static bool is_old(const struct sweep *s, struct base_slice pkey, struct base_sl
                    struct base_slice row, int64_t *newest_us)
 {
     const struct pushi_state *state = &s->device->state;
-    const size_t bit = find_bit(s, pkey, ckey);
+    const size_t bit = find_bit(s, pushi_hash_keys(pkey, ckey));
     struct model_row_stats stats = MODEL_ROW_STATS_INIT;
     if (s->unsent[bit / 8] & 1 << bit % 8 || !model_row_stats(row, &stats))
         return false;
@@ -208,8 +201,7 @@ int pushi_free_old_rows(struct pushi_device *d, int64_t keep_us,
     s->filtered_end = d->state.acked;
 
     int64_t kept_rows = 0;
-    int rc = pushi_read_outbox(d, NODE_OUTBOX_REJECTS, d->state.rejects_begin, d->state.rejects_end,
-                               note_reject, s, err);
+    int rc = pushi_read_outbox(d, NODE_OUTBOX_REJECTS, 0, INT64_MAX, note_unsent, s, err);
     for (bool has_more = true; rc == BASE_OK && has_more; has_more = s->position.len > 0) {
         rc = free_some_rows(s, err);
         pushi_abandon(d);

@@ -35,7 +35,8 @@ struct pass {
     struct pushi_dating dating;
     struct base_buf batch, row, copy_position;
     size_t batch_count;
-    int64_t copy_bound_us; /* the entries have all data that is newer */
+    int64_t retry_position; /* of the next row that is set aside and is to be sent again */
+    int64_t copy_bound_us;  /* the entries have all data that is newer */
     uint64_t expired_rows, rejected_rows;
 };
 
@@ -118,13 +119,98 @@ static int add_reject(void *pass, int64_t position, struct base_slice data)
     struct pass *p = pass;
     struct pushi_change change;
     struct base_slice reason;
-    if (position != p->next.rejects_begin || !pushi_decode_reject(data, &reason, &change))
+    if (!pushi_decode_reject(data, &reason, &change))
         return BASE_E_CORRUPT;
 
-    p->next.rejects_begin += (int64_t)data.len;
-    p->next.rejected_rows--;
+    p->retry_position = position + 1;
     BASE_TRY(add_dated(p, change));
     return continue_step(p);
+}
+
+/* Merging a batch. A row that is set aside is a single mutation, and takes in the row's later
+ * changes. A correction thus arrives together with the values that were refused along with it. */
+
+struct merger {
+    struct pass *pass;
+    const struct pushi_change *change;
+    struct base_buf versions; /* an array of slices */
+    struct base_arena arena;
+};
+
+static int compare_changes(const void *a, const void *b)
+{
+    const struct pushi_change *x = a, *y = b;
+    const int order = base_slice_compare(x->pkey, y->pkey);
+    return order ? order : base_slice_compare(x->ckey, y->ckey);
+}
+
+/* Moves the row that is set aside under the keys of m->change to its versions. */
+static int take_reject(void *merger, int64_t position, struct base_slice data)
+{
+    struct merger *m = merger;
+    struct pushi_change stored;
+    struct base_slice reason;
+    if (!pushi_decode_reject(data, &reason, &stored) || compare_changes(&stored, m->change) != 0)
+        return BASE_E_CORRUPT;
+
+    m->pass->next.rejected_rows--;
+    m->pass->next.rejected_bytes -= (int64_t)data.len;
+    pushi_add_deletion(&m->pass->device, NODE_OUTBOX_REJECTS, position, position + 1);
+    BASE_TRY(base_arena_copy(&m->arena, stored.row, &stored.row));
+    return base_buf_put(&m->versions, &stored.row, sizeof stored.row);
+}
+
+/* Adds one row for each key of `changes`, which are sorted. */
+static int add_merged(struct merger *m, const struct pushi_change *changes, size_t count)
+{
+    struct pass *p = m->pass;
+    for (size_t i = 0; i < count;) {
+        m->change = &changes[i];
+        base_buf_reset(&m->versions);
+        for (; i < count && compare_changes(m->change, &changes[i]) == 0; i++)
+            BASE_TRY(base_buf_put(&m->versions, &changes[i].row, sizeof changes[i].row));
+
+        const int64_t position = pushi_hash_keys(m->change->pkey, m->change->ckey);
+        if (p->device.state.rejected_rows)
+            BASE_TRY(pushi_read_outbox(&p->device, NODE_OUTBOX_REJECTS, position, position + 1,
+                                       take_reject, m, p->err));
+
+        base_buf_reset(&p->row);
+        BASE_TRY(model_row_merge((void *)m->versions.data,
+                                 m->versions.len / sizeof(struct base_slice), MODEL_DELETION_NONE,
+                                 &p->row));
+        BASE_TRY(add_dated(
+            p, (struct pushi_change){m->change->pkey, m->change->ckey, base_buf_view(&p->row)}));
+    }
+    return BASE_OK;
+}
+
+/* Gives the batch one mutation for each row, which includes what is set aside of that row. */
+static int merge_batch(struct pass *p)
+{
+    struct merger m = {.pass = p};
+    struct base_buf old = p->batch;
+    base_buf_init(&p->batch, SIZE_MAX / 2);
+    base_buf_init(&m.versions, SIZE_MAX / 2);
+    base_arena_init(&m.arena);
+
+    struct pushi_change *changes = base_arena_alloc(&m.arena, p->batch_count * sizeof *changes);
+    struct base_reader in = base_reader(base_buf_view(&old));
+    size_t count = 0;
+    while (changes && count < p->batch_count && pushi_get_change(&in, &changes[count]))
+        count++;
+
+    int rc = !changes ? BASE_E_NOMEM : count < p->batch_count ? BASE_E_CORRUPT : BASE_OK;
+    p->batch_count = 0;
+    if (rc == BASE_OK) {
+        qsort(changes, count, sizeof *changes, compare_changes);
+        rc = add_merged(&m, changes, count);
+    }
+
+    base_arena_fini(&m.arena);
+    base_buf_fini(&m.versions);
+    base_buf_fini(&old);
+    return rc == BASE_OK ? rc : base_err_wrap(p->err, rc, "merge the changes of a row");
 }
 
 /* Sending a batch. */
@@ -132,20 +218,26 @@ static int add_reject(void *pass, int64_t position, struct base_slice data)
 /* Keeps a mutation that the target has refused, with the reason in p->err. */
 static int set_aside(struct pass *p, struct base_slice mutation)
 {
+    struct base_reader in = base_reader(mutation);
+    struct pushi_change change;
+    if (!pushi_get_change(&in, &change))
+        return BASE_E_CORRUPT;
+
     base_buf_reset(&p->row);
     base_buf_add_bytes(&p->row, base_slice_str(base_err_text(p->err)));
     base_buf_add_slice(&p->row, mutation);
     BASE_TRY(base_err_explain(p->err, base_buf_end(&p->row), "set a row aside"));
 
-    pushi_add_row(&p->device, NODE_OUTBOX_REJECTS, p->next.rejects_end, base_buf_view(&p->row));
-    p->next.rejects_end += (int64_t)p->row.len;
+    pushi_add_row(&p->device, NODE_OUTBOX_REJECTS, pushi_hash_keys(change.pkey, change.ckey),
+                  base_buf_view(&p->row));
+    p->next.rejected_bytes += (int64_t)p->row.len;
     p->next.rejected_rows++;
     p->rejected_rows++;
     base_err_clear(p->err);
     return BASE_OK;
 }
 
-/* Sends `count` mutations, and finds those that are at fault by halving. */
+/* Sends `count` mutations of a merged batch, and finds those that are at fault by halving. */
 static int deliver(struct pass *p, struct base_slice mutations, size_t count)
 {
     bool is_row_fault = false;
@@ -164,6 +256,22 @@ static int deliver(struct pass *p, struct base_slice mutations, size_t count)
     base_err_clear(p->err);
     BASE_TRY(deliver(p, base_slice(mutations.data, mutations.len - rest_len), count / 2));
     return deliver(p, base_slice(in.p, rest_len), count - count / 2);
+}
+
+/* Merging is necessary only where a row is at fault. */
+static int send_batch(struct pass *p)
+{
+    if (!p->device.state.rejected_rows) {
+        bool is_row_fault = false;
+        const int rc = push_target_send(p->target, base_buf_view(&p->batch), p->batch_count,
+                                        &is_row_fault, p->err);
+        if (rc == BASE_OK || !is_row_fault)
+            return rc;
+        base_err_clear(p->err);
+    }
+
+    BASE_TRY(merge_batch(p));
+    return deliver(p, base_buf_view(&p->batch), p->batch_count);
 }
 
 static int report_progress(struct pass *p)
@@ -211,7 +319,7 @@ static int end_step(struct pass *p)
 
     const int64_t start_us = read_monotonic_us(p);
     if (p->batch_count)
-        BASE_TRY(deliver(p, base_buf_view(&p->batch), p->batch_count));
+        BASE_TRY(send_batch(p));
     if (p->rejected_rows)
         p->step_bytes = STEP_BYTES_MIN;
     else if (read_monotonic_us(p) - start_us < QUICK_STEP_US && p->step_bytes < STEP_BYTES_MAX)
@@ -260,25 +368,34 @@ static int send_existing(struct pass *p, enum pushi_origin origin)
     return end_step(p);
 }
 
-/* Sends some rows of a partition of the outbox, and removes them. *position is the member of
- * p->next that `add` advances. */
-static int send_stored(struct pass *p, enum node_outbox_part part, const int64_t *position,
-                       int64_t end, int (*add)(void *ctx, int64_t position, struct base_slice data))
+static int send_entries(struct pass *p)
 {
     struct pushi_device *d = &p->device;
     begin_step(p, PUSHI_ENTRY);
-    const int64_t start = *position;
-    int rc = pushi_read_outbox(d, part, start, end, add, p, p->err);
-    if (rc == BASE_OK && *position == start)
+    int rc = pushi_read_outbox(d, NODE_OUTBOX_ENTRIES, d->state.acked, d->state.round_end,
+                               add_entry, p, p->err);
+    if (rc == BASE_OK && p->next.acked == d->state.acked)
         rc = node_outbox_report_corrupt(d->outbox, p->err);
 
-    /* The rows may be missing because another pass has removed them, which a save reveals. */
+    /* The entries may be missing because another pass has removed them, which a save reveals. */
     if (rc == BASE_E_CORRUPT)
         BASE_TRY(pushi_save(d, &d->state, p->err));
     BASE_TRY(rc);
 
-    pushi_add_deletion(d, part, *position);
+    pushi_add_deletion(d, NODE_OUTBOX_ENTRIES, 0, p->next.acked);
     return end_step(p);
+}
+
+static int retry_rejects(struct pass *p)
+{
+    for (;;) {
+        begin_step(p, PUSHI_ENTRY);
+        BASE_TRY(pushi_read_outbox(&p->device, NODE_OUTBOX_REJECTS, p->retry_position, INT64_MAX,
+                                   add_reject, p, p->err));
+        if (!p->batch_count)
+            return BASE_OK;
+        BASE_TRY(end_step(p));
+    }
 }
 
 /* Rounds. */
@@ -302,7 +419,7 @@ static int finish_round(struct pass *p)
 
     BASE_TRY(node_sync(p->device.session, p->err));
     while (state->acked < state->round_end)
-        BASE_TRY(send_stored(p, NODE_OUTBOX_ENTRIES, &p->next.acked, state->round_end, add_entry));
+        BASE_TRY(send_entries(p));
     return BASE_OK;
 }
 
@@ -358,9 +475,8 @@ static int apply_options(struct pass *p)
                                : (int64_t)options->backlog_limit_bytes;
 
     if (options->discards_rejected && next.rejected_rows) {
-        pushi_add_deletion(d, NODE_OUTBOX_REJECTS, next.rejects_end);
-        next.rejects_begin = next.rejects_end;
-        next.rejected_rows = 0;
+        pushi_add_deletion(d, NODE_OUTBOX_REJECTS, 0, INT64_MAX);
+        next.rejected_rows = next.rejected_bytes = 0;
     }
 
     /* An unfinished first copy continues, and leaves the position empty for the resend. */
@@ -386,7 +502,6 @@ static int send_everything(struct pass *p, struct base_slice target_name)
     BASE_TRY(apply_options(p));
     BASE_TRY(pushi_read_tail(d, &tail, p->err));
     const int64_t ts_us = node_table_timestamp(d->node, d->table->id);
-    const int64_t retry_end = p->options->retries_rejected ? d->state.rejects_end : 0;
 
     BASE_TRY(contact_target(p, target_name));
     BASE_TRY(finish_round(p));
@@ -394,10 +509,10 @@ static int send_everything(struct pass *p, struct base_slice target_name)
     BASE_TRY(finish_round(p));
     while (d->state.needs_resend)
         BASE_TRY(send_existing(p, PUSHI_RESEND));
-    while (d->state.rejects_begin < retry_end)
-        BASE_TRY(
-            send_stored(p, NODE_OUTBOX_REJECTS, &p->next.rejects_begin, retry_end, add_reject));
+    if (p->options->retries_rejected)
+        BASE_TRY(retry_rejects(p));
 
+    BASE_TRY(pushi_device_end_copy(d, p->err));
     if (d->state.acked - d->state.compacted_at >= COMPACTION_BYTES && pushi_compact(d, d->outbox))
         d->state.compacted_at = d->state.acked;
 

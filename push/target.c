@@ -1,5 +1,6 @@
 /* The cluster to which a device pushes (target.h). The rows get the column IDs of the cluster's
- * table, and then travel as a batch (batch.h) or, if the server does not understand that, as CQL. */
+ * table, and then travel as a batch (batch.h) or, if the server does not understand that, as
+ * CQL. */
 #include <stdio.h>
 #include <stdlib.h>
 

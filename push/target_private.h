@@ -24,7 +24,8 @@ struct push_target {
     struct model_schema *schema;
     struct base_uuid schema_version;
 
-    /* The current pass. `to` belongs to `schema`, and is NULL unless it is known to match `from`. */
+    /* The current pass. `to` belongs to `schema`, and is NULL unless it is known to match
+     * `from`. */
     const struct model_table *from, *to;
     char name[MODEL_NAME_LEN_MAX + 1]; /* of `to` */
     struct base_uuid table_id;         /* that push_target_begin() has reported */

@@ -384,7 +384,8 @@ static int put_permissions(const char *permissions, const struct cql_resource *r
 }
 
 /* Warns that `holder` does not get `permissions` on `resource`, or if they are NULL, the membership
- * in that role. `limit` is the column of a limited permission, or NULL. `exists` is false if the reason is that the target lacks the resource. */
+ * in that role. `limit` is the column of a limited permission, or NULL. `exists` is false if the
+ * reason is that the target lacks the resource. */
 static int warn_of_omission(struct auth_restore *r, const struct row *holder,
                             const char *permissions, const struct model_column *limit,
                             const struct cql_resource *resource, bool exists)

@@ -339,8 +339,10 @@ static int replace_mark(struct editor *e, struct model_options *extensions, stru
 static int link_outbox(struct editor *e, const struct backup_target_table *t, struct base_uuid id,
                        struct model_options *extensions)
 {
-    const struct model_table *outbox = backupi_find_outbox(e->selection, t->from);
-    return outbox ? model_link_outbox(&e->arena, id, outbox->name, extensions) : BASE_OK;
+    const struct model_table *outbox = backupi_find_outbox(e->selection, t);
+    return outbox ? model_link_outbox(&e->arena, id, outbox->name, model_table_awaits_copy(t->from),
+                                      extensions)
+                  : BASE_OK;
 }
 
 static int write_mark(struct editor *e, const struct backup_target_table *t, struct base_slice mark)

@@ -16,11 +16,13 @@ static struct base_slice split_name(const char *text, struct base_slice *table)
 }
 
 const struct model_table *backupi_find_outbox(const struct backupi_selection *s,
-                                              const struct model_table *table)
+                                              const struct backup_target_table *t)
 {
-    return s->has_new_name || s->target->is_cluster
+    const bool is_sibling = base_slice_equal(t->keyspace, t->from->keyspace) &&
+                            !base_slice_equal(t->name, t->from->name);
+    return s->target->is_cluster || (s->has_new_name && is_sibling)
                ? NULL
-               : model_table_get_outbox(s->backup->schema, table);
+               : model_table_get_outbox(s->backup->schema, t->from);
 }
 
 static void add_table(struct backupi_selection *s, const struct model_table *table)
@@ -30,10 +32,6 @@ static void add_table(struct backupi_selection *s, const struct model_table *tab
             return;
     s->tables[s->table_count++] = (struct backup_target_table){
         .from = table, .keyspace = table->keyspace, .name = table->name};
-
-    const struct model_table *outbox = backupi_find_outbox(s, table);
-    if (outbox)
-        add_table(s, outbox);
 }
 
 /* Adds one table of the keyspace, or all of them if `table` is NULL. */
@@ -142,6 +140,24 @@ static int apply_new_name(struct backupi_selection *s, const char *text, struct 
     return BASE_OK;
 }
 
+/* Adds the outboxes of the selected tables, which have their new names. */
+static void add_outboxes(struct backupi_selection *s)
+{
+    for (size_t i = 0; i < s->table_count; i++) {
+        const struct backup_target_table *t = &s->tables[i];
+        const struct model_table *outbox = backupi_find_outbox(s, t);
+        if (outbox) {
+            add_table(s, outbox);
+            s->tables[s->table_count - 1].keyspace = t->keyspace;
+        } else if (model_table_get_outbox(s->backup->schema, t->from)) {
+            backupi_warn(s,
+                         BACKUP_NAME_FMT
+                         " is restored without its unsent changes, and will not be pushed",
+                         BACKUP_NAME_ARG(t));
+        }
+    }
+}
+
 int backupi_select(const struct backup_target *target, const struct backup_target_request *q,
                    struct base_arena *arena, struct backupi_selection *s, struct base_err *err)
 {
@@ -162,6 +178,7 @@ int backupi_select(const struct backup_target *target, const struct backup_targe
         BASE_TRY(add_name(s, q->names[i], err));
     if (q->new_name)
         BASE_TRY(apply_new_name(s, q->new_name, err));
+    add_outboxes(s);
     for (size_t i = 0; i < s->table_count; i++) {
         const struct backup_target_table *t = &s->tables[i];
         s->hash = base_checksum_seeded(&t->from->id, sizeof t->from->id, s->hash);

@@ -44,9 +44,9 @@ BASE_MUST int backupi_select(const struct backup_target *target,
                              const struct backup_target_request *request, struct base_arena *arena,
                              struct backupi_selection *out, struct base_err *err);
 /* Returns the outbox that is restored together with a table of the backup, or NULL. A cluster
- * cannot push, and a table with a new name is another table. */
+ * cannot push, and a second table in the same keyspace cannot have the same outbox. */
 const struct model_table *backupi_find_outbox(const struct backupi_selection *s,
-                                              const struct model_table *table);
+                                              const struct backup_target_table *t);
 /* Passes a warning to s->target. The text may contain up to eight names. */
 void backupi_warn(const struct backupi_selection *s, const char *fmt, ...) BASE_PRINTF(2, 3);
 

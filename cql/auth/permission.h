@@ -21,11 +21,11 @@ enum cql_permission {
 #define CQL_PERMISSION_COUNT 10
 #define CQL_PERMISSIONS_ALL ((1u << CQL_PERMISSION_COUNT) - 1)
 
-/* A limited permission, granted as `MODIFY ON table … WHERE column = CURRENT_ROLE`, allows writes to
- * the partitions in which that partition key column equals the name of the role that has logged in.
- * There is one bit for each position in the partition key, because a column can be renamed but never
- * moves. GRANT ALL includes none of them. Their stored names are unknown to release 0.4.0, which
- * therefore ignores them. */
+/* A limited permission, granted as `MODIFY ON table … WHERE column = CURRENT_ROLE`, allows writes
+ * to the partitions in which that partition key column equals the name of the role that has logged
+ * in. There is one bit for each position in the partition key, because a column can be renamed but
+ * never moves. GRANT ALL includes none of them. Their stored names are unknown to release 0.4.0,
+ * which therefore ignores them. */
 #define CQL_LIMITED_KEY_COLUMNS_MAX 8 /* in the partition key of a table with such a grant */
 #define CQL_PERMISSIONS_LIMITED (((1u << CQL_LIMITED_KEY_COLUMNS_MAX) - 1) << CQL_PERMISSION_COUNT)
 
@@ -34,8 +34,9 @@ enum cql_permission {
 unsigned cql_permission_of_column(const struct model_table *table,
                                   const struct model_column *column);
 /* Returns OK if `column`, which has a limited permission, equals `role` in the encoded partition
- * key `pkey`. Otherwise returns UNAUTHORIZED, also for a malformed key, or NOMEM. A UUID is compared
- * in lower case, and an integer in its shortest decimal form, so one value matches only one name. */
+ * key `pkey`. Otherwise returns UNAUTHORIZED, also for a malformed key, or NOMEM. A UUID is
+ * compared in lower case, and an integer in its shortest decimal form, so one value matches only
+ * one name. */
 BASE_MUST int cql_check_partition_owner(const struct model_table *table,
                                         const struct model_column *column, struct base_slice pkey,
                                         struct base_slice role);

@@ -14,16 +14,27 @@ bool model_table_is_outbox(const struct model_table *table)
            columns[2].type->kind == MODEL_TYPE_BLOB && !columns[1].descending;
 }
 
+/* Returns the table's link if it is in effect, or else an empty slice. */
+static struct base_slice get_link(const struct model_table *table)
+{
+    const struct base_slice link = model_options_get(&table->options.extensions, MODEL_OUTBOX_KEY);
+    struct base_uuid id;
+    const bool is_own = link.len > ID_LEN && base_uuid_parse(base_slice(link.data, ID_LEN), &id) &&
+                        base_uuid_equal(id, table->id);
+    return is_own ? link : (struct base_slice){0};
+}
+
+bool model_table_awaits_copy(const struct model_table *table)
+{
+    const struct base_slice link = get_link(table);
+    return link.len && link.data[ID_LEN] == '+';
+}
+
 const struct model_table *model_table_get_outbox(const struct model_schema *schema,
                                                  const struct model_table *table)
 {
-    if (!table)
-        return NULL;
-
-    const struct base_slice link = model_options_get(&table->options.extensions, MODEL_OUTBOX_KEY);
-    struct base_uuid id;
-    if (link.len <= ID_LEN || !base_uuid_parse(base_slice(link.data, ID_LEN), &id) ||
-        !base_uuid_equal(id, table->id))
+    const struct base_slice link = table ? get_link(table) : (struct base_slice){0};
+    if (!link.len)
         return NULL;
 
     const struct base_slice name = base_slice(link.data + ID_LEN + 1, link.len - ID_LEN - 1);
@@ -31,8 +42,17 @@ const struct model_table *model_table_get_outbox(const struct model_schema *sche
     return outbox && model_table_is_outbox(outbox) ? outbox : NULL;
 }
 
+int model_outbox_refuse_replacement(const struct model_table *table, struct base_err *err)
+{
+    return base_err_set(err, BASE_E_INVALID,
+                        "%.*s.%.*s is being pushed, and its replacement would not be; push its "
+                        "changes and run `ringlet push --forget` first, after which the next push "
+                        "sends all rows as new ones",
+                        BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
+}
+
 int model_link_outbox(struct base_arena *arena, struct base_uuid id, struct base_slice outbox_name,
-                      struct model_options *extensions)
+                      bool awaits_copy, struct model_options *extensions)
 {
     const struct base_slice key = BASE_SLICE_LIT(MODEL_OUTBOX_KEY);
     if (!outbox_name.len)
@@ -44,7 +64,7 @@ int model_link_outbox(struct base_arena *arena, struct base_uuid id, struct base
         return BASE_E_NOMEM;
 
     base_uuid_print(id, link);
-    link[ID_LEN] = ' ';
+    link[ID_LEN] = awaits_copy ? '+' : ' ';
     memcpy(link + ID_LEN + 1, outbox_name.data, outbox_name.len);
     return model_options_set(arena, extensions, key, base_slice(link, len));
 }

@@ -1,7 +1,7 @@
 /* The rows of an outbox, and the recording of commits in it (outbox.h). */
 #include "node/session/outbox.h"
 
-#include "base/checksum.h"
+#include "base/fs.h"
 #include "lsm/lsm.h"
 #include "lsm/spill/spill.h"
 #include "model/row/mutation.h"
@@ -14,7 +14,12 @@
 #include "node/session/session.h"
 #include "node/session/spill.h"
 
-#define ENTRY_BYTES 4096          /* an entry ends with the first row that reaches this size */
+#define ENTRY_BYTES 4096 /* an entry ends with the first row that reaches this size */
+/* A pass must write before it can free anything, so commits leave this much of the disk free, plus
+ * the size of the backlog up to RESERVE_GROWTH_MAX. They test that once in SPACE_CHECK_BYTES. */
+#define RESERVE_MIN (4 << 20)
+#define RESERVE_GROWTH_MAX (64 << 20)
+#define SPACE_CHECK_BYTES (64 << 10)
 #define RUN_BYTES (8u << 20)      /* of the entries that a load keeps in memory */
 #define GROUP_EXCESS (256u << 20) /* by which the entries of a group may outgrow the group */
 
@@ -201,6 +206,16 @@ static int write_run(struct recorder *r, struct base_err *err)
     return lsm_spill_flush(r->spill, UINT64_MAX, err);
 }
 
+static bool has_reserve(const struct recorder *r)
+{
+    const struct node *node = r->effects.session->node;
+    const int64_t backlog = r->tail.end - r->gate.start;
+    const int64_t reserve =
+        RESERVE_MIN + (backlog < RESERVE_GROWTH_MAX ? backlog : RESERVE_GROWTH_MAX);
+    return !node->fs->ops->get_free_space ||
+           node->fs->ops->get_free_space(node->fs, node->dir) >= (uint64_t)reserve;
+}
+
 static int end_entry(struct recorder *r, struct base_err *err)
 {
     const int64_t position = r->tail.end;
@@ -211,6 +226,12 @@ static int end_entry(struct recorder *r, struct base_err *err)
                             "the changes of %.*s.%.*s that are not yet pushed would exceed the "
                             "backlog limit; nothing was written: run `ringlet push`, or raise the "
                             "limit with its option --backlog-limit (see ringlet_pushes)",
+                            BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
+
+    if (position / SPACE_CHECK_BYTES != r->tail.end / SPACE_CHECK_BYTES && !has_reserve(r))
+        return base_err_set(err, BASE_E_NOSPACE,
+                            "the disk is nearly full, and the rest is needed to push %.*s.%.*s; "
+                            "nothing was written: run `ringlet push --keep`, or free some space",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
 
     BASE_TRY(put_row(r, NODE_OUTBOX_ENTRIES, position, err));
@@ -386,8 +407,13 @@ int nodei_outbox_check_change(struct node *node, const struct model_schema *afte
     for (size_t i = 0; i < before->table_count; i++) {
         const struct model_table *table = before->tables_by_id[i];
         const struct model_table *outbox = model_table_get_outbox(before, table);
-        if (outbox && (is_removed(table, after) || is_removed(outbox, after)))
-            BASE_TRY(check_settled(node, table, outbox, err));
+        if (!outbox || (!is_removed(table, after) && !is_removed(outbox, after)))
+            continue;
+
+        const struct model_table *heir = model_schema_table(after, table->keyspace, table->name);
+        if (heir && !model_table_get_outbox(after, heir))
+            return model_outbox_refuse_replacement(table, err);
+        BASE_TRY(check_settled(node, table, outbox, err));
     }
     return BASE_OK;
 }

@@ -42,6 +42,7 @@ struct node_outbox_tail {
 };
 /* What the reader tells commits and schema changes. */
 struct node_outbox_gate {
+    int64_t start;   /* the position of the first entry that is unsent */
     int64_t ceiling; /* a commit fails if it would move `end` beyond this */
     int64_t settled; /* nothing is unsent if `end` has this value */
 };
@@ -85,17 +86,20 @@ BASE_MUST bool node_outbox_decode_row(const struct model_table *outbox, struct b
 #define NODE_OUTBOX_FREED_S 0
 
 /* For the rest of node/, in the process that owns the store. The first two functions run under the
- * locks of a commit. They return NOSPACE if a backlog is full, and the errors of a read. */
+ * locks of a commit. They return NOSPACE if a backlog or the disk is full, and the errors of a
+ * read. */
 
 /* Makes *spec include the entries for its mutations, in `storage`, which must be empty. A group
- * that itself writes an outbox is not recorded. Returns LIMIT if the entries do not fit in memory. */
+ * that itself writes an outbox is not recorded. Returns LIMIT if the entries do not fit in
+ * memory. */
 BASE_MUST int nodei_outbox_record_group(struct node_session *session, struct model_write *spec,
                                         struct base_buf *storage, struct base_err *err);
 /* Adds the entries for a load of `spill`, which has been written, to that load. */
 BASE_MUST int nodei_outbox_record_load(struct node_session *session, struct lsm_load *load,
                                        struct lsm_spill *spill, struct base_err *err);
 /* Returns INVALID if the change from the node's schema to `after` drops or truncates a table that
- * has unsent changes. The caller holds ddl_mutex. */
+ * has unsent changes, or replaces one that is being pushed by one that is not. The caller holds
+ * ddl_mutex. */
 BASE_MUST int nodei_outbox_check_change(struct node *node, const struct model_schema *after,
                                         struct base_err *err);
 

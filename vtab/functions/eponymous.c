@@ -362,8 +362,9 @@ static const struct listing listings[] = {
      * that owns it. */
     {{"ringlet_metrics", "name TEXT, labels TEXT, value REAL", 3, COMMON_MEMBERS},
      .fill = fill_metrics},
-    /** `ringlet_pushes`: Lists the tables that are being pushed, with their backlogs. `last_success`
-     * is in UTC by the cluster's clock, and `last_error` is NULL if the latest pass succeeded. */
+    /** `ringlet_pushes`: Lists the tables that are being pushed, with their backlogs.
+     * `last_success` is in UTC by the cluster's clock, and `last_error` is NULL if the latest pass
+     * succeeded. */
     {{"ringlet_pushes",
       "keyspace_name TEXT, table_name TEXT, target TEXT, is_copying INTEGER, backlog_rows INTEGER, "
       "backlog_bytes INTEGER, backlog_limit INTEGER, rejected_rows INTEGER, sent_rows INTEGER, "

@@ -457,10 +457,10 @@ static void report_wait(const char *reason)
 }
 
 /* Waits until the node can serve requests, and keeps a dummy statement running meanwhile if the
- * link is a cluster. The wait polls vtabi_host_is_interrupted(), which may run a probe statement. SQLite
- * clears a pending interrupt whenever a statement starts while no other is running, as is the case
- * during planning. Without the dummy, the probe would therefore clear the interrupt that it checks
- * for. */
+ * link is a cluster. The wait polls vtabi_host_is_interrupted(), which may run a probe statement.
+ * SQLite clears a pending interrupt whenever a statement starts while no other is running, as is
+ * the case during planning. Without the dummy, the probe would therefore clear the interrupt that
+ * it checks for. */
 static int wait_until_ready(struct vtabi_link *link, struct node_session *session,
                             struct base_err *err)
 {

@@ -16,7 +16,7 @@
  * registry is therefore read in xSync, when nothing can change it before the commit. */
 #include "vtab/table/table.h"
 
-#include "model/schema/sql_definition.h"
+#include "model/schema/outbox.h"
 #include "node/query/create_table.h"
 #include "node/query/owned_tables.h"
 #include "vtab/owned/ownership.h"
@@ -636,13 +636,34 @@ int vtabi_owned_prepare_commit(struct vtabi_link *link, struct base_err *err)
     return rc;
 }
 
+/* Returns INVALID if the table `id`, which the transaction drops, is being pushed, and another
+ * takes its name. The changes of a rebuilt table would no longer be recorded. */
+static int check_not_rebuilt(struct node *node, const struct vtabi_records *records,
+                             struct base_uuid id, struct base_err *err)
+{
+    struct model_schema *schema = node_schema(node);
+    const struct model_table *table = model_schema_table_by_id(schema, id);
+    const bool is_pushed = model_table_get_outbox(schema, table) != NULL;
+
+    int rc = BASE_OK;
+    for (size_t i = 0; is_pushed && i < records->count; i++)
+        if (records->items[i].name && node_may_be_named_after(table->name, records->items[i].name))
+            rc = model_outbox_refuse_replacement(table, err);
+
+    model_schema_release(schema);
+    return rc;
+}
+
 int vtabi_owned_mark_drops(struct vtabi_link *link, struct base_err *err)
 {
     for (const struct vtabi_owned_changes *c = link->owned_changes; c; c = c->next)
-        for (size_t i = 0; c->is_prepared && !link->temporary && i < c->records.count; i++)
-            if (!c->records.items[i].name)
-                BASE_TRY(
-                    node_set_dropping(link->node, c->records.items[i].id, c->owning_db, true, err));
+        for (size_t i = 0; c->is_prepared && !link->temporary && i < c->records.count; i++) {
+            const struct vtabi_record *record = &c->records.items[i];
+            if (record->name)
+                continue;
+            BASE_TRY(check_not_rebuilt(link->node, &c->records, record->id, err));
+            BASE_TRY(node_set_dropping(link->node, record->id, c->owning_db, true, err));
+        }
     return BASE_OK;
 }
 
