@@ -45,7 +45,8 @@ int cassi_connect(struct cass_connection *c, const struct node_location *locatio
             ? "specify a client certificate with 'cert=PATH' and 'key=PATH'"
         : c->denial == CASS_DENIAL_SERVER_CERTIFICATE
             ? "specify the CA that signed the nodes' certificates with 'cacert=PATH'"
-        : location->user[0] ? "the password is read from the first line of 'secret_file=PATH', "
+        : location->user[0] ? "the password is read from the first line of 'secret_file=PATH' or "
+                              "the command's password file, "
                               "or else from RINGLET_PASSWORD"
                             : "use cassandra://USER@HOST, and supply the password with "
                               "'secret_file=PATH' or in RINGLET_PASSWORD";

@@ -244,6 +244,12 @@ static int report_rival(struct base_err *err)
     return base_err_set(err, BASE_E_BUSY, "another process is pushing the table; try again later");
 }
 
+/* Returns the value for node_outbox_gate.settled. */
+static int64_t get_settled_end(const struct pushi_state *state)
+{
+    return state->rejected_rows || state->needs_copy || state->needs_resend ? -1 : state->acked;
+}
+
 static int commit_state(struct pushi_device *d, const struct pushi_state *next,
                         struct base_err *err)
 {
@@ -255,10 +261,8 @@ static int commit_state(struct pushi_device *d, const struct pushi_state *next,
     if (stored.serial != d->state.serial)
         return report_rival(err);
 
-    const bool has_more = next->rejected_rows || next->needs_copy || next->needs_resend;
-    const struct node_outbox_gate gate = {next->acked,
-                                          next->acked + next->limit_bytes - next->rejected_bytes,
-                                          has_more ? -1 : next->acked};
+    const struct node_outbox_gate gate = {
+        next->acked, next->acked + next->limit_bytes - next->rejected_bytes, get_settled_end(next)};
     add_numbers(d, NODE_OUTBOX_GATE, &gate, sizeof gate);
     add_numbers(d, PUSHI_ROW_STATE, next, sizeof *next);
     BASE_TRY(base_err_explain(err, base_buf_end(&d->writes), "save the progress"));
@@ -449,6 +453,20 @@ int push_forget(struct node_session *session, const struct model_table *table, s
 }
 
 /* Status. */
+
+int push_check_sent(struct node_session *session, const struct model_table *table,
+                    struct base_err *err)
+{
+    struct pushi_device d;
+    struct node_outbox_tail tail;
+    int rc = pushi_device_open(&d, session, table->id, err);
+    if (rc == BASE_OK && d.outbox && (rc = pushi_read_tail(&d, &tail, err)) == BASE_OK &&
+        (tail.end != get_settled_end(&d.state) || node_txn_writes_table(session, table->id)))
+        rc = node_outbox_report_unsent(table, err);
+
+    pushi_device_close(&d);
+    return rc;
+}
 
 /* The arguments of push_list_tables() or push_list_rejects(), and the table that is being
  * listed. */

@@ -42,6 +42,11 @@ BASE_MUST int push_run(struct node_session *device, const struct model_table *ta
 BASE_MUST int push_forget(struct node_session *device, const struct model_table *table,
                           struct base_err *err);
 
+/* Returns INVALID if the table has changes that are unsent or set aside, including those of the
+ * session's transaction, which may be open. */
+BASE_MUST int push_check_sent(struct node_session *device, const struct model_table *table,
+                              struct base_err *err);
+
 struct push_status {
     const struct model_table *table;
     struct base_slice target; /* of the latest pass, without a password */

@@ -102,7 +102,12 @@ int cqli_update_check_row(struct cqli_update *u, struct base_slice pkey, struct 
             continue;
         while (has_cell && cell.column < column->id)
             has_cell = model_cells_next(&cells, &cell) > 0;
-        if (has_cell && cell.column == column->id)
+
+        /* Only a pushed value can have expired already. It is not stored. */
+        const bool is_written = has_cell && cell.column == column->id;
+        if (is_written && cell.flags & MODEL_CELL_EXPIRING && cell.local_s <= u->now_s)
+            continue;
+        if (is_written)
             BASE_TRY(check_cell(u, column, &cell));
         else if (may_create && model_check_is_not_null(column) &&
                  !has_value_elsewhere(u, column, !ckey.len))

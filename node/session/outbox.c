@@ -222,11 +222,13 @@ static int end_entry(struct recorder *r, struct base_err *err)
     const struct model_table *table = r->effects.table;
     r->tail.end += (int64_t)r->entry.len;
     if (r->tail.end > r->gate.ceiling)
-        return base_err_set(err, BASE_E_NOSPACE,
-                            "the changes of %.*s.%.*s that are not yet pushed would exceed the "
-                            "backlog limit; nothing was written: run `ringlet push`, or raise the "
-                            "limit with its option --backlog-limit (see ringlet_pushes)",
-                            BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
+        return base_err_set(
+            err, BASE_E_NOSPACE,
+            "the changes of %.*s.%.*s that are not yet pushed would exceed the "
+            "backlog limit; nothing was written: run `ringlet push`, with --retry-rejected or "
+            "--discard-rejected if rows are set aside, or raise the "
+            "limit with its option --backlog-limit (see ringlet_pushes)",
+            BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
 
     if (position / SPACE_CHECK_BYTES != r->tail.end / SPACE_CHECK_BYTES && !has_reserve(r))
         return base_err_set(err, BASE_E_NOSPACE,
@@ -309,6 +311,12 @@ static bool loads_table(const struct lsm_spill *spill, struct base_uuid table_id
     return false;
 }
 
+bool node_txn_writes_table(const struct node_session *session, struct base_uuid table_id)
+{
+    return writes_table(base_buf_view(&session->txn.buf), table_id) ||
+           (session->txn.spill && loads_table(session->txn.spill, table_id));
+}
+
 int nodei_outbox_record_group(struct node_session *session, struct model_write *spec,
                               struct base_buf *storage, struct base_err *err)
 {
@@ -374,12 +382,21 @@ int nodei_outbox_record_load(struct node_session *session, struct lsm_load *load
 
 /* Schema changes. */
 
-/* Returns true if `table` has lost its rows in `after`, or is certain to lose them. */
+int node_outbox_report_unsent(const struct model_table *table, struct base_err *err)
+{
+    return base_err_set(
+        err, BASE_E_INVALID,
+        "%.*s.%.*s has changes that are not yet pushed, or are set aside (see "
+        "ringlet_pushes); commit them and run `ringlet push` first, or discard them "
+        "with its options --discard-rejected or --forget",
+        BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
+}
+
+/* Returns true if `table` has lost its rows in `after`. */
 static bool is_removed(const struct model_table *table, const struct model_schema *after)
 {
     const struct model_table *next = model_schema_table_by_id(after, table->id);
-    return !next || next->truncated_us != table->truncated_us ||
-           (model_table_is_dropping(next) && !model_table_is_dropping(table));
+    return !next || next->truncated_us != table->truncated_us;
 }
 
 static int check_settled(struct node *node, const struct model_table *table,
@@ -392,12 +409,7 @@ static int check_settled(struct node *node, const struct model_table *table,
     const int rc = read_header(session, outbox, &tail, &gate, err);
     nodei_session_internal_free(session);
 
-    if (rc != BASE_OK || tail.end == gate.settled)
-        return rc;
-    return base_err_set(err, BASE_E_INVALID,
-                        "%.*s.%.*s has changes that are not yet pushed (see ringlet_pushes); run "
-                        "`ringlet push` first, or discard them with `ringlet push --forget`",
-                        BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
+    return rc != BASE_OK || tail.end == gate.settled ? rc : node_outbox_report_unsent(table, err);
 }
 
 int nodei_outbox_check_change(struct node *node, const struct model_schema *after,

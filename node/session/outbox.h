@@ -64,6 +64,11 @@ BASE_MUST bool node_outbox_get_numbers(struct base_reader *in, void *numbers, si
 /* Returns CORRUPT, with a message that names the remedy. */
 int node_outbox_report_corrupt(const struct model_table *outbox, struct base_err *err);
 
+/* Returns INVALID, with the reason why a table with unsent changes cannot lose its rows. */
+int node_outbox_report_unsent(const struct model_table *table, struct base_err *err);
+/* Returns true if the session's open transaction has buffered a write to the table. */
+bool node_txn_writes_table(const struct node_session *session, struct base_uuid table_id);
+
 /* The rows of one partition at the positions [from, to). The struct points into itself. */
 struct node_outbox_span {
     struct model_read cmd;

@@ -19,6 +19,7 @@
 #include "model/schema/outbox.h"
 #include "node/query/create_table.h"
 #include "node/query/owned_tables.h"
+#include "push/push.h"
 #include "vtab/owned/ownership.h"
 #include "vtab/owned/reconcile.h"
 #include "vtab/sqlite/token.h"
@@ -619,6 +620,35 @@ int vtabi_owned_find_lost_record(struct vtabi_table *table, struct base_err *err
 
 /* The end of a transaction. */
 
+/* Returns true if a table in `records` takes the name of `dropped`, as in a rebuild. */
+static bool has_heir(const struct vtabi_records *records, const struct model_table *dropped)
+{
+    for (size_t i = 0; i < records->count; i++)
+        if (records->items[i].name &&
+            node_may_be_named_after(dropped->name, records->items[i].name))
+            return true;
+    return false;
+}
+
+/* Refuses a commit that drops a pushed table which has unsent changes or an heir. This must precede
+ * the writes, which a later failure would not undo. */
+static int check_pushed_drops(struct vtabi_link *link, const struct vtabi_records *records,
+                              struct base_err *err)
+{
+    struct model_schema *schema = node_schema(link->node);
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < records->count; i++) {
+        const struct model_table *table = model_schema_table_by_id(schema, records->items[i].id);
+        if (!records->items[i].name && model_table_get_outbox(schema, table) &&
+            !model_table_is_dropping(table))
+            rc = has_heir(records, table) ? model_outbox_refuse_replacement(table, err)
+                                          : push_check_sent(link->session, table, err);
+    }
+
+    model_schema_release(schema);
+    return rc;
+}
+
 int vtabi_owned_prepare_commit(struct vtabi_link *link, struct base_err *err)
 {
     sqlite3 *db = link->host->db;
@@ -629,6 +659,8 @@ int vtabi_owned_prepare_commit(struct vtabi_link *link, struct base_err *err)
             continue;
         c->is_in_doubt |= c->is_prepared; /* COMMIT is being retried */
         rc = read_records(link, c->schema, c->owning_db, &c->arena, &c->records, err);
+        if (rc == BASE_OK)
+            rc = check_pushed_drops(link, &c->records, err);
         if (rc == BASE_OK) /* the transaction may have copied a table that it drops */
             rc = node_session_lock_reads(link->session, err);
         c->is_prepared = rc == BASE_OK;
@@ -636,34 +668,13 @@ int vtabi_owned_prepare_commit(struct vtabi_link *link, struct base_err *err)
     return rc;
 }
 
-/* Returns INVALID if the table `id`, which the transaction drops, is being pushed, and another
- * takes its name. The changes of a rebuilt table would no longer be recorded. */
-static int check_not_rebuilt(struct node *node, const struct vtabi_records *records,
-                             struct base_uuid id, struct base_err *err)
-{
-    struct model_schema *schema = node_schema(node);
-    const struct model_table *table = model_schema_table_by_id(schema, id);
-    const bool is_pushed = model_table_get_outbox(schema, table) != NULL;
-
-    int rc = BASE_OK;
-    for (size_t i = 0; is_pushed && i < records->count; i++)
-        if (records->items[i].name && node_may_be_named_after(table->name, records->items[i].name))
-            rc = model_outbox_refuse_replacement(table, err);
-
-    model_schema_release(schema);
-    return rc;
-}
-
 int vtabi_owned_mark_drops(struct vtabi_link *link, struct base_err *err)
 {
     for (const struct vtabi_owned_changes *c = link->owned_changes; c; c = c->next)
-        for (size_t i = 0; c->is_prepared && !link->temporary && i < c->records.count; i++) {
-            const struct vtabi_record *record = &c->records.items[i];
-            if (record->name)
-                continue;
-            BASE_TRY(check_not_rebuilt(link->node, &c->records, record->id, err));
-            BASE_TRY(node_set_dropping(link->node, record->id, c->owning_db, true, err));
-        }
+        for (size_t i = 0; c->is_prepared && !link->temporary && i < c->records.count; i++)
+            if (!c->records.items[i].name)
+                BASE_TRY(
+                    node_set_dropping(link->node, c->records.items[i].id, c->owning_db, true, err));
     return BASE_OK;
 }
 
