@@ -268,7 +268,8 @@ static int commit_state(struct pushi_device *d, const struct pushi_state *next,
     BASE_TRY(base_err_explain(err, base_buf_end(&d->writes), "save the progress"));
 
     const struct model_write spec = {.mutations = base_buf_view(&d->writes),
-                                     .mutation_count = d->write_count};
+                                     .mutation_count = d->write_count,
+                                     .keeps_timestamps = true};
     BASE_TRY(node_write_rows(d->session, d->outbox, &spec, NODE_WRITE_GIVEN_TIMESTAMP, err));
     const int rc = node_txn_apply(d->session, err);
     return rc == BASE_E_CONFLICT ? report_rival(err) : rc;

@@ -368,7 +368,8 @@ int pushi_target_find_table(struct push_target *t, bool may_create, struct base_
     if (to)
         rc = match_table(t, to, err);
     else if (rc == BASE_OK)
-        rc = base_err_set(err, BASE_E_NOTFOUND, "it does not exist; create it there");
+        rc = base_err_set(err, BASE_E_NOTFOUND,
+                          "it does not exist; create it there, or pass --resend");
     else
         base_err_set(err, rc, "it does not exist, and cannot be created: %s", cause.text);
     return rc == BASE_OK ? rc

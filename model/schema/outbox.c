@@ -51,6 +51,14 @@ int model_outbox_refuse_replacement(const struct model_table *table, struct base
                         BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
 }
 
+int model_outbox_refuse_change(const struct model_table *outbox, struct base_err *err)
+{
+    return base_err_set(err, BASE_E_INVALID,
+                        "%.*s.%.*s holds the unsent changes of a table, and cannot be changed; "
+                        "`ringlet push --forget` removes it",
+                        BASE_SLICE_ARG(outbox->keyspace), BASE_SLICE_ARG(outbox->name));
+}
+
 int model_link_outbox(struct base_arena *arena, struct base_uuid id, struct base_slice outbox_name,
                       bool awaits_copy, struct model_options *extensions)
 {

@@ -23,6 +23,8 @@ const struct model_table *model_table_get_outbox(const struct model_schema *sche
 bool model_table_awaits_copy(const struct model_table *table);
 /* Returns INVALID, with the reason why another table cannot take the place of a pushed one. */
 int model_outbox_refuse_replacement(const struct model_table *table, struct base_err *err);
+/* Returns INVALID, with the reason why a statement cannot change an outbox. */
+int model_outbox_refuse_change(const struct model_table *outbox, struct base_err *err);
 /* Sets the link in `extensions`, which are those of the table `id`, or removes it if the name is
  * empty. The new options are allocated in `arena`. Returns OK or NOMEM. */
 BASE_MUST int model_link_outbox(struct base_arena *arena, struct base_uuid id,

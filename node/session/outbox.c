@@ -419,7 +419,15 @@ int nodei_outbox_check_change(struct node *node, const struct model_schema *afte
     for (size_t i = 0; i < before->table_count; i++) {
         const struct model_table *table = before->tables_by_id[i];
         const struct model_table *outbox = model_table_get_outbox(before, table);
-        if (!outbox || (!is_removed(table, after) && !is_removed(outbox, after)))
+        if (!outbox)
+            continue;
+
+        /* A table that keeps its link must keep its outbox. */
+        const struct model_table *next = model_schema_table_by_id(after, table->id);
+        if (next && model_options_get(&next->options.extensions, MODEL_OUTBOX_KEY).len &&
+            (!model_table_get_outbox(after, next) || is_removed(outbox, after)))
+            return model_outbox_refuse_change(outbox, err);
+        if (!is_removed(table, after))
             continue;
 
         const struct model_table *heir = model_schema_table(after, table->keyspace, table->name);

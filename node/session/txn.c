@@ -25,7 +25,7 @@
 #include "lsm/spill/spill.h"
 #include "model/row/mutation.h"
 #include "model/row/overwrite/overwrite.h"
-#include "model/schema/schema.h"
+#include "model/schema/outbox.h"
 #include "model/type/type.h"
 #include "node/client.h"
 #include "node/core/core.h"
@@ -508,6 +508,8 @@ int nodei_write(struct node_session *session, const struct model_table *table,
             err, BASE_E_INVALID,
             "cannot modify materialized view %.*s.%.*s directly; write to its base table",
             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
+    if (rc == BASE_OK && BASE_UNLIKELY(model_table_is_outbox(table)) && !spec->keeps_timestamps)
+        rc = model_outbox_refuse_change(table, err); /* only a pass or a restore sets that */
     if (rc == BASE_OK)
         rc = node_check_not_dropping(
             session->node, table,
