@@ -318,7 +318,8 @@ static int match_column(struct push_target *t, const struct model_column *column
     if (!is_in_place && (model_column_is_key(column) || (found && model_column_is_key(found))))
         return base_err_set(err, BASE_E_INVALID,
                             "its primary key or clustering order differs from the device's at "
-                            "column %.*s; push to another keyspace, or drop the cluster's table",
+                            "column %.*s; rename it in the cluster if only its name differs, or "
+                            "else push to another keyspace",
                             BASE_SLICE_ARG(column->name));
     if (!found)
         return base_err_set(err, BASE_E_INVALID,
