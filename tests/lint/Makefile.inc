@@ -26,4 +26,4 @@ TESTS += \
 	tests/lint/must_fail \
 	tests/lint/paths \
 	tests/lint/symbols
-EXTRA_DIST += tests/lint/budgets tests/lint/dependencies.list tests/lib/count_cases .ci/setup.sh .clang-format .gitignore
+EXTRA_DIST += tests/lint/dependencies.list tests/lint/modules.list tests/lib/count_cases .ci/setup.sh .clang-format .gitignore
