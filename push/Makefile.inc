@@ -16,3 +16,5 @@ libpush_la_SOURCES = \
 	push/target.h \
 	push/target_private.h \
 	push/target_schema.c
+EXTRA_DIST += \
+	push/README.md
