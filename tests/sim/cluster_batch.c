@@ -49,12 +49,9 @@ void cb_record_feature(const struct wl_mix *workloads, const char *name, bool oc
     feature->with_all_workloads += all;
 }
 
-/* The ordering workload checks a promise that holds only with correct clocks. Replicas agree on
- * pages with blocks in too few runs to be sure of meeting every workload. */
-static bool must_occur_with(const struct feature *feature, enum wl_kind kind)
+/* The ordering workload checks a promise that holds only with correct clocks. */
+static bool may_occur_with(const struct feature *feature, enum wl_kind kind)
 {
-    if (strcmp(feature->name, "content digests") == 0)
-        return false;
     return kind != WL_ORDERING || strcmp(feature->name, "clock_jump") != 0;
 }
 
@@ -72,7 +69,7 @@ static size_t print_coverage(void)
         printf("  %-22s %6" PRIu64, feature->name, feature->runs);
         for (enum wl_kind kind = 0; kind < WL_FEED; kind++) {
             printf(" %12" PRIu64, feature->with_workload[kind]);
-            has_gap |= feature->with_workload[kind] == 0 && must_occur_with(feature, kind);
+            has_gap |= feature->with_workload[kind] == 0 && may_occur_with(feature, kind);
         }
         printf(" %12" PRIu64 "%s\n", feature->with_all_workloads, has_gap ? "  gap" : "");
         gaps += has_gap;
