@@ -66,6 +66,8 @@ endif
 # `./runtests` runs the scripts that start real processes beside the other tests.
 process_tests = $(filter tests/authorization/% tests/proc/% tests/transactions/% tests/upgrade/%,$(filter $(TESTS) $(slow_tests),$(dist_check_SCRIPTS)))
 unit_tests = $(filter-out $(process_tests),$(TESTS) $(filter-out $(TESTS),$(slow_tests)))
+long_process_tests = $(filter tests/proc/%,$(extended_tests))
+simulation_tests = $(filter-out $(long_process_tests),$(extended_tests))
 # `./runtests extended` repeats the unit tests under ASan and UBSan, and the threaded ones under TSan. It leaves
 # slow_sanitized_tests to `./runtests soak`, because they take about a minute each and other tests reach the same code.
 sanitized_tests = $(filter-out $(slow_sanitized_tests), \

@@ -3,6 +3,7 @@ c_tests =
 slow_c_tests =
 script_tests =
 slow_script_tests =
+extended_script_tests =
 script_programs =
 test_helpers =
 threaded_tests =
@@ -49,9 +50,10 @@ include tests/lint/Makefile.inc
 EXTRA_DIST += tests/not_quick.list tests/slow
 
 check_PROGRAMS += $(c_tests) $(slow_c_tests) $(script_programs)
-dist_check_SCRIPTS += $(script_tests) $(slow_script_tests)
+dist_check_SCRIPTS += $(script_tests) $(slow_script_tests) $(extended_script_tests)
 TESTS += $(c_tests) $(script_tests)
 slow_tests += $(slow_c_tests) $(slow_script_tests)
+extended_tests += $(extended_script_tests)
 
 # Every test program links the same archives, from which the linker takes only what it needs.
 test_libraries = tests/lib/libtest.a tests/lib/libcli.a libarrow.la libvtab.la liboffline.la librepository.la \

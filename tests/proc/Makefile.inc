@@ -68,7 +68,6 @@ slow_script_tests += \
 	tests/proc/rebuild_test \
 	tests/proc/cluster_cli_test \
 	tests/proc/cluster_sql_test \
-	tests/proc/concurrency_test \
 	tests/proc/conformance_test \
 	tests/proc/connect_errors_test \
 	tests/proc/consent_test \
@@ -86,18 +85,13 @@ slow_script_tests += \
 	tests/proc/index_order_test \
 	tests/proc/index_writes_test \
 	tests/proc/keyspace_test \
-	tests/proc/large_row_test \
 	tests/proc/late_commit_test \
 	tests/proc/push_target_test \
 	tests/proc/serializable_test \
 	tests/proc/left_out_test \
-	tests/proc/memory_test \
-	tests/proc/overload_test \
-	tests/proc/push_model_test \
 	tests/proc/push_test \
 	tests/proc/recover_test \
 	tests/proc/restore_model_test \
-	tests/proc/restore_test \
 	tests/proc/roles_test \
 	tests/proc/s3_test \
 	tests/proc/scrub_test \
@@ -111,6 +105,13 @@ slow_script_tests += \
 	tests/proc/tasks_test \
 	tests/proc/timestamps_test \
 	tests/proc/vector_test
+extended_script_tests += \
+	tests/proc/concurrency_test \
+	tests/proc/large_row_test \
+	tests/proc/memory_test \
+	tests/proc/overload_test \
+	tests/proc/push_model_test \
+	tests/proc/restore_test
 sanitized_tests_more += \
 	tests/proc/copy_test \
 	tests/proc/kill_test

@@ -8,9 +8,7 @@ c_tests += \
 	tests/sim/power_test \
 	tests/sim/store_model \
 	tests/sim/threads_test
-script_tests += \
-	tests/sim/canary.sh \
-	tests/sim/cluster_canary.sh
+script_tests += tests/sim/canary.sh
 test_helpers += \
 	tests/sim/canonical.c \
 	tests/sim/checked_source.c \
@@ -74,5 +72,6 @@ EXTRA_DIST += tests/sim/README.md
 
 # Makefile.am puts the cluster simulator first in TESTS.
 script_programs += tests/sim/cluster_sim
-extended_tests += tests/sim/cluster_more.sh
-dist_check_SCRIPTS += tests/sim/cluster_more.sh
+extended_script_tests += \
+	tests/sim/cluster_more.sh \
+	tests/sim/cluster_canary.sh
