@@ -260,13 +260,16 @@ static int read_files(const struct net_tls *tls, struct certificates **out, stru
     if (!c)
         return base_err_no_memory(err, "TLS");
     c->refs = 1;
-    int rc = read_chain(c, tls->files[0], err);
+
+    const char *chain_path = tls->files[0], *key_path = tls->files[1], *ca_path = tls->files[2];
+    int rc = read_chain(c, chain_path, err);
     if (rc == BASE_OK)
-        rc = read_key(c, tls->files[1], tls->files[0], err);
-    if (rc == BASE_OK && tls->files[2])
-        rc = read_ca(c, tls->files[2], err);
+        rc = read_key(c, key_path, chain_path, err);
+    if (rc == BASE_OK && ca_path)
+        rc = read_ca(c, ca_path, err);
     if (rc == BASE_OK)
-        rc = compute_validity(c, tls->files[0], tls->files[2], err);
+        rc = compute_validity(c, chain_path, ca_path, err);
+
     if (rc != BASE_OK)
         certificates_release(c);
     else
@@ -331,11 +334,9 @@ int neti_tls_open(const struct net_tls_config *config, struct net_tls **out, str
         if (files[i] && !(tls->files[i] = strdup(files[i])))
             rc = base_err_no_memory(err, "TLS");
     if (rc == BASE_OK) {
-        struct net_file_stamp stamps[FILE_COUNT];
         /* Stamp the files before reading them, so that the next connection detects a change in
          * between. */
-        read_file_stamps(tls, stamps);
-        memcpy(tls->stamps, stamps, sizeof stamps);
+        read_file_stamps(tls, tls->stamps);
         rc = read_files(tls, &tls->current, err);
     }
     if (rc != BASE_OK) {

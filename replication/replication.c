@@ -50,7 +50,6 @@ void repl_on_reply(struct repl *repl, const struct base_message *message)
     repli_event_begin(repl);
     struct repli_call *call = repli_call_find(repl, message->id);
     repl->stats.messages_received++;
-    static const struct base_uuid any_host;
     /* The reply contains a mandatory item that this version cannot decode. The peer may have
      * executed the request, so the call ends as if it had timed out. */
     if (call && message->unknown) {
@@ -58,7 +57,7 @@ void repl_on_reply(struct repl *repl, const struct base_message *message)
         repli_call_end(repl, call, BASE_E_TIMEOUT, NULL);
         call = NULL;
     }
-    if (call && !base_uuid_equal(call->to, message->sender) && !base_uuid_equal(call->to, any_host))
+    if (call && !base_uuid_equal(call->to, message->sender) && !model_uuid_is_zero(call->to))
         call = NULL;
     bool diverged = call && repli_divergence_check(repl, message);
     if (diverged)
@@ -400,9 +399,7 @@ int repl_open(const struct repl_config *config, const struct repl_ports *ports,
     repl->next_id = 1;
     repl->alarm_ns = UINT64_MAX;
     repli_event_begin(repl);
-    int rc = copy_config(repl, config);
-    if (rc != BASE_OK)
-        rc = base_err_explain(err, rc, "cluster");
+    int rc = base_err_explain(err, copy_config(repl, config), "cluster");
     if (rc == BASE_OK)
         rc = repli_check_cluster_version(repl, err);
     repl->initial = initial;

@@ -229,35 +229,38 @@ static int compare_dcs(const void *a, const void *b)
 static int set_dc_factors(struct ring_placement *p, struct walk *w,
                           const struct model_options *options, struct base_err *err)
 {
-    int rc = BASE_OK;
     unsigned rf, default_rf = 0;
     p->dcs = base_arena_alloc(&p->arena, (options->count + w->dc_count) * sizeof *p->dcs);
     if (!p->dcs)
         return BASE_E_NOMEM;
-    for (size_t i = 0; i < options->count && rc == BASE_OK; i++) {
+
+    for (size_t i = 0; i < options->count; i++) {
         const struct model_option *o = &options->items[i];
         if (base_slice_equal(o->key, BASE_SLICE_LIT("class")))
             continue;
         if (!parse_factor(o->value, &rf))
             return invalid_factor_error(err, o->key, o->value);
         if (!base_slice_equal(o->key, BASE_SLICE_LIT("replication_factor")))
-            rc = add_dc_factor(p, o->key, rf);
+            BASE_TRY(add_dc_factor(p, o->key, rf));
     }
+
     struct base_slice default_rf_text = model_options_get(options, "replication_factor");
     bool has_default_rf = default_rf_text.data && parse_factor(default_rf_text, &default_rf);
-    for (size_t d = 0; d < w->dc_count && rc == BASE_OK; d++) {
+    for (size_t d = 0; d < w->dc_count; d++) {
         size_t i = 0;
         while (i < options->count && !base_slice_equal(options->items[i].key, w->dcs[d].name))
             i++;
+
         /* Every factor is valid, but a data centre may be named like the option `class`. */
         bool is_named = i < options->count && parse_factor(options->items[i].value, &w->dcs[d].rf);
         if (!is_named && has_default_rf) {
             w->dcs[d].rf = default_rf;
-            rc = add_dc_factor(p, w->dcs[d].name, default_rf);
+            BASE_TRY(add_dc_factor(p, w->dcs[d].name, default_rf));
         }
     }
+
     qsort(p->dcs, p->dc_count, sizeof *p->dcs, compare_dcs);
-    return rc;
+    return BASE_OK;
 }
 
 static int build_network_topology(struct ring_placement *p, struct strategy_args *args)

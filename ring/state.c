@@ -650,9 +650,8 @@ static int decode_state(struct base_slice bytes, struct ring_state *state, struc
         !base_get_bytes(&in, &name))
         return base_err_set(err, BASE_E_CORRUPT, "ring: truncated data");
     BASE_TRY(get_members(&in, version, state, err));
-    int rc = version > VERSION_WITHOUT_MOVES ? get_all_moves(&in, state) : BASE_OK;
-    if (rc != BASE_OK)
-        return base_err_explain(err, rc, "ring: pending ranges");
+    if (version > VERSION_WITHOUT_MOVES)
+        BASE_TRY(base_err_explain(err, get_all_moves(&in, state), "ring: pending ranges"));
     if (version > VERSION_WITHOUT_HISTORY)
         BASE_TRY(get_history(&in, state, err));
     if (version > VERSION_WITHOUT_LOSSES &&

@@ -403,9 +403,7 @@ static int merge_updates(struct round *r)
  * it affects. */
 static int prepare_round_read(struct round *r, struct base_err *err)
 {
-    int rc = merge_updates(r);
-    if (rc != BASE_OK)
-        return base_err_explain(err, rc, "counters");
+    BASE_TRY(base_err_explain(err, merge_updates(r), "counters"));
     r->cmd = MODEL_READ_INIT;
     r->cmd.table_id = r->updates->table_id;
     r->cmd.pkey = r->updates->pkey;

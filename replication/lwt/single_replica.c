@@ -605,6 +605,38 @@ static void replan_client(struct repl *repl, struct repli_timer *timer)
     route_write(repl, write, deadline_ns, repl_has_feature(repl, REPL_FEATURE_CHECKED_COMMITS));
 }
 
+/* Completes the client's write with the replica's result, and describes any error. */
+static void report_result(struct repl *repl, struct client *client, const struct lwt_result *result)
+{
+    struct repl_outcome *outcome = &client->write->outcome;
+    const int code = result->rc != BASE_OK ? map_replica_error(result->rc, result->maybe_written)
+                     : result->applied     ? BASE_OK
+                                           : BASE_E_CONDITION;
+
+    outcome->failures = code == BASE_E_UNKNOWN || code == BASE_E_NOSPACE || code == BASE_E_STOPPED;
+    outcome->failed[0] = (struct repl_replica_failure){client->replica, result->rc};
+    outcome->alive = 1;
+
+    if (code == BASE_E_CONDITION) {
+        client->write->current = result->current;
+        (void)base_err_set(&outcome->err, code, "the condition was not met; nothing was written");
+    } else if (code == BASE_E_TIMEOUT) {
+        (void)base_err_set(&outcome->err, code,
+                           "conditional write timed out waiting for the replica; the row may "
+                           "have been written or may still be written, and a retry would then "
+                           "see it; read the row to check");
+    } else if (code != BASE_OK) {
+        (void)base_err_set(
+            &outcome->err, code, "conditional write failed on the replica: %s%s%.*s; %s",
+            base_err_describe(result->rc), result->text.len ? ": " : "",
+            BASE_SLICE_ARG(result->text),
+            code == BASE_E_UNKNOWN ? "the row may have been written; read it to check"
+                                   : "nothing was written");
+    }
+
+    complete_client(repl, client, code);
+}
+
 static void handle_replica_result(struct repl *repl, struct client *client,
                                   const struct lwt_result *lwt_result)
 {
@@ -614,34 +646,9 @@ static void handle_replica_result(struct repl *repl, struct client *client,
         repli_timer_start(repl, &client->timer, replan_client, RETRY_NS);
         return;
     }
-    if (client->write) {
-        struct repl_outcome *outcome = &client->write->outcome;
-        int rc = lwt_result->rc;
-        int code = rc == BASE_OK ? lwt_result->applied ? BASE_OK : BASE_E_CONDITION
-                                 : map_replica_error(rc, lwt_result->maybe_written);
-        outcome->failures =
-            code == BASE_E_UNKNOWN || code == BASE_E_NOSPACE || code == BASE_E_STOPPED;
-        outcome->failed[0] = (struct repl_replica_failure){.host_id = client->replica, .rc = rc};
-        outcome->alive = 1;
-        if (code == BASE_E_CONDITION) {
-            client->write->current = lwt_result->current;
-            (void)base_err_set(&outcome->err, code,
-                               "the condition was not met; nothing was written");
-        } else if (code == BASE_E_TIMEOUT) {
-            (void)base_err_set(&outcome->err, code,
-                               "conditional write timed out waiting for the replica; the row may "
-                               "have been written or may still be written, and a retry would then "
-                               "see it; read the row to check");
-        } else if (code != BASE_OK) {
-            (void)base_err_set(
-                &outcome->err, code, "conditional write failed on the replica: %s%s%.*s; %s",
-                base_err_describe(rc), lwt_result->text.len ? ": " : "",
-                BASE_SLICE_ARG(lwt_result->text),
-                code == BASE_E_UNKNOWN ? "the row may have been written; read it to check"
-                                       : "nothing was written");
-        }
-        complete_client(repl, client, code);
-    }
+
+    if (client->write)
+        report_result(repl, client, lwt_result);
     client_free(repl, client);
 }
 

@@ -433,8 +433,7 @@ int repli_acceptor_open(struct repl *repl, struct base_slice record, struct base
     if (!record.len)
         return BASE_OK;
     int rc = record_decode(record, &a->now);
-    if (rc != BASE_OK)
-        return base_err_explain(err, rc, "metadata: cannot read this node's vote record");
+    BASE_TRY(base_err_explain(err, rc, "metadata: cannot read this node's vote record"));
     if (a->now.epoch > repl_epoch(repl) + 1)
         return base_err_set(err, BASE_E_CORRUPT,
                             "metadata: this node voted for entry %llu, but its log ends at %llu",

@@ -847,11 +847,10 @@ static void coordinator_only_close(struct repl *repl)
         return;
     while (!LIST_EMPTY(&node->changes)) {
         struct forwarded_change *forwarded = LIST_FIRST(&node->changes);
-        if (!repli_timer_is_armed(&forwarded->timer)) {
-            static const char message[] =
-                "this node is shutting down; the change may still take effect";
-            set_outcome(forwarded->change, BASE_E_UNKNOWN, base_slice_str(message));
-        }
+        if (!repli_timer_is_armed(&forwarded->timer))
+            set_outcome(
+                forwarded->change, BASE_E_UNKNOWN,
+                base_slice_str("this node is shutting down; the change may still take effect"));
         finish_change(forwarded);
     }
     repli_call_cancel(repl, &node->fetch_call);

@@ -205,8 +205,7 @@ int repli_change_encode(struct repl *repl, const struct model_change *change,
     if (rc == BASE_E_LIMIT)
         return base_err_set(err, rc, "the change is larger than %zu MiB",
                             REPLI_PROPOSAL_SIZE_MAX >> 20);
-    if (rc != BASE_OK)
-        return base_err_explain(err, rc, "cannot encode the schema change");
+    BASE_TRY(base_err_explain(err, rc, "cannot encode the schema change"));
     BASE_TRY(repli_entry_apply(repl->schema, repl->ring, base_buf_view(entry), &applied, err));
     repli_applied_fini(&applied);
     return BASE_OK;
@@ -480,7 +479,6 @@ static void metadata_handle(struct repl *repl, struct repl_inbound *in)
         return;
     default:
         repli_drop(repl, in);
-        return;
     }
 }
 

@@ -481,6 +481,33 @@ static void resolve_part(struct repl *repl, const struct repli_round *r,
         repli_transaction_resolve(repl, part, true);
 }
 
+/* Proposes the open value again under our ballot. `value` is its decoded form, and `last` is the
+ * vote that reported it. */
+static void complete_open_value(struct repl *repl, struct repli_proposal *p,
+                                const struct repli_vote *last, const struct repli_value *value)
+{
+    /* Determine whether the open value is our own earlier proposal. If our value ends with a
+         * proposal id, equal bytes prove that. Without an id, another client may have proposed an
+         * identical mutation, so the ballot must be ours too. */
+    p->own =
+        p->may_be_accepted && base_slice_equal(last->promise.value, p->own_mutation) &&
+        (value->mutation.len < p->own_mutation.len || last->promise.accepted == p->last_own_ballot);
+
+    struct base_slice mutation;
+    int rc = base_arena_copy(&p->arena, last->promise.value, &mutation);
+    if (rc == BASE_OK && value->is_local && !p->round.serial.local_only) {
+        /* A global round is completing a LOCAL_SERIAL value, so acceptors in other data centres
+             * will hold it too. Replace its id with one that is not marked as local. */
+        mutation.len = value->mutation.len;
+        rc = append_id(p, &mutation);
+    }
+
+    if (rc == BASE_OK)
+        propose(repl, p, mutation);
+    else
+        fail_proposal(repl, p, BASE_E_NOMEM, "out of memory");
+}
+
 /* Continues after a majority has promised. Completes an open value if there is one, and otherwise
  * evaluates the client's conditions. */
 static void majority_promised(struct repl *repl, struct repli_proposal *p)
@@ -488,6 +515,7 @@ static void majority_promised(struct repl *repl, struct repli_proposal *p)
     uint64_t done;
     struct repli_value value = {0};
     const struct repli_vote *last = repli_round_find_accepted(&p->round, &done);
+
     if (last && repli_value_get(last->promise.value, &value) && value.transaction.len) {
         resolve_part(repl, &p->round, last, &value);
         release_promises(repl, p);
@@ -497,6 +525,7 @@ static void majority_promised(struct repl *repl, struct repli_proposal *p)
             end_proposal(repl, p, BASE_OK);
         return;
     }
+
     if (last && !p->write && !p->is_for_local_client && p->round.serial.local_only &&
         !value.is_local) {
         /* This recovery round has only a majority of the data centre, but the value was proposed at
@@ -505,6 +534,7 @@ static void majority_promised(struct repl *repl, struct repli_proposal *p)
         end_proposal(repl, p, BASE_OK);
         return;
     }
+
     const bool open =
         last && !repli_round_is_met(repl, &p->round, &p->round.serial, repli_vote_written);
     if (open && !p->deep) {
@@ -513,24 +543,7 @@ static void majority_promised(struct repl *repl, struct repli_proposal *p)
         p->deep = p->waits = true;
         begin_round(repl, p);
     } else if (open) {
-        /* Determine whether the open value is our own earlier proposal. If our value ends with a
-         * proposal id, equal bytes prove that. Without an id, another client may have proposed an
-         * identical mutation, so the ballot must be ours too. */
-        p->own = p->may_be_accepted && base_slice_equal(last->promise.value, p->own_mutation) &&
-                 (value.mutation.len < p->own_mutation.len ||
-                  last->promise.accepted == p->last_own_ballot);
-        struct base_slice mutation;
-        int rc = base_arena_copy(&p->arena, last->promise.value, &mutation);
-        if (rc == BASE_OK && value.is_local && !p->round.serial.local_only) {
-            /* A global round is completing a LOCAL_SERIAL value, so acceptors in other data centres
-             * will hold it too. Replace its id with one that is not marked as local. */
-            mutation.len = value.mutation.len;
-            rc = append_id(p, &mutation);
-        }
-        if (rc == BASE_OK)
-            propose(repl, p, mutation);
-        else
-            fail_proposal(repl, p, BASE_E_NOMEM, "out of memory");
+        complete_open_value(repl, p, last, &value);
     } else if (!p->write) {
         const uint64_t ballot = done > p->round.found ? done : p->round.found;
         if (ballot)

@@ -642,11 +642,10 @@ static void page_begin(struct repl *repl, struct repl_read *read)
     s->unavailable_ns = 0;
     s->began_ns = repli_now(repl);
     s->deadline_ns = s->began_ns + (read->timeout_ns ? read->timeout_ns : configured);
-    if (!is_client_read(read))
-        ; /* streaming and repair reads are not counted */
-    else if (is_range(s))
+
+    if (is_client_read(read) && is_range(s)) /* streaming and repair reads are not counted */
         repl->stats.range_reads++;
-    else
+    else if (is_client_read(read))
         repl->stats.reads++;
     keep_turn(repl, s, previous_page_bytes);
     round_begin(s);

@@ -230,6 +230,31 @@ static void restrict_to_dcs(struct repli_range *range, struct repli_fetch *f,
         need->required += is_in_dcs(range, set->members[i]);
 }
 
+/* Extends the slot beyond the range `at` for as long as the following ranges leave enough common
+ * candidates, and lowers slot->upto to the end of the last such range. */
+static void combine_ranges(struct slot *slot, const struct ring_placement *placement,
+                           const struct ring_range *at, const struct repli_requirement *need)
+{
+    const struct repli_range *range = slot->range;
+    const size_t candidate_count = slot->fetch->member_count;
+
+    for (; at->upto < slot->upto; at++) {
+        const struct ring_range *next = at + 1;
+        BASE_ASSERT(next < placement->ranges + placement->range_count);
+        if (need->each_dc || range->avoids_combining || range->read->dc_count || at->move ||
+            next->move ||
+            repli_read_skips_paxos_wait(range->repl, range->read, placement, next) !=
+                slot->fetch->skips_paxos_wait ||
+            intersect_candidates(slot->fetch, &next->read, false) < need->required) {
+            slot->upto = at->upto;
+            break;
+        }
+        (void)intersect_candidates(slot->fetch, &next->read, true);
+    }
+
+    slot->fetch->is_splittable = slot->fetch->member_count < candidate_count;
+}
+
 /* Selects the slot's candidates, and lowers slot->upto so that each of them replicates the whole
  * slot. */
 static int plan_slot(struct slot *slot)
@@ -239,15 +264,16 @@ static int plan_slot(struct slot *slot)
     struct repl_outcome *outcome = &range->result.outcome;
     const struct ring_placement *placement;
     struct repli_requirement need;
+
     BASE_TRY(
         repli_read_plan(repl, range->table, range->consistency, &placement, &need, &outcome->err));
-    const struct ring_range *at = ring_placement_find(placement, slot->after + 1),
-                            *end = placement->ranges + placement->range_count;
+    const struct ring_range *at = ring_placement_find(placement, slot->after + 1);
     repli_limit_repair_need(repl, range->read, placement, at, &need);
     if (!range->read->dc_count)
         BASE_TRY(repli_check_alive(repl, &need, placement, at, false, outcome));
     if (repli_fetch_select_candidates(slot->fetch, range->read, &need, placement, at) != BASE_OK)
         return base_err_no_memory(&outcome->err, "read");
+
     need.required = repli_count_required_for_read(repl, &need, placement, at);
     /* A streaming read of a moving range at EACH_QUORUM requires every live replica, because a
      * write at a low consistency level may have been acknowledged by any single one of them. */
@@ -256,6 +282,7 @@ static int plan_slot(struct slot *slot)
         if (need.required < slot->fetch->member_count)
             need.required = (unsigned)slot->fetch->member_count;
     }
+
     restrict_to_source(slot->fetch, range->read, &need);
     restrict_to_dcs(range, slot->fetch, &at->read, &need);
     if (slot->fetch->member_count < need.required)
@@ -263,23 +290,9 @@ static int plan_slot(struct slot *slot)
                             "Cannot achieve consistency level %s: %u required, %zu alive",
                             base_consistency_name(range->consistency), need.required,
                             slot->fetch->member_count);
+
     slot->fetch->required = need.required;
-    const size_t candidate_count = slot->fetch->member_count;
-    while (at->upto < slot->upto) {
-        const struct ring_range *next = at + 1;
-        BASE_ASSERT(next < end);
-        if (need.each_dc || range->avoids_combining || range->read->dc_count || at->move ||
-            next->move ||
-            repli_read_skips_paxos_wait(repl, range->read, placement, next) !=
-                slot->fetch->skips_paxos_wait ||
-            intersect_candidates(slot->fetch, &next->read, false) < need.required) {
-            slot->upto = at->upto;
-            break;
-        }
-        (void)intersect_candidates(slot->fetch, &next->read, true);
-        at = next;
-    }
-    slot->fetch->is_splittable = slot->fetch->member_count < candidate_count;
+    combine_ranges(slot, placement, at, &need);
     return BASE_OK;
 }
 

@@ -200,36 +200,42 @@ static void pass_marker(struct difference *d, struct side *side)
  * `replica_version` lacks. */
 static int diff_items(struct difference *d)
 {
-    struct side *m = &d->merged, *t = &d->replica_version;
-    BASE_TRY(advance(d, m));
+    struct side *merged = &d->merged, *replica = &d->replica_version;
+
+    BASE_TRY(advance(d, merged));
     if (d->replica_has_partition)
-        BASE_TRY(advance(d, t));
-    while (m->item.kind != MODEL_ITEM_END ||
-           (d->replica_has_partition && t->item.kind != MODEL_ITEM_END)) {
-        bool has_m = m->item.kind != MODEL_ITEM_END,
-             has_t = d->replica_has_partition && t->item.kind != MODEL_ITEM_END;
-        int c = !has_t ? -1 : !has_m ? 1 : base_slice_compare(m->item.ckey, t->item.ckey);
-        if (has_m && has_t && d->reversed)
-            c = -c;
-        struct base_slice at = c <= 0 ? m->item.ckey : t->item.ckey;
-        bool marker =
-            c <= 0 ? m->item.kind == MODEL_ITEM_MARKER : t->item.kind == MODEL_ITEM_MARKER;
-        if (marker) {
-            if (c <= 0)
-                pass_marker(d, m);
-            if (c >= 0)
-                pass_marker(d, t);
-            BASE_TRY(track_missing_tombstone(d, at));
-        } else if (c <= 0) {
-            BASE_TRY(record_missing_row(d, at, m->item.row,
-                                        c == 0 ? t->item.row : (struct base_slice){0}));
+        BASE_TRY(advance(d, replica));
+
+    for (;;) {
+        const bool merged_has_more = merged->item.kind != MODEL_ITEM_END;
+        const bool replica_has_more =
+            d->replica_has_partition && replica->item.kind != MODEL_ITEM_END;
+        if (!merged_has_more && !replica_has_more)
+            return BASE_OK;
+
+        /* The order is negative if the merged item comes first, and 0 if the keys are equal. */
+        int order = merged_has_more ? -1 : 1;
+        if (merged_has_more && replica_has_more)
+            order =
+                (d->reversed ? -1 : 1) * base_slice_compare(merged->item.ckey, replica->item.ckey);
+        const struct model_item first = order <= 0 ? merged->item : replica->item;
+
+        if (first.kind == MODEL_ITEM_MARKER) {
+            if (order <= 0)
+                pass_marker(d, merged);
+            if (order >= 0)
+                pass_marker(d, replica);
+            BASE_TRY(track_missing_tombstone(d, first.ckey));
+        } else if (order <= 0) {
+            BASE_TRY(record_missing_row(d, first.ckey, first.row,
+                                        order == 0 ? replica->item.row : (struct base_slice){0}));
         }
-        if (c <= 0)
-            BASE_TRY(advance(d, m));
-        if (c >= 0)
-            BASE_TRY(advance(d, t));
+
+        if (order <= 0)
+            BASE_TRY(advance(d, merged));
+        if (order >= 0)
+            BASE_TRY(advance(d, replica));
     }
-    return BASE_OK;
 }
 
 /* Appends the recorded rows and tombstones as one mutation and increments *count, unless there are

@@ -152,18 +152,21 @@ static int put_row_deletion(const struct repli_refetch *r, struct base_slice enc
     struct model_row row;
     struct model_row_builder builder;
     struct model_cell cell;
+
     if (!encoded.len)
         return BASE_OK;
     if (!model_row_decode(encoded, &row))
         return BASE_E_CORRUPT;
-    int rc = model_row_begin(&builder, out, row.row_ts);
-    if (rc == BASE_OK && (row.flags & MODEL_ROW_LIVENESS) && row.row_ts / 1000000 < horizon_s)
+
+    BASE_TRY(model_row_begin(&builder, out, row.row_ts));
+    if ((row.flags & MODEL_ROW_LIVENESS) && row.row_ts / 1000000 < horizon_s)
         /* A row's liveness has no tombstone of its own. It is replaced by one with the same
          * timestamp that expired long ago, because at equal timestamps an expiring liveness
          * wins. */
-        rc = model_row_put_liveness(&builder, 1, PURGEABLE_DELETION_S + 1);
+        BASE_TRY(model_row_put_liveness(&builder, 1, PURGEABLE_DELETION_S + 1));
+
     struct model_cells cells = model_cells_begin(&row);
-    while (rc == BASE_OK && model_cells_next(&cells, &cell) > 0) {
+    while (model_cells_next(&cells, &cell) > 0) {
         /* A counter cell appears as surplus even if the other replicas have it and only one of its
          * shards differs. It is deleted only if it is older than the last repair, which would have
          * made the shards equal. */
@@ -172,15 +175,17 @@ static int put_row_deletion(const struct repli_refetch *r, struct base_slice enc
         if ((cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION)) || may_differ ||
             cell.ts / 1000000 >= horizon_s)
             continue;
-        rc = model_row_put_cell(&builder, &(struct model_cell){.column = cell.column,
-                                                               .flags = MODEL_CELL_DEAD,
-                                                               .ts = cell.ts,
-                                                               .local_s = PURGEABLE_DELETION_S,
-                                                               .path = cell.path});
+
+        const struct model_cell tombstone = {.column = cell.column,
+                                             .flags = MODEL_CELL_DEAD,
+                                             .ts = cell.ts,
+                                             .local_s = PURGEABLE_DELETION_S,
+                                             .path = cell.path};
+        BASE_TRY(model_row_put_cell(&builder, &tombstone));
     }
-    if (rc == BASE_OK)
-        model_row_end(&builder);
-    return rc;
+
+    model_row_end(&builder);
+    return BASE_OK;
 }
 
 /* Appends to the group the deletions for `surplus`, the mutations that only this node has. */

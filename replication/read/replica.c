@@ -168,13 +168,13 @@ static int write_subrange_digests(struct repli_replica_read *r, struct base_err 
 {
     const struct model_read *cmd = &r->request.cmd;
     uint64_t digests[MODEL_PAGE_SUBRANGES];
-    int rc = BASE_OK;
+
     model_page_subrange_digests(base_buf_view(&r->page), cmd->token_after, cmd->token_upto,
                                 digests);
     base_buf_reset(&r->page);
-    for (size_t i = 0; i < MODEL_PAGE_SUBRANGES && rc == BASE_OK; i++)
-        rc = base_buf_put_le64(&r->page, digests[i]);
-    return rc == BASE_OK ? rc : base_err_no_memory(err, "read");
+    for (size_t i = 0; i < MODEL_PAGE_SUBRANGES; i++)
+        base_buf_add_le64(&r->page, digests[i]);
+    return base_buf_end(&r->page) == BASE_OK ? BASE_OK : base_err_no_memory(err, "read");
 }
 
 /* Finishes the page and computes the requested digests. `stopped` is not NULL if the read
@@ -408,47 +408,29 @@ static void on_paxos_wait_done(struct repl *repl, struct repli_paxos_waiter *wai
         deliver_result(repl, r);
 }
 
-/* Decodes and admits the command in `body`, and prepares the page writer. */
-static int prepare_read(struct repl *repl, struct repli_replica_read *r, struct base_slice body)
+/* Starts the page writer with the command's limits, lowered to those of this node. */
+static void begin_page(struct repl *repl, struct repli_replica_read *r)
 {
-    struct base_slice body_copy;
-    base_err_clear(&r->err);
-    r->op = (struct repl_store_op){0};
-    r->counts = NULL;
-    if (base_arena_copy(&r->arena, body, &body_copy) != BASE_OK)
-        return base_err_no_memory(&r->err, "read");
-    BASE_TRY(model_command_decode(body_copy, &r->arena, &r->request, &r->err));
-    BASE_TRY(admit_command(repl, r));
     const struct model_command *request = &r->request;
-    if (request->count) {
-        r->counts = base_arena_zalloc(&r->arena, request->index_count * sizeof *r->counts);
-        return r->counts ? BASE_OK : base_err_no_memory(&r->err, "read");
-    }
-    r->has_partition = false;
-    r->has_range = true;
-    r->range = request->cmd;
-    int rc = BASE_OK;
-    if (request->after_pkey.len)
-        rc = model_page_continue(&request->cmd, request->after_pkey, request->after_ckey, &r->arena,
-                                 &r->partition, &r->has_partition, &r->range, &r->has_range);
-    if (rc != BASE_OK)
-        return base_err_explain(&r->err, rc, "read");
     struct model_page_limits limits = request->limits;
     const uint64_t bytes_max = request->rank.count || request->cmd.row_keys.len
                                    ? MODEL_SEARCH_PAGE_BYTES
                                    : REPLI_READ_BYTES_MAX;
     if (limits.bytes_max > bytes_max)
         limits.bytes_max = bytes_max;
+
     /* The next COPY waits until the throttle has paid for this page, and must not time out. */
     const uint64_t throttled_max = repl->config.stream_bytes_s / COPY_PAGES_PER_S + 1;
     if (r->in && r->in->message.verb == REPL_VERB_COPY && repl->config.stream_bytes_s &&
         limits.bytes_max > throttled_max)
         limits.bytes_max = throttled_max;
+
     const size_t size_max = repli_get_body_size_max(repl);
     if (r->page.len_max != size_max) {
         base_buf_fini(&r->page);
         base_buf_init(&r->page, size_max);
     }
+
     model_page_begin(&r->writer, request->cmd.reversed, request->cmd.now_s, request->gc_before_s,
                      &limits, &r->page);
     if (request->is_projected)
@@ -458,6 +440,39 @@ static int prepare_read(struct repl *repl, struct repli_replica_read *r, struct 
         model_page_hash_content(&r->writer, request->digest ? MODEL_PAGE_HASHING_ONLY
                                                             : MODEL_PAGE_HASHING_APPEND);
     r->writing = true;
+}
+
+/* Decodes and admits the command in `body`, and prepares the page writer. */
+static int prepare_read(struct repl *repl, struct repli_replica_read *r, struct base_slice body)
+{
+    struct base_slice body_copy;
+
+    base_err_clear(&r->err);
+    r->op = (struct repl_store_op){0};
+    r->counts = NULL;
+
+    if (base_arena_copy(&r->arena, body, &body_copy) != BASE_OK)
+        return base_err_no_memory(&r->err, "read");
+    BASE_TRY(model_command_decode(body_copy, &r->arena, &r->request, &r->err));
+    BASE_TRY(admit_command(repl, r));
+
+    const struct model_command *request = &r->request;
+    if (request->count) {
+        r->counts = base_arena_zalloc(&r->arena, request->index_count * sizeof *r->counts);
+        return r->counts ? BASE_OK : base_err_no_memory(&r->err, "read");
+    }
+
+    r->has_partition = false;
+    r->has_range = true;
+    r->range = request->cmd;
+    int rc = BASE_OK;
+    if (request->after_pkey.len)
+        rc = model_page_continue(&request->cmd, request->after_pkey, request->after_ckey, &r->arena,
+                                 &r->partition, &r->has_partition, &r->range, &r->has_range);
+    BASE_TRY(base_err_explain(&r->err, rc, "read"));
+
+    begin_page(repl, r);
+
     /* If nothing is left to read, the page is empty. */
     return r->has_partition || r->has_range ? BASE_OK : end_page(r, NULL, &r->err);
 }

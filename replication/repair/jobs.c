@@ -121,13 +121,15 @@ static int add_range_members(struct repli_repair_job *job, const struct ring_ran
                              struct job_range *job_range)
 {
     size_t *members = base_arena_alloc(&job->arena, range->read.count * sizeof *members);
-    int rc = members ? BASE_OK : BASE_E_NOMEM;
-    for (uint16_t i = 0; i < range->read.count && rc == BASE_OK; i++)
-        rc = repli_incremental_add_member(
-            &job->session, job->repl->ring->members[range->read.members[i]].host_id, &members[i]);
+    if (!members)
+        return BASE_E_NOMEM;
+
     job_range->members = members;
     job_range->member_count = range->read.count;
-    return rc;
+    for (uint16_t i = 0; i < range->read.count; i++)
+        BASE_TRY(repli_incremental_add_member(
+            &job->session, job->repl->ring->members[range->read.members[i]].host_id, &members[i]));
+    return BASE_OK;
 }
 
 /* Adds the tokens (after, upto] of `range` to the job, for the keyspace that add_keyspace() adds
@@ -584,13 +586,52 @@ static const char *check_dcs(const struct repl *repl, const struct repl_repair *
                : "the data centres to repair must include this node's data centre";
 }
 
+/* Initializes and plans a new job, and starts its first step. */
+static void begin_job(struct repl *repl, struct repli_repair_job *job, struct repl_repair *repair,
+                      bool is_rebuild)
+{
+    struct repli_repairs *repairs = repl->repairs;
+    int64_t now_s = repli_now_s(repl);
+
+    *job = (struct repli_repair_job){
+        .repl = repl,
+        .repair = repair,
+        .next = repairs->jobs,
+        .is_rebuild = is_rebuild,
+        .placement_epoch = repl->ring->placement_epoch,
+        .session = {.repl = repl,
+                    .at_s = now_s,
+                    .since_s = now_s > REPAIRED_TTL_S ? now_s - REPAIRED_TTL_S : 1,
+                    .done = on_session_step_done},
+        .reported_ns = repli_now(repl),
+    };
+    base_arena_init(&job->arena);
+    repairs->jobs = job;
+    repair->state = job;
+    repair->number = ++repairs->next_number;
+
+    int rc = plan_job(job);
+    if (rc != BASE_OK) {
+        note_failure(repair, rc, "repair: out of memory");
+        job->job_range_count = 0;
+    }
+    repair->ranges = job->job_range_count;
+
+    if (job->job_range_count && !is_rebuild)
+        repli_incremental_begin(&job->session);
+    else
+        repli_timer_start(job->repl, &job->timer, start_next_range, 0);
+}
+
 static void start_job(struct repl *repl, struct repl_repair *repair, bool is_rebuild)
 {
+    struct repli_repair_job *job;
+
     repli_event_begin(repl);
-    struct repli_repair_job *job = NULL;
     repair->outcome = (struct repl_outcome){0};
     repair->ranges = repair->ranges_done = repair->ranges_failed = 0;
     repair->bytes_compared = repair->repaired = 0;
+
     if (repl->closing || repl->draining || !repl->repairs || repli_self_index(repl) < 0)
         refuse(repair, BASE_E_CLOSED, "this node is not an active member of a cluster");
     else if (is_rebuild && repl->ring->members[repli_self_index(repl)].state != RING_MEMBER_NORMAL)
@@ -600,36 +641,8 @@ static void start_job(struct repl *repl, struct repl_repair *repair, bool is_reb
         refuse(repair, BASE_E_INVALID, check_dcs(repl, repair, is_rebuild));
     else if (!(job = calloc(1, sizeof *job)))
         refuse(repair, BASE_E_NOMEM, "repair: out of memory");
-    if (job) {
-        struct repli_repairs *repairs = repl->repairs;
-        int64_t now_s = repli_now_s(repl);
-        *job = (struct repli_repair_job){
-            .repl = repl,
-            .repair = repair,
-            .next = repairs->jobs,
-            .is_rebuild = is_rebuild,
-            .placement_epoch = repl->ring->placement_epoch,
-            .session = {.repl = repl,
-                        .at_s = now_s,
-                        .since_s = now_s > REPAIRED_TTL_S ? now_s - REPAIRED_TTL_S : 1,
-                        .done = on_session_step_done},
-            .reported_ns = repli_now(repl),
-        };
-        base_arena_init(&job->arena);
-        repairs->jobs = job;
-        repair->state = job;
-        repair->number = ++repairs->next_number;
-        int rc = plan_job(job);
-        if (rc != BASE_OK) {
-            note_failure(repair, rc, "repair: out of memory");
-            job->job_range_count = 0;
-        }
-        repair->ranges = job->job_range_count;
-        if (job->job_range_count && !is_rebuild)
-            repli_incremental_begin(&job->session);
-        else
-            repli_timer_start(job->repl, &job->timer, start_next_range, 0);
-    }
+    else
+        begin_job(repl, job, repair, is_rebuild);
     repli_event_end(repl);
 }
 

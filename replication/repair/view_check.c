@@ -163,8 +163,7 @@ static int start_lookup(struct repli_view_check *c, const struct model_item *ite
         rc = base_arena_copy(&c->arena, c->partition.pkey, &lookup->view_row.pkey);
     if (rc == BASE_OK)
         rc = base_arena_copy(&c->arena, item->ckey, &lookup->view_row.ckey);
-    if (rc != BASE_OK)
-        return base_err_explain(&c->err, rc, "read a row of the view");
+    BASE_TRY(base_err_explain(&c->err, rc, "read a row of the view"));
     lookup->view_row.row = base_buf_view(&live);
     BASE_TRY(model_view_find_base_key(w->table, w->only, &lookup->view_row, &c->arena,
                                       &lookup->base, &c->err));
@@ -263,11 +262,11 @@ static void take_step(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_view_check *c = BASE_CONTAINER(timer, struct repli_view_check, timer);
     const uint64_t rate = c->request.repair->bytes_s, bytes = c->bytes_read;
-    (void)repl;
+
     close_lookups(c);
     c->bytes_read = 0;
     if (rate && bytes) {
-        repli_timer_start(c->repl, &c->timer, take_step, bytes * UINT64_C(1000000000) / rate);
+        repli_timer_start(repl, &c->timer, take_step, bytes * UINT64_C(1000000000) / rate);
     } else if (c->rc != BASE_OK) {
         const struct model_table *view = c->scan.table;
         close_page(c);

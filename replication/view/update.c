@@ -244,18 +244,18 @@ static int put_local_updates(struct repl *repl, struct view_write *w)
 {
     struct base_reader in = base_reader(base_buf_view(&w->updates_bytes));
     struct model_mutation m;
-    int rc = BASE_OK;
+
     w->local_offset = w->group.len;
-    for (const uint8_t *at = in.p;
-         rc == BASE_OK && base_reader_left(&in) && model_mutation_decode(&in, &m); at = in.p) {
+    for (const uint8_t *at = in.p; base_reader_left(&in) && model_mutation_decode(&in, &m);
+         at = in.p) {
         const struct model_table *view = model_schema_table_by_id(repl->schema, m.table_id);
         if (!view || !repli_owns(repl, model_schema_keyspace(repl->schema, view->keyspace),
                                  model_token_get(m.pkey.data)))
             continue;
-        rc = base_buf_put(&w->group, at, (size_t)(in.p - at));
+        BASE_TRY(base_buf_put(&w->group, at, (size_t)(in.p - at)));
         w->local_count++;
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Submits `group` to the store in place of the original write, bypassing view maintenance. */
@@ -348,8 +348,12 @@ static int join_queues(struct repli_view_writes *views, struct view_write *w)
             continue; /* two of its partitions share a slot */
         struct queue_entry *queue_entry = &w->queue_entries[w->queue_entry_count++];
         *queue_entry = (struct queue_entry){.write = w, .slot = p->slot};
-        w->blocked_queue_count += write_queue->first != NULL;
-        *(write_queue->first ? &write_queue->last->next : &write_queue->first) = queue_entry;
+        if (write_queue->first) {
+            write_queue->last->next = queue_entry;
+            w->blocked_queue_count++;
+        } else {
+            write_queue->first = queue_entry;
+        }
         write_queue->last = queue_entry;
     }
     views->count++;

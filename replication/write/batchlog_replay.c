@@ -99,15 +99,13 @@ static int filter_mutations(struct repl *repl, struct replay_op *op, size_t *cou
         base_logf(repl->ports.log, BASE_LOG_ERROR, "batchlog: discarding a corrupt entry");
         return BASE_OK;
     }
+
     struct base_reader in = base_reader(mutations);
-    int rc = BASE_OK;
     struct model_mutation m;
     struct base_slice bytes;
-    while (rc == BASE_OK && repli_deferred_next(repl, &in, op->created_us, now_s, &m, &bytes)) {
-        rc = base_buf_put_slice(&op->mutations, bytes);
-        ++*count;
-    }
-    return rc;
+    for (; repli_deferred_next(repl, &in, op->created_us, now_s, &m, &bytes); ++*count)
+        BASE_TRY(base_buf_put_slice(&op->mutations, bytes));
+    return BASE_OK;
 }
 
 /* Writes the entry's valid mutations to their replicas, or ends the replay if there is nothing to

@@ -150,6 +150,20 @@ static void await_sync(struct repl *repl, const struct repli_write_op *op, struc
     repli_sync_wait(repl, &unsynced->sync, REPLI_SYNC_URGENT, on_write_synced);
 }
 
+/* Counts a completed write in the statistics, and ends it as a client request. */
+static void count_completed_write(struct repl *repl, const struct repli_write_op *op,
+                                  const struct repl_write *write)
+{
+    repl->stats.write_timeouts += write->outcome.rc == BASE_E_TIMEOUT;
+    repl->stats.write_failures += write->outcome.rc == BASE_E_UNKNOWN;
+    base_histogram_add(&repl->stats.write_latency, (repli_now(repl) - op->started_ns) / 1000);
+    if (!op->is_committed)
+        repli_record_write_latency(repl, &write->spec, op->started_ns);
+
+    BASE_ASSERT(repl->client_requests > 0);
+    repl->client_requests--;
+}
+
 /* Completes the write with `rc`, reporting the replica counts of `unit`. */
 static void complete_write(struct repl *repl, struct repli_write_op *op, int rc,
                            const struct repli_write_unit *unit)
@@ -157,40 +171,39 @@ static void complete_write(struct repl *repl, struct repli_write_op *op, int rc,
     struct repl_write *write = op->write;
     struct repl_outcome *outcome = &write->outcome;
     BASE_ASSERT(write);
+
     if (op->is_replanned && rc != BASE_OK && rc != BASE_E_UNKNOWN)
         rc = BASE_E_TIMEOUT; /* the first attempt may have taken effect */
     op->write = NULL;
     repli_timer_disarm(repl, &op->timer);
     repli_write_get_counts(unit, outcome);
+
     /* The leader of a counter write (the replica that applies it first) returns only an error code
      * to the client's coordinator, without the errors of individual replicas. If a replica reported
      * a dropped table, that must therefore become the code. */
     for (uint16_t i = 0; rc != BASE_OK && op->is_counter_leader && i < unit->slot_count; i++)
         if (unit->slots[i].rc == BASE_E_NOTFOUND)
             rc = base_err_set(&outcome->err, BASE_E_NOTFOUND, "write: the table was dropped");
+
     outcome->rc = rc;
     if (op->log != REPLI_LOG_NONE && !op->logged && rc == BASE_E_TIMEOUT)
         op->type = REPL_WRITE_BATCH_LOG;
     outcome->write_type = op->type;
     base_trace(repl->ports.log, "write: %s, %u of %u acknowledged", base_err_describe(rc),
                outcome->received, outcome->required);
+
     outcome->repeat_safe = rc == BASE_E_TIMEOUT || rc == BASE_E_UNKNOWN;
     if (outcome->repeat_safe)
         repli_write_set_error_message(repl, op, outcome, rc);
     else if (rc != BASE_OK && outcome->err.code == BASE_OK)
         (void)base_err_explain(&outcome->err, rc, "write");
+
     if (op->is_counter_leader) {
         outcome->write_type = REPL_WRITE_COUNTER;
         outcome->repeat_safe = false;
         repl->client_requests--;
     } else if (!op->deliver_or_hint) {
-        repl->stats.write_timeouts += rc == BASE_E_TIMEOUT;
-        repl->stats.write_failures += rc == BASE_E_UNKNOWN;
-        base_histogram_add(&repl->stats.write_latency, (repli_now(repl) - op->started_ns) / 1000);
-        if (!op->is_committed)
-            repli_record_write_latency(repl, &write->spec, op->started_ns);
-        BASE_ASSERT(repl->client_requests > 0);
-        repl->client_requests--;
+        count_completed_write(repl, op, write);
     }
 
     if (rc == BASE_OK && op->sync)
@@ -644,30 +657,39 @@ void repli_write_refuse(struct repl *repl, struct repl_write *write, int rc)
  * (repli_write_replicate_counter()). */
 enum origin { ORIGIN_CLIENT, ORIGIN_COMMITTED, ORIGIN_INTERNAL, ORIGIN_COUNTER_LEADER };
 
+/* Checks that the write may start, charges it to the node's request memory and creates its op. */
+static int admit_write(struct repl *repl, struct repl_write *write, enum origin origin,
+                       bool is_replanned, int64_t deferred_us, struct repli_write_op **out)
+{
+    struct base_err *err = &write->outcome.err;
+    const size_t cost = write->spec.mutations.len + REPLI_WRITE_OP_COST;
+
+    BASE_TRY(repli_write_check_allowed(repl, origin == ORIGIN_CLIENT, err));
+    if (is_replanned && origin == ORIGIN_CLIENT)
+        BASE_TRY(repli_fences_recheck(repl, write->spec.mutations, &write->admission, err));
+    if (is_replanned && deferred_us && !repli_may_replay(repl, write, deferred_us))
+        return base_err_set(err, BASE_E_STALE, "the replayed mutations have become obsolete");
+
+    if (origin == ORIGIN_COUNTER_LEADER)
+        repli_admit_unconditionally(repl, cost); /* already admitted before the local write */
+    else if (!repli_admit(repl, cost))
+        return base_err_set(err, BASE_E_OVERLOADED, REPLI_WRITE_OVERLOADED);
+
+    *out = op_new(repl, write, cost);
+    if (!*out)
+        repli_release_admission(repl, cost);
+    return *out ? BASE_OK : BASE_E_NOMEM;
+}
+
 /* Admits, plans and sends a write. `deadline_ns` is the original deadline of a replanned write, or
  * 0 for a new write, which uses its own timeout. `deferred_us` and `sync` are as for
  * repli_write_deliver_or_hint(). */
 static void start_write(struct repl *repl, struct repl_write *write, enum origin origin,
                         uint64_t deadline_ns, int64_t deferred_us, struct repli_sync *sync)
 {
-    struct base_err *err = &write->outcome.err;
-    size_t cost = write->spec.mutations.len + REPLI_WRITE_OP_COST;
-    int rc = repli_write_check_allowed(repl, origin == ORIGIN_CLIENT, err);
     struct repli_write_op *op = NULL;
-    if (rc == BASE_OK && origin == ORIGIN_CLIENT && deadline_ns)
-        rc = repli_fences_recheck(repl, write->spec.mutations, &write->admission, err);
-    if (rc == BASE_OK && deadline_ns && deferred_us && !repli_may_replay(repl, write, deferred_us))
-        rc = base_err_set(err, BASE_E_STALE, "the replayed mutations have become obsolete");
-    if (rc == BASE_OK && origin == ORIGIN_COUNTER_LEADER)
-        repli_admit_unconditionally(repl, cost); /* already admitted before the local write */
-    else if (rc == BASE_OK && !repli_admit(repl, cost))
-        rc = base_err_set(err, BASE_E_OVERLOADED, REPLI_WRITE_OVERLOADED);
-    if (rc == BASE_OK) {
-        op = op_new(repl, write, cost);
-        if (!op)
-            repli_release_admission(repl, cost);
-        rc = op ? BASE_OK : BASE_E_NOMEM;
-    }
+
+    int rc = admit_write(repl, write, origin, deadline_ns > 0, deferred_us, &op);
     if (rc == BASE_OK) {
         op->deliver_or_hint = origin == ORIGIN_INTERNAL;
         op->is_counter_leader = origin == ORIGIN_COUNTER_LEADER;
@@ -680,13 +702,14 @@ static void start_write(struct repl *repl, struct repl_write *write, enum origin
             op->deadline_ns = deadline_ns;
         rc = repli_write_plan(repl, op, &write->outcome);
     }
+
     if (rc != BASE_OK) {
         if (op) {
             op->write = NULL;
             op_free(repl, op);
         }
         if (deadline_ns) { /* an earlier attempt may have been sent */
-            rc = base_err_wrap(err, BASE_E_TIMEOUT,
+            rc = base_err_wrap(&write->outcome.err, BASE_E_TIMEOUT,
                                "write: range ownership or the table changed while the write was in "
                                "flight, so it may have taken effect; retrying is safe");
             write->outcome.repeat_safe = true;
@@ -694,6 +717,7 @@ static void start_write(struct repl *repl, struct repl_write *write, enum origin
         repli_write_refuse(repl, write, rc);
         return;
     }
+
     op->type = op->mutation_count == 1 ? REPL_WRITE_SIMPLE
                : write->spec.logged    ? REPL_WRITE_BATCH
                                        : REPL_WRITE_UNLOGGED_BATCH;
@@ -702,6 +726,7 @@ static void start_write(struct repl *repl, struct repl_write *write, enum origin
         repl->stats.writes++;
         repl->stats.batches += op->log != REPLI_LOG_NONE;
     }
+
     op->pending = 1;
     arm_give_up_timer(repl);
     if (origin != ORIGIN_INTERNAL && !repli_gossip_allows_writes(repl))

@@ -389,41 +389,21 @@ static void hinted_call_done(struct repl *repl, struct repli_call *call, int rc,
     step_ended(repl, pass, rc);
 }
 
-/* Starts the next step of the pass, skipping obsolete hints and observing the throttle. */
-static void pass_step(struct repl *repl, struct repli_hint_pass *pass)
+/* Charges the collected step to the throttle, and sends its mutations: some to the host, the others
+ * to their current replicas. */
+static void send_step(struct repl *repl, struct repli_hint_pass *pass)
 {
-    int rc;
-    for (;;) {
-        if (repl->closing)
-            return; /* repli_hint_pass_close ends it */
-        if (repl->is_too_old || (!may_dispatch(repl, pass->host) && pass->host->count > 0)) {
-            pass_fail(repl, pass); /* paused, or the host went down; the rest is sent later */
-            return;
-        }
-        if (repli_now(repl) < repl->hints->throttle_until_ns) {
-            repli_timer_arm(repl, &pass->timer, repl->hints->throttle_until_ns);
-            return;
-        }
-        if (!collect_step(repl, pass, &rc)) {
-            pass_delete(repl, pass);
-            return;
-        }
-        if (rc != BASE_OK) {
-            pass_fail(repl, pass);
-            return;
-        }
-        if (pass->send.len + pass->rewrite.len > 0)
-            break;
-        record_step_progress(repl, pass); /* all of these hints are obsolete or repeated */
-    }
     uint64_t bytes = pass->send.len + pass->rewrite.len, rate = repl->config.hint_dispatch_bytes_s;
+
     /* The delay is at least 1 ns, so that the next step starts from the timer. Otherwise steps that
      * complete synchronously would recurse. */
     repl->hints->throttle_until_ns =
         repli_now(repl) + (rate > 0 ? bytes * UINT64_C(1000000000) / rate : 0) + 1;
+
     bool send = pass->send.len > 0, rewrite = pass->rewrite.len > 0;
     pass->step_rc = BASE_OK;
     pass->in_flight = (unsigned)send + (unsigned)rewrite;
+
     if (send) {
         int member = ring_member_find(repl->ring, pass->host->host_id);
         BASE_ASSERT(member >= 0);
@@ -435,6 +415,7 @@ static void pass_step(struct repl *repl, struct repli_hint_pass *pass)
                          REPL_VERB_HINTED, base_buf_view(&body), repl->config.write_timeout_ns);
         base_buf_fini(&body);
     }
+
     if (rewrite) {
         pass->write.spec.mutations = base_buf_view(&pass->rewrite);
         pass->write.spec.mutation_count = pass->rewrite_count;
@@ -442,6 +423,39 @@ static void pass_step(struct repl *repl, struct repli_hint_pass *pass)
         pass->write.done = written;
         repli_write_deliver_or_hint(repl, &pass->write, pass->rewrite_deferred_us, &pass->sync);
     }
+}
+
+/* Starts the next step of the pass, skipping obsolete hints and observing the throttle. */
+static void pass_step(struct repl *repl, struct repli_hint_pass *pass)
+{
+    for (;;) {
+        if (repl->closing)
+            return; /* repli_hint_pass_close ends it */
+        if (repl->is_too_old || (!may_dispatch(repl, pass->host) && pass->host->count > 0)) {
+            pass_fail(repl, pass); /* paused, or the host went down; the rest is sent later */
+            return;
+        }
+        if (repli_now(repl) < repl->hints->throttle_until_ns) {
+            repli_timer_arm(repl, &pass->timer, repl->hints->throttle_until_ns);
+            return;
+        }
+
+        int rc;
+        if (!collect_step(repl, pass, &rc)) {
+            pass_delete(repl, pass);
+            return;
+        }
+        if (rc != BASE_OK) {
+            pass_fail(repl, pass);
+            return;
+        }
+
+        if (pass->send.len + pass->rewrite.len > 0)
+            break;
+        record_step_progress(repl, pass); /* all of these hints are obsolete or repeated */
+    }
+
+    send_step(repl, pass);
 }
 
 static void pass_resume(struct repl *repl, struct repli_timer *timer)

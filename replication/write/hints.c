@@ -528,22 +528,29 @@ static int count_rows(struct repl_store_op *op, struct model_source *source, str
     return rows.rc;
 }
 
-/* Applies the result of a count to the hosts' totals and starts delivery. Retries a failed count of
- * all hosts later. Frees `c`. */
-static void count_end(struct repl_store_op *op)
+/* Replaces the totals of c->host by the result of its recount, and schedules delivery. */
+static void end_host_count(struct repl *repl, const struct count_op *c)
 {
-    struct count_op *c = BASE_CONTAINER(op, struct count_op, store_op);
-    struct repl *repl = op->repl;
     struct repli_hint_host *host = c->host;
-    int rc = c->store_op.rc;
-    if (rc == BASE_OK && host) {
+
+    if (c->store_op.rc == BASE_OK) {
         const struct host_total *host_total =
             c->host_count ? &c->hosts[0] : &(struct host_total){.expiry_s = INT64_MAX};
         repli_hint_subtract(repl, host, c->count_before, c->bytes_before);
         add_to_host_totals(repl, host, host_total->count, host_total->bytes, host_total->expiry_s);
         host->needs_count = false;
     }
-    for (size_t i = 0; rc == BASE_OK && !host && i < c->host_count; i++) {
+
+    host->counting = false;
+    repli_hint_dispatch_soon(repl, host, DISPATCH_DELAY_NS);
+}
+
+/* Applies the result of a count of all hosts and starts delivery. Retries a failed count later. */
+static void end_full_count(struct repl *repl, const struct count_op *c)
+{
+    int rc = c->store_op.rc;
+
+    for (size_t i = 0; rc == BASE_OK && i < c->host_count; i++) {
         struct repli_hint_host *found = get_or_create_host(repl, c->hosts[i].host_id);
         if (!found) {
             rc = BASE_E_NOMEM;
@@ -557,18 +564,26 @@ static void count_end(struct repl_store_op *op)
                                c->hosts[i].expiry_s);
         }
     }
-    if (host) {
-        host->counting = false;
-        repli_hint_dispatch_soon(repl, host, DISPATCH_DELAY_NS);
-    }
-    if (!host && rc == BASE_OK) {
+
+    if (rc == BASE_OK) {
         repl->hints->scanned = true;
         repli_hint_dispatch_all(repl);
-    } else if (!host && !repl->closing) {
+    } else if (!repl->closing) {
         base_logf(repl->ports.log, BASE_LOG_WARN, "hints: cannot count stored hints: %s",
                   c->store_op.err.text);
         repli_timer_arm_after(repl, &repl->hints->scan_timer, SCAN_RETRY_NS);
     }
+}
+
+/* Completes a count, and frees it. */
+static void count_end(struct repl_store_op *op)
+{
+    struct count_op *c = BASE_CONTAINER(op, struct count_op, store_op);
+
+    if (c->host)
+        end_host_count(op->repl, c);
+    else
+        end_full_count(op->repl, c);
     free(c->hosts);
     free(c);
 }

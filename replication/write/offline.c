@@ -64,9 +64,9 @@ static int replay_table(const struct repl_offline *cluster, size_t node, struct 
 
 int repl_offline_replay_deferred(const struct repl_offline *cluster, struct base_err *err)
 {
-    int rc = BASE_OK;
-    for (size_t node = 0; rc == BASE_OK && node < cluster->node_count; node++)
-        if ((rc = replay_table(cluster, node, repl_batches_table_id, err)) == BASE_OK)
-            rc = replay_table(cluster, node, repl_hints_table_id, err);
-    return rc;
+    for (size_t node = 0; node < cluster->node_count; node++) {
+        BASE_TRY(replay_table(cluster, node, repl_batches_table_id, err));
+        BASE_TRY(replay_table(cluster, node, repl_hints_table_id, err));
+    }
+    return BASE_OK;
 }

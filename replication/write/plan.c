@@ -391,14 +391,15 @@ int repli_write_plan(struct repl *repl, struct repli_write_op *op, struct repl_o
         unit->placement = NULL;
         unit->range = NULL;
     }
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
+
     struct repli_write_unit *first = op->units;
     op->is_local = op->unit_count == 1 && first->slot_count == 1 && first->slots[0].self;
     op->log = choose_batchlog_location(op);
     op->unmet = op->unit_count;
-    rc = check_batch_size(&p);
-    for (struct repli_write_unit *unit = first; rc == BASE_OK && unit; unit = unit->next)
-        rc = build_unit_message(&p, unit);
-    return rc;
+
+    BASE_TRY(check_batch_size(&p));
+    for (struct repli_write_unit *unit = first; unit; unit = unit->next)
+        BASE_TRY(build_unit_message(&p, unit));
+    return BASE_OK;
 }
