@@ -150,8 +150,7 @@ static int parse_body(struct request *r, struct base_slice body, struct base_err
                               "unknown field \"%.*s\"; expected query, values, consistency, "
                               "keyspace, page_size, paging_state or trace",
                               BASE_SLICE_ARG(key));
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(rc);
     }
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "the request body must be a JSON object");
@@ -273,8 +272,7 @@ static int put_result(struct request *r, const struct cql_result *result, struct
         base_json_str(&w, "trace_id", id);
     }
     base_json_close_object(&w);
-    const int rc = base_json_finish(&w);
-    return base_err_explain(err, rc, "cannot encode the response");
+    return base_err_explain(err, base_json_finish(&w), "cannot encode the response");
 }
 
 /* Runs the statement. An untraced request that presented the token or the cluster secret runs as an

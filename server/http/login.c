@@ -42,8 +42,8 @@ struct serveri_logins {
 };
 
 /* A POST login request whose password is being checked. */
-struct login {
-    struct auth_login login;
+struct pending_login {
+    struct auth_login attempt;
     struct serveri_logins *logins;
     struct net_http_request *request;
 };
@@ -270,25 +270,25 @@ void serveri_handle_logout(struct serveri_call *call)
 
 static void login_done(struct auth_login *login_result)
 {
-    struct login *l = BASE_CONTAINER(login_result, struct login, login);
+    struct pending_login *pending = BASE_CONTAINER(login_result, struct pending_login, attempt);
     const struct serveri_sender sender = {.principal = login_result->principal};
     const struct session *session =
-        login_result->rc == BASE_OK ? add_session(l->logins, login_result->principal) : NULL;
-    BASE_ASSERT(l->logins->in_flight > 0);
-    l->logins->in_flight--;
+        login_result->rc == BASE_OK ? add_session(pending->logins, login_result->principal) : NULL;
+    BASE_ASSERT(pending->logins->in_flight > 0);
+    pending->logins->in_flight--;
     if (session) {
-        net_http_set_connection_kind(l->request, NET_HTTP_AUTHENTICATED);
-        respond_with_session(l->logins, l->request, &sender, session->token);
+        net_http_set_connection_kind(pending->request, NET_HTTP_AUTHENTICATED);
+        respond_with_session(pending->logins, pending->request, &sender, session->token);
     } else {
         if (login_result->rc == BASE_OK)
             base_err_set(&login_result->err, BASE_E_OVERLOADED,
                          "cannot log in: other roles hold all %d sessions of this node; try again "
                          "later, or use another node or the node's token",
                          SESSIONS_MAX);
-        net_http_respond_error(l->request, &login_result->err);
+        net_http_respond_error(pending->request, &login_result->err);
     }
     auth_principal_release(login_result->principal);
-    free(l);
+    free(pending);
 }
 
 /* Copies the string member `key` of the JSON body to the zeroed buffer `out`. The string must be
@@ -322,8 +322,8 @@ void serveri_handle_login(struct serveri_call *call)
     struct net_http_request *request = call->request;
     struct base_err err = {0};
     struct base_buf body;
-    struct login *l = calloc(1, sizeof *l);
-    int rc = l ? BASE_OK : base_err_no_memory(&err, "login");
+    struct pending_login *pending = calloc(1, sizeof *pending);
+    int rc = pending ? BASE_OK : base_err_no_memory(&err, "login");
     net_http_take_body(request, &body);
     if (rc == BASE_OK && logins->stopping)
         rc = base_err_set(&err, BASE_E_CLOSED, "the node is stopping");
@@ -333,30 +333,30 @@ void serveri_handle_login(struct serveri_call *call)
             "this node does not use password login (authenticator: AllowAllAuthenticator); use the "
             "token in the data directory's \"token\" file instead");
     if (rc == BASE_OK)
-        rc = copy_string_member(base_buf_view(&body), "user", l->login.user, sizeof l->login.user,
-                                &err);
+        rc = copy_string_member(base_buf_view(&body), "user", pending->attempt.user,
+                                sizeof pending->attempt.user, &err);
     if (rc == BASE_OK)
-        rc = copy_string_member(base_buf_view(&body), "password", l->login.password,
-                                sizeof l->login.password, &err);
+        rc = copy_string_member(base_buf_view(&body), "password", pending->attempt.password,
+                                sizeof pending->attempt.password, &err);
     if (body.len)
         explicit_bzero(body.data, body.len);
     base_buf_fini(&body);
     if (rc != BASE_OK) {
-        report_failure(logins, request, AUTH_LOGIN_DASHBOARD, l ? l->login.user : "",
+        report_failure(logins, request, AUTH_LOGIN_DASHBOARD, pending ? pending->attempt.user : "",
                        base_err_describe(rc));
-        if (l)
-            explicit_bzero(l, sizeof *l);
-        free(l);
+        if (pending)
+            explicit_bzero(pending, sizeof *pending);
+        free(pending);
         net_http_respond_error(request, &err);
         return;
     }
-    l->logins = logins;
-    l->request = request;
-    l->login.method = AUTH_LOGIN_DASHBOARD;
-    net_http_get_client_address(request, l->login.address);
-    l->login.done = login_done;
+    pending->logins = logins;
+    pending->request = request;
+    pending->attempt.method = AUTH_LOGIN_DASHBOARD;
+    net_http_get_client_address(request, pending->attempt.address);
+    pending->attempt.done = login_done;
     logins->in_flight++;
-    auth_login_start(logins->cluster->node, &l->login);
+    auth_login_start(logins->cluster->node, &pending->attempt);
 }
 
 /* Startup and shutdown. */

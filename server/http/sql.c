@@ -248,20 +248,20 @@ static void sql_job_fini(struct sql_job *s)
  * line means that the child ran out of memory and could not report it. */
 static int put_results(struct base_slice lines, struct base_buf *json, struct base_err *err)
 {
-    int rc = base_buf_put_str(json, "{\"results\": [");
     const uint8_t *end = lines.data + lines.len;
-    for (const uint8_t *at = lines.data, *line_end; at < end && rc == BASE_OK; at = line_end + 1) {
+    if (lines.len && end[-1] != '\n')
+        return base_err_set(err, BASE_E_NOMEM, "the statements ran out of memory");
+
+    base_buf_add_slice(json, BASE_SLICE_LIT("{\"results\": ["));
+    for (const uint8_t *at = lines.data, *line_end; at < end; at = line_end + 1) {
         line_end = memchr(at, '\n', (size_t)(end - at));
-        if (!line_end)
-            return base_err_set(err, BASE_E_NOMEM, "the statements ran out of memory");
         if (at > lines.data)
-            rc = base_buf_put_u8(json, ',');
-        if (rc == BASE_OK)
-            rc = base_buf_put(json, at, (size_t)(line_end - at));
+            base_buf_add_u8(json, ',');
+        base_buf_add(json, at, (size_t)(line_end - at));
     }
-    if (rc == BASE_OK)
-        rc = base_buf_put_str(json, "]}");
-    return base_err_explain(err, rc, "cannot encode the response");
+    base_buf_add_slice(json, BASE_SLICE_LIT("]}"));
+
+    return base_err_explain(err, base_buf_end(json), "cannot encode the response");
 }
 
 int serveri_http_sql(struct serveri_call *call)

@@ -150,8 +150,7 @@ static int prepare_calls(struct relay *relay, struct base_err *err)
         }
         const int rc = authorize_verb(r->client->principal, request.verb, table, err);
         serveri_audit_change_logs(r, table, request.verb == REPL_LOG_TRIM, rc, err);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(rc);
         response_size += request.flags & REPL_LOG_READ_LARGE
                              ? r->client->node->settings.transaction_size_max
                              : request.size_max;

@@ -76,10 +76,7 @@ struct net_stream *serveri_conn_accept(void *ctx, const struct net_stream_peer *
     serveri_conn_update_message_limit(conn);
     cql_wire_out_init(&conn->out, false, OUT_LEN_MAX);
     base_buf_init(&conn->unread, frame_max + SERVERI_UNREAD_SLACK);
-    conn->next = native->conns;
-    if (conn->next)
-        conn->next->prev = conn;
-    native->conns = conn;
+    LIST_INSERT_HEAD(&native->conns, conn, link);
     native->conn_count++;
     conn->address->connections++;
     native->stats.connections_total++;
@@ -94,7 +91,7 @@ void serveri_conn_release(struct serveri_native_conn *conn)
     BASE_ASSERT(conn->refs > 0);
     if (--conn->refs > 0)
         return;
-    BASE_ASSERT(conn->is_closed && !conn->requests && !conn->login);
+    BASE_ASSERT(conn->is_closed && LIST_EMPTY(&conn->requests) && !conn->login);
     BASE_ASSERT(conn->use.admitted == 0);
     serveri_limits_release_address(&native->limits, conn->address);
     auth_principal_release(conn->client.principal);
@@ -134,10 +131,8 @@ void serveri_conn_close(struct serveri_native_conn *conn)
     if (conn->is_dirty)
         TAILQ_REMOVE(&native->dirty, conn, dirty_link);
     conn->is_dirty = false;
-    if (conn->next)
-        conn->next->prev = conn->prev;
-    *(conn->prev ? &conn->prev->next : &native->conns) = conn->next;
-    conn->prev = conn->next = NULL;
+
+    LIST_REMOVE(conn, link);
     native->conn_count--;
     conn->address->connections--;
     native->closed_conn_count++;
@@ -198,7 +193,7 @@ static void return_out_buffer(struct serveri_native_conn *conn)
         native->spare_out[native->spare_out_count++] = *buf;
         base_buf_init(buf, OUT_LEN_MAX);
     }
-    if (!conn->requests || buf->cap > POOLED_BUFFER_MAX)
+    if (LIST_EMPTY(&conn->requests) || buf->cap > POOLED_BUFFER_MAX)
         cql_wire_out_release(&conn->out);
 }
 
@@ -345,7 +340,7 @@ void serveri_conn_flush(struct serveri_native_conn *conn)
         return;
     bool ok = cql_wire_flush(&conn->out) == BASE_OK && write_some(conn);
     size_t left = buf->len - conn->sent;
-    if (!ok || (left == 0 && conn->closing && !conn->requests && !conn->login)) {
+    if (!ok || (left == 0 && conn->closing && LIST_EMPTY(&conn->requests) && !conn->login)) {
         serveri_conn_close(conn);
         return;
     }

@@ -48,7 +48,8 @@ void serveri_events_clear(struct serveri_native *native)
 
 static bool has_registered_conn(const struct serveri_native *native)
 {
-    for (const struct serveri_native_conn *c = native->conns; c; c = c->next)
+    for (const struct serveri_native_conn *c = LIST_FIRST(&native->conns); c;
+         c = LIST_NEXT(c, link))
         if (c->registered)
             return true;
     return false;
@@ -60,7 +61,8 @@ static void broadcast_event(struct serveri_native *native, const struct cql_even
     struct base_buf body;
     base_buf_init(&body, 1 << 20);
     int rc = cql_put_event(&body, event);
-    for (struct serveri_native_conn *c = native->conns; c && rc == BASE_OK; c = c->next)
+    for (struct serveri_native_conn *c = LIST_FIRST(&native->conns); c && rc == BASE_OK;
+         c = LIST_NEXT(c, link))
         if (c->registered & (1u << event->kind))
             serveri_conn_push_event(c, base_buf_view(&body));
     base_buf_fini(&body);

@@ -160,9 +160,9 @@ static bool has_timed_out(const struct serveri_native_conn *c, uint64_t now, uin
         return true;
     if (is_stalled(c, SERVERI_POOL_REQUESTS, now) || is_stalled(c, SERVERI_POOL_RESPONSES, now))
         return true;
-    if (c->closing && !c->requests && now - last > STARTUP_NS)
+    if (c->closing && LIST_EMPTY(&c->requests) && now - last > STARTUP_NS)
         return true;
-    return idle_ns && !c->requests && !waits && !c->write_deadline_ns && now - last > idle_ns;
+    return idle_ns && !c->request_count && !waits && !c->write_deadline_ns && now - last > idle_ns;
 }
 
 static void close_timed_out_conns(struct net_timer *timer)
@@ -170,15 +170,14 @@ static void close_timed_out_conns(struct net_timer *timer)
     struct serveri_native *native = BASE_CONTAINER(timer, struct serveri_native, sweep);
     uint64_t now = net_loop_now(native->loop).ns,
              idle_ns = native->node->settings.native_idle_timeout_ns;
-    struct serveri_native_conn *next;
-    for (struct serveri_native_conn *c = native->conns; c; c = next) {
-        next = c->next;
+    for (struct serveri_native_conn *c = LIST_FIRST(&native->conns), *next; c; c = next) {
+        next = LIST_NEXT(c, link);
         if (!has_timed_out(c, now, idle_ns))
             continue;
         native->stats.connections_timed_out++;
         serveri_conn_close(c);
     }
-    if (native->conns)
+    if (!LIST_EMPTY(&native->conns))
         net_loop_arm(native->loop, timer,
                      native->limits.waiting_addresses ? CONTENDED_SWEEP_NS : SWEEP_NS);
 }
@@ -221,7 +220,7 @@ static void free_native(struct serveri_native *native)
 
 void serveri_native_free_if_done(struct serveri_native *native)
 {
-    if (native->closed && !native->conns && native->closed_conn_count == 0)
+    if (native->closed && LIST_EMPTY(&native->conns) && native->closed_conn_count == 0)
         free_native(native);
 }
 
@@ -281,7 +280,7 @@ static void stop_listener(struct serveri_native *native)
         return;
     nodei_native_announce(native->node, native->node->cluster->repl, 0);
     net_stream_server_stop(native->server);
-    for (struct serveri_native_conn *c = native->conns; c; c = c->next)
+    for (struct serveri_native_conn *c = LIST_FIRST(&native->conns); c; c = LIST_NEXT(c, link))
         serveri_conn_close_after_flush(c);
 }
 
@@ -294,10 +293,10 @@ static void close_listener(struct serveri_native *native)
     stop_listener(native);
     native->closed = true;
     native->closed_conn_count++; /* keeps the last connection from freeing `native` */
-    while (native->conns) { /* Write as much of this iteration's responses as the sockets accept. */
-        struct serveri_native_conn *c = native->conns;
+    /* Write as much of this iteration's responses as the sockets accept. */
+    for (struct serveri_native_conn *c; (c = LIST_FIRST(&native->conns));) {
         serveri_conn_flush(c);
-        if (native->conns == c)
+        if (LIST_FIRST(&native->conns) == c)
             serveri_conn_close(c);
     }
     nodei_certificates_watch(native->node->cluster, NODEI_LISTENER_CLIENT, NULL);
@@ -364,7 +363,8 @@ static void report_clients(struct nodei_cluster *cluster,
                            void *ctx)
 {
     const struct serveri_native *native = serveri_native_get_state(cluster);
-    for (const struct serveri_native_conn *c = native->conns; c; c = c->next) {
+    for (const struct serveri_native_conn *c = LIST_FIRST(&native->conns); c;
+         c = LIST_NEXT(c, link)) {
         struct nodei_native_client client = {
             .port = c->port,
             .protocol_version = c->version,
@@ -450,7 +450,8 @@ static bool is_congested(struct nodei_cluster *cluster)
     if (!native || native->limits.use.held[SERVERI_POOL_RESPONSES] <= max)
         return false;
 
-    for (const struct serveri_native_conn *c = native->conns; c; c = c->next)
+    for (const struct serveri_native_conn *c = LIST_FIRST(&native->conns); c;
+         c = LIST_NEXT(c, link))
         unwritten_bytes += c->output_charged_bytes;
     return unwritten_bytes > max;
 }

@@ -119,7 +119,7 @@ struct serveri_native_conn;
 #define SERVERI_REQUEST_OVERHEAD 4096 /* bytes charged in addition to the body */
 struct serveri_native_request {
     /* the connection's list; `next` also links the free list */
-    struct serveri_native_request *prev, *next;
+    LIST_ENTRY(serveri_native_request) link; /* in `requests` or `spare_requests` */
     struct serveri_native_conn *conn;
     int16_t stream; /* the protocol's stream id, echoed in the response */
     uint8_t opcode;
@@ -256,7 +256,7 @@ enum serveri_native_stage {
 struct serveri_native_conn {
     struct net_stream stream;
     struct serveri_native *native;
-    struct serveri_native_conn *prev, *next;
+    LIST_ENTRY(serveri_native_conn) link;
     TAILQ_ENTRY(serveri_native_conn) dirty_link;
     /* One reference is held while the socket is open, one per request, one for a login or a wait
      * for the role, and one while an I/O event is handled. */
@@ -304,7 +304,7 @@ struct serveri_native_conn {
     /* For the incoming message and for the pending output: the time from which the client counts as
      * stalled. Each byte that is transferred postpones it (serveri_conn_record_transfer()). */
     uint64_t stalls_ns[SERVERI_POOLS];
-    struct serveri_native_request *requests;
+    LIST_HEAD(, serveri_native_request) requests;
     uint32_t request_count;         /* requests in progress */
     uint32_t typical_response_size; /* moving average of the response size in bytes */
     uint64_t requests_total;
@@ -451,7 +451,7 @@ struct serveri_native {
     struct net_loop *loop;
     struct net_stream_server *server;
     struct auth_audit *audit;
-    struct serveri_native_conn *conns;
+    LIST_HEAD(, serveri_native_conn) conns;
     size_t conn_count;
     size_t closed_conn_count; /* closed connections that are still referenced */
     bool closed;
@@ -466,7 +466,7 @@ struct serveri_native {
     struct base_buf spare_assembly, spare_plain; /* decoder buffers, lent like `receive` */
     struct base_buf spare_out[64];               /* pool of output buffers */
     size_t spare_out_count;
-    struct serveri_native_request *spare_requests; /* free list */
+    LIST_HEAD(, serveri_native_request) spare_requests; /* free list */
     size_t spare_request_count;
     struct serveri_native_limits limits;
     struct serveri_prepared_cache prepared;

@@ -37,8 +37,7 @@ void serveri_prepared_cache_init(struct serveri_prepared_cache *cache, size_t si
 
 static void release_plan(struct serveri_prepared *p)
 {
-    if (p->schema)
-        model_schema_release(p->schema);
+    model_schema_release(p->schema);
     p->schema = NULL;
     p->prepared = NULL;
     base_arena_fini(&p->arena);

@@ -39,9 +39,9 @@ enum { TEXT_MEMORY_FACTOR = 48, VALUES_MEMORY_FACTOR = 4 };
 
 static struct serveri_native_request *alloc_request(struct serveri_native *native)
 {
-    struct serveri_native_request *r = native->spare_requests;
+    struct serveri_native_request *r = LIST_FIRST(&native->spare_requests);
     if (r) {
-        native->spare_requests = r->next;
+        LIST_REMOVE(r, link);
         native->spare_request_count--;
         return r;
     }
@@ -66,9 +66,8 @@ static void free_request(struct serveri_native_request *r)
 
 void serveri_request_pool_free(struct serveri_native *native)
 {
-    while (native->spare_requests) {
-        struct serveri_native_request *r = native->spare_requests;
-        native->spare_requests = r->next;
+    for (struct serveri_native_request *r; (r = LIST_FIRST(&native->spare_requests));) {
+        LIST_REMOVE(r, link);
         free_request(r);
     }
     native->spare_request_count = 0;
@@ -95,8 +94,7 @@ static void unbind(struct serveri_native_request *r)
     serveri_prepared_release(r->entry);
     for (size_t i = 0; r->batch_entries && i < r->batch.statement_count; i++)
         serveri_prepared_release(r->batch_entries[i]);
-    if (r->schema)
-        model_schema_release(r->schema);
+    model_schema_release(r->schema);
     r->entry = NULL;
     r->batch_entries = NULL;
     r->batch_items = NULL;
@@ -149,9 +147,7 @@ void serveri_request_end(struct serveri_native_request *r)
     conn->typical_response_size -= conn->typical_response_size / 4;
     conn->typical_response_size += (uint32_t)(r->exec.result.rows.len / 4);
     unbind(r);
-    if (r->next)
-        r->next->prev = r->prev;
-    *(r->prev ? &r->prev->next : &conn->requests) = r->next;
+    LIST_REMOVE(r, link);
     BASE_ASSERT(conn->request_count > 0);
     conn->request_count--;
     serveri_limits_charge(conn, SERVERI_POOL_REQUESTS, &r->charged_bytes, 0);
@@ -165,13 +161,12 @@ void serveri_request_end(struct serveri_native_request *r)
     else
         base_arena_reset(&r->arena);
     if (native->spare_request_count < POOL_MAX) {
-        r->next = native->spare_requests;
-        native->spare_requests = r;
+        LIST_INSERT_HEAD(&native->spare_requests, r, link);
         native->spare_request_count++;
     } else {
         free_request(r);
     }
-    if (conn->closing && !conn->requests)
+    if (conn->closing && LIST_EMPTY(&conn->requests))
         serveri_conn_schedule_flush(conn);
     serveri_conn_release(conn);
 }
@@ -644,11 +639,7 @@ struct serveri_native_request *serveri_request_begin(struct serveri_native_conn 
                           m->body.len * memory_factor + SERVERI_REQUEST_OVERHEAD);
     serveri_limits_count_admitted(conn, 1);
     native->stats.requests++;
-    r->prev = NULL;
-    r->next = conn->requests;
-    if (r->next)
-        r->next->prev = r;
-    conn->requests = r;
+    LIST_INSERT_HEAD(&conn->requests, r, link);
     conn->request_count++;
     return r;
 }
@@ -819,9 +810,8 @@ void serveri_request_handle(struct serveri_native_conn *conn, struct cql_message
 
 void serveri_requests_abandon(struct serveri_native_conn *conn)
 {
-    struct serveri_native_request *next;
-    for (struct serveri_native_request *r = conn->requests; r; r = next) {
-        next = r->next;
+    for (struct serveri_native_request *r = LIST_FIRST(&conn->requests), *next; r; r = next) {
+        next = LIST_NEXT(r, link);
         if (r->started && cql_exec_cancel(&r->exec))
             serveri_request_end(r);
     }

@@ -125,8 +125,8 @@ static int handle_startup(struct serveri_native_conn *conn, const struct cql_mes
 
 /* AUTH_RESPONSE. */
 
-struct login {
-    struct auth_login login;
+struct pending_login {
+    struct auth_login attempt;
     struct serveri_native_conn *conn;
     int16_t stream;
 };
@@ -145,8 +145,8 @@ static void end_connection(void *ctx)
 
 static void login_done(struct auth_login *ended)
 {
-    struct login *l = BASE_CONTAINER(ended, struct login, login);
-    struct serveri_native_conn *conn = l->conn;
+    struct pending_login *pending = BASE_CONTAINER(ended, struct pending_login, attempt);
+    struct serveri_native_conn *conn = pending->conn;
     BASE_ASSERT(conn->login == ended);
     conn->login = NULL;
     conn->client.principal = ended->principal;
@@ -156,21 +156,22 @@ static void login_done(struct auth_login *ended)
         ended->principal->ctx = conn;
         conn->stage = SERVERI_NATIVE_READY;
         serveri_conn_update_message_limit(conn);
-        serveri_conn_respond(conn, CQL_OPCODE_AUTH_SUCCESS, l->stream,
+        serveri_conn_respond(conn, CQL_OPCODE_AUTH_SUCCESS, pending->stream,
                              base_slice(no_token, sizeof no_token));
     } else if (!conn->is_closed) {
         bool overloaded = ended->rc == BASE_E_OVERLOADED || ended->rc == BASE_E_NOMEM;
-        serveri_conn_respond_errorf(conn, l->stream,
+        serveri_conn_respond_errorf(conn, pending->stream,
                                     overloaded ? CQL_ERROR_OVERLOADED : CQL_ERROR_CREDENTIALS, "%s",
                                     ended->err.text);
         serveri_conn_close_after_flush(conn);
     }
-    free(l);
+
+    free(pending);
     serveri_conn_release(conn);
 }
 
 /* Parses a SASL PLAIN token, which is [authorization id] NUL user NUL password. On failure, returns
- * false and sets *fault to the reason. */
+ * false and sets *reason. */
 static bool parse_credentials(struct base_slice token, struct auth_login *login,
                               const char **reason)
 {
@@ -209,33 +210,35 @@ static void handle_auth_response(struct serveri_native_conn *conn, const struct 
             "Unexpected message AUTH_RESPONSE, no authentication response is expected");
         return;
     }
-    struct login *l = calloc(1, sizeof *l);
-    if (!l) {
+
+    struct pending_login *pending = calloc(1, sizeof *pending);
+    if (!pending) {
         serveri_conn_respond_errorf(conn, m->stream, CQL_ERROR_OVERLOADED, "out of memory");
         return;
     }
-    bool parsed =
-        cql_wire_get_bytes(&r, &token, &is_null) && parse_credentials(token, &l->login, &reason);
+
+    bool parsed = cql_wire_get_bytes(&r, &token, &is_null) &&
+                  parse_credentials(token, &pending->attempt, &reason);
     if (m->body.len)
         explicit_bzero((void *)(uintptr_t)m->body.data,
                        m->body.len); /* our own buffer, which is not read again */
     if (!parsed) {
         auth_login_report_failure(conn->native->node, AUTH_LOGIN_NATIVE, conn->client.address,
-                                  l->login.user, reason);
+                                  pending->attempt.user, reason);
         serveri_conn_respond_errorf(conn, m->stream, CQL_ERROR_CREDENTIALS, "%s", reason);
         serveri_conn_close_after_flush(conn);
-        explicit_bzero(l, sizeof *l);
-        free(l);
+        explicit_bzero(pending, sizeof *pending);
+        free(pending);
         return;
     }
-    l->conn = conn;
-    l->stream = m->stream;
-    l->login.method = AUTH_LOGIN_NATIVE;
-    memcpy(l->login.address, conn->client.address, sizeof l->login.address);
-    l->login.done = login_done;
-    conn->login = &l->login;
+    pending->conn = conn;
+    pending->stream = m->stream;
+    pending->attempt.method = AUTH_LOGIN_NATIVE;
+    memcpy(pending->attempt.address, conn->client.address, sizeof pending->attempt.address);
+    pending->attempt.done = login_done;
+    conn->login = &pending->attempt;
     conn->refs++;
-    auth_login_start(conn->native->node, &l->login);
+    auth_login_start(conn->native->node, &pending->attempt);
 }
 
 /* REGISTER. */

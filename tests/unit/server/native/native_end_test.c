@@ -121,9 +121,10 @@ static void answer_and_close(void *ctx, struct repl *repl)
     struct nodei_cluster *cluster = daemons[0].node->cluster;
     (void)ctx;
     (void)repl;
-    ck_assert(serveri_native_get_state(cluster) && serveri_native_get_state(cluster)->conns);
+    ck_assert(serveri_native_get_state(cluster) &&
+              LIST_FIRST(&serveri_native_get_state(cluster)->conns));
     cluster->serves_clients = false;
-    serveri_conn_respond(serveri_native_get_state(cluster)->conns, CQL_OPCODE_READY, 7,
+    serveri_conn_respond(LIST_FIRST(&serveri_native_get_state(cluster)->conns), CQL_OPCODE_READY, 7,
                          (struct base_slice){0});
     serveri_native_service.close(cluster);
 }

@@ -363,9 +363,9 @@ static void push_events(void *ctx, struct repl *repl)
     struct serveri_native *native = serveri_native_get_state(daemons[0].node->cluster);
     static const uint8_t event[1000];
     (void)repl;
-    for (int i = 0; i < 64 && native->conns; i++)
-        serveri_conn_push_event(native->conns, base_slice(event, sizeof event));
-    *(bool *)ctx = !native->conns || native->conns->closing;
+    for (int i = 0; i < 64 && LIST_FIRST(&native->conns); i++)
+        serveri_conn_push_event(LIST_FIRST(&native->conns), base_slice(event, sizeof event));
+    *(bool *)ctx = !LIST_FIRST(&native->conns) || LIST_FIRST(&native->conns)->closing;
 }
 
 /* A client that never reads its events is disconnected, so they do not accumulate without bound. */
@@ -454,7 +454,8 @@ static enum cql_progress count_transaction(struct cql_ports *ports, struct cql_t
 static void watch_transactions(void *ctx, struct repl *repl)
 {
     static struct cql_port_ops ops;
-    struct serveri_native_conn *conn = serveri_native_get_state(daemons[0].node->cluster)->conns;
+    struct serveri_native_conn *conn =
+        LIST_FIRST(&serveri_native_get_state(daemons[0].node->cluster)->conns);
     (void)ctx;
     (void)repl;
     loop_thread = pthread_self();
