@@ -8,7 +8,8 @@
 #include "node/client.h"
 #include "node/session/log_relay.h"
 
-#define PERMISSIONS_VALIDITY_S 2u /* Apache Cassandra's default; ordinary roles cannot read it */
+/* This is Apache Cassandra's default, because ordinary roles cannot read the option. */
+enum { PERMISSIONS_VALIDITY_MS = 2000, INTERRUPT_POLL_US = 10000 };
 
 /* Runs the text of `s` and resets it. Sets *found if there is a row whose second column is not the
  * boolean false. That column is `super` in LIST ROLES, and a name in LIST PERMISSIONS. */
@@ -45,7 +46,8 @@ static int ask_server(struct cassi_client *f, const struct node_session *session
     cassi_put_name(s, role);
     struct base_err failure = {0};
     const int rc = find_row(f, session, s, is_clear, &failure);
-    /* These errors come from a server that has no authorizer or no authenticator. */
+    /* Apache Cassandra has no error codes that tell that it lacks an authorizer or an
+     * authenticator. */
     if (strstr(failure.text, "by AllowAllAuthorizer") || strstr(failure.text, "not anonymous"))
         f->never_sends_masks = true;
     if (*is_clear || f->never_sends_masks)
@@ -90,8 +92,12 @@ int cassi_check_unmasked(struct cassi_client *f, const struct node_session *sess
     if (has_page)
         return BASE_OK;
     /* The grant may be new, and the nodes go on masking until their caches have expired. */
-    for (unsigned left_s = PERMISSIONS_VALIDITY_S; left_s;)
-        left_s = sleep(left_s);
+    const uint64_t end_ms = cassi_now_ms(f) + PERMISSIONS_VALIDITY_MS;
+    while (cassi_now_ms(f) <= end_ms) {
+        if (session && nodei_interrupted(session))
+            return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
+        usleep(INTERRUPT_POLL_US);
+    }
     f->unmasked[at] = key;
     return BASE_OK;
 }

@@ -62,6 +62,15 @@ static int write_mutations(void *ctx, struct base_slice mutations)
 
     /* The first part of a large row has made the condition false. */
     base_buf_reset(&w->condition);
+
+    /* A violated constraint has no error code of its own, and a server may hide its constraints. */
+    if (rc == BASE_E_INVALID &&
+        (w->copy->target->has_checks || node_is_foreign(node_session_node(w->to))))
+        return base_err_set(write->err, rc,
+                            "%s; if a constraint of the target refuses the row, remove it with "
+                            "ALTER TABLE ... ALTER column DROP CHECK, repeat the copy, and add it "
+                            "again",
+                            base_err_text(write->err));
     return rc;
 }
 

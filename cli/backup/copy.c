@@ -212,14 +212,6 @@ static void print_follow_result(const struct backup_copy_job *job,
 
 /* The command. */
 
-/* The native protocol has no error code for a violated constraint, so the message identifies it. */
-static bool is_constraint_violation(int rc, const struct base_err *err)
-{
-    return rc == BASE_E_INVALID && (strstr(base_err_text(err), ": Constraint ") ||
-                                    strstr(base_err_text(err), "CHECK constraint failed") ||
-                                    strstr(base_err_text(err), "' has a constraint"));
-}
-
 /* Opens both sides and copies. A dry run does not create the target. */
 static int run(struct backup_copy_job *job, struct base_err *err)
 {
@@ -245,12 +237,7 @@ static int run(struct backup_copy_job *job, struct base_err *err)
         fprintf(stderr, "CQL cannot make the target sync. Before you remove the source, run "
                         "`ringlet flush` or `nodetool flush` on the target's nodes.\n");
 
-    if (is_constraint_violation(rc, err))
-        fprintf(stderr,
-                "A constraint of the target refuses a row. Remove it there with ALTER TABLE "
-                "... ALTER column DROP CHECK, repeat the command, and then add the "
-                "constraint again.\n");
-    else if (rc == BASE_E_INTERRUPTED)
+    if (rc == BASE_E_INTERRUPTED)
         fprintf(stderr, "Run the same command again to resume the copy.\n");
     node_session_free(job->from.session);
     node_session_free(job->to.session);

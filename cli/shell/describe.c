@@ -121,8 +121,7 @@ void cli_shell_describe(struct cli_shell *shell, struct base_slice statement)
         cli_shell_report_request_failure(shell, rc, &err);
     else if (reply.is_error)
         cli_shell_fail(shell, "%.*s%s", BASE_SLICE_ARG(reply.error.message),
-                       shell->tty && memmem(reply.error.message.data, reply.error.message.len,
-                                            "not found", strlen("not found"))
+                       shell->tty && reply.error.code == CQL_ERROR_INVALID
                            ? "\nHint: DESCRIBE KEYSPACES or DESCRIBE SCHEMA shows what exists."
                            : "");
     else if (reply.result.kind == CQL_RESULT_ROWS && reply.result.columns) {

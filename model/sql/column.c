@@ -92,9 +92,10 @@ static int convert_json(const struct model_type *type, struct base_slice text, s
 {
     const int rc =
         modeli_value_from_json(type, text, MODEL_JSON_OF_SQL, model_sql_check_value, out, err);
-    if (rc == BASE_OK || !strstr(base_err_text(err), "invalid JSON"))
+    if (rc != BASE_E_SYNTAX)
         return rc;
-    return base_err_set(err, rc, "%s; build the value with json_array(…) or json_object(…)",
+    return base_err_set(err, BASE_E_INVALID,
+                        "%s; build the value with json_array(…) or json_object(…)",
                         base_err_text(err));
 }
 

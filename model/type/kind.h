@@ -278,7 +278,7 @@ int modeli_report_conversion_error(const struct model_type *type, const struct m
                                    struct base_err *err);
 
 /* Works like model_value_from_json(), but first passes the text of each scalar to `check`, unless
- * that is NULL, and fails with its error. */
+ * that is NULL, and fails with its error. Returns SYNTAX instead of INVALID for malformed JSON. */
 typedef int modeli_value_check(const struct model_type *type, const struct model_sql_value *in,
                                struct base_err *err);
 BASE_MUST int modeli_value_from_json(const struct model_type *type, struct base_slice json,

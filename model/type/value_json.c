@@ -333,7 +333,8 @@ static int read_document(struct from_json *f, const struct model_type *type, str
 int model_value_from_json(const struct model_type *type, struct base_slice json,
                           enum model_json_rules rules, struct base_buf *out, struct base_err *err)
 {
-    return modeli_value_from_json(type, json, rules, NULL, out, err);
+    const int rc = modeli_value_from_json(type, json, rules, NULL, out, err);
+    return rc == BASE_E_SYNTAX ? base_err_set(err, BASE_E_INVALID, "%s", base_err_text(err)) : rc;
 }
 
 int modeli_value_from_json(const struct model_type *type, struct base_slice json,
@@ -348,8 +349,7 @@ int modeli_value_from_json(const struct model_type *type, struct base_slice json
     out->len = start;
     if (rc == BASE_E_SYNTAX || !modeli_is_scalar(type)) {
         char name[200];
-        return base_err_wrap(err, rc == BASE_E_SYNTAX ? BASE_E_INVALID : rc, "%s",
-                             modeli_format_type(type, name, sizeof name));
+        return base_err_wrap(err, rc, "%s", modeli_format_type(type, name, sizeof name));
     }
     return rc;
 }
