@@ -107,11 +107,10 @@ static int read_array(struct from_json *f, const struct model_type *type, uint32
 {
     struct base_json_token token;
     const bool is_tuple = type->kind == MODEL_TYPE_TUPLE;
-    int rc;
     for (*count = 0;; ++*count) {
-        rc = base_json_next(&f->reader, &token, f->err);
-        if (rc != BASE_OK || token.kind == BASE_JSON_ARRAY_END)
-            return rc;
+        BASE_TRY(base_json_next(&f->reader, &token, f->err));
+        if (token.kind == BASE_JSON_ARRAY_END)
+            return BASE_OK;
         if (*count == count_max)
             return base_err_set(f->err, BASE_E_INVALID, "too many elements for %s: expected %u",
                                 model_type_traits[type->kind]->name, count_max);
@@ -119,7 +118,7 @@ static int read_array(struct from_json *f, const struct model_type *type, uint32
             BASE_TRY(modeli_explain(type, base_buf_put(out, "\xff\xff\xff\xff", 4), f->err));
             continue;
         }
-        rc = read_element(f, type, type->params[is_tuple ? *count : 0], &token, out);
+        const int rc = read_element(f, type, type->params[is_tuple ? *count : 0], &token, out);
         if (rc != BASE_OK)
             return base_err_wrap(f->err, rc, "element %u", *count + 1);
     }

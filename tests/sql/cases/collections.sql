@@ -18,6 +18,7 @@ SELECT m FROM t WHERE id = 1;
 UPDATE t SET m = json_set(m, '$.more', 6) WHERE id = 1;
 SELECT m FROM t WHERE id = 1;
 INSERT INTO t(id, l) VALUES (2, 'no json');
+INSERT INTO t(id, l) VALUES (2, '[1, 2');
 INSERT INTO t(id, l) VALUES (2, '["a"]');
 INSERT INTO t(id, m) VALUES (2, '{"a": "b"}');
 INSERT INTO t(id, v) VALUES (2, '[1, 2]');
