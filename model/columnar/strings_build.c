@@ -43,9 +43,9 @@ static int put_concatenation(struct base_buf *out, const struct base_slice *stri
 
 static int put_plain(struct base_buf *out, const struct input *in, size_t *numbers_count)
 {
-    const int rc = base_buf_put_u8(out, MODEL_STRINGS_PLAIN);
+    BASE_TRY(base_buf_put_u8(out, MODEL_STRINGS_PLAIN));
     *numbers_count = 1;
-    return rc == BASE_OK ? put_concatenation(out, in->strings, in->count) : rc;
+    return put_concatenation(out, in->strings, in->count);
 }
 
 /* Returns the slot at which the search for a string begins. Collisions cost little, because the

@@ -383,13 +383,13 @@ int model_vectors_select(struct model_vectors *v, const struct model_predicate *
     struct base_slice tested = {0}; /* equal entries of a dictionary have the same address */
     bool tested_holds = false;
     uint16_t *kept = v->rows;
-    int rc = BASE_OK;
     const uint16_t *const end = v->rows + v->count;
     for (const uint16_t *row = find_candidate(v, values, p, operand); row < end; row++) {
         const struct base_slice value = values[*row];
         const int order = compare_with_operand(value, operand);
         if (order == 0 && value.data && (value.data != tested.data || value.len != tested.len)) {
-            if ((rc = p->test(p->ctx, value, &tested_holds)) != BASE_OK)
+            const int rc = p->test(p->ctx, value, &tested_holds);
+            if (rc != BASE_OK)
                 return fail_column(v, p->column, rc, err);
             tested = value;
         }

@@ -419,40 +419,49 @@ static int get_options(struct base_reader *in, struct base_arena *arena, struct 
     return base_reader_left(in) ? BASE_E_CORRUPT : BASE_OK;
 }
 
+/* Decodes a command into `out`, which may be partly filled after a failure. */
+static int get_command(struct base_reader *in, struct base_arena *arena, struct model_command *out)
+{
+    struct base_slice id;
+    uint8_t flags;
+    if (!base_get_u8(in, &flags) || !base_get_raw(in, 16, &id))
+        return BASE_E_CORRUPT;
+    memcpy(out->cmd.table_id.b, id.data, 16);
+
+    /* READ_COUNT needs either READ_BY_INDEX or the digest flag. Together with the latter, it asks
+     * for subrange digests. */
+    out->by_index = flags & READ_BY_INDEX;
+    out->subrange_digests = (flags & READ_SUBRANGE_DIGESTS) == READ_SUBRANGE_DIGESTS;
+    out->count = (flags & READ_COUNT) && !out->subrange_digests;
+    out->digest = (flags & MODEL_COMMAND_DIGEST) && !out->subrange_digests;
+    if (((flags & READ_COUNT) && out->by_index == ((flags & MODEL_COMMAND_DIGEST) != 0)) ||
+        (out->subrange_digests && !(flags & READ_RANGE)))
+        return BASE_E_CORRUPT;
+
+    if (!get_key_range(in, flags & READ_RANGE, &out->cmd))
+        return BASE_E_CORRUPT;
+    BASE_TRY(model_slices_get(in, arena, &out->cmd.slices));
+    if (!get_limits(in, out))
+        return BASE_E_CORRUPT;
+
+    if (out->by_index)
+        BASE_TRY(get_filters(in, arena, out));
+    if (((flags & READ_ROW_KEYS) && !get_row_keys(in, &out->cmd.row_keys)) ||
+        ((flags & READ_POSITION) && !get_position(in, out)))
+        return BASE_E_CORRUPT;
+
+    out->cmd.reversed = flags & READ_REVERSED;
+    out->limits.count_static_only = flags & READ_COUNT_STATIC_ONLY;
+    return get_options(in, arena, out);
+}
+
 int model_command_decode(struct base_slice body, struct base_arena *arena,
                          struct model_command *out, struct base_err *err)
 {
     struct base_reader in = base_reader(body);
-    struct base_slice id;
-    uint8_t flags;
     *out = (struct model_command){.cmd = MODEL_READ_INIT};
-    bool ok =
-        base_get_u8(&in, &flags) && base_get_raw(&in, 16, &id) &&
-        (!(flags & READ_COUNT) || !(flags & READ_BY_INDEX) == !!(flags & MODEL_COMMAND_DIGEST));
-    if (ok)
-        memcpy(out->cmd.table_id.b, id.data, 16);
-    ok = ok && get_key_range(&in, flags & READ_RANGE, &out->cmd);
-    int rc = ok ? model_slices_get(&in, arena, &out->cmd.slices) : BASE_E_CORRUPT;
-    if (rc == BASE_OK && !get_limits(&in, out))
-        rc = BASE_E_CORRUPT;
-    out->by_index = flags & READ_BY_INDEX;
-    out->subrange_digests = (flags & READ_SUBRANGE_DIGESTS) == READ_SUBRANGE_DIGESTS;
-    out->count = (flags & READ_COUNT) && !out->subrange_digests;
-    if (rc == BASE_OK && out->subrange_digests && !(flags & READ_RANGE))
-        rc = BASE_E_CORRUPT;
-    if (rc == BASE_OK && out->by_index)
-        rc = get_filters(&in, arena, out);
-    if (rc == BASE_OK && (flags & READ_ROW_KEYS) && !get_row_keys(&in, &out->cmd.row_keys))
-        rc = BASE_E_CORRUPT;
-    if (rc == BASE_OK && (flags & READ_POSITION) && !get_position(&in, out))
-        rc = BASE_E_CORRUPT;
-    if (rc == BASE_OK)
-        rc = get_options(&in, arena, out);
-    out->cmd.reversed = flags & READ_REVERSED;
-    out->digest = (flags & MODEL_COMMAND_DIGEST) && !out->subrange_digests;
-    out->limits.count_static_only = flags & READ_COUNT_STATIC_ONLY;
-    if (rc == BASE_OK)
-        return rc;
-    *out = (struct model_command){0};
+    const int rc = get_command(&in, arena, out);
+    if (rc != BASE_OK)
+        *out = (struct model_command){0};
     return base_err_explain(err, rc, "decode read command");
 }

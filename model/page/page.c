@@ -378,8 +378,8 @@ static int page_next(struct model_source *source, struct model_item *out, struct
         return BASE_OK;
     }
     if (record.tag == MODEL_PAGE_BLOCK) {
-        const int rc = open_block(s, &record, err);
-        return rc == BASE_OK ? next_block_row(s, out, err) : rc;
+        BASE_TRY(open_block(s, &record, err));
+        return next_block_row(s, out, err);
     }
     if (is_past_upto(s, record.ckey))
         return close_at_upto(s, out);

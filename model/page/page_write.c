@@ -504,19 +504,22 @@ static int add_items(struct model_page_writer *w, struct model_source *source,
         struct model_batch batch = {0};
         struct model_item item;
         bool live = false, is_cut = false;
-        int rc = w->blocks && w->batch_wait == 0 ? request_batch(w, source, &batch, err) : BASE_OK;
-        if (rc == BASE_OK && batch.begin < batch.end) {
-            rc = w->hashing ? add_hashed_block(w, partition, &batch, &is_cut, err)
-                            : add_block(w, partition, &batch, err);
-        } else if (rc == BASE_OK) {
+        if (w->blocks && w->batch_wait == 0)
+            BASE_TRY(request_batch(w, source, &batch, err));
+
+        if (batch.begin < batch.end) {
+            BASE_TRY(w->hashing ? add_hashed_block(w, partition, &batch, &is_cut, err)
+                                : add_block(w, partition, &batch, err));
+        } else {
             w->batch_wait -= w->batch_wait > 0;
-            rc = source->ops->next(source, &item, err);
-            if (rc != BASE_OK || item.kind == MODEL_ITEM_END)
-                return rc;
-            rc = add_row_or_marker(w, partition, &item, &live, err);
+            BASE_TRY(source->ops->next(source, &item, err));
+            if (item.kind == MODEL_ITEM_END)
+                return BASE_OK;
+            BASE_TRY(add_row_or_marker(w, partition, &item, &live, err));
         }
-        if (rc != BASE_OK || w->ended)
-            return rc;
+        if (w->ended)
+            return BASE_OK;
+
         const uint32_t live_count = batch.end - batch.begin + live;
         w->rows += live_count;
         w->partition_rows += live_count;
@@ -534,19 +537,17 @@ static int begin_partition(struct model_page_writer *w, const struct model_parti
                            struct partition *partition, struct base_buf *static_row,
                            struct base_err *err)
 {
-    int rc = BASE_OK;
     partition->pkey = from->pkey;
     partition->deletion = purge_deletion(w, from->deletion);
     if (from->static_row.len) {
         struct base_slice row;
-        rc = prepare_row(w, from->static_row, &row, &partition->static_live);
+        int rc = prepare_row(w, from->static_row, &row, &partition->static_live);
         base_buf_reset(static_row);
         if (rc == BASE_OK && row.len)
             rc = base_buf_put_slice(static_row, row); /* `scratch` is reused for the rows */
+        BASE_TRY(base_err_explain(err, rc, "encode page: static row"));
         partition->static_row = base_buf_view(static_row);
     }
-    if (rc != BASE_OK)
-        return base_err_explain(err, rc, "encode page: static row");
     /* A large static row would leave room for one row in each page that repeats it. Such a page
      * gets as many bytes of rows again, so that reading the partition takes linear time. */
     if (partition->static_row.len >= LARGE_STATIC_BYTES && !w->has_content)
@@ -560,10 +561,10 @@ static int begin_partition(struct model_page_writer *w, const struct model_parti
         !model_deletion_is_none(partition->deletion) || (partition->static_row.len && wants_rows);
     if (!is_needed)
         return BASE_OK; /* the partition is written with its first item, if any */
-    rc = reserve_or_end_page(w, partition, 0, 0, err);
-    if (rc == BASE_OK && !w->ended)
+    BASE_TRY(reserve_or_end_page(w, partition, 0, 0, err));
+    if (!w->ended)
         put_partition(w, partition);
-    return rc;
+    return BASE_OK;
 }
 
 static int add_partition(struct model_page_writer *w, struct model_source *source,

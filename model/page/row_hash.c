@@ -171,8 +171,8 @@ bool model_hash_row(const struct model_row_hasher *h, struct base_slice ckey,
 /* Columnar blocks. */
 
 struct block_hasher {
-    const struct model_row_hasher *h;
-    const struct model_columnar *b;
+    const struct model_row_hasher *hasher;
+    const struct model_columnar *block;
     uint32_t begin, end;
     uint8_t *ckey; /* space for a ckey, which begins with the block's prefix */
     /* The following are indexed by row. */
@@ -218,12 +218,12 @@ static bool decode_strings(struct block_hasher *s, struct model_strings v)
 
 static void hash_keys(struct block_hasher *s)
 {
-    if (!decode_strings(s, s->b->ckeys)) {
+    if (!decode_strings(s, s->block->ckeys)) {
         for (uint32_t i = s->begin; i < s->end; i++)
-            s->out[i] = hash_key(model_columnar_get_ckey(s->b, i, s->ckey));
+            s->out[i] = hash_key(model_columnar_get_ckey(s->block, i, s->ckey));
         return;
     }
-    const struct base_slice first = model_columnar_get_ckey(s->b, s->begin, s->ckey);
+    const struct base_slice first = model_columnar_get_ckey(s->block, s->begin, s->ckey);
     uint64_t common;
     const uint64_t head = hash_key_head(first, &common);
     common -= s->numbers[s->begin];
@@ -237,27 +237,27 @@ static inline struct model_item_times get_liveness(const struct block_hasher *s,
                                                    uint64_t flags)
 {
     return model_columnar_get_row_times(
-        s->b, i, flags, flags & MODEL_ROW_LIVENESS ? s->ts[i] : (uint64_t)MODEL_TS_NONE);
+        s->block, i, flags, flags & MODEL_ROW_LIVENESS ? s->ts[i] : (uint64_t)MODEL_TS_NONE);
 }
 
 /* Adds the deletion of row i. Returns false if the row's extras hold anything else. */
 static bool add_extras(struct block_hasher *s, uint32_t i, uint64_t flags)
 {
     uint8_t scratch[MODEL_STRINGS_SCRATCH_LEN];
-    struct base_reader in = base_reader(model_strings_get(&s->b->extras, i, scratch));
+    struct base_reader in = base_reader(model_strings_get(&s->block->extras, i, scratch));
     struct model_deletion d;
     if (flags & (MODEL_ROW_ORIGINALS | MODEL_ROW_LATER) || !model_deletion_get(&in, &d))
         return false;
     d.ts = (int64_t)(s->ts[i] - (uint64_t)d.ts); /* the row stores the difference */
-    s->out[i].hash += hash_deletion(s->h, d);
+    s->out[i].hash += hash_deletion(s->hasher, d);
     return true;
 }
 
 static void add_headers(struct block_hasher *s)
 {
-    const struct model_numbers zeros = {.is_constant = true}, all_flags = *s->b->flags;
+    const struct model_numbers zeros = {.is_constant = true}, all_flags = *s->block->flags;
     const uint64_t seed = get_seed(PART_LIVENESS);
-    decode_numbers(s, s->b->times.ts ? *s->b->times.ts : zeros, s->ts);
+    decode_numbers(s, s->block->times.ts ? *s->block->times.ts : zeros, s->ts);
     if (all_flags.is_constant && all_flags.base == MODEL_ROW_LIVENESS) {
         for (uint32_t i = s->begin; i < s->end; i++)
             s->out[i].hash += hash_times(seed, (struct model_item_times){.ts = s->ts[i]});
@@ -285,9 +285,10 @@ static void add_cell_at(struct block_hasher *s, const struct model_columnar_colu
     if (has_value && model_columnar_has_value(form))
         bytes = model_strings_get(&column->values, i, scratch);
     const struct model_row_hash value = {reduce_string(bytes), bytes.len};
-    const struct model_item_times liveness = get_liveness(s, i, model_numbers_get(s->b->flags, i)),
+    const struct model_item_times liveness =
+                                      get_liveness(s, i, model_numbers_get(s->block->flags, i)),
                                   row = {s->ts[i], liveness.ttl, liveness.local_s};
-    add_cell(s->h, get_cell_seed(column->id, form), form,
+    add_cell(s->hasher, get_cell_seed(column->id, form), form,
              model_columnar_get_cell_times(&column->times, i, form, row), liveness,
              has_value ? &value : NULL, &s->out[i]);
 }
@@ -309,14 +310,14 @@ static uint64_t add_column(struct block_hasher *s, const struct model_columnar_c
     const bool has_numbers = has_values && decode_strings(s, column->values);
     const uint64_t seed = get_cell_seed(column->id, 0),
                    len = has_numbers ? column->values.len_max : 0;
-    if (has_numbers == has_values && s->b->flags->is_constant && column->forms->is_constant &&
-        is_usual_at(s->b, column, 0)) {
+    if (has_numbers == has_values && s->block->flags->is_constant && column->forms->is_constant &&
+        is_usual_at(s->block, column, 0)) {
         for (uint32_t i = s->begin; has_numbers && i < s->end; i++)
             s->out[i].hash += model_hash_mix(seed, reduce_number(s->numbers[i], len));
         return CELL_SIZE + len;
     }
     for (uint32_t i = s->begin; i < s->end; i++) {
-        if (has_numbers != has_values || !is_usual_at(s->b, column, i)) {
+        if (has_numbers != has_values || !is_usual_at(s->block, column, i)) {
             add_cell_at(s, column, i, has_values);
             continue;
         }
@@ -336,8 +337,8 @@ int model_hash_batch(const struct model_row_hasher *h, const struct model_batch 
     BASE_TRY(base_buf_reserve(scratch, ckey_capacity + b->row_len_max));
     BASE_TRY(base_buf_put_slice(scratch, b->ckey_prefix));
     struct block_hasher s; /* an initializer would clear the arrays */
-    s.h = h;
-    s.b = b;
+    s.hasher = h;
+    s.block = b;
     s.begin = batch->begin;
     s.end = batch->end;
     s.ckey = scratch->data;

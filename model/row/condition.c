@@ -248,8 +248,7 @@ int model_conditions_compute_slices(struct base_arena *arena, struct base_slice 
             return base_err_set(err, BASE_E_CORRUPT, "malformed mutation");
         ranges[n++] = (struct model_range){ckey, ckey};
     }
-    if (n)
-        qsort(ranges, n, sizeof *ranges, model_compare_ranges);
+    qsort(ranges, n, sizeof *ranges, model_compare_ranges);
     for (size_t i = 0; i < n; i++)
         if (kept == 0 || !base_slice_equal(ranges[kept - 1].lo, ranges[i].lo))
             ranges[kept++] = ranges[i];

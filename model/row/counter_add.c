@@ -88,21 +88,22 @@ static int put_cells(struct counter_update *a, struct model_row_builder *b,
     const struct model_deletion deletion = model_deletion_max(a->deletion, deltas->deletion);
     struct model_cells in = model_cells_begin(deltas), stored_cells = model_cells_begin(stored);
     struct model_cell cell, stored_item;
-    int rc = BASE_OK, more, more_stored = model_cells_next(&stored_cells, &stored_item);
-    while (rc == BASE_OK && (more = model_cells_next(&in, &cell)) != 0) {
-        if (more < 0)
-            return BASE_E_CORRUPT;
+    int more, more_stored = model_cells_next(&stored_cells, &stored_item);
+
+    while ((more = model_cells_next(&in, &cell)) > 0) {
         while (more_stored > 0 && stored_item.column < cell.column)
             more_stored = model_cells_next(&stored_cells, &stored_item);
         if (more_stored < 0)
             return BASE_E_CORRUPT;
+
         bool is_unshadowed =
             more_stored > 0 && stored_item.column == cell.column && stored_item.ts > deletion.ts;
-        rc = cell.flags & MODEL_CELL_COUNTER
-                 ? put_updated_shard(a, b, &cell, is_unshadowed ? &stored_item : NULL)
-                 : model_row_put_cell(b, &cell);
+        if (cell.flags & MODEL_CELL_COUNTER)
+            BASE_TRY(put_updated_shard(a, b, &cell, is_unshadowed ? &stored_item : NULL));
+        else
+            BASE_TRY(model_row_put_cell(b, &cell));
     }
-    return rc;
+    return more < 0 ? BASE_E_CORRUPT : BASE_OK;
 }
 
 /* Builds the row that results from applying the deltas in `deltas` to `stored`, which may be

@@ -595,19 +595,22 @@ static int build_range(const struct index_def *e, const struct model_read *cmd,
                        struct model_index_lookup *out)
 {
     struct model_term_range *range = out->ranges = base_arena_zalloc(arena, sizeof *range);
-    int rc = range ? BASE_OK : BASE_E_NOMEM;
-    if (rc == BASE_OK && !is_bound(filter->op)) {
-        rc = make_term(e, filter, arena, &range->lo);
+    if (!range)
+        return BASE_E_NOMEM;
+
+    if (!is_bound(filter->op)) {
+        BASE_TRY(make_term(e, filter, arena, &range->lo));
         range->hi = range->lo;
     }
-    for (size_t i = 0; rc == BASE_OK && i < cmd->filter_count; i++) {
+    for (size_t i = 0; i < cmd->filter_count; i++) {
         struct base_slice term;
-        if (model_index_bounds_same_column(&cmd->filters[i], filter) &&
-            (rc = make_term(e, &cmd->filters[i], arena, &term)) == BASE_OK)
-            apply_bound(range, cmd->filters[i].op, term);
+        if (!model_index_bounds_same_column(&cmd->filters[i], filter))
+            continue;
+        BASE_TRY(make_term(e, &cmd->filters[i], arena, &term));
+        apply_bound(range, cmd->filters[i].op, term);
     }
-    if (rc != BASE_OK)
-        return rc;
+
+    /* Bounds that contradict each other leave no range. */
     const int order =
         range->lo.len && range->hi.len ? base_slice_compare(range->lo, range->hi) : -1;
     out->range_count = order < 0 || (order == 0 && !range->excludes_lo && !range->excludes_hi);

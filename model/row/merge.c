@@ -190,6 +190,39 @@ static bool has_too_many_tombstones(const struct merge *m)
     return counter && counter->count > counter->max;
 }
 
+/* Purges `row` and counts its tombstones. Sets `*out` unless the row is dead and unwanted. */
+static int purge_row(struct merge *m, struct base_slice row, struct scratch *scratch,
+                     struct base_slice *out)
+{
+    struct model_purge purge = m->options.purge;
+    purge.live_only = !m->options.keep_tombstones;
+    uint64_t tombstones = 0;
+    purge.tombstone_count = &tombstones;
+    if (!purge.live_only && m->options.purgeable_ts && purge.gc_before_s > 0)
+        purge.purgeable_ts = merge_purgeable_ts(m);
+    if (m->options.dropped && (row.data[0] & (MODEL_ROW_MORTAL | MODEL_ROW_LIVENESS_TTL)))
+        m->options.dropped->depends_on_time = true;
+
+    bool changed, live;
+    base_buf_reset(&scratch->purged);
+    BASE_TRY(model_row_purge(row, &purge, &scratch->purged, &changed, &live));
+
+    if (purge.live_only && m->options.tombstones)
+        m->options.tombstones->count += tombstones;
+    if (m->options.dead) {
+        m->options.dead->tombstones += tombstones;
+        m->options.dead->rows += !live && !purge.live_only && scratch == &m->rows_scratch &&
+                                 (!changed || scratch->purged.len);
+    }
+
+    if (has_too_many_tombstones(m))
+        return BASE_E_LIMIT;
+    if (purge.live_only && !live)
+        return BASE_OK;
+    *out = changed ? base_buf_view(&scratch->purged) : row;
+    return BASE_OK;
+}
+
 /* Reconciles `n` versions of a row, applies `covering` and purges the result. `*out` is empty if
  * nothing remains. */
 static int resolve_row_slow(struct merge *m, const struct base_slice *versions, size_t n,
@@ -198,6 +231,7 @@ static int resolve_row_slow(struct merge *m, const struct base_slice *versions, 
 {
     struct base_slice row = versions[0];
     *out = (struct base_slice){0};
+
     if (n > 1 || !model_deletion_is_none(covering)) {
         base_buf_reset(&scratch->merged);
         BASE_TRY(model_row_merge(versions, n, covering, &scratch->merged));
@@ -205,35 +239,10 @@ static int resolve_row_slow(struct merge *m, const struct base_slice *versions, 
             return BASE_OK;
         row = base_buf_view(&scratch->merged);
     }
+
     if (((row.data[0] & ROW_NEEDS_PURGE) || m->options.purge.drop_filter_count) &&
-        !model_simple_is_intact(row, &m->options.purge)) {
-        struct model_purge purge = m->options.purge;
-        purge.live_only = !m->options.keep_tombstones;
-        uint64_t tombstones = 0;
-        purge.tombstone_count = &tombstones;
-        if (!purge.live_only && m->options.purgeable_ts && purge.gc_before_s > 0)
-            purge.purgeable_ts = merge_purgeable_ts(m);
-        if (m->options.dropped && (row.data[0] & (MODEL_ROW_MORTAL | MODEL_ROW_LIVENESS_TTL)))
-            m->options.dropped->depends_on_time = true;
-        bool changed, live;
-        base_buf_reset(&scratch->purged);
-        BASE_TRY(model_row_purge(row, &purge, &scratch->purged, &changed, &live));
-
-        if (purge.live_only && m->options.tombstones)
-            m->options.tombstones->count += tombstones;
-        if (m->options.dead) {
-            m->options.dead->tombstones += tombstones;
-            m->options.dead->rows += !live && !purge.live_only && scratch == &m->rows_scratch &&
-                                     (!changed || scratch->purged.len);
-        }
-
-        if (has_too_many_tombstones(m))
-            return BASE_E_LIMIT;
-        if (purge.live_only && !live)
-            return BASE_OK;
-        if (changed)
-            row = base_buf_view(&scratch->purged);
-    }
+        !model_simple_is_intact(row, &m->options.purge))
+        return purge_row(m, row, scratch, out);
     *out = row;
     return BASE_OK;
 }

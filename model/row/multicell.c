@@ -115,20 +115,21 @@ int model_cell_splitter_next(struct model_cell_splitter *it, const struct base_u
     bool is_null;
     *end = false;
     cell->path = cell->path_original = cell->value = (struct base_slice){0};
-    for (;; it->index++) {
-        if (it->elements.left == 0) {
-            *end = true;
-            return BASE_OK;
-        }
+
+    for (; it->elements.left > 0; it->index++) {
         if (!model_elements_next(&it->elements, &element, &is_null) ||
             (is_null && it->type->kind != MODEL_TYPE_UDT))
             return fail(it->type, BASE_E_CORRUPT, err);
-        if (!is_null)
-            break;
+        if (is_null) /* a null field has no cell */
+            continue;
+
+        const int rc = next_cell(it, element, list_item, cell, err);
+        it->index++;
+        return rc;
     }
-    int rc = next_cell(it, element, list_item, cell, err);
-    it->index++;
-    return rc;
+
+    *end = true;
+    return BASE_OK;
 }
 
 /* Cells to value. */
@@ -247,35 +248,36 @@ int model_row_get_column(struct base_slice encoded, uint32_t column, const struc
     struct model_cell_assembler assembler;
     struct model_cell cell;
     bool is_multicell = model_type_is_multicell(type);
-    int n = 0, rc = BASE_OK;
+    int n;
     *value = (struct base_slice){0};
     *is_null = true;
+
     if (encoded.len == 0)
         return BASE_OK;
     if (!model_row_decode(encoded, &row))
         return base_err_set(err, BASE_E_CORRUPT, "corrupt row");
+
     struct model_cells it = model_cells_begin(&row);
     if (is_multicell)
-        rc = model_cell_assembler_begin(&assembler, type, scratch, err);
-    while (rc == BASE_OK && (n = model_cells_next(&it, &cell)) > 0 && cell.column <= column) {
+        BASE_TRY(model_cell_assembler_begin(&assembler, type, scratch, err));
+    while ((n = model_cells_next(&it, &cell)) > 0 && cell.column <= column) {
         if (cell.column < column || !model_cell_is_live(&cell))
             continue;
-        if (is_multicell) {
-            rc = model_cell_assembler_add(&assembler, &cell, err);
-        } else if (cell.flags & MODEL_CELL_COUNTER) {
-            rc = put_total(cell.value, scratch, value, err);
-            *is_null = rc != BASE_OK;
-        } else {
+        if (is_multicell)
+            BASE_TRY(model_cell_assembler_add(&assembler, &cell, err));
+        else if (cell.flags & MODEL_CELL_COUNTER)
+            BASE_TRY(put_total(cell.value, scratch, value, err));
+        else
             *value = cell.value;
-            *is_null = false;
-        }
+        *is_null = is_multicell; /* the assembler decides for a multi-cell column */
     }
-    if (rc == BASE_OK && n < 0)
-        rc = base_err_set(err, BASE_E_CORRUPT, "corrupt cells");
-    if (rc != BASE_OK || !is_multicell)
-        return rc;
-    rc = model_cell_assembler_end(&assembler, is_null, err);
-    if (rc == BASE_OK && !*is_null)
+    if (n < 0)
+        return base_err_set(err, BASE_E_CORRUPT, "corrupt cells");
+    if (!is_multicell)
+        return BASE_OK;
+
+    BASE_TRY(model_cell_assembler_end(&assembler, is_null, err));
+    if (!*is_null)
         *value = base_slice(scratch->data + assembler.start, scratch->len - assembler.start);
-    return rc;
+    return BASE_OK;
 }

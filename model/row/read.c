@@ -736,54 +736,57 @@ static int charge_budget(struct model_filtered *f, struct base_slice ckey, struc
  * exhausted. */
 static int find_row(struct model_filtered *f, struct model_item *out, struct base_err *err)
 {
-    int rc = BASE_OK;
-    while (rc == BASE_OK && !f->stopped) {
-        bool all_match;
-        rc = f->rows.source->ops->next(f->rows.source, out, err);
-        if (rc != BASE_OK || out->kind == MODEL_ITEM_END)
-            return rc;
-        if (out->row.len == 0) { /* the store has ended a `live_only` read at this position */
+    *out = (struct model_item){.kind = MODEL_ITEM_END};
+    while (!f->stopped) {
+        struct model_item item;
+        BASE_TRY(f->rows.source->ops->next(f->rows.source, &item, err));
+        if (item.kind == MODEL_ITEM_END)
+            break;
+        if (item.row.len == 0) { /* the store has ended a `live_only` read at this position */
             f->left = 1;
-            rc = charge_budget(f, out->ckey, err);
+            return charge_budget(f, item.ckey, err);
+        }
+
+        bool all_match;
+        BASE_TRY(evaluate_filters(&f->rows, &item, &all_match, err));
+        if (all_match) {
+            f->left = f->budget;
+            *out = item;
             break;
         }
-        rc = evaluate_filters(&f->rows, out, &all_match, err);
-        if (rc == BASE_OK && all_match) {
-            f->left = f->budget;
-            return BASE_OK;
-        }
-        if (rc == BASE_OK)
-            rc = charge_budget(f, out->ckey, err);
+        BASE_TRY(charge_budget(f, item.ckey, err));
     }
-    *out = (struct model_item){.kind = MODEL_ITEM_END};
-    return rc;
+    return BASE_OK;
 }
 
 static int filtered_partition(struct model_source *source, struct model_partition *out,
                               struct base_err *err)
 {
     struct model_filtered *f = BASE_CONTAINER(source, struct model_filtered, source);
-    int rc = BASE_OK;
     *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
     f->ahead = (struct model_item){.kind = MODEL_ITEM_END};
-    while (rc == BASE_OK && !f->stopped) {
+
+    while (!f->stopped) {
+        BASE_TRY(f->rows.source->ops->partition(f->rows.source, &f->rows.partition, err));
+        if (f->rows.partition.pkey.len == 0)
+            return BASE_OK;
+
+        /* With a filter on rows, a partition matches only if one of its rows does. */
         bool all_match;
-        rc = f->rows.source->ops->partition(f->rows.source, &f->rows.partition, err);
-        if (rc != BASE_OK || f->rows.partition.pkey.len == 0)
-            return rc;
-        rc = evaluate_filters(&f->rows, NULL, &all_match, err);
-        if (rc == BASE_OK && all_match && f->has_row_filter) {
-            rc = find_row(f, &f->ahead, err);
+        BASE_TRY(evaluate_filters(&f->rows, NULL, &all_match, err));
+        if (all_match && f->has_row_filter) {
+            BASE_TRY(find_row(f, &f->ahead, err));
             all_match = f->ahead.kind == MODEL_ITEM_ROW;
         }
-        if (rc == BASE_OK && all_match) {
+
+        if (all_match) {
             *out = f->rows.partition;
             return BASE_OK;
         }
-        if (rc == BASE_OK && !f->stopped)
-            rc = charge_budget(f, (struct base_slice){0}, err);
+        if (!f->stopped)
+            BASE_TRY(charge_budget(f, (struct base_slice){0}, err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 static int filtered_next(struct model_source *source, struct model_item *out, struct base_err *err)

@@ -625,10 +625,12 @@ static int purge_write(struct row_purger *p, struct base_buf *out)
                         .originals = p->row.originals};
     struct model_cells it = model_cells_begin(&p->row);
     struct model_cell cell;
-    int more, rc = BASE_OK;
-    while (rc == BASE_OK && (more = model_cells_next(&it, &cell)) != 0)
-        rc = more < 0 ? BASE_E_CORRUPT : purge_cell(p, &cell) ? emit_cell(&e, &cell) : BASE_OK;
-    return rc == BASE_OK ? emit_end(&e) : rc;
+    int more;
+
+    while ((more = model_cells_next(&it, &cell)) > 0)
+        if (purge_cell(p, &cell))
+            BASE_TRY(emit_cell(&e, &cell));
+    return more < 0 ? BASE_E_CORRUPT : emit_end(&e);
 }
 
 /* Returns the row's contribution to model_purge.tombstone_count. Call it after purge_scan(). */

@@ -393,6 +393,23 @@ static int build_column_attributes(struct build *b, struct model_table *table,
     return own_annotation(b, &column->annotation);
 }
 
+/* Validates column `i` of the table `from`, and copies it to `out` for the table `to`. */
+static int build_column(struct build *b, const struct model_table *from, size_t i,
+                        struct model_table *to, struct model_column *out)
+{
+    const struct model_column *column = &from->columns[i];
+    if (column->name.len == 0 || column->name.len > MODEL_COLUMN_NAME_LEN_MAX ||
+        !is_column_in_order(from, i))
+        return base_err_set(b->err, BASE_E_INVALID, "invalid name or out of order");
+
+    struct type_size type_size;
+    *out = *column;
+    BASE_TRY(copy_slice(b, column->name, &out->name));
+    BASE_TRY(copy_type(b, column->type, mode_plain, &out->type, &type_size));
+    BASE_TRY(check_column_type(b, out));
+    return build_column_attributes(b, to, out);
+}
+
 static int build_columns(struct build *b, const struct model_table *from, struct model_table *to)
 {
     size_t keys = from->partition_key_count + from->clustering_count;
@@ -413,23 +430,9 @@ static int build_columns(struct build *b, const struct model_table *from, struct
     if (!columns)
         return no_memory(b);
     for (size_t i = 0; i < from->column_count; i++) {
-        const struct model_column *column = &from->columns[i];
-        struct type_size type_size;
-        columns[i] = *column;
-        int rc = BASE_OK;
-        if (column->name.len == 0 || column->name.len > MODEL_COLUMN_NAME_LEN_MAX ||
-            !is_column_in_order(from, i))
-            rc = base_err_set(b->err, BASE_E_INVALID, "invalid name or out of order");
-        if (rc == BASE_OK)
-            rc = copy_slice(b, column->name, &columns[i].name);
-        if (rc == BASE_OK)
-            rc = copy_type(b, column->type, mode_plain, &columns[i].type, &type_size);
-        if (rc == BASE_OK)
-            rc = check_column_type(b, &columns[i]);
-        if (rc == BASE_OK)
-            rc = build_column_attributes(b, to, &columns[i]);
+        const int rc = build_column(b, from, i, to, &columns[i]);
         if (rc != BASE_OK)
-            return base_err_wrap(b->err, rc, "column %.*s", BASE_SLICE_ARG(column->name));
+            return base_err_wrap(b->err, rc, "column %.*s", BASE_SLICE_ARG(from->columns[i].name));
     }
     to->columns = columns;
     return BASE_OK;

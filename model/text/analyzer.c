@@ -76,17 +76,16 @@ static bool has_cased_letter_ahead(struct base_slice rest)
  * U+0130 and for a sigma that ends a word. */
 static int put_lower_case(struct base_slice text, struct base_buf *out)
 {
-    int rc = BASE_OK;
-    for (bool follows_cased = false; rc == BASE_OK && text.len;) {
+    for (bool follows_cased = false; text.len;) {
         const int32_t c = take_code_point(&text);
         const bool is_final = c == CAPITAL_SIGMA && follows_cased && !has_cased_letter_ahead(text);
-        rc = put_code_point(is_final ? FINAL_SIGMA : utf8proc_tolower(c), out);
-        if (rc == BASE_OK && c == CAPITAL_I_WITH_DOT)
-            rc = put_code_point(COMBINING_DOT_ABOVE, out);
+        BASE_TRY(put_code_point(is_final ? FINAL_SIGMA : utf8proc_tolower(c), out));
+        if (c == CAPITAL_I_WITH_DOT)
+            BASE_TRY(put_code_point(COMBINING_DOT_ABOVE, out));
         if (!is_inside_word(c))
             follows_cased = is_cased(c);
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Like put_lower_case(), but every sigma gets the same form. No letter then depends on its

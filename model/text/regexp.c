@@ -38,7 +38,7 @@ enum { FLAG_CASELESS = 1, FLAG_MULTILINE = 2, FLAG_DOTALL = 4, FLAG_COMMENTS = 8
 enum { GROUP_DEPTH_MAX = 200, EXPANSION_MAX = 64 /* output bytes for each input byte */ };
 
 struct translator {
-    const char *p; /* the rest of the pattern */
+    const char *rest; /* of the pattern */
     struct base_buf *out;
     const char *refusal; /* describes a construct to which PCRE2 would give another meaning */
     bool is_search, in_class, in_quote;
@@ -49,9 +49,9 @@ struct translator {
 
 static void copy(struct translator *t, size_t len)
 {
-    len = strnlen(t->p, len);
-    base_buf_add(t->out, t->p, len);
-    t->p += len;
+    len = strnlen(t->rest, len);
+    base_buf_add(t->out, t->rest, len);
+    t->rest += len;
 }
 
 /* Translates a property, after its brace. Java's POSIX classes cover only ASCII. */
@@ -61,12 +61,12 @@ static void translate_property(struct translator *t, bool is_negated)
     static const char *const posix[] = {"Alnum}", "Alpha}", "ASCII}", "Blank}", "Cntrl}",
                                         "Digit}", "Graph}", "Lower}", "Print}", "Punct}",
                                         "Space}", "Upper}", "XDigit}"};
-    const bool is_unicode = skip(&t->p, "Is");
+    const bool is_unicode = skip(&t->rest, "Is");
     for (size_t i = 0; (t->flags & FLAG_CASELESS) && i < BASE_COUNT(cased); i++)
-        if (skip(&t->p, cased[i]))
+        if (skip(&t->rest, cased[i]))
             t->refusal = "the flag i cannot apply to a property of case; use \\p{L} or \\p{Alpha}";
     for (size_t i = 0; !is_unicode && i < BASE_COUNT(posix); i++) {
-        if (!skip(&t->p, posix[i]))
+        if (!skip(&t->rest, posix[i]))
             continue;
         base_buf_addf(t->out, "%s[:%s", t->in_class ? "" : "[", is_negated ? "^" : "");
         for (const char *c = posix[i]; *c != '}'; c++)
@@ -75,19 +75,19 @@ static void translate_property(struct translator *t, bool is_negated)
         return;
     }
     base_buf_add_str(t->out, is_negated ? "\\P{" : "\\p{");
-    copy(t, strcspn(t->p, "}") + 1);
+    copy(t, strcspn(t->rest, "}") + 1);
 }
 
 /* Translates a code point that has from `min` to `max` digits, and returns it. */
 static long translate_code(struct translator *t, int base, size_t min, size_t max)
 {
     char digits[8] = "";
-    const size_t available = strspn(t->p, base == 8 ? "01234567" : HEX_DIGITS);
+    const size_t available = strspn(t->rest, base == 8 ? "01234567" : HEX_DIGITS);
     const size_t len = available < max ? available : max;
     if (len < min)
         t->refusal = "an escape sequence has too few digits";
-    memcpy(digits, t->p, len);
-    t->p += len;
+    memcpy(digits, t->rest, len);
+    t->rest += len;
     const long code = strtol(digits, NULL, base);
     base_buf_addf(t->out, "\\x{%lx}", (unsigned long)code);
     return code;
@@ -102,30 +102,30 @@ static bool is_letter(long c)
  * letters as the character does, or -1 if the sequence does not denote one character. */
 static long translate_character(struct translator *t)
 {
-    const char *start = t->p;
+    const char *start = t->rest;
     const uint8_t first = (uint8_t)start[0], second = (uint8_t)start[1];
     if (t->in_quote && first < 0x80) {
-        base_buf_addf(t->out, is_letter(first) ? "%c" : "\\x%02x", *t->p++);
+        base_buf_addf(t->out, is_letter(first) ? "%c" : "\\x%02x", *t->rest++);
         return first;
     }
-    if (skip(&t->p, "\\p{") || skip(&t->p, "\\P{")) {
+    if (skip(&t->rest, "\\p{") || skip(&t->rest, "\\P{")) {
         translate_property(t, second == 'P');
         return -1;
     }
-    if (skip(&t->p, "\\x{")) {
+    if (skip(&t->rest, "\\x{")) {
         const long code = translate_code(t, 16, 1, 7);
-        if (!skip(&t->p, "}"))
+        if (!skip(&t->rest, "}"))
             t->refusal = "\\x{ lacks its }";
         return code;
     }
-    if (skip(&t->p, "\\x"))
+    if (skip(&t->rest, "\\x"))
         return translate_code(t, 16, 2, 2);
-    if (skip(&t->p, "\\u"))
+    if (skip(&t->rest, "\\u"))
         return translate_code(t, 16, 4, 4);
-    if (skip(&t->p, "\\0"))
-        return translate_code(t, 8, 0, *t->p <= '3' ? 3 : 2);
+    if (skip(&t->rest, "\\0"))
+        return translate_code(t, 8, 0, *t->rest <= '3' ? 3 : 2);
     copy(t, first != '\\' ? 1 : strchr("cpP", second) ? 3 : 2);
-    while ((*t->p & 0xc0) == 0x80)
+    while ((*t->rest & 0xc0) == 0x80)
         copy(t, 1);
     if (first != '\\')
         return first;
@@ -141,7 +141,7 @@ static void translate_range(struct translator *t)
     const size_t start = t->out->len;
     const long low = translate_character(t);
     long high = low;
-    if (t->in_class && !t->in_quote && low >= 0 && t->p[0] == '-' && !strchr("[]", t->p[1])) {
+    if (t->in_class && !t->in_quote && low >= 0 && t->rest[0] == '-' && !strchr("[]", t->rest[1])) {
         copy(t, 1);
         high = translate_character(t);
     }
@@ -167,28 +167,28 @@ static void translate_group(struct translator *t)
     }
     t->outer_flags[t->depth++] = t->flags;
     copy(t, 1);
-    if (*t->p != '?')
+    if (*t->rest != '?')
         return;
     copy(t, 1);
-    if (*t->p == '<')
-        copy(t, strcspn(t->p, "=!>"));
-    for (bool clears = false; *t->p && strchr("imsx-", *t->p); t->p++) {
-        const int flag = *t->p == '-' ? 0 : 1 << (strchr(flag_letters, *t->p) - flag_letters);
+    if (*t->rest == '<')
+        copy(t, strcspn(t->rest, "=!>"));
+    for (bool clears = false; *t->rest && strchr("imsx-", *t->rest); t->rest++) {
+        const int flag = *t->rest == '-' ? 0 : 1 << (strchr(flag_letters, *t->rest) - flag_letters);
         clears |= !flag;
         t->flags = (uint8_t)(clears ? t->flags & ~flag : t->flags | flag);
         if (flag != FLAG_CASELESS)
-            base_buf_add(t->out, t->p, 1);
+            base_buf_add(t->out, t->rest, 1);
     }
-    if (*t->p == ')')
+    if (*t->rest == ')')
         t->outer_flags[t->depth - 1] = t->flags;
-    else if (!strchr(":=!>", *t->p))
+    else if (!strchr(":=!>", *t->rest))
         t->refusal = "only the flags i, m, s and x are supported; for Unicode use [éÉ] or \\p{L}";
 }
 
 /* Translates one item of a Java pattern, outside classes and quotations. */
 static void translate_java_item(struct translator *t)
 {
-    const char *p = t->p;
+    const char *p = t->rest;
     if (*p == '(') {
         translate_group(t);
     } else if (*p == ')' && t->depth) {
@@ -197,14 +197,14 @@ static void translate_java_item(struct translator *t)
     } else if (*p == '{' && (!strspn(p + 1, DIGITS) || p[1 + strspn(p + 1, DIGITS ",")] != '}')) {
         t->refusal = "write a repetition as {2}, {2,} or {2,3}, and a brace as \\{";
     } else if (*p == '#' && (t->flags & FLAG_COMMENTS)) {
-        t->p += strcspn(p, "\r\n");
-    } else if (!(t->flags & FLAG_DOTALL) && skip(&t->p, ".")) {
+        t->rest += strcspn(p, "\r\n");
+    } else if (!(t->flags & FLAG_DOTALL) && skip(&t->rest, ".")) {
         base_buf_add_str(t->out, "[^" TERMINATORS "]");
-    } else if ((t->flags & FLAG_MULTILINE) && skip(&t->p, "^")) {
+    } else if ((t->flags & FLAG_MULTILINE) && skip(&t->rest, "^")) {
         base_buf_add_str(t->out, "(?:(?<![^" TERMINATORS "])(?!\\z)" NOT_WITHIN_CRLF ")");
-    } else if ((t->flags & FLAG_MULTILINE) && skip(&t->p, "$")) {
+    } else if ((t->flags & FLAG_MULTILINE) && skip(&t->rest, "$")) {
         base_buf_add_str(t->out, "(?:(?![^" TERMINATORS "])" NOT_WITHIN_CRLF ")");
-    } else if (skip(&t->p, "$") || skip(&t->p, "\\Z")) {
+    } else if (skip(&t->rest, "$") || skip(&t->rest, "\\Z")) {
         base_buf_add_str(t->out, "(?=" NOT_WITHIN_CRLF "(?:\\r\\n|[" TERMINATORS "])?\\z)");
     } else {
         translate_range(t);
@@ -213,8 +213,8 @@ static void translate_java_item(struct translator *t)
 
 static void translate_class_item(struct translator *t)
 {
-    const char *start = t->p;
-    if (!t->is_search && (*start == '[' || skip(&t->p, "&&"))) {
+    const char *start = t->rest;
+    if (!t->is_search && (*start == '[' || skip(&t->rest, "&&"))) {
         t->refusal = "nested and intersected classes are not supported; use | or a lookahead";
     } else if ((t->flags & FLAG_COMMENTS) && strchr(SPACES "#", *start)) {
         t->refusal = "with the flag x, escape or remove the spaces and # of a class";
@@ -227,21 +227,21 @@ static void translate_class_item(struct translator *t)
 /* Appends the pattern in PCRE2's syntax. Returns NULL, or the reason for refusing it. */
 static const char *translate(const char *pattern, bool is_search, struct base_buf *out)
 {
-    struct translator t = {.p = pattern, .out = out, .is_search = is_search};
-    while (*t.p && !t.refusal) {
-        if (skip(&t.p, t.in_quote ? "\\E" : "\\Q")) {
+    struct translator t = {.rest = pattern, .out = out, .is_search = is_search};
+    while (*t.rest && !t.refusal) {
+        if (skip(&t.rest, t.in_quote ? "\\E" : "\\Q")) {
             t.in_quote = !t.in_quote;
             base_buf_add_str(out, "\\E"); /* PCRE2 ignores it, but it keeps ( apart from * */
         } else if (t.in_quote) {
             translate_range(&t);
         } else if (t.in_class) {
             translate_class_item(&t);
-        } else if (*t.p == '[') {
-            copy(&t, t.p[1] == '^' ? 2 : 1);
+        } else if (*t.rest == '[') {
+            copy(&t, t.rest[1] == '^' ? 2 : 1);
             t.in_class = true;
-            if (*t.p == ']')
+            if (*t.rest == ']')
                 translate_range(&t);
-        } else if (skip(&t.p, "(*")) {
+        } else if (skip(&t.rest, "(*")) {
             t.refusal = "* has nothing to repeat";
         } else if (is_search) {
             translate_character(&t);

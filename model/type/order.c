@@ -109,8 +109,8 @@ static int elements_put(const struct model_type *type, struct base_slice value,
     struct model_elements it;
     if (!model_elements_begin(&it, type, value))
         return modeli_report_error(type, BASE_E_CORRUPT, err);
-    uint32_t nulls = 0, seen = 0;
-    for (uint32_t i = 0; it.left; i++) {
+    uint32_t nulls = 0, i = 0;
+    for (; it.left; i++) {
         struct base_slice element;
         const uint8_t *at = it.reader.p;
         bool is_null;
@@ -118,7 +118,6 @@ static int elements_put(const struct model_type *type, struct base_slice value,
             return modeli_report_error(type, BASE_E_CORRUPT, err);
         if (is_null && base_get_be32(at) != UINT32_MAX) /* decoding always gives -1 */
             *exact = false;
-        seen++;
         nulls += is_null;
         for (; !is_null && nulls; nulls--) /* write nulls only if a value follows */
             BASE_TRY(modeli_explain(type, base_buf_put_u8(out, MARK_NULL), err));
@@ -127,7 +126,7 @@ static int elements_put(const struct model_type *type, struct base_slice value,
     }
     if (base_reader_left(&it.reader))
         return modeli_report_error(type, BASE_E_CORRUPT, err);
-    if (is_tuple && seen < type->param_count)
+    if (is_tuple && i < type->param_count)
         *exact = false; /* decoding gives all fields */
     return modeli_explain(type, base_buf_put_u8(out, MARK_END), err);
 }

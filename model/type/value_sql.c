@@ -138,7 +138,6 @@ int model_value_from_sql(const struct model_type *type, const struct model_sql_v
                          struct base_buf *out, struct base_err *err)
 {
     size_t start = out->len;
-    int rc;
     if (!modeli_is_scalar(type)) {
         if (in->kind == MODEL_SQL_BLOB && type->kind == MODEL_TYPE_VECTOR &&
             type->params[0]->kind == MODEL_TYPE_FLOAT)
@@ -147,7 +146,7 @@ int model_value_from_sql(const struct model_type *type, const struct model_sql_v
             return modeli_report_conversion_error(type, in, err);
         return model_value_from_json(type, in->bytes, MODEL_JSON_OF_SQL, out, err);
     }
-    rc = convert(type, in, out);
+    const int rc = convert(type, in, out);
     if (BASE_LIKELY(rc == BASE_OK))
         return BASE_OK;
     out->len = start;

@@ -37,7 +37,7 @@ struct place {
 };
 /* The state of translating one change of a base row into mutations of the current view. */
 struct change {
-    struct model_view_writer *w;
+    struct model_view_writer *writer;
     const struct modeli_view_change *input; /* the base row before and after the write */
     struct base_arena *arena;
     const struct model_column *moving; /* NULL if the view has no moving column */
@@ -57,7 +57,8 @@ static int report_no_memory(struct change *c)
 static int report_corrupt(struct change *c)
 {
     return base_err_set(c->err, BASE_E_CORRUPT, "table %.*s.%.*s: corrupt row",
-                        BASE_SLICE_ARG(c->w->table->keyspace), BASE_SLICE_ARG(c->w->table->name));
+                        BASE_SLICE_ARG(c->writer->table->keyspace),
+                        BASE_SLICE_ARG(c->writer->table->name));
 }
 
 /* Keys. */
@@ -66,7 +67,7 @@ static int report_corrupt(struct change *c)
  * preserve them. */
 static int read_clustering(struct change *c, struct base_slice row, struct base_slice *values)
 {
-    const struct model_table *table = c->w->table;
+    const struct model_table *table = c->writer->table;
     const struct model_column *columns = table->columns + table->partition_key_count;
     struct model_row head;
     struct base_reader in = base_reader(c->input->ckey);
@@ -97,7 +98,7 @@ static int read_clustering(struct change *c, struct base_slice row, struct base_
 /* Decodes the base row's primary key values into c->keys. */
 static int read_keys(struct change *c)
 {
-    const struct model_table *table = c->w->table;
+    const struct model_table *table = c->writer->table;
     struct base_buf pk;
     const struct modeli_view_change *input = c->input;
     c->keys = base_arena_zalloc(c->arena, (table->partition_key_count + table->clustering_count) *
@@ -145,7 +146,7 @@ static int encode_key(struct change *c, const struct model_table *table,
  * value of the moving column. */
 static struct base_slice *list_key_values(const struct change *c, struct base_slice moving)
 {
-    const struct model_table *table = c->w->table;
+    const struct model_table *table = c->writer->table;
     const size_t count = c->view->partition_key_count + c->view->clustering_count;
     struct base_slice *values = base_arena_alloc(c->arena, count * sizeof *values);
     for (size_t i = 0; values && i < count; i++) {
@@ -175,7 +176,7 @@ static int find_view_key(struct change *c, struct base_slice moving, struct plac
     *out = (struct place){0};
     if (!values)
         return report_no_memory(c);
-    out->exists = modeli_view_selects_row(c->view->view, c->w->table, c->keys) &&
+    out->exists = modeli_view_selects_row(c->view->view, c->writer->table, c->keys) &&
                   is_key_within_limits(c->view, values);
     return out->exists ? encode_key(c, c->view, values, out) : BASE_OK;
 }
@@ -184,7 +185,7 @@ static int find_view_key(struct change *c, struct base_slice moving, struct plac
 static int find_version_view_key(struct change *c, struct base_slice version,
                                  struct base_slice moving, struct place *out)
 {
-    const struct model_table *table = c->w->table;
+    const struct model_table *table = c->writer->table;
     const size_t count = table->partition_key_count + table->clustering_count;
     struct model_row head;
     *out = (struct place){0};
@@ -209,7 +210,7 @@ static bool is_partitioned_by_spelling(const struct change *c)
 {
     for (size_t i = 0; i < c->view->partition_key_count; i++) {
         const struct model_column *table_column =
-            model_table_column_by_id(c->w->table, c->view->columns[i].id);
+            model_table_column_by_id(c->writer->table, c->view->columns[i].id);
         if (table_column->kind == MODEL_COLUMN_CLUSTERING &&
             model_key_contains_decimal(table_column->type))
             return true;
@@ -243,13 +244,14 @@ static int find_latest_timestamp(struct change *c, struct base_slice version, in
 /* Returns the local deletion time for the removal of a view row. */
 static int64_t get_removal_time(const struct change *c)
 {
-    return (c->w->now_s | (REMOVAL_GRANULARITY_S - 1)) + 1;
+    return (c->writer->now_s | (REMOVAL_GRANULARITY_S - 1)) + 1;
 }
 
 /* Returns whether the cell was written before its column was dropped and added again. */
 static bool is_dropped_cell(const struct change *c, const struct model_cell *cell)
 {
-    const struct model_dropped_column *drop = model_table_find_dropped(c->w->table, cell->column);
+    const struct model_dropped_column *drop =
+        model_table_find_dropped(c->writer->table, cell->column);
     return drop && cell->ts <= drop->dropped_us;
 }
 
@@ -273,7 +275,7 @@ static bool has_value(const struct model_cell *cell)
 
 static bool was_written(const struct change *c, const struct model_column *column)
 {
-    size_t at = (size_t)(column - c->w->table->columns);
+    size_t at = (size_t)(column - c->writer->table->columns);
     return c->written[at / 8] >> at % 8 & 1;
 }
 
@@ -281,7 +283,7 @@ static bool was_written(const struct change *c, const struct model_column *colum
  * the mutations wrote do. Clears the value of a cell that the view keeps only for liveness. */
 static bool select_cell(const struct change *c, bool full_row, struct model_cell *cell)
 {
-    const struct model_column *column = model_table_column_by_id(c->w->table, cell->column);
+    const struct model_column *column = model_table_column_by_id(c->writer->table, cell->column);
     if (!column || column == c->moving || (!full_row && !was_written(c, column)) ||
         is_dropped_cell(c, cell))
         return false;
@@ -377,14 +379,13 @@ static int put_mutation(struct change *c, const struct place *at, struct base_sl
         return BASE_OK;
     int rc = c->is_over_limit
                  ? BASE_E_LIMIT
-                 : model_mutation_put_row(c->w->out, c->view->id, at->pkey, at->ckey, row);
-    c->w->count += rc == BASE_OK;
-    return rc == BASE_OK
-               ? rc
-               : base_err_set(
-                     c->err, rc,
-                     "materialized view %.*s.%.*s: a single write changes too many view rows",
-                     BASE_SLICE_ARG(c->view->keyspace), BASE_SLICE_ARG(c->view->name));
+                 : model_mutation_put_row(c->writer->out, c->view->id, at->pkey, at->ckey, row);
+    if (rc != BASE_OK)
+        return base_err_set(
+            c->err, rc, "materialized view %.*s.%.*s: a single write changes too many view rows",
+            BASE_SLICE_ARG(c->view->keyspace), BASE_SLICE_ARG(c->view->name));
+    c->writer->count++;
+    return BASE_OK;
 }
 
 /* Builds the view row and appends it to the output as a mutation. */
@@ -392,7 +393,7 @@ static int put_row(struct change *c, const struct place *at, const struct model_
                    bool full_row)
 {
     struct base_buf row;
-    base_buf_init(&row, c->w->out->len_max);
+    base_buf_init(&row, c->writer->out->len_max);
     int rc = put_view_row(c, at, place, full_row, &row);
     if (rc == BASE_OK)
         rc = put_mutation(c, at, base_buf_view(&row));
@@ -482,7 +483,7 @@ static bool selects_written_column(const struct change *c)
 {
     for (size_t i = c->view->partition_key_count + c->view->clustering_count;
          i < c->view->column_count; i++)
-        if (was_written(c, model_table_column_by_id(c->w->table, c->view->columns[i].id)))
+        if (was_written(c, model_table_column_by_id(c->writer->table, c->view->columns[i].id)))
             return true;
     return false;
 }
@@ -584,7 +585,7 @@ static int update_without_moving_column(struct change *c)
 /* Fills in the bitmap c->written. */
 static int mark_written_columns(struct change *c)
 {
-    c->written = base_arena_zalloc(c->arena, c->w->table->column_count / 8 + 1);
+    c->written = base_arena_zalloc(c->arena, c->writer->table->column_count / 8 + 1);
     if (!c->written)
         return report_no_memory(c);
     for (size_t i = 0; i < c->input->written_count; i++) {
@@ -594,8 +595,9 @@ static int mark_written_columns(struct change *c)
             return report_corrupt(c);
         struct model_cells it = model_cells_begin(&head);
         while (model_cells_next(&it, &cell) > 0) {
-            const struct model_column *column = model_table_column_by_id(c->w->table, cell.column);
-            size_t at = column ? (size_t)(column - c->w->table->columns) : 0;
+            const struct model_column *column =
+                model_table_column_by_id(c->writer->table, cell.column);
+            size_t at = column ? (size_t)(column - c->writer->table->columns) : 0;
             if (column)
                 c->written[at / 8] |= (uint8_t)(1u << at % 8);
         }
@@ -608,7 +610,7 @@ int modeli_view_change(struct model_view_writer *w, const struct modeli_view_cha
 {
     struct base_arena arena;
     base_arena_init(&arena);
-    struct change c = {.w = w, .input = input, .arena = &arena, .err = err};
+    struct change c = {.writer = w, .input = input, .arena = &arena, .err = err};
     c.is_over_limit = w->size_max && w->out->len > w->size_max;
     int rc = read_keys(&c);
     if (rc == BASE_OK)
@@ -632,7 +634,7 @@ int model_view_find_base_key(const struct model_table *table, const struct model
     struct model_view_writer w = {.table = view};
     const struct modeli_view_change input = {
         .pkey = row->pkey, .ckey = row->ckey, .after = row->row};
-    struct change c = {.w = &w, .input = &input, .arena = arena, .view = table, .err = err};
+    struct change c = {.writer = &w, .input = &input, .arena = arena, .view = table, .err = err};
     struct place base = {0};
     BASE_TRY(read_keys(&c));
     const struct base_slice *values = list_key_values(&c, (struct base_slice){0});
@@ -645,7 +647,7 @@ int modeli_view_locate_row(struct model_view_writer *w, const struct modeli_view
                            struct base_arena *arena, struct modeli_view_location *out,
                            struct base_err *err)
 {
-    struct change c = {.w = w,
+    struct change c = {.writer = w,
                        .input = input,
                        .arena = arena,
                        .err = err,
@@ -654,14 +656,16 @@ int modeli_view_locate_row(struct model_view_writer *w, const struct modeli_view
     struct model_cell now;
     struct place at = {0};
     *out = (struct modeli_view_location){0};
-    int rc = read_keys(&c);
-    if (rc == BASE_OK && c.moving)
-        rc = find_current_view_key(&c, &now, &at, &out->ts, &out->order);
-    if (rc == BASE_OK && !c.moving)
-        rc = find_latest_timestamp(&c, input->after, &out->ts);
-    if (rc == BASE_OK && !c.moving && input->after.len)
-        rc = find_view_key(&c, (struct base_slice){0}, &at);
+
+    BASE_TRY(read_keys(&c));
+    if (c.moving)
+        BASE_TRY(find_current_view_key(&c, &now, &at, &out->ts, &out->order));
+    else
+        BASE_TRY(find_latest_timestamp(&c, input->after, &out->ts));
+    if (!c.moving && input->after.len)
+        BASE_TRY(find_view_key(&c, (struct base_slice){0}, &at));
+
     out->pkey = at.pkey;
     out->ckey = at.ckey;
-    return rc;
+    return BASE_OK;
 }

@@ -92,7 +92,7 @@ int model_view_prepare_read(struct base_arena *arena, const struct model_view_pa
 /* The state of merging a partition's old rows with the write. */
 
 struct walk {
-    struct model_view_writer *w;
+    struct model_view_writer *writer;
     struct base_slice pkey;
     struct model_mutation_parts written;
     struct model_marker *markers; /* bounds of the mutations' range deletions */
@@ -150,7 +150,7 @@ static int update_views_for_row(struct walk *walk, struct base_slice ckey, struc
         rc = BASE_E_CORRUPT;
     if (rc != BASE_OK)
         return base_err_set(walk->err, rc, "update materialized views for a row of table %.*s: %s",
-                            BASE_SLICE_ARG(walk->w->table->name), base_err_describe(rc));
+                            BASE_SLICE_ARG(walk->writer->table->name), base_err_describe(rc));
     const struct modeli_view_change change = {.pkey = walk->pkey,
                                               .ckey = ckey,
                                               .before = before,
@@ -160,7 +160,7 @@ static int update_views_for_row(struct walk *walk, struct base_slice ckey, struc
                                               .deletion =
                                                   model_deletion_max(head.deletion, covering),
                                               .deletes = deletes};
-    return modeli_view_change(walk->w, &change, walk->err);
+    return modeli_view_change(walk->writer, &change, walk->err);
 }
 
 /* Calls update_views_for_row() for every row that is old, written or both, in clustering order. */
@@ -208,7 +208,7 @@ int model_view_update(struct model_view_writer *w, struct base_slice mutations,
                       struct model_source *before, struct base_err *err)
 {
     struct walk walk = {
-        .w = w, .before = before, .old_range_deletion = MODEL_DELETION_NONE, .err = err};
+        .writer = w, .before = before, .old_range_deletion = MODEL_DELETION_NONE, .err = err};
     struct base_arena arena;
     base_arena_init(&arena);
     base_buf_init(&walk.after, w->out->len_max);

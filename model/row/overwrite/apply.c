@@ -136,12 +136,12 @@ static int raise_cells(struct raiser *r, const struct model_row *row,
     struct cursor cursor = {0};
     struct model_cell cell;
     int64_t column = -1, floor_us = row_floor_us;
-    int rc = BASE_OK, more = 0;
+    int more;
     if (stored->cells.len) {
         cursor.it = model_cells_begin(stored);
         advance_cursor(&cursor);
     }
-    while (rc == BASE_OK && (more = model_cells_next(&it, &cell)) > 0) {
+    while ((more = model_cells_next(&it, &cell)) > 0) {
         const enum kind kind = cell.flags & MODEL_CELL_COMPLEX_DELETION ? KIND_DELETION
                                : cell.flags & MODEL_CELL_DEAD           ? KIND_DEAD_CELL
                                                                         : KIND_VALUE;
@@ -159,9 +159,9 @@ static int raise_cells(struct raiser *r, const struct model_row *row,
             raise_time(r, kind, cell.ts, max_time(floor_us, find_replaced_time(&cursor, &cell)));
         if (kind == KIND_DELETION)
             floor_us = cell.ts;
-        rc = model_row_put_cell(out, &cell);
+        BASE_TRY(model_row_put_cell(out, &cell));
     }
-    return more < 0 ? BASE_E_CORRUPT : rc;
+    return more < 0 ? BASE_E_CORRUPT : BASE_OK;
 }
 
 /* Replaces *encoded with a copy of the row whose timestamps are raised. `stored_row` is the row's
