@@ -72,7 +72,7 @@ int cql_wire_put_class(struct base_buf *buf, const struct model_type *type)
 
 struct parser {
     struct base_arena *arena;
-    struct base_reader r;
+    struct base_reader in;
     struct base_err *err;
 };
 
@@ -83,16 +83,16 @@ static int malformed_error(struct parser *p)
 
 static void skip_blanks(struct parser *p)
 {
-    while (p->r.p < p->r.end && *p->r.p == ' ')
-        p->r.p++;
+    while (p->in.p < p->in.end && *p->in.p == ' ')
+        p->in.p++;
 }
 
 static bool accept_char(struct parser *p, char c)
 {
     skip_blanks(p);
-    if (p->r.p == p->r.end || *p->r.p != (uint8_t)c)
+    if (p->in.p == p->in.end || *p->in.p != (uint8_t)c)
         return false;
-    p->r.p++;
+    p->in.p++;
     return true;
 }
 
@@ -100,10 +100,10 @@ static bool accept_char(struct parser *p, char c)
 static struct base_slice read_word(struct parser *p)
 {
     skip_blanks(p);
-    const uint8_t *start = p->r.p;
-    while (p->r.p < p->r.end && !memchr("(),: ", *p->r.p, 5))
-        p->r.p++;
-    return base_slice(start, (size_t)(p->r.p - start));
+    const uint8_t *start = p->in.p;
+    while (p->in.p < p->in.end && !memchr("(),: ", *p->in.p, 5))
+        p->in.p++;
+    return base_slice(start, (size_t)(p->in.p - start));
 }
 
 /* Consumes a hexadecimal word, the form of UDT and field names, and decodes it into the arena. */
@@ -206,17 +206,17 @@ static int parse_custom(struct parser *p, const uint8_t *start, const struct mod
     unsigned paren_depth = 0;
     if (!type)
         return base_err_no_memory(p->err, "types");
-    for (; p->r.p < p->r.end; p->r.p++) {
-        if (*p->r.p == '(')
+    for (; p->in.p < p->in.end; p->in.p++) {
+        if (*p->in.p == '(')
             paren_depth++;
-        else if (paren_depth == 0 && (*p->r.p == ',' || *p->r.p == ')'))
+        else if (paren_depth == 0 && (*p->in.p == ',' || *p->in.p == ')'))
             break;
-        else if (*p->r.p == ')')
+        else if (*p->in.p == ')')
             paren_depth--;
     }
     type->kind = MODEL_TYPE_CUSTOM;
     type->frozen = true;
-    type->name = base_slice(start, (size_t)(p->r.p - start));
+    type->name = base_slice(start, (size_t)(p->in.p - start));
     *out = type;
     return type->name.len && paren_depth == 0 ? BASE_OK : malformed_error(p);
 }
@@ -234,7 +234,7 @@ static int parse_class(struct parser *p, const uint8_t *start, struct base_slice
         *out = model_type_scalar(kind);
         return *out ? BASE_OK : parse_compound(p, kind, depth, frozen, out);
     }
-    p->r.p = start;
+    p->in.p = start;
     return parse_custom(p, start, out);
 }
 
@@ -247,7 +247,7 @@ static int parse_type(struct parser *p, unsigned depth, bool frozen, const struc
                             MODEL_TYPE_DEPTH_MAX);
     for (;; wrappers++) {
         skip_blanks(p);
-        const uint8_t *start = p->r.p;
+        const uint8_t *start = p->in.p;
         struct base_slice name = read_word(p);
         if (name.len > PACKAGE_LEN && memcmp(name.data, package, PACKAGE_LEN) == 0)
             name = base_slice(name.data + PACKAGE_LEN, name.len - PACKAGE_LEN);
@@ -269,11 +269,11 @@ static int parse_type(struct parser *p, unsigned depth, bool frozen, const struc
 int cqli_wire_parse_class(struct base_arena *arena, struct base_slice text, unsigned depth,
                           const struct model_type **out, struct base_err *err)
 {
-    struct parser p = {.arena = arena, .r = base_reader(text), .err = err};
+    struct parser p = {.arena = arena, .in = base_reader(text), .err = err};
     *out = NULL;
     int rc = parse_type(&p, depth, false, out);
     skip_blanks(&p);
-    if (rc == BASE_OK && p.r.p != p.r.end)
+    if (rc == BASE_OK && p.in.p != p.in.end)
         rc = malformed_error(&p);
     if (rc != BASE_OK)
         *out = NULL;

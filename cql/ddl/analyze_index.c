@@ -69,8 +69,8 @@ static int check_target(struct cqli_analysis *a, const struct model_table *table
     if (collection && type->frozen && target != MODEL_INDEX_FULL)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot create %s() index on frozen column %.*s. Frozen collections "
-                            "are immutable and must be "
-                            "fully indexed by using the 'full(%.*s)' modifier",
+                            "are immutable and must be fully indexed by using the "
+                            "'full(%.*s)' modifier",
                             target_names[target], BASE_SLICE_ARG(name), BASE_SLICE_ARG(name));
     if (!(collection && type->frozen) && target == MODEL_INDEX_FULL)
         return base_err_set(a->err, BASE_E_INVALID,

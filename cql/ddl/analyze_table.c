@@ -601,8 +601,7 @@ static int alter_rename_columns(struct cqli_analysis *a, struct draft *draft)
         if (find_column(draft, item->other))
             return base_err_set(a->err, BASE_E_INVALID,
                                 "Cannot rename column %.*s to %.*s in table '%.*s.%.*s'; another "
-                                "column with that name "
-                                "already exists",
+                                "column with that name already exists",
                                 BASE_SLICE_ARG(item->name), BASE_SLICE_ARG(item->other),
                                 BASE_SLICE_ARG(draft->table.keyspace),
                                 BASE_SLICE_ARG(draft->table.name));
@@ -670,9 +669,8 @@ static int alter_table(struct cqli_analysis *a, const struct model_keyspace *key
             return base_err_set(
                 a->err, BASE_E_INVALID,
                 "Cannot alter gc_grace_seconds of the base table of a materialized view to 0, "
-                "since "
-                "this value is used to TTL undelivered updates. Setting gc_grace_seconds too low "
-                "might cause undelivered updates to expire before being replayed.");
+                "since this value is used to TTL undelivered updates. Setting gc_grace_seconds too "
+                "low might cause undelivered updates to expire before being replayed.");
         break;
     case CQL_ALTER_CHECK:
     case CQL_ALTER_MASK:
@@ -698,64 +696,79 @@ static int table_not_found_error(struct cqli_analysis *a, struct base_slice keys
                         BASE_SLICE_ARG(keyspace), BASE_SLICE_ARG(a->statement->target.name));
 }
 
-int cqli_analyze_table(struct cqli_analysis *a)
+/* Reports that TRUNCATE, DROP TABLE or ALTER TABLE names a materialized view. */
+static int not_a_table_error(struct cqli_analysis *a)
 {
-    const struct model_keyspace *keyspace;
-    int rc = cqli_resolve_target_keyspace(a, &keyspace);
-    bool create = a->statement->kind == CQL_CREATE_TABLE;
-    if (rc == BASE_E_NOTFOUND && a->statement->conditional && !create) {
-        a->out->nothing = true;
-        return BASE_OK;
-    }
-    bool truncate = a->statement->kind == CQL_TRUNCATE;
-    if (rc == BASE_E_NOTFOUND && truncate)
-        return base_err_set(a->err, rc, "keyspace %.*s does not exist",
-                            BASE_SLICE_ARG(a->out->change.keyspace));
-    if (rc == BASE_E_NOTFOUND && a->statement->kind == CQL_DROP_TABLE)
-        return table_not_found_error(a, a->out->change.keyspace);
-    if (rc != BASE_OK)
-        return rc;
-    struct model_change *change = &a->out->change;
-    change->name = a->statement->target.name;
-    const struct model_table *old =
-        model_schema_table(a->context->schema, keyspace->name, change->name);
-    a->out->nothing = a->statement->conditional && create == !!old;
-    if (a->out->nothing)
-        return BASE_OK;
-    if (old && old->view && !create)
+    if (a->statement->kind == CQL_TRUNCATE)
         return base_err_set(
-            a->err, BASE_E_INVALID, "%s",
-            truncate
-                ? "Cannot TRUNCATE materialized view directly; must truncate base table instead"
-            : a->statement->kind == CQL_DROP_TABLE
-                ? "Cannot use DROP TABLE on a materialized view. Please use DROP MATERIALIZED VIEW "
-                  "instead."
-                : "Cannot use ALTER TABLE on a materialized view; use ALTER MATERIALIZED VIEW "
-                  "instead");
-    if (create && old && !a->context->compares_only)
-        return base_err_set(a->err, BASE_E_EXISTS,
-                            "Cannot add already existing table \"%.*s\" to keyspace \"%.*s\"",
-                            BASE_SLICE_ARG(old->name), BASE_SLICE_ARG(old->keyspace));
-    if (!create && !old)
-        return truncate ? base_err_set(a->err, BASE_E_NOTFOUND, "table %.*s does not exist",
-                                       BASE_SLICE_ARG(change->name))
-                        : table_not_found_error(a, keyspace->name);
-    if (create)
-        return create_table(a, keyspace, old);
-    if (a->statement->kind == CQL_ALTER_TABLE)
-        return alter_table(a, keyspace, old);
-    if (old->view_count && a->statement->kind == CQL_DROP_TABLE)
+            a->err, BASE_E_INVALID,
+            "Cannot TRUNCATE materialized view directly; must truncate base table instead");
+    return base_err_set(a->err, BASE_E_INVALID, "Cannot use %s on a materialized view%s",
+                        cqli_statement_name(a->statement->kind),
+                        a->statement->kind == CQL_DROP_TABLE
+                            ? ". Please use DROP MATERIALIZED VIEW instead."
+                            : "; use ALTER MATERIALIZED VIEW instead");
+}
+
+static int drop_or_truncate_table(struct cqli_analysis *a, const struct model_table *old)
+{
+    struct model_change *change = &a->out->change;
+    const bool drop = a->statement->kind == CQL_DROP_TABLE;
+    if (drop && old->view_count)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot drop a table when materialized views still depend on it "
                             "(%.*s%s)",
                             BASE_SLICE_ARG(old->views[0]->name), old->view_count > 1 ? ", …" : "");
-    change->kind = a->statement->kind == CQL_DROP_TABLE ? MODEL_CHANGE_TABLE_DROP
-                                                        : MODEL_CHANGE_TABLE_TRUNCATE;
+
+    change->kind = drop ? MODEL_CHANGE_TABLE_DROP : MODEL_CHANGE_TABLE_TRUNCATE;
     change->table_id = old->id;
+
     /* Replicas distinguish truncations by this time, so it increases even if a clock is behind. */
-    const int64_t now_us = date_removal(a->context, old);
-    change->time_us = now_us > old->truncated_us || old->truncated_us == INT64_MAX
-                          ? now_us
-                          : old->truncated_us + 1;
+    change->time_us = date_removal(a->context, old);
+    if (change->time_us <= old->truncated_us && old->truncated_us != INT64_MAX)
+        change->time_us = old->truncated_us + 1;
     return BASE_OK;
+}
+
+int cqli_analyze_table(struct cqli_analysis *a)
+{
+    const struct cql_statement *s = a->statement;
+    const bool create = s->kind == CQL_CREATE_TABLE, truncate = s->kind == CQL_TRUNCATE;
+
+    const struct model_keyspace *keyspace;
+    int rc = cqli_resolve_target_keyspace(a, &keyspace);
+    if (rc == BASE_E_NOTFOUND && s->conditional && !create) {
+        a->out->nothing = true;
+        return BASE_OK;
+    }
+    if (rc == BASE_E_NOTFOUND && truncate)
+        return base_err_set(a->err, rc, "keyspace %.*s does not exist",
+                            BASE_SLICE_ARG(a->out->change.keyspace));
+    if (rc == BASE_E_NOTFOUND && s->kind == CQL_DROP_TABLE)
+        return table_not_found_error(a, a->out->change.keyspace);
+    BASE_TRY(rc);
+
+    /* IF EXISTS and IF NOT EXISTS may leave nothing to do. */
+    const struct model_table *old =
+        model_schema_table(a->context->schema, keyspace->name, s->target.name);
+    a->out->change.name = s->target.name;
+    a->out->nothing = s->conditional && (create ? old != NULL : old == NULL);
+    if (a->out->nothing)
+        return BASE_OK;
+
+    if (create && old && !a->context->compares_only)
+        return base_err_set(a->err, BASE_E_EXISTS,
+                            "Cannot add already existing table \"%.*s\" to keyspace \"%.*s\"",
+                            BASE_SLICE_ARG(old->name), BASE_SLICE_ARG(old->keyspace));
+    if (create)
+        return create_table(a, keyspace, old);
+
+    if (!old)
+        return truncate ? base_err_set(a->err, BASE_E_NOTFOUND, "table %.*s does not exist",
+                                       BASE_SLICE_ARG(s->target.name))
+                        : table_not_found_error(a, keyspace->name);
+    if (old->view)
+        return not_a_table_error(a);
+    return s->kind == CQL_ALTER_TABLE ? alter_table(a, keyspace, old)
+                                      : drop_or_truncate_table(a, old);
 }

@@ -127,20 +127,23 @@ static int check_topology_strategy(struct cqli_analysis *a, const struct model_o
         factor = model_options_get(old, "replication_factor");
         factor = factor.data ? factor : default_factor;
     }
-    int rc = factor.data ? expand_factor(a, old, factor, map) : BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < map->count; i++)
+    if (factor.data)
+        BASE_TRY(expand_factor(a, old, factor, map));
+
+    for (size_t i = 0; i < map->count; i++)
         if (!find_datacenter(a->context, map->items[i].key))
-            rc = base_err_set(a->err, BASE_E_CONFIG,
-                              "Unrecognized strategy option {%.*s} passed to "
-                              "NetworkTopologyStrategy for keyspace %.*s",
-                              BASE_SLICE_ARG(map->items[i].key),
-                              BASE_SLICE_ARG(a->statement->target.name));
+            return base_err_set(a->err, BASE_E_CONFIG,
+                                "Unrecognized strategy option {%.*s} passed to "
+                                "NetworkTopologyStrategy for keyspace %.*s",
+                                BASE_SLICE_ARG(map->items[i].key),
+                                BASE_SLICE_ARG(a->statement->target.name));
+
     remove_zero_factors(map);
     warn_of_dropped_datacenters(a, old, map);
-    if (rc == BASE_OK && map->count == 0)
-        rc = base_err_set(a->err, BASE_E_CONFIG,
-                          "Configuration for at least one datacenter must be present");
-    return rc;
+    if (map->count == 0)
+        return base_err_set(a->err, BASE_E_CONFIG,
+                            "Configuration for at least one datacenter must be present");
+    return BASE_OK;
 }
 
 /* Warns, as Cassandra does, if a replication factor exceeds the number of nodes. */

@@ -258,8 +258,7 @@ static int set_caching(const struct option *o, union model_table_option_ref at)
     if (rows < 0)
         return base_err_set(o->a->err, BASE_E_CONFIG,
                             "Invalid value '%.*s' for caching sub-option 'rows_per_partition': "
-                            "only 'ALL', 'NONE', and integer "
-                            "values are allowed",
+                            "only 'ALL', 'NONE', and integer values are allowed",
                             BASE_SLICE_ARG(rows_text));
     snprintf(digits, sizeof digits, "%d", (int)rows);
     const char *normal = rows == 0 ? "NONE" : rows == INT32_MAX ? "ALL" : digits;

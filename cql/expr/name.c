@@ -117,8 +117,8 @@ static int put_cast(const struct cql_term *term, struct cqli_prepare *column, st
     if (term->kind == CQL_TERM_CAST && column && is_noop_cast(column, term))
         return put_term(term->items, column, out);
     if (term->kind == CQL_TERM_TYPE_HINT) {
-        int rc = put_type("(", term->text, ")", out);
-        return rc == BASE_OK ? put_term(term->items, column, out) : rc;
+        BASE_TRY(put_type("(", term->text, ")", out));
+        return put_term(term->items, column, out);
     }
     BASE_TRY(put_around("cast(", term->items, " as ", NULL, "", column, out));
     return put_type("", term->text, ")", out);

@@ -354,46 +354,54 @@ static int put_writetime_or_ttl(const struct cqli_row *row, const struct model_c
     return ttl ? put_be32(out, remaining_ttl(row, cell)) : put_be64(out, cell->ts);
 }
 
+/* Appends the write times or TTLs of the cells of `iter`, as a list if the column is multi-cell.
+ * Appends nothing if there is no cell. */
+static int put_cell_times(struct cqli_row *row, const struct model_type *type,
+                          struct cell_iterator *iter, bool ttl, struct base_buf *out)
+{
+    const bool list = model_type_is_multicell(type), fields = list && type->kind == MODEL_TYPE_UDT;
+    struct model_cell cell;
+    uint32_t count = 0;
+    int more;
+
+    for (; (more = cell_iterator_next(iter, &cell)) > 0; count++) {
+        uint16_t field = 0;
+        if (fields && (!model_path_get_field(cell.path, &field) || field >= type->param_count))
+            return BASE_E_CORRUPT;
+        if (list && count == 0) /* room for the number of entries */
+            BASE_TRY(put_be32(out, 0));
+        for (; count < field; count++) /* null fields also have an entry */
+            BASE_TRY(put_be32(out, -1));
+        BASE_TRY(put_writetime_or_ttl(row, &cell, ttl, list, out));
+    }
+
+    for (; fields && count && count < type->param_count; count++)
+        BASE_TRY(put_be32(out, -1));
+    if (list && count)
+        base_put_be32(out->data, count);
+    return more < 0 ? BASE_E_CORRUPT : BASE_OK;
+}
+
 /* Computes writetime or ttl: one value for a single-cell column, a list for a multi-cell one. */
 static int get_cell_times(struct cqli_row *row, const struct model_column *column, bool ttl,
                           struct cql_value *out, struct base_err *err)
 {
     struct cell_iterator iter;
-    struct model_cell cell;
     struct base_buf buf;
-    int more = 0;
-    uint32_t count = 0;
-    bool list = model_type_is_multicell(column->type),
-         fields = list && column->type->kind == MODEL_TYPE_UDT;
     *out = (struct cql_value){.state = CQL_VALUE_NULL};
     if (!row)
         return BASE_OK;
+
     base_buf_init_in_arena(&buf, row->arena, SCRATCH_LEN_MAX);
     int rc = cell_iterator_begin(row, column, &iter, err);
-    if (rc == BASE_OK && list)
-        rc = put_be32(&buf, 0);
-    for (; rc == BASE_OK && (more = cell_iterator_next(&iter, &cell)) > 0; count++) {
-        uint16_t field = 0;
-        if (fields &&
-            (!model_path_get_field(cell.path, &field) || field >= column->type->param_count))
-            rc = BASE_E_CORRUPT;
-        for (; rc == BASE_OK && count < field; count++) /* null fields also have an entry */
-            rc = put_be32(&buf, -1);
-        if (rc == BASE_OK)
-            rc = put_writetime_or_ttl(row, &cell, ttl, list, &buf);
-    }
-    for (; rc == BASE_OK && fields && count && count < column->type->param_count; count++)
-        rc = put_be32(&buf, -1);
-    if (rc == BASE_OK && more < 0)
-        rc = BASE_E_CORRUPT;
+    if (rc == BASE_OK)
+        rc = put_cell_times(row, column->type, &iter, ttl, &buf);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "cannot read the write times or TTLs of column %.*s: %s",
                             BASE_SLICE_ARG(column->name), base_err_describe(rc));
-    if (count == 0 || buf.len == 0)
-        return BASE_OK;
-    if (list)
-        base_put_be32(buf.data, count);
-    *out = (struct cql_value){CQL_VALUE_SET, base_buf_view(&buf)};
+
+    if (buf.len)
+        *out = (struct cql_value){CQL_VALUE_SET, base_buf_view(&buf)};
     return BASE_OK;
 }
 

@@ -40,7 +40,7 @@ int cqli_batch_prepare(struct cqli_prepare *p, struct cql_prepared *out)
     BASE_TRY(cqli_using_prepare(p, m));
     for (const struct cql_statement *s = parsed->statements; s; s = s->next) {
         BASE_TRY(prepare_child(p, s, &children[m->child_count]));
-        items[m->child_count] = (struct cqli_item){.m = children[m->child_count].modify};
+        items[m->child_count] = (struct cqli_item){.modify = children[m->child_count].modify};
         m->child_count++;
     }
     BASE_TRY(cqli_batch_check(m->batch, m->timestamp != NULL, items, m->child_count, p->err));
@@ -59,7 +59,7 @@ int cqli_batch_check(enum cql_batch_kind kind, bool has_timestamp, const struct 
     bool conditional = false;
     size_t counter_count = 0;
     for (size_t i = 0; i < count; i++)
-        conditional = conditional || items[i].m->if_kind != CQLI_IF_NONE;
+        conditional = conditional || items[i].modify->if_kind != CQLI_IF_NONE;
     if (has_timestamp && conditional)
         return base_err_set(err, BASE_E_INVALID,
                             "Cannot provide custom timestamp for conditional BATCH");
@@ -67,7 +67,7 @@ int cqli_batch_check(enum cql_batch_kind kind, bool has_timestamp, const struct 
         return base_err_set(err, BASE_E_INVALID,
                             "Cannot provide custom timestamp for counter BATCH");
     for (size_t i = 0; i < count; i++) {
-        const struct cqli_modify *m = items[i].m;
+        const struct cqli_modify *m = items[i].modify;
         if (has_timestamp && m->timestamp)
             return base_err_set(err, BASE_E_INVALID,
                                 "Timestamp must be set either on BATCH or individual statements");
@@ -79,8 +79,8 @@ int cqli_batch_check(enum cql_batch_kind kind, bool has_timestamp, const struct 
             return base_err_set(err, BASE_E_INVALID,
                                 "Counter and non-counter mutations cannot exist in the same batch");
         counter_count += is_counter;
-        if (conditional && m->table != items[0].m->table &&
-            !base_uuid_equal(m->table->id, items[0].m->table->id))
+        if (conditional && m->table != items[0].modify->table &&
+            !base_uuid_equal(m->table->id, items[0].modify->table->id))
             return base_err_set(err, BASE_E_INVALID,
                                 "Batch with conditions cannot span multiple tables");
     }

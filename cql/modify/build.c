@@ -29,7 +29,7 @@ int cqli_update_check_timestamp(struct cqli_update *u)
         return base_err_set(u->eval.err, BASE_E_INVALID,
                             "Out of bound timestamp, must be in [%lld, %lld]",
                             (long long)INT64_MIN + 1, (long long)INT64_MAX);
-    int rc = limits ? cql_timestamp_check(limits, u->m->table, u->ts, u->eval.now_us, &warning)
+    int rc = limits ? cql_timestamp_check(limits, u->modify->table, u->ts, u->eval.now_us, &warning)
                     : BASE_OK;
     if (rc != BASE_OK)
         return base_err_set(u->eval.err, rc, "%s", warning.text);
@@ -44,8 +44,8 @@ static int eval_timestamp(struct cqli_update *u, int64_t default_ts)
 {
     struct cql_value value;
     u->ts = default_ts;
-    if (u->m->timestamp && !u->run->conditional) {
-        BASE_TRY(cqli_expr_eval(u->m->timestamp, &u->eval, &value));
+    if (u->modify->timestamp && !u->run->conditional) {
+        BASE_TRY(cqli_expr_eval(u->modify->timestamp, &u->eval, &value));
         if (value.state == CQL_VALUE_NULL)
             return fail(u, "Invalid null value of timestamp");
         if (value.state == CQL_VALUE_SET && value.bytes.len != 8)
@@ -59,17 +59,17 @@ static int eval_timestamp(struct cqli_update *u, int64_t default_ts)
      * guardrails do not apply to those. */
     return u->run->conditional
                ? BASE_OK
-               : cqli_check_auth_timestamp(u->m->table, u->ts, u->eval.now_us, u->eval.err);
+               : cqli_check_auth_timestamp(u->modify->table, u->ts, u->eval.now_us, u->eval.err);
 }
 
 static int eval_ttl(struct cqli_update *u)
 {
     struct cql_value value;
-    if (u->m->kind == CQL_DELETE)
+    if (u->modify->kind == CQL_DELETE)
         return BASE_OK;
-    u->ttl = u->m->table->options.default_time_to_live_s;
-    if (u->m->ttl) {
-        BASE_TRY(cqli_expr_eval(u->m->ttl, &u->eval, &value));
+    u->ttl = u->modify->table->options.default_time_to_live_s;
+    if (u->modify->ttl) {
+        BASE_TRY(cqli_expr_eval(u->modify->ttl, &u->eval, &value));
         if (value.state == CQL_VALUE_SET && value.bytes.len != 4)
             return fail(u, "Invalid TTL value: expected 4 bytes");
         /* Null, like 0, means no TTL and overrides the table's default. */
@@ -98,16 +98,16 @@ static int check_key(struct cqli_update *u, size_t i, const struct cql_value *va
                         value->state == CQL_VALUE_NULL
                             ? "Invalid null value in condition for column %.*s"
                             : "Invalid unset value for column %.*s",
-                        BASE_SLICE_ARG(u->m->table->columns[i].name));
+                        BASE_SLICE_ARG(u->modify->table->columns[i].name));
 }
 
 static int eval_keys(struct cqli_update *u, struct cql_value *keys, size_t count)
 {
-    if (u->m->json)
+    if (u->modify->json)
         BASE_TRY(cqli_json_eval(u, keys));
     for (size_t i = 0; i < count; i++) {
-        if (!u->m->json)
-            BASE_TRY(cqli_expr_eval(u->m->keys[i], &u->eval, &keys[i]));
+        if (!u->modify->json)
+            BASE_TRY(cqli_expr_eval(u->modify->keys[i], &u->eval, &keys[i]));
         BASE_TRY(check_key(u, i, &keys[i]));
     }
     return BASE_OK;
@@ -117,7 +117,7 @@ static int eval_keys(struct cqli_update *u, struct cql_value *keys, size_t count
  * comparable form. */
 static int build_pkey(struct cqli_update *u, const struct cql_value *keys, struct base_slice *out)
 {
-    size_t n = u->m->table->partition_key_count, len = 0;
+    size_t n = u->modify->table->partition_key_count, len = 0;
     struct base_slice one,
         *values = n == 1 ? &one : base_arena_alloc(u->eval.arena, n * sizeof *values);
     struct base_buf pk, pkey;
@@ -156,7 +156,7 @@ static int encode_original_clustering(struct cqli_update *u, const struct base_s
 int cqli_update_build_ckey(struct cqli_update *u, const struct base_slice *values,
                            struct base_slice *out, struct base_slice *originals)
 {
-    const struct model_table *table = u->m->table;
+    const struct model_table *table = u->modify->table;
     const struct model_column *columns = table->columns + table->partition_key_count;
     struct base_buf ckey;
     bool exact = true;
@@ -179,9 +179,9 @@ int cqli_update_build_ckey(struct cqli_update *u, const struct base_slice *value
 
 static int eval_insert_target(struct cqli_update *u)
 {
-    const struct model_table *table = u->m->table;
+    const struct model_table *table = u->modify->table;
     size_t partition = table->partition_key_count,
-           count = partition + (u->m->has_row ? table->clustering_count : 0);
+           count = partition + (u->modify->has_row ? table->clustering_count : 0);
     struct cql_value *keys =
         base_arena_alloc(u->eval.arena, (partition + table->clustering_count) * sizeof *keys);
     struct base_slice *values =
@@ -195,13 +195,13 @@ static int eval_insert_target(struct cqli_update *u)
     BASE_TRY(build_pkey(u, keys, pkey));
     for (size_t i = partition; i < count; i++)
         values[i - partition] = keys[i].bytes;
-    if (u->m->has_row)
+    if (u->modify->has_row)
         BASE_TRY(cqli_update_build_ckey(u, values, &range->lo, u->originals));
     range->hi = range->lo;
     u->target = (struct cqli_target){.pkeys = pkey,
                                      .pkey_count = 1,
-                                     .slices = {range, u->m->has_row},
-                                     .static_only = !u->m->has_row};
+                                     .slices = {range, u->modify->has_row},
+                                     .static_only = !u->modify->has_row};
     return BASE_OK;
 }
 
@@ -225,13 +225,13 @@ static const struct model_range only_row_range = {{only_row, 1}, {only_row, 1}};
 static int save_original_clustering(struct cqli_update *u)
 {
     const struct model_slices *rows = &u->target.slices;
-    size_t columns = u->m->table->clustering_count;
+    size_t columns = u->modify->table->clustering_count;
     struct base_slice ckey,
         *values = base_arena_alloc(u->eval.arena, rows->count * columns * sizeof *values);
     u->originals = base_arena_zalloc(u->eval.arena, rows->count * sizeof *u->originals);
     if (!values || !u->originals)
         return cqli_eval_no_memory(&u->eval);
-    BASE_TRY(cqli_restrictions_clustering_values(u->m->where, &u->eval, rows, values));
+    BASE_TRY(cqli_restrictions_clustering_values(u->modify->where, &u->eval, rows, values));
     for (size_t i = 0; i < rows->count; i++)
         BASE_TRY(cqli_update_build_ckey(u, values + i * columns, &ckey, &u->originals[i]));
     return BASE_OK;
@@ -240,15 +240,15 @@ static int save_original_clustering(struct cqli_update *u)
 /* Rejects IN in an LWT, which must address one partition and name each row separately. */
 static int check_lwt_has_no_in(const struct cqli_update *u)
 {
-    const char *what = u->m->kind == CQL_UPDATE ? "updates" : "deletions";
-    if (u->m->where->key_is_in)
+    const char *what = u->modify->kind == CQL_UPDATE ? "updates" : "deletions";
+    if (u->modify->where->key_is_in)
         return u->run->is_batch
                    ? fail(u, "Batch with conditions cannot span multiple partitions (you cannot "
                              "use IN on the partition key)")
                    : base_err_set(u->eval.err, BASE_E_INVALID,
                                   "IN on the partition key is not supported with conditional %s",
                                   what);
-    if (u->m->where->ck_has_in)
+    if (u->modify->where->ck_has_in)
         return base_err_set(u->eval.err, BASE_E_INVALID,
                             "IN on the clustering key columns is not supported with conditional %s",
                             what);
@@ -259,7 +259,7 @@ static int check_lwt_has_no_in(const struct cqli_update *u)
  * rows. */
 static int eval_where_target(struct cqli_update *u)
 {
-    const struct cqli_modify *m = u->m;
+    const struct cqli_modify *m = u->modify;
     if (u->run->conditional)
         BASE_TRY(check_lwt_has_no_in(u));
     BASE_TRY(cqli_restrictions_eval(m->where, &u->eval, &u->target));
@@ -292,7 +292,7 @@ static int eval_where_target(struct cqli_update *u)
 
 static int eval_operands(struct cqli_update *u)
 {
-    const struct cqli_modify *m = u->m;
+    const struct cqli_modify *m = u->modify;
     for (size_t i = 0; i < m->operation_count; i++) {
         const struct cqli_operation *op = &m->operations[i];
         struct cqli_operands *to = &u->operands[i];
@@ -309,14 +309,14 @@ static int eval_operands(struct cqli_update *u)
 static int eval_target(struct cqli_update *u)
 {
     struct cqli_saved_keys *saved = u->run->saved_keys ? &u->run->saved_keys[u->run->next] : NULL;
-    if (saved && !u->run->is_first_pass && !u->m->json) {
+    if (saved && !u->run->is_first_pass && !u->modify->json) {
         u->target = saved->target;
         u->originals = saved->originals;
         return BASE_OK;
     }
-    BASE_TRY(u->m->kind == CQL_INSERT ? eval_insert_target(u) : eval_where_target(u));
+    BASE_TRY(u->modify->kind == CQL_INSERT ? eval_insert_target(u) : eval_where_target(u));
     for (size_t i = 0; i < u->target.pkey_count; i++)
-        BASE_TRY(cqli_authorize_partition(u->run->exec, u->m->table, u->target.pkeys[i]));
+        BASE_TRY(cqli_authorize_partition(u->run->exec, u->modify->table, u->target.pkeys[i]));
     if (saved)
         *saved = (struct cqli_saved_keys){u->target, u->originals};
     return BASE_OK;
@@ -337,7 +337,7 @@ static void order_timestamps(struct cqli_update *u)
     u->deleted_ts = run->conditional ? run->before_ts : u->ts;
     u->replaced_ts = run->conditional ? run->before_ts : u->ts - 1;
     u->deleted_row_ts = u->deleted_cell_ts =
-        u->m->table->options.transactional ? u->deleted_ts : u->ts;
+        u->modify->table->options.transactional ? u->deleted_ts : u->ts;
 }
 
 int cqli_update_begin(struct cqli_run *run, const struct cqli_item *item, int64_t ts,
@@ -345,7 +345,7 @@ int cqli_update_begin(struct cqli_run *run, const struct cqli_item *item, int64_
 {
     struct cql_exec *exec = run->exec;
     *u = (struct cqli_update){
-        .m = item->m,
+        .modify = item->modify,
         .eval = {.arena = exec->arena,
                  .values = item->values,
                  .value_count = item->value_count,
@@ -357,7 +357,7 @@ int cqli_update_begin(struct cqli_run *run, const struct cqli_item *item, int64_
     };
     /* Zero the operands: a deletion has none and must add nothing in estimate_row_size(). */
     u->operands =
-        base_arena_zalloc(exec->arena, (item->m->operation_count + 1) * sizeof *u->operands);
+        base_arena_zalloc(exec->arena, (item->modify->operation_count + 1) * sizeof *u->operands);
     if (!u->operands)
         return base_err_no_memory(&exec->err, NULL);
     BASE_TRY(eval_timestamp(u, ts));
@@ -403,7 +403,7 @@ static size_t estimate_row_size(const struct cqli_update *u, struct base_slice o
 static int build_row(struct cqli_update *u, size_t partition, struct base_slice ckey,
                      struct base_slice originals, size_t from, size_t to, struct base_slice *out)
 {
-    const struct cqli_modify *m = u->m;
+    const struct cqli_modify *m = u->modify;
     struct model_row_builder row;
     struct base_buf bytes;
     base_buf_init_in_arena(&bytes, u->eval.arena, CQLI_WRITE_LEN_MAX);
@@ -475,7 +475,7 @@ static int delete_slices(struct cqli_update *u, struct cqli_mutations *collector
 static int build_deletion(struct cqli_update *u, struct cqli_mutations *collector,
                           struct cqli_partition *to)
 {
-    if (u->m->has_row && u->m->table->clustering_count)
+    if (u->modify->has_row && u->modify->table->clustering_count)
         return delete_slices(u, collector, to);
     to->deletion =
         model_deletion_max(to->deletion, (struct model_deletion){u->deleted_ts, u->now_s});
@@ -486,7 +486,7 @@ static int build_deletion(struct cqli_update *u, struct cqli_mutations *collecto
 static int build_partition(struct cqli_update *u, struct cqli_mutations *collector,
                            size_t partition)
 {
-    const struct cqli_modify *m = u->m;
+    const struct cqli_modify *m = u->modify;
     const struct base_slice none = {0};
     struct cqli_partition *to;
     struct base_slice row;
@@ -522,7 +522,7 @@ int cqli_update_build(struct cqli_update *u, struct cqli_mutations *collector)
 
 int cqli_update_build_footprint(struct cqli_update *u, struct cqli_mutations *collector)
 {
-    const struct cqli_modify *m = u->m;
+    const struct cqli_modify *m = u->modify;
     const bool deletes_rows = m->kind == CQL_DELETE && m->operation_count == 0;
     for (size_t i = 0; !u->target.nothing && i < u->target.pkey_count; i++) {
         struct cqli_partition *to;

@@ -23,7 +23,7 @@
 /* Collects the cells that the operations write to one multi-cell column. `deletion` is the
  * tombstone of the whole column, if any. */
 struct cell_collector {
-    struct cqli_update *u;
+    struct cqli_update *update;
     const struct model_column *column;
     struct model_cell *items;
     size_t count, cap;
@@ -70,18 +70,19 @@ static int push(struct cqli_eval *eval, struct model_cell **items, size_t *count
 /* Appends a cell. Its path must point into the arena or into the existing row. */
 static int add_cell(struct cell_collector *g, const struct model_cell *cell)
 {
-    return push(&g->u->eval, &g->items, &g->count, &g->cap, cell);
+    return push(&g->update->eval, &g->items, &g->count, &g->cap, cell);
 }
 
 /* Appends the cell for a set element or a map key. */
 static int add_element(struct cell_collector *g, struct base_slice element, bool dead,
                        struct base_slice value)
 {
-    struct model_cell cell = dead ? dead_cell(g->u, g->column->id) : live_cell(g->u, g->column->id);
+    struct model_cell cell =
+        dead ? dead_cell(g->update, g->column->id) : live_cell(g->update, g->column->id);
     struct base_buf path;
     bool exact = true;
-    base_buf_init_in_arena(&path, g->u->eval.arena, MODEL_PATH_LEN_MAX);
-    BASE_TRY(model_path_put(g->column->type, element, &path, &exact, g->u->eval.err));
+    base_buf_init_in_arena(&path, g->update->eval.arena, MODEL_PATH_LEN_MAX);
+    BASE_TRY(model_path_put(g->column->type, element, &path, &exact, g->update->eval.err));
     cell.path = base_buf_view(&path);
     cell.path_original = exact ? (struct base_slice){0} : element;
     cell.value = value;
@@ -90,10 +91,11 @@ static int add_element(struct cell_collector *g, struct base_slice element, bool
 
 static int add_field(struct cell_collector *g, uint16_t field, bool dead, struct base_slice value)
 {
-    struct model_cell cell = dead ? dead_cell(g->u, g->column->id) : live_cell(g->u, g->column->id);
-    uint8_t *path = base_arena_alloc_aligned(g->u->eval.arena, 2, 1);
+    struct model_cell cell =
+        dead ? dead_cell(g->update, g->column->id) : live_cell(g->update, g->column->id);
+    uint8_t *path = base_arena_alloc_aligned(g->update->eval.arena, 2, 1);
     if (!path)
-        return cqli_eval_no_memory(&g->u->eval);
+        return cqli_eval_no_memory(&g->update->eval);
     base_put_be16(path, field);
     cell.path = base_slice(path, 2);
     cell.value = value;
@@ -111,16 +113,16 @@ static int add_list(struct cell_collector *g, struct model_elements *it, bool pr
     bool is_null;
     size_t first = g->count;
     while (it->left > 0) {
-        struct model_cell cell = live_cell(g->u, g->column->id);
+        struct model_cell cell = live_cell(g->update, g->column->id);
         struct base_buf path;
         if (!model_elements_next(it, &element, &is_null))
-            return invalid(g->u, "Invalid list value");
+            return invalid(g->update, "Invalid list value");
         if (is_null)
-            return invalid(g->u, "null is not supported inside collections");
-        struct base_uuid position = cqli_next_list_path(g->u->run, prepend);
-        base_buf_init_in_arena(&path, g->u->eval.arena, 64);
+            return invalid(g->update, "null is not supported inside collections");
+        struct base_uuid position = cqli_next_list_path(g->update->run, prepend);
+        base_buf_init_in_arena(&path, g->update->eval.arena, 64);
         BASE_TRY(model_path_put(list, base_slice(position.b, sizeof position.b), &path, NULL,
-                                g->u->eval.err));
+                                g->update->eval.err));
         cell.path = base_buf_view(&path);
         cell.value = element;
         BASE_TRY(add_cell(g, &cell));
@@ -144,18 +146,18 @@ static int add_elements(struct cell_collector *g, const struct model_type *type,
     struct base_slice element, map_value = {0};
     bool is_null, map_value_is_null = false;
     if (!model_elements_begin(&it, type, value))
-        return invalid(g->u, "Invalid collection value");
+        return invalid(g->update, "Invalid collection value");
     if (type->kind == MODEL_TYPE_LIST)
         return add_list(g, &it, prepend);
     for (uint16_t field = 0; it.left > 0; field++) {
         if (!model_elements_next(&it, &element, &is_null) ||
             (type->kind == MODEL_TYPE_MAP &&
              !model_elements_next(&it, &map_value, &map_value_is_null)))
-            return invalid(g->u, "Invalid collection value");
+            return invalid(g->update, "Invalid collection value");
         if (is_null && type->kind == MODEL_TYPE_UDT)
             continue;
         if (is_null || map_value_is_null)
-            return invalid(g->u, "null is not supported inside collections");
+            return invalid(g->update, "null is not supported inside collections");
         BASE_TRY(type->kind == MODEL_TYPE_UDT ? add_field(g, field, false, element)
                                               : add_element(g, element, dead, map_value));
     }
@@ -168,7 +170,7 @@ static int assign_column(struct cell_collector *g, const struct cqli_operation *
 {
     if (value->state == CQL_VALUE_UNSET)
         return BASE_OK;
-    g->deletion = (struct model_deletion){g->u->replaced_ts, g->u->now_s};
+    g->deletion = (struct model_deletion){g->update->replaced_ts, g->update->now_s};
     return value->state == CQL_VALUE_NULL
                ? BASE_OK
                : add_elements(g, op->value_type, value->bytes, false, false);
@@ -180,7 +182,7 @@ static int check_key(struct cell_collector *g, const struct cql_value *key)
 {
     if (key->state == CQL_VALUE_SET)
         return BASE_OK;
-    return base_err_set(g->u->eval.err, BASE_E_INVALID, "Invalid %s %s",
+    return base_err_set(g->update->eval.err, BASE_E_INVALID, "Invalid %s %s",
                         key->state == CQL_VALUE_NULL ? "null" : "unset",
                         g->column->type->kind == MODEL_TYPE_MAP ? "map key" : "set element");
 }
@@ -212,7 +214,7 @@ static int apply_new_cells(struct cell_collector *g)
     if (g->applied_count == g->count)
         return BASE_OK;
     for (; g->applied_count < g->count; g->applied_count++)
-        BASE_TRY(push(&g->u->eval, &g->existing, &g->existing_count, &g->existing_cap,
+        BASE_TRY(push(&g->update->eval, &g->existing, &g->existing_count, &g->existing_cap,
                       &g->items[g->applied_count]));
     qsort(g->existing, g->existing_count, sizeof *g->existing, by_path);
     for (size_t i = 0, n; i < g->existing_count; i += n) { /* the winner of each path sorts first */
@@ -237,15 +239,15 @@ static int load_existing(struct cell_collector *g, struct base_slice encoded)
         return apply_new_cells(g);
     g->is_loaded = true;
     if (!model_row_decode(encoded, &row))
-        return base_err_set(g->u->eval.err, BASE_E_CORRUPT, "corrupt row");
+        return base_err_set(g->update->eval.err, BASE_E_CORRUPT, "corrupt row");
     struct model_cells it = model_cells_begin(&row);
     while ((n = model_cells_next(&it, &cell)) > 0 && cell.column <= g->column->id) {
         if (cell.column != g->column->id ||
             (cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION)))
             continue;
-        BASE_TRY(push(&g->u->eval, &g->existing, &g->existing_count, &g->existing_cap, &cell));
+        BASE_TRY(push(&g->update->eval, &g->existing, &g->existing_count, &g->existing_cap, &cell));
     }
-    return n < 0 ? base_err_set(g->u->eval.err, BASE_E_CORRUPT, "corrupt cells")
+    return n < 0 ? base_err_set(g->update->eval.err, BASE_E_CORRUPT, "corrupt cells")
                  : apply_new_cells(g);
 }
 
@@ -253,7 +255,7 @@ static int load_existing(struct cell_collector *g, struct base_slice encoded)
  * 0 for a stored one. */
 static int get_list_side(const struct cell_collector *g, const struct model_cell *element)
 {
-    const struct base_uuid own = model_list_position(0, g->u->run->list_path_node);
+    const struct base_uuid own = model_list_position(0, g->update->run->list_path_node);
     struct base_uuid position;
     struct base_slice bytes;
     struct base_buf scratch;
@@ -272,7 +274,7 @@ static int get_list_side(const struct cell_collector *g, const struct model_cell
 static struct base_slice find_element_path(const struct cell_collector *g, size_t index)
 {
     BASE_ASSERT(index < g->existing_count);
-    if (!g->u->run->saved_keys || g->u->run->list_path_us == 0)
+    if (!g->update->run->saved_keys || g->update->run->list_path_us == 0)
         return g->existing[index].path;
     for (int side = -1;; side++)
         for (size_t i = 0; i < g->existing_count; i++)
@@ -287,20 +289,22 @@ static int set_or_delete_at_index(struct cell_collector *g, const struct cqli_op
     bool is_delete = op->kind == CQLI_DELETE_INDEX;
     const struct cql_value *index = &operands->element;
     if (index->state == CQL_VALUE_NULL)
-        return invalid(g->u, "Invalid null value for list index");
+        return invalid(g->update, "Invalid null value for list index");
     if (index->state == CQL_VALUE_UNSET)
-        return is_delete ? BASE_OK : invalid(g->u, "Invalid unset value for list index");
+        return is_delete ? BASE_OK : invalid(g->update, "Invalid unset value for list index");
     if (g->existing_count == 0)
-        return invalid(g->u, is_delete ? "Attempted to delete an element from a list which is null"
-                                       : "Attempted to set an element on a list which is null");
+        return invalid(g->update, is_delete
+                                      ? "Attempted to delete an element from a list which is null"
+                                      : "Attempted to set an element on a list which is null");
     int32_t i = index->bytes.len == 4 ? (int32_t)base_get_be32(index->bytes.data) : -1;
     if (i < 0 || (size_t)i >= g->existing_count)
-        return base_err_set(g->u->eval.err, BASE_E_INVALID,
+        return base_err_set(g->update->eval.err, BASE_E_INVALID,
                             "List index %d out of bound, list has size %zu", i, g->existing_count);
     if (!is_delete && operands->value.state == CQL_VALUE_UNSET)
         return BASE_OK;
     bool dead = is_delete || operands->value.state == CQL_VALUE_NULL;
-    struct model_cell cell = dead ? dead_cell(g->u, g->column->id) : live_cell(g->u, g->column->id);
+    struct model_cell cell =
+        dead ? dead_cell(g->update, g->column->id) : live_cell(g->update, g->column->id);
     cell.path = find_element_path(g, (size_t)i);
     cell.value = dead ? (struct base_slice){0} : operands->value.bytes;
     return add_cell(g, &cell);
@@ -315,21 +319,19 @@ static int remove_values(struct cell_collector *g, const struct cqli_operation *
     size_t count = 0;
     bool is_null;
     if (!model_elements_begin(&it, op->value_type, value))
-        return invalid(g->u, "Invalid list value");
-    if (!(values = base_arena_alloc(g->u->eval.arena, ((size_t)it.left + 1) * sizeof *values)))
-        return cqli_eval_no_memory(&g->u->eval);
+        return invalid(g->update, "Invalid list value");
+    if (!(values = base_arena_alloc(g->update->eval.arena, ((size_t)it.left + 1) * sizeof *values)))
+        return cqli_eval_no_memory(&g->update->eval);
     while (it.left > 0) {
         if (!model_elements_next(&it, &values[count], &is_null))
-            return invalid(g->u, "Invalid list value");
+            return invalid(g->update, "Invalid list value");
         count += !is_null;
     }
     qsort(values, count, sizeof *values, base_compare_slices);
     for (size_t i = 0; i < g->existing_count; i++) {
-        struct model_cell cell = dead_cell(g->u, g->column->id);
+        struct model_cell cell = dead_cell(g->update, g->column->id);
         cell.path = g->existing[i].path;
-        bool found =
-            bsearch(&g->existing[i].value, values, count, sizeof *values, base_compare_slices);
-        if (found)
+        if (bsearch(&g->existing[i].value, values, count, sizeof *values, base_compare_slices))
             BASE_TRY(add_cell(g, &cell));
     }
     return BASE_OK;
@@ -361,7 +363,7 @@ static int collect_operation(struct cell_collector *g, const struct cqli_operati
     case CQLI_REMOVE_VALUES:
         return nothing ? BASE_OK : remove_values(g, op, value->bytes);
     case CQLI_DELETE:
-        g->deletion = (struct model_deletion){g->u->deleted_cell_ts, g->u->now_s};
+        g->deletion = (struct model_deletion){g->update->deleted_cell_ts, g->update->now_s};
         g->existing_count = 0;
         g->applied_count = g->count;
         return BASE_OK;
@@ -377,9 +379,8 @@ static int collect_operation(struct cell_collector *g, const struct cqli_operati
         return set_or_delete_at_index(g, op, operands);
     case CQLI_COUNTER_INCREMENT:
     case CQLI_COUNTER_DECREMENT:
-        break;
     case CQLI_ADD:
-        break; /* applies only to scalar columns */
+        break; /* these apply only to scalar columns */
     }
     return BASE_OK;
 }
@@ -399,12 +400,12 @@ static int put_collected_cells(struct cell_collector *g, struct model_row_builde
         qsort(g->items, g->count, sizeof *g->items, by_path);
     for (size_t i = 0; rc == BASE_OK && i < g->count; i++) {
         if (g->items[i].flags & MODEL_CELL_DEAD)
-            g->items[i].ts = g->u->deleted_cell_ts;
+            g->items[i].ts = g->update->deleted_cell_ts;
         if (i == 0 ||
             !base_slice_equal(g->items[i - 1].path, g->items[i].path)) /* the winner sorts first */
             rc = model_row_put_cell(row, &g->items[i]);
     }
-    return cqli_check_alloc(g->u->eval.err, rc);
+    return cqli_check_alloc(g->update->eval.err, rc);
 }
 
 /* Computes the stored value plus or minus `value`. The result is UNSET if `value` is UNSET or the
@@ -494,7 +495,7 @@ static int put_counter(struct cqli_update *u, struct model_row_builder *row,
 int cqli_cells_put(struct cqli_update *u, struct model_row_builder *row, size_t first, size_t n,
                    struct base_slice existing)
 {
-    const struct cqli_operation *op = &u->m->operations[first];
+    const struct cqli_operation *op = &u->modify->operations[first];
     if (BASE_UNLIKELY(cqli_operation_is_counter(op->kind)))
         return put_counter(u, row, op, &u->operands[first], n);
     if (BASE_LIKELY(!model_type_is_multicell(op->column->type))) {
@@ -505,7 +506,7 @@ int cqli_cells_put(struct cqli_update *u, struct model_row_builder *row, size_t 
             BASE_TRY(compute_sum(u, op, value, existing, &sum));
         return put_simple(u, row, op, op->kind == CQLI_ADD ? &sum : value);
     }
-    struct cell_collector g = {.u = u, .column = op->column, .deletion = MODEL_DELETION_NONE};
+    struct cell_collector g = {.update = u, .column = op->column, .deletion = MODEL_DELETION_NONE};
     bool sorted = n == 1;
     for (size_t i = 0; i < n; i++)
         BASE_TRY(collect_operation(&g, &op[i], &u->operands[first + i], existing));

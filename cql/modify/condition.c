@@ -347,7 +347,7 @@ static int defer_error(struct cqli_update *u, struct base_buf *out, struct cqli_
 static int put_conditions(struct cqli_update *u, bool statics, struct base_buf *out,
                           struct cqli_row_conditions *to)
 {
-    const struct cqli_modify *m = u->m;
+    const struct cqli_modify *m = u->modify;
     for (size_t i = 0; i < m->condition_count; i++) {
         const struct cqli_condition *c = &m->conditions[i];
         bool deferred = false;
@@ -366,7 +366,7 @@ static int put_conditions(struct cqli_update *u, bool statics, struct base_buf *
 int cqli_update_encode_conditions(struct cqli_update *u, bool statics,
                                   struct cqli_row_conditions *to)
 {
-    const struct cqli_modify *m = u->m;
+    const struct cqli_modify *m = u->modify;
     struct base_buf out;
     base_buf_init_in_arena(&out, u->eval.arena, CQLI_WRITE_LEN_MAX);
     *to = (struct cqli_row_conditions){.item = u->run->next, .kind = m->if_kind};

@@ -26,7 +26,7 @@ static bool implies_existence(struct cqli_update *u, const struct cqli_condition
 /* Returns false if the statement changes only existing rows. A sum needs a stored value. */
 static bool may_create_row(struct cqli_update *u)
 {
-    const struct cqli_modify *m = u->m;
+    const struct cqli_modify *m = u->modify;
     if (m->kind != CQL_UPDATE || m->if_kind == CQLI_IF_EXISTS)
         return m->kind == CQL_INSERT;
     for (size_t i = 0; i < m->condition_count; i++)
@@ -43,17 +43,17 @@ static bool may_create_row(struct cqli_update *u)
 static bool has_value_elsewhere(const struct cqli_update *u, const struct model_column *column,
                                 bool is_static_row)
 {
-    for (size_t i = 0; i < u->m->operation_count; i++) {
-        const struct cqli_operation *operation = &u->m->operations[i];
+    for (size_t i = 0; i < u->modify->operation_count; i++) {
+        const struct cqli_operation *operation = &u->modify->operations[i];
         if (operation->column != column)
             continue;
         if (u->operands[i].value.state != CQL_VALUE_UNSET)
             return !is_static_row && column->kind == MODEL_COLUMN_STATIC;
         const int bind = operation->value ? cqli_expr_bind_number(operation->value) : -1;
         return bind >= 0 &&
-               base_slice_equal(u->m->binds[bind].name, BASE_SLICE_LIT(CQL_UNCHANGED_MARKER));
+               base_slice_equal(u->modify->binds[bind].name, BASE_SLICE_LIT(CQL_UNCHANGED_MARKER));
     }
-    return u->m->rows && column->kind == MODEL_COLUMN_STATIC;
+    return u->modify->rows && column->kind == MODEL_COLUMN_STATIC;
 }
 
 static int fail_not_null(struct cqli_update *u, const struct model_column *column,
@@ -68,23 +68,23 @@ static int check_cell(struct cqli_update *u, const struct model_column *column,
                       const struct model_cell *cell)
 {
     if (model_cell_is_live(cell))
-        return model_check_value(u->m->table, column, cell->value, &u->run->check_work,
+        return model_check_value(u->modify->table, column, cell->value, &u->run->check_work,
                                  u->eval.err);
     if (model_check_is_not_null(column))
         return fail_not_null(u, column, "give the column a value, or delete the whole row");
-    if (u->m->kind == CQL_DELETE || u->m->rows)
+    if (u->modify->kind == CQL_DELETE || u->modify->rows)
         return BASE_OK;
     return base_err_set(u->eval.err, BASE_E_INVALID,
                         "Column '%.*s' has a constraint, so it cannot be set to null: %s",
                         BASE_SLICE_ARG(column->name),
-                        u->m->json ? "omit it and use DEFAULT UNSET"
-                                   : "omit it, leave it unset, or DELETE it");
+                        u->modify->json ? "omit it and use DEFAULT UNSET"
+                                        : "omit it, leave it unset, or DELETE it");
 }
 
 int cqli_update_check_row(struct cqli_update *u, struct base_slice pkey, struct base_slice ckey,
                           struct base_slice encoded)
 {
-    const struct model_table *table = u->m->table;
+    const struct model_table *table = u->modify->table;
     const bool may_create = may_create_row(u);
     struct model_row row;
     struct model_cell cell;
@@ -92,7 +92,7 @@ int cqli_update_check_row(struct cqli_update *u, struct base_slice pkey, struct 
         return BASE_OK;
     if (!model_row_decode(encoded, &row))
         return base_err_set(u->eval.err, BASE_E_CORRUPT, "corrupt row");
-    if (u->m->kind != CQL_DELETE)
+    if (u->modify->kind != CQL_DELETE)
         BASE_TRY(model_check_key(table, pkey, ckey, &u->run->check_work, u->eval.err));
     struct model_cells cells = model_cells_begin(&row);
     bool has_cell = model_cells_next(&cells, &cell) > 0;

@@ -133,7 +133,7 @@ int cqli_guard_column(struct cql_exec *exec, const struct model_column *column,
  * so that a statement is refused before it reads, and whether or not its conditions hold. */
 static int guard_columns(struct cqli_update *u)
 {
-    const struct cqli_modify *m = u->m;
+    const struct cqli_modify *m = u->modify;
     for (size_t i = 0; i < m->operation_count;) {
         const struct model_column *column = m->operations[i].column;
         struct cqli_column_usage usage = {0};

@@ -27,12 +27,12 @@ static int decode_column_name(struct cqli_update *u, const struct base_json_toke
 static struct cql_value *find_value_slot(struct cqli_update *u, struct cql_value *keys,
                                          const struct model_column *column)
 {
-    const struct model_table *table = u->m->table;
+    const struct model_table *table = u->modify->table;
     size_t at = (size_t)(column - table->columns);
     if (at < table->partition_key_count + table->clustering_count)
         return &keys[at];
-    for (size_t i = 0; i < u->m->operation_count; i++)
-        if (u->m->operations[i].column == column)
+    for (size_t i = 0; i < u->modify->operation_count; i++)
+        if (u->modify->operations[i].column == column)
             return &u->operands[i].value;
     BASE_ASSERT(false); /* INSERT JSON has an operation for every column */
     return NULL;
@@ -65,18 +65,18 @@ static int not_a_map_error(struct cqli_update *u, struct base_slice text)
 
 int cqli_json_eval(struct cqli_update *u, struct cql_value *keys)
 {
-    const struct model_table *table = u->m->table;
+    const struct model_table *table = u->modify->table;
     struct cql_value document;
     struct base_json_walk walk;
     bool more = true;
-    BASE_TRY(cqli_expr_eval(u->m->json, &u->eval, &document));
+    BASE_TRY(cqli_expr_eval(u->modify->json, &u->eval, &document));
     if (document.state != CQL_VALUE_SET)
         return base_err_set(u->eval.err, BASE_E_INVALID, "Got null for INSERT JSON values");
     for (size_t i = 0; i < table->partition_key_count + table->clustering_count; i++)
         keys[i] = (struct cql_value){.state = CQL_VALUE_NULL};
-    for (size_t i = 0; i < u->m->operation_count; i++)
+    for (size_t i = 0; i < u->modify->operation_count; i++)
         u->operands[i].value =
-            (struct cql_value){.state = u->m->json_unset ? CQL_VALUE_UNSET : CQL_VALUE_NULL};
+            (struct cql_value){.state = u->modify->json_unset ? CQL_VALUE_UNSET : CQL_VALUE_NULL};
     size_t blank = 0;
     while (blank < document.bytes.len && strchr(" \t\r\n", document.bytes.data[blank]))
         blank++;

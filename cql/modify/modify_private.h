@@ -219,7 +219,7 @@ struct cqli_row_conditions {
  * when its cells expire if it has a TTL, and `target` holds the partitions and rows that it
  * addresses. */
 struct cqli_update {
-    const struct cqli_modify *m;
+    const struct cqli_modify *modify;
     struct cqli_eval eval;
     int64_t ts, now_s, expires_s;
     /* Timestamps of the tombstones of partitions and ranges, of rows, and of columns and their
@@ -245,7 +245,7 @@ struct cqli_saved_keys {
 };
 /* One statement of an execution and its bound values. */
 struct cqli_item {
-    const struct cqli_modify *m;
+    const struct cqli_modify *modify;
     const struct cql_value *values;
     size_t value_count;
 };

@@ -59,7 +59,7 @@ static int choose_columns(struct result_builder *s)
     if (!s->columns)
         return base_err_no_memory(&s->run->exec->err, NULL);
     for (size_t i = 0; i < run->item_count; i++) {
-        const struct cqli_modify *m = run->items[i].m;
+        const struct cqli_modify *m = run->items[i].modify;
         all = all || m->if_kind == CQLI_IF_EXISTS || m->if_kind == CQLI_IF_NOT_EXISTS;
         s->statics = s->statics || (m->static_count && m->if_kind != CQLI_IF_NONE);
         s->regulars = s->regulars || m->has_row;
@@ -67,8 +67,8 @@ static int choose_columns(struct result_builder *s)
     for (size_t i = 0; i < (all ? s->table->column_count : run->is_batch ? keys : 0); i++)
         add_result_column(s, &s->table->columns[i]);
     for (size_t i = 0; i < run->item_count && !all; i++)
-        for (size_t j = 0; j < run->items[i].m->condition_count; j++)
-            add_result_column(s, run->items[i].m->conditions[j].column);
+        for (size_t j = 0; j < run->items[i].modify->condition_count; j++)
+            add_result_column(s, run->items[i].modify->conditions[j].column);
     return BASE_OK;
 }
 
@@ -79,8 +79,8 @@ static bool is_column_fetched(const struct result_builder *s, const struct model
     if (column->kind == MODEL_COLUMN_STATIC ? s->statics : s->regulars)
         return true;
     for (size_t i = 0; i < run->item_count; i++)
-        for (size_t j = 0; j < run->items[i].m->condition_count; j++)
-            if (run->items[i].m->conditions[j].column == column)
+        for (size_t j = 0; j < run->items[i].modify->condition_count; j++)
+            if (run->items[i].modify->conditions[j].column == column)
                 return true;
     return false;
 }
@@ -312,7 +312,7 @@ static enum cql_progress read_first_row(struct cqli_run *run)
     }
     run->cmd = MODEL_READ_INIT;
     run->cmd.table_id = partition->table->id;
-    run->cmd.epoch = run->items[0].m->epoch;
+    run->cmd.epoch = run->items[0].modify->epoch;
     run->cmd.pkey = partition->pkey;
     run->cmd.slices = model_slices_all;
     run->cmd.row_limit = 1;

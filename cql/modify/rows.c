@@ -35,7 +35,7 @@ struct column_cells {
 
 struct validator {
     struct cqli_update *u;
-    struct cqli_modify m; /* the statement of invariant 2 */
+    struct cqli_modify modify; /* the statement of invariant 2 */
     struct base_err *err;
     struct cqli_partition *partition; /* the mutation that is being filled, or NULL */
     size_t partition_size;
@@ -69,7 +69,7 @@ static int check_value(struct validator *v, const struct model_type *type, struc
 
 static int set_partition_key(struct validator *v, struct base_slice pk)
 {
-    const struct model_table *table = v->m.table;
+    const struct model_table *table = v->modify.table;
     struct base_buf pkey;
     if (!pk.len)
         return refuse(v, "Key may not be empty");
@@ -90,7 +90,7 @@ static int set_partition_key(struct validator *v, struct base_slice pk)
 static int rebuild_clustering(struct validator *v, struct base_slice *ckey,
                               struct base_slice *originals)
 {
-    const struct model_table *table = v->m.table;
+    const struct model_table *table = v->modify.table;
     const struct model_column *columns = table->columns + table->partition_key_count;
     const struct base_slice given = *ckey;
     struct base_reader in = base_reader(originals->len ? *originals : given);
@@ -177,7 +177,7 @@ static int date_expiry(struct validator *v, int64_t expires_s, int32_t *ttl)
     if (remaining_s > *ttl + CQL_ROWS_AHEAD_MAX_S)
         return refuse(v, "the expiry time is further ahead than the TTL allows");
 
-    if (remaining_s > 0 && remaining_s < *ttl && remaining_s < v->m.table->options.gc_grace_s)
+    if (remaining_s > 0 && remaining_s < *ttl && remaining_s < v->modify.table->options.gc_grace_s)
         *ttl = (int32_t)remaining_s;
     return BASE_OK;
 }
@@ -275,7 +275,7 @@ static int rebuild_row(struct validator *v, const struct cql_row *in, struct mod
     if (ckey->len)
         BASE_TRY(rebuild_clustering(v, ckey, &row.originals));
 
-    if (!model_table_writes_row_markers(v->m.table))
+    if (!model_table_writes_row_markers(v->modify.table))
         row.flags &= (uint8_t)~MODEL_ROW_LIVENESS;
     if (row.ttl)
         BASE_TRY(date_expiry(v, row.expires_s, &row.ttl));
@@ -296,7 +296,8 @@ static int collect_row(struct validator *v, struct base_slice ckey, struct base_
     const struct cqli_row_part *last = v->partition ? v->partition->last_row : NULL;
     if (!v->partition || !ckey.len || v->partition_size > MUTATION_SIZE ||
         (last && base_slice_compare(last->ckey, ckey) >= 0)) {
-        BASE_TRY(cqli_mutations_append_partition(collector, v->m.table, v->pkey, &v->partition));
+        BASE_TRY(
+            cqli_mutations_append_partition(collector, v->modify.table, v->pkey, &v->partition));
         v->partition_size = 0;
     }
 
@@ -313,15 +314,15 @@ static int add_row(struct validator *v, const struct cql_row *in, const struct m
         BASE_TRY(set_partition_key(v, in->pk));
     BASE_TRY(rebuild_row(v, in, *given, &ckey));
 
-    v->m.kind = given->flags & MODEL_ROW_LIVENESS                 ? CQL_INSERT
-                : stats->expiring_count || stats->permanent_count ? CQL_UPDATE
-                                                                  : CQL_DELETE;
-    if (v->m.table->has_checks)
+    v->modify.kind = given->flags & MODEL_ROW_LIVENESS                 ? CQL_INSERT
+                     : stats->expiring_count || stats->permanent_count ? CQL_UPDATE
+                                                                       : CQL_DELETE;
+    if (v->modify.table->has_checks)
         BASE_TRY(cqli_update_check_row(v->u, v->pkey, ckey, base_buf_view(&v->row)));
 
     const bool has_expired = stats->expiring_count && stats->local_s_min <= v->u->now_s;
     BASE_TRY(cqli_check_alloc(v->err, copy_row(v, has_expired, &row)));
-    BASE_TRY(model_index_check_row(v->m.table, row, v->err));
+    BASE_TRY(model_index_check_row(v->modify.table, row, v->err));
     return collect_row(v, ckey, row);
 }
 
@@ -330,7 +331,7 @@ static int blame_rows(struct validator *v, int rc)
 {
     if (rc == BASE_OK || rc == BASE_E_NOMEM || rc == BASE_E_VERSION)
         return rc;
-    v->m.rows->is_row_fault = true;
+    v->modify.rows->is_row_fault = true;
     return rc == BASE_E_UNAUTHORIZED ? rc : refuse(v, base_err_text(v->err));
 }
 
@@ -360,7 +361,7 @@ static int read_rows(struct validator *v)
     struct cql_exec *exec = v->u->run->exec;
     if (cqli_has_guardrails(exec))
         BASE_TRY(cqli_guard_consistency(exec, MODEL_GUARD_WRITE_CONSISTENCY, false));
-    BASE_TRY(v->m.rows->read(v->m.rows, v->m.table, visit_row, v, v->err));
+    BASE_TRY(v->modify.rows->read(v->modify.rows, v->modify.table, visit_row, v, v->err));
     if (!v->partition)
         return BASE_OK;
 
@@ -379,7 +380,7 @@ int cqli_rows_collect(struct cqli_run *run, const struct cqli_modify *m)
         .now_s = run->now_us / 1000000,
         .run = run};
     struct validator v = {.u = &u,
-                          .m = *m,
+                          .modify = *m,
                           .err = &exec->err,
                           .values = base_arena_alloc(exec->arena, count * sizeof *v.values),
                           .columns = base_arena_alloc(exec->arena, count * sizeof *v.columns),
@@ -388,7 +389,7 @@ int cqli_rows_collect(struct cqli_run *run, const struct cqli_modify *m)
     if (!v.values || !v.columns)
         return base_err_no_memory(v.err, NULL);
 
-    u.m = &v.m;
+    u.modify = &v.modify;
     base_buf_init(&v.decoded, MODEL_PATH_LEN_MAX);
     base_buf_init(&v.encoded, CQLI_WRITE_LEN_MAX);
     base_buf_init(&v.row, CQLI_WRITE_LEN_MAX);

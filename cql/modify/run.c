@@ -33,7 +33,7 @@ struct base_uuid cqli_next_list_path(struct cqli_run *run, bool prepend)
         if (run->list_path_us == 0)
             ports->ops->random(ports, run->list_path_node, sizeof run->list_path_node);
         run->list_path_us =
-            cql_date_write(ports, &run->update.m->table->id, ports->ops->timestamp(ports));
+            cql_date_write(ports, &run->update.modify->table->id, ports->ops->timestamp(ports));
         run->list_path_ticks_left = TICKS_PER_US;
     }
     int64_t ticks =
@@ -50,7 +50,7 @@ static void read_ready(struct cql_read *read);
  * number. */
 static size_t list_columns_to_read(struct cqli_run *run, size_t from, size_t to)
 {
-    const struct cqli_modify *m = run->update.m;
+    const struct cqli_modify *m = run->update.modify;
     size_t n = 0;
     for (size_t i = from; i < to; i++)
         if (cqli_operation_needs_read(m->operations[i].kind) &&
@@ -70,8 +70,8 @@ static int prepare_read(struct cqli_run *run)
             &exec->err, BASE_E_INVALID,
             "Write operation require a read but consistency ANY is not supported on reads");
     for (size_t i = 0; i < run->item_count; i++)
-        if (run->items[i].m->operation_count > operation_count_max)
-            operation_count_max = run->items[i].m->operation_count;
+        if (run->items[i].modify->operation_count > operation_count_max)
+            operation_count_max = run->items[i].modify->operation_count;
     run->read = base_arena_alloc(exec->arena, sizeof *run->read);
     run->columns = base_arena_alloc(exec->arena, (operation_count_max + 1) * sizeof *run->columns);
     return run->read && run->columns ? BASE_OK : base_err_no_memory(&run->exec->err, NULL);
@@ -82,7 +82,7 @@ static int prepare_read(struct cqli_run *run)
 static bool set_up_next_read(struct cqli_run *run)
 {
     struct cqli_update *u = &run->update;
-    const struct cqli_modify *m = u->m;
+    const struct cqli_modify *m = u->modify;
     for (; run->read_position < 2 * u->target.pkey_count; run->read_position++) {
         bool rows = run->read_position & 1;
         size_t n = rows ? list_columns_to_read(run, m->static_count, m->operation_count)
@@ -175,7 +175,7 @@ static int collect_statement(struct cqli_run *run)
 {
     if (run->is_first_pass)
         return cqli_update_build_footprint(&run->update, &run->mutations);
-    if (run->update.m->if_kind != CQLI_IF_NONE)
+    if (run->update.modify->if_kind != CQLI_IF_NONE)
         BASE_TRY(collect_conditions(run));
     int rc = cqli_update_build(&run->update, &run->mutations);
     if (rc != BASE_E_INVALID || !run->conditional)
@@ -207,7 +207,7 @@ static enum cql_progress run_items(struct cqli_run *run, int *rc)
                 return CQL_DONE;
             *rc = cqli_update_begin(run, &run->items[run->next],
                                     run->item_ts ? run->item_ts[run->next] : run->ts, &run->update);
-            if (*rc == BASE_OK && run->update.m->reads && !run->update.target.nothing) {
+            if (*rc == BASE_OK && run->update.modify->reads && !run->update.target.nothing) {
                 *rc = run->read ? BASE_OK : prepare_read(run);
                 run->read_position = 0;
                 if (*rc == BASE_OK && set_up_next_read(run)) {
@@ -289,7 +289,26 @@ static int put_conditions(struct cqli_run *run, struct base_slice *out)
     return cqli_check_alloc(&run->exec->err, base_buf_end(&all));
 }
 
-/* Encodes the collected mutations and conditions and issues the write. */
+/* Encodes the collected conditions and mutations, and applies the guardrails of the whole write. */
+static int encode_write(struct cqli_run *run, struct base_slice *conditions, struct base_buf *bytes,
+                        size_t *count)
+{
+    BASE_TRY(put_conditions(run, conditions));
+    for (const struct cqli_partition *p = run->mutations.first; p; p = p->next)
+        BASE_TRY(cqli_guard_replica_disks(run->exec, p->table, p->pkey));
+
+    /* A statement with a deferred error must change nothing, but its conditions are still
+     * tested. */
+    if (run->deferred_err)
+        cqli_mutations_clear(&run->mutations);
+    BASE_TRY(cqli_mutations_encode(&run->mutations, bytes, count));
+
+    if (!run->is_batch || run->conditional)
+        return BASE_OK;
+    return cqli_batch_check_size(run, *count, bytes->len, cqli_get_limits(run->exec->ports));
+}
+
+/* Issues the write of everything that the statements have collected. */
 static enum cql_progress write_all(struct cqli_run *run)
 {
     struct cql_exec *exec = run->exec;
@@ -297,21 +316,14 @@ static enum cql_progress write_all(struct cqli_run *run)
     struct base_slice conditions = {0};
     struct base_buf bytes;
     size_t count = 0;
+
     base_buf_init_shared(&bytes, CQLI_WRITE_LEN_MAX);
-    exec->rc = put_conditions(run, &conditions);
-    for (const struct cqli_partition *p = run->mutations.first; p && exec->rc == BASE_OK;
-         p = p->next)
-        exec->rc = cqli_guard_replica_disks(exec, p->table, p->pkey);
-    if (run->deferred_err)
-        cqli_mutations_clear(&run->mutations);
-    if (exec->rc == BASE_OK)
-        exec->rc = cqli_mutations_encode(&run->mutations, &bytes, &count);
-    if (exec->rc == BASE_OK && run->is_batch && !run->conditional)
-        exec->rc = cqli_batch_check_size(run, count, bytes.len, cqli_get_limits(exec->ports));
+    exec->rc = encode_write(run, &conditions, &bytes, &count);
     if (exec->rc != BASE_OK || count == 0) {
         base_buf_fini(&bytes);
         return CQL_DONE;
     }
+
     write->spec = (struct model_write){
         .mutations = base_buf_view(&bytes),
         .mutation_count = count,
@@ -325,7 +337,7 @@ static enum cql_progress write_all(struct cqli_run *run)
         .logged = run->is_batch && run->kind == CQL_BATCH_LOGGED && !run->conditional &&
                   run->mutations.partitions.count > 1,
         /* The sender of pushed rows discards its record of them after the response. */
-        .is_synced = run->items[0].m->rows != NULL,
+        .is_synced = run->items[0].modify->rows != NULL,
     };
     write->spec.bytes = base_buf_share(&bytes);
     write->table = run->mutations.first->table;
@@ -371,7 +383,7 @@ static int check_consistency_levels(const struct cqli_run *run)
     if (run->is_counter && !run->is_batch && exec->consistency == BASE_CL_ANY)
         return base_err_set(&exec->err, BASE_E_INVALID,
                             "Consistency level ANY is not yet supported for counter table %.*s",
-                            BASE_SLICE_ARG(run->items[0].m->table->name));
+                            BASE_SLICE_ARG(run->items[0].modify->table->name));
     if (run->is_counter &&
         (exec->consistency == BASE_CL_SERIAL || exec->consistency == BASE_CL_LOCAL_SERIAL))
         return base_err_set(&exec->err, BASE_E_INVALID,
@@ -402,9 +414,9 @@ static int date_items(struct cqli_run *run)
         return base_err_no_memory(&run->exec->err, NULL);
 
     for (size_t i = 0; i < run->item_count; i++) {
-        const struct base_uuid *id = &run->items[i].m->table->id;
+        const struct base_uuid *id = &run->items[i].modify->table->id;
         size_t first = 0;
-        while (!base_uuid_equal(run->items[first].m->table->id, *id))
+        while (!base_uuid_equal(run->items[first].modify->table->id, *id))
             first++;
         run->item_ts[i] =
             first < i ? run->item_ts[first] : cql_date_write(run->exec->ports, id, run->ts);
@@ -461,17 +473,17 @@ static enum cql_progress start(struct cqli_run *run, struct cql_exec *exec,
     run->write.has_using_timestamp = timestamp != NULL;
     bool ignores_timestamp = false;
     for (size_t i = 0; i < count; i++) {
-        run->conditional = run->conditional || items[i].m->if_kind != CQLI_IF_NONE;
-        run->write.has_using_timestamp |= items[i].m->timestamp != NULL;
-        ignores_timestamp |=
-            (timestamp || items[i].m->timestamp) && items[i].m->table->options.transactional;
+        run->conditional = run->conditional || items[i].modify->if_kind != CQLI_IF_NONE;
+        run->write.has_using_timestamp |= items[i].modify->timestamp != NULL;
+        ignores_timestamp |= (timestamp || items[i].modify->timestamp) &&
+                             items[i].modify->table->options.transactional;
     }
     /* This cannot be an error, because SQL over cassandra:// dates every plain write. */
     if (ignores_timestamp)
         cqli_warn(exec, "USING TIMESTAMP has no effect on a transactional table, which orders "
                         "writes by their commits; use IF with a version column instead");
 
-    run->is_counter = count > 0 && model_table_has_counters(items[0].m->table);
+    run->is_counter = count > 0 && model_table_has_counters(items[0].modify->table);
     run->mutations = (struct cqli_mutations){.arena = exec->arena,
                                              .partitions.arena = exec->arena,
                                              .err = &exec->err,
@@ -486,8 +498,8 @@ static enum cql_progress start(struct cqli_run *run, struct cql_exec *exec,
         exec->rc = base_err_no_memory(&run->exec->err, NULL);
     if (exec->rc == BASE_OK)
         exec->rc = choose_timestamp(run, timestamp);
-    if (exec->rc == BASE_OK && count == 1 && items[0].m->rows)
-        exec->rc = cqli_rows_collect(run, items[run->next++].m);
+    if (exec->rc == BASE_OK && count == 1 && items[0].modify->rows)
+        exec->rc = cqli_rows_collect(run, items[run->next++].modify);
     return exec->rc == BASE_OK ? continue_run(run) : CQL_DONE;
 }
 

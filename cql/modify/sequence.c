@@ -26,7 +26,8 @@ int cqli_sequence_record(struct cqli_update *u, struct base_slice pkey, struct b
     struct written_row *written = base_arena_alloc(u->eval.arena, sizeof *written);
     if (!written)
         return cqli_eval_no_memory(&u->eval);
-    *written = (struct written_row){.table = u->m->table, .pkey = pkey, .ckey = ckey, .row = row};
+    *written =
+        (struct written_row){.table = u->modify->table, .pkey = pkey, .ckey = ckey, .row = row};
     base_hash_insert(&u->run->written_rows, &written->by_key, hash_key(pkey, ckey));
     return BASE_OK;
 }
@@ -82,7 +83,7 @@ int cqli_sequence_apply(struct cqli_update *u, struct base_slice pkey, struct ba
     size_t count = 0, cap = 0;
     BASE_HASH_FOREACH_MATCH (struct written_row, written, &u->run->written_rows,
                              hash_key(pkey, ckey), by_key) {
-        if (written->table != u->m->table || !base_slice_equal(written->pkey, pkey) ||
+        if (written->table != u->modify->table || !base_slice_equal(written->pkey, pkey) ||
             !base_slice_equal(written->ckey, ckey))
             continue;
         if (base_arena_array_reserve(u->eval.arena, (void **)&versions, &cap, count + 2,

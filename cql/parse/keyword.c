@@ -164,6 +164,11 @@ static const struct cqli_keyword keywords[] = {
 
 enum { WORD_LEN_MAX = 16 };
 
+static int compare_to_keyword(const void *word, const void *keyword)
+{
+    return strcmp(word, ((const struct cqli_keyword *)keyword)->word);
+}
+
 const struct cqli_keyword *cqli_keyword_find(struct base_slice word)
 {
     char upper[WORD_LEN_MAX];
@@ -174,18 +179,7 @@ const struct cqli_keyword *cqli_keyword_find(struct base_slice word)
         upper[i] = (char)(c >= 'a' && c <= 'z' ? c - 'a' + 'A' : c);
     }
     upper[word.len] = 0;
-    size_t low = 0, high = BASE_COUNT(keywords);
-    while (low < high) {
-        size_t mid = low + (high - low) / 2;
-        int c = strcmp(keywords[mid].word, upper);
-        if (c == 0)
-            return &keywords[mid];
-        if (c < 0)
-            low = mid + 1;
-        else
-            high = mid;
-    }
-    return NULL;
+    return bsearch(upper, keywords, BASE_COUNT(keywords), sizeof *keywords, compare_to_keyword);
 }
 
 static const struct {

@@ -250,11 +250,11 @@ static int make_pkey(const struct base_slice *values, size_t count, struct cqli_
     struct base_buf pk, pkey;
     base_buf_init_in_arena(&pk, eval->arena, MODEL_KEY_LEN_MAX);
     base_buf_init_in_arena(&pkey, eval->arena, MODEL_PKEY_LEN_MAX);
-    int rc = model_pk_compose(values, count, &pk, eval->err);
-    if (rc == BASE_OK && (rc = model_pkey_put(base_buf_view(&pk), &pkey)) != BASE_OK)
+    BASE_TRY(model_pk_compose(values, count, &pk, eval->err));
+    if (model_pkey_put(base_buf_view(&pk), &pkey) != BASE_OK)
         return cqli_eval_no_memory(eval);
     *out = base_buf_view(&pkey);
-    return rc;
+    return BASE_OK;
 }
 
 /* A value with the first 8 bytes of its order-preserving encoding, which decide most comparisons.
@@ -297,15 +297,16 @@ static int sort_alternatives(const struct model_type *type, struct cqli_eval *ev
     if (a->count < 2)
         return BASE_OK;
     struct sort_entry *sort_entry = base_arena_alloc(eval->arena, a->count * sizeof *sort_entry);
-    struct base_buf scratch;
-    int rc = sort_entry ? BASE_OK : BASE_E_NOMEM;
-    base_buf_init_in_arena(&scratch, eval->arena, MODEL_CKEY_LEN_MAX);
-    for (size_t i = 0; rc == BASE_OK && i < a->count; i++) {
-        sort_entry[i].input_index = i;
-        rc = init_sort_entry(type, a->values[i], &scratch, &sort_entry[i]);
-    }
-    if (rc != BASE_OK)
+    if (!sort_entry)
         return cqli_eval_no_memory(eval);
+
+    struct base_buf scratch;
+    base_buf_init_in_arena(&scratch, eval->arena, MODEL_CKEY_LEN_MAX);
+    for (size_t i = 0; i < a->count; i++) {
+        sort_entry[i].input_index = i;
+        if (init_sort_entry(type, a->values[i], &scratch, &sort_entry[i]) != BASE_OK)
+            return cqli_eval_no_memory(eval);
+    }
     qsort_r(sort_entry, a->count, sizeof *sort_entry, compare_sort_entries,
             (void *)(uintptr_t)type);
     for (size_t i = 0; i < a->count; i++) { /* of 1.0 and 1.00 keep the first, like Cassandra */
@@ -431,43 +432,46 @@ static int put_eq_filters(const struct cqli_restrictions *r, const struct cqli_r
     return BASE_OK;
 }
 
+/* Appends a filter for each bound and each exclusion of the slice restriction `c`. */
+static int put_slice_filters(const struct cqli_restrictions *r, const struct cqli_restriction *c,
+                             struct cqli_eval *eval, struct cqli_target *out)
+{
+    if (c->lo.count)
+        BASE_TRY(put_bound_filter(r, c, &c->lo, c->lo_inclusive ? MODEL_FILTER_GE : MODEL_FILTER_GT,
+                                  eval, &out->filters[out->filter_count++]));
+    if (c->hi.count)
+        BASE_TRY(put_bound_filter(r, c, &c->hi, c->hi_inclusive ? MODEL_FILTER_LE : MODEL_FILTER_LT,
+                                  eval, &out->filters[out->filter_count++]));
+
+    for (const struct cqli_restriction *x = c->excluded; x; x = x->excluded)
+        BASE_TRY(put_exclusion_filter(r, x, eval, &out->filters[out->filter_count++]));
+    return BASE_OK;
+}
+
 /* Appends the filters that implement restriction `c` to out->filters. */
 static int put_filters(const struct cqli_restrictions *r, const struct cqli_restriction *c,
                        struct cqli_eval *eval, struct cqli_target *out)
 {
     const struct model_column *column = &r->table->columns[c->first];
-    struct model_filter *next = &out->filters[out->filter_count];
-    int rc = BASE_OK;
-    switch (c->kind) {
-    case CQLI_RESTRICTION_EQ:
+    if (c->kind == CQLI_RESTRICTION_EQ)
         return put_eq_filters(r, c, eval, out);
-    case CQLI_RESTRICTION_IN:
-        *next = (struct model_filter){.column = column->id, .op = MODEL_FILTER_IN};
-        out->filter_count++;
-        return put_in_filter(r, c, eval, next);
-    case CQLI_RESTRICTION_SLICE:
-        if (c->lo.count)
-            rc = put_bound_filter(r, c, &c->lo, c->lo_inclusive ? MODEL_FILTER_GE : MODEL_FILTER_GT,
-                                  eval, next++);
-        if (rc == BASE_OK && c->hi.count)
-            rc = put_bound_filter(r, c, &c->hi, c->hi_inclusive ? MODEL_FILTER_LE : MODEL_FILTER_LT,
-                                  eval, next++);
-        for (const struct cqli_restriction *x = c->excluded; rc == BASE_OK && x; x = x->excluded)
-            rc = put_exclusion_filter(r, x, eval, next++);
-        out->filter_count = (size_t)(next - out->filters);
-        break;
-    case CQLI_RESTRICTION_CONTAINS:
-        break;
+    if (c->kind == CQLI_RESTRICTION_IN) {
+        struct model_filter *filter = &out->filters[out->filter_count++];
+        *filter = (struct model_filter){.column = column->id, .op = MODEL_FILTER_IN};
+        return put_in_filter(r, c, eval, filter);
     }
-    for (const struct cqli_containment *k = c->contains; rc == BASE_OK && k; k = k->next) {
+
+    if (c->kind == CQLI_RESTRICTION_SLICE)
+        BASE_TRY(put_slice_filters(r, c, eval, out));
+    for (const struct cqli_containment *k = c->contains; k; k = k->next) {
         struct model_filter *filter = &out->filters[out->filter_count++];
         *filter = (struct model_filter){.column = column->id, .op = k->op};
-        rc = eval_filter_value(column, k->value, k->key ? "map value" : "value", eval,
-                               &filter->operand);
-        if (rc == BASE_OK && k->key)
-            rc = eval_filter_value(column, k->key, "map key", eval, &filter->element);
+        BASE_TRY(eval_filter_value(column, k->value, k->key ? "map value" : "value", eval,
+                                   &filter->operand));
+        if (k->key)
+            BASE_TRY(eval_filter_value(column, k->key, "map key", eval, &filter->element));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Appends the filters for a clustering restriction that the slices already apply. A slice accepts a

@@ -26,7 +26,6 @@ const char *cqli_operator_text(enum cql_operator op)
 
 static int print_term(const struct cql_term *term, struct base_buf *out)
 {
-    const struct cql_term *item = term->items;
     if (term->source.len)
         return base_buf_put_slice(out, term->source);
     switch (term->kind) {
@@ -38,7 +37,7 @@ static int print_term(const struct cql_term *term, struct base_buf *out)
         return base_buf_printf(out, term->text.len ? ":%.*s" : "?", BASE_SLICE_ARG(term->text));
     case CQL_TERM_TUPLE: {
         BASE_TRY(base_buf_put_u8(out, '('));
-        for (; item; item = item->next) {
+        for (const struct cql_term *item = term->items; item; item = item->next) {
             BASE_TRY(print_term(item, out));
             if (item->next)
                 BASE_TRY(base_buf_printf(out, ", "));

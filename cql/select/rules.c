@@ -191,8 +191,7 @@ static int add_order_column(struct cqli_prepare *p, struct cqli_select *select,
                                       (uint32_t)(table->partition_key_count + (*position)++)))
             return base_err_set(p->err, BASE_E_INVALID,
                                 "Order by currently only supports the ordering of columns "
-                                "following their declared order in the "
-                                "PRIMARY KEY");
+                                "following their declared order in the PRIMARY KEY");
     }
     ++*position;
     bool reversed = item->descending != column->descending;

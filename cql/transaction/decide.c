@@ -197,22 +197,25 @@ int cqli_transaction_decide(struct model_transaction *t, struct base_err *err)
                              .ports = &run->inner.ports,
                              .now_us = run->exec->now_s * 1000000,
                              .err = err};
-    bool holds = true;
-    int rc = BASE_OK;
+
+    /* An earlier attempt may have left its results behind. */
     base_arena_reset(&run->arena);
     run->inner.arena = &run->arena;
     run->inner.is_first_pass = false;
-    run->inner.mutations = (struct base_slice){0};
-    run->inner.mutation_count = 0;
-    for (size_t i = 0; rc == BASE_OK && i < statement->let_count; i++)
-        rc = evaluate_let(run, i, err);
-    if (rc == BASE_OK)
-        rc = make_result(run, &eval);
-    for (size_t i = 0; rc == BASE_OK && holds && i < statement->test_count; i++)
-        rc = evaluate_condition(run, &statement->tests[i], &eval, &holds);
-    if (rc == BASE_OK && holds && statement->change_count)
-        rc = cqli_transaction_run_changes(run, err);
+    t->mutations = run->inner.mutations = (struct base_slice){0};
+    t->mutation_count = run->inner.mutation_count = 0;
+
+    for (size_t i = 0; i < statement->let_count; i++)
+        BASE_TRY(evaluate_let(run, i, err));
+    BASE_TRY(make_result(run, &eval));
+
+    bool holds = true;
+    for (size_t i = 0; holds && i < statement->test_count; i++)
+        BASE_TRY(evaluate_condition(run, &statement->tests[i], &eval, &holds));
+    if (holds && statement->change_count)
+        BASE_TRY(cqli_transaction_run_changes(run, err));
+
     t->mutations = run->inner.mutations;
-    t->mutation_count = rc == BASE_OK ? run->inner.mutation_count : 0;
-    return rc;
+    t->mutation_count = run->inner.mutation_count;
+    return BASE_OK;
 }

@@ -240,14 +240,16 @@ static int get_prepared(struct base_reader *r, struct base_arena *arena, uint8_t
     if (!cql_wire_get_int(r, &flags) || !cql_wire_get_int(r, &count) || count < 0)
         return malformed_error(err);
     out->bind_count = (size_t)count;
-    int rc = version >= 4 ? get_pk_indexes(r, arena, out, err) : BASE_OK;
-    if (rc == BASE_OK && !(flags & NO_METADATA))
-        rc = get_columns(r, arena, flags, out->bind_count, &out->binds, err);
-    if (rc == BASE_OK)
-        rc = get_metadata(r, arena, result, err);
+
+    if (version >= 4)
+        BASE_TRY(get_pk_indexes(r, arena, out, err));
+    if (!(flags & NO_METADATA))
+        BASE_TRY(get_columns(r, arena, flags, out->bind_count, &out->binds, err));
+
+    BASE_TRY(get_metadata(r, arena, result, err));
     out->columns = result->columns;
     out->column_count = result->no_metadata ? 0 : result->column_count;
-    return rc;
+    return BASE_OK;
 }
 
 static bool get_schema_change(struct base_reader *r, struct base_slice *change,
