@@ -44,6 +44,17 @@ static bool set_api_once(const sqlite3_api_routines *api)
     return sqlite3_api == api;
 }
 
+/* Registers the modules, collations and functions. Returns a SQLite result code. */
+static int register_all(struct vtabi_host *host)
+{
+    BASE_TRY(vtabi_module_register(host));
+    BASE_TRY(vtabi_collations_register(host->db));
+    BASE_TRY(vtabi_time_functions_register(host->db));
+    BASE_TRY(vtabi_vector_functions_register(host->db));
+    BASE_TRY(vtabi_functions_register(host));
+    return vtabi_txn_register_enlist_table(host);
+}
+
 int vtab_load(sqlite3 *db, char **message, const sqlite3_api_routines *api, struct vtabi_host **out)
 {
     *out = NULL;
@@ -63,17 +74,7 @@ int vtab_load(sqlite3 *db, char **message, const sqlite3_api_routines *api, stru
     if (!host)
         return SQLITE_NOMEM;
     vtabi_host_acquire(host); /* for the module; on failure SQLite calls the destructor */
-    int rc = vtabi_module_register(host);
-    if (rc == SQLITE_OK)
-        rc = vtabi_collations_register(db);
-    if (rc == SQLITE_OK)
-        rc = vtabi_time_functions_register(db);
-    if (rc == SQLITE_OK)
-        rc = vtabi_vector_functions_register(db);
-    if (rc == SQLITE_OK)
-        rc = vtabi_functions_register(host);
-    if (rc == SQLITE_OK)
-        rc = vtabi_txn_register_enlist_table(host);
+    const int rc = register_all(host);
     if (rc == SQLITE_OK && sqlite3_get_autocommit(db))
         vtabi_open_temp_database(db);
     if (rc == SQLITE_OK)

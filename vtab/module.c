@@ -520,30 +520,36 @@ static bool is_fenced_by_another(const struct vtabi_table *table)
 /* Waits for the migration of another connection, before the statement reads anything. Refuses a
  * write through a read-only connection. SQLite has checked PRAGMA query_only and the
  * database that holds the table, but that may be `temp` or an in-memory schema. */
+static int prepare_for_writes(struct vtabi_table *table, struct base_err *err)
+{
+    BASE_TRY(vtabi_table_bind(table, err));
+    BASE_TRY(vtabi_check_files_writable(table->link, err));
+    BASE_TRY(node_enable_writes(table->link->node, err));
+    if (BASE_UNLIKELY(table->link->migration != NULL) && !table->is_pending)
+        BASE_TRY(vtabi_owned_check_cql(table->link, table->binding->table->name, err));
+
+    while (BASE_UNLIKELY(is_fenced_by_another(table))) {
+        BASE_TRY(node_fence_await(table->link->session, table->binding->table->id, false, err));
+        BASE_TRY(vtabi_table_bind(table, err));
+    }
+
+    if (BASE_UNLIKELY(table->binding->has_unusable_constraints))
+        BASE_TRY(vtabi_load_constraints(table, table->binding, err));
+    if (BASE_UNLIKELY(table->definition_to_store.len) && vtabi_store_definition(table))
+        vtabi_store_definitions(table->link, table->schema);
+
+    if (!table->has_warned &&
+        (table->has_warned = node_describe_floor(table->link->node, table->binding->table, err)))
+        sqlite3_log(SQLITE_WARNING, "ringlet: %s", err->text);
+    return BASE_OK;
+}
+
+/* Sets table->may_write, and returns a SQLite result code. */
 static int check_write(struct vtabi_table *table)
 {
     struct base_err err;
     base_err_clear(&err);
-    int rc = vtabi_table_bind(table, &err);
-    if (rc == BASE_OK)
-        rc = vtabi_check_files_writable(table->link, &err);
-    if (rc == BASE_OK)
-        rc = node_enable_writes(table->link->node, &err);
-    if (rc == BASE_OK && BASE_UNLIKELY(table->link->migration != NULL) && !table->is_pending)
-        rc = vtabi_owned_check_cql(table->link, table->binding->table->name, &err);
-    while (rc == BASE_OK && BASE_UNLIKELY(is_fenced_by_another(table))) {
-        rc = node_fence_await(table->link->session, table->binding->table->id, false, &err);
-        if (rc == BASE_OK)
-            rc = vtabi_table_bind(table, &err);
-    }
-    if (rc == BASE_OK && BASE_UNLIKELY(table->binding->has_unusable_constraints))
-        rc = vtabi_load_constraints(table, table->binding, &err);
-    if (rc == BASE_OK && BASE_UNLIKELY(table->definition_to_store.len) &&
-        vtabi_store_definition(table))
-        vtabi_store_definitions(table->link, table->schema);
-    if (rc == BASE_OK && !table->has_warned &&
-        (table->has_warned = node_describe_floor(table->link->node, table->binding->table, &err)))
-        sqlite3_log(SQLITE_WARNING, "ringlet: %s", err.text);
+    const int rc = prepare_for_writes(table, &err);
     table->may_write = rc == BASE_OK;
     return vtabi_report_status(&table->base, rc, &err);
 }

@@ -67,7 +67,7 @@ static bool match_filters(const struct cursor *c, const struct model_unique *uni
     *count = 1;
     for (size_t i = 0; i < unique->column_count; i++) {
         const struct vtabi_filter *f = c->filters, *end = f + c->plan.filter_count;
-        while (f < end && (f->ignored || (f->op != '=' && f->op != '~') ||
+        while (f < end && (f->ignored || (f->op != VTABI_OP_EQ && f->op != VTABI_OP_IN) ||
                            c->binding->columns[f->column] != unique->columns[i]))
             f++;
         if (f == end || (*count *= f->never ? 0 : f->operand_count) > LOOKUPS_MAX)

@@ -319,26 +319,31 @@ static int push_down_filters(struct cursor *c, struct base_err *err)
 /* Converts the filters, whose operands start at argv[first]. */
 static int read_filters(struct cursor *c, sqlite3_value **argv, size_t first, struct base_err *err)
 {
-    const struct vtabi_table *table = get_table(c);
-    BASE_TRY(vtabi_filters_build(table, c->binding, &c->plan, argv, first, &c->filters, err));
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < c->plan.filter_count; i++) {
-        const struct model_column *column = c->binding->columns[c->filters[i].column];
-        if (c->filters[i].matches_null)
+    BASE_TRY(
+        vtabi_filters_build(get_table(c), c->binding, &c->plan, argv, first, &c->filters, err));
+
+    for (size_t i = 0; i < c->plan.filter_count; i++) {
+        struct vtabi_filter *filter = &c->filters[i];
+        const struct model_column *column = c->binding->columns[filter->column];
+        if (filter->matches_null)
             c->cmd.takes_batches = c->accepts_batches = false;
-        else if (column && c->filters[i].op != '?' && c->filters[i].op != '^')
-            rc = vtabi_request_check_collation(&c->request, column,
-                                               c->filters[i].op == '~' ? NULL : argv[first + i],
-                                               first + i, err);
+        if (filter->matches_null || !column || filter->op == VTABI_OP_NOT_NULL ||
+            filter->op == VTABI_OP_PREFIX)
+            continue;
+
+        sqlite3_value *operand = filter->op == VTABI_OP_IN ? NULL : argv[first + i];
+        const int rc = vtabi_request_check_collation(&c->request, column, operand, first + i, err);
         /* SQLite tests these terms on text again, under the collation that it has not reported. */
-        if (rc == BASE_E_INVALID && c->filters[i].op != '=' &&
+        if (rc == BASE_E_INVALID && filter->op != VTABI_OP_EQ &&
             model_type_is_textual(column->type)) {
-            c->filters[i].ignored = true;
+            filter->ignored = true;
             base_err_clear(err);
-            rc = BASE_OK;
+        } else if (rc != BASE_OK) {
+            return rc;
         }
     }
-    return rc == BASE_OK ? push_down_filters(c, err) : rc;
+
+    return push_down_filters(c, err);
 }
 
 /* Converts xFilter's arguments to the row limit, consistency level, keys, slices and filters. */
@@ -362,6 +367,7 @@ static int parse_filter_arguments(struct cursor *c, int argc, sqlite3_value **ar
         if (!allowed && c->plan.kind == VTABI_PLAN_SCAN)
             return fail_missing_key(c, err);
     }
+    BASE_ASSERT(at + (int)c->plan.filter_count <= argc);
     if (c->plan.filter_count)
         BASE_TRY(read_filters(c, argv, (size_t)at, err));
     for (int i = 0; i < c->plan.ttl_bound_count + c->plan.writetime_bound_count; i++)
@@ -751,75 +757,113 @@ static int report_read_error(struct vtabi_table *table, int rc, const struct bas
     return vtabi_report_status(&table->base, is_unavailable ? BASE_E_UNAVAILABLE : rc, err);
 }
 
+/* Binds the cursor to the table as the current transaction must see it. */
+static int bind_for_read(struct cursor *c, struct base_err *err)
+{
+    struct vtabi_table *table = get_table(c);
+    BASE_TRY(cursor_bind(c, err));
+
+    if (c->link->joined_count && !node_is_standalone(c->link->node)) {
+        BASE_TRY(vtabi_migration_prepare_read(table, c->plan.kind == VTABI_PLAN_SCAN, err));
+        if (c->binding != table->binding)
+            BASE_TRY(cursor_bind(c, err));
+    }
+
+    return vtabi_txn_check_cluster_alias(table, err);
+}
+
+/* Returns an error if the plan does not fit the table's present key, or may not run. */
+static int validate_plan(struct cursor *c, struct base_err *err)
+{
+    if (c->plan.key_layout != c->binding->key_layout &&
+        (c->plan.key_layout || !c->plan.is_unconstrained))
+        return fail_stale_plan(c, err);
+
+    if (!c->plan.key_layout) /* the planner did not know the indexes */
+        vtabi_plan_add_minimum(&c->plan, get_table(c), c->binding);
+    return check_plan_permitted(c, err);
+}
+
+/* Sets the parts of the read command that do not depend on xFilter's arguments. */
+static void init_read_command(struct cursor *c)
+{
+    BASE_ASSERT(c->open_count == 0);
+    c->consistency = get_table(c)->host->consistency;
+    c->is_standalone = node_is_standalone(c->link->node);
+    c->next_part = 0;
+
+    c->cmd = MODEL_READ_INIT;
+    c->cmd.table_id = c->binding->table->id;
+    c->cmd.epoch = c->binding->schema->epoch;
+    c->cmd.reversed = c->plan.reversed;
+    c->cmd.times = c->plan.times;
+    c->cmd.slices = model_slices_all;
+
+    c->cmd.prefers_own_writes = vtabi_txn_checks_read(c->link, c->binding->table);
+    c->notes_values = c->cmd.prefers_own_writes && node_txn_uses_guards(c->link->session);
+    c->cmd.values = c->plan.kind == VTABI_PLAN_PARTITION && !c->notes_values;
+    c->cmd.precedes_deletion = is_range_of_delete(c);
+
+    choose_columns(c);
+    c->row.vectors.accepts_spans =
+        c->plan.kind == VTABI_PLAN_SCAN && c->is_standalone && !c->binding->table->static_count;
+    c->cmd.takes_batches = c->accepts_batches = can_use_batches(c);
+}
+
+/* Prepares the table for writes to the rows that the cursor is about to return. */
+static void reset_write_state(struct cursor *c)
+{
+    struct vtabi_table *table = get_table(c);
+    table->scan_consistency = c->consistency;
+    table->in_update_from = false;
+    if (table->replaced_keys.count)
+        vtabi_key_set_clear(&table->replaced_keys);
+    if (table->static_increments.count)
+        vtabi_key_set_clear(&table->static_increments);
+
+    if (c->link->joined_count && c->is_standalone)
+        vtabi_txn_choose_locks(table, c->plan.kind != VTABI_PLAN_SCAN && c->request.part_count <= 1,
+                               get_history(c));
+}
+
+/* Runs the plan in `idx_str` on a cursor that has been reset, and moves to the first row. */
+static int start_scan(struct cursor *c, const char *idx_str, int argc, sqlite3_value **argv,
+                      struct base_err *err)
+{
+    vtabi_plan_load(idx_str, &c->plan);
+    BASE_TRY(bind_for_read(c, err));
+    BASE_TRY(validate_plan(c, err));
+    if (c->plan.retested_count)
+        BASE_TRY(vtabi_check_retested_terms(get_table(c), c->binding, idx_str,
+                                            c->plan.retested_count, argv, err));
+
+    init_read_command(c);
+    BASE_TRY(parse_filter_arguments(c, argc, argv, err));
+    reset_write_state(c);
+
+    c->eof = false;
+    if (c->plan.by_unique)
+        BASE_TRY(vtabi_look_up_unique(c, err));
+    return advance(c, err);
+}
+
 int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *idx_str, int argc,
                         sqlite3_value **argv)
 {
     struct cursor *c = (struct cursor *)cursor;
-    struct vtabi_table *table = get_table(c);
     struct base_err err;
+    (void)idx_num;
     base_err_clear(&err);
+
     cursor_reset(c);
     c->filter_calls++;
-    table->host->filter_count++;
-    (void)idx_num;
-    vtabi_plan_load(idx_str, &c->plan);
-    int rc = cursor_bind(c, &err);
-    if (rc == BASE_OK && c->link->joined_count && !node_is_standalone(c->link->node)) {
-        rc = vtabi_migration_prepare_read(table, c->plan.kind == VTABI_PLAN_SCAN, &err);
-        if (rc == BASE_OK && c->binding != table->binding)
-            rc = cursor_bind(c, &err);
-    }
+    get_table(c)->host->filter_count++;
+
+    const int rc = start_scan(c, idx_str, argc, argv, &err);
     if (rc == BASE_OK)
-        rc = vtabi_txn_check_cluster_alias(table, &err);
-    if (rc == BASE_OK && c->plan.key_layout != c->binding->key_layout &&
-        (c->plan.key_layout || !c->plan.is_unconstrained))
-        rc = fail_stale_plan(c, &err);
-    if (rc == BASE_OK && !c->plan.key_layout) /* the planner did not know the indexes */
-        vtabi_plan_add_minimum(&c->plan, table, c->binding);
-    if (rc == BASE_OK)
-        rc = check_plan_permitted(c, &err);
-    if (rc == BASE_OK && c->plan.retested_count)
-        rc = vtabi_check_retested_terms(table, c->binding, idx_str, c->plan.retested_count, argv,
-                                        &err);
-    c->consistency = table->host->consistency;
-    c->next_part = 0;
-    c->cmd = MODEL_READ_INIT;
-    if (rc == BASE_OK) {
-        c->cmd.table_id = c->binding->table->id;
-        c->cmd.epoch = c->binding->schema->epoch;
-        c->cmd.reversed = c->plan.reversed;
-        c->cmd.times = c->plan.times;
-        c->is_standalone = node_is_standalone(c->link->node);
-        c->cmd.prefers_own_writes = vtabi_txn_checks_read(c->link, c->binding->table);
-        c->notes_values = c->cmd.prefers_own_writes && node_txn_uses_guards(c->link->session);
-        c->cmd.values = c->plan.kind == VTABI_PLAN_PARTITION && !c->notes_values;
-        c->cmd.precedes_deletion = is_range_of_delete(c);
-        choose_columns(c);
-        c->row.vectors.accepts_spans =
-            c->plan.kind == VTABI_PLAN_SCAN && c->is_standalone && !c->binding->table->static_count;
-        c->cmd.takes_batches = c->accepts_batches = can_use_batches(c);
-        c->cmd.slices = model_slices_all;
-        rc = parse_filter_arguments(c, argc, argv, &err);
-    }
-    if (rc == BASE_OK) {
-        table->scan_consistency = c->consistency;
-        table->in_update_from = false;
-        if (table->replaced_keys.count)
-            vtabi_key_set_clear(&table->replaced_keys);
-        if (table->static_increments.count)
-            vtabi_key_set_clear(&table->static_increments);
-        if (c->link->joined_count && c->is_standalone)
-            vtabi_txn_choose_locks(table,
-                                   c->plan.kind != VTABI_PLAN_SCAN && c->request.part_count <= 1,
-                                   get_history(c));
-        c->eof = false;
-        rc = c->plan.by_unique ? vtabi_look_up_unique(c, &err) : BASE_OK;
-    }
-    if (rc == BASE_OK)
-        rc = advance(c, &err);
-    if (rc != BASE_OK)
-        c->eof = true;
-    return rc == BASE_OK ? SQLITE_OK : report_read_error(table, rc, &err);
+        return SQLITE_OK;
+    c->eof = true;
+    return report_read_error(get_table(c), rc, &err);
 }
 
 /* This is not inlined, so that a step within a batch needs no stack frame. */

@@ -26,28 +26,30 @@ static struct base_slice get_zero(const struct model_type *type, bool negative)
     return base_slice(zeros[negative], type->kind == MODEL_TYPE_FLOAT ? 4 : 8);
 }
 
-static enum model_filter_op convert_op(char op)
+static enum model_filter_op convert_op(enum vtabi_op op)
 {
     static const enum model_filter_op ops[] = {
-        ['='] = MODEL_FILTER_EQ, ['!'] = MODEL_FILTER_NE, ['~'] = MODEL_FILTER_IN,
-        ['<'] = MODEL_FILTER_LT, ['l'] = MODEL_FILTER_LE, ['>'] = MODEL_FILTER_GT,
-        ['g'] = MODEL_FILTER_GE, ['^'] = MODEL_FILTER_GE};
-    return ops[(uint8_t)op];
+        [VTABI_OP_EQ] = MODEL_FILTER_EQ, [VTABI_OP_NE] = MODEL_FILTER_NE,
+        [VTABI_OP_IN] = MODEL_FILTER_IN, [VTABI_OP_LT] = MODEL_FILTER_LT,
+        [VTABI_OP_LE] = MODEL_FILTER_LE, [VTABI_OP_GT] = MODEL_FILTER_GT,
+        [VTABI_OP_GE] = MODEL_FILTER_GE, [VTABI_OP_PREFIX] = MODEL_FILTER_GE,
+        [VTABI_OP_IS] = MODEL_FILTER_EQ};
+    return ops[op];
 }
 
 const struct model_index *vtabi_find_index(const struct vtabi_table *table,
                                            const struct vtabi_binding *binding,
-                                           const struct model_column *column, char op)
+                                           const struct model_column *column, enum vtabi_op op)
 {
     const struct model_filter filter = {.column = column->id, .op = convert_op(op)};
-    for (size_t i = 0; op == '^' && i < binding->table->index_count; i++) {
+    for (size_t i = 0; op == VTABI_OP_PREFIX && i < binding->table->index_count; i++) {
         const struct model_index *index = &binding->table->indexes[i];
         if (index->column == column->id &&
             (index->analysis & (MODEL_ANALYSIS_LOWER_CASE | MODEL_ANALYSIS_CASE_FOLD)) &&
             !node_is_foreign(table->link->node))
             return index;
     }
-    return op == 'i' ? NULL : node_find_index(table->link->node, binding->table, &filter);
+    return op == VTABI_OP_IS ? NULL : node_find_index(table->link->node, binding->table, &filter);
 }
 
 bool vtabi_is_valid_text(const struct model_type *type, sqlite3_value *in)
@@ -166,77 +168,60 @@ static int set_in_operands(const struct vtabi_table *table, struct vtabi_filter 
                            const struct model_column *column, sqlite3_value *list,
                            struct base_err *err)
 {
+    /* The buffer may move as it grows, so only the lengths are recorded at first. The array always
+     * has room for the two zeros. */
     sqlite3_value *value;
     size_t cap = 0, count = 0;
-    size_t *ends = NULL;
-    int sqlite_rc, rc = BASE_OK;
-    for (sqlite_rc = sqlite3_vtab_in_first(list, &value);
-         rc == BASE_OK && sqlite_rc == SQLITE_OK && value;
-         sqlite_rc = sqlite3_vtab_in_next(list, &value)) {
-        bool none;
-        rc = vtabi_check_text_operand(table, column, value, false, err);
-        if (rc == BASE_OK)
-            rc = vtabi_convert_equality_operand(table, column, value, &filter->values, &none, err);
-        if (rc != BASE_OK || none)
-            continue;
-        if (base_array_reserve((void **)&ends, &cap, count + 1, sizeof *ends) != BASE_OK) {
-            rc = base_err_no_memory(err, NULL);
+    int rc = sqlite3_vtab_in_first(list, &value);
+    for (;; rc = sqlite3_vtab_in_next(list, &value)) {
+        if ((rc != SQLITE_OK && rc != SQLITE_DONE) ||
+            base_array_reserve((void **)&filter->operands, &cap, count + 2,
+                               sizeof *filter->operands) != BASE_OK)
+            return base_err_no_memory(err, NULL);
+        if (rc == SQLITE_DONE || !value)
             break;
-        }
-        ends[count++] = filter->values.len;
+
+        const size_t start = filter->values.len;
+        bool none;
+        BASE_TRY(vtabi_check_text_operand(table, column, value, false, err));
+        BASE_TRY(vtabi_convert_equality_operand(table, column, value, &filter->values, &none, err));
+        if (!none)
+            filter->operands[count++].len = filter->values.len - start;
     }
-    if (rc == BASE_OK && sqlite_rc != SQLITE_OK && sqlite_rc != SQLITE_DONE)
-        rc = base_err_no_memory(err, NULL);
-    filter->operands =
-        rc == BASE_OK ? sqlite3_malloc64((count + 2) * sizeof filter->operands[0]) : NULL;
-    if (rc == BASE_OK && !filter->operands)
-        rc = base_err_no_memory(err, NULL);
+
     bool has_zero = false;
-    for (size_t i = 0; rc == BASE_OK && i < count; i++) {
-        size_t from = i ? ends[i - 1] : 0;
-        filter->operands[i] = base_slice(filter->values.data + from, ends[i] - from);
+    for (size_t i = 0, at = 0; i < count; at += filter->operands[i++].len) {
+        filter->operands[i].data = filter->values.data + at;
         has_zero |= model_rank_is_signed_zero(column->type, filter->operands[i]);
     }
     for (int negative = 0; has_zero && negative < 2; negative++)
         filter->operands[count++] = get_zero(column->type, negative);
-    if (rc == BASE_OK)
-        filter->operand_count = model_values_sort(column->type, filter->operands, count);
-    free(ends);
-    return rc;
+
+    filter->operand_count = model_values_sort(column->type, filter->operands, count);
+    return BASE_OK;
 }
 
 /* Adjusts a filter whose operand is not a value of the column's type. The filter either becomes
  * constant or compares with the next lower value. */
 static void adjust_filter(struct vtabi_filter *filter, enum model_operand operand)
 {
-    bool less = filter->op == '<' || filter->op == 'l',
-         greater = filter->op == '>' || filter->op == 'g';
-    switch (operand) {
-    case MODEL_OPERAND_EXACT:
-        return;
-    case MODEL_OPERAND_ROUNDED_DOWN:
-        if (less || greater)
-            filter->op = less ? 'l' : '>';
-        else
-            filter->never = true;
-        return;
-    case MODEL_OPERAND_BELOW_ALL:
-        filter->always = greater;
-        break;
-    case MODEL_OPERAND_ABOVE_ALL:
-        filter->always = less;
-        break;
-    case MODEL_OPERAND_NONE:
-        break;
+    const bool less = filter->op == VTABI_OP_LT || filter->op == VTABI_OP_LE;
+    const bool greater = filter->op == VTABI_OP_GT || filter->op == VTABI_OP_GE;
+
+    if (operand == MODEL_OPERAND_ROUNDED_DOWN && (less || greater)) {
+        filter->op = less ? VTABI_OP_LE : VTABI_OP_GT;
+    } else if (operand != MODEL_OPERAND_EXACT) {
+        filter->always = (operand == MODEL_OPERAND_BELOW_ALL && greater) ||
+                         (operand == MODEL_OPERAND_ABOVE_ALL && less);
+        filter->never = !filter->always;
     }
-    filter->never = !filter->always;
 }
 
-enum vtabi_comparison vtabi_get_comparison(char op)
+enum vtabi_comparison vtabi_get_comparison(enum vtabi_op op)
 {
-    return op == '<' || op == 'g'   ? VTABI_CUT_BEFORE
-           : op == 'l' || op == '>' ? VTABI_CUT_AFTER
-                                    : VTABI_EQUALITY;
+    return op == VTABI_OP_LT || op == VTABI_OP_GE   ? VTABI_CUT_BEFORE
+           : op == VTABI_OP_LE || op == VTABI_OP_GT ? VTABI_CUT_AFTER
+                                                    : VTABI_EQUALITY;
 }
 
 /* Returns true for a bound that is not valid text, but that SQLite compares by its bytes as the
@@ -262,12 +247,12 @@ static int set_single_operand(const struct vtabi_table *table, struct vtabi_filt
             vtabi_convert_operand(table, column, in, comparison, &operand, &filter->values, err));
     else if (base_buf_put_slice(&filter->values, vtabi_value_get_text(in)) != BASE_OK)
         return base_err_no_memory(err, NULL);
-    if (filter->op == '!')
+    if (filter->op == VTABI_OP_NE)
         filter->ignored = operand != MODEL_OPERAND_EXACT ||
                           sqlite3_value_type(in) != vtabi_alternative_storage_class(table, column);
     else
         adjust_filter(filter, operand);
-    filter->operands = sqlite3_malloc64(sizeof filter->operands[0]);
+    filter->operands = malloc(sizeof filter->operands[0]);
     if (!filter->operands)
         return base_err_no_memory(err, NULL);
     filter->operands[0] = base_buf_view(&filter->values);
@@ -279,16 +264,45 @@ static int set_operands(const struct vtabi_table *table, struct vtabi_filter *fi
                         const struct model_column *column, sqlite3_value *in, bool is_literal,
                         struct base_err *err)
 {
-    if (filter->op == '~')
+    if (filter->op == VTABI_OP_IN)
         return set_in_operands(table, filter, column, in, err);
-    if (filter->op == '=' && is_number_for_text(column, in)) {
+    if (filter->op == VTABI_OP_EQ && is_number_for_text(column, in)) {
         /* CAST(5 AS INTEGER) looks like a literal but has an affinity, so none is trusted. */
         filter->ignored = true;
         return vtabi_check_text_operand(table, column, in, is_literal, err);
     }
-    filter->ignored = filter->op != '=' && vtabi_is_unusable_bound(column, in, false) &&
+    filter->ignored = filter->op != VTABI_OP_EQ && vtabi_is_unusable_bound(column, in, false) &&
                       !is_byte_bound(table, filter, column, in);
     return filter->ignored ? BASE_OK : set_single_operand(table, filter, column, in, err);
+}
+
+/* Completes a filter that has its column and operator, given the operand `in`. */
+static int bind_filter(const struct vtabi_table *table, const struct vtabi_binding *binding,
+                       struct vtabi_filter *filter, sqlite3_value *in, bool is_literal,
+                       struct base_err *err)
+{
+    const struct model_column *column = binding->columns[filter->column];
+    filter->matches_null = filter->op == VTABI_OP_IS && sqlite3_value_type(in) == SQLITE_NULL;
+    filter->never = !filter->matches_null && !column; /* a dropped column is NULL */
+    filter->always = column && filter->op == VTABI_OP_NOT_NULL;
+    if (filter->matches_null || filter->never || filter->always)
+        return BASE_OK;
+
+    if (filter->op == VTABI_OP_PREFIX) {
+        filter->ignored = true;
+        base_buf_add_slice(&filter->values, vtabi_value_get_text(in));
+        return base_buf_end(&filter->values) == BASE_OK ? BASE_OK : base_err_no_memory(err, NULL);
+    }
+
+    const int rc = set_operands(table, filter, column, in, is_literal, err);
+    if (rc != BASE_E_INVALID || !model_type_is_textual(column->type) ||
+        vtabi_find_index(table, binding, column, VTABI_OP_EQ))
+        return rc;
+
+    /* SQLite tests a term on text again, so only an index lookup depends on its operand. */
+    base_err_clear(err);
+    filter->ignored = true;
+    return BASE_OK;
 }
 
 int vtabi_filters_build(const struct vtabi_table *table, const struct vtabi_binding *binding,
@@ -300,37 +314,15 @@ int vtabi_filters_build(const struct vtabi_table *table, const struct vtabi_bind
     if (!*filters)
         return base_err_no_memory(err, NULL);
     memset(*filters, 0, (count + 1) * sizeof **filters);
+
     for (size_t i = 0; i < count; i++) {
         struct vtabi_filter *filter = &(*filters)[i];
-        sqlite3_value *in = argv[first + i];
         base_buf_init(&filter->values, VTABI_BUF_MAX);
         base_buf_init(&filter->list, PUSHED_LIST_BYTES_MAX);
         filter->column = plan->filters[i].column;
         filter->op = plan->filters[i].op;
-        const struct model_column *column = binding->columns[filter->column];
-        if (filter->op == 'i' && sqlite3_value_type(in) == SQLITE_NULL) {
-            filter->matches_null = true;
-        } else if (!column) {
-            filter->never = true; /* the column was dropped after planning, so it is NULL */
-        } else if (filter->op == '?') {
-            filter->always = true;
-        } else if (filter->op == '^') {
-            filter->ignored = true;
-            base_buf_add_slice(&filter->values, vtabi_value_get_text(in));
-            if (base_buf_end(&filter->values) != BASE_OK)
-                return base_err_no_memory(err, NULL);
-        } else {
-            const int rc = set_operands(table, filter, column, in,
-                                        vtabi_plan_is_literal(plan, first + i), err);
-            /* SQLite tests a term on text again, so only an index lookup depends on its operand. */
-            if (rc == BASE_E_INVALID && model_type_is_textual(column->type) &&
-                !vtabi_find_index(table, binding, column, '=')) {
-                base_err_clear(err);
-                filter->ignored = true;
-            } else if (rc != BASE_OK) {
-                return rc;
-            }
-        }
+        BASE_TRY(bind_filter(table, binding, filter, argv[first + i],
+                             vtabi_plan_is_literal(plan, first + i), err));
     }
     return BASE_OK;
 }
@@ -340,7 +332,7 @@ void vtabi_filters_free(struct vtabi_filter *filters, size_t count)
     for (size_t i = 0; filters && i < count; i++) {
         base_buf_fini(&filters[i].values);
         base_buf_fini(&filters[i].list);
-        sqlite3_free(filters[i].operands);
+        free(filters[i].operands);
     }
     sqlite3_free(filters);
 }
@@ -351,7 +343,7 @@ static int push_down_filter(struct vtabi_filter *filter, const struct model_colu
                             struct model_filter *out, size_t *count)
 {
     struct model_filter pushed = {.column = column->id, .op = convert_op(filter->op)};
-    if (filter->op == '~') {
+    if (filter->op == VTABI_OP_IN) {
         int rc = BASE_OK;
         for (size_t i = 0; rc == BASE_OK && i < filter->operand_count; i++)
             rc = base_buf_put_bytes(&filter->list, filter->operands[i]);
@@ -362,13 +354,14 @@ static int push_down_filter(struct vtabi_filter *filter, const struct model_colu
         return BASE_OK; /* see is_byte_bound() */
     } else if (!model_rank_is_signed_zero(column->type, filter->operands[0])) {
         pushed.operand = filter->operands[0];
-    } else if (filter->op == '=') {
+    } else if (filter->op == VTABI_OP_EQ) {
         out[(*count)++] = (struct model_filter){
             .column = column->id, .op = MODEL_FILTER_GE, .operand = get_zero(column->type, true)};
         pushed.op = MODEL_FILTER_LE;
         pushed.operand = get_zero(column->type, false);
     } else {
-        pushed.operand = get_zero(column->type, filter->op == '<' || filter->op == 'g');
+        pushed.operand =
+            get_zero(column->type, filter->op == VTABI_OP_LT || filter->op == VTABI_OP_GE);
     }
     out[(*count)++] = pushed;
     return BASE_OK;
@@ -430,15 +423,16 @@ int vtabi_filters_push_down(const struct vtabi_table *table, const struct vtabi_
     *out_count = 0;
     for (struct vtabi_filter *filter = filters; filter < filters + count; filter++) {
         const struct model_column *column = binding->columns[filter->column];
-        if (column && filter->op == '^')
-            BASE_TRY(push_down_prefix(filter, vtabi_find_index(table, binding, column, '^'), out,
+        const enum vtabi_op op = filter->op;
+        if (column && op == VTABI_OP_PREFIX)
+            BASE_TRY(push_down_prefix(filter, vtabi_find_index(table, binding, column, op), out,
                                       out_count));
         else if (column && !filter->ignored && !filter->always && !filter->never &&
-                 (includes_unindexed
-                      ? !strchr("i!", filter->op)
-                      : vtabi_find_index(table, binding, column, filter->op) != NULL))
+                 (includes_unindexed ? op != VTABI_OP_IS && op != VTABI_OP_NE
+                                     : vtabi_find_index(table, binding, column, op) != NULL))
             BASE_TRY(push_down_filter(filter, column, out, out_count));
     }
+    BASE_ASSERT(*out_count <= 2 * count);
     return BASE_OK;
 }
 
@@ -449,9 +443,9 @@ const struct vtabi_filter *vtabi_filters_find_indexed_list(const struct vtabi_ta
 {
     for (const struct vtabi_filter *filter = filters; filter < filters + count; filter++) {
         const struct model_column *column = binding->columns[filter->column];
-        if (column && filter->op == '~' && !filter->ignored &&
-            !vtabi_find_index(table, binding, column, '~') &&
-            vtabi_find_index(table, binding, column, '='))
+        if (column && filter->op == VTABI_OP_IN && !filter->ignored &&
+            !vtabi_find_index(table, binding, column, VTABI_OP_IN) &&
+            vtabi_find_index(table, binding, column, VTABI_OP_EQ))
             return filter;
     }
     return NULL;
@@ -462,9 +456,9 @@ const struct model_index *vtabi_find_unusable_index(const struct vtabi_table *ta
                                                     const struct vtabi_plan *plan)
 {
     for (size_t i = 0; i < plan->filter_count; i++) {
-        const char op = plan->filters[i].op;
+        const enum vtabi_op op = plan->filters[i].op;
         const struct model_column *column = binding->columns[plan->filters[i].column];
-        if (!column || op == 'i' || vtabi_find_index(table, binding, column, op))
+        if (!column || op == VTABI_OP_IS || vtabi_find_index(table, binding, column, op))
             continue;
         const struct model_filter filter = {.column = column->id, .op = convert_op(op)};
         const struct model_index *index = model_index_find(binding->table, &filter);
@@ -489,24 +483,11 @@ static bool value_passes_filter(const struct vtabi_filter *filter, const struct 
         return false;
     if (filter->always || filter->never)
         return filter->always;
-    if (filter->op == '~')
+    if (filter->op == VTABI_OP_IN)
         return model_values_contain(type, filter->operands, filter->operand_count, value);
-    int c = vtabi_compare_values(type, value, filter->operands[0]);
-    switch (filter->op) {
-    case '=':
-    case 'i':
-        return c == 0;
-    case '!':
-        return c != 0;
-    case '<':
-        return c < 0;
-    case 'l':
-        return c <= 0;
-    case '>':
-        return c > 0;
-    default:
-        return c >= 0;
-    }
+
+    const int order = vtabi_compare_values(type, value, filter->operands[0]);
+    return model_filter_accepts_order(convert_op(filter->op), order);
 }
 
 int vtabi_filters_match(const struct vtabi_filter *filters, size_t count, struct vtabi_row *row,
@@ -543,15 +524,15 @@ static int test_value(const void *ctx, struct base_slice value, bool *holds)
 static int select_in_vector(const struct vtabi_filter *filter, const struct model_column *column,
                             struct model_vectors *vectors, struct base_err *err)
 {
-    const char op = filter->op;
-    const bool compares = op != '~' && !filter->always && !filter->never;
+    const enum vtabi_op op = filter->op;
+    const bool compares = op != VTABI_OP_IN && !filter->always && !filter->never;
     const struct model_predicate predicate = {
         .column = column,
         .test = test_value,
         .ctx = &(struct typed_filter){filter, column->type},
         .operand = compares ? filter->operands[0] : (struct base_slice){0},
-        .holds_below = op == '<' || op == 'l' || op == '!',
-        .holds_above = op == '>' || op == 'g' || op == '!',
+        .holds_below = model_filter_accepts_order(convert_op(op), -1),
+        .holds_above = model_filter_accepts_order(convert_op(op), 1),
     };
     return model_vectors_select(vectors, &predicate, err);
 }

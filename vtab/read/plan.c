@@ -90,9 +90,30 @@ static void append_column(struct planner *p, int column, const char *op)
     append_text(p, op);
 }
 
+/* The operators as a plan's description shows them. */
+static const char *const op_symbols[] = {
+    [VTABI_OP_EQ] = "=",       [VTABI_OP_NE] = "!",    [VTABI_OP_LT] = "<", [VTABI_OP_LE] = "<=",
+    [VTABI_OP_GT] = ">",       [VTABI_OP_GE] = ">=",   [VTABI_OP_IN] = "~", [VTABI_OP_IS] = " is",
+    [VTABI_OP_NOT_NULL] = "?", [VTABI_OP_PREFIX] = "^"};
+
+/* Returns the filter operator for one of SQLite's, or VTABI_OP_NONE. */
+static enum vtabi_op filter_op(unsigned char op, bool in)
+{
+    static const enum vtabi_op ops[UINT8_MAX + 1] = {
+        [SQLITE_INDEX_CONSTRAINT_EQ] = VTABI_OP_EQ, [SQLITE_INDEX_CONSTRAINT_NE] = VTABI_OP_NE,
+        [SQLITE_INDEX_CONSTRAINT_GT] = VTABI_OP_GT, [SQLITE_INDEX_CONSTRAINT_GE] = VTABI_OP_GE,
+        [SQLITE_INDEX_CONSTRAINT_LT] = VTABI_OP_LT, [SQLITE_INDEX_CONSTRAINT_LE] = VTABI_OP_LE};
+    return in && op == SQLITE_INDEX_CONSTRAINT_EQ ? VTABI_OP_IN : ops[op];
+}
+
 static bool is_equality(unsigned char op)
 {
     return op == SQLITE_INDEX_CONSTRAINT_EQ || op == SQLITE_INDEX_CONSTRAINT_IS;
+}
+
+static bool is_equality_or_list(enum vtabi_op op)
+{
+    return op == VTABI_OP_EQ || op == VTABI_OP_IN;
 }
 
 /* Returns the stored column with this declared index, or NULL if it is hidden or was dropped. */
@@ -150,14 +171,15 @@ static bool compares_by_type(const struct planner *p, int i)
         return true;
     if (!is_equality(p->info->aConstraint[i].op) && !sorts_as_stored(p, column->type))
         return false;
+
+    /* On a column that is not TEXT, a range with a collation may be one that SQLite has derived
+     * from LIKE, whose bounds xFilter would refuse. */
     const char *collation = sqlite3_vtab_collation(p->info, i);
-    if (strcmp(vtabi_sql_type(vtabi_get_sql_type(p->binding, column)), "TEXT") != 0 &&
-        !is_equality(p->info->aConstraint[i].op))
-        /* SQLite derives a range of texts from LIKE, which xFilter would refuse. */
-        return sqlite3_stricmp(collation, "BINARY") == 0;
-    if (strcmp(vtabi_sql_type(vtabi_get_sql_type(p->binding, column)), "TEXT") != 0 ||
-        sqlite3_stricmp(collation, vtabi_get_declaration(p->table, column)->collation) == 0)
+    if (strcmp(vtabi_sql_type(vtabi_get_sql_type(p->binding, column)), "TEXT") != 0)
+        return is_equality(p->info->aConstraint[i].op) || sqlite3_stricmp(collation, "BINARY") == 0;
+    if (sqlite3_stricmp(collation, vtabi_get_declaration(p->table, column)->collation) == 0)
         return true;
+
     /* The column's type has its own collation, yet SQLite reports BINARY. That usually comes from
      * another table's column on the left of a join condition. Such an equality is still compared by
      * type (docs/queries.md), so that the join can look the key up. The other possible cause is an
@@ -269,30 +291,30 @@ static bool try_row_key_plan(struct planner *p)
     return true;
 }
 
+/* Makes constraint i, unless i is negative, a bound of the slice. Returns the kind of the bound. */
+static enum vtabi_bound use_bound(struct planner *p, int i)
+{
+    if (i < 0)
+        return VTABI_BOUND_NONE;
+
+    const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
+    const enum vtabi_op op = filter_op(c->op, false);
+    (void)use_constraint(p, i);
+    append_text(p, " ");
+    append_column(p, c->iColumn, op_symbols[op]);
+    p->row_count /= 4;
+    return op == VTABI_OP_LT || op == VTABI_OP_GT ? VTABI_BOUND_STRICT : VTABI_BOUND_INCLUSIVE;
+}
+
 /* Adds the lower and upper bounds on a clustering column to the plan, if the query has any. */
 static void use_range_bounds(struct planner *p, int column)
 {
     int lower = find_bound(p, column, SQLITE_INDEX_CONSTRAINT_GT, SQLITE_INDEX_CONSTRAINT_GE);
     int upper = find_bound(p, column, SQLITE_INDEX_CONSTRAINT_LT, SQLITE_INDEX_CONSTRAINT_LE);
-    if (lower < 0 && upper < 0)
-        return;
-    append_text(p, " slice");
-    if (lower >= 0) {
-        bool strict = p->info->aConstraint[lower].op == SQLITE_INDEX_CONSTRAINT_GT;
-        p->plan.lower = strict ? VTABI_BOUND_STRICT : VTABI_BOUND_INCLUSIVE;
-        (void)use_constraint(p, lower);
-        append_text(p, " ");
-        append_column(p, column, strict ? ">" : ">=");
-        p->row_count /= 4;
-    }
-    if (upper >= 0) {
-        bool strict = p->info->aConstraint[upper].op == SQLITE_INDEX_CONSTRAINT_LT;
-        p->plan.upper = strict ? VTABI_BOUND_STRICT : VTABI_BOUND_INCLUSIVE;
-        (void)use_constraint(p, upper);
-        append_text(p, " ");
-        append_column(p, column, strict ? "<" : "<=");
-        p->row_count /= 4;
-    }
+    if (lower >= 0 || upper >= 0)
+        append_text(p, " slice");
+    p->plan.lower = use_bound(p, lower);
+    p->plan.upper = use_bound(p, upper);
 }
 
 /* Chooses a PARTITION plan if every partition key column has = or IN, and returns false otherwise.
@@ -375,16 +397,6 @@ static bool allows_filtering(struct planner *p)
     return column_allows_filtering(p, columns[1]) || by_long;
 }
 
-/* Returns the operator of struct vtabi_filter for one of SQLite's, or 0 if there is none. */
-static char filter_op(unsigned char op, bool in)
-{
-    static const char ops[UINT8_MAX + 1] = {
-        [SQLITE_INDEX_CONSTRAINT_EQ] = '=', [SQLITE_INDEX_CONSTRAINT_NE] = '!',
-        [SQLITE_INDEX_CONSTRAINT_GT] = '>', [SQLITE_INDEX_CONSTRAINT_GE] = 'g',
-        [SQLITE_INDEX_CONSTRAINT_LT] = '<', [SQLITE_INDEX_CONSTRAINT_LE] = 'l'};
-    return in && op == SQLITE_INDEX_CONSTRAINT_EQ ? '~' : ops[op];
-}
-
 /* Returns true if using constraint i as a filter could duplicate rows, because it may be a column
  * of a row-value IN that SQLite has already tested.
  *
@@ -407,12 +419,12 @@ static bool may_repeat_rows(const struct planner *p, int i)
 }
 
 /* Returns the secondary index that serves constraint i with the operator `op`, or NULL. */
-static const struct model_index *find_index(const struct planner *p, int i, char op)
+static const struct model_index *find_index(const struct planner *p, int i, enum vtabi_op op)
 {
-    if (!op || op == '?' || p->binding->table->index_count == 0)
+    if (!op || op == VTABI_OP_NOT_NULL || p->binding->table->index_count == 0)
         return NULL;
     return vtabi_find_index(p->table, p->binding, constrained_column(p, i),
-                            i == p->indexed_list ? '=' : op);
+                            i == p->indexed_list ? VTABI_OP_EQ : op);
 }
 
 /* Returns true if different SQL values can stand for the same value of the column. */
@@ -472,59 +484,69 @@ static bool is_prefix_range(const struct planner *p, int i)
     return true;
 }
 
-/* Returns the operator with which the cursor can evaluate constraint i as a filter, or 0 if the
- * term is left to SQLite wherever it stands. */
-static char find_filter_op(const struct planner *p, int i)
+/* Returns the operator with which the cursor can evaluate constraint i as a filter, or
+ * VTABI_OP_NONE if the term is left to SQLite wherever it stands. */
+static enum vtabi_op find_filter_op(const struct planner *p, int i)
 {
+    const struct model_column *column = constrained_column(p, i);
     unsigned char op = p->info->aConstraint[i].op;
+    if (!p->info->aConstraint[i].usable)
+        return VTABI_OP_NONE;
+
     if (op == SQLITE_INDEX_CONSTRAINT_ISNOTNULL && p->ordering_index && i < VTABI_PLAN_FILTERS_MAX)
-        return p->info->aConstraint[i].usable && model_rank_supports(constrained_column(p, i)) ? '?'
-                                                                                               : 0;
+        return model_rank_supports(column) ? VTABI_OP_NOT_NULL : VTABI_OP_NONE;
+
+    /* With a literal other than NULL, IS is an ordinary equality. */
     if (op == SQLITE_INDEX_CONSTRAINT_IS &&
-        (is_ambiguous_term(p, i) ||
-         (p->plan.is_search && model_rank_supports(constrained_column(p, i))))) {
+        (is_ambiguous_term(p, i) || (p->plan.is_search && model_rank_supports(column)))) {
         if (!literal_operand(p, i) || sqlite3_value_type(literal_operand(p, i)) == SQLITE_NULL)
-            return can_use_constraint(p, i) ? 'i' : 0;
+            return can_use_constraint(p, i) ? VTABI_OP_IS : VTABI_OP_NONE;
         op = SQLITE_INDEX_CONSTRAINT_EQ;
     }
-    const struct model_column *column = filter_op(op, false) ? constrained_column(p, i) : NULL;
-    if (!column || column->type->kind >= MODEL_TYPE_LIST ||
-        column->type->kind == MODEL_TYPE_DURATION || !p->info->aConstraint[i].usable)
-        return 0;
+
+    if (!filter_op(op, false) || !column || column->type->kind >= MODEL_TYPE_LIST ||
+        column->type->kind == MODEL_TYPE_DURATION)
+        return VTABI_OP_NONE;
+
     if (op == SQLITE_INDEX_CONSTRAINT_NE) {
         const int other = vtabi_alternative_storage_class(p->table, column);
         sqlite3_value *literal = literal_operand(p, i);
         if (column->type->kind == MODEL_TYPE_TIMEUUID)
-            return '!'; /* xFilter refuses a time */
-        return other && (!literal || sqlite3_value_type(literal) == other) ? '!' : 0;
+            return VTABI_OP_NE; /* xFilter refuses a time */
+        return other && (!literal || sqlite3_value_type(literal) == other) ? VTABI_OP_NE
+                                                                           : VTABI_OP_NONE;
     }
+
     if (!can_use_constraint(p, i) || may_repeat_rows(p, i))
-        return 0;
-    const bool in = sqlite3_vtab_in(p->info, i, -1);
+        return VTABI_OP_NONE;
+
     /* Outside a scan, leave an IN list to SQLite unless a value can have several forms. SQLite
      * looks each value up in the list, whereas we would convert the whole list again in every
      * xFilter call. */
+    const bool in = sqlite3_vtab_in(p->info, i, -1);
     if (in && p->plan.kind != VTABI_PLAN_SCAN && !p->plan.is_search &&
         !has_several_forms(p, column))
-        return 0;
+        return VTABI_OP_NONE;
+
     /* If the cursor cannot evaluate the term exactly, SQLite tests it again anyway. A filter is
      * then worthwhile only if a secondary index can serve it, or if the cursor counts the rows. */
-    char chosen = filter_op(op, in);
+    const enum vtabi_op chosen = filter_op(op, in);
     const bool counts_rows = p->ordering_index || p->plan.is_search;
-    return is_evaluated_exactly(p, i) || find_index(p, i, chosen) || counts_rows ||
-                   (p->plan.by_unique && op == SQLITE_INDEX_CONSTRAINT_EQ)
-               ? chosen
-               : 0;
+    const bool is_useful = is_evaluated_exactly(p, i) || find_index(p, i, chosen) || counts_rows ||
+                           (p->plan.by_unique && op == SQLITE_INDEX_CONSTRAINT_EQ);
+    return is_useful ? chosen : VTABI_OP_NONE;
 }
 
-static char choose_filter_op(const struct planner *p, int i)
+static enum vtabi_op choose_filter_op(const struct planner *p, int i)
 {
     if (i >= VTABI_PLAN_FILTERS_MAX)
-        return 0;
-    const char op = find_filter_op(p, i);
+        return VTABI_OP_NONE;
+    const enum vtabi_op op = find_filter_op(p, i);
     if (p->plan.kind != VTABI_PLAN_SCAN || p->plan.is_search || p->ordering_index)
         return op;
-    return is_prefix_range(p, i) && !find_index(p, i, op) && find_index(p, i, '^') ? '^' : op;
+    return is_prefix_range(p, i) && !find_index(p, i, op) && find_index(p, i, VTABI_OP_PREFIX)
+               ? VTABI_OP_PREFIX
+               : op;
 }
 
 /* Returns true if a secondary index serves one of the terms. The query then needs neither the
@@ -558,7 +580,7 @@ static bool has_equality_on_unusable_index(const struct planner *p)
         const struct model_column *column = constrained_column(p, i);
         if (column && p->info->aConstraint[i].op == SQLITE_INDEX_CONSTRAINT_EQ &&
             can_use_constraint(p, i) && !sqlite3_vtab_in(p->info, i, -1) &&
-            column->type->kind < MODEL_TYPE_LIST && !find_index(p, i, '=') &&
+            column->type->kind < MODEL_TYPE_LIST && !find_index(p, i, VTABI_OP_EQ) &&
             model_index_find(p->binding->table,
                              &(struct model_filter){.column = column->id, .op = MODEL_FILTER_EQ}))
             return true;
@@ -567,9 +589,9 @@ static bool has_equality_on_unusable_index(const struct planner *p)
 }
 
 /* Returns the share of the rows that a filter is assumed to select. */
-static double estimate_selectivity(char op)
+static double estimate_selectivity(enum vtabi_op op)
 {
-    return op == '=' ? 1.0 / 200 : op == '~' ? 1.0 / 160 : 1.0 / 12;
+    return op == VTABI_OP_EQ ? 1.0 / 200 : op == VTABI_OP_IN ? 1.0 / 160 : 1.0 / 12;
 }
 
 /* Appends the names of the distinct indexes to the description, as in " using by_score". */
@@ -593,29 +615,31 @@ static void use_filters(struct planner *p)
 {
     const struct model_index *indexes[VTABI_PLAN_FILTERS_MAX];
     size_t index_count = 0;
+
     for (int i = 0; i < p->info->nConstraint; i++) {
-        const char op = choose_filter_op(p, i);
+        const enum vtabi_op op = choose_filter_op(p, i);
         if (!op)
             continue;
-        int column = p->info->aConstraint[i].iColumn;
-        if (op == '?' || op == '^')
+
+        if (op == VTABI_OP_NOT_NULL || op == VTABI_OP_PREFIX)
             pass_operand(p, i);
         else
             (void)use_constraint(p, i);
+
+        const int column = p->info->aConstraint[i].iColumn;
         append_text(p, p->plan.filter_count ? " " : " filter ");
-        append_column(p, column,
-                      op == 'l'   ? "<="
-                      : op == 'g' ? ">="
-                      : op == 'i' ? " is"
-                                  : (char[]){op, 0});
+        append_column(p, column, op_symbols[op]);
         base_buf_addf(&p->text, "[%d]", column);
+        BASE_ASSERT(p->plan.filter_count < VTABI_PLAN_FILTERS_MAX);
         p->plan.filters[p->plan.filter_count++] = (struct vtabi_plan_filter){(int16_t)column, op};
+
         if ((indexes[index_count] = find_index(p, i, op)) == NULL)
             continue;
         index_count++;
         if (p->by_index)
             p->row_count *= estimate_selectivity(op);
     }
+
     p->has_other_filters = p->plan.filter_count > (p->by_index ? index_count : 0);
     /* Over cassandra://, a read of a partition often cannot send its filters. */
     if (index_count && (p->by_index || !node_is_foreign(p->table->link->node)))
@@ -727,12 +751,12 @@ static bool terms_allow_index_order(const struct planner *p, bool *has_other_ter
             p->info->aConstraintUsage[i].argvIndex || c->iColumn == level[0] ||
             c->iColumn == level[1])
             continue;
-        const char op = choose_filter_op(p, i);
-        if (!op || op == '!' || op == 'i')
+        const enum vtabi_op op = choose_filter_op(p, i);
+        if (!op || op == VTABI_OP_NE || op == VTABI_OP_IS)
             return false;
         const bool is_on_order = c->iColumn == p->info->aOrderBy[0].iColumn;
         *has_other_terms |= !is_on_order;
-        if (is_on_order ? op == '=' || op == '~' : find_index(p, i, op) != NULL)
+        if (is_on_order ? is_equality_or_list(op) : find_index(p, i, op) != NULL)
             return false;
     }
     return has_limit || may_be_maximum(p);
@@ -819,7 +843,7 @@ void vtabi_plan_add_minimum(struct vtabi_plan *plan, struct vtabi_table *table,
         found = column;
     }
     for (size_t i = 0; i < plan->filter_count; i++)
-        if (plan->filters[i].column == found && strchr("=~", plan->filters[i].op))
+        if (plan->filters[i].column == found && is_equality_or_list(plan->filters[i].op))
             return;
     plan->orders[0] = (struct vtabi_plan_order){(int16_t)found, false};
     plan->order_count = plan->may_be_minimum = found >= 0;
@@ -900,8 +924,8 @@ static int pass_bounds(struct planner *p, enum vtabi_hidden_column kind)
     const int first = p->argc, *columns = p->table->hidden[kind];
     for (int i = 0; i < p->info->nConstraint; i++) {
         const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
-        const char op = filter_op(c->op, false);
-        if (c->usable && op && op != '=' && op != '!' && c->iColumn >= 0 &&
+        const enum vtabi_op op = filter_op(c->op, false);
+        if (c->usable && op && op != VTABI_OP_EQ && op != VTABI_OP_NE && c->iColumn >= 0 &&
             (c->iColumn == columns[0] || c->iColumn == columns[1]))
             pass_operand(p, i);
     }
@@ -933,38 +957,35 @@ static void note_if_retested(struct planner *p, int i)
         pass_operand(p, i);
         p->has_other_filters = true;
     }
-    const char op =
-        is_ambiguous ? 'i' : filter_op(is_equality(c->op) ? SQLITE_INDEX_CONSTRAINT_EQ : c->op, in);
+    const enum vtabi_op op =
+        is_ambiguous ? VTABI_OP_IS
+                     : filter_op(is_equality(c->op) ? SQLITE_INDEX_CONSTRAINT_EQ : c->op, in);
     const struct vtabi_retested_term term = {usage->argvIndex - 1, (int16_t)c->iColumn, op,
                                              literal_operand(p, i) != NULL};
     base_buf_add(&p->retested, &term, sizeof term);
     p->plan.retested_count++;
 }
 
-/* Adds what any plan may have: the use of TTL or write time, the consistency level, LIMIT and
- * OFFSET. */
-static void plan_query_options(struct planner *p)
+/* Passes the consistency level to xFilter, if the query specifies exactly one. */
+static void use_consistency(struct planner *p)
 {
-    const int tested_count = p->argc;
-    p->plan.times =
-        is_hidden_column_used(p, VTABI_TTL) || is_hidden_column_used(p, VTABI_WRITETIME);
-    p->plan.ttl_bound_count = pass_bounds(p, VTABI_TTL);
-    p->plan.writetime_bound_count = pass_bounds(p, VTABI_WRITETIME);
-    for (int i = 0; i < p->info->nConstraint; i++)
-        note_if_retested(p, i);
-    if (p->plan.is_search)
-        use_search(p, tested_count);
-    int limit = -1, offset = -1;
     const int *columns = p->table->hidden[VTABI_CONSISTENCY];
     int i = find_equality(p, columns[0]);
     if (i < 0 && columns[1] >= 0)
         i = find_equality(p, columns[1]);
+
     if (i >= 0 && !sqlite3_vtab_in(p->info, i, -1)) {
         (void)use_constraint(p, i);
         p->plan.consistency = true;
         append_text(p, " consistency");
     }
-    for (i = 0; i < p->info->nConstraint; i++) {
+}
+
+/* Passes LIMIT and OFFSET to xFilter, if they apply to the rows in the cursor's order. */
+static void use_limit(struct planner *p)
+{
+    int limit = -1, offset = -1;
+    for (int i = 0; i < p->info->nConstraint; i++) {
         const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
         /* An unusable LIMIT counts too. SQLite may discard a plan that takes the LIMIT, for example
          * if a term is left for it to test, and ask again with the LIMIT marked unusable. */
@@ -976,14 +997,34 @@ static void plan_query_options(struct planner *p)
     }
     if (limit < 0 || p->plan.is_search || (p->info->nOrderBy && !p->info->orderByConsumed))
         return;
+
     pass_operand(p, limit);
     p->plan.limit = true;
     append_text(p, " limit");
+
     if (offset >= 0) {
         pass_operand(p, offset);
         p->plan.offset = true;
         append_text(p, " offset");
     }
+}
+
+/* Adds what any plan may have, in the order of xFilter's arguments (plan.h). */
+static void plan_query_options(struct planner *p)
+{
+    const int tested_count = p->argc;
+    p->plan.times =
+        is_hidden_column_used(p, VTABI_TTL) || is_hidden_column_used(p, VTABI_WRITETIME);
+    p->plan.ttl_bound_count = pass_bounds(p, VTABI_TTL);
+    p->plan.writetime_bound_count = pass_bounds(p, VTABI_WRITETIME);
+
+    for (int i = 0; i < p->info->nConstraint; i++)
+        note_if_retested(p, i);
+    if (p->plan.is_search)
+        use_search(p, tested_count);
+
+    use_consistency(p);
+    use_limit(p);
 }
 
 /* Returns true if there is an equality on the rowid, which this table lacks. SQLite 3.40 produces
@@ -1129,27 +1170,25 @@ static void append_replicas(struct planner *p)
 static void estimate_cost(struct planner *p)
 {
     sqlite3_index_info *info = p->info;
+    double rows = p->row_count;
     if (p->plan.kind == VTABI_PLAN_REFUSED || p->plan.is_guarded) {
+        rows = TABLE_ROWS;
         info->estimatedCost = 1e50;
-        info->estimatedRows = (sqlite3_int64)TABLE_ROWS;
     } else if (p->plan.by_unique) {
-        info->estimatedCost = 5 + 3 * p->row_count;
-        info->estimatedRows = (sqlite3_int64)p->row_count;
+        info->estimatedCost = 5 + 3 * rows;
     } else if (p->by_index) {
         /* An index lookup asks every token range and reads each row by its key. Inside BEGIN, it is
          * refused on a transactional table, so any plan that uses keys must win there. */
-        const double rows = INDEX_ROWS_MIN + p->row_count;
+        rows += INDEX_ROWS_MIN;
         info->estimatedCost = p->binding->table->options.transactional ? 1e40 : 8 * rows;
-        info->estimatedRows = (sqlite3_int64)rows;
     } else if (p->plan.kind == VTABI_PLAN_SCAN) {
-        info->estimatedCost = 3 * TABLE_ROWS;
-        info->estimatedRows = (sqlite3_int64)TABLE_ROWS;
+        rows = TABLE_ROWS;
+        info->estimatedCost = 3 * rows;
     } else {
-        info->estimatedCost = 4 + 1.5 * p->row_count;
-        info->estimatedRows = (sqlite3_int64)p->row_count;
+        info->estimatedCost = 4 + 1.5 * rows;
     }
-    if (p->has_other_filters)
-        info->estimatedRows = info->estimatedRows / 4 + 1;
+
+    info->estimatedRows = (sqlite3_int64)(p->has_other_filters ? rows / 4 + 1 : rows);
 }
 
 /* Sets p->binding if the table is available. Otherwise xFilter reports the cause, because SQLite

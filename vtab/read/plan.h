@@ -34,17 +34,32 @@ enum vtabi_bound { VTABI_BOUND_NONE, VTABI_BOUND_INCLUSIVE, VTABI_BOUND_STRICT }
  * filter. */
 #define VTABI_PLAN_FILTERS_MAX 16
 
+/* The operator of a filter. It takes one byte, because every xFilter call copies the plan. */
+enum __attribute__((packed)) vtabi_op {
+    VTABI_OP_NONE, /* 0: the term is left to SQLite */
+    VTABI_OP_EQ,
+    VTABI_OP_NE,
+    VTABI_OP_LT,
+    VTABI_OP_LE,
+    VTABI_OP_GT,
+    VTABI_OP_GE,
+    VTABI_OP_IN,
+    VTABI_OP_IS,
+    VTABI_OP_NOT_NULL,
+    VTABI_OP_PREFIX, /* in any ASCII case; it only narrows the read, and SQLite tests the term */
+};
+
 /* A term outside the key lookup that the cursor tests on each row. */
 struct vtabi_plan_filter {
     int16_t column; /* declared index */
-    char op;        /* as in struct vtabi_filter */
+    enum vtabi_op op;
 };
 
 /* A term that SQLite tests itself. xFilter checks its operand (retested.c). */
 struct vtabi_retested_term {
-    int argument;   /* index in argv */
-    int16_t column; /* declared index */
-    char op;        /* as in struct vtabi_filter, or 'i' for IS, IS NOT and <> */
+    int argument;     /* index in argv */
+    int16_t column;   /* declared index */
+    enum vtabi_op op; /* VTABI_OP_IS also stands for IS NOT and <> */
     bool is_literal;
 };
 

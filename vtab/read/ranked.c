@@ -65,7 +65,7 @@ static bool may_have_row_value(const struct vtabi_plan *plan)
 {
     for (size_t i = 0; plan->order_count > 1 && i < plan->filter_count; i++)
         if (plan->filters[i].column == plan->orders[0].column &&
-            plan->filters[i].op == (plan->orders[0].descending ? 'l' : 'g'))
+            plan->filters[i].op == (plan->orders[0].descending ? VTABI_OP_LE : VTABI_OP_GE))
             return true;
     return false;
 }

@@ -14,9 +14,7 @@ struct vtabi_row;
 
 struct vtabi_filter {
     int column; /* declared index */
-    /* '=', '!', '~' (IN), '<', '>', 'l' (<=), 'g' (>=), 'i' (IS), '?' (IS NOT NULL) or '^'.
-     * The last is a prefix in any ASCII case. It only narrows the read, and is always `ignored`. */
-    char op;
+    enum vtabi_op op;
     bool matches_null;      /* the filter matches only NULL, and cannot be applied to a batch */
     bool always, never;     /* the filter matches every non-NULL value, or none */
     bool ignored;           /* with this operand, the term is left to SQLite */
@@ -42,7 +40,7 @@ BASE_MUST int vtabi_check_retested_terms(const struct vtabi_table *table,
                                          const struct vtabi_binding *binding, const char *idx_str,
                                          size_t count, sqlite3_value **argv, struct base_err *err);
 /* Returns the kind of comparison that a filter's operator makes. */
-enum vtabi_comparison vtabi_get_comparison(char op);
+enum vtabi_comparison vtabi_get_comparison(enum vtabi_op op);
 void vtabi_filters_free(struct vtabi_filter *filters, size_t count);
 /* Stores the equivalents of the filters that an index serves in `out`, and sets *out_count. `out`
  * must have room for 2 * count of them, which borrow from `filters`. The node evaluates them as the
@@ -79,11 +77,11 @@ static inline bool vtabi_has_signed_zeros(const struct model_type *type)
 int vtabi_compare_values(const struct model_type *type, struct base_slice a, struct base_slice b);
 /* Sets the sign of the serialized zero that starts at offset `at` in the buffer. */
 void vtabi_set_zero_sign(struct base_buf *buf, size_t at, bool negative);
-/* Returns the secondary index that serves a filter with the operator `op` (struct vtabi_filter) on
- * the column, or NULL. */
+/* Returns the secondary index that serves a filter with the operator `op` on the column, or
+ * NULL. */
 const struct model_index *vtabi_find_index(const struct vtabi_table *table,
                                            const struct vtabi_binding *binding,
-                                           const struct model_column *column, char op);
+                                           const struct model_column *column, enum vtabi_op op);
 /* Returns true if a bound on a text column cannot be placed in the stored order: SQLite may compare
  * it as a number, or it is not valid text for the type. Such a bound is left to SQLite. */
 bool vtabi_is_unusable_bound(const struct model_column *column, sqlite3_value *in, bool is_literal);

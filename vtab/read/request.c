@@ -218,14 +218,14 @@ static int fill_value_list(struct vtabi_request *request, const struct model_tab
     *list = (struct vtabi_value_list){.first = request->span_count};
     int sqlite_rc = request->plan->in ? sqlite3_vtab_in_first(in, &value) : SQLITE_ERROR;
     const bool is_list = sqlite_rc == SQLITE_OK || sqlite_rc == SQLITE_DONE;
-    int rc = vtabi_request_check_collation(request, column, is_list ? NULL : in, index, err);
-    if (rc == BASE_OK && !is_list)
+    BASE_TRY(vtabi_request_check_collation(request, column, is_list ? NULL : in, index, err));
+
+    if (!is_list)
         return add_operand(request, list, column, in, vtabi_plan_is_literal(request->plan, index),
                            err);
-    for (; rc == BASE_OK && sqlite_rc == SQLITE_OK && value;
-         sqlite_rc = sqlite3_vtab_in_next(in, &value))
-        rc = add_operand(request, list, column, value, false, err);
-    return rc;
+    for (; sqlite_rc == SQLITE_OK && value; sqlite_rc = sqlite3_vtab_in_next(in, &value))
+        BASE_TRY(add_operand(request, list, column, value, false, err));
+    return BASE_OK;
 }
 
 static void select_value(struct vtabi_request *request, size_t column, size_t index)
@@ -344,32 +344,25 @@ static int convert_bound(struct vtabi_request *request, struct bound *bound, boo
     if (vtabi_is_unusable_bound(column, argv[argument],
                                 vtabi_plan_is_literal(request->plan, argument)))
         return BASE_OK;
+
     base_buf_reset(value);
-    int rc = vtabi_convert_operand(request->table, column, argv[argument],
+    BASE_TRY(vtabi_convert_operand(request->table, column, argv[argument],
                                    is_lower == strict ? VTABI_CUT_AFTER : VTABI_CUT_BEFORE,
-                                   &operand, value, err);
-    switch (rc == BASE_OK ? operand : MODEL_OPERAND_BELOW_ALL) {
-    case MODEL_OPERAND_NONE:
-        *matches_nothing = true;
-        break;
-    case MODEL_OPERAND_BELOW_ALL:
-        *matches_nothing |= !is_lower;
-        break;
-    case MODEL_OPERAND_ABOVE_ALL:
-        *matches_nothing |= is_lower;
-        break;
-    case MODEL_OPERAND_ROUNDED_DOWN:
-    case MODEL_OPERAND_EXACT:
-        bound->is_bounded = true;
-        bound->strict = operand == MODEL_OPERAND_EXACT ? strict : is_lower;
-        if (operand == MODEL_OPERAND_EXACT &&
-            model_rank_is_signed_zero(column->type, base_buf_view(value)))
-            vtabi_set_zero_sign(value, 0, is_lower != strict); /* include or exclude both zeros */
-        rc = model_ckey_put_bound(column->type, column->descending, base_buf_view(value), 0,
-                                  bound->bytes, err);
-        break;
-    }
-    return rc;
+                                   &operand, value, err));
+
+    /* An operand outside the type's range excludes either all values or none. */
+    *matches_nothing |= operand == MODEL_OPERAND_NONE ||
+                        operand == (is_lower ? MODEL_OPERAND_ABOVE_ALL : MODEL_OPERAND_BELOW_ALL);
+    if (operand != MODEL_OPERAND_EXACT && operand != MODEL_OPERAND_ROUNDED_DOWN)
+        return BASE_OK;
+
+    bound->is_bounded = true;
+    bound->strict = operand == MODEL_OPERAND_EXACT ? strict : is_lower;
+    if (operand == MODEL_OPERAND_EXACT &&
+        model_rank_is_signed_zero(column->type, base_buf_view(value)))
+        vtabi_set_zero_sign(value, 0, is_lower != strict); /* include or exclude both zeros */
+    return model_ckey_put_bound(column->type, column->descending, base_buf_view(value), 0,
+                                bound->bytes, err);
 }
 
 /* Appends a copy of the prefix, the bound's component if there is a bound, and a position byte. */

@@ -42,14 +42,16 @@ static bool has_other_storage_class(const struct vtabi_table *table,
 }
 
 static int check_operand(const struct vtabi_table *table, const struct model_column *column,
-                         char op, sqlite3_value *in, bool is_literal, struct base_err *err)
+                         enum vtabi_op op, sqlite3_value *in, bool is_literal, struct base_err *err)
 {
     const struct model_type *type = column->type;
     const enum vtabi_comparison comparison = vtabi_get_comparison(op);
     enum model_operand operand = MODEL_OPERAND_NONE;
     struct base_buf value;
     bool differs = false;
-    is_literal |= op == 'i' && sqlite3_value_frombind(in); /* a parameter has no affinity either */
+
+    /* A parameter has no affinity either. */
+    is_literal |= op == VTABI_OP_IS && sqlite3_value_frombind(in);
     base_buf_init(&value, VTABI_BUF_MAX);
     int rc = vtabi_convert_operand(table, column, in, comparison, &operand, &value, err);
     const bool is_exact = operand == MODEL_OPERAND_EXACT;
@@ -61,7 +63,7 @@ static int check_operand(const struct vtabi_table *table, const struct model_col
     base_buf_fini(&value);
     if (rc != BASE_OK || !differs)
         return rc;
-    if (op == 'i')
+    if (op == VTABI_OP_IS)
         return base_err_set(
             err, BASE_E_INVALID,
             "%s.%.*s: IS, IS NOT or <> could compare this value without the column's type: "
@@ -80,7 +82,7 @@ static int check_list(const struct vtabi_table *table, const struct model_column
     sqlite3_value *value;
     int rc = sqlite3_vtab_in_first(list, &value);
     for (; rc == SQLITE_OK && value; rc = sqlite3_vtab_in_next(list, &value))
-        BASE_TRY(check_operand(table, column, '=', value, false, err));
+        BASE_TRY(check_operand(table, column, VTABI_OP_EQ, value, false, err));
     return rc == SQLITE_OK || rc == SQLITE_DONE ? BASE_OK : base_err_no_memory(err, NULL);
 }
 
@@ -93,7 +95,7 @@ int vtabi_check_retested_terms(const struct vtabi_table *table, const struct vta
         struct vtabi_retested_term term;
         memcpy(&term, terms + i * sizeof term, sizeof term);
         const struct model_column *column = binding->columns[term.column];
-        if (column && term.op == '~')
+        if (column && term.op == VTABI_OP_IN)
             BASE_TRY(check_list(table, column, argv[term.argument], err));
         else if (column)
             BASE_TRY(

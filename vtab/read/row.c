@@ -91,6 +91,7 @@ static int get_partition_key_value(struct vtabi_row *row, uint32_t position,
 static int decode_next_clustering_value(struct vtabi_row *row, struct base_err *err)
 {
     const struct model_table *schema = row->binding->table;
+    BASE_ASSERT(row->ck_decoded_count < schema->clustering_count);
     const struct model_column *column =
         &schema->columns[schema->partition_key_count + row->ck_decoded_count];
     if (row->ck_reads_originals) {
@@ -280,18 +281,13 @@ int vtabi_row_get_value(struct vtabi_row *row, const struct model_column *column
         *present = value->data != NULL;
         return BASE_OK;
     }
-    switch (column->kind) {
-    case MODEL_COLUMN_PARTITION_KEY:
-        *present = true;
+
+    if (!model_column_is_key(column))
+        return get_cell_value(row, column, value, present, err);
+    *present = column->kind == MODEL_COLUMN_PARTITION_KEY || row->live.ckey.len > 0;
+    if (column->kind == MODEL_COLUMN_PARTITION_KEY)
         return get_partition_key_value(row, column->position, value, err);
-    case MODEL_COLUMN_CLUSTERING:
-        *present = row->live.ckey.len > 0;
-        return *present ? get_clustering_value(row, column->position, value, err) : BASE_OK;
-    case MODEL_COLUMN_STATIC:
-    case MODEL_COLUMN_REGULAR:
-        break;
-    }
-    return get_cell_value(row, column, value, present, err);
+    return *present ? get_clustering_value(row, column->position, value, err) : BASE_OK;
 }
 
 /* The result of find_cell_fast(), a fast path for a value among the first FAST_CELLS_MAX cells of a
@@ -522,6 +518,7 @@ int vtabi_row_prepare_batch_column(struct vtabi_row *row, const struct vtabi_tab
 {
     const int index = declared - table->first_user_column;
     const int count = table->first_user_column + table->column_count;
+    BASE_ASSERT(index >= 0 && declared < count);
     if (!row->batch_columns) {
         row->batch_columns = sqlite3_malloc64((size_t)count * sizeof *row->batch_columns);
         if (!row->batch_columns)

@@ -144,7 +144,7 @@ static int check_k(const struct cursor *c, struct base_err *err)
 {
     struct vtabi_table *table = get_table(c);
     for (size_t i = 0; i < c->plan.filter_count; i++)
-        if (c->filters[i].ignored && c->filters[i].op != '!') /* <> is also a search term */
+        if (c->filters[i].ignored && c->filters[i].op != VTABI_OP_NE) /* <> is also a search term */
             return base_err_set(
                 err, BASE_E_INVALID,
                 "%s.%.*s: k cannot count rows under a condition that mixes types: use "

@@ -688,6 +688,20 @@ static int explain_failed_commit(const struct vtabi_host *host, int rc, struct b
     return rc;
 }
 
+/* Commits the link's writes. It runs when the last joined table gets its xSync. */
+static int commit_link(struct vtabi_link *link, struct base_err *err)
+{
+    BASE_TRY(check_copies(link->host, err));
+    BASE_TRY(vtabi_owned_prepare_commit(link, err));
+    BASE_TRY(vtabi_host_retry_while_busy(link->host, lock_database_files, link->host->db, err));
+
+    BASE_TRY(link->migration ? vtabi_migration_commit(link, apply_writes, err)
+                             : apply_writes(link, err));
+
+    BASE_TRY(vtabi_owned_mark_drops(link, err));
+    return order_commits(link, err);
+}
+
 int vtabi_txn_sync(sqlite3_vtab *vtab)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
@@ -707,18 +721,7 @@ int vtabi_txn_sync(sqlite3_vtab *vtab)
         return vtabi_report_status(
             vtab, base_err_set(&err, BASE_E_CLOSED, "this connection was opened before fork()"),
             &err);
-    int rc = check_copies(link->host, &err);
-    if (rc == BASE_OK)
-        rc = vtabi_owned_prepare_commit(link, &err);
-    if (rc == BASE_OK)
-        rc = vtabi_host_retry_while_busy(link->host, lock_database_files, link->host->db, &err);
-    if (rc == BASE_OK)
-        rc = link->migration ? vtabi_migration_commit(link, apply_writes, &err)
-                             : apply_writes(link, &err);
-    if (rc == BASE_OK)
-        rc = vtabi_owned_mark_drops(link, &err);
-    if (rc == BASE_OK)
-        rc = order_commits(link, &err);
+    const int rc = commit_link(link, &err);
     return vtabi_report_status(vtab, explain_failed_commit(link->host, rc, &err), &err);
 }
 

@@ -69,7 +69,7 @@ static bool adopt_row_times(struct backfill *b, const struct model_row *head,
 static int send_mutations(struct backfill *b)
 {
     struct node_session *session = b->w.table->link->session;
-    const struct model_write spec = {.mutations = base_buf_view(&b->w.w->mutation),
+    const struct model_write spec = {.mutations = base_buf_view(&b->w.writer->mutation),
                                      .mutation_count = b->mutation_count,
                                      .consistency = b->w.consistency};
     const unsigned flags = NODE_WRITE_UNGUARDED | (b->has_written ? 0 : NODE_WRITE_GIVEN_TIMESTAMP);
@@ -78,14 +78,14 @@ static int send_mutations(struct backfill *b)
                    : b->is_in_transaction
                        ? node_write_rows(session, b->w.schema, &spec, flags, b->w.err)
                        : node_write(session, b->w.schema, &spec, NULL, b->w.err);
-    base_buf_reset(&b->w.w->mutation);
+    base_buf_reset(&b->w.writer->mutation);
     b->mutation_count = 0;
     return rc;
 }
 
 static int fill_row(struct backfill *b, const struct model_live_row *live)
 {
-    struct vtabi_writer *buffers = b->w.w;
+    struct vtabi_writer *buffers = b->w.writer;
     struct model_row_builder row;
     struct model_row head;
     if (b->problem)
@@ -171,10 +171,11 @@ static int prepare_value(struct backfill *b, int column)
         return BASE_OK;
 
     BASE_TRY(vtabi_serialize_new_value(w, column, &clause->constant));
-    const int rc = b->column->check.len ? model_check_find_violation(w->schema, b->column,
-                                                                     base_buf_view(&w->w->value),
-                                                                     NULL, &term, w->err)
-                                        : BASE_OK;
+    const int rc =
+        b->column->check.len
+            ? model_check_find_violation(w->schema, b->column, base_buf_view(&w->writer->value),
+                                         NULL, &term, w->err)
+            : BASE_OK;
     b->problem = rc == BASE_E_INVALID ? "CHECK constraint failed" : NULL;
     return b->problem ? BASE_OK : rc;
 }
@@ -196,7 +197,7 @@ static int backfill(struct vtabi_table *table, uint32_t column_id, struct base_e
     struct backfill b = {.w = {.table = table,
                                .binding = binding,
                                .schema = binding->table,
-                               .w = &table->writer,
+                               .writer = &table->writer,
                                .consistency = BASE_CL_QUORUM,
                                .err = err},
                          .column = model_table_column_by_id(binding->table, column_id),

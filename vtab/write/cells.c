@@ -129,16 +129,16 @@ static int copy_cells(struct vtabi_write *w, struct model_row_builder *row,
     bool needs_deletion = model_type_is_multicell(column->type); /* as in an assignment */
     struct model_row head;
     struct model_cell cell;
-    int rc = BASE_OK, n = 0;
+    int n;
     if (!model_row_decode(is_static ? old->static_row : old->row, &head))
         return BASE_E_CORRUPT;
     struct model_cells it = model_cells_begin(&head);
-    while (rc == BASE_OK && (n = model_cells_next(&it, &cell)) > 0 && cell.column <= column->id) {
+    while ((n = model_cells_next(&it, &cell)) > 0 && cell.column <= column->id) {
         if (cell.column < column->id ||
             cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION))
             continue;
         if (needs_deletion)
-            rc = put_collection_deletion(w, row, column);
+            BASE_TRY(put_collection_deletion(w, row, column));
         needs_deletion = false;
         const bool lives_longer =
             !(cell.flags & MODEL_CELL_EXPIRING) || cell.local_s > w->expires_s;
@@ -146,10 +146,9 @@ static int copy_cells(struct vtabi_write *w, struct model_row_builder *row,
             set_cell_expiry(w, &cell, w->expires_s);
         cell.ts = w->ts;
         *wrote = true;
-        if (rc == BASE_OK)
-            rc = model_row_put_cell(row, &cell);
+        BASE_TRY(model_row_put_cell(row, &cell));
     }
-    return n < 0 ? BASE_E_CORRUPT : rc;
+    return n < 0 ? BASE_E_CORRUPT : BASE_OK;
 }
 
 /* Counters. */
@@ -183,7 +182,6 @@ int vtabi_check_counter_insert(struct vtabi_write *w)
 {
     const struct vtabi_table *table = w->table;
     const struct vtabi_binding *binding = w->binding;
-    bool any = false;
     if (!model_table_has_counters(binding->table))
         return BASE_OK;
     if (w->conflict != SQLITE_ABORT)
@@ -191,13 +189,13 @@ int vtabi_check_counter_insert(struct vtabi_write *w)
                             "%s: INSERT OR … is not supported on counter tables; a plain INSERT "
                             "adds to the current value",
                             table->name);
-    for (int i = 0; i < binding->cell_count && !any; i++)
-        any = !vtabi_is_new_value_null(w, binding->cells[i]);
-    return any ? BASE_OK
-               : base_err_set(
-                     w->err, BASE_E_INVALID,
-                     "%s: a row of a counter table requires at least one non-NULL counter value",
-                     table->name);
+
+    for (int i = 0; i < binding->cell_count; i++)
+        if (!vtabi_is_new_value_null(w, binding->cells[i]))
+            return BASE_OK;
+    return base_err_set(w->err, BASE_E_INVALID,
+                        "%s: a row of a counter table requires at least one non-NULL counter value",
+                        table->name);
 }
 
 /* Rows. */
@@ -335,7 +333,7 @@ int vtabi_serialize_new_value(struct vtabi_write *w, int column,
                             "NUMERIC is stored as a double, which would round %lld: declare the "
                             "column as INTEGER, or as DECIMAL without a size",
                             (long long)value->integer);
-    struct base_buf *out = &w->w->value;
+    struct base_buf *out = &w->writer->value;
     const size_t start = out->len;
     BASE_TRY(model_sql_to_column(type, value, out, w->err));
     if (format != VTABI_FORMAT_BLOB || value->kind == MODEL_SQL_BLOB)
@@ -388,7 +386,7 @@ int vtabi_put_value_or_null(struct vtabi_write *w, struct model_row_builder *row
 static int put_counter(struct vtabi_write *w, struct model_row_builder *row, int column,
                        uint64_t count, bool *wrote)
 {
-    struct base_buf *value = &w->w->value;
+    struct base_buf *value = &w->writer->value;
     uint8_t host[16];
     uint64_t increment = count - get_old_counter_value(w, column);
     int rc = deduct_earlier_increments(w, column, &increment);
@@ -430,7 +428,7 @@ static int put_column(struct vtabi_write *w, struct model_row_builder *row, int 
         const int rc = vtabi_put_value(w, row, c, value);
         return rc == BASE_OK ? rc : vtabi_wrap_write_error(w, column, rc);
     }
-    base_buf_reset(&w->w->value);
+    base_buf_reset(&w->writer->value);
     vtabi_get_new_value(w, column, &sql);
     if (sql.kind == MODEL_SQL_NULL && w->insert)
         return BASE_OK;
@@ -438,7 +436,7 @@ static int put_column(struct vtabi_write *w, struct model_row_builder *row, int 
         int rc = vtabi_serialize_new_value(w, column, &sql);
         if (rc != BASE_OK)
             return vtabi_wrap_write_error(w, column, rc);
-        value = base_buf_view(&w->w->value);
+        value = base_buf_view(&w->writer->value);
     }
     if (is_counter && sql.kind != MODEL_SQL_NULL)
         return put_counter(w, row, column, base_get_be64(value.data), wrote);
@@ -504,16 +502,16 @@ int vtabi_build_static_row(struct vtabi_write *w, bool *wrote)
 {
     struct model_row_builder row;
     *wrote = false;
-    base_buf_reset(&w->w->static_row);
+    base_buf_reset(&w->writer->static_row);
     if (!w->binding->has_static)
         return BASE_OK;
-    BASE_TRY(model_row_begin(&row, &w->w->static_row, w->ts));
+    BASE_TRY(model_row_begin(&row, &w->writer->static_row, w->ts));
     BASE_TRY(renews_static_row(w) ? put_all_columns(w, &row, MODEL_COLUMN_STATIC, wrote)
                                   : put_columns(w, &row, MODEL_COLUMN_STATIC, wrote));
     model_row_end(&row);
-    BASE_TRY(model_index_check_row(w->schema, base_buf_view(&w->w->static_row), w->err));
+    BASE_TRY(model_index_check_row(w->schema, base_buf_view(&w->writer->static_row), w->err));
     if (!*wrote)
-        base_buf_reset(&w->w->static_row);
+        base_buf_reset(&w->writer->static_row);
     return BASE_OK;
 }
 
@@ -522,22 +520,22 @@ static int build_row(struct vtabi_write *w, enum vtabi_extent extent, bool *wrot
     const bool is_whole = extent != VTABI_ASSIGNED_COLUMNS;
     struct model_row_builder row;
     *wrote = is_whole;
-    base_buf_reset(&w->w->row);
-    BASE_TRY(model_row_begin(&row, &w->w->row, w->ts));
+    base_buf_reset(&w->writer->row);
+    BASE_TRY(model_row_begin(&row, &w->writer->row, w->ts));
     if (is_whole && !model_table_has_counters(w->schema))
         BASE_TRY(put_row_marker(w, &row));
     if (extent == VTABI_REPLACING_ROW)
         BASE_TRY(model_row_put_deletion(
             &row, (struct model_deletion){w->ts - 1, vtabi_write_get_now_s(w)}));
-    if (w->w->originals.len)
-        BASE_TRY(model_row_put_originals(&row, base_buf_view(&w->w->originals)));
+    if (w->writer->originals.len)
+        BASE_TRY(model_row_put_originals(&row, base_buf_view(&w->writer->originals)));
     BASE_TRY(is_whole && (w->old || w->is_derived)
                  ? put_all_columns(w, &row, MODEL_COLUMN_REGULAR, wrote)
                  : put_columns(w, &row, MODEL_COLUMN_REGULAR, wrote));
     model_row_end(&row);
-    BASE_TRY(model_index_check_row(w->schema, base_buf_view(&w->w->row), w->err));
+    BASE_TRY(model_index_check_row(w->schema, base_buf_view(&w->writer->row), w->err));
     if (!*wrote)
-        base_buf_reset(&w->w->row);
+        base_buf_reset(&w->writer->row);
     return BASE_OK;
 }
 
@@ -550,9 +548,9 @@ int vtabi_build_row(struct vtabi_write *w, enum vtabi_extent extent, bool *wrote
      * no merge can mix it with the cells of another write. */
     w->is_derived = NULL;
     BASE_TRY(build_row(w, VTABI_WHOLE_ROW, wrote));
-    const struct model_live_row live = {.pkey = base_buf_view(&w->w->pkey),
-                                        .ckey = base_buf_view(&w->w->ckey),
-                                        .row = base_buf_view(&w->w->row)};
+    const struct model_live_row live = {.pkey = base_buf_view(&w->writer->pkey),
+                                        .ckey = base_buf_view(&w->writer->ckey),
+                                        .row = base_buf_view(&w->writer->row)};
     BASE_TRY(vtabi_compute_row(w, &live, NULL, (struct base_slice){0}));
     return build_row(w, VTABI_REPLACING_ROW, wrote);
 }
@@ -560,9 +558,9 @@ int vtabi_build_row(struct vtabi_write *w, enum vtabi_extent extent, bool *wrote
 int vtabi_build_row_deletion(struct vtabi_write *w)
 {
     struct model_row_builder row;
-    base_buf_reset(&w->w->row);
-    base_buf_reset(&w->w->static_row);
-    BASE_TRY(model_row_begin(&row, &w->w->row, w->ts));
+    base_buf_reset(&w->writer->row);
+    base_buf_reset(&w->writer->static_row);
+    BASE_TRY(model_row_begin(&row, &w->writer->row, w->ts));
     BASE_TRY(
         model_row_put_deletion(&row, (struct model_deletion){w->ts, vtabi_write_get_now_s(w)}));
     model_row_end(&row);
@@ -572,9 +570,9 @@ int vtabi_build_row_deletion(struct vtabi_write *w)
 int vtabi_build_static_deletion(struct vtabi_write *w)
 {
     struct model_row_builder row;
-    base_buf_reset(&w->w->row);
-    base_buf_reset(&w->w->static_row);
-    BASE_TRY(model_row_begin(&row, &w->w->static_row, w->ts));
+    base_buf_reset(&w->writer->row);
+    base_buf_reset(&w->writer->static_row);
+    BASE_TRY(model_row_begin(&row, &w->writer->static_row, w->ts));
     for (size_t i = 0; i < w->schema->column_count; i++) {
         const struct model_column *c = &w->schema->columns[w->schema->columns_by_id[i]];
         if (c->kind == MODEL_COLUMN_STATIC)

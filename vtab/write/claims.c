@@ -261,7 +261,7 @@ static int check_writable(const struct vtabi_write *w)
 
 bool vtabi_affects_claims(const struct vtabi_write *w)
 {
-    struct base_reader in = base_reader(base_buf_view(&w->w->mutation));
+    struct base_reader in = base_reader(base_buf_view(&w->writer->mutation));
     const struct model_live_row row = decode_row(&in);
     if (!row.row.len || !w->argv)
         return row.row.len && !node_is_foreign(w->table->link->node);
@@ -281,7 +281,7 @@ int vtabi_submit_with_claims(struct vtabi_write *w, size_t count)
 {
     struct vtabi_table *table = w->table;
     struct change c = {.w = w,
-                       .b = w->w,
+                       .b = w->writer,
                        .consistency = w->consistency == BASE_CL_ALL ? BASE_CL_ALL : BASE_CL_QUORUM};
     enum node_insert_scope scope = NODE_INSERT_GUARDED;
     BASE_TRY(check_writable(w));

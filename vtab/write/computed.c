@@ -27,7 +27,7 @@ static int convert_value(struct computation *c, const struct model_column *store
                          sqlite3_value *in, struct model_sql_value *out)
 {
     struct vtabi_write *w = c->w;
-    struct base_buf *value = &w->w->value;
+    struct base_buf *value = &w->writer->value;
     const size_t start = value->len;
     const int column = w->binding->declared_by_id[stored->id]; /* negative for an index */
     int rc;

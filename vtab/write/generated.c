@@ -32,7 +32,7 @@ static int insert_with_new_key(struct vtabi_write *w, struct node_sequence *sequ
 
         w->sqlite_rc = 0;
         base_err_clear(w->err);
-        base_buf_reset(&w->w->mutation);
+        base_buf_reset(&w->writer->mutation);
     }
     return vtabi_wrap_write_error(
         w, column,
@@ -51,8 +51,8 @@ int vtabi_insert_with_key(struct vtabi_write *w, int (*insert)(struct vtabi_writ
                  ? insert_with_new_key(w, &sequence, insert)
                  : insert(w));
 
-    if (w->w->pk.len == sizeof(int64_t))
-        *rowid = (int64_t)base_get_be64(w->w->pk.data);
+    if (w->writer->pk.len == sizeof(int64_t))
+        *rowid = (int64_t)base_get_be64(w->writer->pk.data);
     return BASE_OK;
 }
 

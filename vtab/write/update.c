@@ -83,10 +83,10 @@ static int check_column(struct vtabi_write *w, const struct model_column *c)
         vtabi_get_new_value(w, column, &sql);
     if (sql.kind == MODEL_SQL_NULL)
         return model_check_is_not_null(c) ? fail_not_null(w, c->name) : BASE_OK;
-    base_buf_reset(&w->w->value);
+    base_buf_reset(&w->writer->value);
     BASE_TRY(vtabi_serialize_new_value(w, column, &sql));
-    const int rc =
-        model_check_find_violation(w->schema, c, base_buf_view(&w->w->value), NULL, &term, w->err);
+    const int rc = model_check_find_violation(w->schema, c, base_buf_view(&w->writer->value), NULL,
+                                              &term, w->err);
     if (rc != BASE_E_INVALID)
         return rc;
     const struct vtabi_check *check = vtabi_find_check(vtabi_get_declaration(w->table, c), &term);
@@ -101,7 +101,7 @@ static int check_constraints(struct vtabi_write *w)
 {
     for (size_t i = 0; i < w->schema->column_count; i++) {
         const struct model_column *c = &w->schema->columns[i];
-        if (c->check.len && (c->kind != MODEL_COLUMN_REGULAR || w->w->row.len))
+        if (c->check.len && (c->kind != MODEL_COLUMN_REGULAR || w->writer->row.len))
             BASE_TRY(check_column(w, c));
     }
     return BASE_OK;
@@ -229,11 +229,11 @@ static int put_key_value(struct vtabi_write *w, int column)
     if (w->old && !vtabi_is_assigned(w, column)) {
         bool present;
         int rc = vtabi_row_get_value(w->old, c, &value, &present, w->err);
-        return rc == BASE_OK ? base_buf_put_slice(&w->w->value, value) : rc;
+        return rc == BASE_OK ? base_buf_put_slice(&w->writer->value, value) : rc;
     }
     if (vtabi_value_serialize_quick(w->argv[column], vtabi_get_sql_type(w->binding, c), scratch,
                                     &value))
-        return base_buf_put_slice(&w->w->value, value);
+        return base_buf_put_slice(&w->writer->value, value);
     vtabi_get_new_value(w, column, &sql);
     if (sql.kind == MODEL_SQL_NULL)
         return fail_missing_key(
@@ -251,7 +251,7 @@ static int put_key_value(struct vtabi_write *w, int column)
  * `pkey`. */
 static int build_pkey(struct vtabi_write *w)
 {
-    struct vtabi_writer *b = w->w;
+    struct vtabi_writer *b = w->writer;
     size_t n = w->schema->partition_key_count;
     struct base_slice inline_values[8], *values = inline_values;
     size_t inline_ends[8], *ends = inline_ends;
@@ -285,7 +285,7 @@ static int build_pkey(struct vtabi_write *w)
  * keeps the values as written in `originals`. */
 static int build_ckey(struct vtabi_write *w)
 {
-    struct vtabi_writer *b = w->w;
+    struct vtabi_writer *b = w->writer;
     bool exact = true;
     size_t len = 0;
     base_buf_reset(&b->ckey);
@@ -311,7 +311,7 @@ static int build_ckey(struct vtabi_write *w)
 /* Appends a mutation for the row and static row that have been built. */
 static int put_mutation(struct vtabi_write *w, struct base_slice pkey, struct base_slice ckey)
 {
-    struct vtabi_writer *b = w->w;
+    struct vtabi_writer *b = w->writer;
     BASE_TRY(vtabi_retire_key(w, pkey));
     if (b->static_row.len == 0)
         return model_mutation_put_row(&b->mutation, w->schema->id, pkey, ckey,
@@ -332,13 +332,13 @@ static int submit_mutations(struct vtabi_write *w, size_t count)
     struct node_session *session = w->table->link->session;
     const bool standalone = !w->table->wrote && sqlite3_get_autocommit(w->table->host->db);
     w->table->wrote = true;
-    struct model_write spec = {.mutations = base_buf_view(&w->w->mutation),
+    struct model_write spec = {.mutations = base_buf_view(&w->writer->mutation),
                                .mutation_count = count,
                                .consistency = w->consistency,
                                .local_serial = w->local_serial,
                                .logged = count > 1};
     if (standalone)
-        spec.bytes = base_buf_share(&w->w->mutation);
+        spec.bytes = base_buf_share(&w->writer->mutation);
     unsigned flags = w->guards | (w->has_writetime ? NODE_WRITE_GIVEN_TIMESTAMP : 0);
     /* A conditional write would not keep the timestamp that the statement has chosen. */
     if (w->has_writetime || vtabi_table_is_blind(w->table))
@@ -383,7 +383,7 @@ static int check_absent(struct vtabi_write *w, struct base_slice pkey, struct ba
 static int submit_if_absent(struct vtabi_write *w)
 {
     struct vtabi_table *table = w->table;
-    const struct model_write spec = {.mutations = base_buf_view(&w->w->mutation),
+    const struct model_write spec = {.mutations = base_buf_view(&w->writer->mutation),
                                      .mutation_count = 1,
                                      .consistency = w->consistency,
                                      .local_serial = w->local_serial};
@@ -418,7 +418,8 @@ static int check_replaceable(struct vtabi_write *w)
     struct model_row head;
     struct model_cell cell;
     bool found;
-    int rc = probe(w, base_buf_view(&w->w->pkey), base_buf_view(&w->w->ckey), 0, &live, &found);
+    int rc = probe(w, base_buf_view(&w->writer->pkey), base_buf_view(&w->writer->ckey), 0, &live,
+                   &found);
     if (found && model_row_decode(live.row, &head))
         for (struct model_cells it = model_cells_begin(&head);
              rc == BASE_OK && model_cells_next(&it, &cell) > 0;) {
@@ -444,7 +445,7 @@ static enum vtabi_extent get_new_row_extent(const struct vtabi_write *w)
 
 static int insert(struct vtabi_write *w)
 {
-    struct vtabi_writer *b = w->w;
+    struct vtabi_writer *b = w->writer;
     bool wrote = true, wrote_static;
     bool standalone = is_static_insert(w);
     const int hex_key = w->table->hex_key_column;
@@ -510,7 +511,7 @@ static int refuse_ignored_returning(struct vtabi_write *w, int rc)
 /* Builds ringlet_key in the writer's `old_key` from the value of the table's only key column. */
 static int encode_sql_key(struct vtabi_write *w, sqlite3_value *key_argument)
 {
-    struct vtabi_writer *b = w->w;
+    struct vtabi_writer *b = w->writer;
     struct model_sql_value sql;
     vtabi_value_get(key_argument, &sql);
     base_buf_reset(&b->value);
@@ -525,13 +526,13 @@ static int encode_sql_key(struct vtabi_write *w, sqlite3_value *key_argument)
 static int split_key(struct vtabi_write *w, sqlite3_value *key_argument, struct base_slice *pkey,
                      struct base_slice *ckey)
 {
-    base_buf_reset(&w->w->old_key);
+    base_buf_reset(&w->writer->old_key);
     const int rc = w->table->sql_key_column >= 0
                        ? encode_sql_key(w, key_argument)
-                       : vtabi_value_decode_hex(key_argument, &w->w->old_key);
+                       : vtabi_value_decode_hex(key_argument, &w->writer->old_key);
     if (rc != BASE_OK && rc != BASE_E_INVALID)
         return rc;
-    const struct base_slice key = base_buf_view(&w->w->old_key);
+    const struct base_slice key = base_buf_view(&w->writer->old_key);
     const size_t len = rc == BASE_OK && key.len ? model_pkey_len(key) : 0;
     if (len == 0)
         return base_err_set(w->err, BASE_E_INVALID, "%s: invalid row key", w->table->name);
@@ -559,7 +560,7 @@ static int delete_row(struct vtabi_write *w, sqlite3_value *key_argument)
     /* The buffer is empty if the session has taken it. The next row then begins the run. */
     if (ckey.len && w->schema->clustering_count && !w->binding->unique_count &&
         !w->schema->options.cdc)
-        node_begin_deletion_run(w->table->link->session, base_buf_view(&w->w->mutation));
+        node_begin_deletion_run(w->table->link->session, base_buf_view(&w->writer->mutation));
     return BASE_OK;
 }
 
@@ -610,7 +611,8 @@ static int check_movable(const struct vtabi_write *w, struct base_slice old_pkey
         reason = "cannot change the key of a row with counters";
     else if (w->has_writetime)
         reason = "an UPDATE of the primary key cannot set writetime";
-    else if (w->old->live.static_row.len && !base_slice_equal(base_buf_view(&w->w->pkey), old_pkey))
+    else if (w->old->live.static_row.len &&
+             !base_slice_equal(base_buf_view(&w->writer->pkey), old_pkey))
         reason = "cannot move the row to another partition, because its static values belong to "
                  "the partition";
     return reason ? base_err_set(w->err, BASE_E_INVALID,
@@ -622,11 +624,11 @@ static int check_movable(const struct vtabi_write *w, struct base_slice old_pkey
 /* Records the new key in the writer as one to which UPDATE OR REPLACE has moved a row. */
 static int remember_replaced(struct vtabi_write *w)
 {
-    struct base_buf *key = &w->w->value;
+    struct base_buf *key = &w->writer->value;
     bool is_new;
     base_buf_reset(key);
-    BASE_TRY(base_buf_put_slice(key, base_buf_view(&w->w->pkey)));
-    BASE_TRY(base_buf_put_slice(key, base_buf_view(&w->w->ckey)));
+    BASE_TRY(base_buf_put_slice(key, base_buf_view(&w->writer->pkey)));
+    BASE_TRY(base_buf_put_slice(key, base_buf_view(&w->writer->ckey)));
     return vtabi_key_set_add(&w->table->replaced_keys, base_buf_view(key), &is_new);
 }
 
@@ -660,7 +662,7 @@ static int depend_on_old_row(struct vtabi_write *w)
  * old one. */
 static int move_row(struct vtabi_write *w, struct base_slice old_pkey, struct base_slice old_ckey)
 {
-    struct vtabi_writer *b = w->w;
+    struct vtabi_writer *b = w->writer;
     bool wrote;
     if (w->conflict != SQLITE_REPLACE &&
         (w->table->rejects_duplicates || !vtabi_table_is_blind(w->table)))
@@ -714,7 +716,7 @@ static int update_in_place(struct vtabi_write *w, struct base_slice pkey, struct
 static int check_static_row_keeps_key(struct vtabi_write *w, struct base_slice pkey)
 {
     int rc = build_pkey(w);
-    bool moves = !base_slice_equal(base_buf_view(&w->w->pkey), pkey);
+    bool moves = !base_slice_equal(base_buf_view(&w->writer->pkey), pkey);
     for (size_t i = 0; i < w->schema->clustering_count; i++)
         moves |= sqlite3_value_type(w->argv[w->binding->clustering[i]]) != SQLITE_NULL;
     if (rc != BASE_OK || !moves)
@@ -728,8 +730,9 @@ static int check_static_row_keeps_key(struct vtabi_write *w, struct base_slice p
 /* Executes an UPDATE of w->old, which has this key. */
 static int update_old_row(struct vtabi_write *w, struct base_slice pkey, struct base_slice ckey)
 {
-    struct vtabi_writer *b = w->w;
+    struct vtabi_writer *b = w->writer;
     struct model_row head;
+    BASE_ASSERT(w->old);
     BASE_TRY(vtabi_set_write_times(w));
     if (!ckey.len) {
         BASE_TRY(check_static_row_keeps_key(w, pkey));
@@ -829,9 +832,9 @@ static bool changes_hidden_key(struct vtabi_write *w, struct base_slice key)
         return true;
     if (hex_key < 0 || sqlite3_value_nochange(w->argv[hex_key]))
         return false;
-    base_buf_reset(&w->w->value);
-    return vtabi_value_decode_hex(w->argv[hex_key], &w->w->value) != BASE_OK ||
-           !base_slice_equal(base_buf_view(&w->w->value), key);
+    base_buf_reset(&w->writer->value);
+    return vtabi_value_decode_hex(w->argv[hex_key], &w->writer->value) != BASE_OK ||
+           !base_slice_equal(base_buf_view(&w->writer->value), key);
 }
 
 /* Prepares one row of an UPDATE ... FROM, and opens the statement's savepoint at the first row.
@@ -842,7 +845,7 @@ static int prepare_update_from(struct vtabi_write *w, struct base_slice key, boo
 {
     struct vtabi_table *table = w->table;
     bool is_new = true;
-    if (changes_hidden_key(w, base_buf_view(&w->w->old_key)))
+    if (changes_hidden_key(w, base_buf_view(&w->writer->old_key)))
         return base_err_set(w->err, BASE_E_INVALID,
                             "%s: cannot update ringlet_key: it is derived from the primary key; "
                             "set the primary key columns instead",
@@ -876,7 +879,7 @@ static int update_row(struct vtabi_write *w, sqlite3_value *old_key, sqlite3_val
     if (!is_repeated)
         BASE_TRY(check_not_null(w));
     BASE_TRY(set_consistency(w));
-    base_buf_reset(&w->w->originals);
+    base_buf_reset(&w->writer->originals);
     if (is_repeated)
         return BASE_OK;
     w->has_ttl = vtabi_get_hidden_value(w, VTABI_TTL) != NULL;
@@ -937,7 +940,7 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
         .table = table,
         .binding = table->binding,
         .schema = table->binding->table,
-        .w = &table->writer,
+        .writer = &table->writer,
         .argv = argc > 1 ? argv + 2 : NULL,
         .insert = argc > 1 && sqlite3_value_type(argv[0]) == SQLITE_NULL,
         .conflict = argc > 1 ? sqlite3_vtab_on_conflict(table->host->db) : SQLITE_ABORT,
@@ -946,7 +949,7 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
     if ((rc = check_no_dropped_column_read(&w)) != BASE_OK ||
         (w.insert && (rc = vtabi_check_insert(&w)) != BASE_OK))
         return vtabi_report_status(vtab, rc, &err);
-    base_buf_reset(&w.w->mutation);
+    base_buf_reset(&w.writer->mutation);
 
     /* A function of the host may read the table, and so bind it again. */
     struct vtabi_binding *binding = vtabi_binding_acquire(table->binding);

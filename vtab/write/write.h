@@ -11,8 +11,8 @@ struct vtabi_write {
     struct vtabi_table *table;
     struct vtabi_binding *binding;
     const struct model_table *schema;
-    struct vtabi_writer *w; /* the table's scratch buffers */
-    sqlite3_value **argv;   /* the new row's values by declared column; NULL for DELETE */
+    struct vtabi_writer *writer; /* the table's scratch buffers */
+    sqlite3_value **argv;        /* the new row's values by declared column; NULL for DELETE */
     /* xUpdate's own array if `argv` is a copy with the results of DEFAULT expressions, or NULL */
     sqlite3_value **given_argv;
     int64_t generated_key; /* the value of an INTEGER PRIMARY KEY that the INSERT omits, or 0 */
@@ -85,9 +85,9 @@ enum vtabi_extent {
     VTABI_WHOLE_ROW,
     VTABI_REPLACING_ROW, /* a whole row, with a tombstone for the one that has its key */
 };
-/* These build w->w->row or w->w->static_row. They set *wrote, and leave the buffer empty if there
- * is nothing to write. They return INVALID if a value is invalid or its expiry time is unknown. A
- * whole row of a computed table needs its keys in the writer, and can fail like
+/* These build w->writer->row or w->writer->static_row. They set *wrote, and leave the buffer empty
+ * if there is nothing to write. They return INVALID if a value is invalid or its expiry time is
+ * unknown. A whole row of a computed table needs its keys in the writer, and can fail like
  * vtabi_compute_row(). */
 BASE_MUST int vtabi_build_row(struct vtabi_write *w, enum vtabi_extent extent, bool *wrote);
 BASE_MUST int vtabi_build_static_row(struct vtabi_write *w, bool *wrote);
@@ -148,8 +148,9 @@ BASE_MUST int vtabi_check_insert(struct vtabi_write *w);
  * evaluated that clause already. */
 BASE_MUST int vtabi_check_no_returned_key(const struct vtabi_write *w);
 
-/* claims.c, for a table with UNIQUE constraints. The row's mutations must be in w->w->mutation: the
- * one that writes or deletes it, and then the deletion of its old key if it moves. */
+/* claims.c, for a table with UNIQUE constraints. The row's mutations must be in
+ * w->writer->mutation: the one that writes or deletes it, and then the deletion of its old key if
+ * it moves. */
 
 /* Returns true if the write may take or release a claim. */
 bool vtabi_affects_claims(const struct vtabi_write *w);
