@@ -242,6 +242,7 @@ static int find_product(const struct arrowi_plan *plan, const struct model_colum
 /* Sets p->tuple to a combination. Its filters get the column 0, which marks them for removal. */
 static void select_combination(const struct product *p, size_t number)
 {
+    BASE_ASSERT(number < p->count);
     for (size_t i = 0; i < p->column_count; number /= p->factors[i++].count) {
         p->tuple[i] = p->factors[i].values[number % p->factors[i].count];
         p->factors[i].filter->column = 0;
@@ -281,6 +282,7 @@ static int encode_bound(const struct arrowi_plan *plan, const struct product *p,
     const struct model_column *columns = plan->table->columns + plan->table->partition_key_count;
     struct base_buf key = make_buffer(plan);
     if (bound) {
+        BASE_ASSERT(p->column_count < plan->table->clustering_count);
         p->tuple[p->column_count] = bound->operand;
         is_end ^= !model_filter_accepts_order(bound->op, 0);
         bound->column = 0;
@@ -289,10 +291,8 @@ static int encode_bound(const struct arrowi_plan *plan, const struct product *p,
         BASE_TRY(model_ckey_put_bound(columns[i].type, columns[i].descending, p->tuple[i], 0, &key,
                                       NULL));
     const bool is_row = p->column_count == plan->table->clustering_count;
-    BASE_TRY(model_ckey_end(is_row   ? MODEL_KEY_AT
-                            : is_end ? MODEL_KEY_AFTER
-                                     : MODEL_KEY_BEFORE,
-                            &key));
+    const uint8_t edge = is_end ? MODEL_KEY_AFTER : MODEL_KEY_BEFORE;
+    BASE_TRY(model_ckey_end(is_row ? MODEL_KEY_AT : edge, &key));
     *out = base_buf_view(&key);
     return BASE_OK;
 }

@@ -57,6 +57,7 @@ static int add_field(struct arrowi_records *r, struct base_slice name,
                 "only one of them",
                 BASE_SLICE_ARG(name));
     BASE_TRY(base_arena_copy(r->plan->arena, name, &name));
+    BASE_ASSERT(r->field_count < r->root.child_count);
     *out = &r->root.children[r->field_count++];
     const int rc = arrowi_builder_init(*out, r->plan->arena, name, type, arrow_type);
     r->null_size += (*out)->null_size;
@@ -188,10 +189,9 @@ static int append_cells(struct arrowi_records *r, const struct model_live_row *l
         if (more <= 0 || cell.column != column->id)
             continue;
         const bool is_whole = !(cell.flags & ~(MODEL_CELL_EXPIRING | MODEL_CELL_OWN_TS));
-        BASE_TRY(explain(b,
-                         is_whole ? arrowi_builder_append(b, &cell.value, 1)
-                                  : repeat_column(r, i, live->row, 1),
-                         err));
+        const int rc =
+            is_whole ? arrowi_builder_append(b, &cell.value, 1) : repeat_column(r, i, live->row, 1);
+        BASE_TRY(explain(b, rc, err));
     }
     return more < 0 ? BASE_E_CORRUPT : BASE_OK;
 }

@@ -239,6 +239,7 @@ static int add_mutation(struct writer *w, const struct arrowi_record **next,
 {
     const struct arrowi_record *first = *next, *record = first;
     size_t count = 0, key_size = 0;
+    BASE_ASSERT(first < end);
     w->rows.len = w->static_row.len = 0;
     w->is_given = has_given_timestamp(w, first);
     do {

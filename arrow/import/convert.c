@@ -123,10 +123,9 @@ static int convert_decimal(const struct conversion *c)
         return BASE_OK;
     base_buf_reset(&text);
     BASE_TRY(model_value_to_text(c->type, get_tail(c->out, start), &text, c->err));
-    return model_scalar_from_text(decimal, base_buf_view(&text), &back) == BASE_OK &&
-                   model_value_compare(decimal, value, base_buf_view(&back)) == 0
-               ? BASE_OK
-               : refuse_loss(c);
+    const bool is_same = model_scalar_from_text(decimal, base_buf_view(&text), &back) == BASE_OK &&
+                         model_value_compare(decimal, value, base_buf_view(&back)) == 0;
+    return is_same ? BASE_OK : refuse_loss(c);
 }
 
 static int convert_integer(const struct conversion *c, int64_t value)

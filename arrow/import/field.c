@@ -90,10 +90,10 @@ static int parse_field(struct base_arena *arena, const struct ArrowSchema *schem
     out->child_count = (uint32_t)schema->n_children;
     if (!(out->children = base_arena_alloc(arena, (out->child_count + 1) * sizeof *out)))
         return BASE_E_NOMEM;
-    for (uint32_t i = 0; i < out->child_count; i++)
-        BASE_TRY(name_child(
-            &out->children[i], depth,
-            parse_field(arena, schema->children[i], depth + 1, &out->children[i], err), err));
+    for (uint32_t i = 0; i < out->child_count; i++) {
+        const int rc = parse_field(arena, schema->children[i], depth + 1, &out->children[i], err);
+        BASE_TRY(name_child(&out->children[i], depth, rc, err));
+    }
     if (family == ARROWI_MAP && out->children->child_count != 2)
         return report_inconsistent(err, "the entries of a map are not pairs");
     if (!schema->dictionary)
@@ -170,10 +170,10 @@ static int bind_array(struct arrowi_source *field, const struct ArrowArray *arra
     field->values = array->n_buffers > 1 ? array->buffers[1] : NULL;
     if (field->format.layout != ARROWI_FIXED || array->length == 0)
         extent = 0;
-    for (uint32_t i = 0; i < field->child_count; i++)
-        BASE_TRY(name_child(
-            &field->children[i], depth,
-            bind_array(&field->children[i], array->children[i], extent, depth + 1, err), err));
+    for (uint32_t i = 0; i < field->child_count; i++) {
+        const int rc = bind_array(&field->children[i], array->children[i], extent, depth + 1, err);
+        BASE_TRY(name_child(&field->children[i], depth, rc, err));
+    }
     return field->dictionary ? bind_array(field->dictionary, array->dictionary, 0, depth + 1, err)
                              : BASE_OK;
 }

@@ -175,6 +175,7 @@ static bool insert_claim(struct claim *slots, size_t count, const struct claim *
 int arrowi_spool_find_conflict(struct arrowi_spool *spool, size_t bucket,
                                struct arrowi_conflict *first, struct base_err *err)
 {
+    BASE_ASSERT(bucket < ARROWI_SPOOL_BUCKETS);
     const struct tape *tape = &spool->tapes[bucket];
     const size_t count = (tape->count * BUCKET_BUFFER_SIZE + tape->tail.len) / sizeof(struct claim);
     const size_t passes = (count + CLAIMS_PER_PASS - 1) / CLAIMS_PER_PASS;

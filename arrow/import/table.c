@@ -398,11 +398,10 @@ static int check_options(struct arrowi_load *load)
                                                .with = base_buf_view(&with)};
     const int rc = node_compare_table(load->op.session, load->schema, table, &definition,
                                       NODE_IGNORE_OMITTED_CHECKS, load->err);
-    return rc == BASE_OK
-               ? rc
-               : base_err_wrap(
-                     load->err, rc,
-                     "options cannot change an existing table (omit them, or use ALTER TABLE)");
+    if (rc == BASE_OK)
+        return BASE_OK;
+    return base_err_wrap(load->err, rc,
+                         "options cannot change an existing table (omit them, or use ALTER TABLE)");
 }
 
 static int plan_append(struct arrowi_load *load)
