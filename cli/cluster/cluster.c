@@ -590,7 +590,7 @@ static int run_temporary_cluster(const struct job *job)
 #define REPEATABLE "run the command again to finish it"
 
 enum names { NO_NODE, NODES_OPTIONAL, NODES_REQUIRED };
-static const struct {
+static const struct subcommand {
     const char *name;
     enum names names;
     bool creates_cluster;  /* does not require an existing cluster */
@@ -688,20 +688,38 @@ static int parse_arguments(struct job *job, int argc, char **argv)
     return rc;
 }
 
-/* Runs subcommands[which], after loading and locking the cluster as that entry requires. */
-static int run_subcommand(struct job *job, size_t which)
+/* Returns CLI_USAGE if the job has options or arguments that the subcommand does not accept. */
+static int check_arguments(const struct job *job, const struct subcommand *sub)
 {
-    if (!subcommands[which].creates_cluster) {
+    if (sub->names == NO_NODE && job->name_count)
+        return cli_usage(job->command, "cluster %s does not accept a NODE argument%s", sub->name,
+                         sub->creates_cluster ? "; for three nodes, write -n 3" : "");
+    if (sub->names == NODES_REQUIRED && !job->name_count)
+        return cli_usage(job->command, "cluster %s requires a NODE argument, such as node2",
+                         sub->name);
+
+    if (!sub->creates_cluster && (job->count || job->rf || job->any_port || job->settings[0]))
+        return cli_usage(job->command,
+                         "-n, --rf, --any-port and --set are only valid with create and run");
+    if (!sub->creates_cluster && sub->run != run_add && job->dcs)
+        return cli_usage(job->command, "--dc is only valid with create, run and add");
+    return CLI_OK;
+}
+
+/* Runs a subcommand, after loading and locking the cluster as it requires. */
+static int run_subcommand(struct job *job, const struct subcommand *sub)
+{
+    if (!sub->creates_cluster) {
         BASE_TRY(cli_cluster_load(job->cluster, job->err));
-        if (subcommands[which].modifies_cluster) {
+        if (sub->modifies_cluster) {
             BASE_TRY(cli_cluster_lock(job->cluster, job->err));
             /* reload, since the previous lock holder may have changed it */
             BASE_TRY(cli_cluster_load(job->cluster, job->err));
         }
         BASE_TRY(check_names(job));
     }
-    BASE_TRY(subcommands[which].run(job));
-    if (job->json && subcommands[which].modifies_cluster)
+    BASE_TRY(sub->run(job));
+    if (job->json && sub->modifies_cluster)
         cli_cluster_show_json(job->cluster);
     return BASE_OK;
 }
@@ -719,37 +737,28 @@ int cli_cluster(const struct cli_options *options, const struct cli_command *com
 {
     struct base_err err = {0};
     struct job job = {.options = options, .command = command, .json = options->json, .err = &err};
-    size_t which = 0;
     if (argc == 0)
         return cli_usage(command, "missing subcommand");
-    while (which < BASE_COUNT(subcommands) && strcmp(subcommands[which].name, argv[0]) != 0)
-        which++;
-    if (which == BASE_COUNT(subcommands))
+
+    const struct subcommand *sub = subcommands, *end = subcommands + BASE_COUNT(subcommands);
+    while (sub < end && strcmp(sub->name, argv[0]) != 0)
+        sub++;
+    if (sub == end)
         return cli_usage(command, "unknown command \"cluster %s\"", argv[0]);
     BASE_TRY(parse_arguments(&job, argc, argv));
-    if (subcommands[which].names == NO_NODE && job.name_count)
-        return cli_usage(command, "cluster %s does not accept a NODE argument%s", argv[0],
-                         subcommands[which].creates_cluster ? "; for three nodes, write -n 3" : "");
-    if (subcommands[which].names == NODES_REQUIRED && !job.name_count)
-        return cli_usage(command, "cluster %s requires a NODE argument, such as node2", argv[0]);
-    if (!subcommands[which].creates_cluster &&
-        (job.count || job.rf || job.any_port || job.settings[0]))
-        return cli_usage(command,
-                         "-n, --rf, --any-port and --set are only valid with create and run");
-    if (!subcommands[which].creates_cluster && subcommands[which].run != run_add && job.dcs)
-        return cli_usage(command, "--dc is only valid with create, run and add");
+    BASE_TRY(check_arguments(&job, sub));
+
     char dir[CLI_CLUSTER_PATH_MAX] = "ringlet-cluster";
-    if (!job.dir && subcommands[which].run == run_temporary_cluster &&
-        make_temporary_dir(dir, &err) != BASE_OK)
+    if (!job.dir && sub->run == run_temporary_cluster && make_temporary_dir(dir, &err) != BASE_OK)
         return cli_fail(&err);
     struct cli_cluster cluster = {
         .ready_timeout_s = options->timeout_s, .lock_fd = -1, .port_fd = -1, .signal_fd = -1};
     snprintf(cluster.dir, sizeof cluster.dir, "%s", job.dir ? job.dir : dir);
     job.cluster = &cluster;
-    if (subcommands[which].waits_for)
-        cli_wait_begin(options, subcommands[which].waits_for, subcommands[which].outcome);
-    const int rc = run_subcommand(&job, which);
-    if (subcommands[which].waits_for)
+    if (sub->waits_for)
+        cli_wait_begin(options, sub->waits_for, sub->outcome);
+    const int rc = run_subcommand(&job, sub);
+    if (sub->waits_for)
         cli_wait_end();
     cli_cluster_unlock(job.cluster);
     if (rc == BASE_E_SYNTAX && job.dcs) /* --dc is parsed when the cluster is planned */

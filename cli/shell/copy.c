@@ -433,12 +433,43 @@ static void write_rate_file(const struct cli_copy *c, uint64_t rows)
         cli_shell_fail(c->shell, "COPY: RATEFILE: %s: %s", c->rate_file, strerror(errno));
 }
 
+/* Parses the statement and selects the columns. Returns false after reporting an error. */
+static bool prepare_copy(struct cli_copy *c, struct base_slice rest)
+{
+    const char *names[CLI_COPY_COLUMNS_MAX];
+    size_t name_count = 0;
+    const bool is_parsed = parse_copy(c, &rest, names, &name_count);
+    if (is_parsed && !c->keyspace)
+        cli_shell_fail(c->shell, "Not in any keyspace.");
+    else if (is_parsed && parse_options(c, rest))
+        return choose_columns(c, names, name_count);
+    else if (!is_parsed || !c->shell->failed)
+        cli_shell_fail(c->shell, "Improper COPY command. Type HELP COPY for its syntax.");
+    return false;
+}
+
+static void run_copy(struct cli_copy *c)
+{
+    if (c->page_timeout_s <= 0) /* cqlsh's default: 10 s per 1000 rows in a page */
+        c->page_timeout_s = c->page_size > 1000 ? (double)c->page_size / 100 : 10;
+
+    cli_copy_print_status(c, "\nStarting copy of %s.%s with columns [", c->keyspace, c->table);
+    for (size_t i = 0, count = 0; i < c->column_count; i++)
+        if (!c->columns[i].skip)
+            cli_copy_print_status(c, "%s%s", count++ ? ", " : "", c->columns[i].name);
+    cli_copy_print_status(c, "].\n");
+
+    c->started_ns = c->reported_ns = cli_now_ns();
+    if (c->is_export)
+        cli_copy_to(c);
+    else
+        cli_copy_from(c);
+    write_rate_file(c, c->reported_rows);
+}
+
 void cli_shell_copy(struct cli_shell *shell, struct base_slice statement)
 {
     struct cli_copy *c = calloc(1, sizeof *c);
-    const char *names[CLI_COPY_COLUMNS_MAX];
-    size_t name_count = 0;
-    struct base_slice rest = statement;
     BASE_ASSERT(c);
     *c = (struct cli_copy){.shell = shell,
                            .dialect = {',', '"', '\\'},
@@ -458,34 +489,13 @@ void cli_shell_copy(struct cli_shell *shell, struct base_slice statement)
                            .double_digits = CLI_DIGITS_EXACT,
                            .report_s = 0.25};
     base_arena_init(&c->arena);
-    bool failed = shell->failed, good = false;
+
+    const bool failed = shell->failed;
     shell->failed = false;
-    if (!parse_copy(c, &rest, names, &name_count))
-        cli_shell_fail(shell, "Improper COPY command. Type HELP COPY for its syntax.");
-    else if (!c->keyspace)
-        cli_shell_fail(shell, "Not in any keyspace.");
-    else if (!parse_options(c, rest)) {
-        if (!shell->failed)
-            cli_shell_fail(shell, "Improper COPY command. Type HELP COPY for its syntax.");
-    } else {
-        good = choose_columns(c, names, name_count);
-    }
-    if (c->page_timeout_s <= 0) /* cqlsh's default: 10 s per 1000 rows in a page */
-        c->page_timeout_s = c->page_size > 1000 ? (double)c->page_size / 100 : 10;
-    if (good) {
-        cli_copy_print_status(c, "\nStarting copy of %s.%s with columns [", c->keyspace, c->table);
-        for (size_t i = 0, count = 0; i < c->column_count; i++)
-            if (!c->columns[i].skip)
-                cli_copy_print_status(c, "%s%s", count++ ? ", " : "", c->columns[i].name);
-        cli_copy_print_status(c, "].\n");
-        c->started_ns = c->reported_ns = cli_now_ns();
-        if (c->is_export)
-            cli_copy_to(c);
-        else
-            cli_copy_from(c);
-        write_rate_file(c, c->reported_rows);
-    }
+    if (prepare_copy(c, statement))
+        run_copy(c);
     shell->failed = shell->failed || failed;
+
     base_arena_fini(&c->arena);
     free(c);
 }

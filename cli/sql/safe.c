@@ -252,20 +252,22 @@ static int authorize_pragma(void *ctx, int action, const char *name, const char 
     return allowed ? SQLITE_OK : SQLITE_DENY;
 }
 
+/* Implements cli_sql_confine_connection(). Returns a SQLite result code. */
+static int confine_connection(sqlite3 *db, struct vtabi_host *host)
+{
+    BASE_TRY(vtab_confine(host));
+    BASE_TRY(remove_forbidden_functions(db));
+    BASE_TRY(sqlite3_drop_modules(db, allowed_modules));
+    BASE_TRY(sqlite3_db_config(db, SQLITE_DBCONFIG_DEFENSIVE, 1, NULL));
+
+    /* Sorts and temporary tables then count against the heap limit instead of needing a file. */
+    BASE_TRY(sqlite3_exec(db, "PRAGMA temp_store = memory", NULL, NULL, NULL));
+    return sqlite3_set_authorizer(db, authorize_pragma, NULL);
+}
+
 int cli_sql_confine_connection(sqlite3 *db, struct vtabi_host *host, struct base_err *err)
 {
-    int rc = vtab_confine(host);
-    if (rc == SQLITE_OK)
-        rc = remove_forbidden_functions(db);
-    if (rc == SQLITE_OK)
-        rc = sqlite3_drop_modules(db, allowed_modules);
-    if (rc == SQLITE_OK)
-        rc = sqlite3_db_config(db, SQLITE_DBCONFIG_DEFENSIVE, 1, NULL);
-    /* Sorts and temporary tables then count against the heap limit instead of needing a file. */
-    if (rc == SQLITE_OK)
-        rc = sqlite3_exec(db, "PRAGMA temp_store = memory", NULL, NULL, NULL);
-    if (rc == SQLITE_OK)
-        rc = sqlite3_set_authorizer(db, authorize_pragma, NULL);
+    const int rc = confine_connection(db, host);
     if (rc == SQLITE_OK)
         return BASE_OK;
     return base_err_set(err, BASE_E_INVALID, "cannot apply --safe with SQLite %s: %s",

@@ -18,20 +18,11 @@ static bool parse_number(const char *text, double *out)
     *out = strtod(text, &end);
     if (end == text || !(*out >= 0))
         return false;
-    switch (tolower((unsigned char)*end)) {
-    case 'k':
-        *out *= 1e3;
-        break;
-    case 'm':
-        *out *= 1e6;
-        break;
-    case 'b':
-        *out *= 1e9;
-        break;
-    default:
-        return *end == 0;
-    }
-    return end[1] == 0;
+
+    const int suffix = tolower((unsigned char)*end);
+    const double factor = suffix == 'k' ? 1e3 : suffix == 'm' ? 1e6 : suffix == 'b' ? 1e9 : 1;
+    *out *= factor;
+    return suffix == 0 || (factor > 1 && end[1] == 0);
 }
 
 static bool parse_integer(const char *text, uint64_t min, uint64_t max, uint64_t *out)

@@ -80,10 +80,8 @@ static uint64_t choose_partition(const struct cli_stress_options *o, uint64_t nu
         for (unsigned i = 0; i < 12; i++)
             sum += uniform01(seed + i);
         sum = (sum - 6) / 6 + 0.5;
-        return o->first + (uint64_t)((sum < 0             ? 0
-                                      : sum > 0.999999999 ? 0.999999999
-                                                          : sum) *
-                                     (double)span);
+        sum = sum < 0 ? 0 : sum > 0.999999999 ? 0.999999999 : sum;
+        return o->first + (uint64_t)(sum * (double)span);
     }
     return o->first;
 }
@@ -266,7 +264,7 @@ static bool claim_operation(struct cli_stress_run *run, uint64_t now_ns, uint64_
 static bool send_due_requests(struct cli_stress_worker *w, uint64_t *wait_ns)
 {
     struct cli_stress_run *run = w->run;
-    double rate = run->options->rate / (double)w->of;
+    double rate = run->options->rate / (double)w->worker_count;
     struct cli_stress_connection *c;
     uint64_t number, now_ns = cli_now_ns();
     *wait_ns = SECOND_NS / 10;
@@ -276,7 +274,8 @@ static bool send_due_requests(struct cli_stress_worker *w, uint64_t *wait_ns)
         if (rate > 0) {
             due_ns =
                 run->start_ns +
-                (uint64_t)(((double)w->scheduled + (double)w->number / (double)w->of) / rate * 1e9);
+                (uint64_t)(((double)w->scheduled + (double)w->number / (double)w->worker_count) /
+                           rate * 1e9);
             if (due_ns > now_ns) {
                 *wait_ns = due_ns - now_ns < *wait_ns ? due_ns - now_ns : *wait_ns;
                 return !(run->end_ns && now_ns >= run->end_ns) &&
@@ -485,17 +484,17 @@ static void *run_worker(void *arg)
 
 /* Worker lifecycle. */
 
-/* Returns the share of worker `number` when `total` is divided among `of` workers. */
-static unsigned worker_share(unsigned total, unsigned number, unsigned of)
+/* Returns the share of worker `number` when `total` is divided among `count` workers. */
+static unsigned worker_share(unsigned total, unsigned number, unsigned count)
 {
-    return total / of + (number < total % of ? 1 : 0);
+    return total / count + (number < total % count ? 1 : 0);
 }
 
 /* Returns a worker's number of connections: its share, but at least one per node. */
 static unsigned worker_connection_count(const struct cli_stress_run *run, unsigned number,
-                                        unsigned of)
+                                        unsigned count)
 {
-    unsigned n = worker_share(run->options->connections, number, of);
+    unsigned n = worker_share(run->options->connections, number, count);
     unsigned nodes = (unsigned)run->cluster->node_count;
     return n < nodes ? nodes : n;
 }
@@ -505,8 +504,8 @@ static int make_connections(struct cli_stress_worker *w)
 {
     unsigned before = 0, nodes = (unsigned)w->run->cluster->node_count;
     for (unsigned i = 0; i < w->number; i++)
-        before += worker_connection_count(w->run, i, w->of);
-    w->connection_count = worker_connection_count(w->run, w->number, w->of);
+        before += worker_connection_count(w->run, i, w->worker_count);
+    w->connection_count = worker_connection_count(w->run, w->number, w->worker_count);
     w->connections = calloc(w->connection_count, sizeof *w->connections);
     w->targets = calloc(nodes, sizeof *w->targets);
     if (!w->connections || !w->targets)
@@ -520,8 +519,8 @@ static int make_connections(struct cli_stress_worker *w)
     }
     for (unsigned i = 0; i < w->connection_count; i++) {
         struct cli_stress_connection *c = &w->connections[i];
-        unsigned of = w->targets[c->node].count;
-        c->slot_count = (w->in_flight_max + of - 1) / of;
+        const unsigned count = w->targets[c->node].count;
+        c->slot_count = (w->in_flight_max + count - 1) / count;
         c->slots = calloc(c->slot_count, sizeof *c->slots);
         if (!c->slots)
             return BASE_E_NOMEM;
@@ -538,8 +537,8 @@ int cli_stress_worker_new(struct cli_stress_run *run, unsigned number,
         return base_err_set(err, BASE_E_NOMEM, "a worker");
     w->run = run;
     w->number = number;
-    w->of = run->options->loops;
-    w->in_flight_max = worker_share(run->options->threads, number, w->of);
+    w->worker_count = run->options->loops;
+    w->in_flight_max = worker_share(run->options->threads, number, w->worker_count);
     base_arena_init(&w->arena);
     base_buf_init(&w->scratch, 64 << 20);
     base_buf_init(&w->key, MODEL_KEY_LEN_MAX);

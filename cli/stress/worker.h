@@ -42,7 +42,7 @@ struct cli_stress_target {
 };
 struct cli_stress_worker {
     struct cli_stress_run *run;
-    unsigned number, of; /* this worker's index, and the number of workers */
+    unsigned number, worker_count; /* `number` is this worker's index */
     struct cli_stress_connection *connections;
     unsigned connection_count, round_robin;
     struct cli_stress_target *targets; /* indexed by node */
