@@ -755,6 +755,7 @@ int cli_cluster(const struct cli_options *options, const struct cli_command *com
         .ready_timeout_s = options->timeout_s, .lock_fd = -1, .port_fd = -1, .signal_fd = -1};
     snprintf(cluster.dir, sizeof cluster.dir, "%s", job.dir ? job.dir : dir);
     job.cluster = &cluster;
+
     if (sub->waits_for)
         cli_wait_begin(options, sub->waits_for, sub->outcome);
     const int rc = run_subcommand(&job, sub);

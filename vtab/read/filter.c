@@ -247,6 +247,7 @@ static int set_single_operand(const struct vtabi_table *table, struct vtabi_filt
             vtabi_convert_operand(table, column, in, comparison, &operand, &filter->values, err));
     else if (base_buf_put_slice(&filter->values, vtabi_value_get_text(in)) != BASE_OK)
         return base_err_no_memory(err, NULL);
+
     if (filter->op == VTABI_OP_NE)
         filter->ignored = operand != MODEL_OPERAND_EXACT ||
                           sqlite3_value_type(in) != vtabi_alternative_storage_class(table, column);

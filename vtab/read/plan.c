@@ -957,6 +957,7 @@ static void note_if_retested(struct planner *p, int i)
         pass_operand(p, i);
         p->has_other_filters = true;
     }
+
     const enum vtabi_op op =
         is_ambiguous ? VTABI_OP_IS
                      : filter_op(is_equality(c->op) ? SQLITE_INDEX_CONSTRAINT_EQ : c->op, in);
