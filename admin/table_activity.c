@@ -151,35 +151,37 @@ static int parse_top_request(const struct admini_call *call, struct top_request 
 {
     const char *operands[3];
     size_t count = 0;
-    int rc = BASE_OK;
     *r = (struct top_request){.capacity = 256, .top_count = 10, .duration_ms = 10000, .kinds = ~0u};
-    for (size_t i = 0; i < call->arg_count && rc == BASE_OK; i++) {
+
+    for (size_t i = 0; i < call->arg_count; i++) {
         const char *arg = call->args[i];
         const bool has_value = i + 1 < call->arg_count;
         if (admini_is_option(arg, "-t", "--stop"))
             r->stops = true;
         else if (has_value && admini_is_option(arg, "-a", "--samplers"))
-            rc = parse_samplers(call->args[++i], &r->kinds, call->err);
+            BASE_TRY(parse_samplers(call->args[++i], &r->kinds, call->err));
         else if (has_value && admini_is_option(arg, "-k", "--top-count"))
-            rc = parse_number(arg, call->args[++i], LSM_SAMPLE_CAPACITY_MAX, &r->top_count,
-                              call->err);
+            BASE_TRY(parse_number(arg, call->args[++i], LSM_SAMPLE_CAPACITY_MAX, &r->top_count,
+                                  call->err));
         else if (has_value && admini_is_option(arg, "-s", "--capacity"))
-            rc = parse_number(arg, call->args[++i], LSM_SAMPLE_CAPACITY_MAX, &r->capacity,
-                              call->err);
+            BASE_TRY(parse_number(arg, call->args[++i], LSM_SAMPLE_CAPACITY_MAX, &r->capacity,
+                                  call->err));
         else if (arg[0] != '-' && count < BASE_COUNT(operands))
             operands[count++] = arg;
         else
-            rc = base_err_set(call->err, BASE_E_SYNTAX, "unexpected argument \"%s\"", arg);
+            return base_err_set(call->err, BASE_E_SYNTAX, "unexpected argument \"%s\"", arg);
     }
-    if (rc == BASE_OK && count > 0 && (count == 3 || is_number(operands[count - 1])))
-        rc = parse_number("the duration in milliseconds", operands[--count], DURATION_MS_MAX,
-                          &r->duration_ms, call->err);
+
+    if (count > 0 && (count == 3 || is_number(operands[count - 1])))
+        BASE_TRY(parse_number("the duration in milliseconds", operands[--count], DURATION_MS_MAX,
+                              &r->duration_ms, call->err));
     r->keyspace = count > 0 && strcmp(operands[0], "*") != 0 ? operands[0] : NULL;
     r->table = r->keyspace && count > 1 && strcmp(operands[1], "*") != 0 ? operands[1] : NULL;
-    if (rc == BASE_OK && r->top_count > r->capacity)
-        rc = base_err_set(call->err, BASE_E_SYNTAX,
-                          "the number of partitions (-k) must not exceed the capacity (-s)");
-    return rc;
+
+    if (r->top_count > r->capacity)
+        return base_err_set(call->err, BASE_E_SYNTAX,
+                            "the number of partitions (-k) must not exceed the capacity (-s)");
+    return BASE_OK;
 }
 
 /* Restricts the sample to the tables of the requested keyspace, or to the requested table. */

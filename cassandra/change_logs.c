@@ -37,8 +37,7 @@ static int send_request(struct node_session *session, const char *text,
         return base_err_set(err, BASE_E_INVALID,
                             "the server has no change feeds; it is Apache Cassandra or an earlier "
                             "release of Ringlet");
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
     *rows = base_reader(reply.result.rows);
     return reply.result.kind == CQL_RESULT_ROWS && reply.result.column_count == 1
                ? BASE_OK

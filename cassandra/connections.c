@@ -187,9 +187,7 @@ int cassi_connection_take(struct cassi_client *f, struct cassi_connection_spec *
                           struct cassi_pooled **out, struct base_err *err)
 {
     struct base_err local_err = {0};
-    err = err ? err
-              /* cassi_find_live_host() returns the last node's error from here */
-              : &local_err;
+    err = err ? err : &local_err; /* cassi_find_live_host() reads the last node's error from it */
     struct cassi_pooled *conn = NULL;
     int rc = BASE_E_UNAVAILABLE;
     while (!cassi_is_final_connect_result(rc)) {

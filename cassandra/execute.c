@@ -109,10 +109,12 @@ static int cache_prepared(struct cassi_client *f, struct base_slice text,
     struct cassi_prepared *p = calloc(1, sizeof *p + text.len);
     if (!p)
         return base_err_no_memory(err, "prepared statement");
-    memcpy(p->id, info->id.data, p->id_len = info->id.len);
+    *p = (struct cassi_prepared){
+        .id_len = info->id.len, .metadata_len = metadata.len, .text_len = text.len};
+    memcpy(p->id, info->id.data, info->id.len);
     if (metadata.len)
-        memcpy(p->metadata_id, metadata.data, p->metadata_len = metadata.len);
-    memcpy(p->text, text.data, p->text_len = text.len);
+        memcpy(p->metadata_id, metadata.data, metadata.len);
+    memcpy(p->text, text.data, text.len);
     *out = *p;
     pthread_mutex_lock(&f->pool.mutex);
     if (f->prepared.count >= PREPARED_MAX)

@@ -24,9 +24,9 @@ static int copy_result(const struct cass_reply *reply, struct cql_exec *exec)
         result->keyspace = target->keyspace.len ? target->keyspace : exec->keyspace;
         result->name = target->name;
     }
-    int rc = result->change && result->target ? BASE_OK : BASE_E_NOMEM;
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(&result->rows, info->rows);
+
+    const bool has_names = result->change && result->target;
+    int rc = has_names ? base_buf_put_slice(&result->rows, info->rows) : BASE_E_NOMEM;
     if (rc == BASE_OK && info->has_more)
         rc = base_buf_put_slice(&result->paging_state, info->paging_state);
     return base_err_explain(&exec->err, rc, "cannot copy the result");
@@ -114,8 +114,7 @@ int cassi_prepare(struct node_session *session, struct base_slice text, struct b
     int rc = cassi_describe(f, text, session, arena, &reply, err);
     if (rc == BASE_E_SYNTAX)
         base_redact_error(err, text);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
     const struct cql_prepared_info *info = &reply.result.prepared;
     *out = base_arena_zalloc(arena, sizeof **out);
     if (!*out)

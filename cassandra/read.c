@@ -251,8 +251,7 @@ int cassi_next(struct nodei_stream *stream, struct model_live_row *out, struct b
         if (rc == BASE_OK)
             rc = receive_page(p, &reply, err);
         p->pages.is_page_requested = rc == BASE_E_INTERRUPTED;
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(rc);
         if (reply.result.kind != CQL_RESULT_ROWS || reply.result.column_count != selection->count)
             return fail_altered(err);
         p->direct_rows = base_reader(reply.result.rows);

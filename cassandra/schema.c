@@ -64,6 +64,16 @@ static bool is_evolved_type(const struct model_type *before, const struct model_
     return true;
 }
 
+/* Returns true if `column` can keep the id of `old`. Only a non-key column's type may evolve. */
+static bool is_same_column(const struct model_column *old, const struct model_column *column)
+{
+    if (old->kind != column->kind || old->position != column->position ||
+        old->descending != column->descending)
+        return false;
+    return column->kind >= MODEL_COLUMN_STATIC ? is_evolved_type(old->type, column->type)
+                                               : model_type_equal(old->type, column->type);
+}
+
 /* Gives a table and its unchanged columns the ids that they had in the snapshot `before`. The
  * columns of a view keep the ids of its base table. A table whose primary key has changed gets a
  * new id. In a table with an SQL definition, the ids follow the order of the statement. */
@@ -97,11 +107,7 @@ static int reuse_previous_ids(const struct model_schema *before, struct base_are
         const struct model_column *old_column =
             model_table_column(old, parsed_table->columns[i].name);
         columns[i] = parsed_table->columns[i];
-        bool same = old_column && old_column->kind == columns[i].kind &&
-                    old_column->position == columns[i].position &&
-                    old_column->descending == columns[i].descending &&
-                    (columns[i].kind >= MODEL_COLUMN_STATIC ? is_evolved_type : model_type_equal)(
-                        old_column->type, columns[i].type);
+        const bool same = old_column && is_same_column(old_column, &columns[i]);
         if (!parsed_table->view)
             last_id = columns[i].id = same && (!keeps_order || old_column->id > last_id)
                                           ? old_column->id
@@ -408,8 +414,7 @@ static int check_schema(struct node *node, const struct node_session *session, s
     base_arena_fini(&arena);
     if (rc == BASE_E_TIMEOUT) /* TIMEOUT would suggest that the statement has been sent */
         return base_err_wrap(err, BASE_E_UNAVAILABLE, "check the schema");
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
     if (schema) {
         schema->epoch = atomic_load(&node->schema_epoch) + 1; /* private until it is published */
         nodei_schema_publish(node, schema);

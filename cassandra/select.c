@@ -332,14 +332,8 @@ static int put_next_row(struct cassi_statement *s, const struct model_table *tab
                : BASE_OK;
 }
 
-int cassi_put_select(struct cassi_statement *s, const struct model_table *table,
-                     const struct model_read *cmd, const struct cassi_selection *selection,
-                     const struct cassi_select_limits *limits,
-                     struct cassi_select_position *position, struct base_err *err)
+static void put_selectors(struct cassi_statement *s, const struct cassi_selection *selection)
 {
-    size_t slices = cmd->slices.count, done = slices;
-    bool filters = false;
-    cassi_put_text(s, selection->statics_only ? "SELECT DISTINCT " : "SELECT ");
     for (size_t i = 0; i < selection->count; i++) {
         const struct cassi_selected *item = &selection->items[i];
         cassi_put_text(s, i ? ", " : "");
@@ -351,8 +345,35 @@ int cassi_put_select(struct cassi_statement *s, const struct model_table *table,
             put_call(s, ", TTL(", item->column->name);
         }
     }
+}
+
+/* Appends the conditions that restrict a scan to its token range, from where it resumes. */
+static void put_token_range(struct cassi_statement *s, const struct model_table *table,
+                            const struct model_read *cmd)
+{
+    int64_t after = cmd->token_after;
+    if (cmd->start_pkey.len >= 8 && model_token_get(cmd->start_pkey.data) > after)
+        after = model_token_get(cmd->start_pkey.data) - 1;
+
+    if (after != INT64_MIN)
+        put_token_condition(s, table, ") > ", after);
+    if (cmd->token_upto != INT64_MAX)
+        put_token_condition(s, table, ") <= ", cmd->token_upto);
+}
+
+int cassi_put_select(struct cassi_statement *s, const struct model_table *table,
+                     const struct model_read *cmd, const struct cassi_selection *selection,
+                     const struct cassi_select_limits *limits,
+                     struct cassi_select_position *position, struct base_err *err)
+{
+    size_t slices = cmd->slices.count, done = slices;
+    bool filters = false;
+
+    cassi_put_text(s, selection->statics_only ? "SELECT DISTINCT " : "SELECT ");
+    put_selectors(s, selection);
     cassi_put_text(s, " FROM ");
     cassi_put_table(s, table);
+
     if (position->selects_one_row) {
         BASE_TRY(put_next_row(s, table, &position->keys, err));
     } else if (cmd->pkey.len) {
@@ -368,19 +389,14 @@ int cassi_put_select(struct cassi_statement *s, const struct model_table *table,
             cassi_put_partitions(s, table, &position->keys, keys_max, &position->key_count, err));
         BASE_TRY(cassi_put_range(s, table, &all, false, err));
     } else {
-        int64_t after = cmd->token_after;
-        if (cmd->start_pkey.len >= 8 && model_token_get(cmd->start_pkey.data) > after)
-            after = model_token_get(cmd->start_pkey.data) - 1;
-        if (after != INT64_MIN)
-            put_token_condition(s, table, ") > ", after);
-        if (cmd->token_upto != INT64_MAX)
-            put_token_condition(s, table, ") <= ", cmd->token_upto);
+        put_token_range(s, table, cmd);
         const struct model_range all = limits->forbids_filtering || has_clustering_sasi(table)
                                            ? (struct model_range){0}
                                            : get_covering_range(table, cmd);
         filters = all.lo.len || all.hi.len;
         BASE_TRY(cassi_put_range(s, table, &all, false, err));
     }
+
     if (!limits->forbids_filtering)
         filters |= put_filters(s, table, cmd);
     else if (!cmd->pkey.len)
@@ -389,6 +405,7 @@ int cassi_put_select(struct cassi_statement *s, const struct model_table *table,
         put_reversed_order(s, table);
     cassi_put_text(s, position->fetches_static_row ? " LIMIT 1" : "");
     cassi_put_text(s, filters && !position->is_search ? " ALLOW FILTERING" : "");
+
     position->slice = done < slices ? done : 0;
     return s->rc == BASE_OK ? BASE_OK
                             : base_err_set(err, s->rc, "cannot build the SELECT statement: %s",

@@ -117,10 +117,8 @@ int cassi_check_available(struct node_session *session, const struct model_table
     /* The server's own limits are checked by cassi_check_batch(), so only this client's
      * limit on the size of a transaction is reported here. */
     out->cluster_size_max = session->node->settings.transaction_size_max;
-    if (consistency == BASE_CL_ANY)
-        return BASE_OK;
     uint64_t key;
-    if (!needs_probe(f, table, pkey, consistency, &key))
+    if (consistency == BASE_CL_ANY || !needs_probe(f, table, pkey, consistency, &key))
         return BASE_OK;
     struct base_err cause = {0};
     int rc = probe_partition(session, table, pkey, consistency, &cause);
@@ -446,8 +444,7 @@ int cassi_check_buffered_writes(struct node_session *session, struct base_err *e
             return base_err_wrap(
                 err, BASE_E_INVALID,
                 "the writes of this transaction no longer fit the schema, so roll it back");
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(rc);
     }
     txn->tally.schema_epoch = epoch;
     return BASE_OK;

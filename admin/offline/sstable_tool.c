@@ -211,8 +211,8 @@ int admin_sstable_command(const char *command, const char *path, bool json,
     for (size_t i = 0; i < BASE_COUNT(commands); i++)
         if (strcmp(command, commands[i].name) == 0)
             fn = commands[i].fn;
-    tool.includes_indexes =
-        fn == verify_file; /* index files are verified, but not dumped or described */
+    /* Index files are verified, but not dumped or described. */
+    tool.includes_indexes = fn == verify_file;
     if (!fn)
         return base_err_set(err, BASE_E_NOTFOUND,
                             "unknown command \"sstable %s\"; expected dump, metadata or verify",

@@ -174,6 +174,18 @@ static struct backup_table_copy begin_table(const struct backup_copy_job *job,
         .job = job, .source = source, .name = name, .now_us = node_wall_us()};
 }
 
+static int copy_and_verify(struct backup_copy_job *job, struct backup_table_copy *copy,
+                           unsigned pass_number, struct base_err *err)
+{
+    BASE_TRY(backupi_copy_sequence(job, copy->source, err));
+    BASE_TRY(suspend_uniques(copy, err));
+    BASE_TRY(copy_rows(copy, pass_number, err));
+    backupi_copy_indexes(job, copy->source);
+
+    BASE_TRY(verify_table(job, copy, err));
+    return collect_caveats(job, copy, err);
+}
+
 /* Copies one table, creates its indexes and views, verifies it, and adds its counts to `pass`. */
 static int copy_table(struct backup_copy_job *job, const struct model_table *source,
                       struct backup_copy_pass *pass, struct base_err *err)
@@ -198,23 +210,15 @@ static int copy_table(struct backup_copy_job *job, const struct model_table *sou
     if (rc == BASE_OK && pass->number == 1)
         backupi_copy_definition(job, schema, source, copy.target);
     if (rc == BASE_OK)
-        rc = backupi_copy_sequence(job, source, err);
-    if (rc == BASE_OK)
-        rc = suspend_uniques(&copy, err);
-    if (rc == BASE_OK)
-        rc = copy_rows(&copy, pass->number, err);
-    if (rc == BASE_OK)
-        backupi_copy_indexes(job, source);
-    if (rc == BASE_OK)
-        rc = verify_table(job, &copy, err);
-    if (rc == BASE_OK)
-        rc = collect_caveats(job, &copy, err);
+        rc = copy_and_verify(job, &copy, pass->number, err);
     model_schema_release(schema);
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "%s", name);
+
     job->on_table_done(job, &copy, pass);
     if (!job->follows)
         report_caveats(job);
+
     pass->first_attempts += copy.first_attempts;
     pass->changed += copy.changed;
     pass->deleted += copy.deleted;

@@ -221,7 +221,8 @@ int backup_checkpoint_begin(struct node *node, const char *id, bool holds_writes
         return base_err_set(err, BASE_E_EXISTS, "checkpoint %s already exists", id);
     const size_t written_count = sweep_directories(node);
     /* Other nodes may already be holding their writes, so a hold does not wait. */
-    if ((holds_writes ? pthread_mutex_trylock : pthread_mutex_lock)(&node->ddl_mutex) != 0)
+    if ((holds_writes ? pthread_mutex_trylock(&node->ddl_mutex)
+                      : pthread_mutex_lock(&node->ddl_mutex)) != 0)
         return base_err_set(err, BASE_E_BUSY, "a schema change is in progress; try again");
     struct backup_checkpoint *c = calloc(1, sizeof *c);
     if (!c) {

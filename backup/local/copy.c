@@ -396,10 +396,9 @@ static int copy_checkpoint(struct backup_store_copy *c, struct base_slice descri
         return base_err_set(err, BASE_E_INVALID,
                             "the store is a member of a cluster and has only a part of its data; "
                             "use `ringlet backup create URL DEST`");
-    int rc = format_path(source_dir, node_dir(c->session->node), "/" BACKUP_CHECKPOINTS_DIR "/",
-                         base_slice_str(c->checkpoint), err);
-    if (rc == BASE_OK)
-        rc = for_each_directory(c, base_fs_mkdir, err);
+    BASE_TRY(format_path(source_dir, node_dir(c->session->node), "/" BACKUP_CHECKPOINTS_DIR "/",
+                         base_slice_str(c->checkpoint), err));
+    int rc = for_each_directory(c, base_fs_mkdir, err);
     base_json_walk_begin(&files, base_json_member(description, "files"));
     while (rc == BASE_OK && (rc = base_json_walk_next(&files, &more, err)) == BASE_OK && more) {
         rc = copy_file(c, source_dir, files.value, err);

@@ -60,8 +60,7 @@ static int open_sstable(struct base_fs *fs, struct saved_table *saved,
         lsm_sstable_open_file(fs, backupi_join_path(path, saved->dir, name), sstable, err);
     if (rc == BASE_E_NOTFOUND)
         return base_err_set(err, BASE_E_CORRUPT, "the snapshot is incomplete: %s is missing", path);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
     saved->sstable_count++;
     lsm_sstable_get_info(*sstable, &info);
     if (!base_uuid_equal(info.table_id, saved->schema.table->id))
@@ -299,10 +298,10 @@ int backup_refresh_table(struct node_session *session, struct backup_import *imp
         base_err_clear(err);
         return BASE_OK;
     }
-    if (rc == BASE_OK)
-        rc = backup_import_snapshots(session, import, &removal.dir, 1, err);
-    if (rc == BASE_OK)
-        rc = base_fs_list(removal.fs, path, remove_snapshot_file, &removal, err);
+    BASE_TRY(rc);
+
+    BASE_TRY(backup_import_snapshots(session, import, &removal.dir, 1, err));
+    rc = base_fs_list(removal.fs, path, remove_snapshot_file, &removal, err);
     if (removal.rc != BASE_OK)
         return base_err_wrap(err, removal.rc, "the rows were imported, but their files remain");
     return rc == BASE_OK ? base_fs_sync_dir(removal.fs, path, err) : rc;

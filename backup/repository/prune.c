@@ -106,19 +106,21 @@ static int plan_removals(struct pruner *p, struct base_err *err)
     p->is_used = base_arena_zalloc(&p->files.arena, p->files.count + 1);
     if (!p->is_removed || !p->is_used)
         return base_err_no_memory(err, "prune the backups");
-    int rc = select_by_id(p, err);
+
+    BASE_TRY(select_by_id(p, err));
     select_by_policy(p);
-    for (size_t i = 0; rc == BASE_OK && i < p->backup_count; i++) {
+    for (size_t i = 0; i < p->backup_count; i++) {
         if (!p->is_removed[i]) {
-            rc = mark_files(p, &p->backups[i], err);
+            BASE_TRY(mark_files(p, &p->backups[i], err));
             p->prune->kept_count++;
         }
     }
+
     /* The destination may be a directory that other programs use too. */
     for (size_t i = 0; i < p->files.count; i++)
         if (!backupi_is_file_key(p->files.objects[i].key))
             p->is_used[i] = true;
-    return rc;
+    return BASE_OK;
 }
 
 static int remove_object(struct pruner *p, const char *key, uint64_t size_bytes,

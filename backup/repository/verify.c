@@ -90,26 +90,36 @@ static uint64_t estimate_size(const struct verifier *v, const struct backup_summ
     return listed < stored ? listed : stored;
 }
 
+/* Verifies the backup `id`, or all backups if it is NULL. The caller frees v->read. */
+static int verify_backups(struct verifier *v, const char *id, struct base_err *err)
+{
+    struct backup_summary *all;
+    size_t count;
+    BASE_TRY(backup_list(v->store, &v->files.arena, &all, &count, err));
+    if (!(v->read = calloc(v->files.count + 1, sizeof *v->read)))
+        return base_err_no_memory(err, "verify the backups");
+
+    v->verify->meter->expect(v->verify->meter, estimate_size(v, all, count, id));
+    if (id)
+        return verify_backup(v, id, err);
+
+    for (size_t i = 0; i < count; i++) {
+        const int rc = verify_backup(v, all[i].id, err);
+        BASE_TRY(rc == BASE_E_NOTFOUND ? BASE_OK : rc); /* it was pruned after the listing */
+    }
+    if (v->verify->backup_count == 0)
+        return base_err_set(err, BASE_E_NOTFOUND, "the destination has no complete backup");
+    return BASE_OK;
+}
+
 int backup_verify(struct backup_objects *store, const char *id, struct backup_verify *verify,
                   struct base_err *err)
 {
     struct verifier v = {.store = store, .verify = verify};
-    struct backup_summary *all = NULL;
-    size_t count = 0;
     int rc = backupi_listing_read(&v.files, store, BACKUPI_FILES_PREFIX, err);
     if (rc == BASE_OK)
-        rc = backup_list(store, &v.files.arena, &all, &count, err);
-    if (rc == BASE_OK && !(v.read = calloc(v.files.count + 1, sizeof *v.read)))
-        rc = base_err_no_memory(err, "verify the backups");
-    if (rc == BASE_OK)
-        verify->meter->expect(verify->meter, estimate_size(&v, all, count, id));
-    if (rc == BASE_OK && id)
-        rc = verify_backup(&v, id, err);
-    for (size_t i = 0; rc == BASE_OK && !id && i < count; i++)
-        if ((rc = verify_backup(&v, all[i].id, err)) == BASE_E_NOTFOUND)
-            rc = BASE_OK;
-    if (rc == BASE_OK && verify->backup_count == 0)
-        rc = base_err_set(err, BASE_E_NOTFOUND, "the destination has no complete backup");
+        rc = verify_backups(&v, id, err);
+
     free(v.read);
     backupi_listing_fini(&v.files);
     return rc;

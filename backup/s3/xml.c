@@ -65,7 +65,8 @@ static void on_start(void *ctx, const char *name, const char **attributes)
     for (size_t i = 0; i < document->field_count; i++)
         if (is_at(p, document->fields[i].path)) {
             p->field = &document->fields[i];
-            p->field->value[p->value_len = 0] = 0;
+            p->field->value[0] = 0;
+            p->value_len = 0;
         }
 }
 

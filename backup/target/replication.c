@@ -52,22 +52,21 @@ int backupi_fit_replication(const struct model_options *from,
     }
     items[count++] =
         (struct model_option){CLASS_KEY, is_simple ? BASE_SLICE_LIT("SimpleStrategy") : class};
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < topology->dc_count; i++) {
+    for (size_t i = 0; i < topology->dc_count; i++) {
         const struct cql_datacenter *dc = &topology->dcs[i];
         unsigned factor = has_all_dcs || is_simple ? 0 : factor_max;
         for (size_t k = 0; has_all_dcs && k < from->count; k++)
             if (base_slice_equal(from->items[k].key, dc->name))
                 factor = parse_factor(from->items[k].value);
         if (factor > 0)
-            rc = put_factor(dc->name, factor, dc->members, arena, &items[count++]);
+            BASE_TRY(put_factor(dc->name, factor, dc->members, arena, &items[count++]));
         member_count += dc->members;
     }
-    if (rc == BASE_OK && is_simple)
-        rc = put_factor(FACTOR_KEY, factor_max, member_count, arena, &items[count++]);
+    if (is_simple)
+        BASE_TRY(put_factor(FACTOR_KEY, factor_max, member_count, arena, &items[count++]));
     qsort(items, count, sizeof *items, compare_options);
     *out = (struct model_options){items, count};
-    return rc;
+    return BASE_OK;
 }
 
 void backupi_report_replication(const struct backupi_selection *s,

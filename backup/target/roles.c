@@ -633,8 +633,7 @@ static int restore_grant(struct auth_restore *r, struct row grant)
         auth_identify_resource(r->session, &resource, fate == FATE_CREATED, &epoch, r->err);
     if (rc == BASE_E_NOTFOUND)
         return warn_of_grant(r, holder, &grant, &resource, false);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
     if (base_arena_copy(&r->arena, base_slice_str(cql_resource_encode(&resource, name)),
                         &values[RESOURCE_AT].bytes) != BASE_OK)
         return base_err_no_memory(r->err, "restore roles");

@@ -97,14 +97,16 @@ const struct model_table *backupi_find_table(const struct model_schema *schema,
                                              const struct backupi_selection *selection,
                                              const struct backup_target_table *t)
 {
-    return (selection->is_staged ? find_staged : model_schema_table)(schema, t->keyspace, t->name);
+    return selection->is_staged ? find_staged(schema, t->keyspace, t->name)
+                                : model_schema_table(schema, t->keyspace, t->name);
 }
 
 /* Returns the target's table, which is valid until the next statement, or NULL. */
 static const struct model_table *find_table(const struct editor *e,
                                             const struct backup_target_table *t)
 {
-    return (e->is_staging ? find_staged : model_schema_table)(e->schema, t->keyspace, t->name);
+    return e->is_staging ? find_staged(e->schema, t->keyspace, t->name)
+                         : model_schema_table(e->schema, t->keyspace, t->name);
 }
 
 static int get_table(const struct editor *e, const struct backup_target_table *t,

@@ -491,8 +491,7 @@ static int request_options(struct cass_connection *c, struct base_arena *arena, 
         return base_err_set(
             err, rc, "%s (check whether %u is the server's CQL port; the server might %s TLS)",
             base_err_text(err), c->config.port, c->config.ssl ? "not use" : "require");
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
     if (message.opcode != CQL_OPCODE_SUPPORTED)
         return fail_handshake(c, arena, &message, err);
     struct cql_wire_entry *entries;

@@ -124,9 +124,10 @@ static int handle_response(struct cass_control *control, struct cql_message *mes
         rc = base_err_set(err, BASE_E_INVALID, "%s:%u: %.*s", control->cql->config.host,
                           control->cql->config.port, BASE_SLICE_ARG(reply.error.message));
     } else if (rc == BASE_OK) {
-        *(request == LOCAL   ? &control->local
-          : request == PEERS ? &control->peers
-                             : &control->keyspaces) = reply;
+        struct cass_reply *const replies[] = {[LOCAL] = &control->local,
+                                              [PEERS] = &control->peers,
+                                              [KEYSPACES] = &control->keyspaces};
+        *replies[request] = reply;
     }
     unsigned cluster = 1u << LOCAL | 1u << PEERS | 1u << KEYSPACES;
     return rc == BASE_OK && !(control->pending_requests & cluster)

@@ -104,12 +104,11 @@ static enum cass_replication_kind parse_strategy_class(struct base_slice class)
                       {"NetworkTopologyStrategy", CASS_REPLICATION_TOPOLOGY},
                       {"LocalStrategy", CASS_REPLICATION_LOCAL},
                       {"EverywhereStrategy", CASS_REPLICATION_EVERYWHERE}};
-    for (size_t i = class.len; i > 0; i--) {
-        if (class.data[i - 1] != '.')
-            continue;
-        class = base_slice(class.data + i, class.len - i);
-        break;
-    }
+
+    const uint8_t *dot = class.len ? memrchr(class.data, '.', class.len) : NULL;
+    if (dot) /* Remove the name of the Java package. */
+        class = base_slice(dot + 1, (size_t)(class.data + class.len - dot - 1));
+
     for (size_t i = 0; i < BASE_COUNT(strategies); i++)
         if (base_slice_equal(class, base_slice_str(strategies[i].name)))
             return strategies[i].kind;

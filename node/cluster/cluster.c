@@ -640,57 +640,58 @@ static int load_initial_state(struct node *node, struct repl_initial *initial,
         cat_local_get_i64(node->catalog, REPL_CURRENT_KEY, &initial->current_s, err), err);
 }
 
-static int open_repl(struct nodei_cluster *cluster, struct base_err *err)
+/* Translates the node's settings into the replication layer's configuration, except the seeds. */
+static void fill_repl_config(const struct nodei_cluster *cluster, struct repl_config *config)
+{
+    const struct node *node = cluster->node;
+    const struct nodei_settings *s = &node->settings;
+
+    repl_config_init(config);
+    config->host_id = node->identity.host_id;
+    config->generation = node->identity.generation;
+    if (node->counter_id.is_reused)
+        config->initial_counter_id = node->counter_id.host;
+    config->versions = nodei_versions();
+    config->clock_warn_ns = s->clock_warn_ns;
+    config->clock_fail_ns = s->clock_fail_ns;
+
+    config->cluster_name = base_slice_str(s->cluster_name);
+    config->address = base_slice_str(cluster->address);
+    config->dc = own_dc(node);
+    config->rack = base_slice_str(nodei_snitch_rack(s));
+    config->forbidden_changes = nodei_settings_forbidden_changes(s);
+    config->coordinator_only = node->coordinator_only;
+    config->schema_lease_ns = NODEI_SCHEMA_LEASE_NS;
+    config->replace = base_slice_str(s->replace);
+    config->num_tokens = (unsigned)s->num_tokens;
+
+    config->read_timeout_ns = s->read_request_timeout_ns;
+    config->range_timeout_ns = s->range_request_timeout_ns;
+    config->write_timeout_ns = s->write_request_timeout_ns;
+    config->conditional_timeout_ns = s->cas_contention_timeout_ns;
+    config->counter_timeout_ns = s->counter_write_request_timeout_ns;
+    config->metadata_timeout_ns = s->metadata_timeout_ns;
+
+    config->phi_convict_threshold = (double)s->phi_convict_threshold;
+    config->hinted_handoff_enabled = s->hinted_handoff_enabled;
+    config->max_hint_window_ns = s->max_hint_window_ns;
+    config->hints_size_max = s->hints_size_max;
+    config->metadata_log_entries = s->metadata_log_entries;
+    config->hint_dispatch_bytes_s = s->hint_throttle;
+    config->repair_interval_ns = s->repair_interval_ns;
+    config->repair_bytes_s = s->repair_throughput;
+    config->stream_bytes_s = s->stream_throughput;
+
+    config->requests_max_bytes = s->native_transport_max_request_data;
+    config->read_bytes_max = s->native_read_data_max;
+    config->batch_size_max = s->transaction_size_max;
+}
+
+/* Returns the interfaces through which the replication layer uses this node. */
+static struct repl_ports make_repl_ports(struct nodei_cluster *cluster)
 {
     struct node *node = cluster->node;
-    const struct nodei_settings *s = &node->settings;
-    struct repl_config config;
-    struct repl_initial initial = {0};
-    struct base_arena arena;
-    struct base_buf acceptor;
-    struct base_slice *list = NULL;
-    base_arena_init(&arena);
-    base_buf_init(&acceptor, 256u << 20);
-    repl_config_init(&config);
-    config.host_id = node->identity.host_id;
-    config.generation = node->identity.generation;
-    if (node->counter_id.is_reused)
-        config.initial_counter_id = node->counter_id.host;
-    config.versions = nodei_versions();
-    config.clock_warn_ns = s->clock_warn_ns;
-    config.clock_fail_ns = s->clock_fail_ns;
-    config.cluster_name = base_slice_str(s->cluster_name);
-    config.address = base_slice_str(cluster->address);
-    config.dc = own_dc(node);
-    config.rack = base_slice_str(nodei_snitch_rack(s));
-    config.forbidden_changes = nodei_settings_forbidden_changes(s);
-    config.coordinator_only = node->coordinator_only;
-    config.schema_lease_ns = NODEI_SCHEMA_LEASE_NS;
-    config.replace = base_slice_str(s->replace);
-    config.num_tokens = (unsigned)s->num_tokens;
-    config.read_timeout_ns = s->read_request_timeout_ns;
-    config.range_timeout_ns = s->range_request_timeout_ns;
-    config.write_timeout_ns = s->write_request_timeout_ns;
-    config.conditional_timeout_ns = s->cas_contention_timeout_ns;
-    config.counter_timeout_ns = s->counter_write_request_timeout_ns;
-    config.metadata_timeout_ns = s->metadata_timeout_ns;
-    config.phi_convict_threshold = (double)s->phi_convict_threshold;
-    config.hinted_handoff_enabled = s->hinted_handoff_enabled;
-    config.max_hint_window_ns = s->max_hint_window_ns;
-    config.hints_size_max = s->hints_size_max;
-    config.metadata_log_entries = s->metadata_log_entries;
-    config.hint_dispatch_bytes_s = s->hint_throttle;
-    config.repair_interval_ns = s->repair_interval_ns;
-    config.repair_bytes_s = s->repair_throughput;
-    config.stream_bytes_s = s->stream_throughput;
-    config.requests_max_bytes = s->native_transport_max_request_data;
-    config.read_bytes_max = s->native_read_data_max;
-    config.batch_size_max = s->transaction_size_max;
-    int rc = nodei_seeds_list(node, &arena, &list, &config.seed_count, err);
-    config.seeds = list;
-    if (rc == BASE_OK)
-        rc = load_initial_state(node, &initial, &acceptor, err);
-    struct repl_ports ports = {
+    return (struct repl_ports){
         .clock = &cluster->iteration_clock,
         .precise_clock = node_real_clock(),
         .random = node->random,
@@ -714,6 +715,26 @@ static int open_repl(struct nodei_cluster *cluster, struct base_err *err)
         .is_congested = is_congested,
         .ctx = cluster,
     };
+}
+
+static int open_repl(struct nodei_cluster *cluster, struct base_err *err)
+{
+    struct node *node = cluster->node;
+    struct repl_config config;
+    struct repl_initial initial = {0};
+    struct base_arena arena;
+    struct base_buf acceptor;
+    struct base_slice *list = NULL;
+    base_arena_init(&arena);
+    base_buf_init(&acceptor, 256u << 20);
+
+    fill_repl_config(cluster, &config);
+    int rc = nodei_seeds_list(node, &arena, &list, &config.seed_count, err);
+    config.seeds = list;
+    if (rc == BASE_OK)
+        rc = load_initial_state(node, &initial, &acceptor, err);
+
+    const struct repl_ports ports = make_repl_ports(cluster);
     if (rc == BASE_OK && !node->coordinator_only)
         nodei_update_owned_ranges(node->store, &node->identity.host_id, initial.schema,
                                   initial.ring, node->log);
@@ -721,6 +742,7 @@ static int open_repl(struct nodei_cluster *cluster, struct base_err *err)
         rc = repl_open(&config, &ports, &initial, &cluster->repl, err);
     if (rc == BASE_OK && !node->coordinator_only)
         rc = nodei_seeds_open(cluster, list, config.seed_count, err);
+
     model_schema_release(initial.schema);
     ring_state_release(initial.ring);
     base_buf_fini(&acceptor);

@@ -119,8 +119,7 @@ static int send_request(struct imds *imds, const char *method, const char *path,
     if (len)
         memcpy(imds->response, call.response_body.data, len);
     base_buf_fini(&call.response_body);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
     base_redact_url(url, redacted, sizeof redacted);
     if (call.status != 200)
         return base_err_set(err, BASE_E_IO, "%s %s: HTTP status %u", method, redacted, call.status);

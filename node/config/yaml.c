@@ -83,8 +83,7 @@ static int read_list(struct file *f, const char *name, struct base_err *err)
             snprintf(list + len, sizeof list - len, "%s,", scalar(f)) >= (int)(sizeof list - len))
             return report_error(f, err, "expected a short list of plain values");
     }
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
     rc = f->set(&f->settings, name, list, err);
     return rc == BASE_OK ? BASE_OK : base_err_wrap(err, rc, "%s line %zu", f->path, line);
 }
@@ -198,8 +197,7 @@ int nodei_settings_load_directory(struct nodei_settings *settings, const char *d
         base_err_clear(err);
         return BASE_OK;
     }
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
     FILE *in = fdopen(fd, "r");
     if (in)
         return read_file(in, path, untrusted, settings, err);

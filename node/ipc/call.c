@@ -382,9 +382,7 @@ int nodei_call_owner(struct node *node, struct node_session *session,
     } while (has_yielded || (rc == BASE_E_CLOSED && can_resend));
     if (rc == BASE_E_CLOSED)
         return nodei_report_unknown_outcome(node, err);
-    if (rc == BASE_OK)
-        rc = nodei_parse_response(response, body, err);
-    return rc;
+    return rc == BASE_OK ? nodei_parse_response(response, body, err) : rc;
 }
 
 int nodei_ipc_request_takeover(struct node *node, struct base_err *err)

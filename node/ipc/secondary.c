@@ -243,6 +243,26 @@ static bool has_newer_commit(const struct nodei_secondary *s)
            now.transaction > s->head.transaction;
 }
 
+/* Opens the catalog, the store and the schema. Replays the commit log if no process is writing,
+ * and otherwise only adds it to `log`. */
+static int open_files(struct nodei_secondary *s, struct lsm_log_copy *log, struct base_err *err)
+{
+    struct node *node = s->node;
+    BASE_TRY(open_catalog(s, err));
+    BASE_TRY(nodei_progress_check_catalog(node, err));
+    BASE_TRY(check_standalone(node, err));
+
+    BASE_TRY(nodei_conflicts_open(node, err));
+    if (s->is_idle)
+        nodei_conflicts_copy_last_writes(node);
+
+    BASE_TRY(open_store(node, err));
+    BASE_TRY(nodei_schema_open(node, err));
+    BASE_TRY(s->is_idle ? lsm_replay(node->store, err)
+                        : lsm_log_copy_extend(log, node->store, err));
+    return nodei_schema_recover(node, err);
+}
+
 /* Makes one attempt to load the instance. Sets *retry if a failure may be due to a concurrent
  * writer. Beside a writer, the log is first added to `log`, and applied only after everything has
  * been found consistent, because that takes long. */
@@ -254,29 +274,14 @@ static int try_load(struct nodei_secondary *s, const struct node *reader, struct
     s->node = new_node(reader);
     if (!s->node)
         return base_err_no_memory(err, NULL);
-    int rc = open_catalog(s, err);
-    if (rc == BASE_OK)
-        rc = nodei_progress_check_catalog(s->node, err);
-    if (rc == BASE_OK)
-        rc = check_standalone(s->node, err);
-    if (rc == BASE_OK)
-        rc = nodei_conflicts_open(s->node, err);
-    if (rc == BASE_OK && s->is_idle)
-        nodei_conflicts_copy_last_writes(s->node);
-    if (rc == BASE_OK)
-        rc = open_store(s->node, err);
-    if (rc == BASE_OK)
-        rc = nodei_schema_open(s->node, err);
-    if (rc == BASE_OK)
-        rc = s->is_idle ? lsm_replay(s->node->store, err)
-                        : lsm_log_copy_extend(log, s->node->store, err);
-    if (rc == BASE_OK)
-        rc = nodei_schema_recover(s->node, err);
+
+    int rc = open_files(s, log, err);
     const bool changed = s->head.page_size && has_newer_commit(s);
     if (rc == BASE_OK && changed)
         rc = base_err_set(err, BASE_E_STALE, "the catalog changed");
     if (rc == BASE_OK && !s->is_idle)
         rc = lsm_log_copy_replay(log, s->node->store, err);
+
     *retry = (changed || !s->is_idle) && (rc == BASE_E_STALE || rc == BASE_E_CORRUPT ||
                                           rc == BASE_E_NOTFOUND || rc == BASE_E_BUSY);
     if (rc != BASE_OK)

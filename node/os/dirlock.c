@@ -152,41 +152,46 @@ static bool is_same_file(int fd, const char *path)
            mine.st_ino == named.st_ino;
 }
 
+/* Writes this process's identity to the locked file `fd`, unless a remote owner is still alive. */
+static int record_owner(int fd, const char *dir, const char *path, bool remote,
+                        struct base_err *err)
+{
+    if (remote)
+        BASE_TRY(check_remote_heartbeat(fd, dir, err));
+
+    /* On a full local disk the node starts without the text, which is only informational. */
+    if (write_owner(fd, 0) != 0 && (remote || base_err_from_errno(errno) != BASE_E_NOSPACE))
+        return base_err_errno(err, "write", path);
+    return BASE_OK;
+}
+
 int nodei_dirlock_acquire(const char *dir, bool remote, int *fd_out, struct base_err *err)
 {
     char path[NODEI_PATH_LEN_MAX];
     *fd_out = -1;
     if (snprintf(path, sizeof path, "%s/LOCK", dir) >= (int)sizeof path)
         return base_err_set(err, BASE_E_LIMIT, "directory %s: the path is too long", dir);
+
     for (;;) {
         net_block_forks();
         int rc = nodei_open_file(path, O_RDWR | O_CREAT, fd_out, err);
         net_close_on_fork(*fd_out);
         net_unblock_forks();
         BASE_TRY(rc);
+
         const int fd = *fd_out;
         struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
         if (fcntl(fd, F_OFD_SETLK, &lock) != 0)
             rc = errno == EAGAIN || errno == EACCES ? report_busy(err, dir, remote, fd)
                                                     : base_err_errno(err, "lock", path);
-        else if (!is_same_file(fd, path)) {
-            *fd_out = -1;
-            close(fd);
-            continue;
-        } else {
-            if (remote)
-                rc = check_remote_heartbeat(fd, dir, err);
-            /* On a full local disk the node starts without the text, which is only
-             * informational. */
-            if (rc == BASE_OK && write_owner(fd, 0) != 0 &&
-                (remote || base_err_from_errno(errno) != BASE_E_NOSPACE))
-                rc = base_err_errno(err, "write", path);
-        }
-        if (rc != BASE_OK) {
-            *fd_out = -1;
-            close(fd);
-        }
-        return rc;
+        else if (is_same_file(fd, path) &&
+                 (rc = record_owner(fd, dir, path, remote, err)) == BASE_OK)
+            return BASE_OK;
+
+        /* Without an error, the file was removed or replaced before it was locked. Try again. */
+        *fd_out = -1;
+        close(fd);
+        BASE_TRY(rc);
     }
 }
 

@@ -132,8 +132,7 @@ int nodei_open_parent(const char *path, int *fd, const char **name, struct base_
                      : explain_directory_error(*fd, component, path, (size_t)(end - path), err);
         close(*fd);
         *fd = next;
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(rc);
     }
     if (!**name) /* the path ends with a slash */
         *name = ".";

@@ -9,6 +9,7 @@
 #include "base/json.h"
 #include "cql/cql.h"
 #include "cql/exec.h"
+#include "cql/wire/wire.h"
 #include "model/sql/column.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
@@ -621,36 +622,33 @@ static int put_summary(const struct node_query *query, struct base_buf *out, str
     return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", base_err_describe(rc));
 }
 
+static int put_json_key(struct base_buf *out, struct base_slice name, bool is_first)
+{
+    if (!is_first)
+        BASE_TRY(base_buf_put_str(out, ", "));
+    BASE_TRY(base_json_put_string(out, name));
+    return base_buf_put_str(out, ": ");
+}
+
 int node_query_row_json(const struct cql_result *result, size_t *at, struct base_buf *out,
                         struct base_err *err)
 {
     struct base_reader in = {result->rows.data + *at, result->rows.data + result->rows.len};
     int rc = base_buf_put_u8(out, '{');
+
     for (size_t i = 0; i < result->column_count && rc == BASE_OK; i++) {
         const struct cql_column_spec *column = &result->columns[i];
-        if (in.end - in.p < 4)
+        struct cql_value value;
+        if (!cql_next_row(&in, &value, 1))
             return base_err_set(err, BASE_E_CORRUPT, "truncated result row");
-        int32_t len = (int32_t)base_get_be32(in.p);
-        in.p += 4;
-        if (len > in.end - in.p)
-            return base_err_set(err, BASE_E_CORRUPT, "truncated result row");
-        if (i > 0)
-            rc = base_buf_put(out, ", ", 2);
-        if (rc == BASE_OK)
-            rc = base_json_put_string(out, column->name);
-        if (rc == BASE_OK)
-            rc = base_buf_put(out, ": ", 2);
-        if (rc != BASE_OK)
-            break;
-        if (len < 0) {
-            rc = base_buf_put(out, "null", 4);
-            continue;
-        }
-        rc = model_sql_put_result_json(column->type, base_slice(in.p, (size_t)len), out, err);
-        if (rc != BASE_OK)
-            return rc;
-        in.p += len;
+
+        rc = put_json_key(out, column->name, i == 0);
+        if (rc == BASE_OK && value.state != CQL_VALUE_SET)
+            rc = base_buf_put_str(out, "null");
+        else if (rc == BASE_OK)
+            BASE_TRY(model_sql_put_result_json(column->type, value.bytes, out, err));
     }
+
     if (rc == BASE_OK)
         rc = base_buf_put_u8(out, '}');
     *at = (size_t)(in.p - result->rows.data);

@@ -258,6 +258,22 @@ static struct model_table *add_definition(struct base_arena *arena, const struct
     return copy;
 }
 
+/* Records the parts of the definition that CQL cannot express in the table's extensions. */
+static int add_sql_extensions(struct base_arena *arena, struct model_table *table,
+                              const struct node_definition *d)
+{
+    struct model_options *all = &table->options.extensions;
+    BASE_TRY(
+        node_set_extension(arena, all, BASE_SLICE_LIT(MODEL_SQL_TIMES_KEY), BASE_SLICE_LIT("1")));
+    BASE_TRY(node_set_extension(arena, all, BASE_SLICE_LIT(MODEL_SQL_UNIQUE_KEY), d->uniques));
+    if (!d->sql_name)
+        return BASE_OK;
+
+    BASE_TRY(node_set_sql_name(arena, table, d->sql_name));
+    return node_set_extension(arena, all, BASE_SLICE_LIT(NODE_SQL_OPTIONS_KEY),
+                              base_slice_str(d->sql_options));
+}
+
 struct creation {
     const struct node_definition *definition;
     bool exists;
@@ -273,6 +289,7 @@ static int analyze_create(struct node_session *session, struct base_arena *arena
     *nothing = creation->exists = model_schema_table(schema, d->keyspace, d->name) != NULL;
     if (*nothing)
         return BASE_OK;
+
     struct cql_context context = nodei_cql_context(session->node, session->keyspace, schema);
     struct cql_ddl ddl = {0};
     const int rc =
@@ -283,32 +300,24 @@ static int analyze_create(struct node_session *session, struct base_arena *arena
     for (size_t i = 0; i < ddl.warning_count; i++)
         base_logf(session->node->log, BASE_LOG_WARN, "table %.*s.%.*s: %s",
                   BASE_SLICE_ARG(d->keyspace), BASE_SLICE_ARG(d->name), ddl.warnings[i]);
-    struct model_table *table = add_definition(arena, change->table_new, d->sql);
-    if (table &&
-        node_set_extension(arena, &table->options.extensions, BASE_SLICE_LIT(MODEL_SQL_TIMES_KEY),
-                           BASE_SLICE_LIT("1")) != BASE_OK)
-        table = NULL;
-    change->table_new = table;
+
     if (d->uniques.len && node_is_foreign(session->node))
         return base_err_set(err, BASE_E_INVALID,
                             "UNIQUE is not supported over cassandra://; remove it, or connect to a "
                             "Ringlet cluster with http://");
-    if (table && node_set_extension(arena, &table->options.extensions,
-                                    BASE_SLICE_LIT(MODEL_SQL_UNIQUE_KEY), d->uniques) != BASE_OK)
+    struct model_table *table = add_definition(arena, change->table_new, d->sql);
+    change->table_new = table;
+    if (!table || add_sql_extensions(arena, table, d) != BASE_OK)
         return base_err_no_memory(err, NULL);
-    if (table && d->sql_name &&
-        (node_set_sql_name(arena, table, d->sql_name) != BASE_OK ||
-         node_set_extension(arena, &table->options.extensions, BASE_SLICE_LIT(NODE_SQL_OPTIONS_KEY),
-                            base_slice_str(d->sql_options)) != BASE_OK))
-        return base_err_no_memory(err, NULL);
-    if (table && !model_uuid_is_zero(d->id))
+
+    if (!model_uuid_is_zero(d->id))
         table->id = d->id;
-    if (table && d->is_private)
+    if (d->is_private)
         BASE_TRY(node_fence_make_private(session, arena, table, err));
-    return table && (!d->owning_db ||
-                     node_set_owning_db(arena, table, d->owning_db, d->is_uncommitted) == BASE_OK)
-               ? BASE_OK
-               : base_err_no_memory(err, NULL);
+    if (d->owning_db &&
+        node_set_owning_db(arena, table, d->owning_db, d->is_uncommitted) != BASE_OK)
+        return base_err_no_memory(err, NULL);
+    return BASE_OK;
 }
 
 int node_create_table(struct node_session *session, const struct node_definition *definition,

@@ -122,7 +122,7 @@ static struct cql_value encode_participant_set(struct history *h,
 }
 
 /* Returns the names of the repaired tables as a set<text>. */
-static struct cql_value tables(struct history *h, const struct repl_repair_report *r)
+static struct cql_value encode_table_set(struct history *h, const struct repl_repair_report *r)
 {
     const struct model_schema *schema = repl_schema(h->node->cluster->repl);
     struct base_slice *items = base_arena_alloc(&h->arena, (r->table_count + 1) * sizeof *items);
@@ -208,7 +208,7 @@ void nodei_record_repair_history(struct nodei_cluster *cluster, const struct rep
     if (rc == BASE_OK) {
         const struct cql_value row[] = {id,
                                         text_of(r->keyspace),
-                                        tables(h, r),
+                                        encode_table_set(h, r),
                                         began,
                                         ended,
                                         encode_range_set(h, r, true),

@@ -161,31 +161,35 @@ static bool starts_unquoted_literal(const char *text)
            base_slice_equal_nocase(word, BASE_SLICE_LIT("false"));
 }
 
+/* Returns the last character of the literal that begins at `text`, or NULL if none begins there.
+ * `before` is the preceding character. An unterminated literal extends to the end of the text. */
+static const char *find_literal_end(const char *text, char before)
+{
+    const bool is_dollar_quoted = text[0] == '$' && text[1] == '$';
+    if (is_dollar_quoted || *text == '\'') {
+        const char *end = is_dollar_quoted ? strstr(text + 2, "$$") : strchr(text + 1, '\'');
+        while (!is_dollar_quoted && end && end[1] == '\'') /* a doubled quote is an escape */
+            end = strchr(end + 2, '\'');
+        return end ? end + is_dollar_quoted : text + strlen(text) - 1;
+    }
+
+    if (isalnum((unsigned char)before) || before == '_' || before == '"' ||
+        !starts_unquoted_literal(text))
+        return NULL;
+    while (isalnum((unsigned char)text[1]) || text[1] == '.' || text[1] == '-')
+        text++;
+    return text;
+}
+
 /* Appends `text` with its literals replaced (invariant 2). */
 static int put_redacted_query(struct base_buf *out, const char *text)
 {
-    int rc = BASE_OK;
-    for (char before = ' '; rc == BASE_OK && *text; before = *text++) {
-        if (text[0] == '$' && text[1] == '$') {
-            const char *end = strstr(text + 2, "$$");
-            text = end ? end + 1 : text + strlen(text) - 1;
-            rc = base_buf_put_u8(out, '?');
-            continue;
-        }
-        const bool starts_word = !isalnum((unsigned char)before) && before != '_' && before != '"';
-        const bool quoted = *text == '\'', unquoted = starts_word && starts_unquoted_literal(text);
-        if (!quoted && !unquoted) {
-            rc = base_buf_put_u8(out, (uint8_t)*text);
-            continue;
-        }
-        rc = base_buf_put_u8(out, '?');
-        if (unquoted)
-            while (isalnum((unsigned char)text[1]) || text[1] == '.' || text[1] == '-')
-                text++;
-        while (quoted && text[1] && (*++text != '\'' || text[1] == '\''))
-            text += *text == '\'';
+    for (char before = ' '; *text; before = *text++) {
+        const char *last = find_literal_end(text, before);
+        BASE_TRY(base_buf_put_u8(out, last ? '?' : (uint8_t)*text));
+        text = last ? last : text;
     }
-    return rc;
+    return BASE_OK;
 }
 
 void nodei_span_enqueue(struct nodei_cluster *cluster, const struct nodei_span *span)

@@ -310,7 +310,7 @@ static void ready(struct cql_admin *admin)
         run_statements(k);
 }
 
-static void fired(struct net_timer *timer)
+static void on_timer(struct net_timer *timer)
 {
     run_statements(BASE_CONTAINER(timer, struct nodei_system_keyspaces, timer));
 }
@@ -330,7 +330,7 @@ static void start_creator(struct nodei_cluster *cluster)
     k->client.internal = true;
     base_arena_init(&k->arena);
     cql_result_init(&k->result, 65536);
-    k->timer.fired = fired;
+    k->timer.fired = on_timer;
     k->wait_ns = SECOND;
     state->creator = k;
     net_loop_arm(cluster->loop, &k->timer,

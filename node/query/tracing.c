@@ -319,7 +319,7 @@ static int32_t clamp_to_int32(uint64_t us)
     return us > INT32_MAX ? INT32_MAX : (int32_t)us;
 }
 
-static struct cql_value address(const uint8_t *bytes, size_t len)
+static struct cql_value encode_inet(const uint8_t *bytes, size_t len)
 {
     return len ? nodei_value(bytes, len) : (struct cql_value){.state = CQL_VALUE_UNSET};
 }
@@ -388,9 +388,9 @@ static void write_session(struct nodei_trace *trace)
     base_put_be64(started, (uint64_t)(trace->began_us / 1000));
     const struct cql_value values[SESSION_VALUES] = {
         nodei_value(trace->id.b, sizeof trace->id.b),
-        address(trace->client, trace->client_len),
+        encode_inet(trace->client, trace->client_len),
         nodei_value_text("QUERY"),
-        address(trace->coordinator, trace->coordinator_len),
+        encode_inet(trace->coordinator, trace->coordinator_len),
         encode_int(trace, trace->coordinator_port),
         encode_int(trace, trace->duration_us),
         encode_parameters(trace),
@@ -443,7 +443,7 @@ static void write_events(struct nodei_trace *trace, int consistency)
             nodei_value(trace->id.b, sizeof trace->id.b),
             nodei_value(e->id.b, sizeof e->id.b),
             nodei_value_text(e->text),
-            address(trace->coordinator, trace->coordinator_len),
+            encode_inet(trace->coordinator, trace->coordinator_len),
             encode_int(trace, trace->coordinator_port),
             encode_int(trace, clamp_to_int32(e->elapsed_us)),
             nodei_value_text("ringlet-loop")};

@@ -667,8 +667,7 @@ int nodei_end_isolated_commit(struct node_session *session, int rc)
     if (!session->txn_state || session->commit)
         return rc;
     isolation->state.flags = 0;
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
 
     if (isolation->state.scope == NODEI_LOCK_NOTHING)
         nodei_id_set_clear(&isolation->locked);

@@ -255,8 +255,9 @@ static bool find_passed_slices(struct nodei_recorder *r, struct model_slices *ou
     out->ranges = passed;
     for (size_t i = 0; passed && i < all.count; i++) {
         struct model_range range = all.ranges[i];
+        struct base_slice *end = r->reading.is_reversed ? &range.lo : &range.hi;
         if (model_slices_contain(&(struct model_slices){&range, 1}, last))
-            *(r->reading.is_reversed ? &range.lo : &range.hi) = last;
+            *end = last;
         else if ((base_slice_compare(range.lo, last) < 0) == r->reading.is_reversed)
             continue;
         passed[out->count++] = range;

@@ -415,8 +415,8 @@ static int read_and_record(struct node_session *session, const struct model_tabl
 
 /* Works like read_and_record() for a scan with filters. The transaction's writes can make a stored
  * row match them, so the rows that it has written are read too, by their keys. */
-static int look_up(struct node_session *session, const struct model_table *table,
-                   struct model_read cmd, struct base_buf *page, struct base_err *err)
+static int read_filtered(struct node_session *session, const struct model_table *table,
+                         struct model_read cmd, struct base_buf *page, struct base_err *err)
 {
     struct base_buf keys, parts[2];
     struct model_source *sources[2] = {0};
@@ -500,7 +500,7 @@ int nodei_open_validated_read(struct node_session *session, const struct model_t
     BASE_TRY(ensure_read_record(session, err));
 
     base_buf_init(page, cmd->pkey.len ? PARTITION_PAGE_MAX : SCAN_PAGE_MAX);
-    int rc = !cmd->pkey.len && cmd->filter_count ? look_up(session, table, *cmd, page, err)
+    int rc = !cmd->pkey.len && cmd->filter_count ? read_filtered(session, table, *cmd, page, err)
                                                  : read_and_record(session, table, cmd, page, err);
     rc = handle_read_result(session, rc, err);
     if (rc == BASE_OK)

@@ -186,8 +186,7 @@ static int add_value(struct nodei_read_values *all, struct noted_row *row,
     if (rc == BASE_OK && base_arena_copy(&all->arena, operand->value, &operand->value) != BASE_OK)
         rc = base_err_no_memory(err, "read");
     base_buf_fini(&scratch);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
     value->column = column->id;
     value->next = row->values;
     row->values = value;

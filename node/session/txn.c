@@ -496,39 +496,47 @@ static int write_plain(struct node_session *session, const struct model_table *t
     return rc == BASE_OK ? rc : nodei_reject_write(session, rc, err);
 }
 
+/* Returns an error if the state of the transaction or of the table forbids the write. */
+static int check_write_allowed(struct node_session *session, const struct model_table *table,
+                               const struct model_write *spec, struct base_err *err)
+{
+    BASE_TRY(nodei_check_not_aborted(session, err));
+    if (table->view)
+        return base_err_set(
+            err, BASE_E_INVALID,
+            "cannot modify materialized view %.*s.%.*s directly; write to its base table",
+            BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
+    if (BASE_UNLIKELY(model_table_is_outbox(table)) && !spec->keeps_timestamps)
+        return model_outbox_refuse_change(table, err); /* only a pass or a restore sets that */
+
+    const struct base_slice all =
+        spec->mutation_count > 1 ? spec->mutations : (struct base_slice){0};
+    BASE_TRY(node_check_not_dropping(session->node, table, all, err));
+    return nodei_admit_write(session, table, spec->mutations, err);
+}
+
 int nodei_write(struct node_session *session, const struct model_table *table,
                 const struct model_write *spec, struct base_buf *current, struct base_err *err)
 {
     BASE_ASSERT(spec->mutation_count > 0 && spec->mutations.len > 0);
-    int rc = nodei_begin_request(session, err);
-    if (rc == BASE_OK)
-        rc = nodei_check_not_aborted(session, err);
-    if (rc == BASE_OK && table->view)
-        rc = base_err_set(
-            err, BASE_E_INVALID,
-            "cannot modify materialized view %.*s.%.*s directly; write to its base table",
-            BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
-    if (rc == BASE_OK && BASE_UNLIKELY(model_table_is_outbox(table)) && !spec->keeps_timestamps)
-        rc = model_outbox_refuse_change(table, err); /* only a pass or a restore sets that */
-    if (rc == BASE_OK)
-        rc = node_check_not_dropping(
-            session->node, table,
-            spec->mutation_count > 1 ? spec->mutations : (struct base_slice){0}, err);
-    if (rc == BASE_OK)
-        rc = nodei_admit_write(session, table, spec->mutations, err);
+    BASE_TRY(nodei_begin_request(session, err));
+    BASE_TRY(check_write_allowed(session, table, spec, err));
+
     const bool was_open = session->txn.open;
     bool needs_validation = false;
-    if (rc == BASE_OK && BASE_UNLIKELY(table->options.transactional))
+    int rc = BASE_OK;
+    if (BASE_UNLIKELY(table->options.transactional))
         rc = nodei_prepare_transactional_access(session, table, true, &needs_validation, err);
     if (rc == BASE_OK && BASE_UNLIKELY(session->record != NULL))
         rc = nodei_follow_trails(session, table->id, err);
     if (!was_open && session->txn.open) /* a write of CQL has just joined the transaction */
         session->txn.has_given_timestamps = true;
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
+
     if (spec->mutation_count > 1 || table->columns[0].type->kind == MODEL_TYPE_BIGINT)
         nodei_key_counters_note(session->node, table, spec->mutations);
     session->needs_flush |= spec->condition.len > 0; /* only the owner checks durable_writes */
+
     if (!spec->condition.len)
         rc = write_plain(session, table, spec, err);
     else if (needs_validation || (session->txn.open && !session->node->backend->evaluates_remotely))
@@ -541,6 +549,7 @@ int nodei_write(struct node_session *session, const struct model_table *table,
     else if ((rc = nodei_begin_isolated_commit(session, false, err)) == BASE_OK)
         rc = nodei_end_isolated_commit(session,
                                        write_to_backend(session, table, spec, true, current, err));
+
     if (rc == BASE_OK || rc == BASE_E_CONDITION)
         return rc;
     return base_err_wrap(err, rc, "write to %.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
@@ -576,14 +585,12 @@ int nodei_transact(struct node_session *session, struct model_transaction *spec,
         return base_err_set(err, BASE_E_INVALID,
                             "CQL BEGIN TRANSACTION is a separate transaction and cannot run after "
                             "the SQL transaction has written; commit first");
-    int rc = nodei_reject_unvalidated_read(session, NULL, "CQL BEGIN TRANSACTION", err);
-    if (rc == BASE_OK)
-        rc = nodei_check_not_aborted(session, err);
-    if (rc == BASE_OK)
-        rc = node_check_not_dropping(session->node, NULL, spec->footprint, err);
-    if (rc == BASE_OK)
-        rc = nodei_admit_write(session, NULL, spec->footprint, err);
-    return rc == BASE_OK ? nodei_transact_now(session, spec, err) : rc;
+
+    BASE_TRY(nodei_reject_unvalidated_read(session, NULL, "CQL BEGIN TRANSACTION", err));
+    BASE_TRY(nodei_check_not_aborted(session, err));
+    BASE_TRY(node_check_not_dropping(session->node, NULL, spec->footprint, err));
+    BASE_TRY(nodei_admit_write(session, NULL, spec->footprint, err));
+    return nodei_transact_now(session, spec, err);
 }
 
 int nodei_transact_now(struct node_session *session, struct model_transaction *spec,

@@ -198,8 +198,7 @@ static void put_column(struct nodei_fill *fill, const struct model_table *table,
         [MODEL_COLUMN_STATIC] = "static",
         [MODEL_COLUMN_REGULAR] = "regular",
     };
-    bool is_key =
-        column->kind == MODEL_COLUMN_PARTITION_KEY || column->kind == MODEL_COLUMN_CLUSTERING;
+    const bool is_key = model_column_is_key(column);
     nodei_fill_table_name(fill, table);
     nodei_fill_put(fill, "column_name", column->name);
     nodei_fill_text(fill, "clustering_order",
@@ -285,8 +284,8 @@ static void put_dropped_columns(struct nodei_fill *fill, const struct model_keys
 {
     for (size_t i = 0; i < keyspace->table_count; i++) {
         const struct model_table *table = keyspace->tables[i];
-        for (size_t k = 0; k < table->dropped_count;
-             k++) { /* if a name was dropped twice, report the later drop */
+        for (size_t k = 0; k < table->dropped_count; k++) {
+            /* If a name was dropped twice, only the later drop is reported. */
             const struct model_dropped_column *dropped = &table->dropped[k];
             bool later = false;
             for (size_t m = 0; m < table->dropped_count && !later; m++)
