@@ -120,9 +120,9 @@ static enum base_step sync_step(struct base_job *job)
     atomic_store(&store->sync_job.is_posted, false);
     if (!atomic_load(&store->closing) && lsmi_log_is_dirty(store->log) &&
         !atomic_exchange(&store->sync_job.is_posted, true)) {
-        store->sync_due_ns = lsmi_now_ns(store) + store->options.sync_period_ns;
-        job->delay_ns = store->options.sync_period_ns < LSMI_POLL_NS ? store->options.sync_period_ns
-                                                                     : LSMI_POLL_NS;
+        const uint64_t period = store->options.sync_period_ns;
+        store->sync_due_ns = lsmi_now_ns(store) + period;
+        job->delay_ns = period < LSMI_POLL_NS ? period : LSMI_POLL_NS;
         return BASE_STEP_WAIT;
     }
     lsmi_job_done(store);
@@ -212,9 +212,10 @@ struct group_index {
     struct lsmi_group_entry **sorted; /* the same by bucket; set by sort_index() */
     size_t *bucket_sizes;
     unsigned bucket_bits;
-    size_t truncated_count; /* mutations that are stamped before their table's truncation */
-    bool has_cdc_table;     /* a mutation's table captures changes */
-    bool has_undecided;     /* such a mutation has no epoch stamp */
+    size_t truncated_count;      /* mutations that are stamped before their table's truncation */
+    bool has_cdc_table;          /* a mutation's table captures changes */
+    bool has_undecided;          /* such a mutation has no epoch stamp */
+    struct model_mutation first; /* saves decoding a group of one mutation twice */
     struct lsmi_group_entry inline_entries[INLINE_ENTRIES];
     struct lsmi_group_entry *inline_sorted[INLINE_ENTRIES];
     size_t inline_bucket_sizes[INLINE_ENTRIES];
@@ -268,10 +269,9 @@ static void sort_index(struct group_index *index, size_t count)
 }
 
 /* Checks that every mutation decodes, that its table is open and was not truncated after `epoch`,
- * and that there are `count` of them. Fills the index and *first. The caller holds write_gate. */
+ * and that there are `count` of them. Fills the index. The caller holds write_gate. */
 static int validate_group(struct lsm_store *store, uint64_t epoch, struct base_slice group,
-                          size_t count, struct group_index *index, struct model_mutation *first,
-                          struct base_err *err)
+                          size_t count, struct group_index *index, struct base_err *err)
 {
     struct base_reader in = base_reader(group);
     size_t n = 0;
@@ -304,7 +304,7 @@ static int validate_group(struct lsm_store *store, uint64_t epoch, struct base_s
             index->has_undecided |= m.epoch == 0;
         }
         if (n == 0)
-            *first = m;
+            index->first = m;
         if (n < count) {
             const uint32_t bucket =
                 (uint32_t)base_get_be16(m.pkey.data) >> (16 - index->bucket_bits);
@@ -537,46 +537,150 @@ enum write_kind {
     WRITE_COPY,        /* is not captured */
 };
 
-static int write_group(struct lsm_store *store, enum write_kind kind, uint64_t epoch,
-                       struct base_slice group, size_t mutation_count,
-                       enum lsm_durability durability, uint64_t timeout_ns, struct base_err *err)
+/* The state of a validated group while it is logged and applied. */
+struct write {
+    struct lsmi_write_group group;
+    struct group_index *index;
+    enum lsm_durability durability;
+    bool is_captured;
+    unsigned generation; /* of the change buffers, if the group is captured */
+    uint64_t position;   /* of its commit log record, or 0 if it has none */
+};
+
+/* Checks that the store accepts writes, and waits up to timeout_ns if the memtables are full. */
+static inline int admit_write(struct lsm_store *store, uint64_t timeout_ns, struct base_err *err)
 {
-    struct base_err own;
-    base_err_clear(&own);
-    err = err ? err : &own;
     if (BASE_UNLIKELY(!store->replayed))
         return base_err_set(err, BASE_E_INVALID,
                             "cannot write before the commit log has been replayed");
     if (BASE_UNLIKELY(store->options.read_only))
         return base_err_set(err, BASE_E_READONLY, "cannot write: the store is open read-only");
-    uint64_t max = store->options.memtable_size_max;
-    uint64_t used = atomic_load_explicit(&store->memtable_bytes, memory_order_relaxed);
-    if (BASE_UNLIKELY(used >= max)) {
-        int rc = wait_for_space(store, timeout_ns, err);
-        if (rc == BASE_E_NOSPACE)
-            lsmi_space_note_rejected_write(store, err);
-        if (rc != BASE_OK)
-            return rc;
+
+    const uint64_t used = atomic_load_explicit(&store->memtable_bytes, memory_order_relaxed);
+    if (BASE_LIKELY(used < store->options.memtable_size_max))
+        return BASE_OK;
+
+    const int rc = wait_for_space(store, timeout_ns, err);
+    if (rc == BASE_E_NOSPACE)
+        lsmi_space_note_rejected_write(store, err);
+    return rc;
+}
+
+/* Appends the group to the commit log, unless it is neither durable nor captured. */
+static inline int log_group(struct lsm_store *store, struct write *w, struct base_err *err)
+{
+    if (w->is_captured)
+        return lsmi_changes_begin_write(store, &w->group, &w->position, &w->generation, err);
+    if (w->durability == LSM_DURABLE_MEMORY)
+        return lsmi_log_check_usable(store->log, err);
+
+    const uint32_t count =
+        (uint32_t)w->group.count | (w->index->has_cdc_table ? LSM_GROUP_IS_COPY : 0);
+    return lsmi_log_append(store->log, w->group.bytes, count, &w->position, err);
+}
+
+/* Makes a logged group visible to readers. In batch mode, syncs its record first. */
+static inline int publish_group(struct lsm_store *store, const struct write *w,
+                                struct base_err *err)
+{
+    const struct lsmi_write_group *group = &w->group;
+    if (w->position && store->options.sync == LSM_SYNC_BATCH) {
+        /* Tie the record to the memtables before the sync. If the sync fails, nothing is applied,
+         * but the group may reappear after a restart, so the log must still keep its record. */
+        for (size_t i = 0; i < group->count; i++)
+            retain_log_position(group->entries[i].table, w->position);
+        BASE_TRY(lsmi_log_sync(store->log, w->position + 1, err));
     }
+
+    size_t applied = 0;
+    lsmi_change_begin(store, group->count);
+    int rc = group->count == 1
+                 ? lsmi_apply(group->entries[0].table, &w->index->first, w->position, err)
+                 : apply_group(group->bytes, group->count, w->index, w->position, &applied, err);
+
+    /* A partly applied group must be deferred before a snapshot can be taken. The recovery of any
+     * other may sync the log, for which no snapshot must wait. */
+    const bool is_partial = rc != BASE_OK && applied > 0;
+    if (BASE_LIKELY(!is_partial))
+        lsmi_change_end(store);
+    if (BASE_UNLIKELY(rc != BASE_OK))
+        rc = recover_group(store, group->bytes, w->position, applied, w->is_captured, rc, err);
+    if (BASE_UNLIKELY(is_partial))
+        lsmi_change_end(store);
+    return rc;
+}
+
+/* Logs and applies the group, after any deferred ones. The caller holds write_gate. */
+static inline int commit_group(struct lsm_store *store, struct write *w, struct base_err *err)
+{
+    BASE_TRY(lsmi_apply_deferred_groups(store, err));
+    if (!reserve_deferral_space(store, w->group.bytes.len))
+        return base_err_no_memory(err, "write");
+
+    int rc = log_group(store, w, err);
+    if (rc == BASE_OK) {
+        rc = publish_group(store, w, err);
+        if (w->is_captured)
+            lsmi_changes_end_write(store, w->generation);
+    }
+
+    release_deferral_space(store, w->group.bytes.len);
+    return rc;
+}
+
+/* Completes a committed write after write_gate has been released. In periodic mode, syncs its
+ * record or schedules the sync. Then starts the background work that has become due. */
+static inline int finish_write(struct lsm_store *store, const struct write *w, struct base_err *err)
+{
+    if (BASE_UNLIKELY(atomic_load_explicit(&store->disk_full_logged, memory_order_relaxed)))
+        lsmi_space_note_success(store, true);
+
+    int rc = BASE_OK;
+    const bool is_unsynced = w->position && store->options.sync != LSM_SYNC_BATCH;
+    if (is_unsynced && w->durability == LSM_DURABLE_SYNCED)
+        rc = lsmi_log_sync(store->log, w->position + 1, err);
+    else if (is_unsynced)
+        schedule_sync(store);
+
+    if (BASE_UNLIKELY(lsmi_log_wants_spare(store->log)) && !atomic_load(&store->closing) &&
+        !atomic_exchange(&store->spare_job.is_posted, true))
+        lsmi_job_post(store, &store->spare_job.base);
+
+    const uint64_t used = atomic_load_explicit(&store->memtable_bytes, memory_order_relaxed) -
+                          atomic_load_explicit(&store->flushing_bytes, memory_order_relaxed);
+    if (BASE_UNLIKELY(used > atomic_load_explicit(&store->flush_threshold, memory_order_relaxed) ||
+                      lsmi_log_size(store->log) > store->options.commitlog_total_size))
+        lsmi_flush_for_space(store);
+    return rc;
+}
+
+static int write_group(struct lsm_store *store, enum write_kind kind, uint64_t epoch,
+                       struct base_slice group, size_t count, enum lsm_durability durability,
+                       uint64_t timeout_ns, struct base_err *err)
+{
+    struct base_err own;
+    base_err_clear(&own);
+    err = err ? err : &own;
+    BASE_TRY(admit_write(store, timeout_ns, err));
+
     /* No group has more mutations than bytes, so a wrong count cannot cause a huge allocation. */
     struct group_index index;
-    if (!init_index(&index, mutation_count < group.len ? mutation_count : group.len))
+    if (!init_index(&index, count < group.len ? count : group.len))
         return base_err_no_memory(err, "write");
+
     pthread_rwlock_rdlock(&store->write_gate);
     if (BASE_UNLIKELY(atomic_load(&store->held_until_ns)))
         lsmi_wait_while_held(store);
-    struct model_mutation first;
-    uint64_t position = 0;
-    size_t applied = 0;
-    int rc = validate_group(store, epoch, group, mutation_count, &index, &first, err);
+    int rc = validate_group(store, epoch, group, count, &index, err);
+
+    /* Truncated mutations must not reach the commit log, so the write starts over without them. */
     if (BASE_UNLIKELY(rc == BASE_OK && index.truncated_count)) {
-        /* The truncated mutations must not reach the commit log, so start over without them. */
-        const size_t left = mutation_count - index.truncated_count;
-        struct base_buf rest;
-        base_buf_init(&rest, SIZE_MAX);
+        const size_t left = count - index.truncated_count;
+        struct base_buf rest = {.len_max = SIZE_MAX};
         rc = copy_untruncated(group, &index, &rest);
         pthread_rwlock_unlock(&store->write_gate);
         free_index(&index);
+
         if (rc != BASE_OK)
             rc = base_err_no_memory(err, "write");
         else if (left)
@@ -585,84 +689,29 @@ static int write_group(struct lsm_store *store, enum write_kind kind, uint64_t e
         base_buf_fini(&rest);
         return rc;
     }
-    const struct lsmi_write_group checked = {group, index.entries, mutation_count};
-    const bool is_captured = rc == BASE_OK && index.has_cdc_table && kind != WRITE_COPY;
-    if (BASE_UNLIKELY(is_captured) &&
-        ((rc = lsmi_changes_admit(store, &checked, !index.has_undecided, err)) != BASE_OK ||
+
+    /* Full change buffers must be drained without the gate, so that write starts over too. */
+    struct write w = {{group, index.entries, count}, &index, .durability = durability};
+    w.is_captured = rc == BASE_OK && index.has_cdc_table && kind != WRITE_COPY;
+    if (BASE_UNLIKELY(w.is_captured) &&
+        ((rc = lsmi_changes_admit(store, &w.group, !index.has_undecided, err)) != BASE_OK ||
          (kind == WRITE_ORIGINAL && lsmi_changes_needs_drain(&store->changes)))) {
         pthread_rwlock_unlock(&store->write_gate);
         free_index(&index);
-        if (rc == BASE_OK)
-            rc = lsmi_changes_make_room(store, err);
-        return rc == BASE_OK ? write_group(store, WRITE_AFTER_DRAIN, epoch, group, mutation_count,
-                                           durability, timeout_ns, err)
-                             : rc;
-    }
-    if (rc == BASE_OK)
-        rc = lsmi_apply_deferred_groups(store, err);
-    const bool has_space = rc == BASE_OK && reserve_deferral_space(store, group.len);
-    if (rc == BASE_OK && !has_space)
-        rc = base_err_no_memory(err, "write");
-    unsigned generation = 0;
-    if (rc == BASE_OK && is_captured)
-        rc = lsmi_changes_begin_write(store, &checked, &position, &generation, err);
-    else if (rc == BASE_OK && durability != LSM_DURABLE_MEMORY)
-        rc = lsmi_log_append(store->log, group,
-                             (uint32_t)mutation_count |
-                                 (index.has_cdc_table ? LSM_GROUP_IS_COPY : 0),
-                             &position, err);
-    else if (rc == BASE_OK)
-        rc = lsmi_log_check_usable(store->log, err);
-    const bool is_in_buffers = rc == BASE_OK && is_captured;
-    const bool syncs_first = store->options.sync == LSM_SYNC_BATCH;
-    if (rc == BASE_OK && position && syncs_first) {
-        /* Tie the record to the memtables before the sync. If the sync fails, nothing is applied,
-         * but the group may reappear after a restart, so the log must still keep its record. */
-        for (size_t i = 0; i < mutation_count; i++)
-            retain_log_position(index.entries[i].table, position);
-        rc = lsmi_log_sync(store->log, position + 1, err);
-    }
-    if (rc == BASE_OK) {
-        lsmi_change_begin(store, mutation_count);
-        rc = mutation_count == 1
-                 ? lsmi_apply(index.entries[0].table, &first, position, err)
-                 : apply_group(group, mutation_count, &index, position, &applied, err);
 
-        /* A partly applied group must be deferred before a snapshot can be taken. The recovery of
-         * any other may sync the log, for which no snapshot must wait. */
-        const bool is_partial = rc != BASE_OK && applied > 0;
-        if (BASE_LIKELY(!is_partial))
-            lsmi_change_end(store);
-        if (BASE_UNLIKELY(rc != BASE_OK))
-            rc = recover_group(store, group, position, applied, is_captured, rc, err);
-        if (BASE_UNLIKELY(is_partial))
-            lsmi_change_end(store);
+        BASE_TRY(rc == BASE_OK ? lsmi_changes_make_room(store, err) : rc);
+        return write_group(store, WRITE_AFTER_DRAIN, epoch, group, count, durability, timeout_ns,
+                           err);
     }
-    if (is_in_buffers)
-        lsmi_changes_end_write(store, generation);
-    if (has_space)
-        release_deferral_space(store, group.len);
+
+    if (rc == BASE_OK)
+        rc = commit_group(store, &w, err);
     pthread_rwlock_unlock(&store->write_gate);
     free_index(&index);
+
     if (BASE_UNLIKELY(rc == BASE_E_NOSPACE))
         lsmi_space_note_rejected_write(store, err);
-    if (BASE_UNLIKELY(rc != BASE_OK))
-        return rc;
-    if (BASE_UNLIKELY(atomic_load_explicit(&store->disk_full_logged, memory_order_relaxed)))
-        lsmi_space_note_success(store, true);
-    if (position && !syncs_first && durability == LSM_DURABLE_SYNCED)
-        rc = lsmi_log_sync(store->log, position + 1, err);
-    else if (position && !syncs_first)
-        schedule_sync(store);
-    if (BASE_UNLIKELY(lsmi_log_wants_spare(store->log)) && !atomic_load(&store->closing) &&
-        !atomic_exchange(&store->spare_job.is_posted, true))
-        lsmi_job_post(store, &store->spare_job.base);
-    used = atomic_load_explicit(&store->memtable_bytes, memory_order_relaxed) -
-           atomic_load_explicit(&store->flushing_bytes, memory_order_relaxed);
-    if (BASE_UNLIKELY(used > atomic_load_explicit(&store->flush_threshold, memory_order_relaxed) ||
-                      lsmi_log_size(store->log) > store->options.commitlog_total_size))
-        lsmi_flush_for_space(store);
-    return rc;
+    return BASE_LIKELY(rc == BASE_OK) ? finish_write(store, &w, err) : rc;
 }
 
 int lsm_write(struct lsm_store *store, struct base_slice group, size_t mutation_count,
@@ -702,9 +751,7 @@ bool lsm_write_may_wait(struct lsm_store *store, size_t size_bytes)
 
 int lsm_sync(struct lsm_store *store, struct base_err *err)
 {
-    if (!store->replayed)
-        return BASE_OK;
-    return lsmi_log_sync(store->log, UINT64_MAX, err);
+    return store->replayed ? lsmi_log_sync(store->log, UINT64_MAX, err) : BASE_OK;
 }
 
 /* Ordering the changes of a standalone store (lsm/cdc/effect.h). */

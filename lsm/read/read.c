@@ -24,11 +24,15 @@
 
 enum { DEAD_ITEMS_MAX = 10000 }; /* dead rows and markers that end a `live_only` read */
 
-/* Starts to record the read's activity, and reports a read of one partition to the sampler.
- * `number` is the count of the table's earlier reads. */
+/* Counts the read, starts to record its activity, and reports a read of one partition to the
+ * sampler. */
 static void begin_activity(struct lsmi_read *s, struct lsm_table *table,
-                           const struct model_read *cmd, uint64_t number)
+                           const struct model_read *cmd)
 {
+    const uint64_t number = atomic_fetch_add_explicit(&table->reads, 1, memory_order_relaxed);
+    if (BASE_UNLIKELY((number + 1) % LSMI_READS_PER_SAVE_CHECK == 0))
+        lsmi_cache_job_schedule(s->store);
+
     atomic_fetch_add(&table->refs, 1);
     s->table = table;
     s->dead = (struct model_dead_counts){0};
@@ -228,13 +232,12 @@ static bool storage_reserve(void ***items, size_t *cap, size_t count, size_t siz
 static int reserve_sources(struct lsmi_read *s, size_t memtables, size_t sstables, size_t extra,
                            struct base_err *err)
 {
-    size_t sources = memtables + sstables + extra;
-    bool ok =
+    const bool ok =
         storage_reserve((void ***)&s->memtables, &s->memtable_cap, memtables,
                         sizeof **s->memtables) &&
-        storage_reserve((void ***)&s->sstables, &s->sstable_cap, sstables, sizeof **s->sstables);
-    ok = ok && base_array_reserve((void **)&s->sources, &s->source_cap, sources,
-                                  sizeof *s->sources) == BASE_OK;
+        storage_reserve((void ***)&s->sstables, &s->sstable_cap, sstables, sizeof **s->sstables) &&
+        base_array_reserve((void **)&s->sources, &s->source_cap, memtables + sstables + extra,
+                           sizeof *s->sources) == BASE_OK;
     return ok ? BASE_OK : base_err_no_memory(err, "read");
 }
 
@@ -466,17 +469,66 @@ static int pin_table(struct lsmi_read *s, struct lsm_read_snapshot *snapshot,
     return BASE_OK;
 }
 
+/* What a read notes about its table under the same hold of table->lock as pin_table(). */
+struct table_view {
+    struct lsmi_desc *indexed; /* a reference to the description, if the read may use an index */
+    uint64_t generation;
+    bool is_latest_version;
+};
+
+/* The merge covers all of the table's data, so it may purge the tombstones before `gc_before_s`. */
+static inline void set_merge_options(struct lsmi_read *s, const struct model_read *cmd,
+                                     bool keep_tombstones, int64_t gc_before_s)
+{
+    s->options = (struct model_merge_options){
+        .reversed = cmd->reversed,
+        .keep_tombstones = keep_tombstones,
+        .purge = {.now_s = cmd->now_s,
+                  .gc_before_s = gc_before_s,
+                  .purgeable_ts = INT64_MAX,
+                  .live_only = !keep_tombstones},
+        .tombstones = cmd->tombstones,
+        .dead = &s->dead,
+    };
+
+    if (BASE_UNLIKELY(s->desc != NULL)) {
+        s->options.purge.drop_filters = s->desc->desc.drop_filters;
+        s->options.purge.drop_filter_count = s->desc->desc.drop_filter_count;
+    }
+}
+
+/* Selects the rows by the command's list of row keys or by a secondary index, if either applies,
+ * and otherwise opens all sources. Takes ownership of `extra`. */
+static inline int open_rows(struct lsmi_read *s, const struct table_view *view,
+                            const struct model_read *cmd, struct model_source *const *extra,
+                            size_t extra_count, struct base_err *err)
+{
+    const bool has_row_keys = cmd->row_keys.len && !extra_count;
+    if (BASE_UNLIKELY(has_row_keys || view->indexed))
+        BASE_TRY(lsmi_index_read_open(s->table, s, has_row_keys ? NULL : view->indexed, cmd,
+                                      &s->indexed, err));
+
+    s->options.keep_empty = cmd->live_only && !s->indexed && !s->options.keep_tombstones;
+    s->dead_items = 0;
+    if (s->indexed)
+        return BASE_OK;
+
+    /* An incremental repair omits the SSTables that are already repaired. A read of live rows omits
+     * the ranges that are known to have none, unless it counts tombstones: the count must not
+     * depend on what earlier reads have found. */
+    if (BASE_UNLIKELY(cmd->unrepaired_s != 0))
+        s->repair_state = lsmi_repair_state_acquire(s->table);
+    else if (view->is_latest_version && !s->options.keep_tombstones && !cmd->tombstones)
+        cmd = skip_dead_ranges(s, s->table, view->generation, cmd, extra, extra_count);
+
+    const int rc = lsmi_read_open_sources(s, cmd, NULL, extra, extra_count, err);
+    lsmi_repair_state_release(s->repair_state);
+    s->repair_state = NULL;
+    return rc;
+}
+
 /* Implements lsm_read_at, and with `allow_salvaged` lsm_read_salvaged. `extra` holds sources of a
- * transaction's uncommitted writes, which are merged in. The steps are:
- *  1. Under one hold of table->lock, pin the table's state, and its description if the read needs
- *     its indexes.
- *  2. Handle a suspended table. It accepts no writes, so a read that merges uncommitted writes
- *     fails.
- *  3. Select the rows by the command's explicit list of row keys or by a secondary index, if either
- *     applies.
- *  4. Otherwise open all sources. An incremental repair (cmd->unrepaired_s) omits the SSTables that
- *     are already repaired. A read of live rows omits the ranges that are known to have none,
- *     unless it counts tombstones: the count must not depend on what earlier reads have found. */
+ * transaction's uncommitted writes, which are merged in. */
 static int open_read(struct lsm_read_snapshot *snapshot, struct lsm_table *table,
                      const struct model_read *cmd, bool keep_tombstones, bool allow_salvaged,
                      struct model_source *const *extra, size_t extra_count,
@@ -484,86 +536,49 @@ static int open_read(struct lsm_read_snapshot *snapshot, struct lsm_table *table
 {
     *out = NULL;
     struct lsmi_read *s = reuse_or_allocate_read(reuse);
-    if (s && !snapshot && !lsmi_read_apply_deferred_writes(table->store)) {
-        read_close(&s->source);
-        s = NULL;
-    }
-    if (!s) {
+    if (!s || (!snapshot && !lsmi_read_apply_deferred_writes(table->store))) {
+        if (s)
+            read_close(&s->source);
         close_all(extra, extra_count);
         return base_err_no_memory(err, "read");
     }
 
-    struct lsmi_desc *indexed = NULL;
     pthread_mutex_lock(&table->lock);
     int rc = pin_table(s, snapshot, table, cmd, allow_salvaged, err);
-    const bool is_latest_version = s->version == table->version;
-    const uint64_t generation = table->generation;
+    struct table_view view = {.generation = table->generation,
+                              .is_latest_version = s->version == table->version};
     const int32_t gc_grace_s = table->desc->desc.gc_grace_s;
-    if (BASE_UNLIKELY(
-            (cmd->rank || (cmd->filter_count && !keep_tombstones && table->desc->desc.indexer)) &&
-            !cmd->no_index && !extra_count && s->version)) {
-        indexed = table->desc;
-        atomic_fetch_add(&indexed->refs, 1);
+    const bool wants_index =
+        cmd->rank || (cmd->filter_count && !keep_tombstones && table->desc->desc.indexer);
+    if (BASE_UNLIKELY(wants_index && !cmd->no_index && !extra_count && s->version)) {
+        view.indexed = table->desc;
+        atomic_fetch_add(&view.indexed->refs, 1);
     }
     pthread_mutex_unlock(&table->lock);
 
-    if (BASE_UNLIKELY(!s->version)) {
-        if (rc == BASE_OK && extra_count)
-            rc = lsmi_table_fail_suspended(table, err);
-        close_all(extra, extra_count);
-        if (rc == BASE_OK)
-            *out = &s->source;
-        else
-            read_close(&s->source);
-        return rc;
+    if (BASE_LIKELY(s->version != NULL)) {
+        begin_activity(s, table, cmd);
+        set_merge_options(s, cmd, keep_tombstones,
+                          allow_salvaged ? INT64_MIN
+                                         : lsmi_get_gc_before(table, gc_grace_s, cmd->now_s));
+        if (BASE_UNLIKELY(s->fence.id != 0))
+            rc = clip_at_fence(s, &cmd, allow_salvaged, err);
+    } else if (rc == BASE_OK && extra_count) {
+        /* A suspended table reads as empty, but it cannot accept the uncommitted writes. */
+        rc = lsmi_table_fail_suspended(table, err);
     }
 
-    const uint64_t reads = atomic_fetch_add_explicit(&table->reads, 1, memory_order_relaxed);
-    if (BASE_UNLIKELY((reads + 1) % LSMI_READS_PER_SAVE_CHECK == 0))
-        lsmi_cache_job_schedule(s->store);
-    begin_activity(s, table, cmd, reads);
-    /* The merge covers all of the table's data, so tombstones past gc_grace_seconds may be purged,
-     * except those that lsmi_get_gc_before retains because a replica may still need them. */
-    s->options = (struct model_merge_options){
-        .reversed = cmd->reversed,
-        .keep_tombstones = keep_tombstones,
-        .purge = {.now_s = cmd->now_s,
-                  .gc_before_s = allow_salvaged ? INT64_MIN
-                                                : lsmi_get_gc_before(table, gc_grace_s, cmd->now_s),
-                  .purgeable_ts = INT64_MAX,
-                  .live_only = !keep_tombstones},
-        .tombstones = cmd->tombstones,
-        .dead = &s->dead,
-    };
-    if (BASE_UNLIKELY(s->desc != NULL)) {
-        s->options.purge.drop_filters = s->desc->desc.drop_filters;
-        s->options.purge.drop_filter_count = s->desc->desc.drop_filter_count;
-    }
-    if (BASE_UNLIKELY(s->fence.id != 0) &&
-        (rc = clip_at_fence(s, &cmd, allow_salvaged, err)) != BASE_OK)
+    if (BASE_LIKELY(rc == BASE_OK && s->version))
+        rc = open_rows(s, &view, cmd, extra, extra_count, err);
+    else
         close_all(extra, extra_count);
-    else if (BASE_UNLIKELY(cmd->row_keys.len && !extra_count))
-        rc = lsmi_index_read_open(table, s, NULL, cmd, &s->indexed, err);
-    else if (indexed)
-        rc = lsmi_index_read_open(table, s, indexed, cmd, &s->indexed, err);
-    lsmi_desc_release(indexed);
-    if (BASE_UNLIKELY(cmd->unrepaired_s != 0))
-        s->repair_state = lsmi_repair_state_acquire(table);
-    s->options.keep_empty = cmd->live_only && !s->indexed && !keep_tombstones;
-    s->dead_items = 0;
-    if (rc == BASE_OK && !s->indexed && is_latest_version && !keep_tombstones && !cmd->tombstones &&
-        !cmd->unrepaired_s)
-        cmd = skip_dead_ranges(s, table, generation, cmd, extra, extra_count);
-    if (rc == BASE_OK && !s->indexed)
-        rc = lsmi_read_open_sources(s, cmd, NULL, extra, extra_count, err);
-    lsmi_repair_state_release(s->repair_state);
-    s->repair_state = NULL;
-    if (rc != BASE_OK) {
+    lsmi_desc_release(view.indexed);
+
+    if (rc == BASE_OK)
+        *out = &s->source;
+    else
         read_close(&s->source);
-        return rc;
-    }
-    *out = &s->source;
-    return BASE_OK;
+    return rc;
 }
 
 int lsm_read(struct lsm_table *table, const struct model_read *cmd, bool keep_tombstones,
