@@ -56,8 +56,10 @@ struct authi_grants *authi_grants_new(struct authi_directory *from, const char *
     for (size_t i = 0; i < count; i++) {
         const struct cql_resource *resource = &directory->grants[i].resource;
         grants->keys[i] = get_key(&directory->grants[i]);
-        *(authi_resource_needs_id(resource) ? &grants->kinds_with_id : &grants->kinds_without_id) |=
-            1u << resource->kind;
+        if (authi_resource_needs_id(resource))
+            grants->kinds_with_id |= 1u << resource->kind;
+        else
+            grants->kinds_without_id |= 1u << resource->kind;
     }
     return grants;
 }

@@ -45,9 +45,9 @@ int authi_check_running(const struct node *node, struct base_err *err)
 
 /* Logging in. */
 
-/* The private state of a login in progress. `login` is the caller's request. */
-struct login {
-    struct auth_login *login;
+/* The private state of a login in progress. `request` belongs to the caller. */
+struct login_op {
+    struct auth_login *request;
     struct node *node;
     struct auth_role_wait wait;
     struct authi_role_state *state;
@@ -69,33 +69,34 @@ static void end_login(struct node *node, struct auth_login *login, bool role_exi
     login->done(login);
 }
 
-/* Wipes and frees `l`, and then ends the login with `rc`. */
-static void finish_login(struct login *l, int rc, const char *cause)
+/* Wipes and frees `op`, and then ends the login with `rc`. */
+static void finish_login(struct login_op *op, int rc, const char *cause)
 {
-    struct auth_login *login = l->login;
-    struct node *node = l->node;
-    const bool role_exists = l->role.exists;
+    struct auth_login *login = op->request;
+    struct node *node = op->node;
+    const bool role_exists = op->role.exists;
     authi_get_state(node->cluster)->users--;
-    explicit_bzero(l, sizeof *l);
-    free(l);
+    explicit_bzero(op, sizeof *op);
+    free(op);
     login->rc = rc;
     end_login(node, login, role_exists, cause);
 }
 
 /* Ends a login whose credentials could not be checked. */
-static void abort_login(struct login *l, int rc, const char *why)
+static void abort_login(struct login_op *op, int rc, const char *why)
 {
-    finish_login(l,
-                 base_err_set(&l->login->err, rc, "Unable to perform authentication: %.300s", why),
-                 base_err_describe(rc));
+    finish_login(
+        op, base_err_set(&op->request->err, rc, "Unable to perform authentication: %.300s", why),
+        base_err_describe(rc));
 }
 
 /* Rejects the credentials. The client gets the same message whatever the cause is. */
-static void reject_login(struct login *l, const char *cause)
+static void reject_login(struct login_op *op, const char *cause)
 {
-    finish_login(l,
-                 base_err_set(&l->login->err, BASE_E_UNAUTHORIZED,
-                              "Provided username %s and/or password are incorrect", l->login->user),
+    finish_login(op,
+                 base_err_set(&op->request->err, BASE_E_UNAUTHORIZED,
+                              "Provided username %s and/or password are incorrect",
+                              op->request->user),
                  cause);
 }
 
@@ -103,30 +104,30 @@ static void reject_login(struct login *l, const char *cause)
  * rejected only here, so that every login takes the time of one hash. */
 static void on_password_hashed(struct authi_hash *hash)
 {
-    struct login *l = BASE_CONTAINER(hash, struct login, hash);
-    struct auth_login *login = l->login;
+    struct login_op *op = BASE_CONTAINER(hash, struct login_op, hash);
+    struct auth_login *login = op->request;
     if (hash->rc != BASE_OK) {
-        abort_login(l, hash->rc,
+        abort_login(op, hash->rc,
                     hash->rc == BASE_E_OVERLOADED ? "too many pending logins"
                                                   : base_err_describe(hash->rc));
-    } else if (!l->role.exists) {
-        reject_login(l, "the role does not exist");
-    } else if (!l->role.hash[0]) {
-        reject_login(l, "the role has no password");
-    } else if (!(l->role.is_default ? l->default_password : hash->matches)) {
-        reject_login(l, "the password is wrong");
-    } else if (l->role.is_default && !net_address_is_loopback(login->address)) {
-        reject_login(l, "the default password is accepted from loopback only");
-    } else if (!l->role.can_login) {
-        finish_login(l,
+    } else if (!op->role.exists) {
+        reject_login(op, "the role does not exist");
+    } else if (!op->role.hash[0]) {
+        reject_login(op, "the role has no password");
+    } else if (!(op->role.is_default ? op->default_password : hash->matches)) {
+        reject_login(op, "the password is wrong");
+    } else if (op->role.is_default && !net_address_is_loopback(login->address)) {
+        reject_login(op, "the default password is accepted from loopback only");
+    } else if (!op->role.can_login) {
+        finish_login(op,
                      base_err_set(&login->err, BASE_E_UNAUTHORIZED, "%s is not permitted to log in",
                                   login->user),
                      "the role has LOGIN = false");
     } else if (auth_principal_get_rights(login->principal) == AUTH_RIGHTS_NONE) {
-        reject_login(l, "the role was changed during the login");
+        reject_login(op, "the role was changed during the login");
     } else {
         login->principal->ends_with_password = login->method == AUTH_LOGIN_DASHBOARD;
-        finish_login(l, BASE_OK, NULL);
+        finish_login(op, BASE_OK, NULL);
     }
 }
 
@@ -134,17 +135,17 @@ static void on_password_hashed(struct authi_hash *hash)
  * while the hash is queued. */
 static void check_password(struct auth_role_wait *wait)
 {
-    struct login *l = BASE_CONTAINER(wait, struct login, wait);
+    struct login_op *op = BASE_CONTAINER(wait, struct login_op, wait);
     struct base_err err = {0};
-    int rc = authi_principal_new(l->state, &l->role, &l->login->principal, &err);
+    int rc = authi_principal_new(op->state, &op->role, &op->request->principal, &err);
     if (rc != BASE_OK) {
-        abort_login(l, rc, err.text);
+        abort_login(op, rc, err.text);
         return;
     }
-    memcpy(l->hash.stored, l->role.hash, sizeof l->hash.stored);
-    l->hash.client = l->login->address;
-    l->hash.done = on_password_hashed;
-    authi_hash_start(l->node, &l->hash);
+    memcpy(op->hash.stored, op->role.hash, sizeof op->hash.stored);
+    op->hash.client = op->request->address;
+    op->hash.done = on_password_hashed;
+    authi_hash_start(op->node, &op->hash);
 }
 
 void auth_login_start(struct node *node, struct auth_login *login)
@@ -158,25 +159,25 @@ void auth_login_start(struct node *node, struct auth_login *login)
         login->done(login);
         return;
     }
-    struct login *l = auth ? calloc(1, sizeof *l) : NULL;
-    if (!l) {
+    struct login_op *op = auth ? calloc(1, sizeof *op) : NULL;
+    if (!op) {
         explicit_bzero(login->password, sizeof login->password);
         login->rc = base_err_no_memory(&login->err, "Unable to perform authentication");
         end_login(node, login, false, base_err_describe(login->rc));
         return;
     }
     auth->users++;
-    l->login = login;
-    l->node = node;
-    l->default_password = strcmp(login->password, AUTHI_DEFAULT_ROLE) == 0;
-    memcpy(l->hash.password, login->password, strnlen(login->password, AUTHI_PASSWORD_LEN_MAX));
+    op->request = login;
+    op->node = node;
+    op->default_password = strcmp(login->password, AUTHI_DEFAULT_ROLE) == 0;
+    memcpy(op->hash.password, login->password, strnlen(login->password, AUTHI_PASSWORD_LEN_MAX));
     explicit_bzero(login->password, sizeof login->password);
-    l->wait.done = check_password;
-    int rc = authi_role_state_open(node, login->user, &l->wait, &l->state);
+    op->wait.done = check_password;
+    int rc = authi_role_state_open(node, login->user, &op->wait, &op->state);
     if (rc != BASE_OK)
-        abort_login(l, rc, base_err_describe(rc));
-    else if (!l->wait.is_waiting)
-        check_password(&l->wait);
+        abort_login(op, rc, base_err_describe(rc));
+    else if (!op->wait.is_waiting)
+        check_password(&op->wait);
 }
 
 /* The service. */

@@ -452,23 +452,23 @@ static int parse_password(struct role_op *op, struct base_slice text, bool hashe
 
 static int parse_option(struct role_op *op, const struct cql_property *p)
 {
-    bool is_true =
-        p->value->text.len && (p->value->text.data[0] == 't' || p->value->text.data[0] == 'T');
+    const struct base_slice text = p->value->text;
+    const bool is_true = text.len && (text.data[0] == 't' || text.data[0] == 'T');
     if (base_slice_equal(p->name, BASE_SLICE_LIT("password")))
-        return parse_password(op, p->value->text, false);
+        return parse_password(op, text, false);
     if (base_slice_equal(p->name, BASE_SLICE_LIT("hashed password")))
-        return parse_password(op, p->value->text, true);
+        return parse_password(op, text, true);
+
     if (base_slice_equal(p->name, BASE_SLICE_LIT("superuser"))) {
         op->has_superuser = true;
         op->superuser = is_true;
-        return BASE_OK;
-    }
-    if (base_slice_equal(p->name, BASE_SLICE_LIT("login"))) {
+    } else if (base_slice_equal(p->name, BASE_SLICE_LIT("login"))) {
         op->has_login = true;
         op->login = is_true;
-        return BASE_OK;
+    } else {
+        return cql_check_role_option(p, op->err);
     }
-    return cql_check_role_option(p, op->err);
+    return BASE_OK;
 }
 
 static int parse_statement(struct role_op *op)
@@ -483,10 +483,10 @@ static int parse_statement(struct role_op *op)
             "a role name must be at most %d bytes long and must not contain a NUL byte",
             AUTH_ROLE_LEN_MAX);
     memcpy(op->name, name.data, name.len);
-    for (const struct cql_property *p = s->properties; p;
-         p = p->next) { /* The grammar allows each option once, and only one form of password. */
+
+    /* The grammar allows each option once, and only one form of password. */
+    for (const struct cql_property *p = s->properties; p; p = p->next)
         BASE_TRY(parse_option(op, p));
-    }
     if (op->kind == CQL_ALTER_ROLE && !s->properties && !s->role.user)
         return base_err_set(op->err, BASE_E_INVALID, "ALTER [ROLE|USER] can't be empty");
     return BASE_OK;

@@ -226,10 +226,8 @@ bool base_uuid_parse(struct base_slice text, struct base_uuid *id)
         return false;
     size_t at = 0;
     for (int i = 0; i < 16; i++) {
-        if (i == 4 || i == 6 || i == 8 || i == 10) {
-            if (text.data[at++] != '-')
-                return false;
-        }
+        if ((i == 4 || i == 6 || i == 8 || i == 10) && text.data[at++] != '-')
+            return false;
         int hi = base_hex_digit(text.data[at]), lo = base_hex_digit(text.data[at + 1]);
         if (hi < 0 || lo < 0) {
             *id = (struct base_uuid){{0}};

@@ -309,6 +309,24 @@ static int check_store_is_new(struct lsm_store *store, struct base_err *err)
                         "CURRENT is missing, but sst/ contains data; " LSMI_MANIFEST_REMEDY);
 }
 
+static int sync_parent(struct base_fs *fs, const char *dir, struct base_err *err)
+{
+    size_t len = strlen(dir);
+    while (len > 1 && dir[len - 1] == '/')
+        len--;
+    while (len > 0 && dir[len - 1] != '/')
+        len--;
+    while (len > 1 && dir[len - 1] == '/')
+        len--;
+
+    char path[LSMI_PATH_MAX];
+    snprintf(path, sizeof path, "%.*s", len ? (int)len : 1, len ? dir : ".");
+    const int rc = base_fs_sync_dir(fs, path, err);
+
+    /* The parent may be searchable but not readable. */
+    return rc == BASE_E_UNAUTHORIZED ? BASE_OK : rc;
+}
+
 /* Creates the store's directories and makes their entries durable, including the store's own entry
  * in its parent. */
 static int create_directories(struct lsm_store *store, struct base_err *err)
@@ -329,17 +347,37 @@ static int create_directories(struct lsm_store *store, struct base_err *err)
     snprintf(path, sizeof path, "%s/commitlog", store->dir);
     BASE_TRY(base_fs_mkdir(fs, path, err));
     BASE_TRY(base_fs_sync_dir(fs, store->dir, err));
-    size_t len = strlen(store->dir);
-    while (len > 1 && store->dir[len - 1] == '/')
-        len--;
-    while (len > 0 && store->dir[len - 1] != '/')
-        len--;
-    while (len > 1 && store->dir[len - 1] == '/')
-        len--;
-    snprintf(path, sizeof path, "%.*s", len ? (int)len : 1, len ? store->dir : ".");
-    rc = base_fs_sync_dir(fs, path, err);
-    /* the parent may be searchable but not readable */
-    return rc == BASE_E_UNAUTHORIZED ? BASE_OK : rc;
+    return sync_parent(fs, store->dir, err);
+}
+
+/* Opens the manifest and the commit log, and removes the files that the manifest does not name. */
+static int open_files(struct lsm_store *store, struct base_err *err)
+{
+    const struct lsm_options *options = &store->options;
+    if (options->read_only) {
+        BASE_TRY(lsmi_manifest_open_read_only(options->fs, store->dir, &store->manifest, err));
+    } else {
+        BASE_TRY(create_directories(store, err));
+        BASE_TRY(
+            lsmi_manifest_open(options->fs, options->random, store->dir, &store->manifest, err));
+    }
+    store->next_id = store->manifest.next_id;
+    store->replay_position = store->manifest.log_low;
+
+    char dir[LSMI_PATH_MAX];
+    snprintf(dir, sizeof dir, "%s/commitlog", store->dir);
+    struct lsmi_log_config config = {.fs = options->fs,
+                                     .random = options->random,
+                                     .dir = dir,
+                                     .segment_size = options->commitlog_segment_size,
+                                     .low = store->manifest.log_low,
+                                     .read_only = options->read_only};
+    BASE_TRY(lsmi_log_open(&config, &store->log, err));
+    if (options->read_only)
+        return BASE_OK;
+
+    BASE_TRY(remove_unreferenced_files(store, store->sstable_dir, classify_sstable_file, err));
+    return remove_unreferenced_files(store, store->dir, classify_store_file, err);
 }
 
 int lsm_open(const struct lsm_options *options, struct lsm_store **out, struct base_err *err)
@@ -359,28 +397,8 @@ int lsm_open(const struct lsm_options *options, struct lsm_store **out, struct b
      * clock restarts at a reboot. */
     store->last_transfer_number =
         (uint64_t)base_clock_wall(options->clock).us + base_clock_mono(options->clock).ns;
-    int rc = options->read_only
-                 ? lsmi_manifest_open_read_only(options->fs, store->dir, &store->manifest, err)
-                 : create_directories(store, err);
-    if (rc == BASE_OK && !options->read_only)
-        rc = lsmi_manifest_open(options->fs, options->random, store->dir, &store->manifest, err);
-    if (rc == BASE_OK) {
-        char dir[LSMI_PATH_MAX];
-        snprintf(dir, sizeof dir, "%s/commitlog", store->dir);
-        struct lsmi_log_config config = {.fs = options->fs,
-                                         .random = options->random,
-                                         .dir = dir,
-                                         .segment_size = options->commitlog_segment_size,
-                                         .low = store->manifest.log_low,
-                                         .read_only = options->read_only};
-        store->next_id = store->manifest.next_id;
-        store->replay_position = store->manifest.log_low;
-        rc = lsmi_log_open(&config, &store->log, err);
-    }
-    if (rc == BASE_OK && !options->read_only)
-        rc = remove_unreferenced_files(store, store->sstable_dir, classify_sstable_file, err);
-    if (rc == BASE_OK && !options->read_only)
-        rc = remove_unreferenced_files(store, store->dir, classify_store_file, err);
+
+    const int rc = open_files(store, err);
     if (rc != BASE_OK) {
         (void)!lsmi_log_close(store->log, NULL);
         store_free(store);
@@ -447,8 +465,7 @@ static int replay_group(void *ctx, uint64_t position, struct base_slice group, s
     lsmi_change_begin(store, group.len);
     const int rc = apply_record(store, position, group, err);
     lsmi_change_end(store);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
 
     /* where a replay would resume */
     store->replay_position = position + lsmi_record_size(group.len);

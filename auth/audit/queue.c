@@ -96,7 +96,10 @@ static bool push(struct auth_audit *audit, const struct authi_audit_record *reco
         if (!(tail = malloc(sizeof *tail + capacity)))
             return false;
         *tail = (struct chunk){.capacity = capacity};
-        *(audit->tail ? &audit->tail->next : &audit->head) = tail;
+        if (audit->tail)
+            audit->tail->next = tail;
+        else
+            audit->head = tail;
         audit->tail = tail;
     }
     memcpy(tail->data + tail->len, line->data, line->len);
@@ -360,8 +363,7 @@ int auth_audit_enable(struct auth_audit *audit, const struct nodei_audit_options
     pthread_mutex_lock(&audit->start_mutex);
     const int rc = audit->has_writer ? BASE_OK : start_writer(audit, options, err);
     pthread_mutex_unlock(&audit->start_mutex);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
     struct nodei_audit_options changed = *options;
     struct authi_audit_record record = make_own_record("AUDIT_ENABLED");
     record.options = &changed;

@@ -192,10 +192,10 @@ static int collect_items(struct lsmi_row_source *s, const struct model_partition
     struct lsmi_row_item stored = {0};
     for (uint32_t count = 1, rows = 0; rows <= s->table.rows_per_partition; count++) {
         struct model_item item;
-        int rc = s->sstables.merge->ops->next(s->sstables.merge, &item, NULL);
+        BASE_TRY(s->sstables.merge->ops->next(s->sstables.merge, &item, NULL));
         *is_complete = item.kind == MODEL_ITEM_END;
-        if (rc != BASE_OK || *is_complete)
-            return rc;
+        if (*is_complete)
+            break;
         const bool is_marker = item.kind == MODEL_ITEM_MARKER;
         const struct model_deletion deletions[] = {item.before, item.after};
         const struct base_slice payload =
@@ -206,10 +206,9 @@ static int collect_items(struct lsmi_row_source *s, const struct model_partition
                                         .key_len = (uint32_t)item.ckey.len,
                                         .row_len = is_marker ? 0 : (uint32_t)payload.len,
                                         .last_marker = is_marker ? count : stored.last_marker};
-        if ((rc = base_buf_put(&s->items, &stored, sizeof stored)) != BASE_OK ||
-            (rc = base_buf_put_slice(&s->bytes, item.ckey)) != BASE_OK ||
-            (rc = base_buf_put_slice(&s->bytes, payload)) != BASE_OK)
-            return rc;
+        BASE_TRY(base_buf_put(&s->items, &stored, sizeof stored));
+        BASE_TRY(base_buf_put_slice(&s->bytes, item.ckey));
+        BASE_TRY(base_buf_put_slice(&s->bytes, payload));
         rows += has_content(&item);
     }
     return BASE_OK;

@@ -134,6 +134,36 @@ static void segment_free(struct lsmi_segment *segment)
     free(segment);
 }
 
+/* Makes `segment` the durable segment `id` at `path`. A segment that has a file is renamed. */
+static int write_segment_file(struct lsmi_log *log, struct lsmi_segment *segment, uint64_t id,
+                              uint64_t size, const char *path, struct base_err *err)
+{
+    const uint64_t salt = base_random_u64(log->random);
+
+    if (segment->file) {
+        char from[LSMI_LOG_PATH_MAX];
+        lsmi_segment_path(log, segment->id, from);
+        BASE_TRY(base_fs_rename(log->fs, from, path, err));
+    } else {
+        BASE_TRY(base_fs_open(log->fs, path, BASE_OPEN_READ | BASE_OPEN_WRITE | BASE_OPEN_CREATE,
+                              &segment->file, err));
+        BASE_TRY(base_file_preallocate(segment->file, size, err));
+    }
+
+    segment->id = id;
+    segment->size = size;
+    segment->next = NULL;
+    segment->seed = get_seed(id, salt);
+    encode_header(segment->header, id, salt, size);
+
+    uint8_t block[LSMI_LOG_BLOCK] = {0};
+    memcpy(block, segment->header, sizeof segment->header);
+    BASE_TRY(
+        base_file_write(segment->file, 0, block, size < sizeof block ? size : sizeof block, err));
+    BASE_TRY(base_file_sync(segment->file, err));
+    return base_fs_sync_dir(log->fs, log->dir, err);
+}
+
 /* Creates a segment file and makes its header and directory entry durable. If `recycled` is not
  * NULL, takes ownership of it and reuses its file. */
 static int segment_create(struct lsmi_log *log, uint64_t id, uint64_t size,
@@ -144,35 +174,11 @@ static int segment_create(struct lsmi_log *log, uint64_t id, uint64_t size,
     struct lsmi_segment *segment = recycled ? recycled : calloc(1, sizeof *segment);
     if (!segment)
         return base_err_no_memory(err, "commit log");
-    char path[LSMI_LOG_PATH_MAX], from[LSMI_LOG_PATH_MAX];
+
+    char path[LSMI_LOG_PATH_MAX];
     lsmi_segment_path(log, id, path);
-    int rc;
-    if (recycled) {
-        lsmi_segment_path(log, recycled->id, from);
-        rc = base_fs_rename(log->fs, from, path, err);
-        if (rc == BASE_OK)
-            size = recycled->size;
-    } else {
-        rc = base_fs_open(log->fs, path, BASE_OPEN_READ | BASE_OPEN_WRITE | BASE_OPEN_CREATE,
-                          &segment->file, err);
-        if (rc == BASE_OK)
-            rc = base_file_preallocate(segment->file, size, err);
-    }
-    uint64_t salt = base_random_u64(log->random);
-    segment->id = id;
-    segment->size = size;
-    segment->next = NULL;
-    segment->seed = get_seed(id, salt);
-    encode_header(segment->header, id, salt, size);
-    uint8_t block[LSMI_LOG_BLOCK] = {0};
-    memcpy(block, segment->header, sizeof segment->header);
-    if (rc == BASE_OK)
-        rc = base_file_write(segment->file, 0, block, size < sizeof block ? size : sizeof block,
-                             err);
-    if (rc == BASE_OK)
-        rc = base_file_sync(segment->file, err);
-    if (rc == BASE_OK)
-        rc = base_fs_sync_dir(log->fs, log->dir, err);
+    const int rc =
+        write_segment_file(log, segment, id, recycled ? recycled->size : size, path, err);
     if (rc != BASE_OK) {
         segment_free(segment);
         (void)!base_fs_remove(log->fs, path, NULL); /* best effort; replay also removes it */
@@ -284,6 +290,30 @@ static bool segment_has_space(const struct lsmi_log *log, uint64_t size)
            log->offset + size + LSMI_RECORD_HEADER <= log->newest->size;
 }
 
+/* Makes the spare segment the newest one, which receives the following records. */
+static void activate_spare(struct lsmi_log *log)
+{
+    BASE_ASSERT(log->spare->id == log->next_id && !log->spare->next); /* invariant 3 */
+
+    if (log->newest)
+        log->newest->next = log->spare;
+    else
+        log->oldest = log->spare;
+    log->newest = log->spare;
+    log->spare = NULL;
+    log->next_id = log->newest->id + 1;
+
+    log->offset = LSMI_SEGMENT_START;
+    memset(log->tail, 0, LSMI_SEGMENT_START);
+    memcpy(log->tail, log->newest->header, sizeof log->newest->header);
+
+    if (!log->unsynced)
+        log->unsynced = log->newest;
+    log->segment_count++;
+    atomic_fetch_add_explicit(&log->size_bytes, log->newest->size, memory_order_relaxed);
+    publish_position(log);
+}
+
 /* Ensures that the newest segment has space for a record of `size` bytes and an END record,
  * switching to a new segment if necessary. */
 static int ensure_segment_space(struct lsmi_log *log, uint64_t size, struct base_err *err)
@@ -318,22 +348,8 @@ static int ensure_segment_space(struct lsmi_log *log, uint64_t size, struct base
         BASE_TRY(buf_reserve(log, 0, err));
         BASE_TRY(record_write(log, 0, LSM_RECORD_END, 0, err));
     }
-    BASE_ASSERT(log->spare->id == log->next_id && !log->spare->next); /* invariant 3 */
-    if (log->newest)
-        log->newest->next = log->spare;
-    else
-        log->oldest = log->spare;
-    log->newest = log->spare;
-    log->spare = NULL;
-    log->next_id = log->newest->id + 1;
-    log->offset = LSMI_SEGMENT_START;
-    memset(log->tail, 0, LSMI_SEGMENT_START);
-    memcpy(log->tail, log->newest->header, sizeof log->newest->header);
-    if (!log->unsynced)
-        log->unsynced = log->newest;
-    log->segment_count++;
-    atomic_fetch_add_explicit(&log->size_bytes, log->newest->size, memory_order_relaxed);
-    publish_position(log);
+
+    activate_spare(log);
     return BASE_OK;
 }
 
@@ -521,8 +537,9 @@ void lsmi_log_discard(struct lsmi_log *log, uint64_t low)
         atomic_fetch_sub_explicit(&log->size_bytes, segment->size, memory_order_relaxed);
         bool keep = segment->file && segment->size == log->segment_size &&
                     log->free_count < FREE_SEGMENTS_MAX;
-        segment->next = keep ? log->free_list : to_delete;
-        *(keep ? &log->free_list : &to_delete) = segment;
+        struct lsmi_segment **list = keep ? &log->free_list : &to_delete;
+        segment->next = *list;
+        *list = segment;
         log->free_count += keep;
     }
     pthread_mutex_unlock(&log->lock);

@@ -85,9 +85,7 @@ static int copy_partition_header(struct lsmi_compaction *c, size_t *copied_bytes
 static int copy_item(struct lsmi_compaction *c, size_t *copied_bytes, struct base_err *err)
 {
     struct model_item item;
-    int rc = c->merge->ops->next(c->merge, &item, err);
-    if (rc)
-        return rc;
+    BASE_TRY(c->merge->ops->next(c->merge, &item, err));
     *copied_bytes += item.ckey.len + item.row.len;
     if (item.kind == MODEL_ITEM_END) {
         c->in_partition = false;
@@ -99,9 +97,11 @@ static int copy_item(struct lsmi_compaction *c, size_t *copied_bytes, struct bas
     }
     if (!c->is_header_written)
         BASE_TRY(write_header(c, err));
-    if (c->filter && item.kind == MODEL_ITEM_ROW &&
-        ((rc = lsmi_shadow_filter_row(c->filter, item.ckey, &item.row, err)) || !item.row.len))
-        return rc;
+    if (c->filter && item.kind == MODEL_ITEM_ROW) {
+        BASE_TRY(lsmi_shadow_filter_row(c->filter, item.ckey, &item.row, err));
+        if (!item.row.len)
+            return BASE_OK;
+    }
     if (c->sink)
         BASE_TRY(c->sink->item(c->sink, &item, err));
     return c->writer ? lsmi_sst_writer_item(c->writer, &item, err) : BASE_OK;
@@ -199,12 +199,12 @@ int lsmi_compaction_open(const struct lsmi_compaction_config *config, struct lsm
         rc = base_err_no_memory(err, "compaction");
     if (!rc && params.path)
         rc = lsmi_sst_writer_open(&params, &c->writer, err);
-    if (rc) {
+
+    if (rc == BASE_OK)
+        *out = c;
+    else
         lsmi_compaction_close(c);
-        return rc;
-    }
-    *out = c;
-    return BASE_OK;
+    return rc;
 }
 
 uint64_t lsmi_compaction_get_bytes_read(const struct lsmi_compaction *c)

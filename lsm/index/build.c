@@ -430,11 +430,11 @@ static int sink_finish(struct lsmi_sink *sink, size_t step_bytes, bool *done, st
         b->at++;
     if (b->at < b->index_count) {
         bool written;
-        int rc = finish_index(b, &b->indexes[b->at], step_bytes, &written, err);
-        if (rc == BASE_OK && written)
-            rc = rename_to_final(b, &b->indexes[b->at], err);
-        b->at += rc == BASE_OK && written;
-        return rc;
+        BASE_TRY(finish_index(b, &b->indexes[b->at], step_bytes, &written, err));
+        if (written)
+            BASE_TRY(rename_to_final(b, &b->indexes[b->at], err));
+        b->at += written;
+        return BASE_OK;
     }
     const int rc = base_fs_sync_dir(b->config.sst.fs, b->dir, err);
     *done = b->done = rc == BASE_OK;

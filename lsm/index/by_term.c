@@ -326,8 +326,7 @@ static int next(struct lsmi_row_keys *row_keys, struct lsm_row_key *out, bool *e
         /* Skip a key that another input has already supplied. */
         bool is_duplicate = base_slice_equal(least->row_key, base_buf_view(&c->last));
         base_buf_reset(&c->last);
-        int rc = base_buf_put_slice(&c->last, least->row_key);
-        if (rc != BASE_OK)
+        if (base_buf_put_slice(&c->last, least->row_key) != BASE_OK)
             return base_err_no_memory(err, "read by index");
         BASE_TRY(input_next(c, least, err));
         if (is_duplicate)
@@ -384,12 +383,12 @@ static int open_lookup(const struct lsmi_lookup_config *config,
         rc = add_memtable(c, config->memtables[i], config->seq ? config->seq[i] : NULL, err);
     for (size_t i = 0; rc == BASE_OK && i < config->sstable_count; i++)
         rc = add_sstable(c, config->sstables[i], err);
-    if (rc != BASE_OK) {
+
+    if (rc == BASE_OK)
+        *out = &c->row_keys;
+    else
         close_row_keys(&c->row_keys);
-        return rc;
-    }
-    *out = &c->row_keys;
-    return BASE_OK;
+    return rc;
 }
 
 int lsmi_row_keys_by_term(const struct lsmi_lookup_config *config,
@@ -413,16 +412,14 @@ int lsmi_lookup_estimate(const struct lsmi_lookup_config *config,
 {
     struct lsmi_row_keys *row_keys;
     *count = 0;
-    int rc = open_lookup(config, lookup, true, &row_keys, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(open_lookup(config, lookup, true, &row_keys, err));
     *count = BASE_CONTAINER(row_keys, struct term_lookup, row_keys)->estimate;
-    for (;;) { /* only a single term has keys to count */
-        struct lsm_row_key row_key;
-        bool end;
-        rc = row_keys->next(row_keys, &row_key, &end, err);
-        if (rc != BASE_OK || end)
-            break;
+
+    /* Only a single term has keys to count. */
+    struct lsm_row_key row_key;
+    bool end;
+    int rc;
+    while ((rc = row_keys->next(row_keys, &row_key, &end, err)) == BASE_OK && !end) {
         if (++*count >= EXACT_COUNT_MAX) {
             *count = extrapolate(config->cmd, *count, row_key.token);
             break;

@@ -210,18 +210,18 @@ int lsmi_row_keys_by_filters(const struct lsmi_lookup_config *config, struct bas
 {
     struct planner p = {.config = config};
     measure_table(&p);
-    int rc = collect_candidates(&p, arena, err);
-    const size_t count = rc == BASE_OK ? choose_candidates(&p) : 0;
     *out = NULL;
-    for (size_t i = 0; rc == BASE_OK && i < count; i++) {
+    BASE_TRY(collect_candidates(&p, arena, err));
+
+    for (size_t i = 0, count = choose_candidates(&p); i < count; i++) {
         struct lsmi_row_keys *row_keys;
-        rc = lsmi_row_keys_by_term(config, &p.candidates[i].lookup, &row_keys, err);
-        if (rc == BASE_OK && i == 0)
+        BASE_TRY(lsmi_row_keys_by_term(config, &p.candidates[i].lookup, &row_keys, err));
+        if (i == 0)
             *out = row_keys;
-        else if (rc == BASE_OK)
-            rc = lsmi_row_keys_intersect(out, row_keys, err);
+        else
+            BASE_TRY(lsmi_row_keys_intersect(out, row_keys, err));
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Sets p->token_share from the actual size of the command's partition. */

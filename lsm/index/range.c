@@ -92,16 +92,14 @@ static bool is_past_batch(const struct lsmi_range_reader *r, struct base_slice r
 
 static int add_key(struct lsmi_range_reader *r, struct base_slice row_key, struct base_err *err)
 {
-    int rc = base_array_reserve((void **)&r->entries, &r->cap, r->count + 1, sizeof *r->entries);
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(&r->bytes, row_key);
-    if (rc == BASE_OK)
-        r->entries[r->count++] =
-            (struct entry){base_get_be64(row_key.data), (uint32_t)(r->bytes.len - row_key.len),
-                           (uint32_t)row_key.len};
-    if (rc == BASE_OK && r->bytes.len + r->count * sizeof *r->entries > r->config.memory_max)
-        rc = shrink_batch(r);
-    return rc == BASE_OK ? rc : base_err_no_memory(err, "read by index");
+    if (base_array_reserve((void **)&r->entries, &r->cap, r->count + 1, sizeof *r->entries) ||
+        base_buf_put_slice(&r->bytes, row_key))
+        return base_err_no_memory(err, "read by index");
+    r->entries[r->count++] = (struct entry){
+        base_get_be64(row_key.data), (uint32_t)(r->bytes.len - row_key.len), (uint32_t)row_key.len};
+
+    const bool is_full = r->bytes.len + r->count * sizeof *r->entries > r->config.memory_max;
+    return is_full && shrink_batch(r) ? base_err_no_memory(err, "read by index") : BASE_OK;
 }
 
 static bool is_past_terms(struct model_range terms, struct base_slice key)

@@ -99,9 +99,9 @@ int lsmi_index_scan_next(struct lsmi_index_scan *s, struct base_slice *row_key,
         s->hit = false;
         if (!s->in_partition) {
             struct model_partition p;
-            rc = s->source->ops->partition(s->source, &p, err);
-            if (rc != BASE_OK || p.pkey.len == 0)
-                return rc;
+            BASE_TRY(s->source->ops->partition(s->source, &p, err));
+            if (p.pkey.len == 0)
+                return BASE_OK;
             rc = match_partition(s, &p);
             s->misses++;
         } else {
@@ -164,11 +164,10 @@ int lsmi_index_scan_open(const struct lsmi_index_scan_config *config, struct lsm
     base_buf_init(&s->pkey, (size_t)1 << 20);
     base_buf_init(&s->row_key, (size_t)1 << 20);
     int rc = source_open(s, err);
-    if (rc == BASE_OK && s->source) {
+    if (rc == BASE_OK && s->source)
         *out = s;
-        return rc;
-    }
-    lsmi_index_scan_close(s);
+    else
+        lsmi_index_scan_close(s);
     return rc;
 }
 

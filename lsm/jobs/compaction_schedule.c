@@ -763,6 +763,35 @@ static bool is_drop_overtaken(struct lsm_table *table)
            !lsmi_expiry_can_drop(table, &c->desc->desc, c->inputs, c->input_count);
 }
 
+/* Logs and counts a committed compaction that has produced `count` SSTables. */
+static void report_compaction(struct lsm_table *table, size_t count)
+{
+    struct lsm_store *store = table->store;
+    struct lsmi_compact *c = &table->compact;
+    if (c->salvage)
+        base_logf(
+            store->options.log, BASE_LOG_WARN,
+            "table %s: replaced %s with a copy of its readable blocks; %zu token ranges were lost",
+            c->desc->desc.name, c->inputs[0]->path, c->lost.count);
+
+    if (c->drops_unread) {
+        atomic_fetch_add(&store->expired_sstables, c->input_count);
+        atomic_fetch_add(&store->expired_bytes, c->input_bytes);
+        base_log_of(BASE_LOG_OF_lsm_compaction, store->options.log, get_log_level(c),
+                    "%s: dropped %zu expired SSTables: %llu bytes", c->desc->desc.name,
+                    c->input_count, (unsigned long long)c->input_bytes);
+    } else {
+        uint64_t left = lsmi_output_get_size(c->output);
+        lsmi_record_compaction(table, left);
+        base_log_of(BASE_LOG_OF_lsm_compaction, store->options.log, get_log_level(c),
+                    "%s: compaction finished, %llu of %llu bytes remain in %zu SSTables",
+                    c->desc->desc.name, (unsigned long long)left,
+                    (unsigned long long)c->input_bytes, count);
+        if (c->space.input_bytes_max < UINT64_MAX / 2)
+            c->space.input_bytes_max *= 2;
+    }
+}
+
 /* Runs the LSMI_COMMIT phase. The output is discarded if the table was truncated or dropped
  * meanwhile. */
 static int compact_commit(struct lsm_table *table, struct base_err *err)
@@ -790,32 +819,13 @@ static int compact_commit(struct lsm_table *table, struct base_err *err)
     }
     pthread_mutex_unlock(&store->manifest_lock);
     lsmi_version_release(old);
-    if (rc == BASE_OK && old && c->salvage)
-        base_logf(
-            store->options.log, BASE_LOG_WARN,
-            "table %s: replaced %s with a copy of its readable blocks; %zu token ranges were lost",
-            c->desc->desc.name, c->inputs[0]->path, c->lost.count);
-    if (rc == BASE_OK && old && c->drops_unread) {
-        atomic_fetch_add(&store->expired_sstables, c->input_count);
-        atomic_fetch_add(&store->expired_bytes, c->input_bytes);
-        base_log_of(BASE_LOG_OF_lsm_compaction, store->options.log, get_log_level(c),
-                    "%s: dropped %zu expired SSTables: %llu bytes", c->desc->desc.name,
-                    c->input_count, (unsigned long long)c->input_bytes);
-    } else if (rc == BASE_OK && old) {
-        uint64_t left = lsmi_output_get_size(c->output);
-        lsmi_record_compaction(table, left);
-        base_log_of(BASE_LOG_OF_lsm_compaction, store->options.log, get_log_level(c),
-                    "%s: compaction finished, %llu of %llu bytes remain in %zu SSTables",
-                    c->desc->desc.name, (unsigned long long)left,
-                    (unsigned long long)c->input_bytes, count);
-        if (c->space.input_bytes_max < UINT64_MAX / 2)
-            c->space.input_bytes_max *= 2;
-    }
-    if (rc == BASE_OK) {
-        compact_reset(table);
-        lsmi_index_schedule_build(table);
-    }
-    return rc;
+    BASE_TRY(rc);
+
+    if (old)
+        report_compaction(table, count);
+    compact_reset(table);
+    lsmi_index_schedule_build(table);
+    return BASE_OK;
 }
 
 /* The job. */

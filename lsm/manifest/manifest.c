@@ -468,9 +468,36 @@ static int write_current_file(struct lsmi_manifest *m, uint64_t number, struct b
     if (rc == BASE_OK)
         rc = base_file_sync(file, err);
     base_file_close(file);
-    if (rc == BASE_OK)
-        rc = base_fs_rename(m->fs, temporary, path, err);
-    return rc == BASE_OK ? base_fs_sync_dir(m->fs, m->dir, err) : rc;
+    BASE_TRY(rc);
+
+    BASE_TRY(base_fs_rename(m->fs, temporary, path, err));
+    return base_fs_sync_dir(m->fs, m->dir, err);
+}
+
+/* Durably writes a header and the whole state of `m` to `path`, using `edit` as scratch space. Sets
+ * m->file, which the caller closes even after a failure. */
+static int write_new_file(struct lsmi_manifest *m, const char *path, struct base_buf *edit,
+                          struct base_err *err)
+{
+    const uint64_t salt = base_random_u64(m->random);
+    m->seed = base_checksum_seeded(&m->number, sizeof m->number, salt);
+    m->offset = FIRST_RECORD_OFFSET;
+    m->synced = 0;
+
+    uint8_t header[HEADER_SIZE];
+    base_put_le64(header, MAGIC);
+    base_put_le32(header + 8, VERSION);
+    base_put_le32(header + 12, FIRST_RECORD_OFFSET);
+    base_put_le64(header + 16, salt);
+    base_put_le64(header + 24, base_checksum_seeded(header, 24, m->number));
+    BASE_TRY(encode_snapshot(m, edit));
+
+    BASE_TRY(base_fs_open(m->fs, path, BASE_OPEN_READ | BASE_OPEN_WRITE | BASE_OPEN_CREATE,
+                          &m->file, err));
+    BASE_TRY(base_file_truncate(m->file, 0, err)); /* an earlier attempt may have left data */
+    BASE_TRY(base_file_write(m->file, 0, header, sizeof header, err));
+    BASE_TRY(record_append(m, LSM_RECORD_EDIT, base_buf_view(edit), true, err));
+    return base_fs_sync_dir(m->fs, m->dir, err);
 }
 
 /* Writes the state to a new file and points CURRENT to it.
@@ -483,38 +510,19 @@ static int rewrite(struct lsmi_manifest *m, struct base_err *err)
     /* `next` describes the new file and shares the arrays with `m`. */
     struct lsmi_manifest next = *m;
     char path[PATH_MAX_];
+    next.number = m->number + 1 + m->attempts;
+    next.file = NULL;
+    file_path(m, next.number, path);
+
     struct base_buf edit;
     base_buf_init(&edit, (size_t)1 << 30);
-    next.number = m->number + 1 + m->attempts;
-    file_path(m, next.number, path);
-    uint64_t salt = base_random_u64(m->random);
-    next.seed = base_checksum_seeded(&next.number, sizeof next.number, salt);
-    next.offset = FIRST_RECORD_OFFSET;
-    next.synced = 0;
-    next.file = NULL;
-    uint8_t header[HEADER_SIZE];
-    base_put_le64(header, MAGIC);
-    base_put_le32(header + 8, VERSION);
-    base_put_le32(header + 12, FIRST_RECORD_OFFSET);
-    base_put_le64(header + 16, salt);
-    base_put_le64(header + 24, base_checksum_seeded(header, 24, next.number));
-    int rc = encode_snapshot(m, &edit);
-    if (rc == BASE_OK)
-        rc = base_fs_open(m->fs, path, BASE_OPEN_READ | BASE_OPEN_WRITE | BASE_OPEN_CREATE,
-                          &next.file, err);
-    if (rc == BASE_OK)
-        rc = base_file_truncate(next.file, 0, err); /* an earlier attempt may have left data */
-    if (rc == BASE_OK)
-        rc = base_file_write(next.file, 0, header, sizeof header, err);
-    if (rc == BASE_OK)
-        rc = record_append(&next, LSM_RECORD_EDIT, base_buf_view(&edit), true, err);
-    if (rc == BASE_OK)
-        rc = base_fs_sync_dir(m->fs, m->dir, err);
-    bool may_be_current =
-        rc == BASE_OK; /* from here on CURRENT may name the file, so it must be kept */
-    if (rc == BASE_OK)
-        rc = write_current_file(m, next.number, err);
+    int rc = write_new_file(&next, path, &edit, err);
     base_buf_fini(&edit);
+
+    /* From here on CURRENT may name the file, so it must be kept. */
+    const bool may_be_current = rc == BASE_OK;
+    if (may_be_current)
+        rc = write_current_file(m, next.number, err);
     if (rc != BASE_OK) {
         base_file_close(next.file);
         if (!may_be_current)
@@ -714,8 +722,8 @@ static int load_edits(struct lsmi_manifest *m, const char *path, struct base_sli
             return base_err_wrap(err, check_rc, "%s: offset %llu", path,
                                  (unsigned long long)offset);
         if (record.kind == LSM_RECORD_EDIT) {
-            if (offset >
-                FIRST_RECORD_OFFSET) /* the first was synced before CURRENT named the file */
+            /* The first edit was synced before CURRENT named the file. */
+            if (offset > FIRST_RECORD_OFFSET)
                 edits_end = offset + size;
             int rc = reserve_changes(m, record.payload.len / 2 + 1);
             if (rc != BASE_OK)

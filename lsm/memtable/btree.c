@@ -205,42 +205,40 @@ static void node_move_tail(struct lsmi_btree_node *node, unsigned at, struct lsm
 }
 
 /* Tries to insert without splitting a node. A small tree grows from no item to one item, and then
- * to a leaf with capacity 4, 8, ... 64. Returns false, without changing the tree, if a split is
- * needed. Otherwise returns true and sets *ok to whether the item was inserted, which fails only if
- * memory runs out. */
-static bool insert_without_split(struct lsmi_btree *tree, struct base_arena *arena,
-                                 const struct lsmi_btree_insertion_point *spot,
-                                 struct lsmi_btree_item *item, bool *ok)
+ * to a leaf with capacity 4, 8, ... 64. Returns LIMIT if a split is needed, and NOMEM if memory
+ * runs out. The tree is then unchanged. */
+static int insert_without_split(struct lsmi_btree *tree, struct base_arena *arena,
+                                const struct lsmi_btree_insertion_point *spot,
+                                struct lsmi_btree_item *item)
 {
-    *ok = true;
     if (tree->height == 0 && !tree->root) {
         tree->root = item;
-        return true;
+        return BASE_OK;
     }
     if (tree->height == 0) {
         struct lsmi_btree_item *single = tree->root;
         struct lsmi_btree_node *leaf = node_new(arena, LEAF_CAP_FIRST, true);
         if (!leaf)
-            return *ok = false, true;
+            return BASE_E_NOMEM;
         node_put(leaf, 0, key_prefix(lsmi_btree_key(single)), single, NULL);
         node_put(leaf, spot->before_single ? 0 : 1, spot->prefix, item, NULL);
         tree->root = leaf;
         tree->height = 1;
-        return true;
+        return BASE_OK;
     }
     struct lsmi_btree_node *leaf = spot->node[tree->height - 1];
     if (leaf->count == leaf->cap && leaf->cap < NODE_CAP) {
         BASE_ASSERT(tree->height == 1);
         struct lsmi_btree_node *larger = node_new(arena, leaf->cap * 2u, true);
         if (!larger)
-            return *ok = false, true;
+            return BASE_E_NOMEM;
         node_move_tail(leaf, 0, larger);
         tree->root = leaf = larger;
     }
     if (leaf->count == leaf->cap)
-        return false;
+        return BASE_E_LIMIT;
     node_put(leaf, spot->at[tree->height - 1], spot->prefix, item, NULL);
-    return true;
+    return BASE_OK;
 }
 
 /* Splits a full node, with `right` as the new right half, and inserts (prefix, item, child) at
@@ -267,10 +265,10 @@ static void node_split_put(struct lsmi_btree_node *node, unsigned at, uint64_t p
 bool lsmi_btree_insert(struct lsmi_btree *tree, struct base_arena *arena,
                        const struct lsmi_btree_insertion_point *spot, struct lsmi_btree_item *item)
 {
-    bool ok;
-    if (insert_without_split(tree, arena, spot, item, &ok)) {
-        tree->count += ok;
-        return ok;
+    const int rc = insert_without_split(tree, arena, spot, item);
+    if (rc != BASE_E_LIMIT) {
+        tree->count += rc == BASE_OK;
+        return rc == BASE_OK;
     }
     /* Allocate all nodes that the splits need before modifying the tree. */
     unsigned level = tree->height, need = 0;

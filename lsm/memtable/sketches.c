@@ -146,7 +146,11 @@ static int add_chunk(struct lsmi_mt_sketches *list, struct base_arena *arena, si
     if (!chunk)
         return BASE_E_NOMEM;
     *chunk = (struct lsmi_sketch_chunk){NULL, first, capacity, (void *)(chunk->vectors + capacity)};
-    *(list->last ? &list->last->next : &list->first) = chunk;
+
+    if (list->last)
+        list->last->next = chunk;
+    else
+        list->first = chunk;
     list->last = chunk;
     return BASE_OK;
 }

@@ -158,6 +158,13 @@ static void page_fill(struct lsmi_mt_source *src, bool first)
     src->row_count = src->part->rows.count;
 }
 
+static void lock_and_fill_page(struct lsmi_mt_source *src, bool first)
+{
+    shard_lock(src);
+    page_fill(src, first);
+    shard_unlock(src);
+}
+
 /* Slices and markers. */
 
 /* Returns the number of markers that are < `key`, or <= `key` if `or_equal` is true. */
@@ -267,9 +274,7 @@ static int source_next(struct model_source *base, struct model_item *out, struct
                 *out = (struct model_item){.kind = MODEL_ITEM_END};
                 return BASE_OK;
             }
-            shard_lock(src);
-            page_fill(src, true);
-            shard_unlock(src);
+            lock_and_fill_page(src, true);
             if (seek_slice_markers(src) != BASE_OK)
                 return base_err_no_memory(err, "memtable");
             src->state = LSMI_MT_SLICE_OPEN;
@@ -283,9 +288,7 @@ static int source_next(struct model_source *base, struct model_item *out, struct
             }
         }
         if (src->page_at == src->page_count && src->page_more) {
-            shard_lock(src);
-            page_fill(src, false);
-            shard_unlock(src);
+            lock_and_fill_page(src, false);
             continue;
         }
         const struct model_marker *marker = src->marker_count ? marker_peek(src) : NULL;
@@ -344,11 +347,8 @@ static int source_batch(struct model_source *base, const struct model_batch_limi
     if ((rejected ? rejected->block != NULL : !limits->accepts_rows) || !limits->purge ||
         limits->wants_dead || src->state != LSMI_MT_SLICE_INSIDE)
         return BASE_OK;
-    if (src->page_at == src->page_count && src->page_more) {
-        shard_lock(src);
-        page_fill(src, false);
-        shard_unlock(src);
-    }
+    if (src->page_at == src->page_count && src->page_more)
+        lock_and_fill_page(src, false);
     const size_t left = src->page_count - src->page_at,
                  wanted = left < limits->rows_max ? left : (size_t)limits->rows_max;
     if (wanted < BATCH_ROWS_MIN && !src->page_more)
@@ -418,9 +418,7 @@ static int partition_open(struct lsmi_mt_source *src, const struct lsmi_mt_run *
                 !model_deletion_is_none(src->head.deletion);
     while (!head && slices->count && src->page_count == 0 && src->slice + 1 < slices->count) {
         src->slice++;
-        shard_lock(src);
-        page_fill(src, true);
-        shard_unlock(src);
+        lock_and_fill_page(src, true);
     }
     *any = head || src->page_count > 0;
     return BASE_OK;

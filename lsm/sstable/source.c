@@ -43,8 +43,11 @@ static int fail_after_earlier_error(const struct lsmi_sst_cursor *c, struct base
                         "sstable %s: cannot continue reading after an earlier error", c->sst->path);
 }
 
-static int fail_no_memory(const struct lsmi_sst_cursor *c, int rc, struct base_err *err)
+/* Returns `rc`, the result of filling a buffer, and describes it in `err` if it is an error. */
+static inline int explain(const struct lsmi_sst_cursor *c, int rc, struct base_err *err)
 {
+    if (BASE_LIKELY(rc == BASE_OK))
+        return rc;
     return base_err_set(err, rc, "sstable %s: read: %s", c->sst->path, base_err_describe(rc));
 }
 
@@ -63,7 +66,7 @@ static int select_partition(struct lsmi_sst_cursor *c, uint32_t part, struct bas
     if (BASE_UNLIKELY(size > c->ckey_cap) &&
         base_array_grow((void **)&c->ckey, &c->ckey_cap,
                         size < KEY_CAPACITY_MIN ? KEY_CAPACITY_MIN : size, 1) != BASE_OK)
-        return fail_no_memory(c, BASE_E_NOMEM, err);
+        return explain(c, BASE_E_NOMEM, err);
     c->part = part;
     lsmi_block_get_partition(c->data, part, &c->head);
     memcpy(c->ckey, c->head.ckey_prefix.data, c->head.ckey_prefix.len);
@@ -121,9 +124,7 @@ static int seek_within_partition(struct lsmi_sst_cursor *c, struct base_slice ck
                                  struct base_err *err)
 {
     bool equal;
-    int rc = lsmi_cursor_set_target(c, base_buf_view(&c->pkey), ckey, past);
-    if (rc)
-        return fail_no_memory(c, rc, err);
+    BASE_TRY(explain(c, lsmi_cursor_set_target(c, base_buf_view(&c->pkey), ckey, past), err));
     BASE_TRY(lsmi_cursor_seek(c, err));
     uint32_t at = lsmi_block_find_partition(c->data, base_buf_view(&c->pkey), &equal);
     if (!equal)
@@ -168,14 +169,13 @@ static int make_bound_marker(struct lsmi_sst_cursor *c, struct base_slice bound,
 {
     BASE_ASSERT(bound.len > 0);
     base_buf_reset(&c->bound);
-    int rc = base_buf_put_slice(&c->bound, bound);
-    if (rc)
-        return fail_no_memory(c, rc, err);
+    BASE_TRY(explain(c, base_buf_put_slice(&c->bound, bound), err));
     uint8_t *position = &c->bound.data[c->bound.len - 1];
     if (*position == MODEL_KEY_AT)
         *position = lo ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER;
-    *out = (struct model_item){MODEL_ITEM_MARKER, base_buf_view(&c->bound), {0}, open, open};
-    *(lo ? &out->before : &out->after) = MODEL_DELETION_NONE;
+    *out = (struct model_item){MODEL_ITEM_MARKER, base_buf_view(&c->bound),
+                               .before = lo ? MODEL_DELETION_NONE : open,
+                               .after = lo ? open : MODEL_DELETION_NONE};
     return BASE_OK;
 }
 
@@ -202,9 +202,7 @@ static int cross_block_boundary(struct lsmi_sst_cursor *c, bool *crossed, struct
     if (reversed ? !c->head.continued : !continues_in_next_block(c))
         return BASE_OK;
     if (far.len) {
-        int rc = lsmi_cursor_set_target(c, base_buf_view(&c->pkey), far, false);
-        if (rc)
-            return fail_no_memory(c, rc, err);
+        BASE_TRY(explain(c, lsmi_cursor_set_target(c, base_buf_view(&c->pkey), far, false), err));
         if (!lsmi_cursor_neighbour_may_hold(c, direction))
             return BASE_OK;
     }
@@ -308,8 +306,8 @@ static bool track_marker(struct lsmi_sst_cursor *c, struct model_item *item)
     bool reversed = c->cmd->reversed;
     struct base_slice far = reversed ? current_slice(c)->lo : current_slice(c)->hi;
     if (far.len && base_slice_equal(item->ckey, far)) {
-        *(reversed ? &item->before : &item->after) = MODEL_DELETION_NONE;
-        c->open = MODEL_DELETION_NONE;
+        struct model_deletion *outside = reversed ? &item->before : &item->after;
+        *outside = c->open = MODEL_DELETION_NONE;
         return !model_deletion_is_none(reversed ? item->after : item->before);
     }
     c->open = reversed ? item->before : item->after;
@@ -437,11 +435,9 @@ static int open_single_partition(struct lsmi_sst_cursor *c, struct model_partiti
         near =
             cmd->reversed ? cmd->slices.ranges[cmd->slices.count - 1].hi : cmd->slices.ranges[0].lo;
     base_buf_reset(&c->pkey);
-    int rc = base_buf_put_slice(&c->pkey, cmd->pkey);
-    if (!rc)
-        rc = lsmi_cursor_set_target(c, cmd->pkey, near, cmd->reversed && near.len == 0);
-    if (rc)
-        return fail_no_memory(c, rc, err);
+    BASE_TRY(explain(c, base_buf_put_slice(&c->pkey, cmd->pkey), err));
+    BASE_TRY(explain(c, lsmi_cursor_set_target(c, cmd->pkey, near, cmd->reversed && near.len == 0),
+                     err));
     BASE_TRY(lsmi_cursor_seek(c, err));
     lsmi_block_prefetch_partition(c->data, cmd->pkey);
     bool equal;
@@ -469,9 +465,7 @@ static int seek_range(struct lsmi_sst_cursor *c, uint32_t *part, struct base_err
     struct base_slice start = base_slice(first, sizeof first);
     if (cmd->start_pkey.len && base_slice_compare(cmd->start_pkey, start) > 0)
         start = cmd->start_pkey;
-    int rc = lsmi_cursor_set_target(c, start, (struct base_slice){0}, false);
-    if (rc)
-        return fail_no_memory(c, rc, err);
+    BASE_TRY(explain(c, lsmi_cursor_set_target(c, start, (struct base_slice){0}, false), err));
     BASE_TRY(lsmi_cursor_seek(c, err));
     *part = lsmi_block_find_partition(c->data, start, &equal);
     return BASE_OK;
@@ -521,9 +515,7 @@ static int open_next_in_range(struct lsmi_sst_cursor *c, struct model_partition 
             prefetch_next_blocks(c);
         part = 0;
     }
-    const int rc = lsmi_block_copy_pkey(c->data, part, &c->pkey);
-    if (rc)
-        return fail_no_memory(c, rc, err);
+    BASE_TRY(explain(c, lsmi_block_copy_pkey(c->data, part, &c->pkey), err));
     if (model_token_get(c->pkey.data) > c->cmd->token_upto)
         return BASE_OK;
     c->is_at_start_block = false;
@@ -540,12 +532,11 @@ static int source_partition(struct model_source *src, struct model_partition *ou
     *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
     if (c->failed)
         return fail_after_earlier_error(c, err);
+
+    if (c->sst->root->keys.count == 0 || (c->cmd->pkey.len && c->state == LSMI_SST_PARTITION))
+        c->state = LSMI_SST_END;
     if (c->state == LSMI_SST_END)
         return BASE_OK;
-    if (c->sst->root->keys.count == 0 || (c->cmd->pkey.len && c->state == LSMI_SST_PARTITION)) {
-        c->state = LSMI_SST_END;
-        return BASE_OK;
-    }
     int rc =
         c->cmd->pkey.len ? open_single_partition(c, out, err) : open_next_in_range(c, out, err);
     if (rc) {
@@ -580,7 +571,7 @@ static int source_gather(struct model_source *src, struct model_entries *list, s
         const int rc =
             lsmi_block_gather(c->data, &part, c->cmd->token_upto, c->cmd->column_count > 0, list);
         if (rc)
-            return record_failure(c, fail_no_memory(c, rc, err));
+            return record_failure(c, explain(c, rc, err));
         if (part > first) {
             lsmi_block_pin(c->data);
             list->pins[list->pin_count++] = c->data;

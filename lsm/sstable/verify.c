@@ -34,8 +34,11 @@ static int fail_corrupt_block(const struct verify *v, const char *what, struct b
     return lsmi_sst_fail_corrupt(v->sst, "data block", v->cursor->data->offset, what, err);
 }
 
-static int fail_no_memory(const struct verify *v, int rc, struct base_err *err)
+/* Returns `rc`, the result of filling a buffer, and describes it in `err` if it is an error. */
+static inline int explain(const struct verify *v, int rc, struct base_err *err)
 {
+    if (BASE_LIKELY(rc == BASE_OK))
+        return rc;
     return base_err_set(err, rc, "sstable %s: verify: %s", v->sst->path, base_err_describe(rc));
 }
 
@@ -43,8 +46,7 @@ static int set_buffer(const struct verify *v, struct base_buf *buf, struct base_
                       struct base_err *err)
 {
     base_buf_reset(buf);
-    int rc = base_buf_put_slice(buf, s);
-    return rc ? fail_no_memory(v, rc, err) : BASE_OK;
+    return explain(v, base_buf_put_slice(buf, s), err);
 }
 
 /* Index. */
@@ -66,9 +68,7 @@ static int check_index_block(struct verify *v, uint32_t level, struct base_err *
         return lsmi_sst_fail_corrupt(v->sst, "index block", b->offset,
                                      "invalid padding in key heads", err);
     for (uint32_t i = 0; i < b->keys.count; i++) {
-        int rc = lsmi_block_copy_pkey(b, i, &v->key);
-        if (rc)
-            return fail_no_memory(v, rc, err);
+        BASE_TRY(explain(v, lsmi_block_copy_pkey(b, i, &v->key), err));
         if (i > 0 && lsmi_index_compare(b, i - 1, base_buf_view(&v->key)) >= 0)
             return lsmi_sst_fail_corrupt(v->sst, "index block", b->offset,
                                          "separators out of order", err);
@@ -107,16 +107,14 @@ static int check_separator(struct verify *v, struct base_err *err)
 {
     const struct lsmi_sst_path_entry *leaf = &v->cursor->path[0];
     struct lsmi_sst_cursor *c = v->cursor;
-    int rc;
     if (v->recomputed.block_count > 1) {
-        if ((rc = lsmi_cursor_set_target(c, base_buf_view(&v->pkey), base_buf_view(&v->ckey),
-                                         false)))
-            return fail_no_memory(v, rc, err);
+        BASE_TRY(explain(
+            v, lsmi_cursor_set_target(c, base_buf_view(&v->pkey), base_buf_view(&v->ckey), false),
+            err));
         if (lsmi_index_compare(leaf->block, leaf->at, base_buf_view(&c->target)) <= 0)
             return fail_corrupt_block(v, "separator does not sort after the previous block", err);
     }
-    if ((rc = lsmi_block_copy_first_key(c->data, &v->key)))
-        return fail_no_memory(v, rc, err);
+    BASE_TRY(explain(v, lsmi_block_copy_first_key(c->data, &v->key), err));
     if (lsmi_index_compare(leaf->block, leaf->at, base_buf_view(&v->key)) > 0)
         return fail_corrupt_block(v, "separator sorts after the first key of the block", err);
     return BASE_OK;
@@ -209,7 +207,7 @@ static int check_columnar_block(struct verify *v, const struct model_columnar *b
     const int rc = model_columnar_verify(b);
     if (rc == BASE_E_CORRUPT)
         return fail_corrupt_block(v, "the rows do not match the block's statistics", err);
-    return rc ? fail_no_memory(v, rc, err) : BASE_OK;
+    return explain(v, rc, err);
 }
 
 static int check_data_block(struct verify *v, struct base_err *err)
@@ -226,16 +224,13 @@ static int check_data_block(struct verify *v, struct base_err *err)
         struct lsmi_block_partition head;
         struct model_item item;
         bool any_marker = false;
-        int rc;
         lsmi_block_get_partition(b, i, &head);
-        if ((rc = lsmi_block_copy_pkey(b, i, &v->key)))
-            return fail_no_memory(v, rc, err);
+        BASE_TRY(explain(v, lsmi_block_copy_pkey(b, i, &v->key), err));
         if (head.continued != (i == 0 && v->continues))
             return fail_corrupt_block(v, "inconsistent partition continuation flags", err);
         BASE_TRY(head.continued ? check_continued(v, &head, err)
                                 : check_new_partition(v, &head, err));
-        if ((rc = lsmi_block_begin_items(b, &head, &v->key)))
-            return fail_no_memory(v, rc, err);
+        BASE_TRY(explain(v, lsmi_block_begin_items(b, &head, &v->key), err));
         for (uint32_t row = head.row_begin; row < head.row_end; row++) {
             lsmi_block_get_item(b, row, v->key.data, head.ckey_prefix.len, &item);
             any_marker |= item.kind == MODEL_ITEM_MARKER;
@@ -260,7 +255,7 @@ static int check_outline(struct verify *v, struct base_err *err)
     const int rc = lsmi_outline_check(outline, v->cursor->data);
     if (rc == BASE_E_CORRUPT)
         return fail_corrupt_block(v, "the outline in the index does not match the block", err);
-    return rc ? fail_no_memory(v, rc, err) : BASE_OK;
+    return explain(v, rc, err);
 }
 
 /* Traversal. */
@@ -330,8 +325,8 @@ int lsm_sstable_verify(struct lsm_sstable *sst, const struct lsm_wait *wait, str
     int rc = lsmi_sst_open(sst->fs, sst->path, NULL, &v.sst, err);
     if (!rc)
         rc = lsmi_sst_read_filter(v.sst, &v.filter, err);
-    if (!rc && (rc = lsmi_cursor_new(&v.cursor)))
-        rc = fail_no_memory(&v, rc, err);
+    if (!rc)
+        rc = explain(&v, lsmi_cursor_new(&v.cursor), err);
     if (!rc) {
         lsmi_cursor_attach(v.cursor, v.sst, true);
         rc = check_all_blocks(&v, err);

@@ -99,6 +99,12 @@ static int fail_write(struct lsmi_sst_writer *w, int rc, const char *what, struc
                         (unsigned long long)w->offset, base_err_describe(rc));
 }
 
+/* Returns `rc`, the result of encoding `what`, and describes it in `err` if it is an error. */
+static inline int explain(struct lsmi_sst_writer *w, int rc, const char *what, struct base_err *err)
+{
+    return BASE_LIKELY(rc == BASE_OK) ? rc : fail_write(w, rc, what, err);
+}
+
 /* Frees a buffer whose contents are no longer needed, if it is very large (invariant 4). */
 static void free_if_large(struct base_buf *buf)
 {
@@ -211,10 +217,10 @@ static int write_level(struct lsmi_sst_writer *w, uint32_t level_number, struct 
         BASE_TRY(append_frame(w, base_slice(level->bytes.data + location->at, end - location->at),
                               BASE_COMPRESS_NONE, &len, err));
         base_buf_reset(&w->key);
-        const int rc = base_buf_put(&w->key, w->separators.data + location->separator_at,
-                                    location->separator_len);
-        if (rc)
-            return fail_write(w, rc, "index entry", err);
+        BASE_TRY(explain(w,
+                         base_buf_put(&w->key, w->separators.data + location->separator_at,
+                                      location->separator_len),
+                         "index entry", err));
         BASE_TRY(add_index_entry(w, level_number + 1, base_buf_view(&w->key),
                                  (struct base_slice){0}, offset, len, err));
     }
@@ -331,8 +337,7 @@ static int write_block(struct lsmi_sst_writer *w, bool continues, struct base_er
     base_buf_reset(&w->raw);
     if (!rc)
         rc = lsmi_builder_finish(b, continues, &w->raw);
-    if (rc)
-        return fail_write(w, rc, "data block", err);
+    BASE_TRY(explain(w, rc, "data block", err));
 
     free_if_large(&b->bytes);
     free_if_large(&b->extras);
@@ -378,8 +383,7 @@ static int make_room(struct lsmi_sst_writer *w, size_t item_size, struct base_er
     const struct lsmi_block_partition head = get_head(w);
     w->partition_placed = true;
     w->has_large_row |= head.static_row.len >= LSMI_LARGE_VALUE_MIN;
-    const int rc = lsmi_builder_add_partition(&w->block, &head);
-    return rc ? fail_write(w, rc, "partition", err) : BASE_OK;
+    return explain(w, lsmi_builder_add_partition(&w->block, &head), "partition", err);
 }
 
 static int add_to_row_block(struct lsmi_sst_writer *w, const struct model_item *item,
@@ -387,8 +391,7 @@ static int add_to_row_block(struct lsmi_sst_writer *w, const struct model_item *
 {
     BASE_TRY(make_room(w, item->ckey.len + item->row.len + 8, err));
     w->has_large_row |= item->row.len >= LSMI_LARGE_VALUE_MIN;
-    const int rc = lsmi_builder_add(&w->block, item);
-    return rc ? fail_write(w, rc, "row", err) : BASE_OK;
+    return explain(w, lsmi_builder_add(&w->block, item), "row", err);
 }
 
 /* Writes the block in w->columnar, which holds the first `count` rows of the cutter. */
@@ -419,8 +422,7 @@ static int cut_block(struct lsmi_sst_writer *w, bool has_ended, bool continues,
 {
     size_t count;
     int rc = model_cutter_cut(&w->cutter, has_ended, &w->columnar, &count);
-    if (rc)
-        return fail_write(w, rc, "data block", err);
+    BASE_TRY(explain(w, rc, "data block", err));
     if (w->columnar.len)
         rc = write_columnar_block(w, count, continues || count < w->cutter.count, err);
     else
@@ -446,8 +448,7 @@ static int place_item(struct lsmi_sst_writer *w, const struct model_item *item,
         return (rc = end_run(w, true, err)) ? rc : add_to_row_block(w, item, err);
     if (model_cutter_is_full(&w->cutter))
         BASE_TRY(cut_block(w, false, true, err));
-    rc = model_cutter_add(&w->cutter, item);
-    return rc ? fail_write(w, rc, "row", err) : BASE_OK;
+    return explain(w, model_cutter_add(&w->cutter, item), "row", err);
 }
 
 static void watch_row(const struct lsmi_sst_writer *w, struct base_slice row)
@@ -506,11 +507,9 @@ int lsmi_sst_writer_partition(struct lsmi_sst_writer *w, const struct model_part
     base_buf_reset(&w->pkey);
     base_buf_reset(&w->static_row);
     base_buf_reset(&w->ckey);
-    int rc = base_buf_put_slice(&w->pkey, pkey);
-    if (!rc)
-        rc = base_buf_put_slice(&w->static_row, partition->static_row);
-    if (rc)
-        return fail_write(w, rc, "partition", err);
+    BASE_TRY(explain(w, base_buf_put_slice(&w->pkey, pkey), "partition", err));
+    BASE_TRY(
+        explain(w, base_buf_put_slice(&w->static_row, partition->static_row), "partition", err));
     w->deletion = partition->deletion;
     w->open = MODEL_DELETION_NONE;
     w->in_partition = true;
@@ -545,9 +544,9 @@ int lsmi_sst_writer_item(struct lsmi_sst_writer *w, const struct model_item *ite
     const char *problem = check_item(w, item, base_buf_view(&w->ckey));
     if (problem)
         return fail_write(w, BASE_E_CORRUPT, problem, err);
-    int rc = w->partition_begun ? BASE_OK : begin_partition(w, err);
-    if (rc || (rc = place_item(w, item, err)))
-        return rc;
+    if (!w->partition_begun)
+        BASE_TRY(begin_partition(w, err));
+    BASE_TRY(place_item(w, item, err));
     w->expects_continuation = false;
     if (!lsmi_collector_add_item(&w->count, item))
         return fail_write(w, BASE_E_CORRUPT, "row", err);
@@ -556,8 +555,7 @@ int lsmi_sst_writer_item(struct lsmi_sst_writer *w, const struct model_item *ite
     else
         watch_row(w, item->row);
     base_buf_reset(&w->ckey);
-    rc = base_buf_put_slice(&w->ckey, item->ckey);
-    return rc ? fail_write(w, rc, "row", err) : BASE_OK;
+    return explain(w, base_buf_put_slice(&w->ckey, item->ckey), "row", err);
 }
 
 /* Copying whole blocks. A block streamed from another node is written without re-encoding, but is
@@ -588,8 +586,7 @@ static int check_and_count_rows(struct lsmi_sst_writer *w, const struct lsmi_blo
             watch_row(w, item.row);
     }
     base_buf_reset(&w->ckey);
-    int rc = base_buf_put_slice(&w->ckey, previous);
-    return rc ? fail_write(w, rc, "row", err) : BASE_OK;
+    return explain(w, base_buf_put_slice(&w->ckey, previous), "row", err);
 }
 
 /* Returns true if the block's first partition is a valid continuation of the current partition. */
@@ -621,15 +618,12 @@ static int enter_copied_partition(struct lsmi_sst_writer *w,
 static int check_and_count_copied_block(struct lsmi_sst_writer *w, const struct lsmi_block *b,
                                         struct base_err *err)
 {
-    const int columnar_rc = b->columnar ? model_columnar_verify(b->columnar) : BASE_OK;
-    if (columnar_rc)
-        return fail_write(w, columnar_rc, "columnar block", err);
+    BASE_TRY(explain(w, b->columnar ? model_columnar_verify(b->columnar) : BASE_OK,
+                     "columnar block", err));
     for (uint32_t i = 0; i < b->keys.count; i++) {
         struct lsmi_block_partition head;
         lsmi_block_get_partition(b, i, &head);
-        int rc = lsmi_block_copy_pkey(b, i, &w->raw);
-        if (rc)
-            return fail_write(w, rc, "partition", err);
+        BASE_TRY(explain(w, lsmi_block_copy_pkey(b, i, &w->raw), "partition", err));
         if (!head.continued)
             BASE_TRY(enter_copied_partition(w, &head, base_buf_view(&w->raw), err));
         else if (i || !is_valid_continuation(w, &head, base_buf_view(&w->raw)))
@@ -645,9 +639,7 @@ static int check_and_count_copied_block(struct lsmi_sst_writer *w, const struct 
 static int set_copied_block_separator(struct lsmi_sst_writer *w, const struct lsmi_block *b,
                                       struct base_err *err)
 {
-    const int rc = lsmi_block_copy_first_key(b, &w->key);
-    if (rc)
-        return fail_write(w, rc, "data block", err);
+    BASE_TRY(explain(w, lsmi_block_copy_first_key(b, &w->key), "data block", err));
     if (base_slice_compare(base_buf_view(&w->key), base_buf_view(&w->last_key)) <= 0)
         return fail_write(w, BASE_E_CORRUPT, "block out of order", err);
     shorten_separator(w);
@@ -671,8 +663,7 @@ int lsmi_sst_writer_copy_block(struct lsmi_sst_writer *w, const struct lsmi_bloc
     if (!rc)
         rc = lsmi_frame_append_trailer(&w->packed, 0, frame->compressor, frame->size,
                                        w->footer.salt, offset);
-    if (rc)
-        return fail_write(w, rc, "data block", err);
+    BASE_TRY(explain(w, rc, "data block", err));
     uint32_t len = (uint32_t)w->packed.len;
     BASE_TRY(append(w, base_buf_view(&w->packed), err));
     BASE_TRY(index_data_block(w, b, offset, len, err));
@@ -777,12 +768,11 @@ int lsmi_sst_writer_open(const struct lsmi_sst_params *params, struct lsmi_sst_w
         w->path && w->chunk
             ? base_fs_open(w->fs, w->path, flags, &w->file, err)
             : base_err_set(err, BASE_E_NOMEM, "write sstable %s: out of memory", params->path);
-    if (rc) {
+    if (rc == BASE_OK)
+        *out = w;
+    else
         free_writer(w);
-        return rc;
-    }
-    *out = w;
-    return BASE_OK;
+    return rc;
 }
 
 uint64_t lsmi_sst_writer_get_size(const struct lsmi_sst_writer *w)

@@ -117,13 +117,13 @@ static int end_file(struct lsmi_import *import, struct base_err *err)
         import->writer = NULL;
         return BASE_OK;
     }
-    int rc = base_array_reserve((void **)&import->sstables, &import->cap, import->count + 1,
-                                sizeof(struct lsm_sstable *));
-    if (rc != BASE_OK)
+    if (base_array_reserve((void **)&import->sstables, &import->cap, import->count + 1,
+                           sizeof(struct lsm_sstable *)) != BASE_OK)
         return base_err_no_memory(err, "import");
     BASE_TRY(lsmi_sst_writer_finish(import->writer, &info, err));
     import->writer = NULL;
-    rc = lsmi_sstable_open(store, import->id, NULL, &import->sstables[import->count], err);
+    const int rc =
+        lsmi_sstable_open(store, import->id, NULL, &import->sstables[import->count], err);
     import->count += rc == BASE_OK;
     return rc;
 }
@@ -228,10 +228,9 @@ int lsm_import_commit(struct lsm_store *store, uint64_t number, uint64_t epoch,
         return base_err_wrap(err, rc, "import");
     lsmi_space_note_success(store, false);
     base_trace(store->options.log, "imported %zu SSTables", import->count);
-    struct lsm_table *table = import->table;
     if (import->count) {
-        lsmi_compact_schedule(table);
-        lsmi_index_schedule_build(table);
+        lsmi_compact_schedule(import->table);
+        lsmi_index_schedule_build(import->table);
     }
     lsm_import_close(store, number);
     return BASE_OK;
@@ -584,8 +583,7 @@ int lsm_load_commit(struct lsm_load *load, struct base_err *err)
             lsmi_index_prune(load->tables[i].table, load->tables[i].sstable);
     pthread_mutex_unlock(&store->manifest_lock);
     base_buf_fini(&edit);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
     lsmi_space_note_success(store, true);
     for (size_t i = 0; i < load->table_count; i++) {
         lsmi_compact_schedule(load->tables[i].table);
