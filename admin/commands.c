@@ -1,5 +1,4 @@
-/* The table of the nodetool commands, with their help. The file is over 800 lines because it is one
- * sorted table.
+/* The table of the nodetool commands, with their help.
  *
  * Terms in the help texts: a token range of a table is "fenced" when corruption may have destroyed
  * some of its rows on this node. Local reads of the range are blocked until it has been fetched

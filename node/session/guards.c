@@ -3,9 +3,9 @@
  * use checked_commit.c.
  *
  * A guard is a condition on the row that a buffered mutation writes, which the commit tests again:
- * the row must still be absent (docs/decisions/0040), or must still have the values that the
- * transaction has read from it (docs/decisions/0081). The commit runs a lightweight transaction for
- * each partition with a guard, and reports a partial write if one of them fails.
+ * the row must still be absent, or must still have the values that the transaction has read from it
+ * (docs/decisions/0081). The commit runs a lightweight transaction for each partition with a guard,
+ * and reports a partial write if one of them fails.
  *
  * Invariants:
  *  1. txn->guards is in the order of the buffer. A spill takes the guards with the mutations
