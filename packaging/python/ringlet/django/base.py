@@ -117,7 +117,8 @@ class DatabaseWrapper(transaction.TransactionMixin, sqlite.DatabaseWrapper):
             connection.close()
             raise ImproperlyConfigured(
                 f"{conn_params['database']} holds the tables of Django's SQLite backend, which are not in Ringlet's store. "
-                "Run dumpdata with that backend. Then choose a new NAME for Ringlet, and run migrate and loaddata"
+                "Run `dumpdata --natural-foreign -e contenttypes -e auth.permission` with that backend. "
+                "Then choose a new NAME for Ringlet, and run migrate and loaddata"
             )
         return connection
 
