@@ -10,6 +10,7 @@
 #include "admin/admin_private.h"
 #include "admin/commands.h"
 #include "admin/render/render.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"

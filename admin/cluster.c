@@ -13,6 +13,7 @@
 #include "backup/backup.h"
 #include "config.h"
 #include "lsm/lsm.h"
+#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"

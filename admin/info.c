@@ -8,6 +8,7 @@
 #include "backup/backup.h"
 #include "config.h"
 #include "lsm/lsm.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/config/snitch.h"

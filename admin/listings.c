@@ -6,6 +6,7 @@
 #include "admin/admin_private.h"
 #include "admin/render/render.h"
 #include "lsm/lsm.h"
+#include "model/schema/schema.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "node/system/system.h"

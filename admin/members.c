@@ -6,7 +6,7 @@
 #include "admin/admin.h"
 #include "admin/admin_private.h"
 #include "admin/render/render.h"
-#include "model/schema/schema.h"
+#include "model/schema/change.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"

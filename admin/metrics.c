@@ -11,6 +11,7 @@
 #include "config.h"
 #include "lsm/cdc/changes.h"
 #include "lsm/fence.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/os/os.h"

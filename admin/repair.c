@@ -7,7 +7,6 @@
 
 #include "admin/admin_private.h"
 #include "admin/render/render.h"
-#include "model/schema/schema.h"
 #include "model/schema/unique.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"

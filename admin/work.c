@@ -7,6 +7,7 @@
 
 #include "admin/admin_private.h"
 #include "lsm/lsm.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"

@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "arrow/store.h"
+#include "model/schema/schema.h"
 
 /* Copies a name without its double quotes or, if it has none and `folds` is set, in lower case.
  * Returns false if it is not valid in CQL. */

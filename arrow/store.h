@@ -3,7 +3,7 @@
 #define ARROW_STORE_H
 
 #include "arrow/ringlet.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "node/client.h"
 
 /* One scan, import or feed. It keeps its store open, and must not move in memory. */

@@ -11,6 +11,7 @@
 #define AUTH_DIRECTORY_H
 
 #include "cql/auth/permission.h"
+#include "model/schema/change.h"
 #include "node/query/internal.h"
 
 /* A read that follows memberships fails with LIMIT beyond this many roles or levels. */

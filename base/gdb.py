@@ -388,7 +388,7 @@ def model_mutation(v):
         int(v['range_count']), int(v['row_count']))
 
 
-# The schema (model/schema/schema.h).
+# The schema (model/schema/).
 
 def columns_of(table, kind=None):
     """kind: of enum model_column_kind."""

@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <time.h>
 
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "ring/members.h"
 #include "ring/ring.h"
 #include "tests/lib/rng.h"

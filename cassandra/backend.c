@@ -1,7 +1,6 @@
 /* Implements the session backend (node/session/backend.h) for a foreign cluster. */
 #include "cassandra/cassandra_private.h"
 #include "cql/cql.h"
-#include "model/schema/schema.h"
 #include "node/client.h"
 
 /* Processes the cluster's events. There is nothing to wait for. */

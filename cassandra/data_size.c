@@ -4,6 +4,7 @@
 #include "cassandra/cassandra_private.h"
 #include "model/row/cell_path.h"
 #include "model/row/mutation.h"
+#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "model/type/type.h"
 

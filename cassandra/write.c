@@ -19,6 +19,7 @@
 #include "model/row/condition.h"
 #include "model/row/mutation.h"
 #include "model/schema/constraint.h"
+#include "model/schema/schema.h"
 #include "model/type/type.h"
 #include "node/client.h"
 #include "node/session/outcome.h"

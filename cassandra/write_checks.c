@@ -11,6 +11,7 @@
 #include "cassandra/cassandra_private.h"
 #include "model/row/counter_add.h"
 #include "model/row/mutation.h"
+#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "node/client.h"
 #include "node/session/session.h"

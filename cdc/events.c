@@ -3,7 +3,7 @@
 #include "cdc/cdc.h"
 
 #include "cdc/merge.h"
-#include "model/schema/schema.h"
+#include "model/schema/change.h"
 #include "node/client.h"
 #include "node/core/core.h"
 

@@ -14,7 +14,6 @@
 #include "cql/auth/requirements.h"
 #include "cql/cql.h"
 #include "cql/exec.h"
-#include "model/schema/schema.h"
 #include "node/client.h"
 
 enum { FILE_SIZE_MAX = 256 << 20 };

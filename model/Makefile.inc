@@ -86,6 +86,7 @@ libmodel_la_SOURCES = \
 	model/row/overwrite/summary.c \
 	model/schema/build.c \
 	model/schema/change.c \
+	model/schema/change.h \
 	model/schema/codec_private.h \
 	model/schema/compaction.c \
 	model/schema/compaction.h \
@@ -107,9 +108,11 @@ libmodel_la_SOURCES = \
 	model/schema/schema.h \
 	model/schema/schema_private.h \
 	model/schema/sql_definition.h \
+	model/schema/table.h \
 	model/schema/table_changes.c \
 	model/schema/table_changes.h \
 	model/schema/table_options.c \
+	model/schema/table_options.h \
 	model/schema/tombstone_gc.c \
 	model/schema/tombstone_gc.h \
 	model/schema/unique.c \

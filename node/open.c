@@ -26,6 +26,7 @@
 #include "base/fs.h"
 #include "base/log.h"
 #include "cql/exec.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/conflict/conflict.h"

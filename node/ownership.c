@@ -26,6 +26,7 @@
 #include "base/timestamp/trusted_time.h"
 #include "lsm/fence.h"
 #include "lsm/read/snapshot.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/conflict/conflict.h"

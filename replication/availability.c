@@ -1,7 +1,6 @@
 /* Predicts whether a write would be rejected as unavailable, by the same rules as the write
  * coordinator and the Paxos proposer, but without sending anything to replicas. */
 #include "base/consistency.h"
-#include "model/schema/schema.h"
 #include "replication/core/core.h"
 #include "replication/metadata/metadata.h"
 #include "replication/replication.h"

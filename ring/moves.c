@@ -29,6 +29,7 @@
  *     receive the writes. A write that was planned earlier does not wait for a quorum of the new
  *     target, whose members could miss it both as a write and in the data that they stream. */
 #include "base/container/arena_array.h"
+#include "model/schema/change.h"
 #include "ring/ring_private.h"
 
 /* The message version that introduced invariant 5. Older releases compute moves without that rule.

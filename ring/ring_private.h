@@ -2,7 +2,7 @@
 #ifndef RING_RING_PRIVATE_H
 #define RING_RING_PRIVATE_H
 
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "ring/members.h"
 #include "ring/ring.h"
 

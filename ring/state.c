@@ -21,6 +21,7 @@
 #include "base/checksum.h"
 #include "base/container/compare.h"
 #include "base/json.h"
+#include "model/schema/schema.h"
 #include "ring/ring_private.h"
 
 enum {

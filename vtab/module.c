@@ -15,7 +15,6 @@
  *    (vtabi_list_columns). */
 #include "vtab/module.h"
 #include "model/row/write_fence.h"
-#include "model/schema/schema.h"
 #include "node/query/create_table.h"
 #include "node/query/owned_tables.h"
 #include "node/session/fence.h"

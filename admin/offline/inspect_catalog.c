@@ -6,7 +6,6 @@
 #include "catalog/catalog.h"
 #include "catalog/lmdb_file.h"
 #include "cql/cql.h"
-#include "model/schema/schema.h"
 #include "node/os/os.h"
 #include "ring/members.h"
 

@@ -6,7 +6,7 @@
 #include "admin/offline/offline_private.h"
 #include "base/compress.h"
 #include "lsm/inspect/inspect.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "model/type/key.h"
 #include "node/os/os.h"
 

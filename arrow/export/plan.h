@@ -6,7 +6,7 @@
 #define ARROW_EXPORT_PLAN_H
 
 #include "model/row/read.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 
 struct arrowi_type;
 struct model_sql_value;

@@ -1,7 +1,7 @@
 /* The audit records of logins, commands and requests that could not be read. */
 #include "auth/audit/audit_private.h"
 #include "base/err.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 
 static void append_if_wanted(struct auth_audit *audit, const struct authi_audit_record *record)
 {

@@ -4,6 +4,7 @@
 
 #include "backup/copy/copy_private.h"
 #include "base/checksum.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 
 static int identify(const struct backup_copy_side *side, const struct model_table *table,

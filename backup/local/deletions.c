@@ -4,7 +4,7 @@
 #include "base/consistency.h"
 #include "model/row/merge.h"
 #include "model/row/read.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "node/client.h"
 
 /* A position in the saved rows. */

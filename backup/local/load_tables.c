@@ -1,5 +1,6 @@
 /* The schema changes of a restore that CQL cannot express (load.h). */
 #include "backup/local/load.h"
+#include "model/schema/change.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/query/owned_tables.h"

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "cql/ddl/ddl.h"
-#include "model/schema/schema.h"
 
 struct base_slice backup_get_mark(const struct model_table *table)
 {

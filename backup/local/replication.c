@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "cql/ddl/describe.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 
 #define CLASS_KEY BASE_SLICE_LIT("class")

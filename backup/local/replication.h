@@ -4,7 +4,7 @@
 #define BACKUP_LOCAL_REPLICATION_H
 
 #include "cql/core/context.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 
 /* The data centres of a cluster, without the members that are leaving. A standalone store has
  * none. */

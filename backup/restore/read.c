@@ -9,7 +9,6 @@
 #include "base/clock.h"
 #include "lsm/lsm.h"
 #include "model/row/read.h"
-#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "replication/core/offline.h"
 #include "replication/replication.h"

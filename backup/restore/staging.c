@@ -13,7 +13,6 @@
 #include "backup/restore/restore_private.h"
 #include "base/checksum.h"
 #include "base/fs.h"
-#include "model/schema/schema.h"
 
 #define STAGING_NAME "restore-in-progress"
 enum { DIR_LEN_MAX = NODEI_PATH_LEN_MAX - 512 };

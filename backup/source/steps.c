@@ -6,6 +6,7 @@
 #include "backup/target/target.h"
 #include "base/clock.h"
 #include "base/json.h"
+#include "model/schema/schema.h"
 
 #define MILLISECOND_NS UINT64_C(1000000)
 #define RENEW_NS (60000 * MILLISECOND_NS)

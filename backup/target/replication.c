@@ -4,6 +4,7 @@
 
 #include "backup/target/target_private.h"
 #include "cql/ddl/describe.h"
+#include "model/schema/schema.h"
 
 #define CLASS_KEY BASE_SLICE_LIT("class")
 #define FACTOR_KEY BASE_SLICE_LIT("replication_factor")

@@ -17,6 +17,7 @@
 #include "base/consistency.h"
 #include "cli/core/command.h"
 #include "cli/core/wait.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/query/keyspace.h"
 #include "node/session/sync.h"

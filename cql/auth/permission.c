@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "model/schema/schema.h"
 #include "model/type/key.h"
 
 #define LIT(text) BASE_SLICE_LIT(text)

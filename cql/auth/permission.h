@@ -3,7 +3,7 @@
 #ifndef CQL_AUTH_PERMISSION_H
 #define CQL_AUTH_PERMISSION_H
 
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 
 /* A set of permissions is an `unsigned` with these bits. LIST PERMISSIONS uses this order. */
 enum cql_permission {

@@ -1,7 +1,7 @@
 /* Results, warnings and completion of an execution, and the timestamp guardrails. */
 
 #include "cql/exec.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 
 const struct cql_limits cql_limits_default = {.batch_size_warn = 5 << 10,
                                               .batch_size_fail = 50 << 10,

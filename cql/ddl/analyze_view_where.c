@@ -9,7 +9,6 @@
 #include "cql/expr/tree.h"
 #include "cql/function/function.h"
 #include "cql/restrictions/restrictions.h"
-#include "model/schema/schema.h"
 #include "model/type/type.h"
 
 #define OPERANDS_SIZE_MAX ((size_t)1 << 24)

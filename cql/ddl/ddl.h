@@ -3,7 +3,7 @@
 #define CQL_DDL_DDL_H
 
 #include "cql/core/execution.h"
-#include "model/schema/schema.h"
+#include "model/schema/change.h"
 
 /* The entry of `extensions` that marks a table as part of an unfinished restore. */
 #define CQL_RESTORE_MARK_KEY "restore"

@@ -2,7 +2,7 @@
 #ifndef CQL_DDL_DDL_PRIVATE_H
 #define CQL_DDL_DDL_PRIVATE_H
 
-#include "model/schema/schema.h"
+#include "model/schema/change.h"
 
 struct cql_column_def;
 struct model_type;

@@ -8,6 +8,7 @@
 #include "model/schema/index_options.h"
 #include "model/schema/mask.h"
 #include "model/schema/sql_definition.h"
+#include "model/schema/table_options.h"
 #include "model/type/type.h"
 
 static void put_name(struct base_buf *out, struct base_slice name)

@@ -4,6 +4,7 @@
 #include "cql/core/ast.h"
 #include "cql/ddl/ddl_private.h"
 #include "model/schema/sql_definition.h"
+#include "model/schema/table_options.h"
 #include "model/schema/tombstone_gc.h"
 
 static const char *const ignored_options[] = {

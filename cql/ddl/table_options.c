@@ -11,6 +11,7 @@
 #include "cql/ddl/ddl_private.h"
 #include "model/row/write_fence.h"
 #include "model/schema/sql_definition.h"
+#include "model/schema/table_options.h"
 #include "model/schema/tombstone_gc.h"
 
 #define LIT(text) BASE_SLICE_LIT(text)

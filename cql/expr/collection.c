@@ -8,7 +8,7 @@
 #include "cql/core/message.h"
 #include "cql/expr/expr.h"
 #include "cql/expr/tree.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 
 /* Matching. */
 

@@ -8,7 +8,7 @@
 #include "cql/expr/expr.h"
 #include "model/row/cell_path.h"
 #include "model/row/multicell.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "model/type/key.h"
 
 #define SCRATCH_LEN_MAX ((size_t)1 << 30)

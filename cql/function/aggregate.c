@@ -12,7 +12,7 @@
 #include "cql/core/message.h"
 #include "cql/function/function.h"
 #include "model/columnar/vectors.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 
 struct node {
     const struct cqli_expr *expr;

@@ -2,7 +2,7 @@
 #include "cql/function/function.h"
 
 #include "base/json.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "model/type/key.h"
 
 /* Returns a random (version 4) UUID. */

@@ -6,7 +6,7 @@
  *    element or field selection picks one entry.
  * 2. The result is null for a part that does not exist and for an empty slice. */
 #include "cql/function/function.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 
 enum { WRITETIME, MAXWRITETIME, TTL };
 

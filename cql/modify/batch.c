@@ -3,7 +3,7 @@
  * from. */
 #include "cql/modify/modify.h"
 #include "cql/modify/modify_private.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 
 #include <stdlib.h>
 

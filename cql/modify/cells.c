@@ -17,7 +17,7 @@
 #include "cql/modify/modify_private.h"
 #include "model/row/cell_path.h"
 #include "model/row/multicell.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "model/type/type.h"
 
 /* Collects the cells that the operations write to one multi-cell column. `deletion` is the

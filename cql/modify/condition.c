@@ -6,7 +6,7 @@
  * checked here. */
 #include "cql/modify/modify_private.h"
 #include "model/row/cell_path.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "model/type/type.h"
 
 static const enum model_condition_op operators[] = {

@@ -2,7 +2,7 @@
  * the statement writes. model/guardrail/size_watch.h covers what several statements accumulate. */
 #include "cql/core/guard.h"
 #include "cql/modify/modify_private.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "model/type/type.h"
 
 #define LIST_PATH_LEN 16 /* a list element's path is a time UUID */

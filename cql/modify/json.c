@@ -3,7 +3,7 @@
  * with DEFAULT UNSET. If a name occurs twice, the last value is used. */
 #include "base/json.h"
 #include "cql/modify/modify_private.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "model/type/type.h"
 
 static int decode_column_name(struct cqli_update *u, const struct base_json_token *key,

@@ -10,7 +10,6 @@
 #include "cql/modify/modify.h"
 #include "cql/core/context.h"
 #include "cql/modify/modify_private.h"
-#include "model/schema/schema.h"
 #include "model/schema/unique.h"
 #include "model/type/type.h"
 

@@ -8,7 +8,7 @@
  *     (model/row/row.h). */
 #include "cql/modify/modify_private.h"
 #include "model/row/mutation.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 
 #include <stdlib.h>
 

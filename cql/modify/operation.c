@@ -2,7 +2,7 @@
  * DELETE and converts them to struct cqli_operation. Error messages match Cassandra's. */
 #include "cql/expr/row.h"
 #include "cql/modify/modify_private.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "model/type/type.h"
 
 /* Prepares the map key, set element or list index in c[term]. */

@@ -17,7 +17,6 @@
 #include "cql/function/mask.h"
 #include "cql/modify/modify_private.h"
 #include "model/row/multicell.h"
-#include "model/schema/schema.h"
 #include "model/type/key.h"
 
 /* State for building the result. `columns` lists the `count` columns that follow [applied]. */

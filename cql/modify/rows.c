@@ -15,7 +15,6 @@
 #include "cql/modify/modify_private.h"
 #include "model/row/cell_path.h"
 #include "model/row/index_terms.h"
-#include "model/schema/schema.h"
 #include "model/type/key.h"
 
 enum {

@@ -20,7 +20,7 @@
 #include "cql/modify/modify.h"
 #include "cql/modify/modify_private.h"
 #include "model/row/multicell.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 
 /* Cell paths of list elements. */
 

@@ -7,7 +7,7 @@
  *    upper bound, and any number of exclusions. */
 #include "cql/expr/expr.h"
 #include "cql/restrictions/restrictions.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 
 const char *cqli_common_columns(struct cqli_prepare *p, const struct cqli_restriction *a,
                                 const struct cqli_restriction *b)

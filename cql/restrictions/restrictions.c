@@ -7,7 +7,7 @@
  *    component. */
 #include "cql/restrictions/restrictions.h"
 #include "cql/expr/expr.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "model/type/type.h"
 
 /* Bind marker names. */

@@ -7,7 +7,7 @@
  * FILTERING. */
 #include "cql/expr/expr.h"
 #include "cql/restrictions/restrictions.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 
 static int allow_filtering_error(struct cqli_prepare *p)
 {

@@ -15,7 +15,7 @@
 #include "cql/core/execution.h"
 #include "cql/expr/expr.h"
 #include "cql/restrictions/restrictions.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "model/type/key.h"
 
 #define RANGES_MAX 65535

@@ -9,7 +9,6 @@
  * to it. */
 #include "base/checksum.h"
 #include "cql/select/select_private.h"
-#include "model/schema/schema.h"
 #include "model/type/key.h"
 
 enum { VERSION_PLAIN = 1, VERSION_STAMPED = 2 };

@@ -4,7 +4,6 @@
  * or repeated. */
 #include "cql/select/select_private.h"
 #include "model/row/index_terms.h"
-#include "model/schema/schema.h"
 
 #define RANKED_BYTES_MAX ((size_t)64 << 20)
 

@@ -8,7 +8,6 @@
 #include "cql/function/function.h"
 #include "cql/function/mask.h"
 #include "cql/select/select_private.h"
-#include "model/schema/schema.h"
 #include "model/type/key.h"
 
 #define KEY_LEN_MAX ((size_t)1 << 20)

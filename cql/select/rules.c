@@ -1,6 +1,5 @@
 /* Validation of ORDER BY, GROUP BY and DISTINCT, with Cassandra's rules and error messages. */
 #include "cql/select/select_private.h"
-#include "model/schema/schema.h"
 
 bool cqli_select_only_statics(const struct cqli_prepare *p, const struct cqli_select *select)
 {

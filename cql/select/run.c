@@ -21,7 +21,6 @@
 #include "cql/function/function.h"
 #include "cql/select/select.h"
 #include "cql/select/select_private.h"
-#include "model/schema/schema.h"
 
 /* Steps. */
 

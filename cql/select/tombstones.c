@@ -11,7 +11,6 @@
 #include <stdio.h>
 
 #include "cql/select/select_private.h"
-#include "model/schema/schema.h"
 #include "model/type/key.h"
 
 enum { AGGREGATION_PAGE_ROWS = 10000 /* if the client has set no page size */, TEXT_SIZE = 512 };

@@ -10,7 +10,7 @@
 #include "cql/select/select.h"
 #include "cql/transaction/transaction.h"
 #include "cql/transaction/transaction_private.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "model/type/type.h"
 
 #include <stdio.h>

@@ -12,7 +12,7 @@
 #include "cql/transaction/transaction_private.h"
 #include "model/row/mutation.h"
 #include "model/row/transaction.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 
 /* The first pass. */
 

@@ -11,7 +11,7 @@
 #include "model/row/cell_path.h"
 #include "model/row/counter_add.h"
 #include "model/row/multicell.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "model/sql/time.h"
 #include "model/type/key.h"
 #include "model/type/kind.h"

@@ -6,7 +6,7 @@
  * marks without a lock: each adds its own, and then publishes the time until which they suffice. */
 #include "model/columnar/columnar.h"
 
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 
 enum { WORD_BITS = 64 };
 

@@ -2,7 +2,7 @@
  * parameters, so that they stay in registers. */
 #include "model/columnar/bulk.h"
 
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "model/type/key.h"
 
 #define SIGN_BIT (UINT64_C(1) << 63)

@@ -1,7 +1,7 @@
 /* Decoding the key columns of a span (span_columns.h). model/type/key.h has their encoding. */
 #include "model/columnar/span_columns.h"
 
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "model/type/type.h"
 
 enum { TERMINATOR_LEN = 2 };

@@ -4,7 +4,7 @@
 #include "model/columnar/columnar.h"
 #include "model/columnar/span_columns.h"
 #include "model/row/simple.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "model/type/key.h"
 
 #include <math.h>

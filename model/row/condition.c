@@ -16,7 +16,7 @@
 #include "model/row/merge.h"
 #include "model/row/multicell.h"
 #include "model/row/mutation.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "model/type/key.h"
 
 /* Encoding. */

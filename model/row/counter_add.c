@@ -8,7 +8,7 @@
 
 #include "base/arena.h"
 #include "base/checksum.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 
 struct base_uuid model_counters_get_shard_id(struct base_uuid counter_id,
                                              const struct model_table *table)

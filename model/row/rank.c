@@ -1,7 +1,6 @@
 /* The ranks of rows, and the selection of the smallest ones (model/row/rank.h). */
 #include "model/row/rank.h"
 
-#include "model/schema/schema.h"
 #include "model/type/key.h"
 
 /* Ranks. */

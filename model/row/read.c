@@ -10,7 +10,7 @@
 
 #include "model/row/cell_path.h"
 #include "model/row/span.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "model/text/analyzer.h"
 #include "model/type/key.h"
 

@@ -17,7 +17,7 @@
  *  4. Only model_row_purge() depends on the current time. A merge gives the same result whenever it
  *     runs. */
 #include "model/row/row.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 
 #define VERSIONS_MAX 16 /* more versions are merged in groups, which invariant 1 allows */
 

@@ -8,7 +8,7 @@
  * the row is not simple. */
 #include "model/row/simple.h"
 
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 
 #define ALWAYS_INLINE static inline __attribute__((always_inline))
 

@@ -8,7 +8,7 @@
 #include "model/row/span.h"
 
 #include "model/row/lookahead.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 
 #define ROW_LEN_MAX ((size_t)1 << 30)
 /* The low bits of a sort key are twice the slot, plus 1 if the entry is permanent. */

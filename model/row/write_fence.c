@@ -5,6 +5,7 @@
 
 #include "base/hex.h"
 #include "model/row/mutation.h"
+#include "model/schema/change.h"
 #include "model/schema/table_changes.h"
 
 /* The entry is in hexadecimal, because DESCRIBE prints it as text. */

@@ -11,8 +11,8 @@
  *    bounded however they are nested. */
 #include "base/container/compare.h"
 #include "model/schema/mask.h"
-#include "model/schema/schema.h"
 #include "model/schema/schema_private.h"
+#include "model/schema/table_options.h"
 #include "model/schema/unique.h"
 #include "model/type/key.h"
 

@@ -15,7 +15,7 @@
  *    Only the options of a view can be altered.
  * 4. An altered user type keeps the types and order of its fields. Fields may be renamed or
  *    appended. */
-#include "model/schema/schema.h"
+#include "model/schema/change.h"
 #include "model/schema/schema_private.h"
 #include "model/type/type.h"
 

@@ -2,7 +2,7 @@
 #ifndef MODEL_SCHEMA_CODEC_PRIVATE_H
 #define MODEL_SCHEMA_CODEC_PRIVATE_H
 
-#include "model/schema/schema.h"
+#include "model/schema/table_options.h"
 
 /* Table formats. The encoder uses the oldest format that can represent the data, so that older
  * versions can read it; for example, FORMAT_INDEXED is used only if a table has or had an index. A

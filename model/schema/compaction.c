@@ -4,7 +4,7 @@
 
 #include <math.h>
 
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "model/type/kind.h"
 
 #define MIB (INT64_C(1) << 20)

@@ -10,7 +10,7 @@
 #ifndef MODEL_SCHEMA_CONSTRAINT_H
 #define MODEL_SCHEMA_CONSTRAINT_H
 
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 
 #define MODEL_CHECK_TERMS_MAX 64         /* for one column */
 #define MODEL_CHECK_LITERAL_LEN_MAX 4096 /* bytes */

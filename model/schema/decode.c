@@ -3,6 +3,7 @@
  * The input comes from disk or a peer and is untrusted. Every count is checked against the
  * remaining bytes before allocating, types nest no deeper than MODEL_TYPE_DEPTH_MAX, and a snapshot
  * must pass modeli_schema_build(). */
+#include "model/schema/change.h"
 #include "model/schema/codec_private.h"
 #include "model/schema/schema_private.h"
 #include "model/type/type.h"

@@ -1,5 +1,6 @@
 /* Encoding of schema changes and snapshots (docs/formats/catalog.md). Outside its definition a user
  * type is encoded by name only, so the encoding cannot grow beyond what was declared. */
+#include "model/schema/change.h"
 #include "model/schema/codec_private.h"
 #include "model/schema/index_options.h"
 #include "model/schema/mask.h"

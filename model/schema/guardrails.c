@@ -1,6 +1,8 @@
 /* Guardrails that forbid destructive schema changes. */
 #include "model/schema/guardrails.h"
 
+#include "model/schema/change.h"
+
 static bool removes_table_data(const struct model_schema *schema, const struct model_change *change)
 {
     /* This also holds without parts, so that a restore can ask before it loads any row. */

@@ -4,7 +4,7 @@
 #ifndef MODEL_SCHEMA_GUARDRAILS_H
 #define MODEL_SCHEMA_GUARDRAILS_H
 
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 
 enum { MODEL_FORBID_DROP_KEYSPACE = 1, MODEL_FORBID_DROP_TRUNCATE_TABLE = 2 };
 

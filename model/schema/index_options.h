@@ -2,7 +2,7 @@
 #ifndef MODEL_SCHEMA_INDEX_OPTIONS_H
 #define MODEL_SCHEMA_INDEX_OPTIONS_H
 
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 
 /* A Boolean option. The value other than its default enables one step of text analysis. */
 struct model_index_option {

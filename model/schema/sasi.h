@@ -4,7 +4,7 @@
 #ifndef MODEL_SCHEMA_SASI_H
 #define MODEL_SCHEMA_SASI_H
 
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 
 struct model_sasi {
     bool is_contains;            /* the mode CONTAINS: a pattern may start with a wildcard */

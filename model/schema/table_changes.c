@@ -1,6 +1,7 @@
 /* Changes of several tables at once (table_changes.h). */
 #include "model/schema/table_changes.h"
 
+#include "model/schema/change.h"
 #include "model/schema/sql_definition.h"
 #include "model/type/type.h"
 

@@ -4,7 +4,7 @@
 #ifndef MODEL_SCHEMA_TABLE_CHANGES_H
 #define MODEL_SCHEMA_TABLE_CHANGES_H
 
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 
 struct model_table_changes {
     struct base_arena *arena;

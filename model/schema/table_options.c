@@ -1,6 +1,6 @@
 /* Table option descriptors (model/schema/schema.h). Each entry describes one option completely;
  * code that reads, writes, copies, prints or sets options iterates over this list. */
-#include "model/schema/schema.h"
+#include "model/schema/table_options.h"
 
 #define LIT(text) BASE_SLICE_LIT(text)
 #define MAP(items)                                                                                 \

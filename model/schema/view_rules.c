@@ -4,7 +4,6 @@
  * and each table in a snapshot lists its views. A view's primary key contains every primary key
  * column of the base table and at most one other, so a base row maps to one view row
  * (docs/decisions/0035). */
-#include "model/schema/schema.h"
 #include "model/schema/schema_private.h"
 #include "model/type/type.h"
 

@@ -7,7 +7,7 @@
  * Invariant: a tombstone that is written here has the timestamp of the data that it deletes, so it
  * never hides a later update of the view. */
 #include "model/row/mutation.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "model/view/view_private.h"
 
 /* The comparison of one view row, `found`, with its base row. */

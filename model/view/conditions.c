@@ -3,7 +3,7 @@
  * Only relations on primary key columns select rows, so the result for a row never changes. The
  * schema has validated the shape and the values of each condition (model/schema/view_rules.c). */
 #include "model/row/read.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "model/type/type.h"
 #include "model/view/view_private.h"
 

@@ -21,7 +21,7 @@
  *     different partition of a view. The row belongs under the spelling of the merged row, and is
  *     removed under the spellings of the other versions. */
 #include "model/row/mutation.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "model/type/key.h"
 #include "model/view/view_private.h"
 

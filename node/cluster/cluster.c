@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "lsm/fence.h"
 #include "lsm/lsm.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/cluster/certificates.h"
 #include "node/cluster/cluster.h"

@@ -30,6 +30,7 @@
 #include "lsm/cdc/changes.h"
 #include "lsm/fence.h"
 #include "lsm/lsm.h"
+#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "node/client.h"
 #include "node/cluster/blocks_port.h"

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "lsm/read/snapshot.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/conflict/conflict_private.h"
 

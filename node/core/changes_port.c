@@ -5,7 +5,6 @@
 #include "cql/ddl/describe.h"
 #include "lsm/cdc/changes.h"
 #include "lsm/lsm.h"
-#include "model/schema/schema.h"
 #include "model/type/type.h"
 #include "replication/cdc/messages.h"
 

@@ -17,7 +17,7 @@
 #include "catalog/catalog.h"
 #include "cql/core/execution.h"
 #include "model/row/transaction.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "node/config/settings.h"
 #include "node/core/guardrails.h"
 #include "node/core/progress.h"

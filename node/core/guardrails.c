@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "cql/auth/permission.h"
 #include "lsm/lsm.h"
+#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "node/core/core.h"
 

@@ -9,6 +9,7 @@
 #include "base/checksum.h"
 #include "base/fs.h"
 #include "base/log.h"
+#include "model/schema/schema.h"
 #include "node/core/core.h"
 #include "node/os/os.h"
 

@@ -17,7 +17,6 @@
 
 #include "base/log.h"
 #include "lsm/lsm.h"
-#include "model/schema/schema.h"
 #include "model/schema/unique.h"
 #include "node/core/core.h"
 #include "ring/members.h"

@@ -5,6 +5,7 @@
 
 #include "lsm/lsm.h"
 #include "model/row/merge.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/core/core.h"
 

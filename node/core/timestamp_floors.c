@@ -22,6 +22,7 @@
 #include "base/timestamp/timestamp.h"
 #include "cql/auth/permission.h"
 #include "lsm/lsm.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "replication/replication.h"

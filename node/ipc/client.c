@@ -9,6 +9,7 @@
 #include "model/page/command.h"
 #include "model/row/read.h"
 #include "model/row/transaction.h"
+#include "model/schema/change.h"
 #include "node/conflict/conflict.h"
 #include "node/ipc/call.h"
 #include "node/session/pages.h"

@@ -12,6 +12,7 @@
 #include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "model/row/write_fence.h"
+#include "model/schema/change.h"
 #include "model/schema/tombstone_gc.h"
 #include "node/client.h"
 #include "node/core/features.h"

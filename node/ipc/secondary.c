@@ -22,6 +22,7 @@
 #include "lsm/fence.h"
 #include "lsm/lsm.h"
 #include "lsm/read/log_copy.h"
+#include "model/schema/schema.h"
 #include "node/conflict/conflict.h"
 #include "node/core/core.h"
 #include "node/core/progress.h"

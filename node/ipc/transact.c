@@ -27,6 +27,7 @@
 #include "model/page/command.h"
 #include "model/row/mutation.h"
 #include "model/row/transaction.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/session/session.h"
 

@@ -3,7 +3,7 @@
 #define NODE_QUERY_ADMINISTER_H
 
 #include "cql/core/context.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 
 struct cql_admin;
 struct cql_ddl;

@@ -12,6 +12,7 @@
 #include "cql/ddl/describe.h"
 #include "model/schema/constraint.h"
 #include "model/schema/sql_definition.h"
+#include "model/schema/table_options.h"
 #include "model/schema/unique.h"
 #include "model/type/type.h"
 #include "node/client.h"

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "model/row/write_fence.h"
+#include "model/schema/change.h"
 #include "model/schema/sql_definition.h"
 #include "model/schema/table_changes.h"
 #include "model/type/type.h"

@@ -2,7 +2,7 @@
 #ifndef NODE_QUERY_KEYSPACE_H
 #define NODE_QUERY_KEYSPACE_H
 
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 
 struct node_location;
 struct node_session;

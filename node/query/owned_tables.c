@@ -18,6 +18,7 @@
 #include "base/consistency.h"
 #include "base/hex.h"
 #include "model/row/read.h"
+#include "model/schema/change.h"
 #include "model/schema/sql_definition.h"
 #include "model/schema/table_changes.h"
 #include "node/client.h"

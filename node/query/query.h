@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "cql/core/execution.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "node/cluster/service.h"
 
 struct node;

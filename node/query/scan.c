@@ -16,7 +16,6 @@
 #include "cql/cql.h"
 #include "cql/exec.h"
 #include "model/row/read.h"
-#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "node/client.h"
 #include "node/core/core.h"

@@ -25,6 +25,7 @@
 #include "base/consistency.h"
 #include "base/log.h"
 #include "base/redact/redact.h"
+#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"

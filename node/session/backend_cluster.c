@@ -18,6 +18,7 @@
 #include <stdatomic.h>
 #include <unistd.h>
 
+#include "model/schema/change.h"
 #include "net/net.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"

@@ -2,6 +2,7 @@
  * applied only if that snapshot is still current. */
 #include "node/session/ddl.h"
 #include "lsm/index/admin.h"
+#include "model/schema/change.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"

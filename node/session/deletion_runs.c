@@ -11,7 +11,6 @@
 #include "node/session/deletion_runs.h"
 
 #include "model/row/mutation.h"
-#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/spill.h"

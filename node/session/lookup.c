@@ -15,7 +15,6 @@
 
 #include "model/page/command.h"
 #include "model/page/page.h"
-#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "node/client.h"
 #include "node/core/core.h"

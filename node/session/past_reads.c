@@ -3,6 +3,7 @@
 
 #include "base/consistency.h"
 #include "model/row/rank.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"

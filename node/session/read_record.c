@@ -22,7 +22,6 @@
 #include "base/container/hash_table.h"
 #include "model/page/page.h"
 #include "model/row/rank.h"
-#include "model/schema/schema.h"
 #include "model/schema/unique.h"
 #include "model/type/key.h"
 #include "model/view/view.h"

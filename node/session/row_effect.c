@@ -2,7 +2,6 @@
 #include "node/session/row_effect.h"
 
 #include "lsm/lsm.h"
-#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "node/session/commit_order.h"
 #include "node/session/outbox.h"

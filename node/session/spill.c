@@ -11,6 +11,7 @@
 
 #include "lsm/spill/spill.h"
 #include "model/row/mutation.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"

@@ -7,7 +7,6 @@
 
 #include "base/consistency.h"
 #include "model/row/condition.h"
-#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/claimed_writes.h"

@@ -7,6 +7,7 @@
  * previous one left them. */
 #include "lsm/lsm.h"
 #include "model/row/mutation.h"
+#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "model/view/view.h"
 #include "node/client.h"

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "lsm/lsm.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"

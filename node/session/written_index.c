@@ -12,7 +12,6 @@
 
 #include "lsm/spill/spill.h"
 #include "model/row/mutation.h"
-#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "node/core/core.h"
 #include "node/session/session.h"

@@ -13,6 +13,7 @@
 
 #include "base/log.h"
 #include "lsm/lsm.h"
+#include "model/schema/schema.h"
 #include "node/cluster/cluster.h"
 #include "node/config/snitch.h"
 #include "node/core/core.h"

@@ -8,6 +8,7 @@
 #include "cql/cql.h"
 #include "model/schema/index_options.h"
 #include "model/schema/mask.h"
+#include "model/schema/table_options.h"
 #include "model/type/type.h"
 #include "node/system/system.h"
 #include "ring/members.h"

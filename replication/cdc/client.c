@@ -3,6 +3,7 @@
  * Consumers poll, so a member that hangs must not cost each poll a timeout. The failure detector is
  * not enough: a member whose disk has stalled still gossips. After a timeout, calls to the member
  * therefore fail at once, while a probe checks in the background whether it responds again. */
+#include "model/schema/schema.h"
 #include "replication/cdc/cdc.h"
 #include "replication/cdc/cdc_private.h"
 #include "replication/replication.h"

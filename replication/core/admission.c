@@ -1,5 +1,6 @@
 /* Admission control for requests, and accounting of pending store operations. */
 #include "model/row/read.h"
+#include "model/schema/schema.h"
 #include "replication/core/core.h"
 #include "replication/core/reservations.h"
 #include "replication/core/subsystem.h"

@@ -16,7 +16,7 @@
 
 #include "base/container/hash_table.h"
 #include "base/container/timer_heap.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "replication/core/ports.h"
 #include "replication/core/verbs.h"
 

@@ -16,6 +16,7 @@
  * repl_has_feature() or repl_require_feature() wherever use of the feature begins. If a metadata
  * log change needs the feature, add it to required_feature(). */
 #include "model/row/write_fence.h"
+#include "model/schema/change.h"
 #include "model/schema/index_options.h"
 #include "model/schema/unique.h"
 #include "replication/core/core.h"

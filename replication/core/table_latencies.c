@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
+#include "model/schema/schema.h"
 #include "replication/core/core.h"
 #include "replication/core/subsystem.h"
 #include "replication/replication.h"

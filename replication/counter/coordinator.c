@@ -17,7 +17,6 @@
 
 #include "base/consistency.h"
 #include "model/row/mutation.h"
-#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "replication/core/write_fences.h"
 #include "replication/gossip/gossip.h"

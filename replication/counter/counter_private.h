@@ -3,6 +3,7 @@
 #ifndef REPLICATION_COUNTER_COUNTER_PRIVATE_H
 #define REPLICATION_COUNTER_COUNTER_PRIVATE_H
 
+#include "model/schema/schema.h"
 #include "replication/core/core.h"
 #include "replication/counter/counter.h"
 

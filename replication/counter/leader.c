@@ -29,7 +29,6 @@
 #include "base/consistency.h"
 #include "model/row/counter_add.h"
 #include "model/row/read.h"
-#include "model/schema/schema.h"
 #include "replication/core/write_fences.h"
 #include "replication/replication.h"
 #include "replication/write/write.h"

@@ -33,6 +33,7 @@
 #include "model/row/mutation.h"
 #include "model/row/overwrite/overwrite.h"
 #include "model/row/read.h"
+#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "replication/core/core.h"
 #include "replication/core/write_fences.h"

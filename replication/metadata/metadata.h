@@ -9,7 +9,7 @@
 #ifndef REPLICATION_METADATA_METADATA_H
 #define REPLICATION_METADATA_METADATA_H
 
-#include "model/schema/schema.h"
+#include "model/schema/change.h"
 #include "replication/core/ports.h"
 #include "replication/core/subsystem.h"
 

@@ -17,7 +17,6 @@
  * the last of them. All RPCs have timeouts. */
 #include "base/consistency.h"
 #include "model/row/write_fence.h"
-#include "model/schema/schema.h"
 #include "replication/core/write_fences.h"
 #include "replication/gossip/gossip.h"
 #include "replication/metadata/metadata_private.h"

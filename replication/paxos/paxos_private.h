@@ -27,6 +27,7 @@
 #include <sys/queue.h>
 
 #include "model/row/read.h"
+#include "model/schema/schema.h"
 #include "replication/core/core.h"
 #include "replication/paxos/paxos.h"
 

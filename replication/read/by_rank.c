@@ -10,7 +10,6 @@
  * A row's match and its rank may come from different cells. If each replica has missed the write of
  * one of them, no replica returns the row. Only an approximate search, which may miss rows anyway,
  * sends such filters with its limit. The rows that it returns are current nevertheless. */
-#include "model/schema/schema.h"
 #include "replication/read/read_private.h"
 #include "replication/replication.h"
 

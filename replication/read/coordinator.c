@@ -27,6 +27,7 @@
  *  4. A client's read has a memory reservation while a page is in progress. A round whose pages do
  *     not fit is repeated when they do. */
 #include "base/log.h"
+#include "model/schema/schema.h"
 #include "model/type/key.h"
 
 #include "base/consistency.h"

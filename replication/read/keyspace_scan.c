@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "model/page/page.h"
 #include "model/row/merge.h"
+#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "replication/read/read_private.h"
 #include "replication/replication.h"

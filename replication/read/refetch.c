@@ -25,6 +25,7 @@
 #include "replication/read/refetch.h"
 
 #include "model/row/mutation.h"
+#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "replication/read/read_private.h"
 #include "replication/replication.h"

@@ -18,6 +18,7 @@
  *  5. A read waits for writes that Paxos may have chosen but that are not applied here yet.
  *  6. A read that fails only because this replica is healing fails with BUSY. The coordinator then
  *     tries another replica, or waits if it needs this one. */
+#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "replication/core/fences.h"
 #include "replication/read/read.h"

@@ -32,6 +32,7 @@
 
 #include "base/health/degraded.h"
 #include "base/log.h"
+#include "model/schema/schema.h"
 #include "replication/read/refetch.h"
 #include "replication/repair/repair.h"
 #include "replication/replication.h"

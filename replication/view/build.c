@@ -18,6 +18,7 @@
 #include "base/consistency.h"
 #include "base/log.h"
 #include "model/row/read.h"
+#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "model/view/view.h"
 #include "replication/core/core.h"

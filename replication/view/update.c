@@ -26,6 +26,7 @@
 #include "base/consistency.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
+#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "model/view/view.h"
 #include "replication/core/core.h"

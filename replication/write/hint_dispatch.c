@@ -27,6 +27,7 @@
 #include "base/log.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
+#include "model/schema/schema.h"
 #include "replication/replication.h"
 #include "replication/write/hints_private.h"
 #include "replication/write/write.h"

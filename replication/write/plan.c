@@ -12,6 +12,7 @@
 
 #include "base/consistency.h"
 #include "model/row/mutation.h"
+#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "replication/replication.h"
 #include "replication/write/write.h"

@@ -15,6 +15,7 @@
 #include <stdlib.h>
 
 #include "model/row/mutation.h"
+#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "replication/core/write_fences.h"
 #include "replication/replication.h"

@@ -5,6 +5,7 @@
  * size, which is charged before anything is decompressed. Replicas receive ordinary mutations, so
  * they may run any release. */
 #include "base/json.h"
+#include "model/schema/schema.h"
 #include "model/type/type.h"
 #include "node/client.h"
 #include "node/core/core.h"

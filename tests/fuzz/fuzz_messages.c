@@ -11,7 +11,6 @@
 
 #include "base/consistency.h"
 #include "model/row/mutation.h"
-#include "model/schema/schema.h"
 #include "replication/core/verbs.h"
 #include "replication/replication.h"
 #include "tests/lib/make_table.h"

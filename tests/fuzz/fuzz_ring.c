@@ -2,7 +2,7 @@
  * the snapshot and the change. A snapshot that decodes must be valid, survive a round trip, apply
  * or reject the change, and support placement and token allocation. Rejected input must not cause a
  * crash. The same two parts are also tried as a schema and an entry of the metadata log. */
-#include "model/schema/schema.h"
+#include "model/schema/change.h"
 #include "ring/members.h"
 #include "tests/fuzz/fuzz_lib.h"
 

@@ -4,7 +4,6 @@
 
 #include <stdio.h>
 
-#include "model/schema/schema.h"
 #include "model/type/type.h"
 
 #define DIE(...) (fprintf(stderr, "make_table: " __VA_ARGS__), fprintf(stderr, "\n"), abort())

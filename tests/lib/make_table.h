@@ -2,7 +2,7 @@
 #ifndef TESTS_LIB_MAKE_TABLE_H
 #define TESTS_LIB_MAKE_TABLE_H
 
-#include "model/schema/schema.h"
+#include "model/schema/change.h"
 
 /* Builds a table in `arena` without adding it to a schema. Aborts on error, so the result is never
  * NULL.

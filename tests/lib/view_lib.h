@@ -5,7 +5,7 @@
 #define TESTS_LIB_VIEW_LIB_H
 
 #include "model/row/read.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "tests/lib/rng.h"
 
 /* The table, and three views of it: a regular column as the partition key, a regular column as a

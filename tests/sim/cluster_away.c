@@ -3,7 +3,6 @@
 
 #include "base/clock.h"
 #include "lsm/lsm.h"
-#include "model/schema/schema.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 #include "tests/sim/cluster_members.h"

@@ -13,7 +13,6 @@
 
 #include "tests/lib/make_table.h"
 
-#include "model/schema/schema.h"
 #include "model/type/type.h"
 #include "replication/replication.h"
 #include "ring/members.h"

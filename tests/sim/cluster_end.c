@@ -14,7 +14,6 @@
 #include "base/checksum.h"
 #include "base/clock.h"
 #include "model/row/read.h"
-#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "replication/replication.h"
 #include "ring/members.h"

@@ -12,7 +12,6 @@
 #include "model/row/condition.h"
 #include "model/row/merge.h"
 #include "model/row/mutation.h"
-#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "replication/core/verbs.h"
 #include "replication/replication.h"

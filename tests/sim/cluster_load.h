@@ -15,7 +15,7 @@
 
 #include "model/row/condition.h"
 #include "model/row/read.h"
-#include "model/schema/schema.h"
+#include "model/schema/change.h"
 #include "model/type/key.h"
 #include "replication/core/ports.h"
 #include "tests/sim/cluster_model.h"

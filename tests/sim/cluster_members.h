@@ -2,7 +2,6 @@
 #ifndef TESTS_SIM_CLUSTER_MEMBERS_H
 #define TESTS_SIM_CLUSTER_MEMBERS_H
 
-#include "model/schema/schema.h"
 #include "tests/sim/cluster_load.h"
 
 struct ring_change;

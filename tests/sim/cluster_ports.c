@@ -17,6 +17,7 @@
 #include "lsm/lsm.h"
 #include "model/row/index_terms.h"
 #include "model/row/mutation.h"
+#include "model/schema/change.h"
 #include "model/schema/tombstone_gc.h"
 #include "model/type/key.h"
 #include "node/cluster/blocks_port.h"

@@ -14,7 +14,6 @@
 #include "base/consistency.h"
 #include "model/page/page.h"
 #include "model/row/read.h"
-#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "replication/replication.h"
 

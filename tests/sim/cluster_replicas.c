@@ -2,7 +2,6 @@
  * their read repairs would hide writes that never reached a replica. */
 #include "tests/sim/cluster_load.h"
 
-#include "model/schema/schema.h"
 #include "ring/members.h"
 
 bool cl_owns(const struct ring_state *ring, const struct ring_range *range,

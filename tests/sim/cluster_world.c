@@ -17,7 +17,7 @@
 #include "catalog/catalog.h"
 #include "lsm/fence.h"
 #include "lsm/lsm.h"
-#include "model/schema/schema.h"
+#include "model/schema/change.h"
 #include "node/cluster/fence_port.h"
 #include "node/core/core.h"
 #include "replication/replication.h"

@@ -10,7 +10,7 @@
 #include <math.h>
 
 #include "model/row/merge.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 
 #define PRUNE_AT 48 /* new versions in a row, or ranges in a partition, between prunings */
 

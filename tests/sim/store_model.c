@@ -19,7 +19,6 @@
 #include "lsm/read/snapshot.h"
 #include "lsm/spill/spill.h"
 #include "model/row/read.h"
-#include "model/schema/schema.h"
 #include "tests/lib/draw_caches.h"
 
 #define READERS_MAX 4

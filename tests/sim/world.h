@@ -12,7 +12,7 @@
 #include "base/arena.h"
 #include "lsm/lsm.h"
 #include "model/row/read.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "tests/lib/sim_executor.h"
 #include "tests/lib/sim_fs.h"
 #include "tests/lib/sim_random.h"

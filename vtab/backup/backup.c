@@ -9,7 +9,6 @@
 #include "admin/admin.h"
 #include "backup/backup.h"
 #include "base/json.h"
-#include "model/schema/schema.h"
 #include "node/client.h"
 #include "vtab/owned/ownership.h"
 #include "vtab/sqlite/value.h"

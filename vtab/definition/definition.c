@@ -5,6 +5,7 @@
  * value), the name of an existing table to attach (lab.readings), a column or a constraint. */
 #include "base/json.h"
 #include "model/schema/sql_definition.h"
+#include "model/schema/table_options.h"
 #include "vtab/definition/parser.h"
 #include "vtab/definition/times.h"
 #include "vtab/sqlite/value.h"

@@ -1,6 +1,6 @@
 /* Options of a definition, which have the form name=value. An option either configures the virtual
  * table or is translated to an option of the CQL table. */
-#include "model/schema/schema.h"
+#include "model/schema/table_options.h"
 #include "vtab/definition/parser.h"
 
 #include <ctype.h>

@@ -1,8 +1,8 @@
 /* Rewrites the text of a definition for ALTER TABLE (alter.h). Only the tokens that must change do
  * so, and the result is parsed again, so this file need not understand types or constraints. */
 #include "base/checksum.h"
-#include "model/schema/schema.h"
 #include "model/schema/sql_definition.h"
+#include "model/schema/table_options.h"
 #include "vtab/definition/alter.h"
 #include "vtab/definition/parser.h"
 #include "vtab/definition/times.h"

@@ -9,6 +9,7 @@
  * DATETIME, NUMERIC and a short DECIMAL(p,s) are declared as written, and have NUMERIC affinity.
  * Their values have the format that hosts expect of these names (enum vtabi_format). */
 #include "model/schema/index_options.h"
+#include "model/schema/schema.h"
 #include "vtab/definition/parser.h"
 #include "vtab/definition/times.h"
 #include "vtab/sqlite/collation.h"

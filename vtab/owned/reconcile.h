@@ -2,7 +2,7 @@
 #ifndef VTAB_OWNED_RECONCILE_H
 #define VTAB_OWNED_RECONCILE_H
 
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "vtab/owned/registry.h"
 
 struct node;

@@ -2,8 +2,6 @@
  * that the paths within a batch need no stack frame. */
 #include "vtab/read/cursor.h"
 
-#include "model/schema/schema.h"
-
 /* Returns the value of the hidden column ttl or writetime. */
 static int get_ttl_or_writetime(struct cursor *c, bool want_ttl, struct model_sql_value *out,
                                 struct base_err *err)

@@ -23,7 +23,6 @@
 #include "vtab/read/cursor.h"
 
 #include "base/consistency.h"
-#include "model/schema/schema.h"
 #include "vtab/sqlite/statement.h"
 #include "vtab/table/migration.h"
 

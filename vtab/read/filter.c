@@ -3,7 +3,6 @@
  *
  * A declared index is a column's position in the table as it is declared to SQLite. */
 #include "model/row/index_terms.h"
-#include "model/schema/schema.h"
 #include "model/text/analyzer.h"
 #include "model/type/key.h"
 #include "vtab/read/read.h"

@@ -3,7 +3,6 @@
  * need this. */
 #include "vtab/read/cursor.h"
 
-#include "model/schema/schema.h"
 #include "model/type/key.h"
 
 bool vtabi_cursor_looks_up_rows(const struct cursor *c)

@@ -30,7 +30,6 @@
 #include "vtab/read/plan.h"
 #include "admin/admin.h"
 #include "model/row/index_terms.h"
-#include "model/schema/schema.h"
 #include "vtab/read/read.h"
 #include "vtab/sqlite/collation.h"
 #include "vtab/table/unique.h"

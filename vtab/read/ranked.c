@@ -4,7 +4,6 @@
 #include "vtab/read/cursor.h"
 
 #include "model/row/ranking.h"
-#include "model/schema/schema.h"
 #include "vtab/sqlite/statement.h"
 
 #define RANKING_BYTES_MAX ((size_t)8 << 20)

@@ -15,7 +15,6 @@
 
 #include <stdio.h>
 
-#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "vtab/sqlite/collation.h"
 #include "vtab/sqlite/statement.h"

@@ -2,7 +2,6 @@
  * NOT or <>. SQLite does not know that 'true' is a boolean or that a BLOB can be a UUID, and would
  * silently select other rows than the cursor does. Such operands are refused here, as are those
  * that are invalid anywhere. */
-#include "model/schema/schema.h"
 #include "model/sql/column.h"
 #include "vtab/read/read.h"
 #include "vtab/sqlite/collation.h"

@@ -12,7 +12,6 @@
 #include "vtab/sqlite/vector.h"
 
 #include "model/row/multicell.h"
-#include "model/schema/schema.h"
 #include "model/sql/time.h"
 #include "model/type/key.h"
 

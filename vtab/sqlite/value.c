@@ -4,7 +4,7 @@
 #include <stdatomic.h>
 
 #include "base/checksum.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "model/sql/column.h"
 #include "model/sql/time.h"
 #include "model/type/key.h"

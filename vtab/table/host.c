@@ -12,7 +12,6 @@
 #include "admin/admin.h"
 #include "backup/backup.h"
 #include "base/consistency.h"
-#include "model/schema/schema.h"
 #include "server/server.h"
 #include "vtab/sqlite/statement.h"
 #include "vtab/table/table.h"

@@ -26,7 +26,6 @@
 #include "vtab/table/table.h"
 
 #include "base/consistency.h"
-#include "model/schema/schema.h"
 #include "node/session/fence.h"
 #include "node/session/outcome.h"
 #include "node/session/sync.h"

@@ -16,7 +16,6 @@
 #include "model/row/index_terms.h"
 #include "model/row/multicell.h"
 #include "model/row/row.h"
-#include "model/schema/schema.h"
 #include "model/sql/column.h"
 #include "vtab/sqlite/statement.h"
 

@@ -3,7 +3,6 @@
  * only refusals (docs/decisions/0086 and 0111). */
 #include "vtab/write/write.h"
 
-#include "model/schema/schema.h"
 #include "vtab/sqlite/statement.h"
 
 /* Returns INVALID if the INSERT stores a default or a generated value in a column that its

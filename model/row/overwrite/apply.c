@@ -8,7 +8,7 @@
 #include "base/arena.h"
 #include "model/row/overwrite/lists.h"
 #include "model/row/overwrite/overwrite.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 
 /* The state of raising the timestamps of one mutation. */
 struct raiser {

@@ -9,7 +9,7 @@
 #include "model/row/cell_path.h"
 #include "model/row/multicell.h"
 #include "model/row/overwrite/overwrite.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "model/type/type.h"
 
 /* Returns the type of the column if it is a non-frozen list, or else NULL. */

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "arrow/store.h"
+#include "model/schema/schema.h"
 #include "tests/lib/ck.h"
 
 enum { ROOT, KEY, TEXT, VIEW, LIST, CODE, ITEM, WORD, FIELDS, ROWS = 2 };

@@ -8,6 +8,7 @@
 #include "base/consistency.h"
 #include "lsm/lsm.h"
 #include "model/row/read.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/config/location.h"
 #include "tests/lib/ck.h"

@@ -14,7 +14,6 @@
 
 #include "catalog/catalog.h"
 #include "catalog/lmdb_catalog.h"
-#include "model/schema/schema.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/make_table.h"
 #include "tests/lib/mem_catalog.h"

@@ -5,6 +5,7 @@
 
 #include <stdio.h>
 
+#include "model/schema/schema.h"
 #include "ring/members.h"
 #include "ring/ring.h"
 #include "tests/lib/ck.h"

@@ -4,7 +4,7 @@
 
 #include <stdio.h>
 
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "ring/members.h"
 #include "ring/ring.h"
 #include "tests/lib/ck.h"

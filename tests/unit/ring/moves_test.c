@@ -4,6 +4,7 @@
  *
  * For each of a few tokens, the model records the version that each member holds, if any. Writes,
  * streaming and reads use only the placements and ring_move_find_source(). */
+#include "model/schema/schema.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/scale.h"
 #include "tests/unit/ring/cluster_lib.h"

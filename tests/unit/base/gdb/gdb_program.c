@@ -2,7 +2,6 @@
  * base/gdb.py prints. */
 #include "model/row/merge.h"
 #include "model/row/mutation.h"
-#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "tests/lib/make_table.h"
 

@@ -6,6 +6,7 @@
 #include "cql/cql.h"
 #include "cql/ddl/describe.h"
 #include "cql/exec.h"
+#include "model/schema/table_options.h"
 #include "model/type/type.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/rng.h"

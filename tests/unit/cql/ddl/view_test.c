@@ -3,7 +3,6 @@
  * rows overwrite each other, or have a different schema after a restart. Cassandra's behavior is
  * covered by tests/drivers/cql/views.cql. */
 #include "cql/cql.h"
-#include "model/schema/schema.h"
 #include "tests/lib/ck.h"
 #include "tests/unit/cql/parse/script.h"
 

@@ -7,7 +7,6 @@
 
 #include "cql/core/execution.h"
 #include "cql/expr/expr.h"
-#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "tests/lib/ck.h"
 

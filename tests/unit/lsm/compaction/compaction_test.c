@@ -8,7 +8,7 @@
 #include "lsm/lsm.h"
 #include "lsm/sstable/format.h"
 #include "model/row/read.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "model/type/key.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/scale.h"

@@ -7,7 +7,6 @@
 #include "lsm/lsm.h"
 #include "lsm/read/snapshot.h"
 #include "model/row/read.h"
-#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/make_table.h"

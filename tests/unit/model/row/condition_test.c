@@ -6,7 +6,6 @@
 #include "model/row/condition.h"
 #include "model/row/merge.h"
 #include "model/row/mutation.h"
-#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/make_table.h"

@@ -5,7 +5,6 @@
 
 #include "model/row/cell_path.h"
 #include "model/row/read.h"
-#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/make_table.h"

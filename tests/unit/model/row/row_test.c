@@ -9,7 +9,7 @@
 
 #include "model/row/multicell.h"
 #include "model/row/row.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/scale.h"
 

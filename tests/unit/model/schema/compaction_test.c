@@ -2,7 +2,7 @@
  * Without this test, a schema from Cassandra could be refused, or a stored one could change its
  * meaning. */
 #include "model/schema/compaction.h"
-#include "model/schema/schema.h"
+#include "model/schema/table.h"
 #include "tests/lib/ck.h"
 
 #define STCS MODEL_STRATEGY_SIZE_TIERED

@@ -3,7 +3,6 @@
  * an old version of a user type, crash on a corrupt catalog, or accept two conflicting changes. */
 #include <stdio.h>
 
-#include "model/schema/schema.h"
 #include "model/type/type.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/make_table.h"

@@ -2,6 +2,7 @@
  * exceed its configured limits, or start threads that it does not need. */
 #include <stdatomic.h>
 
+#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/os/os.h"

@@ -12,7 +12,6 @@
 #include "base/consistency.h"
 #include "catalog/catalog.h"
 #include "model/row/read.h"
-#include "model/schema/schema.h"
 #include "node/client.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/scale.h"

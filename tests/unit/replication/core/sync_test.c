@@ -8,6 +8,7 @@
 #include "base/consistency.h"
 #include "model/row/mutation.h"
 #include "model/row/transaction.h"
+#include "model/schema/change.h"
 #include "replication/core/sync.h"
 #include "replication/replication.h"
 

@@ -2,6 +2,7 @@
  * and omitted, malformed bodies, differing member lists, liveness requests from coordinator-only
  * nodes, and allocation failures when members are added. Guards against heartbeats credited to the
  * wrong member, crashes on a malformed body, and details that never arrive. */
+#include "model/schema/schema.h"
 #include "replication/core/verbs.h"
 #include "replication/gossip/gossip.h"
 #include "replication/gossip/gossip_private.h"

@@ -9,7 +9,6 @@
 #include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "model/row/row.h"
-#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "replication/core/verbs.h"
 #include "replication/replication.h"

@@ -3,7 +3,6 @@
 
 #include <stdio.h>
 
-#include "model/schema/schema.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 

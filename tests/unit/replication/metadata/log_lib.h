@@ -7,7 +7,6 @@
 #include "tests/lib/make_table.h"
 #include "tests/sim/cluster_world.h"
 
-#include "model/schema/schema.h"
 #include "replication/core/ports.h"
 
 struct cluster_options;

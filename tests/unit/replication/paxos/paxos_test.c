@@ -10,6 +10,7 @@
 #include "model/page/page.h"
 #include "model/row/condition.h"
 #include "model/row/read.h"
+#include "model/schema/change.h"
 #include "model/type/key.h"
 #include "replication/replication.h"
 #include "ring/members.h"

@@ -5,7 +5,7 @@
 
 #include "base/consistency.h"
 #include "lsm/lsm.h"
-#include "model/schema/schema.h"
+#include "model/schema/change.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 #include "tests/lib/ck.h"

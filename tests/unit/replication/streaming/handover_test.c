@@ -3,6 +3,7 @@
 #include "tests/unit/replication/write/write_lib.h"
 
 #include "base/consistency.h"
+#include "model/schema/change.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 #include "tests/lib/ck.h"

@@ -4,7 +4,7 @@
 #include "tests/unit/replication/write/write_lib.h"
 
 #include "base/consistency.h"
-#include "model/schema/schema.h"
+#include "model/schema/change.h"
 #include "replication/core/verbs.h"
 #include "replication/replication.h"
 #include "ring/members.h"

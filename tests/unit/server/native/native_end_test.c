@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/consistency.h"
+#include "model/schema/change.h"
 #include "node/cluster/cluster.h"
 #include "node/session/session.h"
 #include "replication/replication.h"
