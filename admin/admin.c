@@ -2,7 +2,7 @@
  * This file has the dispatcher and shared helpers. The table is in commands.c, and the commands
  * are in tables.c, cluster.c, work.c and the other files of this directory.
  *
- * A command with the flag `USES_TABLES` runs between nodei_enter_store() and nodei_leave_store(),
+ * A command with the flag `USES_TABLES` runs between node_enter_store() and node_leave_store(),
  * so that no table can be dropped while it is in use: DROP waits for a running flush or compaction
  * of any table. Commands that query or wait for the cluster run outside that section and therefore
  * block nothing. */
@@ -12,9 +12,7 @@
 #include "admin/render/render.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
-#include "node/session/session.h"
+#include "node/cluster/service.h"
 
 /* Shared helpers. */
 
@@ -189,11 +187,11 @@ static int run_command(struct admini_call *call, const struct admini_command *co
     if (!(command->flags & WRITES_ROOT))
         base_json_open_object(&call->json, NULL);
     if (command->flags & USES_TABLES)
-        nodei_enter_store(call->session);
+        node_enter_store(call->session);
     call->schema = node_schema(call->node);
     int rc = command->run(call);
     if (command->flags & USES_TABLES)
-        nodei_leave_store(call->session);
+        node_leave_store(call->session);
     model_schema_release(call->schema);
     admini_snapshot_close(&call->cluster);
     base_arena_fini(&call->arena);
@@ -245,8 +243,8 @@ static int run_locally(struct node *node, const struct node_session *caller, con
         .node = node, .caller = caller, .args = args, .arg_count = arg_count, .err = err};
     /* The session holds no reference to the node. The HTTP API also runs commands while the node is
      * starting or closing, and it stops before the node does. */
-    BASE_TRY(nodei_session_internal_new(node, &call.session, err));
-    int rc = nodei_begin_request(call.session, err);
+    BASE_TRY(node_session_internal_new(node, &call.session, err));
+    int rc = node_begin_request(call.session, err);
     if (rc == BASE_OK)
         rc = run_command(&call, entry, json);
     node_session_free(call.session);
@@ -260,7 +258,7 @@ int admin_run(struct node *node, struct node_session *caller, const char *comman
               struct base_err *err)
 {
     pthread_rwlock_rdlock(&node->owner_lock); /* keeps the store open during the command */
-    const struct nodei_remote_owner_ops *remote_owner = atomic_load(&node->remote_owner);
+    const struct node_remote_owner_ops *remote_owner = atomic_load(&node->remote_owner);
     int rc =
         remote_owner ? BASE_OK : run_locally(node, caller, command, args, arg_count, json, err);
     pthread_rwlock_unlock(&node->owner_lock);

@@ -16,11 +16,7 @@
 #include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "node/client.h"
-#include "node/cluster/cluster.h"
-#include "node/config/snitch.h"
-#include "node/core/core.h"
-#include "node/os/os.h"
-#include "node/system/system.h"
+#include "node/cluster/service.h"
 #include "replication/replication.h"
 #include "ring/ring.h"
 
@@ -85,7 +81,7 @@ static void copy_cluster_state(void *ctx, struct repl *repl)
     snapshot->hints_enabled = repl_hints_enabled(repl);
     snapshot->hints_paused = repl_hints_paused(repl);
     snapshot->stats = *repl_get_stats(repl);
-    net_internode_get_stats(nodei_internode(snapshot_task->node), &snapshot->internode);
+    net_internode_get_stats(node_internode(snapshot_task->node), &snapshot->internode);
     repl_streaming_get(repl, &snapshot->streaming);
     snapshot->stream_count =
         repl_streams_get(repl, snapshot->streams, BASE_COUNT(snapshot->streams));
@@ -98,13 +94,13 @@ static void fill_standalone_snapshot(struct node *node, struct admini_snapshot *
     if (!node->coordinator_only)
         lsm_report_degraded(node->store, &snapshot->degraded);
     snapshot->epoch = node_schema_epoch(node);
-    snapshot->version = nodei_versions().greatest;
-    nodei_listen_address(node, snapshot->own_address, sizeof snapshot->own_address);
+    snapshot->version = node_versions().greatest;
+    node_listen_address(node, snapshot->own_address, sizeof snapshot->own_address);
     snapshot->members[0] = (struct admini_member){
         .host_id = node->identity.host_id,
         .address = base_slice_str(snapshot->own_address),
-        .dc = base_slice_str(nodei_snitch_dc(&node->settings)),
-        .rack = base_slice_str(nodei_snitch_rack(&node->settings)),
+        .dc = base_slice_str(node_snitch_dc(&node->settings)),
+        .rack = base_slice_str(node_snitch_rack(&node->settings)),
         .self = true,
         .version = snapshot->version,
         .info = {.host_id = node->identity.host_id,
@@ -157,13 +153,13 @@ static void sort_members(struct admini_snapshot *snapshot)
 
 int admini_snapshot_open(struct node *node, struct admini_snapshot *snapshot, struct base_err *err)
 {
-    *snapshot = (struct admini_snapshot){.clustered = nodei_is_clustered(node)};
+    *snapshot = (struct admini_snapshot){.clustered = node_is_clustered(node)};
     const uint64_t now_ns = base_clock_mono(node_real_clock()).ns;
     struct snapshot_task snapshot_task = {.snapshot = snapshot, .node = node};
     if (!node->coordinator_only)
         snapshot_task.self = node->identity.host_id;
     if (snapshot->clustered) {
-        BASE_TRY(nodei_run_on_loop(node, copy_cluster_state, &snapshot_task, err));
+        BASE_TRY(node_run_on_loop(node, copy_cluster_state, &snapshot_task, err));
         if (!snapshot->ring)
             return base_err_no_memory(err, "cannot read the cluster state");
     } else if (allocate_members(snapshot, 1)) {
@@ -262,7 +258,7 @@ static void put_clock_offset(struct admini_call *call, const struct admini_membe
  * disabled until all members support them. */
 static void put_messaging_versions(struct admini_call *call)
 {
-    const unsigned greatest = nodei_versions().greatest;
+    const unsigned greatest = node_versions().greatest;
     char text[512];
     admini_put_u64(call, "messages_version", call->cluster.version);
     base_json_open_object(&call->json, "messages_versions");
@@ -366,7 +362,7 @@ void admini_format_schema_version(const struct admini_call *call, uint64_t epoch
 {
     char name[RING_CLUSTER_NAME_LEN_MAX + 1];
     snprintf(name, sizeof name, "%.*s", BASE_SLICE_ARG(cluster_name(call)));
-    base_uuid_print(nodei_schema_version(name, epoch), text);
+    base_uuid_print(node_schema_version(name, epoch), text);
 }
 
 /* Writes the cluster's members, with their ownership in the named keyspace or in all. */
@@ -571,7 +567,7 @@ int admini_describecluster(struct admini_call *call)
     }
     admini_put_slice(call, "name", cluster_name(call));
     admini_put_str(call, "snitch",
-                   nodei_snitch_class(&call->node->settings) + strlen(NODEI_SNITCH_PACKAGE));
+                   node_snitch_class(&call->node->settings) + strlen(NODE_SNITCH_PACKAGE));
     admini_put_bool(call, "dynamic_snitch", call->cluster.clustered);
     admini_put_str(call, "partitioner", "org.apache.cassandra.dht.Murmur3Partitioner");
     admini_put_u64(call, "epoch", call->cluster.epoch);

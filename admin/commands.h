@@ -4,7 +4,7 @@
 
 #include "admin/admin_private.h"
 #include "admin/render/render.h"
-#include "node/core/types.h"
+#include "node/client.h"
 
 /* The bits of admini_command.flags. */
 #define CHANGES_STATE 1u /* changes state; over HTTP, requires POST and authentication */

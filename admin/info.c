@@ -10,10 +10,7 @@
 #include "lsm/lsm.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
-#include "node/cluster/cluster.h"
-#include "node/config/snitch.h"
-#include "node/core/core.h"
-#include "node/os/os.h"
+#include "node/cluster/service.h"
 
 enum { CACHE_MIB_MAX = 1 << 24 }; /* 16 TiB, as for the options */
 
@@ -249,9 +246,9 @@ int admini_info(struct admini_call *call)
                    (base_clock_mono(node->clock).ns - node->started.ns) / 1000000000u);
     admini_put_u64(call, "resident_bytes", resident_bytes());
     admini_put_u64(call, "memtable_bytes", s.memtable_bytes);
-    admini_put_bool(call, "gossip_active", nodei_is_clustered(node));
-    admini_put_str(call, "data_center", nodei_snitch_dc(&node->settings));
-    admini_put_str(call, "rack", nodei_snitch_rack(&node->settings));
+    admini_put_bool(call, "gossip_active", node_is_clustered(node));
+    admini_put_str(call, "data_center", node_snitch_dc(&node->settings));
+    admini_put_str(call, "rack", node_snitch_rack(&node->settings));
     admini_put_u64(call, "schema_epoch", call->schema->epoch);
     admini_put_u64(call, "tables", call->schema->table_count);
     admini_put_u64(call, "sstables", s.sstable_count);
@@ -264,7 +261,7 @@ int admini_info(struct admini_call *call)
         put_cache(call, which);
     put_store_stats(call, &s);
     base_json_open_object(&call->json, "options");
-    int rc = nodei_settings_each(&node->settings, put_option, call);
+    int rc = node_settings_each(&node->settings, put_option, call);
     base_json_close_object(&call->json);
     return rc;
 }
@@ -275,7 +272,7 @@ int admini_version(struct admini_call *call)
 {
     admini_put_str(call, "release_version", PACKAGE_VERSION);
     admini_put_u64(call, "format_version", call->node->identity.format_version);
-    admini_put_u64(call, "messages_least", nodei_versions().least);
-    admini_put_u64(call, "messages_greatest", nodei_versions().greatest);
+    admini_put_u64(call, "messages_least", node_versions().least);
+    admini_put_u64(call, "messages_greatest", node_versions().greatest);
     return BASE_OK;
 }

@@ -7,9 +7,7 @@
 #include "admin/render/render.h"
 #include "lsm/lsm.h"
 #include "model/schema/schema.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
-#include "node/system/system.h"
+#include "node/cluster/service.h"
 #include "ring/ring.h"
 
 /* The describering command. */
@@ -146,7 +144,7 @@ static void put_printable(struct admini_call *call, const char *key, const char 
     admini_put_str(call, key, copy);
 }
 
-static void add_client(void *ctx, const struct nodei_native_client *client)
+static void add_client(void *ctx, const struct node_native_client *client)
 {
     struct client_list *list = ctx;
     struct admini_call *call = list->call;
@@ -171,7 +169,7 @@ static void add_client(void *ctx, const struct nodei_native_client *client)
 static void list_clients(void *ctx, struct repl *repl)
 {
     struct client_list *list = ctx;
-    struct nodei_cluster *cluster = list->call->node->cluster;
+    struct node_cluster *cluster = list->call->node->cluster;
     (void)repl;
     if (cluster->view)
         cluster->view->clients(cluster, add_client, list);
@@ -184,8 +182,8 @@ int admini_clientstats(struct admini_call *call)
         return base_err_set(call->err, BASE_E_SYNTAX, "usage: clientstats [--all]");
     if (list.lists_all)
         base_json_open_array(&call->json, "clients");
-    if (nodei_is_clustered(call->node))
-        BASE_TRY(nodei_run_on_loop(call->node, list_clients, &list, call->err));
+    if (node_is_clustered(call->node))
+        BASE_TRY(node_run_on_loop(call->node, list_clients, &list, call->err));
     if (list.lists_all)
         base_json_close_array(&call->json);
     admini_put_u64(call, "connections", list.count);

@@ -8,7 +8,6 @@
 #include "admin/render/render.h"
 #include "model/schema/change.h"
 #include "node/client.h"
-#include "node/core/core.h"
 #include "node/session/backend.h"
 #include "ring/members.h"
 

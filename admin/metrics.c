@@ -13,8 +13,7 @@
 #include "lsm/fence.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
-#include "node/core/core.h"
-#include "node/os/os.h"
+#include "node/core/parts.h"
 
 #define LABELS_MAX 512
 
@@ -48,7 +47,7 @@ size_t admini_metric_format_label(char *out, size_t size, const char *label,
 }
 
 static void put_guardrails(struct admini_metrics *sink, const char *name,
-                           const struct nodei_violation_counter counters[MODEL_GUARD_COUNT])
+                           const struct node_violation_counter counters[MODEL_GUARD_COUNT])
 {
     for (enum model_guardrail id = 0; id < MODEL_GUARD_COUNT; id++) {
         char label[LABELS_MAX];
@@ -110,7 +109,7 @@ static void put_samples(struct admini_metrics *sink, const struct table_sample *
 static void put_tables(struct admini_metrics *sink, struct node *node, struct node_session *session)
 {
     size_t count = 0, sampled = 0;
-    nodei_enter_store(session);
+    node_enter_store(session);
     struct model_schema *schema = node_schema(node);
     for (size_t k = 0; k < schema->keyspace_count; k++)
         count += schema->keyspaces[k].table_count;
@@ -123,7 +122,7 @@ static void put_tables(struct admini_metrics *sink, struct node *node, struct no
                 sample_table(&samples[sampled++], table, stored);
         }
     model_schema_release(schema);
-    nodei_leave_store(session);
+    node_leave_store(session);
     if (samples)
         put_samples(sink, samples, sampled);
     else if (sink->rc == 0)
@@ -219,8 +218,8 @@ int admin_metrics(struct node *node, int (*each)(void *, const char *, const cha
     struct admini_metrics sink = {each, ctx, 0};
     struct node_session *session;
     /* The session holds no reference to the node; see admin_run(). */
-    BASE_TRY(nodei_check_usable(node, NULL));
-    BASE_TRY(nodei_session_internal_new(node, &session, NULL));
+    BASE_TRY(node_check_usable(node, NULL));
+    BASE_TRY(node_session_internal_new(node, &session, NULL));
     put_u64(&sink, "ringlet_build_info", "version=\"" PACKAGE_VERSION "\"", 1);
     put_u64(&sink, "ringlet_uptime_seconds", "",
             (base_clock_mono(node->clock).ns - node->started.ns) / 1000000000u);
@@ -243,7 +242,7 @@ int admin_metrics(struct node *node, int (*each)(void *, const char *, const cha
         put_tables(&sink, node, session);
     }
     pthread_rwlock_unlock(&node->owner_lock);
-    nodei_session_internal_free(session);
+    node_session_internal_free(session);
     int rc = BASE_OK;
     if (sink.rc == 0)
         rc = admini_metrics_emit_cluster(&sink, node);

@@ -8,10 +8,7 @@
 
 #include "admin/admin_private.h"
 #include "auth/auth.h"
-#include "node/cluster/certificates.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
-#include "node/query/query.h"
+#include "node/query/statements.h"
 #include "replication/replication.h"
 
 /* The exported latency histograms use every third bucket bound of `base_histogram`, so each bound
@@ -135,7 +132,7 @@ static void put_internode(struct admini_metrics *m, const struct net_internode_s
     put_count(m, "ringlet_internode_inbound_bytes", s->inbound_bytes);
 }
 
-static void put_native(struct admini_metrics *m, const struct nodei_native_stats *s)
+static void put_native(struct admini_metrics *m, const struct node_native_stats *s)
 {
     put_count(m, "ringlet_native_connections", s->connections);
     put_count(m, "ringlet_native_connections_total", s->connections_total);
@@ -167,16 +164,16 @@ static void put_failed_logins(struct admini_metrics *m, const uint64_t counts[AU
  * the local store. */
 static void put_stages(struct admini_metrics *m, struct node *node)
 {
-    struct nodei_stage_stats stages[NODEI_STAGES];
+    struct node_stage_stats stages[NODE_STAGES];
     char labels[LABEL_LEN_MAX];
-    for (int i = 0; i < NODEI_STAGES; i++)
-        nodei_cluster_get_stage_stats(node, i, &stages[i]);
-    for (int i = 0; i < NODEI_STAGES; i++) {
+    for (int i = 0; i < NODE_STAGES; i++)
+        node_cluster_get_stage_stats(node, i, &stages[i]);
+    for (int i = 0; i < NODE_STAGES; i++) {
         snprintf(labels, sizeof labels, "stage=\"%s\"", stages[i].name);
         admini_metric_emit(m, "ringlet_stage_pending", labels,
                            (double)(stages[i].active + stages[i].pending));
     }
-    for (int i = 0; i < NODEI_STAGES; i++) {
+    for (int i = 0; i < NODE_STAGES; i++) {
         snprintf(labels, sizeof labels, "stage=\"%s\"", stages[i].name);
         admini_metric_emit(m, "ringlet_stage_completed_total", labels, (double)stages[i].completed);
     }
@@ -246,24 +243,24 @@ static void put_degraded(struct admini_metrics *m, const struct admini_snapshot 
 }
 
 static void put_certificates(struct admini_metrics *m,
-                             const struct net_tls_status listeners[NODEI_LISTENER_COUNT])
+                             const struct net_tls_status listeners[NODE_LISTENER_COUNT])
 {
     static const char *const file_names[NET_TLS_FILE_COUNT] = {"certificate", "ca"};
     char labels[LABEL_LEN_MAX];
-    for (enum nodei_listener i = 0; i < NODEI_LISTENER_COUNT; i++) {
+    for (enum node_listener i = 0; i < NODE_LISTENER_COUNT; i++) {
         for (enum net_tls_file file = 0; file < NET_TLS_FILE_COUNT; file++) {
             if (!listeners[i].files[file].path)
                 continue;
-            snprintf(labels, sizeof labels, "listener=\"%s\",file=\"%s\"", nodei_listener_names[i],
+            snprintf(labels, sizeof labels, "listener=\"%s\",file=\"%s\"", node_listener_names[i],
                      file_names[file]);
             admini_metric_emit(m, "ringlet_certificate_expiry_timestamp_seconds", labels,
                                (double)listeners[i].files[file].not_after_s);
         }
     }
-    for (enum nodei_listener i = 0; i < NODEI_LISTENER_COUNT; i++) {
+    for (enum node_listener i = 0; i < NODE_LISTENER_COUNT; i++) {
         if (!listeners[i].files[NET_TLS_CERTIFICATE].path)
             continue;
-        snprintf(labels, sizeof labels, "listener=\"%s\"", nodei_listener_names[i]);
+        snprintf(labels, sizeof labels, "listener=\"%s\"", node_listener_names[i]);
         admini_metric_emit(m, "ringlet_certificate_reload_failing", labels,
                            listeners[i].reload_error.code != BASE_OK);
     }
@@ -313,9 +310,9 @@ static void put_cluster_gauges(struct admini_metrics *m, const struct admini_sna
 /* The statistics that copy_loop_stats() copies on the event loop's thread. */
 struct loop_stats {
     struct node *node;
-    struct nodei_native_stats native;
+    struct node_native_stats native;
     uint64_t failed_logins[AUTH_LOGIN_METHODS];
-    struct net_tls_status certificates[NODEI_LISTENER_COUNT];
+    struct net_tls_status certificates[NODE_LISTENER_COUNT];
 };
 
 static void copy_loop_stats(void *ctx, struct repl *repl)
@@ -326,19 +323,19 @@ static void copy_loop_stats(void *ctx, struct repl *repl)
         loop_stats->node->cluster->view->get_stats(loop_stats->node->cluster, &loop_stats->native);
     for (enum auth_login_method i = 0; i < AUTH_LOGIN_METHODS; i++)
         loop_stats->failed_logins[i] = auth_login_count_failures(loop_stats->node, i);
-    for (enum nodei_listener i = 0; i < NODEI_LISTENER_COUNT; i++)
-        nodei_certificates_get_status(loop_stats->node->cluster, i, &loop_stats->certificates[i]);
+    for (enum node_listener i = 0; i < NODE_LISTENER_COUNT; i++)
+        node_certificates_get_status(loop_stats->node->cluster, i, &loop_stats->certificates[i]);
 }
 
 int admini_metrics_emit_cluster(struct admini_metrics *m, struct node *node)
 {
     struct loop_stats loop_stats = {.node = node};
     struct admini_snapshot view;
-    if (!nodei_is_clustered(node))
+    if (!node_is_clustered(node))
         return BASE_OK;
     int rc = admini_snapshot_open(node, &view, NULL);
     if (rc == BASE_OK)
-        rc = nodei_run_on_loop(node, copy_loop_stats, &loop_stats, NULL);
+        rc = node_run_on_loop(node, copy_loop_stats, &loop_stats, NULL);
     if (rc == BASE_OK) {
         put_cluster_gauges(m, &view);
         put_degraded(m, &view);

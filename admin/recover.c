@@ -9,8 +9,7 @@
 #include "admin/admin_private.h"
 #include "admin/render/render.h"
 #include "model/schema/schema.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
+#include "node/cluster/service.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 
@@ -103,7 +102,7 @@ int admini_recover(struct admini_call *call)
     atomic_init(&r.is_done, false);
     BASE_TRY(admini_read_ring(call));
     BASE_TRY(parse_arguments(call, &r));
-    BASE_TRY(nodei_run_on_loop(call->node, start_recovery, &r, call->err));
+    BASE_TRY(node_run_on_loop(call->node, start_recovery, &r, call->err));
     /* Stopping the node also ends the recovery, so this loop terminates. */
     while (!atomic_load(&r.is_done))
         nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);

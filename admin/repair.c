@@ -8,8 +8,7 @@
 #include "admin/admin_private.h"
 #include "admin/render/render.h"
 #include "model/schema/unique.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
+#include "node/cluster/service.h"
 #include "replication/repair/rebuild.h"
 #include "replication/replication.h"
 #include "ring/members.h"
@@ -155,7 +154,7 @@ static int run_job(struct admini_call *call, struct repair_call *r, const char *
     r->repair.done = repaired;
     r->repair.ctx = r;
     atomic_init(&r->is_done, false);
-    BASE_TRY(nodei_run_on_loop(call->node, start, r, call->err));
+    BASE_TRY(node_run_on_loop(call->node, start, r, call->err));
     while (!atomic_load(&r->is_done)) /* Stopping the node ends all jobs. */
         nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
     if (repair->outcome.rc != BASE_OK && repair->ranges == 0)
@@ -270,14 +269,14 @@ int admini_repair_admin(struct admini_call *call)
     if (strcmp(what, "cancel") == 0) {
         BASE_TRY(parse_number(call, 1, &number));
         struct cancel c = {.number = (uint64_t)number};
-        BASE_TRY(nodei_run_on_loop(call->node, cancel, &c, call->err));
+        BASE_TRY(node_run_on_loop(call->node, cancel, &c, call->err));
         if (!c.found)
             return base_err_set(call->err, BASE_E_NOTFOUND, "there is no repair %lld in progress",
                                 (long long)number);
     } else if (strcmp(what, "list") != 0) {
         return base_err_set(call->err, BASE_E_SYNTAX, "usage: repair_admin [list | cancel ID]");
     }
-    return nodei_run_on_loop(call->node, put_repairs, call, call->err);
+    return node_run_on_loop(call->node, put_repairs, call, call->err);
 }
 
 void admini_show_repair_admin(struct admini_renderer *l, struct base_slice json)

@@ -6,8 +6,7 @@
 #include "admin/admin.h"
 #include "base/consistency.h"
 #include "node/client.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
+#include "node/cluster/service.h"
 #include "replication/replication.h"
 #include "ring/ring.h"
 
@@ -46,13 +45,13 @@ int admin_replicas_open(struct node *node, const struct model_keyspace *keyspace
                         struct admin_replicas **out, struct base_err *err)
 {
     *out = NULL;
-    if (!nodei_is_clustered(node))
+    if (!node_is_clustered(node))
         return BASE_OK;
     struct admin_replicas *replicas = calloc(1, sizeof *replicas);
     if (!replicas)
         return base_err_no_memory(err, NULL);
     replicas->keyspace = keyspace;
-    int rc = nodei_run_on_loop(node, load_placement, replicas, err);
+    int rc = node_run_on_loop(node, load_placement, replicas, err);
     if (rc == BASE_OK && replicas->placement) {
         *out = replicas;
         return BASE_OK;

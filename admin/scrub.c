@@ -11,10 +11,7 @@
 #include "admin/admin_private.h"
 #include "admin/render/render.h"
 #include "lsm/fence.h"
-#include "node/cluster/cluster.h"
-#include "node/cluster/fence_port.h"
-#include "node/conflict/conflict.h"
-#include "node/core/core.h"
+#include "node/cluster/service.h"
 #include "replication/replication.h"
 
 #define CONSENT_OPTION "--yes"
@@ -60,7 +57,7 @@ static bool is_caller_waiting(void *ctx, double fraction)
 {
     const struct admini_call *call = ctx;
     (void)fraction;
-    return !call->caller || !nodei_interrupted(call->caller);
+    return !call->caller || !node_interrupted(call->caller);
 }
 
 /* Verifies one table and writes all of its fenced ranges. */
@@ -71,7 +68,7 @@ static int verify_table(struct progress *progress, struct base_uuid table_id)
     size_t count = 0;
     int rc = lsm_verify(call->node->store, table_id, &(struct lsm_wait){is_caller_waiting, call},
                         &progress->report, call->err);
-    if (rc == BASE_OK && nodei_list_fences(call->node->store, &fences, &count) != BASE_OK)
+    if (rc == BASE_OK && node_list_fences(call->node->store, &fences, &count) != BASE_OK)
         rc = base_err_no_memory(call->err, "list fences");
     for (size_t i = 0; i < count; i++)
         if (base_uuid_equal(fences[i].table_id, table_id))
@@ -80,22 +77,11 @@ static int verify_table(struct progress *progress, struct base_uuid table_id)
     return rc;
 }
 
-static int salvage_table(struct progress *progress, struct base_uuid table_id)
+static int salvage_table(void *ctx, struct base_uuid table_id)
 {
-    struct node *node = progress->call->node;
-    struct base_err *err = progress->call->err;
-    struct nodei_commit commit; /* so that transactions notice the loss of rows */
-    const bool is_commit = node->conflicts && !node->is_secondary;
-    if (is_commit) {
-        nodei_commit_init_table(&commit, table_id);
-        BASE_TRY(nodei_commit_lock(node, NULL, &commit, err));
-    }
-
-    int rc = is_commit ? nodei_commit_announce(node, NULL, &commit, err) : BASE_OK;
-    if (rc == BASE_OK)
-        rc = lsm_scrub(node->store, table_id, NULL, &progress->report, put_lost_range, progress,
-                       err);
-    return is_commit ? nodei_commit_end(node, NULL, &commit, rc) : rc;
+    struct progress *progress = ctx;
+    return lsm_scrub(progress->call->node->store, table_id, NULL, &progress->report, put_lost_range,
+                     progress, progress->call->err);
 }
 
 /* Without consent, a table that has a fence is only reported, and another is salvaged if one of its
@@ -110,7 +96,8 @@ static int scrub_table(struct progress *progress, struct base_uuid table_id)
             return BASE_OK;
         progress->report = before.report;
     }
-    return salvage_table(progress, table_id);
+    return node_change_table(progress->call->node, table_id, salvage_table, progress,
+                             progress->call->err);
 }
 
 /* Scrubs the node-local tables of a standalone store. A running member must recover them by itself
@@ -168,7 +155,7 @@ static int process_tables(struct admini_call *call, const char *const *options,
         if (rc != BASE_OK && rc != BASE_E_NOTFOUND) /* the table may be dropped concurrently */
             return rc;
     }
-    if (fn == scrub_table && call->arg_count == 0 && !nodei_is_clustered(call->node))
+    if (fn == scrub_table && call->arg_count == 0 && !node_is_clustered(call->node))
         BASE_TRY(scrub_local_tables(progress));
     base_json_close_array(&call->json);
     admini_put_u64(call, "tables", tables.count);

@@ -9,8 +9,7 @@
 #include "admin/render/render.h"
 #include "auth/auth.h"
 #include "base/log.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
+#include "node/cluster/service.h"
 #include "replication/replication.h"
 
 static int put_running(struct admini_call *call, bool is_running)
@@ -26,7 +25,7 @@ void admini_show_running(struct admini_renderer *l, struct base_slice json)
 
 int admini_statusgossip(struct admini_call *call)
 {
-    return put_running(call, nodei_is_clustered(call->node));
+    return put_running(call, node_is_clustered(call->node));
 }
 
 /* The native protocol. */
@@ -41,7 +40,7 @@ struct listener_task {
 static void get_listening(void *ctx, struct repl *repl)
 {
     struct listener_task *task = ctx;
-    struct nodei_cluster *cluster = task->call->node->cluster;
+    struct node_cluster *cluster = task->call->node->cluster;
     (void)repl;
     task->listens = cluster->view && cluster->view->is_listening(cluster);
 }
@@ -49,7 +48,7 @@ static void get_listening(void *ctx, struct repl *repl)
 static void set_listening(void *ctx, struct repl *repl)
 {
     struct listener_task *task = ctx;
-    struct nodei_cluster *cluster = task->call->node->cluster;
+    struct node_cluster *cluster = task->call->node->cluster;
     struct base_err *err = task->call->err;
     if (!cluster->serves_clients && task->listens)
         task->rc = base_err_set(err, BASE_E_CONFIG,
@@ -68,15 +67,15 @@ static void set_listening(void *ctx, struct repl *repl)
 int admini_statusbinary(struct admini_call *call)
 {
     struct listener_task task = {.call = call};
-    if (nodei_is_clustered(call->node))
-        BASE_TRY(nodei_run_on_loop(call->node, get_listening, &task, call->err));
+    if (node_is_clustered(call->node))
+        BASE_TRY(node_run_on_loop(call->node, get_listening, &task, call->err));
     return put_running(call, task.listens);
 }
 
 static int switch_listener(struct admini_call *call, bool listens)
 {
     struct listener_task task = {.call = call, .listens = listens};
-    BASE_TRY(nodei_run_on_loop(call->node, set_listening, &task, call->err));
+    BASE_TRY(node_run_on_loop(call->node, set_listening, &task, call->err));
     BASE_TRY(task.rc);
     return put_running(call, listens);
 }
@@ -115,7 +114,7 @@ static void set_probability(void *ctx, struct repl *repl)
 int admini_gettraceprobability(struct admini_call *call)
 {
     struct probability_task task = {.node = call->node};
-    BASE_TRY(nodei_run_on_loop(call->node, get_probability, &task, call->err));
+    BASE_TRY(node_run_on_loop(call->node, get_probability, &task, call->err));
     admini_put_double(call, "trace_probability", task.probability);
     return BASE_OK;
 }
@@ -128,7 +127,7 @@ int admini_settraceprobability(struct admini_call *call)
         return base_err_set(call->err, BASE_E_SYNTAX,
                             "invalid probability \"%s\": expected a number from 0 to 1",
                             call->args[0]);
-    BASE_TRY(nodei_run_on_loop(call->node, set_probability, &task, call->err));
+    BASE_TRY(node_run_on_loop(call->node, set_probability, &task, call->err));
     return admini_gettraceprobability(call);
 }
 
@@ -147,7 +146,7 @@ void admini_show_traceprobability(struct admini_renderer *l, struct base_slice j
  * responses of running commands, including this one, before its listener closes. */
 int admini_stopdaemon(struct admini_call *call)
 {
-    if (!nodei_is_clustered(call->node) || !call->node->cluster->is_daemon)
+    if (!node_is_clustered(call->node) || !call->node->cluster->is_daemon)
         return base_err_set(call->err, BASE_E_INVALID,
                             "this node is embedded in an application, not run by `ringlet node`; "
                             "stop the application instead");
@@ -220,7 +219,7 @@ static int get_audit_log(struct admini_call *call, struct auth_audit **out)
 int admini_getauditlog(struct admini_call *call)
 {
     struct auth_audit *audit;
-    struct nodei_audit_options options;
+    struct node_audit_options options;
     BASE_TRY(get_audit_log(call, &audit));
     auth_audit_get_options(audit, &options);
     auth_audit_put_options(&call->json, &options);
@@ -229,7 +228,7 @@ int admini_getauditlog(struct admini_call *call)
 
 /* Applies the flag call->args[*at] of enableauditlog, and advances *at if its value is the next
  * argument. */
-static int apply_audit_flag(struct admini_call *call, size_t *at, struct nodei_settings *settings)
+static int apply_audit_flag(struct admini_call *call, size_t *at, struct node_settings *settings)
 {
     static const char *const flags[][2] = {{"--blocking", "block"},
                                            {"--excluded-categories", "excluded_categories"},
@@ -251,9 +250,9 @@ static int apply_audit_flag(struct admini_call *call, size_t *at, struct nodei_s
         return base_err_set(call->err, BASE_E_SYNTAX, "unknown option %s", word);
     if (!word[flag.len] && ++*at == call->arg_count)
         return base_err_set(call->err, BASE_E_SYNTAX, "option %s requires a value", word);
-    snprintf(name, sizeof name, NODEI_AUDIT_OPTION_PREFIX "%s", flags[i][1]);
+    snprintf(name, sizeof name, NODE_AUDIT_OPTION_PREFIX "%s", flags[i][1]);
     const char *value = word[flag.len] ? word + flag.len + 1 : call->args[*at];
-    return nodei_settings_set(settings, name, value, call->err) == BASE_OK
+    return node_settings_set(settings, name, value, call->err) == BASE_OK
                ? BASE_OK
                : base_err_wrap(call->err, BASE_E_SYNTAX, "%s", flags[i][0]);
 }
@@ -261,7 +260,7 @@ static int apply_audit_flag(struct admini_call *call, size_t *at, struct nodei_s
 int admini_enableauditlog(struct admini_call *call)
 {
     struct auth_audit *audit;
-    struct nodei_settings settings = call->node->settings;
+    struct node_settings settings = call->node->settings;
     BASE_TRY(get_audit_log(call, &audit));
     for (size_t i = 0; i < call->arg_count; i++)
         BASE_TRY(apply_audit_flag(call, &i, &settings));

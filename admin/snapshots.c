@@ -7,13 +7,9 @@
 #include "backup/backup.h"
 #include "lsm/lsm.h"
 #include "model/schema/unique.h"
-#include "node/cluster/cluster.h"
-#include "node/config/option.h"
-#include "node/core/backups.h"
-#include "node/core/core.h"
-#include "node/os/os.h"
+#include "node/cluster/service.h"
 
-#define TTL_MIN_NS (60 * SECOND) /* as in Cassandra */
+#define TTL_MIN_NS UINT64_C(60000000000) /* as in Cassandra */
 
 /* Arguments. */
 
@@ -79,7 +75,7 @@ static int parse_arguments(struct admini_call *call, const struct option *option
 static int parse_duration(struct admini_call *call, const char *option, const char *text,
                           uint64_t *ns)
 {
-    if (nodei_parse_duration(text, ns))
+    if (node_parse_duration(text, ns))
         return BASE_OK;
     return base_err_set(call->err, BASE_E_SYNTAX,
                         "%s: \"%s\" is not a whole number with s, m, h or d, like 12h", option,
@@ -184,14 +180,14 @@ static int flush_tables(struct admini_call *call, const struct selection *select
 {
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < selection->count; i++) {
-        struct nodei_table_ref ref;
-        nodei_enter_store(call->session);
-        rc = nodei_table_find(call->session,
-                              model_schema_table_by_id(call->schema, selection->ids[i]), &ref,
-                              call->err);
+        struct node_table_ref ref;
+        node_enter_store(call->session);
+        rc = node_table_find(call->session,
+                             model_schema_table_by_id(call->schema, selection->ids[i]), &ref,
+                             call->err);
         if (rc == BASE_OK)
             rc = lsm_flush(call->node->store, ref.table, NULL, call->err);
-        nodei_leave_store(call->session);
+        node_leave_store(call->session);
     }
     return rc;
 }
@@ -278,9 +274,9 @@ void admini_show_snapshot(struct admini_renderer *l, struct base_slice json)
 
 /* The listsnapshots command. */
 
-static void put_snapshot(struct admini_call *call, const struct nodei_table_snapshot *s)
+static void put_snapshot(struct admini_call *call, const struct node_table_snapshot *s)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     base_json_open_object(&call->json, NULL);
     admini_put_str(call, "tag", s->tag);
     admini_put_str(call, "keyspace", s->keyspace);
@@ -299,7 +295,7 @@ int admini_listsnapshots(struct admini_call *call)
     const struct option options[] = {{{"-nt", "--no-ttl"}, false, &no_ttl},
                                      {{"-e", "--ephemeral"}, false, NULL},
                                      {.value = NULL}};
-    struct nodei_snapshot_list list = {0};
+    struct node_snapshot_list list = {0};
     struct operands operands;
     uint64_t true_size_bytes = 0;
     int rc = parse_arguments(call, options, &operands);
@@ -385,7 +381,7 @@ struct clearing {
     int64_t before_ms;
 };
 
-static bool is_to_be_cleared(void *ctx, const struct nodei_table_snapshot *s)
+static bool is_to_be_cleared(void *ctx, const struct node_table_snapshot *s)
 {
     const struct clearing *c = ctx;
     bool has_keyspace = c->keyspaces.count == 0;
@@ -413,7 +409,7 @@ static int check_clearing(struct admini_call *call, struct clearing *c)
     if (!c->age)
         return BASE_OK;
     const int rc = parse_duration(call, "--older-than", c->age, &age_ns);
-    c->before_ms = base_clock_wall(call->node->clock).us / 1000 - (int64_t)(age_ns / MS);
+    c->before_ms = base_clock_wall(call->node->clock).us / 1000 - (int64_t)(age_ns / 1000000);
     return rc;
 }
 
@@ -457,14 +453,14 @@ static bool is_import_wanted(void *ctx)
 {
     const struct admini_call *call = ctx;
     return !atomic_load(&call->node->is_stopping) &&
-           !(call->caller && nodei_interrupted(call->caller));
+           !(call->caller && node_interrupted(call->caller));
 }
 
 static int begin_import(struct admini_call *call, const char *const *names,
                         struct backup_import *import)
 {
     if (call->node->cluster) /* a member may be starting or stopping */
-        BASE_TRY(nodei_cluster_check_ready(call->node, call->err));
+        BASE_TRY(node_cluster_check_ready(call->node, call->err));
     *import = (struct backup_import){
         .table = find_table(call, base_slice_str(names[0]), base_slice_str(names[1])),
         .keep_going = is_import_wanted,
@@ -528,7 +524,7 @@ int admini_import(struct admini_call *call)
 
 int admini_refresh(struct admini_call *call)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     struct backup_import import;
     const bool has_consent = strcmp(call->args[0], "--yes") == 0;
     if (call->arg_count != 2u + has_consent)

@@ -12,9 +12,7 @@
 #include "model/type/key.h"
 #include "model/type/type.h"
 #include "node/client.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
-#include "node/os/os.h"
+#include "node/cluster/service.h"
 
 /* The tablehistograms command. */
 
@@ -211,17 +209,17 @@ static int find_tables(struct admini_call *call, const struct top_request *r,
 static int check_sampling_may_continue(struct admini_call *call)
 {
     struct node *node = call->node;
-    const bool is_interrupted = call->caller && nodei_interrupted(call->caller);
+    const bool is_interrupted = call->caller && node_interrupted(call->caller);
     if (atomic_load(&node->is_stopping))
         return base_err_set(
             call->err, BASE_E_STOPPED,
             "the process that owns the data directory is stopping; run the command again");
-    if (!node->cluster && nodei_dirlock_is_daemon_waiting(node->dir))
+    if (!node->cluster && node_dirlock_is_daemon_waiting(node->dir))
         return base_err_set(call->err, BASE_E_INTERRUPTED,
                             "a node is taking over the data directory; run the command again");
     if (is_interrupted)
         return base_err_set(call->err, BASE_E_INTERRUPTED, "interrupted");
-    return node->cluster ? nodei_cluster_check_ready(node, call->err) : BASE_OK;
+    return node->cluster ? node_cluster_check_ready(node, call->err) : BASE_OK;
 }
 
 /* Samples until the duration has passed, another command has stopped the sampling, or

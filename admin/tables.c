@@ -11,8 +11,7 @@
 #include "lsm/index/admin.h"
 #include "lsm/lsm.h"
 #include "model/schema/unique.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
+#include "node/cluster/service.h"
 #include "replication/replication.h"
 
 /* Selection of the tables that the arguments name. */
@@ -219,7 +218,7 @@ static bool should_continue_rebuild(void *ctx, double fraction)
 {
     const struct admini_call *call = ctx;
     return is_node_running(call->node, fraction) &&
-           !(call->caller && nodei_interrupted(call->caller));
+           !(call->caller && node_interrupted(call->caller));
 }
 
 /* Stores the distinct ids of the indexes that the arguments name in `ids`, and sets *count. */
@@ -318,8 +317,8 @@ int admini_stop(struct admini_call *call)
     else if (i < BASE_COUNT(types))
         count = lsm_stop_tasks(call->node->store, types[i].kinds);
     else if (strcasecmp(name, "VALIDATION") == 0)
-        rc = nodei_is_clustered(call->node)
-                 ? nodei_run_on_loop(call->node, stop_repairs, &count, call->err)
+        rc = node_is_clustered(call->node)
+                 ? node_run_on_loop(call->node, stop_repairs, &count, call->err)
                  : BASE_OK;
     else if (strcasecmp(name, "VIEW_BUILD") == 0)
         rc = base_err_set(call->err, BASE_E_INVALID,

@@ -6,7 +6,7 @@
 #include "base/json.h"
 #include "cql/ddl/describe.h"
 #include "node/client.h"
-#include "node/core/core.h"
+#include "node/core/parts.h"
 
 enum { RESPONSE_SIZE_MAX = 64 << 20 };
 
@@ -112,5 +112,5 @@ static int suggest_default_keyspace(struct node_session *session, struct base_er
 
 void admin_suggest_default_keyspace(struct node_session *session)
 {
-    session->explain_missing_keyspace = suggest_default_keyspace;
+    node_session_on_missing_keyspace(session, suggest_default_keyspace);
 }

@@ -4,7 +4,7 @@
 #include "admin/render/render.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
-#include "node/core/core.h"
+#include "node/core/parts.h"
 
 enum { TEXT_MAX = 512, RESULT_MAX = 1 << 22 };
 

@@ -9,14 +9,12 @@
 #include "lsm/lsm.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
-#include "node/os/os.h"
+#include "node/cluster/service.h"
 #include "replication/replication.h"
 
 /* The tpstats command. */
 
-static void put_pool(struct admini_call *call, const struct nodei_stage_stats *pool,
+static void put_pool(struct admini_call *call, const struct node_stage_stats *pool,
                      uint64_t blocked)
 {
     base_json_open_object(&call->json, NULL);
@@ -43,25 +41,25 @@ static void put_drops(struct admini_call *call)
 
 int admini_tpstats(struct admini_call *call)
 {
-    struct nodei_stage_stats pool;
+    struct node_stage_stats pool;
     BASE_TRY(admini_read_cluster(call));
     const struct repl_stats *s = &call->cluster.stats;
     base_json_open_array(&call->json, "pools");
     if (call->cluster.clustered) {
-        pool = (struct nodei_stage_stats){.name = "ClientRequest",
-                                          .active = s->requests_in_flight,
-                                          .completed = s->reads + s->range_reads + s->writes +
-                                                       s->batches + s->conditional_writes,
-                                          .threads = 1, /* the event loop */
-                                          .threads_max = 1};
+        pool = (struct node_stage_stats){.name = "ClientRequest",
+                                         .active = s->requests_in_flight,
+                                         .completed = s->reads + s->range_reads + s->writes +
+                                                      s->batches + s->conditional_writes,
+                                         .threads = 1, /* the event loop */
+                                         .threads_max = 1};
         put_pool(call, &pool, s->overloaded);
-        for (int i = 0; i < NODEI_STAGES && !call->node->coordinator_only; i++) {
-            nodei_cluster_get_stage_stats(call->node, i, &pool);
+        for (int i = 0; i < NODE_STAGES && !call->node->coordinator_only; i++) {
+            node_cluster_get_stage_stats(call->node, i, &pool);
             put_pool(call, &pool, 0);
         }
     }
     for (int i = 0; i < BASE_LANE_COUNT && !call->node->coordinator_only; i++) {
-        nodei_get_lane_stats(call->node, i, &pool);
+        node_get_lane_stats(call->node, i, &pool);
         put_pool(call, &pool, 0);
     }
     base_json_close_array(&call->json);
@@ -112,7 +110,7 @@ static void copy_peer_stats(void *ctx, struct repl *repl)
 {
     struct peers *peers = ctx;
     (void)repl;
-    net_internode_each_peer(nodei_internode(peers->node), put_peer, peers);
+    net_internode_each_peer(node_internode(peers->node), put_peer, peers);
 }
 
 /* Returns the node's operation mode as netstats shows it. */
@@ -206,7 +204,7 @@ int admini_netstats(struct admini_call *call)
     base_json_open_array(&peers.json, NULL);
     BASE_TRY(admini_read_cluster(call));
     if (call->cluster.clustered)
-        BASE_TRY(nodei_run_on_loop(call->node, copy_peer_stats, &peers, call->err));
+        BASE_TRY(node_run_on_loop(call->node, copy_peer_stats, &peers, call->err));
     base_json_close_array(&peers.json);
     int rc = base_json_finish(&peers.json);
     if (rc != BASE_OK)
@@ -327,7 +325,7 @@ static void set_stream_rate(void *ctx, struct repl *repl)
 int admini_getstreamthroughput(struct admini_call *call)
 {
     uint64_t rate = 0;
-    BASE_TRY(nodei_run_on_loop(call->node, get_stream_rate, &rate, call->err));
+    BASE_TRY(node_run_on_loop(call->node, get_stream_rate, &rate, call->err));
     admini_put_u64(call, "stream_bytes_per_second", rate);
     return BASE_OK;
 }
@@ -348,7 +346,7 @@ int admini_setstreamthroughput(struct admini_call *call)
 {
     uint64_t rate;
     BASE_TRY(admini_parse_throughput(call, call->args[0], &rate));
-    BASE_TRY(nodei_run_on_loop(call->node, set_stream_rate, &rate, call->err));
+    BASE_TRY(node_run_on_loop(call->node, set_stream_rate, &rate, call->err));
     return admini_getstreamthroughput(call);
 }
 
@@ -362,7 +360,7 @@ static void pause_hints(void *ctx, struct repl *repl)
 static int set_paused(struct admini_call *call, bool paused)
 {
     /* fails on a standalone node */
-    BASE_TRY(nodei_run_on_loop(call->node, pause_hints, &paused, call->err));
+    BASE_TRY(node_run_on_loop(call->node, pause_hints, &paused, call->err));
     return admini_statushandoff(call);
 }
 
@@ -383,13 +381,13 @@ static void enable_hints(void *ctx, struct repl *repl)
 
 int admini_disablehandoff(struct admini_call *call)
 {
-    BASE_TRY(nodei_run_on_loop(call->node, enable_hints, &(bool){false}, call->err));
+    BASE_TRY(node_run_on_loop(call->node, enable_hints, &(bool){false}, call->err));
     return admini_statushandoff(call);
 }
 
 int admini_enablehandoff(struct admini_call *call)
 {
-    BASE_TRY(nodei_run_on_loop(call->node, enable_hints, &(bool){true}, call->err));
+    BASE_TRY(node_run_on_loop(call->node, enable_hints, &(bool){true}, call->err));
     return admini_statushandoff(call);
 }
 
@@ -422,7 +420,7 @@ static void truncate_hints(void *ctx, struct repl *repl)
 int admini_truncatehints(struct admini_call *call)
 {
     struct truncation t = {.call = call};
-    BASE_TRY(nodei_run_on_loop(call->node, truncate_hints, &t, call->err));
+    BASE_TRY(node_run_on_loop(call->node, truncate_hints, &t, call->err));
     if (t.unknown)
         return base_err_set(call->err, BASE_E_NOTFOUND,
                             "%s is not a member of the cluster; see `ringlet status`", t.unknown);
@@ -450,19 +448,19 @@ static void check_idle(void *ctx, struct repl *repl)
 int admini_drain(struct admini_call *call)
 {
     bool idle = false;
-    BASE_TRY(nodei_run_on_loop(call->node, start_drain, NULL, call->err));
+    BASE_TRY(node_run_on_loop(call->node, start_drain, NULL, call->err));
     for (int i = 0; !idle && i < DRAIN_POLLS_MAX; i++) {
-        BASE_TRY(nodei_run_on_loop(call->node, check_idle, &idle, call->err));
+        BASE_TRY(node_run_on_loop(call->node, check_idle, &idle, call->err));
         if (!idle)
             nanosleep(&(struct timespec){.tv_nsec = DRAIN_POLL_NS}, NULL);
     }
-    nodei_enter_store(call->session);
+    node_enter_store(call->session);
     model_schema_release(call->schema);
-    /* the schema may have changed before nodei_enter_store() */
+    /* the schema may have changed before node_enter_store() */
     call->schema = node_schema(call->node);
     int rc = admini_flush_all(call);
     lsm_save_caches(call->node->store);
-    nodei_leave_store(call->session);
+    node_leave_store(call->session);
     admini_put_bool(call, "drained", true);
     admini_put_bool(call, "idle", idle);
     return rc;

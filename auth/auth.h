@@ -4,9 +4,7 @@
 
 #include "auth/audit/audit.h"
 #include "auth/rights.h"
-#include "node/cluster/service.h"
-#include "node/core/auth_mode.h"
-#include "node/query/authorizer.h"
+#include "node/query/statements.h"
 
 enum auth_login_method {
     AUTH_LOGIN_NATIVE,    /* a role and a password over the native protocol */
@@ -47,8 +45,8 @@ void auth_login_report_failure(struct node *node, enum auth_login_method method,
 uint64_t auth_login_count_failures(const struct node *node, enum auth_login_method method);
 
 /* The role-based authorizer, which also executes role statements (authorize.c). */
-extern const struct nodei_authorizer authi_roles_authorizer;
-extern const struct nodei_service auth_service;
+extern const struct node_authorizer authi_roles_authorizer;
+extern const struct node_service auth_service;
 
 /* Restoring grants (restore.c). These functions block, and run on the session's thread. */
 

@@ -10,7 +10,7 @@
 
 struct cql_context;
 struct node;
-struct nodei_cluster;
+struct node_cluster;
 
 /* bcrypt ignores the bytes of a password after this many. */
 #define AUTHI_PASSWORD_LEN_MAX 72
@@ -45,7 +45,7 @@ struct authi_hash {
     /* The rest is private to password.c. */
     struct base_job job;
     struct net_task task;
-    struct nodei_cluster *cluster;
+    struct node_cluster *cluster;
     struct authi_hash *next;
     uint64_t round; /* round of the round-robin queue in which the hash runs */
     uint8_t salt[16];
@@ -108,7 +108,7 @@ struct authi_lookup {
     int read_consistency; /* the consistency level of the last read */
     uint64_t read_ns;     /* the loop's time at which the read that yielded `role` began */
     unsigned stale_count;
-    struct nodei_query query;
+    struct node_async query;
 };
 /* Starts reading the role `name`. Returns CQL_DONE if the result is available, or CQL_PENDING if
  * lookup->done will be called. */
@@ -190,19 +190,19 @@ BASE_MUST int authi_require_superuser(const struct auth_principal *principal, co
 BASE_MUST int authi_deny_role_statement(const struct auth_principal *principal,
                                         struct base_err *err);
 /* Returns true if the client is granted the objects that it creates. */
-bool authi_grants_to_creator(const struct nodei_client *client);
+bool authi_grants_to_creator(const struct node_client *client);
 
 /* Statements. Each function has the contract of cql_port_ops.admin. */
 
 /* Executes CREATE, ALTER or DROP of a role or user (roles.c). */
-enum cql_progress authi_roles_change(struct nodei_client *client, struct cql_admin *admin);
+enum cql_progress authi_roles_change(struct node_client *client, struct cql_admin *admin);
 /* Executes LIST ROLES, LIST USERS or LIST PERMISSIONS (list.c). */
-enum cql_progress authi_roles_list(struct nodei_client *client, struct cql_admin *admin);
+enum cql_progress authi_roles_list(struct node_client *client, struct cql_admin *admin);
 /* Executes GRANT or REVOKE of permissions or of a role (grants.c). */
-enum cql_progress authi_grants_change(struct nodei_client *client, struct cql_admin *admin);
+enum cql_progress authi_grants_change(struct node_client *client, struct cql_admin *admin);
 /* Ends a successful CREATE by granting the client all permissions on `created`, which is used only
  * during the call. A failure becomes a warning. */
-enum cql_progress authi_grant_to_creator(struct nodei_client *client, struct cql_admin *admin,
+enum cql_progress authi_grant_to_creator(struct node_client *client, struct cql_admin *admin,
                                          const struct cql_resource *created);
 /* Adds a warning to a statement that may have taken rights away if all members of some data centre
  * are down, because an isolated data centre keeps the old rights (grants.c). */
@@ -215,14 +215,14 @@ enum cql_progress authi_sweep_start(struct node *node, struct cql_admin *admin);
 
 struct authi_grant_watch {
     struct net_timer timer; /* `fired` is NULL until the watch has started */
-    struct nodei_query query;
+    struct node_async query;
     bool has_grants;
 };
 /* Starts to check for grants regularly if the node has AllowAllAuthorizer and the cluster has ever
  * had any. It may be called repeatedly. */
-void authi_grant_watch_start(struct nodei_cluster *cluster);
+void authi_grant_watch_start(struct node_cluster *cluster);
 struct base_degraded;
-void authi_grant_watch_report(struct nodei_cluster *cluster, struct base_degraded *report);
+void authi_grant_watch_report(struct node_cluster *cluster, struct base_degraded *report);
 
 /* The node's authentication state (login.c). */
 
@@ -246,6 +246,6 @@ bool authi_ignores_grants(const struct node *node);
 /* Returns CLOSED if the node is stopping. The state must exist. */
 BASE_MUST int authi_check_running(const struct node *node, struct base_err *err);
 /* Returns the state, or NULL if it has not been created. */
-struct authi_state *authi_get_state(const struct nodei_cluster *cluster);
+struct authi_state *authi_get_state(const struct node_cluster *cluster);
 
 #endif

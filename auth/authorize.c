@@ -6,9 +6,7 @@
 #include "auth/auth_private.h"
 #include "cql/auth/requirements.h"
 #include "node/client.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
-#include "node/query/administer.h"
+#include "node/query/statements.h"
 
 /* The grants of one role. */
 
@@ -310,7 +308,7 @@ static int check_requirement(void *ctx, const struct cql_requirement *r, struct 
 
 /* Roles that a statement names are compared by name alone here. Its executor reads their IDs and
  * calls authi_authorize_again(). */
-static int authorize_execution(const struct nodei_client *client,
+static int authorize_execution(const struct node_client *client,
                                const struct cql_prepared *prepared, struct base_slice keyspace,
                                struct base_err *err)
 {
@@ -343,7 +341,7 @@ static void on_refreshed(struct auth_role_wait *wait)
     refresh->ready(refresh);
 }
 
-static enum cql_progress refresh_permissions(struct nodei_client *client,
+static enum cql_progress refresh_permissions(struct node_client *client,
                                              struct cql_refresh *refresh)
 {
     struct refresh_wait *w = base_arena_alloc(refresh->arena, sizeof *w);
@@ -353,7 +351,7 @@ static enum cql_progress refresh_permissions(struct nodei_client *client,
     return authi_principal_refresh_after_denial(client->principal, &w->wait);
 }
 
-static enum cql_progress administer(struct nodei_client *client, struct cql_admin *admin)
+static enum cql_progress administer(struct node_client *client, struct cql_admin *admin)
 {
     if (!authi_open_state(client->node)) {
         admin->rc = base_err_no_memory(&admin->err, NULL);
@@ -376,19 +374,19 @@ static enum cql_progress administer(struct nodei_client *client, struct cql_admi
 
 /* Schema changes. */
 
-bool authi_grants_to_creator(const struct nodei_client *client)
+bool authi_grants_to_creator(const struct node_client *client)
 {
-    return client->principal && nodei_auth_has_permissions(client->node);
+    return client->principal && node_auth_has_permissions(client->node);
 }
 
-static int begin_change(const struct nodei_client *client, const struct cql_statement *statement,
+static int begin_change(const struct node_client *client, const struct cql_statement *statement,
                         struct cql_context *context, struct base_err *err)
 {
     context->gives_keyspace_id = authi_grants_to_creator(client);
     return authi_authorize_again(client->principal, statement, context, NULL, err);
 }
 
-static enum cql_progress end_change(struct nodei_client *client, struct cql_admin *admin,
+static enum cql_progress end_change(struct node_client *client, struct cql_admin *admin,
                                     const struct model_change *change)
 {
     struct cql_resource created;
@@ -403,7 +401,7 @@ static enum cql_progress end_change(struct nodei_client *client, struct cql_admi
     return authi_grant_to_creator(client, admin, &created);
 }
 
-static const char *get_role(const struct nodei_client *client, int64_t *lifetime)
+static const char *get_role(const struct node_client *client, int64_t *lifetime)
 {
     const struct auth_principal *principal = client->principal;
     if (!principal || auth_principal_get_rights(principal) == AUTH_RIGHTS_NONE)
@@ -412,11 +410,11 @@ static const char *get_role(const struct nodei_client *client, int64_t *lifetime
     return principal->role;
 }
 
-static bool is_superuser(const struct nodei_client *client)
+static bool is_superuser(const struct node_client *client)
 {
     return auth_principal_get_rights(client->principal) == AUTH_RIGHTS_SUPERUSER;
 }
 
-const struct nodei_authorizer authi_roles_authorizer = {
+const struct node_authorizer authi_roles_authorizer = {
     get_role,     authorize_execution, refresh_permissions, administer,
     begin_change, end_change,          is_superuser};

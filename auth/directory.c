@@ -6,7 +6,7 @@
 #include "auth/auth_private.h"
 #include "base/consistency.h"
 #include "node/client.h"
-#include "node/core/core.h"
+#include "node/core/parts.h"
 
 #define AUTH_KEYSPACE BASE_SLICE_LIT("system_auth")
 #define ARRAY_BYTES_MAX ((size_t)64 << 20)
@@ -38,7 +38,7 @@ int authi_set_add(struct base_buf *set, struct base_slice element)
 
 struct cql_value authi_value_or_null(struct base_slice bytes)
 {
-    return bytes.len ? nodei_value(bytes.data, bytes.len)
+    return bytes.len ? node_value(bytes.data, bytes.len)
                      : (struct cql_value){.state = CQL_VALUE_NULL};
 }
 
@@ -172,15 +172,15 @@ enum authi_grant_state authi_grant_get_state(const struct authi_directory *direc
     return grant->schema_epoch > schema->epoch ? AUTHI_GRANT_AHEAD : AUTHI_GRANT_STALE;
 }
 
-enum cql_progress authi_grant_start_delete(struct nodei_query *query, struct node *node,
+enum cql_progress authi_grant_start_delete(struct node_async *query, struct node *node,
                                            const struct authi_stored_grant *grant)
 {
     const struct cql_value values[] = {
-        nodei_value(grant->role.data, grant->role.len),
-        nodei_value(grant->resource_name.data, grant->resource_name.len),
+        node_value(grant->role.data, grant->role.len),
+        node_value(grant->resource_name.data, grant->resource_name.len),
         authi_value_or_null(grant->role_id), authi_value_or_null(grant->resource_id),
         authi_value_or_null(grant->permission_set)};
-    return nodei_query_start(
+    return node_async_start(
         query, node,
         "DELETE FROM system_auth.role_permissions WHERE role = ? AND resource = ? "
         "IF role_id = ? AND resource_id = ? AND permissions = ?",
@@ -218,7 +218,7 @@ struct model_change authi_make_keyspace_id_change(struct node *node,
                                                   struct model_keyspace *storage)
 {
     *storage = *keyspace;
-    storage->id = nodei_uuid_v4(nodei_random(node));
+    storage->id = node_uuid_v4(node_get_random(node));
     return (struct model_change){.kind = MODEL_CHANGE_KEYSPACE_ALTER,
                                  .expected_epoch = schema->epoch,
                                  .keyspace = keyspace->name,
@@ -319,7 +319,7 @@ static int add_roles(struct authi_directory_read *read)
     read->wanted_read = count_wanted(read);
     read->depth++;
     while (
-        nodei_query_next_row(&read->query, values, read->has_ids ? NEW_ROLE_COLUMN_COUNT : ID_AT)) {
+        node_async_next_row(&read->query, values, read->has_ids ? NEW_ROLE_COLUMN_COUNT : ID_AT)) {
         lacks_default &= !base_slice_equal(values[0], default_name);
         BASE_TRY(add_role(read, values, true));
     }
@@ -352,7 +352,7 @@ static int add_grants(struct authi_directory_read *read)
 {
     struct base_slice values[GRANT_COLUMN_COUNT];
     read->lacks_grants = false;
-    while (nodei_query_next_row(&read->query, values, BASE_COUNT(values))) {
+    while (node_async_next_row(&read->query, values, BASE_COUNT(values))) {
         BASE_TRY(copy_values(&read->directory, values, BASE_COUNT(values)));
         const struct authi_stored_grant grant = decode_grant(values);
         BASE_TRY(base_buf_put(&read->directory.grant_buf, &grant, sizeof grant));
@@ -380,7 +380,7 @@ static void handle_query_result(struct authi_directory_read *read)
         read->rc = base_err_set(&read->err, rc, "%s", read->query.err.text);
         read->outcome = read->query.outcome;
     }
-    nodei_query_end(&read->query);
+    node_async_end(&read->query);
 }
 
 static const char *choose_text(const struct authi_directory_read *read)
@@ -407,15 +407,15 @@ static enum cql_progress start_query(struct authi_directory_read *read)
     for (size_t i = read->is_reading_grants ? 0 : read->wanted_read; read->rc == BASE_OK && i < end;
          i++)
         read->rc = authi_set_add(&names, get_wanted(read)[i]);
-    const struct cql_value values[] = {nodei_value(names.data, names.len),
-                                       nodei_value_text(has_resource ? read->resource : "")};
+    const struct cql_value values[] = {node_value(names.data, names.len),
+                                       node_value_text(has_resource ? read->resource : "")};
     /* A login may be waiting, so give up early if there is a lower level to fall back on. */
     read->query.read_timeout_ns =
         read->follows_memberships && find_fallback_level(read) ? AUTHI_FALLBACK_TIMEOUT_NS : 0;
     if (read->rc == BASE_OK) {
         progress =
-            nodei_query_start(&read->query, read->node, choose_text(read), values,
-                              (size_t)(read->name_count > 0) + has_resource, read->consistency);
+            node_async_start(&read->query, read->node, choose_text(read), values,
+                             (size_t)(read->name_count > 0) + has_resource, read->consistency);
         if (progress == CQL_DONE)
             handle_query_result(read);
     }
@@ -443,7 +443,7 @@ static enum cql_progress run_queries(struct authi_directory_read *read)
     return CQL_DONE;
 }
 
-static void on_query_done(struct nodei_query *query)
+static void on_query_done(struct node_async *query)
 {
     struct authi_directory_read *read = BASE_CONTAINER(query, struct authi_directory_read, query);
     handle_query_result(read);

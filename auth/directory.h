@@ -12,7 +12,7 @@
 
 #include "cql/auth/permission.h"
 #include "model/schema/change.h"
-#include "node/query/internal.h"
+#include "node/query/statements.h"
 
 /* A read that follows memberships fails with LIMIT beyond this many roles or levels. */
 #define AUTHI_INHERITED_ROLES_MAX 1000
@@ -85,7 +85,7 @@ enum authi_grant_state authi_grant_get_state(const struct authi_directory *direc
                                              const struct authi_stored_grant *grant,
                                              const struct model_schema *schema);
 /* Starts a lightweight transaction that deletes the row unless it has changed since it was read. */
-enum cql_progress authi_grant_start_delete(struct nodei_query *query, struct node *node,
+enum cql_progress authi_grant_start_delete(struct node_async *query, struct node *node,
                                            const struct authi_stored_grant *grant);
 
 /* Returns true if the tables of system_auth have the columns for IDs. */
@@ -133,7 +133,7 @@ struct authi_directory_read {
     int consistency; /* the lowest level that was used */
     /* The rest is private. */
     struct node *node;
-    struct nodei_query query;
+    struct node_async query;
     struct base_buf wanted; /* the names of the roles that have been or will be read */
     size_t wanted_read;     /* how many of them have been read */
     unsigned depth, stale_count;

@@ -19,10 +19,7 @@
 #include "base/log.h"
 #include "cql/auth/requirements.h"
 #include "node/client.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
-#include "node/query/administer.h"
-#include "node/session/session.h"
+#include "node/query/statements.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 
@@ -30,7 +27,7 @@
 enum { ROUNDS_MAX = 20 };
 
 struct grant_op {
-    struct nodei_client *client;
+    struct node_client *client;
     struct node *node;
     struct cql_admin *admin;
     enum cql_statement_kind kind;
@@ -49,11 +46,11 @@ struct grant_op {
     unsigned rounds;
     struct model_schema *schema;
     struct authi_directory_read read;
-    struct nodei_query query;
+    struct node_async query;
     bool is_last_write;
     unsigned unchanged;     /* permissions that were already granted, or are revoked but not held */
     struct base_err bypass; /* the warning of a limited GRANT that has no effect on some role */
-    struct nodei_change change;
+    struct node_change change;
     struct model_change change_spec;
     struct model_keyspace keyspace;
     bool is_starting_change, has_change_ended;
@@ -177,8 +174,8 @@ static enum cql_progress start_round(struct grant_op *op);
 static enum cql_progress handle_write_result(struct grant_op *op)
 {
     const int rc = op->query.rc;
-    const bool has_ended = op->is_last_write && nodei_query_was_applied(&op->query);
-    nodei_query_end(&op->query);
+    const bool has_ended = op->is_last_write && node_async_was_applied(&op->query);
+    node_async_end(&op->query);
     if (op->is_last_write) /* A write that failed may have taken effect too. */
         authi_role_invalidate(op->node, op->grantee);
     if (rc == BASE_E_NOTFOUND)
@@ -191,7 +188,7 @@ static enum cql_progress handle_write_result(struct grant_op *op)
     return has_ended ? finish_op(op, BASE_OK) : start_round(op);
 }
 
-static void on_write_done(struct nodei_query *query)
+static void on_write_done(struct node_async *query)
 {
     (void)handle_write_result(BASE_CONTAINER(query, struct grant_op, query));
 }
@@ -204,13 +201,13 @@ static enum cql_progress await_write(struct grant_op *op, enum cql_progress prog
 static enum cql_progress start_write(struct grant_op *op, const char *text,
                                      const struct cql_value *values, size_t count)
 {
-    return await_write(
-        op, nodei_query_start(&op->query, op->node, text, values, count, BASE_CL_QUORUM));
+    return await_write(op,
+                       node_async_start(&op->query, op->node, text, values, count, BASE_CL_QUORUM));
 }
 
 static struct cql_value slice_value(struct base_slice bytes)
 {
-    return nodei_value(bytes.data, bytes.len);
+    return node_value(bytes.data, bytes.len);
 }
 
 static struct base_slice id_bytes(const struct base_uuid *id)
@@ -222,7 +219,7 @@ static struct base_slice id_bytes(const struct base_uuid *id)
 
 static enum cql_progress identify_role(struct grant_op *op, const struct authi_stored_role *role)
 {
-    const struct base_uuid id = nodei_uuid_v4(nodei_random(op->node));
+    const struct base_uuid id = node_uuid_v4(node_get_random(op->node));
     const struct cql_value values[] = {slice_value(id_bytes(&id)), slice_value(role->name)};
     const char *text =
         role->login_since_us == AUTHI_LOGIN_SINCE_NO_ROW
@@ -242,7 +239,7 @@ static enum cql_progress handle_change_result(struct grant_op *op)
                 BASE_SLICE_ARG(op->resource.keyspace), outcome->err.text);
 }
 
-static void on_change_done(struct nodei_change *change)
+static void on_change_done(struct node_change *change)
 {
     struct grant_op *op = BASE_CONTAINER(change, struct grant_op, change);
     op->has_change_ended = true;
@@ -258,7 +255,7 @@ static enum cql_progress identify_keyspace(struct grant_op *op)
     op->change.done = on_change_done;
     op->has_change_ended = false;
     op->is_starting_change = true;
-    nodei_change_start(op->node, &op->change, &op->change_spec);
+    node_change_start(op->node, &op->change, &op->change_spec);
     op->is_starting_change = false;
     return op->has_change_ended ? handle_change_result(op) : mark_pending(op);
 }
@@ -349,9 +346,9 @@ static enum cql_progress update_grant(struct grant_op *op, const char *text,
         slice_value(base_buf_view(&set)),
         slice_value(id_bytes(&grantee->id)),
         slice_value(id_bytes(authi_resource_needs_id(&op->resource) ? &op->resource.id : &none)),
-        nodei_value(epoch, sizeof epoch),
+        node_value(epoch, sizeof epoch),
         slice_value(grantee->name),
-        nodei_value_text(op->resource_name),
+        node_value_text(op->resource_name),
         authi_value_or_null(old->role_id),
         authi_value_or_null(old->resource_id)};
     return start_write(op, text, values, BASE_COUNT(values));
@@ -493,7 +490,7 @@ static enum cql_progress handle_read_result(struct grant_op *op)
     }
     model_schema_release(op->schema);
     op->schema = node_schema(op->node);
-    struct cql_context context = nodei_cql_context(op->node, "", op->schema);
+    struct cql_context context = node_cql_context(op->node, "", op->schema);
     context.keyspace = op->admin->keyspace;
     const int rc = op->is_automatic
                        ? BASE_OK
@@ -551,7 +548,7 @@ static enum cql_progress start_round(struct grant_op *op)
 /* Starting. */
 
 /* Returns a new operation, which borrows from `grantee` and `resource`, or NULL. */
-static struct grant_op *new_op(struct nodei_client *client, struct cql_admin *admin,
+static struct grant_op *new_op(struct node_client *client, struct cql_admin *admin,
                                enum cql_statement_kind kind, struct base_slice grantee,
                                const struct cql_resource *resource)
 {
@@ -580,7 +577,7 @@ static void on_own_role_read(struct auth_role_wait *wait)
     (void)start_round(BASE_CONTAINER(wait, struct grant_op, own_role_wait));
 }
 
-enum cql_progress authi_grants_change(struct nodei_client *client, struct cql_admin *admin)
+enum cql_progress authi_grants_change(struct node_client *client, struct cql_admin *admin)
 {
     const struct cql_statement *statement = admin->statement;
     struct cql_resource resource = {.kind = CQL_RESOURCE_ROLE, .name = statement->target.name};
@@ -604,7 +601,7 @@ enum cql_progress authi_grants_change(struct nodei_client *client, struct cql_ad
                : start_round(op);
 }
 
-enum cql_progress authi_grant_to_creator(struct nodei_client *client, struct cql_admin *admin,
+enum cql_progress authi_grant_to_creator(struct node_client *client, struct cql_admin *admin,
                                          const struct cql_resource *created)
 {
     struct cql_resource resource = *created;

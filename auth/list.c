@@ -9,9 +9,7 @@
 #include "cql/wire/wire.h"
 #include "model/type/type.h"
 #include "node/client.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
-#include "node/query/administer.h"
+#include "node/query/statements.h"
 
 /* The state of one LIST statement. */
 struct list {
@@ -223,7 +221,7 @@ static int list_permissions(struct list *list, const struct model_schema *schema
     BASE_TRY(
         cql_get_statement_resource(list->admin->statement, list->admin->keyspace, &resource, err));
     if (!cql_resource_identify(&resource, schema,
-                               nodei_cql_context(list->node, "", schema).system) ||
+                               node_cql_context(list->node, "", schema).system) ||
         (resource.kind == CQL_RESOURCE_ROLE && !authi_directory_find(directory, resource.name)))
         return base_err_set(err, BASE_E_INVALID, "%s doesn't exist",
                             cql_resource_format(&resource, text));
@@ -266,7 +264,7 @@ static void on_read_done(struct authi_directory_read *read)
     (void)finish_list(BASE_CONTAINER(read, struct list, read));
 }
 
-enum cql_progress authi_roles_list(struct nodei_client *client, struct cql_admin *admin)
+enum cql_progress authi_roles_list(struct node_client *client, struct cql_admin *admin)
 {
     struct list *list = calloc(1, sizeof *list);
     if (!list) {

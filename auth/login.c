@@ -10,14 +10,13 @@
 #include <string.h>
 
 #include "auth/auth_private.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
+#include "node/cluster/service.h"
 
 /* Node state. */
 
-struct authi_state *authi_get_state(const struct nodei_cluster *cluster)
+struct authi_state *authi_get_state(const struct node_cluster *cluster)
 {
-    return nodei_service_get_state(cluster, &auth_service);
+    return node_service_get_state(cluster, &auth_service);
 }
 
 struct authi_state *authi_open_state(struct node *node)
@@ -25,15 +24,15 @@ struct authi_state *authi_open_state(struct node *node)
     struct authi_state *auth = authi_get_state(node->cluster);
     if (!auth && (auth = calloc(1, sizeof *auth))) {
         auth->node = node;
-        nodei_service_set_state(node->cluster, &auth_service, auth);
+        node_service_set_state(node->cluster, &auth_service, auth);
     }
     return auth;
 }
 
 bool authi_ignores_grants(const struct node *node)
 {
-    return !nodei_auth_has_permissions(node) &&
-           (node->cluster->serves_clients || nodei_auth_is_required(node));
+    return !node_auth_has_permissions(node) &&
+           (node->cluster->serves_clients || node_auth_is_required(node));
 }
 
 int authi_check_running(const struct node *node, struct base_err *err)
@@ -182,9 +181,9 @@ void auth_login_start(struct node *node, struct auth_login *login)
 
 /* The service. */
 
-static int check_options(struct nodei_cluster *cluster, struct base_err *err)
+static int check_options(struct node_cluster *cluster, struct base_err *err)
 {
-    if (nodei_auth_has_permissions(cluster->node) && !nodei_auth_is_required(cluster->node))
+    if (node_auth_has_permissions(cluster->node) && !node_auth_is_required(cluster->node))
         return base_err_set(err, BASE_E_CONFIG,
                             "authorizer: CassandraAuthorizer requires clients to log in; set "
                             "authenticator: PasswordAuthenticator");
@@ -193,7 +192,7 @@ static int check_options(struct nodei_cluster *cluster, struct base_err *err)
 
 /* Ends waiting logins with CLOSED and returns true once no work remains. If `late` is set, it does
  * not wait for reads in progress, which repl_close() ends. */
-static bool stop_auth(struct nodei_cluster *cluster, bool late)
+static bool stop_auth(struct node_cluster *cluster, bool late)
 {
     struct authi_state *auth = authi_get_state(cluster);
     if (!auth)
@@ -206,16 +205,16 @@ static bool stop_auth(struct nodei_cluster *cluster, bool late)
     return !auth->hashing && (auth->users == 0 || late);
 }
 
-static void free_auth(struct nodei_cluster *cluster)
+static void free_auth(struct node_cluster *cluster)
 {
     free(authi_get_state(cluster));
-    nodei_service_set_state(cluster, &auth_service, NULL);
+    node_service_set_state(cluster, &auth_service, NULL);
 }
 
-const struct nodei_service auth_service = {.check = check_options,
-                                           .on_state_change = authi_grant_watch_start,
-                                           .on_member = authi_grant_watch_start,
-                                           .report_degraded = authi_grant_watch_report,
-                                           .is_done = stop_auth,
-                                           .free = free_auth,
-                                           .authorizer = &authi_roles_authorizer};
+const struct node_service auth_service = {.check = check_options,
+                                          .on_state_change = authi_grant_watch_start,
+                                          .on_member = authi_grant_watch_start,
+                                          .report_degraded = authi_grant_watch_report,
+                                          .is_done = stop_auth,
+                                          .free = free_auth,
+                                          .authorizer = &authi_roles_authorizer};

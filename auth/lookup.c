@@ -8,8 +8,7 @@
 
 #include "auth/auth_private.h"
 #include "base/consistency.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
+#include "node/cluster/service.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 
@@ -116,7 +115,7 @@ static enum cql_progress handle_read_result(struct authi_lookup *lookup)
 {
     struct base_slice values[AUTHI_ROLE_COLUMN_COUNT];
     int rc = lookup->query.rc;
-    bool found = rc == BASE_OK && nodei_query_next_row(&lookup->query, values, BASE_COUNT(values));
+    bool found = rc == BASE_OK && node_async_next_row(&lookup->query, values, BASE_COUNT(values));
     int next_consistency = rc == BASE_E_STALE && ++lookup->stale_count <= AUTHI_STALE_RETRIES_MAX
                                ? lookup->read_consistency
                                : choose_next_level(lookup, rc, found);
@@ -134,11 +133,11 @@ static enum cql_progress handle_read_result(struct authi_lookup *lookup)
               (rc == BASE_E_UNAVAILABLE || rc == BASE_E_TIMEOUT)))
         rc = BASE_OK;
     lookup->rc = rc;
-    nodei_query_end(&lookup->query);
+    node_async_end(&lookup->query);
     return next_consistency ? start_read(lookup, next_consistency) : CQL_DONE;
 }
 
-static void on_query_done(struct nodei_query *query)
+static void on_query_done(struct node_async *query)
 {
     struct authi_lookup *lookup = BASE_CONTAINER(query, struct authi_lookup, query);
     if (handle_read_result(lookup) == CQL_DONE)
@@ -147,7 +146,7 @@ static void on_query_done(struct nodei_query *query)
 
 static enum cql_progress start_read(struct authi_lookup *lookup, int consistency)
 {
-    const struct cql_value values[] = {nodei_value_text(lookup->name)};
+    const struct cql_value values[] = {node_value_text(lookup->name)};
     lookup->read_consistency = consistency;
     if (consistency != BASE_CL_ALL) /* the quorum's result may stand */
         lookup->read_ns = net_loop_now(lookup->node->cluster->loop).ns;
@@ -155,11 +154,11 @@ static enum cql_progress start_read(struct authi_lookup *lookup, int consistency
     /* A read at ONE yields no grants, so it is no reason to give up early on a local quorum. */
     const bool is_last_resort =
         consistency == BASE_CL_ONE ||
-        (consistency == BASE_CL_LOCAL_QUORUM && nodei_auth_has_permissions(lookup->node));
+        (consistency == BASE_CL_LOCAL_QUORUM && node_auth_has_permissions(lookup->node));
     lookup->query.read_timeout_ns = is_last_resort ? 0 : AUTHI_FALLBACK_TIMEOUT_NS;
-    if (nodei_query_start(&lookup->query, lookup->node,
-                          "SELECT " AUTHI_ROLE_COLUMNS " FROM system_auth.roles WHERE role = ?",
-                          values, BASE_COUNT(values), consistency) == CQL_PENDING)
+    if (node_async_start(&lookup->query, lookup->node,
+                         "SELECT " AUTHI_ROLE_COLUMNS " FROM system_auth.roles WHERE role = ?",
+                         values, BASE_COUNT(values), consistency) == CQL_PENDING)
         return CQL_PENDING;
     return handle_read_result(lookup);
 }

@@ -13,8 +13,7 @@
 #include <string.h>
 
 #include "auth/auth_private.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
+#include "node/cluster/service.h"
 
 #define QUEUE_MAX 256
 #define BCRYPT_PREFIX "$2a$" /* as Cassandra's jBCrypt writes it */
@@ -106,7 +105,7 @@ static enum base_step step(struct base_job *job)
     free(data);
     explicit_bzero(hash->password, sizeof hash->password);
     hash->task.run = complete_hash;
-    nodei_cluster_post(hash->cluster, &hash->task);
+    node_cluster_post(hash->cluster, &hash->task);
     return BASE_STEP_DONE;
 }
 
@@ -143,7 +142,7 @@ static void reject_hash(struct authi_hash *hash, int rc)
     hash->rc = rc;
     explicit_bzero(hash->password, sizeof hash->password);
     hash->task.run = notify_rejected;
-    nodei_cluster_post(hash->cluster, &hash->task);
+    node_cluster_post(hash->cluster, &hash->task);
 }
 
 void authi_hash_cancel_queued(struct authi_state *auth)
@@ -198,7 +197,7 @@ void authi_hash_start(struct node *node, struct authi_hash *hash)
         return;
     }
     if (hash->creates_hash) {
-        struct base_random *random = nodei_random(node);
+        struct base_random *random = node_get_random(node);
         random->ops->fill(random, hash->salt, sizeof hash->salt);
     }
     enqueue_hash(auth, hash);

@@ -4,11 +4,9 @@
 #include "auth/directory.h"
 #include "cql/cql.h"
 #include "node/client.h"
-#include "node/core/core.h"
-#include "node/query/administer.h"
-#include "node/session/ddl.h"
+#include "node/query/statements.h"
 
-/* Implements nodei_ddl_fn for the next missing columns, and sets the bool at `ctx` if there are
+/* Implements node_ddl_fn for the next missing columns, and sets the bool at `ctx` if there are
  * none. */
 static int add_columns(struct node_session *session, struct base_arena *arena,
                        const struct model_schema *schema, void *ctx, struct model_change *change,
@@ -16,19 +14,19 @@ static int add_columns(struct node_session *session, struct base_arena *arena,
 {
     const char *text = authi_directory_get_upgrade(schema);
     *(bool *)ctx = *nothing = !text;
-    return text ? nodei_analyze_internal_ddl(node_session_node(session), arena, schema, text,
-                                             change, nothing, err)
+    return text ? node_analyze_internal_ddl(node_session_node(session), arena, schema, text, change,
+                                            nothing, err)
                 : BASE_OK;
 }
 
 int auth_create_grant_columns(struct node_session *session, struct base_err *err)
 {
     for (bool has_all = false; !has_all;)
-        BASE_TRY(nodei_run_ddl(session, add_columns, &has_all, err));
+        BASE_TRY(node_run_ddl(session, add_columns, &has_all, err));
     return BASE_OK;
 }
 
-/* Implements nodei_ddl_fn. Creates the model_keyspace at `ctx`, unless an earlier attempt has. */
+/* Implements node_ddl_fn. Creates the model_keyspace at `ctx`, unless an earlier attempt has. */
 static int create_keyspace(struct node_session *session, struct base_arena *arena,
                            const struct model_schema *schema, void *ctx,
                            struct model_change *change, bool *nothing, struct base_err *err)
@@ -53,10 +51,10 @@ int auth_create_keyspace(struct node_session *session, const struct model_keyspa
                                    .grows = keyspace->grows,
                                    .annotation = keyspace->annotation,
                                    .id = keyspace->id};
-    return nodei_run_ddl(session, create_keyspace, &empty, err);
+    return node_run_ddl(session, create_keyspace, &empty, err);
 }
 
-/* Implements nodei_ddl_fn. Gives the keyspace of the cql_resource at `ctx` an ID if it has none. */
+/* Implements node_ddl_fn. Gives the keyspace of the cql_resource at `ctx` an ID if it has none. */
 static int identify_keyspace(struct node_session *session, struct base_arena *arena,
                              const struct model_schema *schema, void *ctx,
                              struct model_change *change, bool *nothing, struct base_err *err)
@@ -76,7 +74,7 @@ int auth_identify_resource(struct node_session *session, struct cql_resource *re
                            bool may_give_id, uint64_t *epoch, struct base_err *err)
 {
     if (may_give_id && resource->kind != CQL_RESOURCE_TABLE)
-        BASE_TRY(nodei_run_ddl(session, identify_keyspace, resource, err));
+        BASE_TRY(node_run_ddl(session, identify_keyspace, resource, err));
     struct model_schema *schema = node_schema(node_session_node(session));
     const bool exists = cql_resource_identify(resource, schema, NULL);
     *epoch = schema->epoch;

@@ -24,8 +24,7 @@
 #include "auth/auth_private.h"
 #include "base/consistency.h"
 #include "base/log.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
+#include "node/cluster/service.h"
 
 /* The shortest interval of background reads, and the longest after an inconclusive one. */
 #define REFRESH_NS_MIN UINT64_C(250000000)
@@ -70,8 +69,8 @@ static uint64_t get_now_ns(const struct node *node)
 /* Returns how long the result of a read may be used. */
 static uint64_t get_validity_ns(const struct node *node)
 {
-    const struct nodei_settings *s = &node->settings;
-    return nodei_auth_has_permissions(node) && s->permissions_validity_ns < s->roles_validity_ns
+    const struct node_settings *s = &node->settings;
+    return node_auth_has_permissions(node) && s->permissions_validity_ns < s->roles_validity_ns
                ? s->permissions_validity_ns
                : s->roles_validity_ns;
 }
@@ -288,7 +287,7 @@ static void finish_read(struct authi_role_state *state, struct authi_grants *gra
         state->expires_ns = lookup->read_ns + state->node->settings.roles_validity_ns;
     if (is_usable && state->outdated_ns != NEVER)
         mark_outdated(state, state->outdated_ns);
-    if (nodei_auth_has_permissions(state->node))
+    if (node_auth_has_permissions(state->node))
         choose_grants(state, grants, has_role_changed, cause);
     update_principals(state);
     if (old_grants != state->grants)
@@ -325,7 +324,7 @@ static void on_role_read(struct authi_lookup *lookup)
     struct authi_role_state *state = BASE_CONTAINER(lookup, struct authi_role_state, lookup);
     struct authi_directory_read *read = &state->grants_read;
     const bool is_local = lookup->read_consistency == BASE_CL_LOCAL_QUORUM;
-    if (!nodei_auth_has_permissions(state->node) || lookup->rc != BASE_OK ||
+    if (!node_auth_has_permissions(state->node) || lookup->rc != BASE_OK ||
         !(lookup->is_conclusive || (is_local && lookup->role.can_login))) {
         finish_read(state, NULL,
                     lookup->rc == BASE_OK ? "too few replicas of system_auth respond"
@@ -500,7 +499,7 @@ int authi_principal_new(struct authi_role_state *state, struct authi_role *role,
     memcpy(principal->role, state->name, sizeof principal->role);
     memcpy(principal->hash, role->hash, sizeof principal->hash);
     principal->refs = 1;
-    principal->needs_grants = nodei_auth_has_permissions(state->node);
+    principal->needs_grants = node_auth_has_permissions(state->node);
     principal->loop_thread = state->node->cluster->thread;
     pthread_mutex_init(&principal->grants_lock, NULL);
     principal->ends_with_password = true;

@@ -19,16 +19,14 @@
 #include "cql/auth/requirements.h"
 #include "cql/cql.h"
 #include "node/client.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
-#include "node/query/administer.h"
+#include "node/query/statements.h"
 
 /* The maximum number of attempts if other clients concurrently create or drop the role. */
 enum { ATTEMPTS_MAX = 3 };
 
 /* The state of one CREATE, ALTER or DROP statement. `name` is the role that it names. */
 struct role_op {
-    struct nodei_client *client;
+    struct node_client *client;
     struct node *node;
     struct cql_admin *admin;
     struct base_err *err; /* that of `admin` */
@@ -50,7 +48,7 @@ struct role_op {
     char text[320];             /* the statement of `query` */
     struct authi_lookup lookup; /* reads the named role */
     struct authi_hash hash;
-    struct nodei_query query; /* writes the named role */
+    struct node_async query; /* writes the named role */
 };
 
 /* Frees `op`, and calls `ready` if the statement was pending and `progress` of its last step is
@@ -114,21 +112,21 @@ static enum cql_progress handle_write_result(struct role_op *op)
 {
     struct base_err *err = op->err;
     const int rc = op->query.rc;
-    const bool was_applied = nodei_query_was_applied(&op->query);
+    const bool was_applied = node_async_was_applied(&op->query);
     if (rc == BASE_E_INVALID)
         base_err_set(err, rc, "cannot change role %s in system_auth.roles: %s", op->name,
                      op->query.err.text);
     else if (rc != BASE_OK && rc != BASE_E_STALE)
         base_err_set(err, rc, "%s", op->query.err.text);
     op->admin->outcome = op->query.outcome;
-    nodei_query_end(&op->query);
+    node_async_end(&op->query);
     authi_role_invalidate(op->node, base_slice_str(op->name));
     if (rc != BASE_OK && rc != BASE_E_STALE)
         return finish_op(op, rc);
     return was_applied ? finish_written(op) : retry(op);
 }
 
-static void on_write_done(struct nodei_query *query)
+static void on_write_done(struct node_async *query)
 {
     (void)handle_write_result(BASE_CONTAINER(query, struct role_op, query));
 }
@@ -138,7 +136,7 @@ static enum cql_progress write_values(struct role_op *op, const struct cql_value
                                       size_t count)
 {
     op->query.done = on_write_done;
-    return nodei_query_start(&op->query, op->node, op->text, values, count, BASE_CL_QUORUM) ==
+    return node_async_start(&op->query, op->node, op->text, values, count, BASE_CL_QUORUM) ==
                    CQL_PENDING
                ? mark_pending(op)
                : handle_write_result(op);
@@ -162,13 +160,13 @@ static const char *format_condition(const struct role_op *op, char text[CONDITIO
 static enum cql_progress write_columns(struct role_op *op, struct cql_value login,
                                        struct cql_value superuser, struct cql_value hash)
 {
-    const struct cql_value values[] = {login, superuser, hash, nodei_value_text(op->name)};
+    const struct cql_value values[] = {login, superuser, hash, node_value_text(op->name)};
     struct model_schema *schema = node_schema(op->node);
     const bool replaces_id = op->kind != CQL_ALTER_ROLE && authi_directory_has_ids(schema);
     char id[ID_TEXT_SIZE] = "null", condition[CONDITION_SIZE];
     model_schema_release(schema);
     if (replaces_id && op->kind == CQL_CREATE_ROLE) {
-        op->id = nodei_uuid_v4(nodei_random(op->node));
+        op->id = node_uuid_v4(node_get_random(op->node));
         base_uuid_print(op->id, id);
     }
     if (op->lookup.role.has_row)
@@ -195,23 +193,23 @@ static enum cql_progress write_role(struct role_op *op)
     const struct cql_value unset = {.state = CQL_VALUE_UNSET};
     struct cql_value login = unset, superuser = unset, hash = unset;
     if (op->kind == CQL_CREATE_ROLE) {
-        login = nodei_value_bool(op->admin->statement->role.user);
-        superuser = nodei_value_bool(false);
+        login = node_value_bool(op->admin->statement->role.user);
+        superuser = node_value_bool(false);
         hash = (struct cql_value){.state = CQL_VALUE_NULL};
     } else if (role->login_since_us == AUTHI_LOGIN_SINCE_NO_ROW) {
-        login = superuser = nodei_value_bool(true);
-        hash = nodei_value_text(AUTHI_DEFAULT_HASH);
+        login = superuser = node_value_bool(true);
+        hash = node_value_text(AUTHI_DEFAULT_HASH);
     }
     /* Logins compare the write time of can_login to detect that their role was disabled in between,
      * so any write of that column ends them. LOGIN = true is therefore not written if the role is
      * known to have it already, without a TTL. */
     const bool keeps_login = role->can_login && !role->login_expires && op->lookup.is_conclusive;
     if (op->has_login && !(op->login && keeps_login))
-        login = nodei_value_bool(op->login);
+        login = node_value_bool(op->login);
     if (op->has_superuser)
-        superuser = nodei_value_bool(op->superuser);
+        superuser = node_value_bool(op->superuser);
     if (op->has_hash || op->has_password)
-        hash = nodei_value_text(op->has_hash ? op->hash_text : op->hash.new_hash);
+        hash = node_value_text(op->has_hash ? op->hash_text : op->hash.new_hash);
     return write_columns(op, login, superuser, hash);
 }
 
@@ -224,11 +222,11 @@ static bool drops_default_role(const struct role_op *op)
  * implicitly when it has no row. */
 static enum cql_progress write_drop(struct role_op *op)
 {
-    const struct cql_value name = nodei_value_text(op->name);
+    const struct cql_value name = node_value_text(op->name);
     char condition[CONDITION_SIZE];
     if (drops_default_role(op))
-        return write_columns(op, nodei_value_bool(false), nodei_value_bool(false),
-                             nodei_value_text(AUTHI_DROPPED_HASH));
+        return write_columns(op, node_value_bool(false), node_value_bool(false),
+                             node_value_text(AUTHI_DROPPED_HASH));
     snprintf(op->text, sizeof op->text, "DELETE FROM system_auth.roles WHERE role = ? IF %s",
              format_condition(op, condition));
     return write_values(op, &name, 1);
@@ -381,7 +379,7 @@ static enum cql_progress start_attempt(struct role_op *op)
     const struct auth_principal *principal = op->client->principal;
     op->has_read_named_role = false;
     op->id = (struct base_uuid){{0}};
-    if (!principal || !nodei_auth_has_permissions(op->node) || op->kind == CQL_CREATE_ROLE ||
+    if (!principal || !node_auth_has_permissions(op->node) || op->kind == CQL_CREATE_ROLE ||
         is_own_role(op) || (is_superuser(op) && !op->has_superuser))
         return authorize_and_look_up(op);
     op->has_read_named_role = !is_superuser(op);
@@ -492,7 +490,7 @@ static int parse_statement(struct role_op *op)
     return BASE_OK;
 }
 
-enum cql_progress authi_roles_change(struct nodei_client *client, struct cql_admin *admin)
+enum cql_progress authi_roles_change(struct node_client *client, struct cql_admin *admin)
 {
     struct role_op *op = calloc(1, sizeof *op);
     if (!op) {

@@ -11,8 +11,7 @@
 #include "base/consistency.h"
 #include "base/log.h"
 #include "node/client.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
+#include "node/cluster/service.h"
 
 /* The statement waits for this many removals. The others are made in the background. */
 enum { AWAITED_REMOVALS_MAX = 100 };
@@ -25,7 +24,7 @@ struct sweep {
     unsigned reads_started;
     size_t next; /* counts through the grants and then the roles of `entries` */
     size_t removal_count;
-    struct nodei_query query;
+    struct node_async query;
     int rc;
     struct base_err err;
 };
@@ -42,7 +41,7 @@ static void end_removal(struct sweep *s)
 {
     if (s->query.rc != BASE_OK)
         s->rc = base_err_set(&s->err, s->query.rc, "%s", s->query.err.text);
-    nodei_query_end(&s->query);
+    node_async_end(&s->query);
     if (++s->removal_count >= AWAITED_REMOVALS_MAX && s->pending)
         answer_statement(s);
 }
@@ -80,13 +79,12 @@ static enum cql_progress sweep_memberships(struct sweep *s, const struct authi_s
         (names.len < member->member_of.len || ids.len < member->member_of_ids.len)) {
         const struct cql_value values[] = {
             authi_value_or_null(base_buf_view(&names)), authi_value_or_null(base_buf_view(&ids)),
-            authi_value_or_null(member->name), nodei_value(member->id.b, sizeof member->id.b),
+            authi_value_or_null(member->name), node_value(member->id.b, sizeof member->id.b),
             authi_value_or_null(member->member_of_ids)};
-        progress =
-            nodei_query_start(&s->query, s->node,
-                              "UPDATE system_auth.roles SET member_of = ?, member_of_ids = ? "
-                              "WHERE role = ? IF id = ? AND member_of_ids = ?",
-                              values, BASE_COUNT(values), BASE_CL_QUORUM);
+        progress = node_async_start(&s->query, s->node,
+                                    "UPDATE system_auth.roles SET member_of = ?, member_of_ids = ? "
+                                    "WHERE role = ? IF id = ? AND member_of_ids = ?",
+                                    values, BASE_COUNT(values), BASE_CL_QUORUM);
         if (progress == CQL_DONE)
             end_removal(s);
     }
@@ -153,7 +151,7 @@ static void on_later_roles_read(struct authi_directory_read *read)
     (void)run(BASE_CONTAINER(read, struct sweep, later_roles));
 }
 
-static void on_removal_done(struct nodei_query *query)
+static void on_removal_done(struct node_async *query)
 {
     struct sweep *s = BASE_CONTAINER(query, struct sweep, query);
     end_removal(s);

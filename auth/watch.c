@@ -4,8 +4,7 @@
 #include "base/consistency.h"
 #include "base/health/degraded.h"
 #include "base/log.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
+#include "node/cluster/service.h"
 #include "replication/replication.h"
 
 /* The first check waits for the write of the grant that added the columns for IDs. */
@@ -13,15 +12,15 @@
 #define CHECK_INTERVAL_NS UINT64_C(10000000000)
 #define CAUSE "the authorizer is AllowAllAuthorizer, although system_auth holds grants"
 
-static void on_checked(struct nodei_query *query)
+static void on_checked(struct node_async *query)
 {
     struct authi_state *auth = BASE_CONTAINER(query, struct authi_state, watch.query);
     struct authi_grant_watch *watch = &auth->watch;
     const bool had_grants = watch->has_grants;
     struct base_slice role;
     if (query->rc == BASE_OK)
-        watch->has_grants = nodei_query_next_row(query, &role, 1);
-    nodei_query_end(query);
+        watch->has_grants = node_async_next_row(query, &role, 1);
+    node_async_end(query);
     auth->users--;
     if (watch->has_grants && !had_grants)
         base_log_of(BASE_LOG_OF_node, auth->node->log, BASE_LOG_WARN,
@@ -35,13 +34,13 @@ static void check(struct net_timer *timer)
     struct authi_state *auth = BASE_CONTAINER(timer, struct authi_state, watch.timer);
     auth->users++;
     auth->watch.query.done = on_checked;
-    if (nodei_query_start(&auth->watch.query, auth->node,
-                          "SELECT role FROM system_auth.role_permissions LIMIT 1", NULL, 0,
-                          BASE_CL_ONE) == CQL_DONE)
+    if (node_async_start(&auth->watch.query, auth->node,
+                         "SELECT role FROM system_auth.role_permissions LIMIT 1", NULL, 0,
+                         BASE_CL_ONE) == CQL_DONE)
         on_checked(&auth->watch.query);
 }
 
-void authi_grant_watch_start(struct nodei_cluster *cluster)
+void authi_grant_watch_start(struct node_cluster *cluster)
 {
     struct node *node = cluster->node;
     if (!cluster->repl || !authi_ignores_grants(node) ||
@@ -54,7 +53,7 @@ void authi_grant_watch_start(struct nodei_cluster *cluster)
     net_loop_arm(cluster->loop, &auth->watch.timer, FIRST_CHECK_NS);
 }
 
-void authi_grant_watch_report(struct nodei_cluster *cluster, struct base_degraded *report)
+void authi_grant_watch_report(struct node_cluster *cluster, struct base_degraded *report)
 {
     const struct authi_state *auth = authi_get_state(cluster);
     if (auth && auth->watch.has_grants)

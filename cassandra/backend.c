@@ -17,7 +17,7 @@ static int check_table(struct node_session *session, const struct model_table *t
 {
     (void)table;
     *durable = true;
-    return wait_ready(session->node, session, err);
+    return wait_ready(node_session_node(session), session, err);
 }
 
 /* Describes a new table as part of a snapshot, which gives its columns their order. */
@@ -66,7 +66,7 @@ static int change_schema(struct node *node, const struct model_change *change, s
     struct base_arena arena;
     struct cass_reply reply;
     struct cassi_connection_spec wanted = {0};
-    base_buf_init(&text, NODEI_CHANGE_SIZE_MAX);
+    base_buf_init(&text, NODE_CHANGE_SIZE_MAX);
     base_arena_init(&arena);
     int rc = format_change_as_cql(node, change, &text, err);
     const struct cql_query query = {.text = base_buf_view(&text)};
@@ -83,7 +83,7 @@ static int change_schema(struct node *node, const struct model_change *change, s
     return rc;
 }
 
-const struct nodei_backend cassi_backend = {
+const struct node_backend cassi_backend = {
     .find_index = cassi_find_server_index,
     .reads_ahead = 16,
     .keys_ahead = CASSI_KEYS_AHEAD,
@@ -96,7 +96,7 @@ const struct nodei_backend cassi_backend = {
     .check_conditional = cassi_check_conditional,
     .write = cassi_write,
     .read = cassi_read,
-    .release_stream = nodei_pages_release_stream,
+    .release_stream = node_pages_release_stream,
     .next = cassi_next,
     .refresh_schema = cassi_refresh_schema,
     .change = change_schema,

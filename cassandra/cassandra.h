@@ -9,7 +9,7 @@
 #include "cassandra/driver/server_error.h"
 #include "cassandra/uplink.h"
 
-/* Opens and closes the backend of a node (node/core/features.h). */
-extern const struct nodei_foreign_ops cass_foreign_ops;
+/* Opens and closes the backend of a node (node/core/parts.h). */
+extern const struct node_foreign_ops cass_foreign_ops;
 
 #endif

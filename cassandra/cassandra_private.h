@@ -9,10 +9,7 @@
 #include "cassandra/driver/control.h"
 #include "cassandra/driver/probes.h"
 #include "model/row/read.h"
-#include "node/core/core.h"
-#include "node/core/pool.h"
 #include "node/session/backend.h"
-#include "node/session/pages.h"
 
 struct model_mutation;
 
@@ -139,8 +136,8 @@ struct cassi_cached_probe { /* an availability probe that did not return UNAVAIL
 };
 BASE_MUST int cassi_check_available(struct node_session *session, const struct model_table *table,
                                     struct base_slice pkey, int consistency,
-                                    struct nodei_availability *out, struct base_err *err);
-BASE_MUST int cassi_check_batch(struct node_session *session, struct nodei_write_totals *tally,
+                                    struct node_availability *out, struct base_err *err);
+BASE_MUST int cassi_check_batch(struct node_session *session, struct node_write_totals *tally,
                                 struct base_err *err);
 /* Returns INVALID if a schema change has made a buffered write impossible. A read would not see
  * that write. Examines the buffer at most once for each schema. */
@@ -164,7 +161,7 @@ size_t cassi_data_size(const struct model_schema *schema, const struct model_mut
 
 /* Connection pool (connections.c). */
 struct cassi_pooled { /* a connection to one node, used by one thread at a time */
-    struct nodei_pool_entry pooled;
+    struct node_pool_entry pooled;
     struct cass_connection c;
     size_t host; /* index into the cluster's hosts */
     char name[64];
@@ -182,7 +179,7 @@ struct cassi_client {
     struct base_uuid version;        /* hash of schema_version and truncated_at; under ddl_mutex */
 
     /* The members from here on belong to one process. A forked child zeroes them. */
-    struct nodei_pool pool;                 /* its mutex also protects `cluster` and `prepared` */
+    struct node_pool pool;                  /* its mutex also protects `cluster` and `prepared` */
     struct cassi_batch_limits batch_limits; /* cached; under the mutex of `pool` */
     struct cassi_cached_probe cached_probes[64]; /* under the mutex of `pool` */
     /* read.c: the server has rejected WRITETIME of a multi-cell column (before Cassandra 5.0). */
@@ -427,16 +424,16 @@ BASE_MUST int cassi_page_encode_key(struct cassi_page *rows, const struct cql_va
 BASE_MUST int cassi_page_convert(struct cassi_page *rows, const struct cql_result_info *result,
                                  struct base_err *err);
 
-/* Operations of struct nodei_backend (read.c, write.c, query.c, change_logs.c). */
-extern const struct nodei_backend cassi_backend;
-BASE_MUST int cassi_call_logs(struct node_session *session, struct nodei_log_call *calls,
+/* Operations of struct node_backend (read.c, write.c, query.c, change_logs.c). */
+extern const struct node_backend cassi_backend;
+BASE_MUST int cassi_call_logs(struct node_session *session, struct node_log_call *calls,
                               size_t count, struct base_err *err);
 BASE_MUST int cassi_fetch_log_schema(struct node_session *session, uint64_t epoch,
                                      struct model_schema **out, struct base_err *err);
 BASE_MUST int cassi_read(struct node_session *session, const struct model_table *table,
-                         struct model_read *cmd, int consistency, struct nodei_stream *stream,
+                         struct model_read *cmd, int consistency, struct node_stream *stream,
                          struct base_err *err);
-BASE_MUST int cassi_next(struct nodei_stream *stream, struct model_live_row *out,
+BASE_MUST int cassi_next(struct node_stream *stream, struct model_live_row *out,
                          struct base_err *err);
 BASE_MUST int cassi_check_conditional(struct node_session *session, const struct model_write *spec,
                                       struct base_err *err);

@@ -1,4 +1,4 @@
-/* The client's side of change logs over the native protocol (node/session/log_relay.h).
+/* The client's side of change logs over the native protocol (node/session/backend.h).
  *
  * The logs identify tables and columns by the IDs that the cluster has assigned. The backend's own
  * schema comes from DESCRIBE and has other IDs, so a reader fetches the cluster's schema. */
@@ -8,7 +8,7 @@
 #include "cassandra/cassandra_private.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
-#include "node/session/log_relay.h"
+#include "node/session/backend.h"
 
 enum { SCHEMA_RETRY_US = 20 * 1000 };
 
@@ -29,7 +29,7 @@ static int send_request(struct node_session *session, const char *text,
                                                 .value_count = value_count,
                                                 .serial_consistency = CQL_SERIAL_DEFAULT}};
     struct cass_reply reply;
-    struct cassi_client *f = session->node->foreign;
+    struct cassi_client *f = node_session_node(session)->foreign;
     cassi_poll_events(f); /* a feed may run for days without any other statement */
     const int rc = cassi_run_on_schema_host(f, &query, session, arena, &reply, err);
     cassi_note_response(f);
@@ -55,7 +55,7 @@ static bool get_row(struct base_reader *rows, struct base_slice *bytes)
 
 /* Calls. */
 
-static int put_call(const struct nodei_log_call *call, struct base_arena *arena,
+static int put_call(const struct node_log_call *call, struct base_arena *arena,
                     struct cql_value *out, struct base_err *err)
 {
     const size_t id_len = sizeof call->host_id.b, len = id_len + call->request.len;
@@ -68,7 +68,7 @@ static int put_call(const struct nodei_log_call *call, struct base_arena *arena,
     return BASE_OK;
 }
 
-static int get_result(struct base_reader *rows, struct nodei_log_call *call, struct base_err *err)
+static int get_result(struct base_reader *rows, struct node_log_call *call, struct base_err *err)
 {
     struct base_slice row;
     uint8_t code;
@@ -85,11 +85,11 @@ static int get_result(struct base_reader *rows, struct nodei_log_call *call, str
                : base_err_no_memory(err, "change logs");
 }
 
-/* Executes at most NODEI_RELAY_CALLS_MAX calls in one request. */
-static int relay_calls(struct node_session *session, struct nodei_log_call *calls, size_t count,
+/* Executes at most NODE_RELAY_CALLS_MAX calls in one request. */
+static int relay_calls(struct node_session *session, struct node_log_call *calls, size_t count,
                        struct base_err *err)
 {
-    struct cql_value values[NODEI_RELAY_CALLS_MAX];
+    struct cql_value values[NODE_RELAY_CALLS_MAX];
     struct base_reader rows;
     struct base_arena arena;
     int rc = BASE_OK;
@@ -97,20 +97,20 @@ static int relay_calls(struct node_session *session, struct nodei_log_call *call
     for (size_t i = 0; rc == BASE_OK && i < count; i++)
         rc = put_call(&calls[i], &arena, &values[i], err);
     if (rc == BASE_OK)
-        rc = send_request(session, NODEI_RELAY_CALLS, values, count, &arena, &rows, err);
+        rc = send_request(session, NODE_RELAY_CALLS, values, count, &arena, &rows, err);
     for (size_t i = 0; rc == BASE_OK && i < count; i++)
         rc = get_result(&rows, &calls[i], err);
     base_arena_fini(&arena);
     return rc;
 }
 
-int cassi_call_logs(struct node_session *session, struct nodei_log_call *calls, size_t count,
+int cassi_call_logs(struct node_session *session, struct node_log_call *calls, size_t count,
                     struct base_err *err)
 {
-    for (size_t at = 0; at < count; at += NODEI_RELAY_CALLS_MAX)
-        BASE_TRY(relay_calls(
-            session, calls + at,
-            count - at < NODEI_RELAY_CALLS_MAX ? count - at : NODEI_RELAY_CALLS_MAX, err));
+    for (size_t at = 0; at < count; at += NODE_RELAY_CALLS_MAX)
+        BASE_TRY(relay_calls(session, calls + at,
+                             count - at < NODE_RELAY_CALLS_MAX ? count - at : NODE_RELAY_CALLS_MAX,
+                             err));
     return BASE_OK;
 }
 
@@ -124,7 +124,7 @@ static int fetch_schema(struct node_session *session, struct model_schema **out,
     struct base_arena arena;
     *out = NULL;
     base_arena_init(&arena);
-    int rc = send_request(session, NODEI_RELAY_SCHEMA, NULL, 0, &arena, &rows, err);
+    int rc = send_request(session, NODE_RELAY_SCHEMA, NULL, 0, &arena, &rows, err);
     if (rc == BASE_OK)
         rc = get_row(&rows, &bytes) ? model_schema_decode(bytes, out, err)
                                     : report_malformed_result(err);
@@ -135,13 +135,13 @@ static int fetch_schema(struct node_session *session, struct model_schema **out,
 int cassi_fetch_log_schema(struct node_session *session, uint64_t epoch, struct model_schema **out,
                            struct base_err *err)
 {
-    const struct node *node = session->node;
+    const struct node *node = node_session_node(session);
     const uint64_t end_ns = base_clock_mono(node->clock).ns + node->settings.metadata_timeout_ns;
     int rc;
     while ((rc = fetch_schema(session, out, err)) == BASE_OK && (*out)->epoch < epoch) {
         model_schema_release(*out);
         *out = NULL;
-        if (nodei_interrupted(session))
+        if (node_interrupted(session))
             return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
         if (base_clock_mono(node->clock).ns > end_ns)
             return base_err_set(err, BASE_E_UNAVAILABLE,

@@ -1,4 +1,4 @@
-/* Connection pool for a foreign cluster, built on node/core/pool.h.
+/* Connection pool for a foreign cluster, built on node/session/backend.h.
  *
  * A thread has exclusive use of a connection from a request until its response, so concurrent
  * requests use separate connections. Connections are then kept for reuse; an idle one never has a
@@ -13,7 +13,7 @@
 #include "cassandra/cassandra_private.h"
 #include "net/tls.h"
 #include "node/client.h"
-#include "node/core/features.h"
+#include "node/core/parts.h"
 
 enum {
     CONNECT_MS = 5000,
@@ -24,7 +24,7 @@ enum {
 
 static bool is_interrupted(void *session)
 {
-    return session && nodei_interrupted(session);
+    return session && node_interrupted(session);
 }
 
 int cassi_connect(struct cass_connection *c, const struct node_location *location,
@@ -60,7 +60,7 @@ int cassi_connect(struct cass_connection *c, const struct node_location *locatio
 static int connect_host(struct cassi_client *f, struct cassi_pooled *conn, uint16_t port,
                         int connect_ms, const struct node_session *session, struct base_err *err)
 {
-    const struct nodei_settings *s = &f->node->settings;
+    const struct node_settings *s = &f->node->settings;
     const int given_ms = (int)f->location->timeout_ms;
     const struct cass_config config = {
         .host = conn->name,
@@ -100,7 +100,7 @@ struct idle_filter {
     bool without_keyspace; /* Matches only connections that have not executed USE. */
 };
 
-static bool matches_idle_filter(const struct nodei_pool_entry *one, const void *ctx)
+static bool matches_idle_filter(const struct node_pool_entry *one, const void *ctx)
 {
     const struct cassi_pooled *conn = BASE_CONTAINER(one, const struct cassi_pooled, pooled);
     const struct idle_filter *idle_filter = ctx;
@@ -112,7 +112,7 @@ static bool matches_idle_filter(const struct nodei_pool_entry *one, const void *
 static struct cassi_pooled *take_pooled(struct cassi_client *f, size_t host, bool without_keyspace)
 {
     const struct idle_filter filter = {host, without_keyspace};
-    struct nodei_pool_entry *one = nodei_pool_take(&f->pool, matches_idle_filter, &filter);
+    struct node_pool_entry *one = node_pool_take(&f->pool, matches_idle_filter, &filter);
     return one ? BASE_CONTAINER(one, struct cassi_pooled, pooled) : NULL;
 }
 
@@ -214,7 +214,7 @@ int cassi_connection_take(struct cassi_client *f, struct cassi_connection_spec *
 void cassi_connection_release(struct cassi_client *f, struct cassi_pooled *conn)
 {
     conn->c.config.interrupted_ctx = NULL;
-    if (conn->c.fd < 0 || conn->has_request_in_flight || !nodei_pool_put(&f->pool, &conn->pooled))
+    if (conn->c.fd < 0 || conn->has_request_in_flight || !node_pool_put(&f->pool, &conn->pooled))
         cassi_connection_free(f, conn);
 }
 
@@ -229,19 +229,19 @@ static void init_process_state(struct cassi_client *f)
 
 /* Handles one phase of fork(). The child drops the inherited connections without disturbing the
  * parent's use of them, and opens its own on demand. */
-static void handle_fork(struct node *node, enum nodei_fork_phase phase)
+static void handle_fork(struct node *node, enum node_fork_phase phase)
 {
     struct cassi_client *f = node->foreign;
     if (!f)
         return;
-    if (phase == NODEI_FORK_BEFORE) {
+    if (phase == NODE_FORK_BEFORE) {
         pthread_mutex_lock(&f->pool.mutex);
         return;
     }
     pthread_mutex_unlock(&f->pool.mutex);
-    if (phase == NODEI_FORK_PARENT)
+    if (phase == NODE_FORK_PARENT)
         return;
-    NODEI_ZERO_FROM(f, struct cassi_client, pool);
+    NODE_ZERO_FROM(f, struct cassi_client, pool);
     init_process_state(f);
     for (size_t i = 0; i < f->cluster.host_count; i++)
         f->cluster.hosts[i].connections = 0;
@@ -343,4 +343,4 @@ static void close_backend(struct node *node)
     node->foreign = NULL;
 }
 
-const struct nodei_foreign_ops cass_foreign_ops = {open_backend, handle_fork, close_backend};
+const struct node_foreign_ops cass_foreign_ops = {open_backend, handle_fork, close_backend};

@@ -6,7 +6,7 @@
 #include "base/consistency.h"
 #include "cassandra/cassandra_private.h"
 #include "node/client.h"
-#include "node/session/log_relay.h"
+#include "node/session/backend.h"
 
 /* This is Apache Cassandra's default, because ordinary roles cannot read the option. */
 enum { PERMISSIONS_VALIDITY_MS = 2000, INTERRUPT_POLL_US = 10000 };
@@ -72,7 +72,7 @@ int cassi_check_unmasked(struct cassi_client *f, const struct node_session *sess
     bool is_clear = false;
     cassi_statement_init(&s);
     if (!has_page) {
-        cassi_put_text(&s, NODEI_RELAY_SCHEMA); /* only a Ringlet node accepts this */
+        cassi_put_text(&s, NODE_RELAY_SCHEMA); /* only a Ringlet node accepts this */
         if (find_row(f, session, &s, &is_clear, NULL) == BASE_OK)
             f->never_sends_masks = true;
     }
@@ -94,7 +94,7 @@ int cassi_check_unmasked(struct cassi_client *f, const struct node_session *sess
     /* The grant may be new, and the nodes go on masking until their caches have expired. */
     const uint64_t end_ms = cassi_now_ms(f) + PERMISSIONS_VALIDITY_MS;
     while (cassi_now_ms(f) <= end_ms) {
-        if (session && nodei_interrupted(session))
+        if (session && node_interrupted(session))
             return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
         usleep(INTERRUPT_POLL_US);
     }

@@ -53,7 +53,7 @@ static bool is_conditional(const struct cql_statement *statement)
 static int run_statement(struct node_session *session, struct base_slice text,
                          struct cql_exec *exec, struct cass_reply *reply)
 {
-    struct node *node = session->node;
+    struct node *node = node_session_node(session);
     struct cassi_select_limits limits = cassi_get_select_limits(node->foreign);
     struct cql_query query = {
         .text = text,
@@ -72,8 +72,9 @@ static int run_statement(struct node_session *session, struct base_slice text,
         if (query.options.page_size > (int32_t)limits.page_rows)
             query.options.page_size = (int32_t)limits.page_rows;
         struct cassi_connection_spec wanted = {.session = session};
-        const int rc = cassi_run_unprepared(node->foreign, &wanted, &query, session->keyspace,
-                                            exec->arena, reply, &exec->err);
+        const int rc =
+            cassi_run_unprepared(node->foreign, &wanted, &query, node_session_keyspace(session),
+                                 exec->arena, reply, &exec->err);
         if (rc == BASE_E_CLOSED && exec->prepared->kind == CQL_SELECT && tries < CASS_TRIES_MAX) {
             base_err_clear(&exec->err);
             continue;
@@ -88,7 +89,7 @@ static int run_statement(struct node_session *session, struct base_slice text,
 
 int cassi_query(struct node_session *session, struct base_slice text, struct cql_exec *exec)
 {
-    struct node *node = session->node;
+    struct node *node = node_session_node(session);
     struct cass_reply reply;
     if (is_conditional(exec->prepared->statement))
         cassi_await_clock(node);
@@ -109,7 +110,7 @@ int cassi_prepare(struct node_session *session, struct base_slice text, struct b
                   struct cql_prepared **out, struct base_err *err)
 {
     static const struct cql_statement unknown;
-    struct cassi_client *f = session->node->foreign;
+    struct cassi_client *f = node_session_node(session)->foreign;
     struct cass_reply reply;
     int rc = cassi_describe(f, text, session, arena, &reply, err);
     if (rc == BASE_E_SYNTAX)

@@ -10,13 +10,13 @@
 #include "model/schema/mask.h"
 #include "model/type/key.h"
 #include "node/client.h"
-#include "node/session/session.h"
+#include "node/session/backend.h"
 
 #define PAGE_ROWS 5000
 
 /* The state of one read. */
 struct foreign_pages {
-    struct nodei_pages pages;
+    struct node_pages pages;
     struct cassi_client *foreign;
     const struct model_table *table;
     struct model_read cmd;
@@ -40,7 +40,7 @@ struct foreign_pages {
     struct cassi_page rows;
 };
 
-static struct foreign_pages *foreign_pages_of(struct nodei_pages *pages)
+static struct foreign_pages *foreign_pages_of(struct node_pages *pages)
 {
     return BASE_CONTAINER(pages, struct foreign_pages, pages);
 }
@@ -53,7 +53,7 @@ static int fail_altered(struct base_err *err)
 
 /* Requests the next page of the current SELECT, or the first page of the next SELECT, without
  * waiting. */
-static int request_page(struct nodei_pages *pages, struct base_err *err)
+static int request_page(struct node_pages *pages, struct base_err *err)
 {
     struct foreign_pages *p = foreign_pages_of(pages);
     if (p->conn)
@@ -191,7 +191,7 @@ static int receive_page(struct foreign_pages *p, struct cass_reply *reply, struc
 
 /* Receives the requested page and converts it to the format of model/page/page.h. If the slices of
  * a partition held no row and its static row is needed, schedules one more SELECT for that. */
-static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *more,
+static int take_page(struct node_pages *pages, struct base_slice *page, bool *more,
                      struct base_err *err)
 {
     struct foreign_pages *p = foreign_pages_of(pages);
@@ -238,7 +238,7 @@ static int try_direct_values(struct foreign_pages *p, bool *possible, struct bas
     return BASE_OK;
 }
 
-int cassi_next(struct nodei_stream *stream, struct model_live_row *out, struct base_err *err)
+int cassi_next(struct node_stream *stream, struct model_live_row *out, struct base_err *err)
 {
     struct foreign_pages *p = foreign_pages_of(stream->pages);
     const struct cassi_selection *selection = &p->selection;
@@ -263,7 +263,7 @@ int cassi_next(struct nodei_stream *stream, struct model_live_row *out, struct b
     return BASE_OK;
 }
 
-static void close_pages(struct nodei_pages *pages)
+static void close_pages(struct node_pages *pages)
 {
     struct foreign_pages *p = foreign_pages_of(pages);
     if (p->conn)
@@ -272,7 +272,7 @@ static void close_pages(struct nodei_pages *pages)
     base_arena_reset(&p->response_arena);
 }
 
-static void free_pages(struct nodei_pages *pages)
+static void free_pages(struct node_pages *pages)
 {
     struct foreign_pages *p = foreign_pages_of(pages);
     cassi_statement_fini(&p->statement);
@@ -283,14 +283,14 @@ static void free_pages(struct nodei_pages *pages)
     free(p);
 }
 
-static const struct nodei_pages_ops pages_ops = {request_page, take_page, close_pages, free_pages};
+static const struct node_pages_ops pages_ops = {request_page, take_page, close_pages, free_pages};
 
 static struct foreign_pages *pages_new(struct node *node)
 {
     struct foreign_pages *p = calloc(1, sizeof *p);
     if (!p)
         return NULL;
-    nodei_pages_init(&p->pages, &pages_ops);
+    node_pages_init(&p->pages, &pages_ops);
     p->foreign = node->foreign;
     cassi_statement_init(&p->statement);
     cassi_page_init(&p->rows);
@@ -327,11 +327,11 @@ static int request_first_page(struct foreign_pages *p, struct base_err *err)
 
 /* Starts a read and requests its first page. Reuses the state of the stream's previous read. */
 static int open_pages(struct node_session *session, const struct model_table *table,
-                      const struct model_read *cmd, int consistency, struct nodei_stream *stream,
+                      const struct model_read *cmd, int consistency, struct node_stream *stream,
                       struct base_err *err)
 {
     struct foreign_pages *p =
-        stream->pages ? foreign_pages_of(stream->pages) : pages_new(session->node);
+        stream->pages ? foreign_pages_of(stream->pages) : pages_new(node_session_node(session));
     if (!p)
         return base_err_no_memory(err, "read");
     stream->pages = &p->pages;
@@ -358,14 +358,14 @@ static int open_pages(struct node_session *session, const struct model_table *ta
         .selects_one_row = p->cmd.row_keys.len > cmd->row_keys.len &&
                            table->partition_key_count + table->clustering_count > 1};
     BASE_TRY(request_first_page(p, err));
-    nodei_pages_begin(&p->pages, cmd->reversed);
+    node_pages_begin(&p->pages, cmd->reversed);
     return try_direct_values(p, &stream->values, err);
 }
 
 int cassi_read(struct node_session *session, const struct model_table *table,
-               struct model_read *cmd, int consistency, struct nodei_stream *stream,
+               struct model_read *cmd, int consistency, struct node_stream *stream,
                struct base_err *err)
 {
     BASE_TRY(cassi_check_buffered_writes(session, err));
-    return nodei_pages_read(session, table, cmd, consistency, stream, open_pages, err);
+    return node_pages_read(session, table, cmd, consistency, stream, open_pages, err);
 }

@@ -417,7 +417,7 @@ static int check_schema(struct node *node, const struct node_session *session, s
     BASE_TRY(rc);
     if (schema) {
         schema->epoch = atomic_load(&node->schema_epoch) + 1; /* private until it is published */
-        nodei_schema_publish(node, schema);
+        node_schema_publish(node, schema);
         f->version = version;
     }
     atomic_store(&f->schema_asked_ms, asked_ms);
@@ -455,7 +455,7 @@ int cassi_refresh_schema(struct node *node, const struct node_session *session, 
             return BASE_OK;
         if (pthread_mutex_trylock(&node->ddl_mutex) == 0)
             break;
-        if (session && nodei_interrupted(session))
+        if (session && node_interrupted(session))
             return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
         usleep(LOCK_SLEEP_US); /* another thread is checking */
     }

@@ -258,7 +258,7 @@ static int probe_untried_hosts(struct cassi_client *f, struct cass_probes *probe
                                until_ms))
             add_reason(why, sizeof why, &host_state[i], "cannot resolve or reach the host");
     while (probes->count) {
-        if (wanted->session && nodei_interrupted(wanted->session))
+        if (wanted->session && node_interrupted(wanted->session))
             return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
         if (!cass_probes_next(probes, cassi_now_ms(f), POLL_INTERVAL_MS, &at, &failed))
             continue;

@@ -12,7 +12,7 @@
 
 #include "base/arena.h"
 #include "cassandra/driver/client.h"
-#include "node/core/types.h"
+#include "node/client.h"
 
 struct model_schema;
 

@@ -22,9 +22,8 @@
 #include "model/schema/schema.h"
 #include "model/type/type.h"
 #include "node/client.h"
+#include "node/session/backend.h"
 #include "node/session/outcome.h"
-#include "node/session/session.h"
-#include "node/session/write_checks.h"
 
 #define IN_FLIGHT_MAX 16 /* maximum number of requests in flight */
 #define GROUP_BYTES 4096 /* per single-partition batch; Cassandra warns from 5 KiB */
@@ -677,7 +676,7 @@ static int send_by_partition(struct write_state *w)
                            "partial write: %zu of %zu CQL statements were stored", w->stored_count,
                            w->count);
     if (cassi_has_non_idempotent(w->statements, w->count))
-        nodei_forbid_resending(w->session, rc, w->err);
+        node_forbid_resending(w->session, rc, w->err);
     return rc;
 }
 
@@ -687,7 +686,7 @@ static int send_conditional(struct write_state *w)
     const struct cassi_request_options options = options_of(w);
     struct cass_reply reply = {0};
     struct cassi_pooled *conn;
-    cassi_await_clock(w->session->node);
+    cassi_await_clock(node_session_node(w->session));
     if (w->count > 1)
         return send_batch(w, 0, w->count, true);
     int rc = cassi_send(w->foreign, w->statements, &options, &conn, w->err);
@@ -715,8 +714,8 @@ int cassi_measure_mutation(struct node_session *session, const struct model_muta
     enum { STATEMENT_OVERHEAD = 1 + 2 + 16 + 2, VALUE_OVERHEAD = 4 };
     struct base_err local_err = {0};
     struct model_mutation m = *mutation;
-    struct write_state w = {.schema = node_schema(session->node),
-                            .now_s = node_now_s(session->node),
+    struct write_state w = {.schema = node_schema(node_session_node(session)),
+                            .now_s = node_now_s(node_session_node(session)),
                             .err = &local_err};
     base_arena_init(&w.arena);
     int rc = translate_mutation(&w, &m);
@@ -763,8 +762,8 @@ int cassi_check_conditional(struct node_session *session, const struct model_wri
     struct base_err local_err = {0};
     struct base_reader in = base_reader(spec->mutations);
     struct model_mutation m;
-    struct write_state w = {.schema = node_schema(session->node),
-                            .now_s = node_now_s(session->node),
+    struct write_state w = {.schema = node_schema(node_session_node(session)),
+                            .now_s = node_now_s(node_session_node(session)),
                             .err = &local_err};
     base_arena_init(&w.arena);
     int rc = spec->condition.len ? decode_conditions(&w, spec->condition) : BASE_OK;
@@ -782,13 +781,13 @@ int cassi_write(struct node_session *session, const struct model_table *table,
                 struct base_err *err)
 {
     /* The table may have been replaced since a transaction buffered these mutations. */
-    BASE_TRY(cassi_refresh_schema(session->node, session, false, err));
+    BASE_TRY(cassi_refresh_schema(node_session_node(session), session, false, err));
     struct base_err local_err = {0};
     struct write_state w = {.session = session,
-                            .foreign = session->node->foreign,
-                            .schema = node_schema(session->node),
+                            .foreign = node_session_node(session)->foreign,
+                            .schema = node_schema(node_session_node(session)),
                             .consistency = spec->consistency,
-                            .now_s = node_now_s(session->node),
+                            .now_s = node_now_s(node_session_node(session)),
                             .local_serial = spec->local_serial,
                             .logged = spec->logged,
                             .err = &local_err};

@@ -14,7 +14,7 @@
 #include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "node/client.h"
-#include "node/session/session.h"
+#include "node/session/backend.h"
 
 #define PROBE_TTL_MS 1000u
 #define LIMITS_TTL_MS 5000u
@@ -29,7 +29,7 @@
 static int run_read(struct node_session *session, const struct cassi_statement *s, int consistency,
                     struct base_arena *arena, struct cass_reply *reply, struct base_err *err)
 {
-    struct cassi_client *f = session->node->foreign;
+    struct cassi_client *f = node_session_node(session)->foreign;
     const struct cassi_request_options options = {.consistency = consistency, .session = session};
     struct cassi_pooled *conn;
     BASE_TRY(s->rc);
@@ -110,14 +110,14 @@ static void cache_probe(struct cassi_client *f, uint64_t key)
 }
 
 int cassi_check_available(struct node_session *session, const struct model_table *table,
-                          struct base_slice pkey, int consistency, struct nodei_availability *out,
+                          struct base_slice pkey, int consistency, struct node_availability *out,
                           struct base_err *err)
 {
-    struct cassi_client *f = session->node->foreign;
+    struct cassi_client *f = node_session_node(session)->foreign;
     out->all_partitions = false;
     /* The server's own limits are checked by cassi_check_batch(), so only this client's
      * limit on the size of a transaction is reported here. */
-    out->cluster_size_max = session->node->settings.transaction_size_max;
+    out->cluster_size_max = node_session_node(session)->settings.transaction_size_max;
     uint64_t key;
     if (consistency == BASE_CL_ANY || !needs_probe(f, table, pkey, consistency, &key))
         return BASE_OK;
@@ -217,7 +217,7 @@ static struct cassi_batch_limits fetch_limits(struct node_session *session)
 /* Returns the cached limits, which are fetched again after LIMITS_TTL_MS. */
 static struct cassi_batch_limits get_limits(struct node_session *session)
 {
-    struct cassi_client *f = session->node->foreign;
+    struct cassi_client *f = node_session_node(session)->foreign;
     pthread_mutex_lock(&f->pool.mutex);
     struct cassi_batch_limits limits = f->batch_limits;
     pthread_mutex_unlock(&f->pool.mutex);
@@ -300,16 +300,16 @@ static bool adds_to_counter(const struct model_mutation *m)
 
 /* Returns INVALID if `m`, which ends at the offset `end` of the transaction's buffer, adds to a
  * counter that the transaction has deleted. */
-static int check_counter_reuse(const struct node_session *session,
-                               const struct model_schema *schema, const struct model_mutation *m,
-                               size_t end, struct nodei_write_totals *tally, struct base_err *err)
+static int check_counter_reuse(struct node_session *session, const struct model_schema *schema,
+                               const struct model_mutation *m, size_t end,
+                               struct node_write_totals *tally, struct base_err *err)
 {
     const struct model_table *table = model_schema_table_by_id(schema, m->table_id);
     if (!table || !model_table_has_counters(table))
         return BASE_OK;
     struct model_mutation earlier;
-    struct base_reader in = base_reader(
-        base_slice(session->txn.buf.data, adds_to_counter(m) ? tally->counter_deletions_len : 0));
+    struct base_reader in = base_reader(base_slice(
+        node_txn_view(session).buf->data, adds_to_counter(m) ? tally->counter_deletions_len : 0));
     while (base_reader_left(&in) && model_mutation_decode(&in, &earlier))
         if (conflicts_with_counter_deletion(&earlier, *m))
             return base_err_set(err, BASE_E_INVALID,
@@ -339,9 +339,9 @@ static bool is_same_partition(const struct model_schema *schema, const struct mo
 /* Adds the new mutations to the totals that can be kept incrementally. Until the kind of server is
  * known, data_size takes the larger of the two ways to measure a mutation. */
 static int tally_new_mutations(struct node_session *session, const struct model_schema *schema,
-                               struct nodei_write_totals *tally, struct base_err *err)
+                               struct node_write_totals *tally, struct base_err *err)
 {
-    const struct base_buf *buf = &session->txn.buf;
+    const struct base_buf *buf = node_txn_view(session).buf;
     struct base_reader start = base_reader(base_buf_view(buf));
     struct base_reader in = base_reader(base_slice(buf->data + tally->len, buf->len - tally->len));
     struct model_mutation first, m;
@@ -363,10 +363,10 @@ static int tally_new_mutations(struct node_session *session, const struct model_
 
 /* Replaces the upper bound in tally->data_size by the size after the writes to each partition have
  * been merged, as the server merges them. */
-static int measure_merged(const struct node_session *session, const struct model_schema *schema,
-                          bool is_ringlet, struct nodei_write_totals *tally)
+static int measure_merged(struct node_session *session, const struct model_schema *schema,
+                          bool is_ringlet, struct node_write_totals *tally)
 {
-    struct model_write batch = {.mutations = base_buf_view(&session->txn.buf)};
+    struct model_write batch = {.mutations = base_buf_view(node_txn_view(session).buf)};
     struct model_mutation *all, m;
     struct base_arena arena, scratch;
     struct base_buf merged;
@@ -377,11 +377,11 @@ static int measure_merged(const struct node_session *session, const struct model
     base_arena_init(&scratch);
     base_buf_init(&merged, SIZE_MAX / 2);
     tally->data_size = 0;
-    int rc = nodei_sort_mutations(&batch, &arena, &all);
+    int rc = node_sort_mutations(&batch, &arena, &all);
     for (size_t i = 0; rc == BASE_OK && i < batch.mutation_count;) {
         base_buf_reset(&merged);
         base_arena_reset(&scratch);
-        rc = nodei_merge_partition(all, batch.mutation_count, &i, &merged, &scratch);
+        rc = node_merge_partition(all, batch.mutation_count, &i, &merged, &scratch);
         struct base_reader in = base_reader(base_buf_view(&merged));
         if (rc == BASE_OK && model_mutation_decode(&in, &m))
             tally->data_size += is_ringlet ? merged.len : cassi_data_size(schema, &m);
@@ -393,9 +393,9 @@ static int measure_merged(const struct node_session *session, const struct model
 }
 
 /* Returns LIMIT if a multi-partition transaction exceeds batch_size_fail_threshold. */
-static int check_data_size(const struct node_session *session, const struct model_schema *schema,
-                           const struct cassi_batch_limits *limits,
-                           struct nodei_write_totals *tally, struct base_err *err)
+static int check_data_size(struct node_session *session, const struct model_schema *schema,
+                           const struct cassi_batch_limits *limits, struct node_write_totals *tally,
+                           struct base_err *err)
 {
     if (!tally->multi_partition || tally->data_size <= limits->data_size_max)
         return BASE_OK;
@@ -411,7 +411,7 @@ static int check_data_size(const struct node_session *session, const struct mode
 }
 
 static int check_limits(struct node_session *session, const struct model_schema *schema,
-                        struct nodei_write_totals *tally, struct base_err *err)
+                        struct node_write_totals *tally, struct base_err *err)
 {
     if (tally->statement_count > CASSI_BATCH_STATEMENTS_MAX)
         return base_err_set(err, BASE_E_LIMIT,
@@ -431,12 +431,11 @@ static int check_limits(struct node_session *session, const struct model_schema 
 
 int cassi_check_buffered_writes(struct node_session *session, struct base_err *err)
 {
-    struct nodei_txn *txn = &session->txn;
-    const uint64_t epoch = node_schema_epoch(session->node);
-    if (txn->count == 0 || txn->tally.schema_epoch == epoch)
+    const struct node_txn_view txn = node_txn_view(session);
+    const uint64_t epoch = node_schema_epoch(node_session_node(session));
+    if (txn.count == 0 || txn.tally->schema_epoch == epoch)
         return BASE_OK;
-    struct base_reader in =
-        base_reader(txn->first ? txn->first_mutations : base_buf_view(&txn->buf));
+    struct base_reader in = base_reader(txn.mutations);
     struct model_mutation m;
     size_t statement_count = 0, message_size = 0;
     while (base_reader_left(&in) && model_mutation_decode(&in, &m)) {
@@ -447,14 +446,14 @@ int cassi_check_buffered_writes(struct node_session *session, struct base_err *e
                 "the writes of this transaction no longer fit the schema, so roll it back");
         BASE_TRY(rc);
     }
-    txn->tally.schema_epoch = epoch;
+    txn.tally->schema_epoch = epoch;
     return BASE_OK;
 }
 
-int cassi_check_batch(struct node_session *session, struct nodei_write_totals *tally,
+int cassi_check_batch(struct node_session *session, struct node_write_totals *tally,
                       struct base_err *err)
 {
-    struct model_schema *schema = node_schema(session->node);
+    struct model_schema *schema = node_schema(node_session_node(session));
     int rc = tally_new_mutations(session, schema, tally, err);
     if (rc == BASE_OK)
         rc = check_limits(session, schema, tally, err);

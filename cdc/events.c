@@ -5,7 +5,7 @@
 #include "cdc/merge.h"
 #include "model/schema/change.h"
 #include "node/client.h"
-#include "node/core/core.h"
+#include "node/core/parts.h"
 
 #define CURSOR_LEN_MAX ((size_t)16 << 20)
 
@@ -30,11 +30,11 @@ struct cdc_events {
 /* The merge's port, and its errors. */
 
 /* Replaces feed->latest_schema if the responses to the calls may need a newer one. */
-static int update_latest_schema(struct cdc_events *feed, const struct nodei_log_call *calls,
+static int update_latest_schema(struct cdc_events *feed, const struct node_log_call *calls,
                                 size_t count, struct base_err *err)
 {
-    struct node *node = feed->session->node;
-    const struct nodei_backend *backend = node->backend;
+    struct node *node = node_session_node(feed->session);
+    const struct node_backend *backend = node->backend;
     struct model_schema *schema;
     uint64_t epoch = 0;
     for (size_t i = 0; backend->fetch_log_schema && i < count; i++)
@@ -50,27 +50,28 @@ static int update_latest_schema(struct cdc_events *feed, const struct nodei_log_
     return BASE_OK;
 }
 
-static int call_backend(struct cdci_feed_port *port, struct nodei_log_call *calls, size_t count,
+static int call_backend(struct cdci_feed_port *port, struct node_log_call *calls, size_t count,
                         struct base_err *err)
 {
     struct cdc_events *feed = BASE_CONTAINER(port, struct cdc_events, port);
     struct node_session *session = feed->session;
-    const struct nodei_backend *backend;
-    int rc = nodei_begin_request(session, err);
+    const struct node_backend *backend;
+    int rc = node_begin_request(session, err);
     if (rc != BASE_OK)
         return rc;
-    if (nodei_interrupted(session))
+    if (node_interrupted(session))
         return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
     do {
-        backend = session->node->backend;
+        backend = node_session_node(session)->backend;
         rc = backend->call_logs(session, calls, count, err);
-    } while (rc == BASE_E_CLOSED && backend != session->node->backend);
+    } while (rc == BASE_E_CLOSED && backend != node_session_node(session)->backend);
     return rc == BASE_OK ? update_latest_schema(feed, calls, count, err) : rc;
 }
 
 static uint64_t get_wall_ns(struct cdci_feed_port *port)
 {
-    const struct node *node = BASE_CONTAINER(port, struct cdc_events, port)->session->node;
+    const struct node *node =
+        node_session_node(BASE_CONTAINER(port, struct cdc_events, port)->session);
     return (uint64_t)base_clock_wall(node->clock).us * 1000;
 }
 
@@ -143,11 +144,11 @@ static const struct model_table *look_up_table(const struct model_schema *schema
 static int find_schema(struct node_session *session, bool is_forced, struct model_schema **out,
                        struct base_err *err)
 {
-    const struct nodei_backend *backend = session->node->backend;
+    const struct node_backend *backend = node_session_node(session)->backend;
     if (backend && backend->fetch_log_schema)
         return backend->fetch_log_schema(session, 0, out, err);
     const int rc = node_refresh_schema(session, is_forced, err);
-    *out = rc == BASE_OK ? node_schema(session->node) : NULL;
+    *out = rc == BASE_OK ? node_schema(node_session_node(session)) : NULL;
     return rc;
 }
 

@@ -34,13 +34,13 @@ void cdci_survey_add_call(const struct cdci_survey *survey, struct cdci_survey_c
         return;
     }
     struct cdci_survey_request *added = &batch->requests[batch->count];
-    struct nodei_log_call *call = &batch->calls[batch->count++];
+    struct node_log_call *call = &batch->calls[batch->count++];
     *added = (struct cdci_survey_request){.member = member, .log_id = request.log_id};
     base_buf_init(&added->bytes, SIZE_MAX / 2);
     base_buf_init(&added->response, SIZE_MAX / 2);
     request.table_id = survey->table_id;
     batch->is_incomplete |= repl_log_request_put(&added->bytes, &request) != BASE_OK;
-    *call = (struct nodei_log_call){.request = base_buf_view(&added->bytes), .response = response};
+    *call = (struct node_log_call){.request = base_buf_view(&added->bytes), .response = response};
     if (request.verb != REPL_LOG_MEMBERS) /* that request goes to no particular member */
         call->host_id = survey->members[member].info.host_id;
 }
@@ -140,7 +140,7 @@ bool cdci_survey_is_copy(const struct cdci_survey *survey, size_t index)
                             cdci_cursor_get_key(survey->logs[index - 1].info.id);
 }
 
-static int add_logs(struct cdci_survey *survey, size_t member, const struct nodei_log_call *call,
+static int add_logs(struct cdci_survey *survey, size_t member, const struct node_log_call *call,
                     struct base_err *err)
 {
     const size_t count_before = survey->log_count;

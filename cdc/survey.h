@@ -8,8 +8,8 @@
 
 /* The reader's only access to its surroundings. */
 struct cdci_feed_port {
-    /* Has the contract of nodei_backend.call_logs. */
-    int (*call)(struct cdci_feed_port *port, struct nodei_log_call *calls, size_t count,
+    /* Has the contract of node_backend.call_logs. */
+    int (*call)(struct cdci_feed_port *port, struct node_log_call *calls, size_t count,
                 struct base_err *err);
     uint64_t (*get_wall_ns)(struct cdci_feed_port *port); /* nanoseconds since 1970 */
 };
@@ -50,7 +50,7 @@ BASE_MUST int cdci_survey_list_logs(struct cdci_survey *survey, struct base_err 
 
 /* A batch of requests to members. Zero it before use. */
 struct cdci_survey_calls {
-    struct nodei_log_call *calls;
+    struct node_log_call *calls;
     size_t count, cap;
     struct cdci_survey_request {
         size_t member;

@@ -22,7 +22,7 @@ static int trim_listed(struct cdci_survey *survey, const struct cdci_cursor *cur
     }
     const int rc = cdci_survey_run_calls(survey, &batch, err);
     for (size_t i = 0; rc == BASE_OK && i < batch.count; i++) {
-        const struct nodei_log_call *call = &batch.calls[i];
+        const struct node_log_call *call = &batch.calls[i];
         if (call->rc != BASE_OK)
             cdci_survey_mark_unreachable(survey, batch.requests[i].member, call->rc,
                                          base_buf_view(call->response));

@@ -29,9 +29,9 @@ libnode_la_SOURCES = \
 	node/cluster/service.c \
 	node/cluster/service.h \
 	node/cluster/stages.c \
+	node/cluster/structs.h \
 	node/cluster/state.c \
 	node/config/audit_options.c \
-	node/config/audit_options.h \
 	node/config/cassandra_yaml.c \
 	node/config/config.h \
 	node/config/location.c \
@@ -44,6 +44,7 @@ libnode_la_SOURCES = \
 	node/config/settings.h \
 	node/config/snitch.c \
 	node/config/snitch.h \
+	node/config/values.h \
 	node/config/yaml.c \
 	node/conflict/commit.c \
 	node/conflict/conflict.h \
@@ -53,7 +54,6 @@ libnode_la_SOURCES = \
 	node/conflict/locks.c \
 	node/conflict/read_set.c \
 	node/conflict/store_txn.c \
-	node/core/auth_mode.h \
 	node/core/auto_snapshot.c \
 	node/core/backups.h \
 	node/core/change_logs.c \
@@ -62,20 +62,19 @@ libnode_la_SOURCES = \
 	node/core/clock.c \
 	node/core/core.h \
 	node/core/counter_id.c \
-	node/core/features.h \
 	node/core/guardrails.c \
 	node/core/guardrails.h \
 	node/core/key_counters.c \
 	node/core/key_counters.h \
 	node/core/node.c \
-	node/core/pool.c \
-	node/core/pool.h \
+	node/core/parts.h \
 	node/core/progress.c \
 	node/core/progress.h \
 	node/core/registry.c \
 	node/core/schema.c \
 	node/core/stale_data.c \
 	node/core/store_guard.c \
+	node/core/structs.h \
 	node/core/timestamp.c \
 	node/core/timestamp_floors.c \
 	node/core/types.h \
@@ -99,6 +98,7 @@ libnode_la_SOURCES = \
 	node/os/file_cache.h \
 	node/os/guarded_fs.c \
 	node/os/guarded_fs.h \
+	node/os/host.h \
 	node/os/memory.c \
 	node/os/os.h \
 	node/os/pager.c \
@@ -114,7 +114,6 @@ libnode_la_SOURCES = \
 	node/query/async.c \
 	node/query/async.h \
 	node/query/async_read.c \
-	node/query/authorizer.h \
 	node/query/blocking.c \
 	node/query/create_table.c \
 	node/query/create_table.h \
@@ -125,7 +124,6 @@ libnode_la_SOURCES = \
 	node/query/guardrails.h \
 	node/query/history.c \
 	node/query/internal.c \
-	node/query/internal.h \
 	node/query/keyspace.c \
 	node/query/keyspace.h \
 	node/query/migration.c \
@@ -138,6 +136,7 @@ libnode_la_SOURCES = \
 	node/query/scan.c \
 	node/query/sequence.c \
 	node/query/sequence.h \
+	node/query/statements.h \
 	node/query/system_keyspaces.c \
 	node/query/tracing.c \
 	node/query/unique.c \
@@ -163,7 +162,6 @@ libnode_la_SOURCES = \
 	node/session/isolation.c \
 	node/session/isolation.h \
 	node/session/leftover_commits.c \
-	node/session/log_relay.h \
 	node/session/lookup.c \
 	node/session/lookup.h \
 	node/session/outbox.c \
@@ -171,9 +169,9 @@ libnode_la_SOURCES = \
 	node/session/outcome.h \
 	node/session/overwrite.c \
 	node/session/pages.c \
-	node/session/pages.h \
 	node/session/past_reads.c \
 	node/session/past_reads.h \
+	node/session/pool.c \
 	node/session/read.c \
 	node/session/read_record.c \
 	node/session/read_record.h \

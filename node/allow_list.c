@@ -12,7 +12,7 @@
 static FILE *open_list(void)
 {
     const char *config = getenv("XDG_CONFIG_HOME"), *home = getenv("HOME");
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     int len = -1;
     if (config && config[0] == '/')
         len = snprintf(path, sizeof path, "%s/ringlet/allowed_hosts", config);

@@ -66,7 +66,7 @@ bool node_allow_list_has_login(const struct node_location *location);
 BASE_MUST int node_session_new(struct node *node, struct node_session **out, struct base_err *err);
 /* Frees the session and rolls back its open transaction, if any. */
 void node_session_free(struct node_session *session);
-struct node *node_session_node(struct node_session *session);
+struct node *node_session_node(const struct node_session *session);
 /* Sets a callback that long-running calls poll. If it returns true, the call fails with
  * INTERRUPTED. */
 void node_session_on_interrupt(struct node_session *session, bool (*interrupted)(void *ctx),

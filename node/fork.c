@@ -17,7 +17,6 @@
 #include <stddef.h>
 
 #include "node/core/core.h"
-#include "node/core/features.h"
 #include "node/ipc/ipc.h"
 #include "node/node_private.h"
 #include "node/session/isolation.h"
@@ -43,7 +42,7 @@ static void reset_sessions(struct node *node)
          session = next) {
         next = LIST_NEXT(session, in_node);
         if (session->is_external) {
-            NODEI_ZERO_FROM(session, struct node_session, entered_epoch);
+            NODE_ZERO_FROM(session, struct node_session, entered_epoch);
             nodei_isolation_reset_in_child(session);
         } else {
             LIST_REMOVE(session, in_node);
@@ -53,7 +52,7 @@ static void reset_sessions(struct node *node)
 
 static void reset_in_child(struct node *node)
 {
-    NODEI_ZERO_FROM(node, struct node, is_stopping);
+    NODE_ZERO_FROM(node, struct node, is_stopping);
     nodei_init_process_state(node);
     node->age++;
     reset_sessions(node);
@@ -63,9 +62,9 @@ static void reset_in_child(struct node *node)
         node->backend = &nodei_backend_attached; /* its requests then fail with NOMEM */
 }
 
-void nodei_handle_fork(struct node *node, enum nodei_fork_phase phase)
+void nodei_handle_fork(struct node *node, enum node_fork_phase phase)
 {
-    if (phase == NODEI_FORK_BEFORE) {
+    if (phase == NODE_FORK_BEFORE) {
         pthread_mutex_lock(&node->sessions_mutex);
         pthread_mutex_lock(&node->schema_mutex);
         node->features->cassandra->fork(node, phase);
@@ -74,6 +73,6 @@ void nodei_handle_fork(struct node *node, enum nodei_fork_phase phase)
     node->features->cassandra->fork(node, phase);
     pthread_mutex_unlock(&node->schema_mutex);
     pthread_mutex_unlock(&node->sessions_mutex);
-    if (phase == NODEI_FORK_CHILD)
+    if (phase == NODE_FORK_CHILD)
         reset_in_child(node);
 }

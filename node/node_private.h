@@ -21,7 +21,7 @@ BASE_MUST int nodei_start_coordinator_only(struct node *node, struct base_err *e
 BASE_MUST int nodei_reconnect(struct node *node, const struct node_session *session,
                               struct base_err *err);
 /* Handles one phase of fork() for an open node. The registry's fork handlers call it. */
-void nodei_handle_fork(struct node *node, enum nodei_fork_phase phase);
+void nodei_handle_fork(struct node *node, enum node_fork_phase phase);
 
 /* Makes this process the owner of the data directory, which must exist, or attaches it to the
  * current owner (ownership.c). */

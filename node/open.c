@@ -31,12 +31,11 @@
 #include "node/cluster/cluster.h"
 #include "node/conflict/conflict.h"
 #include "node/core/core.h"
-#include "node/core/features.h"
 #include "node/core/key_counters.h"
 #include "node/ipc/ipc.h"
 #include "node/node_private.h"
 #include "node/os/os.h"
-#include "node/session/backend.h"
+#include "node/session/session.h"
 
 /* The data directory. */
 
@@ -67,7 +66,7 @@ static int classify_entry(void *ctx, const char *name)
 static int claim_directory(struct node *node, struct base_err *err)
 {
     struct contents c = {0};
-    char lock[NODEI_PATH_LEN_MAX];
+    char lock[NODE_PATH_LEN_MAX];
     snprintf(lock, sizeof lock, "%s/LOCK", node->dir);
     if (access(lock, F_OK) == 0)
         return BASE_OK;
@@ -80,7 +79,7 @@ static int claim_directory(struct node *node, struct base_err *err)
                             "new or empty directory",
                             node->dir, c.unknown_entry);
     int fd;
-    BASE_TRY(nodei_open_directory(node->dir, O_RDONLY, &fd, err));
+    BASE_TRY(node_open_directory(node->dir, O_RDONLY, &fd, err));
     const int rc = fchmod(fd, 0700) == 0
                        ? BASE_OK
                        : base_err_errno(err, "cannot restrict the permissions of", node->dir);
@@ -117,9 +116,9 @@ int nodei_start_coordinator_only(struct node *node, struct base_err *err)
     struct model_schema *schema = model_schema_new();
     if (!schema)
         return base_err_no_memory(err, "schema");
-    nodei_schema_publish(node, schema);
+    node_schema_publish(node, schema);
     /* The members tell clients, their requests and their Paxos ballots apart by this id. */
-    node->identity.host_id = nodei_uuid_v4(node->random);
+    node->identity.host_id = node_uuid_v4(node->random);
     BASE_TRY(nodei_timestamps_open(node, err));
     if (node->location->protocol == NODE_PROTOCOL_NATIVE)
         return node->features->cassandra->open(node, err);

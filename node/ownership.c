@@ -31,7 +31,6 @@
 #include "node/cluster/cluster.h"
 #include "node/conflict/conflict.h"
 #include "node/core/core.h"
-#include "node/core/features.h"
 #include "node/core/key_counters.h"
 #include "node/core/progress.h"
 #include "node/ipc/ipc.h"
@@ -64,7 +63,7 @@ static int check_identity(struct node *node, struct base_err *err)
      * cluster. */
     if (strcmp(node->settings.cluster_name, id->cluster_name) == 0)
         return BASE_OK;
-    struct nodei_settings defaults;
+    struct node_settings defaults;
     nodei_settings_init(&defaults);
     if (strcmp(node->settings.cluster_name, defaults.cluster_name) != 0)
         return base_err_set(err, BASE_E_CONFIG,
@@ -78,7 +77,7 @@ static int check_identity(struct node *node, struct base_err *err)
  * Continuing would delete the data of every table as unreferenced. */
 static int check_catalog_is_new(const struct node *node, struct base_err *err)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     struct stat st;
     if (snprintf(path, sizeof path, "%s/store/CURRENT", node->dir) >= (int)sizeof path)
         return base_err_set(err, BASE_E_LIMIT, "the path is too long");
@@ -100,10 +99,10 @@ static int load_identity(struct node *node, bool *is_changed, struct base_err *e
     if (rc == BASE_E_NOTFOUND) {
         base_err_clear(err);
         BASE_TRY(check_catalog_is_new(node, err));
-        *id = (struct cat_identity){.host_id = nodei_uuid_v4(node->random),
+        *id = (struct cat_identity){.host_id = node_uuid_v4(node->random),
                                     .format_version = node->settings.is_cluster_member
                                                           ? BASE_VERSION_LEAST
-                                                          : nodei_versions().greatest};
+                                                          : node_versions().greatest};
         snprintf(id->cluster_name, sizeof id->cluster_name, "%s", node->settings.cluster_name);
     } else {
         BASE_TRY(rc);
@@ -119,8 +118,8 @@ static int load_identity(struct node *node, bool *is_changed, struct base_err *e
 
 static int open_store(struct node *node, struct base_err *err)
 {
-    char path[NODEI_PATH_LEN_MAX];
-    const struct nodei_settings *s = &node->settings;
+    char path[NODE_PATH_LEN_MAX];
+    const struct node_settings *s = &node->settings;
     struct lsm_options options;
     snprintf(path, sizeof path, "%s/store", node->dir);
     nodei_store_options_init(node, path, &options);
@@ -132,7 +131,7 @@ static int open_store(struct node *node, struct base_err *err)
         options.commitlog_segment_size = 1u << 20;
     options.commitlog_total_size = s->commitlog_total_space;
     options.memtable_size_max = s->memtable_space;
-    options.compactions_max = nodei_settings_get_pool_sizes(s, nodei_count_cpus()).compactions;
+    options.compactions_max = nodei_settings_get_pool_sizes(s, node_count_cpus()).compactions;
     if (options.index_build_size_max > s->background_memory / INDEX_BUILD_DIVISOR)
         options.index_build_size_max = s->background_memory / INDEX_BUILD_DIVISOR;
     options.compaction_rate_bytes_s = s->compaction_throughput;
@@ -151,7 +150,7 @@ static int open_store(struct node *node, struct base_err *err)
 static int check_standalone(struct node *node, struct base_err *err)
 {
     struct ring_state *ring;
-    BASE_TRY(nodei_ring_load(node, &ring, err));
+    BASE_TRY(node_ring_load(node, &ring, err));
     if (!ring && node->settings.audit.enabled)
         return base_err_set(err, BASE_E_CONFIG,
                             "audit_logging_options.enabled: a standalone store has no audit log; "
@@ -174,7 +173,7 @@ static int replay_log(struct node *node, struct base_err *err)
 {
     struct ring_state *ring = NULL;
     if (node->settings.is_cluster_member)
-        BASE_TRY(nodei_ring_load(node, &ring, err));
+        BASE_TRY(node_ring_load(node, &ring, err));
     bool has_peers = ring && ring->member_count > 1;
     ring_state_release(ring);
     lsm_expect_log_end(node->store, nodei_progress_read(node).log_end);
@@ -270,7 +269,7 @@ void nodei_release_ownership(struct node *node)
     cat_close(node->catalog);
     node->catalog = NULL;
     node->progress = (struct nodei_progress){0};
-    if (owned && node->temporary && nodei_remove_tree(node->dir, NULL) != BASE_OK)
+    if (owned && node->temporary && node_remove_tree(node->dir, NULL) != BASE_OK)
         base_logf(node->log, BASE_LOG_WARN, "the temporary directory %s could not be removed",
                   node->dir);
     /* Force attached processes to contact the next owner, which may use different shared memory. */
@@ -290,13 +289,13 @@ static int create_for_directory_owner(struct node *node, struct base_err *err)
 {
     static const char *const dirs[] = {"catalog", "store", "store/sst", "store/commitlog"};
     static const char *const files[] = {"catalog/data.mdb", "catalog/lock.mdb"};
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     struct stat dir;
     if (stat(node->dir, &dir) != 0 || dir.st_uid == geteuid())
         return BASE_OK;
     for (size_t i = 0; i < BASE_COUNT(dirs); i++) {
         snprintf(path, sizeof path, "%s/%s", node->dir, dirs[i]);
-        BASE_TRY(nodei_create_directory(path, &dir, 0700 | (dir.st_mode & 0077), err));
+        BASE_TRY(node_create_directory(path, &dir, 0700 | (dir.st_mode & 0077), err));
     }
     for (size_t i = 0; i < BASE_COUNT(files); i++) {
         struct base_file *file;
@@ -339,7 +338,7 @@ static int check_no_untrusted_options(const struct node *node, struct base_err *
 static int open_executor(struct node *node, struct base_err *err)
 {
     const struct nodei_pool_sizes sizes =
-        nodei_settings_get_pool_sizes(&node->settings, nodei_count_cpus());
+        nodei_settings_get_pool_sizes(&node->settings, node_count_cpus());
     BASE_TRY(node_executor_open(&node->executor, err));
     node_executor_set_threads_max(node->executor, BASE_LANE_FLUSH, sizes.flush_writers);
     node_executor_set_threads_max(node->executor, BASE_LANE_COMPACT, sizes.compactors);
@@ -349,7 +348,7 @@ static int open_executor(struct node *node, struct base_err *err)
 /* Makes the name of a new data directory durable, unless its parent cannot be read. */
 static void sync_parent(const struct node *node)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     snprintf(path, sizeof path, "%.*s", (int)(strrchr(node->dir, '/') - node->dir) + 1, node->dir);
     (void)!base_fs_sync_dir(node_posix_fs(), path, NULL);
 }
@@ -358,7 +357,7 @@ static void sync_parent(const struct node *node)
 static int open_components(struct node *node, const struct nodei_daemon *daemon,
                            struct base_err *err)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     BASE_TRY(create_for_directory_owner(node, err));
     if (daemon)
         BASE_TRY(node->features->backup.check_directory(node, err));
@@ -473,7 +472,7 @@ static int acquire_or_attach_as_writer(struct node *node, const struct nodei_dae
         /* Without this, a busy process would retake the lock before the daemon that requested
          * it. */
         const bool defer = !daemon && base_clock_mono(node->clock).ns < defer_until &&
-                           nodei_dirlock_is_daemon_waiting(node->dir);
+                           node_dirlock_is_daemon_waiting(node->dir);
         int rc = defer ? BASE_E_BUSY
                        : nodei_dirlock_acquire(node->dir, nodei_dirlock_is_remote(node->dir),
                                                &node->lock_fd, err);
@@ -506,7 +505,7 @@ static int acquire_or_attach_as_writer(struct node *node, const struct nodei_dae
 
 static bool may_access(const struct node *node, const char *name, int mode)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     snprintf(path, sizeof path, "%s/%s", node->dir, name);
     return faccessat(AT_FDCWD, path, mode, AT_EACCESS) == 0;
 }

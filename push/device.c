@@ -7,10 +7,9 @@
 #include "base/hex.h"
 #include "model/schema/table_changes.h"
 #include "model/type/key.h"
-#include "node/core/features.h"
+#include "node/core/parts.h"
 #include "node/query/owned_tables.h"
-#include "node/session/ddl.h"
-#include "node/session/row_effect.h"
+#include "node/session/outbox.h"
 #include "push/push.h"
 
 #define STATE_VERSION 1
@@ -327,7 +326,7 @@ static uint64_t get_busy_timeout_ns(void *device)
 
 static bool is_interrupted(void *caller)
 {
-    return nodei_interrupted(caller);
+    return node_interrupted(caller);
 }
 
 /* Finds the table and its outbox in the current schema, and loads the state. */
@@ -378,7 +377,7 @@ struct link {
     bool awaits_copy;
 };
 
-/* Implements nodei_ddl_fn. */
+/* Implements node_ddl_fn. */
 static int build_link(struct node_session *session, struct base_arena *arena,
                       const struct model_schema *schema, void *ctx, struct model_change *change,
                       bool *nothing, struct base_err *err)
@@ -420,7 +419,7 @@ int pushi_device_add_outbox(struct pushi_device *d, struct base_err *err)
     BASE_TRY(run_ddl(
         d, "CREATE TABLE IF NOT EXISTS", link.outbox_name,
         MODEL_OUTBOX_COLUMNS " WITH gc_grace_seconds = 0 AND allow_auto_snapshot = false", err));
-    BASE_TRY(nodei_run_ddl(d->session, build_link, &link, err));
+    BASE_TRY(node_run_ddl(d->session, build_link, &link, err));
 
     BASE_TRY(bind_table(d, id, err));
     return d->outbox ? BASE_OK : report_rival(err);
@@ -429,7 +428,7 @@ int pushi_device_add_outbox(struct pushi_device *d, struct base_err *err)
 int pushi_device_end_copy(struct pushi_device *d, struct base_err *err)
 {
     struct link link = {d->table->id, d->outbox->name, false};
-    return model_table_awaits_copy(d->table) ? nodei_run_ddl(d->session, build_link, &link, err)
+    return model_table_awaits_copy(d->table) ? node_run_ddl(d->session, build_link, &link, err)
                                              : BASE_OK;
 }
 
@@ -441,7 +440,7 @@ int push_forget(struct node_session *session, const struct model_table *table, s
 
     if (d.outbox) { /* even if it is corrupt */
         base_err_clear(err);
-        rc = nodei_run_ddl(d.session, build_link, &(struct link){.table_id = table->id}, err);
+        rc = node_run_ddl(d.session, build_link, &(struct link){.table_id = table->id}, err);
         if (rc == BASE_OK)
             rc = run_ddl(&d, "DROP TABLE IF EXISTS", d.outbox->name, "", err);
     } else if (rc == BASE_OK) {

@@ -7,8 +7,8 @@
 #include "push/push.h"
 
 #include "base/checksum.h"
-#include "node/core/core.h"
-#include "node/session/row_effect.h"
+#include "node/core/parts.h"
+#include "node/session/outbox.h"
 #include "node/session/sync.h"
 #include "push/batch.h"
 #include "push/device.h"
@@ -63,7 +63,7 @@ static int add_dated(struct pass *p, struct pushi_change change)
     p->batch_count++;
     return base_err_explain(
         p->err,
-        nodei_put_row_change(&p->batch, p->device.table->id, change.pkey, change.ckey, change.row),
+        node_put_row_change(&p->batch, p->device.table->id, change.pkey, change.ckey, change.row),
         "push");
 }
 
@@ -278,7 +278,7 @@ static int report_progress(struct pass *p)
 {
     if (p->options->on_progress)
         p->options->on_progress(p->options->ctx, p->report);
-    return nodei_interrupted(p->device.session)
+    return node_interrupted(p->device.session)
                ? base_err_set(p->err, BASE_E_INTERRUPTED, "interrupted")
                : BASE_OK;
 }

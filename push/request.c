@@ -6,7 +6,7 @@
 
 #include "base/consistency.h"
 #include "model/change/event.h"
-#include "node/config/option.h"
+#include "node/config/values.h"
 #include "node/query/keyspace.h"
 
 struct push_request push_request_get_default(void)
@@ -17,7 +17,7 @@ struct push_request push_request_get_default(void)
 bool push_parse_duration(const char *text, int64_t *us)
 {
     uint64_t ns;
-    return text && nodei_parse_duration(text, &ns) && (*us = (int64_t)(ns / 1000)) > 0;
+    return text && node_parse_duration(text, &ns) && (*us = (int64_t)(ns / 1000)) > 0;
 }
 
 static int expect(bool is_valid, const char *message, struct base_err *err)
@@ -48,7 +48,7 @@ int push_request_set_option(struct push_request *request, struct base_slice name
         return expect(push_parse_duration(value, &options->keep_us),
                       "keep must be a positive duration with a unit, such as 12h or 7d", err);
     if (base_slice_equal(name, BASE_SLICE_LIT("backlog_limit")))
-        return expect(value && nodei_parse_size(value, &options->backlog_limit_bytes) &&
+        return expect(value && node_parse_size(value, &options->backlog_limit_bytes) &&
                           options->backlog_limit_bytes > 0,
                       "the backlog limit must be a positive size with a unit, such as 500MiB", err);
     if (base_slice_equal(name, BASE_SLICE_LIT("consistency"))) {

@@ -1,24 +1,22 @@
 /* The list of features, which all front ends share. */
-#include "node/core/features.h"
 
 #include "admin/admin.h"
 #include "auth/auth.h"
 #include "backup/backup.h"
 #include "cassandra/cassandra.h"
-#include "node/query/guardrails.h"
-#include "node/query/query.h"
+#include "node/query/statements.h"
 #include "server/http/http.h"
 #include "server/native/native.h"
 #include "server/server.h"
 
 /* Services are opened, and are offered HTTP requests, in this order. */
-static const struct nodei_service *const services[] = {
-    &auth_audit_service,  &auth_slow_query_service,
-    &nodei_reads_service, &nodei_system_keyspaces_service,
-    &nodei_spans_service, &nodei_disk_usage_service,
-    &auth_service,        NULL,
+static const struct node_service *const services[] = {
+    &auth_audit_service, &auth_slow_query_service,
+    &node_reads_service, &node_system_keyspaces_service,
+    &node_spans_service, &node_disk_usage_service,
+    &auth_service,       NULL,
 };
-static const struct nodei_service *const member_services[] = {
+static const struct node_service *const member_services[] = {
     &serveri_native_service,
     &serveri_api_service,
     NULL,

@@ -15,7 +15,7 @@
 #include "catalog/lmdb_file.h"
 #include "lsm/inspect/inspect.h"
 #include "model/schema/schema.h"
-#include "node/os/os.h"
+#include "node/os/host.h"
 
 int admini_inspect_report_corruption(struct admini_inspect *in, const char *where, const char *what)
 {
@@ -281,7 +281,7 @@ static int inspect_directory(struct admini_inspect *in, const char *path, int de
     if (sorted)
         qsort(sorted, count, sizeof *sorted, compare_names);
     for (size_t i = 0; i < count && rc == BASE_OK; i++) {
-        char child_path[NODEI_PATH_LEN_MAX];
+        char child_path[NODE_PATH_LEN_MAX];
         if (snprintf(child_path, sizeof child_path, "%s/%s", path, sorted[i]) >=
             (int)sizeof child_path)
             rc = base_err_set(in->err, BASE_E_LIMIT, "%s: the path is too long", path);
@@ -303,7 +303,7 @@ int admin_inspect(const char *argument, bool json, int (*print)(void *ctx, struc
                   void *ctx, struct base_err *err)
 {
     const struct admini_printer printer = {print, ctx};
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     BASE_TRY(admini_resolve_argument(argument, path, err));
     struct model_schema *schema = admini_load_enclosing_schema(path);
     struct base_err local_err = {0};

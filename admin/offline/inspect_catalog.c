@@ -6,7 +6,7 @@
 #include "catalog/catalog.h"
 #include "catalog/lmdb_file.h"
 #include "cql/cql.h"
-#include "node/os/os.h"
+#include "node/os/host.h"
 #include "ring/members.h"
 
 struct catalog_file {

@@ -5,7 +5,7 @@
 
 #include "admin/offline/offline_private.h"
 #include "lsm/inspect/inspect.h"
-#include "node/os/os.h"
+#include "node/os/host.h"
 
 struct records_printer {
     struct admini_inspect *in;

@@ -8,7 +8,7 @@
 #include "lsm/inspect/inspect.h"
 #include "model/schema/table.h"
 #include "model/type/key.h"
-#include "node/os/os.h"
+#include "node/os/host.h"
 
 struct sstable_printer {
     struct admini_inspect *in;

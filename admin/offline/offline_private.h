@@ -3,7 +3,7 @@
 #define ADMIN_OFFLINE_OFFLINE_PRIVATE_H
 
 #include "admin/offline/rows.h"
-#include "node/os/os.h"
+#include "node/os/host.h"
 
 struct model_schema;
 struct lsm_sstable_info;
@@ -43,7 +43,7 @@ void admini_sstable_put_statistics(struct admini_line *line, const struct lsm_ss
 
 /* Resolves the symbolic links among the directories in a path from the command line, because the
  * file system layer does not follow links. A path that has no links is copied unchanged. */
-BASE_MUST int admini_resolve_argument(const char *path, char out[NODEI_PATH_LEN_MAX],
+BASE_MUST int admini_resolve_argument(const char *path, char out[NODE_PATH_LEN_MAX],
                                       struct base_err *err);
 /* These two return false for a symbolic link. */
 bool admini_is_directory(const char *path);

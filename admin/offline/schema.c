@@ -10,7 +10,7 @@
 #include "admin/offline/offline_private.h"
 #include "catalog/catalog.h"
 #include "catalog/lmdb_file.h"
-#include "node/os/os.h"
+#include "node/os/host.h"
 #include "ring/members.h"
 
 bool admini_is_directory(const char *path)
@@ -25,15 +25,15 @@ bool admini_is_socket(const char *path)
     return lstat(path, &st) == 0 && S_ISSOCK(st.st_mode);
 }
 
-int admini_resolve_argument(const char *path, char out[NODEI_PATH_LEN_MAX], struct base_err *err)
+int admini_resolve_argument(const char *path, char out[NODE_PATH_LEN_MAX], struct base_err *err)
 {
     struct stat st;
     const char *name;
     int parent;
     const bool is_directory = stat(path, &st) == 0 && S_ISDIR(st.st_mode);
-    if (strlen(path) >= NODEI_PATH_LEN_MAX || (is_directory && !admini_is_directory(path)) ||
-        nodei_open_parent(path, &parent, &name, NULL) != BASE_OK)
-        return nodei_resolve_path(path, is_directory, out, err);
+    if (strlen(path) >= NODE_PATH_LEN_MAX || (is_directory && !admini_is_directory(path)) ||
+        node_open_parent(path, &parent, &name, NULL) != BASE_OK)
+        return node_resolve_path(path, is_directory, out, err);
     close(parent);
     strcpy(out, path);
     return BASE_OK;
@@ -41,12 +41,12 @@ int admini_resolve_argument(const char *path, char out[NODEI_PATH_LEN_MAX], stru
 
 size_t admin_count_members(const char *dir)
 {
-    char resolved[NODEI_PATH_LEN_MAX], file[NODEI_PATH_LEN_MAX + 32];
+    char resolved[NODE_PATH_LEN_MAX], file[NODE_PATH_LEN_MAX + 32];
     struct cat_catalog *catalog;
     struct ring_state *ring;
     struct base_buf bytes;
     size_t count = 0;
-    if (nodei_resolve_path(dir, true, resolved, NULL) != BASE_OK)
+    if (node_resolve_path(dir, true, resolved, NULL) != BASE_OK)
         return 0;
     snprintf(file, sizeof file, "%s/catalog/data.mdb", resolved);
     if (cat_open_file(node_posix_fs(), file, &catalog, NULL) != BASE_OK)
@@ -84,7 +84,7 @@ struct model_schema *admini_load_enclosing_schema(const char *path)
     const char *slash = strrchr(path, '/');
     int len = admini_is_directory(path) ? (int)strlen(path) : slash ? (int)(slash - path) : 0;
     for (size_t i = 0; i < BASE_COUNT(parent_suffixes); i++) {
-        char file[NODEI_PATH_LEN_MAX];
+        char file[NODE_PATH_LEN_MAX];
         struct stat st;
         int n = snprintf(file, sizeof file, "%.*s%s/catalog/data.mdb", len ? len : 1,
                          len ? path : ".", parent_suffixes[i]);

@@ -11,7 +11,7 @@
 #include "base/fs.h"
 #include "lsm/lsm.h"
 #include "model/schema/schema.h"
-#include "node/os/os.h"
+#include "node/os/host.h"
 
 struct tool {
     struct model_schema *schema; /* NULL if unknown */
@@ -70,7 +70,7 @@ static int process_file(struct tool *tool, const char *path, file_fn fn)
  * `includes_indexes` is set. */
 static int process_directory(struct tool *tool, const char *dir, file_fn fn)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     base_buf_init(&tool->names, 64u << 20);
     int rc = base_fs_list(node_posix_fs(), dir, collect_file_name, tool, tool->in.err);
     size_t n = tool->names.len / sizeof(struct file_name);
@@ -91,17 +91,17 @@ static int process_directory(struct tool *tool, const char *dir, file_fn fn)
 }
 
 /* Concatenates `path` and `rest`. Returns false if the result is too long to name a file. */
-static bool join_path(char out[NODEI_PATH_LEN_MAX], const char *path, const char *rest)
+static bool join_path(char out[NODE_PATH_LEN_MAX], const char *path, const char *rest)
 {
-    int len = snprintf(out, NODEI_PATH_LEN_MAX, "%s%s", path, rest);
-    return len >= 0 && len < NODEI_PATH_LEN_MAX;
+    int len = snprintf(out, NODE_PATH_LEN_MAX, "%s%s", path, rest);
+    return len >= 0 && len < NODE_PATH_LEN_MAX;
 }
 
 /* Calls `fn` for each SSTable of `argument`, which is a data directory, a store, a directory of
  * SSTables or a single file. */
 static int process_argument(struct tool *tool, const char *argument, file_fn fn)
 {
-    char path[NODEI_PATH_LEN_MAX], dir[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX], dir[NODE_PATH_LEN_MAX];
     const char *const subdirectories[] = {"/store/sst", "/sst", ""};
     struct stat st;
     if (stat(argument, &st) != 0)

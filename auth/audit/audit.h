@@ -11,7 +11,6 @@
 
 #include "base/bytes.h"
 #include "node/cluster/service.h"
-#include "node/config/audit_options.h"
 
 struct base_clock;
 struct base_fs;
@@ -23,7 +22,7 @@ struct cql_statement;
 struct node;
 struct auth_audit;
 
-extern const struct nodei_service auth_audit_service;
+extern const struct node_service auth_audit_service;
 /* Returns the node's audit log, or NULL if the node is not a member of a cluster. */
 struct auth_audit *auth_audit_get(const struct node *node);
 
@@ -104,7 +103,7 @@ void auth_audit_record_command_end(struct auth_audit *audit,
 
 /* The slow-query log (slow_queries.c). It does not depend on the audit log being enabled. */
 
-extern const struct nodei_service auth_slow_query_service;
+extern const struct node_service auth_slow_query_service;
 /* Returns the nanoseconds since the monotonic time `began_ns` if `tree`, which may be NULL, is a
  * SELECT that has exceeded slow_query_log_timeout. Returns 0 otherwise. */
 uint64_t auth_get_slow_query_time(const struct node *node, const struct cql_statement *tree,
@@ -124,7 +123,7 @@ struct authi_audit_config {
     const char *dir;          /* without symbolic links; created when the log is enabled */
     const char *node;         /* the node's address, for the records */
     struct base_uuid host_id; /* distinguishes the files of nodes that share `dir` */
-    const struct nodei_audit_options *options; /* reported until the log is enabled */
+    const struct node_audit_options *options; /* reported until the log is enabled */
 };
 /* Returns a disabled log, which has no thread and no files, or NULL if out of memory. */
 struct auth_audit *authi_audit_new(const struct authi_audit_config *config);
@@ -135,14 +134,14 @@ void authi_audit_free(struct auth_audit *audit);
 /* Enables the log, or changes the options of an enabled one. options->enabled and options->dir are
  * ignored. The first call waits for the disk, and fails if no file can be created for a reason
  * other than a lack of space. */
-BASE_MUST int auth_audit_enable(struct auth_audit *audit, const struct nodei_audit_options *options,
+BASE_MUST int auth_audit_enable(struct auth_audit *audit, const struct node_audit_options *options,
                                 struct base_err *err);
 /* Stops recording. The queued records are still written. */
 void auth_audit_disable(struct auth_audit *audit);
 /* Copies the current options, with the directory that is in use, to *out. */
-void auth_audit_get_options(struct auth_audit *audit, struct nodei_audit_options *out);
+void auth_audit_get_options(struct auth_audit *audit, struct node_audit_options *out);
 /* Writes the options as a JSON object. */
-void auth_audit_put_options(struct base_json_writer *w, const struct nodei_audit_options *options);
+void auth_audit_put_options(struct base_json_writer *w, const struct node_audit_options *options);
 
 struct auth_audit_stats {
     uint64_t written, dropped; /* records since the start */

@@ -18,7 +18,7 @@ struct authi_audit_gap {
 struct authi_audit_record {
     const struct auth_audit_client *client; /* NULL in a record about the log itself */
     bool hides_role;
-    enum nodei_audit_category category;
+    enum node_audit_category category;
     const char *type;
     const char *attempted; /* the type that a failed statement would have had */
     struct base_slice keyspace, table;
@@ -28,7 +28,7 @@ struct authi_audit_record {
     const char *batch_id;
     const char *outcome, *error, *message;
     const struct authi_audit_gap *gap;
-    const struct nodei_audit_options *options;
+    const struct node_audit_options *options;
 
     /* The following fields do not appear in the line. */
     bool has_unknown_keyspace; /* it may concern any keyspace, so it passes the keyspace filters */
@@ -52,7 +52,7 @@ void authi_audit_record_set_text(struct authi_audit_record *record, struct base_
 void authi_audit_record_set_outcome(struct authi_audit_record *record, int rc,
                                     const struct base_err *err, bool may_quote);
 bool authi_audit_record_passes(const struct authi_audit_record *record,
-                               const struct nodei_audit_options *options);
+                               const struct node_audit_options *options);
 /* Appends the record to `line` as JSON with a final newline. Returns NOMEM on failure. */
 BASE_MUST int authi_audit_record_format(const struct authi_audit_record *record, int64_t now_us,
                                         const char *node, struct base_buf *line);

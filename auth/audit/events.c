@@ -24,7 +24,7 @@ void authi_audit_record_login(struct auth_audit *audit, const struct auth_audit_
 {
     const struct authi_audit_record record = {.client = client,
                                               .hides_role = !role_exists,
-                                              .category = NODEI_AUDIT_AUTH,
+                                              .category = NODE_AUDIT_AUTH,
                                               .type = cause ? "LOGIN_ERROR" : "LOGIN_SUCCESS",
                                               .outcome = cause ? "denied" : "ok",
                                               .message = cause,
@@ -37,7 +37,7 @@ void auth_audit_record_change_logs(struct auth_audit *audit, const struct auth_a
                                    const struct base_err *err)
 {
     struct authi_audit_record record = {.client = client,
-                                        .category = trims ? NODEI_AUDIT_DML : NODEI_AUDIT_QUERY,
+                                        .category = trims ? NODE_AUDIT_DML : NODE_AUDIT_QUERY,
                                         .type = trims ? "TRIM_CHANGES" : "READ_CHANGES",
                                         .keyspace = table->keyspace,
                                         .table = table->name,
@@ -54,7 +54,7 @@ static bool starts_with(struct base_slice text, const char *prefix)
 
 static struct authi_audit_record describe_command(const struct auth_audit_command *command)
 {
-    struct authi_audit_record record = {.client = &command->client, .category = NODEI_AUDIT_OTHER};
+    struct authi_audit_record record = {.client = &command->client, .category = NODE_AUDIT_OTHER};
     authi_audit_record_set_text(&record, command->text, AUTHI_AUDIT_TEXT_MAX, false);
     switch (command->kind) {
     case AUTH_AUDIT_NODETOOL:
@@ -66,8 +66,8 @@ static struct authi_audit_record describe_command(const struct auth_audit_comman
     case AUTH_AUDIT_SQL:
         record.type = "SQL";
         record.has_unknown_keyspace = true;
-        record.other_categories = 1u << NODEI_AUDIT_QUERY | 1u << NODEI_AUDIT_DML |
-                                  1u << NODEI_AUDIT_DDL | 1u << NODEI_AUDIT_DCL;
+        record.other_categories = 1u << NODE_AUDIT_QUERY | 1u << NODE_AUDIT_DML |
+                                  1u << NODE_AUDIT_DDL | 1u << NODE_AUDIT_DCL;
         break;
     }
     return record;

@@ -14,7 +14,7 @@
 
 #define FILE_SIZE_MAX (UINT64_C(256) << 20)
 #define SUFFIX ".jsonl"
-enum { FILES_MIN = 8, SEQUENCE_DIGITS = 10, PATH_SIZE = NODEI_PATH_LEN_MAX + 64 };
+enum { FILES_MIN = 8, SEQUENCE_DIGITS = 10, PATH_SIZE = NODE_PATH_LEN_MAX + 64 };
 
 void authi_audit_files_init(struct authi_audit_files *files, struct base_fs *fs, const char *dir,
                             struct base_uuid host_id)

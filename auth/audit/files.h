@@ -7,7 +7,7 @@
 #define AUTH_AUDIT_FILES_H
 
 #include "base/bytes.h"
-#include "node/os/os.h"
+#include "node/os/host.h"
 
 /* An upper bound on the length of a line in bytes. The limits of record.c keep lines below it. */
 enum { AUTHI_AUDIT_LINE_MAX = 128 << 10 };
@@ -20,7 +20,7 @@ struct authi_audit_rotation {
 
 struct authi_audit_files {
     struct base_fs *fs;
-    char dir[NODEI_PATH_LEN_MAX];
+    char dir[NODE_PATH_LEN_MAX];
     char prefix[16]; /* "audit-HOST-" */
     /* The current file. `name` is empty if there is none. `file` is NULL after a sync or a failure,
      * so that the next append notices if the operator has removed or emptied the file. */

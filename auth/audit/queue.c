@@ -19,7 +19,7 @@
 #include "base/err.h"
 #include "base/fs.h"
 #include "base/log.h"
-#include "node/core/core.h"
+#include "node/core/parts.h"
 
 enum {
     CHUNK_SIZE = 64 << 10,
@@ -55,7 +55,7 @@ struct auth_audit {
 
     pthread_mutex_t mutex; /* protects the fields below */
     pthread_cond_t wakeup;
-    struct nodei_audit_options options;
+    struct node_audit_options options;
     struct base_buf line;      /* for formatting */
     struct chunk *head, *tail; /* callers append to `tail`, also while the writer reads it */
     uint64_t queued_bytes, queued_count;
@@ -132,13 +132,13 @@ static void push_or_drop(struct auth_audit *audit, const struct authi_audit_reco
 static struct authi_audit_record make_own_record(const char *type)
 {
     return (struct authi_audit_record){
-        .category = NODEI_AUDIT_OTHER, .type = type, .is_unfiltered = true};
+        .category = NODE_AUDIT_OTHER, .type = type, .is_unfiltered = true};
 }
 
 static void push_gap(struct auth_audit *audit)
 {
     struct authi_audit_record record = make_own_record("AUDIT_GAP");
-    record.category = NODEI_AUDIT_ERROR;
+    record.category = NODE_AUDIT_ERROR;
     record.gap = &audit->gap;
     if (audit->gap.since_us && push(audit, &record))
         audit->gap = (struct authi_audit_gap){0};
@@ -170,11 +170,11 @@ static void end_io(struct auth_audit *audit, int rc, const struct base_err *err)
 }
 
 static struct authi_audit_rotation get_rotation(const struct auth_audit *audit,
-                                                const struct nodei_audit_options *options)
+                                                const struct node_audit_options *options)
 {
     return (struct authi_audit_rotation){.now_s = base_clock_wall_s(audit->clock),
                                          .cycle_s = INT64_C(60) *
-                                                    nodei_roll_cycle_minutes[options->roll_cycle],
+                                                    node_roll_cycle_minutes[options->roll_cycle],
                                          .size_max = options->log_size_max};
 }
 
@@ -314,7 +314,7 @@ void authi_audit_append(struct auth_audit *audit, const struct authi_audit_recor
 
 void authi_audit_make_batch_id(struct auth_audit *audit, char out[37])
 {
-    base_uuid_print(nodei_uuid_v4(audit->random), out);
+    base_uuid_print(node_uuid_v4(audit->random), out);
 }
 
 /* Administration. */
@@ -344,7 +344,7 @@ struct auth_audit *authi_audit_new(const struct authi_audit_config *config)
 }
 
 /* A full disk does not prevent the start, so that the operator can use the node to free space. */
-static int start_writer(struct auth_audit *audit, const struct nodei_audit_options *options,
+static int start_writer(struct auth_audit *audit, const struct node_audit_options *options,
                         struct base_err *err)
 {
     const struct authi_audit_rotation rotation = get_rotation(audit, options);
@@ -352,19 +352,19 @@ static int start_writer(struct auth_audit *audit, const struct nodei_audit_optio
     if (rc != BASE_OK && rc != BASE_E_NOSPACE)
         return base_err_wrap(err, rc, "cannot create the audit log (see audit_logs_dir)");
     base_err_clear(err);
-    rc = nodei_thread_start(&audit->writer, "ringlet-audit", STACK_SIZE, run_writer, audit, err);
+    rc = node_thread_start(&audit->writer, "ringlet-audit", STACK_SIZE, run_writer, audit, err);
     audit->has_writer = rc == BASE_OK;
     return rc;
 }
 
-int auth_audit_enable(struct auth_audit *audit, const struct nodei_audit_options *options,
+int auth_audit_enable(struct auth_audit *audit, const struct node_audit_options *options,
                       struct base_err *err)
 {
     pthread_mutex_lock(&audit->start_mutex);
     const int rc = audit->has_writer ? BASE_OK : start_writer(audit, options, err);
     pthread_mutex_unlock(&audit->start_mutex);
     BASE_TRY(rc);
-    struct nodei_audit_options changed = *options;
+    struct node_audit_options changed = *options;
     struct authi_audit_record record = make_own_record("AUDIT_ENABLED");
     record.options = &changed;
     changed.enabled = true;
@@ -421,7 +421,7 @@ void authi_audit_free(struct auth_audit *audit)
     free(audit);
 }
 
-void auth_audit_get_options(struct auth_audit *audit, struct nodei_audit_options *out)
+void auth_audit_get_options(struct auth_audit *audit, struct node_audit_options *out)
 {
     pthread_mutex_lock(&audit->mutex);
     *out = audit->options;

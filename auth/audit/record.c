@@ -57,13 +57,13 @@ void authi_audit_record_set_outcome(struct authi_audit_record *record, int rc,
         record->message = base_err_text(err);
     if (base_err_outcome(rc) == BASE_OUTCOME_MAYBE && record->type) {
         record->outcome = "unknown";
-        record->other_categories |= UINT64_C(1) << NODEI_AUDIT_ERROR;
+        record->other_categories |= UINT64_C(1) << NODE_AUDIT_ERROR;
         return;
     }
     record->outcome = is_denied ? "denied" : "failed";
     record->attempted = record->type;
     record->type = is_denied ? "UNAUTHORIZED_ATTEMPT" : "REQUEST_FAILURE";
-    record->category = is_denied ? NODEI_AUDIT_AUTH : NODEI_AUDIT_ERROR;
+    record->category = is_denied ? NODE_AUDIT_AUTH : NODE_AUDIT_ERROR;
 }
 
 /* Filters. */
@@ -107,19 +107,19 @@ static bool name_passes(struct base_slice name, const char *included, const char
 /* System keyspaces are excluded by default because drivers query them all the time. That must not
  * hide a denial or a change of permissions. */
 static bool keyspace_passes(const struct authi_audit_record *record,
-                            const struct nodei_audit_options *options)
+                            const struct node_audit_options *options)
 {
     const char *included = options->included_keyspaces, *excluded = options->excluded_keyspaces;
     if (record->has_unknown_keyspace)
         return true;
-    if ((record->category == NODEI_AUDIT_AUTH || record->category == NODEI_AUDIT_DCL) &&
+    if ((record->category == NODE_AUDIT_AUTH || record->category == NODE_AUDIT_DCL) &&
         cql_keyspace_is_system(record->keyspace))
         return is_included(record->keyspace, included, excluded);
     return name_passes(record->keyspace, included, excluded);
 }
 
 bool authi_audit_record_passes(const struct authi_audit_record *record,
-                               const struct nodei_audit_options *options)
+                               const struct node_audit_options *options)
 {
     if (record->is_unfiltered)
         return true;
@@ -178,17 +178,17 @@ static void put_client(struct base_json_writer *w, const struct authi_audit_reco
 static void put_categories(struct base_json_writer *w, const char *key, uint64_t categories)
 {
     char list[128] = "";
-    for (size_t i = 0, len = 0; nodei_audit_category_names[i]; i++)
+    for (size_t i = 0, len = 0; node_audit_category_names[i]; i++)
         if (categories >> i & 1)
             len += (size_t)snprintf(list + len, sizeof list - len, "%s%s", len ? "," : "",
-                                    nodei_audit_category_names[i]);
+                                    node_audit_category_names[i]);
     base_json_str(w, key, list);
 }
 
-void auth_audit_put_options(struct base_json_writer *w, const struct nodei_audit_options *options)
+void auth_audit_put_options(struct base_json_writer *w, const struct node_audit_options *options)
 {
     const char *const texts[][2] = {{"audit_logs_dir", options->dir},
-                                    {"roll_cycle", nodei_roll_cycle_names[options->roll_cycle]},
+                                    {"roll_cycle", node_roll_cycle_names[options->roll_cycle]},
                                     {"included_keyspaces", options->included_keyspaces},
                                     {"excluded_keyspaces", options->excluded_keyspaces},
                                     {"included_users", options->included_users},
@@ -215,7 +215,7 @@ int authi_audit_record_format(const struct authi_audit_record *record, int64_t n
     put_text(&w, "node", node);
     if (record->client)
         put_client(&w, record);
-    put_text(&w, "category", nodei_audit_category_names[record->category]);
+    put_text(&w, "category", node_audit_category_names[record->category]);
     put_text(&w, "type", record->type);
     put_text(&w, "attempted", record->attempted);
     put_slice(&w, "keyspace", record->keyspace, NAME_MAX_BYTES);

@@ -4,32 +4,30 @@
 
 #include "auth/audit/audit.h"
 #include "base/health/degraded.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
-#include "node/os/os.h"
+#include "node/cluster/service.h"
 
 struct auth_audit *auth_audit_get(const struct node *node)
 {
-    return node->cluster ? nodei_service_get_state(node->cluster, &auth_audit_service) : NULL;
+    return node->cluster ? node_service_get_state(node->cluster, &auth_audit_service) : NULL;
 }
 
 /* The operator's own path may lead through symbolic links, but the default one may not, because the
  * contents of a data directory are untrusted. An unusable path is reported when the log is
  * enabled. */
-static void choose_directory(const struct node *node, char out[NODEI_PATH_LEN_MAX])
+static void choose_directory(const struct node *node, char out[NODE_PATH_LEN_MAX])
 {
     const char *configured = node->settings.audit.dir;
     if (!configured[0])
-        snprintf(out, NODEI_PATH_LEN_MAX, "%.4000s/audit", node->dir);
-    else if (nodei_resolve_path(configured, true, out, NULL) != BASE_OK)
-        snprintf(out, NODEI_PATH_LEN_MAX, "%s", configured);
+        snprintf(out, NODE_PATH_LEN_MAX, "%.4000s/audit", node->dir);
+    else if (node_resolve_path(configured, true, out, NULL) != BASE_OK)
+        snprintf(out, NODE_PATH_LEN_MAX, "%s", configured);
 }
 
-static int open_audit(struct nodei_cluster *cluster, struct base_err *err)
+static int open_audit(struct node_cluster *cluster, struct base_err *err)
 {
     struct node *node = cluster->node;
-    const struct nodei_audit_options *options = &node->settings.audit;
-    char dir[NODEI_PATH_LEN_MAX];
+    const struct node_audit_options *options = &node->settings.audit;
+    char dir[NODE_PATH_LEN_MAX];
     choose_directory(node, dir);
     struct auth_audit *audit =
         authi_audit_new(&(struct authi_audit_config){.fs = node->fs,
@@ -42,13 +40,13 @@ static int open_audit(struct nodei_cluster *cluster, struct base_err *err)
                                                      .options = options});
     if (!audit)
         return base_err_no_memory(err, "audit log");
-    nodei_service_set_state(cluster, &auth_audit_service, audit);
+    node_service_set_state(cluster, &auth_audit_service, audit);
     return options->enabled ? auth_audit_enable(audit, options, err) : BASE_OK;
 }
 
-static void report_degraded(struct nodei_cluster *cluster, struct base_degraded *report)
+static void report_degraded(struct node_cluster *cluster, struct base_degraded *report)
 {
-    struct auth_audit *audit = nodei_service_get_state(cluster, &auth_audit_service);
+    struct auth_audit *audit = node_service_get_state(cluster, &auth_audit_service);
     struct auth_audit_stats stats;
     if (!audit)
         return;
@@ -57,11 +55,11 @@ static void report_degraded(struct nodei_cluster *cluster, struct base_degraded 
         base_degraded_add(report, BASE_DEGRADED_AUDIT_LOG_FAILING, "%s", stats.trouble);
 }
 
-static void free_audit(struct nodei_cluster *cluster)
+static void free_audit(struct node_cluster *cluster)
 {
-    authi_audit_free(nodei_service_get_state(cluster, &auth_audit_service));
-    nodei_service_set_state(cluster, &auth_audit_service, NULL);
+    authi_audit_free(node_service_get_state(cluster, &auth_audit_service));
+    node_service_set_state(cluster, &auth_audit_service, NULL);
 }
 
-const struct nodei_service auth_audit_service = {
+const struct node_service auth_audit_service = {
     .open = open_audit, .report_degraded = report_degraded, .free = free_audit};

@@ -10,8 +10,7 @@
 #include "base/log.h"
 #include "base/redact/redact.h"
 #include "cql/core/ast.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
+#include "node/cluster/service.h"
 
 enum { LINES_PER_PERIOD = 50, TEXT_MAX = 600 };
 #define PERIOD_NS UINT64_C(5000000000)
@@ -21,7 +20,7 @@ struct slow_queries {
     _Atomic uint64_t omitted;       /* slow queries since the last line */
 };
 
-const struct nodei_service auth_slow_query_service = {.state_size = sizeof(struct slow_queries)};
+const struct node_service auth_slow_query_service = {.state_size = sizeof(struct slow_queries)};
 
 uint64_t auth_get_slow_query_time(const struct node *node, const struct cql_statement *tree,
                                   uint64_t began_ns)
@@ -37,7 +36,7 @@ uint64_t auth_get_slow_query_time(const struct node *node, const struct cql_stat
 void auth_log_slow_query(struct node *node, const struct auth_audit_request *request,
                          uint64_t elapsed_ns, int rc)
 {
-    struct slow_queries *slow = nodei_service_get_state(node->cluster, &auth_slow_query_service);
+    struct slow_queries *slow = node_service_get_state(node->cluster, &auth_slow_query_service);
     const uint64_t period = base_clock_mono(node->clock).ns / PERIOD_NS;
     if (atomic_exchange(&slow->period, period) != period)
         slow->count = 0;

@@ -33,7 +33,7 @@ struct recorder {
 /* What the target of a statement names. */
 enum scope { NOTHING, ALL_KEYSPACES, KEYSPACE, OBJECT_IN_KEYSPACE, TABLE };
 struct kind {
-    enum nodei_audit_category category;
+    enum node_audit_category category;
     const char *type; /* Cassandra's name */
     enum scope scope;
 };
@@ -72,7 +72,7 @@ static struct kind classify_annotation(const struct cql_statement *s)
     };
     const enum cql_object_kind object = s->annotation.object;
     const char *type = s->kind == CQL_COMMENT ? kinds[object].comment : kinds[object].label;
-    return (struct kind){NODEI_AUDIT_DDL, type, kinds[object].scope};
+    return (struct kind){NODE_AUDIT_DDL, type, kinds[object].scope};
 }
 
 /* The switch has no default, so that a new kind of statement does not compile without a type. */
@@ -80,76 +80,76 @@ static struct kind classify(const struct cql_statement *s)
 {
     switch (s->kind) {
     case CQL_CREATE_KEYSPACE:
-        return (struct kind){NODEI_AUDIT_DDL, "CREATE_KEYSPACE", KEYSPACE};
+        return (struct kind){NODE_AUDIT_DDL, "CREATE_KEYSPACE", KEYSPACE};
     case CQL_ALTER_KEYSPACE:
-        return (struct kind){NODEI_AUDIT_DDL, "ALTER_KEYSPACE", KEYSPACE};
+        return (struct kind){NODE_AUDIT_DDL, "ALTER_KEYSPACE", KEYSPACE};
     case CQL_DROP_KEYSPACE:
-        return (struct kind){NODEI_AUDIT_DDL, "DROP_KEYSPACE", KEYSPACE};
+        return (struct kind){NODE_AUDIT_DDL, "DROP_KEYSPACE", KEYSPACE};
     case CQL_CREATE_TABLE:
-        return (struct kind){NODEI_AUDIT_DDL, "CREATE_TABLE", TABLE};
+        return (struct kind){NODE_AUDIT_DDL, "CREATE_TABLE", TABLE};
     case CQL_ALTER_TABLE:
-        return (struct kind){NODEI_AUDIT_DDL, "ALTER_TABLE", TABLE};
+        return (struct kind){NODE_AUDIT_DDL, "ALTER_TABLE", TABLE};
     case CQL_DROP_TABLE:
-        return (struct kind){NODEI_AUDIT_DDL, "DROP_TABLE", TABLE};
+        return (struct kind){NODE_AUDIT_DDL, "DROP_TABLE", TABLE};
     case CQL_CREATE_TYPE:
-        return (struct kind){NODEI_AUDIT_DDL, "CREATE_TYPE", OBJECT_IN_KEYSPACE};
+        return (struct kind){NODE_AUDIT_DDL, "CREATE_TYPE", OBJECT_IN_KEYSPACE};
     case CQL_ALTER_TYPE:
-        return (struct kind){NODEI_AUDIT_DDL, "ALTER_TYPE", OBJECT_IN_KEYSPACE};
+        return (struct kind){NODE_AUDIT_DDL, "ALTER_TYPE", OBJECT_IN_KEYSPACE};
     case CQL_DROP_TYPE:
-        return (struct kind){NODEI_AUDIT_DDL, "DROP_TYPE", OBJECT_IN_KEYSPACE};
+        return (struct kind){NODE_AUDIT_DDL, "DROP_TYPE", OBJECT_IN_KEYSPACE};
     case CQL_TRUNCATE:
-        return (struct kind){NODEI_AUDIT_DDL, "TRUNCATE", TABLE};
+        return (struct kind){NODE_AUDIT_DDL, "TRUNCATE", TABLE};
     case CQL_CREATE_INDEX:
-        return (struct kind){NODEI_AUDIT_DDL, "CREATE_INDEX", TABLE};
+        return (struct kind){NODE_AUDIT_DDL, "CREATE_INDEX", TABLE};
     case CQL_DROP_INDEX:
-        return (struct kind){NODEI_AUDIT_DDL, "DROP_INDEX", OBJECT_IN_KEYSPACE};
+        return (struct kind){NODE_AUDIT_DDL, "DROP_INDEX", OBJECT_IN_KEYSPACE};
     case CQL_CREATE_VIEW:
-        return (struct kind){NODEI_AUDIT_DDL, "CREATE_VIEW", TABLE};
+        return (struct kind){NODE_AUDIT_DDL, "CREATE_VIEW", TABLE};
     case CQL_ALTER_VIEW:
-        return (struct kind){NODEI_AUDIT_DDL, "ALTER_VIEW", TABLE};
+        return (struct kind){NODE_AUDIT_DDL, "ALTER_VIEW", TABLE};
     case CQL_DROP_VIEW:
-        return (struct kind){NODEI_AUDIT_DDL, "DROP_VIEW", TABLE};
+        return (struct kind){NODE_AUDIT_DDL, "DROP_VIEW", TABLE};
     case CQL_COMMENT:
     case CQL_SECURITY_LABEL:
         return classify_annotation(s);
     case CQL_SELECT:
-        return (struct kind){NODEI_AUDIT_QUERY, "SELECT", TABLE};
+        return (struct kind){NODE_AUDIT_QUERY, "SELECT", TABLE};
     case CQL_INSERT:
     case CQL_UPDATE:
-        return (struct kind){NODEI_AUDIT_DML, "UPDATE", TABLE};
+        return (struct kind){NODE_AUDIT_DML, "UPDATE", TABLE};
     case CQL_DELETE:
-        return (struct kind){NODEI_AUDIT_DML, "DELETE", TABLE};
+        return (struct kind){NODE_AUDIT_DML, "DELETE", TABLE};
     case CQL_BATCH:
-        return (struct kind){NODEI_AUDIT_DML, "BATCH", NOTHING};
+        return (struct kind){NODE_AUDIT_DML, "BATCH", NOTHING};
     case CQL_TRANSACTION:
-        return (struct kind){NODEI_AUDIT_DML, "TRANSACTION", NOTHING};
+        return (struct kind){NODE_AUDIT_DML, "TRANSACTION", NOTHING};
     case CQL_CREATE_ROLE:
-        return (struct kind){NODEI_AUDIT_DCL, "CREATE_ROLE", NOTHING};
+        return (struct kind){NODE_AUDIT_DCL, "CREATE_ROLE", NOTHING};
     case CQL_ALTER_ROLE:
-        return (struct kind){NODEI_AUDIT_DCL, "ALTER_ROLE", NOTHING};
+        return (struct kind){NODE_AUDIT_DCL, "ALTER_ROLE", NOTHING};
     case CQL_DROP_ROLE:
-        return (struct kind){NODEI_AUDIT_DCL, "DROP_ROLE", NOTHING};
+        return (struct kind){NODE_AUDIT_DCL, "DROP_ROLE", NOTHING};
     case CQL_LIST_ROLES:
-        return (struct kind){NODEI_AUDIT_DCL, s->role.user ? "LIST_USERS" : "LIST_ROLES", NOTHING};
+        return (struct kind){NODE_AUDIT_DCL, s->role.user ? "LIST_USERS" : "LIST_ROLES", NOTHING};
     case CQL_GRANT:
     case CQL_GRANT_ROLE:
-        return (struct kind){NODEI_AUDIT_DCL, "GRANT", get_resource_scope(s)};
+        return (struct kind){NODE_AUDIT_DCL, "GRANT", get_resource_scope(s)};
     case CQL_REVOKE:
     case CQL_REVOKE_ROLE:
-        return (struct kind){NODEI_AUDIT_DCL, "REVOKE", get_resource_scope(s)};
+        return (struct kind){NODE_AUDIT_DCL, "REVOKE", get_resource_scope(s)};
     case CQL_LIST_PERMISSIONS:
-        return (struct kind){NODEI_AUDIT_DCL, "LIST_PERMISSIONS", NOTHING};
+        return (struct kind){NODE_AUDIT_DCL, "LIST_PERMISSIONS", NOTHING};
     case CQL_USE:
-        return (struct kind){NODEI_AUDIT_OTHER, "USE_KEYSPACE", KEYSPACE};
+        return (struct kind){NODE_AUDIT_OTHER, "USE_KEYSPACE", KEYSPACE};
     case CQL_DESCRIBE:
-        return (struct kind){NODEI_AUDIT_OTHER, "DESCRIBE",
+        return (struct kind){NODE_AUDIT_OTHER, "DESCRIBE",
                              s->describe.what == CQL_DESCRIBE_KEYSPACE ? KEYSPACE
                              : s->target.name.len                      ? OBJECT_IN_KEYSPACE
                                                                        : NOTHING};
     case CQL_UNSUPPORTED:
         break;
     }
-    return (struct kind){NODEI_AUDIT_OTHER, "UNSUPPORTED", NOTHING};
+    return (struct kind){NODE_AUDIT_OTHER, "UNSUPPORTED", NOTHING};
 }
 
 /* Returns the record of `s` without its text and outcome. `tree` is NULL if it is unknown. */
@@ -159,12 +159,12 @@ static struct authi_audit_record describe(const struct recorder *r,
     struct authi_audit_record record = {.client = &r->request->client};
     const struct kind kind = s->tree ? classify(s->tree) : (struct kind){.scope = NOTHING};
     const bool is_prepare = r->request->is_prepare;
-    record.category = is_prepare ? NODEI_AUDIT_PREPARE : kind.category;
+    record.category = is_prepare ? NODE_AUDIT_PREPARE : kind.category;
     record.type = is_prepare ? "PREPARE_STATEMENT" : kind.type;
     if (!s->tree) {
         record.has_unknown_keyspace = true;
         if (r->rc == BASE_OK || r->rc == AUTH_AUDIT_CANCELLED) {
-            record.category = is_prepare ? record.category : NODEI_AUDIT_OTHER;
+            record.category = is_prepare ? record.category : NODE_AUDIT_OTHER;
             record.type = is_prepare ? record.type : "UNKNOWN";
         }
         return record;
@@ -285,7 +285,7 @@ void auth_audit_record_request(struct auth_audit *audit, const struct auth_audit
     snprintf(summary, sizeof summary, "BATCH of %zu statements", request->statement_count);
     r.heading_text = base_slice_str(summary);
     r.heading = (struct authi_audit_record){
-        .client = &request->client, .category = NODEI_AUDIT_DML, .type = "BATCH"};
+        .client = &request->client, .category = NODE_AUDIT_DML, .type = "BATCH"};
     if (request->statement_count == 0 && authi_audit_wants(audit, &r.heading))
         append_heading(&r);
     for (size_t i = 0; i < request->statement_count; i++)

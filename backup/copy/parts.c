@@ -9,9 +9,9 @@
 #include "model/row/read.h"
 #include "model/type/key.h"
 #include "node/client.h"
+#include "node/core/parts.h"
 #include "node/query/unique.h"
 #include "node/session/isolation.h"
-#include "node/session/write_checks.h"
 
 #define WRITE_BYTES ((size_t)256 << 10) /* flush above this many bytes */
 #define WRITE_ROWS 1000                 /* or at this many mutations */

@@ -15,9 +15,8 @@
 #include "base/json.h"
 #include "base/log.h"
 #include "lsm/core/snapshot.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
-#include "node/os/os.h"
+#include "model/schema/schema.h"
+#include "node/cluster/service.h"
 #include "ring/members.h"
 
 #define HOLD_NS UINT64_C(1000000000) /* half of the default write timeout */
@@ -36,7 +35,7 @@ struct backup_checkpoint {
 /* Paths. */
 
 /* Validates the ID and writes the checkpoint's path, leaving space for the names inside it. */
-static int get_path(const struct node *node, const char *id, char path[NODEI_PATH_LEN_MAX],
+static int get_path(const struct node *node, const char *id, char path[NODE_PATH_LEN_MAX],
                     struct base_err *err)
 {
     const size_t len =
@@ -45,8 +44,8 @@ static int get_path(const struct node *node, const char *id, char path[NODEI_PAT
         return base_err_set(err, BASE_E_SYNTAX,
                             "invalid checkpoint ID: use 1 to %d letters, digits and hyphens",
                             BACKUPI_CHECKPOINT_ID_LEN_MAX);
-    if (snprintf(path, NODEI_PATH_LEN_MAX, "%s/" BACKUP_CHECKPOINTS_DIR "/%s", node->dir, id) >=
-        NODEI_PATH_LEN_MAX - 128)
+    if (snprintf(path, NODE_PATH_LEN_MAX, "%s/" BACKUP_CHECKPOINTS_DIR "/%s", node->dir, id) >=
+        NODE_PATH_LEN_MAX - 128)
         return base_err_set(err, BASE_E_LIMIT, "the path of the data directory is too long");
     return BASE_OK;
 }
@@ -122,7 +121,7 @@ void backup_checkpoints_abandon(struct node *node)
 
 struct directory_sweep {
     struct node *node;
-    char root[NODEI_PATH_LEN_MAX];
+    char root[NODE_PATH_LEN_MAX];
     size_t remaining;
 };
 
@@ -130,14 +129,14 @@ static int sweep_directory(void *ctx, const char *name)
 {
     struct directory_sweep *s = ctx;
     struct base_err err = {0};
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     struct stat st;
     if (lstat(backupi_join_path(path, s->root, name), &st) != 0)
         return 0;
     const int64_t age_s = base_clock_wall_s(node_real_clock()) - st.st_mtime;
     if (llabs(age_s) <= BACKUPI_CHECKPOINT_LEASE_S)
         s->remaining++;
-    else if (nodei_guarded_fs_remove_tree(&s->node->guard, path, &err) != BASE_OK)
+    else if (node_guarded_fs_remove_tree(&s->node->guard, path, &err) != BASE_OK)
         base_logf(s->node->log, BASE_LOG_WARN, "remove an expired checkpoint: %s", err.text);
     return 0;
 }
@@ -193,7 +192,7 @@ static int pin_state(struct node *node, struct backup_checkpoint *c, bool holds_
 {
     BASE_TRY(cat_export(node->catalog, &c->catalog, err));
     if (holds_writes && node->cluster)
-        BASE_TRY(nodei_run_on_loop(node, hold_writes, node, err));
+        BASE_TRY(node_run_on_loop(node, hold_writes, node, err));
     else if (holds_writes)
         hold_writes(node, NULL);
     c->holds_writes = holds_writes;
@@ -212,11 +211,11 @@ static int pin_state(struct node *node, struct backup_checkpoint *c, bool holds_
 int backup_checkpoint_begin(struct node *node, const char *id, bool holds_writes, uint64_t *epoch,
                             struct base_err *err)
 {
-    struct nodei_backups *b = node->backups;
-    char path[NODEI_PATH_LEN_MAX];
+    struct node_backups *b = node->backups;
+    char path[NODE_PATH_LEN_MAX];
     BASE_TRY(get_path(node, id, path, err));
     if (node->cluster)
-        BASE_TRY(nodei_cluster_check_ready(node, err));
+        BASE_TRY(node_cluster_check_ready(node, err));
     if (access(path, F_OK) == 0)
         return base_err_set(err, BASE_E_EXISTS, "checkpoint %s already exists", id);
     const size_t written_count = sweep_directories(node);
@@ -275,7 +274,7 @@ struct file_list {
  * its contents, because copies of a data directory assign the same SSTable IDs. */
 static int list_file(const struct file_list *list, const char *name)
 {
-    char path[NODEI_PATH_LEN_MAX], tag[40];
+    char path[NODE_PATH_LEN_MAX], tag[40];
     struct stat st;
     if (lstat(backupi_join_path(path, list->dir, name), &st) != 0)
         return base_err_set(list->err, base_err_from_errno(errno), "cannot examine %s", path);
@@ -293,7 +292,7 @@ static int list_file(const struct file_list *list, const char *name)
 
 static int list_store_file(void *list, const char *name)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     return list_file(list, backupi_join_path(path, "store", name));
 }
 
@@ -330,12 +329,12 @@ static int describe_catalog(struct cat_catalog *catalog, struct base_json_writer
 static int write_catalog(const struct backup_checkpoint *c, const char *dir,
                          struct base_json_writer *json, struct base_err *err)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     struct cat_catalog *catalog;
     BASE_TRY(cat_open_lmdb(backupi_join_path(path, dir, "catalog"), &catalog, err));
     int rc = cat_import(catalog, base_buf_view(&c->catalog), err);
     if (rc == BASE_OK)
-        rc = cat_local_put_i64(catalog, NODEI_TIMESTAMP_FLOOR_KEY, c->taken_us, err);
+        rc = cat_local_put_i64(catalog, NODE_TIMESTAMP_FLOOR_KEY, c->taken_us, err);
     if (rc == BASE_OK)
         rc = describe_catalog(catalog, json, err);
     cat_close(catalog);
@@ -345,7 +344,7 @@ static int write_catalog(const struct backup_checkpoint *c, const char *dir,
 static int write_directory(struct node *node, const struct backup_checkpoint *c, const char *dir,
                            struct base_json_writer *json, struct base_err *err)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     char host_id[37];
     BASE_TRY(
         base_fs_mkdir(node->fs, backupi_join_path(path, node->dir, BACKUP_CHECKPOINTS_DIR), err));
@@ -373,7 +372,7 @@ static int write_directory(struct node *node, const struct backup_checkpoint *c,
 int backup_checkpoint_write(struct node *node, const char *id, struct base_json_writer *json,
                             struct base_err *err)
 {
-    char dir[NODEI_PATH_LEN_MAX];
+    char dir[NODE_PATH_LEN_MAX];
     BASE_TRY(get_path(node, id, dir, err));
     pthread_mutex_lock(&node->backups->mutex);
     struct backup_checkpoint *c = take_pending(node, find_pending(node, id));
@@ -383,8 +382,8 @@ int backup_checkpoint_write(struct node *node, const char *id, struct base_json_
     int rc = write_directory(node, c, dir, json, err);
     free_checkpoint(c);
     if (rc != BASE_OK)
-        (void)!nodei_guarded_fs_remove_tree(&node->guard, dir,
-                                            NULL); /* otherwise its lease expires */
+        (void)!node_guarded_fs_remove_tree(&node->guard, dir,
+                                           NULL); /* otherwise its lease expires */
     backupi_schedule_sweep(node);
     return rc;
 }
@@ -394,14 +393,14 @@ int backup_checkpoint_write(struct node *node, const char *id, struct base_json_
 int backup_checkpoint_read(struct node *node, const char *id, const char *name, uint64_t offset,
                            size_t len, struct base_buf *out, struct base_err *err)
 {
-    char dir[NODEI_PATH_LEN_MAX], path[NODEI_PATH_LEN_MAX];
+    char dir[NODE_PATH_LEN_MAX], path[NODE_PATH_LEN_MAX];
     int fd, rc;
     BASE_TRY(get_path(node, id, dir, err));
     if (!name[0] || name[0] == '/' || strlen(name) > 100 || strstr(name, ".."))
         return base_err_set(err, BASE_E_SYNTAX, "invalid path of a file in a checkpoint");
     if (base_buf_reserve(out, len) != BASE_OK)
         return base_err_no_memory(err, "read a checkpoint");
-    if ((rc = nodei_open_file(backupi_join_path(path, dir, name), O_RDONLY, &fd, err)) != BASE_OK)
+    if ((rc = node_open_file(backupi_join_path(path, dir, name), O_RDONLY, &fd, err)) != BASE_OK)
         return rc == BASE_E_NOTFOUND && access(dir, F_OK) != 0 ? report_missing(id, err) : rc;
     for (ssize_t n; len > 0 && (n = pread(fd, out->data + out->len, len, (off_t)offset)) != 0;) {
         if (n < 0) {
@@ -420,7 +419,7 @@ int backup_checkpoint_read(struct node *node, const char *id, const char *name, 
 
 int backup_checkpoint_renew(struct node *node, const char *id, struct base_err *err)
 {
-    char dir[NODEI_PATH_LEN_MAX];
+    char dir[NODE_PATH_LEN_MAX];
     BASE_TRY(get_path(node, id, dir, err));
     if (utimensat(AT_FDCWD, dir, NULL, AT_SYMLINK_NOFOLLOW) == 0)
         return BASE_OK;
@@ -431,12 +430,12 @@ int backup_checkpoint_renew(struct node *node, const char *id, struct base_err *
 
 int backup_checkpoint_end(struct node *node, const char *id, struct base_err *err)
 {
-    char dir[NODEI_PATH_LEN_MAX];
+    char dir[NODE_PATH_LEN_MAX];
     BASE_TRY(get_path(node, id, dir, err));
     pthread_mutex_lock(&node->backups->mutex);
     free_checkpoint(take_pending(node, find_pending(node, id)));
     pthread_mutex_unlock(&node->backups->mutex);
-    return nodei_guarded_fs_remove_tree(&node->guard, dir, err);
+    return node_guarded_fs_remove_tree(&node->guard, dir, err);
 }
 
 int backup_set_last_backup_s(struct node *node, int64_t time_s, struct base_err *err)

@@ -20,12 +20,10 @@
 #include "lsm/inspect/checksums.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
-#include "node/core/core.h"
-#include "node/core/features.h"
-#include "node/os/os.h"
+#include "node/core/parts.h"
 
 #define RENEWAL_PERIOD_NS UINT64_C(60000000000)
-enum { CHUNK_SIZE = 1 << 20, PATH_SIZE = NODEI_PATH_LEN_MAX };
+enum { CHUNK_SIZE = 1 << 20, PATH_SIZE = NODE_PATH_LEN_MAX };
 
 struct backup_store_copy {
     struct node_session *session;
@@ -53,7 +51,7 @@ static int format_path(char out[PATH_SIZE], const char *head, const char *separa
 static int resolve_future_path(const char *path, char out[PATH_SIZE], struct base_err *err)
 {
     char next[PATH_SIZE];
-    BASE_TRY(nodei_resolve_path(path[0] == '/' ? "/" : ".", true, out, err));
+    BASE_TRY(node_resolve_path(path[0] == '/' ? "/" : ".", true, out, err));
     while (*(path += strspn(path, "/"))) {
         const struct base_slice name = base_slice(path, strcspn(path, "/"));
         path += name.len;
@@ -63,7 +61,7 @@ static int resolve_future_path(const char *path, char out[PATH_SIZE], struct bas
         if (base_slice_equal(name, BASE_SLICE_LIT(".."))) {
             char *slash = strrchr(out, '/');
             slash[slash == out] = 0;
-        } else if (nodei_resolve_path(next, true, out, NULL) != BASE_OK) {
+        } else if (node_resolve_path(next, true, out, NULL) != BASE_OK) {
             snprintf(out, PATH_SIZE, "%s", next);
         }
     }
@@ -154,7 +152,7 @@ static int run_step(struct backup_store_copy *c, const char *step, const char *f
     const char *const args[] = {step, c->checkpoint, flag};
     base_buf_reset(&c->response);
     /* The owner of the store, which may be another process, takes the checkpoint. */
-    struct node *node = c->session->node;
+    struct node *node = node_session_node(c->session);
     const int rc =
         node->features->run_admin(node, NULL, "checkpoint", args, flag ? 3 : 2, &c->response, err);
     if (rc == BASE_E_READONLY)
@@ -202,11 +200,11 @@ static int check_tables_complete(const struct backup_store_copy *c, struct base_
 int backup_store_copy_begin(struct backup_store_copy *c, uint64_t *epoch, struct base_err *err)
 {
     end_checkpoint(c, NULL);
-    base_uuid_print(nodei_uuid_v4(node_real_random()), c->checkpoint);
+    base_uuid_print(node_uuid_v4(node_real_random()), c->checkpoint);
     *epoch = 0;
     BASE_TRY(check_tables_complete(c, err));
-    BASE_TRY(nodei_remove_tree(c->staged_file, err));
-    BASE_TRY(nodei_remove_tree(c->staged_dir, err));
+    BASE_TRY(node_remove_tree(c->staged_file, err));
+    BASE_TRY(node_remove_tree(c->staged_dir, err));
     BASE_TRY(run_step(c, "begin", NULL, err));
     *epoch = get_number(base_buf_view(&c->response), "epoch");
     return BASE_OK;
@@ -235,7 +233,7 @@ static int check_names_are_free(const struct backup_store_copy *c, struct base_e
 static int set_paths(struct backup_store_copy *c, const char *file, const char *dir_suffix,
                      struct base_err *err)
 {
-    BASE_TRY(nodei_resolve_path(file, false, c->file, err));
+    BASE_TRY(node_resolve_path(file, false, c->file, err));
     BASE_TRY(format_path(c->dir, c->file, "", base_slice_str(dir_suffix), err));
     BASE_TRY(format_path(c->staging, c->file, "", BASE_SLICE_LIT("-partial"), err));
     BASE_TRY(format_path(c->staged_file, c->staging, "/", BASE_SLICE_LIT("copied-file"), err));
@@ -248,7 +246,7 @@ static int lock_staging(struct backup_store_copy *c, struct base_err *err)
     struct stat st;
     int fd;
     BASE_TRY(base_fs_mkdir(c->fs, c->staging, err));
-    BASE_TRY(nodei_open_directory(c->staging, O_RDONLY, &fd, err));
+    BASE_TRY(node_open_directory(c->staging, O_RDONLY, &fd, err));
     if (flock(fd, LOCK_EX | LOCK_NB) == 0 && fstat(fd, &st) == 0 && st.st_nlink > 0) {
         c->staging_fd = fd;
         return BASE_OK;
@@ -291,8 +289,8 @@ void backup_store_copy_close(struct backup_store_copy *c)
         return;
     end_checkpoint(c, NULL);
     if (c->staging_fd >= 0) { /* a directory of this name that holds other files is kept */
-        (void)!nodei_remove_tree(c->staged_file, NULL);
-        (void)!nodei_remove_tree(c->staged_dir, NULL);
+        (void)!node_remove_tree(c->staged_file, NULL);
+        (void)!node_remove_tree(c->staged_dir, NULL);
         (void)rmdir(c->staging);
         close(c->staging_fd);
     }
@@ -306,7 +304,7 @@ void backup_store_copy_close(struct backup_store_copy *c)
 static int keep_alive(struct backup_store_copy *c, struct base_err *err)
 {
     const uint64_t now_ns = base_clock_mono(node_real_clock()).ns;
-    if (nodei_interrupted(c->session))
+    if (node_interrupted(c->session))
         return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
     if (now_ns - c->renewed_ns < RENEWAL_PERIOD_NS)
         return BASE_OK;
@@ -396,8 +394,8 @@ static int copy_checkpoint(struct backup_store_copy *c, struct base_slice descri
         return base_err_set(err, BASE_E_INVALID,
                             "the store is a member of a cluster and has only a part of its data; "
                             "use `ringlet backup create URL DEST`");
-    BASE_TRY(format_path(source_dir, node_dir(c->session->node), "/" BACKUP_CHECKPOINTS_DIR "/",
-                         base_slice_str(c->checkpoint), err));
+    BASE_TRY(format_path(source_dir, node_dir(node_session_node(c->session)),
+                         "/" BACKUP_CHECKPOINTS_DIR "/", base_slice_str(c->checkpoint), err));
     int rc = for_each_directory(c, base_fs_mkdir, err);
     base_json_walk_begin(&files, base_json_member(description, "files"));
     while (rc == BASE_OK && (rc = base_json_walk_next(&files, &more, err)) == BASE_OK && more) {
@@ -419,7 +417,7 @@ static int publish(struct backup_store_copy *c, struct base_err *err)
         rc = base_fs_rename(c->fs, c->staged_file, c->file, err);
     if (rc == BASE_OK)
         return base_fs_sync_dir(c->fs, parent, err);
-    (void)!nodei_remove_tree(c->dir, NULL);
+    (void)!node_remove_tree(c->dir, NULL);
     return rc;
 }
 

@@ -14,13 +14,13 @@
 #include "lsm/lsm.h"
 #include "model/row/merge.h"
 #include "node/client.h"
-#include "node/core/core.h"
+#include "node/core/parts.h"
 #include "node/query/unique.h"
 #include "node/session/sync.h"
 
 /* A snapshot that has been opened. */
 struct saved_table {
-    char dir[NODEI_PATH_LEN_MAX];
+    char dir[NODE_PATH_LEN_MAX];
     struct backupi_snapshot_schema schema;
     struct lsm_sstable **sstables;
     size_t sstable_count, sstable_capacity;
@@ -45,7 +45,7 @@ static bool keep_verifying(void *ctx, double fraction)
 static int open_sstable(struct base_fs *fs, struct saved_table *saved,
                         const struct base_json_token *element, struct base_err *err)
 {
-    char name[BACKUPI_SNAPSHOT_NAME_SIZE] = "", path[NODEI_PATH_LEN_MAX];
+    char name[BACKUPI_SNAPSHOT_NAME_SIZE] = "", path[NODE_PATH_LEN_MAX];
     struct lsm_sstable_info info;
     if (element->kind == BASE_JSON_STRING && element->text.len < sizeof name)
         memcpy(name, element->text.data, element->text.len);
@@ -94,7 +94,7 @@ static int open_snapshot(struct base_fs *fs, struct backup_import *import, const
                          struct saved_table *saved, struct base_err *err)
 {
     const struct lsm_wait wait = {keep_verifying, import};
-    int rc = nodei_resolve_path(dir, true, saved->dir, err);
+    int rc = node_resolve_path(dir, true, saved->dir, err);
     if (rc == BASE_OK)
         rc = backupi_snapshot_read_schema(fs, saved->dir, &saved->schema, err);
     if (rc == BASE_E_NOTFOUND)
@@ -244,9 +244,9 @@ int backup_import_snapshots(struct node_session *session, struct backup_import *
         return base_err_no_memory(err, "import a snapshot");
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < dir_count; i++)
-        rc = open_snapshot(session->node->fs, import, dirs[i], &saved[i], err);
+        rc = open_snapshot(node_session_node(session)->fs, import, dirs[i], &saved[i], err);
     for (size_t i = 0; rc == BASE_OK && !import->accepts_future && i < dir_count; i++)
-        rc = check_timestamps(session->node, &saved[i], err);
+        rc = check_timestamps(node_session_node(session), &saved[i], err);
     if (rc == BASE_OK && !import->accepts_losses)
         rc = check_losses(session, import->table, saved, dir_count, err);
 
@@ -280,7 +280,7 @@ static int count_snapshot_file(void *count, const char *name)
 static int remove_snapshot_file(void *ctx, const char *name)
 {
     struct removal *r = ctx;
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     if (backupi_is_snapshot_file_name(name))
         r->rc = base_fs_remove(r->fs, backupi_join_path(path, r->dir, name), r->err);
     return r->rc;
@@ -289,9 +289,10 @@ static int remove_snapshot_file(void *ctx, const char *name)
 int backup_refresh_table(struct node_session *session, struct backup_import *import,
                          struct base_err *err)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     struct removal removal = {
-        session->node->fs, backup_table_get_path(session->node, import->table, path), BASE_OK, err};
+        node_session_node(session)->fs,
+        backup_table_get_path(node_session_node(session), import->table, path), BASE_OK, err};
     size_t count = 0;
     int rc = base_fs_list(removal.fs, path, count_snapshot_file, &count, err);
     if (rc == BASE_E_NOTFOUND || (rc == BASE_OK && count == 0)) {

@@ -21,8 +21,7 @@
 #include "model/row/overwrite/overwrite.h"
 #include "model/type/type.h"
 #include "node/client.h"
-#include "node/core/core.h"
-#include "node/session/spill.h"
+#include "node/core/parts.h"
 
 #define BATCH_SIZE ((size_t)256 << 10)
 /* For tables whose writes first read the stored rows or run a round of Paxos. */
@@ -326,7 +325,8 @@ static int convert_row(struct loader *l, struct base_slice encoded, struct base_
 
 static bool waits_for_all(const struct loader *l)
 {
-    return !l->load->notes->has_missed_replica && !node_is_standalone(l->session->node);
+    return !l->load->notes->has_missed_replica &&
+           !node_is_standalone(node_session_node(l->session));
 }
 
 static struct model_write describe_batch(const struct loader *l, const struct batch *batch)
@@ -348,7 +348,7 @@ static int report_progress(struct loader *l)
 {
     const struct backup_load *load = l->load;
     l->reported_bytes = l->total_bytes;
-    if (nodei_interrupted(l->session) ||
+    if (node_interrupted(l->session) ||
         (load->progress && !load->progress(load->ctx, l->total_rows, l->total_bytes)))
         return base_err_set(l->err, BASE_E_INTERRUPTED, "interrupted");
     return BASE_OK;
@@ -393,7 +393,7 @@ static int commit(struct loader *l)
 static int add_to_transaction(struct loader *l, const struct batch *batch)
 {
     const struct model_write spec = describe_batch(l, batch);
-    if (spec.mutations.len > l->session->txn.buf.len_max / NODEI_SPILL_DIVISOR) {
+    if (spec.mutations.len > node_txn_get_spilled_size_max(l->session)) {
         BASE_TRY(commit(l)); /* a row is too large for the transaction's buffer */
         return write_and_wait(l, batch);
     }
@@ -432,7 +432,7 @@ static int finish_batch(struct loader *l, struct batch *batch)
 static int send_batch(struct loader *l)
 {
     struct batch *batch = &l->batches[l->current];
-    struct node *node = l->session->node;
+    struct node *node = node_session_node(l->session);
     int rc;
     if (batch->count == 0)
         return BASE_OK;
@@ -573,9 +573,9 @@ static void init_loader(struct loader *l)
     const struct model_table *to = l->load->to;
     const bool is_slow = to->view_count || to->options.transactional;
     /* A batch can reach twice its nominal size. */
-    const size_t size_max = l->session->txn.buf.len_max / NODEI_SPILL_DIVISOR / 4;
-    l->uses_transactions =
-        node_is_standalone(l->session->node) && !is_slow && !model_table_has_counters(to);
+    const size_t size_max = node_txn_get_spilled_size_max(l->session) / 4;
+    l->uses_transactions = node_is_standalone(node_session_node(l->session)) && !is_slow &&
+                           !model_table_has_counters(to);
     l->batch_size = is_slow ? SLOW_BATCH_SIZE : BATCH_SIZE;
     if (l->uses_transactions && l->batch_size > size_max)
         l->batch_size = size_max;
@@ -616,8 +616,8 @@ static void fini_loader(struct loader *l)
 int backup_load_source(struct node_session *session, const struct backup_load *load,
                        struct model_source *source, struct base_err *err)
 {
-    BASE_ASSERT(!session->txn.open);
-    if (session->node->foreign)
+    BASE_ASSERT(!node_txn_view(session).is_open);
+    if (node_session_node(session)->foreign)
         return base_err_set(err, BASE_E_INVALID,
                             "cannot load saved rows over cassandra://, which cannot carry counter "
                             "shards or deletion times; connect with http://");

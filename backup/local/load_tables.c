@@ -2,9 +2,8 @@
 #include "backup/local/load.h"
 #include "model/schema/change.h"
 #include "node/client.h"
-#include "node/core/core.h"
+#include "node/core/parts.h"
 #include "node/query/owned_tables.h"
-#include "node/session/ddl.h"
 
 /* Returns EXISTS if the definition that is to own `table` uses a table of another name. */
 static int check_not_renamed(const struct model_schema *schema, const struct model_table *table,
@@ -28,7 +27,7 @@ static struct model_change make_change(enum model_change_kind kind, const struct
 
 /* Creating a table. */
 
-/* Implements nodei_ddl_fn for the table at `ctx`. */
+/* Implements node_ddl_fn for the table at `ctx`. */
 static int build_creation(struct node_session *session, struct base_arena *arena,
                           const struct model_schema *schema, void *ctx, struct model_change *change,
                           bool *nothing, struct base_err *err)
@@ -64,10 +63,11 @@ int backup_load_create_table(struct node_session *session, const struct model_ta
     base_arena_init(&arena);
     copy.truncated_us = INT64_MIN;
     copy.truncated_epoch = 0;
-    int rc = node_assign_restored_id(&arena, &copy, nodei_uuid_v4(nodei_random(session->node)));
+    int rc = node_assign_restored_id(&arena, &copy,
+                                     node_uuid_v4(node_get_random(node_session_node(session))));
     if (rc == BASE_OK)
-        rc = lower_drop_times(&arena, &copy, node_cluster_timestamp(session->node));
-    rc = rc == BASE_OK ? nodei_run_ddl(session, build_creation, &copy, err)
+        rc = lower_drop_times(&arena, &copy, node_cluster_timestamp(node_session_node(session)));
+    rc = rc == BASE_OK ? node_run_ddl(session, build_creation, &copy, err)
                        : base_err_no_memory(err, NULL);
     base_arena_fini(&arena);
     return rc;
@@ -93,7 +93,7 @@ static bool is_replaced(const struct replacement *r, const struct model_schema *
     return false;
 }
 
-/* Implements nodei_ddl_fn for the replacement at `ctx`. */
+/* Implements node_ddl_fn for the replacement at `ctx`. */
 static int build_replacement(struct node_session *session, struct base_arena *arena,
                              const struct model_schema *schema, void *ctx,
                              struct model_change *change, bool *nothing, struct base_err *err)
@@ -123,5 +123,5 @@ static int build_replacement(struct node_session *session, struct base_arena *ar
 int backup_load_replace_tables(struct node_session *session, const struct model_table *tables,
                                size_t count, struct base_err *err)
 {
-    return nodei_run_ddl(session, build_replacement, &(struct replacement){tables, count}, err);
+    return node_run_ddl(session, build_replacement, &(struct replacement){tables, count}, err);
 }

@@ -4,7 +4,7 @@
 #include "backup/local/checkpoint.h"
 #include "backup/local/snapshots.h"
 #include "base/fs.h"
-#include "node/core/core.h"
+#include "node/core/parts.h"
 
 /* Removes what has expired, and returns whether anything remains that will expire later. */
 static bool sweep(struct node *node)
@@ -15,7 +15,7 @@ static bool sweep(struct node *node)
 
 static enum base_step run_sweep(struct base_job *job)
 {
-    struct nodei_backups *b = BASE_CONTAINER(job, struct nodei_backups, sweep_job);
+    struct node_backups *b = BASE_CONTAINER(job, struct node_backups, sweep_job);
     const bool has_more = sweep(b->node);
     pthread_mutex_lock(&b->mutex);
     const bool continues = b->is_sweep_posted = has_more || b->is_sweep_requested;
@@ -31,7 +31,7 @@ static void cancel_sweep(struct base_job *job)
 
 void backupi_schedule_sweep(struct node *node)
 {
-    struct nodei_backups *b = node->backups;
+    struct node_backups *b = node->backups;
     pthread_mutex_lock(&b->mutex);
     if (!b->is_sweep_posted)
         base_executor_post(node->executor, &b->sweep_job);
@@ -41,17 +41,17 @@ void backupi_schedule_sweep(struct node *node)
 
 int backup_local_open(struct node *node, struct base_err *err)
 {
-    struct nodei_backups *b = node->backups = malloc(sizeof *b);
+    struct node_backups *b = node->backups = malloc(sizeof *b);
     if (!b)
         return base_err_no_memory(err, "open the node");
-    *b = (struct nodei_backups){.node = node,
-                                .save_tables = backupi_snapshots_save_tables,
-                                .sweep_job = {.step = run_sweep,
-                                              .cancelled = cancel_sweep,
-                                              .name = "snapshot expiry",
-                                              .delay_ns = BACKUPI_SWEEP_PERIOD_NS,
-                                              .lane = BASE_LANE_COMPACT,
-                                              .is_timer = true}};
+    *b = (struct node_backups){.node = node,
+                               .save_tables = backupi_snapshots_save_tables,
+                               .sweep_job = {.step = run_sweep,
+                                             .cancelled = cancel_sweep,
+                                             .name = "snapshot expiry",
+                                             .delay_ns = BACKUPI_SWEEP_PERIOD_NS,
+                                             .lane = BASE_LANE_COMPACT,
+                                             .is_timer = true}};
     pthread_mutex_init(&b->mutex, NULL);
     pthread_mutex_init(&b->snapshots_mutex, NULL);
     pthread_mutex_init(&b->list_mutex, NULL);
@@ -79,10 +79,10 @@ void backup_local_close(struct node *node)
 
 /* Files. */
 
-const char *backupi_join_path(char path[NODEI_PATH_LEN_MAX], const char *dir, const char *name)
+const char *backupi_join_path(char path[NODE_PATH_LEN_MAX], const char *dir, const char *name)
 {
     const size_t dir_len = strlen(dir), name_len = strlen(name);
-    if (dir_len == 0 || dir_len + 1 + name_len >= NODEI_PATH_LEN_MAX) {
+    if (dir_len == 0 || dir_len + 1 + name_len >= NODE_PATH_LEN_MAX) {
         path[0] = 0;
         return path;
     }
@@ -94,7 +94,7 @@ const char *backupi_join_path(char path[NODEI_PATH_LEN_MAX], const char *dir, co
 
 int backupi_create_lock_file(struct base_fs *fs, const char *dir, struct base_err *err)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     struct base_file *file;
     backupi_join_path(path, dir, "LOCK");
     BASE_TRY(base_fs_open(fs, path, BASE_OPEN_WRITE | BASE_OPEN_CREATE, &file, err));

@@ -3,8 +3,7 @@
 #ifndef BACKUP_LOCAL_SHARED_H
 #define BACKUP_LOCAL_SHARED_H
 
-#include "node/core/backups.h"
-#include "node/os/os.h"
+#include "node/core/parts.h"
 
 /* The interval between checks for expired snapshots and checkpoints, while there are any. */
 #define BACKUPI_SWEEP_PERIOD_NS UINT64_C(20000000000)
@@ -16,7 +15,7 @@ void backupi_schedule_sweep(struct node *node);
 
 /* Writes DIR/NAME to `path`, which may be `dir`, and returns it. The result is the empty string,
  * which names no file, if it is too long or `dir` is empty. */
-const char *backupi_join_path(char path[NODEI_PATH_LEN_MAX], const char *dir, const char *name);
+const char *backupi_join_path(char path[NODE_PATH_LEN_MAX], const char *dir, const char *name);
 /* Creates the empty LOCK file that marks a data directory. */
 BASE_MUST int backupi_create_lock_file(struct base_fs *fs, const char *dir, struct base_err *err);
 

@@ -8,7 +8,7 @@
 #include "cql/ddl/describe.h"
 #include "lsm/core/snapshot.h"
 #include "model/type/type.h"
-#include "node/core/core.h"
+#include "node/core/parts.h"
 #include "node/query/owned_tables.h"
 #include "ring/members.h"
 
@@ -60,7 +60,7 @@ static const char *name_by_contents(char name[BACKUPI_SNAPSHOT_NAME_SIZE], const
 static int write_file(struct base_fs *fs, const char *dir, const char *name, int encode_rc,
                       struct base_buf *bytes, struct base_err *err)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     struct base_file *file;
     if (encode_rc != BASE_OK)
         return base_err_set(err, encode_rc, "cannot encode %s: %s", name,
@@ -240,7 +240,7 @@ static int read_files_from_manifest(struct base_fs *fs, const char *dir,
 int backupi_snapshot_read_schema(struct base_fs *fs, const char *dir,
                                  struct backupi_snapshot_schema *out, struct base_err *err)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     struct schema_search search = {0};
     *out = (struct backupi_snapshot_schema){0};
     BASE_TRY(base_fs_list(fs, dir, note_schema_file, &search, err));
@@ -312,7 +312,7 @@ static bool get_json_time(struct base_slice object, const char *key, int64_t *ms
 int backupi_snapshot_read_manifest(struct base_fs *fs, const char *dir,
                                    struct backupi_snapshot_manifest *out, struct base_err *err)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     *out = (struct backupi_snapshot_manifest){0};
     BASE_TRY(
         read_file(fs, backupi_join_path(path, dir, BACKUPI_SNAPSHOT_MANIFEST), &out->text, err));
@@ -337,7 +337,7 @@ struct sstable_list {
 static int add_sstable(void *ctx, const char *store_name)
 {
     const struct sstable_list *list = ctx;
-    char name[BACKUPI_SNAPSHOT_NAME_SIZE], from[NODEI_PATH_LEN_MAX], to[NODEI_PATH_LEN_MAX];
+    char name[BACKUPI_SNAPSHOT_NAME_SIZE], from[NODE_PATH_LEN_MAX], to[NODE_PATH_LEN_MAX];
     struct stat st;
     if (lstat(backupi_join_path(from, list->dir, store_name), &st) != 0)
         return base_err_errno(list->err, "examine", from);

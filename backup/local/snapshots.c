@@ -20,7 +20,8 @@
 #include "base/json.h"
 #include "base/log.h"
 #include "lsm/core/snapshot.h"
-#include "node/core/core.h"
+#include "model/schema/schema.h"
+#include "node/core/parts.h"
 #include "ring/members.h"
 
 #define DATA_DIR "data"
@@ -38,12 +39,12 @@ static bool is_valid_tag(const char *tag)
         if (*at == '/' || (unsigned char)*at < ' ' || *at == 0x7f)
             return false;
     return tag[0] && strcmp(tag, ".") != 0 && strcmp(tag, "..") != 0 &&
-           strlen(tag) <= NODEI_TAG_LEN_MAX && base_utf8_valid(base_slice_str(tag));
+           strlen(tag) <= NODE_TAG_LEN_MAX && base_utf8_valid(base_slice_str(tag));
 }
 
-static struct nodei_table_snapshot name_snapshot(const struct model_table *table, const char *tag)
+static struct node_table_snapshot name_snapshot(const struct model_table *table, const char *tag)
 {
-    struct nodei_table_snapshot s = {0};
+    struct node_table_snapshot s = {0};
     snprintf(s.tag, sizeof s.tag, "%s", tag);
     snprintf(s.keyspace, sizeof s.keyspace, "%.*s", BASE_SLICE_ARG(table->keyspace));
     snprintf(s.table, sizeof s.table, "%.*s", BASE_SLICE_ARG(table->name));
@@ -53,26 +54,26 @@ static struct nodei_table_snapshot name_snapshot(const struct model_table *table
 
 /* Sets the names of `s` from three components of its path. Returns false if one is malformed. */
 static bool parse_names(struct base_slice keyspace, struct base_slice table_dir, const char *tag,
-                        struct nodei_table_snapshot *s)
+                        struct node_table_snapshot *s)
 {
-    if (table_dir.len <= NODEI_TABLE_ID_DIGITS + 1)
+    if (table_dir.len <= NODE_TABLE_ID_DIGITS + 1)
         return false;
-    const struct base_slice table = {table_dir.data, table_dir.len - NODEI_TABLE_ID_DIGITS - 1};
+    const struct base_slice table = {table_dir.data, table_dir.len - NODE_TABLE_ID_DIGITS - 1};
     if (!model_name_valid(keyspace) || !model_name_valid(table) || table.data[table.len] != '-' ||
         !is_valid_tag(tag))
         return false;
-    *s = (struct nodei_table_snapshot){0};
+    *s = (struct node_table_snapshot){0};
     memcpy(s->tag, tag, strlen(tag));
     memcpy(s->keyspace, keyspace.data, keyspace.len);
     memcpy(s->table, table.data, table.len);
-    memcpy(s->table_id, table.data + table.len + 1, NODEI_TABLE_ID_DIGITS);
-    return strspn(s->table_id, "0123456789abcdef") == NODEI_TABLE_ID_DIGITS;
+    memcpy(s->table_id, table.data + table.len + 1, NODE_TABLE_ID_DIGITS);
+    return strspn(s->table_id, "0123456789abcdef") == NODE_TABLE_ID_DIGITS;
 }
 
 /* Writes the first `levels` components of data/KEYSPACE/TABLE-ID/snapshots/TAG, below the data
  * directory. */
-static const char *get_path_prefix(const struct node *node, const struct nodei_table_snapshot *s,
-                                   size_t levels, char path[NODEI_PATH_LEN_MAX])
+static const char *get_path_prefix(const struct node *node, const struct node_table_snapshot *s,
+                                   size_t levels, char path[NODE_PATH_LEN_MAX])
 {
     char table_dir[ENTRY_NAME_SIZE];
     snprintf(table_dir, sizeof table_dir, "%s-%s", s->table, s->table_id);
@@ -84,16 +85,16 @@ static const char *get_path_prefix(const struct node *node, const struct nodei_t
     return prefix;
 }
 
-const char *backup_snapshot_get_path(const struct node *node, const struct nodei_table_snapshot *s,
-                                     char path[NODEI_PATH_LEN_MAX])
+const char *backup_snapshot_get_path(const struct node *node, const struct node_table_snapshot *s,
+                                     char path[NODE_PATH_LEN_MAX])
 {
     return get_path_prefix(node, s, PATH_LEVELS, path);
 }
 
 const char *backup_table_get_path(const struct node *node, const struct model_table *table,
-                                  char path[NODEI_PATH_LEN_MAX])
+                                  char path[NODE_PATH_LEN_MAX])
 {
-    const struct nodei_table_snapshot s = name_snapshot(table, "");
+    const struct node_table_snapshot s = name_snapshot(table, "");
     return get_path_prefix(node, &s, PATH_LEVELS - 2, path);
 }
 
@@ -103,22 +104,22 @@ const char *backup_table_get_path(const struct node *node, const struct model_ta
 static int make_directory(const struct node *node, const char *path, struct base_err *err)
 {
     struct stat like;
-    BASE_TRY(nodei_guarded_fs_check(&node->guard, err));
+    BASE_TRY(node_guarded_fs_check(&node->guard, err));
     if (stat(node->dir, &like) != 0)
         return base_err_errno(err, "examine", node->dir);
-    return nodei_create_directory(path, &like, 0700 | (like.st_mode & 0077), err);
+    return node_create_directory(path, &like, 0700 | (like.st_mode & 0077), err);
 }
 
 static int remove_scratch(const struct node *node, struct base_err *err)
 {
-    char path[NODEI_PATH_LEN_MAX];
-    return nodei_guarded_fs_remove_tree(&node->guard,
-                                        backupi_join_path(path, node->dir, SCRATCH_DIR), err);
+    char path[NODE_PATH_LEN_MAX];
+    return node_guarded_fs_remove_tree(&node->guard,
+                                       backupi_join_path(path, node->dir, SCRATCH_DIR), err);
 }
 
 static int make_scratch(const struct node *node, struct base_err *err)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     BASE_TRY(make_directory(node, backupi_join_path(path, node->dir, DATA_DIR), err));
     BASE_TRY(remove_scratch(node, err));
     return make_directory(node, backupi_join_path(path, node->dir, SCRATCH_DIR), err);
@@ -140,8 +141,8 @@ struct scan {
     const struct node *node;
     visit_fn *visit_table;            /* called for each directory data/KEYSPACE/TABLE-ID */
     const char *keyspace, *table_dir; /* the names of the directories that are being visited */
-    struct nodei_table_snapshot current;
-    struct nodei_snapshot_list list;
+    struct node_table_snapshot current;
+    struct node_snapshot_list list;
     struct own_file *files;
     size_t file_count, file_capacity;
     struct base_err *err;
@@ -150,7 +151,7 @@ struct scan {
 /* Visits the entries of PARENT/NAME. If that is no directory, it has none. */
 static int visit_directory(struct scan *scan, const char *parent, const char *name, visit_fn *visit)
 {
-    char dir[NODEI_PATH_LEN_MAX];
+    char dir[NODE_PATH_LEN_MAX];
     struct base_listing entries;
     struct stat st;
     if (lstat(backupi_join_path(dir, parent, name), &st) != 0 || !S_ISDIR(st.st_mode))
@@ -164,8 +165,8 @@ static int visit_directory(struct scan *scan, const char *parent, const char *na
 
 static int measure_file(struct scan *scan, const char *dir, const char *name)
 {
-    struct nodei_table_snapshot *s = &scan->current;
-    char path[NODEI_PATH_LEN_MAX], live_name[ENTRY_NAME_SIZE];
+    struct node_table_snapshot *s = &scan->current;
+    char path[NODE_PATH_LEN_MAX], live_name[ENTRY_NAME_SIZE];
     struct stat st, live;
     if (lstat(backupi_join_path(path, dir, name), &st) != 0)
         return BASE_OK;
@@ -182,7 +183,7 @@ static int measure_file(struct scan *scan, const char *dir, const char *name)
     return BASE_OK;
 }
 
-static int append_snapshot(struct nodei_snapshot_list *list, const struct nodei_table_snapshot *s,
+static int append_snapshot(struct node_snapshot_list *list, const struct node_table_snapshot *s,
                            struct base_err *err)
 {
     if (base_array_reserve((void **)&list->items, &list->capacity, list->count + 1, sizeof *s) !=
@@ -196,7 +197,7 @@ static int append_snapshot(struct nodei_snapshot_list *list, const struct nodei_
  * without a readable manifest has no times, but is still listed, so that it can be removed. */
 static int examine_snapshot(struct scan *scan, const char *parent)
 {
-    char dir[NODEI_PATH_LEN_MAX];
+    char dir[NODE_PATH_LEN_MAX];
     struct backupi_snapshot_manifest manifest;
     backupi_join_path(dir, parent, scan->current.tag);
     if (backupi_snapshot_read_manifest(scan->node->fs, dir, &manifest, NULL) == BASE_OK) {
@@ -218,7 +219,7 @@ static int scan_snapshot(struct scan *scan, const char *dir, const char *tag)
 
 static int scan_table(struct scan *scan, const char *dir, const char *name)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     scan->table_dir = name;
     return visit_directory(scan, backupi_join_path(path, dir, name), SNAPSHOTS_DIR, scan_snapshot);
 }
@@ -257,7 +258,7 @@ int backup_snapshots_check_none_copied(const struct node *node, struct base_err 
 
 static int compare_snapshots(const void *a, const void *b)
 {
-    const struct nodei_table_snapshot *x = a, *y = b;
+    const struct node_table_snapshot *x = a, *y = b;
     int order = strcmp(x->tag, y->tag);
     order = order ? order : strcmp(x->keyspace, y->keyspace);
     order = order ? order : strcmp(x->table, y->table);
@@ -271,7 +272,7 @@ static int compare_inodes(const void *a, const void *b)
 }
 
 /* Implements backup_snapshots_list() without locks. */
-static int scan_snapshots(const struct node *node, struct nodei_snapshot_list *out,
+static int scan_snapshots(const struct node *node, struct node_snapshot_list *out,
                           uint64_t *true_size_bytes, struct base_err *err)
 {
     struct scan scan = {.node = node, .visit_table = scan_table, .err = err};
@@ -292,8 +293,8 @@ static int scan_snapshots(const struct node *node, struct nodei_snapshot_list *o
 /* Replaces the list in memory with what is on disk. The caller holds snapshots_mutex. */
 static int reload_list(struct node *node, uint64_t *true_size_bytes, struct base_err *err)
 {
-    struct nodei_backups *b = node->backups;
-    struct nodei_snapshot_list list;
+    struct node_backups *b = node->backups;
+    struct node_snapshot_list list;
     const int rc = scan_snapshots(node, &list, true_size_bytes, err);
     if (rc != BASE_OK) {
         free(list.items);
@@ -306,14 +307,14 @@ static int reload_list(struct node *node, uint64_t *true_size_bytes, struct base
     return BASE_OK;
 }
 
-int backup_snapshots_list(struct node *node, struct nodei_snapshot_list *out,
+int backup_snapshots_list(struct node *node, struct node_snapshot_list *out,
                           uint64_t *true_size_bytes, struct base_err *err)
 {
-    struct nodei_backups *b = node->backups;
+    struct node_backups *b = node->backups;
     bool has_ttl = false;
     if (!b) /* the store is open read-only */
         return scan_snapshots(node, out, true_size_bytes, err);
-    *out = (struct nodei_snapshot_list){0};
+    *out = (struct node_snapshot_list){0};
     pthread_mutex_lock(&b->snapshots_mutex);
     int rc = reload_list(node, true_size_bytes, err);
     for (size_t i = 0; rc == BASE_OK && i < b->snapshots.count; i++) {
@@ -343,9 +344,9 @@ static int read_table_name(struct scan *scan, const char *dir)
 /* Durably moves one entry of READY_DIR into place, and adds it to the list in memory. */
 static int publish_snapshot(struct scan *scan, const char *dir, const char *name)
 {
-    char from[NODEI_PATH_LEN_MAX], to[NODEI_PATH_LEN_MAX];
+    char from[NODE_PATH_LEN_MAX], to[NODE_PATH_LEN_MAX];
     const struct node *node = scan->node;
-    struct nodei_table_snapshot *s = &scan->current;
+    struct node_table_snapshot *s = &scan->current;
     const char *first = strchr(name, '.'), *second = first ? strchr(first + 1, '.') : NULL;
     if (!second || !parse_names(base_slice(name, (size_t)(first - name)),
                                 base_slice(first + 1, (size_t)(second - first - 1)), second + 1, s))
@@ -370,24 +371,24 @@ static int publish_snapshot(struct scan *scan, const char *dir, const char *name
 /* Empties and removes READY_DIR, if it exists. The caller holds snapshots_mutex. */
 static int publish_ready_snapshots(struct node *node, struct base_err *err)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     struct scan scan = {.node = node, .err = err};
     const int rc = visit_directory(&scan, node->dir, READY_DIR, publish_snapshot);
     free(scan.files);
     backupi_join_path(path, node->dir, READY_DIR);
-    return rc == BASE_OK ? nodei_guarded_fs_remove_tree(&node->guard, path, err) : rc;
+    return rc == BASE_OK ? node_guarded_fs_remove_tree(&node->guard, path, err) : rc;
 }
 
 /* One table of a new snapshot. */
 struct new_snapshot {
     const struct model_table *table;
-    struct nodei_table_snapshot names;
+    struct node_table_snapshot names;
 };
 
 static int stage_snapshot(const struct backupi_snapshot_origin *origin,
                           const struct new_snapshot *s, const char *scratch, struct base_err *err)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     struct stat st;
     if (lstat(backup_snapshot_get_path(origin->node, &s->names, path), &st) == 0)
         return base_err_set(err, BASE_E_EXISTS,
@@ -408,7 +409,7 @@ static int write_snapshots(const struct backupi_snapshot_origin *origin,
                            struct base_err *warning, struct base_err *err)
 {
     struct node *node = origin->node;
-    char scratch[NODEI_PATH_LEN_MAX], ready[NODEI_PATH_LEN_MAX];
+    char scratch[NODE_PATH_LEN_MAX], ready[NODE_PATH_LEN_MAX];
     backupi_join_path(scratch, node->dir, SCRATCH_DIR);
     pthread_mutex_lock(&node->backups->snapshots_mutex);
     int rc = make_scratch(node, err);
@@ -453,7 +454,7 @@ static int pin_tables(struct backupi_snapshot_origin *origin, const struct new_s
         return base_err_no_memory(err, "take a snapshot");
     for (size_t i = 0; i < count; i++)
         ids[i] = snapshots[i].table->id;
-    int rc = node->settings.is_cluster_member ? nodei_ring_load(node, &origin->ring, err) : BASE_OK;
+    int rc = node->settings.is_cluster_member ? node_ring_load(node, &origin->ring, err) : BASE_OK;
     if (rc == BASE_OK)
         rc = lsm_snapshot_open(node->store, ids, count, &origin->pinned, err);
     free(ids);
@@ -473,7 +474,7 @@ int backup_snapshots_create(struct node *node, const struct backup_snapshot_requ
         return base_err_set(err, BASE_E_SYNTAX,
                             "invalid snapshot name: use 1 to %d bytes of text without a slash, "
                             "other than . and ..",
-                            NODEI_TAG_LEN_MAX);
+                            NODE_TAG_LEN_MAX);
     struct new_snapshot *snapshots = calloc(request->table_count + 1, sizeof *snapshots);
     if (!snapshots)
         return base_err_no_memory(err, "take a snapshot");
@@ -503,15 +504,15 @@ int backup_snapshots_create(struct node *node, const struct backup_snapshot_requ
 
 /* Returns the names of a table's automatic snapshot. The number in the tag is the time, or the next
  * higher number that the table has not used. */
-static struct nodei_table_snapshot name_auto_snapshot(const struct node *node,
-                                                      const struct model_table *table,
-                                                      bool is_dropped, int64_t ms)
+static struct node_table_snapshot name_auto_snapshot(const struct node *node,
+                                                     const struct model_table *table,
+                                                     bool is_dropped, int64_t ms)
 {
-    char tag[NODEI_TAG_LEN_MAX + 1], path[NODEI_PATH_LEN_MAX];
+    char tag[NODE_TAG_LEN_MAX + 1], path[NODE_PATH_LEN_MAX];
     for (struct stat st;; ms++) {
         snprintf(tag, sizeof tag, "%s-%lld-%.*s", is_dropped ? "dropped" : "truncated",
                  (long long)ms, BASE_SLICE_ARG(table->name));
-        const struct nodei_table_snapshot s = name_snapshot(table, tag);
+        const struct node_table_snapshot s = name_snapshot(table, tag);
         if (lstat(backup_snapshot_get_path(node, &s, path), &st) != 0)
             return s;
     }
@@ -521,7 +522,7 @@ int backupi_snapshots_save_tables(struct node *node, const struct model_table *c
                                   size_t count, const struct model_schema *after,
                                   struct base_err *err)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     struct base_err warning = {0};
     struct backupi_snapshot_origin origin = make_origin(node, node->settings.auto_snapshot_ttl_ns);
     struct new_snapshot *snapshots = calloc(count, sizeof *snapshots);
@@ -549,10 +550,10 @@ int backupi_snapshots_save_tables(struct node *node, const struct model_table *c
 
 /* Removes the snapshot, and the directories above it that become empty. It creates nothing, so that
  * it works on a full disk. */
-static int remove_snapshot(const struct node *node, const struct nodei_table_snapshot *s,
+static int remove_snapshot(const struct node *node, const struct node_table_snapshot *s,
                            struct base_err *err)
 {
-    char path[NODEI_PATH_LEN_MAX], scratch[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX], scratch[NODE_PATH_LEN_MAX];
     BASE_TRY(remove_scratch(node, err));
     BASE_TRY(base_fs_rename(node->fs, backup_snapshot_get_path(node, s, path),
                             backupi_join_path(scratch, node->dir, SCRATCH_DIR), err));
@@ -565,11 +566,11 @@ static int remove_snapshot(const struct node *node, const struct nodei_table_sna
 }
 
 int backup_snapshots_clear(struct node *node,
-                           bool (*selects)(void *ctx, const struct nodei_table_snapshot *),
+                           bool (*selects)(void *ctx, const struct node_table_snapshot *),
                            void *ctx, size_t *count, struct base_err *err)
 {
-    struct nodei_backups *b = node->backups;
-    struct nodei_snapshot_list *list = &b->snapshots;
+    struct node_backups *b = node->backups;
+    struct node_snapshot_list *list = &b->snapshots;
     uint64_t true_size_bytes;
     *count = 0;
     pthread_mutex_lock(&b->snapshots_mutex);
@@ -587,14 +588,14 @@ int backup_snapshots_clear(struct node *node,
     return rc;
 }
 
-static bool has_expired(void *now_ms, const struct nodei_table_snapshot *s)
+static bool has_expired(void *now_ms, const struct node_table_snapshot *s)
 {
     return s->expires_ms > 0 && s->expires_ms <= *(const int64_t *)now_ms;
 }
 
 bool backupi_snapshots_sweep(struct node *node)
 {
-    struct nodei_backups *b = node->backups;
+    struct node_backups *b = node->backups;
     struct base_err err = {0};
     /* The store's clock shows 0 until the peers have confirmed the time. */
     int64_t now_ms = base_clock_wall(&node->store_clock).us / 1000;
@@ -615,7 +616,7 @@ bool backupi_snapshots_sweep(struct node *node)
 
 void backupi_snapshots_recover(struct node *node)
 {
-    char root[NODEI_PATH_LEN_MAX];
+    char root[NODE_PATH_LEN_MAX];
     struct base_err err = {0};
     struct stat st;
     uint64_t true_size_bytes;

@@ -12,8 +12,8 @@
 struct base_json_writer;
 struct model_schema;
 struct node;
-struct nodei_snapshot_list;
-struct nodei_table_snapshot;
+struct node_snapshot_list;
+struct node_table_snapshot;
 
 /* shared.c. The node calls these two itself when it opens and closes its store. */
 
@@ -38,7 +38,7 @@ struct backup_snapshot_request {
 BASE_MUST int backup_snapshots_create(struct node *node,
                                       const struct backup_snapshot_request *request,
                                       struct base_err *warning, struct base_err *err);
-/* Implements nodei_backups.save_tables. */
+/* Implements node_backups.save_tables. */
 BASE_MUST int backupi_snapshots_save_tables(struct node *node,
                                             const struct model_table *const *tables, size_t count,
                                             const struct model_schema *after, struct base_err *err);
@@ -46,13 +46,12 @@ BASE_MUST int backupi_snapshots_save_tables(struct node *node,
 /* Sets *out to the snapshots on disk, sorted by tag, keyspace and table. The caller frees
  * out->items, also after a failure. *true_size_bytes is set to the space that removing all of them
  * would free, in which a file that several snapshots share counts once. */
-BASE_MUST int backup_snapshots_list(struct node *node, struct nodei_snapshot_list *out,
+BASE_MUST int backup_snapshots_list(struct node *node, struct node_snapshot_list *out,
                                     uint64_t *true_size_bytes, struct base_err *err);
 /* Removes the snapshots for which `selects` returns true, and sets *count to their number. A crash
  * or failure leaves each of them either complete or removed. */
 BASE_MUST int backup_snapshots_clear(struct node *node,
-                                     bool (*selects)(void *ctx,
-                                                     const struct nodei_table_snapshot *),
+                                     bool (*selects)(void *ctx, const struct node_table_snapshot *),
                                      void *ctx, size_t *count, struct base_err *err);
 /* Completes or undoes what a crash has interrupted, and fills node->backups->snapshots. Failures
  * are only logged. */
@@ -66,7 +65,7 @@ bool backupi_snapshots_sweep(struct node *node);
 /* These write a snapshot's directory, and data/KEYSPACE/TABLE-ID of a table, to `path` and return
  * it. The directory need not exist. A path that is too long becomes the empty string. */
 const char *backup_snapshot_get_path(const struct node *node,
-                                     const struct nodei_table_snapshot *snapshot,
+                                     const struct node_table_snapshot *snapshot,
                                      char path[PATH_MAX]);
 const char *backup_table_get_path(const struct node *node, const struct model_table *table,
                                   char path[PATH_MAX]);

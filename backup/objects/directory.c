@@ -10,18 +10,18 @@
 
 #include "backup/objects/objects.h"
 #include "base/clock.h"
-#include "node/os/os.h"
+#include "node/os/host.h"
 
 #define PARTIAL_DIR "partial~" /* not a valid key */
 enum {
     CHUNK_SIZE = 256 << 10, /* fits in the CPU's cache between the read and the write */
     WINDOW_SIZE = 4 << 20,  /* the unit of writeback */
-    PATH_SIZE = 2 * NODEI_PATH_LEN_MAX,
+    PATH_SIZE = 2 * NODE_PATH_LEN_MAX,
 };
 
 struct directory {
     struct backup_objects base;
-    char root[NODEI_PATH_LEN_MAX];
+    char root[NODE_PATH_LEN_MAX];
 };
 
 static const char *get_root(struct backup_objects *store)
@@ -242,7 +242,7 @@ int backup_objects_open_directory(const char *path, bool creates, struct backup_
     char with_slash[PATH_SIZE];
     struct stat st;
     *out = NULL;
-    if (!path[0] || strlen(path) >= NODEI_PATH_LEN_MAX - BACKUP_OBJECTS_KEY_LEN_MAX)
+    if (!path[0] || strlen(path) >= NODE_PATH_LEN_MAX - BACKUP_OBJECTS_KEY_LEN_MAX)
         return base_err_set(err, BASE_E_INVALID, "the path of the backups is empty or too long");
     snprintf(with_slash, sizeof with_slash, "%s/", path);
     if (creates && stat(path, &st) != 0)

@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "node/os/os.h"
+#include "node/os/host.h"
 
 bool backup_objects_is_valid_key(const char *key)
 {

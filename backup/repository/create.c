@@ -18,7 +18,7 @@
 #include "base/clock.h"
 #include "base/container/compare.h"
 #include "lsm/inspect/checksums.h"
-#include "node/os/os.h"
+#include "node/os/host.h"
 #include "ring/members.h"
 
 #define ID_TIME_FORMAT "%Y%m%d-%H%M%S-"
@@ -291,7 +291,7 @@ static void *run_worker(void *ctx)
 {
     struct worker *w = ctx;
     struct copier *c = w->copier;
-    nodei_thread_lower_priority(WORKER_NICENESS); /* the source may run on this machine */
+    node_thread_lower_priority(WORKER_NICENESS); /* the source may run on this machine */
     for (size_t i; !c->has_failed && (i = c->next_transfer++) < c->transfer_count;) {
         const struct transfer *t = &c->transfers[i];
         struct base_err err = {0};
@@ -316,7 +316,7 @@ static void *run_worker(void *ctx)
  * priority alone still lets the workers delay the source's writers by milliseconds. */
 static size_t choose_worker_count(const struct backup_objects *store)
 {
-    const size_t cpu_count = nodei_count_cpus();
+    const size_t cpu_count = node_count_cpus();
     if (store->is_remote || cpu_count > BACKUP_WORKERS)
         return BACKUP_WORKERS;
     return cpu_count > 1 ? cpu_count - 1 : 1;
@@ -333,8 +333,8 @@ static int run_workers(struct copier *c, struct base_err *err)
     while (rc == BASE_OK && count < wanted_count) {
         struct worker *w = &workers[count];
         *w = (struct worker){.copier = c, .index = count, .hash = XXH3_createState()};
-        rc = w->hash ? nodei_thread_start(&w->thread, "ringlet-backup", BACKUPI_STACK_SIZE,
-                                          run_worker, w, err)
+        rc = w->hash ? node_thread_start(&w->thread, "ringlet-backup", BACKUPI_STACK_SIZE,
+                                         run_worker, w, err)
                      : base_err_no_memory(err, "copy the files");
         if (rc == BASE_OK)
             count++;

@@ -11,7 +11,7 @@
 #include "backup/repository/backup_private.h"
 #include "base/checksum.h"
 #include "base/clock.h"
-#include "node/os/os.h"
+#include "node/os/host.h"
 
 enum { LEASE_S = 600, TRUSTED_S = LEASE_S / 2, RENEW_S = 60 };
 
@@ -41,9 +41,9 @@ static int64_t read_clock_s(void)
 /* Returns a number that two processes share only if a process ID means the same to both. */
 static uint64_t identify_machine(void)
 {
-    char boot_id[NODEI_BOOT_ID_SIZE];
+    char boot_id[NODE_BOOT_ID_SIZE];
     struct stat st;
-    if (!nodei_read_boot_id(boot_id) || stat("/proc/self/ns/pid", &st) != 0)
+    if (!node_read_boot_id(boot_id) || stat("/proc/self/ns/pid", &st) != 0)
         return base_random_u64(node_real_random());
     return base_checksum_seeded(boot_id, strlen(boot_id), st.st_ino);
 }
@@ -158,8 +158,8 @@ int backup_lock_acquire(struct backup_objects *store, enum backup_lock_kind kind
     if (rc == BASE_OK)
         rc = check_other_locks(lock, err);
     if (rc == BASE_OK)
-        rc = nodei_thread_start(&lock->renewer, "ringlet-backup", BACKUPI_STACK_SIZE, renew_lock,
-                                lock, err);
+        rc = node_thread_start(&lock->renewer, "ringlet-backup", BACKUPI_STACK_SIZE, renew_lock,
+                               lock, err);
     if (rc == BASE_OK)
         *out = lock;
     else

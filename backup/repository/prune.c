@@ -2,7 +2,7 @@
  * before any file, so that no backup is ever incomplete. */
 #include "backup/repository/backup_private.h"
 #include "base/clock.h"
-#include "node/os/os.h"
+#include "node/os/host.h"
 
 struct pruner {
     struct backup_objects *store;

@@ -8,7 +8,7 @@
 
 #include "backup/repository/backup_private.h"
 #include "model/schema/schema.h"
-#include "node/os/os.h"
+#include "node/os/host.h"
 #include "ring/members.h"
 
 #define MANIFEST_SUFFIX ".json"
@@ -338,7 +338,7 @@ struct fetch {
     XXH3_state_t *hash;
     uint64_t done_bytes, written_back_bytes;
     int fd; /* -1 if the file is only checked */
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     bool has_local_error;
 };
 

@@ -106,7 +106,7 @@ static int add_sstables(struct fetcher *f, size_t index)
     const struct backup_node *node = &f->restore->input.backup->nodes[index];
     struct needed needed = {.restore = f->restore};
     const struct lsm_records_visitor visitor = {ignore_head, note_edits, ignore_gap, &needed};
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < node->file_count; i++)
         if (has_prefix(&node->files[i], MANIFEST_PREFIX))
@@ -155,7 +155,7 @@ static int run_job(struct fetcher *f, const struct job *job, struct base_err *er
     const struct backup_restore *r = f->restore;
     const struct backup_node *node = &r->input.backup->nodes[job->node];
     const char *dir = r->nodes[job->node].dir;
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     BASE_TRY(backup_fetch(r->input.store, r->input.backup, node, job->file, dir, &f->meter, err));
     if (r->target[0] || !has_prefix(job->file, SSTABLE_PREFIX))
         return BASE_OK;
@@ -197,8 +197,8 @@ static int run_jobs(struct fetcher *f)
         qsort(f->jobs, f->job_count, sizeof *f->jobs, compare_sizes);
     f->next_job = 0;
     while (thread_count < BASE_COUNT(threads) &&
-           nodei_thread_start(&threads[thread_count], "ringlet-fetch", WORKER_STACK_SIZE,
-                              run_worker, f, NULL) == BASE_OK)
+           node_thread_start(&threads[thread_count], "ringlet-fetch", WORKER_STACK_SIZE, run_worker,
+                             f, NULL) == BASE_OK)
         thread_count++;
     run_worker(f);
     while (thread_count > 0)
@@ -236,7 +236,7 @@ int backup_restore_find_newest_write(const struct backup_restore *r, int64_t *ou
     *out = INT64_MIN;
     for (const struct backup_file *file = node->files; file < node->files + node->file_count;
          file++) {
-        char path[NODEI_PATH_LEN_MAX];
+        char path[NODE_PATH_LEN_MAX];
         struct lsm_sstable *sst;
         struct lsm_sstable_info info;
         if (!has_prefix(file, SSTABLE_PREFIX) || !strstr(file->path, ".sst"))

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "lsm/lsm.h"
 #include "model/row/read.h"
+#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "replication/core/offline.h"
 #include "replication/replication.h"
@@ -88,7 +89,7 @@ static int open_store(const struct backup_restore *r, const char *dir, bool is_r
     struct lsm_options options;
     lsm_options_init(&options);
     options.dir = dir;
-    options.fs = is_read_only ? nodei_read_only_fs() : node_posix_fs();
+    options.fs = is_read_only ? node_read_only_fs() : node_posix_fs();
     options.clock = node_real_clock();
     options.random = node_real_random();
     options.executor = r->executor;
@@ -106,7 +107,7 @@ static int open_store(const struct backup_restore *r, const char *dir, bool is_r
 static int open_node(struct backup_restore *r, size_t index, struct base_err *err)
 {
     struct backupi_staged_node *node = &r->nodes[index];
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     BASE_TRY(open_store(r, backupi_join_path(path, node->dir, "store"), true, &node->store, err));
     for (size_t i = 0; i < BASE_COUNT(backupi_internal_tables); i++)
         BASE_TRY(open_table(node->store, *backupi_internal_tables[i].id,
@@ -159,7 +160,7 @@ static int store_mutation(void *restore, const struct model_table *table,
                           struct base_slice mutation, struct base_err *err)
 {
     struct backup_restore *r = restore;
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     int rc = r->input.meter->advance(r->input.meter, 0, err);
     if (rc != BASE_OK || !backupi_restore_is_selected(r, table->id))
         return rc;

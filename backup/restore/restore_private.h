@@ -17,7 +17,7 @@ struct backupi_ranges {
 };
 
 struct backupi_staged_node {
-    char dir[NODEI_PATH_LEN_MAX];
+    char dir[NODE_PATH_LEN_MAX];
     struct lsm_store *store;      /* read-only; NULL until the recovery */
     struct backupi_ranges *owned; /* for each keyspace of the backup's schema */
 };
@@ -25,12 +25,12 @@ struct backupi_staged_node {
 struct backup_restore {
     struct backup_restore_input input;
     bool *is_selected;                 /* for each entry of tables_by_id in the backup's schema */
-    char staging[NODEI_PATH_LEN_MAX];  /* its length leaves space for all names below it */
+    char staging[NODE_PATH_LEN_MAX];   /* its length leaves space for all names below it */
     int staging_fd;                    /* holds a lock on `staging`, or is -1 */
     struct backupi_staged_node *nodes; /* of input.backup->nodes */
 
     /* For a copy only; otherwise `target` is empty. */
-    char target[NODEI_PATH_LEN_MAX];
+    char target[NODE_PATH_LEN_MAX];
     struct stat target_stat;
     bool has_created_target, is_published;
 

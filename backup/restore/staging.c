@@ -13,9 +13,10 @@
 #include "backup/restore/restore_private.h"
 #include "base/checksum.h"
 #include "base/fs.h"
+#include "model/schema/schema.h"
 
 #define STAGING_NAME "restore-in-progress"
-enum { DIR_LEN_MAX = NODEI_PATH_LEN_MAX - 512 };
+enum { DIR_LEN_MAX = NODE_PATH_LEN_MAX - 512 };
 
 /* The entries that publishing moves. A store without its catalog cannot be opened. */
 static const char *const moved_names[] = {"store", "catalog"};
@@ -64,20 +65,20 @@ static int classify_entry(void *ctx, const char *name)
 
 bool backup_restore_can_copy_to(const char *dir)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     struct contents c = {0};
     if (access(dir, F_OK) != 0)
         return errno == ENOENT;
-    return nodei_resolve_path(dir, true, path, NULL) == BASE_OK &&
+    return node_resolve_path(dir, true, path, NULL) == BASE_OK &&
            base_fs_list(node_posix_fs(), path, classify_entry, &c, NULL) == BASE_OK &&
            !c.has_other_entry && (c.has_staging || !c.has_moved_entry);
 }
 
 /* Opening and closing. */
 
-static int resolve_directory(const char *dir, char out[NODEI_PATH_LEN_MAX], struct base_err *err)
+static int resolve_directory(const char *dir, char out[NODE_PATH_LEN_MAX], struct base_err *err)
 {
-    BASE_TRY(nodei_resolve_path(dir, true, out, err));
+    BASE_TRY(node_resolve_path(dir, true, out, err));
     return strlen(out) > DIR_LEN_MAX
                ? base_err_set(err, BASE_E_LIMIT, "the path %.100s... is too long", out)
                : BASE_OK;
@@ -93,8 +94,8 @@ struct tree {
 static int remove_entry(void *ctx, const char *name)
 {
     const struct tree *tree = ctx;
-    char path[NODEI_PATH_LEN_MAX];
-    return nodei_remove_tree(backupi_join_path(path, tree->dir, name), tree->err);
+    char path[NODE_PATH_LEN_MAX];
+    return node_remove_tree(backupi_join_path(path, tree->dir, name), tree->err);
 }
 
 /* Creates, locks and empties r->staging. Its name is predictable, and its parent may be writable
@@ -105,7 +106,7 @@ static int claim_staging(struct backup_restore *r, struct base_err *err)
     int fd;
     if (mkdir(r->staging, 0700) != 0 && errno != EEXIST)
         return base_err_errno(err, "create directory", r->staging);
-    BASE_TRY(nodei_open_directory(r->staging, O_RDONLY, &fd, err));
+    BASE_TRY(node_open_directory(r->staging, O_RDONLY, &fd, err));
     int rc = BASE_OK;
     if (flock(fd, LOCK_EX | LOCK_NB) != 0 || fstat(fd, &st) != 0 || st.st_nlink == 0)
         rc = base_err_set(err, BASE_E_BUSY,
@@ -126,7 +127,7 @@ static int claim_staging(struct backup_restore *r, struct base_err *err)
 static int create_node_directories(struct backup_restore *r, struct base_err *err)
 {
     static const char *const names[] = {"", "catalog", "store", "store/sst", "store/commitlog"};
-    char path[NODEI_PATH_LEN_MAX], index[24];
+    char path[NODE_PATH_LEN_MAX], index[24];
     for (size_t i = 0; i < r->input.backup->node_count; i++) {
         snprintf(index, sizeof index, "%zu", i);
         backupi_join_path(r->nodes[i].dir, r->staging, index);
@@ -139,9 +140,9 @@ static int create_node_directories(struct backup_restore *r, struct base_err *er
 
 static int claim_work_dir(struct backup_restore *r, struct base_err *err)
 {
-    char parent[NODEI_PATH_LEN_MAX], path[NODEI_PATH_LEN_MAX], name[48];
+    char parent[NODE_PATH_LEN_MAX], path[NODE_PATH_LEN_MAX], name[48];
     const char *target = r->input.target;
-    if (nodei_resolve_path(target, true, path, NULL) == BASE_OK) /* it is not a URL */
+    if (node_resolve_path(target, true, path, NULL) == BASE_OK) /* it is not a URL */
         target = path;
     snprintf(name, sizeof name, "ringlet-restore-%016" PRIx64,
              base_checksum_seeded(target, strlen(target), geteuid()));
@@ -239,7 +240,7 @@ void backup_restore_close(struct backup_restore *r)
     if (r->staging_fd >= 0) {
         if (!r->is_published && (!is_failed_copy || !backup_restore_can_copy_to(r->target) ||
                                  remove_moved_entries(r, NULL) == BASE_OK))
-            (void)!nodei_remove_tree(r->staging, NULL); /* otherwise the next restore does */
+            (void)!node_remove_tree(r->staging, NULL); /* otherwise the next restore does */
         close(r->staging_fd);
     }
     if (is_failed_copy && r->has_created_target)
@@ -260,7 +261,7 @@ const char *backup_restore_get_staged_dir(const struct backup_restore *r)
 static int sync_entry(void *ctx, const char *name)
 {
     const struct tree *tree = ctx;
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     struct stat st;
     if (lstat(backupi_join_path(path, tree->dir, name), &st) != 0)
         return base_err_errno(tree->err, "examine", path);
@@ -273,7 +274,7 @@ static int sync_entry(void *ctx, const char *name)
 /* Creates the LOCK file, which marks a data directory, and makes the target's name durable. */
 static int mark_data_directory(const struct backup_restore *r, struct base_err *err)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     BASE_TRY(backupi_create_lock_file(node_posix_fs(), r->target, err));
     BASE_TRY(sync_path(r, r->target, err));
     if (!r->has_created_target)
@@ -285,7 +286,7 @@ static int mark_data_directory(const struct backup_restore *r, struct base_err *
 
 int backup_restore_publish(struct backup_restore *r, struct base_err *err)
 {
-    char from[NODEI_PATH_LEN_MAX], to[NODEI_PATH_LEN_MAX];
+    char from[NODE_PATH_LEN_MAX], to[NODE_PATH_LEN_MAX];
     BASE_ASSERT(r->target[0]);
     BASE_ASSERT(r->staging_fd >= 0);
     backupi_restore_close_stores(r);
@@ -299,7 +300,7 @@ int backup_restore_publish(struct backup_restore *r, struct base_err *err)
                                 backupi_join_path(to, r->target, moved_names[i]), err));
     }
     BASE_TRY(sync_path(r, r->target, err));
-    BASE_TRY(nodei_remove_tree(r->staging, err));
+    BASE_TRY(node_remove_tree(r->staging, err));
     r->is_published = true;
     return mark_data_directory(r, err);
 }

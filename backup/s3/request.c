@@ -14,7 +14,7 @@
 #include "base/hex.h"
 #include "config.h"
 #include "net/transfer.h"
-#include "node/os/os.h"
+#include "node/os/host.h"
 
 #define MARK_HEADER "x-amz-meta-ringlet-upload"
 

@@ -10,8 +10,7 @@
 
 #include "base/json.h"
 #include "net/net.h"
-#include "node/core/core.h"
-#include "node/core/features.h"
+#include "node/core/parts.h"
 
 enum {
     RESPONSE_SIZE_MAX = 64 << 20,
@@ -294,7 +293,7 @@ int backup_source_open(struct backup_source *s, struct base_err *err)
     if (!s->session)
         return open_cluster(s, err);
     BASE_TRY(allocate_members(s, 1, err));
-    s->members[0].name = node_dir(s->session->node);
+    s->members[0].name = node_dir(node_session_node(s->session));
     return BASE_OK;
 }
 
@@ -337,7 +336,7 @@ static void run_on_directory(struct backup_source *s, const struct backupi_comma
     while (count < BASE_COUNT(command->args) && command->args[count])
         count++;
     base_buf_reset(&m->response);
-    struct node *node = s->session->node;
+    struct node *node = node_session_node(s->session);
     m->rc = node->features->run_admin(node, command->ignores_cancellation ? NULL : s->session,
                                       command->name, command->args, count, &m->response, &m->err);
 }
@@ -400,7 +399,7 @@ static int read_from_directory(struct backup_source *s, struct reader *reader,
             close(reader->fd);
         reader->fd = -1;
         reader->file = NULL;
-        BASE_TRY(nodei_open_file(path, O_RDONLY, &reader->fd, err));
+        BASE_TRY(node_open_file(path, O_RDONLY, &reader->fd, err));
         reader->file = file;
         (void)posix_fadvise(reader->fd, 0, 0, POSIX_FADV_SEQUENTIAL);
     }

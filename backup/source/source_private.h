@@ -4,7 +4,7 @@
 
 #include "backup/source/source.h"
 #include "node/client.h"
-#include "node/os/os.h"
+#include "node/os/host.h"
 
 struct backupi_command {
     const char *name, *args[3]; /* unused arguments are NULL; none needs escaping in a URL */

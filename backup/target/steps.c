@@ -8,8 +8,7 @@
 #include "base/consistency.h"
 #include "model/row/merge.h"
 #include "model/row/write_fence.h"
-#include "node/core/core.h"
-#include "node/core/features.h"
+#include "node/core/parts.h"
 #include "node/query/edits.h"
 #include "node/query/unique.h"
 
@@ -141,7 +140,7 @@ static int load_table(struct restore *r, struct backup_target_table *t, struct b
 /* Makes the rows of a directory survive a power failure. A cluster relies on its replicas. */
 static int flush_target(struct restore *r, struct base_err *err)
 {
-    struct node *node = r->session->node;
+    struct node *node = node_session_node(r->session);
     struct base_buf result;
     if (r->target->is_cluster)
         return BASE_OK;

@@ -20,7 +20,7 @@
 #define REMINDER_INTERVAL_NS UINT64_C(3600000000000)
 enum { EXPIRY_WARNING_S = 30 * 24 * 3600, TIME_TEXT_SIZE = 32 };
 
-const char *const nodei_listener_names[NODEI_LISTENER_COUNT] = {"internode", "client"};
+const char *const node_listener_names[NODE_LISTENER_COUNT] = {"internode", "client"};
 
 struct watched_listener {
     struct net_tls *tls; /* NULL if the listener is closed or does not use TLS */
@@ -30,12 +30,12 @@ struct watched_listener {
 };
 
 struct nodei_certificates {
-    struct nodei_cluster *cluster;
+    struct node_cluster *cluster;
     struct net_timer timer;
-    struct watched_listener listeners[NODEI_LISTENER_COUNT];
+    struct watched_listener listeners[NODE_LISTENER_COUNT];
 };
 
-struct net_tls_config nodei_cluster_get_tls_config(const struct nodei_settings *s)
+struct net_tls_config node_cluster_get_tls_config(const struct node_settings *s)
 {
     if (!s->internode_encryption)
         return (struct net_tls_config){0};
@@ -102,23 +102,23 @@ static void report_status(const char *listener, const struct net_tls_status *sta
 /* Reports that the CA file does not trust the node's own certificate. Only the internode CA file
  * must do so: the other nodes verify the certificate with their copies of that file. The client CA
  * file verifies clients, which may have another issuer. */
-static void report_trust(enum nodei_listener listener, const struct net_tls_status *status,
+static void report_trust(enum node_listener listener, const struct net_tls_status *status,
                          struct base_degraded *report)
 {
-    if (listener == NODEI_LISTENER_INTERNODE && status->is_untrusted)
+    if (listener == NODE_LISTENER_INTERNODE && status->is_untrusted)
         base_degraded_add(report, BASE_DEGRADED_CERTIFICATE_INVALID,
                           "%s TLS: this node's certificate is not trusted by the CA file, so nodes "
                           "with the same file reject it (%s)",
-                          nodei_listener_names[listener], status->files[NET_TLS_CA].path);
+                          node_listener_names[listener], status->files[NET_TLS_CA].path);
 }
 
 /* Reloads the listener's files if they have changed, recomputes its degraded states and logs the
  * changes. */
-static void check_listener(struct nodei_certificates *certificates, enum nodei_listener listener)
+static void check_listener(struct nodei_certificates *certificates, enum node_listener listener)
 {
     struct watched_listener *watched = &certificates->listeners[listener];
     struct node *node = certificates->cluster->node;
-    const char *name = nodei_listener_names[listener];
+    const char *name = node_listener_names[listener];
     const uint64_t now_ns = base_clock_mono(node->clock).ns;
     struct base_degraded report = {0};
     net_tls_refresh(watched->tls, &watched->status);
@@ -143,7 +143,7 @@ static void check_listeners(struct net_timer *timer)
 {
     struct nodei_certificates *certificates =
         BASE_CONTAINER(timer, struct nodei_certificates, timer);
-    for (enum nodei_listener listener = 0; listener < NODEI_LISTENER_COUNT; listener++) {
+    for (enum node_listener listener = 0; listener < NODE_LISTENER_COUNT; listener++) {
         if (!certificates->listeners[listener].tls)
             continue;
         check_listener(certificates, listener);
@@ -151,7 +151,7 @@ static void check_listeners(struct net_timer *timer)
     }
 }
 
-int nodei_certificates_open(struct nodei_cluster *cluster, struct base_err *err)
+int nodei_certificates_open(struct node_cluster *cluster, struct base_err *err)
 {
     cluster->certificates = calloc(1, sizeof *cluster->certificates);
     if (!cluster->certificates)
@@ -161,7 +161,7 @@ int nodei_certificates_open(struct nodei_cluster *cluster, struct base_err *err)
     return BASE_OK;
 }
 
-void nodei_certificates_close(struct nodei_cluster *cluster)
+void nodei_certificates_close(struct node_cluster *cluster)
 {
     if (!cluster->certificates)
         return;
@@ -170,8 +170,8 @@ void nodei_certificates_close(struct nodei_cluster *cluster)
     cluster->certificates = NULL;
 }
 
-void nodei_certificates_watch(struct nodei_cluster *cluster, enum nodei_listener listener,
-                              struct net_tls *tls)
+void node_certificates_watch(struct node_cluster *cluster, enum node_listener listener,
+                             struct net_tls *tls)
 {
     struct nodei_certificates *certificates = cluster->certificates;
     certificates->listeners[listener] = (struct watched_listener){.tls = tls};
@@ -179,17 +179,17 @@ void nodei_certificates_watch(struct nodei_cluster *cluster, enum nodei_listener
         check_listeners(&certificates->timer);
 }
 
-void nodei_certificates_get_status(const struct nodei_cluster *cluster,
-                                   enum nodei_listener listener, struct net_tls_status *out)
+void node_certificates_get_status(const struct node_cluster *cluster, enum node_listener listener,
+                                  struct net_tls_status *out)
 {
     *out = cluster->certificates ? cluster->certificates->listeners[listener].status
                                  : (struct net_tls_status){0};
 }
 
-void nodei_certificates_report_degraded(const struct nodei_cluster *cluster,
+void nodei_certificates_report_degraded(const struct node_cluster *cluster,
                                         struct base_degraded *report)
 {
-    for (enum nodei_listener listener = 0; listener < NODEI_LISTENER_COUNT; listener++) {
+    for (enum node_listener listener = 0; listener < NODE_LISTENER_COUNT; listener++) {
         const struct base_degraded *own = &cluster->certificates->listeners[listener].report;
         for (enum base_degraded_state state = 0; state < BASE_DEGRADED_COUNT; state++)
             if (base_degraded_has(own->states, state))

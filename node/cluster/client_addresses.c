@@ -23,7 +23,7 @@ struct known {
     struct repl_native native;
 };
 struct nodei_client_addresses {
-    struct nodei_cluster *cluster;
+    struct node_cluster *cluster;
     struct known *known;
     size_t count, cap;
     bool changed, is_saving; /* the entries have unsaved changes; a write is in flight */
@@ -95,7 +95,7 @@ static struct known *find_entry(const struct nodei_client_addresses *n, struct b
     return NULL;
 }
 
-bool nodei_client_addresses_find(const struct nodei_cluster *cluster, struct base_uuid host_id,
+bool nodei_client_addresses_find(const struct node_cluster *cluster, struct base_uuid host_id,
                                  struct repl_native *out)
 {
     const struct known *known =
@@ -130,7 +130,7 @@ static void on_save_done(struct repl_meta_op *op);
  * nothing if the cache is unchanged, a write is in flight or the node is closing. */
 static void save_if_changed(struct nodei_client_addresses *n)
 {
-    struct nodei_cluster *cluster = n->cluster;
+    struct node_cluster *cluster = n->cluster;
     if (!n->changed || n->is_saving || cluster->close_deadline_ns ||
         encode(n, &n->bytes) != BASE_OK)
         return;
@@ -154,7 +154,7 @@ static void on_save_done(struct repl_meta_op *op)
         n->changed = true;
 }
 
-void nodei_client_addresses_refresh(struct nodei_cluster *cluster)
+void nodei_client_addresses_refresh(struct node_cluster *cluster)
 {
     struct nodei_client_addresses *n = cluster->client_addresses;
     if (!n || cluster->close_deadline_ns)
@@ -178,7 +178,7 @@ void nodei_client_addresses_refresh(struct nodei_cluster *cluster)
 
 /* Opening and closing. */
 
-int nodei_client_addresses_open(struct nodei_cluster *cluster, struct base_err *err)
+int nodei_client_addresses_open(struct node_cluster *cluster, struct base_err *err)
 {
     if (cluster->node->coordinator_only)
         return BASE_OK;
@@ -192,7 +192,7 @@ int nodei_client_addresses_open(struct nodei_cluster *cluster, struct base_err *
     return BASE_OK;
 }
 
-void nodei_client_addresses_close(struct nodei_cluster *cluster)
+void nodei_client_addresses_close(struct node_cluster *cluster)
 {
     struct nodei_client_addresses *n = cluster->client_addresses;
     if (!n)

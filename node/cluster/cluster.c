@@ -25,7 +25,6 @@
 #include "node/cluster/service.h"
 #include "node/config/snitch.h"
 #include "node/core/core.h"
-#include "node/core/features.h"
 #include "node/os/os.h"
 #include "replication/replication.h"
 
@@ -39,7 +38,7 @@ enum { DRAIN_POLLS_MAX = 50 }; /* shutdown polls allowed for sending the last re
 
 static void on_alarm(struct net_timer *timer)
 {
-    struct nodei_cluster *cluster = BASE_CONTAINER(timer, struct nodei_cluster, alarm_timer);
+    struct node_cluster *cluster = BASE_CONTAINER(timer, struct node_cluster, alarm_timer);
     cluster->alarm_due_ns = UINT64_MAX;
     repl_tick(cluster->repl);
 }
@@ -48,7 +47,7 @@ static void on_alarm(struct net_timer *timer)
  * one spurious wakeup is cheaper than rearming the timer each time. */
 static void set_alarm(struct repl_alarm *alarm, uint64_t at_ns)
 {
-    struct nodei_cluster *cluster = BASE_CONTAINER(alarm, struct nodei_cluster, alarm);
+    struct node_cluster *cluster = BASE_CONTAINER(alarm, struct node_cluster, alarm);
     if (at_ns >= cluster->alarm_due_ns)
         return;
     uint64_t now = net_loop_now(cluster->loop).ns;
@@ -62,7 +61,7 @@ static const struct repl_alarm_ops alarm_ops = {set_alarm};
 
 static struct base_mono_ns iteration_mono(struct base_clock *clock)
 {
-    return net_loop_now(BASE_CONTAINER(clock, struct nodei_cluster, iteration_clock)->loop);
+    return net_loop_now(BASE_CONTAINER(clock, struct node_cluster, iteration_clock)->loop);
 }
 
 /* Returns the system clock, which gossip compares with those of the peers. */
@@ -86,12 +85,12 @@ struct inbound {
  * first contact's data centre. */
 static struct base_slice own_dc(const struct node *node)
 {
-    return base_slice_str(node->location ? node->location->dc : nodei_snitch_dc(&node->settings));
+    return base_slice_str(node->location ? node->location->dc : node_snitch_dc(&node->settings));
 }
 
 /* Applies internode_compression, whose values are 0 (none), 1 (between data centres) and 2
  * (all). */
-static bool should_compress(const struct nodei_cluster *cluster, struct base_uuid to)
+static bool should_compress(const struct node_cluster *cluster, struct base_uuid to)
 {
     const int mode = (int)cluster->node->settings.internode_compression;
     if (mode != 1)
@@ -104,13 +103,13 @@ static bool should_compress(const struct nodei_cluster *cluster, struct base_uui
 static int transport_send(struct repl_transport *t, struct base_slice address, struct base_uuid to,
                           enum repl_lane lane, const struct base_message *message)
 {
-    struct nodei_cluster *cluster = BASE_CONTAINER(t, struct nodei_cluster, transport);
+    struct node_cluster *cluster = BASE_CONTAINER(t, struct node_cluster, transport);
     return net_internode_send(cluster->internode, address, to, (int)lane,
                               should_compress(cluster, to), message);
 }
 
 /* Returns the wrapper to the free list. */
-static void recycle_inbound(struct nodei_cluster *cluster, struct inbound *in)
+static void recycle_inbound(struct node_cluster *cluster, struct inbound *in)
 {
     in->next = cluster->spare_inbound;
     cluster->spare_inbound = in;
@@ -119,7 +118,7 @@ static void recycle_inbound(struct nodei_cluster *cluster, struct inbound *in)
 static void transport_reply(struct repl_transport *t, struct repl_inbound *repl_in,
                             const struct base_message *message)
 {
-    struct nodei_cluster *cluster = BASE_CONTAINER(t, struct nodei_cluster, transport);
+    struct node_cluster *cluster = BASE_CONTAINER(t, struct node_cluster, transport);
     struct inbound *in = BASE_CONTAINER(repl_in, struct inbound, repl);
     net_internode_reply(cluster->internode, in->net, message);
     recycle_inbound(cluster, in);
@@ -127,7 +126,7 @@ static void transport_reply(struct repl_transport *t, struct repl_inbound *repl_
 
 static void transport_drop(struct repl_transport *t, struct repl_inbound *repl_in)
 {
-    struct nodei_cluster *cluster = BASE_CONTAINER(t, struct nodei_cluster, transport);
+    struct node_cluster *cluster = BASE_CONTAINER(t, struct node_cluster, transport);
     struct inbound *in = BASE_CONTAINER(repl_in, struct inbound, repl);
     net_internode_drop(cluster->internode, in->net);
     recycle_inbound(cluster, in);
@@ -138,7 +137,7 @@ static const struct repl_transport_ops transport_ops = {transport_send, transpor
 
 static void on_request(void *ctx, struct net_inbound *net_in)
 {
-    struct nodei_cluster *cluster = ctx;
+    struct node_cluster *cluster = ctx;
     struct inbound *in = cluster->spare_inbound;
     if (in)
         cluster->spare_inbound = in->next;
@@ -161,32 +160,32 @@ static void on_request(void *ctx, struct net_inbound *net_in)
 
 static void on_reply(void *ctx, const struct base_message *reply)
 {
-    struct nodei_cluster *cluster = ctx;
+    struct node_cluster *cluster = ctx;
     if (cluster->repl)
         repl_on_reply(cluster->repl, reply);
 }
 
 static void on_undelivered(void *ctx, uint64_t id)
 {
-    struct nodei_cluster *cluster = ctx;
+    struct node_cluster *cluster = ctx;
     if (cluster->repl)
         repl_on_undelivered(cluster->repl, id);
 }
 
 static void on_unanswered(void *ctx, uint64_t id)
 {
-    struct nodei_cluster *cluster = ctx;
+    struct node_cluster *cluster = ctx;
     if (cluster->repl)
         repl_on_unanswered(cluster->repl, id);
 }
 
 /* Credentials. */
 
-int nodei_cluster_get_credential(void *ctx, const char *host, uint16_t port,
-                                 uint8_t out[NET_CREDENTIAL_LEN_MAX], size_t *len, bool *is_secret,
-                                 struct base_err *err)
+int node_cluster_get_credential(void *ctx, const char *host, uint16_t port,
+                                uint8_t out[NET_CREDENTIAL_LEN_MAX], size_t *len, bool *is_secret,
+                                struct base_err *err)
 {
-    struct nodei_cluster *cluster = ctx;
+    struct node_cluster *cluster = ctx;
     char token[NET_TOKEN_LEN + 1];
     const struct net_secrets *secrets = &cluster->secrets.known;
     *is_secret = secrets->len[0] > 0;
@@ -205,7 +204,7 @@ int nodei_cluster_get_credential(void *ctx, const char *host, uint16_t port,
  * that nodei_cluster_wait can report it. */
 static void on_hello_failed(void *ctx, const char *address, const struct base_err *err)
 {
-    struct nodei_cluster *cluster = ctx;
+    struct node_cluster *cluster = ctx;
     const int code = base_err_code(err);
     if (!cluster->node->coordinator_only)
         return;
@@ -219,19 +218,19 @@ static void on_hello_failed(void *ctx, const char *address, const struct base_er
 
 static int get_connect_error(void *ctx, struct base_slice address, struct base_err *err)
 {
-    struct nodei_cluster *cluster = ctx;
+    struct node_cluster *cluster = ctx;
     return net_internode_get_error(cluster->internode, address, err);
 }
 
 /* Services. */
 
-static void notify_services(struct nodei_cluster *cluster)
+static void notify_services(struct node_cluster *cluster)
 {
     NODEI_EACH_SERVICE (cluster, service, on_state_change)
         service->on_state_change(cluster);
 }
 
-void nodei_cluster_refuse(struct nodei_cluster *cluster, const char *text)
+void node_cluster_refuse(struct node_cluster *cluster, const char *text)
 {
     pthread_mutex_lock(&cluster->mutex);
     snprintf(cluster->refusal, sizeof cluster->refusal, "%.500s", text);
@@ -243,7 +242,7 @@ void nodei_cluster_refuse(struct nodei_cluster *cluster, const char *text)
 /* Publishes a change of the node's lifecycle state (enum repl_stage) to other threads, the services
  * and the daemon. */
 
-static void publish_stage(struct nodei_cluster *cluster)
+static void publish_stage(struct node_cluster *cluster)
 {
     int stage = (int)repl_stage(cluster->repl);
     if (stage == atomic_load(&cluster->stage))
@@ -267,11 +266,11 @@ static void publish_stage(struct nodei_cluster *cluster)
  * Passes the change on to the rest of the node. */
 static void on_changed(void *ctx)
 {
-    struct nodei_cluster *cluster = ctx;
+    struct node_cluster *cluster = ctx;
     if (!cluster->repl)
         return; /* called from inside repl_open */
     if (cluster->node->coordinator_only)
-        nodei_schema_publish(cluster->node, model_schema_acquire(repl_schema(cluster->repl)));
+        node_schema_publish(cluster->node, model_schema_acquire(repl_schema(cluster->repl)));
     atomic_store(&cluster->has_paging_stamps,
                  repl_has_feature(cluster->repl, REPL_FEATURE_PAGING_STAMPS));
 
@@ -289,28 +288,28 @@ static void on_changed(void *ctx)
 
 static void on_repaired(void *ctx, const struct repl_repair_report *report)
 {
-    struct nodei_cluster *cluster = ctx;
+    struct node_cluster *cluster = ctx;
     NODEI_EACH_SERVICE (cluster, service, repaired)
         service->repaired(cluster, report);
 }
 
 static void on_view_built(void *ctx, struct base_uuid view_id, bool built)
 {
-    struct nodei_cluster *cluster = ctx;
+    struct node_cluster *cluster = ctx;
     NODEI_EACH_SERVICE (cluster, service, view_built)
         service->view_built(cluster, view_id, built);
 }
 
 static size_t estimate_row_size(void *ctx, const struct model_read *cmd)
 {
-    struct nodei_cluster *cluster = ctx;
-    nodei_enter_store(cluster->work.writer.session);
+    struct node_cluster *cluster = ctx;
+    node_enter_store(cluster->work.writer.session);
     const uint64_t size = lsm_estimate_row_size(cluster->node->store, cmd);
-    nodei_leave_store(cluster->work.writer.session);
+    node_leave_store(cluster->work.writer.session);
     return (size_t)size;
 }
 
-bool nodei_avoids_large_rows(struct nodei_cluster *cluster, const struct model_read *cmd)
+bool nodei_avoids_large_rows(struct node_cluster *cluster, const struct model_read *cmd)
 {
     const struct model_read whole_table = {
         .table_id = cmd->table_id, .token_after = INT64_MIN, .token_upto = INT64_MAX};
@@ -319,7 +318,7 @@ bool nodei_avoids_large_rows(struct nodei_cluster *cluster, const struct model_r
 
 static bool is_congested(void *ctx)
 {
-    struct nodei_cluster *cluster = ctx;
+    struct node_cluster *cluster = ctx;
     NODEI_EACH_SERVICE (cluster, service, is_congested)
         if (service->is_congested(cluster))
             return true;
@@ -330,7 +329,7 @@ static bool is_congested(void *ctx)
  * the listeners to `report`. */
 static void report_degraded(void *ctx, struct base_degraded *report)
 {
-    struct nodei_cluster *cluster = ctx;
+    struct node_cluster *cluster = ctx;
     const int accept_errno = net_loop_get_accept_error(cluster->loop);
     lsm_report_degraded(cluster->node->store, report);
     if (atomic_load(&cluster->node->has_unfinished_truncation))
@@ -348,41 +347,41 @@ static void report_degraded(void *ctx, struct base_degraded *report)
 
 static int64_t take_timestamp(void *ctx)
 {
-    return node_timestamp(((struct nodei_cluster *)ctx)->node);
+    return node_timestamp(((struct node_cluster *)ctx)->node);
 }
 
 static int64_t date_write(void *ctx, const struct base_uuid *table_id, int64_t issued_us)
 {
-    return node_date_write(((struct nodei_cluster *)ctx)->node, table_id, issued_us);
+    return node_date_write(((struct node_cluster *)ctx)->node, table_id, issued_us);
 }
 
 static int64_t take_sequence(void *ctx)
 {
-    return nodei_take_sequence(((struct nodei_cluster *)ctx)->node);
+    return nodei_take_sequence(((struct node_cluster *)ctx)->node);
 }
 
 static void set_time_reference(void *ctx, int64_t reference_us)
 {
-    nodei_set_time_reference(((struct nodei_cluster *)ctx)->node, reference_us);
+    nodei_set_time_reference(((struct node_cluster *)ctx)->node, reference_us);
 }
 
 static int list_fences(void *ctx, struct repl_fence **out, size_t *count)
 {
-    return nodei_list_fences(((struct nodei_cluster *)ctx)->node->store, out, count);
+    return node_list_fences(((struct node_cluster *)ctx)->node->store, out, count);
 }
 
 /* Lets the store discard the table's unreadable blocks, because other replicas can supply the data.
  * If `keep` is set, the corrupt files are preserved for the operator first. */
 static void salvage_table(void *ctx, struct base_uuid table_id, bool keep)
 {
-    lsm_fences_salvage(((struct nodei_cluster *)ctx)->node->store, table_id, keep);
+    lsm_fences_salvage(((struct node_cluster *)ctx)->node->store, table_id, keep);
 }
 
 /* Tells replication that the store's fences have changed. A fence marks a token range in which this
  * replica may have lost data. */
 static void report_fences(struct net_task *task)
 {
-    struct nodei_cluster *cluster = BASE_CONTAINER(task, struct nodei_cluster, fences_task);
+    struct node_cluster *cluster = BASE_CONTAINER(task, struct node_cluster, fences_task);
     atomic_store(&cluster->fences_posted, false);
     if (cluster->repl)
         repl_on_fences(cluster->repl);
@@ -391,15 +390,15 @@ static void report_fences(struct net_task *task)
 /* Schedules report_fences(), unless it is scheduled already. Runs on any thread. */
 static void on_fences_changed(void *ctx)
 {
-    struct nodei_cluster *cluster = ctx;
+    struct node_cluster *cluster = ctx;
     if (!atomic_exchange(&cluster->fences_posted, true))
-        nodei_cluster_post(cluster, &cluster->fences_task);
+        node_cluster_post(cluster, &cluster->fences_task);
 }
 
 /* Updates the data size that gossip reports for this node, and rearms the timer. */
 static void update_load(struct net_timer *timer)
 {
-    struct nodei_cluster *cluster = BASE_CONTAINER(timer, struct nodei_cluster, load_timer);
+    struct node_cluster *cluster = BASE_CONTAINER(timer, struct node_cluster, load_timer);
     struct lsm_stats stats;
     lsm_get_stats(cluster->node->store, &stats);
     repl_set_load(cluster->repl, stats.disk_bytes + stats.memtable_bytes);
@@ -408,27 +407,27 @@ static void update_load(struct net_timer *timer)
 
 static void start_scrubber(struct net_timer *timer)
 {
-    struct nodei_cluster *cluster = BASE_CONTAINER(timer, struct nodei_cluster, scrubber_timer);
-    const struct nodei_settings *settings = &cluster->node->settings;
+    struct node_cluster *cluster = BASE_CONTAINER(timer, struct node_cluster, scrubber_timer);
+    const struct node_settings *settings = &cluster->node->settings;
     lsm_scrubber_start(cluster->node->store, settings->scrubber_throughput);
     net_loop_arm(cluster->loop, timer, settings->scrubber_interval_ns);
 }
 
 /* The loop thread. */
 
-void nodei_cluster_post(struct nodei_cluster *cluster, struct net_task *task)
+void node_cluster_post(struct node_cluster *cluster, struct net_task *task)
 {
     net_loop_post(cluster->loop, task);
 }
 
-bool nodei_cluster_is_on_loop(const struct nodei_cluster *cluster)
+bool nodei_cluster_is_on_loop(const struct node_cluster *cluster)
 {
     return pthread_equal(pthread_self(), cluster->thread) || net_loop_is_current(cluster->loop);
 }
 
 static void *run_loop(void *ctx)
 {
-    struct nodei_cluster *cluster = ctx;
+    struct node_cluster *cluster = ctx;
     struct base_err err = {0};
     pthread_mutex_lock(&cluster->mutex); /* waits until open_components has set cluster->thread */
     pthread_mutex_unlock(&cluster->mutex);
@@ -448,7 +447,7 @@ static void *run_loop(void *ctx)
     return NULL;
 }
 
-void nodei_call_on_loop(struct nodei_cluster *cluster, struct nodei_loop_call *call)
+void nodei_call_on_loop(struct node_cluster *cluster, struct nodei_loop_call *call)
 {
     call->cluster = cluster;
     sem_init(&call->done, 0, 0);
@@ -457,7 +456,7 @@ void nodei_call_on_loop(struct nodei_cluster *cluster, struct nodei_loop_call *c
     sem_destroy(&call->done);
 }
 
-/* A call of nodei_run_on_loop(). */
+/* A call of node_run_on_loop(). */
 struct function_call {
     struct nodei_loop_call loop;
     void (*fn)(void *ctx, struct repl *repl);
@@ -471,10 +470,10 @@ static void run_on_loop(struct net_task *task)
     sem_post(&call->loop.done);
 }
 
-int nodei_run_on_loop(struct node *node, void (*fn)(void *ctx, struct repl *repl), void *ctx,
-                      struct base_err *err)
+int node_run_on_loop(struct node *node, void (*fn)(void *ctx, struct repl *repl), void *ctx,
+                     struct base_err *err)
 {
-    struct nodei_cluster *cluster = node->cluster;
+    struct node_cluster *cluster = node->cluster;
     if (!cluster || !cluster->thread_started)
         return base_err_set(err, BASE_E_CLOSED, "this node does not belong to a cluster");
     if (nodei_cluster_is_on_loop(cluster)) {
@@ -490,9 +489,9 @@ int nodei_run_on_loop(struct node *node, void (*fn)(void *ctx, struct repl *repl
 
 /* Returns CONFIG if the TLS options are incomplete, or if the listener would be reachable from
  * other machines with neither a cluster secret nor mutual TLS. */
-static int check_listener_security(struct nodei_cluster *cluster, struct base_err *err)
+static int check_listener_security(struct node_cluster *cluster, struct base_err *err)
 {
-    const struct nodei_settings *s = &cluster->node->settings;
+    const struct node_settings *s = &cluster->node->settings;
     bool tls = s->internode_encryption && s->internode_client_auth;
     if (s->internode_encryption && (!s->internode_certificate[0] || !s->internode_key[0]))
         return base_err_set(err, BASE_E_CONFIG,
@@ -513,7 +512,7 @@ static int check_listener_security(struct nodei_cluster *cluster, struct base_er
 
 static void handle_http(void *ctx, struct net_http_request *request)
 {
-    struct nodei_cluster *cluster = ctx;
+    struct node_cluster *cluster = ctx;
     if (net_internode_handle(cluster->internode, request))
         return;
     NODEI_EACH_SERVICE (cluster, service, handle)
@@ -525,14 +524,14 @@ static void handle_http(void *ctx, struct net_http_request *request)
 static size_t body_limit(void *ctx, const struct net_http_request *request,
                          struct base_slice so_far)
 {
-    struct nodei_cluster *cluster = ctx;
+    struct node_cluster *cluster = ctx;
     return cluster->internode ? net_internode_body_limit(cluster->internode, request, so_far)
                               : NET_HTTP_PROBE_SIZE;
 }
 
-static int open_listener(struct nodei_cluster *cluster, struct base_err *err)
+static int open_listener(struct node_cluster *cluster, struct base_err *err)
 {
-    const struct nodei_settings *s = &cluster->node->settings;
+    const struct node_settings *s = &cluster->node->settings;
     snprintf(cluster->host, sizeof cluster->host, "%s",
              strcmp(s->listen_address, "localhost") == 0 ? "127.0.0.1" : s->listen_address);
     cluster->port = (uint16_t)s->storage_port;
@@ -551,14 +550,14 @@ static int open_listener(struct nodei_cluster *cluster, struct base_err *err)
         .connections_max = 1024,
         .idle_timeout_s = 300,
         .unauthenticated_timeout_s = 10,
-        .tls = nodei_cluster_get_tls_config(s),
+        .tls = node_cluster_get_tls_config(s),
         .handle = handle_http,
         .body_limit = body_limit,
         .ctx = cluster,
     };
     BASE_TRY(net_http_server_open(cluster->loop, &config, &cluster->server, err));
-    nodei_certificates_watch(cluster, NODEI_LISTENER_INTERNODE,
-                             net_http_server_get_tls(cluster->server));
+    node_certificates_watch(cluster, NODE_LISTENER_INTERNODE,
+                            net_http_server_get_tls(cluster->server));
     cluster->port = net_http_server_port(cluster->server);
     const char *advertised = s->broadcast_address[0] ? s->broadcast_address : cluster->host;
     snprintf(cluster->address, sizeof cluster->address,
@@ -576,11 +575,11 @@ static int open_listener(struct nodei_cluster *cluster, struct base_err *err)
  * member. */
 static bool is_peer(void *ctx, struct base_uuid host_id)
 {
-    const struct nodei_cluster *cluster = ctx;
+    const struct node_cluster *cluster = ctx;
     return cluster->repl && ring_member_find(repl_ring(cluster->repl), host_id) >= 0;
 }
 
-static int open_internode(struct nodei_cluster *cluster, struct base_err *err)
+static int open_internode(struct node_cluster *cluster, struct base_err *err)
 {
     struct node *node = cluster->node;
     struct net_internode_config config;
@@ -590,13 +589,13 @@ static int open_internode(struct nodei_cluster *cluster, struct base_err *err)
     config.log = node->log;
     config.host_id = node->identity.host_id;
     config.generation = node->identity.generation;
-    config.versions = nodei_versions();
+    config.versions = node_versions();
     /* A coordinator-only node accepts the cluster name of its contact point. */
     config.cluster_name = node->coordinator_only ? "" : node->settings.cluster_name;
     config.secrets = &cluster->secrets.known;
     config.token = base_slice_str(cluster->token);
-    config.credential = nodei_cluster_get_credential;
-    config.tls = nodei_cluster_get_tls_config(&node->settings);
+    config.credential = node_cluster_get_credential;
+    config.tls = node_cluster_get_tls_config(&node->settings);
     config.https = node->settings.internode_encryption;
     config.queue_bytes_max = node->settings.internode_queue_size;
     config.inbound_bytes_max = node->settings.internode_inbound_size;
@@ -619,7 +618,7 @@ static int load_initial_state(struct node *node, struct repl_initial *initial,
 {
     *initial = (struct repl_initial){.schema = node_schema(node)};
     if (!node->coordinator_only)
-        BASE_TRY(nodei_ring_load(node, &initial->ring, err));
+        BASE_TRY(node_ring_load(node, &initial->ring, err));
 
     /* A node that is in no cluster yet starts with an empty ring. The ring must have the schema's
      * epoch, which a standalone store advances without it. */
@@ -642,24 +641,24 @@ static int load_initial_state(struct node *node, struct repl_initial *initial,
 }
 
 /* Translates the node's settings into the replication layer's configuration, except the seeds. */
-static void fill_repl_config(const struct nodei_cluster *cluster, struct repl_config *config)
+static void fill_repl_config(const struct node_cluster *cluster, struct repl_config *config)
 {
     const struct node *node = cluster->node;
-    const struct nodei_settings *s = &node->settings;
+    const struct node_settings *s = &node->settings;
 
     repl_config_init(config);
     config->host_id = node->identity.host_id;
     config->generation = node->identity.generation;
     if (node->counter_id.is_reused)
         config->initial_counter_id = node->counter_id.host;
-    config->versions = nodei_versions();
+    config->versions = node_versions();
     config->clock_warn_ns = s->clock_warn_ns;
     config->clock_fail_ns = s->clock_fail_ns;
 
     config->cluster_name = base_slice_str(s->cluster_name);
     config->address = base_slice_str(cluster->address);
     config->dc = own_dc(node);
-    config->rack = base_slice_str(nodei_snitch_rack(s));
+    config->rack = base_slice_str(node_snitch_rack(s));
     config->forbidden_changes = nodei_settings_forbidden_changes(s);
     config->coordinator_only = node->coordinator_only;
     config->schema_lease_ns = NODEI_SCHEMA_LEASE_NS;
@@ -689,7 +688,7 @@ static void fill_repl_config(const struct nodei_cluster *cluster, struct repl_co
 }
 
 /* Returns the interfaces through which the replication layer uses this node. */
-static struct repl_ports make_repl_ports(struct nodei_cluster *cluster)
+static struct repl_ports make_repl_ports(struct node_cluster *cluster)
 {
     struct node *node = cluster->node;
     return (struct repl_ports){
@@ -718,7 +717,7 @@ static struct repl_ports make_repl_ports(struct nodei_cluster *cluster)
     };
 }
 
-static int open_repl(struct nodei_cluster *cluster, struct base_err *err)
+static int open_repl(struct node_cluster *cluster, struct base_err *err)
 {
     struct node *node = cluster->node;
     struct repl_config config;
@@ -753,7 +752,7 @@ static int open_repl(struct nodei_cluster *cluster, struct base_err *err)
 
 /* Records the location of the token file, so that this user's programs find it automatically. A
  * system service may have no writable home directory; a warning then gives the path. */
-static void announce_token(struct nodei_cluster *cluster)
+static void announce_token(struct node_cluster *cluster)
 {
     struct base_err err = {0};
     cluster->announced =
@@ -767,7 +766,7 @@ static void announce_token(struct nodei_cluster *cluster)
 
 /* Opens the components that a coordinator-only node lacks: the listener, the stages (worker threads
  * for disk access) and the services' resources. */
-static int open_member(struct nodei_cluster *cluster, struct base_err *err)
+static int open_member(struct node_cluster *cluster, struct base_err *err)
 {
     struct node *node = cluster->node;
     nodei_offload_init(&cluster->offload, cluster->loop);
@@ -788,7 +787,7 @@ static int open_member(struct nodei_cluster *cluster, struct base_err *err)
 
 /* Copies the current counter id, the host id under which this node's counter shards are written,
  * from replication to the node. The node saves it after a clean shutdown. */
-static void record_counter_id(struct nodei_cluster *cluster)
+static void record_counter_id(struct node_cluster *cluster)
 {
     static const struct base_uuid none;
     struct nodei_counter_id *counter_id = &cluster->node->counter_id;
@@ -800,7 +799,7 @@ static void record_counter_id(struct nodei_cluster *cluster)
 
 /* Closes replication, the services and the network. Runs on the loop thread, or on the closing
  * thread if the loop never started (invariant 1). */
-static void close_components(struct nodei_cluster *cluster)
+static void close_components(struct node_cluster *cluster)
 {
     NODEI_EACH_SERVICE (cluster, service, close)
         service->close(cluster);
@@ -828,7 +827,7 @@ static void close_components(struct nodei_cluster *cluster)
 }
 
 /* Opens the services, the network and replication, and starts the loop thread. */
-static int open_components(struct nodei_cluster *cluster, struct base_err *err)
+static int open_components(struct node_cluster *cluster, struct base_err *err)
 {
     BASE_TRY(nodei_services_init(cluster, err));
     BASE_TRY(net_loop_new(&cluster->loop, err));
@@ -842,7 +841,7 @@ static int open_components(struct nodei_cluster *cluster, struct base_err *err)
     BASE_TRY(open_repl(cluster, err));
     pthread_mutex_lock(&cluster->mutex);
     const int rc =
-        nodei_thread_start(&cluster->thread, "ringlet-loop", STACK_SIZE, run_loop, cluster, err);
+        node_thread_start(&cluster->thread, "ringlet-loop", STACK_SIZE, run_loop, cluster, err);
     cluster->thread_started = rc == BASE_OK;
     pthread_mutex_unlock(&cluster->mutex);
     return rc;
@@ -850,7 +849,7 @@ static int open_components(struct nodei_cluster *cluster, struct base_err *err)
 
 int nodei_cluster_open(struct node *node, const struct nodei_daemon *daemon, struct base_err *err)
 {
-    struct nodei_cluster *cluster = calloc(1, sizeof *cluster);
+    struct node_cluster *cluster = calloc(1, sizeof *cluster);
     if (!cluster)
         return base_err_no_memory(err, "cluster");
     cluster->node = node;
@@ -884,7 +883,7 @@ int nodei_cluster_open(struct node *node, const struct nodei_daemon *daemon, str
  * loop. */
 static void on_close_poll(struct net_timer *timer)
 {
-    struct nodei_cluster *cluster = BASE_CONTAINER(timer, struct nodei_cluster, close_timer);
+    struct node_cluster *cluster = BASE_CONTAINER(timer, struct node_cluster, close_timer);
     uint64_t now = base_clock_mono(cluster->node->clock).ns;
     bool idle = repl_is_idle(cluster->repl) || now >= cluster->close_deadline_ns;
     bool has_open_requests = cluster->server && net_http_server_drain(cluster->server);
@@ -904,7 +903,7 @@ static void on_close_poll(struct net_timer *timer)
  * on_close_poll(). */
 static void begin_close(struct net_task *task)
 {
-    struct nodei_cluster *cluster = BASE_CONTAINER(task, struct nodei_loop_call, task)->cluster;
+    struct node_cluster *cluster = BASE_CONTAINER(task, struct nodei_loop_call, task)->cluster;
     NODEI_EACH_SERVICE (cluster, service, stop)
         service->stop(cluster);
     /* Refuse peer requests explicitly from now on, so that the coordinator knows that nothing was
@@ -921,14 +920,14 @@ static void begin_close(struct net_task *task)
 
 void nodei_cluster_close(struct node *node)
 {
-    struct nodei_cluster *cluster = node->cluster;
+    struct node_cluster *cluster = node->cluster;
     if (!cluster)
         return;
     if (cluster->announced)
         net_token_unregister_path(cluster->host, cluster->port);
     if (cluster->thread_started) {
         struct nodei_loop_call call = {.task.run = begin_close, .cluster = cluster};
-        nodei_cluster_post(cluster, &call.task);
+        node_cluster_post(cluster, &call.task);
         pthread_join(cluster->thread, NULL);
     } else if (cluster->loop) {
         close_components(cluster);
@@ -938,7 +937,7 @@ void nodei_cluster_close(struct node *node)
     NODEI_EACH_SERVICE (cluster, service, free)
         service->free(cluster);
     NODEI_EACH_SERVICE (cluster, service, state_size)
-        free(nodei_service_get_state(cluster, service));
+        free(node_service_get_state(cluster, service));
     nodei_read_admission_fini(&cluster->read_admission);
     nodei_offload_fini(&cluster->offload);
     while (cluster->spare_inbound) {

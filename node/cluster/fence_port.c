@@ -8,7 +8,7 @@
 #include "lsm/fence.h"
 #include "replication/core/ports.h"
 
-int nodei_list_fences(struct lsm_store *store, struct repl_fence **out, size_t *count)
+int node_list_fences(struct lsm_store *store, struct repl_fence **out, size_t *count)
 {
     struct lsm_fence *listed = NULL;
     size_t capacity = 0, found;

@@ -17,7 +17,7 @@ static void deliver_result(struct net_task *task)
 {
     struct nodei_offload *work = BASE_CONTAINER(task, struct nodei_offload, task);
     pthread_mutex_lock(&work->mutex);
-    struct nodei_offload_job *job = work->done;
+    struct node_offload_job *job = work->done;
     BASE_ASSERT(job && work->pending > 0); /* the task is posted only for a finished job */
     if (!(work->done = job->next))
         work->done_end = &work->done;
@@ -34,7 +34,7 @@ static void *run_offload_thread(void *ctx)
     struct nodei_offload *work = ctx;
     pthread_mutex_lock(&work->mutex);
     for (;;) {
-        struct nodei_offload_job *job = work->waiting;
+        struct node_offload_job *job = work->waiting;
         if (!job) {
             if (work->stopping)
                 break;
@@ -66,17 +66,17 @@ void nodei_offload_init(struct nodei_offload *work, struct net_loop *loop)
     pthread_cond_init(&work->wake, NULL);
 }
 
-bool nodei_offload_submit(struct nodei_offload *work, struct nodei_offload_job *job, uint64_t *turn)
+bool node_offload_submit(struct nodei_offload *work, struct node_offload_job *job, uint64_t *turn)
 {
     if (!work->started)
-        work->started = nodei_thread_start(&work->thread, "ringlet-long", STACK_SIZE,
-                                           run_offload_thread, work, NULL) == BASE_OK;
+        work->started = node_thread_start(&work->thread, "ringlet-long", STACK_SIZE,
+                                          run_offload_thread, work, NULL) == BASE_OK;
     if (!work->started)
         return false;
     work->pending++;
     pthread_mutex_lock(&work->mutex);
     *turn = job->turn = (*turn > work->turn ? *turn : work->turn) + 1;
-    struct nodei_offload_job **at = &work->waiting;
+    struct node_offload_job **at = &work->waiting;
     while (*at && (*at)->turn <= job->turn)
         at = &(*at)->next;
     job->next = *at;

@@ -34,7 +34,7 @@ void nodei_read_admission_fini(struct nodei_read_admission *admission)
         net_loop_disarm(admission->loop, &admission->resume_timer);
 }
 
-void nodei_read_schedule_resume(struct nodei_read_admission *admission)
+void node_read_schedule_resume(struct nodei_read_admission *admission)
 {
     if (admission->waiting_count && !admission->resume_timer.armed)
         net_loop_arm(admission->loop, &admission->resume_timer, 1);
@@ -47,7 +47,7 @@ void nodei_read_schedule_resume(struct nodei_read_admission *admission)
 static void enqueue_read(struct nodei_read_admission *admission, struct nodei_read_ticket *ticket,
                          size_t wanted)
 {
-    struct nodei_reader *reader = ticket->reader;
+    struct node_reader *reader = ticket->reader;
     BASE_ASSERT(!ticket->is_waiting);
     if (TAILQ_EMPTY(&reader->waiting)) {
         TAILQ_INIT(&reader->waiting); /* the caller has only zeroed it */
@@ -64,7 +64,7 @@ static void enqueue_read(struct nodei_read_admission *admission, struct nodei_re
 
 static void stop_waiting(struct nodei_read_admission *admission, struct nodei_read_ticket *ticket)
 {
-    struct nodei_reader *reader = ticket->reader;
+    struct node_reader *reader = ticket->reader;
     BASE_ASSERT(ticket->is_waiting && admission->waiting_count > 0);
     TAILQ_REMOVE(&reader->waiting, ticket, in_reader);
     ticket->is_waiting = false;
@@ -83,7 +83,7 @@ static bool fits(size_t held, size_t bytes, size_t max)
 
 /* Returns true if the total budget, the client's share and the client's own buffer all allow
  * `bytes` more. */
-static bool has_budget(const struct nodei_read_admission *admission, struct nodei_reader *reader,
+static bool has_budget(const struct nodei_read_admission *admission, struct node_reader *reader,
                        size_t bytes)
 {
     size_t max = admission->bytes_max + (bytes <= SMALL_BYTES ? admission->bytes_max / 4 : 0);
@@ -104,13 +104,13 @@ void nodei_read_set_reserved(struct nodei_read_admission *admission,
     ticket->reader->held += bytes - ticket->held;
     ticket->held = bytes;
     if (is_shrinking)
-        nodei_read_schedule_resume(admission);
+        node_read_schedule_resume(admission);
 }
 
 bool nodei_read_try_reserve(struct nodei_read_admission *admission,
                             struct nodei_read_ticket *ticket, size_t bytes)
 {
-    struct nodei_reader *reader = ticket->reader;
+    struct node_reader *reader = ticket->reader;
     if (!reader)
         return true;
     if (!ticket->is_admitted &&
@@ -140,7 +140,7 @@ static bool is_time_slice_over(const struct nodei_read_admission *admission)
 bool nodei_read_try_next_row(struct nodei_read_admission *admission,
                              struct nodei_read_ticket *ticket)
 {
-    struct nodei_reader *reader = ticket->reader;
+    struct node_reader *reader = ticket->reader;
     if (!reader || ++reader->row_count % ROWS_PER_CLOCK_CHECK != 0)
         return true;
     uint64_t iteration_ns = net_loop_now(admission->loop).ns;
@@ -151,7 +151,7 @@ bool nodei_read_try_next_row(struct nodei_read_admission *admission,
     if (is_new_iteration || !is_time_slice_over(admission))
         return true;
     enqueue_read(admission, ticket, 0);
-    nodei_read_schedule_resume(admission);
+    node_read_schedule_resume(admission);
     return false;
 }
 
@@ -163,7 +163,7 @@ bool nodei_read_try_next_page(struct nodei_read_admission *admission,
     if (!ticket->reader || was_resumed || !is_time_slice_over(admission))
         return true;
     enqueue_read(admission, ticket, 0);
-    nodei_read_schedule_resume(admission);
+    node_read_schedule_resume(admission);
     return false;
 }
 
@@ -174,13 +174,13 @@ static void resume_reads(struct net_timer *timer)
 {
     struct nodei_read_admission *admission =
         BASE_CONTAINER(timer, struct nodei_read_admission, resume_timer);
-    struct nodei_reader *first_blocked = NULL;
+    struct node_reader *first_blocked = NULL;
     for (bool has_resumed = false;
          admission->waiting_count && TAILQ_FIRST(&admission->waiting) != first_blocked;) {
-        struct nodei_reader *reader = TAILQ_FIRST(&admission->waiting);
+        struct node_reader *reader = TAILQ_FIRST(&admission->waiting);
         struct nodei_read_ticket *ticket = TAILQ_FIRST(&reader->waiting);
         if (has_resumed && is_time_slice_over(admission)) {
-            nodei_read_schedule_resume(admission);
+            node_read_schedule_resume(admission);
             return;
         }
         TAILQ_REMOVE(&admission->waiting, reader, in_admission);

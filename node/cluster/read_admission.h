@@ -13,26 +13,11 @@
 #ifndef NODE_CLUSTER_READ_ADMISSION_H
 #define NODE_CLUSTER_READ_ADMISSION_H
 
-#include "net/net.h"
+#include "node/cluster/service.h"
 
-struct net_loop;
-struct nodei_read_ticket;
-
-/* The state of one client connection, which all of its reads share. The caller owns it, zeroes it
- * and optionally sets `may_read`. */
-struct nodei_reader {
-    /* true if the client can buffer `bytes` more */
-    bool (*may_read)(struct nodei_reader *reader, size_t bytes);
-    TAILQ_ENTRY(nodei_reader) in_admission; /* linked while the client has waiting reads */
-    /* the client's waiting reads, in the order in which they resume */
-    TAILQ_HEAD(, nodei_read_ticket) waiting;
-    size_t held;           /* bytes reserved by all of the client's reads */
-    uint64_t iteration_ns; /* start of the loop iteration in which `row_count` was last checked */
-    uint32_t row_count;    /* rows processed; the clock is checked only every few rows */
-};
 /* The state of one read, owned by the caller. Zero it and set `reader` and `on_resume`. */
 struct nodei_read_ticket {
-    struct nodei_reader *reader; /* NULL for internal reads, which never wait */
+    struct node_reader *reader; /* NULL for internal reads, which never wait */
     void (*on_resume)(struct nodei_read_ticket *ticket); /* the wait has ended: repeat the call */
     TAILQ_ENTRY(nodei_read_ticket) in_reader;
     size_t wanted; /* bytes that it waits for; 0 if it has only yielded */
@@ -41,15 +26,6 @@ struct nodei_read_ticket {
      * resumed: `is_admitted` lets the repeated nodei_read_try_reserve() succeed without a check,
      * and `was_resumed` does the same for the next nodei_read_try_next_page(). */
     bool is_waiting, is_admitted, was_resumed;
-};
-struct nodei_read_admission {
-    struct net_loop *loop;
-    struct base_clock *clock;
-    size_t bytes_max, held; /* the budget, and the bytes reserved by all reads */
-    /* the clients that have waiting reads, in round-robin order */
-    TAILQ_HEAD(, nodei_reader) waiting;
-    size_t waiting_count;          /* number of waiting reads */
-    struct net_timer resume_timer; /* resumes waiting reads */
 };
 
 void nodei_read_admission_init(struct nodei_read_admission *admission, struct net_loop *loop,
@@ -74,7 +50,5 @@ void nodei_read_set_reserved(struct nodei_read_admission *admission,
                              struct nodei_read_ticket *ticket, size_t bytes);
 /* Ends the read, whether or not it is waiting, and releases its reservation. */
 void nodei_read_release(struct nodei_read_admission *admission, struct nodei_read_ticket *ticket);
-/* Schedules another attempt to admit waiting reads. Call when a client has consumed responses. */
-void nodei_read_schedule_resume(struct nodei_read_admission *admission);
 
 #endif

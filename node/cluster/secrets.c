@@ -8,7 +8,7 @@
 
 #define RELOAD_INTERVAL_NS UINT64_C(1000000000)
 
-int nodei_secrets_open(struct nodei_cluster *cluster, struct base_err *err)
+int nodei_secrets_open(struct node_cluster *cluster, struct base_err *err)
 {
     struct nodei_secrets *s = &cluster->secrets;
     const char *path = cluster->node->settings.cluster_secret_file;
@@ -36,8 +36,7 @@ static bool is_any_removed(const struct net_secrets *before, const struct net_se
  * removed. */
 static void reload_timer(struct net_timer *timer)
 {
-    struct nodei_cluster *cluster =
-        BASE_CONTAINER(timer, struct nodei_cluster, secrets.reload_timer);
+    struct node_cluster *cluster = BASE_CONTAINER(timer, struct node_cluster, secrets.reload_timer);
     struct nodei_secrets *s = &cluster->secrets;
     const char *path = cluster->node->settings.cluster_secret_file;
     const struct net_file_stamp stamp = net_file_stamp_read(path);
@@ -63,23 +62,23 @@ static void reload_timer(struct net_timer *timer)
               s->known.len[1] ? "a second secret is also accepted" : "no other secret is accepted");
 }
 
-void nodei_secrets_watch(struct nodei_cluster *cluster)
+void nodei_secrets_watch(struct node_cluster *cluster)
 {
     cluster->secrets.reload_timer.fired = reload_timer;
     if (cluster->node->settings.cluster_secret_file[0])
         net_loop_arm(cluster->loop, &cluster->secrets.reload_timer, RELOAD_INTERVAL_NS);
 }
 
-void nodei_secrets_close(struct nodei_cluster *cluster)
+void nodei_secrets_close(struct node_cluster *cluster)
 {
     net_loop_disarm(cluster->loop, &cluster->secrets.reload_timer);
     explicit_bzero(&cluster->secrets.known, sizeof cluster->secrets.known);
 }
 
-bool nodei_request_has_cluster_secret(const struct node *node,
-                                      const struct net_http_request *request)
+bool node_request_has_cluster_secret(const struct node *node,
+                                     const struct net_http_request *request)
 {
-    const struct nodei_cluster *cluster = node->cluster;
+    const struct node_cluster *cluster = node->cluster;
     static const char scheme[] = "Bearer ";
     struct base_slice header = net_http_header(request, "Authorization");
     const size_t prefix = sizeof scheme - 1;

@@ -30,7 +30,7 @@ struct nodei_seeds {
     char addresses[REPL_RESOLVED_SEEDS_MAX][RING_ADDRESS_LEN_MAX + 1];
     size_t address_count;
     /* Used only by the loop thread: */
-    struct nodei_cluster *cluster;
+    struct node_cluster *cluster;
     struct net_timer timer;
     bool awaits_lookup;
     bool lacks_thread; /* the latest lookup could not be started, which has been logged */
@@ -88,7 +88,7 @@ static bool start_lookup(struct nodei_seeds *s)
     pthread_t thread;
     struct base_err err = {0};
     atomic_store(&s->refs, 2);
-    const int rc = nodei_thread_start(&thread, "ringlet-seeds", STACK_SIZE, run_lookup, s, &err);
+    const int rc = node_thread_start(&thread, "ringlet-seeds", STACK_SIZE, run_lookup, s, &err);
     if (rc != BASE_OK && !s->lacks_thread)
         base_logf(s->cluster->node->log, BASE_LOG_WARN, "resolve the seeds: %s", err.text);
     s->lacks_thread = rc != BASE_OK;
@@ -125,7 +125,7 @@ static int format_seed(const struct node_endpoint *seed, struct base_arena *aren
 }
 
 /* Parses the `seeds` option into `seeds`. An entry without a port gets `storage_port`. */
-static int parse_seeds(const struct nodei_settings *settings, struct base_arena *arena,
+static int parse_seeds(const struct node_settings *settings, struct base_arena *arena,
                        struct base_slice *seeds, size_t *count, struct base_err *err)
 {
     const char *text = settings->seeds;
@@ -167,7 +167,7 @@ int nodei_seeds_list(const struct node *node, struct base_arena *arena, struct b
     return BASE_OK;
 }
 
-int nodei_seeds_open(struct nodei_cluster *cluster, const struct base_slice *seeds, size_t count,
+int nodei_seeds_open(struct node_cluster *cluster, const struct base_slice *seeds, size_t count,
                      struct base_err *err)
 {
     struct nodei_seeds *s = cluster->seeds = calloc(1, sizeof *s);
@@ -192,13 +192,13 @@ int nodei_seeds_open(struct nodei_cluster *cluster, const struct base_slice *see
     return BASE_OK;
 }
 
-void nodei_seeds_watch(struct nodei_cluster *cluster)
+void nodei_seeds_watch(struct node_cluster *cluster)
 {
     if (cluster->seeds && cluster->seeds->name_count)
         net_loop_arm(cluster->loop, &cluster->seeds->timer, 0);
 }
 
-void nodei_seeds_close(struct nodei_cluster *cluster)
+void nodei_seeds_close(struct node_cluster *cluster)
 {
     if (!cluster->seeds)
         return;

@@ -4,7 +4,7 @@
 #include "node/cluster/cluster.h"
 
 /* Returns the index of `service`, or that of the first unused entry if it is not in the table. */
-static size_t find_service(const struct nodei_cluster *cluster, const struct nodei_service *service)
+static size_t find_service(const struct node_cluster *cluster, const struct node_service *service)
 {
     size_t i = 0;
     while (cluster->services[i] && cluster->services[i] != service)
@@ -12,7 +12,7 @@ static size_t find_service(const struct nodei_cluster *cluster, const struct nod
     return i;
 }
 
-void nodei_services_add(struct nodei_cluster *cluster, const struct nodei_service *const *services)
+void nodei_services_add(struct node_cluster *cluster, const struct node_service *const *services)
 {
     for (; services && *services; services++) {
         size_t i = find_service(cluster, *services);
@@ -23,10 +23,10 @@ void nodei_services_add(struct nodei_cluster *cluster, const struct nodei_servic
     }
 }
 
-int nodei_services_init(struct nodei_cluster *cluster, struct base_err *err)
+int nodei_services_init(struct node_cluster *cluster, struct base_err *err)
 {
     for (size_t i = 0; cluster->services[i]; i++) {
-        const struct nodei_service *service = cluster->services[i];
+        const struct node_service *service = cluster->services[i];
         if (service->state_size && !(cluster->service_states[i] = calloc(1, service->state_size)))
             return base_err_no_memory(err, "cluster");
         if (service->init)
@@ -35,15 +35,14 @@ int nodei_services_init(struct nodei_cluster *cluster, struct base_err *err)
     return BASE_OK;
 }
 
-void *nodei_service_get_state(const struct nodei_cluster *cluster,
-                              const struct nodei_service *service)
+void *node_service_get_state(const struct node_cluster *cluster, const struct node_service *service)
 {
     size_t i = find_service(cluster, service);
     return cluster->services[i] ? cluster->service_states[i] : NULL;
 }
 
-void nodei_service_set_state(struct nodei_cluster *cluster, const struct nodei_service *service,
-                             void *state)
+void node_service_set_state(struct node_cluster *cluster, const struct node_service *service,
+                            void *state)
 {
     size_t i = find_service(cluster, service);
     BASE_ASSERT(cluster->services[i] && !service->state_size);

@@ -165,11 +165,11 @@ static int write_group(struct nodei_writer *writer, const struct repl_store_op *
         [REPL_DURABLE_LOG] = LSM_DURABLE_LOG,
         [REPL_DURABLE_SYNCED] = LSM_DURABLE_SYNCED,
     };
-    nodei_enter_store(writer->session);
+    node_enter_store(writer->session);
     int rc = (first->is_repair || first->is_streamed ? lsm_write_copy_at : lsm_write_at)(
         writer->node->store, first->accepted_epoch, group, count, levels[first->durability],
         timeout_ns, err);
-    nodei_leave_store(writer->session);
+    node_leave_store(writer->session);
     return rc;
 }
 
@@ -201,9 +201,9 @@ static struct repl_store_op *gather_group(struct nodei_writer *writer, struct re
     uint64_t growth = 0;
     for (op = first; may_share_group(op, first); op = op->next) {
         /* The store checks the memtables' size only between groups. */
-        nodei_enter_store(writer->session);
+        node_enter_store(writer->session);
         growth += lsm_estimate_write_growth(writer->node->store, op->group);
-        nodei_leave_store(writer->session);
+        node_leave_store(writer->session);
 
         if (writer->group.len &&
             (writer->group.len + op->group.len > GROUP_BYTES || growth > GROWTH_BYTES_MAX))
@@ -266,7 +266,7 @@ static void execute_read(struct nodei_writer *writer, struct repl_store_op *op)
 {
     struct model_source *source = NULL, *reuse = writer->spare;
     writer->spare = NULL;
-    nodei_enter_store(writer->session);
+    node_enter_store(writer->session);
     struct lsm_table *table = lsm_table_find(writer->node->store, op->cmd->table_id);
     if (!table) {
         op->rc = base_err_set(&op->err, BASE_E_NOTFOUND, "the table does not exist on this node");
@@ -282,7 +282,7 @@ static void execute_read(struct nodei_writer *writer, struct repl_store_op *op)
     if (op->rc == BASE_OK && op->reader_epoch &&
         op->reader_epoch < lsm_table_get_removal_epoch(table))
         op->rc = base_err_set(&op->err, BASE_E_STALE, "the table was truncated or lost a column");
-    nodei_leave_store(writer->session);
+    node_leave_store(writer->session);
     if (op->rc == BASE_OK)
         op->rc = op->consume(op, source, &op->err);
     if (source && op->memory.held) {
@@ -306,10 +306,10 @@ static bool try_read_on_loop(struct nodei_stages *work, struct repl_store_op *op
     if (schema && schema->clustering_count == 0)
         cmd.slices = (struct model_slices){&only_row, 1};
 
-    nodei_enter_store(work->writer.session);
+    node_enter_store(work->writer.session);
     struct lsm_table *table = lsm_table_find(work->node->store, op->cmd->table_id);
     bool is_in_memory = table && !lsm_read_may_wait(table, &cmd);
-    nodei_leave_store(work->writer.session);
+    node_leave_store(work->writer.session);
 
     if (is_in_memory)
         execute_read(&work->writer, op);
@@ -321,7 +321,7 @@ static void run_in_store(struct nodei_writer *writer, struct repl_store_op *op)
 {
     struct lsm_store *store = writer->node->store;
     struct repl_store_repair *r = op->repair;
-    nodei_enter_store(writer->session);
+    node_enter_store(writer->session);
     if (op->kind == REPL_STORE_SYNC) {
         op->rc = lsm_sync(store, &op->err);
     } else if (op->kind == REPL_STORE_RAISE_FENCE || op->kind == REPL_STORE_CLEAR_FENCE) {
@@ -341,7 +341,7 @@ static void run_in_store(struct nodei_writer *writer, struct repl_store_op *op)
         op->rc = lsm_repair_end(store, r->mark, r->at_s, r->since_s, r->repaired, r->repaired_count,
                                 &op->err);
     }
-    nodei_leave_store(writer->session);
+    node_leave_store(writer->session);
 }
 
 /* Executes the first operation of a list, together with any writes that can share its group.
@@ -400,10 +400,10 @@ static void run_meta_ops(struct nodei_worker *worker, struct repl_meta_op *list)
         case REPL_META_INSTALL:
             op->rc = nodei_schema_append(node, op, &op->err);
             if (op->rc == BASE_OK) {
-                nodei_enter_store(worker->writer.session);
+                node_enter_store(worker->writer.session);
                 nodei_update_owned_ranges(node->store, &node->identity.host_id, op->schema_after,
                                           op->ring_after, node->log);
-                nodei_leave_store(worker->writer.session);
+                node_leave_store(worker->writer.session);
             }
             break;
         case REPL_META_PUT:
@@ -422,14 +422,14 @@ static int writer_init(struct nodei_writer *writer, struct node *node, struct ba
 {
     writer->node = node;
     base_buf_init(&writer->group, 2 * GROUP_BYTES);
-    return nodei_session_internal_new(node, &writer->session, err);
+    return node_session_internal_new(node, &writer->session, err);
 }
 
 static void writer_fini(struct nodei_writer *writer)
 {
     if (writer->spare)
         writer->spare->ops->close(writer->spare);
-    nodei_session_internal_free(writer->session);
+    node_session_internal_free(writer->session);
     base_buf_fini(&writer->group);
 }
 
@@ -485,8 +485,8 @@ static int worker_start(struct nodei_stages *work, enum nodei_stage_id lane, str
     pthread_cond_init(&worker->wake, NULL);
     int rc = writer_init(&worker->writer, work->node, err);
     if (rc == BASE_OK)
-        rc = nodei_thread_start(&worker->thread, stage_names[lane].thread, STACK_SIZE, worker_main,
-                                worker, err);
+        rc = node_thread_start(&worker->thread, stage_names[lane].thread, STACK_SIZE, worker_main,
+                               worker, err);
     if (rc != BASE_OK) {
         worker_free(worker);
         return rc;
@@ -573,7 +573,7 @@ static void *worker_main(void *ctx)
     struct nodei_stage *stage = &work->stages[worker->lane];
     /* Streaming yields to the client traffic of this and neighbouring nodes. */
     if (worker->lane == NODEI_STAGE_STREAMING)
-        nodei_thread_lower_priority(10);
+        node_thread_lower_priority(10);
     pthread_mutex_lock(&work->mutex);
     while (!work->stopping) {
         stage->is_waking = false;
@@ -706,7 +706,7 @@ static enum repl_progress submit_write(struct nodei_stages *work, struct repl_st
 /* Returns true if the read is for one partition of a table whose partitions are usually small. */
 static bool reads_small_partition(struct nodei_stages *work, const struct repl_store_op *op)
 {
-    struct nodei_cluster *cluster = BASE_CONTAINER(work, struct nodei_cluster, work);
+    struct node_cluster *cluster = BASE_CONTAINER(work, struct node_cluster, work);
     return op->cmd->pkey.len &&
            nodei_row_sizes(cluster, op->cmd->table_id)->partition <= SMALL_PARTITION_BYTES;
 }
@@ -753,7 +753,7 @@ int nodei_stages_open(struct nodei_stages *work, struct node *node, struct net_l
                       struct base_err *err)
 {
     const struct nodei_pool_sizes sizes =
-        nodei_settings_get_pool_sizes(&node->settings, nodei_count_cpus());
+        nodei_settings_get_pool_sizes(&node->settings, node_count_cpus());
     work->node = node;
     work->loop = loop;
     work->store.ops = &store_ops;
@@ -781,11 +781,11 @@ int nodei_stages_open(struct nodei_stages *work, struct node *node, struct net_l
     return rc;
 }
 
-void nodei_cluster_get_stage_stats(struct node *node, int lane, struct nodei_stage_stats *out)
+void node_cluster_get_stage_stats(struct node *node, int lane, struct node_stage_stats *out)
 {
-    _Static_assert(NODEI_STAGE_COUNT == NODEI_STAGES, "each lane must have one stage");
+    _Static_assert(NODEI_STAGE_COUNT == NODE_STAGES, "each lane must have one stage");
     struct nodei_stages *work = node->cluster ? &node->cluster->work : NULL;
-    *out = (struct nodei_stage_stats){.name = work ? stage_names[lane].stage : ""};
+    *out = (struct node_stage_stats){.name = work ? stage_names[lane].stage : ""};
     if (!work || !work->loop) /* not opened, as on a coordinator-only node */
         return;
     pthread_mutex_lock(&work->mutex);
@@ -849,7 +849,7 @@ void nodei_stages_close(struct nodei_stages *work)
 #define ROW_SIZES_TTL_NS UINT64_C(1000000000)
 enum { ROW_SIZE_GUESS = 1024 };
 
-const struct nodei_row_sizes *nodei_row_sizes(struct nodei_cluster *cluster,
+const struct nodei_row_sizes *nodei_row_sizes(struct node_cluster *cluster,
                                               struct base_uuid table_id)
 {
     uint64_t now = net_loop_now(cluster->loop).ns;
@@ -858,11 +858,11 @@ const struct nodei_row_sizes *nodei_row_sizes(struct nodei_cluster *cluster,
     if (base_uuid_equal(sizes->table_id, table_id) && now < sizes->until_ns)
         return sizes;
     struct lsm_table_stats stats = {0};
-    nodei_enter_store(cluster->work.writer.session);
+    node_enter_store(cluster->work.writer.session);
     struct lsm_table *table = lsm_table_find(cluster->node->store, table_id);
     if (table)
         lsm_table_get_stats(table, &stats);
-    nodei_leave_store(cluster->work.writer.session);
+    node_leave_store(cluster->work.writer.session);
     uint64_t bytes = stats.data_bytes_uncompressed + stats.memtable_bytes;
     *sizes = (struct nodei_row_sizes){
         .table_id = table_id,

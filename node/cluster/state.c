@@ -3,17 +3,17 @@
 #include "node/core/core.h"
 #include "node/os/os.h"
 
-bool nodei_is_clustered(const struct node *node)
+bool node_is_clustered(const struct node *node)
 {
     return node->cluster != NULL;
 }
 
-struct net_internode *nodei_internode(struct node *node)
+struct net_internode *node_internode(struct node *node)
 {
     return node->cluster ? node->cluster->internode : NULL;
 }
 
-void nodei_get_lane_stats(struct node *node, int lane, struct nodei_stage_stats *out)
+void node_get_lane_stats(struct node *node, int lane, struct node_stage_stats *out)
 {
     static const char *const names[BASE_LANE_COUNT] = {[BASE_LANE_SYNC] = "CommitLogSync",
                                                        [BASE_LANE_FLUSH] = "MemtableFlushWriter",
@@ -22,12 +22,12 @@ void nodei_get_lane_stats(struct node *node, int lane, struct nodei_stage_stats 
                                                            "Native-Transport-Auth-Requests"};
     struct node_lane_stats s;
     node_executor_get_stats(node->executor, (enum base_lane)lane, &s);
-    *out = (struct nodei_stage_stats){.name = names[lane],
-                                      .active = s.active,
-                                      .pending = s.pending - s.active,
-                                      .completed = s.completed,
-                                      .threads = s.threads,
-                                      .threads_max = s.threads_max};
+    *out = (struct node_stage_stats){.name = names[lane],
+                                     .active = s.active,
+                                     .pending = s.pending - s.active,
+                                     .completed = s.completed,
+                                     .threads = s.threads,
+                                     .threads_max = s.threads_max};
 }
 
 const char *nodei_cluster_address(const struct node *node)
@@ -35,7 +35,7 @@ const char *nodei_cluster_address(const struct node *node)
     return node->cluster ? node->cluster->address : "";
 }
 
-int nodei_cluster_check_ready(struct node *node, struct base_err *err)
+int node_cluster_check_ready(struct node *node, struct base_err *err)
 {
     static const char *const words[] = {
         [REPL_STARTING] = "discovering the cluster",

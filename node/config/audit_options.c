@@ -1,12 +1,12 @@
-/* The words that audit_logging_options accepts (audit_options.h). */
-#include "node/config/audit_options.h"
+/* The words that audit_logging_options accepts (values.h). */
+#include "node/config/values.h"
 
 #include <stddef.h>
 
-const char *const nodei_audit_category_names[] = {
-    [NODEI_AUDIT_QUERY] = "QUERY", [NODEI_AUDIT_DML] = "DML",         [NODEI_AUDIT_DDL] = "DDL",
-    [NODEI_AUDIT_DCL] = "DCL",     [NODEI_AUDIT_OTHER] = "OTHER",     [NODEI_AUDIT_AUTH] = "AUTH",
-    [NODEI_AUDIT_ERROR] = "ERROR", [NODEI_AUDIT_PREPARE] = "PREPARE", NULL};
+const char *const node_audit_category_names[] = {
+    [NODE_AUDIT_QUERY] = "QUERY", [NODE_AUDIT_DML] = "DML",         [NODE_AUDIT_DDL] = "DDL",
+    [NODE_AUDIT_DCL] = "DCL",     [NODE_AUDIT_OTHER] = "OTHER",     [NODE_AUDIT_AUTH] = "AUTH",
+    [NODE_AUDIT_ERROR] = "ERROR", [NODE_AUDIT_PREPARE] = "PREPARE", NULL};
 
 /* Cassandra takes these names from Chronicle Queue, where cycles of the same length differ in the
  * capacity of a file's index. */
@@ -20,5 +20,5 @@ const char *const nodei_audit_category_names[] = {
 #define NAME_OF(name, minutes) #name,
 #define MINUTES_OF(name, minutes) minutes,
 
-const char *const nodei_roll_cycle_names[] = {ROLL_CYCLES(NAME_OF) NULL};
-const unsigned nodei_roll_cycle_minutes[] = {ROLL_CYCLES(MINUTES_OF)};
+const char *const node_roll_cycle_names[] = {ROLL_CYCLES(NAME_OF) NULL};
+const unsigned node_roll_cycle_minutes[] = {ROLL_CYCLES(MINUTES_OF)};

@@ -319,8 +319,8 @@ static bool matches_value(const char *list, const char *value)
 {
     struct base_slice word;
     uint64_t least, size;
-    if (strncmp(list, ">=", 2) == 0 && nodei_parse_size(list + 2, &least))
-        return nodei_parse_size(value, &size) && size >= least;
+    if (strncmp(list, ">=", 2) == 0 && node_parse_size(list + 2, &least))
+        return node_parse_size(value, &size) && size >= least;
     if (strncmp(list, ">=", 2) == 0)
         return strtoll(value, NULL, 10) >= strtoll(list + 2, NULL, 10);
     while (next_word(&list, &word))
@@ -349,7 +349,7 @@ bool nodei_is_unimplemented_option(const char *name)
     return find_rule(name, &matched) != NULL;
 }
 
-int nodei_check_unimplemented_option(struct nodei_settings *settings, const char *name,
+int nodei_check_unimplemented_option(struct node_settings *settings, const char *name,
                                      const char *value, struct base_err *err)
 {
     struct base_slice matched;
@@ -373,7 +373,7 @@ int nodei_check_unimplemented_option(struct nodei_settings *settings, const char
                         rule->accepted);
 }
 
-void nodei_log_unimplemented_options(struct base_log *log, const struct nodei_settings *settings)
+void nodei_log_unimplemented_options(struct base_log *log, const struct node_settings *settings)
 {
     enum { LINE_LEN_MAX = 800 };
     struct base_slice word, matched;

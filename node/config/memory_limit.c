@@ -2,7 +2,7 @@
  *
  * The budget is the limit less a reserve for code, stacks and the allocator's free lists. Each
  * consumer gets a share of it, up to the size beyond which it gains nothing, and the block cache
- * gets the rest. To add a consumer, give it a field in struct nodei_settings and a row in `shares`.
+ * gets the rest. To add a consumer, give it a field in struct node_settings and a row in `shares`.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -28,7 +28,7 @@ enum cost {
 };
 
 struct share {
-    size_t offset; /* of the size in struct nodei_settings */
+    size_t offset; /* of the size in struct node_settings */
     /* The relative shares of a standalone store and of a cluster member. With 0, the consumer gets
      * `size_max` and is not counted. */
     unsigned weights[2];
@@ -36,7 +36,7 @@ struct share {
     uint64_t size_max;
 };
 
-#define FIELD(name) offsetof(struct nodei_settings, name)
+#define FIELD(name) offsetof(struct node_settings, name)
 static const struct share shares[] = {
     {FIELD(memtable_space), {28, 25}, COST_PLAIN, 64 * MIB},
     {FIELD(background_memory), {25, 17}, COST_PLAIN, 1 * GIB},
@@ -56,7 +56,7 @@ static const struct share shares[] = {
 };
 #define SHARES_END (shares + BASE_COUNT(shares))
 
-static uint64_t *get_size(struct nodei_settings *settings, const struct share *share)
+static uint64_t *get_size(struct node_settings *settings, const struct share *share)
 {
     return (uint64_t *)(void *)((char *)settings + share->offset);
 }
@@ -74,7 +74,7 @@ static uint64_t fit_size(const struct share *share, uint64_t memory)
 
 /* Returns CONFIG with the sizes that were set, and the limit that would give a budget of `needed`
  * bytes. */
-static int report_conflict(struct nodei_settings *settings, bool in_cluster, uint64_t needed,
+static int report_conflict(struct node_settings *settings, bool in_cluster, uint64_t needed,
                            struct base_err *err)
 {
     char list[NODEI_OPTION_TEXT_SIZE] = "", value[32];
@@ -93,7 +93,7 @@ static int report_conflict(struct nodei_settings *settings, bool in_cluster, uin
                         settings->memory_limit >> 20, (enough >> 20) + 1, list);
 }
 
-int nodei_settings_divide_memory(struct nodei_settings *settings, bool in_cluster,
+int nodei_settings_divide_memory(struct node_settings *settings, bool in_cluster,
                                  uint64_t available, struct base_err *err)
 {
     const bool is_default = settings->memory_limit == AUTO;

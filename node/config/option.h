@@ -2,7 +2,7 @@
 #ifndef NODE_CONFIG_OPTION_H
 #define NODE_CONFIG_OPTION_H
 
-#include "base/bytes.h"
+#include "node/config/values.h"
 
 #define KIB 1024ull
 #define MIB (1024 * KIB)
@@ -27,7 +27,7 @@ struct nodei_option {
     const char *name;
     const char *alias; /* an alternative name; may be NULL */
     enum nodei_option_kind kind;
-    size_t offset;     /* of the field in struct nodei_settings */
+    size_t offset;     /* of the field in struct node_settings */
     size_t size;       /* NODEI_KIND_TEXT and NODEI_KIND_NAMES: the size of the field */
     uint64_t min, max; /* inclusive */
     const char *value; /* the default */
@@ -48,19 +48,13 @@ struct nodei_safe_option {
 extern const struct nodei_safe_option nodei_safe_options[];
 extern const size_t nodei_safe_option_count;
 
-/* Parses a size such as "64MiB" into bytes. Returns false if `text` is not a size. */
-bool nodei_parse_size(const char *text, uint64_t *bytes);
-/* Parses a duration such as "12h" into nanoseconds. Returns false if `text` is not a duration. */
-bool nodei_parse_duration(const char *text, uint64_t *ns);
-
-struct nodei_settings;
 /* Returns the option that is stored in `field`, a member of `settings`. */
-const struct nodei_option *nodei_find_option_of(const struct nodei_settings *settings,
+const struct nodei_option *nodei_find_option_of(const struct node_settings *settings,
                                                 const void *field);
 /* Returns true if `name` is the option's name or alias. */
 bool nodei_option_has_name(const struct nodei_option *o, const char *name);
 /* Writes the value as text in the form that sets it, but without the credentials of a URL. */
-void nodei_option_print(const struct nodei_settings *settings, const struct nodei_option *o,
+void nodei_option_print(const struct node_settings *settings, const struct nodei_option *o,
                         char *text, size_t size);
 
 #endif

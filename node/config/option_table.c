@@ -39,10 +39,10 @@ static const char *const snitch_words[] = {"GossipingPropertyFileSnitch",
                                            "SimpleSnitch",
                                            "Ec2Snitch",
                                            "Ec2MultiRegionSnitch",
-                                           NODEI_SNITCH_PACKAGE "GossipingPropertyFileSnitch",
-                                           NODEI_SNITCH_PACKAGE "SimpleSnitch",
-                                           NODEI_SNITCH_PACKAGE "Ec2Snitch",
-                                           NODEI_SNITCH_PACKAGE "Ec2MultiRegionSnitch",
+                                           NODE_SNITCH_PACKAGE "GossipingPropertyFileSnitch",
+                                           NODE_SNITCH_PACKAGE "SimpleSnitch",
+                                           NODE_SNITCH_PACKAGE "Ec2Snitch",
+                                           NODE_SNITCH_PACKAGE "Ec2MultiRegionSnitch",
                                            NULL};
 static const char *const metadata_type_words[] = {
     [NODEI_EC2_IMDS_V1] = "v1", [NODEI_EC2_IMDS_V2] = "v2", NULL};
@@ -65,8 +65,8 @@ static const char *const level_words[] = {"ANY",    "ONE",          "TWO",      
                                           "SERIAL", "LOCAL_SERIAL", "LOCAL_ONE",    NULL};
 
 #define TEXT_FIELD(name)                                                                           \
-    offsetof(struct nodei_settings, name), sizeof(((struct nodei_settings *)0)->name)
-#define FIELD(name) offsetof(struct nodei_settings, name), 0
+    offsetof(struct node_settings, name), sizeof(((struct node_settings *)0)->name)
+#define FIELD(name) offsetof(struct node_settings, name), 0
 
 /* Each of these expands to the two rows of a guardrail. `what` describes the failure threshold. */
 /* clang-format off */
@@ -101,7 +101,7 @@ const struct nodei_option nodei_options[] = {
     {"audit_logging_options.enabled", NULL, NODEI_KIND_WORD, FIELD(audit.enabled), 0, 1, "false",
      bool_words, "`true` records statements, logins and administrative commands in the audit log."},
     {"audit_logging_options.excluded_categories", NULL, NODEI_KIND_SET,
-     FIELD(audit.excluded_categories), 0, 0, "", nodei_audit_category_names,
+     FIELD(audit.excluded_categories), 0, 0, "", node_audit_category_names,
      "Categories that the audit log leaves out."},
     {"audit_logging_options.excluded_keyspaces", NULL, NODEI_KIND_NAMES,
      TEXT_FIELD(audit.excluded_keyspaces), 0, 0, "system,system_schema,system_virtual_schema", NULL,
@@ -109,7 +109,7 @@ const struct nodei_option nodei_options[] = {
     {"audit_logging_options.excluded_users", NULL, NODEI_KIND_NAMES,
      TEXT_FIELD(audit.excluded_users), 0, 0, "", NULL, "Roles that the audit log leaves out."},
     {"audit_logging_options.included_categories", NULL, NODEI_KIND_SET,
-     FIELD(audit.included_categories), 0, 0, "", nodei_audit_category_names,
+     FIELD(audit.included_categories), 0, 0, "", node_audit_category_names,
      "If set, the only categories that the audit log records."},
     {"audit_logging_options.included_keyspaces", NULL, NODEI_KIND_NAMES,
      TEXT_FIELD(audit.included_keyspaces), 0, 0, "", NULL,
@@ -124,7 +124,7 @@ const struct nodei_option nodei_options[] = {
      4 * KIB, 16 * GIB, "auto", auto_words,
      "Maximum size of the audit records that wait in memory for the disk."},
     {"audit_logging_options.roll_cycle", NULL, NODEI_KIND_WORD, FIELD(audit.roll_cycle), 0, 15,
-     "HOURLY", nodei_roll_cycle_names,
+     "HOURLY", node_roll_cycle_names,
      "How often the audit log begins a new file, for example `MINUTELY`, `HOURLY` or `DAILY`."},
     {"authenticator", "authenticator.class_name", NODEI_KIND_WORD, FIELD(authenticator), 0, 3,
      "AllowAllAuthenticator", authenticator_words,

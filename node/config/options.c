@@ -12,7 +12,7 @@
 
 /* Fields. */
 
-static uint64_t get_number(const struct nodei_settings *settings, const struct nodei_option *o)
+static uint64_t get_number(const struct node_settings *settings, const struct nodei_option *o)
 {
     uint64_t n;
     memcpy(&n, (const char *)settings + o->offset, sizeof n);
@@ -65,12 +65,12 @@ static bool parse_units(const char *text, const struct unit *units, const char *
     return false;
 }
 
-bool nodei_parse_size(const char *text, uint64_t *bytes)
+bool node_parse_size(const char *text, uint64_t *bytes)
 {
     return parse_units(text, size_units, "", bytes);
 }
 
-bool nodei_parse_duration(const char *text, uint64_t *ns)
+bool node_parse_duration(const char *text, uint64_t *ns)
 {
     return parse_units(text, duration_units, "", ns);
 }
@@ -121,7 +121,7 @@ static void print_number(const struct nodei_option *o, uint64_t n, char *text, s
     }
 }
 
-void nodei_option_print(const struct nodei_settings *settings, const struct nodei_option *o,
+void nodei_option_print(const struct node_settings *settings, const struct nodei_option *o,
                         char *text, size_t size)
 {
     if (o->size)
@@ -132,8 +132,8 @@ void nodei_option_print(const struct nodei_settings *settings, const struct node
 
 /* Setting. */
 
-static int set_text(struct nodei_settings *settings, const struct nodei_option *o,
-                    const char *value, struct base_err *err)
+static int set_text(struct node_settings *settings, const struct nodei_option *o, const char *value,
+                    struct base_err *err)
 {
     size_t len = strlen(value);
     if (len == 0 && o->value[0] && o->kind != NODEI_KIND_NAMES) /* the default is not empty */
@@ -267,13 +267,13 @@ bool nodei_settings_takes_list(const char *name)
     return o && (o->kind == NODEI_KIND_SET || o->kind == NODEI_KIND_NAMES);
 }
 
-unsigned nodei_settings_forbidden_changes(const struct nodei_settings *settings)
+unsigned nodei_settings_forbidden_changes(const struct node_settings *settings)
 {
     return (settings->drop_keyspace_enabled ? 0u : MODEL_FORBID_DROP_KEYSPACE) |
            (settings->drop_truncate_table_enabled ? 0u : MODEL_FORBID_DROP_TRUNCATE_TABLE);
 }
 
-static int set_option(struct nodei_settings *settings, const struct nodei_option *o,
+static int set_option(struct node_settings *settings, const struct nodei_option *o,
                       const char *value, struct base_err *err)
 {
     uint64_t number = 0;
@@ -286,8 +286,8 @@ static int set_option(struct nodei_settings *settings, const struct nodei_option
     return BASE_OK;
 }
 
-int nodei_settings_set(struct nodei_settings *settings, const char *name, const char *value,
-                       struct base_err *err)
+int node_settings_set(struct node_settings *settings, const char *name, const char *value,
+                      struct base_err *err)
 {
     BASE_ASSERT(name && value);
     if (strcmp(name, "cql") == 0) {
@@ -308,7 +308,7 @@ int nodei_settings_set(struct nodei_settings *settings, const char *name, const 
     if (strstr(name, "_in_mb") && snprintf(with_unit, sizeof with_unit, "%sMiB", value) > 0)
         value = with_unit;
     /* Cassandra gives the sizes of the audit log in bytes, without a unit. */
-    if (o->kind == NODEI_KIND_SIZE && strstr(name, NODEI_AUDIT_OPTION_PREFIX) && value[0] &&
+    if (o->kind == NODEI_KIND_SIZE && strstr(name, NODE_AUDIT_OPTION_PREFIX) && value[0] &&
         !value[strspn(value, "0123456789")] &&
         snprintf(with_unit, sizeof with_unit, "%sB", value) > 0)
         value = with_unit;
@@ -320,7 +320,7 @@ int nodei_settings_set(struct nodei_settings *settings, const char *name, const 
 
 /* Returns true if an untrusted ringlet.yaml may give the option its current value. `o` is NULL for
  * the shorthands `listen` and `cql`. */
-static bool is_safe(const struct nodei_settings *settings, const struct nodei_option *o)
+static bool is_safe(const struct node_settings *settings, const struct nodei_option *o)
 {
     for (size_t i = 0; o && i < nodei_safe_option_count; i++) {
         const struct nodei_safe_option *safe = &nodei_safe_options[i];
@@ -331,11 +331,11 @@ static bool is_safe(const struct nodei_settings *settings, const struct nodei_op
     return false;
 }
 
-int nodei_settings_set_untrusted(struct nodei_settings *settings, const char *name,
+int nodei_settings_set_untrusted(struct node_settings *settings, const char *name,
                                  const char *value, struct base_err *err)
 {
-    struct nodei_settings changed = *settings;
-    BASE_TRY(nodei_settings_set(&changed, name, value, err));
+    struct node_settings changed = *settings;
+    BASE_TRY(node_settings_set(&changed, name, value, err));
     if (is_safe(&changed, find_option(name)))
         *settings = changed;
     else if (!settings->rejected_option[0])
@@ -343,7 +343,7 @@ int nodei_settings_set_untrusted(struct nodei_settings *settings, const char *na
     return BASE_OK;
 }
 
-void nodei_settings_init(struct nodei_settings *settings)
+void nodei_settings_init(struct node_settings *settings)
 {
     memset(settings, 0, sizeof *settings);
     model_guardrails_init(&settings->guardrails);
@@ -353,7 +353,7 @@ void nodei_settings_init(struct nodei_settings *settings)
     }
 }
 
-const struct nodei_option *nodei_find_option_of(const struct nodei_settings *settings,
+const struct nodei_option *nodei_find_option_of(const struct node_settings *settings,
                                                 const void *field)
 {
     const struct nodei_option *o = nodei_options;
@@ -364,7 +364,7 @@ const struct nodei_option *nodei_find_option_of(const struct nodei_settings *set
     return o;
 }
 
-int nodei_settings_check_guardrails(const struct nodei_settings *settings, struct base_err *err)
+int nodei_settings_check_guardrails(const struct node_settings *settings, struct base_err *err)
 {
     for (enum model_guardrail id = 0; id < MODEL_GUARD_FIRST_MASK; id++) {
         const uint64_t *warn = &settings->guardrails.of[id].warn,
@@ -383,7 +383,7 @@ int nodei_settings_check_guardrails(const struct nodei_settings *settings, struc
     return BASE_OK;
 }
 
-void nodei_settings_finish(struct nodei_settings *settings)
+void nodei_settings_finish(struct node_settings *settings)
 {
     const char *listen = settings->listen_address;
     if (!settings->rpc_address[0])
@@ -391,8 +391,8 @@ void nodei_settings_finish(struct nodei_settings *settings)
                  net_address_is_loopback(listen) ? listen : "127.0.0.1");
 }
 
-int nodei_settings_check_equal(const struct nodei_settings *open,
-                               const struct nodei_settings *wanted, struct base_err *err)
+int nodei_settings_check_equal(const struct node_settings *open, const struct node_settings *wanted,
+                               struct base_err *err)
 {
     for (size_t i = 0; i < nodei_option_count; i++) {
         char a[NODEI_OPTION_TEXT_SIZE], b[NODEI_OPTION_TEXT_SIZE];
@@ -407,8 +407,8 @@ int nodei_settings_check_equal(const struct nodei_settings *open,
     return BASE_OK;
 }
 
-int nodei_settings_each(const struct nodei_settings *settings,
-                        int (*each)(void *, const char *, const char *), void *ctx)
+int node_settings_each(const struct node_settings *settings,
+                       int (*each)(void *, const char *, const char *), void *ctx)
 {
     for (size_t i = 0; i < nodei_option_count; i++) {
         char value[NODEI_OPTION_TEXT_SIZE];

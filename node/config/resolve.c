@@ -16,12 +16,12 @@
 /* `of` holds the source that last changed each option, indexed like nodei_options. `before` holds
  * the values after the previous source. */
 struct nodei_sources {
-    struct nodei_settings before;
+    struct node_settings before;
     const char *of[NODEI_OPTIONS_MAX];
 };
 
 /* Attributes to `source` every option whose value has changed since the previous call. */
-static void note_source(struct nodei_sources *sources, const struct nodei_settings *now,
+static void note_source(struct nodei_sources *sources, const struct node_settings *now,
                         const char *source)
 {
     if (!sources)
@@ -37,7 +37,7 @@ static void note_source(struct nodei_sources *sources, const struct nodei_settin
 }
 
 /* A client has no configuration file. Its credentials become the corresponding options. */
-static int resolve_client(const struct node_config *config, struct nodei_settings *settings,
+static int resolve_client(const struct node_config *config, struct node_settings *settings,
                           struct base_err *err)
 {
     const struct node_option credentials[] = {
@@ -50,17 +50,17 @@ static int resolve_client(const struct node_config *config, struct nodei_setting
     settings->internode_encryption = config->location->tls;
     for (size_t i = 0; i < BASE_COUNT(credentials); i++)
         if (credentials[i].value)
-            BASE_TRY(nodei_settings_set(settings, credentials[i].name, credentials[i].value, err));
+            BASE_TRY(node_settings_set(settings, credentials[i].name, credentials[i].value, err));
     for (size_t i = 0; i < config->option_count; i++)
         BASE_TRY(
-            nodei_settings_set(settings, config->options[i].name, config->options[i].value, err));
+            node_settings_set(settings, config->options[i].name, config->options[i].value, err));
     return nodei_settings_divide_memory(settings, true, nodei_get_available_memory(), err);
 }
 
 /* Later sources override earlier ones: defaults, the directory's ringlet.yaml,
  * cassandra-rackdc.properties, the daemon's configuration file, the caller's options. */
 int nodei_settings_resolve(const struct node_config *config, const struct nodei_daemon *daemon,
-                           struct nodei_settings *settings, struct base_buf *given,
+                           struct node_settings *settings, struct base_buf *given,
                            struct nodei_sources *sources, struct base_err *err)
 {
     nodei_settings_init(settings);
@@ -80,13 +80,13 @@ int nodei_settings_resolve(const struct node_config *config, const struct nodei_
     }
     for (size_t i = 0; i < config->option_count; i++) {
         const struct node_option *option = &config->options[i];
-        BASE_TRY(nodei_settings_set(settings, option->name, option->value, err));
+        BASE_TRY(node_settings_set(settings, option->name, option->value, err));
         if (base_buf_printf(given, "%s=%s", option->name, option->value) ||
             base_buf_put_u8(given, 0))
             return base_err_no_memory(err, "options");
     }
     if (daemon && daemon->listen)
-        BASE_TRY(nodei_settings_set(settings, "listen", daemon->listen, err));
+        BASE_TRY(node_settings_set(settings, "listen", daemon->listen, err));
     note_source(sources, settings, "command line");
     settings->is_cluster_member = settings->is_cluster_member || daemon;
     BASE_TRY(nodei_settings_divide_memory(settings, settings->is_cluster_member,
@@ -114,7 +114,7 @@ static unsigned choose_pool_size(uint64_t configured, unsigned automatic, unsign
 /* Short reads mostly wait for the disk, so they have many threads for each CPU. The other work is
  * limited by the CPU, and further threads would only delay the event loop. Memory limits it
  * too, because the allocator retains for each thread what its largest job has used. */
-struct nodei_pool_sizes nodei_settings_get_pool_sizes(const struct nodei_settings *settings,
+struct nodei_pool_sizes nodei_settings_get_pool_sizes(const struct node_settings *settings,
                                                       unsigned cpu_count)
 {
     const unsigned reads = choose_pool_size(settings->concurrent_reads, 8 * cpu_count, 32, 128);
@@ -133,9 +133,9 @@ struct nodei_pool_sizes nodei_settings_get_pool_sizes(const struct nodei_setting
 
 int node_config_check_option(const struct node_option *option, struct base_err *err)
 {
-    struct nodei_settings settings;
+    struct node_settings settings;
     nodei_settings_init(&settings);
-    return nodei_settings_set(&settings, option->name, option->value, err);
+    return node_settings_set(&settings, option->name, option->value, err);
 }
 
 int node_config_list_options(const struct node_daemon_config *config, const char *only,
@@ -144,7 +144,7 @@ int node_config_list_options(const struct node_daemon_config *config, const char
 {
     struct nodei_daemon daemon = {.config_file = config->config_file, .listen = config->listen};
     struct nodei_sources *sources = calloc(1, sizeof *sources);
-    struct nodei_settings *settings = malloc(sizeof *settings);
+    struct node_settings *settings = malloc(sizeof *settings);
     struct base_buf given;
     base_buf_init(&given, SIZE_MAX);
     int rc = sources && settings ? BASE_OK : base_err_no_memory(err, "configuration");

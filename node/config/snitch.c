@@ -18,25 +18,25 @@
 
 enum { RESPONSE_LEN_MAX = 1023, ZONE_LEN_MAX = 31 };
 
-static enum nodei_snitch get_snitch(const struct nodei_settings *settings)
+static enum nodei_snitch get_snitch(const struct node_settings *settings)
 {
     return (enum nodei_snitch)(settings->snitch % NODEI_SNITCH_COUNT);
 }
 
-const char *nodei_snitch_class(const struct nodei_settings *settings)
+const char *node_snitch_class(const struct node_settings *settings)
 {
     static const char *const names[NODEI_SNITCH_COUNT] = {
-        NODEI_SNITCH_PACKAGE "GossipingPropertyFileSnitch", NODEI_SNITCH_PACKAGE "SimpleSnitch",
-        NODEI_SNITCH_PACKAGE "Ec2Snitch", NODEI_SNITCH_PACKAGE "Ec2MultiRegionSnitch"};
+        NODE_SNITCH_PACKAGE "GossipingPropertyFileSnitch", NODE_SNITCH_PACKAGE "SimpleSnitch",
+        NODE_SNITCH_PACKAGE "Ec2Snitch", NODE_SNITCH_PACKAGE "Ec2MultiRegionSnitch"};
     return names[get_snitch(settings)];
 }
 
-const char *nodei_snitch_dc(const struct nodei_settings *settings)
+const char *node_snitch_dc(const struct node_settings *settings)
 {
     return get_snitch(settings) == NODEI_SNITCH_SIMPLE ? "datacenter1" : settings->dc;
 }
 
-const char *nodei_snitch_rack(const struct nodei_settings *settings)
+const char *node_snitch_rack(const struct node_settings *settings)
 {
     return get_snitch(settings) == NODEI_SNITCH_SIMPLE ? "rack1" : settings->rack;
 }
@@ -50,7 +50,7 @@ static void trim_end(char *text)
 /* cassandra-rackdc.properties. */
 
 /* Applies a line of the form "key=value" or "key: value". Skips comments and other keys. */
-static int apply_property(struct nodei_settings *settings, char *line, struct base_err *err)
+static int apply_property(struct node_settings *settings, char *line, struct base_err *err)
 {
     char *key = line + strspn(line, SPACES), *end = key + strcspn(key, SPACES "=:");
     char *value = end + strspn(end, SPACES "=:"), *out = value;
@@ -61,17 +61,17 @@ static int apply_property(struct nodei_settings *settings, char *line, struct ba
     trim_end(value);
     *end = 0;
     if (strcmp(key, "metadata_request_timeout") == 0)
-        return nodei_settings_set(settings, "ec2_metadata_request_timeout", value, err);
+        return node_settings_set(settings, "ec2_metadata_request_timeout", value, err);
     if (strncmp(key, "ec2_", 4) == 0 || strcmp(key, "metadata_url") == 0 ||
         strcmp(key, "dc_suffix") == 0)
-        return nodei_settings_set(settings, key, value, err);
+        return node_settings_set(settings, key, value, err);
     return BASE_OK;
 }
 
-int nodei_snitch_load_properties(struct nodei_settings *settings, const char *config_file,
+int nodei_snitch_load_properties(struct node_settings *settings, const char *config_file,
                                  struct base_err *err)
 {
-    char path[NODEI_PATH_LEN_MAX], line[1024];
+    char path[NODE_PATH_LEN_MAX], line[1024];
     const char *slash = strrchr(config_file, '/');
     if (snprintf(path, sizeof path, "%.*scassandra-rackdc.properties",
                  slash ? (int)(slash + 1 - config_file) : 0, config_file) >= (int)sizeof path)
@@ -92,7 +92,7 @@ int nodei_snitch_load_properties(struct nodei_settings *settings, const char *co
 /* The instance metadata service. */
 
 struct imds {
-    const struct nodei_settings *settings;
+    const struct node_settings *settings;
     char header[RESPONSE_LEN_MAX + 64]; /* sent with the next request; empty: none */
     unsigned status;                    /* of the last response; 0: there was none */
     char response[RESPONSE_LEN_MAX + 1];
@@ -150,7 +150,7 @@ static int open_session(struct imds *imds, struct base_err *err)
 }
 
 /* Derives data centre and rack from an availability zone such as us-east-1a. */
-static int set_location(struct nodei_settings *settings, const char *zone, struct base_err *err)
+static int set_location(struct node_settings *settings, const char *zone, struct base_err *err)
 {
     const size_t len = strlen(zone);
     const char *dash = strrchr(zone, '-'), *rack = zone;
@@ -171,7 +171,7 @@ static int set_location(struct nodei_settings *settings, const char *zone, struc
     return BASE_OK;
 }
 
-static int set_public_address(struct nodei_settings *settings, const char *text,
+static int set_public_address(struct node_settings *settings, const char *text,
                               struct base_err *err)
 {
     struct in_addr address;
@@ -184,10 +184,10 @@ static int set_public_address(struct nodei_settings *settings, const char *text,
     return BASE_OK;
 }
 
-int nodei_snitch_locate(struct nodei_settings *settings, struct base_log *log, struct base_err *err)
+int nodei_snitch_locate(struct node_settings *settings, struct base_log *log, struct base_err *err)
 {
     const enum nodei_snitch snitch = get_snitch(settings);
-    const char *name = nodei_snitch_class(settings) + strlen(NODEI_SNITCH_PACKAGE);
+    const char *name = node_snitch_class(settings) + strlen(NODE_SNITCH_PACKAGE);
     struct imds imds = {.settings = settings};
     if (!settings->is_cluster_member ||
         (snitch != NODEI_SNITCH_EC2 && snitch != NODEI_SNITCH_EC2_MULTI_REGION))

@@ -2,12 +2,10 @@
 #ifndef NODE_CONFIG_SNITCH_H
 #define NODE_CONFIG_SNITCH_H
 
-#include "base/err.h"
+#include "node/config/values.h"
 
 struct base_log;
-struct nodei_settings;
-
-#define NODEI_SNITCH_PACKAGE "org.apache.cassandra.locator."
+struct node_settings;
 
 enum nodei_snitch {
     NODEI_SNITCH_GOSSIPING,        /* the options dc and rack */
@@ -19,22 +17,16 @@ enum nodei_snitch {
 enum { NODEI_EC2_IMDS_V1, NODEI_EC2_IMDS_V2 }; /* ec2_metadata_type */
 enum { NODEI_EC2_STANDARD, NODEI_EC2_LEGACY }; /* ec2_naming_scheme */
 
-/* Returns the snitch's class name, with the Java package. */
-const char *nodei_snitch_class(const struct nodei_settings *settings);
-/* Return the node's data centre and rack, which are final after nodei_snitch_locate. */
-const char *nodei_snitch_dc(const struct nodei_settings *settings);
-const char *nodei_snitch_rack(const struct nodei_settings *settings);
-
 /* Sets the options of the EC2 snitches from the cassandra-rackdc.properties in the directory of
  * `config_file`, if there is one. Returns CONFIG, with the file and line, for an invalid value. */
-BASE_MUST int nodei_snitch_load_properties(struct nodei_settings *settings, const char *config_file,
+BASE_MUST int nodei_snitch_load_properties(struct node_settings *settings, const char *config_file,
                                            struct base_err *err);
 
 /* With an EC2 snitch, queries the instance metadata service and sets dc, rack and, for
  * Ec2MultiRegionSnitch, the broadcast addresses. Does nothing with other snitches or on a node that
  * does not listen. Blocks for up to three requests of ec2_metadata_request_timeout each. Returns
  * CONFIG if the service fails or its response is invalid; the node must not start then. */
-BASE_MUST int nodei_snitch_locate(struct nodei_settings *settings, struct base_log *log,
+BASE_MUST int nodei_snitch_locate(struct node_settings *settings, struct base_log *log,
                                   struct base_err *err);
 
 #endif

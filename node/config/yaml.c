@@ -16,9 +16,9 @@ struct file {
     yaml_event_t event;
     bool has_event;
     const char *path;
-    struct nodei_settings settings; /* a copy, to which the options are applied */
-    /* nodei_settings_set or nodei_settings_set_untrusted */
-    int (*set)(struct nodei_settings *settings, const char *name, const char *value,
+    struct node_settings settings; /* a copy, to which the options are applied */
+    /* node_settings_set or nodei_settings_set_untrusted */
+    int (*set)(struct node_settings *settings, const char *name, const char *value,
                struct base_err *err);
 };
 
@@ -154,11 +154,11 @@ static int read_document(struct file *f, struct base_err *err)
 }
 
 /* Applies the file's options, or none of them if there is an error. Closes `in`. */
-static int read_file(FILE *in, const char *path, bool untrusted, struct nodei_settings *settings,
+static int read_file(FILE *in, const char *path, bool untrusted, struct node_settings *settings,
                      struct base_err *err)
 {
     struct file f = {.path = path,
-                     .set = untrusted ? nodei_settings_set_untrusted : nodei_settings_set};
+                     .set = untrusted ? nodei_settings_set_untrusted : node_settings_set};
     int rc;
     if (!yaml_parser_initialize(&f.parser)) {
         rc = base_err_set(err, BASE_E_NOMEM, "read %s: out of memory", path);
@@ -176,23 +176,23 @@ static int read_file(FILE *in, const char *path, bool untrusted, struct nodei_se
     return rc;
 }
 
-int nodei_settings_load(struct nodei_settings *settings, const char *path, struct base_err *err)
+int nodei_settings_load(struct node_settings *settings, const char *path, struct base_err *err)
 {
     FILE *in = fopen(path, "re");
     return in ? read_file(in, path, false, settings, err) : base_err_errno(err, "read", path);
 }
 
-int nodei_settings_load_directory(struct nodei_settings *settings, const char *dir, bool untrusted,
+int nodei_settings_load_directory(struct node_settings *settings, const char *dir, bool untrusted,
                                   struct base_err *err)
 {
-    char real_dir[NODEI_PATH_LEN_MAX], path[NODEI_PATH_LEN_MAX];
+    char real_dir[NODE_PATH_LEN_MAX], path[NODE_PATH_LEN_MAX];
     int fd = -1;
-    int rc = nodei_resolve_path(dir, !untrusted, real_dir, err);
+    int rc = node_resolve_path(dir, !untrusted, real_dir, err);
     if (rc == BASE_OK &&
         snprintf(path, sizeof path, "%s/ringlet.yaml", real_dir) >= (int)sizeof path)
         return base_err_set(err, BASE_E_LIMIT, "data directory %s: the path is too long", dir);
     if (rc == BASE_OK)
-        rc = nodei_open_file(path, O_RDONLY, &fd, err);
+        rc = node_open_file(path, O_RDONLY, &fd, err);
     if (rc == BASE_E_NOTFOUND) {
         base_err_clear(err);
         return BASE_OK;

@@ -154,3 +154,18 @@ int nodei_commit_end(struct node *node, struct node_session *session, struct nod
         nodei_store_txn_follow_commit(session);
     return rc;
 }
+
+int node_change_table(struct node *node, struct base_uuid table_id,
+                      int (*change)(void *ctx, struct base_uuid table_id), void *ctx,
+                      struct base_err *err)
+{
+    if (!node->conflicts || node->is_secondary)
+        return change(ctx, table_id);
+
+    struct nodei_commit commit;
+    nodei_commit_init_table(&commit, table_id);
+    BASE_TRY(nodei_commit_lock(node, NULL, &commit, err));
+
+    const int rc = nodei_commit_announce(node, NULL, &commit, err);
+    return nodei_commit_end(node, NULL, &commit, rc == BASE_OK ? change(ctx, table_id) : rc);
+}

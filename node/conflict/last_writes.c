@@ -114,7 +114,7 @@ void nodei_conflicts_copy_last_writes(struct node *node)
 {
     struct nodei_conflicts *conflicts = node->conflicts;
     struct nodei_last_writes *copy = malloc(sizeof *copy);
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     struct base_file *file = NULL;
     size_t len;
 

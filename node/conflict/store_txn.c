@@ -177,20 +177,20 @@ static int compare_read(struct node_session *session, const struct nodei_read_en
                         struct base_err *err)
 {
     const struct model_table named = {.id = entry->table_id};
-    struct nodei_table_ref ref;
+    struct node_table_ref ref;
     *is_same = false;
     if (!snapshots[0])
         return BASE_OK;
 
     BASE_TRY(nodei_store_enter(session, err));
     int rc = BASE_OK;
-    if (nodei_table_find(session, &named, &ref, NULL) == BASE_OK) {
+    if (node_table_find(session, &named, &ref, NULL) == BASE_OK) {
         *is_same = lsm_read_snapshot_is_current(snapshots[0], ref.table);
         if (!*is_same && entry->pkey.len)
             rc = nodei_read_entry_compare(entry, ref.table, snapshots, session->txn_state->now_s,
                                           is_same, err);
     }
-    nodei_leave_store(session);
+    node_leave_store(session);
     return rc;
 }
 
@@ -286,7 +286,7 @@ static int take_snapshot(struct node_session *session, struct nodei_snapshot *ou
 
     BASE_TRY(nodei_store_enter(session, err));
     const int rc = lsm_read_snapshot_take(node->store, &out->rows, err);
-    nodei_leave_store(session);
+    node_leave_store(session);
     return rc;
 }
 
@@ -359,16 +359,16 @@ static int advance(struct node_session *session, size_t checked_len,
 static int check_view_complete(struct node_session *session, const struct model_table *view,
                                const struct nodei_snapshot *snapshot, struct base_err *err)
 {
-    struct nodei_table_ref ref;
+    struct node_table_ref ref;
     if (snapshot->view_builds % 2 == 0 &&
         snapshot->view_builds == atomic_load(&session->node->view_builds))
         return BASE_OK;
 
     BASE_TRY(nodei_store_enter(session, err));
-    int rc = nodei_table_find(session, view, &ref, err);
+    int rc = node_table_find(session, view, &ref, err);
     if (rc == BASE_OK && !lsm_read_snapshot_is_current(snapshot->rows, ref.table))
         rc = report_conflict("a materialized view was built during this transaction", err);
-    nodei_leave_store(session);
+    node_leave_store(session);
     return rc;
 }
 

@@ -2,6 +2,7 @@
  * if that fails (backups.h). backup/local/snapshots.c writes the snapshots. */
 #include "base/log.h"
 #include "lsm/lsm.h"
+#include "model/schema/schema.h"
 #include "node/core/backups.h"
 #include "node/core/core.h"
 

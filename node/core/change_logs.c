@@ -17,13 +17,13 @@
  * backup_check_path() relies on the form of its name. */
 static void choose_directory(const struct node *node, char *path, size_t size)
 {
-    char resolved[NODEI_PATH_LEN_MAX], host_id[37];
+    char resolved[NODE_PATH_LEN_MAX], host_id[37];
     if (!node->settings.cdc_raw_directory[0]) {
         snprintf(path, size, "%s/cdc_raw", node->dir);
         return;
     }
     /* An unusable directory matters only once a table captures changes, which then reports it. */
-    if (nodei_resolve_path(node->settings.cdc_raw_directory, true, resolved, NULL) != BASE_OK)
+    if (node_resolve_path(node->settings.cdc_raw_directory, true, resolved, NULL) != BASE_OK)
         snprintf(resolved, sizeof resolved, "%s", node->settings.cdc_raw_directory);
     base_uuid_print(node->identity.host_id, host_id);
     snprintf(path, size, "%s/%s.%08x", resolved, host_id,
@@ -38,15 +38,15 @@ static int create_directory(void *ctx, const char *path, struct base_err *err)
     struct stat data;
     if (stat(node->dir, &data) != 0 || (data.st_uid == geteuid() && !(data.st_mode & 0077)))
         return base_fs_mkdir(node->fs, path, err);
-    BASE_TRY(nodei_guarded_fs_check(&node->guard, err));
-    return nodei_create_directory(path, &data, 0700 | (data.st_mode & 0077), err);
+    BASE_TRY(node_guarded_fs_check(&node->guard, err));
+    return node_create_directory(path, &data, 0700 | (data.st_mode & 0077), err);
 }
 
 /* An owner that lacks cdc_raw_directory would begin new logs, and so invalidate the existing ones.
  * A flag directory prevents that. It holds no path, because the data directory may be untrusted. */
 static int check_flag_dir(struct node *node, struct base_err *err)
 {
-    char path[NODEI_PATH_LEN_MAX + sizeof FLAG_DIR_NAME];
+    char path[NODE_PATH_LEN_MAX + sizeof FLAG_DIR_NAME];
     struct stat st;
     snprintf(path, sizeof path, "%s/" FLAG_DIR_NAME, node->dir);
     const bool has_flag_dir = lstat(path, &st) == 0;
@@ -67,7 +67,7 @@ static int check_flag_dir(struct node *node, struct base_err *err)
 
 int nodei_change_logs_configure(struct node *node, struct base_err *err)
 {
-    char path[NODEI_PATH_LEN_MAX + 64];
+    char path[NODE_PATH_LEN_MAX + 64];
     const struct lsm_changes_options options = {.dir = path,
                                                 .size_max = node->settings.cdc_total_space,
                                                 .blocks_writes = node->settings.cdc_block_writes,

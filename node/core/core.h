@@ -1,62 +1,21 @@
-/* Structures and internal functions shared by all of node/. README.md describes the ownership
- * rules. */
+/* The session, and internal functions shared by all of node/. structs.h defines the node, and
+ * parts.h declares the functions that features may call too. */
 #ifndef NODE_CORE_CORE_H
 #define NODE_CORE_CORE_H
 
-#include <math.h>
-#include <pthread.h>
-#include <stdatomic.h>
-#include <stddef.h>
-#include <string.h>
-#include <sys/queue.h>
-#include <sys/types.h>
-
-#include "base/clock.h"
-#include "base/executor.h"
-#include "base/message.h"
-#include "catalog/catalog.h"
-#include "cql/core/execution.h"
-#include "model/row/transaction.h"
-#include "model/schema/table.h"
 #include "node/config/settings.h"
 #include "node/core/guardrails.h"
+#include "node/core/parts.h"
 #include "node/core/progress.h"
-#include "node/core/types.h"
 #include "node/os/guarded_fs.h"
 
 struct base_degraded;
-struct base_fs;
-struct base_log;
 struct lsm_options;
-struct lsm_overlay;
-struct lsm_spill;
-struct lsm_store;
-struct lsm_table;
 struct lsm_table_desc;
-struct model_source;
-struct node;
-struct node_config;
-struct node_session;
-struct nodei_cluster;
-struct cassi_client;
-struct nodei_attachment;
-struct nodei_backend;
-struct nodei_backups;
-struct nodei_ipc_server;
-struct nodei_pages;
-struct nodei_write_call;
-
 struct repl_meta_op;
-struct ring_state;
 
 /* Versions (versions.c). */
 
-/* Loads the last known cluster membership from the catalog. Sets *ring to NULL if the node belongs
- * to no cluster; otherwise the caller releases it. */
-BASE_MUST int nodei_ring_load(struct node *node, struct ring_state **ring, struct base_err *err);
-/* Returns the range of protocol and format versions that this build supports. Tests can override it
- * with RINGLET_TEST_VERSIONS=LEAST-GREATEST. */
-struct base_versions nodei_versions(void);
 /* Returns VERSION if the directory contains, or may contain, data that only a later release
  * understands, or if its cluster has not been upgraded to the oldest supported release. Call it
  * before writing to a directory that has an identity. */
@@ -64,83 +23,12 @@ BASE_MUST int nodei_versions_check(struct node *node, struct base_err *err);
 
 /* Timestamps (timestamp.c). */
 
-/* The greatest write timestamp that was assigned to a table (timestamp_floors.c). */
-struct nodei_floor {
-    _Atomic uint64_t key; /* a hash of the table's id; 0 if the slot is free */
-    _Atomic int64_t us;
-};
-#define NODEI_FLOORS 2048
-#define NODEI_END_MARKS 1024
-
-/* State in memory shared by all processes that use the directory (node/ipc/README.md). */
-struct nodei_shared_state {
-    _Atomic int64_t last_us;       /* the latest write timestamp issued */
-    _Atomic int64_t limit_us;      /* persisted bound above all issued timestamps */
-    _Atomic uint64_t schema_epoch; /* the owner's; NODEI_EPOCH_UNKNOWN after it has left */
-    _Atomic uint64_t generation;   /* the owner's identity.generation */
-    _Atomic int64_t reference_us;  /* see base/timestamp/trusted_time.h */
-    _Atomic uint64_t tolerance_us; /* the owner's clock_offset_fail_threshold */
-    /* Nonzero if the owner runs as a member of a cluster. It is NODEI_CLUSTER_CHECKS_COMMITS once
-     * all members support that, also in a coordinator-only node, and NODEI_CLUSTER_IS_STARTING
-     * until the owner knows whether they do. */
-    _Atomic uint64_t is_cluster_member;
-    /* Release 0.4.0 reads these. They are INT64_MAX and 1, so that its clients announce the commits
-     * that depend on reads, which the owner then refuses. */
-    _Atomic int64_t old_written_us;
-    _Atomic uint64_t old_written_generation;
-    /* 1 if the arrays may be used. Memory that release 0.4.0 has created ends before them. */
-    _Atomic uint64_t has_floors;
-    _Atomic uint64_t uses_floors; /* 1 once a process has found last_us far ahead of its clock */
-    /* A standalone store counts a write after it has its final timestamps and before it is visible.
-     * No stored timestamp that is not from the clock exceeds `given_max_us`. */
-    _Atomic uint64_t write_count;
-    _Atomic int64_t given_max_us;
-    struct nodei_floor floors[NODEI_FLOORS];      /* a hash table */
-    _Atomic uint64_t ended_txns[NODEI_END_MARKS]; /* see nodei_find_end_mark() */
-};
+/* Values of the members of struct nodei_shared_state. */
 #define NODEI_EPOCH_UNKNOWN UINT64_MAX
 #define NODEI_CLUSTER_IS_MIXED 1
 #define NODEI_CLUSTER_CHECKS_COMMITS 2
 #define NODEI_CLUSTER_IS_STARTING 3
-/* Operations that are forwarded when another process owns the directory (node/ipc/client.c). The
- * owner is the process that holds the directory's lock and runs its store. Other processes attach
- * to it and send it their requests. */
-struct nodei_remote_owner_ops {
-    void (*follow_schema)(struct node *node); /* called when the owner's epoch differs */
-    void (*renew_timestamps)(struct node *node);
-    /* `caller` is checked for interrupts, and may be NULL. */
-    int (*admin)(struct node *node, struct node_session *caller, const char *command,
-                 const char *const *args, size_t arg_count, struct base_buf *json,
-                 struct base_err *err);
-};
 
-/* When the rows of a standalone store were last committed, as values of the timestamp counter
- * (node/session/commit_order.c). */
-#define NODEI_COMMIT_SLOTS 16384
-struct nodei_commit_times {
-    _Atomic int64_t any_us;                       /* the last commit */
-    _Atomic int64_t unlisted_us;                  /* the last one that is missing from the slots */
-    _Atomic int64_t contended_us;                 /* the last one that may have been late */
-    _Atomic int64_t slots_us[NODEI_COMMIT_SLOTS]; /* by the hash of a row or a partition */
-};
-
-/* The persisted upper bounds on issued write timestamps, which keep timestamps increasing across
- * restarts. The short limit is in an unsynced file and survives a crash of the process. The durable
- * limit is in the catalog and survives a crash of the machine. */
-#define NODEI_TIMESTAMP_FLOOR_KEY "timestamp_floor_us" /* the durable limit in the catalog */
-struct nodei_timestamps {
-    atomic_bool renewal_posted;
-    atomic_bool has_unsaved_floors; /* `renewal` must also save the floors */
-    pthread_mutex_t mutex;          /* held while the short limit is renewed */
-    /* Held while the durable limit is renewed. Acquired after `mutex`. */
-    pthread_mutex_t durable_mutex;
-    _Atomic int64_t short_us, durable_us; /* persisted limits (base/timestamp/timestamp.h) */
-    uint64_t boot;                        /* a hash of the kernel's boot id; 0: unknown */
-    /* In an attached process: the monotonic time until which it may issue timestamps without
-     * checking that the owner is still the same. */
-    _Atomic uint64_t lease_end_ns;
-    struct base_job renewal; /* renews the durable limit in the background */
-};
 /* Reads the limits and waits until the clock has passed them (base/timestamp/timestamp.h). The
  * clock, catalog and executor of the node must be open. */
 BASE_MUST int nodei_timestamps_open(struct node *node, struct base_err *err);
@@ -178,15 +66,6 @@ void nodei_set_time_reference(struct node *node, int64_t reference_us);
 
 /* The counter id: the host id of this node's counter shards (counter_id.c). */
 
-struct nodei_counter_id {
-    struct base_uuid host;
-    /* Set once this process has applied a counter update under `host`. Otherwise
-     * nodei_counter_id_close() does not save the id. */
-    atomic_bool counts;
-    bool
-        is_reused; /* `host` is reused from a clean shutdown, so the store has all of its updates */
-    bool closed_cleanly; /* the store was closed without losing data */
-};
 /* Reuses the counter id of the last clean shutdown, or generates a new one. Call it before opening
  * the store. */
 BASE_MUST int nodei_counter_id_open(struct node *node, struct base_err *err);
@@ -194,136 +73,6 @@ BASE_MUST int nodei_counter_id_open(struct node *node, struct base_err *err);
 void nodei_counter_id_close(struct node *node);
 
 /* The node. */
-
-enum nodei_state { NODEI_OPENING, NODEI_OPEN, NODEI_CLOSING };
-
-/* The CQL reads that passed one of the tombstone thresholds. At most one per second is logged. */
-struct nodei_tombstone_reports {
-    _Atomic uint64_t count;
-    _Atomic uint64_t logged_second; /* 1 + the monotonic second of the last log message */
-};
-
-/* Zeroes `member` and all later members of *object, which has the given type. */
-#define NODEI_ZERO_FROM(object, type, member)                                                      \
-    memset((char *)(object) + offsetof(type, member), 0, sizeof(type) - offsetof(type, member))
-
-/* One open data directory, or one client of a cluster. All callers in a process share it. A forked
- * child inherits the members before `is_stopping` (node/fork.c). */
-struct node {
-    const struct nodei_lifecycle *lifecycle;
-    /* Protected by the registry's mutex: */
-    LIST_ENTRY(node) in_registry;
-    int refs;
-    enum nodei_state state;
-    dev_t dir_dev; /* with dir_ino, identifies the directory under any path */
-    ino_t dir_ino;
-    atomic_bool forked; /* unusable in this child, as is a parent's temporary node */
-    /* The number of forks that the node has gone through. A read records it when it is opened, and
-     * is invalid once the value differs. */
-    unsigned age;
-
-    char *dir;                       /* the canonical path, or the URL of `location` */
-    struct node_location *location;  /* owned; NULL unless the node is a client of a cluster */
-    struct base_buf client_key;      /* identifies a client in the registry */
-    bool uses_environment;           /* see struct node_credentials */
-    atomic_bool is_cluster_replaced; /* see node_is_cluster_replaced() */
-    /* The options passed by the caller, excluding defaults and files, as NUL-terminated name=value
-     * strings. */
-    struct base_buf options_given;
-    bool temporary; /* the directory is removed at the last release */
-    struct nodei_settings settings;
-    struct cql_limits cql_limits; /* derived from `settings` */
-    struct base_log *log;
-    void (*report_wait)(const char *reason); /* see struct node_config */
-    const struct node_features *features;    /* likewise */
-    struct base_fs *fs;
-    struct base_clock *clock; /* returns trusted time (clock.c) */
-    /* `clock` points to the first. The second is the store's, and returns 0 while the time is
-     * unconfirmed, so that nothing expires. */
-    struct base_clock trusted_clock, store_clock;
-    struct base_random *random;
-    struct model_schema *schema;
-    _Atomic uint64_t schema_epoch; /* the epoch of `schema` */
-    _Atomic size_t view_count;     /* the number of materialized views in `schema` */
-    struct nodei_shared_state *shared_state,
-        own_shared_state; /* the target of shared_state unless memory is shared */
-    int shared_state_fd;
-    /* `schema` has a transactional table; if not, lookups are skipped */
-    _Atomic bool transactional;
-    _Atomic uint64_t conflict_digest;   /* what the last checked commit that failed had expected */
-    _Atomic bool has_feeds;             /* likewise for a table with cdc = true */
-    _Atomic bool has_outboxes;          /* likewise for a table that is being pushed */
-    _Atomic uint64_t write_fence_bound; /* model_schema_get_fence_bound() of the schema */
-    LIST_HEAD(, node_session) sessions;
-    struct nodei_guardrails guardrails;
-
-    /* A coordinator-only node has no directory lock, catalog or store, and `dir` holds the URL of
-     * its contact points. */
-    bool coordinator_only;
-    struct cassi_client *foreign; /* client of a cluster over the native protocol */
-    _Atomic(const struct nodei_backend *) backend; /* see node/session/backend.h */
-    /* Reading without owning the directory (docs/decisions/0041): */
-    atomic_bool is_reader; /* the node does not become the owner before node_enable_writes */
-    /* No owner is reachable, so this process reads the directory's files itself, through a
-     * read-only secondary instance (see `is_secondary`). */
-    atomic_bool reads_files;
-    /* This is a secondary instance, as in RocksDB: it opens the catalog and the store read-only. */
-    bool is_secondary;
-
-    /* The members from here on belong to one process. A forked child zeroes them. */
-    atomic_bool is_stopping;       /* the node is being closed, so long commands must end */
-    atomic_bool must_reconnect;    /* a forked client has not reached its cluster yet */
-    int lock_fd;                   /* holds the directory's lock, or is -1 */
-    struct nodei_guarded_fs guard; /* implements `fs`; armed while this process owns `dir` */
-    struct nodei_cluster *cluster; /* NULL if standalone or if `foreign` is set */
-    struct base_executor *executor;
-    struct cat_catalog *catalog;
-    struct lsm_store *store;
-    struct nodei_backups *backups; /* backup/local/shared.h; set in the owner */
-    /* These are set once the process has had a standalone store open (node/conflict/). */
-    struct nodei_conflicts *conflicts;
-    const struct nodei_backend *store_backend; /* equals `backend` while it still has */
-    struct cat_identity identity;
-    struct base_mono_ns started;
-    struct nodei_timestamps timestamps;
-    struct nodei_commit_times commit_times;
-    struct nodei_counter_id counter_id; /* the host id under which this node updates counters */
-    /* key_counters.h: those of this process and those of the store; NULL until they are needed */
-    _Atomic(struct nodei_key_counter *) key_counters[2];
-
-    pthread_mutex_t ddl_mutex; /* serializes schema changes; held during I/O */
-    /* Work that was deferred because the disk was full (schema.c): a TRUNCATE that the store has
-     * not completed, and the removal of rows that are stale after an exclusion from repair.
-     * `truncation_job` retries the TRUNCATE while `is_truncation_posted` is set. All are modified
-     * under ddl_mutex. */
-    atomic_bool has_unfinished_truncation;
-    bool has_stale_rows, is_truncation_posted;
-    struct base_job truncation_job;
-    pthread_mutex_t schema_mutex;   /* protects the `schema` pointer; held briefly */
-    pthread_mutex_t sessions_mutex; /* protects `sessions` */
-    _Atomic(const struct nodei_remote_owner_ops *)
-        /* The operations that are forwarded to the process that owns the store. NULL if this
-         * process is the owner, so it also serves as the test for "another process owns the
-         * store". */
-        remote_owner;
-
-    /* Standalone: held across the read and the write of a table that has materialized views. */
-    pthread_mutex_t views_mutex;
-    pthread_mutex_t build_mutex;   /* standalone: held while a materialized view is built */
-    _Atomic uint64_t view_builds;  /* counts the starts and the ends of such builds */
-    _Atomic uint64_t transactions; /* number of non-empty transactions committed */
-    struct nodei_tombstone_reports tombstone_warnings, tombstone_failures;
-    /* Sharing the directory between processes (node/ipc/): */
-    struct nodei_ipc_server *sharing;    /* set in the owner */
-    struct nodei_attachment *attachment; /* set in an attached process */
-    /* Write-locked, also during I/O, while the store changes owner. Code that uses the store
-     * outside a session takes the read lock. */
-    pthread_rwlock_t owner_lock;
-    uint64_t *generation_copy;        /* in the file of the last writes if that is open */
-    atomic_bool has_own_generation;   /* nodei_begin_generation() has succeeded for this owner */
-    pthread_mutex_t generation_mutex; /* held while that function changes `identity` */
-    struct nodei_progress progress;   /* the owner's copy of store/PROGRESS, or zeros */
-};
 
 /* Returns true if write timestamps come from the clock and the floors. They can then not be
  * compared with values of the counter. */
@@ -335,15 +84,13 @@ static inline bool nodei_uses_floors(const struct node *node)
 /* Lifecycle callbacks, implemented in node/open.c, for the registry, which counts the references.
  * `start` turns a newly allocated node that has its directory and settings but no ports into a
  * working one. `stop` reverses that, also after a partial start. */
-struct nodei_daemon;
-enum nodei_fork_phase { NODEI_FORK_BEFORE, NODEI_FORK_PARENT, NODEI_FORK_CHILD };
 struct nodei_lifecycle {
     int (*start)(struct node *node, const struct nodei_daemon *daemon, struct base_err *err);
     void (*stop)(struct node *node);
     /* Attaches to a new owner, or becomes the owner, after the previous one has gone. Called with
      * owner_lock held. */
     int (*replace_owner)(struct node *node, struct base_err *err);
-    void (*fork)(struct node *node, enum nodei_fork_phase phase);
+    void (*fork)(struct node *node, enum node_fork_phase phase);
     /* Gives up the directory to a daemon, if possible. No attached process is being served any
      * more. */
     void (*yield)(struct node *node);
@@ -369,49 +116,13 @@ void nodei_destroy_locks(struct node *node);
 BASE_MUST int nodei_begin_generation(struct node *node, struct base_err *err);
 /* Works like pthread_cond_wait(), but returns after `timeout_ns`, which is less than a second. */
 void nodei_cond_wait_for(pthread_cond_t *cond, pthread_mutex_t *mutex, long timeout_ns);
-BASE_MUST int nodei_check_usable(const struct node *node,
-                                 struct base_err *err); /* CLOSED if node_is_forked() */
-/* Like nodei_check_usable(), but also connects a forked client to its cluster, which may block and
- * fail like nodei_backend.wait. Every request of a session must begin with it. */
-BASE_MUST int nodei_begin_request(const struct node_session *session, struct base_err *err);
-/* Implements GET /healthz. Returns STOPPED if the store has stopped writing, NOSPACE if it recently
- * rejected a write because the disk was full, and OK otherwise. */
-BASE_MUST int nodei_check_health(struct node *node, struct base_err *err);
-struct base_random *nodei_random(struct node *node);
-void nodei_listen_address(const struct node *node, char *address,
-                          size_t size); /* writes e.g. "127.0.0.1:7000" */
-struct base_uuid nodei_uuid_v4(struct base_random *random);
 /* Returns `rc`, the result of reading an optional entry of the catalog. NOTFOUND becomes OK, and
  * clears `err`. */
 BASE_MUST int nodei_allow_missing(int rc, struct base_err *err);
 
 /* Sessions (node/session/session.c). */
 
-/* A session's cached reference to a table in the store. It is valid for one schema epoch. */
-struct nodei_table_ref {
-    struct base_uuid id;
-    uint64_t epoch; /* 0: the slot is unused */
-    struct lsm_table *table;
-    bool durable;  /* the keyspace's durable_writes */
-    bool is_built; /* the table is a materialized view that is known to be complete */
-};
 #define NODEI_TABLE_REFS 8
-
-/* Totals of the buffered writes that have passed the checks of node/session/write_checks.h. */
-struct nodei_write_totals {
-    size_t len;             /* the checked prefix of the transaction's buffer, in bytes */
-    size_t partition_count; /* distinct partitions; counted only if a limit may apply */
-    bool is_checked;        /* a write is known to need a checked commit */
-    int consistency;        /* the level at which availability was checked */
-    bool transactional;     /* a transactional table is written */
-    /* The native protocol's batch, maintained by nodei_backend.check_batch: */
-    bool multi_partition;
-    size_t statement_count;
-    size_t message_size; /* bytes of the request */
-    size_t data_size;    /* upper bound of the bytes that count for batch_size_fail_threshold */
-    size_t counter_deletions_len; /* the prefix of the buffer that has all deletions of counters */
-    uint64_t schema_epoch; /* of the last schema that a read found to fit the buffered writes */
-};
 
 /* A cached, successful availability check. */
 struct nodei_available_keyspace {
@@ -436,7 +147,7 @@ struct nodei_savepoint { /* the state that ROLLBACK TO restores */
     /* The overlay's position at the savepoint. It is valid only after the overlay, which is filled
      * lazily, has received the first `len` bytes of the buffer. */
     uint64_t overlay_mark;
-    struct nodei_write_totals tally;
+    struct node_write_totals tally;
     bool is_passed; /* a later write has been sent (nodei_txn_send_selected()) */
 };
 
@@ -513,7 +224,7 @@ struct nodei_txn {
     uint64_t write_count_before; /* nodei_shared_state.write_count when it was opened */
     int64_t began_us;            /* the timestamp counter at that time */
     bool was_raised;             /* the latest chunk of unlogged mode got the time of its commit */
-    struct nodei_write_totals tally;
+    struct node_write_totals tally;
     struct nodei_deletion_run run;
     /* Nonzero only while a read is being opened (node/session/overwrite.c). The read adds it to the
      * timestamps of the buffered writes, so that they supersede the stored data. */
@@ -526,7 +237,7 @@ struct nodei_txn {
 /* A session's state for groups of reads (node_read_group_begin()). */
 struct nodei_read_group {
     bool is_open;
-    struct nodei_pages *first, *last; /* the reads that the backend has not submitted yet */
+    struct node_pages *first, *last; /* the reads that the backend has not submitted yet */
     /* The table of the latest grouped read, and how many consecutive ones have had a small
      * result. */
     struct base_uuid table_id;
@@ -576,7 +287,7 @@ struct node_session {
     /* The members from here on belong to one process. A forked child zeroes them. */
     /* 0 outside the store; otherwise 1 + the schema epoch that the session saw on entry. */
     _Atomic uint64_t entered_epoch;
-    struct nodei_table_ref refs[NODEI_TABLE_REFS];
+    struct node_table_ref refs[NODEI_TABLE_REFS];
     uint64_t write_epoch; /* standalone: the schema epoch when the current write began, or 0 */
     struct nodei_commit *commit;       /* standalone: the running commit, which holds locks */
     struct nodei_store_txn *store_txn; /* the owner's record of `txn_state`, or NULL */
@@ -587,26 +298,12 @@ struct node_session {
     struct model_source *spare_read;     /* standalone: a store's read without pins, or NULL */
     struct nodei_written_tokens written_tokens;
 };
-/* Creates an internal session, such as those of the cluster's worker threads. It holds no reference
- * to the node. Free it with nodei_session_internal_free(). */
-BASE_MUST int nodei_session_internal_new(struct node *node, struct node_session **out,
-                                         struct base_err *err);
-void nodei_session_internal_free(struct node_session *session);
 
-/* Enter and leave the store. In between, every table that was in the schema on entry keeps its
- * lsm_table, because DROP waits for the session. Keep the section short, and do not call user code
- * in it. */
-void nodei_enter_store(struct node_session *session);
-void nodei_leave_store(struct node_session *session);
-/* Calls nodei_enter_store() if this process still owns a standalone store. Otherwise returns
+/* Calls node_enter_store() if this process still owns a standalone store. Otherwise returns
  * CLOSED, and the request is repeated with the node's new backend. */
 BASE_MUST int nodei_store_enter(struct node_session *session, struct base_err *err);
-/* Looks up the table in the store. Returns NOTFOUND if it was dropped. Call it only between
- * nodei_enter_store() and nodei_leave_store(). */
-BASE_MUST int nodei_table_find(struct node_session *session, const struct model_table *table,
-                               struct nodei_table_ref *out, struct base_err *err);
 /* Sets is_built in the session's cached reference to the view, if it has one. Call it only between
- * nodei_enter_store() and nodei_leave_store(). */
+ * node_enter_store() and node_leave_store(). */
 void nodei_table_mark_built(struct node_session *session, const struct model_table *view);
 /* Waits until all sessions that entered the store before `epoch` have left. Call it after
  * publishing `epoch`. */
@@ -621,6 +318,7 @@ static inline uint64_t nodei_get_busy_timeout_ns(const struct node_session *sess
     return session->tracker ? session->tracker->get_busy_timeout_ns(session->tracker_ctx)
                             : session->busy_timeout_ns;
 }
+/* This is node_interrupted(), inlined for the loops over rows. */
 static inline bool nodei_interrupted(const struct node_session *session)
 {
     return session->interrupted && session->interrupted(session->interrupt_ctx);
@@ -667,8 +365,6 @@ void nodei_store_options_init(struct node *node, const char *dir, struct lsm_opt
 /* Passes the cdc_* options to the store, which has no open table yet (change_logs.c). */
 BASE_MUST int nodei_change_logs_configure(struct node *node, struct base_err *err);
 
-/* Makes `schema` the current snapshot and publishes its epoch. Takes over the reference. */
-void nodei_schema_publish(struct node *node, struct model_schema *schema);
 /* Adopts a snapshot received from the directory's owner, unless it is already outdated. Takes over
  * the reference. */
 void nodei_schema_follow(struct node *node, struct model_schema *schema);
@@ -677,7 +373,6 @@ void nodei_schema_follow(struct node *node, struct model_schema *schema);
  * to the store and published. */
 BASE_MUST int nodei_schema_append(struct node *node, const struct repl_meta_op *op,
                                   struct base_err *err);
-#define NODEI_CHANGE_SIZE_MAX (64u << 20)
 /* Appends `entry` to the catalog's log, applies `change` to the store and publishes `after`, which
  * is borrowed. `ring` is the encoded membership after the change, or empty. The caller holds
  * ddl_mutex. */
@@ -685,17 +380,6 @@ BASE_MUST int nodei_schema_apply_change(struct node *node, const struct model_ch
                                         struct base_slice entry, struct base_slice ring,
                                         struct model_schema *after, struct base_err *err);
 
-/* The cluster (node/cluster/cluster.c, node/session/backend_cluster.c). node->cluster is NULL on a
- * standalone node. */
-
-/* The number of stages (thread pools) of a replica. tpstats lists them under Cassandra's
- * names. */
-#define NODEI_STAGES 5
-struct nodei_stage_stats {
-    const char *name;
-    uint64_t active, pending, completed; /* operations that are running, queued and finished */
-    uint64_t threads, threads_max;       /* threads that have been started, and their limit */
-};
 /* Buffers larger than this are freed instead of being reused for the next request. */
 #define NODEI_KEEP_BYTES (1u << 20)
 

@@ -25,7 +25,7 @@ static uint64_t fingerprint_directory(const char *dir)
 {
     uint64_t fingerprint = 0;
     int fd;
-    DIR *d = nodei_open_directory(dir, O_RDONLY, &fd, NULL) == BASE_OK ? fdopendir(fd) : NULL;
+    DIR *d = node_open_directory(dir, O_RDONLY, &fd, NULL) == BASE_OK ? fdopendir(fd) : NULL;
     const struct dirent *entry;
     while (d && (entry = readdir(d)) != NULL) {
         struct stat st;
@@ -46,7 +46,7 @@ static uint64_t fingerprint_directory(const char *dir)
 static uint64_t fingerprint_store(const struct node *node)
 {
     static const char *const dirs[] = {"", "/commitlog", "/sst"};
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     uint64_t fingerprint = 0;
     for (size_t i = 0; i < BASE_COUNT(dirs); i++) {
         snprintf(path, sizeof path, "%s/store%s", node->dir, dirs[i]);
@@ -82,7 +82,7 @@ int nodei_counter_id_open(struct node *node, struct base_err *err)
     }
     base_buf_fini(&value);
     if (!c->is_reused)
-        c->host = nodei_uuid_v4(node->random);
+        c->host = node_uuid_v4(node->random);
     atomic_store(&c->counts, c->is_reused);
     if (rc != BASE_E_NOTFOUND && rc != BASE_E_LIMIT)
         return rc;

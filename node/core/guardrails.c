@@ -18,7 +18,7 @@
 void nodei_guardrails_record(struct node *node, const struct model_violation *violation)
 {
     const bool fails = violation->level == MODEL_GUARD_FAILS;
-    struct nodei_violation_counter *counter =
+    struct node_violation_counter *counter =
         &(fails ? node->guardrails.failures : node->guardrails.warnings)[violation->id];
     const uint64_t now_ns = base_clock_mono(node->clock).ns;
     uint64_t next_log_ns = atomic_load(&counter->next_log_ns);

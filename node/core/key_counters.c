@@ -143,8 +143,8 @@ void nodei_key_counters_note(struct node *node, const struct model_table *table,
 /* Returns the stamp of this boot, or 0 if that is unknown. */
 static uint64_t get_boot_stamp(void)
 {
-    char id[NODEI_BOOT_ID_SIZE];
-    return nodei_read_boot_id(id) ? base_checksum(id, strlen(id)) : 0;
+    char id[NODE_BOOT_ID_SIZE];
+    return node_read_boot_id(id) ? base_checksum(id, strlen(id)) : 0;
 }
 
 void nodei_key_counter_complete(struct nodei_key_counter *counter, int64_t end)

@@ -5,7 +5,7 @@
 #include "node/core/core.h"
 #include "node/os/os.h"
 
-struct base_uuid nodei_uuid_v4(struct base_random *random)
+struct base_uuid node_uuid_v4(struct base_random *random)
 {
     struct base_uuid id;
     random->ops->fill(random, id.b, sizeof id.b);
@@ -52,7 +52,7 @@ static int increment_generation(struct node *node, struct base_err *err)
     struct cat_identity next = node->identity;
     next.generation++;
     BASE_TRY(node_executor_start_for_store(node->executor, err));
-    BASE_TRY(nodei_guarded_fs_check(&node->guard, err));
+    BASE_TRY(node_guarded_fs_check(&node->guard, err));
     const int rc = cat_identity_put(node->catalog, &next, err);
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "save the node's generation number");
@@ -91,7 +91,7 @@ const char *node_dir(const struct node *node)
     return node->dir;
 }
 
-int nodei_check_usable(const struct node *node, struct base_err *err)
+int node_check_usable(const struct node *node, struct base_err *err)
 {
     if (BASE_UNLIKELY(node_is_forked(node)))
         return base_err_set(err, BASE_E_CLOSED,
@@ -100,12 +100,12 @@ int nodei_check_usable(const struct node *node, struct base_err *err)
     return BASE_OK;
 }
 
-int nodei_begin_request(const struct node_session *session, struct base_err *err)
+int node_begin_request(const struct node_session *session, struct base_err *err)
 {
     struct node *node = session->node;
     if (BASE_UNLIKELY(atomic_load_explicit(&node->must_reconnect, memory_order_acquire)))
         return node->lifecycle->reconnect(node, session, err);
-    return nodei_check_usable(node, err);
+    return node_check_usable(node, err);
 }
 
 int node_enable_writes(struct node *node, struct base_err *err)
@@ -115,7 +115,7 @@ int node_enable_writes(struct node *node, struct base_err *err)
     return node->lifecycle->enable_writes(node, err);
 }
 
-int nodei_check_health(struct node *node, struct base_err *err)
+int node_check_health(struct node *node, struct base_err *err)
 {
     struct lsm_stats stats;
     if (node->coordinator_only)
@@ -131,12 +131,12 @@ int nodei_check_health(struct node *node, struct base_err *err)
     return BASE_OK;
 }
 
-struct base_random *nodei_random(struct node *node)
+struct base_random *node_get_random(struct node *node)
 {
     return node->random;
 }
 
-void nodei_listen_address(const struct node *node, char *address, size_t size)
+void node_listen_address(const struct node *node, char *address, size_t size)
 {
     const char *host = node->settings.listen_address;
     bool v6 = strchr(host, ':') && host[0] != '[';

@@ -18,7 +18,7 @@ enum { EPOCH_AT = 16, LOG_END_AT = 24, CHECKSUM_AT = 32, FILE_LEN = 40 };
 static int open_file(const struct node *node, int flags, struct base_file **out,
                      struct base_err *err)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     snprintf(path, sizeof path, "%s/store/PROGRESS", node->dir);
     return base_fs_open(node->fs, path, flags, out, err);
 }
@@ -60,7 +60,7 @@ struct nodei_progress nodei_progress_read(struct node *node)
  * the store is created before the first table. */
 static int check_store_exists(const struct node *node, struct base_err *err)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     snprintf(path, sizeof path, "%s/store/CURRENT", node->dir);
     if (access(path, F_OK) == 0 || errno != ENOENT)
         return BASE_OK; /* opening the store reports other errors */
@@ -112,7 +112,7 @@ static int write_progress(const struct node *node, uint64_t epoch, uint64_t log_
 
 void nodei_progress_advance(struct node *node, uint64_t epoch, uint64_t log_end)
 {
-    char dir[NODEI_PATH_LEN_MAX];
+    char dir[NODE_PATH_LEN_MAX];
     struct base_err err = {0};
     if (node->temporary)
         return;

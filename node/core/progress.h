@@ -9,19 +9,11 @@
 #ifndef NODE_CORE_PROGRESS_H
 #define NODE_CORE_PROGRESS_H
 
-#include "base/bytes.h"
-
-struct node;
+#include "node/core/parts.h"
 
 #define NODEI_CATALOG_REMEDY                                                                       \
     "put back the catalog that belongs to store/, restore the whole data directory from one "      \
     "backup, or replace this node"
-
-struct nodei_progress {
-    struct base_uuid host_id; /* zero: nothing is recorded */
-    uint64_t epoch;           /* the last metadata log entry applied to the store */
-    uint64_t log_end; /* the end of the commit log (lsm_get_log_end) at the last clean stop */
-};
 
 /* Returns what is recorded, or zeros. The owner caches it, so its calls must not overlap. */
 struct nodei_progress nodei_progress_read(struct node *node);

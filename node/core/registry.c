@@ -31,7 +31,7 @@ static struct {
 
 /* Fork handlers. */
 
-static void run_fork_handlers(enum nodei_fork_phase phase)
+static void run_fork_handlers(enum node_fork_phase phase)
 {
     for (struct node *node = LIST_FIRST(&registry.nodes); node; node = LIST_NEXT(node, in_registry))
         if (node->state == NODEI_OPEN)
@@ -41,7 +41,7 @@ static void run_fork_handlers(enum nodei_fork_phase phase)
 static void before_fork(void)
 {
     pthread_mutex_lock(&registry.mutex);
-    run_fork_handlers(NODEI_FORK_BEFORE);
+    run_fork_handlers(NODE_FORK_BEFORE);
     net_block_forks();
     nodei_file_cache_before_fork();
 }
@@ -50,7 +50,7 @@ static void after_fork_in_parent(void)
 {
     nodei_file_cache_after_fork(false);
     net_unblock_forks();
-    run_fork_handlers(NODEI_FORK_PARENT);
+    run_fork_handlers(NODE_FORK_PARENT);
     pthread_mutex_unlock(&registry.mutex);
 }
 
@@ -59,7 +59,7 @@ static void after_fork_in_child(void)
     nodei_file_cache_after_fork(true);
     net_close_inherited();
     net_unblock_forks();
-    run_fork_handlers(NODEI_FORK_CHILD);
+    run_fork_handlers(NODE_FORK_CHILD);
     /* Drop temporary nodes and those being opened or closed. The threads that were opening or
      * closing them, or waiting for that, do not exist in the child. */
     for (struct node *node = LIST_FIRST(&registry.nodes), *next; node; node = next) {
@@ -85,9 +85,9 @@ enum { CLIENT_KEY_SIZE_MAX = 32768 };
 
 /* What distinguishes a node from the others. The fields that do not apply are zero. */
 struct identity {
-    char dir[NODEI_PATH_LEN_MAX]; /* of a data directory: its canonical path */
-    struct stat st;               /* and its device and inode */
-    struct base_buf client_key;   /* of a client of a cluster */
+    char dir[NODE_PATH_LEN_MAX]; /* of a data directory: its canonical path */
+    struct stat st;              /* and its device and inode */
+    struct base_buf client_key;  /* of a client of a cluster */
 };
 
 /* Builds the key of a client from its URL and its credentials, so that a caller never gets a
@@ -109,7 +109,7 @@ static int identify_client(const struct node_config *config, struct base_buf *ke
 
 /* Creates the data directory if necessary. `dir` receives its canonical path and `st` its device
  * and inode, which identify the node. */
-static int identify_directory(const struct node_config *config, char dir[NODEI_PATH_LEN_MAX],
+static int identify_directory(const struct node_config *config, char dir[NODE_PATH_LEN_MAX],
                               struct stat *st, struct base_err *err)
 {
     if (!config->dir || !config->dir[0])
@@ -120,7 +120,7 @@ static int identify_directory(const struct node_config *config, char dir[NODEI_P
                             "data directory %s does not exist, and a read-only connection cannot "
                             "create it",
                             config->dir);
-    int rc = nodei_resolve_path(config->dir, !config->untrusted, dir, err);
+    int rc = node_resolve_path(config->dir, !config->untrusted, dir, err);
     const bool exists = rc == BASE_OK && lstat(dir, st) == 0;
     if (exists && S_ISDIR(st->st_mode))
         return BASE_OK;
@@ -136,7 +136,7 @@ static int identify_directory(const struct node_config *config, char dir[NODEI_P
                                   dir);
     if (rc == BASE_OK && geteuid() == 0 && config->uid_gid_file &&
         stat(config->uid_gid_file, st) == 0 && st->st_uid != 0)
-        rc = nodei_create_directory(dir, st, 0700, err);
+        rc = node_create_directory(dir, st, 0700, err);
     if (rc == BASE_OK)
         rc = base_fs_mkdir(node_posix_fs(), dir, err);
     if (rc != BASE_OK)
@@ -151,10 +151,10 @@ static int identify_directory(const struct node_config *config, char dir[NODEI_P
 static int check_options(const struct node *node, const struct node_config *config,
                          struct base_err *err)
 {
-    struct nodei_settings wanted = node->settings;
+    struct node_settings wanted = node->settings;
     int rc = BASE_OK;
     for (size_t i = 0; i < config->option_count && rc == BASE_OK; i++)
-        rc = nodei_settings_set(&wanted, config->options[i].name, config->options[i].value, err);
+        rc = node_settings_set(&wanted, config->options[i].name, config->options[i].value, err);
     if (rc == BASE_OK)
         rc = nodei_settings_check_equal(&node->settings, &wanted, err);
     return rc == BASE_OK ? BASE_OK : base_err_wrap(err, rc, "open %s", node->dir);

@@ -71,7 +71,7 @@
 
 struct model_schema *node_schema(struct node *node)
 {
-    const struct nodei_remote_owner_ops *remote_owner =
+    const struct node_remote_owner_ops *remote_owner =
         atomic_load_explicit(&node->remote_owner, memory_order_acquire);
     if (remote_owner &&
         (atomic_load(&node->reads_files) ||
@@ -113,7 +113,7 @@ static struct model_schema *swap_schema(struct node *node, struct model_schema *
     return before;
 }
 
-void nodei_schema_publish(struct node *node, struct model_schema *schema)
+void node_schema_publish(struct node *node, struct model_schema *schema)
 {
     pthread_mutex_lock(&node->schema_mutex);
     struct model_schema *before = swap_schema(node, schema);
@@ -275,7 +275,7 @@ int nodei_schema_open(struct node *node, struct base_err *err)
     int rc = cat_schema_load(node->catalog, &schema, err);
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "read the schema");
-    nodei_schema_publish(node, schema);
+    node_schema_publish(node, schema);
     BASE_TRY(nodei_change_logs_configure(node, err));
     BASE_TRY(open_internal_table(node, repl_hints_table_id, "system.hints", err));
     BASE_TRY(open_internal_table(node, repl_batches_table_id, "system.batches", err));
@@ -352,7 +352,7 @@ static int truncate_listed_tables(struct node *node, struct base_slice ids, stru
     return rc;
 }
 
-int nodei_ring_load(struct node *node, struct ring_state **ring, struct base_err *err)
+int node_ring_load(struct node *node, struct ring_state **ring, struct base_err *err)
 {
     struct base_buf bytes;
     *ring = NULL;
@@ -368,7 +368,7 @@ int nodei_ring_load(struct node *node, struct ring_state **ring, struct base_err
 static int discard_stale_rows(struct node *node, struct base_err *err)
 {
     struct ring_state *ring;
-    int rc = nodei_ring_load(node, &ring, err);
+    int rc = node_ring_load(node, &ring, err);
     const struct nodei_ring_change change = {.store = node->store,
                                              .log = node->log,
                                              .host_id = node->identity.host_id,
@@ -385,7 +385,7 @@ static int discard_stale_rows(struct node *node, struct base_err *err)
 static int recover_metadata_install(struct node *node, bool is_applied, struct base_err *err)
 {
     struct base_buf ids;
-    base_buf_init(&ids, NODEI_CHANGE_SIZE_MAX);
+    base_buf_init(&ids, NODE_CHANGE_SIZE_MAX);
     int rc = cat_local_get(node->catalog, TRUNCATING_KEY, &ids, err);
     if (rc == BASE_OK && !is_applied)
         rc = truncate_listed_tables(node, base_buf_view(&ids), err);
@@ -419,7 +419,7 @@ static int recover_truncations(struct node *node, struct base_err *err)
     struct base_buf bytes;
     struct base_arena arena;
     struct model_change change;
-    base_buf_init(&bytes, NODEI_CHANGE_SIZE_MAX);
+    base_buf_init(&bytes, NODE_CHANGE_SIZE_MAX);
     base_arena_init(&arena);
     rc = cat_log_get(node->catalog, epoch, &bytes, err);
     if (rc == BASE_OK)
@@ -639,7 +639,7 @@ static int open_new_tables(struct node *node, const struct model_schema *before,
 static bool is_recorded(struct node *node, uint64_t epoch, struct base_slice entry)
 {
     struct base_buf stored;
-    base_buf_init(&stored, NODEI_CHANGE_SIZE_MAX);
+    base_buf_init(&stored, NODE_CHANGE_SIZE_MAX);
     const bool same = cat_log_get(node->catalog, epoch, &stored, NULL) == BASE_OK &&
                       base_slice_equal(base_buf_view(&stored), entry);
     base_buf_fini(&stored);
@@ -702,7 +702,7 @@ static int record_and_apply(struct node *node, const struct model_change *change
     }
     if (change->kind == MODEL_CHANGE_TABLE_TRUNCATE) /* writers of the new epoch do not retry */
         nodei_auto_snapshot_end(node, before, after);
-    nodei_schema_publish(node, model_schema_acquire(after));
+    node_schema_publish(node, model_schema_acquire(after));
     /* Wait for the sessions that still use the old schema. They may be accessing a dropped table,
      * or writing to a base table without updating its new view, which must not be built before
      * those writes have finished. The holder of a write fence must see their writes too. */
@@ -770,7 +770,7 @@ static int install_metadata_snapshot(struct node *node, struct model_schema *aft
 {
     struct model_schema *before = model_schema_acquire(node->schema);
     struct base_buf truncated;
-    base_buf_init(&truncated, NODEI_CHANGE_SIZE_MAX);
+    base_buf_init(&truncated, NODE_CHANGE_SIZE_MAX);
     int rc = prepare_metadata_snapshot(node, before, after, &truncated, err);
     if (rc == BASE_OK) {
         rc = cat_log_install(node->catalog, after, ring, TRUNCATING_KEY, base_buf_view(&truncated),
@@ -786,7 +786,7 @@ static int install_metadata_snapshot(struct node *node, struct model_schema *aft
         rc = apply_metadata_to_store(node, before, after, base_buf_view(&truncated), err);
     if (rc == BASE_OK) {
         nodei_progress_advance(node, after->epoch, 0);
-        nodei_schema_publish(node, model_schema_acquire(after));
+        node_schema_publish(node, model_schema_acquire(after));
         nodei_wait_for_sessions(node, after->epoch);
         drop_from_store(node, before, after);
     }
@@ -827,7 +827,7 @@ static void update_write_errors(struct node *node, const struct model_schema *be
 int nodei_schema_append(struct node *node, const struct repl_meta_op *op, struct base_err *err)
 {
     struct base_buf ring;
-    base_buf_init(&ring, NODEI_CHANGE_SIZE_MAX);
+    base_buf_init(&ring, NODE_CHANGE_SIZE_MAX);
     int rc = ring_state_encode(op->ring_after, &ring);
     if (rc != BASE_OK)
         rc = base_err_explain(err, rc, "cannot encode the cluster membership");

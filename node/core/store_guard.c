@@ -9,7 +9,7 @@
 #include "node/client.h"
 #include "node/core/core.h"
 
-int nodei_session_internal_new(struct node *node, struct node_session **out, struct base_err *err)
+int node_session_internal_new(struct node *node, struct node_session **out, struct base_err *err)
 {
     *out = NULL;
     struct node_session *session = calloc(1, sizeof *session);
@@ -25,7 +25,7 @@ int nodei_session_internal_new(struct node *node, struct node_session **out, str
     return BASE_OK;
 }
 
-void nodei_session_internal_free(struct node_session *session)
+void node_session_internal_free(struct node_session *session)
 {
     if (!session)
         return;
@@ -41,32 +41,32 @@ void nodei_session_internal_free(struct node_session *session)
     free(session);
 }
 
-void nodei_enter_store(struct node_session *session)
+void node_enter_store(struct node_session *session)
 {
     BASE_ASSERT(atomic_load_explicit(&session->entered_epoch, memory_order_relaxed) == 0);
     atomic_store(&session->entered_epoch,
                  1 + atomic_load_explicit(&session->node->schema_epoch, memory_order_relaxed));
 }
 
-void nodei_leave_store(struct node_session *session)
+void node_leave_store(struct node_session *session)
 {
     atomic_store_explicit(&session->entered_epoch, 0, memory_order_release);
 }
 
 int nodei_store_enter(struct node_session *session, struct base_err *err)
 {
-    nodei_enter_store(session);
+    node_enter_store(session);
     if (BASE_LIKELY(session->node->backend == session->node->store_backend) || session->opens_store)
         return BASE_OK;
 
-    nodei_leave_store(session);
+    node_leave_store(session);
     return base_err_set(err, BASE_E_CLOSED, "ownership of the store has changed");
 }
 
 /* Looks up the table in the current schema and in the store, after a miss in the session's
  * cache. */
 static int find_table_uncached(struct node_session *session, const struct model_table *table,
-                               uint64_t epoch, struct nodei_table_ref *out, struct base_err *err)
+                               uint64_t epoch, struct node_table_ref *out, struct base_err *err)
 {
     struct node *node = session->node;
     struct model_schema *schema = node_schema(node);
@@ -75,10 +75,10 @@ static int find_table_uncached(struct node_session *session, const struct model_
         current ? model_schema_keyspace(schema, current->keyspace) : NULL;
     struct lsm_table *stored = current ? lsm_table_find(node->store, table->id) : NULL;
     if (stored && keyspace)
-        *out = (struct nodei_table_ref){.id = table->id,
-                                        .epoch = epoch,
-                                        .table = stored,
-                                        .durable = keyspace->durable_writes && !node->temporary};
+        *out = (struct node_table_ref){.id = table->id,
+                                       .epoch = epoch,
+                                       .table = stored,
+                                       .durable = keyspace->durable_writes && !node->temporary};
     model_schema_release(schema);
     if (!stored || !keyspace)
         return base_err_set(err, BASE_E_NOTFOUND, "table %.*s.%.*s was dropped",
@@ -86,8 +86,8 @@ static int find_table_uncached(struct node_session *session, const struct model_
     return BASE_OK;
 }
 
-static struct nodei_table_ref *get_slot(struct node_session *session,
-                                        const struct model_table *table)
+static struct node_table_ref *get_slot(struct node_session *session,
+                                       const struct model_table *table)
 {
     /* The ID of a claims table differs from that of its base table only at the end. */
     return &session
@@ -96,17 +96,17 @@ static struct nodei_table_ref *get_slot(struct node_session *session,
 
 void nodei_table_mark_built(struct node_session *session, const struct model_table *view)
 {
-    struct nodei_table_ref *ref = get_slot(session, view);
+    struct node_table_ref *ref = get_slot(session, view);
     if (base_uuid_equal(ref->id, view->id))
         ref->is_built = true;
 }
 
-int nodei_table_find(struct node_session *session, const struct model_table *table,
-                     struct nodei_table_ref *out, struct base_err *err)
+int node_table_find(struct node_session *session, const struct model_table *table,
+                    struct node_table_ref *out, struct base_err *err)
 {
     BASE_ASSERT(atomic_load_explicit(&session->entered_epoch, memory_order_relaxed) != 0);
     uint64_t epoch = atomic_load(&session->node->schema_epoch);
-    struct nodei_table_ref *ref = get_slot(session, table);
+    struct node_table_ref *ref = get_slot(session, table);
     if (BASE_LIKELY(ref->epoch == epoch && base_uuid_equal(ref->id, table->id))) {
         *out = *ref;
         return BASE_OK;

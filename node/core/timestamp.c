@@ -37,9 +37,9 @@
 #define LEASE_US INT64_C(10000)
 #define SHORT_LIMIT_LEN 16 /* le64 limit, le64 checksum (docs/formats/data_directory.md) */
 
-static void make_short_limit_path(const struct node *node, char out[NODEI_PATH_LEN_MAX])
+static void make_short_limit_path(const struct node *node, char out[NODE_PATH_LEN_MAX])
 {
-    snprintf(out, NODEI_PATH_LEN_MAX, "%s/catalog/timestamp", node->dir);
+    snprintf(out, NODE_PATH_LEN_MAX, "%s/catalog/timestamp", node->dir);
 }
 
 /* The checksum includes the boot id, so a limit from an earlier boot counts as corrupt. */
@@ -55,7 +55,7 @@ static void encode_short_limit(const struct node *node, int64_t limit_us,
  * limit. */
 static void write_short_limit(struct node *node, int64_t limit_us)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     uint8_t bytes[SHORT_LIMIT_LEN];
     struct base_file *file;
     make_short_limit_path(node, path);
@@ -72,7 +72,7 @@ static void write_short_limit(struct node *node, int64_t limit_us)
 /* Returns false if there is no valid short limit. */
 static bool read_short_limit(struct node *node, int64_t *limit_us)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     uint8_t bytes[SHORT_LIMIT_LEN] = {0}, expected[SHORT_LIMIT_LEN];
     struct base_file *file;
     size_t len = 0;
@@ -97,7 +97,7 @@ static void renew_durable_limit(struct node *node)
     const int64_t before = atomic_load(&t->durable_us);
     const int64_t limit = base_timestamp_reserve_durable(atomic_load(&t->short_us), before);
     if (limit != before &&
-        cat_local_put_i64(node->catalog, NODEI_TIMESTAMP_FLOOR_KEY, limit, &err) != BASE_OK)
+        cat_local_put_i64(node->catalog, NODE_TIMESTAMP_FLOOR_KEY, limit, &err) != BASE_OK)
         base_logf(node->log, BASE_LOG_WARN,
                   "cannot save the timestamp limit; timestamps may repeat if this machine crashes "
                   "and the clock goes back: %s",
@@ -191,12 +191,12 @@ int nodei_timestamps_open(struct node *node, struct base_err *err)
     struct base_timestamp_limits limits = {0};
     const bool is_stored = !node->temporary && !node->coordinator_only;
     if (is_stored) {
-        char boot_id[NODEI_BOOT_ID_SIZE];
+        char boot_id[NODE_BOOT_ID_SIZE];
         int rc =
-            cat_local_get_i64(node->catalog, NODEI_TIMESTAMP_FLOOR_KEY, &limits.durable_us, err);
+            cat_local_get_i64(node->catalog, NODE_TIMESTAMP_FLOOR_KEY, &limits.durable_us, err);
         if (nodei_allow_missing(rc, err) != BASE_OK)
             return base_err_wrap(err, rc, "timestamp floor");
-        t->boot = nodei_read_boot_id(boot_id) ? base_checksum(boot_id, strlen(boot_id)) : 0;
+        t->boot = node_read_boot_id(boot_id) ? base_checksum(boot_id, strlen(boot_id)) : 0;
         limits.has_short = read_short_limit(node, &limits.short_us);
     }
     pthread_mutex_init(&t->mutex, NULL);
@@ -233,7 +233,7 @@ void nodei_timestamps_close(struct node *node)
         if (node->settings.is_cluster_member || nodei_uses_floors(node))
             nodei_floors_save(node);
         const int64_t next = atomic_load(&b->last_us) + 1;
-        if (cat_local_put_i64(node->catalog, NODEI_TIMESTAMP_FLOOR_KEY, next, &err) == BASE_OK)
+        if (cat_local_put_i64(node->catalog, NODE_TIMESTAMP_FLOOR_KEY, next, &err) == BASE_OK)
             write_short_limit(node, next);
         else
             base_logf(node->log, BASE_LOG_WARN,
@@ -250,7 +250,7 @@ static void raise_limit(struct node *node)
      * holds the write lock because it is taking the directory over, and no further lock is needed
      * then. Once that thread has opened the store, it has no other owner to ask. */
     const bool is_locked = pthread_rwlock_rdlock(&node->owner_lock) == 0;
-    const struct nodei_remote_owner_ops *remote_owner =
+    const struct node_remote_owner_ops *remote_owner =
         is_locked || !node->store ? atomic_load(&node->remote_owner) : NULL;
     if (!remote_owner)
         nodei_timestamps_renew(node);

@@ -12,7 +12,7 @@
 #include "node/core/core.h"
 #include "ring/members.h"
 
-struct base_versions nodei_versions(void)
+struct base_versions node_versions(void)
 {
     struct base_versions versions = BASE_VERSIONS;
     const char *test = getenv("RINGLET_TEST_VERSIONS");
@@ -29,14 +29,14 @@ struct base_versions nodei_versions(void)
 static bool is_in_old_cluster(const struct node *node, const struct ring_state *ring)
 {
     return ring && ring->member_count > 1 && ring_member_find(ring, node->identity.host_id) >= 0 &&
-           ring_cluster_version(ring) < nodei_versions().least;
+           ring_cluster_version(ring) < node_versions().least;
 }
 
 int nodei_versions_check(struct node *node, struct base_err *err)
 {
-    const unsigned own = nodei_versions().greatest;
+    const unsigned own = node_versions().greatest;
     struct ring_state *ring;
-    int rc = nodei_ring_load(node, &ring, err);
+    int rc = node_ring_load(node, &ring, err);
     if (rc != BASE_OK && rc != BASE_E_VERSION)
         return rc;
     unsigned version = ring ? ring_cluster_version(ring) : 0; /* supported by all members */

@@ -133,7 +133,7 @@ static int map_shared_state(struct node *node, int fd, struct base_err *err)
 static int connect_owner(const struct node *node, int *out, struct base_err *err)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     int entry;
     *out = -1;
     snprintf(path, sizeof path, "%s/" NODEI_IPC_SOCKET, node->dir);
@@ -214,14 +214,14 @@ void nodei_conn_free(struct nodei_attachment *a, struct nodei_conn *conn)
 
 struct nodei_conn *nodei_conn_take(struct nodei_attachment *a)
 {
-    struct nodei_pool_entry *one = nodei_pool_take(&a->pool, NULL, NULL);
+    struct node_pool_entry *one = node_pool_take(&a->pool, NULL, NULL);
     return one ? BASE_CONTAINER(one, struct nodei_conn, pooled) : NULL;
 }
 
 void nodei_conn_release(struct nodei_attachment *a, struct nodei_conn *conn)
 {
     if (conn->owner_generation != atomic_load(&a->owner_generation) ||
-        !nodei_pool_put(&a->pool, &conn->pooled))
+        !node_pool_put(&a->pool, &conn->pooled))
         nodei_conn_free(a, conn);
 }
 

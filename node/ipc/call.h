@@ -3,19 +3,19 @@
 #ifndef NODE_IPC_CALL_H
 #define NODE_IPC_CALL_H
 
-#include "node/core/pool.h"
 #include "node/ipc/channel.h"
 #include "node/ipc/ipc_private.h"
+#include "node/session/backend.h"
 
 struct nodei_conn { /* a connection to the owner */
-    struct nodei_pool_entry pooled;
+    struct node_pool_entry pooled;
     struct nodei_channel channel;
     uint64_t owner_generation;
 };
 
 /* The state of a node that is a client of the owner. */
 struct nodei_attachment {
-    struct nodei_pool pool;                /* the idle connections to the owner */
+    struct node_pool pool;                 /* the idle connections to the owner */
     atomic_uint conn_count;                /* idle or in use */
     _Atomic uint64_t owner_generation;     /* incremented at each change of owner */
     _Atomic uint64_t old_owner_generation; /* 1 + that of the last owner without snapshots */
@@ -94,7 +94,7 @@ BASE_MUST int nodei_call_in_txn(const struct nodei_txn_call *call, struct base_s
 struct base_slice nodei_put_txn_head(const struct node_session *session,
                                      const struct nodei_txn_state *state, uint64_t timeout_ns,
                                      uint8_t head[NODEI_TXN_HEAD_MAX]);
-/* Implements nodei_backend.update_txn. */
+/* Implements node_backend.update_txn. */
 int nodei_update_txn_at_owner(struct node_session *session, struct base_err *err);
 
 #endif

@@ -12,7 +12,7 @@
 #include "model/schema/change.h"
 #include "node/conflict/conflict.h"
 #include "node/ipc/call.h"
-#include "node/session/pages.h"
+#include "node/session/backend.h"
 #include "node/session/session.h"
 #include "node/session/spill.h"
 #include "node/session/write_checks.h"
@@ -27,7 +27,7 @@ static int call_without_body(struct node *node, enum nodei_ipc_request what,
     return nodei_call_owner(node, NULL, &part, 1, true, response, body, err);
 }
 
-/* Operations of struct nodei_remote_owner_ops. */
+/* Operations of struct node_remote_owner_ops. */
 
 static int read_schema(struct node *node, struct base_err *err)
 {
@@ -92,8 +92,8 @@ static int admin_at_owner(struct node *node, struct node_session *caller, const 
     return rc;
 }
 
-static const struct nodei_remote_owner_ops remote_owner = {refresh_schema, renew_timestamps,
-                                                           admin_at_owner};
+static const struct node_remote_owner_ops remote_owner = {refresh_schema, renew_timestamps,
+                                                          admin_at_owner};
 
 /* Creates node->attachment unless it exists. Returns false if memory is exhausted. */
 static bool ensure_attachment(struct node *node)
@@ -172,7 +172,7 @@ void nodei_detach(struct node *node)
     atomic_store(&node->remote_owner, NULL);
 }
 
-/* Operations of struct nodei_backend. */
+/* Operations of struct node_backend. */
 
 /* Sets *durable to the durable_writes of the table's keyspace. Returns NOTFOUND if the table was
  * dropped. */
@@ -217,7 +217,7 @@ static struct nodei_order describe_order(const struct node_session *session, siz
     return session->order;
 }
 
-/* Implements nodei_backend.write. */
+/* Implements node_backend.write. */
 static int write_at_owner(struct node_session *session, const struct model_table *table,
                           const struct model_write *what, bool durable, struct base_buf *current,
                           struct base_err *err)
@@ -305,7 +305,7 @@ static int send_spill(const struct nodei_txn_call *in_txn, const struct base_sli
                : rc;
 }
 
-/* Implements nodei_backend.commit_spill. */
+/* Implements node_backend.commit_spill. */
 static int commit_spill_at_owner(struct node_session *session, struct lsm_spill *spill,
                                  struct base_err *err)
 {
@@ -543,7 +543,7 @@ static int sync_at_owner(struct node_session *session, bool flushes, struct base
 
 static int check_available_at_owner(struct node_session *session, const struct model_table *table,
                                     struct base_slice pkey, int consistency,
-                                    struct nodei_availability *out, struct base_err *err)
+                                    struct node_availability *out, struct base_err *err)
 {
     const uint8_t head[] = {NODEI_REQUEST_AVAILABLE, (uint8_t)consistency, out->all_partitions};
     const struct base_slice parts[] = {
@@ -568,7 +568,7 @@ static int check_available_at_owner(struct node_session *session, const struct m
 
 /* Change logs. */
 
-static int put_calls(const struct nodei_log_call *calls, size_t count, struct base_buf *out)
+static int put_calls(const struct node_log_call *calls, size_t count, struct base_buf *out)
 {
     base_buf_add_u8(out, NODEI_REQUEST_CHANGE_LOGS);
     base_buf_add_varint(out, count);
@@ -579,7 +579,7 @@ static int put_calls(const struct nodei_log_call *calls, size_t count, struct ba
     return base_buf_end(out);
 }
 
-static int get_results(struct base_slice body, struct nodei_log_call *calls, size_t count,
+static int get_results(struct base_slice body, struct node_log_call *calls, size_t count,
                        struct base_err *err)
 {
     struct base_reader in = base_reader(body);
@@ -596,7 +596,7 @@ static int get_results(struct base_slice body, struct nodei_log_call *calls, siz
     return BASE_OK;
 }
 
-static int call_logs_at_owner(struct node_session *session, struct nodei_log_call *calls,
+static int call_logs_at_owner(struct node_session *session, struct node_log_call *calls,
                               size_t count, struct base_err *err)
 {
     struct base_buf request, response;
@@ -617,7 +617,7 @@ static int call_logs_at_owner(struct node_session *session, struct nodei_log_cal
 /* Paged reads. */
 
 struct owner_pages {
-    struct nodei_pages pages;
+    struct node_pages pages;
     struct node_session *session;
     struct model_command command;
     struct base_buf request;
@@ -637,7 +637,7 @@ struct owner_pages {
     size_t column_cap;
 };
 
-static struct owner_pages *owner_pages_of(struct nodei_pages *pages)
+static struct owner_pages *owner_pages_of(struct node_pages *pages)
 {
     return BASE_CONTAINER(pages, struct owner_pages, pages);
 }
@@ -677,7 +677,7 @@ static int fetch_page(struct owner_pages *p, struct base_buf *response, struct b
 }
 
 /* Sends the request for the next page without waiting, unless it has been sent already. */
-static int request_page(struct nodei_pages *pages, struct base_err *err)
+static int request_page(struct node_pages *pages, struct base_err *err)
 {
     struct owner_pages *p = owner_pages_of(pages);
     if (p->requested || p->is_received)
@@ -717,7 +717,7 @@ static int advance_command(struct owner_pages *p, const struct model_page_end *e
 
 /* Receives the requested page, asking again if the owner has changed. From the second page on, it
  * prefetches the next one. */
-static int receive_page(struct nodei_pages *pages, struct base_slice *page, bool *more,
+static int receive_page(struct node_pages *pages, struct base_slice *page, bool *more,
                         struct base_err *err)
 {
     struct owner_pages *p = owner_pages_of(pages);
@@ -755,7 +755,7 @@ static int receive_page(struct nodei_pages *pages, struct base_slice *page, bool
 /* Receives a page. Starts again without the rank limit or the filters if the owner is too old for
  * them, or without the former if the result does not fit into one page
  * (model_command_set_rank()). */
-static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *more,
+static int take_page(struct node_pages *pages, struct base_slice *page, bool *more,
                      struct base_err *err)
 {
     struct model_command *command = &owner_pages_of(pages)->command;
@@ -773,7 +773,7 @@ static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *m
 
 /* Ends the read. If a page has been requested, receives and discards it, because a connection can
  * be reused only after its response has been read. The wait is short because pages are bounded. */
-static void close_pages(struct nodei_pages *pages)
+static void close_pages(struct node_pages *pages)
 {
     struct owner_pages *p = owner_pages_of(pages);
     if (p->requested)
@@ -781,7 +781,7 @@ static void close_pages(struct nodei_pages *pages)
     p->requested = p->is_received = false;
 }
 
-static void free_pages(struct nodei_pages *pages)
+static void free_pages(struct node_pages *pages)
 {
     struct owner_pages *p = owner_pages_of(pages);
     BASE_ASSERT(!p->requested);
@@ -793,14 +793,14 @@ static void free_pages(struct nodei_pages *pages)
     free(p);
 }
 
-static const struct nodei_pages_ops pages_ops = {request_page, take_page, close_pages, free_pages};
+static const struct node_pages_ops pages_ops = {request_page, take_page, close_pages, free_pages};
 
 static struct owner_pages *pages_new(struct node_session *session)
 {
     struct owner_pages *p = calloc(1, sizeof *p);
     if (!p)
         return NULL;
-    nodei_pages_init(&p->pages, &pages_ops);
+    node_pages_init(&p->pages, &pages_ops);
     p->session = session;
     struct base_buf *const bufs[] = {&p->request, &p->responses[0], &p->responses[1], &p->after};
     for (size_t i = 0; i < BASE_COUNT(bufs); i++)
@@ -820,9 +820,9 @@ static void project_command(struct owner_pages *p, const struct model_table *tab
                               model_read_project(cmd, table, p->columns);
 }
 
-/* Implements nodei_pages_open_fn. Sends the request for the first page of `cmd` to the owner. */
+/* Implements node_pages_open_fn. Sends the request for the first page of `cmd` to the owner. */
 static int open_pages(struct node_session *session, const struct model_table *table,
-                      const struct model_read *cmd, int consistency, struct nodei_stream *stream,
+                      const struct model_read *cmd, int consistency, struct node_stream *stream,
                       struct base_err *err)
 {
     struct owner_pages *p = stream->pages ? owner_pages_of(stream->pages) : pages_new(session);
@@ -870,18 +870,18 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     }
 
     BASE_TRY(request_page(&p->pages, err));
-    nodei_pages_begin(&p->pages, cmd->reversed);
+    node_pages_begin(&p->pages, cmd->reversed);
     return BASE_OK;
 }
 
 static int open_read(struct node_session *session, const struct model_table *table,
-                     struct model_read *cmd, int consistency, struct nodei_stream *stream,
+                     struct model_read *cmd, int consistency, struct node_stream *stream,
                      struct base_err *err)
 {
-    return nodei_pages_read(session, table, cmd, consistency, stream, open_pages, err);
+    return node_pages_read(session, table, cmd, consistency, stream, open_pages, err);
 }
 
-const struct nodei_backend nodei_backend_attached = {
+const struct node_backend nodei_backend_attached = {
     .reads_ahead = 4,
     .check_table = check_table,
     .check_available = check_available_at_owner,
@@ -892,7 +892,7 @@ const struct nodei_backend nodei_backend_attached = {
     .update_txn = nodei_update_txn_at_owner,
     .sync = sync_at_owner,
     .read = open_read,
-    .release_stream = nodei_pages_release_stream,
+    .release_stream = node_pages_release_stream,
     .change = change_at_owner,
     .call_logs = call_logs_at_owner,
 };

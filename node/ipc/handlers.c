@@ -15,7 +15,7 @@
 #include "model/schema/change.h"
 #include "model/schema/tombstone_gc.h"
 #include "node/client.h"
-#include "node/core/features.h"
+#include "node/core/parts.h"
 #include "node/query/query.h"
 #include "node/session/session.h"
 #include "node/system/system.h"
@@ -27,7 +27,7 @@ int nodei_handler_init(struct nodei_handler *handler, struct node *node, struct 
 {
     *handler = (struct nodei_handler){.node = node, .backend = node->backend, .socket = -1};
     base_arena_init(&handler->arena);
-    return nodei_session_internal_new(node, &handler->session, err);
+    return node_session_internal_new(node, &handler->session, err);
 }
 
 void nodei_handler_fini(struct nodei_handler *handler)
@@ -35,7 +35,7 @@ void nodei_handler_fini(struct nodei_handler *handler)
     nodei_stream_fini(&handler->stream);
     if (handler->session) {
         nodei_write_call_free(handler->session->write_call);
-        nodei_session_internal_free(handler->session);
+        node_session_internal_free(handler->session);
     }
     base_arena_fini(&handler->arena);
 }
@@ -150,7 +150,7 @@ static int handle_page(struct nodei_handler *handler, struct base_reader *in, st
     struct model_schema *schema = node_schema(handler->node);
     p.table = model_schema_table_by_id(schema, p.command.cmd.table_id);
     if (!p.table)
-        p.table = model_schema_table_by_id(nodei_system_schema(), p.command.cmd.table_id);
+        p.table = model_schema_table_by_id(node_system_schema(), p.command.cmd.table_id);
     int rc = p.table ? nodei_check_consistency(p.consistency, false, err)
                      : base_err_set(err, BASE_E_STALE, "the table no longer exists");
     if (rc == BASE_OK)
@@ -267,7 +267,7 @@ static int handle_available(struct nodei_handler *handler, struct base_reader *i
     if (consistency != BASE_CL_SERIAL)
         BASE_TRY(nodei_check_consistency(consistency, true, err));
 
-    struct nodei_availability found = {.all_partitions = all_partitions != 0};
+    struct node_availability found = {.all_partitions = all_partitions != 0};
     struct model_schema *schema = node_schema(handler->node);
     const struct model_table *table = model_schema_table_by_id(schema, table_id);
     int rc = BASE_OK;
@@ -282,7 +282,7 @@ static int handle_available(struct nodei_handler *handler, struct base_reader *i
     return rc;
 }
 
-/* NODEI_REQUEST_CHANGE_LOGS: the owner's side of nodei_backend.call_logs. The request
+/* NODEI_REQUEST_CHANGE_LOGS: the owner's side of node_backend.call_logs. The request
  * has a count (varint), and a host ID and a request (varint length, bytes) for each call. The
  * response has a code (u8) and a response or error message (varint length, bytes) for each. */
 
@@ -294,7 +294,7 @@ static int handle_log_calls(struct nodei_handler *handler, struct base_reader *i
     uint64_t count;
     if (!base_get_varint(in, &count) || count > CALLS_MAX)
         return base_err_set(err, BASE_E_CORRUPT, "change logs: the request is malformed");
-    struct nodei_log_call *calls = base_arena_alloc(&handler->arena, (count + 1) * sizeof *calls);
+    struct node_log_call *calls = base_arena_alloc(&handler->arena, (count + 1) * sizeof *calls);
     struct base_buf *responses = base_arena_alloc(&handler->arena, (count + 1) * sizeof *responses);
     if (!calls || !responses)
         return base_err_no_memory(err, "change logs");

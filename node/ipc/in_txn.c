@@ -6,7 +6,7 @@
  *    admitted_epoch, as varints
  *  - u8 1 and the session's struct nodei_txn_state, or u8 0. The state is a varint for each number,
  *    in the order of list_numbers(), and the read set (varint length, bytes).
- *  - a request of another type, or nothing for nodei_backend.update_txn
+ *  - a request of another type, or nothing for node_backend.update_txn
  *
  * If the request has a state with its reads, a successful response ends with the new commit_number
  * (le64) and scope (u8).

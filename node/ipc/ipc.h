@@ -36,7 +36,7 @@ void nodei_detach_from_files(struct node *node, bool keeps_snapshots);
 BASE_MUST int nodei_attach_schema(struct node *node, struct base_err *err);
 /* Closes the connections to the owner and frees the client state. No request may be in flight. */
 void nodei_detach(struct node *node);
-extern const struct nodei_backend nodei_backend_attached;
+extern const struct node_backend nodei_backend_attached;
 /* Asks the owner to release the directory, which it does shortly after this returns. Returns BUSY
  * with the reason if it cannot. Other errors are as for nodei_attach(). */
 BASE_MUST int nodei_ipc_request_takeover(struct node *node, struct base_err *err);

@@ -33,7 +33,7 @@ enum nodei_ipc_request {
     NODEI_REQUEST_TIMESTAMP,
     NODEI_REQUEST_TRANSACTION, /* see transact.c */
     /* consistency u8, all_partitions u8, table id, partition key -> all_partitions u8,
-     * cluster_size_max varint (struct nodei_availability) */
+     * cluster_size_max varint (struct node_availability) */
     NODEI_REQUEST_AVAILABLE,
     /* number of runs varint -> empty. Without runs it only tests for support. See spill.c. Clients
      * after 0.4.0 append nodei_order.flags u8, and keeps_timestamps u8 for each run. */
@@ -49,7 +49,7 @@ enum nodei_ipc_request {
     NODEI_REQUEST_COMMIT,
     /* Like PAGE, for a command with a rank limit or model_command_has_extended_filters(). */
     NODEI_REQUEST_EXTENDED_PAGE,
-    NODEI_REQUEST_SYNC, /* flushes u8 -> empty (nodei_backend.sync) */
+    NODEI_REQUEST_SYNC, /* flushes u8 -> empty (node_backend.sync) */
     /* nodei_order.given (varint length, bytes), and the body of a WRITE request -> as for WRITE */
     NODEI_REQUEST_WRITE_MIXED,
     NODEI_REQUEST_IN_TXN, /* see in_txn.c */
@@ -88,10 +88,10 @@ enum nodei_attach_mode { NODEI_ATTACH_AS_CLIENT, NODEI_ATTACH_TAKE_OVER };
 /* State for handling requests, used by a single thread. (handlers.c) */
 struct nodei_handler {
     struct node *node;
-    struct node_session *session;        /* an internal session, in which the requests run */
-    struct nodei_stream stream;          /* reused by the reads of all page requests */
-    const struct nodei_backend *backend; /* the backend that `stream` belongs to */
-    struct base_arena arena;             /* reset after each request */
+    struct node_session *session;       /* an internal session, in which the requests run */
+    struct node_stream stream;          /* reused by the reads of all page requests */
+    const struct node_backend *backend; /* the backend that `stream` belongs to */
+    struct base_arena arena;            /* reset after each request */
     int socket; /* of the client's connection, borrowed; -1 if the client is this process */
     const atomic_bool *closing; /* set when the server shuts down; NULL if `socket` is -1 */
     _Atomic uint64_t client_id; /* of the client's process; 0 until it has sent one */
@@ -153,11 +153,11 @@ BASE_MUST int nodei_secondary_handle(struct nodei_secondary *s, const struct nod
 /* Tests whether an owner that runs as `server` serves processes of the user `client`. (owner.c) */
 bool nodei_ipc_is_user_allowed(const struct node *node, uid_t server, uid_t client);
 
-/* The owner's side of nodei_backend.transact. (transact.c) */
+/* The owner's side of node_backend.transact. (transact.c) */
 BASE_MUST int nodei_handle_transaction(struct nodei_handler *handler, struct base_reader *in,
                                        struct base_buf *out, struct base_err *err);
 
-/* The owner's side of nodei_backend.commit_spill. (spill.c) */
+/* The owner's side of node_backend.commit_spill. (spill.c) */
 BASE_MUST int nodei_handle_commit_spill(struct nodei_handler *handler, struct base_reader *in,
                                         struct base_err *err);
 /* Sends the runs of `spill`, which may be NULL, after the request has been sent on `channel`, and

@@ -103,7 +103,7 @@ static bool read_all(int fd, void *to, size_t len)
  * NUL-terminated name=value strings. */
 static int check_options(const struct node *node, struct base_slice options, struct base_err *err)
 {
-    struct nodei_settings wanted = node->settings;
+    struct node_settings wanted = node->settings;
     for (size_t at = 0; at < options.len;) {
         const char *name = (const char *)options.data + at;
         size_t len = strnlen(name, options.len - at);
@@ -115,7 +115,7 @@ static int check_options(const struct node *node, struct base_slice options, str
         if (!value)
             return base_err_set(err, BASE_E_CORRUPT, "malformed options");
         *value++ = 0;
-        BASE_TRY(nodei_settings_set(&wanted, copy, value, err));
+        BASE_TRY(node_settings_set(&wanted, copy, value, err));
         at += len + 1;
     }
     return nodei_settings_check_equal(&node->settings, &wanted, err);
@@ -405,8 +405,8 @@ static void start_client(struct nodei_ipc_server *sharing)
     if (!conn)
         return;
     pthread_t thread;
-    if (rc == BASE_OK && (rc = nodei_thread_start(&thread, "ringlet-visit", STACK_SIZE,
-                                                  run_client_thread, conn, &err)) != BASE_OK)
+    if (rc == BASE_OK && (rc = node_thread_start(&thread, "ringlet-visit", STACK_SIZE,
+                                                 run_client_thread, conn, &err)) != BASE_OK)
         base_err_wrap(&err, rc, "process %ld, which owns the directory", (long)getpid());
     if (rc == BASE_OK) {
         pthread_detach(thread);
@@ -494,8 +494,8 @@ static int make_listener(struct nodei_ipc_server *sharing, struct base_err *err)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     int dir;
-    BASE_TRY(nodei_guarded_fs_check(&sharing->node->guard, err));
-    BASE_TRY(nodei_open_directory(sharing->node->dir, O_RDONLY, &dir, err));
+    BASE_TRY(node_guarded_fs_check(&sharing->node->guard, err));
+    BASE_TRY(node_open_directory(sharing->node->dir, O_RDONLY, &dir, err));
     /* The directory's own path may not fit into the 107 bytes of an address. */
     snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d/" NODEI_IPC_SOCKET, dir);
     (void)unlinkat(dir, NODEI_IPC_SOCKET, 0);
@@ -554,8 +554,8 @@ static int server_new(struct node *node, struct nodei_ipc_server **out, struct b
             rc = nodei_report_errno(err, "epoll");
     }
     if (rc == BASE_OK) {
-        rc = nodei_thread_start(&sharing->thread, "ringlet-share", STACK_SIZE, run_listener,
-                                sharing, err);
+        rc = node_thread_start(&sharing->thread, "ringlet-share", STACK_SIZE, run_listener, sharing,
+                               err);
         sharing->thread_started = rc == BASE_OK;
     }
     if (rc == BASE_OK)

@@ -4,7 +4,7 @@
  * results are consistent although it takes no lock.
  *
  * Invariants:
- *  1. All file access goes through nodei_read_only_fs, which refuses every change.
+ *  1. All file access goes through node_read_only_fs, which refuses every change.
  *  2. Requests are handled under `lock`. Loading and catching up hold it exclusively, so a request
  *     never sees part of a transaction and no read is open when the store is closed.
  *  3. `is_idle` means that no process held the directory's lock after `head` was read. A process
@@ -28,6 +28,7 @@
 #include "node/core/progress.h"
 #include "node/ipc/ipc_private.h"
 #include "node/os/os.h"
+#include "node/session/session.h"
 #include "ring/members.h"
 
 #define LOAD_TIMEOUT_NS UINT64_C(10000000000)
@@ -40,7 +41,7 @@ struct nodei_secondary {
     struct base_file *catalog_file;
     struct cat_file_meta head; /* identifies the catalog's latest commit before loading */
     bool is_idle;
-    char catalog_path[NODEI_PATH_LEN_MAX];
+    char catalog_path[NODE_PATH_LEN_MAX];
     struct stat catalog_stat; /* identifies the file that was opened */
     struct node **outdated;   /* invariant 4 */
     size_t outdated_count, outdated_cap;
@@ -140,7 +141,7 @@ static struct node *new_node(const struct node *reader)
     node->cql_limits = reader->cql_limits;
     node->log = reader->log;
     node->features = reader->features;
-    node->fs = nodei_read_only_fs();
+    node->fs = node_read_only_fs();
     nodei_clocks_init(node);
     node->random = reader->random;
     node->shared_state = &node->own_shared_state;
@@ -159,7 +160,7 @@ static int open_catalog(struct nodei_secondary *s, struct base_err *err)
     struct node *node = s->node;
     char *path = s->catalog_path;
     bool is_locked = true;
-    if (snprintf(path, NODEI_PATH_LEN_MAX, "%s/catalog/data.mdb", node->dir) >= NODEI_PATH_LEN_MAX)
+    if (snprintf(path, NODE_PATH_LEN_MAX, "%s/catalog/data.mdb", node->dir) >= NODE_PATH_LEN_MAX)
         return base_err_set(err, BASE_E_LIMIT, "the path is too long");
     if (stat(path, &s->catalog_stat) != 0) /* opening the file reports the cause */
         s->catalog_stat = (struct stat){0};
@@ -183,7 +184,7 @@ static int open_catalog(struct nodei_secondary *s, struct base_err *err)
 static int check_standalone(struct node *node, struct base_err *err)
 {
     struct ring_state *ring;
-    int rc = nodei_ring_load(node, &ring, err);
+    int rc = node_ring_load(node, &ring, err);
     if (rc == BASE_OK && ring && ring->member_count > 1)
         rc = base_err_set(err, BASE_E_CONFIG,
                           "the directory belongs to a member of cluster \"%s\" and holds only a "
@@ -195,7 +196,7 @@ static int check_standalone(struct node *node, struct base_err *err)
 
 static int open_store(struct node *node, struct base_err *err)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     struct lsm_options options;
     snprintf(path, sizeof path, "%s/store", node->dir);
     BASE_TRY(node_executor_open(&node->executor, err)); /* it gets no job, so it starts no thread */

@@ -36,13 +36,13 @@ struct owner {
 
 /* The boot id identifies the kernel. Processes on other kernels may see the files but not the
  * locks. */
-bool nodei_read_boot_id(char out[NODEI_BOOT_ID_SIZE])
+bool node_read_boot_id(char out[NODE_BOOT_ID_SIZE])
 {
     int fd = open("/proc/sys/kernel/random/boot_id", O_RDONLY | O_CLOEXEC);
     ssize_t n = fd >= 0 ? read(fd, out, 36) : 0;
     out[n > 0 ? n : 0] = 0;
     if (n <= 0)
-        snprintf(out, NODEI_BOOT_ID_SIZE, "unknown");
+        snprintf(out, NODE_BOOT_ID_SIZE, "unknown");
     if (fd >= 0)
         close(fd);
     return n > 0;
@@ -62,7 +62,7 @@ static struct owner read_owner(int fd)
 static int write_owner(int fd, unsigned long long beat)
 {
     char text[96], boot_id[40];
-    (void)nodei_read_boot_id(boot_id);
+    (void)node_read_boot_id(boot_id);
     int len = snprintf(text, sizeof text, "%ld\n%s\n%llu\n", (long)getpid(), boot_id, beat);
     return pwrite(fd, text, (size_t)len, 0) == len && ftruncate(fd, len) == 0 ? 0 : -1;
 }
@@ -70,7 +70,7 @@ static int write_owner(int fd, unsigned long long beat)
 static bool is_on_other_kernel(const struct owner *owner)
 {
     char boot_id[40];
-    (void)nodei_read_boot_id(boot_id);
+    (void)node_read_boot_id(boot_id);
     return owner->boot_id[0] && strcmp(owner->boot_id, boot_id) != 0;
 }
 
@@ -167,14 +167,14 @@ static int record_owner(int fd, const char *dir, const char *path, bool remote,
 
 int nodei_dirlock_acquire(const char *dir, bool remote, int *fd_out, struct base_err *err)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     *fd_out = -1;
     if (snprintf(path, sizeof path, "%s/LOCK", dir) >= (int)sizeof path)
         return base_err_set(err, BASE_E_LIMIT, "directory %s: the path is too long", dir);
 
     for (;;) {
         net_block_forks();
-        int rc = nodei_open_file(path, O_RDWR | O_CREAT, fd_out, err);
+        int rc = node_open_file(path, O_RDWR | O_CREAT, fd_out, err);
         net_close_on_fork(*fd_out);
         net_unblock_forks();
         BASE_TRY(rc);
@@ -197,13 +197,13 @@ int nodei_dirlock_acquire(const char *dir, bool remote, int *fd_out, struct base
 
 int nodei_dirlock_test(const char *dir, bool *is_locked, struct base_err *err)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     struct flock lock = {.l_type = F_RDLCK, .l_whence = SEEK_SET};
     *is_locked = true;
     if (snprintf(path, sizeof path, "%s/LOCK", dir) >= (int)sizeof path)
         return base_err_set(err, BASE_E_LIMIT, "directory %s: the path is too long", dir);
     int fd;
-    int rc = nodei_open_file(path, O_RDONLY, &fd, err);
+    int rc = node_open_file(path, O_RDONLY, &fd, err);
     if (rc == BASE_E_NOTFOUND) {
         base_err_clear(err);
         *is_locked = false;
@@ -218,10 +218,10 @@ int nodei_dirlock_test(const char *dir, bool *is_locked, struct base_err *err)
 
 long nodei_dirlock_get_holder(const char *dir)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     snprintf(path, sizeof path, "%s/LOCK", dir);
     int fd;
-    if (nodei_open_file(path, O_RDONLY, &fd, NULL) != BASE_OK)
+    if (node_open_file(path, O_RDONLY, &fd, NULL) != BASE_OK)
         return 0;
     const long pid = read_owner(fd).pid;
     close(fd);
@@ -232,18 +232,18 @@ int nodei_dirlock_announce_daemon(const char *dir)
 {
     struct flock lock = {.l_type = F_RDLCK, .l_whence = SEEK_SET};
     int fd;
-    if (nodei_open_directory(dir, O_RDONLY, &fd, NULL) != BASE_OK ||
+    if (node_open_directory(dir, O_RDONLY, &fd, NULL) != BASE_OK ||
         fcntl(fd, F_OFD_SETLK, &lock) == 0)
         return fd;
     close(fd);
     return -1;
 }
 
-bool nodei_dirlock_is_daemon_waiting(const char *dir)
+bool node_dirlock_is_daemon_waiting(const char *dir)
 {
     struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
     int fd;
-    if (nodei_open_directory(dir, O_RDONLY, &fd, NULL) != BASE_OK)
+    if (node_open_directory(dir, O_RDONLY, &fd, NULL) != BASE_OK)
         return false;
     const bool waiting = fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
     close(fd);

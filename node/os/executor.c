@@ -156,8 +156,8 @@ static int lane_add_thread(struct lane *lane, struct base_err *err)
     static const char *const names[BASE_LANE_COUNT] = {"ringlet-sync", "ringlet-flush",
                                                        "ringlet-compact", "ringlet-auth"};
     const int rc =
-        nodei_thread_start(&lane->threads[lane->stats.threads], names[lane - lane->executor->lanes],
-                           STACK_SIZE, lane_main, lane, err);
+        node_thread_start(&lane->threads[lane->stats.threads], names[lane - lane->executor->lanes],
+                          STACK_SIZE, lane_main, lane, err);
     lane->stats.threads += rc == BASE_OK;
     return rc;
 }
@@ -213,9 +213,9 @@ static void *lane_main(void *arg)
 {
     struct lane *lane = arg;
     if (lane == &lane->executor->lanes[BASE_LANE_COMPACT])
-        nodei_thread_lower_priority(COMPACTION_NICE_INCREMENT);
+        node_thread_lower_priority(COMPACTION_NICE_INCREMENT);
     else if (lane != &lane->executor->lanes[BASE_LANE_SYNC])
-        nodei_thread_lower_priority(DEFAULT_NICE_INCREMENT);
+        node_thread_lower_priority(DEFAULT_NICE_INCREMENT);
     pthread_mutex_lock(&lane->mutex);
     while (!lane->stopping) {
         if (!run_next_step(lane))

@@ -151,7 +151,7 @@ static bool identify(int fd, struct identity *out)
 static int open_descriptor(const char *path, int *fd, struct identity *identity,
                            struct base_err *err)
 {
-    int rc = nodei_open_file(path, O_RDONLY, fd, err);
+    int rc = node_open_file(path, O_RDONLY, fd, err);
     if (rc == BASE_OK && !identify(*fd, identity)) {
         rc = base_err_errno(err, "stat", path);
         close(*fd);

@@ -14,7 +14,7 @@
 struct base_err;
 struct nodei_cached_file;
 
-/* Opens a file for reading. Returns the errors of nodei_open_file(), or CONFIG if the environment
+/* Opens a file for reading. Returns the errors of node_open_file(), or CONFIG if the environment
  * variable is invalid. */
 BASE_MUST int nodei_cached_file_open(const char *path, struct nodei_cached_file **out,
                                      struct base_err *err);

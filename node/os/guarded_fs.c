@@ -8,9 +8,9 @@
 #include "base/err.h"
 #include "node/os/os.h"
 
-int nodei_guarded_fs_check(const struct nodei_guarded_fs *guard, struct base_err *err)
+int node_guarded_fs_check(const struct node_guarded_fs *guard, struct base_err *err)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     struct stat st;
     if (!guard->is_armed)
         return BASE_OK;
@@ -28,7 +28,7 @@ int nodei_guarded_fs_check(const struct nodei_guarded_fs *guard, struct base_err
 
 static int check_directory(struct base_fs *fs, struct base_err *err)
 {
-    return nodei_guarded_fs_check(BASE_CONTAINER(fs, struct nodei_guarded_fs, fs), err);
+    return node_guarded_fs_check(BASE_CONTAINER(fs, struct node_guarded_fs, fs), err);
 }
 
 static int guarded_open(struct base_fs *fs, const char *path, int flags, struct base_file **out,
@@ -89,14 +89,14 @@ static uint64_t get_free_space(struct base_fs *fs, const char *path)
     return node_posix_fs()->ops->get_free_space(node_posix_fs(), path);
 }
 
-int nodei_guarded_fs_remove_tree(const struct nodei_guarded_fs *guard, const char *path,
-                                 struct base_err *err)
+int node_guarded_fs_remove_tree(const struct node_guarded_fs *guard, const char *path,
+                                struct base_err *err)
 {
-    BASE_TRY(nodei_guarded_fs_check(guard, err));
-    return nodei_remove_tree(path, err);
+    BASE_TRY(node_guarded_fs_check(guard, err));
+    return node_remove_tree(path, err);
 }
 
-void nodei_guarded_fs_init(struct nodei_guarded_fs *guard, const char *dir)
+void nodei_guarded_fs_init(struct node_guarded_fs *guard, const char *dir)
 {
     static const struct base_fs_ops ops = {
         .open = guarded_open,
@@ -109,10 +109,10 @@ void nodei_guarded_fs_init(struct nodei_guarded_fs *guard, const char *dir)
         .sync_dir = guarded_sync_dir,
         .get_free_space = get_free_space,
     };
-    *guard = (struct nodei_guarded_fs){.fs = {.ops = &ops}, .dir = dir};
+    *guard = (struct node_guarded_fs){.fs = {.ops = &ops}, .dir = dir};
 }
 
-int nodei_guarded_fs_arm(struct nodei_guarded_fs *guard, int lock_fd, struct base_err *err)
+int nodei_guarded_fs_arm(struct node_guarded_fs *guard, int lock_fd, struct base_err *err)
 {
     struct stat st;
     if (fstat(lock_fd, &st) != 0)
@@ -123,7 +123,7 @@ int nodei_guarded_fs_arm(struct nodei_guarded_fs *guard, int lock_fd, struct bas
     return BASE_OK;
 }
 
-void nodei_guarded_fs_disarm(struct nodei_guarded_fs *guard)
+void nodei_guarded_fs_disarm(struct node_guarded_fs *guard)
 {
     guard->is_armed = false;
 }

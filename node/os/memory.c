@@ -17,7 +17,7 @@ static void apply_limits(const char *mount, const char *hierarchy, const char *c
                          const char *name, uint64_t *limit)
 {
     for (int len = (int)strlen(cgroup); len >= 0; len--) {
-        char path[NODEI_PATH_LEN_MAX];
+        char path[NODE_PATH_LEN_MAX];
         uint64_t bytes;
         if ((cgroup[len] && cgroup[len] != '/') ||
             snprintf(path, sizeof path, "%s/%s%.*s/%s", mount, hierarchy, len, cgroup, name) >=
@@ -35,7 +35,7 @@ static void apply_limits(const char *mount, const char *hierarchy, const char *c
 uint64_t nodei_read_cgroup_memory_limit(const char *membership, const char *mount)
 {
     uint64_t limit = UINT64_MAX;
-    char line[NODEI_PATH_LEN_MAX];
+    char line[NODE_PATH_LEN_MAX];
     FILE *file = fopen(membership, "re");
     if (!file)
         return limit;

@@ -1,6 +1,6 @@
 /* Path resolution for data directories, whose contents are untrusted input.
  *
- * The name that a user gave is resolved once, by nodei_resolve_path. Every later access walks the
+ * The name that a user gave is resolved once, by node_resolve_path. Every later access walks the
  * path one component at a time and refuses symbolic links, so it stays inside the directory even if
  * another user replaces entries meanwhile. Where possible, openat2 does the walk in one call. */
 #include <assert.h>
@@ -26,7 +26,7 @@
 
 #define TREE_DEPTH_MAX 8 /* The store uses three levels, and ignores whatever is deeper. */
 
-static_assert(NODEI_PATH_LEN_MAX >= PATH_MAX, "realpath needs PATH_MAX bytes");
+static_assert(NODE_PATH_LEN_MAX >= PATH_MAX, "realpath needs PATH_MAX bytes");
 
 /* Checking entries. */
 
@@ -94,7 +94,7 @@ static int open_at(int parent, const char *name, int flags)
 static int open_without_walk(const char *path, size_t len, int flags)
 {
 #ifdef SYS_openat2
-    char dir[NODEI_PATH_LEN_MAX];
+    char dir[NODE_PATH_LEN_MAX];
     const struct open_how how = {.flags = (unsigned)(flags | O_DIRECTORY | O_CLOEXEC),
                                  .resolve = RESOLVE_NO_SYMLINKS};
     errno = ENOSYS;
@@ -110,7 +110,7 @@ static int open_without_walk(const char *path, size_t len, int flags)
 #endif
 }
 
-int nodei_open_parent(const char *path, int *fd, const char **name, struct base_err *err)
+int node_open_parent(const char *path, int *fd, const char **name, struct base_err *err)
 {
     const char *slash = strrchr(path, '/');
     if (slash && slash[1] && (*fd = open_without_walk(path, (size_t)(slash - path), O_PATH)) >= 0) {
@@ -139,7 +139,7 @@ int nodei_open_parent(const char *path, int *fd, const char **name, struct base_
     return BASE_OK;
 }
 
-int nodei_open_directory(const char *path, int flags, int *fd, struct base_err *err)
+int node_open_directory(const char *path, int flags, int *fd, struct base_err *err)
 {
     const char *name;
     int parent;
@@ -147,7 +147,7 @@ int nodei_open_directory(const char *path, int flags, int *fd, struct base_err *
         return BASE_OK;
     if (errno == ENOENT)
         return base_err_errno(err, "open", path);
-    BASE_TRY(nodei_open_parent(path, &parent, &name, err));
+    BASE_TRY(node_open_parent(path, &parent, &name, err));
     *fd = open_at(parent, name, flags | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     int rc = *fd >= 0 ? BASE_OK : explain_directory_error(parent, name, path, strlen(path), err);
     close(parent);
@@ -175,12 +175,12 @@ static int open_file_at(int parent, const char *name, const char *path, int flag
     return rc;
 }
 
-int nodei_open_file(const char *path, int flags, int *fd, struct base_err *err)
+int node_open_file(const char *path, int flags, int *fd, struct base_err *err)
 {
     const char *name;
     int parent;
     *fd = -1;
-    BASE_TRY(nodei_open_parent(path, &parent, &name, err));
+    BASE_TRY(node_open_parent(path, &parent, &name, err));
     int rc = open_file_at(parent, name, path, flags, fd, err);
     close(parent);
     return rc;
@@ -192,7 +192,7 @@ int nodei_open_socket(const char *path, int *fd, struct base_err *err)
     struct stat st;
     int parent;
     *fd = -1;
-    BASE_TRY(nodei_open_parent(path, &parent, &name, err));
+    BASE_TRY(node_open_parent(path, &parent, &name, err));
     const int entry = openat(parent, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
     int rc = BASE_OK;
     if (entry < 0 || fstat(entry, &st) != 0)
@@ -217,10 +217,10 @@ static void trim_path(char *path)
         path[--len] = 0;
 }
 
-int nodei_resolve_path(const char *path, bool follow_last, char out[NODEI_PATH_LEN_MAX],
-                       struct base_err *err)
+int node_resolve_path(const char *path, bool follow_last, char out[NODE_PATH_LEN_MAX],
+                      struct base_err *err)
 {
-    char parent[NODEI_PATH_LEN_MAX];
+    char parent[NODE_PATH_LEN_MAX];
     if (snprintf(parent, sizeof parent, "%s", path) >= (int)sizeof parent)
         return base_err_set(err, BASE_E_LIMIT, "open %.100s...: the path is too long", path);
     trim_path(parent);
@@ -236,8 +236,8 @@ int nodei_resolve_path(const char *path, bool follow_last, char out[NODEI_PATH_L
     if (!realpath(!slash ? "." : parent[0] ? parent : "/", out))
         return base_err_errno(err, "open", path);
     const size_t len = out[1] ? strlen(out) : 0;
-    if ((size_t)snprintf(out + len, NODEI_PATH_LEN_MAX - len, "/%s", name) >=
-        NODEI_PATH_LEN_MAX - len)
+    if ((size_t)snprintf(out + len, NODE_PATH_LEN_MAX - len, "/%s", name) >=
+        NODE_PATH_LEN_MAX - len)
         return base_err_set(err, BASE_E_LIMIT, "open %.100s...: the path is too long", path);
     return BASE_OK;
 }
@@ -275,7 +275,7 @@ static int check_entry(int parent, const char *name, unsigned char type, char *p
     for (const struct dirent *entry; rc == BASE_OK && (entry = readdir(dir));) {
         if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0)
             continue;
-        snprintf(path + len, NODEI_PATH_LEN_MAX - len, "/%s", entry->d_name);
+        snprintf(path + len, NODE_PATH_LEN_MAX - len, "/%s", entry->d_name);
         rc = check_entry(dirfd(dir), entry->d_name, entry->d_type, path, depth + 1, err);
     }
     path[len] = 0;
@@ -285,9 +285,9 @@ static int check_entry(int parent, const char *name, unsigned char type, char *p
 
 int nodei_check_tree(const char *dir, const char *const *names, size_t count, struct base_err *err)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     int fd;
-    BASE_TRY(nodei_open_directory(dir, O_PATH, &fd, err));
+    BASE_TRY(node_open_directory(dir, O_PATH, &fd, err));
     int rc = BASE_OK;
     for (size_t i = 0; i < count && rc == BASE_OK; i++) {
         snprintf(path, sizeof path, "%s/%s", dir, names[i]);
@@ -312,11 +312,11 @@ static int remove_entry(int parent_fd, const char *name, int depth)
     return unlinkat(parent_fd, name, AT_REMOVEDIR) == 0 || errno == ENOENT ? 0 : errno;
 }
 
-int nodei_remove_tree(const char *path, struct base_err *err)
+int node_remove_tree(const char *path, struct base_err *err)
 {
     const char *name;
     int fd;
-    const int rc = nodei_open_parent(path, &fd, &name, err);
+    const int rc = node_open_parent(path, &fd, &name, err);
     if (rc == BASE_E_NOTFOUND)
         base_err_clear(err);
     if (rc != BASE_OK)
@@ -330,11 +330,11 @@ int nodei_remove_tree(const char *path, struct base_err *err)
 int nodei_map_file(const char *dir, const char *name, int flags, size_t size, void **out,
                    struct base_err *err)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODE_PATH_LEN_MAX];
     struct stat file;
     int fd;
     snprintf(path, sizeof path, "%s/%s", dir, name);
-    BASE_TRY(nodei_open_file(path, O_RDWR | flags, &fd, err));
+    BASE_TRY(node_open_file(path, O_RDWR | flags, &fd, err));
 
     /* Writing to a hole in a mapped file would raise a signal if the disk were full. */
     const bool is_allocated = fstat(fd, &file) == 0 && (size_t)file.st_size >= size &&

@@ -68,7 +68,7 @@ int nodei_create_file(int dir_fd, const char *name, int flags)
  * errno. */
 static int create_directory_at(int parent, const char *name, const struct stat *like, mode_t mode)
 {
-    char temporary[NODEI_PATH_LEN_MAX];
+    char temporary[NODE_PATH_LEN_MAX];
     struct stat existing;
     if (fstatat(parent, name, &existing, AT_SYMLINK_NOFOLLOW) == 0)
         return 0;
@@ -90,12 +90,12 @@ static int create_directory_at(int parent, const char *name, const struct stat *
     return errnum;
 }
 
-int nodei_create_directory(const char *path, const struct stat *like, mode_t mode,
-                           struct base_err *err)
+int node_create_directory(const char *path, const struct stat *like, mode_t mode,
+                          struct base_err *err)
 {
     const char *name;
     int parent;
-    BASE_TRY(nodei_open_parent(path, &parent, &name, err));
+    BASE_TRY(node_open_parent(path, &parent, &name, err));
     errno = create_directory_at(parent, name, like, mode);
     int rc = errno ? base_err_errno(err, "make directory", path) : BASE_OK;
     close(parent);

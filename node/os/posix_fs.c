@@ -277,14 +277,14 @@ static int posix_open(struct base_fs *fs, const char *path, int flags, struct ba
     if (!file)
         return base_err_set(err, BASE_E_NOMEM, "open %s: out of memory", path);
     const int rc = flags & BASE_OPEN_CACHED ? nodei_cached_file_open(path, &file->cached, err)
-                                            : nodei_open_file(path, how, &file->fd, err);
+                                            : node_open_file(path, how, &file->fd, err);
     if (rc != BASE_OK) {
         free(file);
         return rc;
     }
     file->has_early_writeback = flags & BASE_OPEN_STREAM;
     if ((flags & BASE_OPEN_DIRECT) && (flags & BASE_OPEN_WRITE)) /* O_DIRECT may be unsupported */
-        (void)!nodei_open_file(path, O_WRONLY | O_DIRECT, &file->direct_fd, NULL);
+        (void)!node_open_file(path, O_WRONLY | O_DIRECT, &file->direct_fd, NULL);
     *out = &file->file;
     return BASE_OK;
 }
@@ -293,7 +293,7 @@ static int remove_entry(const char *path, int flags, const char *operation, stru
 {
     const char *name;
     int parent;
-    BASE_TRY(nodei_open_parent(path, &parent, &name, err));
+    BASE_TRY(node_open_parent(path, &parent, &name, err));
     int rc = unlinkat(parent, name, flags) == 0 ? BASE_OK : base_err_errno(err, operation, path);
     close(parent);
     return rc;
@@ -311,8 +311,8 @@ static int link_or_rename(const char *from, const char *to, bool keep_old, struc
 {
     const char *from_name, *to_name;
     int from_dir, to_dir;
-    BASE_TRY(nodei_open_parent(from, &from_dir, &from_name, err));
-    int rc = nodei_open_parent(to, &to_dir, &to_name, err);
+    BASE_TRY(node_open_parent(from, &from_dir, &from_name, err));
+    int rc = node_open_parent(to, &to_dir, &to_name, err);
     if (rc == BASE_OK) {
         if (keep_old && linkat(from_dir, from_name, to_dir, to_name, 0) != 0)
             rc = base_err_errno(err, "link", to);
@@ -343,10 +343,10 @@ static int posix_mkdir(struct base_fs *fs, const char *path, struct base_err *er
     (void)fs;
     const char *name;
     int parent, existing = -1;
-    BASE_TRY(nodei_open_parent(path, &parent, &name, err));
+    BASE_TRY(node_open_parent(path, &parent, &name, err));
     int rc = BASE_OK;
     if (mkdirat(parent, name, 0700) != 0)
-        rc = errno == EEXIST ? nodei_open_directory(path, O_PATH, &existing, err)
+        rc = errno == EEXIST ? node_open_directory(path, O_PATH, &existing, err)
                              : base_err_errno(err, "make directory", path);
     if (existing >= 0)
         close(existing);
@@ -365,7 +365,7 @@ static int posix_list(struct base_fs *fs, const char *path, int (*each)(void *, 
 {
     (void)fs;
     int fd;
-    BASE_TRY(nodei_open_directory(path, O_RDONLY, &fd, err));
+    BASE_TRY(node_open_directory(path, O_RDONLY, &fd, err));
     DIR *dir = fdopendir(fd);
     int rc = BASE_OK;
     if (!dir) {
@@ -392,7 +392,7 @@ static int posix_sync_dir(struct base_fs *fs, const char *path, struct base_err 
 {
     (void)fs;
     int fd;
-    BASE_TRY(nodei_open_directory(path, O_RDONLY, &fd, err));
+    BASE_TRY(node_open_directory(path, O_RDONLY, &fd, err));
     int rc = BASE_OK;
     do {
         rc = fsync(fd);
@@ -452,7 +452,7 @@ static int open_read_only(struct base_fs *fs, const char *path, int flags, struc
                                                         : posix_open(fs, path, flags, out, err);
 }
 
-struct base_fs *nodei_read_only_fs(void)
+struct base_fs *node_read_only_fs(void)
 {
     static const struct base_fs_ops ops = {
         .open = open_read_only,

@@ -41,8 +41,8 @@ int64_t node_wall_us(void)
 uint64_t nodei_get_boot_hash(void)
 {
     static _Atomic uint64_t known;
-    char text[NODEI_BOOT_ID_SIZE];
-    if (!known && nodei_read_boot_id(text))
+    char text[NODE_BOOT_ID_SIZE];
+    if (!known && node_read_boot_id(text))
         known = base_checksum(text, strlen(text));
     return known;
 }

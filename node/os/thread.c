@@ -11,8 +11,8 @@
 #include "node/client.h"
 #include "node/os/os.h"
 
-int nodei_thread_start(pthread_t *thread, const char *name, size_t stack_size,
-                       void *(*run)(void *ctx), void *ctx, struct base_err *err)
+int node_thread_start(pthread_t *thread, const char *name, size_t stack_size,
+                      void *(*run)(void *ctx), void *ctx, struct base_err *err)
 {
     pthread_attr_t attr;
     sigset_t all, before;
@@ -39,7 +39,7 @@ int node_report_thread_failure(const char *name, int errnum, struct base_err *er
                         name, strerror_r(errnum, text, sizeof text));
 }
 
-unsigned nodei_count_cpus(void)
+unsigned node_count_cpus(void)
 {
     cpu_set_t allowed;
     const long count = sched_getaffinity(0, sizeof allowed, &allowed) == 0
@@ -50,7 +50,7 @@ unsigned nodei_count_cpus(void)
 
 /* The increment is relative to the main thread, because the calling thread inherited its creator's
  * nice value, which may already be raised. */
-void nodei_thread_lower_priority(int by)
+void node_thread_lower_priority(int by)
 {
     errno = 0;
     const int host = getpriority(PRIO_PROCESS, (id_t)getpid());

@@ -18,8 +18,8 @@ static int64_t date_write(void *node, const struct base_uuid *table_id, int64_t 
     return node_date_write(node, table_id, table_id ? node_timestamp(node) : now_us);
 }
 
-struct cql_context nodei_cql_context(struct node *node, const char *keyspace,
-                                     const struct model_schema *schema)
+struct cql_context node_cql_context(struct node *node, const char *keyspace,
+                                    const struct model_schema *schema)
 {
     /* Choose `now_us`, the time that a DROP or TRUNCATE records. It must be later than every
      * earlier write. node_timestamp() would guarantee that, but it advances the node's timestamp
@@ -30,9 +30,9 @@ struct cql_context nodei_cql_context(struct node *node, const char *keyspace,
     const int64_t wall_us = base_clock_wall(node->clock).us;
     return (struct cql_context){
         .schema = schema,
-        .system = nodei_system_schema(),
+        .system = node_system_schema(),
         .keyspace = base_slice_str(keyspace),
-        .new_id = nodei_uuid_v4(nodei_random(node)),
+        .new_id = node_uuid_v4(node_get_random(node)),
         .now_us = sequence_us > wall_us ? sequence_us : wall_us,
         .date_write = date_write,
         .date_write_arg = node,
@@ -45,7 +45,7 @@ int nodei_admin_use(struct node *node, const struct cql_admin *admin,
     struct base_slice name = cql_use_keyspace(admin->statement);
     struct model_schema *schema = node_schema(node);
     bool found = model_schema_keyspace(schema, name) ||
-                 (nodei_system_schema() && model_schema_keyspace(nodei_system_schema(), name));
+                 (node_system_schema() && model_schema_keyspace(node_system_schema(), name));
     model_schema_release(schema);
     if (!found || name.len > MODEL_NAME_LEN_MAX)
         return base_err_set(err, BASE_E_NOTFOUND, "Keyspace '%.*s' does not exist",
@@ -60,10 +60,10 @@ int nodei_admin_use(struct node *node, const struct cql_admin *admin,
 int nodei_admin_describe(struct node *node, const struct cql_admin *admin, struct base_err *err)
 {
     struct model_schema *schema = node_schema(node);
-    struct cql_context context = nodei_cql_context(node, "", schema);
+    struct cql_context context = node_cql_context(node, "", schema);
     context.keyspace = admin->keyspace;
     const struct cql_describe_cluster_info facts = {.cluster_name = node->settings.cluster_name,
-                                                    .snitch = nodei_snitch_class(&node->settings)};
+                                                    .snitch = node_snitch_class(&node->settings)};
     int rc =
         cql_execute_describe(admin->arena, admin->statement, &context, &facts, admin->result, err);
     model_schema_release(schema);
@@ -109,7 +109,7 @@ static int load_centres(struct node *node, const struct cql_admin *admin,
     if (!node->cluster || (kind != CQL_CREATE_KEYSPACE && kind != CQL_ALTER_KEYSPACE))
         return BASE_OK;
     struct centres_call call = {.arena = arena};
-    BASE_TRY(nodei_run_on_loop(node, list_centres, &call, err));
+    BASE_TRY(node_run_on_loop(node, list_centres, &call, err));
     context->centres = call.centres;
     context->centre_count = call.count;
     return call.rc == BASE_OK ? BASE_OK : base_err_no_memory(err, NULL);
@@ -130,11 +130,11 @@ int nodei_admin_analyze(struct node *node, struct cql_admin *admin, struct cql_c
     return BASE_OK;
 }
 
-int nodei_analyze_internal_ddl(struct node *node, struct base_arena *arena,
-                               const struct model_schema *schema, const char *text,
-                               struct model_change *change, bool *nothing, struct base_err *err)
+int node_analyze_internal_ddl(struct node *node, struct base_arena *arena,
+                              const struct model_schema *schema, const char *text,
+                              struct model_change *change, bool *nothing, struct base_err *err)
 {
-    struct cql_context context = nodei_cql_context(node, "", schema);
+    struct cql_context context = node_cql_context(node, "", schema);
     struct cql_statement *statement;
     struct cql_ddl ddl = {0};
     context.internal = true;

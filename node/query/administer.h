@@ -2,16 +2,10 @@
 #ifndef NODE_QUERY_ADMINISTER_H
 #define NODE_QUERY_ADMINISTER_H
 
-#include "cql/core/context.h"
-#include "model/schema/table.h"
+#include "node/query/statements.h"
 
-struct cql_admin;
 struct cql_ddl;
-struct node;
 
-/* Returns the context for analyzing a statement against `schema` and the system schema. */
-struct cql_context nodei_cql_context(struct node *node, const char *keyspace,
-                                     const struct model_schema *schema);
 /* Executes USE by setting `keyspace` and admin->result. Returns NOTFOUND if the keyspace does not
  * exist. */
 BASE_MUST int nodei_admin_use(struct node *node, const struct cql_admin *admin,
@@ -28,11 +22,5 @@ BASE_MUST int nodei_admin_analyze(struct node *node, struct cql_admin *admin,
 BASE_MUST int nodei_admin_set_change_result(const struct cql_admin *admin,
                                             const struct model_change *change,
                                             struct base_err *err);
-/* Analyzes a schema statement of the node itself, which may change system keyspaces. The outputs
- * are those of nodei_ddl_fn. */
-BASE_MUST int nodei_analyze_internal_ddl(struct node *node, struct base_arena *arena,
-                                         const struct model_schema *schema, const char *text,
-                                         struct model_change *change, bool *nothing,
-                                         struct base_err *err);
 
 #endif

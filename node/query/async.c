@@ -13,10 +13,9 @@
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "node/query/administer.h"
-#include "node/query/authorizer.h"
 #include "node/query/guardrails.h"
-#include "node/query/internal.h"
 #include "node/query/query.h"
+#include "node/query/statements.h"
 #include "node/session/session.h"
 #include "node/system/system.h"
 #include "replication/replication.h"
@@ -26,9 +25,9 @@
 
 #define CHANGE_TRIES_MAX 20 /* retries of a schema change that loses to concurrent ones */
 
-static struct nodei_client *client_of(struct cql_ports *ports)
+static struct node_client *client_of(struct cql_ports *ports)
 {
-    return BASE_CONTAINER(ports, struct nodei_client, ports);
+    return BASE_CONTAINER(ports, struct node_client, ports);
 }
 
 /* Stores the host of `address` (HOST:PORT) in `out`. Returns false if it is not numeric. */
@@ -63,7 +62,7 @@ int nodei_client_check_table(struct cql_ports *ports, const struct model_table *
 
 bool nodei_client_accepts_paging_stamps(struct cql_ports *ports)
 {
-    const struct nodei_cluster *cluster = client_of(ports)->node->cluster;
+    const struct node_cluster *cluster = client_of(ports)->node->cluster;
     return !cluster || atomic_load(&cluster->has_paging_stamps);
 }
 
@@ -104,7 +103,7 @@ struct cql_outcome nodei_loop_convert_outcome(const struct node *node, const str
 
 struct loop_write {
     struct repl_write repl;
-    struct nodei_client *client;
+    struct node_client *client;
     struct cql_write *write;
     bool in_call, completed;
 };
@@ -135,7 +134,7 @@ static void write_done(struct repl_write *repl)
 }
 
 /* Adds the replicas of each written partition to the trace. */
-static void trace_write(struct nodei_client *client, const struct cql_write *write)
+static void trace_write(struct node_client *client, const struct cql_write *write)
 {
     struct base_reader in = base_reader(write->spec.mutations);
     struct model_mutation m;
@@ -174,7 +173,7 @@ static enum cql_progress loop_write(struct cql_ports *ports, struct cql_write *w
 
 struct loop_transaction {
     struct repl_transaction inner;
-    struct nodei_client *client;
+    struct node_client *client;
     struct cql_transaction *transaction;
     bool in_call, completed;
 };
@@ -197,7 +196,7 @@ static void transaction_done(struct repl_transaction *inner)
 
 static enum cql_progress loop_transact(struct cql_ports *ports, struct cql_transaction *transaction)
 {
-    struct nodei_client *client = client_of(ports);
+    struct node_client *client = client_of(ports);
     struct loop_transaction *t = calloc(1, sizeof *t);
     if (!t) {
         transaction->rc = base_err_no_memory(&transaction->err, "transaction");
@@ -220,8 +219,8 @@ static enum cql_progress loop_transact(struct cql_ports *ports, struct cql_trans
 /* Schema changes. */
 
 struct loop_change {
-    struct nodei_change change;
-    struct nodei_client *client;
+    struct node_change change;
+    struct node_client *client;
     struct cql_admin *admin;
     struct base_arena arena;
     struct model_schema *schema; /* the snapshot that the current attempt was analyzed against */
@@ -239,7 +238,7 @@ static bool submit_change(struct loop_change *c)
     model_schema_release(c->schema);
     base_arena_reset(&c->arena);
     c->schema = node_schema(node);
-    struct cql_context context = nodei_cql_context(node, "", c->schema);
+    struct cql_context context = node_cql_context(node, "", c->schema);
     /* Use the keyspace from the start of the request, regardless of a later USE. */
     context.keyspace = admin->keyspace;
     context.internal = c->client->internal;
@@ -253,7 +252,7 @@ static bool submit_change(struct loop_change *c)
         return false;
     c->completed = false;
     c->in_call = true;
-    nodei_change_start(node, &c->change, &c->ddl.change);
+    node_change_start(node, &c->change, &c->ddl.change);
     c->in_call = false;
     return true;
 }
@@ -288,7 +287,7 @@ static bool run_change(struct loop_change *c)
  * authorizer will call admin->ready. */
 static enum cql_progress end_change(struct loop_change *c)
 {
-    const struct nodei_authorizer *authorizer = c->client->node->cluster->authorizer;
+    const struct node_authorizer *authorizer = c->client->node->cluster->authorizer;
     const enum cql_progress progress =
         c->admin->rc == BASE_OK && !c->ddl.nothing
             ? authorizer->end_change(c->client, c->admin, &c->ddl.change)
@@ -301,7 +300,7 @@ static enum cql_progress end_change(struct loop_change *c)
 
 /* Retries the change or reports its result. If the change completed inside the call that started
  * it, run_change() does that instead. */
-static void change_done(struct nodei_change *change)
+static void change_done(struct node_change *change)
 {
     struct loop_change *c = BASE_CONTAINER(change, struct loop_change, change);
     c->completed = true;
@@ -312,7 +311,7 @@ static void change_done(struct nodei_change *change)
         admin->ready(admin);
 }
 
-static enum cql_progress change_schema(struct nodei_client *client, struct cql_admin *admin)
+static enum cql_progress change_schema(struct node_client *client, struct cql_admin *admin)
 {
     struct loop_change *c = calloc(1, sizeof *c);
     if (!c) {
@@ -328,7 +327,7 @@ static enum cql_progress change_schema(struct nodei_client *client, struct cql_a
 
 static enum cql_progress loop_admin(struct cql_ports *ports, struct cql_admin *admin)
 {
-    struct nodei_client *client = client_of(ports);
+    struct node_client *client = client_of(ports);
     switch (cql_statement_kind(admin->statement)) {
     case CQL_USE:
         admin->rc = nodei_admin_use(client->node, admin, client->keyspace, &admin->err);
@@ -348,7 +347,7 @@ static enum cql_progress loop_admin(struct cql_ports *ports, struct cql_admin *a
 int nodei_client_authorize(struct cql_ports *ports, const struct cql_prepared *prepared,
                            struct base_slice keyspace, struct base_err *err)
 {
-    const struct nodei_client *client = client_of(ports);
+    const struct node_client *client = client_of(ports);
     return client->principal
                ? client->node->cluster->authorizer->authorize(client, prepared, keyspace, err)
                : BASE_OK;
@@ -357,7 +356,7 @@ int nodei_client_authorize(struct cql_ports *ports, const struct cql_prepared *p
 static enum cql_progress loop_refresh_permissions(struct cql_ports *ports,
                                                   struct cql_refresh *refresh)
 {
-    struct nodei_client *client = client_of(ports);
+    struct node_client *client = client_of(ports);
     return client->node->cluster->authorizer->refresh_permissions(client, refresh);
 }
 
@@ -415,8 +414,8 @@ static const struct cql_port_ops loop_ops = {.timestamp = nodei_client_timestamp
                                              .get_disk_level = nodei_get_disk_level,
                                              .trace = loop_trace};
 
-void nodei_client_init_on_loop(struct nodei_client *client, struct node *node)
+void node_client_init_on_loop(struct node_client *client, struct node *node)
 {
     BASE_ASSERT(node->cluster);
-    *client = (struct nodei_client){.ports = {&loop_ops, &node->cql_limits}, .node = node};
+    *client = (struct node_client){.ports = {&loop_ops, &node->cql_limits}, .node = node};
 }

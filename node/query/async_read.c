@@ -32,7 +32,7 @@ enum { SMALL_PAGE_GUESS = 4 << 10 };
 
 struct nodei_loop_read {
     struct nodei_loop_read *next; /* in the free list */
-    struct nodei_client *client;
+    struct node_client *client;
     struct cql_read *read; /* the CQL executor's request, which receives the rows */
     struct repl_read repl; /* the read at the coordinator */
     struct model_read cmd; /* for the coordinator; `rows` applies the limits */
@@ -99,7 +99,7 @@ static void on_wait_timeout(struct net_timer *timer)
     }
 
     nodei_read_release(&r->client->node->cluster->read_admission, &r->ticket);
-    nodei_read_schedule_resume(&r->client->node->cluster->read_admission);
+    node_read_schedule_resume(&r->client->node->cluster->read_admission);
     r->has_expired = true;
     r->read->ready(r->read);
 }
@@ -130,7 +130,7 @@ static uint64_t get_page_rows(const struct nodei_loop_read *r)
 /* Requests the next page, subject to read admission. Returns true if it is available at once. */
 static bool request_page(struct nodei_loop_read *r)
 {
-    struct nodei_cluster *cluster = r->client->node->cluster;
+    struct node_cluster *cluster = r->client->node->cluster;
     struct repl *repl = cluster->repl;
     const bool first = !r->is_started;
     const uint64_t page_rows = get_page_rows(r);
@@ -212,19 +212,19 @@ static enum cql_progress next_row(struct nodei_loop_read *r)
     }
 }
 
-/* The state of nodei_reads_service: closed reads that are kept for reuse. */
+/* The state of node_reads_service: closed reads that are kept for reuse. */
 struct spare_reads {
     struct nodei_loop_read *first;
     unsigned count;
 };
 
-static struct spare_reads *get_spares(const struct nodei_cluster *cluster)
+static struct spare_reads *get_spares(const struct node_cluster *cluster)
 {
-    return nodei_service_get_state(cluster, &nodei_reads_service);
+    return node_service_get_state(cluster, &node_reads_service);
 }
 
 /* Returns a spare or a new read, which is zeroed except for `merge`, or NULL if out of memory. */
-static struct nodei_loop_read *acquire_read(struct nodei_cluster *cluster)
+static struct nodei_loop_read *acquire_read(struct node_cluster *cluster)
 {
     struct spare_reads *spares = get_spares(cluster);
     struct nodei_loop_read *r = spares->first;
@@ -267,7 +267,7 @@ static enum cql_progress step_read(struct nodei_loop_read *r)
     return may_continue ? next_row(r) : CQL_PENDING;
 }
 
-static enum cql_progress read_open(struct nodei_client *client, struct cql_read *read)
+static enum cql_progress read_open(struct node_client *client, struct cql_read *read)
 {
     struct nodei_loop_read *r = acquire_read(client->node->cluster);
     if (!r) {
@@ -301,7 +301,7 @@ static enum cql_progress read_open(struct nodei_client *client, struct cql_read 
 
 enum cql_progress nodei_loop_read_next(struct cql_ports *ports, struct cql_read *read)
 {
-    struct nodei_client *client = BASE_CONTAINER(ports, struct nodei_client, ports);
+    struct node_client *client = BASE_CONTAINER(ports, struct node_client, ports);
     struct nodei_loop_read *r = read->state;
     read->row = (struct model_live_row){0};
     return r ? step_read(r) : read_open(client, read);
@@ -309,8 +309,7 @@ enum cql_progress nodei_loop_read_next(struct cql_ports *ports, struct cql_read 
 
 void nodei_loop_read_close(struct cql_ports *ports, struct cql_read *read)
 {
-    struct nodei_cluster *cluster =
-        BASE_CONTAINER(ports, struct nodei_client, ports)->node->cluster;
+    struct node_cluster *cluster = BASE_CONTAINER(ports, struct node_client, ports)->node->cluster;
     struct nodei_loop_read *r = read->state;
     static const struct model_merge_options none;
     if (!r)
@@ -339,7 +338,7 @@ void nodei_loop_read_close(struct cql_ports *ports, struct cql_read *read)
 
 /* The service. */
 
-static void free_spares(struct nodei_cluster *cluster)
+static void free_spares(struct node_cluster *cluster)
 {
     struct spare_reads *spares = get_spares(cluster);
     while (spares && spares->first) {
@@ -349,5 +348,5 @@ static void free_spares(struct nodei_cluster *cluster)
     }
 }
 
-const struct nodei_service nodei_reads_service = {.state_size = sizeof(struct spare_reads),
-                                                  .free = free_spares};
+const struct node_service node_reads_service = {.state_size = sizeof(struct spare_reads),
+                                                .free = free_spares};

@@ -16,9 +16,9 @@
 #include "node/core/core.h"
 #include "node/os/os.h"
 #include "node/query/administer.h"
-#include "node/query/authorizer.h"
 #include "node/query/guardrails.h"
 #include "node/query/query.h"
+#include "node/query/statements.h"
 #include "node/session/backend.h"
 #include "node/session/ddl.h"
 #include "node/session/isolation.h"
@@ -28,7 +28,7 @@
 #define RESULT_BYTES_MAX ((size_t)1 << 30)
 
 struct node_query {
-    struct nodei_client client;
+    struct node_client client;
     struct node_session *session;
     struct model_schema *schema;
     struct base_slice text;
@@ -80,7 +80,7 @@ int nodei_open_system_source(struct node *node, const struct model_table *table,
     struct system_call call = {.node = node, .table = table, .cmd = cmd, .err = err};
     int rc = BASE_OK;
     if (node->cluster)
-        rc = nodei_run_on_loop(node, read_system, &call, err);
+        rc = node_run_on_loop(node, read_system, &call, err);
     else
         read_system(&call, NULL);
     *out = call.source;
@@ -179,18 +179,18 @@ static const char *get_keyspace(const struct node_session *session)
 }
 
 struct change_call {
-    struct nodei_client *client;
+    struct node_client *client;
     struct cql_admin *admin;
 };
 
-/* Implements nodei_ddl_fn for the CQL statement in `ctx`, a struct change_call. */
+/* Implements node_ddl_fn for the CQL statement in `ctx`, a struct change_call. */
 static int analyze_change(struct node_session *session, struct base_arena *arena,
                           const struct model_schema *schema, void *ctx, struct model_change *change,
                           bool *nothing, struct base_err *err)
 {
     const struct change_call *call = ctx;
     struct cql_admin *admin = call->admin;
-    struct cql_context context = nodei_cql_context(session->node, get_keyspace(session), schema);
+    struct cql_context context = node_cql_context(session->node, get_keyspace(session), schema);
     struct cql_ddl ddl;
     int rc = nodei_admin_analyze(session->node, admin, &context, arena, &ddl, err);
     *change = ddl.change;
@@ -203,7 +203,7 @@ static int analyze_change(struct node_session *session, struct base_arena *arena
 /* A role statement that is handed to the loop's thread, where all of them run. */
 struct roles_call {
     struct nodei_loop_call loop;
-    struct nodei_client client;
+    struct node_client client;
     struct cql_admin *admin;
 };
 
@@ -235,7 +235,7 @@ static int run_role_statement(struct node_session *session, struct cql_admin *ad
     struct roles_call call = {.loop.task.run = roles_start, .admin = admin};
     void (*ready)(struct cql_admin *) = admin->ready;
     void *ctx = admin->ctx;
-    nodei_client_init_on_loop(&call.client, node);
+    node_client_init_on_loop(&call.client, node);
     admin->ready = roles_ready;
     admin->ctx = &call;
     nodei_call_on_loop(node->cluster, &call.loop);
@@ -247,14 +247,14 @@ static int run_role_statement(struct node_session *session, struct cql_admin *ad
 static enum cql_progress session_admin(struct cql_ports *ports, struct cql_admin *admin)
 {
     struct node_session *session = session_of(ports);
-    struct change_call change = {BASE_CONTAINER(ports, struct nodei_client, ports), admin};
+    struct change_call change = {BASE_CONTAINER(ports, struct node_client, ports), admin};
     switch (cql_statement_kind(admin->statement)) {
     case CQL_DROP_KEYSPACE:
     case CQL_DROP_TABLE:
     case CQL_ALTER_TABLE: /* the transaction may have copied what these destroy */
         admin->rc = node_session_lock_reads(session, &admin->err);
         if (admin->rc == BASE_OK)
-            admin->rc = nodei_run_ddl(session, analyze_change, &change, &admin->err);
+            admin->rc = node_run_ddl(session, analyze_change, &change, &admin->err);
         break;
     case CQL_USE:
         admin->rc = nodei_admin_use(session->node, admin, session->keyspace, &admin->err);
@@ -265,7 +265,7 @@ static enum cql_progress session_admin(struct cql_ports *ports, struct cql_admin
     default:
         admin->rc = cql_is_role_statement(cql_statement_kind(admin->statement))
                         ? run_role_statement(session, admin)
-                        : nodei_run_ddl(session, analyze_change, &change, &admin->err);
+                        : node_run_ddl(session, analyze_change, &change, &admin->err);
         if (admin->rc == BASE_OK && cql_statement_kind(admin->statement) == CQL_CREATE_INDEX &&
             admin->result->kind == CQL_RESULT_SCHEMA_CHANGE)
             admin->rc = nodei_await_indexes(session, admin->result->keyspace, admin->result->name,
@@ -312,8 +312,8 @@ static int prepare(struct node_query *query, struct base_slice text, struct base
         return base_err_no_memory(err, NULL);
     query->schema = node_schema(session->node);
     const struct cql_context context =
-        nodei_cql_context(session->node, get_keyspace(session), query->schema);
-    const struct nodei_backend *backend = session->node->backend;
+        node_cql_context(session->node, get_keyspace(session), query->schema);
+    const struct node_backend *backend = session->node->backend;
     int rc = cql_parse(&query->arena, query->text, &statement, err);
     if (rc == BASE_OK)
         rc = cql_prepare(&query->arena, statement, &context, &query->prepared, err);
@@ -476,7 +476,7 @@ int node_query_run(struct node_query *query, const struct cql_value *values, siz
 {
     struct cql_exec *exec = &query->exec;
     *result = NULL;
-    BASE_TRY(nodei_begin_request(query->session, err));
+    BASE_TRY(node_begin_request(query->session, err));
     if (is_write(query))
         BASE_TRY(node_prepare_write(query->session, err));
     if (!options->paging_state.len || !query->executed)
@@ -509,16 +509,16 @@ int node_query_run(struct node_query *query, const struct cql_value *values, siz
 
 struct loop_run {
     struct nodei_loop_call loop;
-    struct nodei_client client;
-    struct nodei_reader reader;
+    struct node_client client;
+    struct node_reader reader;
     struct node_query *query;
-    struct nodei_query_client *caller;
+    struct node_query_client *caller;
 };
 
 static void loop_run_end(struct cql_exec *exec)
 {
     struct loop_run *run = exec->ctx;
-    nodei_trace_end(&run->client);
+    node_trace_end(&run->client);
     sem_post(&run->loop.done);
 }
 
@@ -526,8 +526,8 @@ static void loop_run_start(struct net_task *task)
 {
     struct loop_run *run = BASE_CONTAINER(task, struct loop_run, loop.task);
     struct cql_exec *exec = &run->query->exec;
-    const struct nodei_query_client *caller = run->caller;
-    nodei_client_init_on_loop(&run->client, run->query->session->node);
+    const struct node_query_client *caller = run->caller;
+    node_client_init_on_loop(&run->client, run->query->session->node);
     snprintf(run->client.keyspace, sizeof run->client.keyspace, "%s",
              run->query->session->keyspace);
     run->client.principal = caller->principal;
@@ -535,24 +535,24 @@ static void loop_run_start(struct net_task *task)
     exec->ports = &run->client.ports;
     exec->done = loop_run_end;
     exec->ctx = run;
-    exec->rc = caller->traced ? nodei_trace_begin(&run->client, run->query->text,
-                                                  &run->caller->trace_id, &exec->err)
+    exec->rc = caller->traced ? node_trace_begin(&run->client, run->query->text,
+                                                 &run->caller->trace_id, &exec->err)
                               : BASE_OK;
-    nodei_trace_describe(&run->client, "Execute CQL3 query", exec->consistency,
-                         exec->serial_consistency, exec->page_size);
+    node_trace_describe(&run->client, "Execute CQL3 query", exec->consistency,
+                        exec->serial_consistency, exec->page_size);
     if (exec->rc != BASE_OK || cql_exec_start(exec) == CQL_DONE)
         loop_run_end(exec);
 }
 
-int nodei_query_run_for(struct node_query *query, struct nodei_query_client *caller,
-                        const struct cql_value *values, size_t value_count,
-                        const struct node_query_options *options, const struct cql_result **result,
-                        struct base_err *err)
+int node_query_run_for(struct node_query *query, struct node_query_client *caller,
+                       const struct cql_value *values, size_t value_count,
+                       const struct node_query_options *options, const struct cql_result **result,
+                       struct base_err *err)
 {
     struct node *node = query->session->node;
     struct loop_run run = {.loop.task.run = loop_run_start, .query = query, .caller = caller};
     *result = NULL;
-    BASE_TRY(nodei_check_usable(node, err));
+    BASE_TRY(node_check_usable(node, err));
     if (!node->cluster)
         return base_err_set(err, BASE_E_CLOSED, "this node does not belong to a cluster");
     BASE_TRY(nodei_cluster_wait(node, query->session, err));

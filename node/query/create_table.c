@@ -220,7 +220,7 @@ int node_compare_table(struct node_session *session, const struct model_schema *
                        const struct model_table *table, const struct node_definition *definition,
                        unsigned ignored, struct base_err *err)
 {
-    struct cql_context context = nodei_cql_context(session->node, session->keyspace, schema);
+    struct cql_context context = node_cql_context(session->node, session->keyspace, schema);
     struct cql_ddl ddl = {0};
     struct base_arena arena;
     base_arena_init(&arena);
@@ -280,7 +280,7 @@ struct creation {
     bool exists;
 };
 
-/* Implements nodei_ddl_fn for the creation at `ctx`. */
+/* Implements node_ddl_fn for the creation at `ctx`. */
 static int analyze_create(struct node_session *session, struct base_arena *arena,
                           const struct model_schema *schema, void *ctx, struct model_change *change,
                           bool *nothing, struct base_err *err)
@@ -291,7 +291,7 @@ static int analyze_create(struct node_session *session, struct base_arena *arena
     if (*nothing)
         return BASE_OK;
 
-    struct cql_context context = nodei_cql_context(session->node, session->keyspace, schema);
+    struct cql_context context = node_cql_context(session->node, session->keyspace, schema);
     struct cql_ddl ddl = {0};
     const int rc =
         cql_analyze_table(arena, d->keyspace, d->name, d->columns, d->with, &context, &ddl, err);
@@ -325,16 +325,16 @@ int node_create_table(struct node_session *session, const struct node_definition
                       bool *exists, struct base_err *err)
 {
     struct creation creation = {definition, false};
-    int rc = nodei_begin_request(session, err);
+    int rc = node_begin_request(session, err);
     if (rc == BASE_OK)
-        rc = nodei_run_ddl(session, analyze_create, &creation, err);
+        rc = node_run_ddl(session, analyze_create, &creation, err);
     *exists = rc == BASE_OK && creation.exists;
     return rc;
 }
 
 /* Storing the definition of an existing table. */
 
-/* Implements nodei_ddl_fn for the `id` and the `sql` of the definition at `ctx`. */
+/* Implements node_ddl_fn for the `id` and the `sql` of the definition at `ctx`. */
 static int analyze_store(struct node_session *session, struct base_arena *arena,
                          const struct model_schema *schema, void *ctx, struct model_change *change,
                          bool *nothing, struct base_err *err)
@@ -406,6 +406,6 @@ int node_store_definition(struct node_session *session, const struct model_table
     if (node_is_foreign(session->node))
         return store_on_server(session, table, sql, err);
     struct node_definition definition = {.id = table->id, .sql = sql};
-    BASE_TRY(nodei_begin_request(session, err));
-    return nodei_run_ddl(session, analyze_store, &definition, err);
+    BASE_TRY(node_begin_request(session, err));
+    return node_run_ddl(session, analyze_store, &definition, err);
 }

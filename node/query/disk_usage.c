@@ -18,10 +18,10 @@
 #define INTERVAL_NS UINT64_C(1000000000)
 
 struct monitor {
-    struct nodei_cluster *cluster;
+    struct node_cluster *cluster;
     struct net_timer timer;
     /* Asking for the free space can block, so the offload thread measures. */
-    struct nodei_offload_job job;
+    struct node_offload_job job;
     uint64_t turn;
     bool is_measuring;
 };
@@ -29,7 +29,7 @@ struct monitor {
 /* Measurement. */
 
 /* Measures the usage, and logs a change of its level. */
-static void measure(struct nodei_offload_job *job)
+static void measure(struct node_offload_job *job)
 {
     struct node *node = BASE_CONTAINER(job, struct monitor, job)->cluster->node;
     const enum model_guard_level before = nodei_guardrails_get_disk_level(node);
@@ -47,7 +47,7 @@ static void measure(struct nodei_offload_job *job)
         nodei_guardrails_record(node, &violation);
 }
 
-static void end_measurement(struct nodei_offload_job *job)
+static void end_measurement(struct node_offload_job *job)
 {
     BASE_CONTAINER(job, struct monitor, job)->is_measuring = false;
 }
@@ -116,14 +116,14 @@ static void find_replica_level(void *ctx, struct repl *repl)
 enum model_guard_level nodei_get_disk_level(struct cql_ports *ports,
                                             const struct model_table *table, struct base_slice pkey)
 {
-    struct node *node = BASE_CONTAINER(ports, struct nodei_client, ports)->node;
+    struct node *node = BASE_CONTAINER(ports, struct node_client, ports)->node;
     if (BASE_LIKELY(!atomic_load_explicit(&node->guardrails.has_member_over_threshold,
                                           memory_order_relaxed)))
         return MODEL_GUARD_PASSES;
     struct level_call call = {node, table->keyspace, model_token_get(pkey.data),
                               table->view_count > 0, MODEL_GUARD_PASSES};
-    return nodei_run_on_loop(node, find_replica_level, &call, NULL) == BASE_OK ? call.level
-                                                                               : MODEL_GUARD_PASSES;
+    return node_run_on_loop(node, find_replica_level, &call, NULL) == BASE_OK ? call.level
+                                                                              : MODEL_GUARD_PASSES;
 }
 
 /* The service. */
@@ -131,20 +131,20 @@ enum model_guard_level nodei_get_disk_level(struct cql_ports *ports,
 static void on_timer(struct net_timer *timer)
 {
     struct monitor *m = BASE_CONTAINER(timer, struct monitor, timer);
-    struct nodei_cluster *cluster = m->cluster;
+    struct node_cluster *cluster = m->cluster;
     bool is_over = false;
     for (size_t i = 0; !is_over && i < repl_ring(cluster->repl)->member_count; i++)
         is_over = get_member_level(cluster->node, cluster->repl, i) != MODEL_GUARD_PASSES;
     atomic_store(&cluster->node->guardrails.has_member_over_threshold, is_over);
     if (has_threshold(cluster->node) && !m->is_measuring)
-        m->is_measuring = nodei_offload_submit(&cluster->offload, &m->job, &m->turn);
+        m->is_measuring = node_offload_submit(&cluster->offload, &m->job, &m->turn);
     net_loop_arm(cluster->loop, timer, INTERVAL_NS);
 }
 
-static int open_monitor(struct nodei_cluster *cluster, struct base_err *err)
+static int open_monitor(struct node_cluster *cluster, struct base_err *err)
 {
     struct node *node = cluster->node;
-    struct monitor *m = nodei_service_get_state(cluster, &nodei_disk_usage_service);
+    struct monitor *m = node_service_get_state(cluster, &node_disk_usage_service);
     (void)err;
     *m = (struct monitor){
         .cluster = cluster, .timer.fired = on_timer, .job = {measure, end_measurement}};
@@ -156,7 +156,7 @@ static int open_monitor(struct nodei_cluster *cluster, struct base_err *err)
     return BASE_OK;
 }
 
-static void report_degraded(struct nodei_cluster *cluster, struct base_degraded *report)
+static void report_degraded(struct node_cluster *cluster, struct base_degraded *report)
 {
     const struct node *node = cluster->node;
     const enum model_guard_level level = nodei_guardrails_get_disk_level(node);
@@ -168,14 +168,14 @@ static void report_degraded(struct nodei_cluster *cluster, struct base_degraded 
             atomic_load(&node->guardrails.disk_usage_percent), fails ? "fail" : "warn");
 }
 
-static void stop_monitor(struct nodei_cluster *cluster)
+static void stop_monitor(struct node_cluster *cluster)
 {
-    struct monitor *m = nodei_service_get_state(cluster, &nodei_disk_usage_service);
+    struct monitor *m = node_service_get_state(cluster, &node_disk_usage_service);
     net_loop_disarm(cluster->loop, &m->timer);
 }
 
-const struct nodei_service nodei_disk_usage_service = {.state_size = sizeof(struct monitor),
-                                                       .open = open_monitor,
-                                                       .report_degraded = report_degraded,
-                                                       .stop = stop_monitor,
-                                                       .close = stop_monitor};
+const struct node_service node_disk_usage_service = {.state_size = sizeof(struct monitor),
+                                                     .open = open_monitor,
+                                                     .report_degraded = report_degraded,
+                                                     .stop = stop_monitor,
+                                                     .close = stop_monitor};

@@ -199,7 +199,7 @@ static int build_table_change(const struct request *request, struct base_arena *
     return BASE_OK;
 }
 
-/* Implements nodei_ddl_fn for the request at `ctx`. */
+/* Implements node_ddl_fn for the request at `ctx`. */
 static int build_change(struct node_session *session, struct base_arena *arena,
                         const struct model_schema *schema, void *ctx, struct model_change *change,
                         bool *nothing, struct base_err *err)
@@ -257,7 +257,7 @@ int node_apply_edits(struct node_session *session, const struct node_edit *edits
     struct node_session *helper;
     BASE_TRY(node_session_new(node_session_node(session), &helper, err));
 
-    const int rc = nodei_run_ddl(helper, build_change, &request, err);
+    const int rc = node_run_ddl(helper, build_change, &request, err);
     node_session_free(helper);
     return rc;
 }
@@ -307,7 +307,7 @@ bool node_omit_pending_columns(struct model_schema **schema)
     return count > 0;
 }
 
-/* Implements nodei_ddl_fn. It lifts the fence of the table whose ID is at `ctx`. */
+/* Implements node_ddl_fn. It lifts the fence of the table whose ID is at `ctx`. */
 static int lift_fence(struct node_session *session, struct base_arena *arena,
                       const struct model_schema *schema, void *ctx, struct model_change *change,
                       bool *nothing, struct base_err *err)
@@ -330,7 +330,7 @@ int node_abandon_migrations(struct node_session *session, struct base_err *err)
     for (size_t i = 0; rc == BASE_OK && i < schema->table_count; i++) {
         struct base_uuid id = schema->tables_by_id[i]->id;
         if (model_table_get_fence(schema->tables_by_id[i]).holder)
-            rc = nodei_run_ddl(session, lift_fence, &id, err);
+            rc = node_run_ddl(session, lift_fence, &id, err);
     }
     if (rc == BASE_OK && count)
         rc = node_apply_edits(session, (void *)edits.data, count, err);

@@ -6,25 +6,24 @@
 #include "cql/auth/permission.h"
 #include "cql/cql.h"
 #include "node/cluster/cluster.h"
-#include "node/core/auth_mode.h"
 #include "node/core/core.h"
-#include "node/query/authorizer.h"
+#include "node/query/statements.h"
 
 /* Without authentication, Cassandra regards every client as a superuser, so that its guardrails
  * have no effect. Here they then apply to every client. */
-static bool is_exempt(const struct nodei_client *client)
+static bool is_exempt(const struct node_client *client)
 {
     const struct node *node = client->node;
     if (client->internal)
         return true;
-    if (!nodei_auth_is_required(node))
+    if (!node_auth_is_required(node))
         return false;
     return !client->principal || node->cluster->authorizer->is_superuser(client);
 }
 
 bool nodei_report_violation(struct cql_ports *ports, const struct model_violation *violation)
 {
-    const struct nodei_client *client = BASE_CONTAINER(ports, struct nodei_client, ports);
+    const struct node_client *client = BASE_CONTAINER(ports, struct node_client, ports);
     if (is_exempt(client))
         return false;
     nodei_guardrails_record(client->node, violation);
@@ -34,7 +33,7 @@ bool nodei_report_violation(struct cql_ports *ports, const struct model_violatio
 /* Schema changes. */
 
 struct change_check {
-    struct nodei_client *client;
+    struct node_client *client;
     const struct model_schema *schema;
     struct cql_admin *admin;
     struct base_err *err;
@@ -104,7 +103,7 @@ static int guard_altered_table(const struct change_check *c, const struct model_
     return BASE_OK;
 }
 
-int nodei_guard_change(struct nodei_client *client, const struct model_schema *schema,
+int nodei_guard_change(struct node_client *client, const struct model_schema *schema,
                        const struct cql_ddl *ddl, struct cql_admin *admin, struct base_err *err)
 {
     const struct change_check c = {client, schema, admin, err};

@@ -11,7 +11,7 @@ bool nodei_report_violation(struct cql_ports *ports, const struct model_violatio
 /* Checks the schema change `ddl`, which was analyzed against `schema`. Adds warnings to `admin`, or
  * returns INVALID. A change commits only at the epoch of `schema`, and is analyzed and checked
  * again otherwise, so concurrent statements cannot exceed a threshold together. */
-BASE_MUST int nodei_guard_change(struct nodei_client *client, const struct model_schema *schema,
+BASE_MUST int nodei_guard_change(struct node_client *client, const struct model_schema *schema,
                                  const struct cql_ddl *ddl, struct cql_admin *admin,
                                  struct base_err *err);
 
@@ -19,7 +19,5 @@ BASE_MUST int nodei_guard_change(struct nodei_client *client, const struct model
 enum model_guard_level nodei_get_disk_level(struct cql_ports *ports,
                                             const struct model_table *table,
                                             struct base_slice pkey);
-/* Measures a member's disk usage, and follows that of the other members, once a second. */
-extern const struct nodei_service nodei_disk_usage_service;
 
 #endif

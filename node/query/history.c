@@ -18,7 +18,7 @@
 #include "model/schema/schema.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
-#include "node/query/internal.h"
+#include "node/query/query.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 
@@ -30,23 +30,23 @@ struct history {
     char tokens[2][24];  /* the bounds of a repair, in decimal */
     const char *subject; /* for the log */
     struct base_arena arena;
-    struct nodei_query write;
+    struct node_async write;
 };
 
-static void finish_write(struct nodei_query *query)
+static void finish_write(struct node_async *query)
 {
     struct history *h = BASE_CONTAINER(query, struct history, write);
     if (h->write.rc != BASE_OK && h->write.rc != BASE_E_NOTFOUND)
         base_logf(h->node->log, BASE_LOG_INFO, "cannot record %s: %s", h->subject,
                   h->write.err.text);
-    nodei_query_end(&h->write);
+    node_async_end(&h->write);
     nodei_system_keyspaces_get_state(h->node->cluster)->history_writes_in_flight--;
     base_arena_fini(&h->arena);
     free(h);
 }
 
 /* Returns a write that counts as in flight until finish_write(), or NULL without memory. */
-static struct history *begin_write(struct nodei_cluster *cluster, const char *subject)
+static struct history *begin_write(struct node_cluster *cluster, const char *subject)
 {
     struct history *h = calloc(1, sizeof *h);
     if (!h)
@@ -80,12 +80,12 @@ static struct cql_value encode_text_set(struct history *h, struct base_slice *it
         n++;
     }
     base_put_be32(bytes, (uint32_t)n);
-    return nodei_value(bytes, at);
+    return node_value(bytes, at);
 }
 
 static struct cql_value text_of(struct base_slice text)
 {
-    return nodei_value(text.data, text.len);
+    return node_value(text.data, text.len);
 }
 
 /* Returns the requested ranges if `all` is set, and otherwise those that were repaired, as a
@@ -153,7 +153,7 @@ static size_t put_table_inserts(struct history *h, const struct repl_repair_repo
     struct cql_value participant_set = encode_participant_set(h, r),
                      message = r->repair->outcome.rc == BASE_OK
                                    ? (struct cql_value){.state = CQL_VALUE_UNSET}
-                                   : nodei_value_text(r->repair->outcome.err.text);
+                                   : node_value_text(r->repair->outcome.err.text);
     bool all = true;
     size_t n = 0;
     for (size_t i = 0; i < r->count; i++)
@@ -166,12 +166,12 @@ static size_t put_table_inserts(struct history *h, const struct repl_repair_repo
         *id = nodei_timeuuid(h->node);
         const struct cql_value row[] = {text_of(r->keyspace),
                                         text_of(table->name),
-                                        nodei_value(id->b, sizeof id->b),
+                                        node_value(id->b, sizeof id->b),
                                         *parent,
-                                        nodei_value_text(h->tokens[0]),
-                                        nodei_value_text(h->tokens[1]),
+                                        node_value_text(h->tokens[0]),
+                                        node_value_text(h->tokens[1]),
                                         participant_set,
-                                        nodei_value_text(all ? "SUCCESS" : "FAILED"),
+                                        node_value_text(all ? "SUCCESS" : "FAILED"),
                                         began,
                                         ended,
                                         message};
@@ -181,7 +181,7 @@ static size_t put_table_inserts(struct history *h, const struct repl_repair_repo
     return n;
 }
 
-void nodei_record_repair_history(struct nodei_cluster *cluster, const struct repl_repair_report *r)
+void nodei_record_repair_history(struct node_cluster *cluster, const struct repl_repair_report *r)
 {
     static const char insert[] =
         "BEGIN UNLOGGED BATCH INSERT INTO system_distributed.parent_repair_history (parent_id, "
@@ -199,8 +199,8 @@ void nodei_record_repair_history(struct nodei_cluster *cluster, const struct rep
     uint8_t times_ms[2][8];
     base_put_be64(times_ms[0], (uint64_t)(r->began_s * 1000));
     base_put_be64(times_ms[1], (uint64_t)(base_clock_wall(h->node->clock).us / 1000));
-    struct cql_value id = nodei_value(parent.b, sizeof parent.b),
-                     began = nodei_value(times_ms[0], 8), ended = nodei_value(times_ms[1], 8);
+    struct cql_value id = node_value(parent.b, sizeof parent.b), began = node_value(times_ms[0], 8),
+                     ended = node_value(times_ms[1], 8);
     struct base_buf text;
     base_buf_init(&text, TEXT_MAX);
     int rc = values ? base_buf_put(&text, insert, sizeof insert - 1) : BASE_E_NOMEM;
@@ -215,7 +215,7 @@ void nodei_record_repair_history(struct nodei_cluster *cluster, const struct rep
                                         encode_range_set(h, r, false),
                                         r->repair->outcome.rc == BASE_OK
                                             ? (struct cql_value){.state = CQL_VALUE_UNSET}
-                                            : nodei_value_text(r->repair->outcome.err.text)};
+                                            : node_value_text(r->repair->outcome.err.text)};
         memcpy(values, row, sizeof row);
         n = BASE_COUNT(row);
         n += put_table_inserts(h, r, &id, began, ended, values + n, &text);
@@ -224,14 +224,14 @@ void nodei_record_repair_history(struct nodei_cluster *cluster, const struct rep
     if (rc != BASE_OK) {
         h->write.rc = base_err_no_memory(&h->write.err, NULL);
         finish_write(&h->write);
-    } else if (nodei_query_start(&h->write, h->node, (const char *)text.data, values, n,
-                                 BASE_CL_ONE) == CQL_DONE) {
+    } else if (node_async_start(&h->write, h->node, (const char *)text.data, values, n,
+                                BASE_CL_ONE) == CQL_DONE) {
         finish_write(&h->write);
     }
     base_buf_fini(&text);
 }
 
-void nodei_record_view_status(struct nodei_cluster *cluster, struct base_uuid view_id, bool built)
+void nodei_record_view_status(struct node_cluster *cluster, struct base_uuid view_id, bool built)
 {
     static const char insert[] = "INSERT INTO system_distributed.view_build_status (keyspace_name, "
                                  "view_name, host_id, status) VALUES (?, ?, ?, ?)";
@@ -243,9 +243,9 @@ void nodei_record_view_status(struct nodei_cluster *cluster, struct base_uuid vi
         return;
     const struct cql_value values[] = {
         text_of(view->keyspace), text_of(view->name),
-        nodei_value(h->node->identity.host_id.b, sizeof h->node->identity.host_id.b),
-        nodei_value_text(built ? "SUCCESS" : "STARTED")};
-    if (nodei_query_start(&h->write, h->node, insert, values, BASE_COUNT(values), BASE_CL_ONE) ==
+        node_value(h->node->identity.host_id.b, sizeof h->node->identity.host_id.b),
+        node_value_text(built ? "SUCCESS" : "STARTED")};
+    if (node_async_start(&h->write, h->node, insert, values, BASE_COUNT(values), BASE_CL_ONE) ==
         CQL_DONE)
         finish_write(&h->write);
 }

@@ -1,6 +1,6 @@
-/* Internal CQL queries; see internal.h. `done` is called only if nodei_query_start() returned
- * CQL_PENDING. nodei_query_end() is valid after either kind of completion. */
-#include "node/query/internal.h"
+/* Internal CQL queries; see statements.h. `done` is called only if node_async_start() returned
+ * CQL_PENDING. node_async_end() is valid after either kind of completion. */
+#include "node/query/query.h"
 
 #include <limits.h>
 
@@ -17,14 +17,14 @@
 
 /* Returns true if the query's table is being created: the node publishes a new schema shortly
  * before the coordinator has it. */
-static bool is_table_too_new(const struct nodei_query *query)
+static bool is_table_too_new(const struct node_async *query)
 {
     const struct model_table *table = cql_prepared_table(query->exec.prepared);
     return table && !model_schema_table(repl_schema(query->client.node->cluster->repl),
                                         table->keyspace, table->name);
 }
 
-static void copy_outcome(struct nodei_query *query)
+static void copy_outcome(struct node_async *query)
 {
     query->rc = query->exec.rc;
     query->err = query->exec.err;
@@ -35,12 +35,12 @@ static void copy_outcome(struct nodei_query *query)
 
 static void exec_done(struct cql_exec *exec)
 {
-    struct nodei_query *query = BASE_CONTAINER(exec, struct nodei_query, exec);
+    struct node_async *query = BASE_CONTAINER(exec, struct node_async, exec);
     copy_outcome(query);
     query->done(query);
 }
 
-static int copy_values(struct nodei_query *query, const struct cql_value *values, size_t count)
+static int copy_values(struct node_async *query, const struct cql_value *values, size_t count)
 {
     struct cql_value *copy = base_arena_zalloc(&query->arena, (count + 1) * sizeof *copy);
     int rc = copy ? BASE_OK : BASE_E_NOMEM;
@@ -54,11 +54,11 @@ static int copy_values(struct nodei_query *query, const struct cql_value *values
     return rc == BASE_OK ? rc : base_err_set(&query->err, rc, "%s", base_err_describe(rc));
 }
 
-static int prepare(struct nodei_query *query, const char *text)
+static int prepare(struct node_async *query, const char *text)
 {
     struct cql_statement *statement;
     struct cql_prepared *prepared;
-    struct cql_context context = nodei_cql_context(query->client.node, "", query->schema);
+    struct cql_context context = node_cql_context(query->client.node, "", query->schema);
     context.internal = true;
     int rc = cql_parse(&query->arena, base_slice_str(text), &statement, &query->err);
     BASE_ASSERT(rc == BASE_OK || rc == BASE_E_NOMEM);
@@ -71,9 +71,9 @@ static int prepare(struct nodei_query *query, const char *text)
     return rc;
 }
 
-enum cql_progress nodei_query_start(struct nodei_query *query, struct node *node, const char *text,
-                                    const struct cql_value *values, size_t value_count,
-                                    int consistency)
+enum cql_progress node_async_start(struct node_async *query, struct node *node, const char *text,
+                                   const struct cql_value *values, size_t value_count,
+                                   int consistency)
 {
     query->err = (struct base_err){0};
     query->outcome = (struct cql_outcome){0};
@@ -84,7 +84,7 @@ enum cql_progress nodei_query_start(struct nodei_query *query, struct node *node
                                                 .in_select_max = UINT_MAX,
                                                 .tombstones_warn = UINT64_MAX,
                                                 .tombstones_fail = UINT64_MAX};
-    nodei_client_init_on_loop(&query->client, node);
+    node_client_init_on_loop(&query->client, node);
     query->client.ports.limits = &no_limits;
     query->client.internal = true;
     query->client.read_timeout_ns = query->read_timeout_ns;
@@ -109,7 +109,7 @@ enum cql_progress nodei_query_start(struct nodei_query *query, struct node *node
     return CQL_DONE;
 }
 
-void nodei_query_end(struct nodei_query *query)
+void node_async_end(struct node_async *query)
 {
     cql_result_fini(&query->exec.result);
     base_arena_fini(&query->arena);
@@ -118,7 +118,7 @@ void nodei_query_end(struct nodei_query *query)
     query->schema = NULL;
 }
 
-bool nodei_query_next_row(struct nodei_query *query, struct base_slice *values, size_t count)
+bool node_async_next_row(struct node_async *query, struct base_slice *values, size_t count)
 {
     const struct base_buf *rows = &query->exec.result.rows;
     if (query->rc != BASE_OK || query->exec.result.kind != CQL_RESULT_ROWS ||
@@ -138,8 +138,8 @@ bool nodei_query_next_row(struct nodei_query *query, struct base_slice *values, 
     return true;
 }
 
-bool nodei_query_was_applied(struct nodei_query *query)
+bool node_async_was_applied(struct node_async *query)
 {
     struct base_slice applied;
-    return nodei_query_next_row(query, &applied, 1) && applied.len == 1 && applied.data[0];
+    return node_async_next_row(query, &applied, 1) && applied.len == 1 && applied.data[0];
 }

@@ -212,7 +212,7 @@ static int check_outcomes(const struct node_session *session, const struct model
     return BASE_OK;
 }
 
-/* Implements nodei_ddl_fn for the migration at `ctx`. */
+/* Implements node_ddl_fn for the migration at `ctx`. */
 static int analyze(struct node_session *session, struct base_arena *arena,
                    const struct model_schema *schema, void *ctx, struct model_change *change,
                    bool *nothing, struct base_err *err)
@@ -260,5 +260,5 @@ int node_check_migration(struct node_session *session, struct node_migration mig
 int node_commit_migration(struct node_session *session, struct node_migration migration,
                           struct base_err *err)
 {
-    return nodei_run_ddl(session, analyze, &migration, err);
+    return node_run_ddl(session, analyze, &migration, err);
 }

@@ -24,7 +24,7 @@
 #define FLUSH_SIZE ((size_t)256 << 10) /* a queue of this size is sent without delay */
 
 struct nodei_spans {
-    struct nodei_cluster *cluster;
+    struct node_cluster *cluster;
     struct net_http_client *client;
     struct net_timer timer;
     struct net_http_call call;
@@ -35,9 +35,9 @@ struct nodei_spans {
 };
 
 /* Returns NULL if spans are not exported. */
-static struct nodei_spans *get_spans(const struct nodei_cluster *cluster)
+static struct nodei_spans *get_spans(const struct node_cluster *cluster)
 {
-    return nodei_service_get_state(cluster, &nodei_spans_service);
+    return node_service_get_state(cluster, &node_spans_service);
 }
 
 /* Sending. */
@@ -111,16 +111,16 @@ static void on_timer(struct net_timer *timer)
 
 /* Spans. */
 
-bool nodei_is_span_export_enabled(const struct nodei_cluster *cluster)
+bool node_is_span_export_enabled(const struct node_cluster *cluster)
 {
     return get_spans(cluster) != NULL;
 }
 
-bool nodei_span_parent(struct base_slice text, struct nodei_span_parent *out)
+bool node_span_parent(struct base_slice text, struct node_span_parent *out)
 {
     enum { LEN = 55, TRACE = 3, SPAN = 36, FLAGS = 53 }; /* 00-TRACE-SPAN-FLAGS */
     uint8_t flags = 0;
-    *out = (struct nodei_span_parent){0};
+    *out = (struct node_span_parent){0};
     return text.len >= LEN && text.data[2] == '-' && text.data[SPAN - 1] == '-' &&
            text.data[FLAGS - 1] == '-' && base_hex_parse(text.data + TRACE, out->trace, 16) &&
            base_hex_parse(text.data + SPAN, out->span, 8) &&
@@ -192,7 +192,7 @@ static int put_redacted_query(struct base_buf *out, const char *text)
     return BASE_OK;
 }
 
-void nodei_span_enqueue(struct nodei_cluster *cluster, const struct nodei_span *span)
+void nodei_span_enqueue(struct node_cluster *cluster, const struct nodei_span *span)
 {
     struct nodei_spans *s = get_spans(cluster);
     struct base_json_writer json;
@@ -241,7 +241,7 @@ void nodei_span_enqueue(struct nodei_cluster *cluster, const struct nodei_span *
 
 /* The service. */
 
-static int spans_open(struct nodei_cluster *cluster, struct base_err *err)
+static int spans_open(struct node_cluster *cluster, struct base_err *err)
 {
     const char *endpoint = cluster->node->settings.otlp_endpoint;
     if (!endpoint[0])
@@ -262,11 +262,11 @@ static int spans_open(struct nodei_cluster *cluster, struct base_err *err)
              : endpoint[strlen(endpoint) - 1] == '/' ? "v1/traces"
                                                      : "/v1/traces");
     base_redact_url(s->url, s->redacted_url, sizeof s->redacted_url);
-    nodei_service_set_state(cluster, &nodei_spans_service, s);
+    node_service_set_state(cluster, &node_spans_service, s);
     return net_http_client_new(cluster->loop, &s->client, err);
 }
 
-static void spans_stop(struct nodei_cluster *cluster)
+static void spans_stop(struct node_cluster *cluster)
 {
     struct nodei_spans *s = get_spans(cluster);
     if (s)
@@ -275,18 +275,18 @@ static void spans_stop(struct nodei_cluster *cluster)
 
 /* Returns true if shutdown may proceed: no POST is in flight, or the time for shutdown has run
  * out. */
-static bool spans_are_done(struct nodei_cluster *cluster, bool late)
+static bool spans_are_done(struct node_cluster *cluster, bool late)
 {
     const struct nodei_spans *s = get_spans(cluster);
     return late || !s || !s->sending;
 }
 
-static void spans_close(struct nodei_cluster *cluster)
+static void spans_close(struct node_cluster *cluster)
 {
     struct nodei_spans *s = get_spans(cluster);
     if (!s)
         return;
-    nodei_service_set_state(cluster, &nodei_spans_service, NULL);
+    node_service_set_state(cluster, &node_spans_service, NULL);
     net_loop_disarm(cluster->loop, &s->timer);
     net_http_client_free(s->client);
     if (s->sending)
@@ -296,5 +296,5 @@ static void spans_close(struct nodei_cluster *cluster)
     free(s);
 }
 
-const struct nodei_service nodei_spans_service = {
+const struct node_service node_spans_service = {
     .open = spans_open, .stop = spans_stop, .is_done = spans_are_done, .closed = spans_close};

@@ -392,13 +392,13 @@ static int analyze_adopt(struct node_session *session, struct base_arena *arena,
 }
 
 /* Runs a change in a session of its own, which calls none of the application's callbacks. */
-static int run_change(struct node *node, nodei_ddl_fn *analyze, struct request *request,
+static int run_change(struct node *node, node_ddl_fn *analyze, struct request *request,
                       struct base_err *err)
 {
     struct node_session *session;
     int rc = node_session_new(node, &session, err);
     if (rc == BASE_OK)
-        rc = nodei_run_ddl(session, analyze, request, err);
+        rc = node_run_ddl(session, analyze, request, err);
     node_session_free(session);
     return rc;
 }

@@ -339,8 +339,8 @@ static int start_worker(struct node_scan *scan, struct worker *worker, struct ba
 
     pthread_mutex_lock(&scan->mutex);
     if (rc == BASE_OK)
-        rc = nodei_thread_start(&worker->thread, "ringlet-scan", STACK_SIZE, run_worker, worker,
-                                err);
+        rc =
+            node_thread_start(&worker->thread, "ringlet-scan", STACK_SIZE, run_worker, worker, err);
     scan->worker_count += rc == BASE_OK;
     pthread_mutex_unlock(&scan->mutex);
 

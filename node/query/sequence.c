@@ -93,7 +93,7 @@ struct reservation {
     int64_t after, upto;
 };
 
-/* Implements nodei_ddl_fn for the reservation at `ctx`. */
+/* Implements node_ddl_fn for the reservation at `ctx`. */
 static int analyze_reservation(struct node_session *session, struct base_arena *arena,
                                const struct model_schema *schema, void *ctx,
                                struct model_change *change, bool *nothing, struct base_err *err)
@@ -142,7 +142,7 @@ static int reserve(const struct node_sequence *s, struct nodei_key_counter *coun
     int rc = BASE_E_BUSY;
     for (int i = 0; rc == BASE_E_BUSY && i < RESERVATION_ATTEMPTS; i++) {
         base_err_clear(err);
-        rc = nodei_run_ddl(helper, analyze_reservation, &r, err);
+        rc = node_run_ddl(helper, analyze_reservation, &r, err);
         rc = rc == BASE_E_TIMEOUT || rc == BASE_E_UNKNOWN ? BASE_E_BUSY : rc;
     }
     node_session_free(helper);

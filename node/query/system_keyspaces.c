@@ -106,7 +106,7 @@ enum { REPLICAS_MAX = 3, ALTER_TEXT_MAX = 8192 };
 /* The creator: the background task that runs `statements` and then maintains the replication of
  * the keyspaces that grow. */
 struct nodei_system_keyspaces {
-    struct nodei_client client;
+    struct node_client client;
     struct cql_admin admin;
     struct cql_result result;
     struct base_arena arena;
@@ -118,7 +118,7 @@ struct nodei_system_keyspaces {
     bool in_flight, stopping;
 };
 
-static struct nodei_cluster *cluster_of(const struct nodei_system_keyspaces *k)
+static struct node_cluster *cluster_of(const struct nodei_system_keyspaces *k)
 {
     return k->client.node->cluster;
 }
@@ -287,7 +287,7 @@ static void run_statements(struct nodei_system_keyspaces *k)
 /* Schedules a change of replication if the members or the schema require one.
  * The delay grows with the node's position among the members, so that they do not all act at
  * once. */
-static void check_replication(struct nodei_cluster *cluster)
+static void check_replication(struct node_cluster *cluster)
 {
     struct node *node = cluster->node;
     struct nodei_system_keyspaces *k = nodei_system_keyspaces_get_state(cluster)->creator;
@@ -315,7 +315,7 @@ static void on_timer(struct net_timer *timer)
     run_statements(BASE_CONTAINER(timer, struct nodei_system_keyspaces, timer));
 }
 
-static void start_creator(struct nodei_cluster *cluster)
+static void start_creator(struct node_cluster *cluster)
 {
     struct node *node = cluster->node;
     struct nodei_system_keyspaces_state *state = nodei_system_keyspaces_get_state(cluster);
@@ -326,7 +326,7 @@ static void start_creator(struct nodei_cluster *cluster)
         base_logf(node->log, BASE_LOG_ERROR, "cannot create the system keyspaces: out of memory");
         return;
     }
-    nodei_client_init_on_loop(&k->client, node);
+    node_client_init_on_loop(&k->client, node);
     k->client.internal = true;
     base_arena_init(&k->arena);
     cql_result_init(&k->result, 65536);
@@ -337,7 +337,7 @@ static void start_creator(struct nodei_cluster *cluster)
                  repl_ring(cluster->repl)->member_count > 1 ? FIRST_WAIT_NS : 0);
 }
 
-static void stop_creator(struct nodei_cluster *cluster)
+static void stop_creator(struct node_cluster *cluster)
 {
     struct nodei_system_keyspaces *k = nodei_system_keyspaces_get_state(cluster)->creator;
     if (!k)
@@ -351,40 +351,40 @@ static void stop_creator(struct nodei_cluster *cluster)
 
 /* Creation on demand. */
 
-/* Implements nodei_ddl_fn for the element of `statements` whose index is at `ctx`. */
+/* Implements node_ddl_fn for the element of `statements` whose index is at `ctx`. */
 static int analyze_statement(struct node_session *session, struct base_arena *arena,
                              const struct model_schema *schema, void *ctx,
                              struct model_change *change, bool *nothing, struct base_err *err)
 {
-    return nodei_analyze_internal_ddl(node_session_node(session), arena, schema,
-                                      statements[*(size_t *)ctx], change, nothing, err);
+    return node_analyze_internal_ddl(node_session_node(session), arena, schema,
+                                     statements[*(size_t *)ctx], change, nothing, err);
 }
 
 int node_create_auth_tables(struct node_session *session, struct base_err *err)
 {
     for (size_t i = 0; i < BASE_COUNT(statements); i++)
         if (strstr(statements[i], "EXISTS system_auth"))
-            BASE_TRY(nodei_run_ddl(session, analyze_statement, &i, err));
+            BASE_TRY(node_run_ddl(session, analyze_statement, &i, err));
     return BASE_OK;
 }
 
 /* The service. */
 
 struct nodei_system_keyspaces_state *
-nodei_system_keyspaces_get_state(const struct nodei_cluster *cluster)
+nodei_system_keyspaces_get_state(const struct node_cluster *cluster)
 {
-    return nodei_service_get_state(cluster, &nodei_system_keyspaces_service);
+    return node_service_get_state(cluster, &node_system_keyspaces_service);
 }
 
 /* Returns true if shutdown may proceed: nothing is in flight, or the time for shutdown has run
  * out. */
-static bool is_done(struct nodei_cluster *cluster, bool late)
+static bool is_done(struct node_cluster *cluster, bool late)
 {
     const struct nodei_system_keyspaces_state *state = nodei_system_keyspaces_get_state(cluster);
     return (!state->creator && !state->history_writes_in_flight) || late;
 }
 
-const struct nodei_service nodei_system_keyspaces_service = {
+const struct node_service node_system_keyspaces_service = {
     .state_size = sizeof(struct nodei_system_keyspaces_state),
     .on_state_change = check_replication,
     .on_member = start_creator,

@@ -11,7 +11,7 @@
  * the two replicas, and at ANY if that fails.
  *
  * Invariants:
- *  1. The client owns a trace until nodei_trace_end(). After that the trace frees itself, because
+ *  1. The client owns a trace until node_trace_end(). After that the trace frees itself, because
  *     the client may be gone.
  *  2. At most WRITES_IN_FLIGHT_MAX traces are being written; further ones are dropped with a
  *     warning. A trace keeps at most EVENTS_MAX events.
@@ -30,9 +30,9 @@
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
-#include "node/query/authorizer.h"
-#include "node/query/internal.h"
 #include "node/query/otlp.h"
+#include "node/query/query.h"
+#include "node/query/statements.h"
 #include "node/system/system.h"
 #include "replication/replication.h"
 
@@ -74,13 +74,13 @@ struct nodei_trace {
     struct event *events, **events_end;
     size_t event_count;
     bool events_at_any; /* the write at QUORUM failed */
-    struct nodei_client *requester;
+    struct node_client *requester;
     struct repl_trace_observer observer;
-    struct nodei_query write;
+    struct node_async write;
     /* With `has_parent`, spans go to OpenTelemetry. With `is_export_only`, nothing goes to
      * system_traces. */
     bool has_parent, is_export_only;
-    struct nodei_span_parent parent;
+    struct node_span_parent parent;
     struct on_request *on_request;
 };
 
@@ -104,7 +104,7 @@ struct base_uuid nodei_timeuuid(struct node *node)
 
 /* Replaces the node field of *id with a digest of its other fields and of the lifetime and name of
  * the client's role. Returns false, and leaves *id unchanged, if the client has no role. */
-static bool tag_with_role(struct base_uuid *id, const struct nodei_client *client)
+static bool tag_with_role(struct base_uuid *id, const struct node_client *client)
 {
     enum { NODE_AT = 10, ROLE_AT = NODE_AT + sizeof(int64_t), ROLE_LEN_MAX = 255 };
     uint8_t input[ROLE_AT + ROLE_LEN_MAX], digest[BASE_DIGEST_NAMED_LEN_MAX];
@@ -129,7 +129,7 @@ static bool tag_with_role(struct base_uuid *id, const struct nodei_client *clien
 bool nodei_client_owns_trace(struct cql_ports *ports, struct base_uuid session_id)
 {
     struct base_uuid expected = session_id;
-    return tag_with_role(&expected, BASE_CONTAINER(ports, struct nodei_client, ports)) &&
+    return tag_with_role(&expected, BASE_CONTAINER(ports, struct node_client, ports)) &&
            base_uuid_equal(session_id, expected);
 }
 
@@ -194,14 +194,14 @@ static void on_replica_response(struct repl_trace_observer *observer, const char
     nodei_trace_event(trace->requester, text);
 }
 
-uint64_t nodei_trace_install_observer(const struct nodei_client *client)
+uint64_t nodei_trace_install_observer(const struct node_client *client)
 {
     return repl_trace_observer_set(client->node->cluster->repl,
                                    client->trace ? client->trace->observer.id : 0);
 }
 
-int nodei_trace_begin(struct nodei_client *client, struct base_slice query, struct base_uuid *id,
-                      struct base_err *err)
+int node_trace_begin(struct node_client *client, struct base_slice query, struct base_uuid *id,
+                     struct base_err *err)
 {
     struct node *node = client->node;
     struct nodei_trace *trace = calloc(1, sizeof *trace);
@@ -248,8 +248,8 @@ int nodei_trace_begin(struct nodei_client *client, struct base_slice query, stru
     return BASE_OK;
 }
 
-void nodei_trace_describe(struct nodei_client *client, const char *request, int consistency,
-                          int serial_consistency, int32_t page_size)
+void node_trace_describe(struct node_client *client, const char *request, int consistency,
+                         int serial_consistency, int32_t page_size)
 {
     struct nodei_trace *trace = client->trace;
     if (!trace)
@@ -260,7 +260,7 @@ void nodei_trace_describe(struct nodei_client *client, const char *request, int 
     trace->page_size = page_size;
 }
 
-void nodei_trace_event(struct nodei_client *client, const char *text)
+void nodei_trace_event(struct node_client *client, const char *text)
 {
     struct nodei_trace *trace = client->trace;
     if (!trace || trace->is_export_only || trace->event_count > EVENTS_MAX)
@@ -280,7 +280,7 @@ void nodei_trace_event(struct nodei_client *client, const char *text)
     trace->event_count++;
 }
 
-void nodei_trace_replicas(struct nodei_client *client, const struct model_table *table,
+void nodei_trace_replicas(struct node_client *client, const struct model_table *table,
                           struct base_slice pkey, bool write)
 {
     char text[512];
@@ -312,7 +312,7 @@ static struct cql_value encode_int(struct nodei_trace *trace, int32_t value)
     if (!bytes)
         return (struct cql_value){.state = CQL_VALUE_UNSET};
     base_put_be32(bytes, (uint32_t)value);
-    return nodei_value(bytes, 4);
+    return node_value(bytes, 4);
 }
 
 static int32_t clamp_to_int32(uint64_t us)
@@ -322,17 +322,17 @@ static int32_t clamp_to_int32(uint64_t us)
 
 static struct cql_value encode_inet(const uint8_t *bytes, size_t len)
 {
-    return len ? nodei_value(bytes, len) : (struct cql_value){.state = CQL_VALUE_UNSET};
+    return len ? node_value(bytes, len) : (struct cql_value){.state = CQL_VALUE_UNSET};
 }
 
-static void finish_write(struct nodei_query *query)
+static void finish_write(struct node_async *query)
 {
     struct nodei_trace *trace = BASE_CONTAINER(query, struct nodei_trace, write);
-    struct nodei_cluster *cluster = trace->node->cluster;
+    struct node_cluster *cluster = trace->node->cluster;
     if (trace->write.rc != BASE_OK)
         base_logf(trace->node->log, BASE_LOG_WARN, "cannot write a trace: %s",
                   trace->write.err.text);
-    nodei_query_end(&trace->write);
+    node_async_end(&trace->write);
     BASE_ASSERT(nodei_system_keyspaces_get_state(cluster)->trace_writes_in_flight > 0);
     nodei_system_keyspaces_get_state(cluster)->trace_writes_in_flight--;
     trace_free(trace);
@@ -365,7 +365,7 @@ static struct cql_value encode_text_map(struct nodei_trace *trace, const struct 
     }
     BASE_ASSERT(at == size);
     base_put_be32(bytes, n);
-    return nodei_value(bytes, size);
+    return node_value(bytes, size);
 }
 
 static struct cql_value encode_parameters(struct nodei_trace *trace)
@@ -388,28 +388,28 @@ static void write_session(struct nodei_trace *trace)
     uint8_t started[8];
     base_put_be64(started, (uint64_t)(trace->began_us / 1000));
     const struct cql_value values[SESSION_VALUES] = {
-        nodei_value(trace->id.b, sizeof trace->id.b),
+        node_value(trace->id.b, sizeof trace->id.b),
         encode_inet(trace->client, trace->client_len),
-        nodei_value_text("QUERY"),
+        node_value_text("QUERY"),
         encode_inet(trace->coordinator, trace->coordinator_len),
         encode_int(trace, trace->coordinator_port),
         encode_int(trace, trace->duration_us),
         encode_parameters(trace),
-        nodei_value_text(trace->request),
-        nodei_value(started, sizeof started)};
+        node_value_text(trace->request),
+        node_value(started, sizeof started)};
     trace->write.done = finish_write;
-    if (nodei_query_start(&trace->write, trace->node,
-                          "INSERT INTO system_traces.sessions (session_id, client, command, "
-                          "coordinator, coordinator_port, duration, "
-                          "parameters, request, started_at) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)" TTL,
-                          values, SESSION_VALUES, BASE_CL_ANY) == CQL_DONE)
+    if (node_async_start(&trace->write, trace->node,
+                         "INSERT INTO system_traces.sessions (session_id, client, command, "
+                         "coordinator, coordinator_port, duration, "
+                         "parameters, request, started_at) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)" TTL,
+                         values, SESSION_VALUES, BASE_CL_ANY) == CQL_DONE)
         finish_write(&trace->write);
 }
 
 static void write_events(struct nodei_trace *trace, int consistency);
 
 /* Continues after the write of the events: writes the session row, retries at ANY, or gives up. */
-static void handle_events_result(struct nodei_query *query)
+static void handle_events_result(struct node_async *query)
 {
     struct nodei_trace *trace = BASE_CONTAINER(query, struct nodei_trace, write);
     int rc = trace->write.rc;
@@ -417,7 +417,7 @@ static void handle_events_result(struct nodei_query *query)
         finish_write(&trace->write);
         return;
     }
-    nodei_query_end(&trace->write);
+    node_async_end(&trace->write);
     if (rc == BASE_OK) {
         write_session(trace);
     } else {
@@ -441,13 +441,13 @@ static void write_events(struct nodei_trace *trace, int consistency)
     for (const struct event *e = trace->events; rc == BASE_OK && e; e = e->next) {
         rc = base_buf_put(&text, insert, sizeof insert - 1);
         const struct cql_value row[EVENT_VALUES] = {
-            nodei_value(trace->id.b, sizeof trace->id.b),
-            nodei_value(e->id.b, sizeof e->id.b),
-            nodei_value_text(e->text),
+            node_value(trace->id.b, sizeof trace->id.b),
+            node_value(e->id.b, sizeof e->id.b),
+            node_value_text(e->text),
             encode_inet(trace->coordinator, trace->coordinator_len),
             encode_int(trace, trace->coordinator_port),
             encode_int(trace, clamp_to_int32(e->elapsed_us)),
-            nodei_value_text("ringlet-loop")};
+            node_value_text("ringlet-loop")};
         memcpy(values + n, row, sizeof row);
         n += EVENT_VALUES;
     }
@@ -455,8 +455,8 @@ static void write_events(struct nodei_trace *trace, int consistency)
         rc = base_buf_put(&text, "APPLY BATCH", sizeof "APPLY BATCH"); /* includes the NUL */
     trace->write.done = handle_events_result;
     if (rc == BASE_OK && trace->event_count > 0) {
-        if (nodei_query_start(&trace->write, trace->node, (const char *)text.data, values, n,
-                              consistency) == CQL_DONE)
+        if (node_async_start(&trace->write, trace->node, (const char *)text.data, values, n,
+                             consistency) == CQL_DONE)
             handle_events_result(&trace->write);
     } else { /* no events, or out of memory */
         write_session(trace);
@@ -464,8 +464,8 @@ static void write_events(struct nodei_trace *trace, int consistency)
     base_buf_fini(&text);
 }
 
-void nodei_trace_export(struct nodei_client *client, const struct nodei_span_parent *parent,
-                        bool export_only)
+void node_trace_export(struct node_client *client, const struct node_span_parent *parent,
+                       bool export_only)
 {
     client->trace->has_parent = true;
     client->trace->is_export_only = export_only;
@@ -474,9 +474,9 @@ void nodei_trace_export(struct nodei_client *client, const struct nodei_span_par
 
 /* Exports the request as a child of the client's span, and each replica request as a child of the
  * request's span. */
-static void export_spans(struct nodei_client *client, struct nodei_trace *trace)
+static void export_spans(struct node_client *client, struct nodei_trace *trace)
 {
-    struct nodei_cluster *cluster = trace->node->cluster;
+    struct node_cluster *cluster = trace->node->cluster;
     struct nodei_span request = {.parent = trace->parent,
                                  .name = base_slice(trace->query, strcspn(trace->query, " \t\n(")),
                                  .began_us = trace->began_us,
@@ -486,7 +486,7 @@ static void export_spans(struct nodei_client *client, struct nodei_trace *trace)
                                  .client = base_slice_str(client->address)};
     if (trace->consistency >= 0)
         request.consistency = base_slice_str(base_consistency_name(trace->consistency));
-    base_put_le64(request.id, base_random_u64(nodei_random(trace->node)) | 1);
+    base_put_le64(request.id, base_random_u64(node_get_random(trace->node)) | 1);
     nodei_span_enqueue(cluster, &request);
     for (const struct on_request *a = trace->on_request; a; a = a->next) {
         struct nodei_span span = {.parent = trace->parent,
@@ -496,22 +496,22 @@ static void export_spans(struct nodei_client *client, struct nodei_trace *trace)
                                   .error = a->error};
         span.ended_us = a->ended_us ? trace->began_us + (int64_t)a->ended_us : request.ended_us;
         memcpy(span.parent.span, request.id, sizeof request.id);
-        base_put_le64(span.id, base_random_u64(nodei_random(trace->node)) | 1);
+        base_put_le64(span.id, base_random_u64(node_get_random(trace->node)) | 1);
         nodei_span_enqueue(cluster, &span);
     }
 }
 
-void nodei_trace_end(struct nodei_client *client)
+void node_trace_end(struct node_client *client)
 {
     struct nodei_trace *trace = client->trace;
-    struct nodei_cluster *cluster = client->node->cluster;
+    struct node_cluster *cluster = client->node->cluster;
     if (!trace)
         return;
     client->trace = NULL;
     if (cluster->repl) /* NULL if the cluster is closing along with its clients */
         repl_trace_observer_end(cluster->repl, &trace->observer);
     trace->duration_us = clamp_to_int32(elapsed_us(trace));
-    if (trace->has_parent && nodei_is_span_export_enabled(cluster))
+    if (trace->has_parent && node_is_span_export_enabled(cluster))
         export_spans(client, trace);
     if (trace->is_export_only) {
         trace_free(trace);

@@ -104,7 +104,7 @@ static int report_dropped(struct base_err *err)
                         "statement or the command again");
 }
 
-/* Implements nodei_ddl_fn for the edit at `ctx`. */
+/* Implements node_ddl_fn for the edit at `ctx`. */
 static int analyze_edit(struct node_session *session, struct base_arena *arena,
                         const struct model_schema *schema, void *ctx, struct model_change *change,
                         bool *nothing, struct base_err *err)
@@ -135,7 +135,7 @@ void node_unique_discard(struct node *node, struct base_uuid table_id, uint32_t 
     struct edit edit = {.kind = EDIT_DISCARD, .table_id = table_id, .tag = tag};
     struct node_session *session;
     if (node_session_new(node, &session, NULL) == BASE_OK)
-        (void)!nodei_run_ddl(session, analyze_edit, &edit, NULL);
+        (void)!node_run_ddl(session, analyze_edit, &edit, NULL);
     node_session_free(session);
 }
 
@@ -147,7 +147,7 @@ int node_unique_set_paused(struct node_session *session, struct base_uuid table_
                         .tag = tag,
                         .keeps_pending = true,
                         .has_changed = has_changed};
-    return nodei_run_ddl(session, analyze_edit, &edit, err);
+    return node_run_ddl(session, analyze_edit, &edit, err);
 }
 
 /* Writing the claims. */
@@ -269,7 +269,7 @@ int node_unique_build(struct node_session *session, struct base_uuid table_id,
         .kind = EDIT_ADD, .table_id = table_id, .added = unique, .keeps_pending = keeps_pending};
     unique->tag = make_tag();
     unique->state = MODEL_UNIQUE_PENDING;
-    BASE_TRY(nodei_run_ddl(session, analyze_edit, &edit, err));
+    BASE_TRY(node_run_ddl(session, analyze_edit, &edit, err));
 
     const int rc = build_claims(session, table_id, unique->tag, BASE_CL_QUORUM, err);
     if (rc != BASE_OK)
@@ -303,7 +303,7 @@ int node_uniques_suspend(struct node_session *session, const struct model_table 
     bool is_empty = true;
     if (!may_have_rows)
         BASE_TRY(node_test_table_empty(session->node, table, &is_empty, err));
-    return is_empty ? nodei_run_ddl(session, analyze_edit, &edit, err)
+    return is_empty ? node_run_ddl(session, analyze_edit, &edit, err)
                     : node_uniques_refuse_load(table, err);
 }
 
@@ -311,7 +311,7 @@ int node_uniques_rebuild(struct node_session *session, struct base_uuid table_id
                          struct base_err *err)
 {
     struct edit edit = {.kind = EDIT_SUSPEND, .table_id = table_id};
-    BASE_TRY(nodei_run_ddl(session, analyze_edit, &edit, err));
+    BASE_TRY(node_run_ddl(session, analyze_edit, &edit, err));
 
     struct model_schema *schema = node_schema(session->node);
     const struct model_table *table = model_schema_table_by_id(schema, table_id);
@@ -321,7 +321,7 @@ int node_uniques_rebuild(struct node_session *session, struct base_uuid table_id
         edit = (struct edit){.kind = EDIT_ENABLE, .table_id = table_id, .tag = u.tag};
         rc = build_claims(session, table_id, u.tag, consistency, err);
         if (rc == BASE_OK)
-            rc = nodei_run_ddl(session, analyze_edit, &edit, err);
+            rc = node_run_ddl(session, analyze_edit, &edit, err);
     }
 
     model_schema_release(schema);

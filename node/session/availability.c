@@ -40,7 +40,7 @@ bool nodei_refresh_liveness(struct node_session *session)
 {
     struct liveness_wait wait = {0};
     for (unsigned poll_us = POLL_US_MIN; session->node->coordinator_only; poll_us *= 2) {
-        if (nodei_run_on_loop(session->node, poll_liveness_on_loop, &wait, NULL) != BASE_OK)
+        if (node_run_on_loop(session->node, poll_liveness_on_loop, &wait, NULL) != BASE_OK)
             break;
         if (!wait.pending)
             return true;
@@ -59,8 +59,8 @@ static void check_schema_on_loop(void *ctx, struct repl *repl)
 int node_refresh_schema(struct node_session *session, bool force, struct base_err *err)
 {
     struct node *node = session->node;
-    const struct nodei_backend *backend = node->backend;
-    BASE_TRY(nodei_begin_request(session, err));
+    const struct node_backend *backend = node->backend;
+    BASE_TRY(node_begin_request(session, err));
     if (backend && backend->refresh_schema)
         return backend->refresh_schema(node, session, force, err);
     if (backend != &nodei_backend_cluster || nodei_cluster_is_on_loop(node->cluster))
@@ -69,8 +69,7 @@ int node_refresh_schema(struct node_session *session, bool force, struct base_er
     if (!force && check.since_ns < atomic_load(&node->cluster->schema_recheck_ns))
         return BASE_OK;
     unsigned poll_us = POLL_US_MIN;
-    while (nodei_run_on_loop(node, check_schema_on_loop, &check, NULL) == BASE_OK &&
-           check.pending) {
+    while (node_run_on_loop(node, check_schema_on_loop, &check, NULL) == BASE_OK && check.pending) {
         const uint64_t now_ns = base_clock_mono(node->clock).ns;
         if (nodei_interrupted(session))
             return base_err_set(err, BASE_E_INTERRUPTED,
@@ -98,7 +97,7 @@ int node_refresh_schema(struct node_session *session, bool force, struct base_er
 
 int nodei_check_available_in_cluster(struct node_session *session, const struct model_table *table,
                                      struct base_slice pkey, int consistency,
-                                     struct nodei_availability *out, struct base_err *err)
+                                     struct node_availability *out, struct base_err *err)
 {
     struct repl_availability check = {.keyspace = table->keyspace,
                                       .token = model_token_get(pkey.data),
@@ -106,7 +105,7 @@ int nodei_check_available_in_cluster(struct node_session *session, const struct 
                                       .check_all_ranges = out->all_partitions};
     BASE_TRY(nodei_cluster_wait(session->node, session, err));
     for (unsigned poll_us = POLL_US_MIN;; poll_us *= 2) {
-        BASE_TRY(nodei_run_on_loop(session->node, check_available_on_loop, &check, err));
+        BASE_TRY(node_run_on_loop(session->node, check_available_on_loop, &check, err));
         if (!check.liveness_pending || poll_us > POLL_US_MAX)
             break;
         if (nodei_interrupted(session))

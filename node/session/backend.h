@@ -1,66 +1,51 @@
-/* The interface between a session and its data: the node's own store or a cluster
- * (docs/architecture.md). The rest of this directory uses only this table of functions.
+/* The part of the features' interface (node/README.md) that lies between a session and its data:
+ * the node's own store or a cluster. The rest of this directory uses only this table of functions.
  *
  * Requests do not depend on a store. A read command names a table, keys, columns, operators and
  * values (model/row/read.h), and a mutation holds columns, values and timestamps
  * (model/row/mutation.h). The table's schema is enough to decode either.
  *
- * To add a backend, define its struct nodei_backend in a new file and select it in node/open.c. */
+ * To add a backend, define its struct node_backend in a new file and select it in node/open.c. */
 #ifndef NODE_SESSION_BACKEND_H
 #define NODE_SESSION_BACKEND_H
 
-#include <stdbool.h>
+#include "model/row/merge.h"
+#include "node/core/parts.h"
 
-#include "base/bytes.h"
-
-struct base_arena;
-struct model_change;
 struct model_filter;
 struct model_index;
 struct model_live_row;
 struct model_read;
-struct model_schema;
-struct model_source;
-struct model_table;
-struct model_transaction;
 struct model_write;
 struct cql_exec;
 struct cql_prepared;
 struct lsm_spill;
-struct node;
-struct node_session;
-struct nodei_pages;
 struct nodei_recorder;
-struct nodei_write_totals;
 
 /* The row stream of a read. Zero it before first use. When the read ends, the backend's
  * `release_stream` releases the stream but keeps its memory, which the next read on the same
  * backend reuses. */
-struct nodei_stream {
+struct node_stream {
     struct model_source *source; /* includes the transaction's writes; open, released or NULL */
-    struct nodei_pages *pages;   /* remote pages (node/session/pages.h) */
+    struct node_pages *pages;    /* remote pages (node/session/backend.h) */
     /* set before opening to record the stored rows of `pages` (read_record.h); may be NULL */
     struct nodei_recorder *recorder;
     bool raw; /* set before opening to keep tombstones for a later merge */
     /* set by a backend that returns finished rows through its `next` instead of `source` */
     bool values;
 };
-/* Closes the stream, frees its memory and zeroes it. (pages.c) */
-void nodei_stream_fini(struct nodei_stream *stream);
 
-/* The result of nodei_backend.check_available. */
-struct nodei_availability {
+/* The result of node_backend.check_available. */
+struct node_availability {
     /* On entry, true asks the backend to check every partition of the keyspace as well. On return,
      * true means that this was requested and that all of them have enough live replicas. */
     bool all_partitions;
     /* The largest logged write that the cluster accepts, in bytes; 0 for a standalone store. */
     uint64_t cluster_size_max;
 };
-/* nodei_backend.availability_ttl_ns where a check needs no network round trip. */
-#define NODEI_LOCAL_AVAILABILITY_TTL_NS UINT64_C(100000000)
 
-/* One request to the change logs of a node, for nodei_backend.call_logs. */
-struct nodei_log_call {
+/* One request to the change logs of a node, for node_backend.call_logs. */
+struct node_log_call {
     struct base_uuid host_id;
     struct base_slice request; /* replication/cdc/messages.h */
     /* Receives the response in place of its contents, or the error message if `rc` is not OK. */
@@ -72,7 +57,7 @@ struct nodei_log_call {
 
 /* If one of these functions returns CLOSED and node->backend has changed, the store has a new owner
  * and the request had no effect. Repeat it with the new backend. */
-struct nodei_backend {
+struct node_backend {
     /* Implements node_find_index(). NULL if the backend has Ringlet's own indexes. */
     const struct model_index *(*find_index)(const struct model_table *table,
                                             const struct model_filter *filter);
@@ -94,14 +79,14 @@ struct nodei_backend {
      * `consistency`, which is SERIAL for a transactional write. Writes nothing, and returns BASE_OK
      * when in doubt. NULL if the backend has no replicas. */
     int (*check_available)(struct node_session *session, const struct model_table *table,
-                           struct base_slice pkey, int consistency, struct nodei_availability *out,
+                           struct base_slice pkey, int consistency, struct node_availability *out,
                            struct base_err *err);
     /* How long a session may rely on a successful check_available. */
     uint64_t availability_ttl_ns;
-    /* Adds the mutations in session->txn.buf after tally->len to the batch totals in *tally.
+    /* Adds the mutations in node_txn_view.buf after tally->len to the batch totals in *tally.
      * Returns LIMIT if the buffer no longer fits in one logged batch, and INVALID if a mutation
      * cannot be sent. NULL if the backend has no limits of its own. */
-    int (*check_batch)(struct node_session *session, struct nodei_write_totals *tally,
+    int (*check_batch)(struct node_session *session, struct node_write_totals *tally,
                        struct base_err *err);
     /* Executes a write immediately, with the semantics of node_write. `durable` comes from
      * `check_table`. */
@@ -125,14 +110,14 @@ struct nodei_backend {
     /* Opens stream->source. `cmd` must stay valid until the stream is released with
      * `release_stream`. */
     int (*read)(struct node_session *session, const struct model_table *table,
-                struct model_read *cmd, int consistency, struct nodei_stream *stream,
+                struct model_read *cmd, int consistency, struct node_stream *stream,
                 struct base_err *err);
     /* Starts the reads that `read` has left in session->read_group. NULL if it leaves none. */
     void (*submit_reads)(struct node_session *session);
     /* Ends the read and releases what it holds, but keeps the stream's memory for reuse. */
-    void (*release_stream)(struct nodei_stream *stream);
+    void (*release_stream)(struct node_stream *stream);
     /* Reads the next row of a stream that has `values` set. out->pkey is empty at the end. */
-    int (*next)(struct nodei_stream *stream, struct model_live_row *out, struct base_err *err);
+    int (*next)(struct node_stream *stream, struct model_live_row *out, struct base_err *err);
     /* Implements node_refresh_schema() for a remote server. NULL if the node learns of changes by
      * other means. */
     int (*refresh_schema)(struct node *node, const struct node_session *session, bool force,
@@ -142,7 +127,7 @@ struct nodei_backend {
     /* Executes the calls concurrently and sets the result of each. On success, the node knows every
      * schema that the responding nodes knew, unless the backend has `fetch_log_schema`. An error,
      * such as INTERRUPTED, applies to all calls. */
-    int (*call_logs)(struct node_session *session, struct nodei_log_call *calls, size_t count,
+    int (*call_logs)(struct node_session *session, struct node_log_call *calls, size_t count,
                      struct base_err *err);
     /* Fetches the schema whose IDs the change logs use, at `epoch` or later. The caller releases
      * *out, which is NULL after a failure. NULL if the node's own schema has those IDs. */
@@ -161,19 +146,108 @@ struct nodei_backend {
                              struct base_err *err);
 };
 
-static inline int nodei_backend_wait(const struct nodei_backend *backend, struct node *node,
-                                     const struct node_session *session, struct base_err *err)
-{
-    return backend->wait ? backend->wait(node, session, err) : BASE_OK;
-}
+/* Helpers for writes. */
 
-extern const struct nodei_backend nodei_backend_local; /* standalone store (backend_local.c) */
-extern const struct nodei_backend
-    nodei_backend_cluster; /* member or coordinator-only node (backend_cluster.c) */
+/* Decodes the write's mutations into an array in `arena`, sorted by table and partition. Returns
+ * NOMEM or CORRUPT on failure. */
+BASE_MUST int node_sort_mutations(const struct model_write *spec, struct base_arena *arena,
+                                  struct model_mutation **out);
+/* Merges the sorted mutations of the partition at index *at into one and appends it to `out`.
+ * Advances *at to the next partition. */
+BASE_MUST int node_merge_partition(const struct model_mutation *all, size_t count, size_t *at,
+                                   struct base_buf *out, struct base_arena *scratch);
 
-/* Completes or discards the Paxos rounds that a node has left in the store. A standalone owner
- * calls it after recovery, before it serves any request. Returns CORRUPT, or the error of a read or
- * a write. (leftover_commits.c) */
-BASE_MUST int nodei_complete_leftover_commits(struct node *node, struct base_err *err);
+/* Records that writes that are not idempotent have failed with `rc`, which *err describes. If they
+ * are the buffer of an unlogged transaction, some may have been applied, so it is aborted. */
+void node_forbid_resending(struct node_session *session, int rc, const struct base_err *err);
+
+/* Paging: presents the pages of rows from a cluster or another process as one source (partition
+ * iterator). */
+
+struct node_pages_ops {
+    /* Requests the next page without waiting. The first page was requested when the read began. */
+    int (*request_next)(struct node_pages *pages, struct base_err *err);
+    /* Waits for the requested page (model/page/page.h, already validated). *page is valid
+     * until the next `request_next`. Sets *more if further pages follow. */
+    int (*take)(struct node_pages *pages, struct base_slice *page, bool *more,
+                struct base_err *err);
+    void (*close)(struct node_pages *pages); /* ends the read; keeps the memory for reuse */
+    void (*free)(struct node_pages *pages);
+};
+
+/* Paging state, embedded in the struct of the implementation that fetches the pages. */
+struct node_pages {
+    struct model_source source;
+    const struct node_pages_ops *ops;
+    /* What is read, for node_check_table_intact(). node_pages_read() sets these. */
+    struct node *node;
+    const struct model_table *table;
+    uint64_t epoch;
+    struct nodei_recorder *recorder; /* that of the stream */
+    bool is_first_page;              /* no page has been taken yet */
+    bool reversed;
+    bool is_page_requested;    /* a page was requested and has not been taken yet */
+    bool more;                 /* more pages follow the current one */
+    struct model_source *page; /* the current page */
+    struct base_buf pkey;      /* key of the current partition; empty between partitions */
+    struct base_buf static_row;
+    /* The next partition, already read from a page but not yet returned. */
+    struct model_partition pending;
+    bool has_pending;
+};
+void node_pages_init(struct node_pages *pages, const struct node_pages_ops *ops);
+/* Resets the state for a new read whose first page has been requested. */
+void node_pages_begin(struct node_pages *pages, bool reversed);
+
+/* Requests the first page of a read and sets stream->pages. */
+typedef int node_pages_open_fn(struct node_session *session, const struct model_table *table,
+                               const struct model_read *cmd, int consistency,
+                               struct node_stream *stream, struct base_err *err);
+/* Implements node_backend.read over pages. Starts the read with `request_next` and
+ * opens stream->source as the merge of the pages and the transaction's own writes. */
+BASE_MUST int node_pages_read(struct node_session *session, const struct model_table *table,
+                              struct model_read *cmd, int consistency, struct node_stream *stream,
+                              node_pages_open_fn *request_next, struct base_err *err);
+/* Implements node_backend.release_stream. Closes the pages and the source of the transaction's
+ * writes, and keeps the stream's memory for reuse. */
+void node_pages_release_stream(struct node_stream *stream);
+
+/* A thread-safe connection pool. A thread has exclusive use of a connection for one request and
+ * then returns it. The pool is used for connections to the process that owns the data directory
+ * (node/ipc/) and to a cluster over the native protocol (cassandra/). */
+
+struct node_pool_entry {          /* embedded in a connection */
+    struct node_pool_entry *next; /* link in the idle list */
+};
+struct node_pool {
+    pthread_mutex_t mutex; /* held briefly; may also protect data of the pool's user */
+    struct node_pool_entry *idle;
+    unsigned idle_count, idle_max; /* an idle_max of 0 means 32 */
+};
+
+/* Takes an idle connection for which `fits` returns true, or any idle one if `fits` is NULL.
+ * Returns NULL if there is none. */
+struct node_pool_entry *node_pool_take(struct node_pool *pool,
+                                       bool (*fits)(const struct node_pool_entry *connection,
+                                                    const void *ctx),
+                                       const void *ctx);
+/* Returns a connection to the idle list. If that list is full, the result is false and the caller
+ * must close the connection. */
+bool node_pool_put(struct node_pool *pool, struct node_pool_entry *connection);
+
+/* Change logs over the native protocol. A client that has only a role cannot reach the members'
+ * logs, so the node that it has contacted relays its requests and checks its permissions.
+ * cassandra/change_logs.c is the client, and server/native/change_logs.c the server.
+ *
+ * A request is a QUERY message with one of the texts below. They are not CQL, so any other server
+ * responds with a syntax error. The result has one column of type blob. */
+
+/* The result is one row, the node's schema as model_schema_encode() writes it. */
+#define NODE_RELAY_SCHEMA "RINGLET SCHEMA"
+/* Each of the 1 to NODE_RELAY_CALLS_MAX bound values is a host ID (16 bytes) and a request
+ * (replication/cdc/messages.h). The result has a row for each: a BASE_E_* code (u8), a metadata
+ * epoch (le64), and the response or the error message. */
+#define NODE_RELAY_CALLS "RINGLET CHANGE LOGS"
+enum { NODE_RELAY_CALLS_MAX = 16 };
 
 #endif

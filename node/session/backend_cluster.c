@@ -25,7 +25,6 @@
 #include "node/config/location.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"
-#include "node/session/pages.h"
 #include "node/session/session.h"
 #include "node/session/sync.h"
 #include "node/session/write_checks.h"
@@ -56,7 +55,7 @@ static void discard_signals(sem_t *done)
 
 /* Waits for the signal, possibly by running the loop. Returns false if the session, which may be
  * NULL, was interrupted first. */
-static bool await_signal(sem_t *done, struct nodei_cluster *cluster,
+static bool await_signal(sem_t *done, struct node_cluster *cluster,
                          const struct node_session *session)
 {
     const bool polls = session && session->interrupted;
@@ -130,7 +129,7 @@ static bool lacks_credentials(const struct node *node, struct base_err *err)
  * Returns false if the session was interrupted. */
 static bool wait_for_start(struct node *node, const struct node_session *session, uint64_t end_ns)
 {
-    struct nodei_cluster *cluster = node->cluster;
+    struct node_cluster *cluster = node->cluster;
     bool interrupted = false;
     pthread_mutex_lock(&cluster->mutex);
     int stage = atomic_load(&cluster->stage);
@@ -146,7 +145,7 @@ static bool wait_for_start(struct node *node, const struct node_session *session
 
 int nodei_cluster_wait(struct node *node, const struct node_session *session, struct base_err *err)
 {
-    struct nodei_cluster *cluster = node->cluster;
+    struct node_cluster *cluster = node->cluster;
     if (BASE_LIKELY(atomic_load_explicit(&cluster->stage, memory_order_relaxed) == REPL_MEMBER))
         return BASE_OK;
     const uint64_t now = base_clock_mono(node->clock).ns,
@@ -177,7 +176,7 @@ int nodei_cluster_wait(struct node *node, const struct node_session *session, st
                             "no cluster node responded at %s; check that a node is running there, "
                             "and whether it uses TLS (https://) or not (http://)",
                             node->dir);
-    return nodei_cluster_check_ready(node, err) == BASE_OK ? BASE_OK : BASE_E_UNAVAILABLE;
+    return node_cluster_check_ready(node, err) == BASE_OK ? BASE_OK : BASE_E_UNAVAILABLE;
 }
 
 /* Writes. */
@@ -186,7 +185,7 @@ int nodei_cluster_wait(struct node *node, const struct node_session *session, st
  * its next write, unless it was interrupted. */
 struct nodei_write_call {
     struct net_task task;
-    struct nodei_cluster *cluster;
+    struct node_cluster *cluster;
     struct repl_write write; /* holds a reference to its bytes */
     struct base_buf current; /* the current values, if the condition was false */
     sem_t done;
@@ -222,7 +221,7 @@ static void write_start(struct net_task *task)
     nodei_write_start(call->cluster, &call->write);
 }
 
-static struct nodei_write_call *write_call_new(struct nodei_cluster *cluster)
+static struct nodei_write_call *write_call_new(struct node_cluster *cluster)
 {
     struct nodei_write_call *call = calloc(1, sizeof *call);
     if (!call)
@@ -277,7 +276,7 @@ static int write_once(struct node_session *session, const struct model_table *ta
                       const struct model_write *spec, uint64_t timeout_ns, struct base_buf *current,
                       struct base_err *err)
 {
-    struct nodei_cluster *cluster = session->node->cluster;
+    struct node_cluster *cluster = session->node->cluster;
     struct nodei_write_call *call = session->write_call;
     if (!call)
         call = session->write_call = write_call_new(cluster);
@@ -329,7 +328,7 @@ static int repeat_write(struct node_session *session, const struct model_table *
                : BASE_E_TIMEOUT;
 }
 
-/* Implements nodei_backend.write. A coordinator-only node learns from its contact points which
+/* Implements node_backend.write. A coordinator-only node learns from its contact points which
  * members are alive, and sends nothing to those reported dead. That report can be out of date, for
  * example during a rolling restart, so a write can fail although enough replicas are up. After
  * UNAVAILABLE, or a timeout of a write that is safe to repeat, the node therefore fetches the
@@ -357,7 +356,7 @@ static int write_with_retry(struct node_session *session, const struct model_tab
 
 struct async {
     struct net_task task;
-    struct nodei_cluster *cluster;
+    struct node_cluster *cluster;
     struct repl_write write;
     struct node_async_write *parent;
 };
@@ -394,7 +393,7 @@ int node_write_start(struct node *node, struct node_async_write *write, struct b
     if (nodei_cluster_is_on_loop(node->cluster))
         async_start(&async->task);
     else
-        nodei_cluster_post(node->cluster, &async->task);
+        node_cluster_post(node->cluster, &async->task);
     return BASE_OK;
 }
 
@@ -402,7 +401,7 @@ int node_write_start(struct node *node, struct node_async_write *write, struct b
 
 static void change_done(struct repl_change *repl_change)
 {
-    struct nodei_change *change = BASE_CONTAINER(repl_change, struct nodei_change, repl);
+    struct node_change *change = BASE_CONTAINER(repl_change, struct node_change, repl);
     change->done(change);
 }
 
@@ -410,9 +409,9 @@ static void change_done(struct repl_change *repl_change)
  * change was built from. That can happen because the thread that makes a new schema durable
  * publishes it to sessions shortly before the loop adopts it. Starting at once would validate the
  * change against the previous schema. The wait ends at `wait_limit_ns` or when the node closes. */
-static void try_start_change(struct nodei_change *change)
+static void try_start_change(struct node_change *change)
 {
-    struct nodei_cluster *cluster = change->cluster;
+    struct node_cluster *cluster = change->cluster;
     uint64_t now = net_loop_now(cluster->loop).ns;
     bool early = change->repl.change->expected_epoch > repl_epoch(cluster->repl);
     if (early && now < change->wait_limit_ns && !cluster->close_deadline_ns) {
@@ -425,16 +424,16 @@ static void try_start_change(struct nodei_change *change)
 
 static void retry_change(struct net_timer *timer)
 {
-    struct nodei_change *change = BASE_CONTAINER(timer, struct nodei_change, timer);
+    struct node_change *change = BASE_CONTAINER(timer, struct node_change, timer);
     BASE_ASSERT(change->cluster->changes_waiting > 0);
     change->cluster->changes_waiting--;
     try_start_change(change);
 }
 
-void nodei_change_start(struct node *node, struct nodei_change *change,
-                        const struct model_change *spec)
+void node_change_start(struct node *node, struct node_change *change,
+                       const struct model_change *spec)
 {
-    struct nodei_cluster *cluster = node->cluster;
+    struct node_cluster *cluster = node->cluster;
     change->cluster = cluster;
     change->repl = (struct repl_change){.change = spec, .agreed = true, .done = change_done};
     change->timer = (struct net_timer){.fired = retry_change};
@@ -445,10 +444,10 @@ void nodei_change_start(struct node *node, struct nodei_change *change,
 struct change_call {
     struct nodei_loop_call loop;
     const struct model_change *spec;
-    struct nodei_change change;
+    struct node_change change;
 };
 
-static void change_call_done(struct nodei_change *change)
+static void change_call_done(struct node_change *change)
 {
     sem_post(&BASE_CONTAINER(change, struct change_call, change)->loop.done);
 }
@@ -456,10 +455,10 @@ static void change_call_done(struct nodei_change *change)
 static void change_call_start(struct net_task *task)
 {
     struct change_call *call = BASE_CONTAINER(task, struct change_call, loop.task);
-    nodei_change_start(call->loop.cluster->node, &call->change, call->spec);
+    node_change_start(call->loop.cluster->node, &call->change, call->spec);
 }
 
-/* Implements nodei_backend.change. The wait cannot be interrupted, because the loop uses the
+/* Implements node_backend.change. The wait cannot be interrupted, because the loop uses the
  * caller's memory until the change ends. The change has its own timeout. */
 static int change_schema(struct node *node, const struct model_change *change, struct base_err *err)
 {
@@ -472,10 +471,10 @@ static int change_schema(struct node *node, const struct model_change *change, s
 /* Reads. */
 
 struct cluster_pages {
-    struct nodei_pages pages;
+    struct node_pages pages;
     struct net_task first_task, next_task;
     struct nodei_loop_call closing;
-    struct nodei_cluster *cluster;
+    struct node_cluster *cluster;
     struct node_session *session;
     struct repl_read read;
     struct model_read cmd;
@@ -484,7 +483,7 @@ struct cluster_pages {
     /* Set by the loop when it has closed the read after the last page. */
     bool is_closed_by_loop;
     struct base_buf last;                    /* copy of the last page */
-    struct nodei_pages *next_in_group;       /* the read that `first_task` starts after this one */
+    struct node_pages *next_in_group;        /* the read that `first_task` starts after this one */
     bool is_grouped, is_extra;               /* invariants 5 and 6 */
     uint64_t size_bytes_max;                 /* the caller's page size, for pages after the first */
     uint64_t taken_count;                    /* pages that the consumer has received */
@@ -492,7 +491,7 @@ struct cluster_pages {
     struct base_buf current; /* copy of the consumer's page while the next one is being fetched */
 };
 
-static struct cluster_pages *cluster_pages_of(struct nodei_pages *pages)
+static struct cluster_pages *cluster_pages_of(struct node_pages *pages)
 {
     return BASE_CONTAINER(pages, struct cluster_pages, pages);
 }
@@ -545,7 +544,7 @@ static void post_page_request(struct cluster_pages *p, struct net_task *task)
     net_loop_post_awaited(p->cluster->loop, task);
 }
 
-/* Implements nodei_backend.submit_reads. */
+/* Implements node_backend.submit_reads. */
 static void submit_reads(struct node_session *session)
 {
     struct nodei_read_group *group = &session->read_group;
@@ -572,7 +571,7 @@ static void request_first_page(struct cluster_pages *p)
         submit_reads(p->session);
 }
 
-static int request_page(struct nodei_pages *pages, struct base_err *err)
+static int request_page(struct node_pages *pages, struct base_err *err)
 {
     struct cluster_pages *p = cluster_pages_of(pages);
     (void)err;
@@ -602,10 +601,10 @@ static void fetch_ahead(struct cluster_pages *p, struct base_slice *page)
         return;
     *page = base_buf_view(&p->current);
     p->is_fetching_ahead = true;
-    nodei_cluster_post(p->cluster, &p->next_task);
+    node_cluster_post(p->cluster, &p->next_task);
 }
 
-static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *more,
+static int take_page(struct node_pages *pages, struct base_slice *page, bool *more,
                      struct base_err *err)
 {
     struct cluster_pages *p = cluster_pages_of(pages);
@@ -632,7 +631,7 @@ static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *m
 
 /* Closes the read. If a page is in flight, the close task runs after its request and cancels it,
  * and `done` is not called again. */
-static void close_pages(struct nodei_pages *pages)
+static void close_pages(struct node_pages *pages)
 {
     struct cluster_pages *p = cluster_pages_of(pages);
     if (!p->open)
@@ -646,7 +645,7 @@ static void close_pages(struct nodei_pages *pages)
     p->open = false;
 }
 
-static void free_pages(struct nodei_pages *pages)
+static void free_pages(struct node_pages *pages)
 {
     struct cluster_pages *p = cluster_pages_of(pages);
     BASE_ASSERT(!p->open);
@@ -655,14 +654,14 @@ static void free_pages(struct nodei_pages *pages)
     free(p);
 }
 
-static const struct nodei_pages_ops pages_ops = {request_page, take_page, close_pages, free_pages};
+static const struct node_pages_ops pages_ops = {request_page, take_page, close_pages, free_pages};
 
 static struct cluster_pages *pages_new(struct node_session *session)
 {
     struct cluster_pages *p = calloc(1, sizeof *p);
     if (!p)
         return NULL;
-    nodei_pages_init(&p->pages, &pages_ops);
+    node_pages_init(&p->pages, &pages_ops);
     p->cluster = session->node->cluster;
     p->session = session;
     p->read.cmd = &p->cmd;
@@ -679,7 +678,7 @@ static struct cluster_pages *pages_new(struct node_session *session)
 /* Requests the first page without waiting for it. The consumer enforces the limits of `cmd`; here
  * they only determine how much is fetched. */
 static int open_pages(struct node_session *session, const struct model_table *table,
-                      const struct model_read *cmd, int consistency, struct nodei_stream *stream,
+                      const struct model_read *cmd, int consistency, struct node_stream *stream,
                       struct base_err *err)
 {
     BASE_TRY(nodei_cluster_wait(session->node, session, err));
@@ -706,16 +705,16 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     p->may_fetch_ahead = cmd->row_limit == UINT64_MAX;
     p->is_fetching_ahead = false;
     p->open = true;
-    nodei_pages_begin(&p->pages, cmd->reversed);
+    node_pages_begin(&p->pages, cmd->reversed);
     request_first_page(p);
     return BASE_OK;
 }
 
 static int open_read(struct node_session *session, const struct model_table *table,
-                     struct model_read *cmd, int consistency, struct nodei_stream *stream,
+                     struct model_read *cmd, int consistency, struct node_stream *stream,
                      struct base_err *err)
 {
-    return nodei_pages_read(session, table, cmd, consistency, stream, open_pages, err);
+    return node_pages_read(session, table, cmd, consistency, stream, open_pages, err);
 }
 
 /* Change logs. */
@@ -729,7 +728,7 @@ struct posted_log_call {
  * their bytes and is freed by the last to release it (invariant 1). */
 struct log_batch {
     struct net_task task;
-    struct nodei_cluster *cluster;
+    struct node_cluster *cluster;
     sem_t done;
     atomic_int refs;
     size_t count, pending;
@@ -771,8 +770,8 @@ static void start_log_calls(struct net_task *task)
     count_finished_call(batch);
 }
 
-static struct log_batch *new_log_batch(struct nodei_cluster *cluster,
-                                       const struct nodei_log_call *calls, size_t count)
+static struct log_batch *new_log_batch(struct node_cluster *cluster,
+                                       const struct node_log_call *calls, size_t count)
 {
     struct log_batch *batch = calloc(1, sizeof *batch + count * sizeof batch->calls[0]);
     if (!batch)
@@ -814,7 +813,7 @@ static int await_epoch(struct node_session *session, uint64_t epoch, struct base
     return BASE_OK;
 }
 
-static int call_logs_once(struct node_session *session, struct nodei_log_call *calls, size_t count,
+static int call_logs_once(struct node_session *session, struct node_log_call *calls, size_t count,
                           struct base_err *err)
 {
     struct log_batch *batch = new_log_batch(session->node->cluster, calls, count);
@@ -822,7 +821,7 @@ static int call_logs_once(struct node_session *session, struct nodei_log_call *c
     if (!batch)
         return base_err_no_memory(err, NULL);
     atomic_fetch_add(&batch->refs, 1);
-    nodei_cluster_post(batch->cluster, &batch->task);
+    node_cluster_post(batch->cluster, &batch->task);
     int rc = await_signal(&batch->done, batch->cluster, session)
                  ? BASE_OK
                  : base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
@@ -840,9 +839,9 @@ static int call_logs_once(struct node_session *session, struct nodei_log_call *c
     return rc == BASE_OK ? await_epoch(session, epoch, err) : rc;
 }
 
-/* Implements nodei_backend.call_logs. A coordinator-only node repeats the calls to members that it
+/* Implements node_backend.call_logs. A coordinator-only node repeats the calls to members that it
  * considered down, after fetching their liveness again. */
-static int call_logs(struct node_session *session, struct nodei_log_call *calls, size_t count,
+static int call_logs(struct node_session *session, struct node_log_call *calls, size_t count,
                      struct base_err *err)
 {
     bool is_refreshed = false;
@@ -858,7 +857,7 @@ static int call_logs(struct node_session *session, struct nodei_log_call *calls,
     return BASE_OK;
 }
 
-const struct nodei_backend nodei_backend_cluster = {
+const struct node_backend nodei_backend_cluster = {
     .reads_ahead = READS_AHEAD,
     .evaluates_remotely = true,
     .wait = nodei_cluster_wait,
@@ -869,7 +868,7 @@ const struct nodei_backend nodei_backend_cluster = {
     .transact = nodei_transact_in_cluster,
     .read = open_read,
     .submit_reads = submit_reads,
-    .release_stream = nodei_pages_release_stream,
+    .release_stream = node_pages_release_stream,
     .change = change_schema,
     .sync = nodei_sync_store,
     .call_logs = call_logs,

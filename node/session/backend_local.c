@@ -74,16 +74,16 @@ static void publish_given_timestamp(struct node *node, int64_t ts_us)
  *  - write_in_order() adapts the mutations of tables with a change feed.
  *  - write_group() passes the resulting mutations to the store. */
 
-/* Implements nodei_backend.check_table. Returns NOTFOUND if `table` no longer exists, and sets
+/* Implements node_backend.check_table. Returns NOTFOUND if `table` no longer exists, and sets
  * *durable to whether its keyspace has durable_writes. */
 static int check_table(struct node_session *session, const struct model_table *table, bool *durable,
                        struct base_err *err)
 {
-    struct nodei_table_ref ref;
+    struct node_table_ref ref;
     *durable = false;
     BASE_TRY(nodei_store_enter(session, err));
-    int rc = nodei_table_find(session, table, &ref, err);
-    nodei_leave_store(session);
+    int rc = node_table_find(session, table, &ref, err);
+    node_leave_store(session);
     *durable = rc == BASE_OK && ref.durable;
     return rc;
 }
@@ -105,7 +105,7 @@ static int write_group(struct node_session *session, const struct model_write *s
         BASE_TRY(nodei_store_enter(session, err));
         if (BASE_UNLIKELY(atomic_load_explicit(&node->view_count, memory_order_relaxed)) &&
             !has_view_updates) {
-            nodei_leave_store(session);
+            node_leave_store(session);
             return nodei_write_with_views(session, spec, durable, err);
         }
         atomic_fetch_add(&node->shared_state->write_count, 1);
@@ -113,7 +113,7 @@ static int write_group(struct node_session *session, const struct model_write *s
         if (BASE_LIKELY(rc == BASE_OK))
             rc = lsm_write_at(node->store, session->write_epoch, spec->mutations,
                               spec->mutation_count, durability, slice, err);
-        nodei_leave_store(session);
+        node_leave_store(session);
         if (BASE_LIKELY(rc == BASE_OK))
             return BASE_OK;
         left -= slice;
@@ -145,7 +145,7 @@ static int write_in_order(struct node_session *session, struct model_write spec,
     base_buf_init(&ordered, SIZE_MAX / 2);
     int rc = lsm_changes_order_group(node->store, now_us, spec.keeps_timestamps, &spec.mutations,
                                      &spec.mutation_count, &ordered, err);
-    nodei_leave_store(session);
+    node_leave_store(session);
     if (rc == BASE_OK && spec.mutation_count)
         rc = write_group(session, &spec, durable, false, err);
     base_buf_fini(&ordered);
@@ -307,17 +307,17 @@ static int read_counters(struct counter_write *c, const struct model_table *tabl
                          const struct model_read *cmd, struct model_source **out)
 {
     struct model_source *results = NULL;
-    struct nodei_table_ref ref;
+    struct node_table_ref ref;
     int rc = c->results ? lsm_overlay_read(c->results, cmd, &results, c->err) : BASE_OK;
     if (rc == BASE_OK)
         rc = nodei_store_enter(c->session, c->err);
     if (rc == BASE_OK) {
-        rc = nodei_table_find(c->session, table, &ref, c->err);
+        rc = node_table_find(c->session, table, &ref, c->err);
         if (rc == BASE_OK) {
             rc = lsm_read(ref.table, cmd, true, &results, results ? 1 : 0, NULL, out, c->err);
             results = NULL; /* lsm_read took ownership */
         }
-        nodei_leave_store(c->session);
+        node_leave_store(c->session);
     }
     if (results)
         results->ops->close(results);
@@ -426,7 +426,7 @@ static bool end_attempt(struct node_session *session, int rc)
     return atomic_load(&session->node->schema_epoch) > epoch;
 }
 
-/* Implements nodei_backend.write. Calls write_once() until end_attempt() accepts the result. */
+/* Implements node_backend.write. Calls write_once() until end_attempt() accepts the result. */
 static int write_with_retry(struct node_session *session, const struct model_table *table,
                             const struct model_write *spec, bool durable, struct base_buf *current,
                             struct base_err *err)
@@ -519,7 +519,7 @@ static int commit_locked_load(struct node_session *session, struct lsm_load *loa
     return nodei_commit_end(session->node, session, &locked, rc);
 }
 
-/* Implements nodei_backend.commit_spill. The SSTables are written before other writers have to
+/* Implements node_backend.commit_spill. The SSTables are written before other writers have to
  * wait, unless one of those has already made the load late. */
 static int commit_spill(struct node_session *session, struct lsm_spill *spill, struct base_err *err)
 {
@@ -530,7 +530,7 @@ static int commit_spill(struct node_session *session, struct lsm_spill *spill, s
         return BASE_OK;
     BASE_TRY(nodei_store_enter(session, err));
     int rc = lsm_load_open(node->store, spill, &load, err);
-    nodei_leave_store(session);
+    node_leave_store(session);
 
     const bool writes_first = !nodei_is_load_late(session, spill);
     if (rc == BASE_OK && writes_first)
@@ -548,16 +548,16 @@ static int commit_spill(struct node_session *session, struct lsm_spill *spill, s
 static int ensure_view_built(struct node_session *session, const struct model_table *view,
                              struct base_err *err)
 {
-    struct nodei_table_ref ref;
+    struct node_table_ref ref;
     BASE_TRY(nodei_store_enter(session, err));
-    int rc = nodei_table_find(session, view, &ref, err);
-    nodei_leave_store(session);
+    int rc = node_table_find(session, view, &ref, err);
+    node_leave_store(session);
     if (rc != BASE_OK || ref.is_built)
         return rc;
     BASE_TRY(nodei_build_view(session->node, view->id, err));
     BASE_TRY(nodei_store_enter(session, err));
     nodei_table_mark_built(session, view);
-    nodei_leave_store(session);
+    node_leave_store(session);
     return BASE_OK;
 }
 
@@ -568,10 +568,10 @@ static int ensure_view_built(struct node_session *session, const struct model_ta
  * there is one, unless the read is part of a commit. */
 static int open_store_read(struct node_session *session, const struct model_table *table,
                            const struct model_read *cmd, struct model_source *own,
-                           struct nodei_stream *stream, struct base_err *err)
+                           struct node_stream *stream, struct base_err *err)
 {
     struct model_source *reuse = stream->source;
-    struct nodei_table_ref ref;
+    struct node_table_ref ref;
     struct lsm_read_snapshot *snapshot = NULL;
     int rc = BASE_UNLIKELY(table->view != NULL) ? ensure_view_built(session, table, err) : BASE_OK;
     if (rc == BASE_OK && session->txn_state && !session->commit)
@@ -585,7 +585,7 @@ static int open_store_read(struct node_session *session, const struct model_tabl
         return rc;
     }
     uint64_t removal_epoch = 0;
-    rc = nodei_table_find(session, table, &ref, err);
+    rc = node_table_find(session, table, &ref, err);
     if (rc == BASE_OK) {
         stream->source = NULL; /* lsm_read takes ownership, even on failure */
         rc = lsm_read_at(snapshot, ref.table, cmd, stream->raw, &own, own ? 1 : 0, reuse,
@@ -594,7 +594,7 @@ static int open_store_read(struct node_session *session, const struct model_tabl
     } else if (own) {
         own->ops->close(own);
     }
-    nodei_leave_store(session);
+    node_leave_store(session);
     lsm_read_snapshot_release(snapshot);
 
     /* The read may see a change that is about to be published, even if applying it fails. Wait
@@ -605,7 +605,7 @@ static int open_store_read(struct node_session *session, const struct model_tabl
 }
 
 static int open_read(struct node_session *session, const struct model_table *table,
-                     struct model_read *cmd, int consistency, struct nodei_stream *stream,
+                     struct model_read *cmd, int consistency, struct node_stream *stream,
                      struct base_err *err)
 {
     (void)consistency;
@@ -619,7 +619,7 @@ static int update_txn(struct node_session *session, struct base_err *err)
     return nodei_store_txn_update(session, NULL, NULL, err);
 }
 
-static void release_read(struct nodei_stream *stream)
+static void release_read(struct node_stream *stream)
 {
     lsm_read_release_pins(stream->source);
 }
@@ -654,7 +654,7 @@ static int lazy_partition(struct model_source *src, struct model_partition *out,
     int rc = BASE_OK;
     *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
     if (!lazy->started) {
-        struct nodei_stream stream = {.source = lazy->session->spare_read};
+        struct node_stream stream = {.source = lazy->session->spare_read};
         lazy->session->spare_read = NULL;
         rc = open_store_read(lazy->session, lazy->read->table, lazy->read->cmd, NULL, &stream, err);
         lazy->rows = stream.source;
@@ -736,7 +736,7 @@ static int apply_change(struct node *node, const struct model_change *change,
                         struct model_schema *after, struct base_err *err)
 {
     struct base_buf entry;
-    base_buf_init(&entry, NODEI_CHANGE_SIZE_MAX);
+    base_buf_init(&entry, NODE_CHANGE_SIZE_MAX);
     int rc = model_change_encode(change, &entry);
     if (rc != BASE_OK)
         base_err_explain(err, rc, "schema change");
@@ -857,17 +857,17 @@ static int change_schema(struct node *node, const struct model_change *change, s
 
 /* Change logs. */
 
-static int call_logs(struct node_session *session, struct nodei_log_call *calls, size_t count,
+static int call_logs(struct node_session *session, struct node_log_call *calls, size_t count,
                      struct base_err *err)
 {
     for (size_t i = 0; i < count; i++) {
         BASE_TRY(nodei_store_enter(session, err));
-        struct nodei_log_call *call = &calls[i];
+        struct node_log_call *call = &calls[i];
         struct base_err cause = {0};
         base_buf_reset(call->response);
         call->rc =
             nodei_changes_execute(session->node->store, call->request, call->response, &cause);
-        nodei_leave_store(session);
+        node_leave_store(session);
         if (call->rc == BASE_OK)
             continue;
         base_buf_reset(call->response);
@@ -877,7 +877,7 @@ static int call_logs(struct node_session *session, struct nodei_log_call *calls,
     return BASE_OK;
 }
 
-const struct nodei_backend nodei_backend_local = {
+const struct node_backend nodei_backend_local = {
     .reads_ahead = 1, /* local reads are synchronous, so an IN issues one at a time */
     .check_table = check_table,
     .write = write_with_retry,

@@ -256,7 +256,7 @@ static int decide(struct model_transaction *t, struct base_err *err)
 static int read_changed(struct commit *c, int consistency)
 {
     struct node_session *session = c->session;
-    struct nodei_stream stream = {0};
+    struct node_stream stream = {0};
     struct model_read cmd = c->changed->cmd;
 
     const struct nodei_suspended_txn suspended = nodei_txn_suspend(session);
@@ -406,7 +406,7 @@ static int commit_partitions(struct commit *c, struct base_err *err)
     }
     session->txn.was_raised = rc == BASE_OK && session->txn.open;
     if (rc != BASE_OK)
-        nodei_forbid_resending(session, rc, err); /* invariant 3 */
+        node_forbid_resending(session, rc, err); /* invariant 3 */
     return rc;
 }
 

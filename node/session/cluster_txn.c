@@ -92,7 +92,7 @@ struct transactional_write {
     struct repl_transaction transaction;
     struct model_transaction spec;
     struct model_transaction_partition *partitions; /* of `spec` */
-    struct nodei_cluster *cluster;
+    struct node_cluster *cluster;
     struct repl_write *write;
     struct base_arena arena;    /* holds the decoded mutations and the partition list */
     struct model_mutation *all; /* sorted by partition */
@@ -108,8 +108,8 @@ int nodei_compare_partitions(const void *a, const void *b)
     return c ? c : base_slice_compare(x->pkey, y->pkey);
 }
 
-int nodei_sort_mutations(const struct model_write *spec, struct base_arena *arena,
-                         struct model_mutation **out)
+int node_sort_mutations(const struct model_write *spec, struct base_arena *arena,
+                        struct model_mutation **out)
 {
     struct base_reader in = base_reader(spec->mutations);
     struct model_mutation *all = base_arena_alloc(arena, spec->mutation_count * sizeof *all);
@@ -123,8 +123,8 @@ int nodei_sort_mutations(const struct model_write *spec, struct base_arena *aren
     return BASE_OK;
 }
 
-int nodei_merge_partition(const struct model_mutation *all, size_t count, size_t *at,
-                          struct base_buf *out, struct base_arena *scratch)
+int node_merge_partition(const struct model_mutation *all, size_t count, size_t *at,
+                         struct base_buf *out, struct base_arena *scratch)
 {
     const struct model_mutation *first = &all[*at];
     size_t n = 1;
@@ -174,7 +174,7 @@ static int collect_mutations(struct transactional_write *p)
         const struct model_mutation *first = &p->all[p->next];
         p->partitions[p->spec.partition_count++] =
             (struct model_transaction_partition){first->table_id, first->pkey};
-        rc = nodei_merge_partition(p->all, p->count, &p->next, &p->mutations, &scratch);
+        rc = node_merge_partition(p->all, p->count, &p->next, &p->mutations, &scratch);
     }
     base_arena_fini(&scratch);
     p->spec.footprint = base_buf_view(&p->mutations);
@@ -210,7 +210,7 @@ static void transaction_done(struct repl_transaction *t)
         finish_write(p);
 }
 
-static void write_as_transaction(struct nodei_cluster *cluster, struct repl_write *write)
+static void write_as_transaction(struct node_cluster *cluster, struct repl_write *write)
 {
     struct transactional_write *p = calloc(1, sizeof *p);
     if (!p) {
@@ -232,7 +232,7 @@ static void write_as_transaction(struct nodei_cluster *cluster, struct repl_writ
     p->partitions = base_arena_alloc(&p->arena, p->count * sizeof *p->partitions);
     p->spec.partitions = p->partitions;
     write->outcome.rc =
-        p->partitions ? nodei_sort_mutations(&write->spec, &p->arena, &p->all) : BASE_E_NOMEM;
+        p->partitions ? node_sort_mutations(&write->spec, &p->arena, &p->all) : BASE_E_NOMEM;
     if (write->outcome.rc == BASE_OK)
         start_next_transaction(p);
     else
@@ -240,7 +240,7 @@ static void write_as_transaction(struct nodei_cluster *cluster, struct repl_writ
 }
 
 /* Returns true if `spec` is an unconditional write that includes a transactional table. */
-static bool is_transactional(const struct nodei_cluster *cluster, const struct model_write *spec)
+static bool is_transactional(const struct node_cluster *cluster, const struct model_write *spec)
 {
     const struct model_schema *schema = repl_schema(cluster->repl);
     struct base_reader in = base_reader(spec->mutations);
@@ -256,7 +256,7 @@ static bool is_transactional(const struct nodei_cluster *cluster, const struct m
     return false;
 }
 
-void nodei_write_start(struct nodei_cluster *cluster, struct repl_write *write)
+void nodei_write_start(struct node_cluster *cluster, struct repl_write *write)
 {
     if (BASE_UNLIKELY(is_transactional(cluster, &write->spec)))
         write_as_transaction(cluster, write);
@@ -297,7 +297,7 @@ static void cancel_call(void *call, struct repl *repl)
  * therefore only cancels it, which has no effect once it has proposed its writes. */
 static void run_call(struct node_session *session, struct transaction_call *call)
 {
-    struct nodei_cluster *cluster = call->loop.cluster = session->node->cluster;
+    struct node_cluster *cluster = call->loop.cluster = session->node->cluster;
     bool is_cancelled = false;
     sem_init(&call->loop.done, 0, 0);
     net_loop_post_awaited(cluster->loop, &call->loop.task);
@@ -305,7 +305,7 @@ static void run_call(struct node_session *session, struct transaction_call *call
     while (!net_loop_await(cluster->loop, &call->loop.done,
                            session->interrupted ? INTERRUPT_POLL_NS : UINT64_MAX))
         if (!is_cancelled && nodei_interrupted(session))
-            is_cancelled = nodei_run_on_loop(session->node, cancel_call, call, NULL) == BASE_OK;
+            is_cancelled = node_run_on_loop(session->node, cancel_call, call, NULL) == BASE_OK;
     sem_destroy(&call->loop.done);
 }
 

@@ -106,7 +106,7 @@ static int64_t get_timestamp_bound(struct node_session *session, struct base_uui
 
     struct lsm_table *table = lsm_table_find(session->node->store, table_id);
     const int64_t bound_us = table ? lsm_table_get_timestamp_bound(table) : INT64_MIN;
-    nodei_leave_store(session);
+    node_leave_store(session);
     return bound_us;
 }
 
@@ -118,7 +118,7 @@ int nodei_read_stored(struct node_session *session, const struct model_read *cmd
     struct lsm_table *table = lsm_table_find(session->node->store, cmd->table_id);
     const int rc = table ? lsm_read(table, cmd, keeps_tombstones, NULL, 0, NULL, out, err)
                          : base_err_set(err, BASE_E_NOTFOUND, "the target table was dropped");
-    nodei_leave_store(session);
+    node_leave_store(session);
     return rc;
 }
 
@@ -333,7 +333,7 @@ static int redate_group(struct node_session *session, struct model_write *spec,
         struct base_buf merged;
         base_arena_reset(&arena);
         base_buf_init_in_arena(&merged, &arena, SIZE_MAX / 2);
-        rc = describe_failure(nodei_merge_partition(all, count, &i, &merged, &arena), err);
+        rc = describe_failure(node_merge_partition(all, count, &i, &merged, &arena), err);
 
         struct base_slice mutation = base_buf_view(&merged);
         if (rc == BASE_OK)

@@ -49,8 +49,8 @@ static bool lacks_default_keyspace(const struct node_session *session,
            !model_schema_keyspace(schema, change->keyspace);
 }
 
-int nodei_run_ddl(struct node_session *session, nodei_ddl_fn *analyze, void *ctx,
-                  struct base_err *err)
+int node_run_ddl(struct node_session *session, node_ddl_fn *analyze, void *ctx,
+                 struct base_err *err)
 {
     struct node *node = session->node;
     BASE_TRY(nodei_backend_wait(node->backend, node, session, err));
@@ -89,14 +89,14 @@ int nodei_await_indexes(struct node_session *session, struct base_slice keyspace
     int rc = BASE_OK;
     /* The session leaves the store between polls, so that it delays no DROP and no handover. */
     for (bool is_flushed = false; is_building && rc == BASE_OK; is_flushed = true) {
-        struct nodei_table_ref ref;
+        struct node_table_ref ref;
         if (nodei_store_enter(session, NULL) != BASE_OK)
             break;
-        is_building = nodei_table_find(session, table, &ref, NULL) == BASE_OK;
+        is_building = node_table_find(session, table, &ref, NULL) == BASE_OK;
         if (is_building)
             rc = is_flushed ? lsm_index_poll_build(ref.table, &is_building, err)
                             : lsm_flush(session->node->store, ref.table, &wait, err);
-        nodei_leave_store(session);
+        node_leave_store(session);
         if (rc == BASE_OK && is_building && nodei_interrupted(session))
             rc = base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
     }

@@ -138,7 +138,7 @@ static int add_part(struct node_session *session, const struct request *r,
     return draft ? model_table_set_fence(changes->arena, draft, fence) : BASE_E_NOMEM;
 }
 
-/* Implements nodei_ddl_fn for the request at `ctx`. */
+/* Implements node_ddl_fn for the request at `ctx`. */
 static int analyze(struct node_session *session, struct base_arena *arena,
                    const struct model_schema *schema, void *ctx, struct model_change *change,
                    bool *nothing, struct base_err *err)
@@ -168,7 +168,7 @@ static int analyze(struct node_session *session, struct base_arena *arena,
                             "fence");
 }
 
-/* Implements nodei_ddl_fn for a RENEW, PROTECT or LOWER of all fences of the request at `ctx`. A
+/* Implements node_ddl_fn for a RENEW, PROTECT or LOWER of all fences of the request at `ctx`. A
  * transaction may have created hundreds of tables, whose leases would end before that many
  * separate changes. */
 static int analyze_all(struct node_session *session, struct base_arena *arena,
@@ -199,14 +199,14 @@ static int analyze_all(struct node_session *session, struct base_arena *arena,
 static int change_fence(struct node_session *session, const struct nodei_fences *f,
                         struct base_uuid table_id, enum action action, struct base_err *err)
 {
-    return nodei_run_ddl(session, analyze, &(struct request){f, table_id, action}, err);
+    return node_run_ddl(session, analyze, &(struct request){f, table_id, action}, err);
 }
 
 static int change_all(struct node_session *session, const struct nodei_fences *f,
                       enum action action, struct base_err *err)
 {
-    return nodei_run_ddl(session, analyze_all, &(struct request){.fences = f, .action = action},
-                         err);
+    return node_run_ddl(session, analyze_all, &(struct request){.fences = f, .action = action},
+                        err);
 }
 
 /* Lifts the fences of protected tables, which become orphans, until the cluster fails. */
@@ -269,7 +269,7 @@ static int start_holding(struct node_session *session, struct base_err *err)
 
     int rc = node_session_new(session->node, &f->helper, err);
     if (rc == BASE_OK)
-        rc = nodei_thread_start(&f->thread, "ringlet-fence", STACK_SIZE, renew_leases, f, err);
+        rc = node_thread_start(&f->thread, "ringlet-fence", STACK_SIZE, renew_leases, f, err);
     if (rc == BASE_OK)
         session->fences = f;
     else

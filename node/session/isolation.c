@@ -96,7 +96,7 @@ static int ensure_isolation(struct node_session *session, struct base_err *err)
     if (!isolation)
         return base_err_no_memory(err, "read");
     base_buf_init(&isolation->reads, SIZE_MAX / 2);
-    isolation->state.id = base_random_u64(nodei_random(session->node));
+    isolation->state.id = base_random_u64(node_get_random(session->node));
     session->isolation = isolation;
     return BASE_OK;
 }
@@ -106,7 +106,7 @@ static int update_owner(struct node_session *session, unsigned flags, struct bas
 {
     session->txn_state->flags |= flags;
     for (;;) {
-        const struct nodei_backend *backend = session->node->backend;
+        const struct node_backend *backend = session->node->backend;
         const int rc =
             backend->update_txn ? backend->update_txn(session, err) : nodei_report_handover(err);
         if (rc != BASE_E_CLOSED || session->node->backend == backend) {
@@ -278,7 +278,7 @@ void nodei_isolation_reset_in_child(struct node_session *session)
     if (!isolation)
         return;
 
-    isolation->state.id = base_random_u64(nodei_random(session->node));
+    isolation->state.id = base_random_u64(node_get_random(session->node));
     nodei_id_set_clear(&isolation->locked);
     isolation->holds.count = 0;
     if (!isolation->outlives_holds)

@@ -43,7 +43,7 @@ static int discard(void *session, struct base_slice mutations, size_t count, str
 int nodei_complete_leftover_commits(struct node *node, struct base_err *err)
 {
     struct node_session *session;
-    BASE_TRY(nodei_session_internal_new(node, &session, err));
+    BASE_TRY(node_session_internal_new(node, &session, err));
     session->opens_store = true;
 
     const struct repl_offline self = {.schema = node->schema,
@@ -57,7 +57,7 @@ int nodei_complete_leftover_commits(struct node *node, struct base_err *err)
                                       .ctx = session};
     const int rc = repl_offline_complete_paxos(&self, err);
 
-    nodei_session_internal_free(session);
+    node_session_internal_free(session);
 
     /* Only an open store can be scrubbed. A later start completes what the scrub has kept. */
     if (rc == BASE_E_CORRUPT && node->settings.commitlog_salvage) {

@@ -19,7 +19,6 @@
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"
-#include "node/session/pages.h"
 #include "node/session/session.h"
 #include "node/session/written_index.h"
 #include "node/session/written_rows.h"
@@ -39,7 +38,7 @@ enum {
 #define ROWS_BYTES_MAX ((size_t)16 << 20)
 
 struct lookup {
-    struct nodei_pages pages;
+    struct node_pages pages;
     struct node_session *session;
     const struct model_table *table;
     const struct model_read *cmd;
@@ -163,7 +162,7 @@ static int read_rows(struct lookup *l, struct model_read cmd)
 {
     const struct model_merge_options options = {
         .purge = {.now_s = cmd.now_s, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MIN}};
-    struct nodei_stream stream = {.recorder = l->recorder, .raw = cmd.row_keys.len > 0};
+    struct node_stream stream = {.recorder = l->recorder, .raw = cmd.row_keys.len > 0};
     struct model_read tested = l->stored;
     struct model_source *sources[2] = {0}, *merged;
     struct model_rows rows;
@@ -497,13 +496,13 @@ static int finish_page(struct lookup *l, int rc)
     return rc;
 }
 
-static int request_page(struct nodei_pages *pages, struct base_err *err)
+static int request_page(struct node_pages *pages, struct base_err *err)
 {
     (void)pages, (void)err;
     return BASE_OK;
 }
 
-static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *more,
+static int take_page(struct node_pages *pages, struct base_slice *page, bool *more,
                      struct base_err *err)
 {
     struct lookup *l = BASE_CONTAINER(pages, struct lookup, pages);
@@ -516,12 +515,12 @@ static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *m
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "read by index");
 }
 
-static void close_pages(struct nodei_pages *pages)
+static void close_pages(struct node_pages *pages)
 {
     (void)pages;
 }
 
-static void free_lookup(struct nodei_pages *pages)
+static void free_lookup(struct node_pages *pages)
 {
     struct lookup *l = BASE_CONTAINER(pages, struct lookup, pages);
     struct base_buf *const buffers[] = {&l->after, &l->last,    &l->frontier,
@@ -534,15 +533,15 @@ static void free_lookup(struct nodei_pages *pages)
 
 static void init_lookup(struct lookup *l)
 {
-    static const struct nodei_pages_ops ops = {request_page, take_page, close_pages, free_lookup};
+    static const struct node_pages_ops ops = {request_page, take_page, close_pages, free_lookup};
     struct base_buf *const buffers[] = {&l->after, &l->last,    &l->frontier,
                                         &l->key,   &l->scratch, &l->page};
     for (size_t i = 0; i < BASE_COUNT(buffers); i++)
         base_buf_init(buffers[i], SIZE_MAX / 2);
     base_arena_init(&l->arena);
 
-    nodei_pages_init(&l->pages, &ops);
-    nodei_pages_begin(&l->pages, l->cmd->reversed);
+    node_pages_init(&l->pages, &ops);
+    node_pages_begin(&l->pages, l->cmd->reversed);
     l->pages.node = l->session->node;
     l->pages.table = l->table;
     l->pages.epoch = l->cmd->epoch;
@@ -603,7 +602,7 @@ bool nodei_may_look_up(const struct model_table *table, const struct model_read 
 }
 
 int nodei_open_lookup(struct node_session *session, const struct model_table *table,
-                      const struct model_read *cmd, int consistency, struct nodei_stream *stream,
+                      const struct model_read *cmd, int consistency, struct node_stream *stream,
                       struct base_err *err)
 {
     struct model_source *writes;

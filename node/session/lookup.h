@@ -6,7 +6,7 @@
 #include "model/row/read.h"
 
 struct node_session;
-struct nodei_stream;
+struct node_stream;
 
 /* Returns true if nodei_open_lookup() may serve the command. */
 bool nodei_may_look_up(const struct model_table *table, const struct model_read *cmd);
@@ -16,6 +16,6 @@ bool nodei_may_look_up(const struct model_table *table, const struct model_read 
  * failure, and if the backend must execute `cmd` as usual. */
 BASE_MUST int nodei_open_lookup(struct node_session *session, const struct model_table *table,
                                 const struct model_read *cmd, int consistency,
-                                struct nodei_stream *stream, struct base_err *err);
+                                struct node_stream *stream, struct base_err *err);
 
 #endif

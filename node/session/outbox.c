@@ -248,8 +248,7 @@ static int add_change(struct nodei_effects *effects, struct base_slice pkey, str
     if (!r->entry.len)
         node_outbox_put_numbers(&r->entry, &r->clocks, sizeof r->clocks);
 
-    base_buf_record(&r->entry,
-                    nodei_put_row_change(&r->entry, effects->table->id, pkey, ckey, row));
+    base_buf_record(&r->entry, node_put_row_change(&r->entry, effects->table->id, pkey, ckey, row));
     r->tail.row_count++;
     return r->entry.len >= ENTRY_BYTES ? end_entry(r, err)
                                        : base_err_explain(err, base_buf_end(&r->entry), "write");
@@ -405,9 +404,9 @@ static int check_settled(struct node *node, const struct model_table *table,
     struct node_outbox_tail tail = {0};
     struct node_outbox_gate gate = {.settled = -1};
     struct node_session *session;
-    BASE_TRY(nodei_session_internal_new(node, &session, err));
+    BASE_TRY(node_session_internal_new(node, &session, err));
     const int rc = read_header(session, outbox, &tail, &gate, err);
-    nodei_session_internal_free(session);
+    node_session_internal_free(session);
 
     return rc != BASE_OK || tail.end == gate.settled ? rc : node_outbox_report_unsent(table, err);
 }

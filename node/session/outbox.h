@@ -12,6 +12,7 @@
 #ifndef NODE_SESSION_OUTBOX_H
 #define NODE_SESSION_OUTBOX_H
 
+#include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "model/schema/outbox.h"
 
@@ -107,5 +108,15 @@ BASE_MUST int nodei_outbox_record_load(struct node_session *session, struct lsm_
  * ddl_mutex. */
 BASE_MUST int nodei_outbox_check_change(struct node *node, const struct model_schema *after,
                                         struct base_err *err);
+
+/* Appends a mutation of one row, or of the static row if `ckey` is empty. */
+BASE_MUST static inline int node_put_row_change(struct base_buf *out, struct base_uuid table_id,
+                                                struct base_slice pkey, struct base_slice ckey,
+                                                struct base_slice row)
+{
+    return ckey.len ? model_mutation_put_row(out, table_id, pkey, ckey, row)
+                    : model_mutation_put(out, table_id, pkey, MODEL_DELETION_NONE, row, NULL, 0,
+                                         NULL, 0);
+}
 
 #endif

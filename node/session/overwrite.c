@@ -42,15 +42,15 @@ static int make_read(struct node_session *session, const struct model_mutation *
 
 int64_t nodei_get_timestamp_bound(struct node_session *session, const struct model_table *table)
 {
-    struct nodei_table_ref ref;
+    struct node_table_ref ref;
     if (nodei_store_enter(session, NULL) != BASE_OK)
         return session->txn_state ? atomic_load(&session->node->shared_state->given_max_us)
                                   : INT64_MAX;
 
-    const int64_t bound_us = nodei_table_find(session, table, &ref, NULL) == BASE_OK
+    const int64_t bound_us = node_table_find(session, table, &ref, NULL) == BASE_OK
                                  ? lsm_table_get_timestamp_bound(ref.table)
                                  : INT64_MAX;
-    nodei_leave_store(session);
+    node_leave_store(session);
     return bound_us;
 }
 
@@ -61,7 +61,7 @@ static int read_summary(struct node_session *session, const struct model_table *
                         struct base_arena *arena, struct base_slice *out, struct base_err *err)
 {
     struct model_read cmd;
-    const struct nodei_backend *backend;
+    const struct node_backend *backend;
     *out = (struct base_slice){0};
     if (nodei_get_timestamp_bound(session, table) < since_us &&
         !model_overwrite_extends_list(table, m) &&
@@ -70,7 +70,7 @@ static int read_summary(struct node_session *session, const struct model_table *
     BASE_TRY(make_read(session, m, arena, &cmd, err));
     int rc = BASE_OK;
     do {
-        struct nodei_stream stream = {.raw = true};
+        struct node_stream stream = {.raw = true};
         backend = session->node->backend;
         rc = backend->read(session, table, &cmd, consistency, &stream, err);
         if (rc == BASE_OK)
@@ -231,7 +231,7 @@ int nodei_stamp_commit(struct node_session *session, const struct model_transact
     struct model_mutation *all = NULL;
     base_arena_init(&arena);
     base_arena_init(&scratch);
-    int rc = nodei_sort_mutations(&spec, &arena, &all);
+    int rc = node_sort_mutations(&spec, &arena, &all);
     rc = describe_failure(rc == BASE_OK ? list_reads(&c, t, &arena) : rc, err);
     for (size_t i = 0; rc == BASE_OK && i < spec.mutation_count; i++)
         c.is_serializable |= is_transactional(c.schema, all[i].table_id);
@@ -241,8 +241,8 @@ int nodei_stamp_commit(struct node_session *session, const struct model_transact
         struct base_buf merged;
         base_arena_reset(&scratch);
         base_buf_init_in_arena(&merged, &scratch, SIZE_MAX / 2);
-        rc = describe_failure(
-            nodei_merge_partition(all, spec.mutation_count, &i, &merged, &scratch), err);
+        rc = describe_failure(node_merge_partition(all, spec.mutation_count, &i, &merged, &scratch),
+                              err);
         struct base_slice mutation = base_buf_view(&merged);
         if (rc == BASE_OK)
             rc = stamp_partition(&c, partition, &scratch, &mutation, err);
@@ -377,7 +377,7 @@ static int find_newest_stored(struct node_session *session, const struct model_t
                               struct base_err *err)
 {
     struct model_read unlimited = MODEL_READ_INIT;
-    struct nodei_stream stream = {.raw = true};
+    struct node_stream stream = {.raw = true};
     int64_t unused;
     unlimited.table_id = cmd->table_id;
     unlimited.epoch = cmd->epoch;
@@ -398,7 +398,7 @@ int nodei_choose_read_shift(struct node_session *session, const struct model_tab
                             struct model_read *cmd, int consistency, struct base_err *err)
 {
     struct nodei_txn *txn = &session->txn;
-    const struct nodei_backend *backend = session->node->backend;
+    const struct node_backend *backend = session->node->backend;
     int64_t own_oldest = INT64_MAX, stored_newest = MODEL_TS_NONE;
     /* A check accepts a concurrent write of the value that was read. If that write hid a buffered
      * one, the transaction's next statement would continue from the old value. */

@@ -1,4 +1,4 @@
-/* Presents a sequence of pages as one source (pages.h).
+/* Presents a sequence of pages as one source (backend.h).
  *
  * Invariants:
  *  1. A partition that continues on the next page has its header repeated there, but the consumer
@@ -6,24 +6,23 @@
  *  2. Slices from a page's source are valid only until the next page is requested. A partition can
  *     outlive that, so its key and static row are copied.
  *  3. The read fails if its table is truncated or dropped, or loses a column, between two pages. */
-#include "node/session/pages.h"
+#include "node/session/backend.h"
 
 #include "model/page/page.h"
 #include "model/row/read.h"
 #include "node/client.h"
 #include "node/core/core.h"
-#include "node/session/backend.h"
 #include "node/session/read_record.h"
 #include "node/session/session.h"
 
-static void drop_page(struct nodei_pages *pages)
+static void drop_page(struct node_pages *pages)
 {
     if (pages->page)
         pages->page->ops->close(pages->page);
     pages->page = NULL;
 }
 
-static int request_page(struct nodei_pages *pages, struct base_err *err)
+static int request_page(struct node_pages *pages, struct base_err *err)
 {
     BASE_ASSERT(!pages->is_page_requested);
     drop_page(pages);
@@ -34,7 +33,7 @@ static int request_page(struct nodei_pages *pages, struct base_err *err)
 
 /* Waits for the requested page and opens it as a source. After an interrupt the page may still be
  * in flight. */
-static int take_page(struct nodei_pages *pages, struct base_err *err)
+static int take_page(struct node_pages *pages, struct base_err *err)
 {
     struct base_slice page;
     BASE_ASSERT(pages->is_page_requested && !pages->page);
@@ -50,7 +49,7 @@ static int take_page(struct nodei_pages *pages, struct base_err *err)
 }
 
 /* Advances to the next page, or sets *end if there is none. */
-static int next_page(struct nodei_pages *pages, bool *end, struct base_err *err)
+static int next_page(struct node_pages *pages, bool *end, struct base_err *err)
 {
     *end = !pages->is_page_requested && !pages->more;
     if (*end) {
@@ -62,7 +61,7 @@ static int next_page(struct nodei_pages *pages, bool *end, struct base_err *err)
     return take_page(pages, err);
 }
 
-static int copy_partition_header(struct nodei_pages *pages, struct model_partition *partition,
+static int copy_partition_header(struct node_pages *pages, struct model_partition *partition,
                                  struct base_err *err)
 {
     base_buf_reset(&pages->pkey);
@@ -79,7 +78,7 @@ static int copy_partition_header(struct nodei_pages *pages, struct model_partiti
 static int pages_partition(struct model_source *src, struct model_partition *out,
                            struct base_err *err)
 {
-    struct nodei_pages *pages = BASE_CONTAINER(src, struct nodei_pages, source);
+    struct node_pages *pages = BASE_CONTAINER(src, struct node_pages, source);
     *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
     if (pages->has_pending) {
         *out = pages->pending;
@@ -106,7 +105,7 @@ static int pages_partition(struct model_source *src, struct model_partition *out
 
 static int pages_next(struct model_source *src, struct model_item *out, struct base_err *err)
 {
-    struct nodei_pages *pages = BASE_CONTAINER(src, struct nodei_pages, source);
+    struct node_pages *pages = BASE_CONTAINER(src, struct node_pages, source);
     *out = (struct model_item){.kind = MODEL_ITEM_END};
     while (pages->page && !pages->has_pending) {
         int rc = pages->page->ops->next(pages->page, out, err);
@@ -133,17 +132,17 @@ static int pages_next(struct model_source *src, struct model_item *out, struct b
 static int pages_batch(struct model_source *src, const struct model_batch_limits *limits,
                        struct model_batch *out, struct base_err *err)
 {
-    struct nodei_pages *pages = BASE_CONTAINER(src, struct nodei_pages, source);
+    struct node_pages *pages = BASE_CONTAINER(src, struct node_pages, source);
     *out = (struct model_batch){0};
     return pages->page && !pages->has_pending
                ? pages->page->ops->batch(pages->page, limits, out, err)
                : BASE_OK;
 }
 
-/* Does not free the struct, which the nodei_stream owns and reuses. */
+/* Does not free the struct, which the node_stream owns and reuses. */
 static void pages_close(struct model_source *src)
 {
-    struct nodei_pages *pages = BASE_CONTAINER(src, struct nodei_pages, source);
+    struct node_pages *pages = BASE_CONTAINER(src, struct node_pages, source);
     drop_page(pages);
     pages->ops->close(pages);
     pages->is_page_requested = false;
@@ -152,14 +151,14 @@ static void pages_close(struct model_source *src)
 static const struct model_source_ops source_ops = {
     .partition = pages_partition, .next = pages_next, .close = pages_close, .batch = pages_batch};
 
-void nodei_pages_init(struct nodei_pages *pages, const struct nodei_pages_ops *ops)
+void node_pages_init(struct node_pages *pages, const struct node_pages_ops *ops)
 {
-    *pages = (struct nodei_pages){.source.ops = &source_ops, .ops = ops};
+    *pages = (struct node_pages){.source.ops = &source_ops, .ops = ops};
     base_buf_init(&pages->pkey, SIZE_MAX);
     base_buf_init(&pages->static_row, SIZE_MAX);
 }
 
-void nodei_pages_begin(struct nodei_pages *pages, bool reversed)
+void node_pages_begin(struct node_pages *pages, bool reversed)
 {
     BASE_ASSERT(!pages->page && !pages->is_page_requested);
     base_buf_reset(&pages->pkey);
@@ -170,12 +169,12 @@ void nodei_pages_begin(struct nodei_pages *pages, bool reversed)
     pages->is_page_requested = true;
 }
 
-void nodei_stream_fini(struct nodei_stream *stream)
+void nodei_stream_fini(struct node_stream *stream)
 {
-    struct nodei_pages *pages = stream->pages;
+    struct node_pages *pages = stream->pages;
     if (stream->source)
         stream->source->ops->close(stream->source);
-    *stream = (struct nodei_stream){0};
+    *stream = (struct node_stream){0};
     if (!pages)
         return;
     base_buf_fini(&pages->pkey);
@@ -185,7 +184,7 @@ void nodei_stream_fini(struct nodei_stream *stream)
 
 /* Opens or reopens stream->source as the merge of the pages and `own`, the transaction's writes,
  * which may be NULL. */
-static int open_merge(struct nodei_stream *stream, const struct model_read *cmd,
+static int open_merge(struct node_stream *stream, const struct model_read *cmd,
                       struct model_source *own, struct base_err *err)
 {
     struct model_source *sources[2] = {&stream->pages->source, own};
@@ -202,9 +201,9 @@ static int open_merge(struct nodei_stream *stream, const struct model_read *cmd,
                           : model_merge_open(sources, n, &options, &stream->source, err);
 }
 
-int nodei_pages_read(struct node_session *session, const struct model_table *table,
-                     struct model_read *cmd, int consistency, struct nodei_stream *stream,
-                     nodei_pages_open_fn *request_next, struct base_err *err)
+int node_pages_read(struct node_session *session, const struct model_table *table,
+                    struct model_read *cmd, int consistency, struct node_stream *stream,
+                    node_pages_open_fn *request_next, struct base_err *err)
 {
     struct model_source *own;
     BASE_TRY(nodei_txn_open_source(session, cmd, &own, err));
@@ -228,7 +227,7 @@ int nodei_pages_read(struct node_session *session, const struct model_table *tab
     return rc;
 }
 
-void nodei_pages_release_stream(struct nodei_stream *stream)
+void node_pages_release_stream(struct node_stream *stream)
 {
     static const struct model_merge_options none;
     int rc = model_merge_reopen(stream->source, NULL, 0, &none, NULL); /* closes the pages */

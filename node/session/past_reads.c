@@ -79,7 +79,7 @@ static int repeat_read(struct node_session *session, const struct model_schema *
     again.cmd.epoch = schema->epoch;
 
     struct nodei_recorder *recorder = nodei_recorder_new_for_repeat(session, table, &again);
-    struct nodei_stream stream = {.recorder = recorder};
+    struct node_stream stream = {.recorder = recorder};
     if (!recorder)
         return base_err_no_memory(err, NULL);
 

@@ -33,10 +33,10 @@ struct node_read {
     struct node_session *session;
     struct model_read cmd; /* copy of the caller's command, with now_s filled in */
     struct model_rows rows;
-    struct nodei_stream stream;
+    struct node_stream stream;
     struct nodei_recorder *recorder; /* NULL unless a write to a cluster may depend on the read */
-    const struct nodei_backend *backend; /* the backend that opened `stream` */
-    unsigned age;                        /* node->age when opened; detects a fork */
+    const struct node_backend *backend; /* the backend that opened `stream` */
+    unsigned age;                       /* node->age when opened; detects a fork */
     bool open;
     bool tracks_expiry, is_lookup; /* for nodei_note_expiry() */
     bool has_page;                 /* the stream reads from `page`, or is a lookup (lookup.h) */
@@ -242,11 +242,11 @@ static int open_stream(struct node_read *read, const struct model_table *table, 
     if (is_checked)
         nodei_announce_read(session, table);
 
-    const struct nodei_backend *backend = node->backend;
+    const struct node_backend *backend = node->backend;
     /* A stream that was inherited across fork() belongs to the parent's store, whose threads do not
      * exist here. Abandon it without closing it. */
     if (read->age != node->age)
-        read->stream = (struct nodei_stream){0};
+        read->stream = (struct node_stream){0};
     else if (read->backend != backend) /* the store has changed owners since the last read */
         free_stream(read);
     read->backend = backend;
@@ -287,7 +287,7 @@ int node_read_open_with_trail(struct node_session *session, const struct model_t
                               struct base_err *err)
 {
     struct node_read *read = *read_io;
-    BASE_TRY(nodei_begin_request(session, err));
+    BASE_TRY(node_begin_request(session, err));
     BASE_TRY(nodei_check_consistency(consistency, false, err));
     BASE_ASSERT(!read || (read->session == session && !read->open));
     BASE_ASSERT(base_uuid_equal(cmd->table_id, table->id));
@@ -430,7 +430,7 @@ unsigned node_max_grouped_reads(const struct node_session *session, const struct
 size_t node_keys_per_read(const struct node_session *session, const struct model_table *table,
                           size_t count)
 {
-    const struct nodei_backend *backend = session->node->backend;
+    const struct node_backend *backend = session->node->backend;
     if (!backend->keys_ahead || table->partition_key_count > 1 || table->options.transactional)
         return 1;
     /* Spread the keys over all concurrent reads, because their partitions may be wide. */

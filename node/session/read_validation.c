@@ -334,8 +334,8 @@ static int encode_command(const struct model_read *cmd, struct base_buf *out, st
 static int read_scan(struct node_session *session, const struct model_table *table,
                      struct base_slice command, struct base_buf *page, struct base_err *err)
 {
-    const struct nodei_backend *backend = session->node->backend;
-    struct nodei_stream stream = {0};
+    const struct node_backend *backend = session->node->backend;
+    struct node_stream stream = {0};
     struct model_command decoded;
     struct base_arena arena;
     base_arena_init(&arena);

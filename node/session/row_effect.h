@@ -42,14 +42,4 @@ BASE_MUST int nodei_effects_add_group(struct nodei_effects *effects, struct base
 BASE_MUST int nodei_effects_add_source(struct nodei_effects *effects, struct model_source *written,
                                        struct base_err *err);
 
-/* Appends a mutation of one row, or of the static row if `ckey` is empty. */
-BASE_MUST static inline int nodei_put_row_change(struct base_buf *out, struct base_uuid table_id,
-                                                 struct base_slice pkey, struct base_slice ckey,
-                                                 struct base_slice row)
-{
-    return ckey.len ? model_mutation_put_row(out, table_id, pkey, ckey, row)
-                    : model_mutation_put(out, table_id, pkey, MODEL_DELETION_NONE, row, NULL, 0,
-                                         NULL, 0);
-}
-
 #endif

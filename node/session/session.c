@@ -28,8 +28,8 @@
 int node_session_new(struct node *node, struct node_session **out, struct base_err *err)
 {
     *out = NULL;
-    BASE_TRY(nodei_check_usable(node, err));
-    BASE_TRY(nodei_session_internal_new(node, out, err));
+    BASE_TRY(node_check_usable(node, err));
+    BASE_TRY(node_session_internal_new(node, out, err));
     (*out)->is_external = true;
     node_acquire(node);
     return BASE_OK;
@@ -43,21 +43,48 @@ void node_session_free(struct node_session *session)
     nodei_txn_fini(session);
     node_fences_release(session, true);
     nodei_write_call_free(session->write_call);
-    nodei_session_internal_free(session);
+    node_session_internal_free(session);
     if (node)
         node_release(node);
 }
 
 int node_wait_ready(struct node_session *session, struct base_err *err)
 {
-    BASE_TRY(nodei_begin_request(session, err));
+    BASE_TRY(node_begin_request(session, err));
     BASE_TRY(nodei_backend_wait(session->node->backend, session->node, session, err));
     return node_refresh_schema(session, false, err);
 }
 
-struct node *node_session_node(struct node_session *session)
+struct node *node_session_node(const struct node_session *session)
 {
     return session->node;
+}
+
+const char *node_session_keyspace(const struct node_session *session)
+{
+    return session->keyspace;
+}
+
+bool node_interrupted(const struct node_session *session)
+{
+    return nodei_interrupted(session);
+}
+
+void node_session_on_missing_keyspace(struct node_session *session,
+                                      int (*explain)(struct node_session *session,
+                                                     struct base_err *err))
+{
+    session->explain_missing_keyspace = explain;
+}
+
+struct node_txn_view node_txn_view(struct node_session *session)
+{
+    struct nodei_txn *txn = &session->txn;
+    return (struct node_txn_view){.is_open = txn->open,
+                                  .buf = &txn->buf,
+                                  .mutations = nodei_txn_get_buffer(txn),
+                                  .count = txn->count,
+                                  .tally = &txn->tally};
 }
 
 bool node_is_foreign(const struct node *node)

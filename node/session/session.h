@@ -7,10 +7,7 @@
 #ifndef NODE_SESSION_SESSION_H
 #define NODE_SESSION_SESSION_H
 
-#include <stdbool.h>
-#include <sys/types.h>
-
-#include "base/bytes.h"
+#include "node/session/backend.h"
 
 struct base_arena;
 struct model_mutation;
@@ -22,8 +19,8 @@ struct model_transaction;
 struct model_write;
 struct node;
 struct node_session;
-struct nodei_change;
-struct nodei_cluster;
+struct node_change;
+struct node_cluster;
 struct repl_transaction;
 struct nodei_txn;
 struct nodei_write_call;
@@ -228,17 +225,9 @@ int nodei_get_read_consistency(const struct model_table *table, const struct mod
                                int consistency);
 /* Compares two struct model_mutation by table and partition key, for qsort(). */
 int nodei_compare_partitions(const void *a, const void *b);
-/* Decodes the write's mutations into an array in `arena`, sorted by table and partition. Returns
- * NOMEM or CORRUPT on failure. */
-BASE_MUST int nodei_sort_mutations(const struct model_write *spec, struct base_arena *arena,
-                                   struct model_mutation **out);
-/* Merges the sorted mutations of the partition at index *at into one and appends it to `out`.
- * Advances *at to the next partition. */
-BASE_MUST int nodei_merge_partition(const struct model_mutation *all, size_t count, size_t *at,
-                                    struct base_buf *out, struct base_arena *scratch);
 /* Starts a write like repl_write_start, but runs an unconditional write to a transactional table as
  * a transaction. Call on the loop thread. */
-void nodei_write_start(struct nodei_cluster *cluster, struct repl_write *write);
+void nodei_write_start(struct node_cluster *cluster, struct repl_write *write);
 /* Call from the write's `done`. Replaces a failure by INVALID if one of its tables was dropped. */
 void nodei_write_check_dropped(struct node *node, struct repl_write *write);
 /* Does the same for a transaction. */
@@ -247,9 +236,27 @@ void nodei_transaction_check_dropped(struct node *node, struct repl_transaction 
 BASE_MUST int nodei_transact_in_cluster(struct node_session *session,
                                         struct model_transaction *spec, struct base_err *err);
 
-/* Starts the schema change `spec`, which must stay valid until change->done is called. Call on the
- * loop thread. */
-void nodei_change_start(struct node *node, struct nodei_change *change,
-                        const struct model_change *spec);
+/* Backends (backend.h). */
+
+/* Closes the stream, frees its memory and zeroes it. (pages.c) */
+void nodei_stream_fini(struct node_stream *stream);
+
+/* node_backend.availability_ttl_ns where a check needs no network round trip. */
+#define NODEI_LOCAL_AVAILABILITY_TTL_NS UINT64_C(100000000)
+
+static inline int nodei_backend_wait(const struct node_backend *backend, struct node *node,
+                                     const struct node_session *session, struct base_err *err)
+{
+    return backend->wait ? backend->wait(node, session, err) : BASE_OK;
+}
+
+extern const struct node_backend nodei_backend_local; /* standalone store (backend_local.c) */
+extern const struct node_backend
+    nodei_backend_cluster; /* member or coordinator-only node (backend_cluster.c) */
+
+/* Completes or discards the Paxos rounds that a node has left in the store. A standalone owner
+ * calls it after recovery, before it serves any request. Returns CORRUPT, or the error of a read or
+ * a write. (leftover_commits.c) */
+BASE_MUST int nodei_complete_leftover_commits(struct node *node, struct base_err *err);
 
 #endif

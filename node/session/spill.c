@@ -118,7 +118,7 @@ static int commit_at_backend(struct node_session *session, struct lsm_spill *spi
                              struct base_err *err)
 {
     for (;;) {
-        const struct nodei_backend *backend = session->node->backend;
+        const struct node_backend *backend = session->node->backend;
         if (!backend->commit_spill || !node_is_standalone(session->node))
             return nodei_describe_full_buffer(session, BASE_E_LIMIT, err);
         const int rc = backend->commit_spill(session, spill, err);
@@ -265,4 +265,9 @@ int nodei_spill_commit(struct node_session *session, struct base_err *err)
 {
     BASE_ASSERT(session->txn.spilled_count == session->txn.count);
     return commit_at_backend(session, session->txn.spill, err);
+}
+
+size_t node_txn_get_spilled_size_max(const struct node_session *session)
+{
+    return session->txn.buf.len_max / NODEI_SPILL_DIVISOR;
 }

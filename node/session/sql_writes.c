@@ -101,7 +101,7 @@ static int write_checked(struct node_session *session, const struct model_table 
     BASE_TRY(rc);
 
     /* From now on the partitions are limited, so the earlier writes must be counted too. */
-    struct nodei_write_totals *tally = &session->txn.tally;
+    struct node_write_totals *tally = &session->txn.tally;
     tally->len = tally->is_checked ? tally->len : 0;
     tally->is_checked = true;
     BASE_TRY(nodei_write(session, table, spec, NULL, err));

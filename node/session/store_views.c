@@ -220,7 +220,7 @@ int nodei_build_view(struct node *node, struct base_uuid view_id, struct base_er
     struct model_schema *schema = node_schema(node);
     const struct model_table *view = model_schema_table_by_id(schema, view_id);
     struct node_session *session = NULL;
-    int rc = view ? nodei_session_internal_new(node, &session, err) : BASE_OK;
+    int rc = view ? node_session_internal_new(node, &session, err) : BASE_OK;
     if (session)
         rc = build_if_incomplete(session, schema, view, err);
     if (rc != BASE_OK)
@@ -228,7 +228,7 @@ int nodei_build_view(struct node *node, struct base_uuid view_id, struct base_er
                       "materialized view %.*s.%.*s exists but is not completely built; reads of it "
                       "resume the build and fail while the cause lasts",
                       BASE_SLICE_ARG(view->keyspace), BASE_SLICE_ARG(view->name));
-    nodei_session_internal_free(session);
+    node_session_internal_free(session);
     model_schema_release(schema);
     return rc;
 }

@@ -10,7 +10,7 @@
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
-#include "node/session/backend.h"
+#include "node/session/session.h"
 #include "replication/replication.h"
 
 /* Flushes the tables whose writes bypass the commit log. The session has entered the store. */
@@ -20,8 +20,8 @@ static int flush_unlogged_tables(struct node_session *session, struct base_err *
     int rc = BASE_OK;
 
     for (size_t i = 0; rc == BASE_OK && i < schema->table_count; i++) {
-        struct nodei_table_ref ref;
-        if (nodei_table_find(session, schema->tables_by_id[i], &ref, NULL) == BASE_OK &&
+        struct node_table_ref ref;
+        if (node_table_find(session, schema->tables_by_id[i], &ref, NULL) == BASE_OK &&
             !ref.durable)
             rc = lsm_flush(session->node->store, ref.table, NULL, err);
     }
@@ -34,13 +34,13 @@ int nodei_sync_store(struct node_session *session, bool flushes, struct base_err
 {
     struct node *node = session->node;
 
-    nodei_enter_store(session);
+    node_enter_store(session);
     int rc = node->backend->sync == nodei_sync_store
                  ? lsm_sync(node->store, err)
                  : base_err_set(err, BASE_E_CLOSED, "ownership of the store has changed");
     if (rc == BASE_OK && flushes)
         rc = flush_unlogged_tables(session, err);
-    nodei_leave_store(session);
+    node_leave_store(session);
     return rc;
 }
 
@@ -50,7 +50,7 @@ int node_sync(struct node_session *session, struct base_err *err)
     if (node->temporary || node->coordinator_only || atomic_load(&node->is_reader))
         return BASE_OK;
 
-    const struct nodei_backend *backend;
+    const struct node_backend *backend;
     int rc;
     do {
         backend = node->backend;
@@ -62,7 +62,7 @@ int node_sync(struct node_session *session, struct base_err *err)
 
 struct cluster_sync {
     struct net_task task;
-    struct nodei_cluster *cluster;
+    struct node_cluster *cluster;
     sem_t done;
     int rc;
 };
@@ -88,7 +88,7 @@ int node_sync_cluster(struct node_session *session, struct base_err *err)
 
     struct cluster_sync sync = {.task.run = start_cluster_sync, .cluster = session->node->cluster};
     sem_init(&sync.done, 0, 0);
-    nodei_cluster_post(sync.cluster, &sync.task);
+    node_cluster_post(sync.cluster, &sync.task);
     while (!net_loop_await(sync.cluster->loop, &sync.done, UINT64_MAX))
         continue;
     sem_destroy(&sync.done);

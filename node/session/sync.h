@@ -26,7 +26,7 @@ BASE_MUST int node_sync_cluster(struct node_session *session, struct base_err *e
  * releases the process's POSIX locks on it, so `path` must not be an SQLite database. */
 BASE_MUST int node_sync_path(const char *path, struct base_err *err);
 
-/* Implements nodei_backend.sync for a process that owns its directory. */
+/* Implements node_backend.sync for a process that owns its directory. */
 BASE_MUST int nodei_sync_store(struct node_session *session, bool flushes, struct base_err *err);
 
 #endif

@@ -15,7 +15,7 @@
  *  2. overlay_upto <= buf.len, and it lies on a mutation boundary.
  *  3. `savepoints` is in ascending order of both level and len.
  *  4. A failed apply leaves the buffer as it was, so COMMIT can be retried. Unlogged writes
- *     that are not idempotent are the exception; see nodei_forbid_resending().
+ *     that are not idempotent are the exception; see node_forbid_resending().
  *  5. If the bytes of the first write are reference-counted, they are kept by reference (`first`)
  *     and copied only if something other than COMMIT follows. Most transactions have one write.
  *  6. Every other write passes the checks of write_checks.h before it counts as buffered. Only
@@ -107,7 +107,7 @@ static void clear_buffer(struct node_session *session, size_t keep_bytes)
     discard_overlay(session);
     release_first_write(txn);
     txn->guard_count = txn->given_count = 0;
-    txn->tally = (struct nodei_write_totals){0};
+    txn->tally = (struct node_write_totals){0};
     if (txn->buf.cap > keep_bytes)
         base_buf_fini(&txn->buf);
     base_buf_reset(&txn->buf);
@@ -138,7 +138,7 @@ static int write_to_backend(struct node_session *session, const struct model_tab
                             struct base_err *err)
 {
     for (;;) {
-        const struct nodei_backend *backend = session->node->backend;
+        const struct node_backend *backend = session->node->backend;
         int rc = backend->write(session, table, spec, durable, current, err);
         if (BASE_UNLIKELY(session->record != NULL) && rc == BASE_OK)
             nodei_forget_written(session, spec->mutations);
@@ -202,7 +202,7 @@ static int send_buffer(struct node_session *session, struct base_slice mutations
     const int rc = txn->guard_count ? nodei_write_guarded(session, &spec, err)
                                     : nodei_write_unguarded(session, &spec, err);
     if (rc != BASE_OK && txn->counts)
-        nodei_forbid_resending(session, rc, err);
+        node_forbid_resending(session, rc, err);
     if (rc == BASE_OK || txn->aborted)
         discard_writes(session);
     if (rc == BASE_E_OVERLOADED && txn->aborted) /* that code would invite a retry */
@@ -330,7 +330,7 @@ int nodei_txn_send_selected(struct node_session *session,
     txn->buf.len = kept_len;
     txn->count = kept_count;
     txn->given_count = given_count;
-    txn->tally = (struct nodei_write_totals){.is_checked = txn->tally.is_checked};
+    txn->tally = (struct node_write_totals){.is_checked = txn->tally.is_checked};
     return BASE_OK;
 }
 
@@ -460,7 +460,7 @@ static int write_plain(struct node_session *session, const struct model_table *t
     bool durable = false;
     struct nodei_txn *txn = &session->txn;
     int rc = nodei_check_consistency(spec->consistency, true, err);
-    for (const struct nodei_backend *backend = NULL;
+    for (const struct node_backend *backend = NULL;
          rc == BASE_OK || (rc == BASE_E_CLOSED && backend != session->node->backend);) {
         backend = session->node->backend;
         rc = backend->check_table(session, table, &durable, err);
@@ -519,7 +519,7 @@ int nodei_write(struct node_session *session, const struct model_table *table,
                 const struct model_write *spec, struct base_buf *current, struct base_err *err)
 {
     BASE_ASSERT(spec->mutation_count > 0 && spec->mutations.len > 0);
-    BASE_TRY(nodei_begin_request(session, err));
+    BASE_TRY(node_begin_request(session, err));
     BASE_TRY(check_write_allowed(session, table, spec, err));
 
     const bool was_open = session->txn.open;
@@ -596,9 +596,9 @@ int nodei_transact(struct node_session *session, struct model_transaction *spec,
 int nodei_transact_now(struct node_session *session, struct model_transaction *spec,
                        struct base_err *err)
 {
-    BASE_TRY(nodei_begin_request(session, err));
+    BASE_TRY(node_begin_request(session, err));
     for (;;) {
-        const struct nodei_backend *backend = session->node->backend;
+        const struct node_backend *backend = session->node->backend;
         BASE_TRY(nodei_backend_wait(backend, session->node, session, err));
         if (!backend->transact)
             return base_err_set(err, BASE_E_INVALID,
@@ -614,7 +614,7 @@ int nodei_transact_now(struct node_session *session, struct model_transaction *s
 
 int node_txn_begin(struct node_session *session, struct base_err *err)
 {
-    BASE_TRY(nodei_begin_request(session, err));
+    BASE_TRY(node_begin_request(session, err));
     if (session->txn.open)
         return BASE_OK;
 
@@ -703,7 +703,7 @@ bool node_txn_has_writes(const struct node_session *session)
 
 int node_txn_apply(struct node_session *session, struct base_err *err)
 {
-    int rc = nodei_begin_request(session, err);
+    int rc = node_begin_request(session, err);
     const bool has_writes = node_txn_has_writes(session);
     if (rc == BASE_OK)
         rc = nodei_check_not_aborted(session, err);

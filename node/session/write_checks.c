@@ -35,7 +35,7 @@ void nodei_abort_transaction(struct node_session *session, int code, const char 
     session->txn.aborted = true;
 }
 
-void nodei_forbid_resending(struct node_session *session, int rc, const struct base_err *err)
+void node_forbid_resending(struct node_session *session, int rc, const struct base_err *err)
 {
     if (session->txn.open && session->txn.count && node_session_is_batch_unlogged(session))
         nodei_abort_transaction(session, BASE_E_UNKNOWN, base_err_message(err, rc));
@@ -151,7 +151,7 @@ uint64_t nodei_hash_partition(struct base_uuid table_id, struct base_slice pkey)
 }
 
 /* Counts the mutation's partition if it is new. The count stops at one above the limit. */
-static void count_partition(struct nodei_write_checks *checks, struct nodei_write_totals *tally,
+static void count_partition(struct nodei_write_checks *checks, struct node_write_totals *tally,
                             const struct model_mutation *m)
 {
     if (tally->partition_count == BASE_COUNT(checks->partitions))
@@ -166,7 +166,7 @@ static void count_partition(struct nodei_write_checks *checks, struct nodei_writ
 /* Returns LIMIT if COMMIT would run as one model_transaction, and writes more partitions than that
  * may have. COMMIT itself adds those of transactional tables that were only read. */
 static int check_partition_count(const struct node_session *session,
-                                 const struct nodei_write_totals *tally, struct base_err *err)
+                                 const struct node_write_totals *tally, struct base_err *err)
 {
     const bool is_one_transaction =
         nodei_has_validated_partitions(session) ||
@@ -198,7 +198,7 @@ static struct nodei_available_keyspace *find_cached(struct nodei_write_checks *c
 
 /* Asks the backend whether the partition can be written, unless a cached result covers the whole
  * keyspace. */
-static int check_available(struct node_session *session, const struct nodei_backend *backend,
+static int check_available(struct node_session *session, const struct node_backend *backend,
                            const struct model_table *table, struct base_slice pkey, int consistency,
                            struct base_err *err)
 {
@@ -209,7 +209,7 @@ static int check_available(struct node_session *session, const struct nodei_back
     const bool is_current = base_clock_mono(clock).ns < cached->expires_ns;
     if (is_current && cached->all_partitions)
         return BASE_OK;
-    struct nodei_availability found = {.all_partitions = !is_current};
+    struct node_availability found = {.all_partitions = !is_current};
     BASE_TRY(backend->check_available(session, table, pkey, consistency, &found, err));
     session->checks.cluster_size_max = found.cluster_size_max;
     if (!is_current) {
@@ -253,8 +253,8 @@ static bool next_mutation(struct walk *walk)
 
 /* Checks the availability of the partitions of the new mutations. COMMIT uses one level for all
  * mutations, so the earlier ones are checked again if it changes. */
-static int check_replicas(struct walk *walk, const struct nodei_backend *backend,
-                          struct nodei_write_totals *tally, int consistency, struct base_err *err)
+static int check_replicas(struct walk *walk, const struct node_backend *backend,
+                          struct node_write_totals *tally, int consistency, struct base_err *err)
 {
     const int level = tally->transactional ? BASE_CL_SERIAL : consistency;
     int rc = BASE_OK;
@@ -268,7 +268,7 @@ static int check_replicas(struct walk *walk, const struct nodei_backend *backend
 int nodei_check_buffered_writes(struct node_session *session, const struct model_table *table,
                                 int consistency, struct base_err *err)
 {
-    const struct nodei_backend *backend = session->node->backend;
+    const struct node_backend *backend = session->node->backend;
     const bool counts_partitions =
         session->txn.tally.is_checked ||
         atomic_load_explicit(&session->node->transactional, memory_order_relaxed);
@@ -276,7 +276,7 @@ int nodei_check_buffered_writes(struct node_session *session, const struct model
         return BASE_OK;
 
     struct nodei_write_checks *checks = &session->checks;
-    struct nodei_write_totals tally = session->txn.tally;
+    struct node_write_totals tally = session->txn.tally;
     struct walk walk = {.session = session, .table = table};
     const size_t len = session->txn.buf.len;
     int rc = BASE_OK;

@@ -9,12 +9,12 @@
 #ifndef NODE_SESSION_WRITE_CHECKS_H
 #define NODE_SESSION_WRITE_CHECKS_H
 
-#include "base/bytes.h"
+#include "node/session/backend.h"
 
 struct model_table;
 struct node;
 struct node_session;
-struct nodei_availability;
+struct node_availability;
 
 /* Checks the mutations in session->txn.buf that have not been checked yet. `table` is the table of
  * the newest one, and `consistency` is the level that COMMIT will use. May wait for the backend.
@@ -38,9 +38,6 @@ int nodei_report_size_exceeded(const struct node *node, struct base_err *err, co
 
 /* Makes further writes and the commit of the open transaction fail with `code`. */
 void nodei_abort_transaction(struct node_session *session, int code, const char *cause);
-/* Records that writes that are not idempotent have failed with `rc`, which *err describes. If they
- * are the buffer of an unlogged transaction, some may have been applied, so it is aborted. */
-void nodei_forbid_resending(struct node_session *session, int rc, const struct base_err *err);
 /* Records that a write failed with `rc`, which *err describes, and returns `rc`. If the cause is a
  * limit, memory or unavailability rather than the statement itself, an open logged transaction is
  * aborted: it cannot write or commit any more, even after a rollback to a savepoint. */
@@ -49,17 +46,10 @@ int nodei_reject_write(struct node_session *session, int rc, struct base_err *er
 /* Returns the error that aborted the session's transaction, or BASE_OK if it is not aborted. */
 BASE_MUST int nodei_check_not_aborted(const struct node_session *session, struct base_err *err);
 
-/* Returns INVALID, with the remedies, if the store is standalone and the encoded `mutations` write
- * to a table for which model_table_is_dropping() holds. `table` is tested too, unless it is NULL.
- * COMMIT does not repeat this check. Any thread may call it. */
-BASE_MUST int node_check_not_dropping(struct node *node, const struct model_table *table,
-                                      struct base_slice mutations, struct base_err *err);
-
 /* nodei_backend_cluster.check_available (availability.c). */
 BASE_MUST int nodei_check_available_in_cluster(struct node_session *session,
                                                const struct model_table *table,
                                                struct base_slice pkey, int consistency,
-                                               struct nodei_availability *out,
-                                               struct base_err *err);
+                                               struct node_availability *out, struct base_err *err);
 
 #endif

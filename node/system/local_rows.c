@@ -57,7 +57,7 @@ static const char *resolve_localhost(const char *host)
 /* Returns the address that is advertised to clients. */
 static const char *advertised_address(const struct node *node)
 {
-    const struct nodei_settings *s = &node->settings;
+    const struct node_settings *s = &node->settings;
     if (s->broadcast_rpc_address[0])
         return resolve_localhost(s->broadcast_rpc_address);
     if (!net_address_is_wildcard(s->rpc_address))
@@ -65,7 +65,7 @@ static const char *advertised_address(const struct node *node)
     return resolve_localhost(s->broadcast_address[0] ? s->broadcast_address : s->listen_address);
 }
 
-void nodei_native_announce(struct node *node, struct repl *repl, uint16_t port)
+void node_native_announce(struct node *node, struct repl *repl, uint16_t port)
 {
     struct repl_native native = {.port = port, .release = NODEI_CASSANDRA_VERSION};
     const char *address = advertised_address(node);
@@ -118,7 +118,7 @@ static void put_truncations(struct nodei_fill *fill)
 static void put_own_addresses(struct nodei_fill *fill, int self)
 {
     const struct node *node = fill->node;
-    const struct nodei_settings *s = &node->settings;
+    const struct node_settings *s = &node->settings;
     struct repl_peer_info info = {0};
     char host[64];
     uint16_t port;
@@ -152,15 +152,14 @@ static void fill_local(struct nodei_fill *fill)
                                                                        : "COMPLETED");
     nodei_fill_text(fill, "cluster_name", nodei_cluster_name(fill));
     nodei_fill_text(fill, "cql_version", NODEI_CQL_VERSION);
-    nodei_fill_text(fill, "data_center", nodei_snitch_dc(&node->settings));
-    nodei_fill_text(fill, "rack", nodei_snitch_rack(&node->settings));
+    nodei_fill_text(fill, "data_center", node_snitch_dc(&node->settings));
+    nodei_fill_text(fill, "rack", node_snitch_rack(&node->settings));
     nodei_fill_text(fill, "native_protocol_version", NODEI_PROTOCOL_VERSION);
     nodei_fill_text(fill, "partitioner", NODEI_PARTITIONER);
     nodei_fill_text(fill, "release_version", NODEI_CASSANDRA_VERSION);
     nodei_fill_uuid(fill, "schema_version",
-                    nodei_schema_version(nodei_cluster_name(fill), fill->repl
-                                                                       ? repl_epoch(fill->repl)
-                                                                       : fill->schema->epoch));
+                    node_schema_version(nodei_cluster_name(fill),
+                                        fill->repl ? repl_epoch(fill->repl) : fill->schema->epoch));
     if (!node->coordinator_only) {
         nodei_fill_uuid(fill, "host_id", node->identity.host_id);
         nodei_fill_int(fill, "gossip_generation",
@@ -218,7 +217,7 @@ static void put_peer(struct nodei_fill *fill, const struct peer *peer)
     nodei_fill_put(fill, "data_center", m->dc);
     nodei_fill_put(fill, "rack", m->rack);
     nodei_fill_uuid(fill, "host_id", m->host_id);
-    nodei_fill_uuid(fill, "schema_version", nodei_schema_version(nodei_cluster_name(fill), epoch));
+    nodei_fill_uuid(fill, "schema_version", node_schema_version(nodei_cluster_name(fill), epoch));
     if (peer->info.native.release[0])
         nodei_fill_text(fill, "release_version", peer->info.native.release);
     put_tokens(fill, m);

@@ -114,7 +114,7 @@ static struct model_schema *make_schema(void)
     return NULL;
 }
 
-const struct model_schema *nodei_system_schema(void)
+const struct model_schema *node_system_schema(void)
 {
     /* There is no mutex, because a forked child could inherit it locked. */
     static _Atomic(struct model_schema *) schema;
@@ -153,7 +153,7 @@ const char *nodei_system_get_warning(const struct model_table *table)
     return def ? def->warning : NULL;
 }
 
-struct base_uuid nodei_schema_version(const char *cluster_name, uint64_t epoch)
+struct base_uuid node_schema_version(const char *cluster_name, uint64_t epoch)
 {
     struct {
         uint8_t epoch[8];
@@ -172,7 +172,7 @@ struct base_uuid nodei_schema_version(const char *cluster_name, uint64_t epoch)
 static void for_each_keyspace(struct nodei_fill *fill, const struct nodei_system_table *def)
 {
     const bool virtual = is_virtual_keyspace(fill->table->keyspace);
-    const struct model_schema *const schemas[] = {fill->schema, nodei_system_schema()};
+    const struct model_schema *const schemas[] = {fill->schema, node_system_schema()};
     for (size_t s = 0; s < BASE_COUNT(schemas); s++)
         for (size_t i = 0; fill->rc == BASE_OK && i < schemas[s]->keyspace_count; i++) {
             const struct model_keyspace *keyspace = &schemas[s]->keyspaces[i];
@@ -188,11 +188,11 @@ static void for_each_table(struct nodei_fill *fill, const struct nodei_system_ta
     struct node_session *session;
     if (fill->node->coordinator_only)
         return;
-    fill->rc = nodei_session_internal_new(fill->node, &session, fill->err);
+    fill->rc = node_session_internal_new(fill->node, &session, fill->err);
     if (fill->rc != BASE_OK)
         return;
-    /* Tables that are in the schema now stay in the store until nodei_leave_store(). */
-    nodei_enter_store(session);
+    /* Tables that are in the schema now stay in the store until node_leave_store(). */
+    node_enter_store(session);
     struct model_schema *schema = node_schema(fill->node);
     for (size_t i = 0; i < schema->table_count; i++) {
         struct lsm_table *stored = lsm_table_find(fill->node->store, schema->tables_by_id[i]->id);
@@ -207,8 +207,8 @@ static void for_each_table(struct nodei_fill *fill, const struct nodei_system_ta
         def->put_stats(fill, schema->tables_by_id[i], &stats);
     }
     model_schema_release(schema);
-    nodei_leave_store(session);
-    nodei_session_internal_free(session);
+    node_leave_store(session);
+    node_session_internal_free(session);
 }
 
 int nodei_system_read(struct node *node, struct repl *repl, const struct model_table *table,

@@ -7,6 +7,7 @@
 #define NODE_SYSTEM_SYSTEM_H
 
 #include "base/arena.h"
+#include "node/cluster/service.h"
 
 struct model_keyspace;
 struct model_read;
@@ -116,10 +117,6 @@ uint8_t nodei_parse_inet(const char *host, uint8_t out[16]);
 /* Returns the cluster name. The result is valid until the current row ends. */
 const char *nodei_cluster_name(struct nodei_fill *fill);
 
-/* Returns the schema of system, system_schema, system_virtual_schema and system_views, or NULL if
- * memory runs out. The first call builds one immutable snapshot, which lives as long as the process
- * and must not be released. Table ids are derived from the table names. Thread-safe. */
-const struct model_schema *nodei_system_schema(void);
 bool nodei_is_system_table(const struct model_table *table);
 /* Returns nodei_system_table.warning, which is static, or NULL for a table of the user schema. */
 const char *nodei_system_get_warning(const struct model_table *table);
@@ -129,24 +126,5 @@ const char *nodei_system_get_warning(const struct model_table *table);
 BASE_MUST int nodei_system_read(struct node *node, struct repl *repl,
                                 const struct model_table *table, const struct model_read *cmd,
                                 struct model_source **out, struct base_err *err);
-/* Returns the schema version, a version 3 UUID of the epoch and the cluster name. All nodes at the
- * same epoch report the same value. */
-struct base_uuid nodei_schema_version(const char *cluster_name, uint64_t epoch);
-
-/* Announces that this node serves CQL clients on `port`, or no longer does if `port` is 0. The port
- * appears in system.local and, through gossip, in the peers tables of the other nodes. Must be
- * called on the event loop's thread. */
-void nodei_native_announce(struct node *node, struct repl *repl, uint16_t port);
-
-/* One client connection, as listed in system_views.clients. */
-struct nodei_native_client {
-    char address[80];
-    uint16_t port;
-    int protocol_version;
-    const char *username, *driver_name, *driver_version, *keyspace;
-    uint64_t request_count;
-    const char *stage; /* connection stage, such as "ready" */
-    bool tls;
-};
 
 #endif

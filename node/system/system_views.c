@@ -27,7 +27,7 @@ static int put_setting(void *ctx, const char *name, const char *value)
 
 static void fill_settings(struct nodei_fill *fill)
 {
-    int rc = nodei_settings_each(&fill->node->settings, put_setting, fill);
+    int rc = node_settings_each(&fill->node->settings, put_setting, fill);
     BASE_ASSERT(rc == fill->rc);
 }
 
@@ -66,12 +66,12 @@ static void fill_caches(struct nodei_fill *fill)
 
 static void fill_snapshots(struct nodei_fill *fill)
 {
-    struct nodei_backups *b = fill->node->backups;
+    struct node_backups *b = fill->node->backups;
     if (!b)
         return;
     pthread_mutex_lock(&b->list_mutex);
     for (size_t i = 0; i < b->snapshots.count; i++) {
-        const struct nodei_table_snapshot *s = &b->snapshots.items[i];
+        const struct node_table_snapshot *s = &b->snapshots.items[i];
         nodei_fill_text(fill, "name", s->tag);
         nodei_fill_text(fill, "keyspace_name", s->keyspace);
         nodei_fill_text(fill, "table_name", s->table);
@@ -88,7 +88,7 @@ static void fill_snapshots(struct nodei_fill *fill)
 
 /* Thread pools. */
 
-static void put_pool(struct nodei_fill *fill, const struct nodei_stage_stats *pool)
+static void put_pool(struct nodei_fill *fill, const struct node_stage_stats *pool)
 {
     nodei_fill_text(fill, "name", pool->name);
     nodei_fill_int(fill, "active_tasks", (int32_t)pool->active);
@@ -103,13 +103,13 @@ static void put_pool(struct nodei_fill *fill, const struct nodei_stage_stats *po
 
 static void fill_thread_pools(struct nodei_fill *fill)
 {
-    struct nodei_stage_stats pool;
-    for (int i = 0; fill->repl && i < NODEI_STAGES; i++) {
-        nodei_cluster_get_stage_stats(fill->node, i, &pool);
+    struct node_stage_stats pool;
+    for (int i = 0; fill->repl && i < NODE_STAGES; i++) {
+        node_cluster_get_stage_stats(fill->node, i, &pool);
         put_pool(fill, &pool);
     }
     for (int i = 0; i < BASE_LANE_COUNT; i++) {
-        nodei_get_lane_stats(fill->node, i, &pool);
+        node_get_lane_stats(fill->node, i, &pool);
         put_pool(fill, &pool);
     }
 }
@@ -186,7 +186,7 @@ static void put_gossip(struct nodei_fill *fill, const struct ring_member *m,
     put_text_state(fill, "load", info->version, text);
     base_uuid_print(m->host_id, id);
     put_text_state(fill, "host_id", info->version, id);
-    base_uuid_print(nodei_schema_version(nodei_cluster_name(fill), info->epoch), id);
+    base_uuid_print(node_schema_version(nodei_cluster_name(fill), info->epoch), id);
     put_text_state(fill, "schema", info->version, id);
     put_text_state(fill, "rpc_ready", info->version, info->native.address_len ? "true" : "false");
     if (info->native.release[0])
@@ -240,18 +240,18 @@ static int put_outbound(void *ctx, const struct net_internode_peer_stats *peer)
 static void fill_internode_outbound(struct nodei_fill *fill)
 {
     if (fill->repl)
-        net_internode_each_peer(nodei_internode(fill->node), put_outbound, fill);
+        net_internode_each_peer(node_internode(fill->node), put_outbound, fill);
 }
 
 /* Clients. */
 
 /* Returns the node's cluster state if it can report its CQL clients, and NULL otherwise. */
-static struct nodei_cluster *get_serving_cluster(const struct nodei_fill *fill)
+static struct node_cluster *get_serving_cluster(const struct nodei_fill *fill)
 {
     return fill->repl && fill->node->cluster->view ? fill->node->cluster : NULL;
 }
 
-static void put_client(void *ctx, const struct nodei_native_client *client)
+static void put_client(void *ctx, const struct node_native_client *client)
 {
     struct nodei_fill *fill = ctx;
     if (!nodei_fill_inet(fill, "address", client->address))
@@ -274,7 +274,7 @@ static void put_client(void *ctx, const struct nodei_native_client *client)
 
 static void fill_clients(struct nodei_fill *fill)
 {
-    struct nodei_cluster *cluster = get_serving_cluster(fill);
+    struct node_cluster *cluster = get_serving_cluster(fill);
     if (cluster)
         cluster->view->clients(cluster, put_client, fill);
 }
@@ -296,7 +296,7 @@ static void put_prepared(void *ctx, struct base_slice id, struct base_slice keys
 
 static void fill_prepared_statements(struct nodei_fill *fill)
 {
-    struct nodei_cluster *cluster = get_serving_cluster(fill);
+    struct node_cluster *cluster = get_serving_cluster(fill);
     uint64_t count, evicted;
     if (cluster)
         cluster->view->prepared(cluster, &count, &evicted, put_prepared, fill);
@@ -311,7 +311,7 @@ static void put_metric(struct nodei_fill *fill, const char *name, uint64_t value
 
 static void fill_cql_metrics(struct nodei_fill *fill)
 {
-    struct nodei_cluster *cluster = get_serving_cluster(fill);
+    struct node_cluster *cluster = get_serving_cluster(fill);
     uint64_t count, evicted;
     if (!cluster)
         return;

@@ -15,9 +15,7 @@
 #include "admin/admin.h"
 #include "base/health/degraded.h"
 #include "base/json.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
-#include "node/os/os.h"
+#include "node/cluster/service.h"
 #include "replication/replication.h"
 #include "server/http/history.h"
 #include "server/http/http.h"
@@ -166,8 +164,8 @@ static void *run_worker(void *ctx)
 static int start_worker(struct serveri_api *api, struct base_err *err)
 {
     const int rc =
-        nodei_thread_start(&api->workers[api->worker_count], "ringlet-api", WORKER_STACK_SIZE,
-                           run_worker, api, api->worker_count ? NULL : err);
+        node_thread_start(&api->workers[api->worker_count], "ringlet-api", WORKER_STACK_SIZE,
+                          run_worker, api, api->worker_count ? NULL : err);
     api->worker_count += rc == BASE_OK;
     return api->worker_count ? BASE_OK : rc;
 }
@@ -285,7 +283,7 @@ static void dispatch_command(struct auth_role_wait *wait)
         route->respond(call);
     } else if (runs_here) {
         if (!atomic_load(&api->node->backend))
-            rc = nodei_cluster_check_ready(api->node, &err);
+            rc = node_cluster_check_ready(api->node, &err);
         if (rc == BASE_OK && (rc = queue_command(api, command, &err)) == BASE_OK)
             return;
     }
@@ -333,9 +331,9 @@ static int create_command(struct serveri_api *api, struct net_http_request *requ
     return BASE_OK;
 }
 
-static bool handle(struct nodei_cluster *cluster, struct net_http_request *request)
+static bool handle(struct node_cluster *cluster, struct net_http_request *request)
 {
-    struct serveri_api *api = nodei_service_get_state(cluster, &serveri_api_service);
+    struct serveri_api *api = node_service_get_state(cluster, &serveri_api_service);
     struct base_err err = {0};
     struct command *command;
     if (create_command(api, request, &command, &err) != BASE_OK)
@@ -359,14 +357,14 @@ static void sample_history(struct net_timer *timer)
     net_loop_arm(api->loop, timer, SERVERI_HISTORY_INTERVAL_S * UINT64_C(1000000000));
 }
 
-static int open_api(struct nodei_cluster *cluster, struct base_err *err)
+static int open_api(struct node_cluster *cluster, struct base_err *err)
 {
     struct serveri_api *api = calloc(1, sizeof *api);
     if (!api || !(api->logins = serveri_logins_new(cluster))) {
         free(api);
         return base_err_no_memory(err, "HTTP routes");
     }
-    nodei_service_set_state(cluster, &serveri_api_service, api);
+    node_service_set_state(cluster, &serveri_api_service, api);
     api->node = cluster->node;
     api->loop = cluster->loop;
     api->forwards.cluster = cluster;
@@ -405,9 +403,9 @@ static bool stop_api(struct serveri_api *api)
     return idle;
 }
 
-static void close_api(struct nodei_cluster *cluster)
+static void close_api(struct node_cluster *cluster)
 {
-    struct serveri_api *api = nodei_service_get_state(cluster, &serveri_api_service);
+    struct serveri_api *api = node_service_get_state(cluster, &serveri_api_service);
     if (!api)
         return;
     bool idle = stop_api(api);
@@ -419,22 +417,22 @@ static void close_api(struct nodei_cluster *cluster)
     pthread_cond_destroy(&api->changed);
     serveri_logins_free(api->logins);
     free(api);
-    nodei_service_set_state(cluster, &serveri_api_service, NULL);
+    node_service_set_state(cluster, &serveri_api_service, NULL);
 }
 
 /* Service callbacks. */
 
-static bool api_is_done(struct nodei_cluster *cluster, bool late)
+static bool api_is_done(struct node_cluster *cluster, bool late)
 {
     (void)late;
-    struct serveri_api *api = nodei_service_get_state(cluster, &serveri_api_service);
+    struct serveri_api *api = node_service_get_state(cluster, &serveri_api_service);
     return !api || stop_api(api);
 }
 
 /* A long-running command may wait for hours behind others, so only the rest are watched. */
-static void report_degraded(struct nodei_cluster *cluster, struct base_degraded *report)
+static void report_degraded(struct node_cluster *cluster, struct base_degraded *report)
 {
-    struct serveri_api *api = nodei_service_get_state(cluster, &serveri_api_service);
+    struct serveri_api *api = node_service_get_state(cluster, &serveri_api_service);
     if (!api)
         return;
 
@@ -449,15 +447,15 @@ static void report_degraded(struct nodei_cluster *cluster, struct base_degraded 
     pthread_mutex_unlock(&api->lock);
 }
 
-static bool is_congested(struct nodei_cluster *cluster)
+static bool is_congested(struct node_cluster *cluster)
 {
-    const struct serveri_api *api = nodei_service_get_state(cluster, &serveri_api_service);
+    const struct serveri_api *api = node_service_get_state(cluster, &serveri_api_service);
     return api && api->result_bytes > cluster->node->settings.native_response_data_max;
 }
 
-const struct nodei_service serveri_api_service = {.open = open_api,
-                                                  .report_degraded = report_degraded,
-                                                  .is_congested = is_congested,
-                                                  .handle = handle,
-                                                  .is_done = api_is_done,
-                                                  .closed = close_api};
+const struct node_service serveri_api_service = {.open = open_api,
+                                                 .report_degraded = report_degraded,
+                                                 .is_congested = is_congested,
+                                                 .handle = handle,
+                                                 .is_done = api_is_done,
+                                                 .closed = close_api};

@@ -17,8 +17,8 @@
 #include "cql/exec.h"
 #include "model/type/type.h"
 #include "node/client.h"
-#include "node/core/core.h"
-#include "node/query/query.h"
+#include "node/query/keyspace.h"
+#include "node/query/statements.h"
 #include "server/http/http_private.h"
 
 enum { JSON_EXPANSION_MAX = 8 }; /* how much longer than its rows a response may be */
@@ -33,7 +33,7 @@ struct request {
     size_t bound_count;
     struct base_slice values_json; /* the unparsed "values" array of the body, or empty */
     struct node_query_options options;
-    struct nodei_query_client client;
+    struct node_query_client client;
 };
 
 static int invalid_field_error(struct base_err *err, const char *field)
@@ -74,8 +74,10 @@ static int parse_keyspace(struct request *r, const struct base_json_walk *walk,
     BASE_TRY(get_text(walk, "keyspace", &name, err));
     if (name.len == 0 || name.len > MODEL_NAME_LEN_MAX)
         return invalid_field_error(err, "keyspace");
-    memcpy(r->session->keyspace, name.data, name.len);
-    r->session->keyspace[name.len] = 0;
+
+    char keyspace[MODEL_NAME_LEN_MAX + 1] = "";
+    memcpy(keyspace, name.data, name.len);
+    node_session_use_keyspace(r->session, keyspace);
     return BASE_OK;
 }
 
@@ -287,15 +289,15 @@ static int run_statement(struct request *r, const struct cql_result **result, st
                             "a statement that is traced or runs as a role is limited to %d bytes "
                             "over HTTP; send it with a CQL client",
                             ON_LOOP_SIZE_MAX);
-    return nodei_query_run_for(r->query, &r->client, r->bound_values, r->bound_count, &r->options,
-                               result, err);
+    return node_query_run_for(r->query, &r->client, r->bound_values, r->bound_count, &r->options,
+                              result, err);
 }
 
 static void audit_statement(struct serveri_call *call, const struct request *r, int rc)
 {
     const struct auth_audit_statement statement = {
         .text = base_buf_view(&r->text),
-        .keyspace = base_slice_str(r->session ? r->session->keyspace : ""),
+        .keyspace = base_slice_str(r->session ? node_session_keyspace(r->session) : ""),
         .tree = r->query ? cql_prepared_statement(node_query_prepared(r->query)) : NULL};
     serveri_audit_cql(call, &statement, rc, &call->err);
 }
@@ -316,9 +318,9 @@ int serveri_http_cql(struct serveri_call *call)
     base_buf_init(&r.values, json->len_max);
     /* The session holds no reference to the node. Shutdown may begin at any time, but it waits for
      * this call to return. */
-    int rc = nodei_check_usable(node, err);
+    int rc = node_check_usable(node, err);
     if (rc == BASE_OK)
-        rc = nodei_session_internal_new(node, &r.session, err);
+        rc = node_session_internal_new(node, &r.session, err);
     if (rc == BASE_OK)
         rc = parse_body(&r, call->body, err);
     if (rc == BASE_OK)

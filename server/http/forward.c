@@ -16,8 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
+#include "node/cluster/service.h"
 #include "replication/replication.h"
 #include "server/http/http_private.h"
 
@@ -64,7 +63,7 @@ static int build_url(struct serveri_forward *f, const struct ring_member *member
 {
     static const char unreserved[] =
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-";
-    const struct nodei_settings *settings = &f->parent->cluster->node->settings;
+    const struct node_settings *settings = &f->parent->cluster->node->settings;
     struct base_slice args = net_http_param(f->request, "args");
     char host_id[37];
     base_uuid_print(member->host_id, host_id);
@@ -81,14 +80,14 @@ static int build_url(struct serveri_forward *f, const struct ring_member *member
 /* Sets the call's bearer token to this node's credential for the member at `address`. */
 static int set_bearer_token(struct serveri_forward *f, const char *address, struct base_err *err)
 {
-    struct nodei_cluster *cluster = f->parent->cluster;
+    struct node_cluster *cluster = f->parent->cluster;
     char host[64];
     uint16_t port = cluster->port;
     bool is_secret;
     size_t len = 0;
     BASE_TRY(net_address_parse(address, host, &port, err));
-    BASE_TRY(nodei_cluster_get_credential(cluster, host, port, (uint8_t *)f->token, &len,
-                                          &is_secret, err));
+    BASE_TRY(node_cluster_get_credential(cluster, host, port, (uint8_t *)f->token, &len, &is_secret,
+                                         err));
     f->token[len] = 0;
     f->call.token = f->token;
     return BASE_OK;
@@ -125,7 +124,7 @@ static int start_forward(struct serveri_forwards *forwards, struct net_http_requ
     if (rc == BASE_OK) {
         f->call.method = post ? "POST" : "GET";
         f->call.url = (const char *)f->url.data;
-        f->call.tls = nodei_cluster_get_tls_config(&forwards->cluster->node->settings);
+        f->call.tls = node_cluster_get_tls_config(&forwards->cluster->node->settings);
         f->call.timeout_ms = post ? CHANGE_TIMEOUT_MS : READ_TIMEOUT_MS;
         f->call.body_size_max = RESPONSE_SIZE_MAX;
         f->call.done = relay_response;
@@ -164,7 +163,7 @@ static int find_member(struct serveri_forwards *forwards, struct base_slice name
 }
 
 /* Returns true if the request's ?host_id= names a node other than this one (invariant 4). */
-static bool is_for_other_host(const struct nodei_cluster *cluster, struct net_http_request *request)
+static bool is_for_other_host(const struct node_cluster *cluster, struct net_http_request *request)
 {
     struct base_slice wanted = net_http_param(request, "host_id");
     struct base_uuid host_id;

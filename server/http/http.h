@@ -5,6 +5,6 @@
 #include "node/cluster/service.h"
 
 /* Handles every request that reaches it, so it must be last in the table of services. */
-extern const struct nodei_service serveri_api_service;
+extern const struct node_service serveri_api_service;
 
 #endif

@@ -14,7 +14,7 @@
 
 struct net_http_request;
 struct node;
-struct nodei_cluster;
+struct node_cluster;
 struct serveri_history;
 
 /* Authentication (login.c). */
@@ -33,7 +33,7 @@ BASE_MUST int serveri_sender_check_access(const struct serveri_sender *sender,
 struct serveri_call;
 struct serveri_logins;
 /* Returns an empty table of login sessions, or NULL if out of memory. */
-struct serveri_logins *serveri_logins_new(struct nodei_cluster *cluster);
+struct serveri_logins *serveri_logins_new(struct node_cluster *cluster);
 /* Rejects further logins. Those in progress finish at the latest when replication stops; after
  * that, `logins` may be freed. */
 void serveri_logins_stop(struct serveri_logins *logins);
@@ -122,7 +122,7 @@ void serveri_audit_sql_end(struct serveri_call *call, struct base_slice text, in
 
 /* The forwarder. Its owner zeroes it and sets `cluster`; the other fields are private. */
 struct serveri_forwards {
-    struct nodei_cluster *cluster;
+    struct node_cluster *cluster;
     struct net_http_client *client; /* created on first use */
     LIST_HEAD(, serveri_forward) in_flight;
     size_t count;

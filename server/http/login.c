@@ -17,8 +17,7 @@
 
 #include "auth/auth.h"
 #include "base/json.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
+#include "node/cluster/service.h"
 #include "server/http/http_private.h"
 
 enum { SESSIONS_MAX = 1024, ROLE_SESSIONS_MAX = 32 };
@@ -33,7 +32,7 @@ struct session {
 };
 
 struct serveri_logins {
-    struct nodei_cluster *cluster;
+    struct node_cluster *cluster;
     struct session sessions[SESSIONS_MAX];
     /* ends expired sessions, so that the node stops refreshing their roles */
     struct net_timer sweep;
@@ -120,7 +119,7 @@ static const struct session *add_session(struct serveri_logins *logins,
     end_session(slot);
     slot->principal = auth_principal_acquire(principal);
     slot->began_ns = slot->used_ns = net_loop_now(logins->cluster->loop).ns;
-    net_token_generate(nodei_random(logins->cluster->node), slot->token);
+    net_token_generate(node_get_random(logins->cluster->node), slot->token);
     if (!logins->sweep.armed && !logins->stopping)
         net_loop_arm(logins->cluster->loop, &logins->sweep, SWEEP_NS);
     return slot;
@@ -144,7 +143,7 @@ static struct session *authenticate_token(struct serveri_logins *logins,
     if (!net_http_header(request, "Authorization").data)
         return NULL;
     sender->has_secret = net_token_in_request(request, logins->cluster->token) ||
-                         nodei_request_has_cluster_secret(logins->cluster->node, request);
+                         node_request_has_cluster_secret(logins->cluster->node, request);
     struct session *session = sender->has_secret ? NULL : find_session(logins, request);
     if (!sender->has_secret && !session)
         report_failure(logins, request, AUTH_LOGIN_TOKEN, "", "the token is wrong or has expired");
@@ -214,7 +213,7 @@ static void respond_with_session(struct serveri_logins *logins, struct net_http_
     base_json_bool(&w, "superuser", rights == AUTH_RIGHTS_SUPERUSER);
     base_json_str(&w, "role",
                   sender->principal && rights != AUTH_RIGHTS_NONE ? sender->principal->role : "");
-    base_json_bool(&w, "roles_log_in", nodei_auth_is_required(logins->cluster->node));
+    base_json_bool(&w, "roles_log_in", node_auth_is_required(logins->cluster->node));
     base_json_close_object(&w);
     if (base_json_finish(&w) == BASE_OK) {
         net_http_respond(request, 200, "application/json", base_buf_view(&json));
@@ -327,7 +326,7 @@ void serveri_handle_login(struct serveri_call *call)
     net_http_take_body(request, &body);
     if (rc == BASE_OK && logins->stopping)
         rc = base_err_set(&err, BASE_E_CLOSED, "the node is stopping");
-    if (rc == BASE_OK && !nodei_auth_is_required(logins->cluster->node))
+    if (rc == BASE_OK && !node_auth_is_required(logins->cluster->node))
         rc = base_err_set(
             &err, BASE_E_INVALID,
             "this node does not use password login (authenticator: AllowAllAuthenticator); use the "
@@ -361,7 +360,7 @@ void serveri_handle_login(struct serveri_call *call)
 
 /* Startup and shutdown. */
 
-struct serveri_logins *serveri_logins_new(struct nodei_cluster *cluster)
+struct serveri_logins *serveri_logins_new(struct node_cluster *cluster)
 {
     struct serveri_logins *logins = calloc(1, sizeof *logins);
     if (logins) {

@@ -10,8 +10,7 @@
 #include "backup/backup.h"
 #include "base/health/degraded.h"
 #include "base/json.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
+#include "node/cluster/service.h"
 #include "replication/replication.h"
 #include "server/dashboard/dashboard.h"
 #include "server/http/history.h"
@@ -45,7 +44,7 @@ static void respond_to_health(struct serveri_call *call, bool ready)
     struct base_degraded report;
     const char *state = NULL;
     int rc =
-        ready ? nodei_cluster_check_ready(call->node, &err) : nodei_check_health(call->node, &err);
+        ready ? node_cluster_check_ready(call->node, &err) : node_check_health(call->node, &err);
     if (rc != BASE_OK && call->node->cluster &&
         atomic_load(&call->node->cluster->stage) == REPL_DRAINED)
         state = "drained";

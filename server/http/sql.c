@@ -27,8 +27,7 @@
 #include "base/clock.h"
 #include "base/json.h"
 #include "node/client.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
+#include "node/cluster/service.h"
 #include "server/http/http_private.h"
 
 enum { POLL_MS = 100, TIMEOUT_MS = 60 * 1000, READ_SIZE = 64 << 10 };
@@ -266,7 +265,7 @@ static int put_results(struct base_slice lines, struct base_buf *json, struct ba
 
 int serveri_http_sql(struct serveri_call *call)
 {
-    const struct nodei_cluster *cluster = call->node->cluster;
+    const struct node_cluster *cluster = call->node->cluster;
     struct base_buf *json = &call->response;
     struct base_err *err = &call->err;
     struct sql_job s = {.input = -1, .output = -1, .principal = call->sender.principal};

@@ -10,7 +10,7 @@ static struct auth_audit_client describe_client(const struct serveri_native_conn
                                       .address = conn->client.address,
                                       .port = conn->port,
                                       .role = principal ? principal->role
-                                              : nodei_auth_is_required(conn->native->node)
+                                              : node_auth_is_required(conn->native->node)
                                                   ? NULL
                                                   : AUTH_AUDIT_ANONYMOUS};
 }

@@ -1,4 +1,4 @@
-/* The server's side of change logs over the native protocol (node/session/log_relay.h). The node
+/* The server's side of change logs over the native protocol (node/session/backend.h). The node
  * relays requests to the members and keeps no state between them; the client merges the logs.
  *
  * Invariants:
@@ -11,9 +11,8 @@
 #include "model/schema/mask.h"
 #include "model/type/type.h"
 #include "node/client.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
-#include "node/session/log_relay.h"
+#include "node/cluster/service.h"
+#include "node/session/backend.h"
 #include "replication/cdc/messages.h"
 #include "replication/replication.h"
 #include "server/native/native_private.h"
@@ -22,8 +21,8 @@
 struct relay {
     struct serveri_native_request *request;
     size_t count, pending;
-    struct repl_log_call calls[NODEI_RELAY_CALLS_MAX];
-    struct base_buf responses[NODEI_RELAY_CALLS_MAX];
+    struct repl_log_call calls[NODE_RELAY_CALLS_MAX];
+    struct base_buf responses[NODE_RELAY_CALLS_MAX];
 };
 
 /* Responses. */
@@ -127,9 +126,9 @@ static int prepare_calls(struct relay *relay, struct base_err *err)
     struct serveri_native_request *r = relay->request;
     size_t response_size = 0;
     relay->count = r->options.value_count;
-    if (relay->count < 1 || relay->count > NODEI_RELAY_CALLS_MAX)
-        return base_err_set(err, BASE_E_INVALID, NODEI_RELAY_CALLS " takes 1 to %d values",
-                            NODEI_RELAY_CALLS_MAX);
+    if (relay->count < 1 || relay->count > NODE_RELAY_CALLS_MAX)
+        return base_err_set(err, BASE_E_INVALID, NODE_RELAY_CALLS " takes 1 to %d values",
+                            NODE_RELAY_CALLS_MAX);
     for (size_t i = 0; i < relay->count; i++) {
         struct repl_log_call *call = &relay->calls[i];
         struct base_reader in = base_reader(r->options.values[i].bytes);
@@ -183,8 +182,8 @@ static void relay_calls(struct serveri_native_request *r)
 
 bool serveri_change_logs_handle(struct serveri_native_request *r)
 {
-    const bool is_calls = base_slice_equal(r->text, BASE_SLICE_LIT(NODEI_RELAY_CALLS));
-    if (!is_calls && !base_slice_equal(r->text, BASE_SLICE_LIT(NODEI_RELAY_SCHEMA)))
+    const bool is_calls = base_slice_equal(r->text, BASE_SLICE_LIT(NODE_RELAY_CALLS));
+    if (!is_calls && !base_slice_equal(r->text, BASE_SLICE_LIT(NODE_RELAY_SCHEMA)))
         return false;
     r->schema = node_schema(r->client->node);
     if (is_calls) {

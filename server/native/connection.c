@@ -11,7 +11,7 @@
  *     silently.
  *  5. A connection's memory remains valid until its last request has ended (`refs`), even after the
  *     socket is closed. */
-#include "node/core/core.h"
+#include "node/core/parts.h"
 #include "server/native/native_private.h"
 
 #include <stdio.h>
@@ -30,7 +30,7 @@ enum {
 static bool can_accept(const struct serveri_native *native,
                        const struct serveri_native_address *address)
 {
-    const struct nodei_settings *s = &native->node->settings;
+    const struct node_settings *s = &native->node->settings;
     if (s->native_connections_max && native->conn_count >= s->native_connections_max)
         return false;
     return !s->native_connections_per_address_max ||
@@ -67,7 +67,7 @@ struct net_stream *serveri_conn_accept(void *ctx, const struct net_stream_peer *
     conn->port = peer->port;
     conn->opened_ns = net_loop_now(native->loop).ns;
     conn->typical_response_size = POOLED_BUFFER_MAX; /* initial estimate */
-    nodei_client_init_on_loop(&conn->client, native->node);
+    node_client_init_on_loop(&conn->client, native->node);
     conn->reader.may_read = serveri_conn_may_read;
     conn->client.reader = &conn->reader;
     snprintf(conn->client.address, sizeof conn->client.address, "%s", peer->address);

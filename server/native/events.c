@@ -12,8 +12,7 @@
 #include "base/log.h"
 #include "cql/cql.h"
 #include "cql/ddl/describe.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
+#include "node/cluster/service.h"
 #include "replication/replication.h"
 #include "server/native/native_private.h"
 
@@ -194,7 +193,7 @@ static void push_schema_differences(struct serveri_native *native, const struct 
 static void publish_schema_changes(struct serveri_native *native)
 {
     struct serveri_native_events *e = &native->events;
-    struct nodei_cluster *cluster = native->node->cluster;
+    struct node_cluster *cluster = native->node->cluster;
     const struct model_schema *schema = repl_schema(cluster->repl);
     struct object_list now;
     if (e->has_baseline && schema->epoch == e->schema_epoch)

@@ -22,8 +22,7 @@
  *  4. A connection that holds and requests little never waits because of other connections. The
  *     limits can therefore be exceeded by EXEMPT_BYTES per connection, plus the size of one
  *     read. */
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
+#include "node/cluster/service.h"
 #include "server/native/native_private.h"
 
 #include <stdio.h>
@@ -40,7 +39,7 @@ static size_t compute_address_share(size_t total, uint64_t requested)
     return share < SHARE_MIN ? SHARE_MIN : share;
 }
 
-void serveri_limits_init(struct serveri_native_limits *limits, const struct nodei_settings *s)
+void serveri_limits_init(struct serveri_native_limits *limits, const struct node_settings *s)
 {
     *limits = (struct serveri_native_limits){0};
     limits->max[SERVERI_POOL_REQUESTS] = s->native_transport_max_request_data;
@@ -148,7 +147,7 @@ void serveri_limits_charge(struct serveri_native_conn *conn, enum serveri_pool p
         return;
     serveri_limits_recheck(conn);
     if (pool == SERVERI_POOL_RESPONSES)
-        nodei_read_schedule_resume(&native->node->cluster->read_admission);
+        node_read_schedule_resume(&native->node->cluster->read_admission);
 }
 
 void serveri_limits_count_admitted(struct serveri_native_conn *conn, int by)
@@ -202,7 +201,7 @@ bool serveri_limits_can_respond(const struct serveri_native_conn *conn, size_t b
 
 /* A page can be larger than the connection's whole budget, so at most a quarter of that budget has
  * to be free. */
-bool serveri_conn_may_read(struct nodei_reader *reader, size_t bytes)
+bool serveri_conn_may_read(struct node_reader *reader, size_t bytes)
 {
     const struct serveri_native_conn *conn =
         BASE_CONTAINER(reader, struct serveri_native_conn, reader);

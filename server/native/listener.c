@@ -15,10 +15,7 @@
 #include "base/health/degraded.h"
 #include "base/log.h"
 #include "node/client.h"
-#include "node/cluster/certificates.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
-#include "node/system/system.h"
+#include "node/cluster/service.h"
 #include "replication/replication.h"
 #include "server/native/native.h"
 #include "server/native/native_private.h"
@@ -31,19 +28,19 @@
 #define SLOWEST_RATE (128u << 10)
 enum { RECEIVE_SIZE = 64 << 10, DECODED_MAX = 32 << 20 };
 
-struct serveri_native *serveri_native_get_state(const struct nodei_cluster *cluster)
+struct serveri_native *serveri_native_get_state(const struct node_cluster *cluster)
 {
-    return nodei_service_get_state(cluster, &serveri_native_service);
+    return node_service_get_state(cluster, &serveri_native_service);
 }
 
-static const char *rpc_host(const struct nodei_settings *s)
+static const char *rpc_host(const struct node_settings *s)
 {
     return strcmp(s->rpc_address, "localhost") == 0 ? "127.0.0.1" : s->rpc_address;
 }
 
 static struct net_stream_server_config server_config(const struct node *node)
 {
-    const struct nodei_settings *s = &node->settings;
+    const struct node_settings *s = &node->settings;
     return (struct net_stream_server_config){
         .host = rpc_host(s),
         .port = (uint16_t)s->native_transport_port,
@@ -70,16 +67,16 @@ static bool is_wanted(const struct node *node, bool is_daemon)
 /* Returns true if clients on other machines could connect without authenticating. */
 static bool allows_remote_anonymous(const struct node *node)
 {
-    return !net_address_is_loopback(rpc_host(&node->settings)) && !nodei_auth_is_required(node);
+    return !net_address_is_loopback(rpc_host(&node->settings)) && !node_auth_is_required(node);
 }
 
 /* Checks, before anything is opened, that the configuration permits listening on the given address
  * and that the address is available. Returns CONFIG or BUSY with a message that names the
  * remedy. */
-static int check(struct nodei_cluster *cluster, struct base_err *err)
+static int check(struct node_cluster *cluster, struct base_err *err)
 {
     const struct node *node = cluster->node;
-    const struct nodei_settings *s = &node->settings;
+    const struct node_settings *s = &node->settings;
     const char *host = rpc_host(s);
     cluster->serves_clients = is_wanted(node, cluster->is_daemon);
     if (!cluster->serves_clients)
@@ -259,7 +256,7 @@ static int open_listener(struct node *node, struct serveri_native **out, struct 
     }
     uint16_t port = net_stream_server_port(native->server);
     serveri_events_publish(native);
-    nodei_native_announce(node, node->cluster->repl, port);
+    node_native_announce(node, node->cluster->repl, port);
     base_logf(node->log, BASE_LOG_INFO, "serving CQL on %s:%u%s", config.host, port,
               config.tls.certificate ? config.tls_optional ? " (TLS optional)" : " (TLS)" : "");
     if (allows_remote_anonymous(node))
@@ -267,8 +264,8 @@ static int open_listener(struct node *node, struct serveri_native **out, struct 
                   "allow_all_beyond_loopback: any client that reaches port %u can read and write "
                   "all tables",
                   port);
-    nodei_certificates_watch(node->cluster, NODEI_LISTENER_CLIENT,
-                             net_stream_server_get_tls(native->server));
+    node_certificates_watch(node->cluster, NODE_LISTENER_CLIENT,
+                            net_stream_server_get_tls(native->server));
     *out = native;
     return BASE_OK;
 }
@@ -278,7 +275,7 @@ static void stop_listener(struct serveri_native *native)
 {
     if (!native || !net_stream_server_port(native->server))
         return;
-    nodei_native_announce(native->node, native->node->cluster->repl, 0);
+    node_native_announce(native->node, native->node->cluster->repl, 0);
     net_stream_server_stop(native->server);
     for (struct serveri_native_conn *c = LIST_FIRST(&native->conns); c; c = LIST_NEXT(c, link))
         serveri_conn_close_after_flush(c);
@@ -299,7 +296,7 @@ static void close_listener(struct serveri_native *native)
         if (LIST_FIRST(&native->conns) == c)
             serveri_conn_close(c);
     }
-    nodei_certificates_watch(native->node->cluster, NODEI_LISTENER_CLIENT, NULL);
+    node_certificates_watch(native->node->cluster, NODE_LISTENER_CLIENT, NULL);
     net_stream_server_close(native->server);
     native->server = NULL;
     native->closed_conn_count--;
@@ -315,10 +312,10 @@ uint16_t serveri_native_port(const struct serveri_native *native)
 }
 
 /* Copies the statistics to `out`. They are all 0 if the cluster has no server. */
-static void report_stats(struct nodei_cluster *cluster, struct nodei_native_stats *out)
+static void report_stats(struct node_cluster *cluster, struct node_native_stats *out)
 {
     const struct serveri_native *native = serveri_native_get_state(cluster);
-    *out = (struct nodei_native_stats){0};
+    *out = (struct node_native_stats){0};
     if (!native)
         return;
     *out = native->stats;
@@ -344,7 +341,7 @@ static void on_cluster_change(struct serveri_native *native)
 
 /* Returns the numbers of cached and of evicted prepared statements in *count and *evicted, and
  * calls `each`, unless it is NULL, for every cached statement. */
-static void report_prepared(struct nodei_cluster *cluster, uint64_t *count, uint64_t *evicted,
+static void report_prepared(struct node_cluster *cluster, uint64_t *count, uint64_t *evicted,
                             void (*each)(void *ctx, struct base_slice id,
                                          struct base_slice keyspace, struct base_slice text),
                             void *ctx)
@@ -358,14 +355,14 @@ static void report_prepared(struct nodei_cluster *cluster, uint64_t *count, uint
 }
 
 /* Calls `each` for every open connection. The argument is valid only during the call. */
-static void report_clients(struct nodei_cluster *cluster,
-                           void (*each)(void *ctx, const struct nodei_native_client *client),
+static void report_clients(struct node_cluster *cluster,
+                           void (*each)(void *ctx, const struct node_native_client *client),
                            void *ctx)
 {
     const struct serveri_native *native = serveri_native_get_state(cluster);
     for (const struct serveri_native_conn *c = LIST_FIRST(&native->conns); c;
          c = LIST_NEXT(c, link)) {
-        struct nodei_native_client client = {
+        struct node_native_client client = {
             .port = c->port,
             .protocol_version = c->version,
             .username = c->client.principal ? c->client.principal->role : "anonymous",
@@ -385,19 +382,19 @@ static void report_clients(struct nodei_cluster *cluster,
 
 /* The service. */
 
-static bool is_listening(struct nodei_cluster *cluster)
+static bool is_listening(struct node_cluster *cluster)
 {
     return serveri_native_port(serveri_native_get_state(cluster)) != 0;
 }
 
-static int set_listening(struct nodei_cluster *cluster, bool listens, struct base_err *err)
+static int set_listening(struct node_cluster *cluster, bool listens, struct base_err *err)
 {
     struct serveri_native *native = serveri_native_get_state(cluster);
     if (listens == is_listening(cluster))
         return BASE_OK;
     if (listens) {
         BASE_TRY(net_stream_server_resume(native->server, err));
-        nodei_native_announce(cluster->node, cluster->repl, serveri_native_port(native));
+        node_native_announce(cluster->node, cluster->repl, serveri_native_port(native));
     } else {
         stop_listener(native);
     }
@@ -406,12 +403,12 @@ static int set_listening(struct nodei_cluster *cluster, bool listens, struct bas
     return BASE_OK;
 }
 
-static const struct nodei_client_stats_ops view = {is_listening, set_listening, report_stats,
-                                                   report_clients, report_prepared};
+static const struct node_client_stats_ops view = {is_listening, set_listening, report_stats,
+                                                  report_clients, report_prepared};
 
 /* Opens the listener when the node becomes a member and stops it when the node has drained. A
  * daemon exits if it cannot open the listener. */
-static void on_state_change(struct nodei_cluster *cluster)
+static void on_state_change(struct node_cluster *cluster)
 {
     struct base_err err = {0};
     struct serveri_native *native = serveri_native_get_state(cluster);
@@ -421,17 +418,17 @@ static void on_state_change(struct nodei_cluster *cluster)
     if (stage == REPL_MEMBER && cluster->serves_clients && !native && !cluster->close_deadline_ns) {
         if (open_listener(cluster->node, &native, &err) != BASE_OK) {
             cluster->serves_clients = false;
-            nodei_cluster_refuse(cluster, err.text);
+            node_cluster_refuse(cluster, err.text);
             return;
         }
-        nodei_service_set_state(cluster, &serveri_native_service, native);
+        node_service_set_state(cluster, &serveri_native_service, native);
         cluster->view = &view;
     }
     if (native)
         on_cluster_change(native);
 }
 
-static void report_degraded(struct nodei_cluster *cluster, struct base_degraded *report)
+static void report_degraded(struct node_cluster *cluster, struct base_degraded *report)
 {
     const struct serveri_native *native = serveri_native_get_state(cluster);
     if (native && native->limits.waiting_addresses > 0)
@@ -442,7 +439,7 @@ static void report_degraded(struct nodei_cluster *cluster, struct base_degraded 
 /* Reads are admitted by estimates, so responses may somewhat exceed their limit in ordinary
  * operation. Only twice that limit counts as congestion. Results that are still being built do not
  * count, because they may be waiting for a read themselves. */
-static bool is_congested(struct nodei_cluster *cluster)
+static bool is_congested(struct node_cluster *cluster)
 {
     const struct serveri_native *native = serveri_native_get_state(cluster);
     const size_t max = 2 * cluster->node->settings.native_response_data_max;
@@ -456,21 +453,21 @@ static bool is_congested(struct nodei_cluster *cluster)
     return unwritten_bytes > max;
 }
 
-static void stop(struct nodei_cluster *cluster)
+static void stop(struct node_cluster *cluster)
 {
     stop_listener(serveri_native_get_state(cluster));
 }
 
-static void close_native(struct nodei_cluster *cluster)
+static void close_native(struct node_cluster *cluster)
 {
     close_listener(serveri_native_get_state(cluster));
-    nodei_service_set_state(cluster, &serveri_native_service, NULL);
+    node_service_set_state(cluster, &serveri_native_service, NULL);
     cluster->view = NULL;
 }
 
-const struct nodei_service serveri_native_service = {.check = check,
-                                                     .on_state_change = on_state_change,
-                                                     .report_degraded = report_degraded,
-                                                     .is_congested = is_congested,
-                                                     .stop = stop,
-                                                     .close = close_native};
+const struct node_service serveri_native_service = {.check = check,
+                                                    .on_state_change = on_state_change,
+                                                    .report_degraded = report_degraded,
+                                                    .is_congested = is_congested,
+                                                    .stop = stop,
+                                                    .close = close_native};

@@ -9,8 +9,8 @@ struct serveri_native;
 /* Returns the port that the server listens on, or 0 if it has stopped. */
 uint16_t serveri_native_port(const struct serveri_native *native);
 
-extern const struct nodei_service serveri_native_service;
+extern const struct node_service serveri_native_service;
 /* Returns the cluster's server, or NULL if it does not serve CQL clients. */
-struct serveri_native *serveri_native_get_state(const struct nodei_cluster *cluster);
+struct serveri_native *serveri_native_get_state(const struct node_cluster *cluster);
 
 #endif

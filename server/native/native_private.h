@@ -24,8 +24,7 @@
 #include "base/container/hash_table.h"
 #include "cql/wire/wire.h"
 #include "net/byte_stream.h"
-#include "node/cluster/read_admission.h"
-#include "node/query/query.h"
+#include "node/query/statements.h"
 
 struct net_loop;
 struct net_stream_server;
@@ -33,7 +32,7 @@ struct node;
 struct auth_audit;
 struct push_batch;
 struct serveri_prepared_cache;
-struct nodei_settings;
+struct node_settings;
 
 /* Prepared statements (prepared.c). */
 
@@ -135,7 +134,7 @@ struct serveri_native_request {
     bool started;    /* `exec` is in progress */
     bool is_audited; /* its outcome has been passed to the audit log */
     /* the connection's, or a copy in the arena if the request is traced or offloaded */
-    struct nodei_client *client;
+    struct node_client *client;
     bool has_tracing_id;
     struct base_uuid tracing_id;
     /* The decoded message. */
@@ -194,7 +193,7 @@ struct serveri_native_limits {
     uint64_t progress_ns;
 };
 void serveri_limits_init(struct serveri_native_limits *limits,
-                         const struct nodei_settings *settings);
+                         const struct node_settings *settings);
 void serveri_limits_fini(struct serveri_native_limits *limits);
 /* Finds or creates the entry of an address and returns a reference, which
  * serveri_limits_release_address() drops. Returns NULL if out of memory. */
@@ -268,9 +267,9 @@ struct serveri_native_conn {
      * socket has been closed. `closing`: it is no longer read, and is closed once its responses are
      * written. */
     bool is_dirty, is_closed, closing;
-    uint16_t port;              /* the client's port */
-    struct nodei_client client; /* session state: keyspace, principal and address */
-    struct nodei_reader reader; /* its handle for read admission (node/cluster/read_admission.h) */
+    uint16_t port;             /* the client's port */
+    struct node_client client; /* session state: keyspace, principal and address */
+    struct node_reader reader; /* its handle for read admission (node/cluster/read_admission.h) */
     struct cql_wire_in in;
     struct cql_wire_out out;
     size_t sent;                 /* bytes of out.bytes already written */
@@ -317,7 +316,7 @@ struct serveri_native_conn {
 
 /* Returns true if the connection's response budget allows a read of `bytes` more. This is the
  * connection's callback for read admission. */
-bool serveri_conn_may_read(struct nodei_reader *reader, size_t bytes);
+bool serveri_conn_may_read(struct node_reader *reader, size_t bytes);
 /* Queues an ERROR message. Does nothing if the connection is closed. */
 void serveri_conn_respond_error(struct serveri_native_conn *conn, int16_t stream,
                                 const struct cql_error *error);
@@ -387,7 +386,7 @@ void serveri_request_end(struct serveri_native_request *r);
 BASE_MUST int serveri_request_set_keyspace(struct serveri_native_request *r, struct base_err *err);
 /* Handles a PREPARE message and sends the response, now or later (prepare.c). */
 void serveri_prepare_handle(struct serveri_native_conn *conn, const struct cql_message *m);
-/* Handles a decoded QUERY that is a request of node/session/log_relay.h: responds now or later, and
+/* Handles a decoded QUERY that is a request of node/session/backend.h: responds now or later, and
  * ends it. Returns false for any other request (change_logs.c). */
 bool serveri_change_logs_handle(struct serveri_native_request *r);
 /* push.c. These are the steps in which a request that `is_push` differs from a statement. */
@@ -471,7 +470,7 @@ struct serveri_native {
     struct serveri_native_limits limits;
     struct serveri_prepared_cache prepared;
     struct serveri_native_events events;
-    struct nodei_native_stats stats;
+    struct node_native_stats stats;
 };
 /* Frees the listener if it is closed and its last connection has been freed. */
 void serveri_native_free_if_done(struct serveri_native *native);

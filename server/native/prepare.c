@@ -1,8 +1,7 @@
 /* The PREPARE message. A short statement is prepared on the event loop. A long one is prepared on
  * the offload thread (node/cluster/offload.h), so that it does not delay other clients. */
 #include "cql/exec.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
+#include "node/cluster/service.h"
 #include "server/native/native_private.h"
 
 /* Caches the statement `statement` and sends the PREPARED result, or sends the error if `rc` is not
@@ -37,21 +36,21 @@ static void respond_prepared(struct serveri_native_conn *conn, int16_t stream, i
 
 /* An offloaded PREPARE. It is allocated in the arena of its request. */
 struct preparation {
-    struct nodei_offload_job job;
+    struct node_offload_job job;
     struct serveri_native_request *r;
     struct serveri_prepared *statement;
     int rc;
     struct base_err err;
 };
 
-static void run_offloaded_prepare(struct nodei_offload_job *job)
+static void run_offloaded_prepare(struct node_offload_job *job)
 {
     struct preparation *p = BASE_CONTAINER(job, struct preparation, job);
     p->rc = serveri_prepared_make(p->r->conn->native->node, p->r->text, p->r->keyspace,
                                   &p->statement, &p->err);
 }
 
-static void finish_offloaded_prepare(struct nodei_offload_job *job)
+static void finish_offloaded_prepare(struct node_offload_job *job)
 {
     struct preparation *p = BASE_CONTAINER(job, struct preparation, job);
     struct serveri_native_request *r = p->r;
@@ -86,8 +85,8 @@ static void offload_prepare(struct serveri_native_request *r)
     p->r = r;
     p->job.run = run_offloaded_prepare;
     p->job.done = finish_offloaded_prepare;
-    if (!nodei_offload_submit(&r->conn->native->node->cluster->offload, &p->job,
-                              &r->conn->offload_turn)) {
+    if (!node_offload_submit(&r->conn->native->node->cluster->offload, &p->job,
+                             &r->conn->offload_turn)) {
         /* Without the thread, prepare on the loop and delay other clients. */
         run_offloaded_prepare(&p->job);
         finish_offloaded_prepare(&p->job);

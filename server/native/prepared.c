@@ -26,7 +26,7 @@
 #include "model/schema/table_changes.h"
 #include "model/type/type.h"
 #include "node/client.h"
-#include "node/system/system.h"
+#include "node/cluster/service.h"
 #include "server/native/native_private.h"
 
 void serveri_prepared_cache_init(struct serveri_prepared_cache *cache, size_t size_bytes_max)
@@ -277,7 +277,7 @@ static int fill_prepared(struct serveri_prepared *p, struct node *node, struct b
     p->schema = node_schema(node);
     p->epoch = p->schema->epoch;
     const struct cql_context context = {
-        .schema = p->schema, .system = nodei_system_schema(), .keyspace = p->keyspace};
+        .schema = p->schema, .system = node_system_schema(), .keyspace = p->keyspace};
     BASE_TRY(cql_prepare(&p->arena, statement, &context, &p->prepared, err));
     size_t column_count = cql_prepared_columns(p->prepared, &columns);
     size_t bind_count = cql_prepared_binds(p->prepared, &binds);

@@ -8,7 +8,7 @@
 #include "model/schema/schema.h"
 #include "model/type/type.h"
 #include "node/client.h"
-#include "node/core/core.h"
+#include "node/core/parts.h"
 #include "push/batch.h"
 #include "server/native/native_private.h"
 

@@ -11,8 +11,7 @@
  *     more gives it up and competes again.
  *  4. Until the client has logged in, messages are limited to UNAUTHENTICATED_MESSAGE_MAX. Input
  *     from that phase is wiped from every buffer in which it was received, decoded or stored. */
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
+#include "node/cluster/service.h"
 #include "replication/replication.h"
 #include "server/native/native_private.h"
 
@@ -235,7 +234,7 @@ static void poll_later(struct serveri_native_conn *conn)
 static bool wait_for_schema(struct serveri_native_conn *conn)
 {
     struct serveri_native *native = conn->native;
-    struct nodei_cluster *cluster = native->node->cluster;
+    struct node_cluster *cluster = native->node->cluster;
     struct repl_schema_check check = {.since_ns = net_loop_now(native->loop).ns};
     if (BASE_LIKELY(check.since_ns < atomic_load(&cluster->schema_recheck_ns)) ||
         conn->stage != SERVERI_NATIVE_READY)

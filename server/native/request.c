@@ -23,10 +23,7 @@
 #include "cql/cql.h"
 #include "cql/exec.h"
 #include "node/client.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
-#include "node/query/administer.h"
-#include "node/query/otlp.h"
+#include "node/query/statements.h"
 #include "push/batch.h"
 
 enum { POOL_MAX = 256, KEEP_BYTES = 64 << 10, LARGE_BYTES = 1 << 20, TRIES_MAX = 5 };
@@ -104,16 +101,16 @@ static void unbind(struct serveri_native_request *r)
 
 /* An arena that is freed on the offload thread, because freeing it takes milliseconds. */
 struct arena_free_job {
-    struct nodei_offload_job job;
+    struct node_offload_job job;
     struct base_arena arena;
 };
 
-static void run_arena_free(struct nodei_offload_job *job)
+static void run_arena_free(struct node_offload_job *job)
 {
     base_arena_fini(&BASE_CONTAINER(job, struct arena_free_job, job)->arena);
 }
 
-static void finish_arena_free(struct nodei_offload_job *job)
+static void finish_arena_free(struct node_offload_job *job)
 {
     free(BASE_CONTAINER(job, struct arena_free_job, job));
 }
@@ -126,7 +123,7 @@ static void free_arena_in_background(struct serveri_native_conn *conn, struct ba
     uint64_t turn = 0; /* run it next, as other requests may wait for the memory */
     if (d) {
         *d = (struct arena_free_job){{.run = run_arena_free, .done = finish_arena_free}, *arena};
-        if (nodei_offload_submit(&conn->native->node->cluster->offload, &d->job, &turn)) {
+        if (node_offload_submit(&conn->native->node->cluster->offload, &d->job, &turn)) {
             base_arena_init(arena);
             return;
         }
@@ -140,7 +137,7 @@ void serveri_request_end(struct serveri_native_request *r)
     struct serveri_native_conn *conn = r->conn;
     struct serveri_native *native = conn->native;
     serveri_audit_request(r, AUTH_AUDIT_CANCELLED, NULL);
-    nodei_trace_end(r->client);
+    node_trace_end(r->client);
     if (r->client != &conn->client &&
         r->exec.result.kind == CQL_RESULT_SET_KEYSPACE) /* a USE that ran on a copy of the client */
         memcpy(conn->client.keyspace, r->client->keyspace, sizeof conn->client.keyspace);
@@ -182,7 +179,7 @@ static int prepare_text(struct serveri_native_request *r, struct base_slice text
     if (!r->schema)
         r->schema = node_schema(node);
     BASE_TRY(cql_parse(&r->arena, text, &statement, err));
-    struct cql_context context = nodei_cql_context(node, "", r->schema);
+    struct cql_context context = node_cql_context(node, "", r->schema);
     context.keyspace = r->keyspace;
     int rc = cql_prepare(&r->arena, statement, &context, &prepared, err);
     *out = prepared;
@@ -328,7 +325,7 @@ static bool may_grow(struct cql_exec *exec)
 
 /* Returns the limit on the rows of one result. may_grow() is consulted only between rows, so this
  * limit is what bounds a single row, which may repeat a large column many times. */
-static size_t get_result_size_max(const struct nodei_settings *settings)
+static size_t get_result_size_max(const struct node_settings *settings)
 {
     uint64_t size = settings->memory_limit / 4;
     if (size < settings->native_response_data_max)
@@ -405,10 +402,10 @@ static void drive_request(struct serveri_native_request *r, bool ended);
 
 /* An offloaded request. It is allocated in the request's arena. */
 struct offloaded {
-    struct nodei_offload_job job;
+    struct node_offload_job job;
     struct serveri_native_request *r;
-    struct nodei_client client; /* a copy of the connection's, with deferring ports */
-    struct cql_port_ops ops;    /* the operations of those ports */
+    struct node_client client; /* a copy of the connection's, with deferring ports */
+    struct cql_port_ops ops;   /* the operations of those ports */
     int rc;
     struct base_err err;
     enum cql_progress progress;
@@ -469,7 +466,7 @@ static enum cql_progress defer_refresh(struct cql_ports *ports, struct cql_refre
     return CQL_PENDING;
 }
 
-static void run_offloaded(struct nodei_offload_job *job)
+static void run_offloaded(struct node_offload_job *job)
 {
     struct offloaded *offloaded = BASE_CONTAINER(job, struct offloaded, job);
     offloaded->rc = bind_and_start(offloaded->r, &offloaded->progress, &offloaded->err);
@@ -511,7 +508,7 @@ static void run_deferred(struct offloaded *offloaded)
 }
 
 /* Continues an offloaded request on the event loop, with the real ports restored. */
-static void finish_offloaded(struct nodei_offload_job *job)
+static void finish_offloaded(struct node_offload_job *job)
 {
     struct offloaded *offloaded = BASE_CONTAINER(job, struct offloaded, job);
     struct serveri_native_request *r = offloaded->r;
@@ -544,8 +541,8 @@ static bool offload_request(struct serveri_native_request *r)
     offloaded->client = conn->client;
     offloaded->client.ports.ops = &offloaded->ops;
     r->client = &offloaded->client;
-    if (nodei_offload_submit(&conn->native->node->cluster->offload, &offloaded->job,
-                             &conn->offload_turn))
+    if (node_offload_submit(&conn->native->node->cluster->offload, &offloaded->job,
+                            &conn->offload_turn))
         return true;
     r->client = &conn->client;
     return false;
@@ -684,7 +681,7 @@ int serveri_request_set_keyspace(struct serveri_native_request *r, struct base_e
 static int begin_trace(struct serveri_native_request *r, struct base_err *err)
 {
     struct serveri_native *native = r->conn->native;
-    struct nodei_client *client = base_arena_alloc(&r->arena, sizeof *client);
+    struct node_client *client = base_arena_alloc(&r->arena, sizeof *client);
     struct base_slice text = r->text;
     if (!client)
         return base_err_no_memory(err, NULL);
@@ -699,19 +696,19 @@ static int begin_trace(struct serveri_native_request *r, struct base_err *err)
     } else if (r->opcode == CQL_OPCODE_BATCH) {
         text = BASE_SLICE_LIT("BATCH");
     }
-    BASE_TRY(nodei_trace_begin(client, text, &r->tracing_id, err));
-    nodei_trace_describe(client,
-                         r->opcode == CQL_OPCODE_EXECUTE ? "Execute CQL3 prepared query"
-                         : r->opcode == CQL_OPCODE_BATCH ? "Execute batch of CQL3 queries"
-                                                         : "Execute CQL3 query",
-                         r->options.consistency, r->options.serial_consistency,
-                         r->options.has_page_size ? r->options.page_size : 0);
+    BASE_TRY(node_trace_begin(client, text, &r->tracing_id, err));
+    node_trace_describe(client,
+                        r->opcode == CQL_OPCODE_EXECUTE ? "Execute CQL3 prepared query"
+                        : r->opcode == CQL_OPCODE_BATCH ? "Execute batch of CQL3 queries"
+                                                        : "Execute CQL3 query",
+                        r->options.consistency, r->options.serial_consistency,
+                        r->options.has_page_size ? r->options.page_size : 0);
     r->client = client;
     return BASE_OK;
 }
 
 /* Returns true with the probability that settraceprobability has set. */
-static bool should_sample(const struct nodei_cluster *cluster)
+static bool should_sample(const struct node_cluster *cluster)
 {
     uint32_t random;
     if (cluster->trace_probability <= 0)
@@ -723,7 +720,7 @@ static bool should_sample(const struct nodei_cluster *cluster)
 /* Traces the request if the client set the tracing flag (`requested`), if it sent an OpenTelemetry
  * `parent` span, or if the request is sampled. */
 static void trace_request(struct serveri_native_request *r, bool requested,
-                          const struct nodei_span_parent *parent)
+                          const struct node_span_parent *parent)
 {
     const bool is_stored = requested || should_sample(r->conn->native->node->cluster);
     if (!is_stored && !parent)
@@ -736,12 +733,12 @@ static void trace_request(struct serveri_native_request *r, bool requested,
     }
     r->has_tracing_id = requested;
     if (parent)
-        nodei_trace_export(r->client, parent, !is_stored);
+        node_trace_export(r->client, parent, !is_stored);
 }
 
 /* Strips the custom payload from `m`. Only the key `traceparent` is interpreted. */
 static int strip_custom_payload(struct serveri_native_conn *conn, struct cql_message *m,
-                                bool *has_parent, struct nodei_span_parent *parent,
+                                bool *has_parent, struct node_span_parent *parent,
                                 struct base_err *err)
 {
     struct base_arena scratch;
@@ -753,15 +750,15 @@ static int strip_custom_payload(struct serveri_native_conn *conn, struct cql_mes
     int rc = cql_get_prefix(m, &scratch, &prefix, err);
     for (size_t i = 0; rc == BASE_OK && i < prefix.payload_count; i++)
         if (base_slice_equal(prefix.payload[i].key, BASE_SLICE_LIT("traceparent")))
-            *has_parent = nodei_is_span_export_enabled(conn->native->node->cluster) &&
-                          nodei_span_parent(prefix.payload[i].value, parent);
+            *has_parent = node_is_span_export_enabled(conn->native->node->cluster) &&
+                          node_span_parent(prefix.payload[i].value, parent);
     base_arena_fini(&scratch);
     return rc;
 }
 
 void serveri_request_handle(struct serveri_native_conn *conn, struct cql_message *m)
 {
-    struct nodei_span_parent parent;
+    struct node_span_parent parent;
     bool has_parent;
     struct base_err err = {0};
     int rc = strip_custom_payload(conn, m, &has_parent, &parent, &err);

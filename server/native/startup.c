@@ -10,7 +10,7 @@
  *     that login ends. */
 #include "auth/auth.h"
 #include "base/log.h"
-#include "node/core/core.h"
+#include "node/core/parts.h"
 #include "server/native/native_private.h"
 
 #include <strings.h>
@@ -75,7 +75,7 @@ static void respond_to_startup(struct serveri_native_conn *conn, const struct cq
 {
     struct base_buf body;
     base_buf_init(&body, 256);
-    const bool needs_auth = nodei_auth_is_required(conn->native->node);
+    const bool needs_auth = node_auth_is_required(conn->native->node);
     if (needs_auth)
         cql_wire_add_string(&body, base_slice_str(authenticator_class));
     if (!needs_auth) {

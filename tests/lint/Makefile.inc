@@ -9,6 +9,7 @@ dist_check_SCRIPTS += \
 	tests/lint/format \
 	tests/lint/grammar \
 	tests/lint/includes \
+	tests/lint/interface \
 	tests/lint/layout \
 	tests/lint/must_fail \
 	tests/lint/paths \
@@ -22,6 +23,7 @@ TESTS += \
 	tests/lint/format \
 	tests/lint/grammar \
 	tests/lint/includes \
+	tests/lint/interface \
 	tests/lint/layout \
 	tests/lint/must_fail \
 	tests/lint/paths \

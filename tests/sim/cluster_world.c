@@ -330,7 +330,7 @@ struct base_log *cluster_node_log(struct cluster_node *node)
 
 static int list_fences(void *ctx, struct repl_fence **out, size_t *count)
 {
-    return nodei_list_fences(((struct cluster_node *)ctx)->store, out, count);
+    return node_list_fences(((struct cluster_node *)ctx)->store, out, count);
 }
 
 static void salvage_table(void *ctx, struct base_uuid table_id, bool keep)

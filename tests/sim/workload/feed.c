@@ -90,12 +90,12 @@ static bool is_hidden(const struct state *state, struct base_uuid host_id)
     return false;
 }
 
-static int call_members(struct cdci_feed_port *port, struct nodei_log_call *calls, size_t count,
+static int call_members(struct cdci_feed_port *port, struct node_log_call *calls, size_t count,
                         struct base_err *err)
 {
     struct state *state = BASE_CONTAINER(port, struct state, port);
     struct cluster_node *node = state->node;
-    for (struct nodei_log_call *c = calls; c < calls + count; c++) {
+    for (struct node_log_call *c = calls; c < calls + count; c++) {
         struct repl_log_call call = {.host_id = c->host_id,
                                      .request = c->request,
                                      .response = c->response,

@@ -16,7 +16,7 @@
 
 static struct sim_fs *fs;
 static struct sim_clock sim_clock;
-static struct nodei_settings settings;
+static struct node_settings settings;
 static struct auth_audit *audit;
 static struct base_err err;
 static const struct auth_audit_client ann = {.via = "native", .address = "10.0.0.9", .role = "ann"};
@@ -44,8 +44,8 @@ static void teardown(void)
 static void set_option(const char *name, const char *value)
 {
     char full_name[64];
-    snprintf(full_name, sizeof full_name, NODEI_AUDIT_OPTION_PREFIX "%s", name);
-    ck_ok(nodei_settings_set(&settings, full_name, value, &err), err);
+    snprintf(full_name, sizeof full_name, NODE_AUDIT_OPTION_PREFIX "%s", name);
+    ck_ok(node_settings_set(&settings, full_name, value, &err), err);
 }
 
 static void start(void)

@@ -264,7 +264,7 @@ TEST(creators)
 
 TEST(authorizer_needs_authenticator)
 {
-    struct nodei_settings *settings = &daemons[0].node->settings;
+    struct node_settings *settings = &daemons[0].node->settings;
     OK(auth_service.check(daemons[0].node->cluster, &fixture.err));
     settings->authenticator = 0;
     ck_assert_int_eq(auth_service.check(daemons[0].node->cluster, &fixture.err), BASE_E_CONFIG);

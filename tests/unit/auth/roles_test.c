@@ -75,7 +75,7 @@ TEST_GROUP(.setup = setup, .teardown = teardown, .timeout_s = 120);
 
 TEST(default_superuser)
 {
-    ck_assert(nodei_auth_is_required(daemons[0].node));
+    ck_assert(node_auth_is_required(daemons[0].node));
     su = client_of("cassandra", "cassandra"); /* This login outlasts the change of the password. */
     does_not("cassandra", "other", "Provided username cassandra " WRONG);
     does_not("cassandra", "", WRONG);
@@ -419,7 +419,7 @@ TEST(default_password_does_not_return)
     loop_run(&su, "ALTER KEYSPACE system_auth WITH replication = {'class': 'SimpleStrategy', "
                   "'replication_factor': 3}");
     while (base_uuid_equal(last, none)) {
-        OK(nodei_run_on_loop(daemons[0].node, find_last_replica, &last, &fixture.err));
+        OK(node_run_on_loop(daemons[0].node, find_last_replica, &last, &fixture.err));
         usleep(1000);
     }
     for (int i = 0; i < 3; i++)
@@ -470,7 +470,7 @@ TEST(shutdown_completes_pending_logins)
     for (size_t i = 0; i < BASE_COUNT(many.logins); i++)
         many.logins[i] = (struct auth_login){
             .user = "cassandra", .password = "x", .done = one_done, .ctx = &many};
-    OK(nodei_run_on_loop(daemons[0].node, start_many, &many, &fixture.err));
+    OK(node_run_on_loop(daemons[0].node, start_many, &many, &fixture.err));
     daemon_close(0);
     ck_assert_int_eq(many.done, (int)BASE_COUNT(many.logins));
 }

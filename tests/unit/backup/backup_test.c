@@ -115,7 +115,7 @@ static void setup(void)
 static void teardown(void)
 {
     backup_objects_close(real);
-    OK(nodei_remove_tree(dir, &err));
+    OK(node_remove_tree(dir, &err));
 }
 
 static int advance(struct backup_meter *m, uint64_t bytes, struct base_err *e)

@@ -77,8 +77,8 @@ static int run_command(const char *command, const char *const *args, size_t coun
 /* Checks that every snapshot can be imported, and returns their number. */
 static size_t count_complete_snapshots(void)
 {
-    char path[NODEI_PATH_LEN_MAX];
-    struct nodei_snapshot_list list;
+    char path[NODE_PATH_LEN_MAX];
+    struct node_snapshot_list list;
     uint64_t size;
     OK(backup_snapshots_list(fixture.node, &list, &size, &fixture.err));
     for (size_t i = 0; i < list.count; i++)
@@ -160,7 +160,7 @@ TEST_LOOP(failed_snapshot_removes_no_rows, 0, 2)
 
 static FILE *open_schema_file(const char *dir)
 {
-    char pattern[NODEI_PATH_LEN_MAX + 16];
+    char pattern[NODE_PATH_LEN_MAX + 16];
     glob_t found;
     snprintf(pattern, sizeof pattern, "%s/schema-*.bin", dir);
     ck_assert_int_eq(glob(pattern, 0, NULL, &found), 0);
@@ -172,7 +172,7 @@ static FILE *open_schema_file(const char *dir)
 /* Every changed byte of the schema is detected, since it could put values in the wrong column. */
 TEST(corrupt_schema_is_refused)
 {
-    char dir[NODEI_PATH_LEN_MAX];
+    char dir[NODE_PATH_LEN_MAX];
     OK(RUN("snapshot", "-kt", "lab.readings"));
     backup_snapshot_get_path(fixture.node, &fixture.node->backups->snapshots.items[0], dir);
     FILE *file = open_schema_file(dir);
@@ -193,7 +193,7 @@ TEST(corrupt_schema_is_refused)
 /* Runs the sweep's step directly, because its period is too long for a test. */
 TEST(sweep_removes_only_what_has_expired)
 {
-    struct nodei_backups *b = fixture.node->backups;
+    struct node_backups *b = fixture.node->backups;
     OK(RUN("snapshot", "-t", "kept", "-kt", "lab.other"));
     ck_assert(!backupi_snapshots_sweep(fixture.node));
     fixture.node->settings.auto_snapshot = true;
@@ -213,7 +213,7 @@ TEST(sweep_removes_only_what_has_expired)
 TEST(rows_outside_the_owned_ranges_are_left_out)
 {
     enum { UPTO_OFFSET = 1 + 16 + 1 + 8 };
-    char dir[NODEI_PATH_LEN_MAX];
+    char dir[NODE_PATH_LEN_MAX];
     uint8_t bytes[4096];
     for (char name[] = "b"; name[0] <= 'z'; name[0]++)
         OK(fixture_write(fixture.session, name, 1, 20));

@@ -222,7 +222,7 @@ static int serve(int member, const struct repl_log_request *r, struct base_buf *
     return BASE_OK;
 }
 
-static int call_members(struct cdci_feed_port *port, struct nodei_log_call *calls, size_t count,
+static int call_members(struct cdci_feed_port *port, struct node_log_call *calls, size_t count,
                         struct base_err *call_err)
 {
     (void)port, (void)call_err;

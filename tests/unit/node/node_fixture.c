@@ -12,7 +12,7 @@
 #include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "node/client.h"
-#include "node/core/features.h"
+#include "node/core/parts.h"
 #include "server/server.h"
 
 struct fixture fixture;

@@ -143,10 +143,10 @@ TEST(an_older_program_is_refused)
 TEST(a_node_that_starts_is_not_ready)
 {
     fixture_open();
-    const struct nodei_backend *backend = atomic_load(&fixture.node->backend);
-    OK(nodei_cluster_check_ready(fixture.node, &fixture.err));
+    const struct node_backend *backend = atomic_load(&fixture.node->backend);
+    OK(node_cluster_check_ready(fixture.node, &fixture.err));
     atomic_store(&fixture.node->backend, NULL);
-    FAILS(BASE_E_STOPPED, nodei_cluster_check_ready(fixture.node, &fixture.err));
+    FAILS(BASE_E_STOPPED, node_cluster_check_ready(fixture.node, &fixture.err));
     SAYS("it is starting");
     atomic_store(&fixture.node->backend, backend);
     fixture_close();

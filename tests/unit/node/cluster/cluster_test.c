@@ -73,7 +73,7 @@ static void count_alive(void *ctx, struct repl *repl)
 static struct alive alive_for(int i)
 {
     struct alive a;
-    OK(nodei_run_on_loop(members[i].node, count_alive, &a, &fixture.err));
+    OK(node_run_on_loop(members[i].node, count_alive, &a, &fixture.err));
     return a;
 }
 

@@ -29,13 +29,13 @@ static void init_client(void *ctx, struct repl *repl)
 {
     struct loop_client *c = ctx;
     (void)repl;
-    nodei_client_init_on_loop(&c->client, daemons[c->daemon].node);
+    node_client_init_on_loop(&c->client, daemons[c->daemon].node);
 }
 
 void loop_client_init(struct loop_client *c, int daemon)
 {
     c->daemon = daemon;
-    OK(nodei_run_on_loop(daemons[daemon].node, init_client, c, &fixture.err));
+    OK(node_run_on_loop(daemons[daemon].node, init_client, c, &fixture.err));
 }
 
 static void exec_done(struct cql_exec *exec)
@@ -46,12 +46,12 @@ static void exec_done(struct cql_exec *exec)
 static void execute(struct auth_role_wait *wait)
 {
     struct run *run = BASE_CONTAINER(wait, struct run, wait);
-    struct nodei_client *client = &run->c->client;
+    struct node_client *client = &run->c->client;
     struct cql_statement *statement;
     struct cql_prepared *prepared;
     run->schema = node_schema(client->node);
     const struct cql_context context =
-        nodei_cql_context(client->node, client->keyspace, run->schema);
+        node_cql_context(client->node, client->keyspace, run->schema);
     run->exec.rc = cql_parse(&run->arena, base_slice_str(run->text), &statement, &run->exec.err);
     if (run->exec.rc == BASE_OK)
         run->exec.rc = cql_prepare(&run->arena, statement, &context, &prepared, &run->exec.err);
@@ -74,7 +74,7 @@ static void execute(struct auth_role_wait *wait)
 static void start(void *ctx, struct repl *repl)
 {
     struct run *run = ctx;
-    struct nodei_client *client = &run->c->client;
+    struct node_client *client = &run->c->client;
     const uint64_t now_ns = net_loop_now(client->node->cluster->loop).ns;
     (void)repl;
     run->wait.done = execute;
@@ -111,7 +111,7 @@ int loop_try(struct loop_client *c, const char *text)
     base_arena_init(&run.exec_arena);
     cql_result_init(&run.exec.result, 64 << 20);
     fixture.err = (struct base_err){0};
-    OK(nodei_run_on_loop(daemons[c->daemon].node, start, &run, &fixture.err));
+    OK(node_run_on_loop(daemons[c->daemon].node, start, &run, &fixture.err));
     UNTIL(run.done, "%s: no answer", text);
     base_buf_fini(&rows);
     base_buf_init(&rows, 64 << 20);
@@ -168,14 +168,14 @@ int loop_login(int daemon, const char *user, const char *password, bool from_loo
     strcpy(call.login.address, from_loopback ? "127.0.0.1" : "192.0.2.1");
     snprintf(call.login.user, sizeof call.login.user, "%s", user);
     snprintf(call.login.password, sizeof call.login.password, "%s", password);
-    OK(nodei_run_on_loop(call.node, login_start, &call, &fixture.err));
+    OK(node_run_on_loop(call.node, login_start, &call, &fixture.err));
     UNTIL(call.done, "login of %s: no answer", user);
     for (size_t i = 0; i < sizeof call.login.password; i++)
         ck_assert_int_eq(call.login.password[i], 0);
     if (out)
         *out = call.login.principal;
     else
-        OK(nodei_run_on_loop(call.node, release_principal, call.login.principal, &fixture.err));
+        OK(node_run_on_loop(call.node, release_principal, call.login.principal, &fixture.err));
     fixture.err = call.login.err;
     return call.login.rc;
 }

@@ -4,11 +4,11 @@
 #define TESTS_UNIT_NODE_CLUSTER_LOOP_CLIENT_H
 
 #include "node/cluster/cluster.h"
-#include "node/query/internal.h"
+#include "node/query/query.h"
 #include "tests/unit/node/system/system_cluster.h"
 
 struct loop_client {
-    struct nodei_client client;
+    struct node_client client;
     int daemon;
     char warning[256]; /* the first warning of the latest statement, or empty */
 };

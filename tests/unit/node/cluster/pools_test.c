@@ -83,14 +83,14 @@ TEST(reads_fill_their_pool)
     model_schema_release(schema);
     for (int round = 0; round < 4; round++) { /* the later rounds wake idle threads */
         bool is_short = round % 2 == 0;
-        const int limit = is_short ? 8 : nodei_count_cpus() < 8 ? (int)nodei_count_cpus() : 8;
-        struct nodei_stage_stats stats;
+        const int limit = is_short ? 8 : node_count_cpus() < 8 ? (int)node_count_cpus() : 8;
+        struct node_stage_stats stats;
         cmd.pkey = is_short ? base_buf_view(&pkey) : (struct base_slice){0};
         close_gate();
-        OK(nodei_run_on_loop(node, submit_reads, NULL, &fixture.err));
+        OK(node_run_on_loop(node, submit_reads, NULL, &fixture.err));
         UNTIL(at_gate >= limit, "%d of %d reads are in flight", (int)at_gate, limit);
-        nodei_cluster_get_stage_stats(node, is_short ? NODEI_STAGE_READS : NODEI_STAGE_LONG_READS,
-                                      &stats);
+        node_cluster_get_stage_stats(node, is_short ? NODEI_STAGE_READS : NODEI_STAGE_LONG_READS,
+                                     &stats);
         const int in_flight = at_gate;
         is_gate_open = true;
         UNTIL(finished == TASKS, "%d reads have finished", (int)finished);
@@ -128,8 +128,8 @@ TEST(background_jobs_fill_their_pool)
     OK(node_open(&config, &node, &fixture.err));
     for (int round = 0; round < 2; round++) {
         const int lane = round ? BASE_LANE_COMPACT : BASE_LANE_FLUSH, limit = round ? 5 : 3;
-        struct nodei_stage_stats stats;
-        nodei_get_lane_stats(node, lane, &stats);
+        struct node_stage_stats stats;
+        node_get_lane_stats(node, lane, &stats);
         ck_assert_int_lt((int)stats.threads, limit);
         close_gate();
         for (size_t i = 0; i < TASKS; i++) {
@@ -138,7 +138,7 @@ TEST(background_jobs_fill_their_pool)
             base_executor_post(node->executor, &jobs[round][i]);
         }
         UNTIL(at_gate >= limit, "%d of %d jobs are running", (int)at_gate, limit);
-        nodei_get_lane_stats(node, lane, &stats);
+        node_get_lane_stats(node, lane, &stats);
         is_gate_open = true;
         UNTIL(finished == TASKS, "%d jobs have finished", (int)finished);
         ck_assert_int_eq((int)stats.active, limit);
@@ -172,7 +172,7 @@ TEST(tables_flush_and_compact_concurrently)
 
 TEST(defaults_follow_the_machine)
 {
-    static struct nodei_settings settings;
+    static struct node_settings settings;
     nodei_settings_init(&settings);
     ck_assert_int_eq(nodei_settings_divide_memory(&settings, true, 16ull << 30, NULL), BASE_OK);
     const struct nodei_pool_sizes small = nodei_settings_get_pool_sizes(&settings, 1),

@@ -57,7 +57,7 @@ static void on_resume(struct nodei_read_ticket *place)
         r->nth = ++*r->order;
 }
 
-static struct read read_of(struct fixture *f, struct nodei_reader *reader, int *order)
+static struct read read_of(struct fixture *f, struct node_reader *reader, int *order)
 {
     return (struct read){
         .place = {.reader = reader, .on_resume = on_resume}, .f = f, .order = order};
@@ -66,7 +66,7 @@ static struct read read_of(struct fixture *f, struct nodei_reader *reader, int *
 TEST(client_is_limited_to_its_share)
 {
     struct fixture f;
-    struct nodei_reader a = {0}, b = {0};
+    struct node_reader a = {0}, b = {0};
     set_up(&f, 8 * MIB);
     struct read a1 = read_of(&f, &a, NULL), a2 = read_of(&f, &a, NULL), b1 = read_of(&f, &b, NULL);
     ck_assert(nodei_read_try_reserve(&f.admission, &a1.place, MIB));
@@ -94,7 +94,7 @@ TEST(client_is_limited_to_its_share)
 TEST(clients_alternate_and_small_reads_bypass)
 {
     struct fixture f;
-    struct nodei_reader big = {0}, a = {0}, b = {0};
+    struct node_reader big = {0}, a = {0}, b = {0};
     int order = 0;
     set_up(&f, 8 * MIB);
     struct read all = read_of(&f, &big, NULL), small = read_of(&f, &b, NULL);
@@ -117,7 +117,7 @@ TEST(clients_alternate_and_small_reads_bypass)
 }
 
 static bool reads_answers;
-static bool may_read(struct nodei_reader *reader, size_t bytes)
+static bool may_read(struct node_reader *reader, size_t bytes)
 {
     (void)reader, (void)bytes;
     return reads_answers;
@@ -126,18 +126,18 @@ static bool may_read(struct nodei_reader *reader, size_t bytes)
 TEST(client_with_unread_responses_waits)
 {
     struct fixture f;
-    struct nodei_reader a = {.may_read = may_read};
+    struct node_reader a = {.may_read = may_read};
     set_up(&f, 8 * MIB);
     struct read a1 = read_of(&f, &a, NULL), a2 = read_of(&f, &a, NULL);
     reads_answers = false;
     ck_assert(!nodei_read_try_reserve(&f.admission, &a1.place, 100));
     ck_assert(!nodei_read_try_reserve(&f.admission, &a2.place, 100));
     nodei_read_release(&f.admission, &a2.place); /* its client disconnected */
-    nodei_read_schedule_resume(&f.admission);
+    node_read_schedule_resume(&f.admission);
     turn(&f);
     ck_assert_int_eq(a1.called, 0);
     reads_answers = true;
-    nodei_read_schedule_resume(&f.admission);
+    node_read_schedule_resume(&f.admission);
     turn(&f);
     ck_assert_int_eq(a1.called, 1);
     ck_assert_int_eq(a2.called, 0);
@@ -147,7 +147,7 @@ TEST(client_with_unread_responses_waits)
 TEST(long_work_takes_turns)
 {
     struct fixture f;
-    struct nodei_reader a = {0};
+    struct node_reader a = {0};
     int steps = 0;
     set_up(&f, 8 * MIB);
     struct read a1 = read_of(&f, &a, NULL), later = read_of(&f, &a, NULL);

@@ -11,7 +11,7 @@
 #include "node/os/os.h"
 #include "tests/lib/ck.h"
 
-static struct nodei_settings settings;
+static struct node_settings settings;
 static struct base_err err;
 
 static void setup(void)
@@ -21,8 +21,8 @@ static void setup(void)
 
 static void refused(const char *name, const char *value, const char *text)
 {
-    struct nodei_settings before = settings;
-    ck_assert_int_eq(nodei_settings_set(&settings, name, value, &err), BASE_E_CONFIG);
+    struct node_settings before = settings;
+    ck_assert_int_eq(node_settings_set(&settings, name, value, &err), BASE_E_CONFIG);
     ck_assert_msg(strstr(err.text, text) != NULL, "\"%s\" does not say \"%s\"", err.text, text);
     ck_assert_mem_eq(&before, &settings, sizeof before);
 }
@@ -46,20 +46,20 @@ TEST(defaults)
 
 TEST(values_have_units)
 {
-    ck_assert_int_eq(nodei_settings_set(&settings, "memtable_space", "3GiB", &err), 0);
+    ck_assert_int_eq(node_settings_set(&settings, "memtable_space", "3GiB", &err), 0);
     ck_assert_uint_eq(settings.memtable_space, 3ull << 30);
-    ck_assert_int_eq(nodei_settings_set(&settings, "memtable_heap_space", "2048 KiB", &err), 0);
+    ck_assert_int_eq(node_settings_set(&settings, "memtable_heap_space", "2048 KiB", &err), 0);
     ck_assert_uint_eq(settings.memtable_space, 2u << 20);
-    ck_assert_int_eq(nodei_settings_set(&settings, "commitlog_sync_period", "2s", &err), 0);
+    ck_assert_int_eq(node_settings_set(&settings, "commitlog_sync_period", "2s", &err), 0);
     ck_assert_uint_eq(settings.commitlog_sync_period_ns, 2000000000);
-    ck_assert_int_eq(nodei_settings_set(&settings, "commitlog_sync", "Batch", &err), 0);
+    ck_assert_int_eq(node_settings_set(&settings, "commitlog_sync", "Batch", &err), 0);
     ck_assert_uint_eq(settings.commitlog_sync, LSM_SYNC_BATCH);
-    ck_assert_int_eq(nodei_settings_set(&settings, "compaction_throughput", "0MiB/s", &err), 0);
+    ck_assert_int_eq(node_settings_set(&settings, "compaction_throughput", "0MiB/s", &err), 0);
     ck_assert_uint_eq(settings.compaction_throughput, 0);
-    ck_assert_int_eq(nodei_settings_set(&settings, "compaction_throughput", "1KiB/s", &err), 0);
-    ck_assert_int_eq(nodei_settings_set(&settings, "compaction_throughput", "0", &err), 0);
+    ck_assert_int_eq(node_settings_set(&settings, "compaction_throughput", "1KiB/s", &err), 0);
+    ck_assert_int_eq(node_settings_set(&settings, "compaction_throughput", "0", &err), 0);
     ck_assert_uint_eq(settings.compaction_throughput, 0);
-    ck_assert_int_eq(nodei_settings_set(&settings, "cluster_name", "it's ours", &err), 0);
+    ck_assert_int_eq(node_settings_set(&settings, "cluster_name", "it's ours", &err), 0);
     ck_assert_str_eq(settings.cluster_name, "it's ours");
 }
 
@@ -113,24 +113,24 @@ static int remember(void *ctx, const char *name, const char *value)
 /* Printed settings parse back to the same values. */
 TEST(printing_round_trips)
 {
-    ck_assert_int_eq(nodei_settings_set(&settings, "memtable_space", "1537KiB", &err), 0);
-    ck_assert_int_eq(nodei_settings_set(&settings, "commitlog_sync_period", "90s", &err), 0);
-    ck_assert_int_eq(nodei_settings_set(&settings, "compaction_throughput", "0MiB/s", &err), 0);
+    ck_assert_int_eq(node_settings_set(&settings, "memtable_space", "1537KiB", &err), 0);
+    ck_assert_int_eq(node_settings_set(&settings, "commitlog_sync_period", "90s", &err), 0);
+    ck_assert_int_eq(node_settings_set(&settings, "compaction_throughput", "0MiB/s", &err), 0);
     struct seen seen = {0};
-    ck_assert_int_eq(nodei_settings_each(&settings, remember, &seen), 0);
+    ck_assert_int_eq(node_settings_each(&settings, remember, &seen), 0);
     ck_assert_ptr_nonnull(strstr(seen.text, "memtable_heap_space=1537KiB;"));
     ck_assert_ptr_nonnull(strstr(seen.text, "commitlog_sync_period=90s;"));
     ck_assert_ptr_nonnull(strstr(seen.text, "compaction_throughput=0MiB/s;"));
-    struct nodei_settings again;
+    struct node_settings again;
     nodei_settings_init(&again);
     for (char *at = strtok(seen.text, ";"); at; at = strtok(NULL, ";")) {
         char *equals = strchr(at, '=');
         *equals = 0;
-        ck_assert_msg(nodei_settings_set(&again, at, equals + 1, &err) == 0, "%s", err.text);
+        ck_assert_msg(node_settings_set(&again, at, equals + 1, &err) == 0, "%s", err.text);
     }
     ck_assert_mem_eq(&again, &settings, sizeof again);
     ck_assert_int_eq(nodei_settings_check_equal(&settings, &again, &err), 0);
-    ck_assert_int_eq(nodei_settings_set(&again, "num_tokens", "4", &err), 0);
+    ck_assert_int_eq(node_settings_set(&again, "num_tokens", "4", &err), 0);
     ck_assert_int_eq(nodei_settings_check_equal(&settings, &again, &err), BASE_E_CONFIG);
     ck_assert_ptr_nonnull(strstr(err.text, "num_tokens = 16, not 4"));
 }
@@ -140,12 +140,12 @@ TEST(long_texts_are_compared_and_listed_in_full)
     char value[301] = "";
     struct seen seen = {0};
     memset(value, 'a', sizeof value - 1);
-    ck_assert_int_eq(nodei_settings_set(&settings, "cluster_secret_file", value, &err), 0);
-    ck_assert_int_eq(nodei_settings_each(&settings, remember, &seen), 0);
+    ck_assert_int_eq(node_settings_set(&settings, "cluster_secret_file", value, &err), 0);
+    ck_assert_int_eq(node_settings_each(&settings, remember, &seen), 0);
     ck_assert_ptr_nonnull(strstr(seen.text, value));
-    struct nodei_settings other = settings;
+    struct node_settings other = settings;
     value[sizeof value - 2] = 'b';
-    ck_assert_int_eq(nodei_settings_set(&other, "cluster_secret_file", value, &err), 0);
+    ck_assert_int_eq(node_settings_set(&other, "cluster_secret_file", value, &err), 0);
     ck_assert_int_eq(nodei_settings_check_equal(&settings, &other, &err), BASE_E_CONFIG);
 }
 
@@ -312,8 +312,8 @@ TEST(audit_options_are_spelled_as_in_cassandra)
     ck_assert_str_eq(settings.audit.excluded_keyspaces, "");
     ck_assert_str_eq(settings.audit.included_users, "ann,bob,");
     ck_assert_uint_eq(settings.audit.included_categories,
-                      1u << NODEI_AUDIT_DDL | 1u << NODEI_AUDIT_AUTH);
-    ck_assert_uint_eq(nodei_roll_cycle_minutes[settings.audit.roll_cycle], 24 * 60);
+                      1u << NODE_AUDIT_DDL | 1u << NODE_AUDIT_AUTH);
+    ck_assert_uint_eq(node_roll_cycle_minutes[settings.audit.roll_cycle], 24 * 60);
     ck_assert_uint_eq(settings.audit.log_size_max, 17179869185);
     ck_assert_int_eq(load("audit_logging_options.included_user: ann\n"), BASE_E_CONFIG);
 }
@@ -329,8 +329,8 @@ TEST(guardrails)
     refused("data_disk_usage_percentage_fail_threshold", "101", "between 1 and 100");
     refused("read_consistency_levels_warned", "ONE,MANY", "invalid value \"MANY\"");
     for (int level = 0; base_consistency_name(level); level++) {
-        ck_assert_int_eq(nodei_settings_set(&settings, "write_consistency_levels_warned",
-                                            base_consistency_name(level), &err),
+        ck_assert_int_eq(node_settings_set(&settings, "write_consistency_levels_warned",
+                                           base_consistency_name(level), &err),
                          0);
         ck_assert_uint_eq(g->of[MODEL_GUARD_WRITE_CONSISTENCY].warn, 1u << level);
     }
@@ -358,7 +358,7 @@ TEST(accepted_protocols_is_a_list)
 
 static int set_again(void *copy, const char *name, const char *value)
 {
-    return nodei_settings_set(copy, name, value, &err);
+    return node_settings_set(copy, name, value, &err);
 }
 
 static int divide(uint64_t limit, uint64_t cache, bool in_cluster)
@@ -376,8 +376,8 @@ TEST_LOOP(derived_sizes_are_valid_and_fit, 0, 2)
         const uint64_t sum = settings.file_cache_size + settings.memtable_space +
                              settings.background_memory + settings.caches[LSM_CACHE_ROW].size_max;
         ck_assert(sum < limit && sum > limit / 3);
-        struct nodei_settings copy = settings;
-        ck_assert_msg(nodei_settings_each(&settings, set_again, &copy) == BASE_OK, "%s", err.text);
+        struct node_settings copy = settings;
+        ck_assert_msg(node_settings_each(&settings, set_again, &copy) == BASE_OK, "%s", err.text);
     }
 }
 
@@ -420,25 +420,25 @@ TEST(cgroup_limits)
         ck_assert_int_eq(system(command), 0);
         ck_assert_uint_eq(nodei_read_cgroup_memory_limit(self, dir), steps[i].limit);
     }
-    ck_assert_int_eq(nodei_remove_tree(dir, &err), BASE_OK);
+    ck_assert_int_eq(node_remove_tree(dir, &err), BASE_OK);
 }
 
 TEST(listen_is_address_and_port)
 {
-    ck_assert_int_eq(nodei_settings_set(&settings, "listen", "127.0.0.2:7100", &err), 0);
+    ck_assert_int_eq(node_settings_set(&settings, "listen", "127.0.0.2:7100", &err), 0);
     ck_assert_str_eq(settings.listen_address, "127.0.0.2");
     ck_assert_uint_eq(settings.storage_port, 7100);
     ck_assert_uint_eq(settings.is_cluster_member, 1);
-    ck_assert_int_eq(nodei_settings_set(&settings, "listen", "[::1]", &err), 0);
+    ck_assert_int_eq(node_settings_set(&settings, "listen", "[::1]", &err), 0);
     ck_assert_str_eq(settings.listen_address, "::1");
-    ck_assert_int_eq(nodei_settings_set(&settings, "listen", "127.0.0.1:seven", &err),
+    ck_assert_int_eq(node_settings_set(&settings, "listen", "127.0.0.1:seven", &err),
                      BASE_E_CONFIG);
     ck_assert_ptr_nonnull(strstr(err.text, "listen"));
 }
 
 TEST(yaml_errors_name_the_line)
 {
-    struct nodei_settings before = settings;
+    struct node_settings before = settings;
     ck_assert_int_eq(load("num_tokens: 8\nnum_tokenz: 8\n"), BASE_E_CONFIG);
     ck_assert_ptr_nonnull(strstr(err.text, "line 2"));
     ck_assert_ptr_nonnull(strstr(err.text, "num_tokens"));

@@ -173,8 +173,7 @@ TEST(no_operation_follows_a_link)
     ck_assert_int_eq(base_fs_open(fs, path_of("link/new"), create, &f, &err), refused);
     ck_assert_ptr_nonnull(strstr(err.text, "/link is a symbolic link"));
     ck_assert_int_eq(
-        base_fs_open(nodei_read_only_fs(), path_of("link/file"), BASE_OPEN_READ, &f, &err),
-        refused);
+        base_fs_open(node_read_only_fs(), path_of("link/file"), BASE_OPEN_READ, &f, &err), refused);
     ck_assert_int_eq(base_fs_remove(fs, path_of("link/file"), &err), refused);
     ck_assert_int_eq(base_fs_rename(fs, path_of("link/file"), path_of("new"), &err), refused);
     ck_assert_int_eq(base_fs_rename(fs, path_of("real/file"), path_of("link/new"), &err), refused);

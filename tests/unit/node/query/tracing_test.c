@@ -29,20 +29,20 @@ static void begin(void *ctx, struct repl *repl)
 {
     struct base_uuid uuid;
     (void)repl;
-    OK(nodei_trace_begin(&c.client, base_slice_str(ctx), &uuid, &fixture.err));
+    OK(node_trace_begin(&c.client, base_slice_str(ctx), &uuid, &fixture.err));
     base_uuid_print(uuid, id);
 }
 
 static void end(void *ctx, struct repl *repl)
 {
     (void)ctx, (void)repl;
-    nodei_trace_end(&c.client);
+    node_trace_end(&c.client);
     ck_assert_ptr_null(c.client.trace);
 }
 
 static void on_loop(void (*fn)(void *ctx, struct repl *repl), const char *text)
 {
-    OK(nodei_run_on_loop(daemons[0].node, fn, (void *)(uintptr_t)text, &fixture.err));
+    OK(node_run_on_loop(daemons[0].node, fn, (void *)(uintptr_t)text, &fixture.err));
 }
 
 /* Waits for the current trace's row in system_traces.sessions and returns it. */
@@ -95,8 +95,8 @@ TEST(a_write_and_a_read)
     ck_assert_ptr_nonnull(strstr(asked, with_port("WRITE answered by 127.0.0.1:@|")));
     static const char read[] = "SELECT * FROM lab.t WHERE k = 1";
     on_loop(begin, read);
-    nodei_trace_describe(&c.client, "Execute CQL3 prepared query", BASE_CL_LOCAL_ONE,
-                         BASE_CL_SERIAL, 5000);
+    node_trace_describe(&c.client, "Execute CQL3 prepared query", BASE_CL_LOCAL_ONE, BASE_CL_SERIAL,
+                        5000);
     loop_run(&c, read);
     on_loop(end, NULL);
     ck_assert_ptr_nonnull(strstr(
@@ -151,9 +151,9 @@ TEST(without_the_tables)
     daemon_close(0);
     daemon_open(1, "seeds", with_port("127.0.0.2:@"), "start_native_transport", "false", NULL);
     loop_client_init(&c, 1);
-    OK(nodei_run_on_loop(daemons[1].node, begin, (void *)(uintptr_t) "x", &fixture.err));
+    OK(node_run_on_loop(daemons[1].node, begin, (void *)(uintptr_t) "x", &fixture.err));
     nodei_trace_event(&c.client, "y");
-    OK(nodei_run_on_loop(daemons[1].node, end, NULL, &fixture.err));
+    OK(node_run_on_loop(daemons[1].node, end, NULL, &fixture.err));
     ck_assert_uint_eq(
         nodei_system_keyspaces_get_state(daemons[1].node->cluster)->trace_writes_in_flight, 0);
 }

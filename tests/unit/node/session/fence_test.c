@@ -35,7 +35,7 @@ static void lower_fence(void)
     fixture_find_table();
 }
 
-/* Implements nodei_ddl_fn. It ends the lease of the table's fence. */
+/* Implements node_ddl_fn. It ends the lease of the table's fence. */
 static int end_lease(struct node_session *session, struct base_arena *arena,
                      const struct model_schema *schema, void *ctx, struct model_change *change,
                      bool *nothing, struct base_err *err)
@@ -129,7 +129,7 @@ TEST(expired_fence_is_lifted)
     raise_fence();
     OK(node_txn_begin(fixture.session, &fixture.err));
     OK(fixture_write(fixture.session, "a", 1, 10));
-    OK(nodei_run_ddl(other, end_lease, NULL, &fixture.err));
+    OK(node_run_ddl(other, end_lease, NULL, &fixture.err));
 
     OK(node_fence_await(other, fixture.table->id, false, &fixture.err));
     fixture_find_table();

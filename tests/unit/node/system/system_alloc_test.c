@@ -20,7 +20,7 @@ static int read_all(const char *keyspace, const char *name, size_t *count)
     struct model_live_row row;
     struct model_source *source;
     struct base_err err = {0};
-    const struct model_schema *schema = nodei_system_schema();
+    const struct model_schema *schema = node_system_schema();
     *count = 0;
     if (!schema)
         return BASE_E_NOMEM;
@@ -69,12 +69,9 @@ static int make_in_child(uint64_t k)
     ck_assert_int_ge(child, 0);
     if (child == 0) {
         alloc_fault_set(k, 1);
-        bool made = nodei_system_schema() != NULL;
+        bool made = node_system_schema() != NULL;
         bool injected = alloc_fault_clear();
-        _exit(!nodei_system_schema() ? STAYS_AWAY
-              : !injected            ? NOT_INJECTED
-              : made                 ? MADE
-                                     : FAILED);
+        _exit(!node_system_schema() ? STAYS_AWAY : !injected ? NOT_INJECTED : made ? MADE : FAILED);
     }
     ck_assert_int_eq(waitpid(child, &status, 0), child);
     ck_assert_msg(WIFEXITED(status), "allocation %u: killed by a signal", (unsigned)k);

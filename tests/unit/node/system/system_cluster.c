@@ -101,7 +101,7 @@ static void look(void *ctx, struct repl *repl)
 static struct state state_of(int i)
 {
     struct state state;
-    OK(nodei_run_on_loop(daemons[i].node, look, &state, &fixture.err));
+    OK(node_run_on_loop(daemons[i].node, look, &state, &fixture.err));
     return state;
 }
 

@@ -18,14 +18,14 @@ static struct node *announced; /* the node whose port announce() publishes */
 
 static void announce(void *ctx, struct repl *repl)
 {
-    nodei_native_announce(announced, repl, *(uint16_t *)ctx);
+    node_native_announce(announced, repl, *(uint16_t *)ctx);
 }
 
 /* Announces a CQL port for daemon `i`, as its listener does. */
 static void announce_port(int i, uint16_t port)
 {
     announced = daemons[i].node;
-    OK(nodei_run_on_loop(announced, announce, &port, &fixture.err));
+    OK(node_run_on_loop(announced, announce, &port, &fixture.err));
 }
 
 static void three(void)

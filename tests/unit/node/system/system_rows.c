@@ -91,7 +91,7 @@ const char *system_rows(struct node *node, struct repl *repl, const char *keyspa
     struct model_source *source;
     struct base_buf pkey;
     const struct model_table *table =
-        model_schema_table(nodei_system_schema(), base_slice_str(keyspace), base_slice_str(name));
+        model_schema_table(node_system_schema(), base_slice_str(keyspace), base_slice_str(name));
     ck_assert_msg(table, "table %s.%s does not exist", keyspace, name);
     base_buf_init(&text, 64 << 20);
     base_buf_init(&pkey, MODEL_PKEY_LEN_MAX);
@@ -134,7 +134,7 @@ const char *system_rows_on_loop(struct node *node, const char *keyspace, const c
                                 const char *key)
 {
     struct call call = {.node = node, .keyspace = keyspace, .table = table, .key = key};
-    OK(nodei_run_on_loop(node, visit, &call, &fixture.err));
+    OK(node_run_on_loop(node, visit, &call, &fixture.err));
     return call.rows;
 }
 

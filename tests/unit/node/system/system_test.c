@@ -22,9 +22,9 @@ TEST_GROUP(.setup = fixture_setup, .teardown = fixture_teardown, .timeout_s = 60
  * of rows in both directions. */
 TEST(all_can_be_read)
 {
-    const struct model_schema *schema = nodei_system_schema();
+    const struct model_schema *schema = node_system_schema();
     ck_assert_uint_eq(schema->table_count, 73);
-    ck_assert_ptr_eq(schema, nodei_system_schema());
+    ck_assert_ptr_eq(schema, node_system_schema());
     for (size_t i = 0; i < schema->table_count; i++) {
         const struct model_table *table = schema->tables_by_id[i];
         char keyspace[MODEL_NAME_LEN_MAX + 1], name[MODEL_NAME_LEN_MAX + 1];
@@ -40,8 +40,8 @@ TEST(all_can_be_read)
 
 TEST(ids_are_fixed)
 {
-    const struct model_table *local = model_schema_table(
-        nodei_system_schema(), BASE_SLICE_LIT("system"), BASE_SLICE_LIT("local"));
+    const struct model_table *local =
+        model_schema_table(node_system_schema(), BASE_SLICE_LIT("system"), BASE_SLICE_LIT("local"));
     char id[37];
     base_uuid_print(local->id, id);
     ck_assert_int_eq(id[14], '3');
@@ -70,7 +70,7 @@ TEST(local)
     for (size_t i = 0; i < BASE_COUNT(columns); i++)
         ck_assert_msg(strstr(rows, columns[i]), "no %s in %s", columns[i], rows);
     char version[64];
-    base_uuid_print(nodei_schema_version("Test Cluster", fixture.schema->epoch), version);
+    base_uuid_print(node_schema_version("Test Cluster", fixture.schema->epoch), version);
     system_row_with(rows, version, NULL);
     ck_assert_uint_eq(system_count(rows_of("system", "local", "other")), 0);
     ck_assert_uint_eq(system_count(rows_of("system", "peers", NULL)), 0);
@@ -79,10 +79,10 @@ TEST(local)
 
 TEST(schema_versions_differ)
 {
-    struct base_uuid a = nodei_schema_version("unit", 1), b = nodei_schema_version("unit", 2);
+    struct base_uuid a = node_schema_version("unit", 1), b = node_schema_version("unit", 2);
     ck_assert(!base_uuid_equal(a, b));
-    ck_assert(base_uuid_equal(a, nodei_schema_version("unit", 1)));
-    ck_assert(!base_uuid_equal(a, nodei_schema_version("unix", 1)));
+    ck_assert(base_uuid_equal(a, node_schema_version("unit", 1)));
+    ck_assert(!base_uuid_equal(a, node_schema_version("unix", 1)));
     ck_assert_int_eq(a.b[6] >> 4, 3);
     ck_assert_int_eq(a.b[8] >> 6, 2);
 }
@@ -218,7 +218,7 @@ TEST(ranges_and_slices)
     struct model_live_row row;
     struct model_source *source;
     const struct model_table *table = model_schema_table(
-        nodei_system_schema(), BASE_SLICE_LIT("system_schema"), BASE_SLICE_LIT("tables"));
+        node_system_schema(), BASE_SLICE_LIT("system_schema"), BASE_SLICE_LIT("tables"));
     struct base_buf lo, hi;
     bool exact;
     base_buf_init(&lo, 100);

@@ -42,14 +42,14 @@ static void count_held(void *ctx, struct repl *repl)
 size_t native_bytes_held(int daemon)
 {
     size_t count = (size_t)daemon;
-    OK(nodei_run_on_loop(daemons[daemon].node, count_held, &count, &fixture.err));
+    OK(node_run_on_loop(daemons[daemon].node, count_held, &count, &fixture.err));
     return count;
 }
 
 uint16_t native_port(int daemon)
 {
     struct asked_port asked = {daemons[daemon].node, 0};
-    OK(nodei_run_on_loop(asked.node, ask_port, &asked, &fixture.err));
+    OK(node_run_on_loop(asked.node, ask_port, &asked, &fixture.err));
     ck_assert_uint_gt(asked.port, 0);
     return asked.port;
 }

@@ -119,7 +119,7 @@ TEST(shutdown_closes_connections)
 /* A response queued in the event loop's last iteration is sent before its connection is closed. */
 static void answer_and_close(void *ctx, struct repl *repl)
 {
-    struct nodei_cluster *cluster = daemons[0].node->cluster;
+    struct node_cluster *cluster = daemons[0].node->cluster;
     (void)ctx;
     (void)repl;
     ck_assert(serveri_native_get_state(cluster) &&
@@ -134,7 +134,7 @@ TEST(last_response_is_sent_before_close)
 {
     daemons_one();
     client_open(&c, 0, 5);
-    OK(nodei_run_on_loop(daemons[0].node, answer_and_close, NULL, &fixture.err));
+    OK(node_run_on_loop(daemons[0].node, answer_and_close, NULL, &fixture.err));
     client_receive(&c);
     ck_assert(c.message.opcode == CQL_OPCODE_READY && c.message.stream == 7);
     client_expect_end(&c);
@@ -143,11 +143,11 @@ TEST(last_response_is_sent_before_close)
 
 /* A schema change that waits for the event loop to reach its expected epoch must complete before
  * the node shuts down. */
-static struct nodei_change waiting;
+static struct node_change waiting;
 static struct model_change change_ahead;
 static bool has_ended;
 
-static void waiting_done(struct nodei_change *change)
+static void waiting_done(struct node_change *change)
 {
     ck_assert(change == &waiting && !has_ended);
     has_ended = true;
@@ -159,15 +159,15 @@ static void start_waiting(void *ctx, struct repl *repl)
     change_ahead = (struct model_change){.kind = MODEL_CHANGE_KEYSPACE_DROP,
                                          .keyspace = S("nothing"),
                                          .expected_epoch = repl_epoch(repl) + 1000};
-    waiting = (struct nodei_change){.done = waiting_done};
+    waiting = (struct node_change){.done = waiting_done};
     has_ended = false;
-    nodei_change_start(daemons[0].node, &waiting, &change_ahead);
+    node_change_start(daemons[0].node, &waiting, &change_ahead);
 }
 
 TEST(shutdown_completes_pending_schema_change)
 {
     daemons_one();
-    OK(nodei_run_on_loop(daemons[0].node, start_waiting, NULL, &fixture.err));
+    OK(node_run_on_loop(daemons[0].node, start_waiting, NULL, &fixture.err));
     ck_assert(!has_ended);
     daemon_close(0);
     ck_assert(has_ended);

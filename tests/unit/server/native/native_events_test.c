@@ -176,13 +176,13 @@ struct announced {
 static void announce_on_loop(void *ctx, struct repl *repl)
 {
     struct announced *a = ctx;
-    nodei_native_announce(a->node, repl, a->port);
+    node_native_announce(a->node, repl, a->port);
 }
 
 static void announce(int i, uint16_t port)
 {
     struct announced a = {daemons[i].node, port};
-    OK(nodei_run_on_loop(a.node, announce_on_loop, &a, &fixture.err));
+    OK(node_run_on_loop(a.node, announce_on_loop, &a, &fixture.err));
 }
 
 TEST(events_of_members)

@@ -37,7 +37,7 @@ static void look(void *ctx, struct repl *repl)
 static struct held held(void)
 {
     struct held h;
-    OK(nodei_run_on_loop(daemons[0].node, look, &h, &fixture.err));
+    OK(node_run_on_loop(daemons[0].node, look, &h, &fixture.err));
     return h;
 }
 
@@ -282,7 +282,7 @@ static void check_ready_after(void *ctx, struct repl *repl)
 
 static bool is_ready_after(int seconds)
 {
-    OK(nodei_run_on_loop(daemons[0].node, check_ready_after, &seconds, &fixture.err));
+    OK(node_run_on_loop(daemons[0].node, check_ready_after, &seconds, &fixture.err));
     return seconds == BASE_OK;
 }
 
@@ -341,7 +341,7 @@ TEST(a_trickling_reader)
     uint8_t byte;
     daemons_one();
     wide_partition(1, 60000);
-    OK(nodei_run_on_loop(daemons[0].node, set_wait_limit, &wait_limit_ns, &fixture.err));
+    OK(node_run_on_loop(daemons[0].node, set_wait_limit, &wait_limit_ns, &fixture.err));
     open_from(&c, "127.0.0.1");
     read_little(&c);
     struct base_buf body = query_body("SELECT v FROM lab.t WHERE k = 1", 5000);
@@ -376,7 +376,7 @@ TEST(events_that_are_not_read)
     open_from(&c, "127.0.0.1");
     read_little(&c);
     for (int i = 0; i < 2000 && !ended; i++)
-        OK(nodei_run_on_loop(daemons[0].node, push_events, &ended, &fixture.err));
+        OK(node_run_on_loop(daemons[0].node, push_events, &ended, &fixture.err));
     ck_assert(ended);
     ck_assert_uint_le(held().answers, 4 * MIB);
     client_close(&c);
@@ -424,7 +424,7 @@ TEST(a_long_batch)
         client_send(&c, CQL_OPCODE_BATCH, 1, 0, base_buf_view(&body));
         struct pollfd answer = {.fd = c.fd, .events = POLLIN};
         while (!seen && poll(&answer, 1, 0) == 0)
-            OK(nodei_run_on_loop(daemons[0].node, look_at_batch, &seen, &fixture.err));
+            OK(node_run_on_loop(daemons[0].node, look_at_batch, &seen, &fixture.err));
         if (tries % 2) /* otherwise disconnect before the batch is bound */
             client_receive(&c);
         client_close(&c);
@@ -476,7 +476,7 @@ TEST(a_long_transaction)
     client_open(&c, 0, 4);
     client_query(&c,
                  "CREATE TABLE lab.x (k int PRIMARY KEY, v int) WITH transactional_mode = 'full'");
-    OK(nodei_run_on_loop(daemons[0].node, watch_transactions, NULL, &fixture.err));
+    OK(node_run_on_loop(daemons[0].node, watch_transactions, NULL, &fixture.err));
     snprintf(text, sizeof text,
              "BEGIN TRANSACTION UPDATE lab.x SET v = 2 WHERE k = 1; %*s COMMIT TRANSACTION",
              (int)SERVERI_LONG_REQUEST, "");
@@ -559,7 +559,7 @@ TEST(logins_are_wiped)
         }
         client_receive(&c);
         client_expect_error(&c, CQL_ERROR_CREDENTIALS, "incorrect");
-        OK(nodei_run_on_loop(daemons[0].node, look_for_password, &found, &fixture.err));
+        OK(node_run_on_loop(daemons[0].node, look_for_password, &found, &fixture.err));
         ck_assert_msg(!found, "version %u, %s", modes[i / 2].version, modes[i / 2].compression);
         base_buf_fini(&body);
         client_close(&c);
@@ -577,7 +577,7 @@ static void count_conns(void *ctx, struct repl *repl)
 static size_t conn_count(void)
 {
     size_t count;
-    OK(nodei_run_on_loop(daemons[0].node, count_conns, &count, &fixture.err));
+    OK(node_run_on_loop(daemons[0].node, count_conns, &count, &fixture.err));
     return count;
 }
 

@@ -394,7 +394,7 @@ TEST(prepared_releases_old_schemas)
         snprintf(text, sizeof text, "CREATE TABLE lab.t%d (k int PRIMARY KEY)", i);
         client_query(&c, text);
     }
-    UNTIL((nodei_run_on_loop(daemons[0].node, look_at_prepared, &kept, &fixture.err) == BASE_OK &&
+    UNTIL((node_run_on_loop(daemons[0].node, look_at_prepared, &kept, &fixture.err) == BASE_OK &&
            kept.prepared == 0),
           "%zu of %zu still hold their schema", kept.prepared, kept.statements);
     ck_assert_uint_eq(kept.statements, COUNT);
@@ -403,7 +403,7 @@ TEST(prepared_releases_old_schemas)
         execute_ints(&c, ids[i], metadata, 1, (int32_t[]){1}, true);
         ck_assert_uint_eq(client_rows(&c), 1);
     }
-    OK(nodei_run_on_loop(daemons[0].node, look_at_prepared, &kept, &fixture.err));
+    OK(node_run_on_loop(daemons[0].node, look_at_prepared, &kept, &fixture.err));
     ck_assert(kept.statements == COUNT && kept.prepared == COUNT && kept.bytes == 0);
     client_close(&c);
 }

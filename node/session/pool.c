@@ -1,18 +1,18 @@
 /* A connection pool. Idle connections are reused in LIFO order. */
-#include "node/core/pool.h"
+#include "node/session/backend.h"
 
 enum { IDLE_MAX_DEFAULT = 32 };
 
-struct nodei_pool_entry *nodei_pool_take(struct nodei_pool *pool,
-                                         bool (*fits)(const struct nodei_pool_entry *connection,
-                                                      const void *ctx),
-                                         const void *ctx)
+struct node_pool_entry *node_pool_take(struct node_pool *pool,
+                                       bool (*fits)(const struct node_pool_entry *connection,
+                                                    const void *ctx),
+                                       const void *ctx)
 {
     pthread_mutex_lock(&pool->mutex);
-    struct nodei_pool_entry **at = &pool->idle;
+    struct node_pool_entry **at = &pool->idle;
     while (*at && fits && !fits(*at, ctx))
         at = &(*at)->next;
-    struct nodei_pool_entry *connection = *at;
+    struct node_pool_entry *connection = *at;
     if (connection) {
         *at = connection->next;
         pool->idle_count--;
@@ -21,7 +21,7 @@ struct nodei_pool_entry *nodei_pool_take(struct nodei_pool *pool,
     return connection;
 }
 
-bool nodei_pool_put(struct nodei_pool *pool, struct nodei_pool_entry *connection)
+bool node_pool_put(struct node_pool *pool, struct node_pool_entry *connection)
 {
     pthread_mutex_lock(&pool->mutex);
     bool kept = pool->idle_count < (pool->idle_max ? pool->idle_max : IDLE_MAX_DEFAULT);
