@@ -50,6 +50,7 @@ void *base_arena_alloc_slow(struct base_arena *arena, size_t size, size_t align)
     BASE_ASSERT(align && align <= 16 && (align & (align - 1)) == 0);
     if (size > SIZE_MAX / 2)
         return NULL;
+
     size_t want = sizeof(struct base_arena_chunk) + size + align;
     size_t chunk_size = arena->chunk_size ? arena->chunk_size : CHUNK_MIN;
     if (want > chunk_size / 4 && arena->chunks && want > CHUNK_MIN) {
@@ -61,21 +62,25 @@ void *base_arena_alloc_slow(struct base_arena *arena, size_t size, size_t align)
         own->next = arena->chunks->next;
         arena->chunks->next = own;
         arena->size_bytes += want;
+
         /* If such requests make up the arena, they should soon share chunks too. */
         if (chunk_size < arena->size_bytes / 4 && chunk_size < CHUNK_MAX)
             arena->chunk_size = chunk_size * 2;
         return (void *)(((uintptr_t)own->bytes + (align - 1)) & ~(uintptr_t)(align - 1));
     }
+
     while (chunk_size < want)
         chunk_size *= 2;
     struct base_arena_chunk *chunk = malloc(chunk_size);
     if (!chunk)
         return NULL;
+
     chunk->size = chunk_size;
     chunk->next = arena->chunks;
     arena->chunks = chunk;
     arena->size_bytes += chunk_size;
     arena->chunk_size = chunk_size < CHUNK_MAX ? chunk_size * 2 : CHUNK_MAX;
+
     uintptr_t at = ((uintptr_t)chunk->bytes + (align - 1)) & ~(uintptr_t)(align - 1);
     arena->p = (uint8_t *)(at + size);
     arena->end = (uint8_t *)chunk + chunk_size;

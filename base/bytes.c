@@ -80,11 +80,13 @@ int base_buf_grow(struct base_buf *buf, size_t extra)
         return BASE_OK;
     if (buf->len > buf->len_max || extra > buf->len_max - buf->len)
         return BASE_E_LIMIT;
+
     size_t need = buf->len + extra, cap = buf->cap ? buf->cap : 64;
     while (cap < need)
         cap = cap > buf->len_max / 2 ? buf->len_max : cap * 2;
     if (cap > buf->len_max)
         cap = buf->len_max;
+
     uint8_t *data = buf->arena ? grow_in_arena(buf, cap) : grow_in_heap(buf, cap);
     if (!data)
         return BASE_E_NOMEM;
@@ -190,6 +192,7 @@ bool base_get_varint_slow(struct base_reader *r, uint64_t *v)
         *v = (uint32_t)word | word >> 32 << 28;
         return true;
     }
+
     uint64_t value = 0;
     *v = 0;
     for (unsigned shift = 0; shift < 70; shift += 7) {
@@ -224,6 +227,7 @@ bool base_uuid_parse(struct base_slice text, struct base_uuid *id)
     *id = (struct base_uuid){{0}};
     if (text.len != 36)
         return false;
+
     size_t at = 0;
     for (int i = 0; i < 16; i++) {
         if ((i == 4 || i == 6 || i == 8 || i == 10) && text.data[at++] != '-')

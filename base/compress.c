@@ -35,10 +35,12 @@ int base_compress(enum base_compressor compressor, int level, struct base_slice 
 {
     if (compressor == BASE_COMPRESS_NONE)
         return base_buf_put_slice(out, in);
+
     size_t capacity = max_compressed_size(compressor, in.len);
     if (capacity == 0)
         return BASE_E_LIMIT;
     BASE_TRY(base_buf_reserve(out, capacity));
+
     const char *from = in.len ? (const char *)in.data : "";
     char *to = (char *)out->data + out->len;
     size_t len = 0;
@@ -59,6 +61,7 @@ int base_compress(enum base_compressor compressor, int level, struct base_slice 
                   ? n
                   : 0;
     }
+
     if (len == 0) /* the output buffer was large enough, so an allocation must have failed */
         return BASE_E_NOMEM;
     out->len += len;
@@ -76,20 +79,24 @@ int base_decompress(enum base_compressor compressor, struct base_slice in, uint8
         if (is_exact && size)
             memcpy(out, in.data, size);
         break;
+
     case BASE_COMPRESS_LZ4:
         is_exact = in.len <= INT_MAX && size <= INT_MAX &&
                    LZ4_decompress_safe(from, (char *)out, (int)in.len, (int)size) == (int)size;
         break;
+
     case BASE_COMPRESS_ZSTD:
         /* zstd's error codes are greater than any valid size. */
         is_exact = ZSTD_decompress(out, size, from, in.len) == size;
         break;
+
     case BASE_COMPRESS_SNAPPY: {
         size_t n = 0; /* check the claimed length before decompressing */
         is_exact = snappy_uncompressed_length(from, in.len, &n) == SNAPPY_OK && n == size &&
                    snappy_uncompress(from, in.len, (char *)out, &n) == SNAPPY_OK && n == size;
         break;
     }
+
     case BASE_COMPRESS_DEFLATE: {
         uint8_t none[1]; /* zlib does not report excess output if the buffer size is zero */
         uLongf n = size ? size : sizeof none;
@@ -98,6 +105,7 @@ int base_decompress(enum base_compressor compressor, struct base_slice in, uint8
         break;
     }
     }
+
     return is_exact ? BASE_OK : BASE_E_CORRUPT;
 }
 

@@ -64,6 +64,7 @@ static int scan_string(struct base_json_reader *r, enum base_json_kind kind,
 {
     const uint8_t *from = ++r->p;
     token->kind = kind;
+
     for (;; r->p++) {
         if (r->p >= r->end)
             return syntax_error(r, "a closing quote", err);
@@ -73,6 +74,7 @@ static int scan_string(struct base_json_reader *r, enum base_json_kind kind,
             return syntax_error(r, "an escape for a control character", err);
         if (*r->p != '\\')
             continue;
+
         unsigned code;
         token->escaped = true;
         if (++r->p >= r->end || !strchr("\"\\/bfnrtu", *r->p) || !*r->p)
@@ -83,6 +85,7 @@ static int scan_string(struct base_json_reader *r, enum base_json_kind kind,
             r->p += 4;
         }
     }
+
     token->text = base_slice(from, (size_t)(r->p - from));
     if (!base_utf8_valid(token->text)) {
         r->p = from;
@@ -111,11 +114,13 @@ static int scan_number(struct base_json_reader *r, struct base_json_token *token
         r->p++;
     else if (!skip_digits(r))
         return syntax_error(r, "a digit", err);
+
     if (r->p < r->end && *r->p == '.') {
         r->p++;
         if (!skip_digits(r))
             return syntax_error(r, "a digit", err);
     }
+
     if (r->p < r->end && (*r->p | 32) == 'e') {
         r->p++;
         if (r->p < r->end && (*r->p == '+' || *r->p == '-'))
@@ -123,6 +128,7 @@ static int scan_number(struct base_json_reader *r, struct base_json_token *token
         if (!skip_digits(r))
             return syntax_error(r, "a digit", err);
     }
+
     token->kind = BASE_JSON_NUMBER;
     token->text = base_slice(from, (size_t)(r->p - from));
     return BASE_OK;
@@ -150,6 +156,7 @@ static int scan_value(struct base_json_reader *r, struct base_json_token *token,
         token->text = base_slice(r->p++, 1);
         return open_level(r, c == '{', err);
     }
+
     if (c == '"')
         BASE_TRY(scan_string(r, BASE_JSON_STRING, token, err));
     else if (c == '-' || (c >= '0' && c <= '9'))
@@ -160,6 +167,7 @@ static int scan_value(struct base_json_reader *r, struct base_json_token *token,
         BASE_TRY(scan_literal(r, "false", BASE_JSON_FALSE, token, err));
     else /* this also reports any character that cannot start a value */
         BASE_TRY(scan_literal(r, "null", BASE_JSON_NULL, token, err));
+
     finish_value(r);
     return BASE_OK;
 }
@@ -185,11 +193,13 @@ int base_json_next(struct base_json_reader *r, struct base_json_token *token, st
     for (;;) {
         while (r->p < r->end && (*r->p == ' ' || *r->p == '\t' || *r->p == '\r' || *r->p == '\n'))
             r->p++;
+
         int c = r->p < r->end ? *r->p : -1;
         bool closes = c == (in_object(r) ? '}' : ']');
         switch ((enum expect)r->expect) {
         case DONE:
             return c < 0 ? BASE_OK : syntax_error(r, "end of input", err);
+
         case COMMA_OR_END:
             if (c == ',') {
                 r->p++;
@@ -199,17 +209,21 @@ int base_json_next(struct base_json_reader *r, struct base_json_token *token, st
             if (!closes)
                 return syntax_error(r, in_object(r) ? "',' or '}'" : "',' or ']'", err);
             break;
+
         case KEY_OR_END:
         case VALUE_OR_END:
             if (!closes)
                 return r->expect == KEY_OR_END ? scan_key(r, token, err)
                                                : scan_value(r, token, err);
             break;
+
         case KEY:
             return scan_key(r, token, err);
         case VALUE:
             return scan_value(r, token, err);
         }
+
+        /* The character closes the innermost object or array. */
         token->kind = c == '}' ? BASE_JSON_OBJECT_END : BASE_JSON_ARRAY_END;
         token->text = base_slice(r->p++, 1);
         r->depth--;
@@ -276,6 +290,7 @@ int base_json_unescape(const struct base_json_token *token, struct base_buf *out
 {
     if (!token->escaped)
         return base_buf_put_slice(out, token->text);
+
     const uint8_t *p = token->text.data, *end = p + token->text.len;
     while (p < end) {
         if (*p != '\\' || end - p < 2) {
@@ -325,6 +340,7 @@ int base_json_walk_next(struct base_json_walk *walk, bool *more, struct base_err
     struct base_json_token token;
     *more = false;
     BASE_TRY(base_json_next(&walk->reader, &token, err));
+
     if (!walk->inside) {
         if (token.kind != BASE_JSON_OBJECT && token.kind != BASE_JSON_ARRAY)
             return base_err_set(err, BASE_E_INVALID,
@@ -332,12 +348,14 @@ int base_json_walk_next(struct base_json_walk *walk, bool *more, struct base_err
         walk->inside = true;
         BASE_TRY(base_json_next(&walk->reader, &token, err));
     }
+
     if (token.kind == BASE_JSON_OBJECT_END || token.kind == BASE_JSON_ARRAY_END)
         return BASE_OK;
     if (token.kind == BASE_JSON_KEY) {
         walk->key = token;
         BASE_TRY(base_json_next(&walk->reader, &token, err));
     }
+
     walk->first = token;
     BASE_TRY(base_json_value(&walk->reader, &token, &walk->value, err));
     *more = true;

@@ -104,6 +104,7 @@ static int find_logger(struct base_slice name, size_t *logger_id, struct base_er
             *logger_id = aliases[i].logger;
             return BASE_OK;
         }
+
     for (size_t i = 0; i < BASE_LOGGER_COUNT; i++) {
         format_logger_name(i, known);
         if (matches_name(name, known)) {
@@ -113,6 +114,7 @@ static int find_logger(struct base_slice name, size_t *logger_id, struct base_er
         size_t at = strlen(valid_names);
         snprintf(valid_names + at, sizeof valid_names - at, "%s%s", i ? ", " : "", known);
     }
+
     return base_err_set(err, BASE_E_NOTFOUND, "unknown log module \"%.*s\"; expected one of: %s",
                         BASE_SLICE_ARG(name), valid_names);
 }

@@ -76,6 +76,7 @@ int cat_identity_get(struct cat_catalog *cat, struct cat_identity *out, struct b
     struct base_buf value = base_buf_fixed(bytes, sizeof bytes);
     *out = (struct cat_identity){0};
     BASE_TRY(cat->ops->get(cat, key_identity, &value, err));
+
     struct base_reader in = base_reader(base_buf_view(&value));
     struct base_slice host, name;
     uint8_t version;
@@ -84,10 +85,12 @@ int cat_identity_get(struct cat_catalog *cat, struct cat_identity *out, struct b
         return base_err_set(err, BASE_E_VERSION,
                             "catalog: key identity: unsupported format version %u (supported: %d)",
                             (unsigned)version, IDENTITY_VERSION);
+
     if (!base_get_raw(&in, sizeof id.host_id.b, &host) || !base_get_u32le(&in, &id.generation) ||
         !base_get_u32le(&in, &id.format_version) || !base_get_bytes(&in, &name) ||
         name.len >= sizeof id.cluster_name || base_reader_left(&in))
         return report_corrupt(key_identity, err);
+
     memcpy(id.host_id.b, host.data, sizeof id.host_id.b);
     memcpy(id.cluster_name, name.data, name.len);
     *out = id;
@@ -255,15 +258,18 @@ int cat_log_append(struct cat_catalog *cat, uint64_t epoch, struct base_slice ch
     uint64_t last;
     struct retained retained;
     struct log_write w = {0};
+
     BASE_TRY(read_last_epoch(cat, &last, err));
     if (epoch != last + 1)
         return report_stale(epoch, last, err);
     BASE_TRY(read_retained_range(cat, last, &retained, err));
+
     int rc = log_write_init(&w, after, ring, DELETIONS_MAX, err);
     if (rc == BASE_OK) {
         uint8_t key[LOG_KEY_LEN];
         retained.bytes += change.len;
         truncate_log(cat, &w, retention, w.schema.len + ring.len, epoch, &retained);
+
         w.pairs[w.count++] =
             (struct cat_pair){.key = log_key(key, epoch), .value = change, .must_be_new = true};
         w.pairs[w.count++] = (struct cat_pair){
@@ -272,6 +278,7 @@ int cat_log_append(struct cat_catalog *cat, uint64_t epoch, struct base_slice ch
         if (rc == BASE_E_EXISTS) /* another thread appended this epoch first */
             rc = report_stale(epoch, epoch, err);
     }
+
     log_write_fini(&w);
     return rc;
 }
@@ -284,19 +291,23 @@ int cat_log_install(struct cat_catalog *cat, const struct model_schema *schema,
     uint64_t last;
     struct retained retained, none = {schema->epoch + 1, 0};
     struct log_write w = {0};
+
     BASE_TRY(read_last_epoch(cat, &last, err));
     if (schema->epoch <= last)
         return report_stale(schema->epoch, last, err);
     BASE_TRY(read_retained_range(cat, last, &retained, err));
+
     int rc = log_write_init(&w, schema, ring, (size_t)(last + 1 - retained.first), err);
     if (rc == BASE_OK) {
         for (uint64_t epoch = retained.first; epoch <= last; epoch++)
             log_write_delete(&w, epoch);
+
         w.pairs[w.count++] = (struct cat_pair){.key = key_retained,
                                                .value = encode_retained_range(w.retained, &none)};
         w.pairs[w.count++] = (struct cat_pair){.key = local_key(text, name), .value = value};
         rc = cat->ops->write(cat, w.pairs, w.count, err);
     }
+
     log_write_fini(&w);
     return rc;
 }
@@ -320,11 +331,13 @@ int cat_schema_load(struct cat_catalog *cat, struct model_schema **out, struct b
     struct base_buf value;
     uint64_t last;
     *out = NULL;
+
     BASE_TRY(read_last_epoch(cat, &last, err));
     if (last == 0) {
         *out = model_schema_new();
         return *out ? BASE_OK : base_err_no_memory(err, "schema");
     }
+
     base_buf_init(&value, SCHEMA_LEN_MAX);
     int rc = cat->ops->get(cat, key_schema, &value, err);
     if (rc == BASE_E_NOTFOUND)
@@ -336,6 +349,7 @@ int cat_schema_load(struct cat_catalog *cat, struct model_schema **out, struct b
         if (rc != BASE_OK)
             rc = base_err_wrap(err, rc, "catalog: key schema");
     }
+
     if (rc == BASE_OK && (*out)->epoch != last) {
         rc = base_err_set(
             err, BASE_E_CORRUPT,
@@ -344,6 +358,7 @@ int cat_schema_load(struct cat_catalog *cat, struct model_schema **out, struct b
         model_schema_release(*out);
         *out = NULL;
     }
+
     base_buf_fini(&value);
     return rc;
 }

@@ -314,10 +314,12 @@ static int reopen_env(struct lmdb_catalog *c, bool is_writable)
     if (stat(c->dir, &dir) != 0 || dir.st_dev != c->opened_dir.st_dev ||
         dir.st_ino != c->opened_dir.st_ino)
         return ESTALE;
+
     pthread_rwlock_wrlock(&c->map_lock);
     if (c->env)
         mdb_env_close(c->env);
     c->env = NULL;
+
     c->is_writable = is_writable;
     int mdb = check_entries(c, NULL) == BASE_OK ? open_files(c) : MDB_INVALID;
     if (mdb == 0)
@@ -326,6 +328,7 @@ static int reopen_env(struct lmdb_catalog *c, bool is_writable)
         mdb_env_close(c->env);
         c->env = NULL;
     }
+
     pthread_rwlock_unlock(&c->map_lock);
     return mdb;
 }
@@ -362,10 +365,12 @@ static int lmdb_get(struct cat_catalog *cat, struct base_slice key, struct base_
 {
     struct lmdb_catalog *c = as_lmdb_catalog(cat);
     MDB_txn *txn;
+
     BASE_TRY(validate_before_read(c, err));
     int mdb = begin_txn(c, MDB_RDONLY, &txn);
     if (mdb)
         return fail(c, key, mdb, err);
+
     MDB_val k = {key.len, (void *)(uintptr_t)key.data}, v;
     struct base_slice value = {0};
     mdb = mdb_get(txn, c->dbi, &k, &v);
@@ -375,6 +380,7 @@ static int lmdb_get(struct cat_catalog *cat, struct base_slice key, struct base_
         if (rc != BASE_OK)
             rc = fail_key(c, key, rc, base_err_describe(rc), err);
     }
+
     mdb_txn_abort(txn);
     end_txn(c);
     return rc;
@@ -443,6 +449,7 @@ static int explain_io_error(struct lmdb_catalog *c)
     struct statvfs disk;
     struct rlimit limit;
     int errnum = EIO;
+
     pthread_rwlock_rdlock(&c->map_lock);
     if (c->env && mdb_env_get_fd(c->env, &fd) == 0 && fstat(fd, &st) == 0) {
         if (getrlimit(RLIMIT_FSIZE, &limit) == 0 && (rlim_t)st.st_size >= limit.rlim_cur)
@@ -467,6 +474,7 @@ static int write_pairs(struct lmdb_catalog *c, const struct cat_pair *pairs, siz
         if (pairs[i].key.len == 0 || pairs[i].key.len > CAT_KEY_LEN_MAX)
             return base_err_set(err, BASE_E_LIMIT, "catalog %s: invalid key length of %zu bytes",
                                 c->dir, pairs[i].key.len);
+
     for (;;) {
         size_t seen_map_size = 0;
         int mdb = try_write(c, pairs, n, &at, &seen_map_size);
@@ -474,6 +482,7 @@ static int write_pairs(struct lmdb_catalog *c, const struct cat_pair *pairs, siz
             reserve_space(c);
         if (mdb == EIO)
             mdb = explain_io_error(c);
+
         if (mdb != MDB_MAP_FULL)
             return mdb == 0 ? BASE_OK : fail(c, at, mdb, err);
         mdb = grow_map(c, seen_map_size);
@@ -505,10 +514,12 @@ static int lmdb_scan(struct cat_catalog *cat, struct base_slice prefix,
     struct lmdb_catalog *c = as_lmdb_catalog(cat);
     MDB_txn *txn;
     MDB_cursor *cursor;
+
     BASE_TRY(validate_before_read(c, err));
     int mdb = begin_txn(c, MDB_RDONLY, &txn);
     if (mdb)
         return fail(c, prefix, mdb, err);
+
     mdb = mdb_cursor_open(txn, c->dbi, &cursor);
     int rc = BASE_OK;
     if (mdb == 0) {
@@ -525,6 +536,7 @@ static int lmdb_scan(struct cat_catalog *cat, struct base_slice prefix,
         }
         mdb_cursor_close(cursor);
     }
+
     mdb_txn_abort(txn);
     end_txn(c);
     if (rc == BASE_OK && mdb && mdb != MDB_NOTFOUND)
@@ -574,15 +586,18 @@ static int open_env(struct lmdb_catalog *c, bool *created, struct base_err *err)
         *created = true;
     else if (errno != EEXIST)
         return fail_env(c, "create directory", errno, err);
+
     if (stat(c->dir, &c->opened_dir) != 0)
         return fail_env(c, "open", errno, err);
     BASE_TRY(validate_if_changed(c, err));
     c->is_writable = c->validated.st_size == 0;
     if (c->is_writable) /* otherwise the validation has checked them */
         BASE_TRY(check_entries(c, err));
+
     int mdb = open_files(c);
     if (mdb)
         return fail_env(c, "open", mdb, err);
+
     MDB_envinfo info;
     /* LMDB enlarges the map if the file is larger than requested */
     mdb = mdb_env_info(c->env, &info);
@@ -611,10 +626,12 @@ static int check_format(struct lmdb_catalog *c, struct base_err *err)
             return base_err_set(err, BASE_E_CORRUPT,
                                 "catalog %s: missing format key: not a Ringlet catalog, or corrupt",
                                 c->dir);
+
         base_put_le32(bytes, FORMAT_VERSION);
         const struct cat_pair pair = {.key = key_format, .value = base_slice(bytes, 4)};
         return rc == BASE_OK ? lmdb_write(&c->base, &pair, 1, err) : rc;
     }
+
     const uint32_t version = value.len == 4 ? base_get_le32(bytes) : 0;
     if (rc != BASE_OK || version == FORMAT_VERSION)
         return rc;
@@ -630,6 +647,7 @@ int cati_open_lmdb(const char *dir, size_t map_size, size_t map_size_max, struct
     struct lmdb_catalog *c = calloc(1, sizeof *c + strlen(dir) + 1);
     if (!c)
         return base_err_set(err, BASE_E_NOMEM, "catalog %s: out of memory", dir);
+
     strcpy(c->dir, dir);
     c->base.ops = &lmdb_ops;
     c->map_size = map_size;
@@ -639,12 +657,14 @@ int cati_open_lmdb(const char *dir, size_t map_size, size_t map_size_max, struct
         return base_err_set(err, BASE_E_NOMEM, "catalog %s: lock: out of memory", dir);
     }
     pthread_mutex_init(&c->file_lock, NULL);
+
     bool created = false;
     int rc = open_env(c, &created, err);
     if (rc == BASE_OK)
         rc = check_format(c, err);
     if (rc == BASE_OK && created)
         rc = sync_names(c, err);
+
     if (rc != BASE_OK)
         lmdb_close(&c->base);
     else

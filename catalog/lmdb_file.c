@@ -198,10 +198,12 @@ static int visit_overflow_pair(struct walk *w, const struct node *node)
     if (page > w->size / w->meta.page_size || w->size - at < PAGE_HEADER + (uint64_t)node->len)
         return report_corruption(w, page <= w->size ? at : 0,
                                  "value extends beyond the end of the file");
+
     BASE_TRY(read_bytes(w, at, header, sizeof header, &got));
     if (got < sizeof header || base_get_le64(header) != page ||
         !(base_get_le16(header + 10) & PAGE_OVERFLOW))
         return report_corruption(w, at, "invalid overflow page");
+
     uint8_t *value = malloc(node->len + 1u);
     if (!value)
         return base_err_no_memory(w->err, w->path);
@@ -252,11 +254,13 @@ static int walk_page(struct walk *w, uint64_t number, unsigned depth)
 {
     uint32_t size = w->meta.page_size;
     uint64_t offset = number * size;
+
     if (number >= w->size / size)
         return report_corruption(w, 0, "page number is beyond the end of the file");
     if (depth > DEPTH_MAX || w->pages_left == 0)
         return report_corruption(w, offset, "the B-tree contains a cycle");
     w->pages_left--;
+
     uint8_t *bytes = malloc(size);
     size_t got;
     int rc = bytes ? read_bytes(w, offset, bytes, size, &got) : base_err_no_memory(w->err, w->path);
@@ -271,6 +275,7 @@ static int walk_page(struct walk *w, uint64_t number, unsigned depth)
         else
             rc = walk_branch(w, base_slice(bytes, size), count, offset, depth);
     }
+
     free(bytes);
     return rc;
 }
@@ -410,11 +415,13 @@ static int validate_value(struct validation *v, uint64_t number, const struct no
             return reject(v, number, "the overflow pages of a value are malformed or missing");
         stored.data = page + PAGE_HEADER;
     }
+
     v->entries++;
     if (v->is_free_list)
         return validate_free_pages(v, number, node->key, stored);
     if (cati_value_verify(node->key, stored, &value))
         return BASE_OK;
+
     char what[128];
     describe_mismatch(node->key, what, sizeof what);
     return reject(v, number, what);
@@ -446,6 +453,7 @@ static int validate_page(struct validation *v, uint64_t number, unsigned depth)
 {
     if (!claim_pages(v, number, 1))
         return reject(v, number, "the page is beyond the end of the file or is used twice");
+
     struct base_slice page =
         base_slice(v->file.data + number * v->head.page_size, v->head.page_size);
     bool leaf = depth == v->depth;
@@ -457,6 +465,7 @@ static int validate_page(struct validation *v, uint64_t number, unsigned depth)
         return reject(v, number, "malformed page header");
     if (!are_nodes_valid(page, count, leaf))
         return reject(v, number, "malformed entry");
+
     struct node node;
     for (uint32_t i = 0; i < count && get_node(page, i, leaf, &node); i++) {
         if ((leaf || i > 0) &&

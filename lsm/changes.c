@@ -39,6 +39,7 @@ static int seal_pending(struct lsm_table *table, struct lsmi_capture_mark *end,
     struct lsmi_changes *changes = &store->changes;
     struct lsmi_capture *c = &table->capture;
     int rc = BASE_OK;
+
     pthread_mutex_lock(&changes->capture_lock);
     const bool is_replayed = store->replayed;
     const unsigned generation = changes->generation;
@@ -49,6 +50,7 @@ static int seal_pending(struct lsm_table *table, struct lsmi_capture_mark *end,
     if (!is_replayed && upto < changes->replayed_upto)
         upto = changes->replayed_upto;
     *end = (struct lsmi_capture_mark){c->last, upto, c->schema};
+
     if (c->sealed.len == 0) {
         const struct base_buf empty = c->sealed;
         c->sealed = c->pending;
@@ -57,6 +59,7 @@ static int seal_pending(struct lsm_table *table, struct lsmi_capture_mark *end,
         base_buf_reset(&c->pending);
     }
     pthread_mutex_unlock(&changes->capture_lock);
+
     if (rc != BASE_OK)
         rc = base_err_no_memory(err, NULL);
     else if (is_replayed)
@@ -75,17 +78,20 @@ static int write_pending(struct lsm_table *table, uint64_t upto_min, enum urgenc
     struct lsmi_capture *c = &table->capture;
     struct lsmi_change_log *log = c->log;
     struct lsmi_capture_mark end;
+
     if (log->is_load_committed)
         BASE_TRY(lsmi_change_log_adopt_load(log, err));
     BASE_TRY(seal_pending(table, &end, err));
     if (end.captured_upto < upto_min)
         end.captured_upto = upto_min;
+
     const size_t size = c->sealed.len;
     int rc = lsmi_capture_append(changes, c, &end, urgency == URGENT, err);
     if (c->sealed.len < size || rc == BASE_OK) {
         const int saved = lsmi_change_log_save(log, rc == BASE_OK ? err : NULL);
         rc = rc == BASE_OK ? saved : rc;
     }
+
     lsmi_changes_count_space(changes);
     /* Only a busy table keeps its buffer. */
     if (!c->sealed.len && (c->sealed.cap > 2 * LSMI_CHANGE_BUFFER_MAX || size < c->sealed.cap / 8))
@@ -117,6 +123,7 @@ static int drain_table(struct lsm_table *table, uint64_t upto, enum urgency urge
     pthread_mutex_lock(&store->changes.capture_lock);
     const bool has_pending = c->pending.len > 0;
     pthread_mutex_unlock(&store->changes.capture_lock);
+
     const bool is_due = has_pending || c->sealed.len || c->log->is_unsaved ||
                         c->log->is_load_committed || c->log->saved.captured_upto < upto;
     const int rc = is_due ? write_pending(table, upto, urgency, &cause) : BASE_OK;
@@ -124,11 +131,13 @@ static int drain_table(struct lsm_table *table, uint64_t upto, enum urgency urge
         c->failing_since_ns = 0;
         return BASE_OK;
     }
+
     struct lsmi_desc *desc = lsmi_desc_acquire(table);
     /* NOTFOUND would mean that the table is gone. */
     base_err_wrap(&cause, rc == BASE_E_NOTFOUND ? BASE_E_IO : rc,
                   "cannot write the change log of %s", desc->desc.name);
     lsmi_desc_release(desc);
+
     if (!c->failing_since_ns)
         c->failing_since_ns = lsmi_now_ns(store) + 1;
     note_failure(store, &cause);
@@ -178,6 +187,7 @@ static enum base_step drain_step(struct base_job *job)
         (void)!drain_all(store, ROUTINE, NULL);
         pthread_mutex_unlock(&changes->io_lock);
     }
+
     atomic_store(&store->drain_job.is_posted, false);
     /* After the commit log has stopped, no retry can succeed. */
     if (!atomic_load(&store->closing) &&
@@ -187,6 +197,7 @@ static enum base_step drain_step(struct base_job *job)
         job->delay_ns = choose_drain_delay(changes);
         return BASE_STEP_WAIT;
     }
+
     lsmi_job_done(store);
     return BASE_STEP_DONE;
 }
@@ -205,6 +216,7 @@ int lsmi_changes_make_room(struct lsm_store *store, struct base_err *err)
 {
     struct lsmi_changes *changes = &store->changes;
     int rc;
+
     pthread_mutex_lock(&changes->io_lock);
     /* The directory and the state file of a new log also need space. */
     while ((rc = drain_all(store, URGENT, err)) == BASE_E_NOSPACE &&
@@ -215,10 +227,12 @@ int lsmi_changes_make_room(struct lsm_store *store, struct base_err *err)
     if (rc == BASE_OK)
         base_err_clear(err);
     pthread_mutex_unlock(&changes->io_lock);
+
     if (rc == BASE_OK || rc == BASE_E_NOMEM)
         return rc;
     if (lsmi_log_check_usable(store->log, err) != BASE_OK)
         return BASE_E_STOPPED;
+
     atomic_fetch_add(&changes->refused_writes, 1);
     if (rc == BASE_E_NOSPACE)
         return base_err_wrap(err, rc,
@@ -325,10 +339,12 @@ int lsmi_changes_begin_write(struct lsm_store *store, const struct lsmi_write_gr
     struct lsmi_changes *changes = &store->changes;
     const uint64_t now = choose_position(changes, 0), threshold = changes->buffer_size_max / 4;
     size_t size = 0;
+
     pthread_mutex_lock(&changes->capture_lock);
     const int rc = reserve_buffers(group) ? lsmi_log_append(store->log, group->bytes,
                                                             (uint32_t)group->count, position, err)
                                           : base_err_no_memory(err, "write");
+
     for (size_t i = 0; i < group->count; i++) {
         struct lsm_table *table = group->entries[i].table;
         table->capture.reserved = 0;
@@ -336,15 +352,19 @@ int lsmi_changes_begin_write(struct lsm_store *store, const struct lsmi_write_gr
             size +=
                 capture_change(table, now, (struct lsm_change){.bytes = get_mutation(group, i)});
     }
+
     for (size_t i = 0; rc == BASE_OK && i < group->count; i++)
         if (group->entries[i].table->capture.log)
             lsmi_capture_add_mark(changes, &group->entries[i].table->capture,
                                   *position + lsmi_record_size(group->bytes.len));
+
     *generation = changes->generation;
     if (rc == BASE_OK)
         atomic_fetch_add(&changes->writers[*generation], 1);
     const uint64_t before = atomic_fetch_add(&changes->buffered_bytes, size);
     pthread_mutex_unlock(&changes->capture_lock);
+
+    /* Once the buffers are a quarter full, the drain job runs without its delay. */
     if (BASE_UNLIKELY(before < threshold && before + size >= threshold) &&
         base_executor_withdraw(store->options.executor, &store->drain_job.base)) {
         store->drain_job.base.delay_ns = 0;
@@ -361,6 +381,7 @@ int lsmi_changes_replay_group(struct lsm_store *store, uint64_t position, uint64
     struct base_reader in = base_reader(group);
     struct model_mutation m;
     int rc = BASE_OK;
+
     if (!changes->has_replay_work)
         return BASE_OK;
     /* Reserve first, so that no drain can save a part of the group. */
@@ -380,6 +401,7 @@ int lsmi_changes_replay_group(struct lsm_store *store, uint64_t position, uint64
             if (rc == BASE_OK && pass)
                 atomic_fetch_add(&changes->buffered_bytes, capture_change(table, now, change));
         }
+
     if (rc == BASE_OK)
         changes->replayed_upto = end;
     while (rc == BASE_OK && base_reader_left(&in) && model_mutation_decode(&in, &m)) {
@@ -388,6 +410,7 @@ int lsmi_changes_replay_group(struct lsm_store *store, uint64_t position, uint64
             lsmi_capture_add_mark(changes, &table->capture, end);
     }
     pthread_mutex_unlock(&changes->capture_lock);
+
     /* If the drain fails, the size of the commit log limits the buffers. */
     if (atomic_load(&changes->buffered_bytes) >= changes->buffer_size_max &&
         !atomic_load(&changes->is_failing)) {
@@ -409,15 +432,18 @@ static int note_schema(struct lsm_table *table, const struct lsm_changes_schema 
     uint8_t digest[BASE_DIGEST_LEN];
     size_t size = 0;
     base_digest(schema->definition.data, schema->definition.len, digest);
+
     pthread_mutex_lock(&changes->capture_lock);
     const bool is_first = has_definition && !c->schema.is_known;
     const int rc =
         base_buf_reserve(&c->pending, 2 * LSMI_CHANGE_OVERHEAD_MAX + schema->definition.len);
+
     if (rc == BASE_OK && schema->truncated_epoch > c->schema.truncated_epoch) {
         const struct lsm_change change = {LSM_CHANGE_TRUNCATE, .epoch = schema->truncated_epoch};
         c->schema.truncated_epoch = schema->truncated_epoch;
         size += is_first ? 0 : capture_change(table, now, change);
     }
+
     if (rc == BASE_OK && has_definition && memcmp(digest, c->schema.digest, sizeof digest) != 0) {
         const struct lsm_change change = {LSM_CHANGE_SCHEMA, .epoch = schema->epoch,
                                           .bytes = schema->definition};
@@ -425,6 +451,7 @@ static int note_schema(struct lsm_table *table, const struct lsm_changes_schema 
         c->schema.is_known = true;
         size += is_first ? 0 : capture_change(table, now, change);
     }
+
     const bool has_new_quorum =
         rc == BASE_OK && schema->quorum && schema->quorum != c->schema.quorum;
     if (has_new_quorum) {
@@ -432,6 +459,7 @@ static int note_schema(struct lsm_table *table, const struct lsm_changes_schema 
             c->schema.raised_epoch = schema->epoch;
         c->schema.quorum = schema->quorum;
     }
+
     atomic_fetch_add(&changes->buffered_bytes, size);
     const bool is_changed = size || is_first || has_new_quorum;
     if (is_changed) {
@@ -439,6 +467,7 @@ static int note_schema(struct lsm_table *table, const struct lsm_changes_schema 
         atomic_store(&changes->must_drain, true);
     }
     pthread_mutex_unlock(&changes->capture_lock);
+
     if (is_changed)
         require_drain(table->store);
     return rc == BASE_OK ? rc : base_err_no_memory(err, "capture a schema change");
@@ -485,19 +514,23 @@ static void recover_log(struct lsm_table *table)
     const struct lsmi_manifest *manifest = &table->store->manifest;
     struct lsmi_change_log *log = table->capture.log;
     const struct lsmi_change_load load = log->state.load;
+
     /* While the state file names the load's SSTable, no other one may get its ID. */
     if (table->store->next_id <= load.sstable_id)
         table->store->next_id = load.sstable_id + 1;
+
     log->is_load_committed = load.sstable_id && lsmi_manifest_find(manifest, load.sstable_id);
     if (log->is_load_committed)
         table->capture.last = load.base + load.count;
     else
         log->state.load = (struct lsmi_change_load){0};
+
     if (log->state.captured_upto < table->replay_from)
         record_gap(table, table->replay_from, "writes were flushed without being captured");
     else if (load.sstable_id && !log->is_load_committed &&
              manifest->next_id != load.next_sstable_id)
         record_gap(table, log->state.captured_upto, "the outcome of a bulk load is unknown");
+
     lsmi_change_log_remove_loads(log, 0);
 }
 
@@ -526,6 +559,7 @@ static int start_capture(struct lsm_table *table, struct base_err *err)
         if (!(log = lsmi_changes_add_log(changes, table->id, id)))
             return base_err_no_memory(err, "capture changes");
     }
+
     lsmi_lock_exclusive(store);
     if (!log->is_durable) {
         log->state.captured_upto =
@@ -533,18 +567,21 @@ static int start_capture(struct lsm_table *table, struct base_err *err)
         log->state.is_optional = !store->replayed;
         atomic_store(&changes->must_drain, true);
     }
+
     log->table = table;
     log->capture = c;
     c->log = log;
     c->last = log->state.last;
     c->schema = log->state.schema;
     c->replay_from = log->state.captured_upto;
+
     base_buf_init(&c->pending, SIZE_MAX / 2);
     base_buf_init(&c->sealed, SIZE_MAX / 2);
     atomic_store(&c->may_block, changes->blocks_writes && !log->state.is_optional);
     atomic_store(&c->bounds.is_known, false);
     atomic_store(&c->is_on, true);
     lsmi_unlock_exclusive(store);
+
     if (store->replayed)
         return BASE_OK;
     changes->has_replay_work = true;
@@ -564,6 +601,7 @@ int lsmi_changes_start(struct lsm_table *table, struct base_err *err)
     struct lsmi_changes *changes = &store->changes;
     if (!changes->is_configured || store->options.read_only || atomic_load(&table->capture.is_on))
         return BASE_OK;
+
     if (changes->is_disabled) {
         struct lsmi_desc *desc = lsmi_desc_acquire(table);
         base_logf(store->options.log, BASE_LOG_WARN,
@@ -572,11 +610,13 @@ int lsmi_changes_start(struct lsm_table *table, struct base_err *err)
         lsmi_desc_release(desc);
         return BASE_OK;
     }
+
     if (changes->open_error.code && !store->replayed)
         return base_err_set(err, changes->open_error.code,
                             "cannot open the change logs: %s; repair cdc_raw_directory, or set "
                             "cdc_enabled to false",
                             changes->open_error.text);
+
     pthread_mutex_lock(&store->manifest_lock);
     pthread_mutex_lock(&changes->io_lock);
     const int rc = start_capture(table, err);
@@ -638,6 +678,7 @@ void lsmi_changes_finish_replay(struct lsm_store *store)
 {
     struct lsmi_changes *changes = &store->changes;
     const uint64_t position = lsmi_store_position(store);
+
     pthread_mutex_lock(&changes->io_lock);
     for (struct lsmi_change_log **link = &changes->logs, *log; (log = *link);) {
         const struct lsm_table *table = lsm_table_find(store, log->table_id);
@@ -648,12 +689,14 @@ void lsmi_changes_finish_replay(struct lsm_store *store)
             link = &log->next;
             continue;
         }
+
         if (is_wanted && !log->is_durable)
             base_logf(store->options.log, BASE_LOG_WARN,
                       "removing a change log in %s whose state file is missing or corrupt",
                       changes->config.root);
         remove_log(store, link);
     }
+
     lsmi_changes_count_space(changes);
     require_drain(store);
     pthread_mutex_unlock(&changes->io_lock);
@@ -705,6 +748,7 @@ int lsmi_changes_open_load(struct lsm_table *table, uint64_t sstable_id,
     *out = NULL;
     if (!atomic_load(&c->is_on))
         return BASE_OK;
+
     pthread_mutex_lock(&changes->io_lock);
     int rc = atomic_load(&c->may_block) && !lsmi_changes_has_space(changes, 0, false)
                  ? refuse_write(table, 0, err)
@@ -731,16 +775,19 @@ int lsmi_changes_prepare_load(struct lsm_table *table, struct lsmi_load_changes 
         return base_err_set(err, BASE_E_CONFLICT,
                             "a table was truncated or its cdc option was set during the commit; "
                             "nothing was written: run the transaction again");
+
     /* A load whose writes have all lost to newer ones has no changes. It is not recorded, because
      * the log would then end at a position that no segment has. */
     if (!load->is_oversized && !load->files->state.last)
         return BASE_OK;
+
     if (atomic_load(&c->may_block)) {
         *total_bytes +=
             load->is_oversized ? 2 * changes->size_max : lsmi_change_log_get_size(load->files);
         if (!lsmi_changes_has_space(changes, *total_bytes, false))
             return refuse_write(table, *total_bytes, err);
     }
+
     BASE_TRY(drain_table(table, 0, URGENT, err));
     load->is_recorded = true;
     c->log->state.load =
@@ -805,6 +852,7 @@ int lsm_changes_list_logs(struct lsm_store *store, struct base_uuid table_id,
     struct lsm_change_log *found = NULL;
     size_t count = 0, cap = 0;
     bool is_incomplete = false;
+
     pthread_mutex_lock(&store->changes.io_lock);
     int rc = refresh_logs(store, table_id, &is_incomplete, err);
     for (struct lsmi_change_log *log = store->changes.logs; rc == BASE_OK && log; log = log->next) {
@@ -823,11 +871,13 @@ int lsm_changes_list_logs(struct lsm_store *store, struct base_uuid table_id,
             rc = base_err_no_memory(err, "list change logs");
     }
     pthread_mutex_unlock(&store->changes.io_lock);
+
     if (rc == BASE_OK && store->changes.is_disabled)
         rc = base_err_set(err, BASE_E_CONFIG,
                           "the node captures no changes; start it with cdc_enabled set to true");
     else if (rc == BASE_OK && count == 0)
         rc = base_err_set(err, BASE_E_NOTFOUND, "the table has no change log on this node");
+
     for (size_t i = 0; rc == BASE_OK && i < count; i++)
         rc = visit(ctx, &found[i]);
     free(found);

@@ -54,19 +54,23 @@ void lsmi_space_get_stats(struct lsm_store *store, struct lsm_stats *stats)
 void lsm_report_degraded(struct lsm_store *store, struct base_degraded *report)
 {
     lsmi_report_set_aside(store, report);
+
     struct lsmi_log_stats log;
     struct base_err err = {0};
     lsmi_log_get_stats(store->log, &log);
     if (log.stopped)
         base_degraded_add(report, BASE_DEGRADED_STORE_STOPPED,
                           "the store stopped writing after a failed write; see the log");
+
     if (has_recent_rejection(store))
         base_degraded_add(
             report, BASE_DEGRADED_DISK_FULL,
             "the disk is full: writes are rejected until space is freed, reads continue");
+
     if (lsmi_find_failing_job(store, BASE_OK, &err))
         base_degraded_add(report, BASE_DEGRADED_MAINTENANCE_FAILING, "%s", err.text);
     lsmi_changes_report_degraded(&store->changes, report);
+
     size_t fence_count = lsm_fences_list(store, NULL, 0);
     if (fence_count)
         base_degraded_add(report, BASE_DEGRADED_DATA_FENCED,

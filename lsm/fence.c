@@ -56,6 +56,7 @@ int lsmi_fences_add(struct lsm_store *store, struct lsmi_fences *fences, struct 
 {
     BASE_TRY(base_array_reserve((void **)&fences->items, &fences->cap, fences->count + 1,
                                 sizeof *fences->items));
+
     size_t siblings = 0;
     for (size_t i = fences->count; i-- > 0;) {
         if (fences->items[i].sstable_id != fence.sstable_id)
@@ -65,6 +66,8 @@ int lsmi_fences_add(struct lsm_store *store, struct lsmi_fences *fences, struct 
         else
             siblings++;
     }
+
+    /* The SSTable has too many fences, so the new one absorbs the nearest. */
     if (siblings >= LSM_FENCES_MAX) {
         size_t nearest = SIZE_MAX;
         for (size_t i = 0; i < fences->count; i++)
@@ -76,6 +79,7 @@ int lsmi_fences_add(struct lsm_store *store, struct lsmi_fences *fences, struct 
         /* The widened fence may now touch others, so merge again. */
         return lsmi_fences_add(store, fences, fence);
     }
+
     fence.id = atomic_fetch_add(&store->last_fence_id, 1) + 1;
     fences->items[fences->count++] = fence;
     return BASE_OK;
@@ -223,6 +227,7 @@ static int add_pending_fence(struct lsm_table *table, struct lsm_sstable *sst, i
     struct lsm_fence fence =
         lsmi_fence_make(table->id, model_key_range_from_tokens(first, last), sst->info.id);
     int expected_health = LSMI_INTACT, rc = BASE_OK;
+
     pthread_mutex_lock(&table->lock);
     bool is_live = find_sstable(table->version, fence.sstable_id) == sst;
     bool is_new =
@@ -233,6 +238,7 @@ static int add_pending_fence(struct lsm_table *table, struct lsm_sstable *sst, i
         publish_fences(table);
     }
     pthread_mutex_unlock(&table->lock);
+
     if (is_new) {
         struct lsmi_desc *desc = lsmi_desc_acquire(table);
         atomic_fetch_add(&table->store->corrupt_files, 1);
@@ -338,6 +344,7 @@ int lsmi_fences_load(struct lsm_table *table, struct base_err *err)
         if (lsmi_sstable_health(probe.sst) != LSMI_INTACT)
             rc = fence_probed_tokens(&probe, info->token_min, info->token_max, NULL, err);
     }
+
     for (size_t i = 0; i < m->fence_count && rc == BASE_OK; i++) {
         if (!base_uuid_equal(m->fences[i].table_id, table->id))
             continue;
@@ -346,6 +353,7 @@ int lsmi_fences_load(struct lsm_table *table, struct base_err *err)
         else if (lsmi_fences_add(table->store, &table->salvaged, m->fences[i]) != BASE_OK)
             rc = base_err_no_memory(err, "fence");
     }
+
     pthread_mutex_lock(&table->lock);
     publish_fences(table);
     pthread_mutex_unlock(&table->lock);
@@ -450,6 +458,7 @@ void lsm_fences_salvage(struct lsm_store *store, struct base_uuid table_id, bool
     bool due = false;
     if (!table)
         return;
+
     pthread_mutex_lock(&table->lock);
     for (size_t i = 0; i < table->version->sstable_count; i++) {
         struct lsm_sstable *sst = table->version->sstables[i];
@@ -460,6 +469,7 @@ void lsm_fences_salvage(struct lsm_store *store, struct base_uuid table_id, bool
         due |= atomic_exchange(&sst->health, LSMI_SALVAGE_PERMITTED) != LSMI_SALVAGE_PERMITTED;
     }
     pthread_mutex_unlock(&table->lock);
+
     if (due && store->replayed)
         lsmi_table_job_schedule(&table->compact.job);
     lsmi_table_release(table);
@@ -482,6 +492,7 @@ int lsm_fence_add(struct lsm_store *store, struct base_uuid table_id, int64_t fi
     if (first > last)
         return base_err_set(err, BASE_E_INVALID, "raise a fence: the token range is empty");
     BASE_TRY(lsmi_table_acquire_writable(store, table_id, "raise a fence", &table, err));
+
     pthread_mutex_lock(&store->manifest_lock);
     pthread_mutex_lock(&table->lock);
     int rc =
@@ -491,6 +502,7 @@ int lsm_fence_add(struct lsm_store *store, struct base_uuid table_id, int64_t fi
     publish_fences(table);
     pthread_mutex_unlock(&table->lock);
     pthread_mutex_unlock(&store->manifest_lock);
+
     rc = rc == BASE_OK ? lsmi_fences_save(table, err) : base_err_no_memory(err, "raise a fence");
     if (rc != BASE_OK && store->replayed)
         lsmi_compact_schedule(table);
@@ -514,12 +526,14 @@ static int cut_fence(struct lsm_table *table, struct lsmi_fences *fences, size_t
     const struct model_key_range all = fences->items[at].keys;
     struct model_key_range rest[2];
     size_t count = 0;
+
     if (model_key_bound_compare(&all.first, &cleared->first) < 0)
         rest[count++] =
             (struct model_key_range){all.first, model_key_bound_decrement(&cleared->first)};
     if (model_key_bound_compare(&cleared->last, &all.last) < 0)
         rest[count++] =
             (struct model_key_range){model_key_bound_increment(&cleared->last), all.last};
+
     fences->items[at] = fences->items[--fences->count];
     if (fences->count + count > LSM_FENCES_MAX)
         return base_err_set(err, BASE_E_LIMIT,
@@ -545,10 +559,12 @@ static int clear_fence(struct lsm_table *table, uint64_t id, const struct model_
                           : base_err_set(err, BASE_E_NOTFOUND,
                                          "the fence has changed or no longer exists");
     }
+
     if (lsmi_fences_union(table, &(struct lsmi_fences){0}, &next) != BASE_OK)
         return base_err_no_memory(err, NULL);
     if (!keys)
         keys = &table->salvaged.items[at].keys;
+
     int rc = cut_fence(table, &next, at, keys, err);
     if (rc == BASE_OK)
         rc = commit_fences(table, &next, keys, err);
@@ -558,6 +574,7 @@ static int clear_fence(struct lsm_table *table, uint64_t id, const struct model_
         lsmi_fences_replace(table, &next);
         pthread_mutex_unlock(&table->lock);
     }
+
     lsmi_fences_fini(&next);
     return rc;
 }

@@ -121,6 +121,7 @@ void lsmi_repair_state_publish(struct lsm_table *table)
     for (size_t i = 0; i < m->sstable_count; i++)
         count += base_uuid_equal(m->sstables[i].table_id, table->id) &&
                  (m->sstables[i].repaired || m->sstables[i].added <= table->repair_watermark);
+
     struct lsmi_repair_state *repair_state = NULL;
     if (count && !table->repair_state_invalid)
         repair_state = malloc(sizeof *repair_state + count * sizeof *repair_state->repair_state);
@@ -136,6 +137,7 @@ void lsmi_repair_state_publish(struct lsm_table *table)
                     (struct mark){s->id, s->added, lsmi_repaired_acquire(s->repaired)};
         }
     }
+
     pthread_mutex_lock(&table->lock);
     struct lsmi_repair_state *old = table->repair_state;
     table->repair_state = repair_state;
@@ -181,12 +183,14 @@ static double get_repaired_fraction(const struct lsmi_repair_state *repair_state
     double width = 0, repaired = 0;
     if (!mark || !mark->repaired || mark->repaired->at_s < since_s)
         return 0;
+
     for (size_t i = 0; i < count; i++) {
         int64_t after =
                     tokens[i].after < info->token_min - 1 ? info->token_min - 1 : tokens[i].after,
                 upto = tokens[i].upto > info->token_max ? info->token_max : tokens[i].upto;
         if (after >= upto)
             continue;
+
         struct lsm_token_range piece = {after, upto};
         width += (double)((uint64_t)upto - (uint64_t)after);
         if (is_range_covered(mark->repaired->tokens, mark->repaired->count, after, upto)) {
@@ -199,6 +203,7 @@ static double get_repaired_fraction(const struct lsmi_repair_state *repair_state
                 repaired += (double)((uint64_t)both.upto - (uint64_t)both.after);
         }
     }
+
     return width > 0 ? repaired / width : 1;
 }
 
@@ -228,11 +233,13 @@ uint64_t lsmi_repaired_prepare_merge(struct lsm_store *store, struct lsm_sstable
 {
     struct lsmi_repaired *all = NULL;
     uint64_t added = 0;
+
     for (size_t i = 0; i < count; i++) {
         const struct lsmi_manifest_sstable *s =
             lsmi_manifest_find(&store->manifest, lsmi_sst_info(inputs[i])->id);
         if (s->added > added)
             added = s->added;
+
         if (i == 0) {
             all = lsmi_repaired_acquire(s->repaired);
         } else if (all && s->repaired) {
@@ -250,6 +257,7 @@ uint64_t lsmi_repaired_prepare_merge(struct lsm_store *store, struct lsm_sstable
             all = NULL;
         }
     }
+
     size_t output_count;
     struct lsm_sstable *const *outputs = lsmi_output_get_sstables(output, &output_count);
     for (size_t i = 0; all && i < output_count; i++)
@@ -317,6 +325,7 @@ void lsm_repair_begin(struct lsm_store *store, const struct base_uuid *tables, s
         if (table)
             flush_if_large(table);
     }
+
     pthread_mutex_lock(&store->manifest_lock);
     while (!store->repair_instance_id)
         store->repair_instance_id = base_random_u64(store->options.random);
@@ -329,6 +338,7 @@ void lsm_repair_begin(struct lsm_store *store, const struct base_uuid *tables, s
         lsmi_repair_state_publish(table);
     }
     pthread_mutex_unlock(&store->manifest_lock);
+
     for (size_t i = 0; i < count; i++) {
         struct lsm_table *table = lsm_table_find(store, tables[i]);
         bytes[i] = (struct model_repair_bytes){0};
@@ -344,12 +354,14 @@ static int mark_sstable(const struct lsmi_manifest_sstable *s, const struct lsm_
     const struct lsmi_repaired *before = s->repaired;
     if (before && before->at_s < since_s)
         before = NULL;
+
     size_t i = 0, n = before ? before->count : 0;
     while (i < count && before &&
            is_range_covered(before->tokens, n, tokens[i].after, tokens[i].upto))
         i++;
     if (i == count)
         return BASE_OK;
+
     struct lsm_token_range *both = malloc((n + count) * sizeof *both);
     if (!both)
         return BASE_E_NOMEM;
@@ -373,14 +385,17 @@ static int mark_table(struct lsm_table *table, const struct model_repaired *what
     struct lsm_token_range *tokens = malloc((n + 1) * sizeof *tokens),
                            *ours = malloc((n + (kept ? kept->count : 0) + 1) * sizeof *ours);
     int rc = tokens && ours ? BASE_OK : BASE_E_NOMEM;
+
     for (size_t i = 0; rc == BASE_OK && i < n; i++)
         tokens[i] = (struct lsm_token_range){what->bounds[2 * i], what->bounds[2 * i + 1]};
     if (rc == BASE_OK)
         n = kept ? intersect_ranges(tokens, n, kept->tokens, kept->count, ours)
                  : union_ranges(tokens, n, NULL, 0, ours);
+
     for (size_t k = 0; k < m->sstable_count && rc == BASE_OK; k++)
         if (base_uuid_equal(m->sstables[k].table_id, table->id) && m->sstables[k].added <= place)
             rc = mark_sstable(&m->sstables[k], ours, n, at_s, since_s, edit);
+
     free(tokens);
     free(ours);
     return rc;
@@ -392,6 +407,7 @@ int lsm_repair_end(struct lsm_store *store, struct model_repair_watermark mark, 
 {
     struct base_buf edit = LSMI_EDIT_INIT;
     int rc = BASE_OK;
+
     pthread_mutex_lock(&store->manifest_lock);
     if (!store->repair_instance_id || mark.store != store->repair_instance_id)
         count = 0;
@@ -401,9 +417,11 @@ int lsm_repair_end(struct lsm_store *store, struct model_repair_watermark mark, 
             if (table)
                 rc = mark_table(table, &repaired[i], mark.place, at_s, since_s, &edit);
         }
+
     const bool has_changes = edit.len > 0;
     base_buf_record(&edit, rc);
     rc = lsmi_edit_commit(&edit, &store->manifest, "repair", err);
+
     for (size_t i = 0; rc == BASE_OK && has_changes && i < count; i++)
         for (size_t k = 0; k < repaired[i].table_count; k++) {
             struct lsm_table *table = lsm_table_find(store, repaired[i].tables[k]);
@@ -423,12 +441,14 @@ static int restrict_repaired_ranges(struct lsm_table *table, const struct lsm_to
         const struct lsmi_repaired *before = m->sstables[i].repaired;
         if (!before || !base_uuid_equal(m->sstables[i].table_id, table->id))
             continue;
+
         size_t k = 0;
         while (k < before->count &&
                is_range_covered(tokens, count, before->tokens[k].after, before->tokens[k].upto))
             k++;
         if (k == before->count)
             continue;
+
         struct lsm_token_range *both = malloc((before->count + count) * sizeof *both);
         if (!both)
             return BASE_E_NOMEM;
@@ -451,12 +471,14 @@ void lsm_table_restrict_repaired(struct lsm_table *table, const struct lsm_token
 {
     struct lsm_store *store = table->store;
     struct base_buf edit = LSMI_EDIT_INIT;
+
     pthread_mutex_lock(&store->manifest_lock);
     int rc = count == LSM_TOKENS_ALL ? BASE_E_NOMEM
                                      : restrict_repaired_ranges(table, tokens, count, &edit);
     const bool has_changes = edit.len > 0;
     base_buf_record(&edit, rc);
     rc = lsmi_edit_commit(&edit, &store->manifest, NULL, NULL);
+
     /* The manifest may still mark ranges that this node no longer serves, which violates invariant
      * 2. After a failure, the whole table therefore counts as unrepaired until a later call
      * succeeds. */

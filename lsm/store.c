@@ -69,6 +69,7 @@ struct lsmi_sst_params lsmi_sstable_params(struct lsm_table *table,
     const uint64_t id = store->next_id++;
     pthread_mutex_unlock(&store->manifest_lock);
     lsmi_sstable_path(store, id, path);
+
     return (struct lsmi_sst_params){
         .fs = store->options.fs,
         .path = path,
@@ -224,6 +225,7 @@ static void store_free(struct lsm_store *store)
     lsmi_changes_fini(store);
     lsmi_cache_free(store->cache);
     lsmi_dead_cache_free(store->dead_ranges);
+
     pthread_mutex_destroy(&store->transfers_lock);
     pthread_mutex_destroy(&store->fence_lock);
     pthread_mutex_destroy(&store->queue_lock);
@@ -235,9 +237,11 @@ static void store_free(struct lsm_store *store)
     pthread_mutex_destroy(&store->unapplied_lock);
     base_buf_fini(&store->unapplied);
     pthread_mutex_destroy(&store->manifest_lock);
+
     pthread_rwlock_destroy(&store->write_gate);
     pthread_rwlock_destroy(&store->switch_lock);
     pthread_rwlock_destroy(&store->change_lock);
+
     lsmi_snapshots_release(store->snapshots);
     base_hash_fini(&store->tables);
     base_hash_fini(&store->exports);
@@ -251,7 +255,9 @@ static struct lsm_store *store_new(const struct lsm_options *options)
     struct lsm_store *store = calloc(1, sizeof *store);
     if (!store)
         return NULL;
+
     store->options = *options;
+
     pthread_mutex_init(&store->manifest_lock, NULL);
     pthread_mutex_init(&store->choose_lock, NULL);
     pthread_mutex_init(&store->retired_lock, NULL);
@@ -264,6 +270,7 @@ static struct lsm_store *store_new(const struct lsm_options *options)
     base_buf_init(&store->unapplied, SIZE_MAX / 2);
     lsmi_flush_randomize_threshold(store);
     pthread_mutex_init(&store->transfers_lock, NULL);
+
     pthread_rwlockattr_t attr;
     pthread_rwlockattr_init(&attr);
     pthread_rwlockattr_setkind_np(&attr, PTHREAD_RWLOCK_PREFER_WRITER_NONRECURSIVE_NP);
@@ -271,11 +278,13 @@ static struct lsm_store *store_new(const struct lsm_options *options)
     pthread_rwlock_init(&store->switch_lock, &attr);
     pthread_rwlock_init(&store->change_lock, &attr);
     pthread_rwlockattr_destroy(&attr);
+
     lsmi_sync_job_init(store);
     lsmi_timer_init(store);
     lsmi_changes_init(store);
     pthread_mutex_init(&store->throttle.lock, NULL);
     store->throttle.rate_bytes_s = options->compaction_rate_bytes_s;
+
     store->dir = strdup(options->dir);
     snprintf(store->sstable_dir, sizeof store->sstable_dir, "%s/sst", options->dir);
     store->cache = lsmi_cache_new(options->cache_size_max);
@@ -283,6 +292,7 @@ static struct lsm_store *store_new(const struct lsm_options *options)
     store->snapshots = lsmi_snapshots_new(store);
     store->caches = (struct lsmi_caches){
         .fs = options->fs, .log = options->log, .dir = store->dir, .blocks = store->cache};
+
     if (!store->dir || !store->cache || !store->dead_ranges || !store->snapshots ||
         !lsmi_caches_init(&store->caches, options->caches, lsmi_now_ns(store)) ||
         (!options->read_only &&
@@ -290,6 +300,7 @@ static struct lsm_store *store_new(const struct lsm_options *options)
         store_free(store);
         return NULL;
     }
+
     store->options.dir = store->dir;
     lsmi_cache_limit_filters(store->cache, options->filter_size_max);
     return store;
@@ -340,6 +351,7 @@ static int create_directories(struct lsm_store *store, struct base_err *err)
         base_file_close(current); /* CURRENT is written only after the steps below */
     if (rc != BASE_E_NOTFOUND)
         return rc;
+
     base_err_clear(err);
     BASE_TRY(base_fs_mkdir(fs, store->dir, err));
     BASE_TRY(base_fs_mkdir(fs, store->sstable_dir, err));
@@ -386,9 +398,11 @@ int lsm_open(const struct lsm_options *options, struct lsm_store **out, struct b
     BASE_ASSERT(options->fs && options->clock && options->random && options->executor);
     if (strlen(options->dir) > LSMI_PATH_MAX - 64)
         return base_err_set(err, BASE_E_INVALID, "open store: the path is too long");
+
     struct lsm_store *store = store_new(options);
     if (!store)
         return base_err_no_memory(err, "open store");
+
     /* Start the export and import numbers above those of any earlier process. After a restart, a
      * peer may still request pieces of an old export, and must get NOTFOUND instead of the data of
      * a new export with the same number. The numbers therefore start from the time, which grows
@@ -404,6 +418,7 @@ int lsm_open(const struct lsm_options *options, struct lsm_store **out, struct b
         store_free(store);
         return base_err_wrap(err, rc, "open store %s", options->dir);
     }
+
     *out = store;
     return BASE_OK;
 }
@@ -414,6 +429,7 @@ int lsm_open(const struct lsm_options *options, struct lsm_store **out, struct b
 static int wait_for_memtable_space(struct lsm_store *store, struct base_err *err)
 {
     lsmi_flush_for_space(store);
+
     while (atomic_load(&store->memtable_bytes) >= store->options.memtable_size_max) {
         bool is_stuck = false;
         struct base_err cause = {0};
@@ -425,6 +441,7 @@ static int wait_for_memtable_space(struct lsm_store *store, struct base_err *err
             }
             pthread_mutex_unlock(&table->lock);
         }
+
         if (cause.code == BASE_E_NOSPACE)
             /* The disk is full, so no flush can succeed. Let the replay exceed the memtable limit,
              * so that the store can open and serve reads. The size of the log bounds the excess. */
@@ -433,6 +450,7 @@ static int wait_for_memtable_space(struct lsm_store *store, struct base_err *err
             return base_err_set(err, cause.code, "flush while replaying: %s", cause.text);
         if (lsmi_is_stopping(store))
             return base_err_set(err, BASE_E_CLOSED, "background work has stopped");
+
         base_executor_wait(store->options.executor, LSMI_WAIT_NS);
     }
     return BASE_OK;
@@ -494,6 +512,7 @@ static int drop_unopened_tables(struct lsm_store *store, struct base_err *err)
     size_t file_count = 0;
     if (!files)
         return base_err_no_memory(err, NULL);
+
     for (size_t i = 0; i < m->sstable_count + m->table_count; i++) {
         bool file = i < m->sstable_count;
         struct base_uuid id = file ? m->sstables[i].table_id : m->tables[i - m->sstable_count].id;
@@ -503,6 +522,7 @@ static int drop_unopened_tables(struct lsm_store *store, struct base_err *err)
         if (file)
             files[file_count++] = m->sstables[i].id;
     }
+
     const int rc = lsmi_edit_commit(&edit, &store->manifest, NULL, err);
     for (size_t i = 0; i < file_count && rc == BASE_OK; i++) {
         char path[LSMI_PATH_MAX];
@@ -510,6 +530,7 @@ static int drop_unopened_tables(struct lsm_store *store, struct base_err *err)
         /* If this fails, the next open removes the file. */
         (void)!base_fs_remove(store->options.fs, path, NULL);
     }
+
     free(files);
     return rc;
 }
@@ -518,16 +539,19 @@ int lsm_replay(struct lsm_store *store, struct base_err *err)
 {
     if (store->replayed)
         return base_err_set(err, BASE_E_INVALID, "the commit log has already been replayed");
+
     struct lsmi_log_sink sink = {replay_group, store, capture_group};
     BASE_TRY(lsmi_log_replay(store->log, &sink, err));
     if (store->options.read_only) {
         store->replayed = true;
         return lsmi_manifest_check_unchanged(&store->manifest, err);
     }
+
     pthread_mutex_lock(&store->manifest_lock);
     lsmi_lock_exclusive(store);
     store->replayed = true;
     lsmi_unlock_exclusive(store);
+
     int rc = drop_unopened_tables(store, err);
     if (rc == BASE_E_NOSPACE) /* nothing reads these files, and the next open tries again */
         rc = BASE_OK;
@@ -536,6 +560,7 @@ int lsm_replay(struct lsm_store *store, struct base_err *err)
     pthread_mutex_unlock(&store->manifest_lock);
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "replay");
+
     lsmi_changes_finish_replay(store);
     const struct lsmi_tables tables = lsmi_tables_acquire(store);
     for (size_t i = 0; i < tables.count; i++) {
@@ -567,18 +592,22 @@ static int salvage_log(struct lsm_store *store, struct base_err *err)
     for (size_t i = 0; i < store->manifest.table_count; i++)
         if (store->manifest.tables[i].flushed_upto > flushed_upto)
             flushed_upto = store->manifest.tables[i].flushed_upto;
+
     /* Fence all tokens of every table, that is, record that any of their data may be lost. */
     BASE_HASH_FOREACH (struct lsm_table, table, &store->tables, in_store)
         BASE_TRY(lsm_fence_add(store, table->id, INT64_MIN, INT64_MAX, err));
     BASE_TRY(lsmi_changes_note_salvage(store, err));
+
     BASE_TRY(lsmi_log_salvage(store->log, &sink, flushed_upto, &end, err));
     BASE_HASH_FOREACH (struct lsm_table, table, &store->tables, in_store)
         BASE_TRY(lsm_flush(store, table, NULL, err));
+
     struct base_buf edit = LSMI_EDIT_INIT;
     pthread_mutex_lock(&store->manifest_lock);
     lsmi_edit_log_low(&edit, end);
     const int rc = lsmi_edit_commit(&edit, &store->manifest, NULL, err);
     pthread_mutex_unlock(&store->manifest_lock);
+
     store->replay_position = end;
     return rc == BASE_OK ? lsmi_log_remove_segments(store->log, end, err) : rc;
 }
@@ -686,12 +715,14 @@ int lsm_flush_before_close(struct lsm_store *store, uint64_t flush_over_bytes, s
 {
     if (!store->replayed || store->options.read_only)
         return BASE_OK;
+
     bool all = estimate_replay_size(store) > flush_over_bytes;
     const struct lsmi_tables tables = lsmi_tables_acquire(store);
     if (!tables.items)
         return base_err_no_memory(err, "flush");
     struct base_err cause = {0};
     int first = BASE_OK;
+
     for (size_t i = 0; i < tables.count; i++) {
         bool unlogged = has_unlogged(tables.items[i]);
         if (lsmi_fences_save(tables.items[i], &cause) != BASE_OK)
@@ -704,6 +735,7 @@ int lsm_flush_before_close(struct lsm_store *store, uint64_t flush_over_bytes, s
                 first = base_err_set(err, rc, "unlogged writes were lost: %s", cause.text);
         }
     }
+
     lsmi_tables_release(tables);
     return first;
 }
@@ -712,13 +744,16 @@ int lsm_close(struct lsm_store *store, uint64_t flush_over_bytes, struct base_er
 {
     if (!store)
         return BASE_OK;
+
     int reads = atomic_load(&store->open_reads);
     if (reads > 0)
         return base_err_set(err, BASE_E_BUSY,
                             "close store: %d reads are still open; close them first", reads);
+
     lsmi_exports_close(store);
     lsmi_imports_close(store);
     int rc = lsm_flush_before_close(store, flush_over_bytes, err);
+
     atomic_store(&store->closing, true);
     lsmi_timer_stop(store);
     lsmi_snapshots_close(store->snapshots);
@@ -727,16 +762,19 @@ int lsm_close(struct lsm_store *store, uint64_t flush_over_bytes, struct base_er
         lsmi_store_job_end(&store->drain_job.base);
     while (atomic_load(&store->jobs) > 0)
         base_executor_wait(store->options.executor, LSMI_WAIT_NS);
+
     lsmi_changes_close(store);
     lsm_save_caches(store);
     BASE_HASH_FOREACH (struct lsm_table, table, &store->tables, in_store)
         lsmi_table_release(table);
+
     struct base_err cause = {0};
     if (store->replayed && !store->options.read_only &&
         lsmi_manifest_consolidate(&store->manifest, &cause) != BASE_OK)
         base_logf(store->options.log, BASE_LOG_WARN, "close: %s", cause.text);
     int log_rc = lsmi_log_close(store->log, rc == BASE_OK ? err : NULL);
     rc = rc == BASE_OK ? log_rc : rc;
+
     store_free(store);
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "close store");
 }
@@ -777,6 +815,7 @@ void lsm_table_get_stats(struct lsm_table *table, struct lsm_table_stats *stats)
 {
     *stats = (struct lsm_table_stats){0};
     struct lsmi_version *version = lsmi_version_acquire(table);
+
     for (size_t i = 0; i < version->sstable_count; i++) {
         const struct lsm_sstable_info *info = lsmi_sst_info(version->sstables[i]);
         stats->disk_bytes += info->file_size;
@@ -792,6 +831,7 @@ void lsm_table_get_stats(struct lsm_table *table, struct lsm_table_stats *stats)
     stats->sstable_count = version->sstable_count;
     if (stats->partition_estimate)
         stats->partition_size_mean = stats->data_bytes_uncompressed / stats->partition_estimate;
+
     for (size_t i = 0; i < version->memtable_count; i++) {
         uint64_t partitions, rows;
         lsmi_memtable_count(version->memtables[i], &partitions, &rows);
@@ -800,6 +840,7 @@ void lsm_table_get_stats(struct lsm_table *table, struct lsm_table_stats *stats)
         stats->partition_estimate += partitions;
         stats->row_count_estimate += rows;
     }
+
     pthread_mutex_lock(&table->lock);
     stats->is_leveled = table->desc->desc.compaction.strategy == MODEL_STRATEGY_LEVELED;
     stats->memtable_switches = table->flush.job.requested;
@@ -807,9 +848,11 @@ void lsm_table_get_stats(struct lsm_table *table, struct lsm_table_stats *stats)
     if (table->compact.job.posted)
         stats->compactions_pending = table->compact.pending > 0 ? table->compact.pending : 1;
     pthread_mutex_unlock(&table->lock);
+
     if (stats->is_leveled)
         count_sstables_per_level(version, stats->sstables_per_level);
     lsmi_version_release(version);
+
     stats->reads = atomic_load(&table->reads);
     stats->writes = atomic_load(&table->writes);
     stats->compacted_bytes = atomic_load(&table->compacted_bytes);
@@ -843,6 +886,7 @@ void lsm_get_stats(struct lsm_store *store, struct lsm_stats *stats)
     struct lsmi_cache_stats cache;
     lsmi_log_get_stats(store->log, &log);
     lsmi_cache_get_stats(store->cache, &cache);
+
     stats->commitlog_bytes = log.size_bytes;
     stats->commitlog_segments = log.segment_count;
     stats->commitlog_syncs = log.syncs;
@@ -851,10 +895,12 @@ void lsm_get_stats(struct lsm_store *store, struct lsm_stats *stats)
     stats->batch_rows = atomic_load(&store->batch_rows);
     stats->stopped = log.stopped;
     lsmi_space_get_stats(store, stats);
+
     stats->cache_bytes = cache.size_bytes;
     stats->cache_entries = cache.entries;
     stats->cache_hits = cache.hits;
     stats->cache_misses = cache.misses;
+
     stats->memtable_bytes = atomic_load(&store->memtable_bytes);
     stats->flushed_bytes = atomic_load(&store->flushed_bytes);
     stats->flushes = atomic_load(&store->flushes);
@@ -863,6 +909,7 @@ void lsm_get_stats(struct lsm_store *store, struct lsm_stats *stats)
     stats->expired_bytes = atomic_load(&store->expired_bytes);
     stats->compacted_bytes_read = atomic_load(&store->compacted_read);
     stats->compacted_bytes_written = atomic_load(&store->compacted_written);
+
     const struct lsmi_tables tables = lsmi_tables_acquire(store);
     for (size_t i = 0; i < tables.count; i++) {
         struct lsmi_version *version = lsmi_version_acquire(tables.items[i]);

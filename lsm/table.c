@@ -134,12 +134,14 @@ static struct lsmi_desc *desc_new(const struct lsm_table_desc *from)
     struct lsmi_desc *desc = calloc(1, sizeof *desc);
     if (!desc)
         return NULL;
+
     atomic_init(&desc->refs, 1);
     base_arena_init(&desc->arena);
     desc->desc = *from;
     desc->desc.name = base_arena_strdup(&desc->arena, base_slice_str(from->name ? from->name : ""));
     desc->desc.drop_filters = NULL;
     model_indexer_acquire(desc->desc.indexer);
+
     if (from->drop_filter_count) {
         size_t size = from->drop_filter_count * sizeof *from->drop_filters;
         struct model_drop_filter *drop_filters = base_arena_alloc(&desc->arena, size);
@@ -147,6 +149,7 @@ static struct lsmi_desc *desc_new(const struct lsm_table_desc *from)
             memcpy(drop_filters, from->drop_filters, size);
         desc->desc.drop_filters = drop_filters;
     }
+
     if (!desc->desc.name || (from->drop_filter_count && !desc->desc.drop_filters)) {
         lsmi_desc_release(desc);
         return NULL;
@@ -278,6 +281,7 @@ static int open_sstable(struct lsm_store *store, const struct lsmi_manifest_ssta
         .token_min = entry->has_bounds ? entry->token_min : INT64_MIN,
         .token_max = entry->has_bounds ? entry->token_max : INT64_MAX,
     };
+
     lsmi_sstable_path(store, entry->id, path);
     int rc = lsmi_sst_open(store->options.fs, path, store->cache, out, &cause);
     const bool is_intact = rc == BASE_OK;
@@ -295,11 +299,13 @@ static int open_sstable(struct lsm_store *store, const struct lsmi_manifest_ssta
     } else if (rc != BASE_E_NOTFOUND && rc != BASE_E_CORRUPT) {
         return base_err_set(err, rc, "%s", cause.text);
     }
+
     /* If the file is intact but is not the expected one, the placeholder treats it as missing, so
      * that no blocks are recovered from it. It might, for example, be one of this SSTable's index
      * files. Their blocks would pass the checksums, and the index entries would become rows of the
      * table. */
     BASE_TRY(lsmi_sst_open_placeholder(store->options.fs, path, &known, !is_intact, out, err));
+
     atomic_store(&(*out)->health, LSMI_SUSPECT);
     atomic_fetch_add(&store->corrupt_files, 1);
     /* A read-only store logs this only at debug level. The writing process may have compacted the
@@ -336,17 +342,20 @@ static struct lsm_table *table_new(struct lsm_store *store, const struct lsm_tab
     struct lsm_table *table = calloc(1, sizeof *table);
     if (!table)
         return NULL;
+
     atomic_init(&table->refs, 1);
     table->store = store;
     table->id = desc->id;
     atomic_init(&table->keep_tombstones_from_s, desc->keep_deletions ? 0 : INT64_MAX);
     atomic_init(&table->maintenance.wake_ns, LSMI_NEVER_NS);
     table->maintenance.is_auto_enabled = desc->compaction.enabled;
+
     pthread_mutex_init(&table->lock, NULL);
     lsmi_timings_init(&table->timings);
     lsmi_flush_init(table);
     lsmi_compact_init(table);
     lsmi_index_job_init(table);
+
     table->desc = desc_new(desc);
     table->memtable = lsmi_memtable_new(LSMI_SHARDS_MAX, &store->memtable_bytes, desc->indexer);
     const struct lsmi_version_change contents = {
@@ -354,6 +363,7 @@ static struct lsm_table *table_new(struct lsm_store *store, const struct lsm_tab
     if (table->desc && table->memtable)
         table->version = lsmi_version_new(NULL, contents);
     lsmi_memtable_release(table->memtable); /* the version holds a reference */
+
     if (!table->version) {
         lsmi_table_release(table);
         return NULL;
@@ -404,6 +414,7 @@ int lsm_table_open(struct lsm_store *store, const struct lsm_table_desc *desc,
     if (lsm_table_find(store, desc->id))
         return base_err_set(err, BASE_E_EXISTS, "open table %s: the table is already open",
                             desc->name);
+
     struct lsm_sstable **sstables = NULL;
     size_t n = 0;
     pthread_mutex_lock(&store->manifest_lock);
@@ -412,6 +423,7 @@ int lsm_table_open(struct lsm_store *store, const struct lsm_table_desc *desc,
         rc = open_sstables(store, desc, &sstables, &n, err);
     uint64_t replay_from = lsmi_manifest_flushed_upto(&store->manifest, desc->id);
     pthread_mutex_unlock(&store->manifest_lock);
+
     struct lsm_table *table = rc == BASE_OK ? table_new(store, desc, sstables, n) : NULL;
     while (n > 0)
         lsmi_sst_release(sstables[--n]);
@@ -420,6 +432,7 @@ int lsm_table_open(struct lsm_store *store, const struct lsm_table_desc *desc,
         return base_err_wrap(err, rc, "open table %s", desc->name);
     if (!table)
         return base_err_set(err, BASE_E_NOMEM, "open table %s: out of memory", desc->name);
+
     table->replay_from = replay_from;
     pthread_mutex_lock(&store->manifest_lock);
     rc = lsmi_fences_load(table, err);
@@ -430,14 +443,17 @@ int lsm_table_open(struct lsm_store *store, const struct lsm_table_desc *desc,
         lsmi_table_release(table);
         return base_err_wrap(err, rc, "open table %s", desc->name);
     }
+
     lsmi_lock_exclusive(store);
     table->number = lsmi_change_begin(store, 1);
     lsmi_change_end(store);
     base_hash_insert(&store->tables, &table->in_store, hash_id(table->id));
     lsmi_unlock_exclusive(store);
+
     pthread_mutex_lock(&store->manifest_lock);
     lsmi_repair_state_publish(table);
     pthread_mutex_unlock(&store->manifest_lock);
+
     *out = table;
     if (store->replayed) {
         lsmi_compact_schedule(table);
@@ -473,9 +489,11 @@ int lsm_table_alter(struct lsm_table *table, const struct lsm_table_desc *desc,
     struct lsm_store *store = table->store;
     if (!base_uuid_equal(table->id, desc->id))
         return base_err_set(err, BASE_E_INVALID, "alter table %s: table id mismatch", desc->name);
+
     struct lsmi_desc *next = desc_new(desc);
     if (!next)
         return base_err_set(err, BASE_E_NOMEM, "alter table %s: out of memory", desc->name);
+
     pthread_mutex_lock(&store->manifest_lock);
     lsmi_lock_exclusive(store);
     pthread_mutex_lock(&table->lock);
@@ -488,15 +506,18 @@ int lsm_table_alter(struct lsm_table *table, const struct lsm_table_desc *desc,
         table->maintenance.is_auto_enabled = desc->compaction.enabled;
     pthread_mutex_unlock(&table->lock);
     lsmi_unlock_exclusive(store);
+
     if (old->desc.caching.rows_per_partition != desc->caching.rows_per_partition)
         lsmi_row_cache_evict(store->caches.rows, &table->id);
     int rc = alter_indexes(table, old->desc.indexer, desc->indexer, err);
     pthread_mutex_unlock(&store->manifest_lock);
     lsmi_desc_release(old);
+
     if (!desc->captures_changes)
         lsmi_changes_stop(table);
     else if (lsmi_changes_start(table, err) != BASE_OK)
         rc = BASE_E_NOMEM;
+
     lsmi_compact_schedule(table);
     lsmi_index_schedule_build(table);
     return rc;
@@ -515,14 +536,17 @@ static void retire_memtables(struct lsm_store *store, const struct lsmi_version 
 int lsm_table_drop(struct lsm_store *store, struct lsm_table *table, struct base_err *err)
 {
     struct base_buf edit = LSMI_EDIT_INIT;
+
     pthread_mutex_lock(&store->manifest_lock);
     lsmi_lock_exclusive(store);
     uint64_t low = lsmi_find_oldest_needed_position(store, NULL, table);
     lsmi_unlock_exclusive(store);
+
     lsmi_edit_drop(&edit, table->id);
     if (store->replayed)
         lsmi_edit_log_low(&edit, low);
     const int rc = lsmi_edit_commit(&edit, &store->manifest, NULL, err);
+
     if (rc == BASE_OK) {
         lsmi_lock_exclusive(store);
         pthread_mutex_lock(&table->lock);
@@ -539,6 +563,7 @@ int lsm_table_drop(struct lsm_store *store, struct lsm_table *table, struct base
     pthread_mutex_unlock(&store->manifest_lock);
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "drop table");
+
     if (store->replayed)
         lsmi_log_discard(store->log, low);
     lsmi_changes_stop(table);
@@ -554,17 +579,20 @@ static int commit_truncation(struct lsm_table *table, const struct lsmi_version 
 {
     struct lsm_store *store = table->store;
     struct base_buf edit = LSMI_EDIT_INIT;
+
     /* Refuse to truncate if the commit log has stopped after a failed write. That write's record
      * may have reached the disk at or after `upto`. A replay would then apply it, although it
      * precedes the truncation. */
     if (store->replayed)
         BASE_TRY(lsmi_log_check_usable(store->log, err));
+
     /* The edit makes every later replay skip the table's records before `upto`, so the log must be
      * durable up to there. Otherwise a power loss could shorten the log, new writes would reuse
      * positions below `upto`, and a replay would skip them. */
     if (store->replayed)
         BASE_TRY(lsmi_log_sync(store->log, upto, err));
     BASE_TRY(lsmi_changes_save_upto(table, upto, err));
+
     lsmi_edit_flushed(&edit, table->id, upto);
     lsmi_edit_unfence(&edit, &store->manifest, table->id);
     for (size_t i = 0; i < version->sstable_count; i++)

@@ -113,10 +113,12 @@ static enum base_step sync_step(struct base_job *job)
             store->sync_due_ns - now < LSMI_POLL_NS ? store->sync_due_ns - now : LSMI_POLL_NS;
         return BASE_STEP_WAIT;
     }
+
     struct base_err err = {0};
     if (lsmi_log_sync(store->log, UINT64_MAX, &err) != BASE_OK)
         base_logf(store->options.log, BASE_LOG_ERROR,
                   "commit log: sync failed, writes are stopped: %s", err.text);
+
     atomic_store(&store->sync_job.is_posted, false);
     if (!atomic_load(&store->closing) && lsmi_log_is_dirty(store->log) &&
         !atomic_exchange(&store->sync_job.is_posted, true)) {
@@ -236,15 +238,18 @@ static bool init_index(struct group_index *index, size_t count)
     unsigned bits = BUCKET_BITS_MIN;
     while (bits < BUCKET_BITS_MAX && (size_t)1 << bits < count)
         bits++;
+
     index->bucket_bits = bits;
     index->truncated_count = 0;
     index->has_cdc_table = index->has_undecided = false;
+
     if (count <= INLINE_ENTRIES) {
         index->entries = index->inline_entries;
         index->sorted = index->inline_sorted;
         index->bucket_sizes = memset(index->inline_bucket_sizes, 0, sizeof(size_t) << bits);
         return true;
     }
+
     index->entries = malloc(count * sizeof *index->entries);
     index->sorted = malloc(count * sizeof(struct lsmi_group_entry *));
     index->bucket_sizes = calloc((size_t)1 << bits, sizeof *index->bucket_sizes);
@@ -281,6 +286,7 @@ static int validate_group(struct lsm_store *store, uint64_t epoch, struct base_s
         struct model_mutation m;
         if (!model_mutation_decode(&in, &m) || m.pkey.len <= 8)
             return base_err_set(err, BASE_E_CORRUPT, "write: mutation %zu is malformed", n);
+
         if (!table || !base_uuid_equal(table->id, m.table_id))
             table = lsmi_table_lookup(store, m.table_id);
         if (!table) {
@@ -292,17 +298,20 @@ static int validate_group(struct lsm_store *store, uint64_t epoch, struct base_s
                 "repeat the writes if a table of its name exists",
                 id);
         }
+
         const uint64_t truncated =
             atomic_load_explicit(&table->truncated_epoch, memory_order_relaxed);
         if (BASE_UNLIKELY(epoch < truncated ||
                           atomic_load_explicit(&table->write_error, memory_order_relaxed)))
             return lsm_table_check_epoch(table, epoch, err);
         BASE_TRY(lsmi_table_check_suspended(table, err));
+
         index->truncated_count += model_mutation_is_truncated(&m, truncated);
         if (BASE_UNLIKELY(table->capture.log != NULL)) {
             index->has_cdc_table = true;
             index->has_undecided |= m.epoch == 0;
         }
+
         if (n == 0)
             index->first = m;
         if (n < count) {
@@ -312,6 +321,7 @@ static int validate_group(struct lsm_store *store, uint64_t epoch, struct base_s
             index->bucket_sizes[bucket]++;
         }
     }
+
     if (n == 0 || n != count)
         return base_err_set(err, BASE_E_INVALID, "write: found %zu mutations, expected %zu", n,
                             count);
@@ -341,25 +351,30 @@ static int apply_bucket(struct base_slice group, struct lsmi_group_entry **at,
     struct lsmi_mt_batch batch = {0};
     size_t count = 0;
     int rc = BASE_OK;
+
     retain_log_position(table, position);
     const struct write_timing timing =
         begin_timing(table, atomic_load_explicit(&table->writes, memory_order_relaxed));
+
     for (; at < end && (*at)->bucket == first->bucket && rc == BASE_OK; at++) {
         struct lsmi_group_entry *entry = *at;
         if (entry->table != table)
             continue;
+
         prefetch_ahead(at, end);
         struct base_reader in =
             base_reader(base_slice(entry->start, (size_t)(group.data + group.len - entry->start)));
         struct model_mutation m;
         bool ok = model_mutation_decode(&in, &m);
         BASE_ASSERT(ok); /* validated by validate_group */
+
         if (entry == first)
             batch = begin_batch(table, m.pkey);
         rc = add_to_batch(table, &batch, &m, err);
         count += rc == BASE_OK;
         entry->table = NULL;
     }
+
     lsmi_mt_batch_publish(&batch);
     end_timing(table, timing, count);
     if (BASE_LIKELY(count))
@@ -496,6 +511,7 @@ static int recover_group(struct lsm_store *store, struct base_slice group, uint6
 {
     if (applied == 0 && position == 0)
         return rc;
+
     if (applied == 0 && !is_captured && lsmi_log_cancel(store->log, position, NULL) == BASE_OK) {
         /* In batch mode the record is durable already, so its cancellation must be too. */
         const int synced = store->options.sync == LSM_SYNC_BATCH
@@ -503,9 +519,11 @@ static int recover_group(struct lsm_store *store, struct base_slice group, uint6
                                : BASE_OK;
         return synced == BASE_OK ? rc : synced;
     }
+
     if (rc == BASE_E_NOMEM && lsmi_log_check_usable(store->log, NULL) == BASE_OK &&
         defer_group(store, group, position))
         return BASE_OK;
+
     struct base_err cause = {0};
     base_err_set(&cause, BASE_E_STOPPED,
                  "a write group in the commit log was only partially applied (%s)",
@@ -782,10 +800,12 @@ static int put_effect(struct lsm_table *table, struct lsm_overlay *overlay,
     struct model_read cmd = MODEL_READ_INIT;
     struct model_source *own, *merged;
     struct base_arena arena;
+
     base_arena_init(&arena);
     cmd.table_id = m->table_id;
     cmd.pkey = m->pkey;
     cmd.now_s = 0; /* so that nothing expires and no tombstone is purged */
+
     int rc = model_overwrite_find_slices(m, 1, &arena, &cmd.slices);
     rc = rc == BASE_OK ? lsm_overlay_read(overlay, &cmd, &own, err)
                        : base_err_explain(err, rc, "capture changes");
@@ -795,6 +815,7 @@ static int put_effect(struct lsm_table *table, struct lsm_overlay *overlay,
         rc = lsmi_put_effect(m, encoded, keeps_timestamps, merged, out, err);
         merged->ops->close(merged);
     }
+
     base_arena_fini(&arena);
     return rc;
 }
@@ -819,6 +840,7 @@ int lsm_changes_order_group(struct lsm_store *store, int64_t now_us, bool keeps_
     struct lsm_table *table = NULL;
     struct lsm_overlay *overlay = NULL; /* exists from the first late mutation on */
     int rc = BASE_OK;
+
     while (rc == BASE_OK && base_reader_left(&in)) {
         const struct base_slice earlier = base_slice(group->data, (size_t)(in.p - group->data));
         struct model_mutation m;
@@ -826,13 +848,16 @@ int lsm_changes_order_group(struct lsm_store *store, int64_t now_us, bool keeps_
             rc = base_err_set(err, BASE_E_CORRUPT, "write: a mutation is malformed");
             break;
         }
+
         const struct base_slice encoded =
             base_slice(earlier.data + earlier.len, (size_t)(in.p - earlier.data) - earlier.len);
+
         if (table && !base_uuid_equal(table->id, m.table_id)) {
             lsmi_table_release(table);
             table = NULL;
         }
         table = table ? table : lsmi_table_acquire(store, m.table_id);
+
         const bool is_captured = table && atomic_load(&table->capture.is_on);
         if (is_captured)
             init_bounds(table, now_us);
@@ -841,6 +866,7 @@ int lsm_changes_order_group(struct lsm_store *store, int64_t now_us, bool keeps_
             rc = base_buf_put_slice(storage, earlier) == BASE_OK
                      ? open_overlay(earlier, &overlay, err)
                      : base_err_no_memory(err, "capture changes");
+
         if (rc != BASE_OK || !overlay)
             continue;
         const size_t len = storage->len;
@@ -852,6 +878,7 @@ int lsm_changes_order_group(struct lsm_store *store, int64_t now_us, bool keeps_
             rc = base_err_no_memory(err, "capture changes");
         *mutation_count -= storage->len == len;
     }
+
     lsmi_table_release(table);
     if (overlay) {
         lsm_overlay_release(overlay);

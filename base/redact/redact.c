@@ -160,18 +160,21 @@ size_t base_find_secret(struct base_slice statement)
 {
     struct lexer lexer = {.text = base_slice(statement.data, find_url_password(statement))};
     bool password_named = false;
+
     next_token(&lexer);
     if (token_resembles(&lexer, "login")) {
         next_token(&lexer);
         if (skip_name(&lexer) && !token_is(&lexer, ";"))
             return lexer.start;
     }
+
     for (struct lexer previous = {0}; !at_end(&lexer); previous = lexer, next_token(&lexer)) {
         if (is_hash_at(lexer.text, lexer.start))
             break;
         if (password_named &&
             (token_is(&lexer, "' \" $") || (token_is(&previous, "=") && !token_is(&lexer, "? :"))))
             break;
+
         if (token_is(&previous, "create alter") && token_is(&lexer, "role user") &&
             !skip_role_definition(&lexer))
             break;
@@ -179,6 +182,7 @@ size_t base_find_secret(struct base_slice statement)
             next_token(&lexer);
             break;
         }
+
         if (token_is(&lexer, "password salted_hash")) {
             password_named = true;
             if (token_is(&previous, "with hashed")) {

@@ -75,6 +75,7 @@ static void count_access(struct lsm_sample *sample, enum lsm_access kind, struct
     struct lsm_sampled_partition *all = sample->partitions[kind], *least = all;
     const int64_t token = model_token_get(pkey.data);
     const size_t kept_len = pkey.len < sizeof all->pkey ? pkey.len : sizeof all->pkey;
+
     for (struct lsm_sampled_partition *p = all; p < all + sample->counts[kind]; p++) {
         if (p->token == token && p->pkey_len == pkey.len &&
             base_uuid_equal(p->table_id, table_id) && memcmp(p->pkey, pkey.data, kept_len) == 0) {
@@ -83,10 +84,14 @@ static void count_access(struct lsm_sample *sample, enum lsm_access kind, struct
         }
         least = p->count < least->count ? p : least;
     }
+
+    /* If the sample is full, the partition replaces the least counted one, whose count becomes its
+     * error bound. */
     if (sample->counts[kind] < sample->capacity) {
         least = &all[sample->counts[kind]++];
         least->count = 0;
     }
+
     least->token = token;
     least->error = least->count++;
     least->table_id = table_id;

@@ -148,6 +148,7 @@ static void save_cache(struct lsmi_caches *caches, enum lsm_cache which,
         lsmi_saved_keys_add_rows(&keys, caches->rows);
     else if (state->save_period_ns > 0)
         lsmi_saved_keys_add_blocks(&keys, caches->blocks, sstables, count);
+
     if (keys.len > 0 || atomic_load(&state->has_file)) {
         char path[PATH_LEN_MAX];
         struct base_err err = {0};
@@ -158,6 +159,7 @@ static void save_cache(struct lsmi_caches *caches, enum lsm_cache which,
                         "cannot save the keys of a cache: %s", err.text);
         atomic_store(&state->has_file, keys.len > 0 || rc != BASE_OK);
     }
+
     base_buf_fini(&keys);
 }
 

@@ -196,12 +196,14 @@ static int collect_items(struct lsmi_row_source *s, const struct model_partition
         *is_complete = item.kind == MODEL_ITEM_END;
         if (*is_complete)
             break;
+
         const bool is_marker = item.kind == MODEL_ITEM_MARKER;
         const struct model_deletion deletions[] = {item.before, item.after};
         const struct base_slice payload =
             is_marker ? base_slice(deletions, sizeof deletions) : item.row;
         if (get_entry_size(s, header) + sizeof stored + item.ckey.len + payload.len > size_max)
             break;
+
         stored = (struct lsmi_row_item){.at = (uint32_t)s->bytes.len,
                                         .key_len = (uint32_t)item.ckey.len,
                                         .row_len = is_marker ? 0 : (uint32_t)payload.len,
@@ -232,6 +234,7 @@ static struct lsmi_row_entry *build_entry(const struct lsmi_row_source *s,
     struct lsmi_row_entry *entry = malloc(size);
     if (!entry)
         return NULL;
+
     *entry = (struct lsmi_row_entry){
         .refs = 1,
         .size = size,
@@ -242,6 +245,7 @@ static struct lsmi_row_entry *build_entry(const struct lsmi_row_source *s,
         .file_count = s->files.len / sizeof *entry->files,
         .item_count = (uint32_t)(s->items.len / sizeof *entry->items),
     };
+
     uint8_t *at = (uint8_t *)(entry + 1); /* the parts follow in descending order of alignment */
     entry->files = append_copy(&at, base_buf_view(&s->files));
     entry->items = append_copy(&at, base_buf_view(&s->items));
@@ -271,11 +275,13 @@ static struct lsmi_row_entry *fill_entry(struct lsmi_row_source *s, struct base_
     bool is_complete = false;
     cmd.pkey = pkey;
     cmd.slices = model_slices_all;
+
     const int rc = open_sstables(s, &cmd, &header, NULL);
     *is_absent = rc == BASE_OK && header.pkey.len == 0;
     if (rc == BASE_OK && !*is_absent && get_entry_size(s, &header) <= size_max &&
         collect_items(s, &header, size_max, &is_complete) == BASE_OK)
         entry = build_entry(s, &header, is_complete);
+
     lsmi_sst_merge_reset(&s->sstables);
     reset_scratch(&s->items);
     reset_scratch(&s->bytes);
@@ -453,16 +459,19 @@ bool lsmi_row_source_open(struct lsmi_row_source **storage, const struct lsmi_ro
     *out = NULL;
     if (!s)
         return false;
+
     struct lsmi_row_entry *entry = find_current_entry(table, cmd->pkey);
     bool is_absent = false;
     s->is_hit = entry != NULL;
     if (!entry && should_fill(table, cmd))
         entry = fill_entry(s, cmd->pkey, &is_absent);
+
     if (!entry || !can_start(entry, cmd)) {
         lsmi_row_cache_count_request(table->cache, cmd->pkey, false);
         lsmi_row_entry_release(entry);
         return is_absent;
     }
+
     s->cmd = cmd;
     s->entry = entry;
     s->failed = BASE_OK;

@@ -55,15 +55,18 @@ void lsmi_saved_keys_add_blocks(struct base_buf *keys, struct lsmi_cache *cache,
     struct lsm_sstable *sst = NULL;
     base_buf_init(&list, LSMI_SAVED_KEYS_SIZE_MAX);
     lsmi_cache_list_blocks(cache, LSMI_PART_COUNTER, &list);
+
     struct lsmi_block_location *blocks = (struct lsmi_block_location *)(void *)list.data;
     const size_t block_count = list.len / sizeof *blocks;
     if (block_count > 0)
         qsort(blocks, block_count, sizeof *blocks, compare_locations);
+
     for (size_t i = 0; i < block_count; i++) {
         if (i == 0 || blocks[i].file != blocks[i - 1].file)
             sst = find_sstable(sstables, count, blocks[i].file);
         if (!sst)
             continue;
+
         const size_t start = keys->len;
         base_buf_add(keys, sst->info.table_id.b, sizeof sst->info.table_id.b);
         base_buf_add_varint(keys, sst->info.id);
@@ -73,6 +76,7 @@ void lsmi_saved_keys_add_blocks(struct base_buf *keys, struct lsmi_cache *cache,
         if (base_buf_end_or_undo(keys, start) != BASE_OK)
             break;
     }
+
     base_buf_fini(&list);
 }
 

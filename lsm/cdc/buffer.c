@@ -28,6 +28,7 @@ static struct lsmi_capture_mark find_part(struct lsmi_changes *changes, struct l
     struct lsm_change change = {.position = c->log->state.last};
     struct lsmi_capture_mark found = *end;
     *size = c->sealed.len;
+
     pthread_mutex_lock(&changes->capture_lock);
     for (size_t i = 0; i < c->mark_count && c->marks[i].position < end->position; i++) {
         while (change.position < c->marks[i].position &&
@@ -53,11 +54,13 @@ static void release_part(struct lsmi_changes *changes, struct lsmi_capture *c,
     if (log->state.captured_upto < mark->captured_upto)
         log->state.captured_upto = mark->captured_upto;
     log->is_unsaved = true;
+
     c->sealed.len -= size;
     if (c->sealed.len)
         memmove(c->sealed.data, c->sealed.data + size, c->sealed.len);
     lsmi_changes_count_space(changes);
     atomic_fetch_sub(&changes->buffered_bytes, size);
+
     size_t kept = 0;
     pthread_mutex_lock(&changes->capture_lock);
     for (size_t i = 0; i < c->mark_count; i++)
@@ -99,6 +102,8 @@ int lsmi_capture_append(struct lsmi_changes *changes, struct lsmi_capture *c,
             break;
         base_err_clear(err);
     }
+
+    /* Append as many parts as still fit. The result remains NOSPACE. */
     while (rc == BASE_E_NOSPACE) {
         size_t size;
         const struct lsmi_capture_mark mark = find_part(changes, c, end, 1, &size);

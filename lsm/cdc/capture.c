@@ -16,6 +16,7 @@ int lsmi_changes_open(struct lsmi_changes *changes, const struct lsm_options *st
 {
     if (strlen(options->dir) >= sizeof changes->config.root)
         return base_err_set(err, BASE_E_INVALID, "the path of cdc_raw_directory is too long");
+
     changes->config = (struct lsmi_change_config){
         .fs = store_options->fs,
         .segment_size = clamp(options->size_max / 16, SEGMENT_SIZE_MIN, LSMI_CHANGE_SEGMENT_MAX),
@@ -23,6 +24,7 @@ int lsmi_changes_open(struct lsmi_changes *changes, const struct lsm_options *st
         .create_directory = options->create_directory,
         .ctx = options->ctx};
     strcpy(changes->config.root, options->dir);
+
     changes->is_configured = true;
     changes->is_disabled = options->is_disabled;
     changes->blocks_writes = options->blocks_writes;
@@ -30,6 +32,7 @@ int lsmi_changes_open(struct lsmi_changes *changes, const struct lsm_options *st
     changes->size_max = clamp(options->size_max, 1, UINT64_MAX / 2);
     changes->buffer_size_max =
         clamp(options->size_max / 4, BUFFER_SIZE_MIN, LSMI_CHANGE_BUFFER_MAX);
+
     /* Only a store that captures changes needs the directory, so the error is reported then. */
     if (lsmi_change_logs_open(&changes->config, &changes->logs, &changes->open_error) == BASE_OK)
         base_err_clear(&changes->open_error);
@@ -78,9 +81,11 @@ int lsmi_changes_adopt_piece(struct lsmi_changes *changes, const struct lsmi_cha
             is_captured |= log->table != NULL;
             count++;
         }
+
     if (!is_captured)
         return base_err_set(err, BASE_E_NOTFOUND,
                             "adopt changes: the table captures no changes on this node");
+
     log = lsmi_changes_find_log(changes, piece->table_id, piece->log_id);
     if (log && log->table)
         return base_err_set(err, BASE_E_INVALID, "adopt changes: the log is this node's own");
@@ -89,12 +94,14 @@ int lsmi_changes_adopt_piece(struct lsmi_changes *changes, const struct lsmi_cha
                             "adopt changes: the table has %zu logs on this node; set its cdc "
                             "option to false and back to true to remove them",
                             count);
+
     if (!log) {
         if (!(log = lsmi_changes_add_log(changes, piece->table_id, piece->log_id)))
             return base_err_no_memory(err, "adopt changes");
         log->state.is_adopted = true;
         log->state.is_optional = piece->is_optional;
     }
+
     BASE_TRY(lsmi_change_log_adopt(log, piece, err));
     return lsmi_changes_enforce_limit(changes, err);
 }

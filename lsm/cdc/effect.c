@@ -78,6 +78,7 @@ static int put_winning_cells(const struct model_row *own, const struct model_row
     struct model_cell written, cell;
     uint64_t deleted_column = UINT64_MAX;
     int has_written = model_cells_next(&own_cells, &written), more = 0, rc = BASE_OK;
+
     while (rc == BASE_OK && (more = model_cells_next(&merged_cells, &cell)) > 0) {
         bool has_won = false;
         for (; has_written > 0 && compare_places(&written, &cell) <= 0;
@@ -86,6 +87,7 @@ static int put_winning_cells(const struct model_row *own, const struct model_row
                 has_won = true;
                 cell = written; /* of a counter, only the shards that have changed */
             }
+
         if (has_won && (cell.flags & MODEL_CELL_COMPLEX_DELETION))
             deleted_column = cell.column;
         if (has_won || cell.column == deleted_column)
@@ -103,6 +105,7 @@ static int make_row_effect(struct base_slice own, struct base_slice merged, bool
     struct model_row_builder builder;
     struct base_buf effect;
     *out = (struct base_slice){0};
+
     if (!merged.len || (!own.len && !is_covered))
         return BASE_OK;
     if (!is_covered && !(model_row_decode(own, &written) && model_row_decode(merged, &result)))
@@ -110,6 +113,7 @@ static int make_row_effect(struct base_slice own, struct base_slice merged, bool
     if (is_covered ||
         ((written.flags & MODEL_ROW_DELETION) && written.deletion.ts == result.deletion.ts))
         return base_arena_copy(arena, merged, out);
+
     base_buf_init_in_arena(&effect, arena, SIZE_MAX / 2);
     BASE_TRY(model_row_begin(&builder, &effect, written.row_ts));
     if (model_row_liveness_ts(&result) == written.row_ts && (written.flags & MODEL_ROW_LIVENESS))
@@ -117,6 +121,7 @@ static int make_row_effect(struct base_slice own, struct base_slice merged, bool
             &builder, result.flags & MODEL_ROW_LIVENESS_TTL ? result.ttl : 0, result.expires_s));
     if (result.originals.len)
         BASE_TRY(model_row_put_originals(&builder, result.originals));
+
     BASE_TRY(put_winning_cells(&written, &result, &builder));
     model_row_end(&builder);
     *out = base_buf_view(&effect);
@@ -154,14 +159,17 @@ static int collect_effect(struct effect *e, struct model_mutation m, struct mode
     BASE_TRY(merged->ops->partition(merged, &partition, err));
     if (!partition.pkey.len)
         return BASE_OK;
+
     int rc = make_row_effect(m.static_row, partition.static_row,
                              !model_deletion_is_none(m.deletion), &e->arena, &e->static_row);
     e->size_bytes = e->static_row.len;
+
     while (rc == BASE_OK && e->size_bytes <= size_max &&
            (rc = merged->ops->next(merged, &item, err)) == BASE_OK && item.kind != MODEL_ITEM_END) {
         struct model_mutation_row_part part;
         if (item.kind != MODEL_ITEM_ROW)
             continue;
+
         while (m.row_count && base_slice_compare(ckey, item.ckey) < 0 &&
                model_mutation_next_row(&m.rows, &ckey, &own))
             m.row_count--;
@@ -169,6 +177,7 @@ static int collect_effect(struct effect *e, struct model_mutation m, struct mode
                              item.row, is_covered(e, &m, item.ckey), &e->arena, &part.row);
         if (rc != BASE_OK || !part.row.len)
             continue;
+
         if (base_arena_copy(&e->arena, item.ckey, &part.ckey) != BASE_OK ||
             base_array_reserve((void **)&e->rows, &e->row_cap, e->row_count + 1, sizeof part) !=
                 BASE_OK)
@@ -194,6 +203,7 @@ int lsmi_put_effect(const struct model_mutation *m, struct base_slice encoded,
     struct base_reader ranges = m->ranges;
     struct effect e = {0};
     struct base_err cause = {0};
+
     base_arena_init(&e.arena);
     e.ranges = base_arena_alloc(&e.arena, (m->range_count + 1) * sizeof *e.ranges);
     int rc = e.ranges ? BASE_OK : BASE_E_NOMEM;
@@ -201,6 +211,7 @@ int lsmi_put_effect(const struct model_mutation *m, struct base_slice encoded,
         rc = model_mutation_next_range(&ranges, &e.ranges[i]) ? BASE_OK : BASE_E_CORRUPT;
         has_given_timestamps |= rc == BASE_OK && is_backdated(e.ranges[i].deletion);
     }
+
     const size_t size_max = has_given_timestamps ? encoded.len + SURVIVOR_BYTES_MAX : SIZE_MAX;
     if (rc == BASE_OK)
         rc = collect_effect(&e, *m, merged, size_max, &cause);
@@ -210,6 +221,7 @@ int lsmi_put_effect(const struct model_mutation *m, struct base_slice encoded,
              (e.size_bytes || m->range_count || !model_deletion_is_none(m->deletion)))
         rc = model_mutation_put(out, m->table_id, m->pkey, m->deletion, e.static_row, e.ranges,
                                 m->range_count, e.rows, e.row_count);
+
     free(e.rows);
     base_arena_fini(&e.arena);
     return rc == BASE_OK

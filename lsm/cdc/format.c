@@ -87,6 +87,7 @@ void lsmi_change_state_encode(const struct lsmi_change_state *s, uint64_t seed,
     const unsigned flags = (s->is_adopted ? IS_ADOPTED : 0u) | (s->is_optional ? IS_OPTIONAL : 0u) |
                            (s->schema.is_known ? HAS_SCHEMA : 0u) |
                            (s->load.is_discarded ? IS_LOAD_DISCARDED : 0u);
+
     memset(out, 0, LSMI_CHANGE_STATE_SIZE);
     base_put_le64(out, STATE_MAGIC);
     base_put_le64(out + 8, flags);
@@ -104,6 +105,7 @@ void lsmi_change_state_encode(const struct lsmi_change_state *s, uint64_t seed,
     memcpy(out + STATE_DIGEST_AT, s->schema.digest, BASE_DIGEST_LEN);
     base_put_le64(out + 120, s->schema.quorum);
     base_put_le64(out + 128, s->schema.raised_epoch);
+
     base_put_le64(out + STATE_CHECKSUM_AT, base_checksum_seeded(out, STATE_CHECKSUM_AT, seed));
 }
 
@@ -114,6 +116,7 @@ bool lsmi_change_state_decode(const uint8_t bytes[LSMI_CHANGE_STATE_SIZE], uint6
         base_get_le64(bytes + STATE_CHECKSUM_AT) !=
             base_checksum_seeded(bytes, STATE_CHECKSUM_AT, seed))
         return false;
+
     const uint64_t flags = base_get_le64(bytes + 8);
     *s = (struct lsmi_change_state){
         .is_adopted = flags & IS_ADOPTED,
@@ -135,6 +138,7 @@ bool lsmi_change_state_decode(const uint8_t bytes[LSMI_CHANGE_STATE_SIZE], uint6
                    .raised_epoch = base_get_le64(bytes + 128)},
     };
     memcpy(s->schema.digest, bytes + STATE_DIGEST_AT, BASE_DIGEST_LEN);
+
     const uint64_t max = LSMI_POSITION_STORED_MAX;
     return s->floor <= s->last && s->last <= max && s->load.sstable_id <= max &&
            (!s->load.sstable_id || (s->load.base >= s->last && s->load.base <= max &&

@@ -17,6 +17,7 @@ struct lsmi_load_changes *lsmi_load_changes_new(const struct lsmi_change_log *lo
         lsmi_change_log_free(files);
         return NULL;
     }
+
     files->load_id = sstable_id;
     files->has_directory = true;
     *load = (struct lsmi_load_changes){.files = files,
@@ -25,6 +26,7 @@ struct lsmi_load_changes *lsmi_load_changes_new(const struct lsmi_change_log *lo
                                        .may_discard = may_discard,
                                        .deletion = MODEL_DELETION_NONE,
                                        .open_deletion = MODEL_DELETION_NONE};
+
     struct base_buf *const buffers[] = {&load->pkey,      &load->static_row,  &load->ranges,
                                         &load->rows,      &load->range_start, &load->mutation,
                                         &load->rewritten, &load->changes};
@@ -111,8 +113,10 @@ static int end_mutation(struct lsmi_load_changes *load, struct base_err *err)
                             load->rows.len;
     if (!flags)
         return BASE_OK;
+
     if (base_buf_reserve(&load->mutation, size_max) != BASE_OK)
         return base_err_no_memory(err, "capture changes");
+
     uint8_t *p = load->mutation.data;
     memcpy(p, load->files->table_id.b, sizeof(struct base_uuid));
     p = base_put_bytes(p + sizeof(struct base_uuid), base_buf_view(&load->pkey));
@@ -123,6 +127,7 @@ static int end_mutation(struct lsmi_load_changes *load, struct base_err *err)
         p = base_put_bytes(p, base_buf_view(&load->static_row));
     p = put_list(p, load->range_count, &load->ranges);
     p = put_list(p, load->row_count, &load->rows);
+
     load->deletion = MODEL_DELETION_NONE;
     load->static_row.len = load->ranges.len = load->rows.len = 0;
     load->range_count = load->row_count = 0;

@@ -217,11 +217,13 @@ static int read_state(struct lsmi_change_log *log, struct base_err *err)
     char path[LSMI_CHANGE_PATH_MAX];
     struct base_file *file;
     size_t got = 0;
+
     lsmi_change_log_get_path(log, STATE_NAME, path);
     int rc = base_fs_open(log->config->fs, path, BASE_OPEN_READ, &file, err);
     if (rc == BASE_OK)
         rc = base_file_read(file, 0, bytes, sizeof bytes, &got, err);
     base_file_close(file);
+
     for (size_t at = 0; rc == BASE_OK && got - at >= LSMI_CHANGE_STATE_SIZE;
          at += LSMI_CHANGE_STATE_SIZE) {
         struct lsmi_change_state state;
@@ -245,12 +247,14 @@ static int open_log(const struct lsmi_change_config *config, const char *name,
         !base_uuid_parse(base_slice(name, UUID_LEN), &table_id) ||
         !base_uuid_parse(base_slice(name + UUID_LEN + 1, UUID_LEN), &id))
         return BASE_OK;
+
     struct lsmi_change_log *log = lsmi_change_log_new(config, table_id, id);
     if (!log)
         return base_err_no_memory(err, "change log");
     log->next = *list;
     *list = log;
     log->has_directory = true;
+
     int rc = read_state(log, err);
     if (rc == BASE_OK && log->is_durable)
         rc = find_segments(log, err);
@@ -299,16 +303,19 @@ static int create_directory(const struct lsmi_change_config *config, char *path,
     char *slash = strrchr(path, '/');
     const bool has_parent = slash && slash != path;
     int rc = BASE_OK;
+
     if (has_parent && depth) {
         *slash = 0;
         rc = create_directory(config, path, depth - 1, NULL);
         *slash = '/';
     }
+
     /* A parent that cannot be created or read may exist nevertheless. */
     if (rc != BASE_OK && rc != BASE_E_UNAUTHORIZED)
         return base_err_set(err, rc, "create the parent of %s: %s", path, base_err_describe(rc));
     BASE_TRY(config->create_directory ? config->create_directory(config->ctx, path, err)
                                       : base_fs_mkdir(fs, path, err));
+
     if (!has_parent)
         return base_fs_sync_dir(fs, slash ? "/" : ".", err);
     *slash = 0;
@@ -356,12 +363,14 @@ static int write_block(struct lsmi_change_log *log, struct lsmi_change_segment *
     const uint8_t *start = in->p;
     struct lsm_change change = {.position = log->state.last};
     uint8_t header[LSMI_CHANGE_BLOCK_HEADER];
+
     while (base_reader_left(in) && (size_t)(in->p - start) < size_max)
         if (!lsmi_change_get(in, change.position, &change))
             return base_err_set(err, BASE_E_LIMIT, "the positions of the log are exhausted");
     const size_t length = (size_t)(in->p - start);
     if (length > UINT32_MAX)
         return base_err_set(err, BASE_E_LIMIT, "a change of %zu bytes is too large", length);
+
     const struct lsmi_change_block block = {(uint32_t)length, log->state.last - tail->base,
                                             change.position - tail->base,
                                             base_checksum(start, length)};
@@ -369,6 +378,7 @@ static int write_block(struct lsmi_change_log *log, struct lsmi_change_segment *
     int rc = base_file_write(file, tail->size_bytes, header, sizeof header, err);
     if (rc == BASE_OK)
         rc = base_file_write(file, tail->size_bytes + sizeof header, start, length, err);
+
     tail->size_bytes += sizeof header + length;
     log->state.last = change.position;
     log->state.tail_after = tail->after;
@@ -401,19 +411,24 @@ int lsmi_change_log_append(struct lsmi_change_log *log, struct base_slice change
 {
     if (!changes.len)
         return BASE_OK;
+
     const struct lsmi_change_state before = log->state;
     const size_t count = log->segment_count;
     const uint64_t last_size = count ? log->segments[count - 1].size_bytes : 0;
     struct base_reader in = base_reader(changes);
+
     int rc = lsmi_change_log_prepare(log, err);
     while (rc == BASE_OK && base_reader_left(&in))
         rc = fill_segment(log, &in, err);
     if (rc == BASE_OK && log->segment_count > count)
         rc = sync_directory(log, err);
+
     if (rc == BASE_OK) {
         log->is_unsaved = true;
         return BASE_OK;
     }
+
+    /* Undo the failed append. The bytes that it has written are remnants. */
     log->state = before;
     log->segment_count = count;
     if (count)
@@ -443,9 +458,11 @@ static int write_state(struct lsmi_change_log *log, struct base_err *err)
     char path[LSMI_CHANGE_PATH_MAX];
     struct base_file *file;
     const unsigned older = log->newest_copy, newer = !older;
+
     log->state.sequence++;
     lsmi_change_state_encode(&log->state, log->seed, bytes);
     lsmi_change_log_get_path(log, STATE_NAME, path);
+
     int rc = base_fs_open(log->config->fs, path, BASE_OPEN_WRITE | BASE_OPEN_CREATE, &file, err);
     if (rc == BASE_OK && log->may_be_unsynced && (rc = base_file_sync(file, err)) == BASE_OK)
         log->may_be_unsynced = false;
@@ -457,6 +474,7 @@ static int write_state(struct lsmi_change_log *log, struct base_err *err)
         log->newest_copy = newer;
         rc = base_file_write(file, older * sizeof bytes, bytes, sizeof bytes, err);
     }
+
     base_file_close(file);
     return rc == BASE_OK && !log->is_durable ? sync_directory(log, err) : rc;
 }
@@ -465,11 +483,14 @@ int lsmi_change_log_save(struct lsmi_change_log *log, struct base_err *err)
 {
     if (!log->is_unsaved)
         return BASE_OK;
+
     BASE_TRY(lsmi_change_log_prepare(log, err));
     BASE_TRY(write_state(log, err));
     log->saved = log->state;
     log->is_durable = true;
     log->is_unsaved = false;
+
+    /* Remove the segments that end at or before the saved floor. */
     size_t count = 0;
     while (count < log->segment_count &&
            lsmi_change_segment_get_end(log, count) <= log->saved.floor) {
@@ -511,8 +532,10 @@ int lsmi_change_log_adopt_load(struct lsmi_change_log *log, struct base_err *err
     next.state.load = (struct lsmi_change_load){0};
     next.is_load_committed = false;
     next.is_unsaved = true;
+
     BASE_TRY(visit_files(log, rename_load_file, err));
     BASE_TRY(sync_directory(log, err));
+
     const int rc = find_segments(&next, err);
     free(rc == BASE_OK ? log->segments : next.segments);
     if (rc == BASE_OK)

@@ -92,11 +92,13 @@ static int find_block(struct lsmi_change_cursor *c, struct lsmi_change_block *bl
             c->offset++;
             continue;
         }
+
         const uint64_t part = c->offset / MARK_SPACING;
         if (part < LSMI_CHANGE_MARK_COUNT && !segment->mark_offsets[part]) {
             segment->mark_offsets[part] = (uint32_t)c->offset;
             segment->mark_positions[part] = segment->base + block->previous;
         }
+
         if (segment->base + block->last > c->position)
             return BASE_OK;
         c->offset += LSMI_CHANGE_BLOCK_HEADER + (uint64_t)block->length;
@@ -109,6 +111,7 @@ static int read_block(struct lsmi_change_cursor *c, struct base_err *err)
     struct base_slice bytes;
     BASE_TRY(seek_segment(c, err));
     BASE_TRY(find_block(c, &block, err));
+
     c->decoded = c->segment->base + block.previous;
     c->block_last = c->segment->base + block.last;
     c->offset += LSMI_CHANGE_BLOCK_HEADER;
@@ -116,9 +119,11 @@ static int read_block(struct lsmi_change_cursor *c, struct base_err *err)
         c->block_last > c->log->saved.last || block.length == 0 ||
         block.length > c->file.size - c->offset)
         return report_corrupt(c, err);
+
     BASE_TRY(lsmi_record_file_read_bytes(&c->file, c->offset, block.length, &bytes, err));
     if (base_checksum(bytes.data, bytes.len) != block.checksum)
         return report_corrupt(c, err);
+
     c->offset += block.length;
     c->changes = base_reader(bytes);
     return BASE_OK;
@@ -150,6 +155,7 @@ int lsmi_change_log_read(struct lsmi_change_log *log, uint64_t position, size_t 
         return base_err_set(err, BASE_E_STALE,
                             "read changes: those after position %llu are no longer retained",
                             (unsigned long long)position);
+
     struct lsmi_change_cursor cursor = lsmi_change_cursor_init(log, position);
     struct lsm_change change;
     int rc = BASE_OK;
@@ -161,6 +167,7 @@ int lsmi_change_log_read(struct lsmi_change_log *log, uint64_t position, size_t 
         }
         rc = visit(ctx, &change);
     }
+
     lsmi_change_cursor_fini(&cursor);
     return rc;
 }
@@ -175,6 +182,7 @@ static int read_saved_ids(const struct lsmi_change_log *log, uint64_t after, uin
     struct lsmi_record_file file = {0};
     struct base_slice bytes;
     int rc = BASE_OK;
+
     lsmi_change_log_get_path(log, RECENT_NAME, path);
     if (lsmi_record_file_open(&file, log->config->fs, path, NULL) == BASE_OK &&
         file.size <= RECENT_HEADER + RECENT_SIZE_MAX &&
@@ -189,6 +197,7 @@ static int read_saved_ids(const struct lsmi_change_log *log, uint64_t after, uin
             if (position > after && position <= upto)
                 rc = base_buf_put(ids, bytes.data + at, LSMI_RECENT_ID_SIZE);
         }
+
     lsmi_record_file_fini(&file);
     return rc;
 }
@@ -208,6 +217,7 @@ static int compute_ids(struct lsmi_change_log *log, uint64_t after, uint64_t upt
     struct lsmi_change_cursor cursor = lsmi_change_cursor_init(log, after);
     struct lsm_change change;
     int rc = BASE_OK;
+
     while (cursor.position < upto &&
            (rc = lsmi_change_cursor_next(&cursor, &change, err)) == BASE_OK && change.position &&
            change.position <= upto) {
@@ -220,6 +230,7 @@ static int compute_ids(struct lsmi_change_log *log, uint64_t after, uint64_t upt
             break;
         }
     }
+
     lsmi_change_cursor_fini(&cursor);
     keep_newest_ids(ids);
     return rc == BASE_E_CORRUPT || rc == BASE_E_STALE ? BASE_OK : rc;

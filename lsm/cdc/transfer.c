@@ -24,6 +24,7 @@ int lsmi_change_log_export(struct lsmi_change_log *log, uint64_t position, size_
     const size_t at = piece->len;
     if (base_buf_put(piece, (uint8_t[PIECE_HEADER]){0}, PIECE_HEADER) != BASE_OK)
         return base_err_no_memory(err, "hand over changes");
+
     struct lsmi_change_cursor cursor = lsmi_change_cursor_init(log, start);
     struct lsm_change change;
     int rc;
@@ -33,6 +34,7 @@ int lsmi_change_log_export(struct lsmi_change_log *log, uint64_t position, size_
         if (rc == BASE_OK && change.position)
             rc = put_change(piece, previous, &change, err);
     } while (rc == BASE_OK && change.position && piece->len - at < size_max);
+
     const bool is_last = cursor.position >= log->saved.last;
     *next = rc != BASE_OK || is_last ? 0 : cursor.position;
     lsmi_change_cursor_fini(&cursor);
@@ -40,6 +42,7 @@ int lsmi_change_log_export(struct lsmi_change_log *log, uint64_t position, size_
         piece->len = at;
         return rc;
     }
+
     uint8_t *header = piece->data + at;
     header[8] = PIECE_VERSION;
     header[9] = (uint8_t)((is_last ? IS_LAST : 0) | (log->saved.is_optional ? IS_OPTIONAL : 0));
@@ -66,6 +69,7 @@ static bool decode_piece(struct base_slice bytes, struct lsmi_change_piece *out)
     if (bytes.len < PIECE_HEADER || header[8] != PIECE_VERSION ||
         base_get_le64(header) != base_checksum(header + 8, bytes.len - 8))
         return false;
+
     *out = (struct lsmi_change_piece){
         .is_last = header[9] & IS_LAST,
         .is_optional = header[9] & IS_OPTIONAL,
@@ -76,6 +80,7 @@ static bool decode_piece(struct base_slice bytes, struct lsmi_change_piece *out)
     };
     memcpy(out->table_id.b, header + 10, 16);
     memcpy(out->log_id.b, header + 26, 16);
+
     struct base_reader in = base_reader(out->changes);
     struct lsm_change change = {.position = out->previous};
     while (base_reader_left(&in))
@@ -98,10 +103,13 @@ int lsmi_change_log_adopt(struct lsmi_change_log *log, const struct lsmi_change_
 {
     if (piece->previous > log->state.last && piece->previous > piece->floor)
         return base_err_set(err, BASE_E_STALE, "adopt changes: an earlier piece is missing");
+
     BASE_TRY(lsmi_change_log_prepare(log, err));
     lsmi_change_log_raise_floor(log, piece->floor);
     log->is_unsaved |= log->state.schema.raised_epoch != piece->raised_epoch;
     log->state.schema.raised_epoch = piece->raised_epoch;
+
+    /* Skip the changes that the log already has, because a piece may be repeated. */
     struct base_reader in = base_reader(piece->changes);
     struct lsm_change change = {.position = piece->previous};
     struct base_buf fresh;
@@ -113,6 +121,7 @@ int lsmi_change_log_adopt(struct lsmi_change_log *log, const struct lsmi_change_
             rc = put_change(&fresh, last, &change, err);
             last = change.position;
         }
+
     if (rc == BASE_OK)
         rc = lsmi_change_log_append(log, base_buf_view(&fresh), err);
     base_buf_fini(&fresh);

@@ -70,10 +70,12 @@ int lsmi_segment_decode_header(struct base_slice bytes, uint64_t id, uint64_t *s
         zero &= bytes.data[i] == 0;
     if (zero)
         return BASE_E_NOTFOUND;
+
     if (bytes.len < LSMI_SEGMENT_HEADER ||
         base_get_le64(bytes.data + 40) != base_checksum(bytes.data, 40) ||
         base_get_le64(bytes.data) != LSMI_SEGMENT_MAGIC)
         return BASE_E_CORRUPT;
+
     if (base_get_le32(bytes.data + 8) != LSMI_SEGMENT_VERSION ||
         base_get_le32(bytes.data + 12) != LSMI_SEGMENT_START)
         return BASE_E_VERSION;
@@ -233,6 +235,7 @@ static int record_write(struct lsmi_log *log, uint32_t payload_len, uint32_t kin
     struct base_err own;
     base_err_clear(&own);
     err = err ? err : &own;
+
     const struct lsmi_segment *segment = log->newest;
     uint8_t *record = record_buffer(log);
     uint64_t size = lsmi_record_size(payload_len), end = log->offset + size;
@@ -249,6 +252,7 @@ static int record_write(struct lsmi_log *log, uint32_t payload_len, uint32_t kin
            after = (may_be_evicted || starts_new_block) && last ? LSMI_LOG_BLOCK - last : 0;
     if (after > segment->size - end)
         after = segment->size - end;
+
     memcpy(record - before, log->tail, before);
     memset(record + size, 0, after);
     int rc = base_file_write(segment->file, log->offset - before, record - before,
@@ -265,6 +269,7 @@ static int record_write(struct lsmi_log *log, uint32_t payload_len, uint32_t kin
         stop_writes(log, err);
         return rc;
     }
+
     size_t kept = last < size ? last : size; /* bytes of this record in the last block */
     memcpy(log->tail + last - kept, record + size - kept, kept);
     log->offset = end;
@@ -325,6 +330,7 @@ static int ensure_segment_space(struct lsmi_log *log, uint64_t size, struct base
         if (!log->preparing)
             break;
     }
+
     bool open = log->newest && log->newest->file;
     uint64_t want = LSMI_SEGMENT_START + size + LSMI_RECORD_HEADER;
     if (want > UINT32_MAX)
@@ -332,6 +338,7 @@ static int ensure_segment_space(struct lsmi_log *log, uint64_t size, struct base
                             (unsigned long long)size);
     uint64_t usual = choose_segment_size(log);
     want = want < usual ? usual : (want + 4095) & ~(uint64_t)4095;
+
     /* The preallocated segment is too small for this group. Segment ids must have no gaps, so
      * delete it and create a larger one with the same id. */
     if (log->spare && log->spare->size < want) {
@@ -344,6 +351,7 @@ static int ensure_segment_space(struct lsmi_log *log, uint64_t size, struct base
     if (!log->spare)
         BASE_TRY(
             segment_create(log, log->next_id, want, free_list_take(log, want), &log->spare, err));
+
     if (open) {
         BASE_TRY(buf_reserve(log, 0, err));
         BASE_TRY(record_write(log, 0, LSM_RECORD_END, 0, err));
@@ -363,9 +371,11 @@ static int append_record(struct lsmi_log *log, struct base_slice payload, uint32
     BASE_ASSERT(log->replayed);
     if (log->cause.code)
         return fail_stopped(log, err);
+
     BASE_TRY(ensure_segment_space(log, lsmi_record_size(payload.len), err));
     BASE_TRY(buf_reserve(log, payload.len, err));
     memcpy(record_buffer(log) + LSMI_RECORD_HEADER, payload.data, payload.len);
+
     *position = lsmi_position(log->newest->id, log->offset);
     int rc = record_write(log, (uint32_t)payload.len, kind, count, err);
     if (rc == BASE_OK) {
@@ -375,6 +385,7 @@ static int append_record(struct lsmi_log *log, struct base_slice payload, uint32
         if (wanted && !log->spare && !log->preparing)
             atomic_store_explicit(&log->want_spare, true, memory_order_relaxed);
     }
+
     if (log->buf.cap > BUF_KEEP_MAX) /* release the memory of an unusually large group */
         base_buf_fini(&log->buf);
     return rc;
@@ -423,6 +434,7 @@ static int sync_segments(struct lsmi_log *log, struct base_err *err)
     log->syncing = true;
     struct lsmi_segment *last = log->newest, *at = log->unsynced;
     uint64_t target = lsmi_position(last->id, log->offset);
+
     int rc = BASE_OK;
     for (;;) {
         pthread_mutex_unlock(&log->lock);
@@ -432,6 +444,7 @@ static int sync_segments(struct lsmi_log *log, struct base_err *err)
             break;
         at = at->next;
     }
+
     log->syncing = false;
     log->syncs++;
     if (rc != BASE_OK) {
@@ -439,9 +452,11 @@ static int sync_segments(struct lsmi_log *log, struct base_err *err)
         stop_writes(log, err);
         return rc;
     }
+
     log->unsynced = last;
     BASE_ASSERT(log->synced <= target);
     log->synced = target;
+
     /* Record the sync in the log, so that replay reports invalid data before `target` as corruption
      * instead of treating it as a torn tail. */
     if (log->cause.code == BASE_OK && log->offset + 2 * LSMI_RECORD_HEADER <= log->newest->size &&
@@ -458,6 +473,7 @@ int lsmi_log_sync(struct lsmi_log *log, uint64_t upto, struct base_err *err)
     struct base_err own;
     base_err_clear(&own);
     err = err ? err : &own;
+
     int rc = BASE_OK;
     pthread_mutex_lock(&log->lock);
     if (upto > log->dirty)
@@ -497,12 +513,15 @@ void lsmi_log_prepare_spare(struct lsmi_log *log)
         pthread_mutex_unlock(&log->lock);
         return;
     }
+
     log->preparing = true;
     uint64_t id = log->next_id, size = choose_segment_size(log);
     struct lsmi_segment *recycled = free_list_take(log, size), *spare = NULL;
     pthread_mutex_unlock(&log->lock);
+
     /* A failure is ignored. The writer that needs the segment retries and reports the error. */
     (void)!segment_create(log, id, size, recycled, &spare, NULL);
+
     pthread_mutex_lock(&log->lock);
     log->preparing = false;
     log->spare = spare;
@@ -532,6 +551,7 @@ void lsmi_log_discard(struct lsmi_log *log, uint64_t low)
                 break;
             log->unsynced = segment->next; /* a discarded segment needs no sync */
         }
+
         log->oldest = segment->next;
         log->segment_count--;
         atomic_fetch_sub_explicit(&log->size_bytes, segment->size, memory_order_relaxed);
@@ -542,6 +562,7 @@ void lsmi_log_discard(struct lsmi_log *log, uint64_t low)
         *list = segment;
         log->free_count += keep;
     }
+
     pthread_mutex_unlock(&log->lock);
     segments_remove(log, to_delete);
 }
@@ -588,6 +609,7 @@ int lsmi_log_close(struct lsmi_log *log, struct base_err *err)
         return BASE_OK;
     BASE_ASSERT(!log->syncing && !log->preparing);
     int rc = seal_newest_segment(log, err);
+
     /* Delete unused segments so that they take no disk space until the next start. */
     segments_remove(log, log->free_list);
     segments_remove(log, log->spare);
@@ -595,6 +617,7 @@ int lsmi_log_close(struct lsmi_log *log, struct base_err *err)
         next = log->oldest->next;
         segment_free(log->oldest);
     }
+
     base_buf_fini(&log->buf);
     pthread_cond_destroy(&log->changed);
     pthread_mutex_destroy(&log->lock);

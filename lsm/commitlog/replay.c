@@ -84,12 +84,14 @@ static int read_segment_records(struct replay *r, const struct lsmi_segment *seg
     struct lsmi_log *log = r->log;
     uint64_t offset = segment->id == log->low >> 32 ? (uint32_t)log->low : LSMI_SEGMENT_START;
     *ended = false;
+
     for (;;) {
         struct lsm_record record;
         uint64_t size, position = lsmi_position(segment->id, offset);
         *upto = offset;
         if (r->sink && position >= r->end)
             return BASE_OK;
+
         int rc = lsmi_record_file_read_record(&r->file, segment->seed, offset, &record, &size, err);
         if (rc == BASE_OK && size)
             rc = lsmi_record_check_supported(&record, err);
@@ -97,12 +99,14 @@ static int read_segment_records(struct replay *r, const struct lsmi_segment *seg
             rc = handle_record(r, position, &record, err);
         if (size && (record.kind == LSM_RECORD_GROUP || record.kind == LSM_RECORD_CANCEL))
             r->dirty = position + size;
+
         if (rc != BASE_OK) {
             char path[LSMI_LOG_PATH_MAX];
             lsmi_segment_path(log, segment->id, path);
             return base_err_wrap(err, rc, "replay %s: offset %llu", path,
                                  (unsigned long long)offset);
         }
+
         if (size == 0)
             return BASE_OK;
         offset += size;
@@ -186,6 +190,7 @@ static int verify_all(struct replay *r, struct base_err *err)
                              (rc == BASE_E_CORRUPT && is_header_unfinished(r, segment));
         if (rc != BASE_OK && !has_no_header)
             return rc;
+
         uint64_t upto = LSMI_SEGMENT_START;
         bool ended = false;
         if (!r->torn) {
@@ -196,10 +201,12 @@ static int verify_all(struct replay *r, struct base_err *err)
             r->end_segment = segment;
             r->torn = !ended;
         }
+
         if (r->torn && !has_no_header)
             BASE_TRY(lsmi_record_file_find_max_synced(&r->file, segment->seed, upto, &r->synced_max,
                                                       err));
     }
+
     if (r->torn && r->synced_max > r->end && !(r->log->read_only && has_tail_grown(r))) {
         char path[LSMI_LOG_PATH_MAX];
         lsmi_segment_path(r->log, r->end_segment->id, path);
@@ -208,6 +215,7 @@ static int verify_all(struct replay *r, struct base_err *err)
                             "restore the file, or rebuild this node from its replicas",
                             path, (unsigned)r->end);
     }
+
     return check_known_end(r, err);
 }
 
@@ -220,6 +228,7 @@ static int segment_rewrite(struct replay *r, struct lsmi_segment *segment, uint6
     lsmi_segment_path(r->log, segment->id, path);
     BASE_TRY(segment_open(r, segment, err));
     BASE_TRY(base_fs_open(r->log->fs, path, BASE_OPEN_READ | BASE_OPEN_WRITE, &file, err));
+
     int rc = BASE_OK;
     while (rc == BASE_OK && offset < segment->used) {
         struct base_slice bytes;
@@ -234,6 +243,7 @@ static int segment_rewrite(struct replay *r, struct lsmi_segment *segment, uint6
             rc = base_file_write(file, offset, bytes.data, bytes.len, err);
         offset += bytes.len;
     }
+
     if (rc == BASE_OK)
         rc = base_file_sync(file, err);
     base_file_close(file);
@@ -269,9 +279,11 @@ static int seal_last_segment(struct replay *r, struct base_err *err)
     struct lsmi_segment *segment = r->end_segment;
     char path[LSMI_LOG_PATH_MAX];
     lsmi_segment_path(r->log, segment->id, path);
+
     uint64_t offset = (uint32_t)r->end;
     uint8_t record[LSMI_RECORD_HEADER];
     lsmi_record_seal(record, 0, LSM_RECORD_END, 0, r->end, segment->seed, offset);
+
     struct base_file *file;
     int rc = base_fs_open(r->log->fs, path, BASE_OPEN_READ | BASE_OPEN_WRITE, &file, err);
     /* Keep the space for the END record allocated, because the disk may be full. */
@@ -284,6 +296,7 @@ static int seal_last_segment(struct replay *r, struct base_err *err)
         rc = base_file_write(file, offset, record, sizeof record, err);
     if (rc == BASE_OK)
         rc = base_file_sync(file, err);
+
     base_file_close(file);
     segment->size = offset + LSMI_RECORD_HEADER;
     return rc;
@@ -297,12 +310,14 @@ static int truncate_torn_tail(struct replay *r, struct base_err *err)
     lsmi_record_file_close(&r->file);
     /* Only a record proves that a segment's header and name are durable, so an empty one goes. */
     const bool is_empty = r->end_segment->seed == 0 || (uint32_t)r->end == LSMI_SEGMENT_START;
+
     for (;;) {
         struct lsmi_segment **last = &log->oldest;
         while ((*last)->next)
             last = &(*last)->next;
         if (*last == r->end_segment && !is_empty)
             return seal_last_segment(r, err);
+
         BASE_TRY(lsmi_segment_remove(log, (*last)->id, err));
         BASE_TRY(base_fs_sync_dir(log->fs, log->dir, err));
         bool done = *last == r->end_segment;
@@ -368,9 +383,11 @@ int lsmi_log_catch_up(struct lsmi_log *log, const struct lsmi_log_sink *sink, st
     struct replay r = {.log = log, .cancelled.len_max = SIZE_MAX / 2};
     uint64_t applied_upto;
     int rc = read_new_records(&r, &r.end, err);
+
     for (size_t i = 0; rc == BASE_OK && log->replayed && i < r.cancelled.len; i += 8)
         if (base_get_le64(r.cancelled.data + i) < log->low)
             rc = base_err_set(err, BASE_E_STALE, "commit log: a write was cancelled");
+
     if (rc == BASE_OK && r.dirty) {
         r.sink = sink;
         rc = read_new_records(&r, &applied_upto, err);
@@ -378,6 +395,7 @@ int lsmi_log_catch_up(struct lsmi_log *log, const struct lsmi_log_sink *sink, st
             rc = base_err_set(err, BASE_E_STALE,
                               "commit log: a segment changed while it was being read");
     }
+
     if (rc == BASE_OK)
         log->low = r.end;
     lsmi_record_file_fini(&r.file);
@@ -394,6 +412,7 @@ int lsmi_log_replay(struct lsmi_log *log, const struct lsmi_log_sink *sink, stru
         log->replayed = true;
         return BASE_OK;
     }
+
     struct replay r = {.log = log, .cancelled.len_max = SIZE_MAX / 2};
     int rc = verify_all(&r, err);
     if (rc == BASE_OK && (rc = make_durable(&r, err)) != BASE_OK)
@@ -402,6 +421,7 @@ int lsmi_log_replay(struct lsmi_log *log, const struct lsmi_log_sink *sink, stru
         base_err_wrap(err, rc, "replay: truncate the torn tail");
     if (rc == BASE_OK)
         rc = apply_all(&r, sink, err);
+
     lsmi_record_file_fini(&r.file);
     base_buf_fini(&r.cancelled);
     if (rc == BASE_OK && r.dirty > log->known_end)
@@ -472,6 +492,7 @@ int lsmi_log_open(const struct lsmi_log_config *config, struct lsmi_log **out, s
         free(log);
         return base_err_no_memory(err, "commit log");
     }
+
     BASE_ASSERT(config->segment_size >= LSMI_SEGMENT_START + 4 * LSMI_RECORD_HEADER &&
                 config->segment_size <= UINT32_MAX);
     log->fs = config->fs;
@@ -481,9 +502,11 @@ int lsmi_log_open(const struct lsmi_log_config *config, struct lsmi_log **out, s
     /* Round down to the record alignment, because release 0.2.0 could store a position inside the
      * last obsolete record. */
     log->low = config->low - config->low % LSMI_RECORD_ALIGN;
+
     pthread_mutex_init(&log->lock, NULL);
     pthread_cond_init(&log->changed, NULL);
     base_buf_init(&log->buf, (size_t)UINT32_MAX + LSMI_RECORD_HEADER + 2 * LSMI_LOG_BLOCK);
+
     struct base_listing files = {0};
     int rc = base_listing_read(log->fs, log->dir, &files, err);
     if (rc == BASE_E_NOTFOUND) { /* as in a saved snapshot */
@@ -495,6 +518,7 @@ int lsmi_log_open(const struct lsmi_log_config *config, struct lsmi_log **out, s
     base_listing_fini(&files);
     if (rc == BASE_OK)
         rc = remove_obsolete_segments(log, err);
+
     if (rc != BASE_OK) {
         base_err_wrap(err, rc, "open the commit log in %s", log->dir);
         (void)!lsmi_log_close(log, NULL);
@@ -539,6 +563,7 @@ static int salvage_segments(struct replay *r, struct base_err *err)
         if (rc == BASE_E_CORRUPT || rc == BASE_E_NOTFOUND)
             continue;
         BASE_TRY(rc);
+
         uint64_t offset = segment->id == low >> 32 ? (uint32_t)low : LSMI_SEGMENT_START;
         while (offset < segment->size) {
             struct lsm_record record;

@@ -40,9 +40,11 @@ static int read_partition(struct model_source *source, struct model_partition *o
             lsmi_sst_source_share_read_ahead(&chain->file, chain->parent->chain_count);
         }
         chain->is_open = true;
+
         BASE_TRY(chain->file.source.ops->partition(&chain->file.source, out, err));
         if (out->pkey.len > 0)
             return BASE_OK;
+
         chain->file.source.ops->close(&chain->file.source);
         chain->is_open = false;
         chain->parent->finished_bytes += sst->footer.index_offset;

@@ -87,6 +87,7 @@ static int copy_item(struct lsmi_compaction *c, size_t *copied_bytes, struct bas
     struct model_item item;
     BASE_TRY(c->merge->ops->next(c->merge, &item, err));
     *copied_bytes += item.ckey.len + item.row.len;
+
     if (item.kind == MODEL_ITEM_END) {
         c->in_partition = false;
         return BASE_OK;
@@ -95,6 +96,7 @@ static int copy_item(struct lsmi_compaction *c, size_t *copied_bytes, struct bas
         *copied_bytes += PURGED_ROW_BYTES;
         return BASE_OK;
     }
+
     if (!c->is_header_written)
         BASE_TRY(write_header(c, err));
     if (c->filter && item.kind == MODEL_ITEM_ROW) {
@@ -125,6 +127,7 @@ int lsmi_compaction_step(struct lsmi_compaction *c, size_t step_bytes, bool *don
     size_t copied_bytes = 0;
     int rc = BASE_OK;
     *done = false;
+
     if (!c->ended) {
         bool was_busy;
         rc = lsmi_sink_catch_up(c->sink, step_bytes, &was_busy, err);
@@ -138,6 +141,7 @@ int lsmi_compaction_step(struct lsmi_compaction *c, size_t step_bytes, bool *don
         if ((rc = c->sink->finish(c->sink, step_bytes, &finished, err)) || !finished)
             return rc;
     }
+
     if (c->writer)
         BASE_TRY(finish(c, err));
     *done = c->done = true;
@@ -162,12 +166,14 @@ static int open_merge(struct lsmi_compaction *c, const struct lsmi_compaction_co
         .purgeable_ts = config->overlap_ts,
         .ctx = config->ctx,
     };
+
     if (config->salvage || config->open_source) {
         struct model_source *source;
         int rc = config->salvage ? lsmi_salvage_source_open(config->salvage, &source, err)
                                  : config->open_source(config->ctx, &source, err);
         return rc ? rc : model_merge_open(&source, 1, &options, &c->merge, err);
     }
+
     size_t count;
     struct model_source *const *sources = lsmi_chains_get_sources(c->chains, &count);
     return model_merge_open(sources, count, &options, &c->merge, err);
@@ -180,6 +186,7 @@ int lsmi_compaction_open(const struct lsmi_compaction_config *config, struct lsm
     struct lsmi_compaction *c = calloc(1, sizeof *c);
     if (!c)
         return base_err_no_memory(err, "compaction");
+
     struct lsmi_sst_params params = config->out;
     c->tokens = config->tokens;
     c->token_count = config->token_count;
@@ -187,11 +194,13 @@ int lsmi_compaction_open(const struct lsmi_compaction_config *config, struct lsm
     c->salvage = config->salvage;
     c->chains = lsmi_chains_new(config->inputs,
                                 config->salvage || config->open_source ? 0 : config->input_count);
+
     for (size_t i = 0; i < config->input_count; i++) {
         c->size_bytes += config->inputs[i]->footer.index_offset;
         if (config->out.partition_count_hint == 0) /* without an estimate, use the inputs' total */
             params.partition_count_hint += config->inputs[i]->info.partition_count;
     }
+
     int rc = c->chains ? open_merge(c, config, err) : base_err_no_memory(err, "compaction");
     if (!rc && config->shadowed != MODEL_OVERLAPPING_NONE &&
         !(c->filter =

@@ -28,6 +28,9 @@ static void sort_into_levels(struct lsmi_plan *plan, struct level levels[LSM_LEV
     struct lsmi_candidate *files = plan->files, *previous = NULL;
     for (size_t i = 0; i < plan->count; i++)
         files[i].bucket = files[i].info->level <= LAST_LEVEL ? files[i].info->level : 0;
+
+    /* The SSTables of a level must not overlap. Of two that do, the less dense one moves to level
+     * 0. */
     lsmi_sort_by_token(files, plan->count);
     for (struct lsmi_candidate *file = files; file < files + plan->count; file++) {
         if (file->bucket == 0)
@@ -42,6 +45,7 @@ static void sort_into_levels(struct lsmi_plan *plan, struct level levels[LSM_LEV
             previous->bucket = 0;
         previous = file;
     }
+
     lsmi_sort_by_token(files, plan->count);
     for (size_t n = 0, begin = 0; n < LSM_LEVEL_COUNT; begin += levels[n++].count) {
         levels[n] = (struct level){.files = files + begin};
@@ -49,6 +53,7 @@ static void sort_into_levels(struct lsmi_plan *plan, struct level levels[LSM_LEV
             levels[n].count = lsmi_find_bucket_end(plan, begin) - begin;
         levels[n].size = lsmi_sum_sizes(levels[n].files, levels[n].count);
     }
+
     /* With this ratio, the limits add up to 1 / fanout_size of the last level. */
     uint64_t size_max = levels[LAST_LEVEL].size;
     for (size_t n = LAST_LEVEL - 1; n > 0; n--)
@@ -70,14 +75,17 @@ static bool plan_merge_into(struct lsmi_plan *plan, struct lsmi_candidate *files
     struct lsmi_span span = {files[0].info->token_min, INT64_MIN};
     for (size_t i = 0; i < count; i++)
         span.last = files[i].info->token_max > span.last ? files[i].info->token_max : span.last;
+
     size_t begin = 0, end;
     while (begin < level->count && level->files[begin].info->token_max < span.first)
         begin++;
     for (end = begin; end < level->count && lsmi_overlaps(&level->files[end], span);)
         end++;
+
     if (lsmi_sum_sizes(files, count) + lsmi_sum_sizes(level->files + begin, end - begin) >
         plan->space)
         return false;
+
     for (size_t i = 0; i < count; i++)
         lsmi_plan_add(plan, &files[i]);
     for (size_t i = begin; i < end; i++)
@@ -111,6 +119,7 @@ static bool plan_level(struct lsmi_plan *plan, const struct level *levels, size_
     struct lsmi_candidate *best = NULL;
     double best_cost = 0;
     size_t begin = 0;
+
     for (struct lsmi_candidate *file = from->files; file < from->files + from->count; file++) {
         uint64_t size = file->info->file_size;
         while (begin < to->count && to->files[begin].info->token_max < file->info->token_min)
@@ -118,12 +127,14 @@ static bool plan_level(struct lsmi_plan *plan, const struct level *levels, size_
         for (size_t i = begin;
              i < to->count && to->files[i].info->token_min <= file->info->token_max; i++)
             size += to->files[i].info->file_size;
+
         double cost = (double)size / (double)file->info->file_size;
         if (size <= plan->space && (!best || cost < best_cost)) {
             best = file;
             best_cost = cost;
         }
     }
+
     return best && plan_merge_into(plan, best, 1, levels, n + 1);
 }
 
@@ -134,6 +145,7 @@ static void rate_levels(struct lsmi_plan *plan, const struct level *levels,
     const uint64_t sstable_size = get_sstable_size(plan);
     uint64_t upper_size = levels[0].size;
     size_t lowest = 0;
+
     for (size_t n = 1; n < LAST_LEVEL; n++) {
         const struct level *level = &levels[n];
         urgency[n] = 0;
@@ -144,12 +156,14 @@ static void rate_levels(struct lsmi_plan *plan, const struct level *levels,
         upper_size += level->size;
         lowest = level->count ? n : lowest;
     }
+
     /* A table's only SSTable is in order unless it is much too large. */
     bool is_alone = plan->count == 1 && levels[0].size / 2 < sstable_size;
     urgency[0] = (double)levels[0].count / (double)plan->options->min_threshold;
     if (urgency[0] < 1)
         urgency[0] = levels[0].size > levels[LAST_LEVEL - 1].size_max && !is_alone ? 1 : 0;
     plan->pending += urgency[0] > 0;
+
     /* Level 0 has no share of its own, so the lowest level makes room for it. */
     if (plan->pending == 0 && lowest > 0 &&
         upper_size > levels[LAST_LEVEL].size / (uint64_t)plan->options->fanout_size) {

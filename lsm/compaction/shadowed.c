@@ -31,17 +31,20 @@ struct lsmi_shadow_filter *lsmi_shadow_filter_new(struct lsm_sstable *const *oth
     struct lsmi_shadow_filter *f = calloc(1, sizeof *f);
     if (!f)
         return NULL;
+
     f->granularity = granularity;
     f->cmd = MODEL_READ_INIT;
     f->cmd.slices = model_slices_all;
     base_buf_init(&f->pkey, ROW_SIZE_MAX);
     base_buf_init(&f->undeleted, ROW_SIZE_MAX);
     base_buf_init(&f->remaining, ROW_SIZE_MAX);
+
     f->others = calloc(count + 1, sizeof *f->others);
     if (!f->others || !lsmi_sst_merge_reserve(&f->rivals, count)) {
         lsmi_shadow_filter_free(f);
         return NULL;
     }
+
     for (size_t i = 0; i < count; i++)
         if (granularity == MODEL_OVERLAPPING_CELL || lsmi_sst_info(others[i])->tombstone_count)
             f->others[f->count++] = lsmi_sst_acquire(others[i]);
@@ -93,6 +96,7 @@ static bool is_superseded(struct rival *r, const struct model_cell *cell)
             break;
         }
     }
+
     const bool is_deletion = cell->flags & MODEL_CELL_COMPLEX_DELETION;
     if (r->deleted_column == cell->column &&
         (is_deletion ? cell->ts < r->deleted_ts : cell->ts <= r->deleted_ts))
@@ -111,17 +115,20 @@ static int put_unsuperseded(const struct model_row *row, const struct model_row 
     struct model_cell cell;
     struct model_row_builder builder;
     int more;
+
     BASE_TRY(model_row_begin(&builder, out, row->row_ts));
     rival.more = model_cells_next(&rival.cells, &rival.cell);
     if ((row->flags & MODEL_ROW_LIVENESS) && row->row_ts >= model_row_liveness_ts(other))
         BASE_TRY(model_row_put_liveness(&builder, row->ttl, row->expires_s));
     BASE_TRY(model_row_put_deletion(&builder, row->deletion));
     BASE_TRY(model_row_put_originals(&builder, row->originals));
+
     while ((more = model_cells_next(&cells, &cell)) > 0)
         if (!is_superseded(&rival, &cell))
             BASE_TRY(model_row_put_cell(&builder, &cell));
     if (more < 0)
         return BASE_E_CORRUPT;
+
     model_row_end(&builder);
     return BASE_OK;
 }
@@ -136,6 +143,7 @@ static int filter_row(struct lsmi_shadow_filter *f, struct base_slice other_vers
     if (other_version.len &&
         (!model_row_decode(*row, &own) || !model_row_decode(other_version, &other)))
         rc = BASE_E_CORRUPT;
+
     if (rc == BASE_OK && other_version.len && !is_view_row(&own) && !is_view_row(&other)) {
         covering = model_deletion_max(covering, other.deletion);
         if (f->granularity == MODEL_OVERLAPPING_CELL) {
@@ -145,6 +153,7 @@ static int filter_row(struct lsmi_shadow_filter *f, struct base_slice other_vers
             is_changed = true;
         }
     }
+
     /* The merge also restores the canonical encoding of a changed row. */
     if (rc == BASE_OK && row->len && (is_changed || !model_deletion_is_none(covering))) {
         base_buf_reset(&f->remaining);
@@ -177,21 +186,25 @@ int lsmi_shadow_filter_partition(struct lsmi_shadow_filter *f, struct model_part
                                  struct base_err *err)
 {
     struct model_partition other;
+
     lsmi_sst_merge_reset(&f->rivals);
     f->has_rivals = false;
     base_buf_reset(&f->pkey);
     if (base_buf_put_slice(&f->pkey, partition->pkey) != BASE_OK)
         return base_err_no_memory(err, "remove shadowed data");
     f->cmd.pkey = base_buf_view(&f->pkey);
+
     for (size_t i = 0; i < f->count; i++)
         if (!atomic_load(&f->others[i]->health) && lsmi_sst_may_contain(f->others[i], f->cmd.pkey))
             BASE_TRY(lsmi_sst_merge_add(&f->rivals, f->others[i], &f->cmd, false, err));
     if (f->rivals.count == 0)
         return BASE_OK;
+
     BASE_TRY(lsmi_sst_merge_start(&f->rivals, false, err));
     BASE_TRY(f->rivals.merge->ops->partition(f->rivals.merge, &other, err));
     if (!other.pkey.len)
         return BASE_OK;
+
     f->has_rivals = true;
     f->partition_deletion = other.deletion;
     f->range_deletion = MODEL_DELETION_NONE;

@@ -90,6 +90,7 @@ static void plan_windows(struct lsmi_plan *plan, int64_t length)
     const struct model_compaction *options = plan->options;
     const int64_t now = plan->now_s / (options->window_size * options->window_unit_s);
     bool is_old = false;
+
     for (size_t end = plan->count, begin; end > 0; end = begin) {
         const int64_t window = plan->files[end - 1].bucket;
         for (begin = end - 1; begin > 0 && plan->files[begin - 1].bucket == window;)
@@ -100,8 +101,10 @@ static void plan_windows(struct lsmi_plan *plan, int64_t length)
             (void)lsmi_plan_size_tiers(plan, plan->files + begin, end - begin);
         is_old |= window <= now;
     }
+
     if (plan->layout.window_length) /* the inputs are those of a split */
         return;
+
     /* Mixed inputs remain only if there are too many windows, and then stay mixed. */
     bool has_mixed_input = false;
     for (size_t i = 0; i < plan->count; i++)

@@ -102,6 +102,7 @@ static void plan_overlap(struct lsmi_plan *plan, struct lsmi_candidate *files, s
                               ? (size_t)options->max_sstables_to_compact
                               : INPUTS_MAX,
                  limit = wanted > threshold ? wanted : threshold;
+
     lsmi_sort_by_size(files, count);
     add_overlapping(plan, files, count, (struct lsmi_span){token, token}, limit);
     if (plan->input_count < 2) {
@@ -110,6 +111,7 @@ static void plan_overlap(struct lsmi_plan *plan, struct lsmi_candidate *files, s
         plan->input_bytes = plan->input_count = 0;
         return;
     }
+
     for (size_t before = 0;
          options->overlap_inclusion_method != MODEL_INCLUSION_NONE && plan->input_count > before;) {
         before = plan->input_count;
@@ -117,6 +119,7 @@ static void plan_overlap(struct lsmi_plan *plan, struct lsmi_candidate *files, s
         if (options->overlap_inclusion_method == MODEL_INCLUSION_SINGLE)
             break;
     }
+
     plan_rewrite(plan);
 }
 
@@ -139,15 +142,18 @@ static void plan_next(struct lsmi_plan *plan)
 {
     size_t best_begin = 0, best_count = 0, best_depth = 0;
     int64_t best_token = 0, token;
+
     for (size_t i = 0; i < plan->count; i++)
         plan->files[i].bucket = get_level(plan, plan->files[i].info);
     lsmi_sort_by_token(plan->files, plan->count);
+
     for (size_t begin = 0, end; begin < plan->count; begin = end) {
         const struct lsmi_candidate *files = plan->files + begin;
         end = find_group_end(plan, begin);
         size_t depth = lsmi_find_deepest_overlap(plan, files, end - begin, &token);
         if (depth < get_threshold(plan->options, files[0].bucket))
             continue;
+
         plan->pending++;
         /* A group that may not fit is tried only if there is no other. */
         depth = lsmi_sum_sizes(files, end - begin) <= plan->space ? depth : 1;
@@ -158,6 +164,7 @@ static void plan_next(struct lsmi_plan *plan)
             best_token = token;
         }
     }
+
     if (best_count > 0)
         plan_overlap(plan, plan->files + best_begin, best_count, best_token);
 }

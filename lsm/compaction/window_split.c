@@ -59,10 +59,12 @@ static bool find_row_writers(struct lsmi_window_split *s, struct base_slice enco
     struct model_cell cell;
     if (!model_row_decode(encoded, &row))
         return false;
+
     if (!(row.flags & (MODEL_ROW_OWN_TS | MODEL_ROW_DELETION))) {
         *out = find_writer_set(s, row.row_ts);
         return true;
     }
+
     if (!model_row_stats(encoded, &stats))
         return false;
     struct model_cells cells = model_cells_begin(&row);
@@ -71,6 +73,7 @@ static bool find_row_writers(struct lsmi_window_split *s, struct base_slice enco
     if ((more > 0 && cell.column == MODEL_COLUMN_VIEW_LIVENESS) ||
         lsmi_is_one_window(stats.ts_min, stats.ts_max, s->config.window_length))
         return true;
+
     *out |= find_writer_set(s, model_row_liveness_ts(&row));
     *out |= find_writer_set(s, row.deletion.ts);
     for (; more > 0; more = model_cells_next(&cells, &cell))
@@ -88,10 +91,12 @@ static int build_piece(struct lsmi_window_split *s, struct base_slice encoded, w
     (void)!model_row_decode(encoded, &row);
     const bool has_liveness = find_writer_set(s, model_row_liveness_ts(&row)) == writer,
                has_deletion = find_writer_set(s, row.deletion.ts) == writer;
+
     struct model_cells cells = model_cells_begin(&row);
     int more;
     while ((more = model_cells_next(&cells, &cell)) > 0 && find_writer_set(s, cell.ts) != writer)
         continue;
+
     base_buf_reset(&s->piece);
     BASE_TRY(model_row_begin(&builder, &s->piece,
                              has_liveness ? row.row_ts
@@ -102,6 +107,7 @@ static int build_piece(struct lsmi_window_split *s, struct base_slice encoded, w
     if (has_deletion)
         BASE_TRY(model_row_put_deletion(&builder, row.deletion));
     BASE_TRY(model_row_put_originals(&builder, row.originals));
+
     for (; more > 0; more = model_cells_next(&cells, &cell))
         if (find_writer_set(s, cell.ts) == writer)
             BASE_TRY(model_row_put_cell(&builder, &cell));

@@ -35,6 +35,7 @@ int lsmi_record_file_read_bytes(struct lsmi_record_file *f, uint64_t offset, siz
         return BASE_OK;
     if (want > f->size - offset)
         want = (size_t)(f->size - offset);
+
     if (offset < f->offset || offset + want > f->offset + f->len) {
         size_t cap = want > LSMI_RECORD_WINDOW ? want : LSMI_RECORD_WINDOW;
         if (cap > f->cap) {
@@ -45,12 +46,14 @@ int lsmi_record_file_read_bytes(struct lsmi_record_file *f, uint64_t offset, siz
             f->data = larger;
             f->cap = cap;
         }
+
         f->offset = offset;
         f->len = 0;
         BASE_TRY(base_file_read(f->file, offset, f->data, f->cap, &f->len, err));
         if (f->len < want)
             want = f->len; /* the file was truncated */
     }
+
     *out = base_slice(f->data + (offset - f->offset), want);
     return BASE_OK;
 }
@@ -110,6 +113,7 @@ int lsmi_record_file_visit(struct lsmi_record_file *f, uint64_t seed, uint64_t o
     /* Raised to the greatest `synced` of the records after the first gap. */
     uint64_t synced = is_first_synced ? base + offset + 1 : 0;
     bool scanned = false;
+
     while (offset < f->size) {
         struct lsm_record record;
         uint64_t size, begin = offset;
@@ -127,6 +131,7 @@ int lsmi_record_file_visit(struct lsmi_record_file *f, uint64_t seed, uint64_t o
             scanned = true;
             BASE_TRY(skip_to_next_record(f, seed, &offset, err));
         }
+
         if (begin < offset)
             BASE_TRY(visitor->gap(visitor->ctx, begin, offset - begin, synced > base + begin));
     }

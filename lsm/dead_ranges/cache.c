@@ -351,6 +351,7 @@ bool lsmi_dead_watch_open(struct lsmi_dead_watch *watch, struct lsmi_dead_cache 
     base_buf_reset(&watch->written_hi);
     if (own.lo.len && !extend_written_range(watch, own.lo, own.hi))
         return false;
+
     struct lsmi_dead_shard *shard = lock_shard(cache, query->pkey);
     struct lsmi_dead_entry *e = query->admits
                                     ? find_or_add_entry(shard, query->table_id, query->pkey)
@@ -360,10 +361,12 @@ bool lsmi_dead_watch_open(struct lsmi_dead_watch *watch, struct lsmi_dead_cache 
         TAILQ_INSERT_TAIL(&shard->lru, e, in_lru);
         if (e->doomed)
             settle_doomed_rows(shard, e, false);
+
         lsmi_range_set_clear(ranges);
         if (query->now_s >= e->from_s)
             lsmi_range_set_copy(ranges, &e->dead);
         lsmi_range_set_subtract(ranges, get_written_range(watch), &shard->scratch);
+
         watch->shard = shard;
         watch->entry = e->watch_count < WATCHES_MAX ? e : NULL;
         if (watch->entry) {
@@ -372,6 +375,7 @@ bool lsmi_dead_watch_open(struct lsmi_dead_watch *watch, struct lsmi_dead_cache 
             e->watch_count++;
         }
     }
+
     pthread_mutex_unlock(&shard->lock);
     return e != NULL;
 }

@@ -81,6 +81,7 @@ void lsmi_range_set_add(struct lsmi_range_set *set, struct model_range range,
     if (!is_less(range.lo, range.hi) || range.lo.len > LSMI_POSITION_LEN_MAX ||
         range.hi.len > LSMI_POSITION_LEN_MAX)
         return;
+
     lsmi_range_set_clear(scratch);
     for (struct model_range old; lsmi_range_set_next(&in, &old);) {
         if (!is_placed && is_less(range.hi, old.lo)) {
@@ -94,6 +95,7 @@ void lsmi_range_set_add(struct lsmi_range_set *set, struct model_range range,
             range.hi = is_less(range.hi, old.hi) ? old.hi : range.hi;
         }
     }
+
     if (!is_placed)
         append(scratch, range.lo, range.hi);
     lsmi_range_set_copy(set, scratch);

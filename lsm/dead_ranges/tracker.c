@@ -182,6 +182,7 @@ void lsmi_dead_tracker_observe(struct lsmi_dead_tracker *t, const struct model_i
         lsmi_dead_tracker_end(t);
         return;
     }
+
     const bool is_end = item->kind == MODEL_ITEM_END || item->row.len == 0;
     if (t->dropped.count >= (t->has_row ? OTHER_GAP_ROWS : FIRST_GAP_ROWS))
         report_gap(t, item);
@@ -189,6 +190,7 @@ void lsmi_dead_tracker_observe(struct lsmi_dead_tracker *t, const struct model_i
         report_keys(t, set_end(t, item));
     else if (t->collects_keys)
         collect_key(t, item->ckey);
+
     t->dropped.count = 0;
     t->has_row = true;
     if (is_end || !lsmi_position_set(&t->gap_start, item->ckey,

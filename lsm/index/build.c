@@ -83,10 +83,12 @@ static int add_key(void *ctx, size_t index, struct base_slice term)
     struct index_state *index_state = &b->indexes[index];
     if (!index_state->wanted)
         return BASE_OK;
+
     base_buf_reset(&b->key);
     BASE_TRY(lsmi_index_put_term(term, &b->key));
     size_t term_len = b->key.len;
     BASE_TRY(lsmi_index_put_row_key(base_buf_view(&b->pkey), b->ckey, &b->key));
+
     BASE_TRY(base_array_reserve((void **)&index_state->records, &index_state->cap,
                                 index_state->count + 1, sizeof *index_state->records));
     struct record *record = base_arena_alloc(&b->arena, sizeof *record + b->key.len);
@@ -284,10 +286,12 @@ static int write_buffered_keys(struct lsmi_index_build *b, struct index_state *i
     struct sort_entry *items = malloc((index_state->count + 1) * sizeof *items);
     if (!items)
         return base_err_no_memory(err, "index build");
+
     for (size_t i = 0; i < index_state->count; i++)
         items[i] = (struct sort_entry){base_get_be64(index_state->records[i]->key),
                                        index_state->records[i]};
     qsort(items, index_state->count, sizeof *items, compare_records);
+
     struct lsmi_sst_params params = make_sstable_params(b, index_state, path, index_state->count);
     struct lsmi_sst_writer *w;
     struct lsm_sstable_info info;
@@ -299,6 +303,7 @@ static int write_buffered_keys(struct lsmi_index_build *b, struct index_state *i
         rc = lsmi_sst_writer_finish(w, &info, err);
     if (rc != BASE_OK)
         lsmi_sst_writer_abort(w);
+
     free(items);
     index_state->count = 0;
     return rc;
@@ -345,10 +350,12 @@ static int merge_open(struct lsmi_index_build *b, struct index_state *index_stat
                       struct base_err *err)
 {
     char path[PATH_MAX_];
+
     const unsigned fan_in = FAN_IN_MIN + (unsigned)(b->config.memory_max / RUN_MEMORY);
     const unsigned left = index_state->run_count - index_state->first_run;
     /* The pass before the last one rewrites no more runs than it must. */
     const unsigned count = left <= fan_in ? left : left < 2 * fan_in ? left - fan_in + 1 : fan_in;
+
     index_state->runs = calloc(count, sizeof(struct lsm_sstable *));
     if (!index_state->runs)
         return base_err_no_memory(err, "index build");
@@ -357,10 +364,12 @@ static int merge_open(struct lsmi_index_build *b, struct index_state *index_stat
         get_run_path(b, index_state, index_state->first_run + i, path);
         BASE_TRY(lsmi_sst_open(b->config.sst.fs, path, NULL, &index_state->runs[i], err));
     }
+
     if (count < left)
         get_run_path(b, index_state, index_state->run_count++, path);
     else
         get_temporary_path(b, index_state, path);
+
     struct lsmi_compaction_config config = {
         .out = make_sstable_params(b, index_state, path, 0),
         .inputs = index_state->runs,
@@ -387,11 +396,13 @@ static int finish_index(struct lsmi_index_build *b, struct index_state *index_st
         }
         return BASE_OK;
     }
+
     if (index_state->run_count == 0) {
         get_temporary_path(b, index_state, path);
         *written = true;
         return write_buffered_keys(b, index_state, path, err);
     }
+
     if (!index_state->merge)
         BASE_TRY(merge_open(b, index_state, err));
     struct lsm_sstable_info info;
@@ -399,6 +410,7 @@ static int finish_index(struct lsmi_index_build *b, struct index_state *index_st
     BASE_TRY(lsmi_compaction_step(index_state->merge, step_bytes, &is_merged, &info, err));
     if (is_merged)
         remove_runs(b, index_state, index_state->first_run + index_state->merged_count);
+
     *written = index_state->first_run == index_state->run_count;
     return BASE_OK;
 }
@@ -418,6 +430,7 @@ static int sink_finish(struct lsmi_sink *sink, size_t step_bytes, bool *done, st
 {
     struct lsmi_index_build *b = BASE_CONTAINER(sink, struct lsmi_index_build, sink);
     *done = false;
+
     if (!b->finishing) {
         bool runs = false;
         for (size_t i = 0; i < b->index_count; i++)
@@ -426,6 +439,7 @@ static int sink_finish(struct lsmi_sink *sink, size_t step_bytes, bool *done, st
             BASE_TRY(spill_runs(b, err));
         b->finishing = true;
     }
+
     while (b->at < b->index_count && !b->indexes[b->at].wanted)
         b->at++;
     if (b->at < b->index_count) {
@@ -436,6 +450,7 @@ static int sink_finish(struct lsmi_sink *sink, size_t step_bytes, bool *done, st
         b->at += written;
         return BASE_OK;
     }
+
     const int rc = base_fs_sync_dir(b->config.sst.fs, b->dir, err);
     *done = b->done = rc == BASE_OK;
     return rc;
@@ -467,16 +482,19 @@ static int open_vector_builders(struct lsmi_index_build *b, struct base_err *err
     }
     if (vectors)
         b->config.memory_max /= vectors + (wanted > vectors);
+
     for (size_t i = 0; i < b->index_count; i++) {
         const struct model_vector_index *def = model_indexer_get_vector(b->config.indexer, i);
         struct index_state *index_state = &b->indexes[i];
         char path[PATH_MAX_], spool_path[PATH_MAX_];
         if (!def || !index_state->wanted)
             continue;
+
         get_temporary_path(b, index_state, path);
         get_run_path(b, index_state, 0, spool_path);
         remove_leftover(b, path);
         remove_leftover(b, spool_path);
+
         const struct lsmi_vector_config config = {
             .file = make_sstable_params(b, index_state, path, 0),
             .spool_path = spool_path,
@@ -496,6 +514,7 @@ int lsmi_index_build_open(const struct lsmi_index_config *config, struct lsmi_in
     struct lsmi_index_build *b = calloc(1, sizeof *b);
     if (!b)
         return base_err_no_memory(err, "index build");
+
     b->sink = (struct lsmi_sink){sink_partition, sink_item, sink_finish, sink_catch_up};
     b->config = *config;
     b->emit = (struct model_index_emit){add_key, b, &b->scratch};
@@ -504,6 +523,7 @@ int lsmi_index_build_open(const struct lsmi_index_config *config, struct lsmi_in
     base_buf_init(&b->scratch, (size_t)1 << 30);
     base_buf_init(&b->key, (size_t)1 << 20);
     base_buf_init(&b->pkey, (size_t)1 << 20);
+
     b->dir = strdup(config->dir);
     b->name = strdup(config->sst.table_name ? config->sst.table_name : "");
     b->indexes = calloc(model_indexer_count(config->indexer), sizeof *b->indexes);
@@ -511,12 +531,14 @@ int lsmi_index_build_open(const struct lsmi_index_config *config, struct lsmi_in
         lsmi_index_build_close(b);
         return base_err_no_memory(err, "index build");
     }
+
     b->index_count = model_indexer_count(config->indexer);
     for (size_t i = 0; i < b->index_count; i++) {
         uint32_t id = model_indexer_id(config->indexer, i);
         b->indexes[i] = (struct index_state){
             .id = id, .wanted = !config->wanted || config->wanted(config->ctx, id)};
     }
+
     const int rc = open_vector_builders(b, err);
     if (rc == BASE_OK)
         *out = b;

@@ -95,6 +95,7 @@ static int memtable_next(struct term_lookup *c, struct input *in)
             if (in->page_count)
                 continue;
         }
+
         in->page_at = in->page_count = 0;
         if (++in->shard < in->mt->shard_count)
             load_page(c, in, true);
@@ -189,12 +190,14 @@ static int reader_open(struct term_lookup *c, struct input *in, struct base_err 
         .last_token = c->hi,
         .memory_max = share > INPUT_MEMORY_MIN ? share : INPUT_MEMORY_MIN,
     };
+
     if (c->is_estimate) {
         double count;
         const int rc = lsmi_range_estimate(&config, &count, err);
         c->estimate += count;
         return rc == BASE_OK ? rc : handle_component_error(c, in, rc, err);
     }
+
     BASE_TRY(lsmi_range_reader_open(&config, &in->reader, err));
     return reader_next(c, in, err);
 }
@@ -251,6 +254,7 @@ static int set_bounds(struct term_lookup *c)
     const struct model_read *cmd = c->config.cmd;
     uint8_t token[8];
     BASE_TRY(base_buf_put_slice(&c->start, c->term));
+
     /* Start at the partition's token, not at its full key. If a partition key is too long for an
      * index file, the index stores only its token, which stands for all partitions with that token.
      * Such an entry sorts before every full key with the token, so a seek to the full key would
@@ -259,6 +263,7 @@ static int set_bounds(struct term_lookup *c)
         memcpy(c->hi, cmd->pkey.data, 8);
         return base_buf_put(&c->start, cmd->pkey.data, 8);
     }
+
     model_token_put(c->hi, cmd->token_upto);
     /* The caller guarantees that `token_after` is not the greatest token. */
     model_token_put(token, cmd->token_after + 1);
@@ -275,6 +280,7 @@ static int add_memtable(struct term_lookup *c, struct lsmi_memtable *mt, const u
     uint32_t id = model_indexer_id(c->config.indexer, c->lookup.index);
     if (lsmi_memtable_size(mt) == 0)
         return BASE_OK;
+
     for (size_t k = 0; mt->indexer && k < model_indexer_count(mt->indexer); k++) {
         if (model_indexer_id(mt->indexer, k) != id)
             continue;
@@ -287,6 +293,7 @@ static int add_memtable(struct term_lookup *c, struct lsmi_memtable *mt, const u
         load_page(c, in, true);
         return memtable_next(c, in);
     }
+
     if (c->is_estimate)
         return BASE_OK;
     return scan_open(c, &c->inputs[c->count++], mt, seq, NULL, err);
@@ -313,6 +320,7 @@ static int next(struct lsmi_row_keys *row_keys, struct lsm_row_key *out, bool *e
     struct term_lookup *c = BASE_CONTAINER(row_keys, struct term_lookup, row_keys);
     *end = false;
     *out = (struct lsm_row_key){0};
+
     for (;;) {
         struct input *least = NULL;
         for (size_t i = 0; i < c->count; i++)
@@ -323,6 +331,7 @@ static int next(struct lsmi_row_keys *row_keys, struct lsm_row_key *out, bool *e
             *end = true;
             return BASE_OK;
         }
+
         /* Skip a key that another input has already supplied. */
         bool is_duplicate = base_slice_equal(least->row_key, base_buf_view(&c->last));
         base_buf_reset(&c->last);
@@ -331,6 +340,7 @@ static int next(struct lsmi_row_keys *row_keys, struct lsm_row_key *out, bool *e
         BASE_TRY(input_next(c, least, err));
         if (is_duplicate)
             continue;
+
         if (!lsm_index_get_row_key(base_buf_view(&c->last), out))
             return base_err_set(err, BASE_E_CORRUPT, "read by index: corrupt row key (%zu bytes)",
                                 c->last.len);
@@ -362,6 +372,7 @@ static int open_lookup(const struct lsmi_lookup_config *config,
     struct term_lookup *c = calloc(1, sizeof *c);
     if (!c)
         return base_err_no_memory(err, "read by index");
+
     c->row_keys = (struct lsmi_row_keys){next, close_row_keys};
     c->config = *config;
     c->lookup = *lookup;
@@ -369,15 +380,18 @@ static int open_lookup(const struct lsmi_lookup_config *config,
     base_arena_init(&c->arena);
     base_buf_init_in_arena(&c->start, &c->arena, (size_t)1 << 20);
     base_buf_init(&c->last, (size_t)1 << 20);
+
     c->inputs = calloc(config->memtable_count + config->sstable_count + 1, sizeof *c->inputs);
     if (!c->inputs || set_terms(c) != BASE_OK || set_bounds(c) != BASE_OK) {
         close_row_keys(&c->row_keys);
         return base_err_no_memory(err, "read by index");
     }
+
     c->range.lo = base_slice(c->start.data + c->term.len, 8);
     c->cmd = MODEL_READ_INIT;
     c->cmd.pkey = c->term;
     c->cmd.slices = (struct model_slices){&c->range, 1};
+
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < config->memtable_count; i++)
         rc = add_memtable(c, config->memtables[i], config->seq ? config->seq[i] : NULL, err);

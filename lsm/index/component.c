@@ -85,10 +85,12 @@ static int open_component(struct base_fs *fs, const char *path, struct base_log 
         base_err_clear(err);
         return BASE_OK;
     }
+
     if (rc == BASE_OK && !lsmi_component_belongs_to(component, sst, index_id)) {
         lsmi_sst_release(component);
         rc = base_err_set(err, BASE_E_CORRUPT, "%s belongs to another SSTable or index", path);
     }
+
     if (rc == BASE_E_CORRUPT || rc == BASE_E_VERSION) {
         base_logf(log, BASE_LOG_ERROR, "an index file is corrupt and will be rebuilt: %s",
                   err ? base_err_text(err) : path);
@@ -98,6 +100,7 @@ static int open_component(struct base_fs *fs, const char *path, struct base_log 
          * so lookups scan the SSTable instead. */
         return rc == BASE_E_READONLY ? BASE_OK : rc;
     }
+
     return rc == BASE_OK ? lsmi_component_attach(sst, index_id, component, err) : rc;
 }
 

@@ -35,6 +35,7 @@ static int advance_component(struct lsmi_entries *e, struct input *in, struct ba
     struct lsmi_sst_cursor *c = in->cursor;
     struct model_item item;
     in->key = (struct base_slice){0};
+
     while (in->term.row_begin == in->term.row_end) {
         bool moved;
         if (in->next_term != (e->descending ? 0 : c->data->keys.count)) {
@@ -42,11 +43,13 @@ static int advance_component(struct lsmi_entries *e, struct input *in, struct ba
                                      &in->term);
             continue;
         }
+
         BASE_TRY(lsmi_cursor_move(c, e->descending ? -1 : 1, &moved, err));
         if (!moved)
             return BASE_OK;
         in->next_term = e->descending ? c->data->keys.count : 0;
     }
+
     BASE_TRY(lsmi_block_copy_pkey(c->data, in->next_term - !e->descending, &c->target));
     BASE_TRY(lsmi_block_begin_items(c->data, &in->term, &e->item));
     lsmi_block_get_item(c->data, e->descending ? --in->term.row_end : in->term.row_begin++,

@@ -56,10 +56,12 @@ static int next(struct lsmi_row_keys *row_keys, struct lsm_row_key *out, bool *e
                 return rc;
             side->has_key = true;
         }
+
         struct side *first = precedes(&b->key, &a->key) ? b : a, *second = first == a ? b : a;
         const bool matches = contains(&first->key, &second->key);
         struct side *consumed = matches ? second : first;
         consumed->has_key = false;
+
         if ((matches || misses >= MISSES_MAX) && precedes(&x->last, &consumed->key)) {
             if (lsmi_row_key_copy(&consumed->key, &x->last_bytes, &x->last) != BASE_OK)
                 return base_err_no_memory(err, "read by index");

@@ -50,6 +50,7 @@ static struct coverage measure_coverage(const struct lsmi_lookup_config *config,
 {
     const uint32_t id = model_indexer_id(config->indexer, index);
     struct coverage coverage = {0};
+
     for (size_t i = 0; i < config->memtable_count; i++) {
         struct lsmi_memtable *mt = config->memtables[i];
         /* A memtable that predates the index is about to be flushed, so its rows are no cost. */
@@ -58,6 +59,7 @@ static struct coverage measure_coverage(const struct lsmi_lookup_config *config,
         else
             coverage.missing_bytes += lsmi_memtable_size(mt);
     }
+
     for (size_t i = 0; i < config->sstable_count; i++) {
         const struct lsm_sstable_info *info = lsmi_sst_info(config->sstables[i]);
         if (lsmi_component_exists(config->sstables[i], id)) {
@@ -75,6 +77,7 @@ static void measure_table(struct planner *p)
     const struct lsmi_lookup_config *config = p->config;
     const struct model_read *cmd = config->cmd;
     p->rows = p->partitions = 1;
+
     for (size_t i = 0; i < config->memtable_count; i++) {
         uint64_t partitions, rows;
         lsmi_memtable_count(config->memtables[i], &partitions, &rows);
@@ -82,11 +85,13 @@ static void measure_table(struct planner *p)
         p->rows += (double)rows;
         p->bytes += (double)lsmi_memtable_size(config->memtables[i]);
     }
+
     for (size_t i = 0; i < config->sstable_count; i++) {
         p->partitions += (double)lsmi_sst_info(config->sstables[i])->partition_count;
         p->rows += (double)lsmi_sst_info(config->sstables[i])->row_count;
         p->bytes += (double)lsmi_sst_info(config->sstables[i])->data_bytes_uncompressed;
     }
+
     p->token_share =
         cmd->pkey.len ? 1 / p->partitions
                       : (double)((uint64_t)cmd->token_upto - (uint64_t)cmd->token_after) * 0x1p-64;
@@ -184,10 +189,12 @@ static size_t choose_candidates(struct planner *p)
     for (size_t i = 0; i < p->count; i++)
         result_rows *= p->candidates[i].selectivity;
     p->limit_share = fmin(1, (double)p->config->cmd->row_limit / fmax(result_rows, 1));
+
     const double scanned = p->rows * p->token_share * p->limit_share;
     double fetched = scanned, lookup_cost = 0;
     size_t chosen = 0;
     bool is_unconditional = false;
+
     for (size_t i = 0; i < p->count && chosen < INTERSECTED_MAX; i++) {
         const struct candidate c = p->candidates[i];
         const double cost = estimate_lookup_cost(p, &c);
@@ -196,11 +203,13 @@ static size_t choose_candidates(struct planner *p)
         if (!is_safe_start &&
             cost >= (chosen ? fetched * (1 - c.selectivity) * FETCH_COST : scanned * SCAN_COST))
             continue;
+
         is_unconditional |= is_safe_start;
         p->candidates[chosen++] = c;
         fetched *= c.selectivity;
         lookup_cost += cost;
     }
+
     return is_unconditional || lookup_cost + fetched * FETCH_COST < scanned * SCAN_COST ? chosen
                                                                                         : 0;
 }
@@ -233,8 +242,10 @@ static int measure_partition(struct planner *p, struct base_arena *arena, struct
     double total = 1, rows;
     if (!after)
         return base_err_no_memory(err, "read by index");
+
     memcpy(after, pkey.data, pkey.len);
     after[pkey.len - 1]++; /* the terminator 00 01 becomes 00 02 */
+
     for (size_t i = 0; i < config->memtable_count; i++)
         total += (double)lsmi_memtable_count_partition(config->memtables[i], pkey);
     for (size_t i = 0; i < config->sstable_count; i++) {
@@ -244,6 +255,7 @@ static int measure_partition(struct planner *p, struct base_arena *arena, struct
                                         (struct model_range){pkey, {after, pkey.len}}, &rows, err));
         total += rows;
     }
+
     p->token_share = total / p->rows;
     return BASE_OK;
 }

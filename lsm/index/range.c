@@ -63,6 +63,7 @@ static int shrink_batch(struct lsmi_range_reader *r)
     struct base_buf bytes;
     size_t kept = 0;
     int rc = BASE_OK;
+
     sort_batch(r);
     base_buf_init(&bytes, UINT32_MAX);
     for (; rc == BASE_OK && kept < r->count &&
@@ -72,11 +73,13 @@ static int shrink_batch(struct lsmi_range_reader *r)
         r->entries[kept].at = (uint32_t)bytes.len;
         rc = base_buf_put_slice(&bytes, key);
     }
+
     if (rc == BASE_OK && kept < r->count) {
         r->is_partial = true;
         base_buf_reset(&r->limit);
         rc = base_buf_put_slice(&r->limit, get_key(r, &r->entries[kept]));
     }
+
     base_buf_fini(&r->bytes);
     r->bytes = bytes;
     r->count = kept;
@@ -117,6 +120,7 @@ static int collect_from_shard(struct lsmi_range_reader *r, unsigned shard, struc
         for (size_t i = 0; i < count; i++) {
             if (is_past_terms(terms, page[i]))
                 return BASE_OK;
+
             const size_t term_len = model_pkey_len(page[i]);
             const struct base_slice row_key = {page[i].data + term_len, page[i].len - term_len};
             if (is_past_batch(r, row_key) ||
@@ -124,6 +128,7 @@ static int collect_from_shard(struct lsmi_range_reader *r, unsigned shard, struc
                 continue;
             BASE_TRY(add_key(r, row_key, err));
         }
+
         if (count < PAGE_KEYS)
             return BASE_OK;
     }
@@ -151,16 +156,19 @@ static int collect_from_component(struct lsmi_range_reader *r, struct model_rang
     struct model_read cmd = MODEL_READ_INIT;
     struct model_partition term;
     struct model_item item;
+
     cmd.start_pkey = terms.lo;
     cmd.token_upto = terms.hi.len ? model_token_get(terms.hi.data) : INT64_MAX;
     cmd.slices = (struct model_slices){&row_keys, 1};
     BASE_TRY(lsmi_sst_source_init(&r->source, r->config.component, &cmd, err));
+
     int rc = BASE_OK;
     while (rc == BASE_OK && (rc = source->ops->partition(source, &term, err)) == BASE_OK &&
            term.pkey.len && !is_past_terms(terms, term.pkey))
         while (rc == BASE_OK && (rc = source->ops->next(source, &item, err)) == BASE_OK &&
                item.kind == MODEL_ITEM_ROW && !is_past_batch(r, item.ckey))
             rc = add_key(r, item.ckey, err);
+
     source->ops->close(source);
     return rc;
 }

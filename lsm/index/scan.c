@@ -93,6 +93,7 @@ int lsmi_index_scan_next(struct lsmi_index_scan *s, struct base_slice *row_key,
     bool is_partition_level =
         model_indexer_is_partition_level(s->config.indexer, s->config.lookup->index);
     *row_key = (struct base_slice){0};
+
     for (;;) {
         struct model_item item = {.kind = MODEL_ITEM_END};
         int rc = BASE_OK;
@@ -110,9 +111,11 @@ int lsmi_index_scan_next(struct lsmi_index_scan *s, struct base_slice *row_key,
             if (item.kind == MODEL_ITEM_ROW)
                 rc = match_row(s, &item);
         }
+
         if (rc != BASE_OK)
             return base_err_set(err, rc, "read by index: scan %s: %s",
                                 s->config.sst ? "an SSTable" : "a memtable", base_err_describe(rc));
+
         if (is_partition_level && (s->hit || !s->needs_key_terms))
             /* The index covers the partition key or a static column. Those have now been checked,
              * so the remaining rows cannot change the result. */
@@ -121,6 +124,7 @@ int lsmi_index_scan_next(struct lsmi_index_scan *s, struct base_slice *row_key,
                              (is_partition_level || item.kind == MODEL_ITEM_ROW);
         if (!s->hit && !at_miss_limit)
             continue;
+
         rc = emit_row_key(s, is_partition_level ? (struct base_slice){0} : item.ckey, row_key);
         return rc == BASE_OK ? rc : base_err_no_memory(err, "read by index");
     }
@@ -149,6 +153,7 @@ int lsmi_index_scan_open(const struct lsmi_index_scan_config *config, struct lsm
     struct lsmi_index_scan *s = calloc(1, sizeof *s);
     if (!s)
         return base_err_no_memory(err, "read by index");
+
     const struct model_read *cmd = config->cmd;
     s->config = *config;
     s->emit = (struct model_index_emit){match_term, s, &s->scratch};
@@ -160,9 +165,11 @@ int lsmi_index_scan_open(const struct lsmi_index_scan_config *config, struct lsm
     s->cmd.slices = model_indexer_is_partition_level(config->indexer, config->lookup->index)
                         ? model_slices_all
                         : cmd->slices;
+
     base_buf_init(&s->scratch, (size_t)1 << 30);
     base_buf_init(&s->pkey, (size_t)1 << 20);
     base_buf_init(&s->row_key, (size_t)1 << 20);
+
     int rc = source_open(s, err);
     if (rc == BASE_OK && s->source)
         *out = s;

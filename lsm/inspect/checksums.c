@@ -101,6 +101,7 @@ static int add_blocks(struct lsm_verifier *v, lsm_verifier_read_fn *read, void *
     uint64_t level_offset = v->footer.root_offset;
     size_t at = v->count;
     int rc = add_end(v, level_offset + v->footer.root_len, err);
+
     for (uint32_t level = v->footer.levels; level > 0; level--) {
         const size_t first_child = v->count;
         for (uint64_t offset = level_offset; rc == BASE_OK && at < first_child;
@@ -109,6 +110,7 @@ static int add_blocks(struct lsm_verifier *v, lsm_verifier_read_fn *read, void *
             rc = read_index_block(v, read, ctx, level, offset, v->ends[at] - offset, &block, err);
             if (!block)
                 return rc;
+
             if (v->count == first_child)
                 level_offset = block->child_base;
             rc = add_children(v, block, offset, first_child, err);
@@ -182,11 +184,13 @@ int lsm_verifier_feed(struct lsm_verifier *v, struct base_slice bytes, struct ba
                        missing = v->ends[v->verified_count] - offset - v->pending.len;
         struct base_slice part = {bytes.data, missing < bytes.len ? (size_t)missing : bytes.len};
         bytes = base_slice(bytes.data + part.len, bytes.len - part.len);
+
         if ((v->pending.len > 0 || part.len < missing) &&
             base_buf_put_slice(&v->pending, part) != BASE_OK)
             return fail_no_memory(err);
         if (part.len < missing)
             break;
+
         BASE_TRY(
             verify_frame(v, offset, v->pending.len > 0 ? base_buf_view(&v->pending) : part, err));
         base_buf_reset(&v->pending);

@@ -32,9 +32,11 @@ int lsm_records_visit(struct base_fs *fs, const char *path,
     struct lsmi_record_file file = {0};
     struct lsm_records_head head = {0};
     struct base_slice bytes;
+
     int rc = lsmi_record_file_open(&file, fs, path, err);
     if (rc == BASE_OK)
         rc = lsmi_record_file_read_bytes(&file, 0, 64, &bytes, err);
+
     if (rc == BASE_OK) {
         struct base_slice magic = base_slice(bytes.data, bytes.len < 8 ? bytes.len : 8);
         head.kind = bytes.len == 64 ? lsm_file_kind(magic, (struct base_slice){0}) : LSM_FILE_OTHER;
@@ -46,12 +48,14 @@ int lsm_records_visit(struct base_fs *fs, const char *path,
             rc = base_err_set(err, BASE_E_CORRUPT,
                               "%s: neither a commit log segment nor a manifest", path);
     }
+
     if (rc == BASE_OK)
         rc = visitor->head(visitor->ctx, &head);
     if (rc == BASE_OK)
         rc = lsmi_record_file_visit(&file, head.seed, head.first,
                                     head.kind == LSM_FILE_SEGMENT ? head.number << 32 : 0,
                                     head.kind == LSM_FILE_MANIFEST, visitor, err);
+
     lsmi_record_file_fini(&file);
     return rc;
 }

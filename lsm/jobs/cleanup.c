@@ -71,15 +71,18 @@ static int probe_token_range(struct lsm_table *table, int64_t after, int64_t upt
     struct model_read cmd = MODEL_READ_INIT;
     struct model_source *source;
     struct model_partition partition;
+
     cmd.table_id = table->id;
     cmd.token_after = after;
     cmd.token_upto = upto;
     cmd.slices = model_slices_all;
+
     int rc = lsm_read_salvaged(table, &cmd, NULL, &source, err);
     if (rc == BASE_OK) {
         rc = source->ops->partition(source, &partition, err);
         source->ops->close(source);
     }
+
     /* A read that reaches a corrupt SSTable fails with CORRUPT or BUSY. The file may hold rows of
      * the range, so that counts as data. Once the file has been salvaged (replaced by a copy of its
      * readable blocks), only the surviving rows count, and lsm_read_salvaged returns those. An
@@ -191,10 +194,12 @@ int lsm_table_discard(struct lsm_table *table, const struct lsm_token_range *tok
     BASE_TRY(find_rows(table, tokens, count, &found, err));
     if (!found)
         return BASE_OK;
+
     struct lsmi_owned *others = new_complement(tokens, count);
     if (!others)
         return base_err_no_memory(err, "discard rows");
     struct lsmi_owned *owned = swap_owned(table, others);
+
     int rc = BASE_OK;
     for (int attempt = 0; rc == BASE_OK && found && attempt < DISCARD_ATTEMPTS_MAX; attempt++) {
         /* Corrupt files may have been skipped. Quarantine them and replace them by copies of their
@@ -207,6 +212,7 @@ int lsm_table_discard(struct lsm_table *table, const struct lsm_token_range *tok
         if (rc == BASE_OK)
             rc = find_rows(table, tokens, count, &found, err);
     }
+
     lsmi_owned_release(swap_owned(table, owned));
     if (rc == BASE_OK && found)
         rc = base_err_set(err, BASE_E_BUSY, "the ranges are still being written");
@@ -245,6 +251,7 @@ static int link_sstables(struct lsm_table *table, struct lsm_sstable *const *sst
     char root[LSMI_PATH_MAX], dir[2 * LSMI_PATH_MAX];
     struct lsmi_desc *desc = lsmi_desc_acquire(table);
     get_set_aside_dir(store, root);
+
     /* A file name has at most 255 bytes. A checksum keeps truncated names distinct. */
     const char *name = desc->desc.name;
     if (strlen(name) <= 255)
@@ -253,14 +260,17 @@ static int link_sstables(struct lsm_table *table, struct lsm_sstable *const *sst
         snprintf(dir, sizeof dir, "%s/%.246s-%08x", root, name,
                  (unsigned)base_crc32(0, name, strlen(name)));
     lsmi_desc_release(desc);
+
     int rc = base_fs_mkdir(fs, root, err);
     if (rc == BASE_OK)
         rc = base_fs_mkdir(fs, dir, err);
     for (size_t i = 0; rc == BASE_OK && i < count; i++)
         rc = link_sstable(store, sstables[i], dir, err);
+
     const char *const changed[] = {dir, root, store->dir};
     for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(changed); i++)
         rc = base_fs_sync_dir(fs, changed[i], err);
+
     atomic_store(&store->nothing_set_aside, false);
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "quarantine data in %s", dir);
 }

@@ -48,9 +48,11 @@ static int64_t memtable_ts_min(struct lsmi_memtable *mt, struct base_slice pkey)
     struct model_read cmd = MODEL_READ_INIT;
     cmd.pkey = pkey;
     cmd.slices = model_slices_all;
+
     struct lsmi_mt_source *src = calloc(1, sizeof *src);
     if (!src)
         return INT64_MIN;
+
     int64_t ts_min = INT64_MAX;
     struct model_partition partition;
     if (lsmi_mt_source_init(src, mt, &cmd, NULL) &&
@@ -60,6 +62,7 @@ static int64_t memtable_ts_min(struct lsmi_memtable *mt, struct base_slice pkey)
         if (!model_deletion_is_none(partition.deletion))
             stats.ts_min = partition.deletion.ts;
         bool ok = !partition.static_row.len || model_row_stats(partition.static_row, &stats);
+
         struct model_item item;
         for (int rows = 0; ok; rows++) {
             ok = rows < OVERLAP_ROWS_MAX &&
@@ -73,6 +76,7 @@ static int64_t memtable_ts_min(struct lsmi_memtable *mt, struct base_slice pkey)
         }
         ts_min = ok ? stats.ts_min : INT64_MIN;
     }
+
     lsmi_mt_source_fini(src);
     free(src);
     return ts_min;
@@ -94,18 +98,21 @@ static bool update_neighbours(struct lsm_table *table)
     c->version = version;
     if (is_current)
         return true;
+
     if (base_array_reserve((void **)&c->neighbours, &c->neighbour_cap, version->sstable_count,
                            sizeof *c->neighbours) != BASE_OK) {
         lsmi_version_release(version);
         c->version = NULL;
         return false;
     }
+
     int64_t first = INT64_MAX, last = INT64_MIN;
     for (size_t i = 0; i < c->input_count; i++) {
         const struct lsm_sstable_info *info = lsmi_sst_info(c->inputs[i]);
         first = info->token_min < first ? info->token_min : first;
         last = info->token_max > last ? info->token_max : last;
     }
+
     c->neighbour_count = 0;
     for (size_t i = 0; i < version->sstable_count; i++) {
         const struct lsm_sstable_info *info = lsmi_sst_info(version->sstables[i]);
@@ -122,6 +129,7 @@ static int64_t overlap_ts(void *ctx, struct base_slice pkey)
 {
     struct lsm_table *table = ctx;
     int64_t token = model_token_get(pkey.data);
+
     /* A tombstone may be purged only if all older data that it shadows is known, and in two cases
      * it is not. During a salvage, the extent of the loss is still being determined. In a fenced
      * range, the lost data will be fetched from other replicas, and may include rows that the
@@ -130,6 +138,7 @@ static int64_t overlap_ts(void *ctx, struct base_slice pkey)
         return INT64_MIN;
     if (!update_neighbours(table))
         return INT64_MIN;
+
     const struct lsmi_version *version = table->compact.version;
     int64_t ts_min = INT64_MAX;
     for (size_t i = 0; i < version->memtable_count && ts_min > INT64_MIN; i++) {
@@ -140,6 +149,7 @@ static int64_t overlap_ts(void *ctx, struct base_slice pkey)
             ts = atomic_load(&version->memtables[i]->ts_min);
         ts_min = ts < ts_min ? ts : ts_min;
     }
+
     for (size_t i = 0; i < table->compact.neighbour_count; i++) {
         struct lsm_sstable *sst = table->compact.neighbours[i];
         if (lsmi_sst_info(sst)->ts_min < ts_min &&
@@ -232,24 +242,30 @@ static void compact_reset(struct lsm_table *table)
     struct lsmi_compact *c = &table->compact;
     lsmi_compaction_close(c->compaction);
     c->compaction = NULL;
+
     if (c->salvage)
         lsmi_walk_fini(c->salvage);
     free(c->salvage);
     c->salvage = NULL;
     lsmi_fences_fini(&c->lost);
+
     lsmi_output_close(c->output);
     c->output = NULL;
+
     while (c->input_count > 0)
         lsmi_sst_release(c->inputs[--c->input_count]);
     free(c->inputs);
     c->inputs = NULL;
+
     c->input_bytes = 0;
     c->drops_unread = false;
     c->shadowed = MODEL_OVERLAPPING_NONE;
     c->layout = (struct lsmi_layout){0};
+
     free(c->neighbours);
     c->neighbours = NULL;
     c->neighbour_cap = 0;
+
     lsmi_desc_release(c->desc);
     c->desc = NULL;
     lsmi_owned_release(c->owned);
@@ -308,6 +324,7 @@ static struct lsmi_plan new_plan(const struct planning *p, unsigned group, size_
         .space = space,
         .row_bytes_max = options->memtable_size_max,
     };
+
     for (size_t i = 0; i < p->version->sstable_count; i++) {
         struct lsm_sstable *sst = p->version->sstables[i];
         if (p->groups[i] == group)
@@ -324,6 +341,7 @@ static uint64_t plan_groups(struct planning *p, uint64_t major_id_limit, uint64_
     size_t used = 0;
     const bool is_enabled = lsmi_may_compact_automatically(p->table);
     p->plan = (struct lsmi_plan){0};
+
     for (unsigned group = 0; group < LSMI_GROUP_COUNT; group++) {
         struct lsmi_plan plan = new_plan(p, group, used, space);
         if (major_id_limit)
@@ -335,6 +353,7 @@ static uint64_t plan_groups(struct planning *p, uint64_t major_id_limit, uint64_
         used += plan.count;
         pending += plan.pending;
     }
+
     pthread_mutex_lock(&p->table->lock);
     p->table->compact.pending = pending;
     pthread_mutex_unlock(&p->table->lock);
@@ -426,6 +445,7 @@ static void plan_compaction(struct planning *p, struct lsm_sstable *tombstones)
     struct lsmi_compact *c = &p->table->compact;
     struct lsmi_request rewrite;
     c->shadowed = (enum model_overlapping)p->options->provide_overlapping_tombstones;
+
     if (c->major) {
         c->kind = lsmi_get_major_kind(p->table);
         plan_within_space(p);
@@ -435,16 +455,19 @@ static void plan_compaction(struct planning *p, struct lsm_sstable *tombstones)
             return;
         finish_major_compaction(p->table);
     }
+
     plan_single(p, lsmi_pick_rewrite(p->table, p->version, &c->desc->desc, &rewrite));
     if (p->plan.input_count > 0) {
         c->kind = rewrite.kind;
         c->shadowed = rewrite.shadowed > c->shadowed ? rewrite.shadowed : c->shadowed;
         return;
     }
+
     c->kind = LSM_TASK_COMPACTION;
     plan_within_space(p);
     if (p->plan.input_count > 0)
         return;
+
     c->kind = LSM_TASK_TOMBSTONE_COMPACTION;
     plan_single(p, tombstones);
 }
@@ -522,11 +545,13 @@ static int compaction_open(struct lsm_table *table, struct base_err *err)
     struct lsmi_compact *c = &table->compact;
     const struct lsm_table_desc *desc = &c->desc->desc;
     const int64_t now_s = base_clock_wall_s(store->options.clock);
+
     struct lsmi_output_config output = lsmi_output_config_init(table, desc);
     output.purged_before_s = c->gc_before_s = lsmi_get_gc_before(table, desc->gc_grace_s, now_s);
     output.layout = c->layout;
     output.partition_count = estimate_partitions(c);
     output.commitlog_from = UINT64_MAX;
+
     for (size_t i = 0; i < c->input_count; i++) {
         const struct lsm_sstable_info *info = lsmi_sst_info(c->inputs[i]);
         if (info->commitlog_from < output.commitlog_from)
@@ -534,9 +559,11 @@ static int compaction_open(struct lsm_table *table, struct base_err *err)
         if (info->commitlog_upto > output.commitlog_upto)
             output.commitlog_upto = info->commitlog_upto;
     }
+
     BASE_TRY(lsmi_output_open(&output, &c->output, err));
     if (c->shadowed != MODEL_OVERLAPPING_NONE && !update_neighbours(table))
         return base_err_no_memory(err, "compaction");
+
     struct lsmi_compaction_config config = {
         .sink = lsmi_output_get_sink(c->output),
         .inputs = c->inputs,
@@ -554,6 +581,7 @@ static int compaction_open(struct lsm_table *table, struct base_err *err)
         .others = c->neighbours,
         .other_count = c->neighbour_count,
     };
+
     c->started_ns = lsmi_now_ns(store);
     int rc = lsmi_compaction_open(&config, &c->compaction, err);
     lsmi_version_release(c->version);
@@ -583,12 +611,14 @@ static int compact_pick(struct lsm_table *table, struct base_err *err)
     struct lsmi_compact *c = &table->compact;
     BASE_ASSERT(!c->inputs && !c->output && !c->desc);
     BASE_TRY(lsmi_fences_save(table, err));
+
     /* This must be read before the version, which then has all data that precedes the request. */
     pthread_mutex_lock(&table->lock);
     const uint64_t requested = c->job.requested > c->job.done ? c->job.requested : 0;
     if (c->major <= c->job.done) /* it was stopped */
         c->major = c->major_id_limit = 0;
     pthread_mutex_unlock(&table->lock);
+
     struct lsmi_version *version = lsmi_version_acquire(table);
     const size_t sstable_count = version->sstable_count;
     c->desc = lsmi_desc_acquire(table);
@@ -597,24 +627,28 @@ static int compact_pick(struct lsm_table *table, struct base_err *err)
     c->owned = lsmi_owned_acquire(table);
     c->free_bytes = get_free_space(table->store);
     c->id_limit = lsmi_version_get_id_limit(version);
+
     struct lsm_sstable *corrupt = find_sstable_to_salvage(version);
     if (!corrupt)
         start_major_compaction(table, requested);
     int rc = corrupt ? open_salvage(table, corrupt, err) : pick_inputs(table, version, err);
     lsmi_version_release(version);
     BASE_TRY(rc);
+
     if (c->input_count == 0) {
         c->space = (struct lsmi_space_limit){0};
         return BASE_OK;
     }
     if (c->drops_unread)
         return begin_drop(table, err);
+
     BASE_TRY(check_space(table, err));
     BASE_TRY(compaction_open(table, err));
     base_log_of(BASE_LOG_OF_lsm_compaction, table->store->options.log, get_log_level(c),
                 "%s: compacting %zu of %zu SSTables%s: %llu bytes", c->desc->desc.name,
                 c->input_count, sstable_count, c->major ? ", as requested" : "",
                 (unsigned long long)c->input_bytes);
+
     c->job.phase = LSMI_COPY;
     publish_task_size(table, c->input_bytes, c->input_count);
     return BASE_OK;
@@ -660,16 +694,19 @@ static int compact_copy(struct lsm_table *table, struct base_err *err)
         compact_reset(table);
         return BASE_OK;
     }
+
     int rc = run_step(table, &done, err);
     if (rc == BASE_E_NOSPACE)
         c->space = (struct lsmi_space_limit){c->input_bytes / 2 + 1, c->input_bytes, c->free_bytes,
                                              c->started_ns};
+
     /* A major compaction has not failed as long as it can continue with fewer inputs. */
     if (rc == BASE_E_INTERRUPTED || (rc == BASE_E_CORRUPT && must_yield_to_salvage(table)) ||
         (rc == BASE_E_NOSPACE && c->major && c->input_count > 1)) {
         compact_reset(table);
         return BASE_OK;
     }
+
     pthread_mutex_lock(&table->lock);
     c->job.fraction = rc == BASE_OK ? lsmi_compaction_get_progress(c->compaction) : 0;
     pthread_mutex_unlock(&table->lock);
@@ -730,9 +767,11 @@ static int commit_locked(struct lsm_table *table, struct lsmi_fences *salvaged,
     struct lsmi_compact *c = &table->compact;
     struct lsmi_version_change change = {.removed = c->inputs, .removed_count = c->input_count};
     change.added = lsmi_output_get_sstables(c->output, &change.added_count);
+
     /* An input is absent if an earlier attempt committed the edit. */
     if (lsmi_manifest_find(&store->manifest, c->inputs[0]->info.id))
         BASE_TRY(commit_edit(table, salvaged, err));
+
     lsmi_lock_exclusive(store);
     struct lsmi_version *next = lsmi_version_new(table->version, change);
     if (next) {
@@ -748,6 +787,7 @@ static int commit_locked(struct lsm_table *table, struct lsmi_fences *salvaged,
         *out = lsmi_version_swap(table, next);
         pthread_mutex_unlock(&table->lock);
     }
+
     lsmi_unlock_exclusive(store);
     return next ? BASE_OK : base_err_no_memory(err, "compaction");
 }
@@ -802,8 +842,10 @@ static int compact_commit(struct lsm_table *table, struct base_err *err)
     size_t count;
     struct lsm_sstable *const *outputs = lsmi_output_get_sstables(c->output, &count);
     int rc = BASE_OK;
+
     if (c->salvage && atomic_load(&c->inputs[0]->keep))
         BASE_TRY(lsmi_set_aside_corrupt(table, c->inputs[0], err));
+
     pthread_mutex_lock(&store->manifest_lock);
     if (!has_live_inputs(table) || is_drop_overtaken(table)) {
         lsmi_output_discard(c->output);

@@ -202,18 +202,22 @@ static void survey_live_sstable(struct survey *s, struct lsm_sstable *sst)
     const struct lsm_expiry_stats stats = get_expiry_stats(info);
     if (!stats.temporary_count)
         return;
+
     const int64_t expiry_s = is_temporary(info) ? get_purge_time(s, info->local_s_max) : NEVER_S;
     (void)has_come(s, expiry_s); /* for a corrupt SSTable, that time may have passed */
     int64_t due_s = find_threshold_time(s, &stats, 0, 1);
     /* A time of writing that lies in the future comes from a clock that has been corrected. */
     if (stats.written_s <= s->now_s)
         due_s = max_i64(due_s, stats.written_s + s->interval_s);
+
     /* It does not pay to rewrite an SSTable that will soon be dropped as a whole. */
     if (expiry_s != NEVER_S &&
         expiry_s - max_i64(due_s, s->now_s) <= max_i64(s->interval_s, info->ttl_max / 8))
         return;
+
     if (!has_come(s, due_s) || !may_purge(s, sst))
         return;
+
     const int64_t overlap_ts = find_overlap_ts(s, sst);
     const double share = s->desc->compaction.unchecked_tombstone_compaction
                              ? 1

@@ -38,11 +38,13 @@ static int try_switch_memtable(struct lsm_table *table, bool force, bool *switch
         lsmi_desc_release(desc);
         return base_err_no_memory(err, "flush");
     }
+
     lsmi_lock_exclusive(store);
     int rc = lsmi_apply_deferred_groups(store, err);
     pthread_mutex_lock(&table->lock);
     bool empty = lsmi_memtable_size(table->memtable) == 0;
     *stale = table->desc->desc.indexer != desc->desc.indexer;
+
     if (rc == BASE_OK && !*stale && !table->dropped && !table->truncating && (!empty || force)) {
         /* An empty memtable is dropped. */
         const struct lsmi_version_change change = {.active = fresh,
@@ -56,6 +58,7 @@ static int try_switch_memtable(struct lsm_table *table, bool force, bool *switch
                 *switched = true;
                 post = lsmi_table_job_request(&table->flush.job);
             }
+
             table->memtable = fresh;
             old = lsmi_version_swap(table, next);
         } else {
@@ -64,6 +67,7 @@ static int try_switch_memtable(struct lsm_table *table, bool force, bool *switch
     }
     pthread_mutex_unlock(&table->lock);
     lsmi_unlock_exclusive(store);
+
     lsmi_memtable_release(fresh); /* if it was installed, the version holds a reference */
     lsmi_version_release(old);
     lsmi_desc_release(desc);
@@ -141,18 +145,21 @@ void lsmi_flush_randomize_threshold(struct lsm_store *store)
 void lsmi_flush_for_space(struct lsm_store *store)
 {
     if (pthread_mutex_trylock(&store->choose_lock) != 0)
-        return;                    /* another thread is already choosing */
+        return; /* another thread is already choosing */
+
     for (int i = 0; i < 64; i++) { /* only a safety bound: every iteration makes progress */
         uint64_t used = atomic_load(&store->memtable_bytes),
                  flushing = atomic_load(&store->flushing_bytes);
         bool memory = used > flushing && used - flushing > atomic_load(&store->flush_threshold);
         bool log =
             store->replayed && lsmi_log_size(store->log) > store->options.commitlog_total_size;
+
         struct lsm_table *table = memory ? choose_table(store, false)
                                   : log  ? choose_table(store, true)
                                          : NULL;
         if (!table)
             break;
+
         bool switched;
         int rc = lsmi_table_switch_memtable(table, false, &switched, NULL);
         lsmi_table_release(table);
@@ -160,6 +167,7 @@ void lsmi_flush_for_space(struct lsm_store *store)
             break;
         lsmi_flush_randomize_threshold(store);
     }
+
     pthread_mutex_unlock(&store->choose_lock);
 }
 
@@ -175,10 +183,12 @@ static void flush_reset(struct lsm_table *table)
         lsmi_mt_source_fini(f->source);
     free(f->source);
     f->source = NULL;
+
     lsmi_output_close(f->output);
     f->output = NULL;
     lsmi_desc_release(f->desc);
     f->desc = NULL;
+
     f->memtable = NULL;
     f->copy = (struct lsmi_copy){0};
     lsmi_version_release(f->version);
@@ -216,15 +226,18 @@ static int flush_pick(struct lsm_table *table, struct base_err *err)
         flush_reset(table);
         return BASE_OK;
     }
+
     f->memtable = f->version->memtables[f->version->memtable_count - 1];
     BASE_ASSERT(!f->source && !f->output);
     uint64_t partitions, rows;
     lsmi_memtable_count(f->memtable, &partitions, &rows);
+
     f->cmd = MODEL_READ_INIT;
     f->cmd.slices = model_slices_all;
     f->source = calloc(1, sizeof *f->source);
     if (!f->source)
         return base_err_no_memory(err, "flush");
+
     struct model_source *source = &f->source->source;
     bool any = lsmi_mt_source_init(f->source, f->memtable, &f->cmd, NULL);
     BASE_TRY(model_merge_open(&source, any ? 1 : 0, &lsmi_keep_everything, &f->merge, err));
@@ -268,9 +281,11 @@ static int commit_locked(struct lsm_table *table, uint64_t *low, struct base_err
     struct lsmi_flush *f = &table->flush;
     struct lsmi_version_change change = {.retired = f->memtable};
     change.added = lsmi_output_get_sstables(f->output, &change.added_count);
+
     lsmi_lock_exclusive(store);
     *low = lsmi_find_oldest_needed_position(store, f->memtable, NULL);
     lsmi_unlock_exclusive(store);
+
     /* Skip the edit if an earlier attempt committed it but could not allocate the version. */
     if (!change.added_count ||
         !lsmi_manifest_find(&store->manifest, lsmi_sst_info(change.added[0])->id)) {
@@ -281,6 +296,7 @@ static int commit_locked(struct lsm_table *table, uint64_t *low, struct base_err
         lsmi_edit_log_low(&edit, *low);
         BASE_TRY(lsmi_edit_commit(&edit, &store->manifest, "flush", err));
     }
+
     /* The new version is built only after the commit, just before it is installed. manifest_lock
      * keeps the table's SSTables from changing, but a memtable switch may add a memtable while the
      * edit is being written. */
@@ -289,6 +305,7 @@ static int commit_locked(struct lsm_table *table, uint64_t *low, struct base_err
     if (next)
         install_version(table, next);
     lsmi_unlock_exclusive(store);
+
     for (size_t i = 0; next && i < change.added_count; i++)
         lsmi_index_prune(table, change.added[i]);
     return next ? BASE_OK : base_err_no_memory(err, "flush");
@@ -301,6 +318,7 @@ static int commit_output(struct lsm_table *table, struct base_err *err)
     struct lsmi_flush *f = &table->flush;
     uint64_t low = 0;
     size_t count;
+
     /* One commit log record (a group) may hold mutations of several tables, and this flush makes
      * only one table's part durable. The log is therefore synced first. Otherwise a power loss
      * could leave a partial group, or a later group without an earlier one. */
@@ -310,16 +328,20 @@ static int commit_output(struct lsm_table *table, struct base_err *err)
     if (replayed && f->memtable->log_upto)
         BASE_TRY(lsmi_log_sync(store->log, f->memtable->log_upto, err));
     BASE_TRY(lsmi_changes_save_upto(table, f->memtable->log_upto, err));
+
     pthread_mutex_lock(&store->manifest_lock);
     const bool is_live = is_memtable_live(table, f->memtable);
     const int rc = is_live ? commit_locked(table, &low, err) : BASE_OK;
     pthread_mutex_unlock(&store->manifest_lock);
+
     if (!is_live) /* truncated or dropped meanwhile */
         lsmi_output_discard(f->output);
     if (!is_live || rc != BASE_OK)
         return rc;
+
     if (replayed)
         lsmi_log_discard(store->log, low);
+
     lsmi_output_get_sstables(f->output, &count);
     atomic_fetch_add(&store->flushed_bytes, lsmi_output_get_size(f->output));
     atomic_fetch_add(&store->flushes, 1);

@@ -72,6 +72,7 @@ static struct lsm_sstable *pick_for_rebuild(struct lsm_table *table)
     const struct model_indexer *indexer = j->desc->desc.indexer;
     struct lsm_sstable *next = NULL;
     bool has_index = false; /* the indexes may have been dropped since the request */
+
     pthread_mutex_lock(&table->lock);
     for (size_t i = 0; indexer && i < model_indexer_count(indexer); i++)
         has_index |= is_index_in_rebuild(table, model_indexer_id(indexer, i));
@@ -80,6 +81,7 @@ static struct lsm_sstable *pick_for_rebuild(struct lsm_table *table)
         if (awaits_rebuild(sst, j->job.request) && (!next || sst->info.id < next->info.id))
             next = sst;
     }
+
     j->serves_rebuild = next != NULL;
     if (j->job.request && !next) {
         if (j->version == table->version && j->desc == table->desc)
@@ -128,6 +130,7 @@ static void job_reset(struct lsm_table *table)
     j->copy = (struct lsmi_copy){0};
     lsmi_sst_source_fini(&j->source);
     j->source = (struct lsmi_sst_source){0};
+
     lsmi_index_build_close(j->build);
     j->build = NULL;
     j->sst = NULL;
@@ -136,6 +139,7 @@ static void job_reset(struct lsm_table *table)
     lsmi_desc_release(j->desc);
     j->desc = NULL;
     j->job.phase = LSMI_PICK;
+
     pthread_mutex_lock(&table->lock);
     table->indexing_sstable_id = 0;
     j->serves_rebuild = false;
@@ -155,6 +159,7 @@ static int pick_sstable(struct lsm_table *table, struct base_err *err)
         j->sst = pick_for_rebuild(table);
     if (!j->sst)
         return BASE_OK;
+
     const struct lsm_sstable_info *info = lsmi_sst_info(j->sst);
     const struct lsm_table_desc *desc = &j->desc->desc;
     struct lsmi_index_config config = {
@@ -175,6 +180,7 @@ static int pick_sstable(struct lsm_table *table, struct base_err *err)
         .existing = j->sst,
         .memory_max = store->options.index_build_size_max,
     };
+
     int rc = lsmi_index_build_open(&config, &j->build, err);
     j->cmd = MODEL_READ_INIT;
     j->cmd.slices = model_slices_all;
@@ -182,6 +188,7 @@ static int pick_sstable(struct lsm_table *table, struct base_err *err)
         rc = lsmi_sst_source_init_scan(&j->source, j->sst, &j->cmd, err);
     if (rc == BASE_OK)
         j->job.phase = LSMI_COPY;
+
     pthread_mutex_lock(&table->lock);
     table->indexing_sstable_id = info->id;
     table->index_job.job.fraction = 0;
@@ -221,10 +228,12 @@ static int finish_build(struct lsm_table *table, struct base_err *err)
     publish_progress(table, 1);
     if (!done)
         return BASE_OK;
+
     BASE_TRY(lsmi_index_build_attach(j->build, j->sst, table->store->cache, err));
     pthread_mutex_lock(&table->store->manifest_lock);
     lsmi_index_prune(table, j->sst);
     pthread_mutex_unlock(&table->store->manifest_lock);
+
     pthread_mutex_lock(&table->lock);
     if (j->serves_rebuild)
         j->job.request->next_id = j->sst->info.id + 1;
@@ -338,19 +347,23 @@ size_t lsm_table_get_index_stats(struct lsm_table *table, struct lsm_index_stats
     struct lsmi_version *version = lsmi_version_acquire(table);
     const struct model_indexer *indexer = desc->desc.indexer;
     size_t count = indexer ? model_indexer_count(indexer) : 0;
+
     pthread_mutex_lock(&table->lock);
     uint64_t in_flight = table->indexing_sstable_id;
     double fraction = table->index_job.job.fraction;
     bool posted = table->index_job.job.posted;
     pthread_mutex_unlock(&table->lock);
+
     for (size_t i = 0; i < count && i < max; i++) {
         struct lsm_index_stats *s = &stats[i];
         *s = (struct lsm_index_stats){.id = model_indexer_id(indexer, i),
                                       .sstable_count = version->sstable_count};
+
         bool memtables = true;
         for (size_t k = 0; k < version->memtable_count; k++)
             memtables &= lsmi_memtable_size(version->memtables[k]) == 0 ||
                          lsmi_indexer_has_index(version->memtables[k]->indexer, s->id);
+
         for (size_t k = 0; k < version->sstable_count; k++) {
             const struct lsm_sstable_info *info = lsmi_sst_info(version->sstables[k]);
             struct lsm_sstable *component = lsmi_component_find(version->sstables[k], s->id);
@@ -365,6 +378,7 @@ size_t lsm_table_get_index_stats(struct lsm_table *table, struct lsm_index_stats
             }
             lsmi_sst_release(component);
         }
+
         s->is_built = memtables && s->sstables_built == s->sstable_count;
         pthread_mutex_lock(&table->lock);
         const bool is_rebuilding = is_index_in_rebuild(table, s->id);
@@ -374,6 +388,7 @@ size_t lsm_table_get_index_stats(struct lsm_table *table, struct lsm_index_stats
             is_rebuilding || !memtables || (posted && s->sstables_built < s->sstable_count);
         s->fraction = s->bytes_total ? (double)s->bytes_done / (double)s->bytes_total : 1;
     }
+
     lsmi_version_release(version);
     lsmi_desc_release(desc);
     return count;
@@ -402,6 +417,7 @@ void lsm_index_list_files(struct lsm_table *table, uint32_t index_id,
 size_t lsm_table_get_tasks(struct lsm_table *table, struct lsm_task tasks[LSM_TASKS_MAX])
 {
     size_t n = 0;
+
     pthread_mutex_lock(&table->lock);
     uint64_t in_flight = table->indexing_sstable_id;
     bool building = table->index_job.job.posted;
@@ -417,8 +433,10 @@ size_t lsm_table_get_tasks(struct lsm_table *table, struct lsm_task tasks[LSM_TA
                               (uint64_t)(table->compact.job.fraction * (double)table->compact_size),
                               table->compact_size, table->compact_inputs};
     pthread_mutex_unlock(&table->lock);
+
     if (!building)
         return n;
+
     struct lsmi_desc *desc = lsmi_desc_acquire(table);
     struct lsmi_version *version = lsmi_version_acquire(table);
     struct lsm_task task = {.kind = LSM_TASK_INDEX_BUILD};
@@ -432,6 +450,7 @@ size_t lsm_table_get_tasks(struct lsm_table *table, struct lsm_task tasks[LSM_TA
                           : info->id == in_flight ? (uint64_t)(fraction * (double)info->file_size)
                                                   : 0;
     }
+
     lsmi_version_release(version);
     lsmi_desc_release(desc);
     if (task.sstables)

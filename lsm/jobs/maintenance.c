@@ -191,6 +191,7 @@ struct lsm_sstable *lsmi_pick_rewrite(struct lsm_table *table, const struct lsmi
     if (request && !request->end_id)
         /* The request may be newer than `version`, and then includes the SSTables since added. */
         request->end_id = lsmi_version_get_id_limit(table->version);
+
     for (size_t i = 0; request && i < version->sstable_count; i++) {
         struct lsm_sstable *sst = version->sstables[i];
         if (sst->info.id < request->end_id && lsmi_sstable_health(sst) == LSMI_INTACT &&
@@ -198,6 +199,7 @@ struct lsm_sstable *lsmi_pick_rewrite(struct lsm_table *table, const struct lsmi
             (!next || sst->info.ts_min < next->info.ts_min))
             next = sst;
     }
+
     if (next)
         *out = *request;
     else if (request && version == table->version)
@@ -231,6 +233,7 @@ static int await_request(const struct lsmi_table_job *job, const struct lsmi_req
         else if (!is_done && (job->failures != failures || job->stopped))
             rc = base_err_set(err, job->err.code, "%s", job->err.text);
         pthread_mutex_unlock(&table->lock);
+
         if (is_done || rc != BASE_OK)
             return rc;
         if (lsmi_is_stopping(table->store))
@@ -261,6 +264,7 @@ int lsmi_run_request(struct lsmi_table_job *job, struct lsmi_request *request,
     struct lsm_table *table = job->table;
     if (table->store->options.read_only)
         return base_err_set(err, BASE_E_READONLY, "the store is open read-only");
+
     pthread_mutex_lock(&table->lock);
     /* Later SSTables need no rebuild, because their indexes are computed from their rows. */
     if (request->kind == LSM_TASK_INDEX_BUILD)
@@ -272,8 +276,10 @@ int lsmi_run_request(struct lsmi_table_job *job, struct lsmi_request *request,
     pthread_mutex_unlock(&table->lock);
     if (is_busy)
         return base_err_set(err, BASE_E_BUSY, "%s", busy_text);
+
     lsmi_table_job_schedule(job);
     const int rc = await_request(job, request, failures, wait, err);
+
     pthread_mutex_lock(&table->lock);
     if (job->request == request)
         withdraw(table);
@@ -318,16 +324,20 @@ static size_t stop_table_tasks(struct lsm_table *table, unsigned kinds)
     struct lsmi_maintenance *m = &table->maintenance;
     struct lsmi_table_job *job = &table->compact.job;
     size_t count = 0;
+
     for (unsigned kind = 0; kind < LSM_TASK_KIND_COUNT; kind++)
         m->stops[kind] += (kinds & MAJOR_KINDS & BIT(kind)) != 0;
+
     if (abandon_compaction(table, kinds & AUTOMATIC_KINDS)) {
         m->paused_until_ns = lsmi_now_ns(table->store) + PAUSE_AFTER_STOP_NS;
         count++;
     }
+
     if (job->request && !job->request->is_done && (kinds & BIT(job->request->kind))) {
         stop_rewrite(table);
         count++;
     }
+
     if (job->requested > job->done && (m->major_kinds & kinds & MAJOR_KINDS)) {
         m->major_kinds &= ~(kinds & MAJOR_KINDS);
         if (!m->major_kinds) { /* no other request needs it */
@@ -336,6 +346,7 @@ static size_t stop_table_tasks(struct lsm_table *table, unsigned kinds)
         }
         count++;
     }
+
     if (kinds & BIT(LSM_TASK_INDEX_BUILD)) {
         count += table->index_job.job.request && !table->index_job.job.request->is_done;
         lsmi_index_stop_rebuild(table);

@@ -44,6 +44,7 @@ static void select_sstable(struct pass *pass)
     lsmi_sst_release(pass->sst);
     lsmi_table_release(pass->table);
     pass->bytes_total = pass->bytes_done;
+
     pthread_rwlock_rdlock(&store->switch_lock); /* prevents version changes */
     BASE_HASH_FOREACH (struct lsm_table, candidate, &store->tables, in_store) {
         if (pass->only_table && candidate != pass->only_table)
@@ -59,12 +60,14 @@ static void select_sstable(struct pass *pass)
             }
         }
     }
+
     if (next) {
         lsmi_sst_acquire(next);
         atomic_fetch_add(&table->refs, 1);
         pass->last_id = next->info.id;
     }
     pthread_rwlock_unlock(&store->switch_lock);
+
     pass->table = table;
     pass->sst = next;
     pass->next_index = 0;
@@ -116,6 +119,7 @@ static int begin_file(struct pass *pass, struct base_err *err)
 {
     struct lsm_sstable *file = pass->file, *fresh = NULL;
     struct lsmi_filter *filter = NULL;
+
     base_err_clear(&pass->fault);
     int rc = lsmi_sst_open(file->fs, file->path, NULL, &fresh, &pass->fault);
     if (rc == BASE_OK && !is_expected_file(pass, fresh))
@@ -124,6 +128,7 @@ static int begin_file(struct pass *pass, struct base_err *err)
     if (rc == BASE_OK)
         rc = lsmi_sst_read_filter(fresh, &filter, &pass->fault);
     lsmi_filter_free(filter);
+
     if (rc == BASE_OK || rc == BASE_E_CORRUPT || rc == BASE_E_NOTFOUND)
         rc = lsmi_walk_init(&pass->walk, rc == BASE_OK ? fresh : file,
                             (struct lsmi_loss_sink){fence_unreadable_block, pass}, err);
@@ -160,12 +165,14 @@ static int end_file(struct pass *pass, struct base_err *err)
         if (pass->walk.losses == 0 && pass->sst->file &&
             atomic_compare_exchange_strong(&pass->sst->health, &expected_health, LSMI_SUSPECT))
             lsmi_compact_schedule(pass->table);
+
         if (base_err_code(fault))
             rc = fence_tokens(pass, INT64_MAX, INT64_MIN, fault, err);
         pass->report->sstables++;
         pass->report->corrupt_sstables += lsmi_sstable_health(pass->sst) != LSMI_INTACT;
         pass->bytes_done += pass->sst->info.file_size;
     }
+
     release_file(pass);
     return rc;
 }
@@ -174,18 +181,21 @@ static int end_file(struct pass *pass, struct base_err *err)
 static int step_pass(struct pass *pass, bool *done, struct base_err *err)
 {
     *done = false;
+
     /* If the SSTable has been compacted away or dropped, stop checking it. The pass's reference
      * would keep the file on disk. */
     if (pass->sst && atomic_load(&pass->sst->removed))
         release_file(pass);
     else if (pass->sst && !pass->file && (pass->file = select_index_file(pass)))
         return begin_file(pass, err);
+
     if (!pass->file) {
         select_sstable(pass);
         *done = !pass->sst;
         pass->file = *done ? NULL : lsmi_sst_acquire(pass->sst);
         return *done ? BASE_OK : begin_file(pass, err);
     }
+
     for (uint64_t end = pass->walk.offset + STEP_BYTES; pass->walk.offset < end;) {
         struct lsmi_block *block;
         BASE_TRY(lsmi_walk_next(&pass->walk, &block, err));
@@ -279,6 +289,7 @@ static int await_salvage(struct lsm_table *table, const struct lsm_wait *wait, s
     pthread_mutex_lock(&table->lock);
     uint64_t failures = job->failures;
     pthread_mutex_unlock(&table->lock);
+
     for (;;) {
         bool done = true;
         int rc = BASE_OK;
@@ -289,6 +300,7 @@ static int await_salvage(struct lsm_table *table, const struct lsm_wait *wait, s
         if (!done && (job->failures != failures || job->stopped))
             rc = base_err_set(err, job->err.code, "%s", job->err.text);
         pthread_mutex_unlock(&table->lock);
+
         if (done || rc != BASE_OK ||
             (rc = check_interrupt(store, cancellations, wait, 1, err)) != BASE_OK)
             return rc;
@@ -305,6 +317,7 @@ int lsm_scrub(struct lsm_store *store, struct base_uuid table_id, const struct l
 {
     struct lsm_table *table;
     BASE_TRY(lsmi_table_acquire_writable(store, table_id, "scrub", &table, err));
+
     int rc = lsm_verify(store, table_id, wait, report, err);
     while (rc == BASE_OK && (rc = await_salvage(table, wait, err)) == BASE_OK) {
         struct lsm_fence fence = {0};
@@ -314,6 +327,7 @@ int lsm_scrub(struct lsm_store *store, struct base_uuid table_id, const struct l
         pthread_mutex_unlock(&table->lock);
         if (!fence.id)
             break;
+
         rc = lsm_fence_clear(store, table_id, fence.id, NULL, err);
         if (rc == BASE_OK) {
             log_loss(table, &fence);
@@ -322,6 +336,7 @@ int lsm_scrub(struct lsm_store *store, struct base_uuid table_id, const struct l
             rc = BASE_OK;
         }
     }
+
     lsmi_table_release(table);
     return rc;
 }
@@ -355,16 +370,19 @@ static bool advance_scrubber(struct scrubber *s, uint64_t now_ns)
     struct lsm_store *store = s->pass.store;
     struct base_err err = {0};
     bool done;
+
     if (!s->pass.end_id)
         exclude_newer_sstables(&s->pass);
     if (step_pass(&s->pass, &done, &err) != BASE_OK) {
         base_logf(store->options.log, BASE_LOG_WARN, "the scrubber skipped a file: %s", err.text);
         release_file(&s->pass);
     }
+
     uint64_t bytes = s->report.bytes + s->pass.walk.offset;
     uint64_t step_bytes = bytes > s->bytes ? bytes - s->bytes : 0;
     s->bytes = bytes;
     s->due_ns = now_ns + (uint64_t)((double)step_bytes / (double)s->rate_bytes_s * 1e9);
+
     pthread_mutex_lock(&store->fence_lock);
     store->scrubber.pass_bytes = get_progress(&s->pass);
     store->scrubber.pass_bytes_total = s->pass.bytes_total;
@@ -394,6 +412,7 @@ void lsm_scrubber_start(struct lsm_store *store, uint64_t rate_bytes_s)
     struct scrubber *s = store->options.read_only ? NULL : calloc(1, sizeof *s);
     if (!s)
         return;
+
     pthread_mutex_lock(&store->fence_lock);
     bool was_running = store->scrubber.running;
     store->scrubber.running = true;
@@ -402,6 +421,7 @@ void lsm_scrubber_start(struct lsm_store *store, uint64_t rate_bytes_s)
         free(s);
         return;
     }
+
     s->job = (struct base_job){.step = step_scrubber,
                                .cancelled = end_scrubber,
                                .name = "scrubber",

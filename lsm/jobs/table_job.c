@@ -21,14 +21,17 @@ static void note_failure(struct lsmi_table_job *job, const struct base_err *err)
                     : "will retry",
               base_err_text(err));
     lsmi_desc_release(desc);
+
     /* Discard the work item and start again, except in LSMI_COMMIT. A failed manifest edit may have
      * reached the disk and then refers to the new file, so the file is kept and the commit is
      * retried. */
     if (job->phase != LSMI_COMMIT)
         job->ops->reset(table);
+
     uint64_t delay_ns = job->retry_ns ? job->retry_ns * 2 : RETRY_MIN_NS;
     job->retry_ns = delay_ns < RETRY_MAX_NS ? delay_ns : RETRY_MAX_NS;
     job->retry_due_ns = lsmi_now_ns(table->store) + job->retry_ns;
+
     pthread_mutex_lock(&table->lock);
     job->failures++;
     base_err_copy(&job->err, err);
@@ -138,6 +141,7 @@ static enum base_step job_step(struct base_job *base)
     bool stop = lsmi_is_stopping(table->store), was_picking = job->phase == LSMI_PICK;
     if (!stop && (base->delay_ns = retry_delay_ns(job)) > 0)
         return BASE_STEP_WAIT;
+
     pthread_mutex_lock(&table->lock);
     /* A dropped table needs no more work, so the job ends. LSMI_COMMIT still runs, because that
      * step notices the drop and removes the file that the job has written. */
@@ -147,17 +151,20 @@ static enum base_step job_step(struct base_job *base)
     pthread_mutex_unlock(&table->lock);
     if (stop)
         return job_end(job, true);
+
     if (is_abandoned) {
         job->ops->reset(table);
         end_turn(job);
         return BASE_STEP_AGAIN;
     }
+
     if (was_picking && !take_turn(job)) {
         base->delay_ns = LSMI_WAIT_NS;
         return BASE_STEP_WAIT;
     }
     if ((base->delay_ns = throttle_delay_ns(job)) > 0)
         return BASE_STEP_WAIT;
+
     const bool was_copying = job->phase == LSMI_COPY;
     struct base_err err;
     base_err_clear(&err);
@@ -166,11 +173,13 @@ static enum base_step job_step(struct base_job *base)
         end_turn(job);
         return BASE_STEP_AGAIN;
     }
+
     end_turn(job);
     if (was_picking)
         job->charged_bytes = 0;
     else if (was_copying && job->phase != LSMI_PICK && job->ops->bytes_moved)
         charge_throttle(job);
+
     if (was_picking && job->phase == LSMI_PICK)
         return job_end(job, false);
     if (job->retry_ns && job->phase == LSMI_PICK)
@@ -226,9 +235,11 @@ int lsmi_table_job_wait(struct lsmi_table_job *job, const struct lsm_wait *wait,
     struct lsm_table *table = job->table;
     struct base_executor *executor = table->store->options.executor;
     const char *name = job->base.name;
+
     pthread_mutex_lock(&table->lock);
     uint64_t target = job->requested, from = job->done, failures = job->failures;
     pthread_mutex_unlock(&table->lock);
+
     for (;;) {
         struct base_err failed = {0};
         pthread_mutex_lock(&table->lock);
@@ -237,6 +248,7 @@ int lsmi_table_job_wait(struct lsmi_table_job *job, const struct lsm_wait *wait,
         if (job->failures != failures || job->stopped)
             failed = job->err;
         pthread_mutex_unlock(&table->lock);
+
         if (done)
             return BASE_OK;
         if (failed.code)

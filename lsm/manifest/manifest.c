@@ -195,6 +195,7 @@ bool lsm_edit_next(struct base_reader *edit, struct lsm_edit *out)
     *out = (struct lsm_edit){0};
     if (!base_get_u8(edit, &tag) || (tag != LSM_EDIT_DROP && !base_get_varint(edit, &out->number)))
         return false;
+
     if (tag == LSM_EDIT_BOUNDS) {
         out->kind = LSM_EDIT_BOUNDS;
         if (!base_get_bytes(edit, &out->more))
@@ -206,6 +207,7 @@ bool lsm_edit_next(struct base_reader *edit, struct lsm_edit *out)
         out->kind = tag == LSM_EDIT_REPAIRED ? LSM_EDIT_REPAIRED : LSM_EDIT_UNKNOWN;
         return base_get_bytes(edit, &out->more);
     }
+
     out->kind = (enum lsm_edit_kind)tag;
     switch (out->kind) {
     case LSM_EDIT_ADD:
@@ -460,6 +462,7 @@ static int write_current_file(struct lsmi_manifest *m, uint64_t number, struct b
     int len = snprintf(text, sizeof text, "MANIFEST-%010llu", (unsigned long long)number);
     uint64_t sum = base_checksum(text, (size_t)len);
     len += snprintf(text + len, sizeof text - (size_t)len, " %016llx\n", (unsigned long long)sum);
+
     struct base_file *file;
     BASE_TRY(base_fs_open(m->fs, temporary, BASE_OPEN_WRITE | BASE_OPEN_CREATE, &file, err));
     int rc = base_file_truncate(file, 0, err);
@@ -531,10 +534,12 @@ static int rewrite(struct lsmi_manifest *m, struct base_err *err)
         m->attempts += may_be_current;
         return base_err_wrap(err, rc, "manifest: rewrite");
     }
+
     file_path(m, m->number, path);
     base_file_close(m->file);
     if (m->number)
         (void)!base_fs_remove(m->fs, path, NULL); /* a leftover file is never read */
+
     next.synced = next.live_size = next.offset;
     next.rewrite = next.unconfirmed = next.has_cleared_fences = next.has_appended_edits = false;
     next.attempts = 0;
@@ -557,19 +562,25 @@ int lsmi_manifest_commit(struct lsmi_manifest *m, struct base_slice edit, struct
     int rc = reserve_changes(m, edit.len / 2);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "manifest: out of memory");
+
     bool large = m->offset > REWRITE_SIZE_MIN && m->offset > 4 * m->live_size;
     if (m->rewrite || m->has_cleared_fences || large)
         BASE_TRY(rewrite(m, err));
     BASE_TRY(open_for_writing(m, err));
+
     rc = record_append(m, LSM_RECORD_EDIT, edit, true, err);
     if (rc != BASE_OK) {
         m->rewrite = true;
         return base_err_wrap(err, rc, "manifest");
     }
+
     m->synced = m->offset;
     m->has_appended_edits = true;
     bool ok = apply_edit(m, edit);
     BASE_ASSERT(ok); /* the store built the edit from this same state */
+
+    /* The mark records that the edit was synced. The edit is committed even if the mark cannot be
+     * written. */
     if (record_append(m, LSM_RECORD_MARK, (struct base_slice){0}, false, NULL) != BASE_OK)
         m->rewrite = true;
     return BASE_OK;
@@ -616,6 +627,7 @@ static int read_file(struct base_fs *fs, const char *path, uint8_t **data, size_
     uint64_t size;
     *data = NULL;
     *len = 0;
+
     BASE_TRY(base_fs_open(fs, path, BASE_OPEN_READ, &file, err));
     int rc = base_file_size(file, &size, err);
     if (rc == BASE_OK && !(*data = malloc(size + 1)))
@@ -623,6 +635,7 @@ static int read_file(struct base_fs *fs, const char *path, uint8_t **data, size_
     if (rc == BASE_OK)
         rc = base_file_read(file, 0, *data, (size_t)size, len, err);
     base_file_close(file);
+
     if (rc != BASE_OK) {
         free(*data);
         *data = NULL;
@@ -639,12 +652,14 @@ static int read_current_file(struct lsmi_manifest *m, uint64_t *number, struct b
     size_t len;
     snprintf(path, sizeof path, "%s/CURRENT", m->dir);
     BASE_TRY(read_file(m->fs, path, &data, &len, err));
+
     unsigned long long n = 0, sum = 0;
     data[len] = 0;
     static const size_t name_len = 9 + 10;
     bool ok = len == name_len + 18 && data[len - 1] == '\n' &&
               sscanf((char *)data, "MANIFEST-%10llu %16llx", &n, &sum) == 2 &&
               sum == base_checksum(data, name_len);
+
     char text[64];
     snprintf(text, sizeof text, "MANIFEST-%010llu %016llx\n", n, sum);
     ok = ok && strcmp(text, (char *)data) == 0; /* accept only the canonical spelling */
@@ -702,12 +717,14 @@ static int load_edits(struct lsmi_manifest *m, const char *path, struct base_sli
         return base_err_set(err, BASE_E_CORRUPT,
                             "%s: truncated or corrupt header at offset 0; " LSMI_MANIFEST_REMEDY,
                             path);
+
     uint32_t version = base_get_le32(bytes.data + 8);
     if (version < VERSION_MIN || version > VERSION ||
         base_get_le32(bytes.data + 12) != FIRST_RECORD_OFFSET)
         return base_err_set(err, BASE_E_VERSION,
                             "%s: unsupported format version %u (latest supported: %d)", path,
                             version, VERSION);
+
     m->seed = base_checksum_seeded(&m->number, sizeof m->number, base_get_le64(bytes.data + 16));
     uint64_t offset = FIRST_RECORD_OFFSET, edits_end = FIRST_RECORD_OFFSET, synced = 0;
     for (;;) {
@@ -721,6 +738,7 @@ static int load_edits(struct lsmi_manifest *m, const char *path, struct base_sli
         if (check_rc != BASE_OK)
             return base_err_wrap(err, check_rc, "%s: offset %llu", path,
                                  (unsigned long long)offset);
+
         if (record.kind == LSM_RECORD_EDIT) {
             /* The first edit was synced before CURRENT named the file. */
             if (offset > FIRST_RECORD_OFFSET)
@@ -734,11 +752,13 @@ static int load_edits(struct lsmi_manifest *m, const char *path, struct base_sli
         }
         offset += size;
     }
+
     /* The first edit was synced before CURRENT named the file: it cannot be torn. */
     if (offset == FIRST_RECORD_OFFSET || is_synced_beyond(bytes, m->seed, offset))
         return base_err_set(err, BASE_E_CORRUPT,
                             "%s: truncated or corrupt edit at offset %llu; " LSMI_MANIFEST_REMEDY,
                             path, (unsigned long long)offset);
+
     m->offset = m->live_size = offset;
     /* Trust only what the records report as synced. The mark record that follows the last edit is
      * written without a sync, so the end of the file may not be durable. */
@@ -833,20 +853,24 @@ int lsmi_manifest_open(struct base_fs *fs, struct base_random *random, const cha
     char path[PATH_MAX_];
     if (!(m->dir = strdup(dir)))
         return base_err_no_memory(err, "manifest");
+
     int rc = load_current(m, err);
     if (rc == BASE_E_NOTFOUND) {
         lsmi_manifest_close(m);
         return lsmi_manifest_create(fs, random, dir, (struct base_slice){0}, m, err);
     }
+
     file_path(m, m->number, path);
     if (rc == BASE_OK && !m->has_appended_edits)
         rc = confirm_current(m, err);
+
     /* The last edit may exist only in the page cache, if its sync failed or the process died before
      * it. The store is about to delete the files that this edit made obsolete, so a power loss must
      * not undo the edit. Another sync is not enough: after a failed sync the kernel may regard the
      * pages as clean and never write them. The data is therefore written again. */
     if (rc == BASE_OK && m->unconfirmed && (rc = rewrite(m, err)) == BASE_E_NOSPACE)
         rc = rewrite_in_place(m, path, err);
+
     if (rc != BASE_OK)
         lsmi_manifest_close(m);
     return rc;

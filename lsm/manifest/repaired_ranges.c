@@ -36,6 +36,7 @@ bool lsmi_repaired_decode(struct base_slice bytes, struct lsmi_repaired **out)
     *out = NULL;
     if (!base_get_varint(&in, &at) || base_reader_left(&in) % 16)
         return false;
+
     size_t count = base_reader_left(&in) / 16;
     struct lsm_token_range *tokens = malloc((count + 1) * sizeof *tokens);
     bool ok = true;
@@ -44,6 +45,7 @@ bool lsmi_repaired_decode(struct base_slice bytes, struct lsmi_repaired **out)
         tokens[i] = (struct lsm_token_range){(int64_t)after, (int64_t)upto};
         ok = ok && tokens[i].after < tokens[i].upto && (!i || tokens[i - 1].upto < tokens[i].after);
     }
+
     if (tokens && ok)
         *out = lsmi_repaired_new(base_unzigzag(at), tokens, count);
     free(tokens);

@@ -62,9 +62,12 @@ static unsigned node_lower_bound(const struct lsmi_btree_node *node, unsigned fr
     unsigned lo = (unsigned)(p - node->prefix);
     if (n == 1 && *p < prefix)
         lo++;
+
     *exact = false;
     if (lo == node->count || node->prefix[lo] != prefix)
         return lo;
+
+    /* Among the entries that have the same prefix, whole keys must be compared. */
     unsigned hi = lo + 1;
     while (hi < node->count && node->prefix[hi] == prefix)
         hi++;
@@ -123,6 +126,7 @@ struct lsmi_btree_item *lsmi_btree_locate(const struct lsmi_btree *tree, struct 
         spot->before_single = c < 0;
         return c == 0 ? single : NULL;
     }
+
     struct lsmi_btree_node *node = tree->root;
     unsigned level = 0;
     for (; !node->leaf; level++) {
@@ -132,6 +136,7 @@ struct lsmi_btree_item *lsmi_btree_locate(const struct lsmi_btree *tree, struct 
         node = node_children(node)[at];
         node_prefetch(node);
     }
+
     bool exact;
     unsigned at = node_lower_bound(node, 0, prefix, key, &exact);
     spot->node[level] = node;
@@ -215,6 +220,7 @@ static int insert_without_split(struct lsmi_btree *tree, struct base_arena *aren
         tree->root = item;
         return BASE_OK;
     }
+
     if (tree->height == 0) {
         struct lsmi_btree_item *single = tree->root;
         struct lsmi_btree_node *leaf = node_new(arena, LEAF_CAP_FIRST, true);
@@ -226,6 +232,7 @@ static int insert_without_split(struct lsmi_btree *tree, struct base_arena *aren
         tree->height = 1;
         return BASE_OK;
     }
+
     struct lsmi_btree_node *leaf = spot->node[tree->height - 1];
     if (leaf->count == leaf->cap && leaf->cap < NODE_CAP) {
         BASE_ASSERT(tree->height == 1);
@@ -235,6 +242,7 @@ static int insert_without_split(struct lsmi_btree *tree, struct base_arena *aren
         node_move_tail(leaf, 0, larger);
         tree->root = leaf = larger;
     }
+
     if (leaf->count == leaf->cap)
         return BASE_E_LIMIT;
     node_put(leaf, spot->at[tree->height - 1], spot->prefix, item, NULL);
@@ -270,12 +278,14 @@ bool lsmi_btree_insert(struct lsmi_btree *tree, struct base_arena *arena,
         tree->count += rc == BASE_OK;
         return rc == BASE_OK;
     }
+
     /* Allocate all nodes that the splits need before modifying the tree. */
     unsigned level = tree->height, need = 0;
     while (level > 0 && spot->node[level - 1]->count == NODE_CAP)
         level--, need++;
     bool root_splits = level == 0;
     BASE_ASSERT(tree->height + root_splits <= LSMI_BTREE_HEIGHT_MAX);
+
     struct lsmi_btree_node *new_nodes[LSMI_BTREE_HEIGHT_MAX + 1];
     for (unsigned i = 0; i < need; i++)
         if (!(new_nodes[i] = node_new(arena, NODE_CAP, i == 0)))
@@ -296,6 +306,7 @@ bool lsmi_btree_insert(struct lsmi_btree *tree, struct base_arena *arena,
         entry = node_items(new_nodes[i])[0];
         child = new_nodes[i];
     }
+
     if (root_splits) {
         struct lsmi_btree_node *left = tree->root;
         node_put(root, 0, left->prefix[0], node_items(left)[0], left);
@@ -321,10 +332,12 @@ bool lsmi_btree_seek(const struct lsmi_btree *tree, struct base_slice key,
         cursor->at = c < 0;
         return c == 0;
     }
+
     uint64_t prefix = key_prefix(key);
     const struct lsmi_btree_node *node = tree->root;
     while (!node->leaf)
         node = node_prefetch(node_children(node)[find_child(node, prefix, key)]);
+
     bool exact;
     cursor->at = node_lower_bound(node, 0, prefix, key, &exact);
     cursor->leaf = node;
@@ -453,6 +466,7 @@ static uint64_t node_check(const struct lsmi_btree_node *node, unsigned height,
         if (!node->leaf)
             count += node_check(node_children(node)[i], height - 1, leaf_before);
     }
+
     if (!node->leaf)
         return count;
     BASE_ASSERT(node->prev == *leaf_before);

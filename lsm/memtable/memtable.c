@@ -31,12 +31,14 @@ struct lsmi_memtable *lsmi_memtable_new(unsigned shard_count, _Atomic uint64_t *
     struct lsmi_memtable *mt = calloc(1, size);
     if (!mt)
         return NULL;
+
     atomic_init(&mt->refs, 1);
     mt->shard_count = shard_count;
     mt->size_total = size_total;
     atomic_init(&mt->log_from, UINT64_MAX);
     atomic_init(&mt->ts_min, INT64_MAX);
     atomic_init(&mt->local_s_max, INT64_MIN);
+
     pthread_rwlockattr_t attr;
     pthread_rwlockattr_init(&attr);
     /* Prefer writers, so that readers cannot starve them. */
@@ -47,6 +49,7 @@ struct lsmi_memtable *lsmi_memtable_new(unsigned shard_count, _Atomic uint64_t *
         base_buf_init(&mt->shards[i].scratch, ROW_SIZE_MAX);
     }
     pthread_rwlockattr_destroy(&attr);
+
     if (indexer && !lsmi_mt_indexes_new(mt, indexer)) {
         lsmi_memtable_release(mt);
         return NULL;
@@ -202,12 +205,14 @@ static int version_push(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, u
     struct lsmi_row_version *version = base_arena_alloc(&shard->arena, sizeof *version + len);
     if (!version)
         return BASE_E_NOMEM;
+
     BASE_ASSERT(!*slot || (*slot)->seq <= seq);
     version->seq = seq;
     version->prev = *slot;
     version->len = (uint32_t)len;
     memcpy(version->bytes, bytes, len);
     *slot = version;
+
     if (undo) {
         *undo = (struct lsmi_mt_undo){shard->undo, slot};
         shard->undo = undo;
@@ -283,6 +288,7 @@ static int apply_partition_data(struct lsmi_memtable *mt, struct lsmi_mt_shard *
         if (!part->extra)
             return BASE_E_NOMEM;
     }
+
     struct lsmi_mt_extra *extra = part->extra;
     if (!model_deletion_is_none(m->deletion)) {
         struct model_deletion deletion = m->deletion;
@@ -294,11 +300,13 @@ static int apply_partition_data(struct lsmi_memtable *mt, struct lsmi_mt_shard *
         }
         BASE_TRY(version_push(mt, shard, seq, &extra->deletion, &deletion, sizeof deletion));
     }
+
     if (m->static_row.len) {
         note_row_times(mt, shard, m->static_row);
         BASE_TRY(merge_row_version(mt, shard, seq, &extra->static_row, m->static_row));
         note_row_size(shard, m->pkey, extra->static_row);
     }
+
     if (m->range_count == 0)
         return BASE_OK;
     const struct lsmi_mt_run *list = NULL;
@@ -324,9 +332,11 @@ static void undo_partial_mutation(struct lsmi_mt_shard *shard, uint64_t seq,
 {
     for (; shard->undo && (*shard->undo->slot)->seq == seq; shard->undo = shard->undo->prev)
         *shard->undo->slot = (*shard->undo->slot)->prev;
+
     struct lsmi_mt_partition *part = (void *)lsmi_btree_find(&shard->partitions, m->pkey);
     if (!part)
         return;
+
     if (part->extra) {
         struct lsmi_row_version **slots[3] = {&part->extra->deletion, &part->extra->static_row,
                                               &part->extra->ranges};
@@ -334,6 +344,7 @@ static void undo_partial_mutation(struct lsmi_mt_shard *shard, uint64_t seq,
             while (*slots[i] && (*slots[i])->seq == seq)
                 *slots[i] = (*slots[i])->prev;
     }
+
     struct base_reader rows = m->rows;
     struct base_slice ckey, bytes;
     for (uint64_t i = 0; i < m->row_count && model_mutation_next_row(&rows, &ckey, &bytes); i++) {
@@ -514,6 +525,7 @@ void lsmi_memtable_check(struct lsmi_memtable *mt)
         struct lsmi_mt_shard *shard = &mt->shards[i];
         pthread_rwlock_rdlock(&shard->lock);
         lsmi_btree_check(&shard->partitions);
+
         uint64_t rows = 0;
         struct lsmi_btree_cursor at;
         for (lsmi_btree_seek(&shard->partitions, (struct base_slice){0}, &at);
@@ -523,17 +535,20 @@ void lsmi_memtable_check(struct lsmi_memtable *mt)
             BASE_ASSERT(lsmi_mt_find_partition(shard, lsmi_btree_key(&part->item)) == part);
             lsmi_btree_check(&part->rows);
             rows += part->rows.count;
+
             if (part->extra) {
                 chain_check(part->extra->deletion, shard->seq);
                 chain_check(part->extra->static_row, shard->seq);
                 chain_check(part->extra->ranges, shard->seq);
             }
+
             struct lsmi_btree_cursor row;
             for (lsmi_btree_seek(&part->rows, (struct base_slice){0}, &row);
                  lsmi_btree_get_current(&row); lsmi_btree_next(&row))
                 chain_check(((struct lsmi_mt_row *)(void *)lsmi_btree_get_current(&row))->head,
                             shard->seq);
         }
+
         BASE_ASSERT(rows == shard->row_count);
         pthread_rwlock_unlock(&shard->lock);
     }

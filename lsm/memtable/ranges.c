@@ -92,6 +92,7 @@ static const struct lsmi_mt_run *merge_leading_runs(struct base_arena *arena,
 {
     struct base_arena scratch;
     base_arena_init(&scratch);
+
     for (;;) {
         unsigned n = 0;
         const struct lsmi_mt_run *end = list;
@@ -99,6 +100,7 @@ static const struct lsmi_mt_run *merge_leading_runs(struct base_arena *arena,
             n++;
         if (n < FANOUT)
             break;
+
         struct model_marker *markers;
         size_t count;
         const struct base_slice open = {0};
@@ -108,6 +110,7 @@ static const struct lsmi_mt_run *merge_leading_runs(struct base_arena *arena,
             break;
         base_arena_reset(&scratch);
     }
+
     base_arena_fini(&scratch);
     return list;
 }

@@ -104,18 +104,21 @@ static void make_sketch(const struct model_vector_index *def, float *x, const fl
 {
     const size_t bits = count_bits(def->dimensions);
     const double scale = compute_scale(def, x);
+
     double square = 0;
     for (uint32_t i = 0; i < def->dimensions; i++) {
         const double offset = x[i] * scale - (centre ? centre[i] : 0);
         square += offset * offset;
     }
     out->length = sqrt(square);
+
     const double inverse = square > 0 ? 1 / out->length : 0;
     for (uint32_t i = 0; i < def->dimensions; i++)
         x[i] = (float)((x[i] * scale - (centre ? centre[i] : 0)) * inverse);
     memset(x + def->dimensions, 0, (bits - def->dimensions) * sizeof *x);
     rotate((lanes *)x, bits / 4, 1);
     rotate((lanes *)x, bits / 4, 2);
+
     for (size_t word = 0; word < bits / 64; word++) {
         uint64_t signs = 0;
         for (size_t i = 0; i < 64; i++)
@@ -181,15 +184,18 @@ static int add_vector(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, siz
     const struct model_vector_index *def = model_indexer_get_vector(mt->indexer, index);
     struct lsmi_mt_sketches *list = get_list(shard, index);
     const size_t bits = count_bits(def->dimensions), count = list->count;
+
     base_buf_reset(&shard->indexes->scratch);
     BASE_TRY(base_buf_reserve(&shard->indexes->scratch, bits * sizeof(float)));
     float *x = (void *)shard->indexes->scratch.data;
     if (!decode(def, vector.value, x))
         return BASE_OK;
+
     if (!list->last || count == list->last->first + list->last->capacity)
         BASE_TRY(add_chunk(list, &shard->arena, bits));
     const size_t at = count - list->last->first;
     list->last->vectors[at] = vector;
+
     if (list->centre) {
         make_sketch(def, x, list->centre, get_sketch(list->last, bits, at));
     } else if (count + 1 == FIRST_CHUNK_VECTORS) {
@@ -198,6 +204,7 @@ static int add_vector(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, siz
         for (size_t i = 0; i <= count && decode(def, list->first->vectors[i].value, x); i++)
             make_sketch(def, x, list->centre, get_sketch(list->first, bits, i));
     }
+
     atomic_store_explicit(&list->count, count + 1, memory_order_release);
     return BASE_OK;
 }
@@ -275,6 +282,7 @@ bound_scores_inline(const struct search *s, const struct lsmi_sketch_chunk *chun
     const uint64_t *signs = s->sketch->signs;
     float least = INFINITY;
     size_t best = 0;
+
     for (size_t i = 0; i < count; i++) {
         const struct sketch *sketch = get_sketch(chunk, s->bits, i);
         const double r = sketch->length;
@@ -283,11 +291,13 @@ bound_scores_inline(const struct search *s, const struct lsmi_sketch_chunk *chun
         for (size_t k = 0; k < s->bits / 64; k += 2)
             differing += __builtin_popcountll(sketch->signs[k] ^ signs[k]) +
                          __builtin_popcountll(sketch->signs[k + 1] ^ signs[k + 1]);
+
         const double cosine = s->cosines[differing >> shift];
         scores[i] = (float)(s->constant + r * (s->quadratic * r - s->linear * cosine));
         if (BASE_UNLIKELY(scores[i] < least))
             least = scores[best = i];
     }
+
     return best;
 }
 

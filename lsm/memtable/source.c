@@ -207,15 +207,18 @@ static int seek_slice_markers(struct lsmi_mt_source *src)
     src->open = MODEL_DELETION_NONE;
     if (src->marker_count == 0)
         return BASE_OK;
+
     const struct model_range *range = get_current_slice(src);
     struct base_slice lo, hi;
     BASE_TRY(set_bound_position(src, range->lo, MODEL_KEY_BEFORE, &lo));
     BASE_TRY(set_bound_position(src, range->hi, MODEL_KEY_AFTER, &hi));
+
     if (lo.len && base_slice_equal(lo, hi)) {
         src->bound_first = src->bound_last = src->slice_last = lo;
         src->marker_at = count_markers_below(src, lo, !src->cmd->reversed);
         return BASE_OK;
     }
+
     if (src->cmd->reversed) {
         src->bound_first = hi;
         src->bound_last = lo;
@@ -279,6 +282,7 @@ static int source_next(struct model_source *base, struct model_item *out, struct
                 return base_err_no_memory(err, "memtable");
             src->state = LSMI_MT_SLICE_OPEN;
         }
+
         if (src->state == LSMI_MT_SLICE_OPEN) {
             src->state = LSMI_MT_SLICE_INSIDE;
             if (!model_deletion_is_none(src->open)) {
@@ -287,10 +291,12 @@ static int source_next(struct model_source *base, struct model_item *out, struct
                 return BASE_OK;
             }
         }
+
         if (src->page_at == src->page_count && src->page_more) {
             lock_and_fill_page(src, false);
             continue;
         }
+
         const struct model_marker *marker = src->marker_count ? marker_peek(src) : NULL;
         if (src->page_at < src->page_count) {
             struct base_slice ckey = src->page[src->page_at].ckey;
@@ -302,6 +308,7 @@ static int source_next(struct model_source *base, struct model_item *out, struct
                 return BASE_OK;
             }
         }
+
         if (marker) {
             src->marker_at += src->cmd->reversed ? (size_t)-1 : 1;
             if (src->cmd->reversed)
@@ -310,6 +317,8 @@ static int source_next(struct model_source *base, struct model_item *out, struct
                 emit_marker(src, marker->ckey, marker->before, marker->after, out);
             return BASE_OK;
         }
+
+        /* The slice has ended. A range tombstone that is still open is closed at its bound. */
         src->slice++;
         src->state = LSMI_MT_SLICE_ENTER;
         if (!model_deletion_is_none(src->open)) {
@@ -343,16 +352,20 @@ static int source_batch(struct model_source *base, const struct model_batch_limi
     struct lsmi_mt_source *src = BASE_CONTAINER(base, struct lsmi_mt_source, source);
     (void)err;
     *out = (struct model_batch){0};
+
     const struct model_rejected_rows *rejected = limits->rejected;
     if ((rejected ? rejected->block != NULL : !limits->accepts_rows) || !limits->purge ||
         limits->wants_dead || src->state != LSMI_MT_SLICE_INSIDE)
         return BASE_OK;
+
     if (src->page_at == src->page_count && src->page_more)
         lock_and_fill_page(src, false);
+
     const size_t left = src->page_count - src->page_at,
                  wanted = left < limits->rows_max ? left : (size_t)limits->rows_max;
     if (wanted < BATCH_ROWS_MIN && !src->page_more)
         return BASE_OK;
+
     const struct model_marker *marker = marker_peek(src);
     size_t count = marker ? count_rows_before(src, wanted, marker->ckey) : wanted;
     if (limits->ckey.len)
@@ -361,6 +374,7 @@ static int source_batch(struct model_source *base, const struct model_batch_limi
                      : model_simple_count(src->page + src->page_at, count, limits);
     if (count < BATCH_ROWS_MIN && count < wanted)
         return BASE_OK;
+
     *out = (struct model_batch){
         .rows = src->page + src->page_at, .end = (uint32_t)count, .is_interrupted = count < wanted};
     src->page_at += out->end;
@@ -378,11 +392,13 @@ static void partition_load(struct lsmi_mt_source *src, struct lsmi_mt_partition 
     src->part = part;
     src->head = (struct model_partition){.pkey = lsmi_btree_key(&part->item),
                                          .deletion = MODEL_DELETION_NONE};
+
     src->slice = 0;
     src->state = LSMI_MT_SLICE_ENTER;
     src->marker_count = 0;
     src->page_at = src->page_count = 0;
     src->page_more = false;
+
     *runs = NULL;
     if (part->extra) {
         const struct lsmi_row_version *version = find_visible_version(part->extra->deletion, seq);
@@ -395,6 +411,7 @@ static void partition_load(struct lsmi_mt_source *src, struct lsmi_mt_partition 
         if (version && src->cmd->slices.count)
             memcpy(runs, version->bytes, sizeof *runs);
     }
+
     if (src->cmd->slices.count)
         page_fill(src, true);
 }
@@ -410,16 +427,19 @@ static int partition_open(struct lsmi_mt_source *src, const struct lsmi_mt_run *
         BASE_TRY(lsmi_mt_run_get_markers(runs, NULL, slices->ranges[0].lo,
                                          slices->ranges[slices->count - 1].hi, &src->arena,
                                          &src->markers, &src->marker_count));
+
     if (slices->count) {
         src->state = LSMI_MT_SLICE_OPEN;
         BASE_TRY(seek_slice_markers(src));
     }
+
     bool head = src->head.static_row.len || src->marker_count ||
                 !model_deletion_is_none(src->head.deletion);
     while (!head && slices->count && src->page_count == 0 && src->slice + 1 < slices->count) {
         src->slice++;
         lock_and_fill_page(src, true);
     }
+
     *any = head || src->page_count > 0;
     return BASE_OK;
 }
@@ -448,17 +468,20 @@ static void load_next_partition(struct lsmi_mt_source *src, const struct lsmi_mt
             lsmi_btree_seek(tree, src->head.pkey, &src->part_cursor);
             lsmi_btree_next(&src->part_cursor);
         }
+
         src->part_count = tree->count;
         struct lsmi_mt_partition *part = (void *)lsmi_btree_get_current(&src->part_cursor);
         bool past = part && model_token_get(part->key) > src->cmd->token_upto;
         if (part && !past)
             partition_load(src, part, runs);
         shard_unlock(src);
+
         if (past)
             break;
         if (part)
             return;
     }
+
     src->part = NULL;
     src->exhausted = true;
 }
@@ -470,6 +493,7 @@ static int source_partition(struct model_source *base, struct model_partition *o
     *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
     if (src->failed)
         return base_err_no_memory(err, "memtable");
+
     bool any = src->ready;
     src->ready = false;
     while (!any && !src->exhausted) {
@@ -480,6 +504,7 @@ static int source_partition(struct model_source *base, struct model_partition *o
             return base_err_no_memory(err, "memtable");
         }
     }
+
     if (any)
         *out = src->head;
     else
@@ -507,9 +532,11 @@ static bool gather_partition(const struct lsmi_mt_partition *part, uint64_t seq,
     const struct model_entry key = {.token = base_get_be64(part->key),
                                     .key = part->key + sizeof key.token,
                                     .key_len = part->item.key_len - (uint32_t)sizeof key.token};
+
     if (part->rows.count > MODEL_NARROW_ROWS_MAX ||
         part->rows.count >= list->count_max - list->count)
         return false;
+
     if (part->extra) {
         if (part->extra->static_row || part->extra->ranges)
             return false;
@@ -519,11 +546,13 @@ static bool gather_partition(const struct lsmi_mt_partition *part, uint64_t seq,
             list->items[list->count++].row = deletion->bytes;
         }
     }
+
     if (part->rows.height == 0) {
         if (part->rows.root)
             gather_row(part->rows.root, seq, &key, list);
         return true;
     }
+
     struct lsmi_btree_cursor at;
     lsmi_btree_seek(&part->rows, (struct base_slice){0}, &at);
     for (const void *row; (row = lsmi_btree_get_current(&at)) != NULL; lsmi_btree_next(&at))
@@ -543,21 +572,25 @@ static int source_gather(struct model_source *base, struct model_entries *list,
     (void)err;
     if (model_entries_are_full(list))
         return BASE_OK;
+
     shard_lock(src);
     if (src->part_count != tree->count)
         lsmi_btree_seek(tree, src->head.pkey, &src->part_cursor);
     const size_t count =
         lsmi_btree_list_following(&src->part_cursor, items, list->count_max - list->count);
+
     for (size_t i = 0, fetched = 0; i < count && !model_entries_are_full(list); i++) {
         for (; fetched < count && fetched < i + DISTANCE; fetched++)
             for (uintptr_t offset = 0; offset < 3 * 64; offset += 64)
                 __builtin_prefetch((const void *)((uintptr_t)items[fetched] + offset));
+
         struct lsmi_mt_partition *part = (void *)items[i];
         if (model_token_get(part->key) > src->cmd->token_upto ||
             !gather_partition(part, src->seq[src->shard], list))
             break;
         src->part = part;
     }
+
     src->head.pkey = lsmi_btree_key(&src->part->item);
     src->part_count = 0; /* the cursor has not moved, so its next use must seek */
     shard_unlock(src);
@@ -594,11 +627,13 @@ bool lsmi_mt_source_init(struct lsmi_mt_source *src, struct lsmi_memtable *mt,
     src->state = LSMI_MT_SLICE_ENTER;
     if (!src->arena.chunk_size)
         base_arena_init(&src->arena);
+
     if (cmd->pkey.len) {
         src->shard = lsmi_mt_shard_number(mt, cmd->pkey.data);
         src->exhausted = true;
         struct lsmi_mt_shard *shard = &mt->shards[src->shard];
         const struct lsmi_mt_run *runs = NULL;
+
         shard_lock(src);
         src->seq[src->shard] =
             seq ? seq[src->shard] : atomic_load_explicit(&shard->seq, memory_order_relaxed);
@@ -606,15 +641,18 @@ bool lsmi_mt_source_init(struct lsmi_mt_source *src, struct lsmi_memtable *mt,
         if (part)
             partition_load(src, part, &runs);
         shard_unlock(src);
+
         if (!part)
             return false;
         src->failed = partition_open(src, runs, &src->ready) != BASE_OK;
         return src->ready || src->failed;
     }
+
     if (cmd->token_after == INT64_MAX || cmd->token_after >= cmd->token_upto)
         return false;
     uint8_t token[8];
     src->shard = lsmi_mt_shard_number(mt, get_range_start(cmd, token).data);
+
     bool any = false;
     for (unsigned i = src->shard; i < mt->shard_count; i++) {
         src->seq[i] = seq ? seq[i] : atomic_load_explicit(&mt->shards[i].seq, memory_order_acquire);

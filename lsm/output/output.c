@@ -88,6 +88,7 @@ static int open_file(void *ctx, bool is_mixed, struct lsmi_sink **out, struct ba
                            sizeof *o->sstables) ||
         !(file = calloc(1, sizeof *file)))
         return base_err_no_memory(err, "write sstable");
+
     char path[LSMI_OUTPUT_PATH_MAX];
     struct lsmi_sst_params params = config->make_params(config->table, config->desc, path);
     params.level = config->layout.level;
@@ -99,10 +100,12 @@ static int open_file(void *ctx, bool is_mixed, struct lsmi_sink **out, struct ba
     params.commitlog_from = config->commitlog_from;
     params.commitlog_upto = config->commitlog_upto;
     params.purged_before_s = config->purged_before_s;
+
     *file = (struct file){.sink = {write_partition, write_item, NULL, NULL}, .id = params.id};
     o->files[o->count++] = file;
     *out = &file->sink;
     BASE_TRY(lsmi_sst_writer_open(&params, &file->writer, err));
+
     if (!config->desc->indexer)
         return BASE_OK;
     *strrchr(path, '/') = '\0';
@@ -112,6 +115,7 @@ static int open_file(void *ctx, bool is_mixed, struct lsmi_sink **out, struct ba
                                       .memory_max = config->index_memory_max};
     if (o->split && o->count > 1 && !is_mixed)
         index.memory_max /= WINDOW_INDEX_MEMORY_DIVISOR;
+
     BASE_TRY(lsmi_index_build_open(&index, &file->index, err));
     file->terms = lsmi_index_build_sink(file->index);
     return BASE_OK;
@@ -130,10 +134,12 @@ static int finish_file(struct lsmi_output *o, struct file *file, size_t step_byt
     struct lsm_sstable_info info;
     struct lsm_sstable *sst = NULL;
     bool is_indexed = true;
+
     if (file->terms)
         BASE_TRY(file->terms->finish(file->terms, step_bytes, &is_indexed, err));
     if (!is_indexed)
         return BASE_OK;
+
     BASE_TRY(lsmi_sst_writer_finish(file->writer, &info, err));
     file->writer = NULL;
     const int rc = o->config.open_sstable(o->config.store, file->id, file->index, &sst, err);
@@ -143,6 +149,7 @@ static int finish_file(struct lsmi_output *o, struct file *file, size_t step_byt
          * only the new file is unreadable, so report IO and let the job be retried. */
         return rc == BASE_E_CORRUPT ? base_err_wrap(err, BASE_E_IO, "open a new SSTable") : rc;
     }
+
     BASE_ASSERT(o->sstable_count <= o->finished);
     o->sstables[o->sstable_count++] = sst;
     return BASE_OK;

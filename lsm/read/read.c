@@ -184,6 +184,7 @@ static void read_close(struct model_source *base)
     release_pins(s);
     if (s->merge)
         s->merge->ops->close(s->merge);
+
     for (size_t i = 0; i < s->memtable_cap; i++) {
         lsmi_mt_source_fini(s->memtables[i]);
         free(s->memtables[i]);
@@ -192,6 +193,7 @@ static void read_close(struct model_source *base)
         lsmi_sst_source_fini(s->sstables[i]);
         free(s->sstables[i]);
     }
+
     lsmi_row_source_free(s->row_source);
     lsmi_dead_tracker_fini(&s->tracker);
     free(s->memtables);
@@ -271,9 +273,11 @@ static int open_matching_sources(struct lsmi_read *s, const struct model_read *c
 {
     struct lsmi_version *version = s->version;
     size_t used = 0;
+
     /* The CPU cache misses of the Bloom filters overlap with each other and with the memtables'. */
     for (size_t i = 0; cmd->pkey.len && i < version->sstable_count; i++)
         lsmi_sst_prefetch_filter(version->sstables[i], cmd->pkey);
+
     for (size_t i = 0; i < version->memtable_count; i++) {
         if (lsmi_memtable_size(version->memtables[i]) == 0)
             continue;
@@ -287,8 +291,10 @@ static int open_matching_sources(struct lsmi_read *s, const struct model_read *c
         used++;
         s->sources[s->source_count++] = &src->source;
     }
+
     if (BASE_UNLIKELY(s->cached_rows > 0) && lsmi_read_open_row_cache(s, cmd))
         return BASE_OK;
+
     used = 0;
     for (size_t i = 0; i < version->sstable_count; i++) {
         if (!lsmi_read_may_match_sstable(version->sstables[i], cmd) ||
@@ -297,6 +303,7 @@ static int open_matching_sources(struct lsmi_read *s, const struct model_read *c
         BASE_TRY(lsmi_sst_source_init_lazy(s->sstables[used], version->sstables[i], cmd, err));
         s->sources[s->source_count++] = &s->sstables[used++]->source;
     }
+
     for (size_t i = 0; !cmd->pkey.len && i < used; i++)
         lsmi_sst_source_share_read_ahead(s->sstables[i], used);
     return BASE_OK;
@@ -314,6 +321,7 @@ int lsmi_read_open_sources(struct lsmi_read *s, const struct model_read *cmd,
                            struct base_err *err)
 {
     BASE_ASSERT(s->version && s->source_count == 0);
+
     int rc =
         reserve_sources(s, s->version->memtable_count, s->version->sstable_count, extra_count, err);
     if (rc == BASE_OK)
@@ -324,6 +332,7 @@ int lsmi_read_open_sources(struct lsmi_read *s, const struct model_read *cmd,
         s->source_count = 0;
         return rc;
     }
+
     for (size_t i = 0; i < extra_count; i++)
         s->sources[s->source_count++] = extra[i];
     rc = s->merge ? model_merge_reopen(s->merge, s->sources, s->source_count, &s->options, err)

@@ -109,15 +109,18 @@ int lsmi_index_read_open(struct lsm_table *table, struct lsmi_read *s, struct ls
     *out = NULL;
     if (has_empty_range(cmd))
         return BASE_OK;
+
     struct lsmi_index_read *r = calloc(1, sizeof *r);
     if (!r)
         return base_err_no_memory(err, "read by index");
+
     r->cmd = cmd;
     base_buf_init(&r->next_buf, (size_t)1 << 20);
     base_buf_init(&r->pkey, (size_t)1 << 20);
     base_buf_init(&r->static_row, (size_t)1 << 31);
     base_buf_init(&r->keys, (size_t)1 << 30);
     base_arena_init(&r->lookups);
+
     /* Without a snapshot of the store, the memtables' current sequence numbers define one. */
     r->seq = malloc(s->version->memtable_count * sizeof *r->seq);
     for (size_t i = 0; r->seq && i < s->version->memtable_count; i++) {
@@ -126,11 +129,13 @@ int lsmi_index_read_open(struct lsm_table *table, struct lsmi_read *s, struct ls
         else
             memcpy(r->seq[i], s->seq, sizeof s->seq);
     }
+
     const bool lists_columns = cmd->omits_values && cmd->columns && cmd->filter_count;
     if (lists_columns)
         r->columns = malloc((cmd->column_count + cmd->filter_count) * sizeof *r->columns);
     if (r->columns)
         r->column_count = model_read_list_needed_columns(cmd, r->columns);
+
     int rc = r->seq && (r->columns || !lists_columns) ? BASE_OK
                                                       : base_err_no_memory(err, "read by index");
     if (rc == BASE_OK && !desc)
@@ -144,6 +149,7 @@ int lsmi_index_read_open(struct lsm_table *table, struct lsmi_read *s, struct ls
         if (rc == BASE_OK && indexer && !r->row_keys && !s->options.keep_tombstones)
             rc = lsmi_row_keys_by_filters(&config, &r->lookups, &r->row_keys, err);
     }
+
     if (rc != BASE_OK || !r->row_keys) {
         lsmi_index_read_close(r);
         return rc;
@@ -205,18 +211,21 @@ static int collect_row_batch(struct lsmi_index_read *r, struct base_err *err)
     size_t max = r->cmd->reversed ? REVERSED_ROWS_MAX : BATCH_ROWS_MAX;
     base_buf_reset(&r->keys);
     r->range_count = 0;
+
     while (!r->reads_whole_partition) {
         BASE_TRY(peek_row_key(r, err));
         if (!r->has_next || !base_slice_equal(r->next.pkey, base_buf_view(&r->pkey)))
             break;
         if (r->range_count == max && !r->cmd->reversed)
             break;
+
         r->reads_whole_partition = r->next.ckey.len == 0 || r->range_count == max;
         if (!r->reads_whole_partition && model_slices_contain(&r->cmd->slices, r->next.ckey) &&
             !add_row_to_batch(r, r->next.ckey))
             return base_err_no_memory(err, "read by index");
         r->has_next = false;
     }
+
     for (size_t i = 0, at = 0; i < r->range_count; i++) {
         struct base_slice key = {r->keys.data + at, r->ranges[i].lo.len};
         r->ranges[i] = (struct model_range){key, key};
@@ -334,12 +343,14 @@ int lsmi_index_read_partition(struct lsmi_index_read *r, struct lsmi_read *s,
     r->in_partition = false;
     if (skips_rest)
         BASE_TRY(skip_row_keys(r, false, 0, err));
+
     while (out->pkey.len == 0) { /* if the rows no longer exist, try the next keys */
         if (r->reads_whole_token) {
             BASE_TRY(read_partition_header(r, s, out, err));
             r->reads_whole_token = out->pkey.len > 0;
             continue;
         }
+
         BASE_TRY(peek_row_key(r, err));
         if (!r->has_next)
             return BASE_OK;
@@ -353,6 +364,7 @@ int lsmi_index_read_partition(struct lsmi_index_read *r, struct lsmi_read *s,
                 BASE_TRY(read_partition_header(r, s, out, err));
         }
     }
+
     r->in_partition = true;
     return BASE_OK;
 }
@@ -367,12 +379,14 @@ int lsmi_index_read_next(struct lsmi_index_read *r, struct lsmi_read *s, struct 
             return BASE_OK;
         if (r->reads_whole_token || r->reads_whole_partition || r->cmd->reversed)
             break;
+
         BASE_TRY(collect_row_batch(r, err)); /* the partition's next batch of row keys */
         /* A row key for the whole partition sorts first, so begin_partition() would have seen
          * it. */
         BASE_ASSERT(!r->reads_whole_partition);
         if (r->range_count == 0)
             break;
+
         struct model_partition head;
         r->partition_cmd.slices = (struct model_slices){r->ranges, r->range_count};
         BASE_TRY(reopen_sources(r, s, err));
@@ -380,6 +394,7 @@ int lsmi_index_read_next(struct lsmi_index_read *r, struct lsmi_read *s, struct 
         if (head.pkey.len == 0) /* none of these rows exists any more */
             lsmi_read_close_sources(s);
     }
+
     r->in_partition = r->in_partition && r->reads_whole_token;
     return BASE_OK;
 }

@@ -84,6 +84,7 @@ static int visit_row(struct selection *s, struct base_slice term_key,
     static const uint8_t zeros[2][sizeof(double)] = {{0}, {0x80}};
     const struct model_rank_limit *limit = s->limit;
     struct base_slice value;
+
     BASE_TRY(model_rank_get_value(limit->table, s->column, row, &s->value, &value));
     if (s->is_in_nulls != !value.data)
         return BASE_OK;
@@ -92,6 +93,7 @@ static int visit_row(struct selection *s, struct base_slice term_key,
         if (!base_slice_equal(base_buf_view(&s->key), term_key))
             return BASE_OK;
     }
+
     BASE_TRY(select_key(s, row->pkey, row->ckey));
     if (++s->found != limit->count)
         return BASE_OK;
@@ -111,10 +113,12 @@ static int visit_entry(struct selection *s, struct base_slice term_key,
     struct model_read cmd = *s->config->cmd;
     struct model_rows rows;
     struct model_live_row row;
+
     cmd.pkey = key->pkey;
     cmd.row_limit = cmd.partition_row_limit = cmd.size_bytes_max = UINT64_MAX;
     if (key->ckey.len)
         cmd.slices = (struct model_slices){&only_row, 1};
+
     BASE_TRY(charge(s, FETCH_COST));
     BASE_TRY(lsmi_read_open_sources(s->read, &cmd, s->config->seq, NULL, 0, err));
     model_rows_open(&rows, &cmd, s->limit->table, s->read->merge);
@@ -122,9 +126,11 @@ static int visit_entry(struct selection *s, struct base_slice term_key,
     while (rc == BASE_OK && needs_term(s, term_key) &&
            (rc = model_rows_next(&rows, &row, err)) == BASE_OK && row.pkey.len)
         rc = visit_row(s, term_key, &row);
+
     rows.source = NULL; /* the read keeps its merge */
     model_rows_close(&rows);
     lsmi_read_close_sources(s->read);
+
     if (rc == BASE_OK && s->is_in_nulls && s->keeps_tombstones && s->found == found_before)
         rc = select_key(s, key->pkey, key->ckey);
     return rc;
@@ -147,8 +153,10 @@ static int visit_terms(struct selection *s, const struct model_term_range *terms
     const bool names_rows =
         s->limit->table->clustering_count && s->column->kind != MODEL_COLUMN_PARTITION_KEY;
     struct model_range keys;
+
     BASE_TRY(lsmi_index_get_key_range(terms, s->arena, &keys));
     BASE_TRY(lsmi_entries_seek(s->entries, keys, err));
+
     for (;;) {
         struct base_slice entry;
         struct lsm_row_key key;
@@ -156,12 +164,14 @@ static int visit_terms(struct selection *s, const struct model_term_range *terms
         const struct base_slice term_key = {entry.data, entry.len ? model_pkey_len(entry) : 0};
         if (!entry.len || !needs_term(s, term_key))
             return BASE_OK;
+
         if (!lsm_index_get_row_key(base_slice(entry.data + term_key.len, entry.len - term_key.len),
                                    &key))
             return BASE_E_CORRUPT;
         /* A key that was too long for the index overlaps others, which would count rows twice. */
         if (!key.pkey.len || (names_rows && !key.ckey.len))
             return BASE_E_LIMIT;
+
         BASE_TRY(charge(s, ENTRY_COST));
         if (lsmi_read_includes_key(s->config->cmd, &key))
             BASE_TRY(visit_entry(s, term_key, &key, err));
@@ -251,10 +261,12 @@ int lsmi_read_select_by_rank(struct lsmi_read *read, const struct lsmi_lookup_co
         .budget = compute_budget(config),
         .keys = {.count_max = UINT64_MAX, .bytes_max = KEYS_BYTES_MAX},
     };
+
     struct base_buf row_keys;
     struct base_buf *const buffers[] = {&row_keys, &s.last_term, &s.value, &s.term, &s.key};
     for (size_t i = 0; i < BASE_COUNT(buffers); i++)
         base_buf_init_in_arena(buffers[i], arena, KEYS_BYTES_MAX);
+
     read->options.keep_tombstones = false;
     read->options.tombstones = NULL;
     base_err_clear(err);
@@ -263,6 +275,7 @@ int lsmi_read_select_by_rank(struct lsmi_read *read, const struct lsmi_lookup_co
     read->options = options;
     lsmi_entries_close(s.entries);
     model_top_clear(&s.keys);
+
     *out = NULL;
     if (rc == BASE_OK)
         return lsmi_row_keys_from_list(config->cmd, base_buf_view(&row_keys), out, err);

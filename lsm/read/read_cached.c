@@ -82,6 +82,7 @@ static void save_keys(struct lsm_store *store, bool all)
     const struct lsmi_tables tables = lsmi_tables_acquire(store);
     if (!tables.items)
         return;
+
     base_buf_init(&list, SIZE_MAX / 2);
     for (size_t i = 0; i < tables.count; i++) {
         struct lsmi_version *version = lsmi_version_acquire(tables.items[i]);
@@ -91,6 +92,7 @@ static void save_keys(struct lsm_store *store, bool all)
         lsmi_version_release(version);
     }
     lsmi_tables_release(tables);
+
     struct lsm_sstable **sstables = (struct lsm_sstable **)(void *)list.data;
     const size_t count = list.len / sizeof(struct lsm_sstable *);
     lsmi_caches_save(&store->caches, sstables, count, lsmi_now_ns(store), all);
@@ -195,8 +197,10 @@ bool lsm_read_may_wait(struct lsm_table *table, const struct model_read *cmd)
     if (!cmd->pkey.len || cmd->slices.count != 1 || !row->lo.len ||
         !base_slice_equal(row->lo, row->hi) || cmd->pkey.len + row->lo.len > sizeof key)
         return true;
+
     memcpy(key, cmd->pkey.data, cmd->pkey.len);
     memcpy(key + cmd->pkey.len, row->lo.data, row->lo.len);
+
     uint32_t cached_rows;
     struct lsmi_version *version = acquire_version(table, &cached_rows);
     const bool needs_blocks =
@@ -206,6 +210,7 @@ bool lsm_read_may_wait(struct lsm_table *table, const struct model_read *cmd)
         waits = lsmi_bounds_may_match(&version->sstables[i]->bounds, cmd->slices) &&
                 sstable_may_wait(version->sstables[i], cmd->pkey,
                                  base_slice(key, cmd->pkey.len + row->lo.len));
+
     lsmi_version_release(version);
     return waits;
 }

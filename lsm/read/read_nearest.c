@@ -116,19 +116,23 @@ static int rank_row(struct selection *s, const struct model_live_row *row)
     double distance;
     uint8_t rank[RANK_LEN];
     bool is_new = true;
+
     BASE_TRY(charge(s, 1));
     BASE_TRY(model_rank_get_value(s->limit->table, s->column, row, &s->value, &value));
     if (!is_near_enough(s, value, &distance))
         return BASE_OK;
+
     base_buf_reset(&s->key);
     base_put_be64(rank, encode_distance(distance));
     BASE_TRY(base_buf_put(&s->key, rank, sizeof rank));
     BASE_TRY(base_buf_put_slice(&s->key, row->pkey));
     BASE_TRY(base_buf_put_slice(&s->key, row->ckey));
+
     if (!s->is_scanning)
         BASE_TRY(remember_key(s, base_buf_view(&s->key), &is_new));
     if (!is_new)
         return BASE_OK;
+
     BASE_TRY(model_top_add(&s->top, base_buf_view(&s->key), NULL));
     if (s->top.count == s->top.count_max)
         s->distance_max = decode_distance(base_get_be64(s->top.entries[0]->key.data));
@@ -174,6 +178,7 @@ static int filter_first(struct selection *s, double scan_cost, double budget)
     struct lsm_row_key key;
     bool is_end;
     int rc = BASE_OK;
+
     reset_plan(s, budget);
     if (s->config.indexer && s->cmd.filter_count)
         rc = lsmi_row_keys_by_filters(&s->config, &s->arena, &keys, s->err);
@@ -181,6 +186,7 @@ static int filter_first(struct selection *s, double scan_cost, double budget)
         s->is_scanning = true;
         return scan_cost > budget ? BASE_E_LIMIT : rank_rows(s, &s->cmd);
     }
+
     while (rc == BASE_OK && (rc = keys->next(keys, &key, &is_end, s->err)) == BASE_OK && !is_end)
         if (lsmi_read_includes_key(&s->cmd, &key))
             rc = fetch_rows(s, &key);
@@ -303,6 +309,7 @@ static int search_components(struct selection *s, struct lsm_sstable *const *sst
                                             .accepts = restricts_keys(&s->cmd) ? accepts_key : NULL,
                                             .ctx = &s->cmd,
                                             .keeps_ties = s->limit->keeps_ties};
+
     struct lsmi_vector_search *search;
     int rc = lsmi_vector_search_open(&query, &search, s->err);
     while (rc == BASE_OK) {
@@ -311,6 +318,7 @@ static int search_components(struct selection *s, struct lsm_sstable *const *sst
         rc = lsmi_vector_search_next(search, s->distance_max, &c, s->err);
         if (rc == BASE_OK && !c.row_key.len)
             break;
+
         if (rc == BASE_OK && lsm_index_get_row_key(c.row_key, &key)) {
             rc = fetch_candidate(s, &key);
         } else if (rc == BASE_OK || rc == BASE_E_CORRUPT) {
@@ -319,6 +327,7 @@ static int search_components(struct selection *s, struct lsm_sstable *const *sst
             rc = BASE_E_LIMIT;
         }
     }
+
     lsmi_vector_search_close(search);
     return rc;
 }
@@ -330,19 +339,23 @@ static int follow_index(struct selection *s, uint32_t index_id, double budget)
     const size_t total = config->sstable_count;
     size_t indexed = 0, unindexed = total; /* the two kinds fill `sstables` from opposite ends */
     reset_plan(s, budget);
+
     struct lsm_sstable **sstables = base_arena_alloc(&s->arena, (2 * total + 1) * sizeof *sstables);
     if (!sstables)
         return BASE_E_NOMEM;
     struct lsm_sstable **components = sstables + total;
+
     for (size_t i = 0; i < total; i++) {
         if (!lsmi_read_may_match_sstable(config->sstables[i], &s->cmd))
             continue;
         components[indexed] = lsmi_component_find(config->sstables[i], index_id);
         sstables[components[indexed] ? indexed++ : --unindexed] = config->sstables[i];
     }
+
     int rc = indexed ? search_components(s, sstables, components, indexed) : BASE_OK;
     while (indexed)
         lsmi_sst_release(components[--indexed]);
+
     for (size_t i = 0; rc == BASE_OK && i < config->memtable_count; i++)
         rc = search_memtable(s, config->memtables[i], config->seq[i]);
     while (rc == BASE_OK && unindexed < total)
@@ -358,10 +371,12 @@ static int select_rows(struct selection *s)
     struct lsmi_read_estimate rows;
     size_t index;
     BASE_TRY(lsmi_index_estimate_read(&s->config, &rows, s->err));
+
     const double cost_max = SCAN_BYTES_MAX / fmax(rows.row_bytes, 512),
                  exact_cost = fmin(rows.in_range, rows.matching * FETCH_COST),
                  index_cost = (double)s->limit->count * s->nearest->effort * RESULT_COST *
                               rows.in_table / fmax(rows.matching, 1);
+
     int rc = BASE_E_LIMIT;
     if (s->nearest->effort != MODEL_EFFORT_EXACT && index_cost < exact_cost &&
         find_index(s, s->config.indexer, &index)) {
@@ -373,6 +388,7 @@ static int select_rows(struct selection *s)
             rc = follow_index(s, model_indexer_id(s->config.indexer, index),
                               fmin(exact_cost + index_cost, cost_max));
     }
+
     return rc == BASE_E_LIMIT ? filter_first(s, is_sliced ? 0 : rows.in_range, cost_max) : rc;
 }
 
@@ -406,14 +422,17 @@ int lsmi_read_select_nearest(struct lsmi_read *read, const struct lsmi_lookup_co
         .with_ties = {.count_max = limit->count + MODEL_RANK_EXTRA_ROWS_MAX + 1,
                       .bytes_max = KEYS_BYTES_MAX},
     };
+
     s.cmd.row_limit = s.cmd.partition_row_limit = s.cmd.size_bytes_max = UINT64_MAX;
     s.config.cmd = &s.cmd;
     base_arena_init(&s.arena);
     base_buf_init(&s.key, KEYS_BYTES_MAX);
     base_buf_init(&s.value, KEYS_BYTES_MAX);
+
     int rc = s.column ? select_rows(&s) : BASE_E_LIMIT;
     if (rc == BASE_OK)
         rc = list_rows(&s, row_keys);
+
     reset_plan(&s, 0);
     base_buf_fini(&s.key);
     base_buf_fini(&s.value);

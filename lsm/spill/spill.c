@@ -254,9 +254,11 @@ static int write_stage(struct lsm_spill *spill, const struct stage *stage, uint6
     struct lsmi_sst_writer *writer;
     struct lsm_sstable_info info;
     uint64_t row_count;
+
     BASE_TRY(create_file(spill, 0, &temp, err));
     struct lsmi_sst_params params = make_run_params(spill, temp, stage->table_id);
     lsmi_memtable_count(stage->memtable, &params.partition_count_hint, &row_count);
+
     int rc = lsmi_sst_writer_open(&params, &writer, err);
     if (rc == BASE_OK)
         rc = copy_memtable(stage->memtable, writer, err);
@@ -267,6 +269,7 @@ static int write_stage(struct lsm_spill *spill, const struct stage *stage, uint6
                         (struct lsm_spill_run){.keeps_timestamps = stage->keeps_timestamps,
                                                .position = position},
                         err);
+
     lsmi_sst_writer_abort(writer);
     lsmi_temp_file_release(temp);
     return rc;
@@ -309,12 +312,14 @@ static int merge_sstables(struct lsm_spill *redated, struct lsm_sstable *const *
                                                   .now_s = INT64_MIN,
                                                   .gc_before_s = INT64_MIN,
                                                   .sink = index};
+
     struct lsmi_compaction *compaction;
     struct lsm_sstable_info info = {0};
     int rc = lsmi_compaction_open(&config, &compaction, err);
     for (bool done = false; rc == BASE_OK && !done;)
         if ((rc = lsmi_spill_check_interrupt(wait, err)) == BASE_OK)
             rc = lsmi_compaction_step(compaction, STEP_BYTES, &done, &info, err);
+
     lsmi_compaction_close(compaction);
     *is_empty = info.partition_count == 0;
     return rc;
@@ -349,18 +354,21 @@ static int merge_runs(struct lsm_spill *spill, const size_t *chosen, size_t coun
     struct lsm_spill_run merged = spill->runs[chosen[0]];
     struct lsmi_temp_file *temp;
     bool is_empty;
+
     merged.level++;
     for (size_t i = 0; i < count; i++) {
         const struct lsm_spill_run *run = &spill->runs[chosen[i]];
         inputs[i] = run->sstable;
         merged.position = run->position < merged.position ? run->position : merged.position;
     }
+
     BASE_TRY(create_file(spill, merged.level, &temp, err));
     const struct lsmi_sst_params params = make_run_params(spill, temp, merged.table_id);
     int rc = merge_sstables(NULL, inputs, count, &params, NULL, wait, &is_empty, err);
     if (rc == BASE_OK && !is_empty)
         rc = append_run(spill, temp, merged, err);
     lsmi_temp_file_release(temp);
+
     while (rc == BASE_OK && count > 0)
         remove_run(spill, chosen[--count]);
     return rc;

@@ -164,6 +164,8 @@ static uint32_t keys_lower_bound(const struct lsmi_block *b, const struct lsmi_k
     *equal = false;
     if (at == hi || load_head(keys, at) != head)
         return at;
+
+    /* Among the keys that have the same head, whole suffixes must be compared. */
     uint32_t upto = at + 1;
     if (upto < hi && load_head(keys, upto) == head)
         upto = head == UINT32_MAX ? hi : heads_lower_bound(keys, upto, hi, head + 1);
@@ -289,9 +291,11 @@ bool lsmi_extras_decode(struct base_slice extras, struct lsmi_block_partition *p
         return true;
     if (flags == 0 || (flags & ~LSMI_PARTITION_FLAGS))
         return false;
+
     p->continued = flags & LSMI_PARTITION_CONTINUED;
     p->has_markers = flags & LSMI_PARTITION_MARKERS;
     p->static_elsewhere = flags & LSMI_PARTITION_STATIC_ELSEWHERE;
+
     if ((flags & LSMI_PARTITION_DELETION) && !get_deletion(&in, &p->deletion))
         return false;
     if ((flags & LSMI_PARTITION_OPEN) && !get_deletion(&in, &p->open))
@@ -299,6 +303,7 @@ bool lsmi_extras_decode(struct base_slice extras, struct lsmi_block_partition *p
     if ((flags & LSMI_PARTITION_STATIC) &&
         (!base_get_bytes(&in, &p->static_row) || p->static_row.len == 0))
         return false;
+
     bool needs_continued = flags & (LSMI_PARTITION_STATIC_ELSEWHERE | LSMI_PARTITION_OPEN);
     return base_reader_left(&in) == 0 && !(p->continued && p->static_row.len) &&
            (p->continued || !needs_continued);
@@ -402,12 +407,14 @@ void lsmi_block_get_item(const struct lsmi_block *b, uint32_t row, uint8_t *ckey
         out->before = out->after = MODEL_DELETION_NONE;
         return;
     }
+
     struct record r = get_record(b, &b->rows, row);
     uint8_t *at = ckey + prefix_len;
     memcpy(at, b->rows.heads + (size_t)row * LSMI_HEAD_LEN, LSMI_HEAD_LEN);
     if (r.suffix_len > LSMI_HEAD_LEN)
         memcpy(at + LSMI_HEAD_LEN, r.rest, r.suffix_len - LSMI_HEAD_LEN);
     out->ckey = base_slice(ckey, prefix_len + r.suffix_len);
+
     if (BASE_LIKELY(!r.flag_bit)) {
         out->kind = MODEL_ITEM_ROW;
         out->row = body_of(&r);
@@ -473,10 +480,12 @@ __attribute__((noinline)) static uint32_t gather_single_rows(const struct lsmi_b
         const uint8_t *record = b->bytes + base_get_le16(b->keys.offsets + 2 * i);
         if (*record >= 0x80)
             break;
+
         const uint32_t suffix_len = *record >> 1;
         const uint8_t *ckey = record + 1 + suffix_len - LSMI_HEAD_LEN + (i < 0x80 ? 1 : 2);
         if (*ckey >= 0x80)
             break;
+
         const uint32_t row_at = base_get_le16(b->rows.offsets + 2 * i) + 1u;
         const uint32_t row_end = base_get_le16(b->rows.offsets + 2 * i + 2);
         const struct model_entry key = get_key_entry(
@@ -496,6 +505,7 @@ static int gather_rows(const struct lsmi_block *b, const struct lsmi_block_parti
 {
     for (uint32_t row = p->row_begin; row < p->row_end; row++) {
         const struct record r = get_record(b, &b->rows, row);
+
         struct base_slice ckey = {p->ckey_prefix.data, p->ckey_prefix.len + r.suffix_len};
         if (r.suffix_len) {
             uint8_t *at = base_arena_alloc_aligned(&list->arena, ckey.len + LSMI_HEAD_LEN, 1);
@@ -507,6 +517,7 @@ static int gather_rows(const struct lsmi_block *b, const struct lsmi_block_parti
             at = lsmi_put_raw(at, b->rows.heads + (size_t)row * LSMI_HEAD_LEN, LSMI_HEAD_LEN);
             lsmi_put_raw(at, r.rest, rest_len(r.suffix_len));
         }
+
         model_entry_set_row(&list->items[list->count++], key, ckey, body_of(&r),
                             model_entry_flags_are_permanent(*r.body));
     }
@@ -520,6 +531,7 @@ int lsmi_block_gather(const struct lsmi_block *b, uint32_t *part, int64_t token_
     const uint32_t prefix_len = (uint32_t)b->prefix.len, room = list->count_max - list->count;
     if (b->columnar || prefix_len > LSMI_HEAD_LEN)
         return BASE_OK;
+
     if (token_upto < INT64_MAX) {
         uint8_t token[8];
         bool equal;
@@ -527,10 +539,12 @@ int lsmi_block_gather(const struct lsmi_block *b, uint32_t *part, int64_t token_
         const uint32_t past = lsmi_block_find_partition(b, base_slice(token, sizeof token), &equal);
         end = past < end ? past : end;
     }
+
     const uint32_t used =
         b->shape & LSMI_SHAPE_PERMANENT ? get_offset(b, b->keys.offsets, b->keys.count) : b->size;
     for (uint32_t at = 0; *part == 0 && at < used && at < PREFETCH_BYTES_MAX; at += 64)
         __builtin_prefetch(b->bytes + at);
+
     const uint64_t high = base_get_be64(b->prefix.data) & ~(UINT64_MAX >> 8 * prefix_len);
     if ((b->shape & LSMI_SHAPE_SINGLE_ROWS) && !b->wide) {
         const uint32_t first = *part;
@@ -538,6 +552,7 @@ int lsmi_block_gather(const struct lsmi_block *b, uint32_t *part, int64_t token_
                                    prefetches, list->items + list->count);
         list->count += *part - first;
     }
+
     for (; *part < end; ++*part) {
         const struct record r = get_record(b, &b->keys, *part);
         struct lsmi_block_partition p;
@@ -550,6 +565,7 @@ int lsmi_block_gather(const struct lsmi_block *b, uint32_t *part, int64_t token_
             p.row_begin = (uint32_t)row_begin;
             p.row_end = *part + 1 < b->keys.count ? row_begin_of(b, *part + 1) : b->rows.count;
         }
+
         if ((r.flag_bit && (p.continued || p.has_markers || p.static_row.len)) ||
             p.row_end - p.row_begin >= list->count_max - list->count)
             break;
@@ -630,22 +646,26 @@ bool lsmi_block_parse_index(struct lsmi_block *b)
     if (b->size < LSMI_INDEX_HEADER_LEN || b->bytes[0] != LSMI_BLOCK_INDEX ||
         (b->bytes[1] & ~LSMI_BLOCK_WIDE))
         return false;
+
     b->flags = b->bytes[1];
     b->wide = b->flags & LSMI_BLOCK_WIDE;
     b->prefix.len = base_get_le16(b->bytes + 2);
     uint64_t count = base_get_le32(b->bytes + 4), width = b->wide ? 4 : 2;
     b->level = base_get_le32(b->bytes + 8);
     b->child_base = base_get_le64(b->bytes + 12);
+
     uint64_t heads = LSMI_INDEX_HEADER_LEN, ends = heads + count * LSMI_HEAD_LEN,
              offsets = ends + count * 4;
     uint64_t prefix = offsets + (count + 1) * width, at = prefix + b->prefix.len;
     if (at > b->size || b->level == 0 || b->level > LSMI_LEVELS_MAX)
         return false;
+
     b->keys = (struct lsmi_keys){b->bytes + heads, b->bytes + offsets, (uint32_t)count};
     b->child_ends = b->bytes + ends;
     b->prefix.data = b->bytes + prefix;
     if (!check_records(b, &b->keys, (uint32_t)at, b->size))
         return false;
+
     for (uint32_t i = 0, end = 0; i < count; i++) {
         uint32_t next = base_get_le32(b->child_ends + (size_t)i * 4);
         struct record r = get_record(b, &b->keys, i);

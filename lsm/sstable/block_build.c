@@ -90,6 +90,7 @@ int lsmi_builder_add(struct lsmi_block_builder *b, const struct model_item *item
     BASE_ASSERT(b->partition_count > 0);
     BASE_ASSERT(item->kind == MODEL_ITEM_ROW || item->kind == MODEL_ITEM_MARKER);
     BASE_TRY(base_array_reserve((void **)&b->rows, &b->row_cap, b->row_count + 1, sizeof *b->rows));
+
     bool marker = item->kind == MODEL_ITEM_MARKER;
     uint8_t body[1 + 2 * DELETION_LEN_MAX], *end = body;
     struct base_slice payload = item->row;
@@ -105,8 +106,10 @@ int lsmi_builder_add(struct lsmi_block_builder *b, const struct model_item *item
     } else if (payload.len < LSMI_ROW_HEADER_LEN) {
         return BASE_E_CORRUPT;
     }
+
     BASE_TRY(base_buf_reserve(&b->bytes, item->ckey.len + payload.len));
     account_row_key(b, item->ckey);
+
     struct lsmi_builder_row *row = &b->rows[b->row_count++];
     *row = (struct lsmi_builder_row){(uint32_t)b->bytes.len, (uint32_t)item->ckey.len, 0,
                                      (uint32_t)payload.len, marker};
@@ -227,15 +230,18 @@ static void plan_rows(const struct lsmi_block_builder *b, size_t begin, size_t e
         columns[LSMI_COLUMN_SUFFIX_LEN][i] = (uint64_t)len << 1 | r->marker;
         columns[LSMI_COLUMN_BODY_LEN][i] = r->payload_len;
         plan->unpacked_size += record_len(len) + r->payload_len;
+
         if (BASE_UNLIKELY(r->marker)) {
             columns[LSMI_COLUMN_FLAGS][i] = plan->first_flags;
             columns[LSMI_COLUMN_TS][i] = plan->first_ts;
             continue;
         }
+
         uint64_t ts = base_get_le64(payload + 1), after = r->payload_len - LSMI_ROW_HEADER_LEN;
         columns[LSMI_COLUMN_FLAGS][i] = payload[0];
         columns[LSMI_COLUMN_TS][i] = ts;
         plan->ts_min = (int64_t)ts < plan->ts_min ? (int64_t)ts : plan->ts_min;
+
         /* The ckey directly precedes the payload in `bytes`, so payload[-1] is its last byte. */
         plan->at &= len == 0 || payload[-1] == MODEL_KEY_AT;
         plan->mismatch |= first_bytes(payload, r->payload_len) ^ plan->first_bytes;
@@ -250,11 +256,13 @@ static int plan_block(struct lsmi_block_builder *b, struct plan *plan)
     size_t np = b->partition_count, nr = b->row_count;
     BASE_TRY(base_array_reserve((void **)&b->numbers, &b->number_cap, 4 * (np + nr),
                                 sizeof *b->numbers));
+
     *plan = (struct plan){.shortest = LSMI_SHARED_ROW_PREFIX_MAX, .at = true};
     for (size_t i = 0; i < 4; i++) {
         plan->columns[i] = b->numbers + i * np;
         plan->columns[4 + i] = b->numbers + 4 * np + i * nr;
     }
+
     size_t first_row_index = 0;
     while (first_row_index < nr && b->rows[first_row_index].marker)
         first_row_index++;
@@ -266,12 +274,14 @@ static int plan_block(struct lsmi_block_builder *b, struct plan *plan)
         plan->ts_min = (int64_t)plan->first_ts;
         plan->first_bytes = first_bytes(payload, r->payload_len);
     }
+
     struct base_slice first = partition_key_at(b, 0), last = partition_key_at(b, np - 1);
     size_t shorter = first.len < last.len ? first.len : last.len;
     plan->key_format = choose_key_format(b);
     plan->pkey_prefix =
         lsmi_common_prefix(first.data, last.data, shorter < UINT16_MAX ? shorter : UINT16_MAX);
     plan->unpacked_size = (np + nr) * LSMI_HEAD_LEN + plan->pkey_prefix;
+
     base_buf_reset(&b->extras);
     for (size_t i = 0; i < np; i++) {
         const struct lsmi_builder_partition *p = &b->partitions[i];
@@ -281,6 +291,7 @@ static int plan_block(struct lsmi_block_builder *b, struct plan *plan)
         BASE_TRY(put_extras(&b->extras, &p->head,
                             base_slice(b->bytes.data + p->static_at, p->static_len)));
         *extra = b->extras.len - extras_before;
+
         plan->columns[LSMI_COLUMN_KEY_LEN][i] =
             plan->key_format == LSMI_KEYS_WHOLE ? p->key_len : p->key_len - 10;
         plan->columns[LSMI_COLUMN_ROWS][i] = end - p->row_begin;
@@ -290,10 +301,12 @@ static int plan_block(struct lsmi_block_builder *b, struct plan *plan)
                                p->prefix_len + *extra;
         plan_rows(b, p->row_begin, end, p->prefix_len, plan);
     }
+
     size_t offsets = np + nr + 2;
     plan->unpacked_size += offsets * 2;
     if (plan->unpacked_size > UINT16_MAX)
         plan->unpacked_size += offsets * 2;
+
     size_t same = plan->mismatch ? (size_t)__builtin_ctzll(plan->mismatch) / 8 : 8;
     plan->common_len = first_row_index == nr ? 0 : same < plan->shortest ? same : plan->shortest;
     return plan->unpacked_size > BLOCK_LEN_MAX ? BASE_E_LIMIT : BASE_OK;
@@ -345,10 +358,12 @@ static uint8_t *put_byte_sections(const struct lsmi_block_builder *b, const stru
     for (size_t i = 0; i < np; i++)
         at = lsmi_put_raw(at, partition_key_at(b, i).data + cut,
                           plan->columns[LSMI_COLUMN_KEY_LEN][i]);
+
     for (size_t i = 0; i < np; i++)
         if (b->partitions[i].prefix_len)
             at = lsmi_put_raw(at, b->bytes.data + b->rows[b->partitions[i].row_begin].key_at,
                               b->partitions[i].prefix_len);
+
     at = lsmi_put_raw(at, b->extras.data, b->extras.len);
     for (size_t i = 0; i < np; i++) {
         size_t end = i + 1 < np ? b->partitions[i + 1].row_begin : b->row_count,
@@ -360,6 +375,7 @@ static uint8_t *put_byte_sections(const struct lsmi_block_builder *b, const stru
                               len - (plan->at && !r->marker && len));
         }
     }
+
     for (size_t row = 0; row < b->row_count; row++) {
         const struct lsmi_builder_row *r = &b->rows[row];
         size_t len = plan->columns[LSMI_COLUMN_BODY_LEN][row];
@@ -373,10 +389,12 @@ int lsmi_builder_finish(struct lsmi_block_builder *b, bool continues, struct bas
     BASE_ASSERT(b->partition_count > 0);
     struct plan plan;
     BASE_TRY(plan_block(b, &plan));
+
     size_t bound = HEADER_LEN_MAX + 8 * (1 + BASE_VARINT_LEN_MAX) +
                    4 * sizeof *b->numbers * (b->partition_count + b->row_count) + b->bytes.len +
                    b->extras.len + LSMI_WRITE_SLACK;
     BASE_TRY(base_buf_reserve(out, bound));
+
     uint8_t *start = out->data + out->len, *at = start, common[8];
     *at++ = LSMI_BLOCK_DATA;
     *at++ = (uint8_t)((continues ? LSMI_BLOCK_CONTINUES : 0) |
@@ -388,11 +406,13 @@ int lsmi_builder_finish(struct lsmi_block_builder *b, bool continues, struct bas
     *at++ = (uint8_t)plan.common_len;
     base_put_le64(common, plan.first_bytes);
     at = lsmi_put_raw(at, common, plan.common_len);
+
     at = put_columns(b, &plan, at);
     at = put_byte_sections(b, &plan, at);
     size_t len = (size_t)(at - start);
     BASE_ASSERT(len + LSMI_WRITE_SLACK <= bound);
     out->len += len;
+
     base_buf_reset(&b->bytes);
     b->row_count = b->partition_count = 0;
     b->payload_bytes = b->key_bytes = 0;
@@ -504,11 +524,13 @@ int lsmi_index_builder_add(struct lsmi_index_builder *b, struct base_slice separ
 int lsmi_index_builder_finish(struct lsmi_index_builder *b, uint32_t level, struct base_buf *out)
 {
     BASE_ASSERT(level >= 1 && level <= LSMI_LEVELS_MAX);
+
     size_t n = b->count, prefix = separator_prefix_len(b);
     size_t fixed = LSMI_INDEX_HEADER_LEN + n * (LSMI_HEAD_LEN + 4 + 5) + b->keys.len + prefix;
     struct index_layout l = {.wide = fixed + (n + 1) * 2 > UINT16_MAX};
     size_t width = l.wide ? 4 : 2, bound = fixed + (n + 1) * width;
     BASE_TRY(base_buf_reserve(out, bound));
+
     l.block = out->data + out->len;
     l.block[0] = LSMI_BLOCK_INDEX;
     l.block[1] = l.wide ? LSMI_BLOCK_WIDE : 0;
@@ -516,6 +538,7 @@ int lsmi_index_builder_finish(struct lsmi_index_builder *b, uint32_t level, stru
     base_put_le32(l.block + 4, (uint32_t)n);
     base_put_le32(l.block + 8, level);
     base_put_le64(l.block + 12, b->child_base);
+
     uint8_t *heads = l.block + LSMI_INDEX_HEADER_LEN, *ends = heads + n * LSMI_HEAD_LEN,
             *offsets = ends + n * 4;
     l.at = lsmi_put_raw(offsets + (n + 1) * width, b->keys.data, prefix);
@@ -527,6 +550,7 @@ int lsmi_index_builder_finish(struct lsmi_index_builder *b, uint32_t level, stru
                       base_slice(b->keys.data + e->key_at + prefix, e->key_len - prefix),
                       base_slice(b->keys.data + e->key_at + e->key_len, e->outline_len));
     }
+
     put_offset(&l, offsets, n);
     BASE_ASSERT((size_t)(l.at - l.block) <= bound);
     out->len += (size_t)(l.at - l.block);

@@ -101,14 +101,17 @@ struct lsmi_cache *lsmi_cache_new(size_t size_bytes_max)
     struct lsmi_cache *cache = aligned_alloc(64, sizeof *cache);
     if (!cache)
         return NULL;
+
     memset(cache, 0, sizeof *cache);
     cache->size_bytes_max = size_bytes_max;
     for (size_t part = 0; part < LSMI_PART_COUNT; part++)
         atomic_init(&cache->part_capacities[part], size_bytes_max);
+
     cache->shard_count = 1;
     while (cache->shard_count < SHARDS_MAX &&
            size_bytes_max / (cache->shard_count * 2) >= SHARD_SIZE_MIN)
         cache->shard_count *= 2;
+
     for (uint32_t i = 0; i < cache->shard_count; i++) {
         struct shard *s = &cache->shards[i];
         s->slot_count = SLOTS_MIN;
@@ -134,6 +137,7 @@ static void remove_slot(struct shard *s, size_t at)
 {
     struct lsmi_block *b = slot_block(&s->slots[at]);
     struct shard_part *part = &s->parts[slot_part(&s->slots[at])];
+
     size_t mask = s->slot_count - 1, gap = at;
     for (size_t i = (at + 1) & mask; s->slots[i].tagged; i = (i + 1) & mask) {
         size_t home = home_slot(s, s->slots[i].hash);
@@ -142,6 +146,7 @@ static void remove_slot(struct shard *s, size_t at)
             gap = i;
         }
     }
+
     s->slots[gap] = (struct slot){0};
     s->entries--;
     s->size_bytes -= lsmi_block_cost(b);
@@ -326,16 +331,19 @@ void lsmi_cache_offer(struct lsmi_cache *cache, enum lsmi_cache_part part, struc
     struct shard *s = shard_of(cache, hash);
     size_t cost = lsmi_block_cost(b), limit = shard_limit(cache);
     struct shard_part *own = &s->parts[part];
+
     pthread_mutex_lock(&s->lock);
     const size_t own_limit = shard_part_limit(cache, part);
     if (s->size_bytes > limit)
         evict_until_fits(s, ALL_PARTS, limit, 0); /* the limit has shrunk */
+
     bool full = s->size_bytes + cost > limit || own->size_bytes + cost > own_limit;
     if (full && !scan && cost <= own_limit && !(b->level == 0 && should_reject_block(s, hash))) {
         if (own_limit < limit)
             evict_until_fits(s, part, own_limit, cost);
         evict_until_fits(s, ALL_PARTS, limit, cost);
     }
+
     /* If another thread has cached the same block in the meantime, its copy stays. */
     if (s->size_bytes + cost <= limit && own->size_bytes + cost <= own_limit && !b->cached &&
         !find_slot(s, hash, b->file, b->offset) && reserve_slot(s)) {
@@ -470,6 +478,7 @@ void lsmi_cache_free(struct lsmi_cache *cache)
 {
     if (!cache)
         return;
+
     for (uint32_t i = 0; i < cache->shard_count; i++) {
         struct shard *s = &cache->shards[i];
         for (size_t at = 0; at < s->slot_count; at++) {
@@ -481,10 +490,12 @@ void lsmi_cache_free(struct lsmi_cache *cache)
             s->size_bytes -= lsmi_block_cost(b);
             lsmi_block_unpin(b);
         }
+
         BASE_ASSERT(s->size_bytes == 0 && s->entries == 0);
         free(s->slots);
         free(s->ghosts);
         pthread_mutex_destroy(&s->lock);
     }
+
     free(cache);
 }

@@ -42,6 +42,7 @@ static int collect_blocks(struct lsmi_sst_cursor *c, const struct lsm_token_rang
         model_token_put(token, span->upto + 1);
         end = base_slice(token, sizeof token);
     }
+
     for (;;) {
         struct lsmi_sst_path_entry *leaf = &c->path[0];
         uint32_t at = leaf->at, i = at, count = leaf->block->keys.count;
@@ -52,20 +53,24 @@ static int collect_blocks(struct lsmi_sst_cursor *c, const struct lsm_token_rang
                 *stop_reason = RANGE_ENDS;
                 return BASE_OK;
             }
+
             lsmi_index_child(leaf->block, i, &offset, &len);
             if (offset < exported_offset)
                 continue;
             if (run->count && run->len + len > size_max)
                 break;
+
             if (base_buf_put_varint(&run->lens, len) != BASE_OK)
                 return base_err_no_memory(err, "export");
             run->offset = run->count ? run->offset : offset;
             run->len += len;
             run->count++;
         }
+
         *stop_reason = i < count ? RUN_FULL : FILE_ENDS;
         if (*stop_reason == RUN_FULL && i == at) /* the cursor is already on the next block */
             return BASE_OK;
+
         bool moved;
         leaf->at = i - 1;
         BASE_TRY(lsmi_cursor_move(c, 1, &moved, err));
@@ -87,12 +92,14 @@ static int put_run(struct lsm_sstable *sst, uint64_t file, const struct block_ru
     base_buf_add_varint(out, run->lens.len);
     base_buf_add_slice(out, base_buf_view(&run->lens));
     base_buf_add_varint(out, run->len);
+
     int rc = base_buf_end(out);
     if (rc == BASE_OK)
         rc = base_buf_reserve(out, run->len);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "sstable %s: %llu bytes of data blocks: %s", sst->path,
                             (unsigned long long)run->len, base_err_describe(rc));
+
     BASE_TRY(lsmi_sst_read(sst, "data blocks", run->offset, out->data + out->len, run->len, err));
     struct base_reader lens = base_reader(base_buf_view(&run->lens));
     for (uint64_t at = 0, len; base_get_varint(&lens, &len); at += len) {
@@ -102,6 +109,7 @@ static int put_run(struct lsm_sstable *sst, uint64_t file, const struct block_ru
         if (problem)
             return lsmi_sst_fail_corrupt(sst, "data block", run->offset + at, problem, err);
     }
+
     out->len += run->len;
     return BASE_OK;
 }
@@ -131,22 +139,26 @@ static int export_run(struct lsmi_sst_cursor *c, uint64_t file,
     struct block_run run = {0};
     enum stop_reason stop_reason = RUN_FULL;
     base_buf_init(&run.lens, (size_t)1 << 24);
+
     int rc = seek_to_position(c, position, &tokens[position->span], err);
     base_buf_reset(position->key);
     if (rc == BASE_OK)
         rc = collect_blocks(c, &tokens[position->span], position->upto, size_max, &run,
                             &stop_reason, err);
+
     if (rc == BASE_OK && run.count) {
         rc = put_run(c->sst, file, &run, out, err);
         if (rc == BASE_E_CORRUPT)
             report_corrupt_block(c, &tokens[position->span], &run, err);
         position->upto = run.offset + run.len;
     }
+
     if (rc == BASE_OK && stop_reason == RUN_FULL &&
         lsmi_block_copy_first_key(c->data, position->key) != BASE_OK)
         rc = base_err_no_memory(err, "export");
     if (stop_reason != RUN_FULL)
         position->span = stop_reason == RANGE_ENDS ? position->span + 1 : count;
+
     base_buf_fini(&run.lens);
     return rc;
 }
@@ -164,17 +176,20 @@ int lsmi_runs_export(struct lsm_sstable *sst, uint64_t file, const struct lsm_to
     int rc = BASE_OK;
     if (sst->root->keys.count == 0)
         position->span = count;
+
     while (rc == BASE_OK && position->span < count && (out->len == 0 || out->len < size_max)) {
         if (!overlaps_range(sst, &tokens[position->span])) {
             position->span++;
             continue;
         }
+
         if (!c && lsmi_cursor_new(&c) != BASE_OK)
             return base_err_no_memory(err, "export");
         if (!c->sst)
             lsmi_cursor_attach(c, sst, false);
         rc = export_run(c, file, tokens, count, size_max - out->len, position, out, err);
     }
+
     lsmi_cursor_free(c);
     return rc;
 }

@@ -92,6 +92,7 @@ static int import_rows(struct lsmi_run_importer *in, const struct lsmi_block *b,
             if (!in->skips)
                 BASE_TRY(lsmi_sst_writer_partition(writer, &p, err));
         }
+
         if (in->skips)
             continue;
         if (lsmi_block_begin_items(b, &head, &in->key) != BASE_OK)
@@ -159,6 +160,7 @@ int lsmi_run_import(struct lsmi_run_importer *in, const struct lsmi_run *run,
         if (!base_get_varint(&lens, &len) || len > UINT32_MAX ||
             !base_get_raw(&frames, len, &bytes))
             return fail_corrupt(run, offset, "truncated block", err);
+
         struct lsmi_block *b = NULL;
         const char *problem = lsmi_frame_open(bytes, run->salt, offset, &frame);
         int rc =
@@ -167,10 +169,12 @@ int lsmi_run_import(struct lsmi_run_importer *in, const struct lsmi_run *run,
             return base_err_no_memory(err, "import");
         if (rc != BASE_OK)
             return fail_corrupt(run, offset, problem, err);
+
         in->spare = b; /* reused for the next block */
         BASE_TRY(import_block(in, b, &frame, writer, err));
         offset += len;
     }
+
     return base_reader_left(&lens) || base_reader_left(&frames)
                ? fail_corrupt(run, run->offset, "unexpected data after the last block", err)
                : BASE_OK;

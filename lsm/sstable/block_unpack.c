@@ -71,6 +71,7 @@ bool lsmi_key_derive(enum lsmi_key_format key_format, struct base_slice escaped,
     uint8_t scratch[LSMI_KEY_DERIVED_MAX];
     if (escaped.len == 0 || escaped.len > sizeof scratch)
         return false;
+
     if (has_zero_byte(escaped)) { /* 00 is escaped as 00 ff */
         size_t len = 0;
         for (size_t i = 0; i < escaped.len; i++) {
@@ -80,6 +81,7 @@ bool lsmi_key_derive(enum lsmi_key_format key_format, struct base_slice escaped,
         }
         escaped = base_slice(scratch, len);
     }
+
     if (key_format == LSMI_KEYS_TOKEN) {
         model_token_put(out, model_token(escaped));
     } else {
@@ -156,9 +158,11 @@ static bool parse_header(struct base_slice packed, struct unpack *u)
         !base_get_u8(&in, &u->common_len) || u->common_len > LSMI_SHARED_ROW_PREFIX_MAX ||
         !base_get_raw(&in, u->common_len, &common))
         return false;
+
     u->common = base_get_le64(in.p - u->common_len);
     u->ts_min = base_unzigzag(ts);
     u->key_format = (u->flags & LSMI_BLOCK_KEY_FORMAT_MASK) >> 3;
+
     /* Bound the counts and the unpacked size by the packed length, so that a malformed header
      * cannot cause a huge allocation or loop. Each partition takes at least one byte of key, and
      * all but two of its rows take at least one byte each. */
@@ -166,9 +170,11 @@ static bool parse_header(struct base_slice packed, struct unpack *u)
         u->partitions > packed.len || u->rows > packed.len + 2 * u->partitions ||
         u->size > packed.len + 64 * u->partitions + 40 * u->rows + 64 || u->size > INT32_MAX)
         return false;
+
     for (int i = 0; i < LSMI_COLUMN_COUNT; i++)
         if (!get_column(&in, i < LSMI_COLUMN_SUFFIX_LEN ? u->partitions : u->rows, &u->columns[i]))
             return false;
+
     /* Locate the runs. The suffixes take the space between the extras and the bodies, and the pass
      * over the rows must consume it exactly. */
     uint64_t keys, prefixes, extras, bodies, left = base_reader_left(&in);
@@ -178,6 +184,7 @@ static bool parse_header(struct base_slice packed, struct unpack *u)
         !sum_column(&u->columns[LSMI_COLUMN_BODY_LEN], u->rows, left, &bodies) ||
         keys + prefixes + extras + bodies > left)
         return false;
+
     u->pkeys = in.p;
     u->prefixes = u->pkeys + keys;
     u->extras = u->prefixes + prefixes;
@@ -224,14 +231,17 @@ static bool lay_out_arrays(struct unpack *u, struct base_slice *prefix)
                       last = restore_key(u->key_format, u->prefixes - last_len, last_len, two);
     size_t n = first.len < last.len ? first.len : last.len, width = u->wide ? 4 : 2;
     size_t same = lsmi_common_prefix(first.data, last.data, n < UINT16_MAX ? n : UINT16_MAX);
+
     uint64_t arrays = (u->partitions + u->rows) * (LSMI_HEAD_LEN + width) + 2 * width;
     if (arrays + same > u->size)
         return false;
+
     u->heads = u->memory;
     u->row_heads = u->heads + u->partitions * LSMI_HEAD_LEN;
     u->offsets = u->row_heads + u->rows * LSMI_HEAD_LEN;
     u->row_offsets = u->offsets + (u->partitions + 1) * width;
     u->at = u->row_offsets + (u->rows + 1) * width;
+
     *prefix = base_slice(u->at, same);
     u->at = lsmi_put_raw(u->at, first.data, same);
     return true;
@@ -282,10 +292,12 @@ static bool put_partitions(struct unpack *u, size_t prefix_len)
     const bool use_fast_path = u->key_format == LSMI_KEYS_TOKEN && prefix_len <= 4;
     uint8_t *at = u->at, *head = u->heads, scratch[LSMI_KEY_DERIVED_MAX + 10];
     uint64_t row = 0;
+
     for (uint64_t i = 0; i < partitions; i++, head += LSMI_HEAD_LEN) {
         size_t key_len = lsmi_column_get(&key_lens, i), ckey_len = lsmi_column_get(&ckey_lens, i),
                extra_len = lsmi_column_get(&extra_lens, i);
         put_offset(u, u->offsets, i, at);
+
         /* A restored key has up to 10 more bytes than the stored one: its token and terminator. Its
          * common prefix is stored once for the block, so only the rest needs space here. Asking for
          * the whole key could reject a valid block, because the output has no spare room. */
@@ -293,11 +305,13 @@ static bool put_partitions(struct unpack *u, size_t prefix_len)
         if (ckey_len > MODEL_CKEY_LEN_MAX ||
             !has_capacity(u, at, key_capacity + ckey_len + extra_len))
             return false;
+
         at = use_fast_path ? put_token_key(at, head, pkeys, key_len, prefix_len, extra_len > 0)
                            : put_key(at, head, restore_key(u->key_format, pkeys, key_len, scratch),
                                      prefix_len, extra_len > 0);
         if (!at)
             return false;
+
         const uint8_t *body = at;
         at = base_put_varint(at, row);
         at = base_put_varint(at, ckey_len);
@@ -310,6 +324,7 @@ static bool put_partitions(struct unpack *u, size_t prefix_len)
                 return false;
             extras += extra_len;
         }
+
         pkeys += key_len;
         prefixes += ckey_len;
         uint64_t row_count = lsmi_column_get(&row_counts, i);
@@ -317,6 +332,7 @@ static bool put_partitions(struct unpack *u, size_t prefix_len)
             return false;
         row += row_count;
     }
+
     put_offset(u, u->offsets, partitions, at);
     u->at = at;
     return row == rows;
@@ -370,11 +386,13 @@ static bool put_rows(struct unpack *u, uint64_t row, size_t n, size_t prefix_len
     read_column(&u->columns[LSMI_COLUMN_BODY_LEN], row, n, body_lens);
     read_column(&u->columns[LSMI_COLUMN_FLAGS], row, n, flags);
     read_column(&u->columns[LSMI_COLUMN_TS], row, n, ts);
+
     const uint8_t *suffixes = u->suffixes, *bodies = u->bodies, *const end = u->bodies_begin;
     const uint64_t common = u->common, ts_min = (uint64_t)u->ts_min;
     const size_t head_len = LSMI_ROW_HEADER_LEN + u->common_len;
     const bool omits_key_at = u->flags & LSMI_BLOCK_OMITS_KEY_AT;
     uint8_t *at = u->at, *head = u->row_heads + row * LSMI_HEAD_LEN;
+
     for (size_t i = 0; i < n; i++, head += LSMI_HEAD_LEN) {
         size_t len = lens[i] >> 1, body_len = body_lens[i];
         bool marker = lens[i] & 1, lacks_position_byte = omits_key_at && !marker && len > 0;
@@ -382,10 +400,12 @@ static bool put_rows(struct unpack *u, uint64_t row, size_t n, size_t prefix_len
             len - lacks_position_byte > (size_t)(end - suffixes) ||
             !has_capacity(u, at, len + body_len))
             return false;
+
         put_offset(u, u->row_offsets, row + i, at);
         at = base_put_varint(at, lens[i]);
         at = put_suffix(at, head, suffixes, len, lacks_position_byte);
         suffixes += len - lacks_position_byte;
+
         if (BASE_LIKELY(!marker)) {
             *at = (uint8_t)flags[i];
             base_put_le64(at + 1, ts_min + ts[i]);
@@ -396,9 +416,11 @@ static bool put_rows(struct unpack *u, uint64_t row, size_t n, size_t prefix_len
             if (!markers || !lsmi_marker_decode(base_slice(bodies, body_len), &before, &after))
                 return false;
         }
+
         at = copy_by_words(at, bodies, body_len);
         bodies += body_len;
     }
+
     u->at = at;
     u->suffixes = suffixes;
     u->bodies = bodies;
@@ -417,6 +439,7 @@ static bool put_all_rows(struct unpack *u)
                  extra_len = lsmi_column_get(&u->columns[LSMI_COLUMN_EXTRA_LEN], i);
         bool markers = extra_len && (*extras & LSMI_PARTITION_MARKERS);
         extras += extra_len;
+
         while (row < end) {
             size_t n = end - row < ROW_BATCH ? end - row : ROW_BATCH;
             if (!put_rows(u, row, n, prefix_len, markers))
@@ -424,6 +447,7 @@ static bool put_all_rows(struct unpack *u)
             row += n;
         }
     }
+
     put_offset(u, u->row_offsets, u->rows, u->at);
     return u->suffixes == u->bodies_begin && u->at == u->memory + u->size;
 }
@@ -437,10 +461,12 @@ static bool put_single_rows(struct unpack *u)
     const uint8_t *bodies = u->bodies;
     uint8_t *at = u->at;
     memset(u->row_heads, 0, u->rows * LSMI_HEAD_LEN);
+
     for (uint64_t i = 0; i < u->rows; i++) {
         const size_t body_len = lsmi_column_get(&body_lens, i);
         if (lsmi_column_get(&prefix_lens, i) == 0 || !has_capacity(u, at, body_len))
             return false;
+
         put_offset(u, u->row_offsets, i, at);
         *at++ = 0; /* the length of the suffix */
         *at = (uint8_t)lsmi_column_get(&flags, i);
@@ -449,6 +475,7 @@ static bool put_single_rows(struct unpack *u)
         at = copy_by_words(at + LSMI_ROW_HEADER_LEN + u->common_len, bodies, body_len);
         bodies += body_len;
     }
+
     put_offset(u, u->row_offsets, u->rows, at);
     return u->suffixes == u->bodies_begin && at == u->memory + u->size;
 }
@@ -514,20 +541,24 @@ int lsmi_block_unpack(struct base_slice packed, struct lsmi_block **spare, struc
     *out = NULL;
     if (packed.len > 0 && packed.data[0] == LSMI_BLOCK_COLUMNAR)
         return unpack_columnar(packed, spare, out);
+
     if (!parse_header(packed, &u))
         return BASE_E_CORRUPT;
+
     struct lsmi_block *b = lsmi_block_reuse(spare, (uint32_t)u.size);
     if (!b)
         return BASE_E_NOMEM;
     u.memory = b->bytes;
     u.limit = b->bytes + u.size + LSMI_WRITE_SLACK;
     u.wide = u.size > UINT16_MAX;
+
     b->shape = get_shape(&u);
     if (!lay_out_arrays(&u, &prefix) || !put_partitions(&u, prefix.len) ||
         !(b->shape & LSMI_SHAPE_SINGLE_ROWS ? put_single_rows(&u) : put_all_rows(&u))) {
         lsmi_block_unpin(b);
         return BASE_E_CORRUPT;
     }
+
     b->wide = u.wide;
     b->expanded_size = b->size;
     b->flags = u.flags;

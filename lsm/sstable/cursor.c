@@ -166,6 +166,7 @@ static void extend_for_read_ahead(const struct lsmi_sst_cursor *c, int direction
     size_t wanted = get_read_ahead_size(c);
     uint64_t other;
     uint32_t len;
+
     if (direction > 0) {
         for (uint32_t i = leaf->at + 1;
              *upto - *from < wanted && i < leaf->block->keys.count &&
@@ -199,6 +200,7 @@ static int fetch_block(struct lsmi_sst_cursor *c, uint32_t level, uint64_t offse
         return lsmi_sst_fail_corrupt(c->sst, "index", offset,
                                      "entry points to a block at the wrong level", err);
     }
+
     c->has_read_index |= level > 0;
     if (!is_in_window(c, offset, len)) {
         uint64_t from = offset, upto = offset + len;
@@ -212,10 +214,12 @@ static int fetch_block(struct lsmi_sst_cursor *c, uint32_t level, uint64_t offse
             rc = fill_window(c, section, offset, len, err);
         BASE_TRY(rc);
     }
+
     BASE_TRY(lsmi_sst_decode_block(c->sst, level, offset,
                                    base_slice(c->window + (offset - c->window_at), len), &c->spare,
                                    out, err));
     trim_window(c, MERGE_WINDOWS_MAX); /* it would keep a second copy of a large row */
+
     const bool is_spared = c->spares_cache && level == 0 && c->run >= BLOCKS_BEFORE_MAX_READ_AHEAD;
     if (cache && !is_spared)
         lsmi_cache_offer(cache, part, *out, level == 0 && c->run >= BLOCKS_BEFORE_READ_AHEAD);
@@ -277,6 +281,7 @@ struct model_key_range lsmi_cursor_get_key_range(const struct lsmi_sst_cursor *c
     const struct lsmi_sst_path_entry *step = &c->path[level - 1];
     struct model_key_range keys = {.last = model_key_bound_end_token(c->sst->info.token_max)};
     lsmi_index_copy_separator(step->block, step->at, keys.first.bytes, MODEL_KEY_BOUND_LEN);
+
     for (; level <= c->sst->footer.levels; level++, step++) {
         if (step->at + 1 >= step->block->keys.count)
             continue;
@@ -290,6 +295,7 @@ struct model_key_range lsmi_cursor_get_key_range(const struct lsmi_sst_cursor *c
             keys.last = model_key_bound_decrement(&keys.last);
         break;
     }
+
     if (model_key_bound_compare(&keys.last, &keys.first) < 0) /* the index is malformed */
         keys.last = keys.first;
     return keys;
@@ -376,6 +382,8 @@ int lsmi_cursor_move(struct lsmi_sst_cursor *c, int direction, bool *moved, stru
 {
     uint32_t levels = c->sst->footer.levels, level = 1;
     *moved = false;
+
+    /* Ascend to the lowest index block that has another child in this direction. */
     while (level <= levels) {
         const struct lsmi_sst_path_entry *step = &c->path[level - 1];
         if (direction > 0 ? step->at + 1 < step->block->keys.count : step->at > 0)
@@ -384,12 +392,14 @@ int lsmi_cursor_move(struct lsmi_sst_cursor *c, int direction, bool *moved, stru
     }
     if (level > levels)
         return BASE_OK;
+
     c->path[level - 1].at += (uint32_t)direction;
     c->run++;
     for (; level > 1; level--) {
         BASE_TRY(fetch_index(c, level, err));
         c->path[level - 2].at = direction > 0 ? 0 : c->path[level - 2].block->keys.count - 1;
     }
+
     BASE_TRY(fetch_data(c, direction, err));
     *moved = true;
     return BASE_OK;

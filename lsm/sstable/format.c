@@ -113,15 +113,18 @@ int lsmi_footer_decode(struct base_slice tail, uint64_t file_size, struct lsmi_f
         return base_err_set(
             err, BASE_E_CORRUPT, "footer at offset %llu: not an SSTable, or truncated",
             (unsigned long long)(file_size < LSMI_FOOTER_LEN ? 0 : file_size - LSMI_FOOTER_LEN));
+
     uint32_t version = base_get_le32(end - 16), len = base_get_le32(end - 12);
     if (len < FOOTER_CHECKSUM_FROM_END || len > LSMI_FOOTER_LEN_MAX || len > tail.len)
         return base_err_set(err, BASE_E_CORRUPT, "footer at offset %llu: invalid length %u",
                             (unsigned long long)(file_size - LSMI_FOOTER_TAIL), len);
+
     const uint8_t *p = end - len;
     uint64_t offset = file_size - len;
     if (footer_checksum(p, len, offset) != base_get_le64(end - FOOTER_CHECKSUM_FROM_END))
         return base_err_set(err, BASE_E_CORRUPT, "footer at offset %llu: checksum mismatch",
                             (unsigned long long)offset);
+
     if (version < LSMI_SST_VERSION)
         return base_err_set(err, BASE_E_VERSION,
                             "format version %u predates Ringlet's first release (supported: %d); "
@@ -132,9 +135,11 @@ int lsmi_footer_decode(struct base_slice tail, uint64_t file_size, struct lsmi_f
                             "format version %u was written by a later version of Ringlet "
                             "(supported: %d); upgrade this node",
                             version, LSMI_SST_VERSION);
+
     if (len != LSMI_FOOTER_LEN)
         return base_err_set(err, BASE_E_CORRUPT, "footer at offset %llu: invalid length %u",
                             (unsigned long long)offset, len);
+
     struct lsmi_footer f = {
         .salt = base_get_le64(p),
         .index_offset = base_get_le64(p + 8),
@@ -209,12 +214,14 @@ bool lsmi_expiry_stats_decode(struct base_slice bytes, struct lsm_expiry_stats *
     if (!base_get_varint(&in, &out->permanent_count) ||
         !base_get_varint(&in, &out->temporary_count))
         return false;
+
     if (!out->temporary_count)
         return true;
     if (!base_get_varint(&in, &written) || !base_get_varint(&in, &purged_before))
         return false;
     out->written_s = base_unzigzag(written);
     out->purged_before_s = base_unzigzag(purged_before);
+
     for (size_t i = 0; i < LSM_EXPIRY_QUANTILES; i++) {
         uint64_t step_s;
         if (!base_get_varint(&in, &step_s) || step_s > UINT32_MAX - time_s)
@@ -301,6 +308,7 @@ static struct base_slice encode_field(const struct field *f, const struct lsm_ss
         v = *(const uint32_t *)(const void *)p;
         break;
     }
+
     return base_slice(scratch, (size_t)(base_put_varint(scratch, v) - scratch));
 }
 
@@ -309,6 +317,7 @@ static bool decode_field(const struct field *f, struct lsm_sstable_info *info,
                          struct base_slice value)
 {
     uint8_t *p = (uint8_t *)info + f->at;
+
     if (f->type == FIELD_UUID) {
         if (value.len == 16)
             memcpy(p, value.data, 16);
@@ -320,10 +329,12 @@ static bool decode_field(const struct field *f, struct lsm_sstable_info *info,
         memcpy(p, value.data, value.len);
         return true;
     }
+
     struct base_reader in = base_reader(value);
     uint64_t v;
     if (!base_get_varint(&in, &v) || base_reader_left(&in))
         return false;
+
     if (f->type == FIELD_U64)
         *(uint64_t *)(void *)p = v;
     else if (f->type == FIELD_I64)
@@ -351,6 +362,7 @@ int lsmi_metadata_encode(const struct lsmi_metadata *m, struct base_buf *out)
         if (metadata_fields[i].tag < TAG_OPTIONAL_MIN || value.data[0] != 0)
             put_tagged(out, metadata_fields[i].tag, value);
     }
+
     if (m->partition_sizes.len)
         put_tagged(out, TAG_PARTITION_SIZES, m->partition_sizes);
     if (m->cell_counts.len)
@@ -358,6 +370,7 @@ int lsmi_metadata_encode(const struct lsmi_metadata *m, struct base_buf *out)
     uint8_t expiry[LSMI_EXPIRY_STATS_LEN_MAX];
     if (m->info.expiry.is_known)
         put_tagged(out, TAG_EXPIRY, lsmi_expiry_stats_encode(&m->info.expiry, expiry));
+
     put_tagged(out, TAG_PKEY_MIN, m->pkey_min);
     uint8_t bounds[LSMI_BOUNDS_ENCODED_MAX];
     if (m->bounds.below.len)
@@ -365,6 +378,7 @@ int lsmi_metadata_encode(const struct lsmi_metadata *m, struct base_buf *out)
     if (m->needs.len)
         put_tagged(out, TAG_NEEDS, m->needs);
     put_tagged(out, TAG_PKEY_MAX, m->pkey_max);
+
     return base_buf_end(out);
 }
 
@@ -381,6 +395,7 @@ bool lsmi_metadata_decode(struct base_slice bytes, struct lsmi_metadata *out)
     struct base_reader in = base_reader(bytes);
     bool seen[TAG_LIMIT] = {false};
     *out = (struct lsmi_metadata){0};
+
     while (base_reader_left(&in)) {
         uint64_t tag;
         struct base_slice value;
@@ -389,6 +404,7 @@ bool lsmi_metadata_decode(struct base_slice bytes, struct lsmi_metadata *out)
             return false;
         if (tag < TAG_LIMIT)
             seen[tag] = true;
+
         const struct field *f = field_by_tag(tag);
         if (f && !decode_field(f, &out->info, value))
             return false;
@@ -407,6 +423,7 @@ bool lsmi_metadata_decode(struct base_slice bytes, struct lsmi_metadata *out)
         if (tag == TAG_BOUNDS && !lsmi_bounds_decode(value, &out->bounds))
             return false;
     }
+
     for (size_t i = 0; i < BASE_COUNT(metadata_fields); i++)
         if (!seen[metadata_fields[i].tag] && metadata_fields[i].tag < TAG_OPTIONAL_MIN)
             return false;

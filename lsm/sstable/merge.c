@@ -87,6 +87,7 @@ int lsmi_sink_copy(struct lsmi_sink *sink, struct model_source *source, size_t s
     BASE_TRY(lsmi_sink_catch_up(sink, step_bytes, &was_busy, err));
     if (was_busy)
         return BASE_OK;
+
     BASE_ASSERT(!copy->is_done);
     for (size_t bytes = 0; bytes < step_bytes;) {
         if (!copy->in_partition) {
@@ -138,11 +139,13 @@ int lsm_sstables_read(struct lsm_sstable *const *sstables, size_t count, int64_t
         free(r);
         return base_err_no_memory(err, "read SSTables");
     }
+
     r->files.source.ops = &ops;
     r->cmd = MODEL_READ_INIT;
     r->cmd.slices = model_slices_all;
     r->cmd.token_after = token_after;
     r->cmd.token_upto = token_upto;
+
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < count; i++)
         rc = lsmi_sst_merge_add(&r->files, sstables[i], &r->cmd, true, err);

@@ -180,16 +180,19 @@ int lsmi_outline_check(struct base_slice outline, const struct lsmi_block *b)
     struct lsmi_block *stored = NULL, *expected = NULL;
     struct base_buf encoded;
     base_buf_init(&encoded, INT32_MAX);
+
     int rc = encode_outline(b, &encoded);
     if (rc == BASE_OK &&
         (!encoded.len || memcmp(encoded.data, outline.data, LSMI_OUTLINE_HEADER_LEN) != 0))
         rc = BASE_E_CORRUPT;
+
     if (rc == BASE_OK)
         rc = lsmi_outline_unpack(base_buf_view(&encoded), NULL, &expected);
     if (rc == BASE_OK)
         rc = lsmi_outline_unpack(outline, NULL, &stored);
     if (rc == BASE_OK && !are_blocks_equal(stored, expected))
         rc = BASE_E_CORRUPT;
+
     lsmi_block_unpin(stored);
     lsmi_block_unpin(expected);
     base_buf_fini(&encoded);

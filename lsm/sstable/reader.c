@@ -113,12 +113,14 @@ int lsmi_sst_decode_block(struct lsm_sstable *sst, uint32_t level, uint64_t offs
     const char *section = level ? "index block" : "data block",
                *problem = lsmi_frame_open(bytes, sst->footer.salt, offset, &frame);
     *out = NULL;
+
     int rc = problem ? BASE_E_CORRUPT : lsmi_frame_decode_block(&frame, level, spare, &b, &problem);
     if (rc == BASE_E_NOMEM)
         return base_err_set(err, rc, "sstable %s: %s at offset %llu: out of memory", sst->path,
                             section, (unsigned long long)offset);
     if (rc)
         return lsmi_sst_fail_corrupt(sst, section, offset, problem, err);
+
     /* Children must precede their index block in the file, so every descent terminates. */
     if (level && b->keys.count == 0 && offset != sst->footer.root_offset)
         problem = "empty index block";
@@ -133,6 +135,7 @@ int lsmi_sst_decode_block(struct lsm_sstable *sst, uint32_t level, uint64_t offs
         lsmi_block_unpin(b);
         return lsmi_sst_fail_corrupt(sst, section, offset, problem, err);
     }
+
     b->file = sst->file_no;
     b->offset = offset;
     b->frame_len = (uint32_t)bytes.len;
@@ -153,15 +156,18 @@ static int read_section(struct lsm_sstable *sst, const char *section, uint64_t o
     uint8_t *bytes = malloc(len);
     struct lsmi_frame frame = {0};
     const char *problem = NULL;
+
     int rc = bytes ? lsmi_sst_read(sst, section, offset, bytes, len, err)
                    : fail_no_memory(sst, section, err);
     if (!rc)
         problem = lsmi_frame_open(base_slice(bytes, len), sst->footer.salt, offset, &frame);
     *out_len = frame.size;
+
     if (!rc && !problem && frame.compressor == BASE_COMPRESS_NONE) {
         *out = bytes; /* a frame begins with its payload */
         return BASE_OK;
     }
+
     if (!rc && !problem && !(*out = malloc((size_t)frame.size + 1)))
         rc = fail_no_memory(sst, section, err);
     if (*out)
@@ -192,6 +198,7 @@ static int read_metadata(struct lsm_sstable *sst, struct base_err *err)
     size_t len;
     BASE_TRY(read_section(sst, "metadata", f->metadata_offset, f->metadata_len,
                           &sst->metadata_bytes, &len, err));
+
     struct lsmi_metadata m;
     if (!lsmi_metadata_decode(base_slice(sst->metadata_bytes, len), &m))
         return lsmi_sst_fail_corrupt(sst, "metadata", f->metadata_offset, "malformed section", err);
@@ -199,10 +206,12 @@ static int read_metadata(struct lsm_sstable *sst, struct base_err *err)
     if (unknown.len)
         return base_err_wrap(err, lsmi_fail_unsupported_feature(unknown, err), "sstable %s",
                              sst->path);
+
     m.info.file_size = sst->info.file_size;
     m.info.format_version = LSMI_SST_VERSION;
     m.info.filter_bytes = f->filter_len;
     m.info.index_bytes = f->filter_offset - f->index_offset;
+
     sst->info = m.info;
     sst->pkey_min = m.pkey_min;
     sst->pkey_max = m.pkey_max;
@@ -241,10 +250,12 @@ static void free_sst(struct lsm_sstable *sst)
         if (filter && filter->bytes)
             lsmi_cache_charge(sst->cache, -(int64_t)sst->footer.filter_len);
     }
+
     base_file_close(sst->file);
     if (sst->components_free)
         sst->components_free(sst, atomic_load(&sst->removed));
     pthread_mutex_destroy(&sst->components_lock);
+
     lsmi_block_unpin(sst->root);
     lsmi_filter_free(filter);
     free(sst->metadata_bytes);
@@ -289,6 +300,7 @@ int lsmi_sst_open(struct base_fs *fs, const char *path, struct lsmi_cache *cache
     struct lsm_sstable *sst;
     *out = NULL;
     BASE_TRY(open_footer(fs, path, &sst, err));
+
     int rc = read_metadata(sst, err);
     if (!rc)
         rc = read_root(sst, err);
@@ -296,6 +308,7 @@ int lsmi_sst_open(struct base_fs *fs, const char *path, struct lsmi_cache *cache
         free_sst(sst);
         return rc;
     }
+
     if (cache) {
         sst->cache = cache;
         sst->file_no = lsmi_cache_new_file_number(cache);
@@ -325,6 +338,7 @@ int lsmi_sst_open_placeholder(struct base_fs *fs, const char *path,
     *out = NULL;
     if (!sst)
         return base_err_no_memory(err, path);
+
     sst->root = lsmi_block_new(0);
     int rc = sst->root ? BASE_OK : base_err_no_memory(err, path);
     if (rc == BASE_OK && reads_file)
@@ -333,6 +347,7 @@ int lsmi_sst_open_placeholder(struct base_fs *fs, const char *path,
         free_sst(sst);
         return rc;
     }
+
     sst->info = *known;
     sst->info.ts_min = INT64_MIN;
     /* The footer is unknown, so pretend that the data section spans the whole file. Salvage then
@@ -414,6 +429,7 @@ int lsmi_sst_read_filter(struct lsm_sstable *sst, struct lsmi_filter **out, stru
     struct lsmi_filter *filter = calloc(1, sizeof *filter);
     if (!filter)
         return fail_no_memory(sst, "filter", err);
+
     size_t len;
     int rc = BASE_OK;
     if (f->filter_len)
@@ -421,6 +437,7 @@ int lsmi_sst_read_filter(struct lsm_sstable *sst, struct lsmi_filter **out, stru
             read_section(sst, "filter", f->filter_offset, f->filter_len, &filter->bytes, &len, err);
     if (!rc && f->filter_len && !lsmi_bloom_parse(base_slice(filter->bytes, len), &filter->bloom))
         rc = lsmi_sst_fail_corrupt(sst, "filter", f->filter_offset, "malformed section", err);
+
     if (rc)
         lsmi_filter_free(filter);
     else
@@ -435,9 +452,11 @@ static const struct lsmi_filter *get_or_load_filter(struct lsm_sstable *sst)
                        *expected = NULL;
     if (BASE_LIKELY(filter != NULL))
         return filter;
+
     const int64_t charge = sst->cache ? (int64_t)sst->footer.filter_len : 0;
     if (charge && !lsmi_cache_reserve_filter(sst->cache, charge))
         return NULL;
+
     struct base_err cause;
     base_err_clear(&cause);
     int rc = lsmi_sst_read_filter(sst, &filter, &cause);
@@ -447,6 +466,7 @@ static const struct lsmi_filter *get_or_load_filter(struct lsm_sstable *sst)
      * correct, because each block has its own checksum. */
     if (rc)
         filter = calloc(1, sizeof *filter);
+
     const bool is_published =
         filter && atomic_compare_exchange_strong(&sst->filter, &expected, filter);
     if (charge && !(is_published && filter->bytes))

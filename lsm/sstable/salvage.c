@@ -129,14 +129,17 @@ static int find_frame(struct lsmi_walk *walk, uint64_t end, struct lsmi_block **
     int rc = BASE_OK;
     if (!walk->chunk && !(walk->chunk = malloc(CHUNK_SIZE)))
         return base_err_no_memory(err, walk->cursor->sst->path);
+
     for (uint64_t at = walk->offset + 1; at + LSMI_FRAME_TRAILER <= end && !rc && !*out; at++) {
         const uint8_t *trailer;
         if ((rc = get_trailer(walk, at, &trailer, err)) != BASE_OK || !trailer)
             break;
+
         uint32_t size = base_get_le32(trailer + 1);
         uint64_t frame_end = at + LSMI_FRAME_TRAILER;
         if (trailer[0] > BASE_COMPRESS_DEFLATE || size == 0 || size > FRAME_SIZE_MAX)
             continue;
+
         if (trailer[0] != BASE_COMPRESS_NONE) {
             for (size_t i = 0; i < STARTS_MAX && i <= seen && !rc && !*out; i++)
                 if (starts[i] < at && at - starts[i] < size)
@@ -146,6 +149,7 @@ static int find_frame(struct lsmi_walk *walk, uint64_t end, struct lsmi_block **
         } else {
             continue;
         }
+
         if (size <= SMALL_FRAME_MAX)
             starts[1 + seen++ % (STARTS_MAX - 1)] = frame_end;
     }
@@ -174,11 +178,13 @@ static int search_region(struct lsmi_walk *walk, uint64_t end, int64_t last,
     bool is_data = block && block->level == 0;
     if (is_data)
         rc = get_token(walk, block, 0, &last, err);
+
     if (rc == BASE_OK && (!block || block->offset > walk->offset)) {
         lsmi_sst_fail_corrupt(sst, "data", walk->offset, "no readable block", &walk->fault);
         last = last < walk->token ? walk->token : last;
         rc = report_loss(walk, model_key_range_from_tokens(walk->token, last), err);
     }
+
     walk->offset = is_data ? block->offset + block->frame_len : end;
     if (rc == BASE_OK && is_data)
         rc = get_token(walk, block, block->keys.count - 1, &walk->token, err);
@@ -205,22 +211,26 @@ static int visit_child(struct lsmi_walk *walk, bool may_scan, struct lsmi_block 
     uint64_t offset;
     uint32_t len;
     lsmi_index_child(step->block, step->at, &offset, &len);
+
     if (last < walk->first || first > walk->last) {
         step->at++;
         return BASE_OK;
     }
     if (walk->level == 1 && offset > walk->offset && may_scan)
         return search_region(walk, offset, first, out, err);
+
     struct base_err cause = {0};
     BASE_TRY(try_read_block(walk, walk->level - 1, offset, len, &block, &cause, err));
     if (!block)
         walk->fault = cause;
+
     if (walk->level > 1 && block) {
         walk->level--;
         lsmi_block_unpin(step[-1].block);
         step[-1] = (struct lsmi_sst_path_entry){block, 0};
         return BASE_OK;
     }
+
     step->at++;
     if (walk->level > 1)
         return BASE_OK;
@@ -324,6 +334,7 @@ static int read_item(struct salvage *s, bool gap_follows, struct model_item *out
     lsmi_put_raw(s->ckey.data, s->head.ckey_prefix.data, s->head.ckey_prefix.len);
     lsmi_block_get_item(s->block, s->row, s->ckey.data, s->head.ckey_prefix.len, out);
     s->ckey.len = out->ckey.len;
+
     bool follows_gap = s->gap_before && s->row == 0 && s->head.continued;
     if (follows_gap && !model_deletion_equal(s->open, s->head.open)) {
         rc = report_lost_deletion(s, s->lost_before, err);
@@ -332,9 +343,11 @@ static int read_item(struct salvage *s, bool gap_follows, struct model_item *out
             return rc;
         }
     }
+
     s->row++;
     if (rc != BASE_OK || out->kind == MODEL_ITEM_ROW)
         return rc;
+
     out->before = s->open;
     if (gap_follows && s->row == s->head.row_end && !model_deletion_is_none(out->after)) {
         out->after = MODEL_DELETION_NONE;
@@ -356,16 +369,19 @@ static int salvage_next(struct model_source *source, struct model_item *out, str
                 return rc;
             continue;
         }
+
         if (is_last && s->gap_after && s->ckey.len && !model_deletion_is_none(s->open)) {
             *out = make_marker(s, MODEL_KEY_AFTER, MODEL_DELETION_NONE);
             return report_lost_deletion(s, s->lost_after, err);
         }
+
         if (is_last && s->ahead)
             lsmi_block_find_partition(s->ahead, base_buf_view(&s->pkey), &continues);
         s->in_partition = continues;
         if (continues && (rc = advance_block(s, err)) == BASE_OK)
             rc = enter_partition(s, 0, err);
     }
+
     *out = (struct model_item){.kind = MODEL_ITEM_END};
     return rc;
 }
@@ -378,17 +394,21 @@ static int salvage_partition(struct model_source *source, struct model_partition
     int rc = s->started ? BASE_OK : advance_block(s, err);
     s->started = true;
     *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
+
     while (rc == BASE_OK && s->in_partition)
         rc = salvage_next(source, &skipped, err);
+
     uint32_t part = s->block && s->part + 1 < s->block->keys.count ? s->part + 1 : 0;
     if (rc == BASE_OK && part == 0)
         rc = advance_block(s, err);
     if (rc != BASE_OK || !s->block || (rc = enter_partition(s, part, err)) != BASE_OK)
         return rc;
+
     base_buf_reset(&s->static_row);
     if (lsmi_block_copy_pkey(s->block, part, &s->pkey) != BASE_OK ||
         base_buf_put_slice(&s->static_row, s->head.static_row) != BASE_OK)
         return base_err_no_memory(err, "salvage");
+
     s->in_partition = true;
     s->open = MODEL_DELETION_NONE;
     *out = (struct model_partition){base_buf_view(&s->pkey), s->head.deletion,

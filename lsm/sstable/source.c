@@ -201,11 +201,13 @@ static int cross_block_boundary(struct lsmi_sst_cursor *c, bool *crossed, struct
     *crossed = false;
     if (reversed ? !c->head.continued : !continues_in_next_block(c))
         return BASE_OK;
+
     if (far.len) {
         BASE_TRY(explain(c, lsmi_cursor_set_target(c, base_buf_view(&c->pkey), far, false), err));
         if (!lsmi_cursor_neighbour_may_hold(c, direction))
             return BASE_OK;
     }
+
     BASE_TRY(move_within_partition(c, direction, err));
     c->row = reversed ? c->head.row_end : c->head.row_begin;
     set_stop(c);
@@ -223,6 +225,7 @@ static int seek_slice_start(struct lsmi_sst_cursor *c, struct base_err *err)
             c->row = lsmi_block_find_row(c->data, &c->head, near, reversed);
         else
             c->row = reversed ? c->head.row_end : c->head.row_begin;
+
         bool is_in_other_block;
         if (near.len)
             is_in_other_block = (c->row == c->head.row_end && continues_in_next_block(c)) ||
@@ -234,8 +237,10 @@ static int seek_slice_start(struct lsmi_sst_cursor *c, struct base_err *err)
         c->is_at_start_block = true;
         BASE_TRY(seek_within_partition(c, near, reversed && near.len == 0, err));
     }
+
     set_stop(c);
     c->open = tombstone_open_before(c, c->row);
+
     /* The first entry may be in an adjacent block. Move there so that a marker exactly at the bound
      * is not missed. */
     while (c->row == (reversed ? c->head.row_begin : c->head.row_end)) {
@@ -255,15 +260,18 @@ static int enter_slice(struct lsmi_sst_cursor *c, struct model_item *out, bool *
     bool reversed = c->cmd->reversed;
     struct base_slice near = reversed ? slice->hi : slice->lo;
     *emitted = false;
+
     int width = slice->lo.len && slice->hi.len ? base_slice_compare(slice->hi, slice->lo) : 1;
     if (width < 0 || (width == 0 && slice->lo.data[slice->lo.len - 1] != MODEL_KEY_AT)) {
         next_slice(c); /* the slice is empty */
         return BASE_OK;
     }
+
     BASE_TRY(seek_slice_start(c, err));
     c->phase = LSMI_SLICE_ROWS;
     if (near.len == 0)
         return BASE_OK;
+
     uint32_t first = reversed ? c->row - 1 : c->row;
     bool any = reversed ? c->row > c->head.row_begin : c->row < c->head.row_end;
     if (any && lsmi_block_is_marker(c->data, first)) {
@@ -275,6 +283,7 @@ static int enter_slice(struct lsmi_sst_cursor *c, struct model_item *out, bool *
             c->row = reversed ? first : first + 1;
         }
     }
+
     if (model_deletion_is_none(c->open))
         return BASE_OK;
     *emitted = true;
@@ -335,6 +344,7 @@ static int source_next(struct model_source *src, struct model_item *out, struct 
                     return BASE_OK;
                 continue;
             }
+
             bool crossed = false;
             if (c->stop == (c->cmd->reversed ? c->head.row_begin : c->head.row_end))
                 rc = cross_block_boundary(c, &crossed, err);
@@ -347,6 +357,7 @@ static int source_next(struct model_source *src, struct model_item *out, struct 
         } else {
             break;
         }
+
         if (rc) {
             *out = (struct model_item){.kind = MODEL_ITEM_END};
             return record_failure(c, rc);
@@ -354,6 +365,7 @@ static int source_next(struct model_source *src, struct model_item *out, struct 
         if (emitted)
             return BASE_OK;
     }
+
     *out = (struct model_item){.kind = MODEL_ITEM_END};
     return c->failed ? fail_after_earlier_error(c, err) : BASE_OK;
 }
@@ -368,12 +380,14 @@ static int source_batch(struct model_source *src, const struct model_batch_limit
     *out = (struct model_batch){0};
     if (c->state != LSMI_SST_PARTITION || c->failed || c->phase != LSMI_SLICE_ROWS)
         return BASE_OK;
+
     if (!has_row_in_block(c) && c->stop == (reversed ? c->head.row_begin : c->head.row_end)) {
         bool crossed;
         const int rc = cross_block_boundary(c, &crossed, err);
         if (rc)
             return record_failure(c, rc);
     }
+
     if (!c->data->columnar || !has_row_in_block(c))
         return BASE_OK;
     *out = model_columnar_get_batch(c->data->columnar, reversed ? c->stop : c->row,
@@ -392,12 +406,14 @@ static int load_static_row(struct lsmi_sst_cursor *c, struct base_slice *out, st
     *out = c->head.static_row;
     lsmi_block_unpin(c->static_block);
     c->static_block = NULL;
+
     if (out->len) {
         lsmi_block_pin(c->data);
         c->static_block = c->data;
     }
     if (!c->head.static_elsewhere)
         return BASE_OK;
+
     BASE_TRY(lsmi_cursor_fetch_by_key(c, base_buf_view(&c->pkey), &c->static_block, err));
     bool equal;
     uint32_t at = lsmi_block_find_partition(c->static_block, base_buf_view(&c->pkey), &equal);
@@ -434,12 +450,15 @@ static int open_single_partition(struct lsmi_sst_cursor *c, struct model_partiti
     if (cmd->slices.count)
         near =
             cmd->reversed ? cmd->slices.ranges[cmd->slices.count - 1].hi : cmd->slices.ranges[0].lo;
+
     base_buf_reset(&c->pkey);
     BASE_TRY(explain(c, base_buf_put_slice(&c->pkey, cmd->pkey), err));
     BASE_TRY(explain(c, lsmi_cursor_set_target(c, cmd->pkey, near, cmd->reversed && near.len == 0),
                      err));
+
     BASE_TRY(lsmi_cursor_seek(c, err));
     lsmi_block_prefetch_partition(c->data, cmd->pkey);
+
     bool equal;
     uint32_t at = lsmi_block_find_partition(c->data, cmd->pkey, &equal);
     if (!equal) {
@@ -450,6 +469,7 @@ static int open_single_partition(struct lsmi_sst_cursor *c, struct model_partiti
         c->state = LSMI_SST_END;
         return BASE_OK;
     }
+
     c->is_at_start_block = true;
     return open_partition(c, at, out, err);
 }
@@ -493,6 +513,7 @@ static int open_next_in_range(struct lsmi_sst_cursor *c, struct model_partition 
     uint32_t part = 0;
     const bool is_first = c->state == LSMI_SST_START;
     c->state = LSMI_SST_END; /* until open_partition() */
+
     if (is_first) {
         if (c->cmd->token_after == INT64_MAX)
             return BASE_OK;
@@ -502,6 +523,7 @@ static int open_next_in_range(struct lsmi_sst_cursor *c, struct model_partition 
             BASE_TRY(seek_within_partition(c, (struct base_slice){0}, true, err));
         part = c->part + 1;
     }
+
     if (part == c->data->keys.count) {
         bool moved = false;
         if (lsmi_block_continues(c->data))
@@ -518,6 +540,7 @@ static int open_next_in_range(struct lsmi_sst_cursor *c, struct model_partition 
     BASE_TRY(explain(c, lsmi_block_copy_pkey(c->data, part, &c->pkey), err));
     if (model_token_get(c->pkey.data) > c->cmd->token_upto)
         return BASE_OK;
+
     c->is_at_start_block = false;
     BASE_TRY(open_partition(c, part, out, err));
     return c->head.continued ? fail_corrupt(c, "the start of a partition is missing", err)
@@ -537,6 +560,7 @@ static int source_partition(struct model_source *src, struct model_partition *ou
         c->state = LSMI_SST_END;
     if (c->state == LSMI_SST_END)
         return BASE_OK;
+
     int rc =
         c->cmd->pkey.len ? open_single_partition(c, out, err) : open_next_in_range(c, out, err);
     if (rc) {
@@ -557,6 +581,7 @@ static int source_gather(struct model_source *src, struct model_entries *list, s
     struct lsmi_sst_cursor *c = to_sst_source(src)->cursor;
     BASE_ASSERT(c->state == LSMI_SST_PARTITION && !continues_in_next_block(c));
     list->unpin = unpin_block;
+
     while (!model_entries_are_full(list)) {
         uint32_t part = c->part + 1;
         if (part == c->data->keys.count) {
@@ -567,6 +592,7 @@ static int source_gather(struct model_source *src, struct model_entries *list, s
             prefetch_next_blocks(c);
             part = 0;
         }
+
         const uint32_t first = part;
         const int rc =
             lsmi_block_gather(c->data, &part, c->cmd->token_upto, c->cmd->column_count > 0, list);
@@ -577,6 +603,7 @@ static int source_gather(struct model_source *src, struct model_entries *list, s
             list->pins[list->pin_count++] = c->data;
             list->size_bytes += c->data->size;
         }
+
         c->part = part - 1;
         if (part < c->data->keys.count)
             break;

@@ -60,13 +60,16 @@ static int check_index_block(struct verify *v, uint32_t level, struct base_err *
     if (v->index_seen[level - 1] && b->offset != v->index_end[level - 1])
         return lsmi_sst_fail_corrupt(v->sst, "index block", b->offset,
                                      "unexpected gap before the block", err);
+
     if (!v->index_seen[level - 1])
         v->index_begin[level - 1] = b->offset;
     v->index_seen[level - 1] = true;
     v->index_end[level - 1] = b->offset + b->frame_len;
+
     if (!lsmi_block_has_padded_heads(b))
         return lsmi_sst_fail_corrupt(v->sst, "index block", b->offset,
                                      "invalid padding in key heads", err);
+
     for (uint32_t i = 0; i < b->keys.count; i++) {
         BASE_TRY(explain(v, lsmi_block_copy_pkey(b, i, &v->key), err));
         if (i > 0 && lsmi_index_compare(b, i - 1, base_buf_view(&v->key)) >= 0)
@@ -154,6 +157,7 @@ static int check_new_partition(struct verify *v, const struct lsmi_block_partiti
 {
     struct base_slice pkey = base_buf_view(&v->key);
     BASE_TRY(end_partition(v, err));
+
     if (base_slice_compare(pkey, base_buf_view(&v->pkey)) <= 0)
         return fail_corrupt_block(v, "partitions out of order", err);
     if (model_pkey_len(pkey) != pkey.len)
@@ -161,14 +165,17 @@ static int check_new_partition(struct verify *v, const struct lsmi_block_partiti
     if (v->filter->bytes && !lsmi_bloom_may_contain(&v->filter->bloom, model_token_get(pkey.data)))
         return lsmi_sst_fail_corrupt(v->sst, "filter", v->sst->footer.filter_offset,
                                      "a partition is missing from the Bloom filter", err);
+
     BASE_TRY(set_buffer(v, &v->pkey, pkey, err));
     v->has_static_row = head->static_row.len > 0;
     v->deletion = head->deletion;
     v->open = MODEL_DELETION_NONE;
     base_buf_reset(&v->ckey);
+
     if (v->recomputed.partition_count == 0 && !base_slice_equal(pkey, v->sst->pkey_min))
         return lsmi_sst_fail_corrupt(v->sst, "metadata", v->sst->footer.metadata_offset,
                                      "pkey_min is not the first partition", err);
+
     struct model_partition p = {pkey, head->deletion, head->static_row};
     if ((p.static_row.len && !model_row_check(p.static_row)) ||
         !lsmi_collector_add_partition(&v->count, &p))
@@ -180,6 +187,7 @@ static int check_item(struct verify *v, const struct model_item *item, struct ba
 {
     if (v->ckey.len && base_slice_compare(item->ckey, base_buf_view(&v->ckey)) <= 0)
         return fail_corrupt_block(v, "rows out of order", err);
+
     uint8_t position = item->ckey.data[item->ckey.len - 1];
     if (item->kind == MODEL_ITEM_ROW) {
         if (!model_row_check(item->row))
@@ -194,6 +202,7 @@ static int check_item(struct verify *v, const struct model_item *item, struct ba
             return fail_corrupt_block(v, "invalid position byte in range tombstone marker", err);
         v->open = item->after;
     }
+
     if (!lsmi_collector_add_item(&v->count, item))
         return fail_corrupt_block(v, "malformed row", err);
     return set_buffer(v, &v->ckey, item->ckey, err);
@@ -215,15 +224,19 @@ static int check_data_block(struct verify *v, struct base_err *err)
     const struct lsmi_block *b = v->cursor->data;
     if (b->offset != v->data_end)
         return fail_corrupt_block(v, "unexpected gap before the block", err);
+
     v->data_end = b->offset + b->frame_len;
     lsmi_collector_add_block(&v->count, b->expanded_size, b->columnar != NULL);
+
     if (b->columnar)
         BASE_TRY(check_columnar_block(v, b->columnar, err));
     BASE_TRY(check_separator(v, err));
+
     for (uint32_t i = 0; i < b->keys.count; i++) {
         struct lsmi_block_partition head;
         struct model_item item;
         bool any_marker = false;
+
         lsmi_block_get_partition(b, i, &head);
         BASE_TRY(explain(v, lsmi_block_copy_pkey(b, i, &v->key), err));
         if (head.continued != (i == 0 && v->continues))
@@ -239,6 +252,7 @@ static int check_data_block(struct verify *v, struct base_err *err)
         if (any_marker != head.has_markers)
             return fail_corrupt_block(v, "invalid partition flags", err);
     }
+
     v->continues = lsmi_block_continues(b);
     return BASE_OK;
 }
@@ -269,6 +283,7 @@ static int check_all_blocks(struct verify *v, struct base_err *err)
     bool moved = v->sst->root->keys.count > 0;
     if (moved)
         BASE_TRY(lsmi_cursor_seek(c, err));
+
     while (moved) {
         for (uint32_t level = f->levels; level >= 1; level--) {
             const struct lsmi_block *b = c->path[level - 1].block;
@@ -277,14 +292,17 @@ static int check_all_blocks(struct verify *v, struct base_err *err)
             if (entered)
                 BASE_TRY(check_index_block(v, level, err));
         }
+
         BASE_TRY(check_data_block(v, err));
         BASE_TRY(check_outline(v, err));
+
         double fraction = (double)v->data_end / (double)f->index_offset;
         if (!lsmi_may_continue(v->wait, fraction))
             return base_err_set(err, BASE_E_INTERRUPTED, "sstable %s: verify: interrupted",
                                 v->sst->path);
         BASE_TRY(lsmi_cursor_move(c, 1, &moved, err));
     }
+
     if (v->continues)
         return fail_corrupt_block(v, "the last partition is incomplete", err);
     if (c->data)
@@ -322,6 +340,7 @@ int lsm_sstable_verify(struct lsm_sstable *sst, const struct lsm_wait *wait, str
     for (size_t i = 0; i < BASE_COUNT(bufs); i++)
         base_buf_init(bufs[i], (size_t)4 << 30);
     lsmi_collector_begin(&v.count, &v.recomputed);
+
     int rc = lsmi_sst_open(sst->fs, sst->path, NULL, &v.sst, err);
     if (!rc)
         rc = lsmi_sst_read_filter(v.sst, &v.filter, err);
@@ -335,6 +354,7 @@ int lsm_sstable_verify(struct lsm_sstable *sst, const struct lsm_wait *wait, str
         lsmi_collector_finish(&v.count);
         rc = compare_statistics(&v, err);
     }
+
     lsmi_cursor_free(v.cursor);
     lsmi_filter_free(v.filter);
     lsmi_sst_release(v.sst);

@@ -65,17 +65,20 @@ static int visit_index(struct visit *v, const struct lsmi_block *b, struct base_
 {
     BASE_TRY(report_block(v, b));
     int rc = BASE_OK;
+
     for (uint32_t i = 0; i < b->keys.count && rc == BASE_OK; i++) {
         struct base_err cause = {0};
         struct lsmi_block *child;
         uint64_t offset;
         uint32_t len;
+
         lsmi_index_child(b, i, &offset, &len);
         rc = lsmi_cursor_fetch_by_offset(v->cursor, b->level - 1, offset, len, &child, &cause);
         if (rc != BASE_OK) {
             rc = report_fault(v, rc, &cause, err);
             continue;
         }
+
         rc = child->level ? visit_index(v, child, err) : visit_data(v, child);
         lsmi_block_unpin(child);
     }
@@ -147,6 +150,7 @@ int lsm_sstable_visit(struct base_fs *fs, const char *path,
     BASE_TRY(lsmi_sst_open_corrupt(fs, path, &v.sst, &metadata, &root, err));
     base_buf_init(&v.pkey, (size_t)4 << 30);
     base_buf_init(&v.item, (size_t)4 << 30);
+
     int rc = BASE_OK;
     if (metadata.code)
         rc = report_fault(&v, metadata.code, &metadata, err);
@@ -156,10 +160,12 @@ int lsm_sstable_visit(struct base_fs *fs, const char *path,
         rc = visit_sections(&v, err);
     if (rc == BASE_OK && root.code)
         rc = report_fault(&v, root.code, &root, err);
+
     if (rc == BASE_OK && v.sst->root && (rc = lsmi_cursor_new(&v.cursor)) == BASE_OK) {
         lsmi_cursor_attach(v.cursor, v.sst, true);
         rc = visit_index(&v, v.sst->root, err);
     }
+
     if (rc == BASE_E_NOMEM)
         base_err_no_memory(err, path);
     lsmi_cursor_free(v.cursor);

@@ -216,6 +216,7 @@ static int write_level(struct lsmi_sst_writer *w, uint32_t level_number, struct 
         uint32_t len;
         BASE_TRY(append_frame(w, base_slice(level->bytes.data + location->at, end - location->at),
                               BASE_COMPRESS_NONE, &len, err));
+
         base_buf_reset(&w->key);
         BASE_TRY(explain(w,
                          base_buf_put(&w->key, w->separators.data + location->separator_at,
@@ -234,6 +235,7 @@ static int write_index(struct lsmi_sst_writer *w, struct base_err *err)
     for (uint32_t level_number = 1;; level_number++) {
         struct level *level = &w->levels[level_number - 1];
         bool root = level->count == 0;
+
         if (!root && level_number == LSMI_LEVELS_MAX)
             return fail_write(w, BASE_E_LIMIT, "index too deep", err);
         int rc = root && level->open.count == 0
@@ -241,6 +243,7 @@ static int write_index(struct lsmi_sst_writer *w, struct base_err *err)
                      : close_index_block(level, level_number, &w->separators);
         if (rc)
             return fail_write(w, rc, "index block", err);
+
         if (root) {
             uint32_t len;
             w->footer.levels = level_number;
@@ -483,10 +486,12 @@ static int end_partition(struct lsmi_sst_writer *w, struct base_err *err)
         return fail_write(w, BASE_E_CORRUPT, "incomplete partition", err);
     if (!model_deletion_is_none(w->open))
         return fail_write(w, BASE_E_CORRUPT, "unterminated range tombstone", err);
+
     bool has_content = w->static_row.len || !model_deletion_is_none(w->deletion);
     int rc = end_run(w, false, err);
     if (!rc && !w->partition_begun && has_content && !(rc = begin_partition(w, err)))
         rc = make_room(w, 0, err);
+
     if (w->partition_begun)
         lsmi_collector_end_partition(&w->count);
     if (w->partition_begun && w->size_watch)
@@ -500,16 +505,19 @@ int lsmi_sst_writer_partition(struct lsmi_sst_writer *w, const struct model_part
                               struct base_err *err)
 {
     BASE_TRY(end_partition(w, err));
+
     struct base_slice pkey = partition->pkey;
     if (pkey.len < LSMI_PKEY_LEN_MIN || pkey.len > MODEL_PKEY_LEN_MAX ||
         base_slice_compare(pkey, base_buf_view(&w->pkey)) <= 0)
         return fail_write(w, BASE_E_CORRUPT, "partition out of order", err);
+
     base_buf_reset(&w->pkey);
     base_buf_reset(&w->static_row);
     base_buf_reset(&w->ckey);
     BASE_TRY(explain(w, base_buf_put_slice(&w->pkey, pkey), "partition", err));
     BASE_TRY(
         explain(w, base_buf_put_slice(&w->static_row, partition->static_row), "partition", err));
+
     w->deletion = partition->deletion;
     w->open = MODEL_DELETION_NONE;
     w->in_partition = true;
@@ -547,6 +555,7 @@ int lsmi_sst_writer_item(struct lsmi_sst_writer *w, const struct model_item *ite
     if (!w->partition_begun)
         BASE_TRY(begin_partition(w, err));
     BASE_TRY(place_item(w, item, err));
+
     w->expects_continuation = false;
     if (!lsmi_collector_add_item(&w->count, item))
         return fail_write(w, BASE_E_CORRUPT, "row", err);
@@ -554,6 +563,7 @@ int lsmi_sst_writer_item(struct lsmi_sst_writer *w, const struct model_item *ite
         w->open = item->after;
     else
         watch_row(w, item->row);
+
     base_buf_reset(&w->ckey);
     return explain(w, base_buf_put_slice(&w->ckey, item->ckey), "row", err);
 }
@@ -569,6 +579,7 @@ static int check_and_count_rows(struct lsmi_sst_writer *w, const struct lsmi_blo
     struct base_slice previous = base_buf_view(&w->ckey);
     if (head->row_begin == head->row_end)
         return BASE_OK;
+
     for (uint32_t row = head->row_begin; row < head->row_end; row++) {
         struct base_buf *key = &w->row_keys[row & 1]; /* the other buffer holds `previous` */
         struct model_item item;
@@ -576,6 +587,7 @@ static int check_and_count_rows(struct lsmi_sst_writer *w, const struct lsmi_blo
             return fail_write(w, BASE_E_NOMEM, "row", err);
         lsmi_block_get_item(b, row, key->data, head->ckey_prefix.len, &item);
         w->has_large_row |= item.row.len >= LSMI_LARGE_VALUE_MIN;
+
         const char *problem = check_item(w, &item, previous);
         previous = item.ckey;
         if (problem || !lsmi_collector_add_item(&w->count, &item))
@@ -585,6 +597,7 @@ static int check_and_count_rows(struct lsmi_sst_writer *w, const struct lsmi_blo
         else
             watch_row(w, item.row);
     }
+
     base_buf_reset(&w->ckey);
     return explain(w, base_buf_put_slice(&w->ckey, previous), "row", err);
 }
@@ -620,6 +633,7 @@ static int check_and_count_copied_block(struct lsmi_sst_writer *w, const struct 
 {
     BASE_TRY(explain(w, b->columnar ? model_columnar_verify(b->columnar) : BASE_OK,
                      "columnar block", err));
+
     for (uint32_t i = 0; i < b->keys.count; i++) {
         struct lsmi_block_partition head;
         lsmi_block_get_partition(b, i, &head);
@@ -651,10 +665,12 @@ int lsmi_sst_writer_copy_block(struct lsmi_sst_writer *w, const struct lsmi_bloc
 {
     struct lsmi_block_partition head;
     lsmi_block_get_partition(b, 0, &head);
+
     BASE_TRY(head.continued ? end_run(w, true, err) : end_partition(w, err));
     BASE_TRY(write_block(w, head.continued, err)); /* any rows that were added individually */
     BASE_TRY(set_copied_block_separator(w, b, err));
     BASE_TRY(check_and_count_copied_block(w, b, err));
+
     base_buf_reset(&w->packed);
     int rc = set_key(&w->last_key, base_buf_view(&w->pkey), base_buf_view(&w->ckey));
     if (!rc)
@@ -664,9 +680,11 @@ int lsmi_sst_writer_copy_block(struct lsmi_sst_writer *w, const struct lsmi_bloc
         rc = lsmi_frame_append_trailer(&w->packed, 0, frame->compressor, frame->size,
                                        w->footer.salt, offset);
     BASE_TRY(explain(w, rc, "data block", err));
+
     uint32_t len = (uint32_t)w->packed.len;
     BASE_TRY(append(w, base_buf_view(&w->packed), err));
     BASE_TRY(index_data_block(w, b, offset, len, err));
+
     lsmi_collector_add_block(&w->count, b->expanded_size, b->columnar != NULL);
     if (!b->columnar) /* the sender may not have tried */
         w->info.is_columnar_checked = 0;
@@ -683,16 +701,19 @@ static void free_writer(struct lsmi_sst_writer *w)
     lsmi_outliner_fini(&w->outliner);
     model_cutter_fini(&w->cutter);
     lsmi_bloom_builder_fini(&w->bloom);
+
     struct base_buf *bufs[] = {&w->raw,        &w->packed,      &w->last_key,    &w->pkey,
                                &w->static_row, &w->ckey,        &w->pkey_min,    &w->key,
                                &w->separators, &w->row_keys[0], &w->row_keys[1], &w->columnar};
     for (size_t i = 0; i < BASE_COUNT(bufs); i++)
         base_buf_fini(bufs[i]);
+
     for (uint32_t i = 0; i < LSMI_LEVELS_MAX; i++) {
         lsmi_index_builder_fini(&w->levels[i].open);
         base_buf_fini(&w->levels[i].bytes);
         free(w->levels[i].finished);
     }
+
     free(w->chunk);
     free(w->path);
     free(w);
@@ -715,17 +736,20 @@ static void set_info(struct lsmi_sst_writer *w, const struct lsmi_sst_params *pa
     info->host_id = params->host_id;
     snprintf(info->table_name, sizeof info->table_name, "%s",
              params->table_name ? params->table_name : "");
+
     info->id = params->id;
     info->commitlog_from = params->commitlog_from;
     info->commitlog_upto = params->commitlog_upto;
     info->repaired_at_ms = params->repaired_at_ms;
     info->pending_repair = params->pending_repair;
+
     info->compressor = params->compressor;
     info->is_columnar_checked = params->columnar != MODEL_COLUMNAR_NEVER;
     info->level = params->level;
     info->window_length = params->window_length;
     info->expiry.written_s = params->written_s;
     info->expiry.purged_before_s = params->purged_before_s;
+
     w->footer.salt = lsmi_sst_salt(info);
     lsmi_collector_begin(&w->count, info);
 }
@@ -737,10 +761,12 @@ int lsmi_sst_writer_open(const struct lsmi_sst_params *params, struct lsmi_sst_w
     struct lsmi_sst_writer *w = calloc(1, sizeof *w);
     if (!w)
         return base_err_set(err, BASE_E_NOMEM, "write sstable %s: out of memory", params->path);
+
     w->fs = params->fs;
     w->compressor = params->compressor;
     w->compression_level = params->compression_level;
     w->block_size = params->block_size ? params->block_size : 4096;
+
     lsmi_builder_init(&w->block);
     w->writes_outlines = params->outlines;
     w->size_watch = params->size_watch;
@@ -748,6 +774,7 @@ int lsmi_sst_writer_open(const struct lsmi_sst_params *params, struct lsmi_sst_w
     model_cutter_init(&w->cutter, params->columnar, w->block_size);
     lsmi_bloom_builder_init(&w->bloom, params->bloom_fp_chance, params->partition_count_hint);
     w->bloom.size_max = params->filter_size_max;
+
     struct base_buf *bufs[] = {&w->raw,        &w->packed,      &w->last_key,    &w->pkey,
                                &w->static_row, &w->ckey,        &w->pkey_min,    &w->key,
                                &w->separators, &w->row_keys[0], &w->row_keys[1], &w->columnar};
@@ -761,9 +788,11 @@ int lsmi_sst_writer_open(const struct lsmi_sst_params *params, struct lsmi_sst_w
         lsmi_index_builder_init(&w->levels[i].open);
         base_buf_init(&w->levels[i].bytes, (size_t)4 << 30);
     }
+
     set_info(w, params);
     int flags = BASE_OPEN_READ | BASE_OPEN_WRITE | BASE_OPEN_CREATE | BASE_OPEN_EXCLUSIVE;
     flags |= (params->direct ? BASE_OPEN_DIRECT : 0) | (params->streams ? BASE_OPEN_STREAM : 0);
+
     const int rc =
         w->path && w->chunk
             ? base_fs_open(w->fs, w->path, flags, &w->file, err)
@@ -838,11 +867,13 @@ static int write_metadata(struct lsmi_sst_writer *w, struct base_err *err)
         m.pkey_max = base_buf_view(&w->last_key); /* truncated to its pkey below */
     m.pkey_max.len = model_pkey_len(m.pkey_max);
     m.bounds = lsmi_bounds_finish(&w->count.bounds);
+
     w->footer.metadata_offset = w->offset;
     base_buf_reset(&w->raw);
     if ((rc = encode_histograms(&w->count, &w->packed, &m)) ||
         (rc = lsmi_metadata_encode(&m, &w->raw)))
         return fail_write(w, rc, "metadata", err);
+
     rc = append_frame(w, base_buf_view(&w->raw), BASE_COMPRESS_NONE, &len, err);
     w->footer.metadata_len = len;
     return rc;
@@ -856,17 +887,21 @@ int lsmi_sst_writer_finish(struct lsmi_sst_writer *w, struct lsm_sstable_info *i
     BASE_TRY(write_block(w, false, err));
     BASE_ASSERT(w->cutter.count == 0 && lsmi_builder_is_empty(&w->block));
     lsmi_collector_finish(&w->count);
+
     BASE_TRY(write_index(w, err));
     BASE_TRY(write_filter(w, err));
     BASE_TRY(write_metadata(w, err));
+
     uint8_t footer[LSMI_FOOTER_LEN];
     lsmi_footer_encode(&w->footer, w->offset, footer);
     BASE_TRY(append(w, base_slice(footer, sizeof footer), err));
     if (w->chunk_len)
         BASE_TRY(write_chunk(w, err));
+
     const int rc = base_file_sync(w->file, err);
     if (rc)
         return base_err_wrap(err, rc, "write sstable %s", w->path);
+
     w->info.file_size = w->offset;
     w->info.filter_bytes = w->footer.filter_len;
     w->info.index_bytes = w->footer.filter_offset - w->footer.index_offset;

@@ -40,6 +40,7 @@ static struct lsmi_export *export_new(struct lsm_table *table, const struct lsm_
         atomic_init(&export->refs, 1);
         memcpy(export->tokens, tokens, count * sizeof *tokens);
         export->token_count = count;
+
         for (size_t i = 0; i < version->sstable_count; i++) {
             uint64_t size = lsmi_runs_estimate_size(version->sstables[i], tokens, count);
             if (size == 0)
@@ -52,6 +53,7 @@ static struct lsmi_export *export_new(struct lsm_table *table, const struct lsm_
         free(export);
         export = NULL;
     }
+
     lsmi_version_release(version);
     return export;
 }
@@ -64,12 +66,14 @@ int lsm_export_open(struct lsm_store *store, struct base_uuid table_id,
     *out = (struct lsm_export_info){0};
     if (!table)
         return base_err_set(err, BASE_E_NOTFOUND, "export: no such table on this node");
+
     int rc = lsmi_table_check_suspended(table, err);
     if (rc == BASE_OK)
         rc = lsmi_fences_check(table, tokens, count, err);
     if (rc == BASE_OK)
         rc = lsm_flush(store, table, wait, err);
     struct lsmi_export *export = rc == BASE_OK ? export_new(table, tokens, count, out) : NULL;
+
     /* Check for fences (key ranges with lost data, lsm/fence.h) a second time. Since the first
      * check, a corrupt SSTable may have been replaced by a copy of its readable blocks. The export
      * would then have pinned that copy and would silently lack the lost rows. */
@@ -77,11 +81,13 @@ int lsm_export_open(struct lsm_store *store, struct base_uuid table_id,
         release_export(export);
         *out = (struct lsm_export_info){0};
     }
+
     lsmi_table_release(table);
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "export");
     if (!export)
         return base_err_no_memory(err, "export");
+
     pthread_mutex_lock(&store->transfers_lock);
     const size_t open = store->exports.count;
     if (open < EXPORTS_MAX) {
@@ -89,6 +95,7 @@ int lsm_export_open(struct lsm_store *store, struct base_uuid table_id,
         base_hash_insert(&store->exports, &export->link, out->number);
     }
     pthread_mutex_unlock(&store->transfers_lock);
+
     if (open < EXPORTS_MAX)
         return BASE_OK;
     release_export(export);
@@ -149,14 +156,17 @@ int lsm_export_read(struct lsm_store *store, uint64_t number, struct base_slice 
     if (!export)
         return base_err_set(err, BASE_E_NOTFOUND, "export %llu no longer exists",
                             (unsigned long long)number);
+
     struct base_buf key;
     struct lsmi_run_position place = {.key = &key};
     uint64_t file = 0;
     base_buf_init(&key, UINT32_MAX); /* lsmi_block_copy_first_key() needs room for a row */
     base_buf_reset(next);
+
     int rc = decode_cursor(export, at, &file, &place)
                  ? BASE_OK
                  : base_err_set(err, BASE_E_INVALID, "invalid export position");
+
     while (rc == BASE_OK && file < export->file_count && piece->len < size_max) {
         rc = lsmi_runs_export(export->files[file], file, export->tokens, export->token_count,
                               size_max, &place, piece, err);
@@ -166,8 +176,10 @@ int lsm_export_read(struct lsm_store *store, uint64_t number, struct base_slice 
         base_buf_reset(&key);
         place = (struct lsmi_run_position){.key = &key};
     }
+
     if (rc == BASE_OK && file < export->file_count && encode_cursor(file, &place, next) != BASE_OK)
         rc = base_err_no_memory(err, "export");
+
     base_buf_fini(&key);
     release_export(export);
     return rc;

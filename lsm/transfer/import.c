@@ -55,16 +55,19 @@ int lsm_import_open(struct lsm_store *store, struct base_uuid table_id,
     *number = 0;
     if (!table)
         return base_err_set(err, BASE_E_NOTFOUND, "import: no such table on this node");
+
     struct lsmi_import *import = calloc(1, sizeof *import);
     if (!import || !(import->tokens = malloc((count + 1) * sizeof *tokens))) {
         free(import);
         lsmi_table_release(table);
         return base_err_no_memory(err, "import");
     }
+
     memcpy(import->tokens, tokens, count * sizeof *tokens);
     import->token_count = count;
     import->table = table;
     lsmi_run_importer_init(&import->in, import->tokens, count);
+
     pthread_mutex_lock(&store->transfers_lock);
     *number = ++store->last_transfer_number;
     base_hash_insert(&store->imports, &import->link, *number);
@@ -112,6 +115,7 @@ static int end_file(struct lsmi_import *import, struct base_err *err)
     struct lsm_sstable_info info;
     if (!import->writer)
         return BASE_OK;
+
     if (lsmi_sst_writer_is_empty(import->writer)) { /* all data was outside the token ranges */
         lsmi_sst_writer_abort(import->writer);
         import->writer = NULL;
@@ -120,6 +124,7 @@ static int end_file(struct lsmi_import *import, struct base_err *err)
     if (base_array_reserve((void **)&import->sstables, &import->cap, import->count + 1,
                            sizeof(struct lsm_sstable *)) != BASE_OK)
         return base_err_no_memory(err, "import");
+
     BASE_TRY(lsmi_sst_writer_finish(import->writer, &info, err));
     import->writer = NULL;
     const int rc =
@@ -184,12 +189,14 @@ static int commit_locked(struct lsmi_import *import, struct lsmi_version **old,
     struct base_buf edit = LSMI_EDIT_INIT;
     if (table->dropped)
         return base_err_set(err, BASE_E_NOTFOUND, "the table was dropped");
+
     if (!lsmi_manifest_find(&store->manifest, lsmi_sst_info(import->sstables[0])->id)) {
         for (size_t i = 0; i < import->count; i++)
             lsmi_edit_add_file(&edit, &import->sstables[i]->info);
         import->may_be_committed |= edit.failure == BASE_OK;
         BASE_TRY(lsmi_edit_commit(&edit, &store->manifest, "import", err));
     } /* else an earlier attempt committed the edit but could not allocate the version */
+
     lsmi_lock_exclusive(store);
     struct lsmi_version *next = build_next_version(table->version, import->sstables, import->count);
     if (next) {
@@ -210,10 +217,12 @@ int lsm_import_commit(struct lsm_store *store, uint64_t number, uint64_t epoch,
     struct lsmi_version *old = NULL;
     if (!import)
         return BASE_E_NOTFOUND;
+
     int rc = import->failed
                  ? base_err_set(err, BASE_E_INVALID, "cannot commit after an earlier error")
                  : end_file(import, err);
     import->failed |= rc != BASE_OK;
+
     if (rc == BASE_OK && import->count) {
         pthread_mutex_lock(&store->manifest_lock);
         rc = lsm_table_check_epoch(import->table, epoch, err);
@@ -224,8 +233,10 @@ int lsm_import_commit(struct lsm_store *store, uint64_t number, uint64_t epoch,
         pthread_mutex_unlock(&store->manifest_lock);
         lsmi_version_release(old);
     }
+
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "import");
+
     lsmi_space_note_success(store, false);
     base_trace(store->options.log, "imported %zu SSTables", import->count);
     if (import->count) {
@@ -333,12 +344,14 @@ int lsm_load_open(struct lsm_store *store, struct lsm_spill *spill, struct lsm_l
     *out = NULL;
     if (store->options.read_only)
         return base_err_set(err, BASE_E_READONLY, "cannot write: the store is open read-only");
+
     struct lsm_load *load = calloc(1, sizeof *load + 2 * run_count * sizeof *load->tables);
     if (!load)
         return base_err_no_memory(err, "load");
     load->store = store;
     load->spill = spill;
     atomic_fetch_add(&store->open_reads, 1);
+
     for (size_t i = 0; i < run_count; i++) {
         const int rc = include_table(load, runs[i].table_id, err);
         if (rc != BASE_OK) {
@@ -346,6 +359,7 @@ int lsm_load_open(struct lsm_store *store, struct lsm_spill *spill, struct lsm_l
             return rc;
         }
     }
+
     *out = load;
     return BASE_OK;
 }
@@ -400,8 +414,10 @@ static int write_load_table(struct lsm_load *load, struct load_table *t,
     struct lsmi_sst_params params = lsmi_sstable_params(t->table, &desc->desc, path);
     bool is_empty = true;
     int rc = BASE_OK;
+
     params.streams = true;
     discard_load_files(load, t);
+
     if (desc->desc.indexer) {
         const struct lsmi_index_config config = {.sst = params,
                                                  .dir = store->sstable_dir,
@@ -409,18 +425,21 @@ static int write_load_table(struct lsm_load *load, struct load_table *t,
                                                  .memory_max = store->options.index_build_size_max};
         rc = lsmi_index_build_open(&config, &index, err);
     }
+
     if (rc == BASE_OK)
         rc = lsmi_changes_open_load(t->table, params.id, &t->changes, err);
     struct capturing_sink capturing = {
         {capture_partition, capture_item, finish_capture, catch_up_index},
         t->changes,
         index ? lsmi_index_build_sink(index) : NULL};
+
     if (rc == BASE_OK)
         rc = lsmi_spill_write_table(load->spill, &params,
                                     t->changes ? &capturing.sink : capturing.index, wait, &is_empty,
                                     err);
     if (rc == BASE_OK && !is_empty)
         rc = lsmi_sstable_open(store, params.id, index, &t->sstable, err);
+
     if (rc != BASE_OK)
         base_err_wrap(err, rc, "write the rows of %s", desc->desc.name);
     lsmi_index_build_close(index);
@@ -508,12 +527,14 @@ static int prepare_load_commit(struct lsm_load *load, struct base_buf *edit, str
 {
     uint64_t change_bytes = 0;
     BASE_TRY(lsmi_log_check_usable(load->store->log, err));
+
     for (size_t i = 0; i < load->table_count; i++) {
         struct load_table *t = &load->tables[i];
         if (t->table->dropped)
             return report_dropped(err);
         BASE_TRY(lsm_table_check_epoch(t->table, UINT64_MAX, err));
         BASE_TRY(lsmi_table_check_suspended(t->table, err));
+
         if (!t->sstable)
             continue;
         t->version = build_next_version(t->table->version, &t->sstable, 1);
@@ -561,8 +582,10 @@ int lsm_load_commit(struct lsm_load *load, struct base_err *err)
 {
     struct lsm_store *store = load->store;
     struct base_buf edit = LSMI_EDIT_INIT;
+
     /* Without this sync, a power loss could keep the load but lose an earlier transaction. */
     BASE_TRY(lsm_sync(store, err));
+
     pthread_mutex_lock(&store->manifest_lock);
     pthread_mutex_lock(&store->changes.io_lock);
     pthread_rwlock_wrlock(&store->write_gate); /* excludes memtable switches, but not readers */
@@ -571,6 +594,7 @@ int lsm_load_commit(struct lsm_load *load, struct base_err *err)
         rc = commit_or_revoke(load, &edit, err);
     if (rc == BASE_OK)
         install_load_versions(load);
+
     for (size_t i = 0; i < load->table_count; i++)
         lsmi_changes_end_load(load->tables[i].table, load->tables[i].changes,
                               rc == BASE_OK            ? LSMI_LOAD_COMMITTED
@@ -578,12 +602,14 @@ int lsm_load_commit(struct lsm_load *load, struct base_err *err)
                                                        : LSMI_LOAD_FAILED);
     pthread_rwlock_unlock(&store->write_gate);
     pthread_mutex_unlock(&store->changes.io_lock);
+
     for (size_t i = 0; rc == BASE_OK && i < load->table_count; i++)
         if (load->tables[i].sstable)
             lsmi_index_prune(load->tables[i].table, load->tables[i].sstable);
     pthread_mutex_unlock(&store->manifest_lock);
     base_buf_fini(&edit);
     BASE_TRY(rc);
+
     lsmi_space_note_success(store, true);
     for (size_t i = 0; i < load->table_count; i++) {
         lsmi_compact_schedule(load->tables[i].table);

@@ -70,6 +70,7 @@ int lsm_snapshot_open(struct lsm_store *store, const struct base_uuid *table_ids
     *out = NULL;
     if (store->options.read_only)
         return base_err_set(err, BASE_E_READONLY, "the store is open read-only");
+
     lsmi_lock_exclusive(store);
     struct lsm_snapshot *s =
         calloc(1, sizeof *s + (table_ids ? count : store->tables.count) * sizeof *s->tables);
@@ -80,6 +81,7 @@ int lsm_snapshot_open(struct lsm_store *store, const struct base_uuid *table_ids
         rc = pin_tables(s, table_ids, count, err);
     }
     lsmi_unlock_exclusive(store);
+
     if (rc == BASE_OK)
         *out = s;
     else
@@ -165,17 +167,21 @@ static int save_source(const struct saver *s, const struct pinned_table *p,
     struct lsmi_output_config config = lsmi_output_config_init(p->table, &desc);
     struct lsmi_output *output;
     size_t count;
+
     if (!s->edit)
         desc.indexer = NULL;
     config.partition_count = partition_count;
     BASE_TRY(lsmi_output_open(&config, &output, s->err));
+
     struct lsmi_sink *sink = lsmi_output_get_sink(output);
     int rc = lsmi_sink_copy(sink, source, SIZE_MAX, &(struct lsmi_copy){0}, s->err);
     for (bool done = false; rc == BASE_OK && !done;)
         rc = sink->finish(sink, LSMI_STEP_BYTES, &done, s->err);
+
     struct lsm_sstable *const *sstables = lsmi_output_get_sstables(output, &count);
     if (rc == BASE_OK)
         rc = link_sstables(s, p, sstables, count);
+
     lsmi_output_discard(output);
     lsmi_output_close(output);
     return rc;

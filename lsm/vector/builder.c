@@ -262,18 +262,21 @@ int lsmi_vector_builder_open(const struct lsmi_vector_config *config,
     struct lsmi_vector_builder *b = *out = calloc(1, sizeof *b);
     if (!b)
         return explain(BASE_E_NOMEM, err);
+
     base_arena_init(&b->arena);
     base_arena_init(&b->segment_arena);
     struct base_buf *bufs[] = {&b->tail, &b->record, &b->page, &b->list.payloads,
                                &b->directory.payloads};
     for (size_t i = 0; i < BASE_COUNT(bufs); i++)
         base_buf_init(bufs[i], INT32_MAX);
+
     b->memory_max = config->memory_max > MEMORY_MIN ? (size_t)config->memory_max : MEMORY_MIN;
     b->fs = config->file.fs;
     b->spool_path = strdup(config->spool_path);
     if (!b->spool_path ||
         lsmi_quantizer_init(&b->q, config->metric, config->dimensions, &b->arena) != BASE_OK)
         return explain(BASE_E_NOMEM, err);
+
     struct lsmi_sst_params params = config->file;
     params.compressor = BASE_COMPRESS_NONE;
     params.block_size = 1024; /* gives nearly every page a block of its own */
@@ -289,17 +292,21 @@ int lsmi_vector_builder_add(struct lsmi_vector_builder *b, struct base_slice row
 {
     const size_t len = get_point_size(b) + row_key.len;
     BASE_ASSERT(!b->kmeans);
+
     if (get_fullness(b) >= 1)
         BASE_TRY(index_segment(b, SIZE_MAX, err));
+
     if (!model_nearest_decode(b->q.metric, b->q.dimensions, value, b->q.point))
         return BASE_OK;
     lsmi_quantizer_rotate(&b->q);
+
     if (b->tail.len && b->tail.len + len > b->memory_max / 16)
         BASE_TRY(spill_tail(b, err));
     const size_t start = b->tail.len;
     base_buf_add(&b->tail, b->q.point, get_point_size(b));
     base_buf_add(&b->tail, row_key.data, row_key.len);
     BASE_TRY(explain(base_buf_end(&b->tail), err));
+
     BASE_TRY(explain(
         base_array_reserve((void **)&b->members, &b->cap, b->count + 1, sizeof *b->members), err));
     b->total_count++;

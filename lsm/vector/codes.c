@@ -23,6 +23,7 @@ int lsmi_quantizer_init(struct lsmi_quantizer *q, enum model_metric metric, uint
     uint8_t *bytes = base_arena_alloc(arena, (4 * width + sign_count) * sizeof(float) + GROUP);
     if (!bytes)
         return BASE_E_NOMEM;
+
     float *floats = (void *)(bytes + -(uintptr_t)bytes % GROUP);
     *q = (struct lsmi_quantizer){.metric = metric,
                                  .dimensions = dimensions,
@@ -36,6 +37,8 @@ int lsmi_quantizer_init(struct lsmi_quantizer *q, enum model_metric metric, uint
 #ifdef __x86_64__
     q->uses_avx2 = __builtin_cpu_supports("avx2");
 #endif
+
+    /* A fixed generator gives every reader and writer of the codes the same rotation. */
     uint64_t state = 0;
     for (size_t i = 0; i < sign_count; i++) {
         state = state * 6364136223846793005u + 1442695040888963407u;
@@ -102,17 +105,20 @@ ALWAYS_INLINE void subtract(struct lsmi_quantizer *q, const float *restrict poin
 {
     const size_t width = q->width / GROUP * GROUP;
     int32_t largest = (union float_bits){0x1p-120f}.bits, sum = 0;
+
     for (size_t i = 0; i < width; i++) {
         residual[i] = point[i] - center[i];
         const int32_t magnitude = (union float_bits){residual[i]}.bits & INT32_MAX;
         largest = magnitude > largest ? magnitude : largest;
     }
+
     const float scale = INT8_MAX / (union float_bits){.bits = largest}.value;
     for (size_t i = 0; i < width; i++) {
         residual[i] *= scale;
         rounded[i] = (int8_t)round_small(residual[i]);
         sum += rounded[i];
     }
+
     float squares[LANES] = {0};
     for (const float *r = residual; r < residual + width; r += 2 * LANES)
         for (size_t i = 0; i < LANES; i++)
@@ -120,6 +126,7 @@ ALWAYS_INLINE void subtract(struct lsmi_quantizer *q, const float *restrict poin
     double square = 0;
     for (size_t i = 0; i < LANES; i++)
         square += squares[i];
+
     q->rounded_sum = sum;
     q->unit = 1.0 / scale;
     q->length = sqrt(square) * q->unit;
@@ -142,10 +149,12 @@ __attribute__((target("avx2"))) static void multiply_with_avx2(const struct lsmi
     const __m256i *rounded = (const void *)q->rounded;
     const size_t size = q->code_size, groups = q->width / GROUP;
     const double offset = 7.5 * q->rounded_sum, unit = q->unit;
+
     for (size_t at = 0; at < count; at += 4) {
         at = at + 4 > count ? count - 4 : at;
         const uint8_t *first = codes + at * size;
         __m256i sums[4] = {0};
+
         for (size_t group = 0; group < groups; group++) {
             const uint8_t *levels = first + sizeof(struct lsmi_code) + group * HALF;
             const uintptr_t ahead = (uintptr_t)first + PREFETCH_BYTES + 4 * group * HALF;
@@ -162,6 +171,7 @@ __attribute__((target("avx2"))) static void multiply_with_avx2(const struct lsmi
                     _mm256_add_epi32(sums[i], _mm256_madd_epi16(_mm256_add_epi16(low, high), ones));
             }
         }
+
         const __m256i halves = _mm256_hadd_epi32(_mm256_hadd_epi32(sums[0], sums[1]),
                                                  _mm256_hadd_epi32(sums[2], sums[3]));
         const __m256d totals = _mm256_cvtepi32_pd(
@@ -212,6 +222,7 @@ void lsmi_quantizer_encode(const struct lsmi_quantizer *q, struct lsmi_code *cod
     memset(code, 0, q->code_size);
     if (length == 0)
         return;
+
     const float scale = (float)(sqrt(width) / (NORMAL_STEP * length));
     double product = 0, square = 0;
     for (size_t at = 0; at < q->width; at += GROUP) {
@@ -221,6 +232,7 @@ void lsmi_quantizer_encode(const struct lsmi_quantizer *q, struct lsmi_code *cod
             const int16_t level = round_small(residual[i] * scale + 7.5f);
             levels[i] = (uint8_t)(level < 0 ? 0 : level > 15 ? 15 : level);
         }
+
         for (size_t i = 0; i < HALF; i++) {
             const float low = levels[i] - 7.5f, high = levels[HALF + i] - 7.5f;
             product += low * residual[i] + high * residual[HALF + i];
@@ -228,6 +240,7 @@ void lsmi_quantizer_encode(const struct lsmi_quantizer *q, struct lsmi_code *cod
             code->levels[at / 2 + i] = (uint8_t)(levels[i] | levels[HALF + i] << 4);
         }
     }
+
     const double step = length * length / product; /* makes the error orthogonal to the residual */
     code->length = (float)q->length;
     code->step = (float)(step * q->unit);

@@ -72,6 +72,7 @@ static void end_round(struct lsmi_kmeans *k)
         k->clusters[kept++] = (struct cluster){.noise = fmax(variance, 0) / size / 2};
     }
     k->count = kept;
+
     lsmi_quantizer_find_center(q, k->centroids, kept, k->center);
     for (size_t i = 0; i < kept; i++) {
         struct lsmi_code *code = (struct lsmi_code *)(k->codes + i * q->code_size);
@@ -80,6 +81,7 @@ static void end_round(struct lsmi_kmeans *k)
         k->clusters[i].offset = (length * length - k->clusters[i].noise) / 2;
         k->clusters[i].error = code->error;
     }
+
     if (++k->round < BASE_COUNT(round_sizes))
         k->round_left = kept * round_sizes[k->round];
 }
@@ -102,6 +104,7 @@ size_t lsmi_kmeans_assign(struct lsmi_kmeans *k, const float *point, double *dis
     double *scores = k->scores, upper = INFINITY, least = INFINITY;
     size_t nearest = 0, contender_count = 0;
     lsmi_quantizer_multiply(q, k->codes, k->count, scores);
+
     /* A score is half the squared distance, less a term that all clusters have in common. */
     for (size_t i = 0, count = k->count; i < count; i++) {
         const double score = k->clusters[i].offset - scores[i];
@@ -112,6 +115,8 @@ size_t lsmi_kmeans_assign(struct lsmi_kmeans *k, const float *point, double *dis
         scores[i] = score - margin;
         upper = score + margin < upper ? score + margin : upper;
     }
+
+    /* Exact distances are computed only for the clusters that the estimates cannot rule out. */
     for (size_t at = 0; at < contender_count; at++) {
         const size_t i = k->contenders[at];
         if (scores[i] > upper)

@@ -46,19 +46,23 @@ int lsmi_page_encode(struct lsmi_page_draft *draft, struct lsmi_quantizer *q, st
     const struct header header = {PAGE_VERSION, (uint8_t)q->metric, (uint16_t)draft->count,
                                   q->dimensions};
     const size_t size = get_fixed_size(q, draft->count) + draft->payloads.len;
+
     *radius = 0;
     base_buf_reset(out);
     BASE_TRY(base_buf_reserve(out, sizeof row_prefix + BASE_VARINT_LEN_MAX + size));
+
     lsmi_quantizer_find_center(q, draft->points, draft->count, q->point);
     base_buf_add(out, row_prefix, sizeof row_prefix);
     base_buf_add_varint(out, size);
     base_buf_add(out, &header, sizeof header);
     base_buf_add(out, q->point, q->width * sizeof(float));
+
     for (size_t i = 0; i < draft->count; i++, out->len += q->code_size) {
         const double length = lsmi_quantizer_subtract(q, draft->points + i * q->width, q->point);
         lsmi_quantizer_encode(q, (struct lsmi_code *)(out->data + out->len));
         *radius = fmaxf(*radius, (float)length);
     }
+
     base_buf_add(out, draft->ends, draft->count * sizeof *draft->ends);
     base_buf_add(out, draft->payloads.data, draft->payloads.len);
     base_buf_reset(&draft->payloads);
@@ -82,12 +86,14 @@ static bool parse_page(struct base_slice row, const struct lsmi_quantizer *q, st
     if (!base_get_raw(&in, sizeof row_prefix, &prefix) || !base_get_bytes(&in, &value) ||
         value.len < sizeof(struct header))
         return false;
+
     const struct header *header = (const struct header *)value.data;
     const size_t fixed_size = get_fixed_size(q, header->count);
     if (header->version != PAGE_VERSION || header->metric != q->metric ||
         header->dimensions != q->dimensions || header->count == 0 ||
         header->count > LSMI_PAGE_ENTRIES_MAX || value.len < fixed_size)
         return false;
+
     out->count = header->count;
     out->center = (const void *)(value.data + sizeof *header);
     out->codes = value.data + get_fixed_size(q, 0);

@@ -198,9 +198,11 @@ static int read_directories(struct lsmi_vector_search *s, size_t component, stru
         BASE_TRY(read_page(s, component, --left, err));
         if (s->page.count > left || s->page.payloads.len != s->page.count * sizeof(float))
             return lsmi_page_fail(s->cursor, err);
+
         if (base_array_reserve((void **)&s->lists, &s->list_cap, s->list_count + s->page.count,
                                sizeof *s->lists) != BASE_OK)
             return fail_no_memory(err);
+
         const lsmi_packed_float *radii = (const void *)s->page.payloads.data;
         left -= s->page.count;
         multiply_page(s);
@@ -252,8 +254,10 @@ static int fill_batch(struct lsmi_vector_search *s, struct probe *p, struct item
     if (p->capacity < capacity &&
         !(p->batch = base_arena_alloc(&s->arena, capacity * sizeof after)))
         return fail_no_memory(err);
+
     p->capacity = capacity;
     p->next = p->count = 0;
+
     multiply_page(s);
     for (size_t i = 0; (i = skip_far_entries(s, i, cutoff)) < s->page.count; i++) {
         double deviation;
@@ -263,15 +267,18 @@ static int fill_batch(struct lsmi_vector_search *s, struct probe *p, struct item
             return lsmi_page_fail(s->cursor, err);
         if (bound < after.key || (bound == after.key && i <= after.at))
             continue;
+
         if (s->query.accepts) {
             const struct base_slice row_key = lsmi_page_get_payload(&s->page, i);
             if (row_key.len && !s->query.accepts(s->query.ctx, row_key))
                 continue;
         }
+
         offer_leader(s, score);
         p->best = score < p->best ? score : p->best;
         if (bound >= cutoff)
             continue;
+
         size_t at = p->count < capacity ? p->count++ : capacity - 1;
         for (; at > 0 && bound < p->batch[at - 1].key; at--)
             p->batch[at] = p->batch[at - 1];
@@ -354,16 +361,19 @@ static int find_next(struct lsmi_vector_search *s, double distance, struct base_
     for (size_t i = 0; !s->has_begun && i < s->query.component_count; i++)
         BASE_TRY(read_directories(s, i, err));
     s->has_begun = true;
+
     if (s->returned_count == s->review_at || !has_candidate(s, distance))
         BASE_TRY(probe_enough(s, convert_to_score(s, distance, 1), err));
     if (!has_candidate(s, distance))
         return BASE_OK;
+
     struct probe *p = &s->probes[pop(&s->pending)];
     const struct item entry = p->batch[p->next++];
     BASE_TRY(read_page(s, p->list.component, p->list.page, err));
     if (p->next == p->capacity)
         BASE_TRY(fill_batch(s, p, entry, LATER_BATCH, err));
     BASE_TRY(schedule(s, p, err));
+
     s->returned_count++;
     s->last_bound = entry.key;
     *row_key = lsmi_page_get_payload(&s->page, entry.at);
@@ -380,10 +390,12 @@ int lsmi_vector_search_open(const struct lsmi_vector_query *query, struct lsmi_v
     BASE_ASSERT(nearest->effort != MODEL_EFFORT_EXACT);
     if (!s)
         return fail_no_memory(err);
+
     base_arena_init(&s->arena);
     if (lsmi_cursor_new(&s->cursor) != BASE_OK ||
         lsmi_quantizer_init(&s->q, nearest->metric, nearest->dimensions, &s->arena) != BASE_OK)
         return fail_no_memory(err);
+
     s->query = *query;
     s->last_bound = -INFINITY;
     s->is_dot_product = nearest->metric == MODEL_METRIC_DOT_PRODUCT;
@@ -391,6 +403,7 @@ int lsmi_vector_search_open(const struct lsmi_vector_query *query, struct lsmi_v
     s->alignment = fmin(1, 2.5 / sqrt(nearest->dimensions));
     for (size_t i = 0; i < LEADER_COUNT; i++)
         s->leaders[i] = INFINITY;
+
     memcpy(s->q.point, nearest->query, nearest->dimensions * sizeof(float));
     lsmi_quantizer_rotate(&s->q);
     lsmi_quantizer_subtract(&s->q, s->q.point, s->q.zero);
